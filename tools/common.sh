@@ -5,7 +5,10 @@
 # installed, and a build that shows how far it is. It expects bash 5 and nothing else.
 
 # One line each: the Debian package, and how to see without dpkg that what we need of it is there:
-# command NAME, header FILE, or fuzzer (clang can link libFuzzer and the sanitizers).
+#   command NAME, header FILE, file PATH
+#   any NAME      a command that may come from elsewhere, also on Debian
+#   daemon NAME   a command whose package starts the service NAME; if we install it, we turn that off
+#   fuzzer        clang can link libFuzzer and the sanitizers
 build_needs='
 gcc             command gcc
 libc6-dev       header stdio.h
@@ -35,6 +38,19 @@ procps             command ps
 nftables           command nft
 serf               command serf
 '
+# Real clients, for tests/system/api.
+test_needs+='
+golang-go              command go
+golang-google-grpc-dev file /usr/share/gocode/src/google.golang.org/grpc
+protobuf-compiler      command protoc
+protoc-gen-go-1-3      file /usr/bin/protoc-gen-go
+grpc-proto             file /usr/share/grpc-proto
+python3-grpcio         file /usr/lib/python3/dist-packages/grpc
+nodejs                 any node
+npm                    any npm
+haproxy                daemon haproxy
+prometheus             daemon prometheus
+'
 
 started_s=$SECONDS
 
@@ -63,12 +79,14 @@ on_debian_12()
 # is_there PACKAGE KIND [WHAT]
 is_there()
 {
-    if on_debian_12; then
+    if [[ $2 != any ]] && on_debian_12; then
         [[ $(dpkg-query -W -f '${db:Status-Status}' "$1" 2>/dev/null) == installed ]]
         return
     fi
     case $2 in
-    command) command -v "$3" >/dev/null ;;
+    command | any) command -v "$3" >/dev/null ;;
+    daemon) PATH=$PATH:/usr/sbin command -v "$3" >/dev/null ;;
+    file) [[ -e $3 ]] ;;
     header) echo "#include <$3>" | gcc -E - >/dev/null 2>&1 ;;
     fuzzer)
         echo 'int LLVMFuzzerTestOneInput(const void *d, unsigned long n) { return !d && n; }' |
@@ -135,6 +153,20 @@ apt_get()
     return "$code"
 }
 
+# stop_daemons NEEDS PACKAGE...: Debian starts the service of a new package, now and at each boot. The
+# tests need only its program.
+stop_daemons()
+{
+    local package kind name
+    while read -r package kind name; do
+        if [[ $kind == daemon && " ${*:2} " == *" $package "* ]]; then
+            say "turning off the service $name, which came with its package"
+            as_root update-rc.d "$name" disable || say "could not disable the service $name"
+            as_root invoke-rc.d --quiet "$name" stop || say "could not stop the service $name"
+        fi
+    done <<<"$1"
+}
+
 # install_packages NEEDS: apt is called only if something is missing.
 install_packages()
 {
@@ -153,6 +185,7 @@ install_packages()
     apt_get update || die 2 "apt-get update failed; missing: ${missing[*]}"
     apt_get install -y --no-install-recommends "${missing[@]}" ||
         die 2 "apt-get could not install: ${missing[*]}"
+    stop_daemons "$1" "${missing[@]}"
 }
 
 # thin_progress: of ninja's "[12/80] ..." lines passes one in ten seconds, of the others every one.
