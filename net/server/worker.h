@@ -14,10 +14,10 @@
 #include "core/base/log.h"
 #include "core/metrics/histogram.h"
 #include "core/sync/publish.h"
+#include "net/answer/buffer.h"
 #include "net/answer/counters.h"
 #include "net/answer/info.h"
 #include "net/engine/engine.h"
-#include "net/server/buffer.h"
 #include "net/server/connection.h"
 #include "net/server/spin.h"
 

@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "core/base/random.h"
-#include "net/server/buffer.h"
+#include "net/answer/buffer.h"
 
 static void buffer_is_at_least_as_large_as_asked_for(void **state)
 {

@@ -7,8 +7,8 @@
  * for, for a reply or input that is larger. A connection has none while nothing waits. All that the
  * pool has given out stays below one limit.
  */
-#ifndef RF_NET_SERVER_BUFFER_H
-#define RF_NET_SERVER_BUFFER_H
+#ifndef RF_NET_ANSWER_BUFFER_H
+#define RF_NET_ANSWER_BUFFER_H
 
 #include <stdbool.h>
 #include <stddef.h>

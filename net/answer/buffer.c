@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "net/server/buffer.h"
+#include "net/answer/buffer.h"
 
 #include <stdbool.h>
 #include <stdlib.h>
