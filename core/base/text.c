@@ -31,14 +31,13 @@ static bool is_obeyed(uint32_t character)
            (character >= 0x2066 && character <= 0x2069);
 }
 
-/* How many bytes the character at `text` has, if it may be shown as it is. 0: it may not, or is no
- * UTF-8. */
-static size_t plain_size(const char *text)
+size_t rf_text_character(const char *text, uint32_t *ret_character)
 {
     static const uint32_t least[] = {0, 0, 0x80, 0x800, 0x10000}; /* that needs so many bytes */
     const unsigned char first = (unsigned char)text[0];
     if (first < 0x80) {
-        return is_obeyed(first) ? 0 : 1;
+        *ret_character = first;
+        return 1;
     }
     const size_t size = first >= 0xf0 ? 4 : first >= 0xe0 ? 3 : 2;
     uint32_t character = first & (0x7fU >> size);
@@ -48,9 +47,21 @@ static size_t plain_size(const char *text)
         }
         character = character << 6 | ((unsigned char)text[i] & 0x3f);
     }
-    const bool is_valid = first >= 0xc0 && first < 0xf8 && character >= least[size] &&
-                          character <= 0x10ffff && (character < 0xd800 || character > 0xdfff);
-    return is_valid && !is_obeyed(character) ? size : 0;
+    if (first < 0xc0 || first >= 0xf8 || character < least[size] || character > 0x10ffff ||
+        (character >= 0xd800 && character <= 0xdfff)) {
+        return 0;
+    }
+    *ret_character = character;
+    return size;
+}
+
+/* How many bytes the character at `text` has, if it may be shown as it is. 0: it may not, or is no
+ * UTF-8. */
+static size_t plain_size(const char *text)
+{
+    uint32_t character;
+    const size_t size = rf_text_character(text, &character);
+    return size > 0 && !is_obeyed(character) ? size : 0;
 }
 
 void rf_text_clean(char *text)

@@ -7,6 +7,7 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 enum {
     RF_QUOTE_SIZE = 64, /* enough to recognise a text by; an error text holds three of them */
@@ -14,6 +15,9 @@ enum {
 
 /* Whether there are no bytes below 0x20 and no 0x7f: nothing that could forge a line of a log. */
 bool rf_text_is_clean(const char *text);
+
+/* Decodes the first character of `text`. Returns its size, 1..4 bytes; 0 if it is no UTF-8. */
+size_t rf_text_character(const char *text, uint32_t *ret_character);
 
 /*
  * These functions keep away from a terminal or a log what it would obey: control characters, also

@@ -25,6 +25,7 @@ void rf_shared_ring_unref(struct rf_shared_ring *shared)
 {
     if (shared != NULL && --shared->refs == 0) {
         rf_ring_free(shared->ring);
+        free(shared->positions);
         free(shared);
     }
 }

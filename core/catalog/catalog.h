@@ -57,6 +57,10 @@ struct rf_group {
     const uint64_t *changed;              /* [i]: the version in which members[i] last changed */
     const struct rf_forgotten *forgotten; /* by version, ascending */
     size_t forgotten_count;
+    uint32_t state_counts[RF_MEMBER_STATES_COUNT]; /* members in each state */
+    /* [i]: the part of all keys that members[i] owns, 0..1. All 0 without rf_roster_want_shares. */
+    const float *shares;
+    float share_max;
 };
 
 /* Whether a registry hears the cluster whose members it lists. */
@@ -91,6 +95,12 @@ const struct rf_group *rf_catalog_group(const struct rf_catalog *catalog, const 
 static inline const struct rf_member *rf_group_owner(const struct rf_group *group, uint64_t hash)
 {
     return group->ring == NULL ? NULL : group->by_slot[rf_ring_owner(group->ring, hash)];
+}
+
+/* Whether `changed` and `forgotten` tell all that has happened after `version`. */
+static inline bool rf_group_knows_since(const struct rf_group *group, uint64_t version)
+{
+    return version >= group->since && version <= group->version;
 }
 
 /* The published value as a catalog. */
@@ -128,6 +138,9 @@ RF_NODISCARD int rf_roster_put(struct rf_roster *roster, const struct rf_member 
  */
 RF_NODISCARD int rf_roster_set_state(struct rf_roster *roster, const char *id,
                                      enum rf_member_state state, struct rf_error *err);
+
+/* Groups get their `shares`. Call it before the first commit. Cost: one pass over each new ring. */
+void rf_roster_want_shares(struct rf_roster *roster);
 
 /* What the next catalogs say; RF_CONTACT_GOOD at first. Returns whether it was another. */
 bool rf_roster_set_contact(struct rf_roster *roster, enum rf_contact contact);

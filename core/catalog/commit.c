@@ -6,6 +6,7 @@
 #include "core/base/assert.h"
 #include "core/catalog/digest.h"
 #include "core/catalog/roster_private.h"
+#include "core/ring/arcs.h"
 
 /*
  * A commit first makes everything that can fail, beside what is there: for each touched group the
@@ -148,6 +149,14 @@ static int make_ring(const struct rf_roster *roster, const struct rf_roster_grou
         return code;
     }
     shared->refs = 1;
+    if (roster->wants_shares) {
+        shared->positions = calloc(rf_ring_slots_count(shared->ring), sizeof(shared->positions[0]));
+        if (shared->positions == NULL) {
+            rf_shared_ring_unref(shared);
+            return rf_error_set(err, -ENOMEM, "shares of %zu members", group->alive_count);
+        }
+        rf_ring_shares(shared->ring, shared->positions);
+    }
     *ret_shared = shared;
     return 0;
 }
@@ -213,6 +222,21 @@ static const char *copy_text(char **at, const char *text)
     return copy;
 }
 
+/* For a block whose members and slots are filled. */
+static void fill_shares(struct rf_group_block *block, float *shares, size_t slots_count)
+{
+    struct rf_group *group = &block->group;
+    memset(shares, 0, group->members_count * sizeof(shares[0]));
+    for (size_t slot = 0; slot < slots_count && block->shared->positions != NULL; slot++) {
+        if (group->by_slot[slot] != NULL) {
+            const float share = (float)block->shared->positions[slot] / (float)RF_RING_POSITIONS;
+            shares[group->by_slot[slot] - group->members] = share;
+            group->share_max = share > group->share_max ? share : group->share_max;
+        }
+    }
+    group->shares = shares;
+}
+
 static void fill_block(struct rf_group_block *block, const struct rf_roster_group *group,
                        const struct ring_change *change, const struct forgotten *forgotten,
                        size_t slots_count)
@@ -223,7 +247,8 @@ static void fill_block(struct rf_group_block *block, const struct rf_roster_grou
     const struct rf_member **by_slot = (const struct rf_member **)(members + group->members_count);
     uint64_t *changed = (uint64_t *)(by_slot + slots_count);
     struct rf_forgotten *list = (struct rf_forgotten *)(changed + group->members_count);
-    char *strings = (char *)(list + forgotten->count);
+    float *shares = (float *)(list + forgotten->count);
+    char *strings = (char *)(shares + group->members_count);
     size_t added_at = 0;
     memset(owners, 0, 2 * slots_count * sizeof(owners[0])); /* the entries too */
     memset(by_slot, 0, slots_count * sizeof(by_slot[0]));
@@ -238,6 +263,7 @@ static void fill_block(struct rf_group_block *block, const struct rf_roster_grou
             .state = entry->state,
         };
         changed[i] = entry->changed;
+        block->group.state_counts[entry->state]++;
         if (rf_member_is_in_ring(entry->state)) {
             const uint16_t slot =
                 enters_ring(entry) ? change->added_slots[added_at++] : entry->slot;
@@ -258,6 +284,7 @@ static void fill_block(struct rf_group_block *block, const struct rf_roster_grou
     block->group.entries = entries;
     block->group.changed = changed;
     block->group.forgotten = list;
+    fill_shares(block, shares, slots_count);
 }
 
 /* Takes `shared` if it succeeds. */
@@ -272,7 +299,7 @@ static struct rf_group_block *make_block(const struct rf_roster *roster,
     collect_forgotten(roster, group, &forgotten);
     size_t size =
         sizeof(struct rf_group_block) +
-        group->members_count * (sizeof(struct rf_member) + sizeof(uint64_t)) +
+        group->members_count * (sizeof(struct rf_member) + sizeof(uint64_t) + sizeof(float)) +
         slots_count * (2 * sizeof(struct rf_wire_owner_short) + sizeof(struct rf_member *)) +
         forgotten.count * sizeof(struct rf_forgotten) + strings_size(group, &forgotten);
     size = (size + line_size - 1) / line_size * line_size;

@@ -128,6 +128,7 @@ struct rf_large_group *rf_large_group_take(struct rf_roster *roster)
     group->is_dirty = false;
     group->turn = ++roster->takes_count;
     large->settings = (struct rf_roster){
+        .wants_shares = roster->wants_shares,
         .placement = roster->placement,
         .version = roster->version,
     };

@@ -10,6 +10,8 @@
  */
 #include <endian.h>
 #include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "core/base/assert.h"
@@ -84,4 +86,14 @@ int rf_placement_parse(const char *name, enum rf_placement *ret_placement, struc
         }
     }
     return rf_error_set(err, -EINVAL, "placement '%s': allowed are v1, crc32", name);
+}
+
+void rf_placement_format(enum rf_placement placement, uint64_t position,
+                         char ret_text[RF_POSITION_TEXT_SIZE])
+{
+    if (placement == RF_PLACEMENT_CRC32) { /* rings hold its complement, in the upper half */
+        (void)snprintf(ret_text, RF_POSITION_TEXT_SIZE, "%08" PRIx32, (uint32_t) ~(position >> 32));
+    } else {
+        (void)snprintf(ret_text, RF_POSITION_TEXT_SIZE, "%016" PRIx64, position);
+    }
 }

@@ -47,6 +47,11 @@ RF_NODISCARD int rf_placement_parse(const char *name, enum rf_placement *ret_pla
  * upper 32 bits: in this form the first point at or after the hash owns it, as in v1. */
 uint64_t rf_placement_hash(enum rf_placement placement, const void *key, size_t key_size);
 
+/* A position as the placement's definition writes it: 16 hexadecimal digits, or the 8 of a crc. */
+enum { RF_POSITION_TEXT_SIZE = 17 };
+void rf_placement_format(enum rf_placement placement, uint64_t position,
+                         char ret_text[RF_POSITION_TEXT_SIZE]);
+
 /* The points `first`..`first` + `count` - 1 of a member, in the same form, in no order. */
 void rf_placement_points(enum rf_placement placement, const char *id, uint32_t first, size_t count,
                          uint64_t *ret_points);

@@ -49,4 +49,15 @@ static inline void rf_store_le64(uint8_t *at, uint64_t value)
     memcpy(at, &value, sizeof(value));
 }
 
+/* gRPC and HTTP/2 are big-endian. */
+static inline uint32_t rf_load_be32(const uint8_t *at)
+{
+    return __builtin_bswap32(rf_load_le32(at));
+}
+
+static inline void rf_store_be32(uint8_t *at, uint32_t value)
+{
+    rf_store_le32(at, __builtin_bswap32(value));
+}
+
 #endif

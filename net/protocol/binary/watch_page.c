@@ -26,22 +26,16 @@ static void begin_list(struct rf_watch_cursor *cursor, const struct rf_group *gr
     cursor->after_size = 0;
 }
 
-/* Whether the changes after `version` are all known. */
-static bool knows_since(const struct rf_group *group, uint64_t version)
-{
-    return version >= group->since && version <= group->version;
-}
-
 /* Decides what the next page begins with. Returns whether that page is `whole`. */
 static bool choose_list(struct rf_watch_cursor *cursor, const struct rf_group *group)
 {
-    if (cursor->is_under_way && knows_since(group, cursor->target)) {
+    if (cursor->is_under_way && rf_group_knows_since(group, cursor->target)) {
         return false;
     }
     /* An update that cannot be ended, since what happened after its first page is not known any
      * more, leaves the watcher with a part of something. */
     bool is_whole =
-        cursor->is_under_way || cursor->is_absent || !knows_since(group, cursor->version);
+        cursor->is_under_way || cursor->is_absent || !rf_group_knows_since(group, cursor->version);
     begin_list(cursor, group, is_whole ? 0 : cursor->version);
     return is_whole;
 }

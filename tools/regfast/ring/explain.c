@@ -151,16 +151,16 @@ static void print_ring(const struct explanation *explanation)
 {
     const struct cli_ring *ring = &explanation->ring;
     const struct rf_ring_place *place = &explanation->place;
-    char position[CLI_POSITION_SIZE];
+    char position[RF_POSITION_TEXT_SIZE];
     rf_cli_print("\ngroup    %s, version %" PRIu64 " of %s, placement %s\n", ring->group,
                  ring->list->version, ring->server, rf_placement_name(ring->placement));
     rf_cli_print("ring     members %zu, points %zu\n", ring->members_count,
                  rf_ring_points_count(ring->ring));
-    rf_cli_format_position(ring->placement, explanation->hash, position);
+    rf_placement_format(ring->placement, explanation->hash, position);
     rf_cli_print("hash     %s\n", position);
     rf_cli_print("line     %" PRIu64 " of 0..%" PRIu64 ", points %" PRIu32 "\n", place->line,
                  place->lines_count - 1, place->line_points);
-    rf_cli_format_position(ring->placement, place->point, position);
+    rf_placement_format(ring->placement, place->point, position);
     rf_cli_print("point    %s, number %" PRIu32 " of 0..%" PRIu32 " of %s\n", position,
                  place->number, owner_at(explanation, 0)->replicas - 1,
                  owner_at(explanation, 0)->id);
@@ -202,10 +202,10 @@ static int print_json(const struct explanation *explanation)
 {
     const struct cli_ring *ring = &explanation->ring;
     const struct rf_ring_place *place = &explanation->place;
-    char hash[CLI_POSITION_SIZE];
-    char point[CLI_POSITION_SIZE];
-    rf_cli_format_position(ring->placement, explanation->hash, hash);
-    rf_cli_format_position(ring->placement, place->point, point);
+    char hash[RF_POSITION_TEXT_SIZE];
+    char point[RF_POSITION_TEXT_SIZE];
+    rf_placement_format(ring->placement, explanation->hash, hash);
+    rf_placement_format(ring->placement, place->point, point);
     json_t *owners = json_array();
     for (size_t i = 0; i < explanation->owners_count; i++) {
         const struct regfast_member *member = owner_at(explanation, i);

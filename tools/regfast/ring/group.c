@@ -136,16 +136,6 @@ const struct regfast_member *rf_cli_ring_find(const struct cli_ring *ring, const
     return NULL;
 }
 
-void rf_cli_format_position(enum rf_placement placement, uint64_t position,
-                            char ret_text[CLI_POSITION_SIZE])
-{
-    if (placement == RF_PLACEMENT_CRC32) { /* rings hold its complement, in the upper half */
-        (void)snprintf(ret_text, CLI_POSITION_SIZE, "%08" PRIx32, (uint32_t) ~(position >> 32));
-    } else {
-        (void)snprintf(ret_text, CLI_POSITION_SIZE, "%016" PRIx64, position);
-    }
-}
-
 double rf_cli_share(unsigned __int128 positions)
 {
     return (double)positions / 0x1p64;

@@ -31,11 +31,6 @@ const struct regfast_member *rf_cli_ring_find(const struct cli_ring *ring, const
 
 bool rf_cli_is_in_ring(const struct regfast_member *member);
 
-/* A position as the placement's definition writes it: 16 hexadecimal digits, or the 8 of a crc. */
-enum { CLI_POSITION_SIZE = 17 };
-void rf_cli_format_position(enum rf_placement placement, uint64_t position,
-                            char ret_text[CLI_POSITION_SIZE]);
-
 /* Positions (core/ring/arcs.h) as a part of the circle: a number 0..1; a text of the exact number
  * in hexadecimal, at most 17 digits; per cent for people. */
 double rf_cli_share(unsigned __int128 positions);

@@ -298,6 +298,7 @@ int rf_publisher_thread_new(enum rf_placement placement, bool is_to_join, const 
     if (ret < 0) {
         goto fail;
     }
+    rf_roster_want_shares(thread->intake.roster);
     rf_roster_set_large(thread->intake.roster, LARGE_POINTS);
     thread->intake.failures = rf_failures_new();
     if (thread->intake.failures == NULL) {
