@@ -28,6 +28,8 @@ pkg_check_modules(XXHASH REQUIRED IMPORTED_TARGET libxxhash)
 pkg_check_modules(URING REQUIRED IMPORTED_TARGET liburing)
 pkg_check_modules(CRYPTO REQUIRED IMPORTED_TARGET libcrypto)
 pkg_check_modules(JANSSON REQUIRED IMPORTED_TARGET jansson)
+pkg_check_modules(NGHTTP2 REQUIRED IMPORTED_TARGET libnghttp2)
+pkg_check_modules(PROTOBUF_C REQUIRED IMPORTED_TARGET libprotobuf-c)
 pkg_check_modules(CMOCKA REQUIRED IMPORTED_TARGET cmocka)
 find_package(mimalloc 2 REQUIRED)
 
@@ -73,6 +75,7 @@ foreach(page README.md CHANGELOG.md client/README.md core/README.md core/catalog
              gossip/serf/query/README.md gossip/swim/README.md gossip/swim/send/README.md
              gossip/swim/probe/README.md gossip/table/README.md
              net/README.md net/engine/ENGINE.md net/server/SERVER.md net/protocol/binary/SPEED.md
+             net/api/HTTP.md net/api/grpc/regfast.proto net/api/grpc/r.proto
              bench/README.md bench/compare.svg bench/open.svg tests/sim/README.md
              tools/registry/admin/ADMIN.md)
     get_filename_component(folder ${page} DIRECTORY)

@@ -1,4 +1,42 @@
 # SPDX-License-Identifier: MIT
+find_program(PROTOC_C protoc-c REQUIRED)
+set(generated ${CMAKE_CURRENT_BINARY_DIR}/generated)
+add_library(rf_generated STATIC)
+target_include_directories(rf_generated SYSTEM PUBLIC ${generated})
+target_link_libraries(rf_generated PUBLIC PkgConfig::PROTOBUF_C)
+target_compile_options(rf_generated PRIVATE -w)
+
+# The bytes of `file` become `const struct rf_wire_bytes NAME`.
+function(rf_embed name file)
+    get_filename_component(file ${file} ABSOLUTE)
+    add_custom_command(OUTPUT ${generated}/${name}.c DEPENDS ${file} api/embed.cmake
+        COMMAND ${CMAKE_COMMAND} -DNAME=${name} -DFROM=${file} -DTO=${generated}/${name}.c
+                -P ${CMAKE_CURRENT_SOURCE_DIR}/api/embed.cmake)
+    target_sources(rf_generated PRIVATE ${generated}/${name}.c)
+endfunction()
+
+rf_embed(rf_openapi api/json/openapi.json)
+
+foreach(name r regfast health reflection)
+    # protobuf-c cuts a string at a NUL, and a key may have one. Bytes are the same on the wire, so
+    # the C code is made from a copy with bytes. Reflection shows the file as it is.
+    set(proto ${CMAKE_CURRENT_SOURCE_DIR}/api/grpc/${name}.proto)
+    set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${proto})
+    file(READ ${proto} text)
+    string(REPLACE " string " " bytes " text "${text}")
+    file(CONFIGURE OUTPUT ${generated}/${name}.proto CONTENT "${text}" @ONLY)
+    add_custom_command(
+        OUTPUT ${generated}/${name}.pb-c.c ${generated}/${name}.pb-c.h ${generated}/${name}.set
+        DEPENDS ${proto}
+        COMMAND ${PROTOC_C} -I${generated} --c_out=${generated} ${name}.proto
+        COMMAND ${PROTOC_C} -I${CMAKE_CURRENT_SOURCE_DIR}/api/grpc
+                --descriptor_set_out=${generated}/${name}.set ${name}.proto)
+    target_sources(rf_generated PRIVATE ${generated}/${name}.pb-c.c)
+    rf_embed(rf_${name}_descriptors ${generated}/${name}.set)
+endforeach()
+
 file(GLOB_RECURSE sources CONFIGURE_DEPENDS *.c)
 add_library(rf_net STATIC ${sources})
-target_link_libraries(rf_net PUBLIC rf_core PRIVATE PkgConfig::URING Threads::Threads)
+target_link_libraries(rf_net PUBLIC rf_core PRIVATE rf_generated PkgConfig::URING PkgConfig::JANSSON
+                      PkgConfig::NGHTTP2 Threads::Threads)
+install(FILES api/grpc/regfast.proto api/json/openapi.json DESTINATION ${CMAKE_INSTALL_DATADIR}/regfast)

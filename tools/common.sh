@@ -22,6 +22,9 @@ libmimalloc-dev header mimalloc.h
 libcmocka-dev   header cmocka.h
 libssl-dev      header openssl/evp.h
 libjansson-dev  header jansson.h
+libnghttp2-dev  header nghttp2/nghttp2.h
+libprotobuf-c-dev   header protobuf-c/protobuf-c.h
+protobuf-c-compiler command protoc-c
 python3         command python3
 scdoc           command scdoc
 '
@@ -31,6 +34,7 @@ clang              command clang
 libclang-rt-14-dev fuzzer
 llvm               command llvm-symbolizer
 clang-format       command clang-format
+curl               command curl
 git                command git
 iproute2           command ip
 man-db             command man

@@ -73,8 +73,7 @@ void rf_buffer_put(struct rf_buffer_pool *pool, struct rf_buffer *buffer)
     }
 }
 
-bool rf_buffer_append(struct rf_buffer_pool *pool, struct rf_buffer **buffer, const uint8_t *data,
-                      size_t size)
+bool rf_buffer_reserve(struct rf_buffer_pool *pool, struct rf_buffer **buffer, size_t size)
 {
     struct rf_buffer *old = *buffer;
     size_t used = rf_buffer_used(old);
@@ -98,6 +97,15 @@ bool rf_buffer_append(struct rf_buffer_pool *pool, struct rf_buffer **buffer, co
         memmove(old->data, old->data + old->begin, used);
         old->begin = 0;
         old->end = (uint32_t)used;
+    }
+    return true;
+}
+
+bool rf_buffer_append(struct rf_buffer_pool *pool, struct rf_buffer **buffer, const uint8_t *data,
+                      size_t size)
+{
+    if (!rf_buffer_reserve(pool, buffer, size)) {
+        return false;
     }
     memcpy((*buffer)->data + (*buffer)->end, data, size);
     (*buffer)->end += (uint32_t)size;

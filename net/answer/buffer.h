@@ -46,9 +46,12 @@ struct rf_buffer *rf_buffer_get(struct rf_buffer_pool *pool, size_t size);
 void rf_buffer_put(struct rf_buffer_pool *pool, struct rf_buffer *buffer);
 
 /*
- * Appends to *buffer (NULL: none yet), which moves into a larger one if it must. Returns whether
- * there was memory; if not, nothing has changed.
+ * Makes room for `size` more bytes in *buffer (NULL: none yet), which moves into a larger one if it
+ * must. Returns whether there was memory; if not, nothing has changed.
  */
+bool rf_buffer_reserve(struct rf_buffer_pool *pool, struct rf_buffer **buffer, size_t size);
+
+/* Makes room as rf_buffer_reserve does, and appends the bytes. */
 bool rf_buffer_append(struct rf_buffer_pool *pool, struct rf_buffer **buffer, const uint8_t *data,
                       size_t size);
 

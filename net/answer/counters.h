@@ -37,6 +37,8 @@
     X(TOTAL, requests_info, "requests", "info requests")                                           \
     X(TOTAL, requests_ping, "requests", "ping requests")                                           \
     X(TOTAL, requests_watch, "requests", "watch requests")                                         \
+    X(TOTAL, calls_http, "requests", "HTTP requests of any kind, without gRPC")                    \
+    X(TOTAL, calls_grpc, "requests", "gRPC calls of any kind")                                     \
     X(TOTAL, keys_matched, "keys", "keys looked up")                                               \
     X(TOTAL, replies_not_found, "replies",                                                         \
       "replies: no such group, or none of its members has keys")                                   \

@@ -46,33 +46,47 @@ static void add_u64(struct rows *rows, const char *name, uint64_t value)
     }
 }
 
-static void add_others(struct rows *rows, const struct rf_counters_view *others)
+void rf_info_counters(const struct rf_info_source *source, struct rf_info_counters *ret_counters)
 {
-    uint64_t values[RF_INFO_OTHERS_MAX] = {0};
-    rf_counters_add_to(others->counters, others->count, values);
-    for (size_t i = 0; i < others->count; i++) {
-        add_u64(rows, others->info[i].name, values[i]);
+    *ret_counters = (struct rf_info_counters){0};
+    for (int i = 0; i < RF_INFO_VIEWS_MAX; i++) {
+        const struct rf_counters_view *view = &source->others[i];
+        rf_counters_add_to(view->counters, view->count, ret_counters->values + ret_counters->count);
+        for (size_t row = 0; row < view->count; row++) {
+            ret_counters->rows[ret_counters->count++] = &view->info[row];
+        }
+    }
+    for (unsigned i = 0; i < source->workers_count; i++) {
+        rf_counters_add_to(source->counters[i], RF_SERVER_COUNTERS_COUNT,
+                           ret_counters->values + ret_counters->count);
+    }
+    for (size_t row = 0; row < RF_SERVER_COUNTERS_COUNT; row++) {
+        ret_counters->rows[ret_counters->count++] = &rf_server_counters_info[row];
+    }
+}
+
+void rf_info_latency(const struct rf_info_source *source, struct rf_histogram *ret_latency)
+{
+    *ret_latency = (struct rf_histogram){0};
+    for (unsigned i = 0; i < source->workers_count; i++) {
+        rf_histogram_merge(ret_latency, source->latencies[i]);
     }
 }
 
 static void add_counters(struct rows *rows, const struct rf_info_source *source)
 {
-    uint64_t sums[RF_SERVER_COUNTERS_COUNT] = {0};
-    for (unsigned i = 0; i < source->workers_count; i++) {
-        rf_counters_add_to(source->counters[i], RF_SERVER_COUNTERS_COUNT, sums);
-    }
-    for (size_t i = 0; i < RF_SERVER_COUNTERS_COUNT; i++) {
-        add_u64(rows, rf_server_counters_info[i].name, sums[i]);
+    struct rf_info_counters counters;
+    rf_info_counters(source, &counters);
+    for (size_t i = 0; i < counters.count; i++) {
+        add_u64(rows, counters.rows[i]->name, counters.values[i]);
     }
 }
 
 /* 30 KiB of stack; a worker's thread has megabytes. */
 static void add_latency(struct rows *rows, const struct rf_info_source *source)
 {
-    struct rf_histogram sum = {0};
-    for (unsigned i = 0; i < source->workers_count; i++) {
-        rf_histogram_merge(&sum, source->latencies[i]);
-    }
+    struct rf_histogram sum;
+    rf_info_latency(source, &sum);
     add_u64(rows, "latency_count", rf_histogram_count(&sum));
     add_u64(rows, "latency_p50_ns", rf_histogram_quantile_ns(&sum, 500000));
     add_u64(rows, "latency_p99_ns", rf_histogram_quantile_ns(&sum, 990000));
@@ -157,9 +171,6 @@ size_t rf_info_reply_encode(uint8_t *out, size_t out_size, uint32_t request_id,
     add_u64(&rows, "workers", source->workers_count);
     add_u64(&rows, "connections_max", source->connections_max);
     add_u64(&rows, "uptime_ms", (now_ns - source->started_ns) / 1000000);
-    for (int i = 0; i < RF_INFO_VIEWS_MAX; i++) {
-        add_others(&rows, &source->others[i]);
-    }
     add_counters(&rows, source);
     add_latency(&rows, source);
     add_workers(&rows, source);

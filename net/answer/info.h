@@ -24,13 +24,14 @@ enum {
     RF_INFO_VIEWS_MAX = 4,         /* tables of such counters */
 };
 
-/* Facts that do not change while a server runs, but for `gossip`. Borrowed strings. */
+/* Facts that do not change while a server runs, but for the atomic ones. Borrowed strings. */
 struct rf_info_source {
     const char *program_version;
     const char *node_id;
     const char *engine;
     const char *engine_reason;
     _Atomic(const char *) gossip; /* "HOST:PORT" to join the cluster; NULL until it is known */
+    _Atomic(bool) is_leaving;
     uint64_t instance; /* of this start, at random, not 0: versions are counted anew by each */
     uint64_t started_ns;
     uint64_t connections_max;
@@ -39,6 +40,17 @@ struct rf_info_source {
     const struct rf_histogram *const *latencies;       /* likewise: of requests, in the server */
     struct rf_counters_view others[RF_INFO_VIEWS_MAX]; /* of the rest of the program */
 };
+
+struct rf_info_counters {
+    const struct rf_counter_info *rows[RF_INFO_OTHERS_MAX + RF_SERVER_COUNTERS_COUNT];
+    uint64_t values[RF_INFO_OTHERS_MAX + RF_SERVER_COUNTERS_COUNT];
+    size_t count;
+};
+
+/* All counters of the program, and the latency of requests: summed over the workers. Threads: any.
+ */
+void rf_info_counters(const struct rf_info_source *source, struct rf_info_counters *ret_counters);
+void rf_info_latency(const struct rf_info_source *source, struct rf_histogram *ret_latency);
 
 /* The most bytes that a reply may need. */
 size_t rf_info_reply_size_max(const struct rf_info_source *source);

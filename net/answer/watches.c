@@ -167,34 +167,34 @@ int rf_watch_start(struct rf_watches *watches, struct rf_watcher *watcher, struc
     return 0;
 }
 
-static void end_watches(struct rf_watches *watches, struct rf_list *list)
+void rf_watch_end(struct rf_watches *watches, struct rf_watch *watch)
 {
-    struct rf_watch *watch;
-    while ((watch = RF_LIST_FIRST(list, struct rf_watch, in_watcher)) != NULL) {
-        struct rf_watched *watched = watch->group;
-        if (watches->look_watch == watch) {
-            watches->look_watch = RF_LIST_NEXT(watch, struct rf_watch, in_group);
-        }
-        rf_list_remove(list, &watch->in_watcher);
-        rf_list_remove(&watched->watches, &watch->in_group);
-        if (watched->watches.first == NULL) {
-            drop_watched(watches, watched);
-        }
-        free(watch);
+    struct rf_watcher *watcher = watch->watcher;
+    struct rf_watched *watched = watch->group;
+    RF_ASSERT(watcher->count > 0 && watches->count >= watcher->count);
+    if (watches->look_watch == watch) {
+        watches->look_watch = RF_LIST_NEXT(watch, struct rf_watch, in_group);
     }
+    rf_list_remove(watch->is_due ? &watcher->due : &watcher->others, &watch->in_watcher);
+    if (watcher->due.first == NULL) {
+        leave_queue(watches, watcher);
+    }
+    rf_list_remove(&watched->watches, &watch->in_group);
+    if (watched->watches.first == NULL) {
+        drop_watched(watches, watched);
+    }
+    free(watch);
+    watcher->count--;
+    set_count(watches, watches->count - 1);
+    rf_counter_subtract(&watches->counters->watches_open, 1);
 }
 
 void rf_watches_end(struct rf_watches *watches, struct rf_watcher *watcher)
 {
-    if (watcher->count == 0) {
-        return;
+    while (watcher->count > 0) {
+        const struct rf_list *list = watcher->due.first != NULL ? &watcher->due : &watcher->others;
+        rf_watch_end(watches, RF_CONTAINER(list->first, struct rf_watch, in_watcher));
     }
-    leave_queue(watches, watcher);
-    end_watches(watches, &watcher->due);
-    end_watches(watches, &watcher->others);
-    rf_counter_subtract(&watches->counters->watches_open, watcher->count);
-    set_count(watches, watches->count - watcher->count);
-    watcher->count = 0;
 }
 
 /* ---- looking for changes ---- */
@@ -213,12 +213,21 @@ static void begin_window(struct rf_watched *watched, uint64_t now_ns)
     watched->told_ns = now_ns;
 }
 
+uint64_t rf_watched_version(const struct rf_catalog *catalog, struct rf_wire_bytes name)
+{
+    if (name.size == 0) {
+        return catalog->version;
+    }
+    const struct rf_group *group = rf_catalog_group(catalog, name.data, name.size);
+    return group == NULL ? 0 : group->version;
+}
+
 /* Whether its watchers are to be told. */
 static bool look_at_group(struct rf_watches *watches, const struct rf_catalog *catalog,
                           struct rf_watched *watched, uint64_t now_ns)
 {
-    const struct rf_group *group = rf_catalog_group(catalog, watched->name, watched->name_size);
-    const uint64_t version = group == NULL ? 0 : group->version;
+    const uint64_t version =
+        rf_watched_version(catalog, (struct rf_wire_bytes){watched->name, watched->name_size});
     if (version == watched->version) {
         return false;
     }
@@ -288,15 +297,20 @@ void **rf_watch_kept(const struct rf_watch *watch)
     return watched->watches.first == watched->watches.last ? NULL : &watched->kept;
 }
 
-void rf_watch_told(struct rf_watches *watches, struct rf_watch *watch, const struct rf_group *group,
-                   bool is_more)
+void rf_watch_knows(const struct rf_watch *watch, const struct rf_group *group)
 {
-    RF_ASSERT(watch->is_due);
     if (group != NULL && watch->group->version == 0) {
         /* The last look did not see this group. If the group ends before the next look, that look
          * would find nothing new, and the client would not hear of the end. */
         watch->group->version = VERSION_ANOTHER;
     }
+}
+
+void rf_watch_told(struct rf_watches *watches, struct rf_watch *watch, const struct rf_group *group,
+                   bool is_more)
+{
+    RF_ASSERT(watch->is_due);
+    rf_watch_knows(watch, group);
     set_due(watch, is_more);
     leave_queue(watches, watch->watcher);
     if (!is_more) {

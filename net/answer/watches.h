@@ -83,7 +83,7 @@ void rf_watches_fini(struct rf_watches *watches); /* all watches have ended */
 bool rf_watches_are_there(const struct rf_watches *watches);
 
 /*
- * A client watches a group from now on; it is due at once.
+ * A client watches a group from now on; it is due at once. An empty name means all groups.
  * Ownership: `watch` is at the beginning of a block from malloc, which rf_watches_end frees. After
  *            an error it stays the caller's.
  * Errors:    RF_ELIMIT a limit above; -ENOMEM.
@@ -91,6 +91,9 @@ bool rf_watches_are_there(const struct rf_watches *watches);
 RF_NODISCARD int rf_watch_start(struct rf_watches *watches, struct rf_watcher *watcher,
                                 struct rf_watch *watch, struct rf_wire_bytes group,
                                 struct rf_error *err);
+
+/* Ends one watch, and frees it. */
+void rf_watch_end(struct rf_watches *watches, struct rf_watch *watch);
 
 /* Ends all watches of a watcher, and frees them. */
 void rf_watches_end(struct rf_watches *watches, struct rf_watcher *watcher);
@@ -119,6 +122,9 @@ static inline struct rf_watch *rf_watcher_first(const struct rf_watcher *watcher
     return RF_LIST_FIRST(&watcher->due, struct rf_watch, in_watcher);
 }
 
+/* The version whose change makes a watch of that name due; 0: there is no such group. */
+uint64_t rf_watched_version(const struct rf_catalog *catalog, struct rf_wire_bytes name);
+
 /* The group of a watch; NULL: it does not exist. */
 const struct rf_group *rf_watch_group(const struct rf_watch *watch,
                                       const struct rf_catalog *catalog);
@@ -126,6 +132,9 @@ const struct rf_group *rf_watch_group(const struct rf_watch *watch,
 /* Where a protocol keeps what others who watch the same group need, too: a block from malloc, which
  * is freed when nobody watches the group any more, or NULL. Returns NULL if there are no others. */
 void **rf_watch_kept(const struct rf_watch *watch);
+
+/* The client has learned of `group` (may be NULL) outside its turn. */
+void rf_watch_knows(const struct rf_watch *watch, const struct rf_group *group);
 
 /* The watch whose turn it was knows `group` now, as far as it fit the page that was written.
  * `is_more`: the rest follows when that page is sent. */

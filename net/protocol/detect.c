@@ -1,13 +1,39 @@
 /* SPDX-License-Identifier: MIT */
 #include "net/protocol/detect.h"
 
+#include <string.h>
+
 #include "core/base/assert.h"
 #include "core/wire/wire.h"
 #include "net/protocol/binary/binary.h"
 #include "net/protocol/gossip/gossip.h"
+#include "net/protocol/http/http.h"
+#include "net/protocol/http2/http2.h"
 
 static_assert((int)RF_DETECT_SIZE_MAX == (int)RF_WIRE_PREFACE_SIZE, "the preface decides");
 static_assert((int)RF_DETECT_SIZE_MAX >= (int)RF_GOSSIP_FIRST_SIZE_MAX, "a join is recognised");
+
+enum { METHOD_SIZE_MIN = 3 };
+
+/* HTTP begins with a word in capitals. HTTP/1.1 also gets TLS, to refuse it in a way that clients
+ * explain well. Returns as rf_detect. */
+static bool detect_http(const uint8_t *data, size_t size, const struct rf_protocol **ret_protocol)
+{
+    size_t capitals = 0;
+    while (capitals < size && data[capitals] >= 'A' && data[capitals] <= 'Z') {
+        capitals++;
+    }
+    if (capitals >= RF_DETECT_SIZE_MAX || data[0] == RF_TLS_HANDSHAKE) {
+        *ret_protocol = &rf_http_protocol;
+    } else if (capitals == size) {
+        return false;
+    } else if (capitals >= METHOD_SIZE_MIN && data[capitals] == ' ') {
+        *ret_protocol = memcmp(data, "PRI ", 4) == 0 ? &rf_http2_protocol : &rf_http_protocol;
+    } else {
+        *ret_protocol = NULL;
+    }
+    return true;
+}
 
 bool rf_detect(const uint8_t *data, size_t size, const struct rf_protocol **ret_protocol)
 {
@@ -20,6 +46,9 @@ bool rf_detect(const uint8_t *data, size_t size, const struct rf_protocol **ret_
     if (code == RF_EMORE || gossip == RF_GOSSIP_FIRST_MORE) {
         return false;
     }
-    *ret_protocol = gossip == RF_GOSSIP_FIRST_OTHER ? NULL : &rf_gossip_protocol;
+    if (gossip == RF_GOSSIP_FIRST_OTHER) {
+        return detect_http(data, size, ret_protocol);
+    }
+    *ret_protocol = &rf_gossip_protocol;
     return true;
 }

@@ -65,7 +65,7 @@ void rf_connection_sent(struct rf_worker *worker, struct rf_connection *connecti
         }
         rf_connection_tell_overdue(worker, connection);
         if (was_blocked) {
-            rf_connection_unblock(worker, connection);
+            rf_connection_resume(worker, connection);
         }
     }
     rf_connection_mark_dirty(worker, connection);
@@ -75,9 +75,15 @@ void rf_connection_sent(struct rf_worker *worker, struct rf_connection *connecti
 static bool is_finished(const struct rf_worker *worker, struct rf_connection *connection)
 {
     const bool is_drained = worker->is_stopping && connection->drain_left == 0;
-    return (connection->is_peer_done || is_drained) && connection->phase < RF_CONNECTION_BLOCKED &&
-           (connection->protocol == NULL ||
-            connection->protocol->finish(&connection->peer, is_drained));
+    if (!(connection->is_peer_done || is_drained) || connection->phase >= RF_CONNECTION_BLOCKED) {
+        return false;
+    }
+    if (connection->protocol == NULL) {
+        return connection->is_peer_done || !rf_alarm_is_set(&connection->alarm);
+    }
+    return connection->protocol->finish == NULL
+               ? connection->is_peer_done
+               : connection->protocol->finish(&connection->peer, is_drained);
 }
 
 void rf_connections_flush(struct rf_worker *worker)
@@ -111,7 +117,7 @@ static struct rf_connection *first_of_timer(const struct rf_worker *worker, int 
 
 uint64_t rf_connections_deadline_ns(const struct rf_worker *worker)
 {
-    uint64_t deadline_ns = UINT64_MAX;
+    uint64_t deadline_ns = rf_alarms_deadline_ns(&worker->alarms);
     for (int i = 0; i < RF_TIMER_KINDS_COUNT; i++) {
         const struct rf_connection *next = first_of_timer(worker, i);
         if (next != NULL && next->deadline_ns < deadline_ns) {
@@ -119,6 +125,17 @@ uint64_t rf_connections_deadline_ns(const struct rf_worker *worker)
         }
     }
     return deadline_ns;
+}
+
+void rf_connections_wake(struct rf_worker *worker)
+{
+    for (int i = 0;
+         i < RF_WAKE_ROUND_MAX && rf_alarms_deadline_ns(&worker->alarms) <= worker->now_ns; i++) {
+        struct rf_connection *connection =
+            RF_CONTAINER(rf_alarms_take(&worker->alarms), struct rf_connection, alarm);
+        rf_connection_resume(worker, connection);
+        rf_connection_mark_dirty(worker, connection);
+    }
 }
 
 /* Returns false if the socket is not connected any more. */
@@ -179,6 +196,14 @@ static void end_cut_requests(struct rf_worker *worker)
     }
 }
 
+/* Whether a client that has sent nothing lately may stay. It may wait for an answer. And if this
+ * process was stopped for a while, more has come than one round takes. */
+static bool may_be_silent(const struct rf_connection *connection)
+{
+    return (connection->protocol != NULL && connection->protocol->has_no_idle_timeout) ||
+           rf_alarm_is_set(&connection->alarm) || unseen_size(connection) > 0;
+}
+
 void rf_connections_expire(struct rf_worker *worker)
 {
     struct rf_server_counters *counters = &worker->counters;
@@ -194,8 +219,7 @@ void rf_connections_expire(struct rf_worker *worker)
             if (i == RF_TIMER_STALL && is_waited_for(worker, connection)) {
                 continue;
             }
-            /* If this process was stopped for a while, more has come than one round takes. */
-            if ((i == RF_TIMER_IDLE || i == RF_TIMER_DETECT) && unseen_size(connection) > 0) {
+            if ((i == RF_TIMER_IDLE || i == RF_TIMER_DETECT) && may_be_silent(connection)) {
                 rf_connection_start_timer(worker, connection, (enum rf_timer_kind)i);
                 continue;
             }
@@ -216,6 +240,12 @@ void rf_connections_drain(struct rf_worker *worker)
             continue;
         }
         connection->drain_left = connection->is_peer_done ? 0 : unseen_size(connection);
+        if (connection->protocol == NULL) {
+            rf_alarm_set(&worker->alarms, &connection->alarm,
+                         connection->active_ns + RF_FIRST_BYTES_AT_STOP_MS * RF_MS);
+        } else if (connection->protocol->finish == NULL) {
+            rf_alarm_set(&worker->alarms, &connection->alarm, worker->now_ns);
+        }
         rf_connection_mark_dirty(worker, connection);
     }
 }

@@ -13,6 +13,7 @@
 #include "net/answer/buffer.h"
 #include "net/engine/engine.h"
 #include "net/protocol/protocol.h"
+#include "net/server/alarms.h"
 
 enum {
     /* After the server has closed its half, the peer has this long to close the other one. To close
@@ -30,6 +31,11 @@ enum {
     RF_CUT_LOOK_MS = 1000,
     /* Watchers that are told a page in one round: some 100 us if pages are small. */
     RF_TELL_ROUND_MAX = 16,
+    /* Protocols that are called for their deadline in one round. */
+    RF_WAKE_ROUND_MAX = 64,
+    /* A server that stops waits this long for the first bytes of a client that has just connected.
+     */
+    RF_FIRST_BYTES_AT_STOP_MS = 250,
     /* Time between two log lines of a worker about nodes that join at the wrong port. */
     RF_GOSSIP_LOG_PAUSE_MS = 600 * 1000,
 };
@@ -62,10 +68,11 @@ struct rf_connection {
     bool is_dirty;                  /* in the list of those to flush */
     uint8_t stall_looks;            /* at a peer that takes no bytes: RF_STALL_LOOKS */
     bool is_watch_late;      /* a watch was due when the last send was over, and is not told yet */
-    uint32_t need;           /* bytes of `input` without which there is nothing to do */
+    uint32_t need;           /* bytes of `input` without which there is nothing to do; 0: any */
     uint32_t received;       /* bytes so far, modulo 2^32 */
     uint32_t taken;          /* bytes that the peer had taken at the last look, modulo 2^32 */
     uint32_t drain_left;     /* while stopping: bytes that had been received and must be answered */
+    struct rf_alarm alarm;   /* the protocol's deadline */
     uint64_t active_ns;      /* last time that bytes came */
     uint64_t cut_ns;         /* since when `input` is the beginning of a request; 0: it is not */
     uint64_t deadline_ns;    /* of the timer */
@@ -99,6 +106,10 @@ void rf_connection_sent(struct rf_worker *worker, struct rf_connection *connecti
 /* Sends what the events of a round have put into outputs: one send for each connection. */
 void rf_connections_flush(struct rf_worker *worker);
 
+/* Calls the protocols whose deadline has come. Call it once in a round, before outputs are flushed.
+ */
+void rf_connections_wake(struct rf_worker *worker);
+
 /* Closes connections whose deadline is over and, if buffers are short, those whose clients do not
  * send the rest of a request. */
 void rf_connections_expire(struct rf_worker *worker);
@@ -122,8 +133,8 @@ void rf_connections_shut(struct rf_worker *worker);
 void rf_connection_take_input(struct rf_worker *worker, struct rf_connection *connection,
                               const uint8_t *data, size_t size);
 
-/* There is room for answers again: first for the request that found none. */
-void rf_connection_unblock(struct rf_worker *worker, struct rf_connection *connection);
+/* Lets the protocol go on without new bytes: there is room again, or its deadline has come. */
+void rf_connection_resume(struct rf_worker *worker, struct rf_connection *connection);
 
 /* ---- output.c: from the protocol to the engine ---- */
 

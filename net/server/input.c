@@ -40,6 +40,10 @@ static void feed_held(struct rf_worker *worker, struct rf_connection *connection
                       const struct rf_answer_context *context)
 {
     struct rf_buffer *input = connection->input;
+    if (input == NULL) {
+        (void)feed(worker, connection, context, (const uint8_t *)"", 0);
+        return;
+    }
     size_t consumed =
         feed(worker, connection, context, input->data + input->begin, rf_buffer_used(input));
     if (connection->input == NULL) { /* ended, and the input with it */
@@ -82,8 +86,8 @@ static void take(struct rf_worker *worker, struct rf_connection *connection,
 {
     while (size > 0 && connection->input != NULL && connection->phase == RF_CONNECTION_SERVING) {
         size_t held = rf_buffer_used(connection->input);
-        RF_ASSERT(connection->need > held);
-        size_t missing = connection->need - held;
+        RF_ASSERT(connection->need == 0 || connection->need > held);
+        size_t missing = connection->need == 0 ? size : connection->need - held;
         size_t part = missing < size ? missing : size;
         hold(worker, connection, data, part);
         data += part;
@@ -129,7 +133,7 @@ static void note_cut(const struct rf_worker *worker, struct rf_connection *conne
     }
 }
 
-/* Answers inside one epoch section: new bytes, or (data NULL) what was held while blocked. */
+/* Answers inside one epoch section: new bytes, or (data NULL) what was held. */
 static void answer(struct rf_worker *worker, struct rf_connection *connection, const uint8_t *data,
                    size_t size)
 {
@@ -208,9 +212,9 @@ void rf_connection_take_input(struct rf_worker *worker, struct rf_connection *co
     } /* else it is too late for requests: dropped */
 }
 
-void rf_connection_unblock(struct rf_worker *worker, struct rf_connection *connection)
+void rf_connection_resume(struct rf_worker *worker, struct rf_connection *connection)
 {
-    if (connection->phase == RF_CONNECTION_SERVING && connection->input != NULL) {
+    if (connection->phase == RF_CONNECTION_SERVING) {
         answer(worker, connection, NULL, 0);
     }
     if (connection->phase == RF_CONNECTION_SERVING && connection->is_paused) {

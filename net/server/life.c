@@ -22,6 +22,7 @@ void rf_connection_check(const struct rf_connection *connection)
               phase == RF_CONNECTION_DRAINING);
     if (phase >= RF_CONNECTION_DRAINING) { /* no requests any more */
         RF_ASSERT(connection->input == NULL && connection->peer.watcher.count == 0);
+        RF_ASSERT(!rf_alarm_is_set(&connection->alarm));
     }
 }
 
@@ -65,7 +66,9 @@ void rf_connection_undo_dirty(struct rf_worker *worker, struct rf_connection *co
 
 void rf_connection_open(struct rf_worker *worker, int fd)
 {
-    struct rf_connection *connection = calloc(1, sizeof(*connection));
+    const bool has_alarm =
+        rf_alarms_reserve(&worker->alarms, rf_counter_get(&worker->counters.connections_open));
+    struct rf_connection *connection = has_alarm ? calloc(1, sizeof(*connection)) : NULL;
     if (connection == NULL) {
         rf_counter_add(&worker->counters.connections_refused, 1);
         (void)close(fd);
@@ -80,6 +83,18 @@ void rf_connection_open(struct rf_worker *worker, int fd)
     rf_connection_start_timer(worker, connection, RF_TIMER_DETECT);
 }
 
+/* Frees all that only requests need. */
+static void end_requests(struct rf_worker *worker, struct rf_connection *connection)
+{
+    if (connection->protocol != NULL && connection->protocol->end != NULL) {
+        connection->protocol->end(&connection->peer);
+    }
+    rf_alarm_set(&worker->alarms, &connection->alarm, 0);
+    rf_watches_end(&worker->watches, &connection->peer.watcher);
+    rf_buffer_put(&worker->pool, connection->input);
+    connection->input = NULL;
+}
+
 void rf_connection_abandon(struct rf_worker *worker, struct rf_connection *connection,
                            struct rf_counter *counter)
 {
@@ -89,13 +104,13 @@ void rf_connection_abandon(struct rf_worker *worker, struct rf_connection *conne
     if (counter != NULL) {
         rf_counter_add(counter, 1);
     }
+    if (connection->phase < RF_CONNECTION_DRAINING) {
+        end_requests(worker, connection);
+    }
     connection->phase = RF_CONNECTION_CLOSED;
     timer_stop(worker, connection);
     rf_connection_undo_dirty(worker, connection);
-    rf_watches_end(&worker->watches, &connection->peer.watcher);
-    rf_buffer_put(&worker->pool, connection->input);
     rf_buffer_put(&worker->pool, connection->filling);
-    connection->input = NULL;
     connection->filling = NULL;
     rf_engine_close(worker->engine, &connection->socket);
 }
@@ -113,9 +128,7 @@ void rf_connection_begin_draining(struct rf_worker *worker, struct rf_connection
 {
     if (connection->phase < RF_CONNECTION_DRAINING) {
         connection->phase = RF_CONNECTION_DRAINING;
-        rf_watches_end(&worker->watches, &connection->peer.watcher);
-        rf_buffer_put(&worker->pool, connection->input);
-        connection->input = NULL;
+        end_requests(worker, connection);
         rf_connection_mark_dirty(worker, connection);
     }
 }

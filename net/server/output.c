@@ -98,8 +98,10 @@ void rf_connection_take_output(struct rf_worker *worker, struct rf_connection *c
                                enum rf_protocol_status status,
                                const struct rf_protocol_result *result)
 {
+    RF_ASSERT(result->written <= rf_buffer_room(connection->filling));
     connection->filling->end += (uint32_t)result->written;
     worker->batch_answered += result->answered;
+    rf_alarm_set(&worker->alarms, &connection->alarm, result->deadline_ns);
     if (status == RF_PROTOCOL_CLOSE) {
         rf_connection_begin_draining(worker, connection);
     }

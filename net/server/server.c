@@ -354,6 +354,11 @@ void rf_server_set_gossip(struct rf_server *server, const char *address)
     atomic_store_explicit(&server->info.gossip, address, memory_order_release);
 }
 
+void rf_server_set_leaving(struct rf_server *server)
+{
+    atomic_store_explicit(&server->info.is_leaving, true, memory_order_relaxed);
+}
+
 const char *rf_server_engine_name(const struct rf_server *server)
 {
     return rf_engine_kind_name(server->engine_kind);

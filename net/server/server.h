@@ -111,6 +111,10 @@ uint16_t rf_server_port(const struct rf_server *server);
  */
 void rf_server_set_gossip(struct rf_server *server, const char *address);
 
+/* From now on the server reports that it is not ready, so that load balancers turn away. It still
+ * answers. */
+void rf_server_set_leaving(struct rf_server *server);
+
 /* "uring" or "epoll"; and why that one, for logs and `info`. Lifetime: the server's. */
 const char *rf_server_engine_name(const struct rf_server *server);
 const char *rf_server_engine_reason(const struct rf_server *server);

@@ -174,6 +174,7 @@ static int run_round(struct rf_worker *worker, uint64_t deadline_ns)
         }
     }
     rf_connections_tell(worker);
+    rf_connections_wake(worker);
     rf_connections_flush(worker);
     rf_connections_expire(worker);
     count_round(worker);
@@ -208,6 +209,7 @@ static int stop_accepting(struct rf_worker *worker)
         code = run_round(worker, 0);
     }
     worker->is_stopping = true;
+    worker->goodbye_ns = worker->now_ns + RF_GOODBYE_MS * RF_MS;
     worker->accept_at_ns = UINT64_MAX;
     (void)shutdown(worker->config.listener_fd, SHUT_RDWR);
     return code;
@@ -307,6 +309,7 @@ static void *run(void *context)
     }
     rf_reader_fini(&worker->reader);
     rf_buffer_pool_fini(&worker->pool);
+    rf_alarms_fini(&worker->alarms);
     rf_watches_fini(&worker->watches);
     worker->is_ended = true;
     return NULL;

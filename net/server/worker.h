@@ -11,6 +11,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "core/base/clock.h"
 #include "core/base/log.h"
 #include "core/metrics/histogram.h"
 #include "core/sync/publish.h"
@@ -62,6 +63,7 @@ struct rf_worker {
     struct rf_list all;   /* connections */
     struct rf_list dirty; /* those with something to flush */
     struct rf_timer_list timers[RF_TIMER_KINDS_COUNT];
+    struct rf_alarms alarms;
     uint64_t now_ns;      /* when the last wait ended */
     uint64_t answered_ns; /* when the last requests were answered */
     struct rf_spin spin;
@@ -72,6 +74,7 @@ struct rf_worker {
     uint64_t log_at_ns;        /* no accept trouble is logged before */
     uint64_t gossip_log_at_ns; /* that a node joins at the wrong port is not logged before */
     uint64_t cut_look_ns;      /* no look at cut requests before */
+    uint64_t goodbye_ns;       /* while stopping: clients may ask until then */
     bool is_stopping;
     bool has_accepted; /* since the start of this round */
 
@@ -95,7 +98,11 @@ static inline struct rf_answer_context rf_worker_enter(struct rf_worker *worker)
         .info = worker->config.info,
         .counters = &worker->counters,
         .watches = &worker->watches,
+        .pool = &worker->pool,
         .now_ns = worker->now_ns,
+        .patience_ns = worker->config.stall_timeout_ms * RF_MS,
+        .is_stopping = worker->is_stopping,
+        .goodbye_ns = worker->goodbye_ns,
     };
 }
 

@@ -353,6 +353,7 @@ static void leave(struct registry *registry)
 {
     const uint32_t timeout_ms = rf_gossip_settings_leave_ms(&registry->config.gossip.settings,
                                                             registry->config.gossip.profile);
+    rf_server_set_leaving(registry->server);
     if (rf_gossip_leave(registry->gossip, timeout_ms) == -ETIMEDOUT) {
         rf_log(
             &registry->log, RF_LOG_WARN,

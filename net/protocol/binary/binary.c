@@ -80,13 +80,8 @@ static enum answer reply_error(struct run *run, const struct rf_wire_header *hea
 /* A registry that does not hear the cluster cannot say that something does not exist. */
 static enum answer reply_unavailable(struct run *run, const struct rf_wire_header *header)
 {
-    static const char *const texts[] = {
-        [RF_CONTACT_UNJOINED] = "not known here: this registry has joined none of the others yet",
-        [RF_CONTACT_CUT_OFF] = "not known here: this registry is cut off from the others",
-        [RF_CONTACT_LOST] = "this registry has been cut off from the others for too long",
-    };
     enum answer answer =
-        reply_error(run, header, RF_WIRE_UNAVAILABLE, texts[run->context->catalog->contact]);
+        reply_error(run, header, RF_WIRE_UNAVAILABLE, rf_unavailable_text(run->context->catalog));
     if (answer == ANSWERED) {
         rf_counter_add(&run->context->counters->replies_unavailable, 1);
     }

@@ -91,14 +91,6 @@ static size_t write_page(struct binary_watch *binary, const struct rf_group *gro
     return size;
 }
 
-/* Whether the registry knows all of a group. One that has not joined yet cannot say that there is
- * no such group. */
-static bool is_sound(const struct rf_catalog *catalog, const struct rf_group *group)
-{
-    return catalog->contact == RF_CONTACT_GOOD ||
-           (catalog->contact == RF_CONTACT_UNJOINED && group != NULL);
-}
-
 enum rf_protocol_status rf_binary_tell(struct rf_peer *peer,
                                        const struct rf_answer_context *context, uint8_t *out,
                                        size_t out_size, struct rf_protocol_result *ret_result)
@@ -114,7 +106,7 @@ enum rf_protocol_status rf_binary_tell(struct rf_peer *peer,
             ret_result->need = RF_WIRE_PAGE_SIZE_MAX;
             return RF_PROTOCOL_ROOM;
         }
-        if (!is_sound(context->catalog, group)) {
+        if (!rf_is_sound(context->catalog, group)) {
             rf_wire_set_status(out, RF_WIRE_STALE);
         }
         rf_counter_add(&context->counters->watch_pages, 1);

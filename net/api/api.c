@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: MIT */
+#include "net/api/api.h"
+
+#include "core/base/assert.h"
+#include "net/api/grpc/grpc.h"
+#include "net/api/routes.h"
+
+void rf_api_answer(struct rf_rpc *call, const struct rf_answer_context *context)
+{
+    RF_ASSERT(rf_rpc_is_due(call, context));
+    struct rf_rpc_request *request = &call->request;
+    struct rf_rpc_reply *reply = &call->reply;
+    const unsigned status_before = reply->status;
+    call->wake_ns = 0;
+    if (request->target.has_failed) {
+        rf_rpc_lack_memory(call);
+    } else if (request->content == RF_CONTENT_GRPC || request->content == RF_CONTENT_PROTO) {
+        rf_grpc_answer(call, context);
+    } else {
+        rf_routes_answer(call, context);
+    }
+    call->is_woken = false;
+    if (reply->body.has_failed) {
+        rf_writer_clear(&reply->body);
+        reply->status = status_before;
+        reply->is_whole = false;
+        rf_rpc_lack_memory(call);
+    }
+    if (reply->status == 503) { /* the client has learned nothing of this version */
+        reply->version = (struct rf_version){0};
+    }
+    reply->is_whole |= request->is_whole && call->wake_ns == 0;
+    if (reply->is_whole) {
+        RF_ASSERT(reply->status != 0);
+        rf_writer_clear(&request->target);
+        rf_writer_clear(&request->body);
+    }
+}

@@ -1,0 +1,17 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * api.h - answers a call of HTTP or gRPC: the routes of net/api/HTTP.md.
+ */
+#ifndef RF_NET_API_API_H
+#define RF_NET_API_API_H
+
+#include "net/api/wait.h"
+
+/*
+ * Answers a call that is due (rf_rpc_is_due). Afterwards its reply is whole, or the call waits. A
+ * call that waits may have a status and a part of its body: it is a stream then.
+ * Cost: no lock and no system call. A list takes O(members).
+ */
+void rf_api_answer(struct rf_rpc *call, const struct rf_answer_context *context);
+
+#endif

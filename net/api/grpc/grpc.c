@@ -1,0 +1,127 @@
+/* SPDX-License-Identifier: MIT */
+#include "net/api/grpc/grpc.h"
+
+#include <health.pb-c.h>
+#include <r.pb-c.h>
+#include <reflection.pb-c.h>
+#include <regfast.pb-c.h>
+
+#include "core/base/clock.h"
+#include "net/api/grpc/registry.h"
+#include "net/api/grpc/standard.h"
+#include "net/api/scan.h"
+#include "net/api/wait.h"
+
+enum kind { UNARY, SERVER_STREAM, BIDIRECTIONAL };
+
+static const struct method {
+    const char *service;
+    const char *name;
+    enum kind kind;
+    rf_grpc_method *answer;
+    const ProtobufCMessageDescriptor *request;
+} methods[] = {
+    {"R", "Match", UNARY, rf_grpc_original_match, &match_request__descriptor},
+    {"R", "Members", UNARY, rf_grpc_original_members, &members_request__descriptor},
+    {"regfast.v1.Registry", "Match", UNARY, rf_grpc_match, &regfast__v1__match_request__descriptor},
+    {"regfast.v1.Registry", "MatchMany", UNARY, rf_grpc_match_many,
+     &regfast__v1__match_many_request__descriptor},
+    {"regfast.v1.Registry", "Owners", UNARY, rf_grpc_owners,
+     &regfast__v1__owners_request__descriptor},
+    {"regfast.v1.Registry", "Members", UNARY, rf_grpc_members,
+     &regfast__v1__members_request__descriptor},
+    {"regfast.v1.Registry", "Watch", SERVER_STREAM, rf_grpc_watch,
+     &regfast__v1__watch_request__descriptor},
+    {"grpc.health.v1.Health", "Check", UNARY, rf_grpc_health_check,
+     &grpc__health__v1__health_check_request__descriptor},
+    {"grpc.health.v1.Health", "Watch", SERVER_STREAM, rf_grpc_health_watch,
+     &grpc__health__v1__health_check_request__descriptor},
+    {"grpc.reflection.v1.ServerReflection", "ServerReflectionInfo", BIDIRECTIONAL, rf_grpc_reflect,
+     &reflection__request__descriptor},
+    {"grpc.reflection.v1alpha.ServerReflection", "ServerReflectionInfo", BIDIRECTIONAL,
+     rf_grpc_reflect, &reflection__request__descriptor},
+};
+
+/* NULL: the call has failed, in grpc-go's words. */
+static const struct method *find_method(struct rf_rpc *call)
+{
+    struct rf_wire_bytes name = rf_rpc_target(call);
+    (void)rf_scan_skip(&name, "/");
+    const struct rf_wire_bytes service = rf_scan_until(&name, '/');
+    const char *known = NULL;
+    for (size_t i = 0; i < sizeof(methods) / sizeof(methods[0]); i++) {
+        if (rf_scan_is(service, methods[i].service)) {
+            known = methods[i].service;
+            if (rf_scan_is(name, methods[i].name)) {
+                return &methods[i];
+            }
+        }
+    }
+    if (known == NULL) {
+        rf_rpc_fail(call, 501, "unknown service %.*s", (int)service.size,
+                    (const char *)service.data);
+    } else {
+        rf_rpc_fail(call, 501, "unknown method %.*s for service %s", (int)name.size,
+                    (const char *)name.data, known);
+    }
+    return NULL;
+}
+
+static void run(struct rf_rpc *call, const struct rf_answer_context *context,
+                const struct method *method, struct rf_wire_bytes bytes)
+{
+    struct rf_writer memory = {.pool = context->pool};
+    const void *message = rf_protobuf_decode(call, method->request, bytes, &memory);
+    if (message != NULL) {
+        method->answer(call, context, message);
+    }
+    rf_writer_clear(&memory);
+}
+
+static void answer_only_message(struct rf_rpc *call, const struct rf_answer_context *context,
+                                const struct method *method)
+{
+    struct rf_wire_bytes bytes;
+    if (!rf_protobuf_find(call, &bytes)) {
+        return;
+    }
+    if (rf_writer_size(&call->request.body) > RF_GRPC_PREFIX_SIZE + bytes.size) {
+        rf_rpc_fail(call, 501, "%s takes one message, and more have come", method->name);
+    } else if (call->request.is_whole) {
+        run(call, context, method, bytes);
+    }
+}
+
+/* One message in each round of the worker, however many have come. */
+static void answer_next_message(struct rf_rpc *call, const struct rf_answer_context *context,
+                                const struct method *method)
+{
+    struct rf_writer *body = &call->request.body;
+    struct rf_wire_bytes bytes;
+    (void)rf_rpc_reply(call, 200, "application/grpc");
+    if (rf_writer_size(body) > 0 && rf_protobuf_find(call, &bytes)) {
+        run(call, context, method, bytes);
+        rf_writer_consume(body, RF_GRPC_PREFIX_SIZE + bytes.size);
+        rf_rpc_sleep(call, context, context->now_ns + 1);
+    } else if (!call->request.is_whole) {
+        rf_rpc_sleep(call, context, context->now_ns + RF_STREAM_LOOK_MS * RF_MS);
+    }
+}
+
+void rf_grpc_answer(struct rf_rpc *call, const struct rf_answer_context *context)
+{
+    const struct method *method = find_method(call);
+    if (method == NULL) {
+        return;
+    }
+    if (call->request.method != RF_METHOD_POST) {
+        call->reply.field = (struct rf_rpc_field){"Allow", "POST"};
+        rf_rpc_fail(call, 405, "%s takes only POST", method->name);
+    } else if (method->kind != UNARY && !rf_rpc_is_grpc(call)) {
+        rf_rpc_fail(call, 415, "%s is a stream; call it by gRPC", method->name);
+    } else if (method->kind == BIDIRECTIONAL) {
+        answer_next_message(call, context, method);
+    } else {
+        answer_only_message(call, context, method);
+    }
+}

@@ -1,0 +1,14 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * grpc.h - the table of gRPC methods. Connect clients may call the unary ones with
+ * application/proto.
+ */
+#ifndef RF_NET_API_GRPC_GRPC_H
+#define RF_NET_API_GRPC_GRPC_H
+
+#include "net/api/rpc.h"
+
+/* Answers as far as the request has come. */
+void rf_grpc_answer(struct rf_rpc *call, const struct rf_answer_context *context);
+
+#endif

@@ -1,0 +1,127 @@
+/* SPDX-License-Identifier: MIT */
+#include "net/api/grpc/protobuf.h"
+
+#include "core/base/assert.h"
+#include "core/base/text.h"
+#include "core/value/bytes.h"
+
+/* protobuf-c takes up to some 100 bytes for a field, which may have 2. The limit is enough for
+ * thousands of fields; millions would stall the worker. */
+enum { DECODED_SIZE_MIN = 512, DECODED_PER_BYTE = 64, DECODED_FIELDS_SIZE_MAX = 512 * 1024 };
+
+/* grpc-go's code and first words for a message that cannot be read. */
+static void refuse(struct rf_rpc *call, const char *reason)
+{
+    rf_rpc_fail(call, 400, "grpc: error unmarshalling request: %s", reason);
+    call->reply.grpc_code = RF_GRPC_INTERNAL;
+}
+
+bool rf_protobuf_find(struct rf_rpc *call, struct rf_wire_bytes *ret_bytes)
+{
+    const uint8_t *body = rf_writer_data(&call->request.body);
+    const size_t body_size = rf_writer_size(&call->request.body);
+    if (!rf_rpc_is_grpc(call)) {
+        *ret_bytes = (struct rf_wire_bytes){body, body_size};
+        return true;
+    }
+    const size_t size = body_size < RF_GRPC_PREFIX_SIZE ? 0 : rf_load_be32(body + 1);
+    if (body_size > 0 && body[0] != 0) {
+        call->reply.field = (struct rf_rpc_field){"grpc-accept-encoding", "identity"};
+        rf_rpc_fail(call, 501, "the message is compressed; turn compression off in the client");
+    } else if (size > RF_GRPC_MESSAGE_SIZE_MAX) {
+        rf_rpc_fail(call, 413, "grpc: received message larger than max (%zu vs. %d)", size,
+                    RF_GRPC_MESSAGE_SIZE_MAX);
+    } else if (body_size >= RF_GRPC_PREFIX_SIZE + size) {
+        *ret_bytes = (struct rf_wire_bytes){body + RF_GRPC_PREFIX_SIZE, size};
+        return true;
+    } else if (call->request.is_whole) {
+        refuse(call, "the message is missing or cut");
+    }
+    return false;
+}
+
+struct arena {
+    uint8_t *next;
+    size_t left;
+    bool is_full;
+};
+
+static void *arena_take(void *context, size_t size)
+{
+    struct arena *arena = context;
+    const size_t gap = -(uintptr_t)arena->next % sizeof(uint64_t);
+    if (gap + size > arena->left) {
+        arena->is_full = true;
+        return NULL;
+    }
+    arena->next += gap + size;
+    arena->left -= gap + size;
+    return arena->next - size;
+}
+
+static void arena_keep(void *context, void *block)
+{
+    (void)context; /* all is freed at once */
+    (void)block;
+}
+
+const void *rf_protobuf_decode(struct rf_rpc *call, const ProtobufCMessageDescriptor *type,
+                               struct rf_wire_bytes bytes, struct rf_writer *memory)
+{
+    const size_t fields_size = DECODED_SIZE_MIN + bytes.size * DECODED_PER_BYTE;
+    struct arena arena = {.left = bytes.size + (fields_size < DECODED_FIELDS_SIZE_MAX
+                                                    ? fields_size
+                                                    : DECODED_FIELDS_SIZE_MAX)};
+    arena.next = rf_writer_extend(memory, arena.left);
+    if (arena.next == NULL) {
+        rf_rpc_lack_memory(call);
+        return NULL;
+    }
+    ProtobufCAllocator allocator = {arena_take, arena_keep, &arena};
+    const void *message = protobuf_c_message_unpack(type, &allocator, bytes.size, bytes.data);
+    if (message == NULL && arena.is_full) {
+        rf_rpc_fail(call, 413, "the message has too many fields; allowed are %d keys",
+                    RF_WIRE_KEYS_MAX);
+    } else if (message == NULL) {
+        refuse(call, "the bytes are no protobuf message of this method");
+    }
+    return message;
+}
+
+void rf_protobuf_add(struct rf_rpc *call, const ProtobufCMessage *part)
+{
+    const bool is_grpc = rf_rpc_is_grpc(call);
+    struct rf_writer *out =
+        rf_rpc_reply(call, 200, is_grpc ? "application/grpc" : "application/proto");
+    if (is_grpc && rf_writer_size(out) == 0) {
+        rf_write_bytes(out, (uint8_t[RF_GRPC_PREFIX_SIZE]){0}, RF_GRPC_PREFIX_SIZE);
+    }
+    const size_t size = protobuf_c_message_get_packed_size(part);
+    uint8_t *room = size == 0 ? NULL : rf_writer_extend(out, size);
+    if (room == NULL) {
+        return;
+    }
+    uint8_t *prefix = room + protobuf_c_message_pack(part, room) - rf_writer_size(out);
+    if (is_grpc) {
+        rf_store_be32(prefix + 1, (uint32_t)(rf_writer_size(out) - RF_GRPC_PREFIX_SIZE));
+    }
+}
+
+ProtobufCBinaryData rf_protobuf_name(const char *name, struct rf_protobuf_name *room)
+{
+    static const uint8_t replacement[] = {0xef, 0xbf, 0xbd};
+    RF_ASSERT(strlen(name) <= RF_NAME_SIZE_MAX);
+    uint8_t *out = room->bytes;
+    while (*name != '\0') {
+        uint32_t character;
+        size_t size = (unsigned char)*name < 0x80 ? 1 : rf_text_character(name, &character);
+        if (size == 0) {
+            out = mempcpy(out, replacement, sizeof(replacement));
+            name++;
+        }
+        for (; size > 0; size--) {
+            *out++ = (uint8_t)*name++;
+        }
+    }
+    return (ProtobufCBinaryData){(size_t)(out - room->bytes), room->bytes};
+}

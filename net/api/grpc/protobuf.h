@@ -1,0 +1,54 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * protobuf.h - protobuf messages in the bodies of a call.
+ *
+ * gRPC puts a prefix before each message. The body of a Connect call is one message without a
+ * prefix.
+ */
+#ifndef RF_NET_API_GRPC_PROTOBUF_H
+#define RF_NET_API_GRPC_PROTOBUF_H
+
+#include <protobuf-c/protobuf-c.h>
+
+#include "net/api/rpc.h"
+
+/* Answers one message of a request, which has the type that the method takes. */
+typedef void rf_grpc_method(struct rf_rpc *call, const struct rf_answer_context *context,
+                            const void *message);
+
+/* Finds the first message of the request. False: it has not come whole yet, or the call has failed.
+ */
+bool rf_protobuf_find(struct rf_rpc *call, struct rf_wire_bytes *ret_bytes);
+
+/* Decodes a message into `memory`, which the caller clears afterwards. NULL: the call has failed.
+ */
+const void *rf_protobuf_decode(struct rf_rpc *call, const ProtobufCMessageDescriptor *type,
+                               struct rf_wire_bytes bytes, struct rf_writer *memory);
+
+/*
+ * Adds to the one message that a method replies in one run. Parts of one type merge, and their
+ * lists are joined. So a long list is written item by item, and needs no array.
+ */
+void rf_protobuf_add(struct rf_rpc *call, const ProtobufCMessage *part);
+
+/* A field of a request. */
+static inline struct rf_wire_bytes rf_protobuf_bytes(ProtobufCBinaryData field)
+{
+    return (struct rf_wire_bytes){field.len == 0 ? (const uint8_t *)"" : field.data, field.len};
+}
+
+/* A text of our own as a field, which borrows it. */
+static inline ProtobufCBinaryData rf_protobuf_text(const char *text)
+{
+    return (ProtobufCBinaryData){strlen(text), (uint8_t *)text};
+}
+
+struct rf_protobuf_name {
+    uint8_t bytes[3 * RF_NAME_SIZE_MAX];
+};
+
+/* An id, group or address as a field, in `room`. A byte that is no UTF-8 becomes U+FFFD: clients
+ * would refuse the whole message. */
+ProtobufCBinaryData rf_protobuf_name(const char *name, struct rf_protobuf_name *room);
+
+#endif

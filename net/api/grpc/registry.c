@@ -1,0 +1,221 @@
+/* SPDX-License-Identifier: MIT */
+#include "net/api/grpc/registry.h"
+
+#include <inttypes.h>
+#include <r.pb-c.h>
+#include <regfast.pb-c.h>
+#include <stdio.h>
+
+#include "net/api/find.h"
+#include "net/api/wait.h"
+
+enum { DIGEST_TEXT_SIZE = 17 };
+
+/* Memory for the fields of one member. */
+struct names {
+    struct rf_protobuf_name id, group, addr;
+};
+
+/* ---- r.proto ---- */
+
+static MatchResponse service_of(const struct rf_member *member, struct names *names)
+{
+    MatchResponse service = MATCH_RESPONSE__INIT;
+    service.id = rf_protobuf_name(member->id, &names->id);
+    service.group = rf_protobuf_name(member->group, &names->group);
+    service.addr = rf_protobuf_name(member->addr, &names->addr);
+    return service;
+}
+
+void rf_grpc_original_match(struct rf_rpc *call, const struct rf_answer_context *context,
+                            const void *message)
+{
+    const MatchRequest *request = message;
+    rf_counter_add(&context->counters->requests_match, 1);
+    const struct rf_group *group =
+        rf_find_as_original(call, context, rf_protobuf_bytes(request->group), RF_WANT_OWNER);
+    if (group != NULL) {
+        struct names names;
+        const MatchResponse response =
+            service_of(rf_find_owner(context, group, rf_protobuf_bytes(request->key)), &names);
+        rf_protobuf_add(call, &response.base);
+    }
+}
+
+void rf_grpc_original_members(struct rf_rpc *call, const struct rf_answer_context *context,
+                              const void *message)
+{
+    const MembersRequest *request = message;
+    rf_counter_add(&context->counters->requests_members, 1);
+    const struct rf_group *group =
+        rf_find_as_original(call, context, rf_protobuf_bytes(request->group), RF_WANT_LIST);
+    if (group == NULL) {
+        return;
+    }
+    MembersResponse part = MEMBERS_RESPONSE__INIT;
+    rf_protobuf_add(call, &part.base); /* the list may stay empty */
+    for (size_t i = 0; i < group->members_count; i++) {
+        if (rf_member_is_in_ring(group->members[i].state)) {
+            struct names names;
+            MatchResponse service = service_of(&group->members[i], &names);
+            part.n_services = 1;
+            part.services = (MatchResponse *[]){&service};
+            rf_protobuf_add(call, &part.base);
+        }
+    }
+}
+
+/* ---- regfast.proto ---- */
+
+void rf_grpc_match(struct rf_rpc *call, const struct rf_answer_context *context,
+                   const void *message)
+{
+    const Regfast__V1__MatchRequest *request = message;
+    rf_counter_add(&context->counters->requests_match, 1);
+    const struct rf_group *group =
+        rf_find_or_fail(call, context, rf_protobuf_bytes(request->group), RF_WANT_OWNER);
+    if (group != NULL) {
+        const struct rf_member *owner =
+            rf_find_owner(context, group, rf_protobuf_bytes(request->key));
+        struct names names;
+        Regfast__V1__MatchResponse response = REGFAST__V1__MATCH_RESPONSE__INIT;
+        response.id = rf_protobuf_name(owner->id, &names.id);
+        response.addr = rf_protobuf_name(owner->addr, &names.addr);
+        rf_protobuf_add(call, &response.base);
+    }
+}
+
+static void reply_owners(struct rf_rpc *call, const struct rf_group *group, const uint16_t *slots,
+                         size_t count)
+{
+    Regfast__V1__OwnersResponse part = REGFAST__V1__OWNERS_RESPONSE__INIT;
+    rf_protobuf_add(call, &part.base); /* the list may stay empty */
+    for (size_t i = 0; i < count; i++) {
+        struct names names;
+        Regfast__V1__Owner owner = REGFAST__V1__OWNER__INIT;
+        owner.id = rf_protobuf_name(group->by_slot[slots[i]]->id, &names.id);
+        owner.addr = rf_protobuf_name(group->by_slot[slots[i]]->addr, &names.addr);
+        part.n_owners = 1;
+        part.owners = (Regfast__V1__Owner *[]){&owner};
+        rf_protobuf_add(call, &part.base);
+    }
+}
+
+void rf_grpc_match_many(struct rf_rpc *call, const struct rf_answer_context *context,
+                        const void *message)
+{
+    const Regfast__V1__MatchManyRequest *request = message;
+    rf_counter_add(&context->counters->requests_match_many, 1);
+    if (!rf_find_admit_keys(call, request->n_keys)) {
+        return;
+    }
+    const struct rf_group *group =
+        rf_find_or_fail(call, context, rf_protobuf_bytes(request->group), RF_WANT_OWNER);
+    if (group != NULL) {
+        uint16_t slots[RF_WIRE_KEYS_MAX];
+        for (size_t i = 0; i < request->n_keys; i++) {
+            slots[i] = rf_ring_owner(group->ring,
+                                     rf_find_hash(context, rf_protobuf_bytes(request->keys[i])));
+        }
+        reply_owners(call, group, slots, request->n_keys);
+    }
+}
+
+void rf_grpc_owners(struct rf_rpc *call, const struct rf_answer_context *context,
+                    const void *message)
+{
+    const Regfast__V1__OwnersRequest *request = message;
+    rf_counter_add(&context->counters->requests_owners, 1);
+    if (request->n > RF_WIRE_OWNERS_MAX) {
+        rf_rpc_fail(call, 400, "n %u: allowed 1..%d", request->n, RF_WIRE_OWNERS_MAX);
+        return;
+    }
+    const struct rf_group *group =
+        rf_find_or_fail(call, context, rf_protobuf_bytes(request->group), RF_WANT_OWNER);
+    if (group != NULL) {
+        uint16_t slots[RF_WIRE_OWNERS_MAX];
+        const uint64_t hash = rf_find_hash(context, rf_protobuf_bytes(request->key));
+        const size_t wanted = request->n == 0 ? RF_OWNERS_DEFAULT : request->n;
+        reply_owners(call, group, slots, rf_ring_owners(group->ring, hash, wanted, slots));
+    }
+}
+
+/* MembersResponse and WatchResponse begin with the same three fields, so these two write both. */
+static void add_version(struct rf_rpc *call, const struct rf_answer_context *context,
+                        const struct rf_group *group)
+{
+    char version[RF_VERSION_TEXT_SIZE];
+    char digest[DIGEST_TEXT_SIZE];
+    (void)snprintf(digest, sizeof(digest), "%016" PRIx64, group->digest);
+    Regfast__V1__MembersResponse part = REGFAST__V1__MEMBERS_RESPONSE__INIT;
+    part.version = rf_protobuf_text(
+        rf_version_format((struct rf_version){context->info->instance, group->version}, version));
+    part.digest = rf_protobuf_text(digest);
+    rf_protobuf_add(call, &part.base);
+}
+
+static void add_member(struct rf_rpc *call, const struct rf_member *member, float share)
+{
+    struct names names;
+    Regfast__V1__Member item = REGFAST__V1__MEMBER__INIT;
+    item.id = rf_protobuf_name(member->id, &names.id);
+    item.addr = rf_protobuf_name(member->addr, &names.addr);
+    item.state = rf_protobuf_text(rf_member_state_name(member->state));
+    item.weight = member->replicas;
+    item.share = (double)share;
+    Regfast__V1__MembersResponse part = REGFAST__V1__MEMBERS_RESPONSE__INIT;
+    part.n_members = 1;
+    part.members = (Regfast__V1__Member *[]){&item};
+    rf_protobuf_add(call, &part.base);
+}
+
+void rf_grpc_members(struct rf_rpc *call, const struct rf_answer_context *context,
+                     const void *message)
+{
+    const Regfast__V1__MembersRequest *request = message;
+    rf_counter_add(&context->counters->requests_members, 1);
+    const struct rf_group *group =
+        rf_find_or_fail(call, context, rf_protobuf_bytes(request->group), RF_WANT_LIST);
+    if (group != NULL) {
+        add_version(call, context, group);
+        for (size_t i = 0; i < group->members_count; i++) {
+            add_member(call, &group->members[i], group->shares[i]);
+        }
+    }
+}
+
+static void add_removed(struct rf_rpc *call, const char *id)
+{
+    struct rf_protobuf_name name;
+    Regfast__V1__WatchResponse part = REGFAST__V1__WATCH_RESPONSE__INIT;
+    part.n_removed = 1;
+    part.removed = (ProtobufCBinaryData[]){rf_protobuf_name(id, &name)};
+    rf_protobuf_add(call, &part.base);
+}
+
+void rf_grpc_watch(struct rf_rpc *call, const struct rf_answer_context *context,
+                   const void *message)
+{
+    const Regfast__V1__WatchRequest *request = message;
+    struct rf_update update;
+    if (!rf_rpc_follow(call, context, rf_protobuf_bytes(request->group),
+                       rf_protobuf_bytes(request->since), &update)) {
+        return;
+    }
+    const struct rf_group *group = update.group;
+    add_version(call, context, group);
+    for (size_t i = 0; i < group->members_count; i++) {
+        if (group->changed[i] > update.base) {
+            add_member(call, &group->members[i], 0);
+        }
+    }
+    for (size_t i = 0; update.base > 0 && i < group->forgotten_count; i++) {
+        if (group->forgotten[i].version > update.base) {
+            add_removed(call, group->forgotten[i].id);
+        }
+    }
+    Regfast__V1__WatchResponse flags = REGFAST__V1__WATCH_RESPONSE__INIT;
+    flags.whole = update.base == 0;
+    flags.stale = call->reply.is_stale;
+    rf_protobuf_add(call, &flags.base);
+}

@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * registry.h - the methods that answer from the catalog.
+ */
+#ifndef RF_NET_API_GRPC_REGISTRY_H
+#define RF_NET_API_GRPC_REGISTRY_H
+
+#include "net/api/grpc/protobuf.h"
+
+/* r.proto */
+rf_grpc_method rf_grpc_original_match, rf_grpc_original_members;
+
+/* regfast.proto */
+rf_grpc_method rf_grpc_match, rf_grpc_match_many, rf_grpc_owners, rf_grpc_members, rf_grpc_watch;
+
+#endif

@@ -1,0 +1,217 @@
+/* SPDX-License-Identifier: MIT */
+#include "net/api/monitor.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "core/base/clock.h"
+#include "core/base/text.h"
+#include "net/api/find.h"
+
+void rf_monitor_live(const struct rf_query *query)
+{
+    rf_write(rf_rpc_reply(query->call, 200, "application/json"), "{\"status\":\"ok\"}\n");
+}
+
+void rf_monitor_ready(const struct rf_query *query)
+{
+    const char *reason = rf_unready_text(query->context);
+    if (reason == NULL) {
+        rf_monitor_live(query);
+    } else {
+        rf_rpc_fail(query->call, 503, "%s", reason);
+    }
+}
+
+/* ---- metrics ---- */
+
+/* `before`, then a label's value in quotes. One byte that is no UTF-8 would fail the whole scrape,
+ * so it is spelled out. */
+static void write_label(struct rf_writer *out, const char *before, const char *text)
+{
+    rf_write(out, before);
+    rf_write(out, "\"");
+    for (size_t size; *text != '\0'; text += size == 0 ? 1 : size) {
+        uint32_t character;
+        size = rf_text_character(text, &character);
+        if (size == 0 || character < ' ') {
+            rf_write_format(out, "\\\\x%02x", (unsigned char)*text);
+        } else if (character == '"' || character == '\\') {
+            rf_write_format(out, "\\%c", *text);
+        } else {
+            rf_write_bytes(out, text, size);
+        }
+    }
+    rf_write(out, "\"");
+}
+
+static void write_family(struct rf_writer *out, const char *name, const char *type,
+                         const char *help)
+{
+    rf_write_format(out, "# HELP regfast_%s %s\n# TYPE regfast_%s %s\n", name, help, name, type);
+}
+
+static void write_metric(struct rf_writer *out, const char *name, const char *type,
+                         const char *help, uint64_t value)
+{
+    write_family(out, name, type, help);
+    rf_write_format(out, "regfast_%s %" PRIu64 "\n", name, value);
+}
+
+static void write_node(struct rf_writer *out, const struct rf_answer_context *context)
+{
+    const struct rf_info_source *info = context->info;
+    const struct rf_catalog *catalog = context->catalog;
+    write_family(out, "info", "gauge", "what this registry is; always 1");
+    write_label(out, "regfast_info{version=", info->program_version);
+    write_label(out, ",node=", info->node_id);
+    write_label(out, ",placement=", rf_placement_name(catalog->placement));
+    write_label(out, ",engine=", info->engine);
+    write_label(out, ",engine_reason=", info->engine_reason);
+    rf_write(out, "} 1\n");
+    write_metric(out, "ready", "gauge", "1 if /readyz answers 200",
+                 rf_unready_text(context) == NULL);
+    write_metric(out, "uptime_seconds", "gauge", "time since the start",
+                 (context->now_ns - info->started_ns) / RF_S);
+    write_metric(out, "workers", "gauge", "threads that answer clients", info->workers_count);
+    write_metric(out, "connections_limit", "gauge", "connections that may be open",
+                 info->connections_max);
+    write_metric(out, "catalogs_total", "counter", "lists that were published", catalog->version);
+    write_metric(out, "catalog_digest", "gauge",
+                 "48 bits that are equal on registries with equal answers", catalog->digest >> 16);
+    write_metric(out, "groups", "gauge", "groups that are known", catalog->groups_count);
+    write_metric(out, "members", "gauge", "members of all groups, in any state",
+                 catalog->members_count);
+    write_metric(out, "members_in_ring", "gauge", "members of all groups that have keys",
+                 catalog->alive_count);
+}
+
+static void write_counter(struct rf_writer *out, const struct rf_counter_info *row, uint64_t value)
+{
+    char name[64];
+    const bool is_total = row->kind == RF_COUNTER_TOTAL;
+    const bool is_ms = strcmp(row->unit, "ms") == 0; /* its name ends with _ms */
+    const bool lacks_bytes = strcmp(row->unit, "bytes") == 0 && strstr(row->name, "bytes") == NULL;
+    (void)snprintf(name, sizeof(name), "%.*s%s%s", (int)strlen(row->name) - (is_ms ? 3 : 0),
+                   row->name,
+                   is_ms         ? "_seconds"
+                   : lacks_bytes ? "_bytes"
+                                 : "",
+                   is_total ? "_total" : "");
+    write_family(out, name, is_total ? "counter" : "gauge", row->meaning);
+    rf_write_format(out, "regfast_%s %.15g\n", name, (double)value / (is_ms ? 1000 : 1));
+}
+
+static void write_counters(struct rf_writer *out, const struct rf_info_source *info)
+{
+    struct rf_info_counters counters;
+    rf_info_counters(info, &counters);
+    for (size_t i = 0; i < counters.count; i++) {
+        write_counter(out, counters.rows[i], counters.values[i]);
+    }
+}
+
+/* Buckets end at 1, 2.5 and 5 times each power of ten, from 1 us to 5 s. */
+static void write_latency(struct rf_writer *out, const struct rf_info_source *info)
+{
+    struct rf_histogram all;
+    rf_info_latency(info, &all);
+    write_family(out, "request_duration_seconds", "histogram",
+                 "time from the arrival of a request until its reply is handed to the kernel");
+    uint64_t count = 0;
+    uint64_t end_ns = 1000;
+    double sum_ns = 0;
+    for (uint32_t i = 0, step = 0; i < RF_HISTOGRAM_BUCKETS_COUNT; i++) {
+        const uint64_t low_ns = rf_histogram_bucket_low_ns(i);
+        if (low_ns > end_ns && end_ns <= 5 * RF_S) {
+            rf_write_format(out, "regfast_request_duration_seconds_bucket{le=\"%g\"} %" PRIu64 "\n",
+                            (double)end_ns / RF_S, count);
+            end_ns = step++ % 3 == 0 ? end_ns * 5 / 2 : end_ns * 2;
+        }
+        count += rf_counter_get(&all.buckets[i]);
+        sum_ns += (double)low_ns * (double)rf_counter_get(&all.buckets[i]);
+    }
+    count += rf_counter_get(&all.over_range);
+    rf_write_format(out,
+                    "regfast_request_duration_seconds_bucket{le=\"+Inf\"} %" PRIu64 "\n"
+                    "regfast_request_duration_seconds_sum %.9f\n"
+                    "regfast_request_duration_seconds_count %" PRIu64 "\n",
+                    count, sum_ns / RF_S, count);
+}
+
+static void write_groups(struct rf_writer *out, const struct rf_catalog *catalog)
+{
+    static const enum rf_member_state states[] = {RF_MEMBER_ALIVE,    RF_MEMBER_LEAVING,
+                                                  RF_MEMBER_UNSTABLE, RF_MEMBER_DRAINING,
+                                                  RF_MEMBER_LEFT,     RF_MEMBER_FAILED};
+    const size_t count = catalog->groups_count < RF_METRICS_GROUPS_MAX ? catalog->groups_count
+                                                                       : RF_METRICS_GROUPS_MAX;
+    write_metric(out, "groups_omitted", "gauge", "groups that have no metrics of their own",
+                 catalog->groups_count - count);
+    write_family(out, "group_members", "gauge", "members of a group, by state");
+    for (size_t i = 0; i < count; i++) {
+        for (size_t k = 0; k < sizeof(states) / sizeof(states[0]); k++) {
+            write_label(out, "regfast_group_members{group=", catalog->groups[i]->name);
+            rf_write_format(out, ",state=\"%s\"} %u\n", rf_member_state_name(states[k]),
+                            catalog->groups[i]->state_counts[states[k]]);
+        }
+    }
+    write_family(out, "group_largest_share_ratio", "gauge",
+                 "part of a group's keys that its largest member owns");
+    for (size_t i = 0; i < count; i++) {
+        write_label(out, "regfast_group_largest_share_ratio{group=", catalog->groups[i]->name);
+        rf_write_format(out, "} %.6f\n", (double)catalog->groups[i]->share_max);
+    }
+}
+
+void rf_monitor_metrics(const struct rf_query *query)
+{
+    const struct rf_answer_context *context = query->context;
+    struct rf_writer *out =
+        rf_rpc_reply(query->call, 200, "text/plain; version=0.0.4; charset=utf-8");
+    rf_counter_add(&context->counters->requests_info, 1);
+    write_node(out, context);
+    write_counters(out, context->info);
+    write_latency(out, context->info);
+    write_groups(out, context->catalog);
+}
+
+/* ---- service discovery ---- */
+
+static void write_targets(struct rf_writer *out, const struct rf_group *group)
+{
+    for (size_t i = 0; i < group->members_count; i++) {
+        const struct rf_member *member = &group->members[i];
+        if (member->state != RF_MEMBER_LEFT && member->state != RF_MEMBER_FAILED) {
+            rf_write_comma(out);
+            rf_write_json(out, "{\"targets\":[", member->addr);
+            rf_write_json(out, "],\"labels\":{\"__meta_regfast_group\":", member->group);
+            rf_write_json(out, ",\"__meta_regfast_id\":", member->id);
+            rf_write_json(out, ",\"__meta_regfast_state\":", rf_member_state_name(member->state));
+            rf_write_format(out, ",\"__meta_regfast_weight\":\"%u\"}}", member->replicas);
+        }
+    }
+}
+
+/* After an error Prometheus keeps its old targets. That is right only if this registry cannot know.
+ */
+void rf_monitor_targets(const struct rf_query *query)
+{
+    const struct rf_catalog *catalog = query->context->catalog;
+    const struct rf_group *group = NULL;
+    rf_counter_add(&query->context->counters->requests_members, 1);
+    if (rf_find(query->call, query->context, query->group, RF_WANT_LIST, &group) ==
+        RF_FOUND_UNAVAILABLE) {
+        rf_rpc_fail(query->call, 503, "%s", rf_unavailable_text(catalog));
+        return;
+    }
+    struct rf_writer *out = rf_rpc_reply(query->call, 200, "application/json");
+    rf_write(out, "[");
+    if (group != NULL) {
+        write_targets(out, group);
+    }
+    for (size_t i = 0; query->group.size == 0 && i < catalog->groups_count; i++) {
+        write_targets(out, catalog->groups[i]);
+    }
+    rf_write(out, "]\n");
+}

@@ -1,0 +1,71 @@
+/* SPDX-License-Identifier: MIT */
+#include "net/api/scan.h"
+
+#include <stdio.h>
+
+struct rf_wire_bytes rf_scan_until(struct rf_wire_bytes *text, char separator)
+{
+    const char *begin = text->data;
+    const char *found = memchr(begin, separator, text->size);
+    const size_t size = found == NULL ? text->size : (size_t)(found - begin);
+    const size_t taken = size + (found != NULL);
+    *text = (struct rf_wire_bytes){begin + taken, text->size - taken};
+    return (struct rf_wire_bytes){begin, size};
+}
+
+struct rf_wire_bytes rf_scan_trim(struct rf_wire_bytes text)
+{
+    const char *begin = text.data;
+    const char *end = begin + text.size;
+    while (begin < end && (*begin == ' ' || *begin == '\t')) {
+        begin++;
+    }
+    while (begin < end && (end[-1] == ' ' || end[-1] == '\t')) {
+        end--;
+    }
+    return (struct rf_wire_bytes){begin, (size_t)(end - begin)};
+}
+
+bool rf_scan_has_item(struct rf_wire_bytes list, const char *word)
+{
+    while (list.size > 0) {
+        struct rf_wire_bytes item = rf_scan_until(&list, ',');
+        if (rf_scan_is_like(rf_scan_trim(rf_scan_until(&item, ';')), word)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* 16 if it is no digit. */
+static unsigned digit_of(char c)
+{
+    const char lower = (char)(c | 0x20);
+    return c >= '0' && c <= '9' ? c - '0' : lower >= 'a' && lower <= 'f' ? lower - 'a' + 10 : 16;
+}
+
+bool rf_scan_number(struct rf_wire_bytes *text, unsigned base, uint64_t *ret_number)
+{
+    const char *digits = text->data;
+    uint64_t number = 0;
+    size_t count = 0;
+    for (; count < text->size && digit_of(digits[count]) < base; count++) {
+        if (__builtin_mul_overflow(number, base, &number) ||
+            __builtin_add_overflow(number, digit_of(digits[count]), &number)) {
+            return false;
+        }
+    }
+    if (count == 0) {
+        return false;
+    }
+    *text = (struct rf_wire_bytes){digits + count, text->size - count};
+    *ret_number = number;
+    return true;
+}
+
+const char *rf_scan_quote(struct rf_wire_bytes text, char quoted[RF_QUOTE_SIZE])
+{
+    char cut[RF_QUOTE_SIZE] = "";
+    memcpy(cut, text.data, text.size < sizeof(cut) ? text.size : sizeof(cut) - 1);
+    return rf_text_quote(cut, quoted);
+}

@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * http.h - the server's side of HTTP/1.1: one call after the other. An idle connection has no
+ * state.
+ */
+#ifndef RF_NET_PROTOCOL_HTTP_HTTP_H
+#define RF_NET_PROTOCOL_HTTP_HTTP_H
+
+#include "net/protocol/http/parser.h"
+#include "net/protocol/protocol.h"
+
+extern const struct rf_protocol rf_http_protocol;
+
+/* `tell` of both versions of HTTP: it wakes the calls, and leaves the writing to `feed`. */
+enum rf_protocol_status rf_http_tell(struct rf_peer *peer, const struct rf_answer_context *context,
+                                     uint8_t *out, size_t out_size,
+                                     struct rf_protocol_result *ret_result);
+
+#endif

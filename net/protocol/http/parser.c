@@ -1,0 +1,222 @@
+/* SPDX-License-Identifier: MIT */
+#include "net/protocol/http/parser.h"
+
+#include "core/base/assert.h"
+#include "net/api/scan.h"
+
+enum step { REQUEST_LINE, HEADER, DATA, CHUNK_SIZE, CHUNK_END, TRAILER };
+
+static bool is_token(struct rf_wire_bytes text)
+{
+    for (size_t i = 0; i < text.size; i++) {
+        const char c = ((const char *)text.data)[i];
+        const bool is_letter = (c | 0x20) >= 'a' && (c | 0x20) <= 'z';
+        if (!is_letter && strchr("-0123456789!#$%&'*+.^_`|~", c) == NULL) {
+            return false;
+        }
+    }
+    return text.size > 0;
+}
+
+static bool has_control(struct rf_wire_bytes line)
+{
+    for (size_t i = 0; i < line.size; i++) {
+        const uint8_t c = ((const uint8_t *)line.data)[i];
+        if ((c < ' ' && c != '\t') || c == 0x7f) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* "/path" also of "http://host/path", which clients send to a proxy. */
+static struct rf_wire_bytes without_host(struct rf_wire_bytes target)
+{
+    if (!rf_scan_skip(&target, "http://")) {
+        return target;
+    }
+    (void)rf_scan_until(&target, '/');
+    return (struct rf_wire_bytes){target.size == 0 ? "/" : (const char *)target.data - 1,
+                                  target.size + 1};
+}
+
+static void take_request_line(struct rf_http_parser *parser, struct rf_rpc *call,
+                              struct rf_wire_bytes line)
+{
+    struct rf_wire_bytes version = line;
+    const struct rf_wire_bytes method = rf_scan_until(&version, ' ');
+    const struct rf_wire_bytes target = rf_scan_until(&version, ' ');
+    if (!is_token(method) || target.size == 0 || !rf_scan_skip(&version, "HTTP/")) {
+        rf_rpc_fail(call, 400,
+                    "%s is not METHOD TARGET HTTP/1.1; write a space in the target as %%20",
+                    RF_SCAN_QUOTED(line));
+        return;
+    }
+    parser->is_old = parser->wants_close = rf_scan_is(version, "1.0");
+    if (!parser->is_old && !rf_scan_is(version, "1.1")) {
+        rf_rpc_fail(call, 505, "HTTP version %s: allowed are 1.1 and 1.0", RF_SCAN_QUOTED(version));
+        return;
+    }
+    rf_rpc_set_method(call, method);
+    rf_rpc_set_target(call, without_host(target));
+    parser->step = HEADER;
+}
+
+static void take_length(struct rf_http_parser *parser, struct rf_rpc *call,
+                        struct rf_wire_bytes value, bool is_coding)
+{
+    struct rf_wire_bytes rest = value;
+    if (parser->has_length) {
+        rf_rpc_fail(call, 400,
+                    "the body has two lengths; send one Content-Length or one Transfer-Encoding");
+    } else if (is_coding && (parser->is_old || !rf_scan_is_like(value, "chunked"))) {
+        rf_rpc_fail(call, 501, "Transfer-Encoding %s: allowed is chunked, in HTTP/1.1",
+                    RF_SCAN_QUOTED(value));
+    } else if (!is_coding && (!rf_scan_number(&rest, 10, &parser->left) || rest.size > 0)) {
+        rf_rpc_fail(call, 400, "Content-Length %s is no number of bytes", RF_SCAN_QUOTED(value));
+    }
+    parser->has_length = true;
+    parser->is_chunked = is_coding;
+}
+
+static void take_header(struct rf_http_parser *parser, struct rf_rpc *call,
+                        struct rf_wire_bytes name, struct rf_wire_bytes value)
+{
+    if (rf_scan_is_like(name, "host")) {
+        if (parser->has_host) {
+            rf_rpc_fail(call, 400, "the header Host comes twice");
+        }
+        parser->has_host = true;
+    } else if (rf_scan_is_like(name, "content-length")) {
+        take_length(parser, call, value, false);
+    } else if (rf_scan_is_like(name, "transfer-encoding")) {
+        take_length(parser, call, value, true);
+    } else if (rf_scan_is_like(name, "connection")) {
+        parser->wants_close &= !(parser->is_old && rf_scan_has_item(value, "keep-alive"));
+        parser->wants_close |= rf_scan_has_item(value, "close");
+    } else if (rf_scan_is_like(name, "expect")) {
+        if (!rf_scan_is_like(value, "100-continue")) {
+            rf_rpc_fail(call, 417, "Expect %s: allowed is 100-continue", RF_SCAN_QUOTED(value));
+        }
+        parser->has_expect = !parser->is_old;
+    } else {
+        rf_rpc_add_header(call, name, value);
+    }
+    if (rf_rpc_is_grpc(call)) {
+        call->request.content = RF_CONTENT_OTHER; /* so that the error is JSON */
+        rf_rpc_fail(call, 505, "gRPC needs HTTP/2; a proxy on the way may speak HTTP/1.1 only");
+    }
+}
+
+static void take_field(struct rf_http_parser *parser, struct rf_rpc *call,
+                       struct rf_wire_bytes line)
+{
+    struct rf_wire_bytes value = line;
+    const struct rf_wire_bytes name = rf_scan_until(&value, ':');
+    if (name.size == line.size || !is_token(name)) {
+        rf_rpc_fail(call, 400, "the header %s is not NAME: VALUE", RF_SCAN_QUOTED(line));
+    } else if (parser->step == HEADER) { /* trailers mean nothing to us */
+        take_header(parser, call, name, rf_scan_trim(value));
+    }
+}
+
+static void end_head(struct rf_http_parser *parser, struct rf_rpc *call)
+{
+    if (!parser->has_host && !parser->is_old) {
+        rf_rpc_fail(call, 400, "the header Host is missing");
+    } else if (!parser->is_chunked && parser->left == 0) {
+        rf_rpc_end_request(call);
+    } else if (rf_rpc_admit_body(call, parser->left)) {
+        parser->step = parser->is_chunked ? CHUNK_SIZE : DATA;
+        parser->wants_continue = parser->has_expect;
+    }
+}
+
+static void take_chunk_size(struct rf_http_parser *parser, struct rf_rpc *call,
+                            struct rf_wire_bytes line)
+{
+    struct rf_wire_bytes rest = line;
+    if (!rf_scan_number(&rest, 16, &parser->left) ||
+        rf_scan_trim(rf_scan_until(&rest, ';')).size > 0) {
+        rf_rpc_fail(call, 400, "the size of a chunk, %s, is no hexadecimal number",
+                    RF_SCAN_QUOTED(line));
+    } else if (rf_rpc_admit_body(call, parser->left)) {
+        parser->head_size += rest.size; /* extensions */
+        parser->step = parser->left == 0 ? TRAILER : DATA;
+    }
+}
+
+static void take_line(struct rf_http_parser *parser, struct rf_rpc *call, struct rf_wire_bytes line)
+{
+    if (parser->step == CHUNK_SIZE) {
+        take_chunk_size(parser, call, line);
+    } else if (parser->step == CHUNK_END) {
+        if (line.size > 0) {
+            rf_rpc_fail(call, 400, "a chunk is longer than its size says");
+        }
+        parser->step = CHUNK_SIZE;
+    } else if (line.size > 0) {
+        parser->head_size += line.size + 2;
+        (parser->step == REQUEST_LINE ? take_request_line : take_field)(parser, call, line);
+    } else if (parser->step == HEADER) {
+        end_head(parser, call);
+    } else if (parser->step == TRAILER) {
+        rf_rpc_end_request(call);
+    } /* old clients send an empty line after a body */
+}
+
+/* Returns the size of the first line; 0: its end has not come. */
+static size_t read_line(struct rf_http_parser *parser, struct rf_rpc *call, const uint8_t *in,
+                        size_t in_size)
+{
+    RF_ASSERT(parser->head_size <= RF_RPC_HEAD_SIZE_MAX);
+    const size_t size_max = RF_RPC_HEAD_SIZE_MAX - parser->head_size;
+    const uint8_t *end = memchr(in, '\n', in_size < size_max ? in_size : size_max);
+    if (end == NULL) {
+        if (in_size >= size_max) {
+            rf_rpc_refuse_head(call, parser->step == REQUEST_LINE ? 414 : 431);
+        }
+        return 0;
+    }
+    const bool has_return = end > in && end[-1] == '\r';
+    const struct rf_wire_bytes line = {in, (size_t)(end - in) - has_return};
+    if (!has_return || has_control(line)) {
+        rf_rpc_fail(call, 400, "the line %s %s", RF_SCAN_QUOTED(line),
+                    has_return ? "has a control character" : "must end with CR and LF");
+    } else {
+        take_line(parser, call, line);
+    }
+    return (size_t)(end - in) + 1;
+}
+
+static size_t read_data(struct rf_http_parser *parser, struct rf_rpc *call, const uint8_t *in,
+                        size_t in_size)
+{
+    RF_ASSERT(parser->left > 0);
+    const size_t size = parser->left < in_size ? parser->left : in_size;
+    rf_rpc_add_body(call, in, size);
+    parser->left -= size;
+    if (parser->left == 0 && parser->is_chunked) {
+        parser->step = CHUNK_END;
+    } else if (parser->left == 0) {
+        rf_rpc_end_request(call);
+    }
+    return size;
+}
+
+size_t rf_http_parse(struct rf_http_parser *parser, struct rf_rpc *call, const uint8_t *in,
+                     size_t in_size)
+{
+    size_t used = 0;
+    for (size_t size = 1;
+         size > 0 && used < in_size && !call->request.is_whole && !call->reply.is_whole;
+         used += size) {
+        if (parser->step == REQUEST_LINE && in[used] == RF_TLS_HANDSHAKE) {
+            rf_rpc_fail(call, 400, "this port has no TLS; use http://");
+            break;
+        }
+        size =
+            (parser->step == DATA ? read_data : read_line)(parser, call, in + used, in_size - used);
+    }
+    return used;
+}
