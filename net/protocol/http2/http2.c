@@ -19,6 +19,8 @@ enum {
     REPLIES_SIZE_MAX = 1024 * 1024, /* unsent, of one connection; and one more reply */
     REQUESTS_SIZE_MAX = 2 * RF_GRPC_MESSAGE_SIZE_MAX, /* kept, of one connection */
     STREAMS_SHORT_MAX = 8, /* that a connection may keep open while buffers are short */
+    JOIN_WAIT_MS = 2000,   /* from the start; clients of the Go registry give a call 5 s */
+    JOIN_LOOK_MS = 20,
 };
 
 /* One call of feed. */
@@ -210,10 +212,25 @@ static enum rf_protocol_status converse(struct run *run)
     return RF_PROTOCOL_MORE;
 }
 
+/* A gRPC client uses a connection as soon as it has our SETTINGS, and does not repeat a call that
+ * got UNAVAILABLE. So the SETTINGS wait for the join, and the client stays with other registries.
+ * The input waits too, as long as it is small. */
+static bool waits_for_join(const struct rf_answer_context *context, size_t in_size)
+{
+    return context->catalog->contact == RF_CONTACT_UNJOINED && !context->is_stopping &&
+           context->now_ns < context->info->started_ns + JOIN_WAIT_MS * RF_MS &&
+           in_size < INPUT_STEP_SIZE;
+}
+
 static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_answer_context *context,
                                     const uint8_t *in, size_t in_size, uint8_t *out,
                                     size_t out_size, struct rf_protocol_result *ret_result)
 {
+    if (peer->state == NULL && waits_for_join(context, in_size)) {
+        *ret_result =
+            (struct rf_protocol_result){.deadline_ns = context->now_ns + JOIN_LOOK_MS * RF_MS};
+        return RF_PROTOCOL_MORE;
+    }
     if (peer->state == NULL && (peer->state = rf_http2_session_new(&peer->watcher)) == NULL) {
         rf_counter_add(&context->counters->connections_closed_memory, 1);
         *ret_result = (struct rf_protocol_result){0};
