@@ -13,6 +13,7 @@ import tempfile
 import time
 import unittest
 from pathlib import Path
+from urllib.parse import quote
 
 BUILD = Path(sys.argv[1]).resolve()
 ENGINE = sys.argv[2]  # auto, uring or epoll
@@ -84,7 +85,8 @@ class Registry(Process):
             connection.close()
 
     def states(self, group):
-        return {member["id"]: member["state"] for member in self.get(f"/v1/groups/{group}").get("members", [])}
+        members = self.get("/v1/groups/" + quote(group, safe="")).get("members", [])
+        return {member["id"]: member["state"] for member in members}
 
     def service(self, group, name, addr, *options):
         """Starts a member, and waits until this registry lists it."""
