@@ -16,5 +16,6 @@ rf_api_test(go_client interop auto)
 rf_api_test(grpc_clients interop auto)
 rf_api_test(rolling_restart interop uring epoll)
 rf_api_test(prometheus interop auto)
+rf_api_test(routes threads uring epoll)
 
 rf_tests_wait_in_real_time()

@@ -806,7 +806,7 @@ static void detect_decides_as_soon_as_bytes_allow(void **state)
     }
     assert_true(rf_detect(rf_wire_preface, RF_WIRE_PREFACE_SIZE, &protocol));
     assert_ptr_equal(protocol, &rf_binary_protocol);
-    assert_true(rf_detect((const uint8_t *)"G", 1, &protocol));
+    assert_true(rf_detect((const uint8_t *)"g", 1, &protocol));
     assert_null(protocol);
     uint8_t other[RF_WIRE_PREFACE_SIZE];
     memcpy(other, rf_wire_preface, sizeof(other));

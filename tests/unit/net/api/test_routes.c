@@ -1,0 +1,357 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * The routes behind HTTP/1.1, on a virtual clock: the states of a registry that real processes
+ * reach only after minutes. tests/system/api has the ordinary answers.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+#include "core/base/clock.h"
+#include "net/protocol/detect.h"
+#include "net/protocol/http/http.h"
+#include "net/protocol/http2/http2.h"
+#include "tests/support/sample_catalog.h"
+
+#define INSTANCE "0000000000000abc"
+#define EVENTS "Accept: text/event-stream\r\n"
+#define assert_has(text, part) assert_string_equal(found_in(text, part), part)
+
+static struct rf_roster *roster;
+static struct rf_server_counters counters;
+static struct rf_histogram latency;
+static struct rf_watches watches;
+static struct rf_buffer_pool pool;
+static struct rf_answer_context context;
+static struct rf_peer peer;
+static struct rf_protocol_result result;
+static enum rf_protocol_status status;
+static char heard[1024 * 1024];
+static struct rf_info_source info = {
+    .program_version = "1",
+    .node_id = "n",
+    .engine = "epoll",
+    .engine_reason = "asked for",
+    .instance = 0xabc,
+    .workers_count = 1,
+    .counters = (const struct rf_server_counters *const[]){&counters},
+    .latencies = (const struct rf_histogram *const[]){&latency},
+};
+
+static const char *found_in(const char *text, const char *part)
+{
+    return strstr(text, part) != NULL ? part : text;
+}
+
+/* Feeds `text`, with the least room that the machine asks for. Returns all that it writes. */
+static const char *say(const char *text)
+{
+    size_t size = 0;
+    result.need = 1;
+    do {
+        assert_true(size + result.need < sizeof(heard));
+        status = rf_http_protocol.feed(&peer, &context, (const uint8_t *)text, strlen(text),
+                                       (uint8_t *)heard + size, result.need, &result);
+        text += result.consumed;
+        size += result.written;
+    } while (status == RF_PROTOCOL_ROOM);
+    heard[size] = '\0';
+    return heard;
+}
+
+static const char *get_with(const char *target, const char *headers)
+{
+    char request[512];
+    snprintf(request, sizeof(request), "GET %s HTTP/1.1\r\nHost: x\r\n%s\r\n", target, headers);
+    return say(request);
+}
+
+static const char *get(const char *target)
+{
+    return get_with(target, "");
+}
+
+/* Lets time pass, and calls the machine only where a worker would. */
+static const char *after(uint64_t seconds)
+{
+    context.now_ns += seconds * RF_S;
+    rf_watches_look(&watches, context.catalog, context.now_ns);
+    if (rf_watches_take(&watches) != NULL) {
+        rf_http_protocol.tell(&peer, &context, NULL, 0, &result);
+    }
+    return result.deadline_ns != 0 && result.deadline_ns <= context.now_ns ? say("") : "";
+}
+
+static void publish(void)
+{
+    rf_catalog_free((struct rf_catalog *)context.catalog);
+    context.catalog = sample_commit(roster);
+    rf_watches_published(&watches);
+}
+
+static void join(const char *group, const char *id)
+{
+    sample_put(roster, group, id, "h:1", 10, RF_MEMBER_ALIVE);
+    publish();
+}
+
+static void set_contact(enum rf_contact contact)
+{
+    assert_true(rf_roster_set_contact(roster, contact));
+    publish();
+}
+
+static int set_up(void **state)
+{
+    (void)state;
+    roster = sample_roster();
+    rf_roster_want_shares(roster);
+    rf_watches_init(&watches, &counters);
+    pool = (struct rf_buffer_pool){.size_max = 8 << 20};
+    context = (struct rf_answer_context){.info = &info,
+                                         .counters = &counters,
+                                         .watches = &watches,
+                                         .pool = &pool,
+                                         .now_ns = RF_S,
+                                         .patience_ns = 10 * RF_S};
+    info.is_leaving = false;
+    publish();
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    rf_http_protocol.end(&peer);
+    rf_watches_fini(&watches);
+    rf_buffer_pool_fini(&pool);
+    rf_catalog_free((struct rf_catalog *)context.catalog);
+    rf_roster_free(roster);
+    return 0;
+}
+
+static void first_bytes_tell_the_version_of_http(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *bytes;
+        const struct rf_protocol *protocol;
+    } cases[] = {
+        {"GET ", &rf_http_protocol},
+        {"OPTIONS ", &rf_http_protocol},
+        {"PROPFIND", &rf_http_protocol},
+        {"\x16", &rf_http_protocol},
+        {"PRI ", &rf_http2_protocol},
+        {"PING\r", NULL},
+        {"SSH-", NULL},
+        {"A ", NULL},
+    };
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        const struct rf_protocol *protocol;
+        const size_t size = strlen(cases[i].bytes);
+        assert_false(rf_detect((const uint8_t *)cases[i].bytes, size - 1, &protocol));
+        assert_true(rf_detect((const uint8_t *)cases[i].bytes, size, &protocol));
+        assert_ptr_equal(protocol, cases[i].protocol);
+    }
+}
+
+static void each_route_says_how_far_the_registry_can_be_trusted(void **state)
+{
+    (void)state;
+    static const char *const routes[][2] = {
+        {"/v1/match/web/k", "/v1/match/new/k"},
+        {"/v1/owners/web/k", "/v1/owners/gone/k"},
+        {"/v1/explain/web/k", "/v1/explain/new/k"},
+        {"/v1/groups/web", "/v1/groups/new"},
+        {"/match?group=web", "/match?group=new"},
+        {"/members?group=web", "/members?group=new"},
+        {"/v1/sd/prometheus?group=web", "/v1/sd/prometheus?group=new"},
+    };
+    for (int contact = RF_CONTACT_UNJOINED; contact <= RF_CONTACT_LOST; contact++) {
+        set_contact(contact);
+        for (size_t i = 0; i < sizeof(routes) / sizeof(routes[0]); i++) {
+            assert_has(get(routes[i][0]), contact == RF_CONTACT_LOST ? " 503 " : " 200 ");
+            assert_int_equal(strstr(heard, "\r\nregfast-stale: 1\r\n") != NULL,
+                             contact == RF_CONTACT_CUT_OFF);
+            assert_has(get(routes[i][1]), " 503 ");
+            assert_null(strstr(heard, "ETag"));
+        }
+        assert_has(get("/v1/groups"), contact == RF_CONTACT_LOST ? " 503 " : "regfast-stale");
+        assert_has(get("/readyz"), " 503 ");
+        assert_has(get("/livez"), " 200 ");
+    }
+}
+
+static void a_registry_alone_is_ready_after_a_minute_if_services_have_joined(void **state)
+{
+    (void)state;
+    set_contact(RF_CONTACT_UNJOINED);
+    after(58);
+    assert_has(get("/readyz"), "has joined none of the others");
+    after(1);
+    assert_has(get("/readyz"), " 200 ");
+    rf_roster_mark(roster);
+    rf_roster_sweep(roster);
+    publish();
+    assert_has(get("/readyz"), "is starting");
+    join(RF_REGISTRY_GROUP, "n");
+    assert_has(get("/readyz"), "has joined none of the others");
+    set_contact(RF_CONTACT_GOOD);
+    assert_has(get("/readyz"), " 200 ");
+    info.is_leaving = true;
+    assert_has(get("/readyz"), "is leaving");
+}
+
+static void a_long_poll_ends_by_a_change_by_time_or_by_a_stop(void **state)
+{
+    (void)state;
+    assert_string_equal(get("/v1/groups/web?wait=30s&since=" INSTANCE "-1"), "");
+    join("other", "o");
+    assert_string_equal(after(1), "");
+    join("web", "web-4");
+    assert_has(after(1), "ETag: \"" INSTANCE "-3\"");
+
+    assert_string_equal(
+        get_with("/v1/match/web/k?wait=1m", "If-None-Match: W/\"" INSTANCE "-3\"\r\n"), "");
+    assert_string_equal(after(59), "");
+    assert_has(after(1), " 304 ");
+
+    assert_string_equal(get("/v1/groups?wait=30s&since=" INSTANCE "-3"), "");
+    assert_string_equal(after(1), "");
+    join("third", "t");
+    assert_has(after(1), "\"third\"");
+
+    assert_has(get("/v1/groups/web?wait=30s&since=def-3"), " 200 "); /* of another registry */
+    assert_string_equal(get("/v1/groups/web?wait=30s&since=" INSTANCE "-3"), "");
+    context.is_stopping = true;
+    assert_has(say(""), " 200 ");
+    assert_has(heard, "Connection: close");
+}
+
+static void a_stream_follows_a_group_from_before_its_beginning_to_after_its_end(void **state)
+{
+    (void)state;
+    static const char empty[] = "\"whole\":true,\"stale\":false,\"removed\":[],\"members\":[]}\n\n";
+    assert_has(get_with("/v1/groups/new", EVENTS), empty);
+    assert_string_equal(after(0), "");
+    assert_string_equal(after(5), "3\r\n:\n\n\r\n");
+    join("new", "a");
+    assert_has(after(1),
+               "\"whole\":true,\"stale\":false,\"removed\":[],\"members\":[{\"id\":\"a\"");
+    join("new", "b");
+    assert_has(after(1),
+               "\"whole\":false,\"stale\":false,\"removed\":[],\"members\":[{\"id\":\"b\"");
+    join("other", "a");
+    assert_has(after(1), "\"removed\":[\"a\"],\"members\":[]}");
+    join("other", "b");
+    assert_has(after(1), empty);
+}
+
+static void a_stream_goes_on_after_a_break_and_tells_when_it_is_stale(void **state)
+{
+    (void)state;
+    join("web", "web-4");
+    join("web", "web-5");
+    assert_has(
+        get_with("/v1/groups/web?since=" INSTANCE "-1", EVENTS "Last-Event-ID: " INSTANCE "-2\r\n"),
+        "\"members\":[{\"id\":\"web-5\"");
+    set_contact(RF_CONTACT_CUT_OFF);
+    assert_has(after(5), "\"whole\":false,\"stale\":true,\"removed\":[],\"members\":[]}");
+    set_contact(RF_CONTACT_LOST);
+    assert_string_equal(after(5), "0\r\n\r\n");
+    assert_int_equal(status, RF_PROTOCOL_CLOSE);
+}
+
+static void a_server_that_stops_waits_a_moment_for_one_more_request(void **state)
+{
+    (void)state;
+    context.is_stopping = true;
+    context.goodbye_ns = context.now_ns + RF_S;
+    assert_string_equal(say(""), "");
+    assert_int_equal(status, RF_PROTOCOL_MORE);
+    assert_string_equal(after(1), "");
+    assert_int_equal(status, RF_PROTOCOL_CLOSE);
+}
+
+static void any_name_gives_valid_json_and_metrics(void **state)
+{
+    (void)state;
+    join("\"\\\xff", "<&>\xc3\xa9\xe2\x80\xa8");
+    assert_has(get("/match?group=%22%5c%FF"),
+               "{\"id\":\"\\u003c\\u0026\\u003e\xc3\xa9\\u2028\",\"group\":\"\\\"\\\\\\ufffd\",");
+    assert_has(get("/metrics"), "{group=\"\\\"\\\\\\\\xff\"} 1.000000\n");
+}
+
+static void metrics_have_a_histogram_and_at_most_1000_groups(void **state)
+{
+    (void)state;
+    for (int i = 0; i < 1100; i++) {
+        char name[16];
+        snprintf(name, sizeof(name), "x%04d", i);
+        sample_put(roster, name, name, "h:1", 1, RF_MEMBER_ALIVE);
+    }
+    publish();
+    rf_histogram_add(&latency, 2048, 3);
+    rf_histogram_add(&latency, 4096, 1);
+    assert_has(get("/metrics"), "\nregfast_groups_omitted 103\n");
+    assert_has(heard, "{group=\"gone\",state=\"failed\"} 1\n");
+    assert_has(heard, "x0996");
+    assert_null(strstr(heard, "x0997"));
+    assert_has(heard, "{le=\"1e-06\"} 0\n");
+    assert_has(heard, "{le=\"2.5e-06\"} 3\n");
+    assert_has(heard, "{le=\"+Inf\"} 4\nregfast_request_duration_seconds_sum 0.000010240\n");
+}
+
+static void shares_are_what_keys_find_also_in_a_large_group(void **state)
+{
+    (void)state;
+    rf_roster_set_large(roster, 100);
+    assert_int_equal(rf_roster_set_state(roster, "web-1", RF_MEMBER_FAILED, NULL), 1);
+    join("web", "web-0");
+    struct rf_large_group *large = rf_large_group_take(roster);
+    rf_large_group_make(large);
+    assert_int_equal(rf_large_group_end(roster, large, NULL), 0);
+    publish();
+    const struct rf_group *web = rf_catalog_group(context.catalog, "web", 3);
+    float found[4] = {0};
+    for (uint64_t i = 0; i < 65536; i++) {
+        found[rf_group_owner(web, i << 48) - web->members] += 1.0F / 65536;
+    }
+    for (int i = 0; i < 4; i++) {
+        assert_float_equal(web->shares[i], found[i], 0.002);
+    }
+    assert_float_equal(web->share_max, (found[2] > found[3] ? found[2] : found[3]), 0.002);
+}
+
+static void lookups_go_on_while_buffers_are_too_short_for_lists(void **state)
+{
+    (void)state;
+    struct rf_buffer *taken = rf_buffer_get(&pool, 7 << 20);
+    assert_has(get("/v1/groups/big"), "raise -buffers-mib");
+    assert_has(get_with("/v1/groups/web", EVENTS), " 503 ");
+    assert_has(get("/v1/match/big/k"), " 200 ");
+    rf_buffer_put(&pool, taken);
+    assert_has(get("/v1/groups/big"), "big-399");
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(first_bytes_tell_the_version_of_http),
+        TEST(each_route_says_how_far_the_registry_can_be_trusted),
+        TEST(a_registry_alone_is_ready_after_a_minute_if_services_have_joined),
+        TEST(a_long_poll_ends_by_a_change_by_time_or_by_a_stop),
+        TEST(a_stream_follows_a_group_from_before_its_beginning_to_after_its_end),
+        TEST(a_stream_goes_on_after_a_break_and_tells_when_it_is_stale),
+        TEST(a_server_that_stops_waits_a_moment_for_one_more_request),
+        TEST(any_name_gives_valid_json_and_metrics),
+        TEST(metrics_have_a_histogram_and_at_most_1000_groups),
+        TEST(shares_are_what_keys_find_also_in_a_large_group),
+        TEST(lookups_go_on_while_buffers_are_too_short_for_lists),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
