@@ -14,8 +14,8 @@ JSON = "application/json"
 GO_JSON = "application/json; charset=utf-8"
 ONE, TWO = (f'{{"id":"web-{i}","addr":"10.0.0.{i}:80"}}' for i in (1, 2))
 GO_ONE, GO_TWO = (f'{{"id":"web-{i}","group":"web","addr":"10.0.0.{i}:80"}}' for i in (1, 2))
-MEMBER_ONE = ONE[:-1] + ',"state":"alive","weight":1000,"share":S1}'
-MEMBER_TWO = TWO[:-1] + ',"state":"alive","weight":1000,"share":S2}'
+MEMBER_ONE = ONE[:-1] + ',"state":"alive","weight":1000,"share":0.478218}'
+MEMBER_TWO = TWO[:-1] + ',"state":"alive","weight":1000,"share":0.521782}'
 
 
 def ok(body):
@@ -116,7 +116,8 @@ class Answers(unittest.TestCase):
         cls.registry = cluster.Registry(cls.addClassCleanup, "-leave-propagate-ms", "1")
         for i in (1, 2):
             cls.registry.service("web", f"web-{i}", f"10.0.0.{i}:80")
-        cls.registry.service("idle", "idle-1", "10.0.0.9:80", "-replicas", "0")
+        cls.registry.service("idle", "idle-1", "10.0.0.9:80", "-drain", "600000").process.terminate()
+        cluster.until(lambda: cls.registry.states("idle") == {"idle-1": "draining"}, "idle-1 drains")
 
     @classmethod
     def tearDownClass(cls):
@@ -143,7 +144,7 @@ class Answers(unittest.TestCase):
 
     def test_all_routes_agree_with_the_binary_protocol(self):
         keys = [f"a/b c+{i}%?é" for i in range(100)]
-        lines = subprocess.check_output([cluster.BUILD / "bin/regfast", "match", "-addr", self.registry.addr, "web", *keys], text=True)
+        lines = subprocess.check_output([cluster.BUILD / "bin/regfast", "match", "-s", self.registry.addr, "web", *keys], text=True)
         owners = re.findall(r"web-\d", lines)
         many = json.loads(curl(self.registry, "/v1/match/web", "--json", json.dumps({"keys": keys}))[2])
         self.assertEqual([owner["id"] for owner in many["owners"]], owners)
