@@ -49,6 +49,10 @@ Services that do the same job form a _group_. Each service is a _member_ of its 
 all members and gives every key, for example a user's name, to one member of a group. When a member comes or goes, only
 its own keys move.
 
+Clients ask at *-addr*. That one port speaks the binary protocol of *regfast*(3), gRPC, and HTTP with JSON, for example
+_/v1/match/GROUP/KEY_. It also has _/metrics_ for Prometheus, and _/livez_ and _/readyz_ for health checks. _net/api/HTTP.md_ in the
+documentation lists all routes.
+
 Members and registries find each other by _gossip_: each tells a few others what it knows. The protocol is that of Serf, so a
 member can be a program that uses the library *regfast*(3), *regfast register*, or any Serf agent. What a member offers is in
 its tags:
@@ -133,10 +137,12 @@ An option has one dash or two. Its value follows after a space or "=".
 
 *-idle-timeout-ms* _MS_
 	Close a client that sends nothing for this long (_connections_closed_idle_). Default: _0_, never.
+	Clients of HTTP/2 and gRPC stay, and so do long polls and streams of events.
 
 *-stall-timeout-ms* _MS_
 	Close a client that reads nothing for this long although replies wait for it (_connections_closed_slow_). While memory is
-	short, also close a client whose request is not complete after this time (_connections_closed_memory_). Default: _10000_.
+	short, also close a client whose request is not complete after this time (_connections_closed_memory_). A request of
+	HTTP or gRPC must always be complete within this time. Default: _10000_.
 
 *-first-bytes-timeout-ms* _MS_
 	Close a new connection if after this time its protocol is not known yet (_connections_closed_idle_). Default: _30000_.
@@ -272,7 +278,7 @@ the file, the registry does not start, because it would overwrite a file that ma
 # SIGNALS
 
 *SIGTERM*, *SIGINT* (Ctrl-C)
-	Leave the cluster, answer open requests, and exit with 0. This takes a few seconds, at most 17 unless
+	Report "not ready", leave the cluster, answer open requests, and exit with 0. This takes a few seconds, at most 17 unless
 	*-broadcast-timeout-ms* says otherwise, and 5 more for each of *-data-dir* and *-keyring-file* whose disk does not answer.
 	A second signal: exit at once with 1.
 
