@@ -3,7 +3,7 @@
 file(GLOB_RECURSE sources CONFIGURE_DEPENDS io/*.c load/*.c report/*.c scene/*.c)
 add_library(rf_bench STATIC ${sources} ring/baseline.c ring/quick.c)
 target_link_libraries(rf_bench PUBLIC rf_client rf_gossip rf_core PkgConfig::JANSSON Threads::Threads m
-                      PRIVATE PkgConfig::URING)
+                      PRIVATE PkgConfig::URING PkgConfig::NGHTTP2)
 
 # What a report says of the build: how it was compiled, hardening and sanitizers included, and whether
 # its speeds mean something.
@@ -43,6 +43,9 @@ add_executable(bench ${command_sources})
 target_link_libraries(bench PRIVATE rf_bench)
 target_compile_definitions(bench PRIVATE BENCH_REGISTRY="${bin_from_helpers}/registry")
 install_helper(bench)
+# compare builds its grpc-go server when it runs, so this build needs no Go.
+configure_file(scene/grpc_peer.go ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}/${helpers_from_bin}/grpc_peer.go COPYONLY)
+install(FILES scene/grpc_peer.go DESTINATION ${helpers} COMPONENT bench)
 
 add_executable(bench-ring ring/main.c)
 target_link_libraries(bench-ring PRIVATE rf_bench)

@@ -53,6 +53,7 @@ python3-grpcio         file /usr/lib/python3/dist-packages/grpc
 nodejs                 any node
 npm                    any npm
 haproxy                daemon haproxy
+nginx                  daemon nginx
 prometheus             daemon prometheus
 '
 

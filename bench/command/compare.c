@@ -15,14 +15,18 @@
 #include "bench/command/command.h"
 #include "bench/report/rounds.h"
 #include "bench/scene/fake_members.h"
+#include "bench/scene/idle_memory.h"
 #include "bench/scene/peers.h"
 #include "bench/scene/targets.h"
+#include "core/base/assert.h"
 
 enum {
     POINTS_MAX = 16,
-    SUBJECTS_MAX = 6, /* ceiling and registry with two engines, redis, memcached */
+    SUBJECTS_MAX = 14, /* ceiling, baseline and three protocols with two engines; four peers */
     ROUNDS_MAX = 101,
 };
+
+enum family { BINARY, GRPC, HTTP, FAMILIES_COUNT }; /* of -protocols */
 
 struct point {
     uint32_t connections, depth;
@@ -31,6 +35,8 @@ struct point {
 struct subject {
     enum rf_bench_protocol protocol;
     enum rf_bench_engine engine; /* of the generator, and of a server that can choose */
+    bool is_baseline;
+    struct bench_idle idle;
     struct rf_bench_target target;
     struct rf_bench_fake_members *fakes;    /* of a registry */
     struct bench_result rounds[ROUNDS_MAX]; /* at the point being measured */
@@ -40,6 +46,8 @@ struct comparison {
     const struct rf_bench_options *options;
     struct point points[POINTS_MAX];
     size_t points_count;
+    bool is_wanted[FAMILIES_COUNT];
+    bool has_uring;
     struct subject subjects[SUBJECTS_MAX];
     size_t subjects_count;
     struct bench_result results[POINTS_MAX * SUBJECTS_MAX];
@@ -86,12 +94,77 @@ static int parse_grid(struct comparison *comparison, struct rf_error *err)
     return 0;
 }
 
-static void add(struct comparison *comparison, enum rf_bench_protocol protocol,
-                enum rf_bench_engine engine)
+static int parse_protocols(struct comparison *comparison, struct rf_error *err)
 {
+    static const char *const names[FAMILIES_COUNT] = {"binary", "grpc", "http"};
+    const struct rf_bench_options *options = comparison->options;
+    const char *at = options->protocols;
+    do {
+        const size_t size = strcspn(at, ",");
+        size_t i = 0;
+        while (i < FAMILIES_COUNT &&
+               (strlen(names[i]) != size || memcmp(at, names[i], size) != 0)) {
+            i++;
+        }
+        if (i == FAMILIES_COUNT) {
+            return rf_error_set(err, -EINVAL,
+                                "option -protocols: '%.40s': allowed are binary, grpc and http, "
+                                "with commas between",
+                                at);
+        }
+        if (i != BINARY && options->workload.keys_per_request > 1) {
+            return rf_error_set(err, -EINVAL, "option -match-many is only for -protocols binary");
+        }
+        comparison->is_wanted[i] = true;
+        at += size;
+    } while (*at++ == ',');
+    if (options->baseline != NULL && !comparison->is_wanted[BINARY]) {
+        return rf_error_set(err, -EINVAL, "option -baseline needs binary among the -protocols");
+    }
+    return 0;
+}
+
+static const char *name_of(const struct subject *subject)
+{
+    return subject->is_baseline ? "baseline" : rf_bench_protocol_name(subject->protocol);
+}
+
+static struct subject *add(struct comparison *comparison, enum rf_bench_protocol protocol,
+                           enum rf_bench_engine engine)
+{
+    RF_ASSERT(comparison->subjects_count < SUBJECTS_MAX);
     struct subject *subject = &comparison->subjects[comparison->subjects_count++];
     subject->protocol = protocol;
     subject->engine = engine;
+    return subject;
+}
+
+static void add_engines(struct comparison *comparison, enum rf_bench_protocol protocol)
+{
+    enum rf_bench_engine engine = comparison->has_uring ? RF_BENCH_URING : RF_BENCH_EPOLL;
+    for (; engine <= RF_BENCH_EPOLL; engine++) {
+        (void)add(comparison, protocol, engine);
+        if (protocol == RF_BENCH_REGISTRY && comparison->options->baseline != NULL) {
+            add(comparison, protocol, engine)->is_baseline = true;
+        }
+    }
+}
+
+static void add_peer(struct comparison *comparison, enum rf_bench_protocol protocol)
+{
+    const struct rf_bench_options *options = comparison->options;
+    const struct rf_bench_peer *peer = rf_bench_peer_of(protocol);
+    /* Peers have no frames of many keys that would compare, and do not spin. */
+    if (!options->peers || options->workload.keys_per_request > 1 || options->load.busy_poll) {
+        return;
+    }
+    if (rf_bench_peer_is_installed(protocol)) {
+        (void)add(comparison, protocol, comparison->has_uring ? RF_BENCH_URING : RF_BENCH_EPOLL);
+        (void)fprintf(stderr, "regfast bench: %s\n", peer->how);
+    } else {
+        (void)fprintf(stderr, "regfast bench: without %s: not installed (apt install %s)\n",
+                      rf_bench_protocol_name(protocol), peer->packages);
+    }
 }
 
 static bool has_uring(void)
@@ -108,25 +181,20 @@ static bool has_uring(void)
 
 static void choose_subjects(struct comparison *comparison)
 {
-    const struct rf_bench_options *options = comparison->options;
-    bool is_uring = has_uring();
-    for (int protocol = RF_BENCH_CEILING; protocol >= RF_BENCH_REGISTRY; protocol--) {
-        if (is_uring) {
-            add(comparison, (enum rf_bench_protocol)protocol, RF_BENCH_URING);
-        }
-        add(comparison, (enum rf_bench_protocol)protocol, RF_BENCH_EPOLL);
+    comparison->has_uring = has_uring();
+    if (comparison->is_wanted[BINARY]) {
+        add_engines(comparison, RF_BENCH_CEILING);
+        add_engines(comparison, RF_BENCH_REGISTRY);
+        add_peer(comparison, RF_BENCH_REDIS);
+        add_peer(comparison, RF_BENCH_MEMCACHED);
     }
-    /* They have no frames of many keys that would compare, and do not spin. */
-    bool has_peers =
-        options->peers && options->workload.keys_per_request == 1 && !options->load.busy_poll;
-    for (int protocol = RF_BENCH_REDIS; has_peers && protocol <= RF_BENCH_MEMCACHED; protocol++) {
-        if (rf_bench_peer_is_installed((enum rf_bench_protocol)protocol)) {
-            add(comparison, (enum rf_bench_protocol)protocol,
-                is_uring ? RF_BENCH_URING : RF_BENCH_EPOLL);
-        } else {
-            (void)fprintf(stderr, "regfast bench: without %s: not installed\n",
-                          rf_bench_protocol_name((enum rf_bench_protocol)protocol));
-        }
+    if (comparison->is_wanted[GRPC]) {
+        add_engines(comparison, RF_BENCH_REGISTRY_GRPC);
+        add_peer(comparison, RF_BENCH_GRPC_GO);
+    }
+    if (comparison->is_wanted[HTTP]) {
+        add_engines(comparison, RF_BENCH_REGISTRY_HTTP);
+        add_peer(comparison, RF_BENCH_NGINX);
     }
 }
 
@@ -144,7 +212,7 @@ static int start_ceiling(struct comparison *comparison, struct subject *subject,
 }
 
 static int start_server(struct comparison *comparison, struct subject *subject,
-                        struct rf_error *err)
+                        uint32_t connections, struct rf_error *err)
 {
     const struct rf_bench_options *options = comparison->options;
     struct rf_bench_workload_config config = options->workload;
@@ -156,17 +224,50 @@ static int start_server(struct comparison *comparison, struct subject *subject,
     if (subject->protocol == RF_BENCH_CEILING) {
         return rf_bench_target_prepare(&subject->target, true, err);
     }
-    if (subject->protocol == RF_BENCH_REGISTRY) {
-        struct rf_bench_registry_config registry = options->registry;
-        registry.engine = subject->engine;
-        code = rf_bench_peer_start_registry(&subject->target, &registry, &subject->fakes, err);
-    } else {
-        code =
-            rf_bench_peer_start_store(&subject->target, options->registry.members_count,
-                                      options->registry.replicas, options->server_cpu_number, err);
-        (void)fprintf(stderr, "regfast bench: %s\n", rf_bench_peer_how(subject->protocol));
+    if (!rf_bench_is_registry(subject->protocol)) {
+        return rf_bench_peer_start(&subject->target, &options->registry, connections, err);
     }
-    rf_bench_process_freeze(&subject->target.process);
+    struct rf_bench_registry_config registry = options->registry;
+    registry.engine = subject->engine;
+    registry.program = subject->is_baseline ? options->baseline : registry.program;
+    return rf_bench_peer_start_registry(&subject->target, &registry, &subject->fakes, err);
+}
+
+static void stop_server(struct subject *subject)
+{
+    rf_bench_target_fini(&subject->target);
+    rf_bench_fake_members_free(subject->fakes);
+    subject->fakes = NULL;
+}
+
+/* In a process of its own: a heap that has grown would change the speed, above all Go's. */
+static int hold_idle(struct comparison *comparison, struct subject *subject, uint32_t count,
+                     struct bench_idle *ret_idle, struct rf_error *err)
+{
+    int code = start_server(comparison, subject, count, err);
+    if (code == 0) {
+        code = rf_bench_idle_memory_measure(&subject->target, count, ret_idle, err);
+        code = code < 0 ? rf_error_prefix(err, code, "%s", name_of(subject)) : 0;
+    }
+    stop_server(subject);
+    return code;
+}
+
+static int measure_idle(struct comparison *comparison, struct subject *subject,
+                        struct rf_error *err)
+{
+    const uint32_t count = comparison->options->idle;
+    if (count == 0 || subject->protocol == RF_BENCH_CEILING) {
+        return 0;
+    }
+    int code = hold_idle(comparison, subject, count, &subject->idle, err);
+    if (code == 0 && subject->protocol == RF_BENCH_NGINX) {
+        /* nginx takes half of each connection's memory at its start. Only an nginx without room for
+         * the connections shows the size without them. */
+        struct bench_idle bare = {0};
+        code = hold_idle(comparison, subject, 0, &bare, err);
+        subject->idle.before_size = bare.before_size;
+    }
     return code;
 }
 
@@ -174,7 +275,11 @@ static int start_servers(struct comparison *comparison, struct rf_error *err)
 {
     int code = 0;
     for (size_t i = 0; code == 0 && i < comparison->subjects_count; i++) {
-        code = start_server(comparison, &comparison->subjects[i], err);
+        code = measure_idle(comparison, &comparison->subjects[i], err);
+    }
+    for (size_t i = 0; code == 0 && i < comparison->subjects_count; i++) {
+        code = start_server(comparison, &comparison->subjects[i], RF_BENCH_CONNECTIONS_MAX, err);
+        rf_bench_process_freeze(&comparison->subjects[i].target.process);
     }
     return code;
 }
@@ -191,8 +296,7 @@ static int measure(struct comparison *comparison, struct subject *subject,
     if (config.progress != NULL) {
         (void)fprintf(config.progress, "\r\033[K%u x %u, round %zu of %u: %s %s",
                       point->connections, point->depth, round + 1, comparison->options->rounds,
-                      rf_bench_protocol_name(subject->protocol),
-                      rf_bench_engine_name(subject->engine));
+                      name_of(subject), rf_bench_engine_name(subject->engine));
         (void)fflush(config.progress);
         config.progress = NULL;
     }
@@ -200,9 +304,8 @@ static int measure(struct comparison *comparison, struct subject *subject,
     int code = rf_bench_target_measure(&subject->target, &config, comparison->options->check,
                                        &subject->rounds[round], &comparison->first_error, err);
     rf_bench_process_freeze(&subject->target.process);
-    return code < 0 ? rf_error_prefix(err, code, "%s, %u x %u",
-                                      rf_bench_protocol_name(subject->protocol), point->connections,
-                                      point->depth)
+    return code < 0 ? rf_error_prefix(err, code, "%s, %u x %u", name_of(subject),
+                                      point->connections, point->depth)
                     : 0;
 }
 
@@ -252,6 +355,8 @@ static int measure_point(struct comparison *comparison, const struct point *poin
         struct subject *subject = &comparison->subjects[i];
         if (code == 0) {
             results[i] = rf_bench_rounds_median(subject->rounds, comparison->options->rounds);
+            results[i].name = name_of(subject);
+            results[i].idle = subject->idle;
         }
         for (size_t round = 0; code < 0 && round * count + i < done; round++) {
             rf_bench_result_fini(&subject->rounds[round]);
@@ -277,8 +382,7 @@ static int run(struct comparison *comparison, struct rf_error *err)
         (void)fputs("\r\033[K", stderr);
     }
     for (size_t i = 0; i < comparison->subjects_count; i++) {
-        rf_bench_target_fini(&comparison->subjects[i].target);
-        rf_bench_fake_members_free(comparison->subjects[i].fakes);
+        stop_server(&comparison->subjects[i]);
     }
     return code;
 }
@@ -288,7 +392,7 @@ int rf_bench_command_compare(struct rf_bench_context *context)
     static struct comparison comparison; /* large for a stack */
     struct rf_error err = {0};
     comparison.options = &context->options;
-    if (parse_grid(&comparison, &err) < 0) {
+    if (parse_grid(&comparison, &err) < 0 || parse_protocols(&comparison, &err) < 0) {
         (void)rf_bench_fail(&err);
         return RF_BENCH_USAGE;
     }

@@ -22,12 +22,13 @@ enum {
     RF_BENCH_UNAVAILABLE = 4, /* no server, as regfast has it */
 };
 
-/* As given, and checked but for the grid. */
+/* As given, and checked but for the grid and the protocols. */
 struct rf_bench_options {
     struct rf_bench_workload_config workload;
     struct rf_bench_load_config load;
     struct rf_bench_registry_config registry; /* program NULL: the one beside regfast */
-    const char *listen, *distribution, *cpu, *server_cpu, *grid, *gossip, *plot;
+    const char *listen, *distribution, *cpu, *server_cpu, *grid, *gossip, *plot, *protocols,
+        *baseline;
     uint32_t rounds, request_size, churn_ms, idle, deaf, trickle, watchers;
     bool check, peers, json, csv, help, version;
     int server_cpu_number; /* RF_BENCH_NO_CPU: none */

@@ -55,7 +55,7 @@ static const struct command {
      rf_bench_command_ceiling, CEILING},
     {"compare",
      "Starts a registry with each engine, the program of ceiling and, if they are installed, "
-     "redis-server and memcached. Measures all of them in turn at each point of a grid, and shows "
+     "the peers of each protocol. Measures all of them in turn at each point of a grid, and shows "
      "the median of the rounds. They listen on free ports of 127.0.0.1 and are stopped at the end.",
      rf_bench_command_compare, COMPARE},
     {"disturb",
@@ -149,8 +149,16 @@ static const struct rf_option table[] = {
      RF_OPTION_TEXT, .scope = COMPARE | DISTURB, .text = &values.registry.program},
     {"registry-args", "ARGUMENTS", "More arguments for the registry, with spaces between them.",
      RF_OPTION_TEXT, .scope = COMPARE | DISTURB, .text = &values.registry.arguments},
-    {"peers", NULL, "Measure redis and memcached too. -peers=false leaves them out.",
-     RF_OPTION_FLAG, .scope = COMPARE, .default_value = "true", .flag = &values.peers},
+    {"baseline", "PATH",
+     "Another registry program, such as an older one. It is measured in the same rounds, by the "
+     "binary protocol.",
+     RF_OPTION_TEXT, .scope = COMPARE, .text = &values.baseline},
+    {"protocols", "LIST",
+     "How the registry is asked, with commas between: binary (its peers are redis and memcached), "
+     "grpc (grpc-go), http (nginx).",
+     RF_OPTION_TEXT, .scope = COMPARE, .default_value = "binary", .text = &values.protocols},
+    {"peers", NULL, "Measure the peers too. -peers=false leaves them out.", RF_OPTION_FLAG,
+     .scope = COMPARE, .default_value = "true", .flag = &values.peers},
     {"members", "N", "Number of members in the group.", RF_OPTION_NUMBER, .min = 1,
      .max = RF_BENCH_MEMBERS_MAX, .scope = COMPARE | MEMBERS | DISTURB, .default_value = "100",
      .number32 = &values.registry.members_count},
@@ -164,9 +172,11 @@ static const struct rf_option table[] = {
      "Every so many milliseconds one member fails, or comes back. 0: the group does not change.",
      RF_OPTION_NUMBER, .max = 3600000, .scope = MEMBERS | DISTURB, .default_value = "0",
      .number32 = &values.churn_ms},
-    {"idle", "N", "Connections that are open and send nothing.", RF_OPTION_NUMBER,
-     .max = RF_BENCH_IDLE_CLIENTS_MAX, .scope = DISTURB, .default_value = "0",
-     .number32 = &values.idle},
+    {"idle", "N",
+     "Connections that are open and send nothing. For compare: measure each server's memory with "
+     "so many, after one request on each.",
+     RF_OPTION_NUMBER, .max = RF_BENCH_IDLE_CLIENTS_MAX, .scope = COMPARE | DISTURB,
+     .default_value = "0", .number32 = &values.idle},
     {"deaf", "N", "Connections that send requests and never read an answer.", RF_OPTION_NUMBER,
      .max = RF_BENCH_IDLE_CLIENTS_MAX, .scope = DISTURB, .default_value = "0",
      .number32 = &values.deaf},

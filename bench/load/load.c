@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "bench/load/schedule.h"
@@ -56,15 +57,16 @@ int rf_bench_connect(const char *server, struct rf_error *err)
     return fd;
 }
 
-static int connect_and_greet(const struct rf_bench_load_config *config, struct rf_error *err)
+int rf_bench_connect_and_greet(const char *server, enum rf_bench_protocol protocol,
+                               struct rf_error *err)
 {
-    int fd = rf_bench_connect(config->server, err);
-    if (fd < 0 || config->workload->config.protocol != RF_BENCH_REGISTRY) {
+    int fd = rf_bench_connect(server, err);
+    if (fd < 0 || protocol != RF_BENCH_REGISTRY) {
         return fd;
     }
     /* Eight bytes always fit a new socket. */
     if (send(fd, rf_wire_preface, RF_WIRE_PREFACE_SIZE, MSG_NOSIGNAL) != RF_WIRE_PREFACE_SIZE) {
-        int code = rf_error_set(err, -EPIPE, "%s: closed at once", config->server);
+        int code = rf_error_set(err, -EPIPE, "%s: closed at once", server);
         (void)close(fd);
         return code;
     }
@@ -73,6 +75,12 @@ static int connect_and_greet(const struct rf_bench_load_config *config, struct r
 
 /* ---- threads ---- */
 
+/* How far the server has come at one moment. */
+struct sample {
+    uint64_t now_ns, answered;
+    uint64_t cpu_ns; /* 0: not known */
+};
+
 struct run {
     const struct rf_bench_load_config *config;
     struct rf_bench_shared shared;
@@ -80,6 +88,7 @@ struct run {
     uint32_t started;
     struct rf_bench_truth *truths[TRUTHS_MAX]; /* fetched while running */
     uint32_t retry_ticks;
+    struct sample first, last; /* around the measurement */
 };
 
 static int check(const struct rf_bench_load_config *config, struct rf_error *err)
@@ -122,7 +131,8 @@ static int connect_all(struct run *run, struct rf_error *err)
             return rf_error_set(err, -ENOMEM, "%u connections: out of memory", count);
         }
         for (; thread->connections_count < count; thread->connections_count++) {
-            int fd = connect_and_greet(config, err);
+            int fd =
+                rf_bench_connect_and_greet(config->server, config->workload->config.protocol, err);
             if (fd < 0) {
                 return fd;
             }
@@ -239,6 +249,18 @@ static uint64_t answered_by_all(const struct run *run)
     return sum;
 }
 
+static struct sample take_sample(const struct run *run)
+{
+    struct sample sample = {.now_ns = rf_clock_ns(), .answered = answered_by_all(run)};
+    const pid_t pid = run->config->server_pid;
+    clockid_t clock;
+    struct timespec used;
+    if (pid != 0 && clock_getcpuclockid(pid, &clock) == 0 && clock_gettime(clock, &used) == 0) {
+        sample.cpu_ns = (uint64_t)used.tv_sec * 1000 * RF_MS + (uint64_t)used.tv_nsec;
+    }
+    return sample;
+}
+
 static void print_progress(const struct run *run, uint64_t now_ns, uint64_t *last_ns,
                            uint64_t *last_answered)
 {
@@ -261,9 +283,13 @@ static void watch(struct run *run)
     uint64_t last_ns = run->shared.start_ns;
     uint64_t last_answered = 0;
     unsigned ticks = 0;
+    run->first = take_sample(run);
     for (uint64_t now_ns = rf_clock_ns();
          now_ns < run->shared.stop_ns && atomic_load(&run->shared.ended_count) < run->started;
          now_ns = rf_clock_ns()) {
+        if (now_ns <= run->shared.measure_ns) {
+            run->first = take_sample(run);
+        }
         uint64_t left_ns = run->shared.stop_ns - now_ns;
         rf_clock_sleep(left_ns < TICK_NS ? left_ns : TICK_NS);
         look_for_change(run);
@@ -271,6 +297,7 @@ static void watch(struct run *run)
             print_progress(run, rf_clock_ns(), &last_ns, &last_answered);
         }
     }
+    run->last = take_sample(run);
     if (run->config->progress != NULL) {
         (void)fputs("\r\033[K", run->config->progress);
     }
@@ -325,6 +352,12 @@ static int sum_up(const struct run *run, struct bench_result *result, struct rf_
     result->requests_per_second = (double)answered * 1e9 / (double)config->duration_ns;
     result->requests_per_second_min = result->requests_per_second;
     result->requests_per_second_max = result->requests_per_second;
+    if (run->last.cpu_ns > run->first.cpu_ns) {
+        const double cpu_ns = (double)(run->last.cpu_ns - run->first.cpu_ns);
+        result->requests_per_cpu_second =
+            (double)(run->last.answered - run->first.answered) * 1e9 / cpu_ns;
+        result->server_cpus = cpu_ns / (double)(run->last.now_ns - run->first.now_ns);
+    }
     return 0;
 }
 

@@ -15,6 +15,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <sys/types.h>
 
 #include "bench/io/io.h"
 #include "bench/load/result.h"
@@ -33,6 +34,7 @@ enum {
 
 struct rf_bench_load_config {
     const char *server; /* "HOST:PORT" */
+    pid_t server_pid;   /* to read its processor time; 0: not known */
     const struct rf_bench_workload *workload;
     enum rf_bench_engine engine;
     uint32_t connections; /* 1..RF_BENCH_CONNECTIONS_MAX, at least as many as threads */
@@ -70,5 +72,9 @@ RF_NODISCARD int rf_bench_resolve(const char *server, struct rf_address *ret_add
 
 /* Connects to "HOST:PORT" with TCP_NODELAY. Returns the descriptor. Errors: those of connect. */
 RF_NODISCARD int rf_bench_connect(const char *server, struct rf_error *err);
+
+/* Connects, and sends the preface if the server is a registry that is asked in binary. */
+RF_NODISCARD int rf_bench_connect_and_greet(const char *server, enum rf_bench_protocol protocol,
+                                            struct rf_error *err);
 
 #endif

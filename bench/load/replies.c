@@ -10,6 +10,7 @@
 enum {
     ID_OFFSET = 8,        /* of the request id in a header */
     TEXT_LINE_MAX = 1024, /* of redis and memcached: longer than any error's text */
+    HTTP_HEAD_MAX = 1024, /* those of the registry and of nginx have less than 200 bytes */
 };
 
 /* A reader's place. */
@@ -50,14 +51,20 @@ static void next(struct reader *reader)
     reader->tally->answered++;
 }
 
+void rf_bench_tally_note(struct rf_bench_tally *tally, uint64_t *counter, uint32_t position,
+                         const char *what, const void *text, size_t text_size)
+{
+    if ((*counter)++ == 0 && tally->first_error.code == 0) {
+        int shown = text_size < 120 ? (int)text_size : 120;
+        (void)rf_error_set(&tally->first_error, RF_EMALFORMED, "request %u: %s%.*s", position, what,
+                           shown, (const char *)text);
+    }
+}
+
 static void note(struct reader *reader, uint64_t *counter, const char *what, const void *text,
                  size_t text_size)
 {
-    if ((*counter)++ == 0 && reader->tally->first_error.code == 0) {
-        int shown = text_size < 120 ? (int)text_size : 120;
-        (void)rf_error_set(&reader->tally->first_error, RF_EMALFORMED, "request %u: %s%.*s",
-                           reader->position, what, shown, (const char *)text);
-    }
+    rf_bench_tally_note(reader->tally, counter, reader->position, what, text, text_size);
 }
 
 static const uint16_t *slots_of(const struct reader *reader)
@@ -163,7 +170,7 @@ static size_t skip_right_matches(struct reader *reader, const uint8_t *data, siz
     uint64_t skipped = 0;
     size_t at = 0;
     while (left > 0) {
-        const struct rf_bench_answer *answer = &truth->answers[truth->slots[position]];
+        const struct rf_bench_answer *answer = rf_bench_truth_answer(truth, position);
         if (size - at < answer->size || load64(data + at) != load64(answer->bytes) ||
             rf_load_le32(data + at + ID_OFFSET) != (position & truth->id_mask) ||
             !is_equal(data + at + ENTRY_OFFSET, answer->bytes + ENTRY_OFFSET,
@@ -257,7 +264,7 @@ static size_t skip_right_values(struct reader *reader, const uint8_t *data, size
     size_t at = 0;
     while (reader->in_flight > 0) {
         const struct rf_bench_answer *answer =
-            &reader->truth->answers[reader->truth->slots[reader->position]];
+            rf_bench_truth_answer(reader->truth, reader->position);
         if (size - at < answer->size || !is_equal(data + at, answer->bytes, answer->size)) {
             break;
         }
@@ -268,6 +275,61 @@ static size_t skip_right_values(struct reader *reader, const uint8_t *data, size
     return at;
 }
 
+/* ---- HTTP/1.1 ---- */
+
+static void judge_http(struct reader *reader, const char *head, const uint8_t *body, size_t size)
+{
+    if (strncmp(head, "HTTP/1.1 200 ", 13) != 0) {
+        note(reader, &reader->tally->refused, "refused: ", head, strcspn(head, "\r"));
+    } else if (reader->truth != NULL) {
+        const struct rf_bench_answer *answer =
+            rf_bench_truth_answer(reader->truth, reader->position);
+        if (size == answer->size && memcmp(body, answer->bytes, size) == 0) {
+            reader->tally->checked++;
+        } else {
+            note(reader, &reader->tally->wrong, "not the member that the local ring gives: ", body,
+                 size);
+        }
+    }
+}
+
+/* The head's Content-Length; -1: it has none. */
+static long body_size_of(const char *head)
+{
+    for (const char *at = strchr(head, '\n'); at != NULL; at = strchr(at + 1, '\n')) {
+        if (strncasecmp(at + 1, "content-length:", 15) == 0) {
+            return strtol(at + 16, NULL, 10);
+        }
+    }
+    return -1;
+}
+
+/* Returns the size of the reply at `at`, 0: it is cut, or RF_EMALFORMED. */
+static ptrdiff_t read_http(struct reader *reader, const uint8_t *at, size_t size)
+{
+    const uint8_t *end = memmem(at, size < HTTP_HEAD_MAX ? size : HTTP_HEAD_MAX, "\r\n\r\n", 4);
+    if (end == NULL) {
+        return size < HTTP_HEAD_MAX ? 0
+                                    : rf_error_set(reader->err, RF_EMALFORMED,
+                                                   "a head of over %d bytes", HTTP_HEAD_MAX);
+    }
+    const size_t head_size = (size_t)(end - at) + 4;
+    char head[HTTP_HEAD_MAX + 1];
+    memcpy(head, at, head_size);
+    head[head_size] = '\0';
+    const long body_size = body_size_of(head);
+    if (reader->in_flight == 0 || body_size < 0 || body_size > RF_WIRE_REPLY_SIZE_MAX) {
+        return rf_error_set(reader->err, RF_EMALFORMED, "not an answer: '%.*s'",
+                            (int)strcspn(head, "\r"), head);
+    }
+    if (size - head_size < (size_t)body_size) {
+        return 0;
+    }
+    judge_http(reader, head, at + head_size, (size_t)body_size);
+    next(reader);
+    return (ptrdiff_t)head_size + body_size;
+}
+
 ptrdiff_t rf_bench_replies_read(const struct rf_bench_workload *workload,
                                 const struct rf_bench_truth *truth, uint32_t *position,
                                 uint64_t in_flight, const uint8_t *data, size_t size,
@@ -276,17 +338,19 @@ ptrdiff_t rf_bench_replies_read(const struct rf_bench_workload *workload,
     struct reader reader = {workload, truth, *position, in_flight, tally, err};
     enum rf_bench_protocol protocol = workload->config.protocol;
     bool is_wire = protocol == RF_BENCH_REGISTRY || protocol == RF_BENCH_CEILING;
+    bool is_http = protocol == RF_BENCH_REGISTRY_HTTP || protocol == RF_BENCH_NGINX;
     size_t at = 0;
     while (at < size) {
-        if (truth != NULL && (!is_wire || workload->config.keys_per_request == 1)) {
+        if (truth != NULL && !is_http && workload->config.keys_per_request == 1) {
             at += is_wire ? skip_right_matches(&reader, data + at, size - at)
                           : skip_right_values(&reader, data + at, size - at);
         }
         if (at == size) {
             break;
         }
-        ptrdiff_t used = is_wire ? read_frame(&reader, data + at, size - at)
-                                 : read_text(&reader, data + at, size - at);
+        ptrdiff_t used = is_wire   ? read_frame(&reader, data + at, size - at)
+                         : is_http ? read_http(&reader, data + at, size - at)
+                                   : read_text(&reader, data + at, size - at);
         if (used < 0) {
             return used;
         }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * replies.h - reads what a server answers, in each of the three protocols, and compares it with the
+ * replies.h - reads what a server answers, in each protocol except gRPC, and compares it with the
  * truth. Pure: bytes in, counts out.
  *
  * A right answer is found by comparing its bytes: some ten instructions. Only what differs is
@@ -28,6 +28,10 @@ struct rf_bench_tally {
     uint64_t newest_version;     /* of the replies that were skipped; 0: none */
     struct rf_error first_error; /* text of the first refused or wrong one */
 };
+
+/* Counts an error in `counter`, which is one of the tally's. The first error keeps its text. */
+void rf_bench_tally_note(struct rf_bench_tally *tally, uint64_t *counter, uint32_t position,
+                         const char *what, const void *text, size_t text_size);
 
 /*
  * Reads the whole replies at the front of `data`, which answer the requests from *position on, at

@@ -11,6 +11,8 @@
 
 #include "core/metrics/histogram.h"
 
+enum { RF_BENCH_SETTING_SIZE = 16 };
+
 /* What a server's process cost in a round. All 0: not looked at. */
 struct bench_usage {
     uint64_t resident_size;  /* of the process, at the end */
@@ -22,6 +24,12 @@ struct bench_usage {
     uint64_t changes_count;  /* versions of the group */
     uint64_t pages_count;    /* of updates for watchers, in the round */
     uint64_t pages_size;     /* their bytes */
+};
+
+/* The resident memory of a server's process before and with idle connections. */
+struct bench_idle {
+    uint32_t connections; /* 0: not measured */
+    uint64_t before_size, with_size;
 };
 
 /* How long watchers waited to hear of changes, in all rounds. */
@@ -38,7 +46,7 @@ struct bench_watch_delay {
  * row belong together; the errors are those of all rounds.
  */
 struct bench_result {
-    const char *name;          /* "ceiling", "registry", "redis", "memcached"; static */
+    const char *name;          /* "ceiling", "registry", "redis" and so on; static */
     const char *engine;        /* the server's: "uring", "epoll"; NULL: it has no choice; static */
     const char *client_engine; /* the generator's: "uring", "epoll"; static */
     bool busy_poll;            /* server and generator spin instead of blocking */
@@ -58,6 +66,12 @@ struct bench_result {
     uint64_t errors;  /* error replies, wrong answers, lost connections, in all rounds */
     double ratio;     /* of requests_per_second to that of the ceiling of the same shape and engine;
                          0: no ceiling was measured */
+
+    /* These are known of a server that the benchmark has started; otherwise 0. */
+    double requests_per_cpu_second; /* of all its threads, kernel included; a median of its own */
+    double server_cpus;             /* how many it kept busy */
+    char server_busy_poll[RF_BENCH_SETTING_SIZE]; /* a registry's -busy-poll */
+    struct bench_idle idle;
 
     const char *disturbance; /* beside the load, as "10000 idle"; NULL: nothing; borrowed */
     struct bench_usage usage;

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "bench/load/grpc.h"
 #include "bench/load/schedule.h"
 #include "core/base/assert.h"
 #include "core/base/clock.h"
@@ -35,6 +36,7 @@ struct connection {
     struct batch *batches;
     uint8_t *input; /* the beginning of a reply */
     size_t input_size, input_max;
+    struct rf_bench_grpc *grpc; /* NULL: another protocol */
 };
 
 struct loop {
@@ -57,6 +59,21 @@ struct loop {
     struct rf_bench_counts counts;
 };
 
+static void lose(struct loop *loop, uint32_t index, const char *why)
+{
+    struct connection *connection = &loop->connections[index];
+    struct rf_bench_thread *thread = loop->thread;
+    if (connection->is_lost) {
+        return;
+    }
+    connection->is_lost = true;
+    thread->lost_connections++;
+    loop->alive_count--;
+    if (thread->lost_error.code == 0) {
+        (void)rf_error_set(&thread->lost_error, -ECONNRESET, "connection lost: %s", why);
+    }
+}
+
 /* ---- sending ---- */
 
 static void mark(struct loop *loop, uint32_t index)
@@ -75,6 +92,25 @@ static void note_batch(struct loop *loop, struct connection *connection, uint64_
     connection->batch_end = connection->batch_end + 1 == places ? 0 : connection->batch_end + 1;
 }
 
+/* The bytes to send for the connection's next `count` requests. Returns their size. */
+static size_t write_requests(struct loop *loop, uint32_t index, uint32_t count,
+                             const uint8_t **ret_data)
+{
+    const struct connection *connection = &loop->connections[index];
+    if (connection->grpc == NULL) {
+        *ret_data = rf_bench_request(loop->workload, connection->send_position);
+        return (size_t)count * loop->workload->request_size;
+    }
+    struct rf_error err = {0};
+    ptrdiff_t size =
+        rf_bench_grpc_write(connection->grpc, connection->send_position, count, ret_data, &err);
+    if (size < 0) {
+        lose(loop, index, err.text);
+        return 0;
+    }
+    return (size_t)size;
+}
+
 static void send_due(struct loop *loop, uint32_t index, uint64_t now_ns)
 {
     struct connection *connection = &loop->connections[index];
@@ -87,19 +123,18 @@ static void send_due(struct loop *loop, uint32_t index, uint64_t now_ns)
         if (count > in_row) {
             count = in_row; /* the rest from the front, by another send */
         }
-        if (count == 0) {
-            return;
-        }
-        const uint8_t *data =
-            workload->requests + (size_t)connection->send_position * workload->request_size;
-        size_t size = (size_t)count * workload->request_size;
+        const uint8_t *data = NULL;
+        size_t size = write_requests(loop, index, (uint32_t)count, &data);
         connection->sent += count;
         connection->send_position += (uint32_t)count;
         if (connection->send_position == workload->requests_count) {
             connection->send_position = 0;
         }
-        if (loop->config->rate == 0) {
+        if (loop->config->rate == 0 && count > 0) {
             note_batch(loop, connection, now_ns);
+        }
+        if (size == 0) {
+            return; /* nothing is due, or HTTP/2 holds the calls back until a reply comes */
         }
         loop->counts.bytes_sent += size;
         rf_bench_io_send(loop->io, index, data, size);
@@ -181,21 +216,6 @@ static void record_due(struct loop *loop, struct connection *connection, uint64_
     }
 }
 
-static void lose(struct loop *loop, uint32_t index, const char *why)
-{
-    struct connection *connection = &loop->connections[index];
-    struct rf_bench_thread *thread = loop->thread;
-    if (connection->is_lost) {
-        return;
-    }
-    connection->is_lost = true;
-    thread->lost_connections++;
-    loop->alive_count--;
-    if (thread->lost_error.code == 0) {
-        (void)rf_error_set(&thread->lost_error, -ECONNRESET, "connection lost: %s", why);
-    }
-}
-
 /* Whole replies at the front of `data`. Returns their size. */
 static size_t read_replies(struct loop *loop, uint32_t index, const uint8_t *data, size_t size)
 {
@@ -204,8 +224,11 @@ static size_t read_replies(struct loop *loop, uint32_t index, const uint8_t *dat
     struct rf_error err = {0};
     uint64_t before = tally->answered;
     ptrdiff_t used =
-        rf_bench_replies_read(loop->workload, loop->truth, &connection->position,
-                              connection->sent - connection->answered, data, size, tally, &err);
+        connection->grpc != NULL
+            ? rf_bench_grpc_read(connection->grpc, loop->truth, data, size, tally, &err)
+            : rf_bench_replies_read(loop->workload, loop->truth, &connection->position,
+                                    connection->sent - connection->answered, data, size, tally,
+                                    &err);
     if (used < 0) {
         lose(loop, index, err.text);
         return size;
@@ -413,6 +436,17 @@ static int run(struct loop *loop)
     return code;
 }
 
+static int set_up_grpc(struct loop *loop)
+{
+    for (uint32_t i = 0; i < loop->thread->connections_count; i++) {
+        loop->connections[i].grpc = rf_bench_grpc_new(loop->workload, loop->config->depth);
+        if (loop->connections[i].grpc == NULL) {
+            return rf_error_set(&loop->thread->err, -ENOMEM, "gRPC connections: out of memory");
+        }
+    }
+    return 0;
+}
+
 static int set_up(struct loop *loop)
 {
     struct rf_bench_thread *thread = loop->thread;
@@ -439,7 +473,8 @@ static int set_up(struct loop *loop)
         code = rf_bench_io_add(loop->io, i, fd, &thread->err);
         loop->alive_count++;
     }
-    return code;
+    return code == 0 && rf_bench_is_grpc(loop->workload->config.protocol) ? set_up_grpc(loop)
+                                                                          : code;
 }
 
 static void tear_down(struct loop *loop)
@@ -447,6 +482,7 @@ static void tear_down(struct loop *loop)
     rf_bench_io_free(loop->io);
     for (uint32_t i = 0; loop->connections != NULL && i < loop->thread->connections_count; i++) {
         free(loop->connections[i].input);
+        rf_bench_grpc_free(loop->connections[i].grpc);
     }
     free(loop->connections);
     free(loop->dirty);

@@ -10,7 +10,7 @@
 #include "core/value/member.h"
 #include "core/wire/wire.h"
 
-enum { ANSWER_SIZE_MAX = RF_WIRE_MATCH_REPLY_SIZE_MAX + 32 /* "VA 511\r\n", "$511\r\n", "\r\n" */ };
+enum { ANSWER_SIZE_MAX = 3 * RF_NAME_SIZE_MAX + 32 }; /* the longest is gRPC's: id, group, addr */
 
 const struct rf_bench_member rf_bench_ceiling_member = {"instance-000", "10.20.30.100:80", 1};
 
@@ -60,6 +60,14 @@ static size_t encode_answer(uint8_t out[ANSWER_SIZE_MAX],
         return encode_value(out, "$", member);
     case RF_BENCH_MEMCACHED:
         return encode_value(out, "VA ", member);
+    case RF_BENCH_REGISTRY_GRPC:
+    case RF_BENCH_GRPC_GO:
+        return rf_bench_grpc_message(out, (const char *[]){member->id, config->group, member->addr},
+                                     3);
+    case RF_BENCH_REGISTRY_HTTP:
+    case RF_BENCH_NGINX:
+        return (size_t)snprintf((char *)out, ANSWER_SIZE_MAX, RF_BENCH_JSON_ANSWER, member->id,
+                                member->addr);
     }
     return 0;
 }

@@ -18,8 +18,11 @@
 
 enum { RF_BENCH_REPLY_SIZE_MIN = 8 }; /* of a right one: what the comparison below loads at once */
 
+/* The body of an HTTP answer. Ids and addresses of the benchmark's own members need no escapes. */
+#define RF_BENCH_JSON_ANSWER "{\"id\":\"%s\",\"addr\":\"%s\"}\n"
+
 /* The right reply to a request of one key that the member in a slot has, request id 0. Of many
- * keys: the bytes of its entry. */
+ * keys: the bytes of its entry. Of gRPC: the message. Of HTTP: the body. */
 struct rf_bench_answer {
     const uint8_t *bytes;
     uint32_t size;
@@ -34,6 +37,13 @@ struct rf_bench_truth {
     uint32_t id_mask; /* UINT32_MAX, or 0 where replies do not repeat the request's id */
     void *memory;     /* what the pointers above point into; private */
 };
+
+/* The answer to the request at `position`, which has one key. */
+static inline const struct rf_bench_answer *
+rf_bench_truth_answer(const struct rf_bench_truth *truth, uint32_t position)
+{
+    return &truth->answers[truth->slots[position]];
+}
 
 /* Who might answer. Not a copy: the ids and addrs are the caller's. */
 struct rf_bench_member {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "bench/load/workload.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <math.h>
 #include <stdio.h>
@@ -22,6 +23,14 @@ const char *rf_bench_protocol_name(enum rf_bench_protocol protocol)
         return "redis";
     case RF_BENCH_MEMCACHED:
         return "memcached";
+    case RF_BENCH_REGISTRY_GRPC:
+        return "registry-grpc";
+    case RF_BENCH_GRPC_GO:
+        return "grpc-go";
+    case RF_BENCH_REGISTRY_HTTP:
+        return "registry-http";
+    case RF_BENCH_NGINX:
+        return "nginx";
     }
     return "unknown";
 }
@@ -102,6 +111,46 @@ static size_t encode_text(uint8_t *out, size_t out_size, const char *before, uin
     return size > 0 && (size_t)size < out_size ? (size_t)size : 0;
 }
 
+static size_t encode_get(uint8_t *out, size_t out_size, const char *group, uint32_t number)
+{
+    char before[3 * RF_NAME_SIZE_MAX + 32] = "GET /v1/match/";
+    size_t size = strlen(before);
+    for (const uint8_t *at = (const uint8_t *)group; *at != '\0'; at++) {
+        const bool is_plain = isalnum(*at) || *at == '-' || *at == '_';
+        size += (size_t)snprintf(before + size, 4, is_plain ? "%c" : "%%%02X", *at);
+    }
+    memcpy(before + size, "/", 2);
+    return encode_text(out, out_size, before, number,
+                       " HTTP/1.1\r\nHost: localhost\r\nUser-Agent: regfast-bench\r\n\r\n");
+}
+
+size_t rf_bench_grpc_message(uint8_t *out, const char *const *texts, size_t count)
+{
+    enum { PREFIX_SIZE = 5, LENGTH_DELIMITED = 2 };
+    uint8_t *at = out + PREFIX_SIZE;
+    for (size_t i = 0; i < count; i++) {
+        const size_t length = strlen(texts[i]);
+        RF_ASSERT(length <= UINT8_MAX);
+        *at++ = (uint8_t)((i + 1) << 3 | LENGTH_DELIMITED);
+        *at++ = (uint8_t)length;
+        if (length >= 128) {
+            *at++ = 1; /* the varint's second byte */
+        }
+        at = mempcpy(at, texts[i], length);
+    }
+    const size_t size = (size_t)(at - out) - PREFIX_SIZE;
+    const uint8_t prefix[PREFIX_SIZE] = {0, 0, 0, (uint8_t)(size >> 8), (uint8_t)size};
+    memcpy(out, prefix, PREFIX_SIZE);
+    return PREFIX_SIZE + size;
+}
+
+static size_t encode_call(uint8_t *out, const char *group, uint32_t number)
+{
+    char key[RF_BENCH_KEY_SIZE + 1] = "";
+    rf_bench_key(number, key);
+    return rf_bench_grpc_message(out, (const char *[]){group, key}, 2);
+}
+
 static size_t encode_match(uint8_t *out, size_t out_size, uint32_t position, const char *group,
                            const uint32_t *draws, uint32_t keys_count)
 {
@@ -130,6 +179,12 @@ static size_t encode(const struct rf_bench_workload_config *config, uint8_t *out
         return encode_text(out, out_size, "*2\r\n$3\r\nGET\r\n$16\r\n", draws[0], "\r\n");
     case RF_BENCH_MEMCACHED:
         return encode_text(out, out_size, "mg ", draws[0], " v\r\n");
+    case RF_BENCH_REGISTRY_GRPC:
+    case RF_BENCH_GRPC_GO:
+        return encode_call(out, config->group, draws[0]);
+    case RF_BENCH_REGISTRY_HTTP:
+    case RF_BENCH_NGINX:
+        return encode_get(out, out_size, config->group, draws[0]);
     }
     return 0;
 }
@@ -140,14 +195,15 @@ static int check(const struct rf_bench_workload_config *config, struct rf_error 
         return rf_error_set(err, -EINVAL, "%u keys, allowed 1..%d", config->keys_count,
                             RF_BENCH_KEYS_MAX);
     }
-    bool is_text = config->protocol == RF_BENCH_REDIS || config->protocol == RF_BENCH_MEMCACHED;
-    uint32_t per_request_max = is_text ? 1 : RF_WIRE_KEYS_MAX;
+    bool is_store = config->protocol == RF_BENCH_REDIS || config->protocol == RF_BENCH_MEMCACHED;
+    bool is_wire = config->protocol == RF_BENCH_REGISTRY || config->protocol == RF_BENCH_CEILING;
+    uint32_t per_request_max = is_wire ? RF_WIRE_KEYS_MAX : 1;
     if (config->keys_per_request < 1 || config->keys_per_request > per_request_max) {
         return rf_error_set(err, -EINVAL, "%u keys a request, allowed 1..%u for %s",
                             config->keys_per_request, per_request_max,
                             rf_bench_protocol_name(config->protocol));
     }
-    if (!is_text && (config->group[0] == '\0' || strlen(config->group) > RF_NAME_SIZE_MAX)) {
+    if (!is_store && (config->group[0] == '\0' || strlen(config->group) > RF_NAME_SIZE_MAX)) {
         return rf_error_set(err, -EINVAL, "group '%.20s': %zu bytes, allowed 1..%d", config->group,
                             strlen(config->group), RF_NAME_SIZE_MAX);
     }

@@ -30,21 +30,38 @@ static bool is_same_engine(const struct bench_result *a, const struct bench_resu
     return a->engine != NULL && b->engine != NULL && strcmp(a->engine, b->engine) == 0;
 }
 
+static bool is_named(const struct bench_result *result, const char *name)
+{
+    return strcmp(result->name, name) == 0;
+}
+
 static bool is_ceiling(const struct bench_result *result)
 {
-    return strcmp(result->name, "ceiling") == 0;
+    return is_named(result, "ceiling");
 }
 
 static bool is_registry(const struct bench_result *result)
 {
-    return strcmp(result->name, "registry") == 0;
+    return is_named(result, "registry");
+}
+
+/* The peer of a registry that is asked by gRPC or HTTP; otherwise NULL. */
+static const char *only_peer_of(const struct bench_result *result)
+{
+    return is_named(result, "registry-grpc")   ? "grpc-go"
+           : is_named(result, "registry-http") ? "nginx"
+                                               : NULL;
 }
 
 /* A registry with what is not one, or a disturbed one with itself in quiet. */
 static bool is_pair(const struct bench_result *result, const struct bench_result *other)
 {
-    if (!is_registry(result) || !is_same_load(result, other) || other->disturbance != NULL) {
+    if (!is_same_load(result, other) || other->disturbance != NULL || only_peer_of(other) != NULL) {
         return false;
+    }
+    if (!is_registry(result)) {
+        const char *peer = only_peer_of(result);
+        return peer != NULL && is_named(other, peer);
     }
     if (is_registry(other)) {
         return result->disturbance != NULL && is_same_engine(result, other);
@@ -69,6 +86,12 @@ static double quantile_quotient(const struct bench_result *result, const struct 
                     (double)rf_histogram_quantile_ns(other->latencies, ppm));
 }
 
+/* Bytes that each idle connection has added. */
+static double growth_of(const struct bench_idle *idle)
+{
+    return quotient((double)idle->with_size - (double)idle->before_size, idle->connections);
+}
+
 bool rf_bench_report_next_ratio(const struct rf_bench_report *report, size_t *position,
                                 struct rf_bench_ratio *ret_ratio)
 {
@@ -88,6 +111,11 @@ bool rf_bench_report_next_ratio(const struct rf_bench_report *report, size_t *po
                 .p50 = quantile_quotient(result, other, 500000),
                 .p99 = quantile_quotient(result, other, 990000),
                 .p999 = quantile_quotient(result, other, 999000),
+                .requests_per_cpu_second =
+                    quotient(result->requests_per_cpu_second, other->requests_per_cpu_second),
+                .idle_size =
+                    quotient((double)result->idle.with_size, (double)other->idle.with_size),
+                .idle_growth = quotient(growth_of(&result->idle), growth_of(&other->idle)),
             };
             return true;
         }
@@ -236,6 +264,14 @@ static int print_results(const struct rf_bench_report *report, FILE *out)
     return 0;
 }
 
+static void add_pair(struct rf_sheet *table, const struct rf_bench_ratio *ratio)
+{
+    add_name(table, ratio->result->name);
+    add_name(table, ratio->result->engine);
+    add_name(table, name_of_other(ratio));
+    add_load(table, ratio->result);
+}
+
 static int print_ratios(const struct rf_bench_report *report, FILE *out)
 {
     static const struct rf_column columns[] = {
@@ -244,14 +280,61 @@ static int print_ratios(const struct rf_bench_report *report, FILE *out)
     struct rf_sheet table = {RF_SHEET(columns), .is_plain = true};
     struct rf_bench_ratio ratio;
     for (size_t position = 0; rf_bench_report_next_ratio(report, &position, &ratio);) {
-        add_name(&table, ratio.result->name);
-        add_name(&table, ratio.result->engine);
-        add_name(&table, name_of_other(&ratio));
-        add_load(&table, ratio.result);
+        add_pair(&table, &ratio);
         add_quotient(&table, ratio.requests_per_second);
         add_quotient(&table, ratio.p50);
         add_quotient(&table, ratio.p99);
         add_quotient(&table, ratio.p999);
+    }
+    return print_below(&table, out);
+}
+
+static const char *busy_poll_of(const struct bench_result *result)
+{
+    return result->server_busy_poll[0] != '\0' ? result->server_busy_poll : NULL;
+}
+
+/* What a request and an idle connection cost each server. */
+static int print_costs(const struct rf_bench_report *report, FILE *out)
+{
+    static const struct rf_column columns[] = {
+        {"server", RF_TEXT},     {"engine", RF_TEXT},           {"busy-poll", RF_TEXT},
+        {"load", RF_TEXT},       {"requests/CPU s", RF_NUMBER}, {"CPUs busy", RF_NUMBER},
+        {"idle MiB", RF_NUMBER}, {"bytes each", RF_NUMBER}};
+    struct rf_sheet table = {RF_SHEET(columns), .is_plain = true};
+    for (size_t i = 0; i < report->results_count; i++) {
+        const struct bench_result *result = &report->results[i];
+        const bool has_idle = result->idle.connections > 0;
+        if (result->requests_per_cpu_second <= 0) {
+            continue;
+        }
+        add_name(&table, result->name);
+        add_name(&table, result->engine);
+        add_name(&table, busy_poll_of(result));
+        add_load(&table, result);
+        add_grouped(&table, result->requests_per_cpu_second);
+        add_quotient(&table, result->server_cpus);
+        rf_sheet_add(&table, has_idle ? "%.1f" : "-", (double)result->idle.with_size / MIB);
+        rf_sheet_add(&table, has_idle ? "%.0f" : "-", growth_of(&result->idle));
+    }
+    return print_below(&table, out);
+}
+
+static int print_cost_ratios(const struct rf_bench_report *report, FILE *out)
+{
+    static const struct rf_column columns[] = {
+        {"server", RF_TEXT},      {"engine", RF_TEXT},           {"over", RF_TEXT},
+        {"load", RF_TEXT},        {"requests/CPU s", RF_NUMBER}, {"idle MiB", RF_NUMBER},
+        {"bytes each", RF_NUMBER}};
+    struct rf_sheet table = {RF_SHEET(columns), .is_plain = true};
+    struct rf_bench_ratio ratio;
+    for (size_t position = 0; rf_bench_report_next_ratio(report, &position, &ratio);) {
+        if (ratio.requests_per_cpu_second > 0) {
+            add_pair(&table, &ratio);
+            add_quotient(&table, ratio.requests_per_cpu_second);
+            add_quotient(&table, ratio.idle_size);
+            add_quotient(&table, ratio.idle_growth);
+        }
     }
     return print_below(&table, out);
 }
@@ -334,15 +417,12 @@ int rf_bench_report_table(const struct rf_bench_report *report, FILE *out, struc
                   rf_bench_plain_text(report->command, command, sizeof(command)));
     rf_bench_environment_print(report->environment, out);
     (void)fputc('\n', out);
-    int code = print_results(report, out);
-    if (code == 0) {
-        code = print_ratios(report, out);
-    }
-    if (code == 0) {
-        code = print_usage(report, out);
-    }
-    if (code == 0) {
-        code = print_watch_delay(report, out);
+    static int (*const tables[])(const struct rf_bench_report *,
+                                 FILE *) = {print_results,     print_ratios, print_usage,
+                                            print_watch_delay, print_costs,  print_cost_ratios};
+    int code = 0;
+    for (size_t i = 0; code == 0 && i < sizeof(tables) / sizeof(tables[0]); i++) {
+        code = tables[i](report, out);
     }
     return finish(out, code, err);
 }
@@ -443,6 +523,18 @@ static json_t *watch_delay_json(const struct bench_result *result)
                      count_or_null(is_known, result->usage.pages_size));
 }
 
+static json_t *costs_json(const struct bench_result *result)
+{
+    const struct bench_idle *idle = &result->idle;
+    return json_pack("{s:o, s:o, s:s?, s:i, s:o, s:o}", "requests_per_cpu_second",
+                     positive_or_null(result->requests_per_cpu_second), "server_cpus",
+                     positive_or_null(result->server_cpus), "server_busy_poll",
+                     busy_poll_of(result), "idle_connections", (int)idle->connections, "idle_kib",
+                     count_or_null(idle->connections > 0, idle->with_size / 1024),
+                     "idle_bytes_each",
+                     idle->connections > 0 ? json_real(growth_of(idle)) : json_null());
+}
+
 /* NULL: out of memory. */
 static json_t *result_json(const struct bench_result *result)
 {
@@ -450,7 +542,8 @@ static json_t *result_json(const struct bench_result *result)
     if (add_all(object, load_json(result)) != 0 || add_all(object, counts_json(result)) != 0 ||
         add_all(object, latencies_json(result->latencies)) != 0 ||
         add_all(object, usage_json(&result->usage)) != 0 ||
-        add_all(object, watch_delay_json(result)) != 0) {
+        add_all(object, watch_delay_json(result)) != 0 ||
+        add_all(object, costs_json(result)) != 0) {
         json_decref(object);
         return NULL;
     }
@@ -465,7 +558,11 @@ static json_t *ratio_json(const struct rf_bench_ratio *ratio)
                                   "over_engine", ratio->other->engine, "requests_per_second",
                                   positive_or_null(ratio->requests_per_second), "p50",
                                   positive_or_null(ratio->p50), "p99", positive_or_null(ratio->p99),
-                                  "p999", positive_or_null(ratio->p999))) != 0) {
+                                  "p999", positive_or_null(ratio->p999))) != 0 ||
+        add_all(object, json_pack("{s:o, s:o, s:o}", "requests_per_cpu_second",
+                                  positive_or_null(ratio->requests_per_cpu_second), "idle_kib",
+                                  positive_or_null(ratio->idle_size), "idle_bytes_each",
+                                  positive_or_null(ratio->idle_growth))) != 0) {
         json_decref(object);
         return NULL;
     }

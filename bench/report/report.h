@@ -29,6 +29,8 @@ struct rf_bench_report {
 struct rf_bench_ratio {
     const struct bench_result *result, *other; /* borrowed */
     double requests_per_second, p50, p99, p999;
+    double requests_per_cpu_second;
+    double idle_size, idle_growth; /* memory with idle connections, and what they added */
 };
 
 /*
@@ -37,6 +39,8 @@ struct rf_bench_ratio {
  * where connections, depth, threads, keys of a request, rate, spinning and the generator's engine
  * are equal. Returns false when there is none left. The throughput over that of a ceiling is the
  * result's own `ratio` where it has one.
+ *
+ * "registry-grpc" is compared only with "grpc-go", and "registry-http" only with "nginx".
  */
 bool rf_bench_report_next_ratio(const struct rf_bench_report *report, size_t *position,
                                 struct rf_bench_ratio *ret_ratio);

@@ -11,7 +11,7 @@
 
 /*
  * The round of the median requests a second, with the range and the sums of all. `count` is at
- * least 1.
+ * least 1. The requests for a second of CPU have a median of their own.
  * Ownership: takes all rounds, and reorders them; the result is the caller's to end.
  */
 struct bench_result rf_bench_rounds_median(struct bench_result *rounds, size_t count);

@@ -117,13 +117,17 @@ static int open_client(struct rf_bench_idle_clients *clients, uint32_t index)
     return code;
 }
 
-/* By a reset: nothing lingers, on no side. */
+void rf_bench_reset(int fd)
+{
+    const struct linger at_once = {.l_onoff = 1};
+    (void)setsockopt(fd, SOL_SOCKET, SO_LINGER, &at_once, sizeof(at_once));
+    (void)close(fd);
+}
+
 static void close_client(struct client *client)
 {
     if (client->fd >= 0) {
-        const struct linger at_once = {.l_onoff = 1};
-        (void)setsockopt(client->fd, SOL_SOCKET, SO_LINGER, &at_once, sizeof(at_once));
-        (void)close(client->fd);
+        rf_bench_reset(client->fd);
         client->fd = -1;
     }
 }
@@ -211,7 +215,7 @@ static void *run(void *argument)
 
 /* ---- begin and end ---- */
 
-static int check_descriptors(uint32_t count, struct rf_error *err)
+int rf_bench_check_descriptors(uint32_t count, struct rf_error *err)
 {
     struct rlimit limit = {0};
     (void)getrlimit(RLIMIT_NOFILE, &limit); /* cannot fail with this one */
@@ -265,7 +269,7 @@ static int connect_all(struct rf_bench_idle_clients *clients,
 static int set_up(struct rf_bench_idle_clients *clients,
                   const struct rf_bench_idle_clients_config *config, struct rf_error *err)
 {
-    int code = check_descriptors(clients->count, err);
+    int code = rf_bench_check_descriptors(clients->count, err);
     if (code == 0) {
         code = rf_bench_resolve(config->server, &clients->server, err);
     }

@@ -46,4 +46,10 @@ uint64_t rf_bench_idle_clients_closed(const struct rf_bench_idle_clients *client
 /* Resets all connections. NULL is allowed. */
 void rf_bench_idle_clients_free(struct rf_bench_idle_clients *clients);
 
+/* Errors: -EMFILE the limit of open files is too low for `count` more connections. */
+RF_NODISCARD int rf_bench_check_descriptors(uint32_t count, struct rf_error *err);
+
+/* Closes a connection by a reset, so that neither side keeps its port. */
+void rf_bench_reset(int fd);
+
 #endif

@@ -3,14 +3,15 @@
 
 #include <errno.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "bench/scene/web_peers.h"
 #include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "core/program/options.h"
 
 enum {
     LEARN_MS = 30 * 1000, /* for a registry to know all members: 1000 x 1000 take about a second */
@@ -51,6 +52,21 @@ static int learn(struct rf_bench_target *target, uint32_t members_count, struct 
                         members_count, LEARN_MS / 1000);
 }
 
+/* Notes the last -busy-poll of the arguments: that is the one which counts. */
+static void note_busy_poll(struct rf_bench_target *target, const char *const *argv)
+{
+    static const struct rf_option option = {.name = "busy-poll"};
+    static const struct rf_options options = {&option, 1};
+    for (; *argv != NULL; argv++) {
+        const char *value = NULL;
+        if (**argv == '-' && rf_options_find(&options, *argv, &value) != NULL) {
+            value = value != NULL ? value : argv[1];
+            (void)snprintf(target->busy_poll, sizeof(target->busy_poll), "%s",
+                           value != NULL ? value : "");
+        }
+    }
+}
+
 static int start_registry(struct rf_bench_target *target,
                           const struct rf_bench_registry_config *config, char *ret_gossip,
                           size_t gossip_size, struct rf_error *err)
@@ -74,6 +90,7 @@ static int start_registry(struct rf_bench_target *target,
             argv[count++] = word;
         }
     }
+    note_busy_poll(target, argv);
     int code = rf_bench_process_start(&target->process, argv, config->cpu, err);
     char port[16] = "";
     if (code == 0) {
@@ -123,29 +140,6 @@ static const char *program_of(enum rf_bench_protocol protocol)
     return protocol == RF_BENCH_REDIS ? "redis-server" : "memcached";
 }
 
-bool rf_bench_peer_is_installed(enum rf_bench_protocol protocol)
-{
-    const char *path = getenv("PATH");
-    for (const char *at = path; at != NULL && *at != '\0';) {
-        char file[4096];
-        size_t size = strcspn(at, ":");
-        (void)snprintf(file, sizeof(file), "%.*s/%s", (int)size, at, program_of(protocol));
-        if (access(file, X_OK) == 0) {
-            return true;
-        }
-        at += size + (at[size] == ':' ? 1 : 0);
-    }
-    return false;
-}
-
-const char *rf_bench_peer_how(enum rf_bench_protocol protocol)
-{
-    return protocol == RF_BENCH_REDIS
-               ? "redis-server --save '' --appendonly no: GET of 16-byte keys, RESP2, one thread"
-               : "memcached -t 1 -U 0: meta get, mg KEY v, of 16-byte keys, text protocol, one "
-                 "thread";
-}
-
 /* memcached refuses to start with more than the system's limit allows. */
 static unsigned store_connections(void)
 {
@@ -173,7 +167,7 @@ static int start_store(struct rf_bench_target *target, int cpu, struct rf_error 
     /* clang-format off */
     const char *const redis[] = {
         "redis-server", "--port", text, "--bind", "127.0.0.1", "--save", "", "--appendonly", "no",
-        NULL};
+        "--maxclients", many, NULL};
     const char *const memcached[] = {
         "memcached", "-l", "127.0.0.1", "-p", text, "-t", "1", "-U", "0", "-m", "1024", "-c", many,
         geteuid() == 0 ? "-u" : NULL, "root", NULL};
@@ -242,8 +236,8 @@ static int store_all(const struct rf_bench_target *target, const struct rf_bench
     return code;
 }
 
-int rf_bench_peer_start_store(struct rf_bench_target *target, uint32_t members_count,
-                              uint32_t replicas, int cpu, struct rf_error *err)
+static int start_and_fill_store(struct rf_bench_target *target, uint32_t members_count,
+                                uint32_t replicas, int cpu, struct rf_error *err)
 {
     static char ids[RF_BENCH_MEMBERS_MAX][RF_BENCH_MEMBER_TEXT_SIZE];
     static char addrs[RF_BENCH_MEMBERS_MAX][RF_BENCH_MEMBER_TEXT_SIZE];
@@ -263,4 +257,43 @@ int rf_bench_peer_start_store(struct rf_bench_target *target, uint32_t members_c
     }
     return code < 0 ? rf_error_prefix(err, code, "%s", program_of(target->workload.config.protocol))
                     : 0;
+}
+
+/* ---- all peers ---- */
+
+static bool is_store(enum rf_bench_protocol protocol)
+{
+    return protocol == RF_BENCH_REDIS || protocol == RF_BENCH_MEMCACHED;
+}
+
+bool rf_bench_peer_is_installed(enum rf_bench_protocol protocol)
+{
+    return is_store(protocol) ? rf_bench_is_in_path(program_of(protocol))
+                              : rf_bench_web_peer_is_installed(protocol);
+}
+
+const struct rf_bench_peer *rf_bench_peer_of(enum rf_bench_protocol protocol)
+{
+    static const struct rf_bench_peer peers[] = {
+        [RF_BENCH_REDIS] =
+            {"redis-server",
+             "redis-server --save '' --appendonly no: GET of 16-byte keys, RESP2, one thread"},
+        [RF_BENCH_MEMCACHED] =
+            {"memcached",
+             "memcached -t 1 -U 0: meta get, mg KEY v, of 16-byte keys, text protocol, one thread"},
+        [RF_BENCH_GRPC_GO] = {"golang-go golang-google-grpc-dev",
+                              "grpc-go, compiled now: /R/Match with a fixed answer, GOMAXPROCS=1"},
+        [RF_BENCH_NGINX] = {"nginx",
+                            "nginx: return 200 with a fixed answer, no access log, one process"},
+    };
+    RF_ASSERT(peers[protocol].how != NULL);
+    return &peers[protocol];
+}
+
+int rf_bench_peer_start(struct rf_bench_target *target, const struct rf_bench_registry_config *like,
+                        uint32_t connections, struct rf_error *err)
+{
+    return is_store(target->workload.config.protocol)
+               ? start_and_fill_store(target, like->members_count, like->replicas, like->cpu, err)
+               : rf_bench_web_peer_start(target, connections, like->cpu, err);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * peers.h - the servers that regfast bench compare starts on loopback and measures: registries,
- * redis, memcached. All hold the same: for each key its owner among the same members.
+ * redis, memcached, and those of web_peers.h.
  */
 #ifndef RF_BENCH_SCENE_PEERS_H
 #define RF_BENCH_SCENE_PEERS_H
@@ -31,17 +31,23 @@ RF_NODISCARD int rf_bench_peer_start_registry(struct rf_bench_target *target,
                                               struct rf_bench_fake_members **ret_fakes,
                                               struct rf_error *err);
 
-/* Whether there is such a program in PATH. */
+/* ---- redis, memcached, grpc-go and nginx ---- */
+
+struct rf_bench_peer {
+    const char *packages; /* of Debian */
+    const char *how;      /* it is run and asked */
+};
+
+const struct rf_bench_peer *rf_bench_peer_of(enum rf_bench_protocol protocol);
 bool rf_bench_peer_is_installed(enum rf_bench_protocol protocol);
 
-/* How it is called, for the report: "redis-server --save '' ..., GET"; static. */
-const char *rf_bench_peer_how(enum rf_bench_protocol protocol);
-
 /*
- * Starts redis-server or memcached, as workload.config.protocol says, makes the truth of the
- * fake members and stores for each key what a registry would answer.
+ * Starts the peer that target->workload names, with room for so many connections, on the CPU of the
+ * registry `like`. Makes its truth. Redis and memcached get for each key what that registry would
+ * answer. Either way the target is to be ended.
  */
-RF_NODISCARD int rf_bench_peer_start_store(struct rf_bench_target *target, uint32_t members_count,
-                                           uint32_t replicas, int cpu, struct rf_error *err);
+RF_NODISCARD int rf_bench_peer_start(struct rf_bench_target *target,
+                                     const struct rf_bench_registry_config *like,
+                                     uint32_t connections, struct rf_error *err);
 
 #endif

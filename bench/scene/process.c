@@ -7,6 +7,7 @@
 #include <sched.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
@@ -228,6 +229,36 @@ void rf_bench_process_stop(struct rf_bench_process *process)
         (void)close(process->log_fd); /* it has ended by itself */
     }
     *process = (struct rf_bench_process){.log_fd = -1};
+}
+
+int rf_bench_process_run(const char *const argv[], struct rf_error *err)
+{
+    struct rf_bench_process process = {0};
+    int code = rf_bench_process_start(&process, argv, RF_BENCH_NO_CPU, err);
+    if (code < 0) {
+        return code;
+    }
+    int status = 0;
+    if (waitpid(process.pid, &status, 0) < 0 || status != 0) {
+        code = fail_ended(&process, err);
+    }
+    (void)close(process.log_fd);
+    return code;
+}
+
+bool rf_bench_is_in_path(const char *program)
+{
+    const char *path = getenv("PATH");
+    for (const char *at = path; at != NULL && *at != '\0';) {
+        char file[4096];
+        size_t size = strcspn(at, ":");
+        (void)snprintf(file, sizeof(file), "%.*s/%s", (int)size, at, program);
+        if (access(file, X_OK) == 0) {
+            return true;
+        }
+        at += size + (at[size] == ':' ? 1 : 0);
+    }
+    return false;
 }
 
 int rf_bench_free_port(struct rf_error *err)

@@ -5,6 +5,7 @@
 #ifndef RF_BENCH_SCENE_PROCESS_H
 #define RF_BENCH_SCENE_PROCESS_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <sys/types.h>
 
@@ -44,6 +45,11 @@ void rf_bench_process_thaw(const struct rf_bench_process *process);
 
 /* SIGTERM, then after some seconds SIGKILL; waits. A zeroed or stopped one is allowed. */
 void rf_bench_process_stop(struct rf_bench_process *process);
+
+/* Runs a program to its end. Errors: -ECHILD it has failed; the text has its last line. */
+RF_NODISCARD int rf_bench_process_run(const char *const argv[], struct rf_error *err);
+
+bool rf_bench_is_in_path(const char *program);
 
 /* A TCP port of 127.0.0.1 that is free now. Errors: of bind. */
 RF_NODISCARD int rf_bench_free_port(struct rf_error *err);

@@ -4,8 +4,17 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/socket.h>
+#include <sys/time.h>
+#include <unistd.h>
 
-enum { NUMBER_SIZE = 24 };
+#include "bench/load/grpc.h"
+
+enum {
+    NUMBER_SIZE = 24,
+    ASK_TIMEOUT_S = 30,
+    ASK_REPLY_SIZE_MAX = 64 * 1024, /* holds the fake owners of 1024 keys */
+};
 
 int rf_bench_target_start_ceiling(struct rf_bench_target *target, enum rf_bench_engine engine,
                                   uint32_t connections, bool busy_poll, int cpu,
@@ -70,7 +79,7 @@ static int ask_engine(struct rf_bench_target *target, struct rf_error *err)
 
 int rf_bench_target_prepare(struct rf_bench_target *target, bool check, struct rf_error *err)
 {
-    if (target->workload.config.protocol != RF_BENCH_REGISTRY) {
+    if (!rf_bench_is_registry(target->workload.config.protocol)) {
         return check ? rf_bench_truth_build(&target->workload, RF_PLACEMENT_V1,
                                             RF_BENCH_CEILING_VERSION, &rf_bench_ceiling_member, 1,
                                             &target->truth, err)
@@ -90,12 +99,73 @@ int rf_bench_target_prepare(struct rf_bench_target *target, bool check, struct r
     return code;
 }
 
+/* Sends `count` requests, and what HTTP/2 has to say. `grpc` is NULL for other protocols. */
+static int send_requests(const struct rf_bench_workload *workload, struct rf_bench_grpc *grpc,
+                         int fd, uint32_t position, uint32_t count, struct rf_error *err)
+{
+    const uint8_t *data = rf_bench_request(workload, position);
+    ptrdiff_t size = grpc != NULL ? rf_bench_grpc_write(grpc, position, count, &data, err)
+                                  : (ptrdiff_t)count * workload->request_size;
+    if (size > 0 && send(fd, data, (size_t)size, MSG_NOSIGNAL) != size) {
+        return rf_error_set(err, -EIO, "the server has closed the connection");
+    }
+    return size < 0 ? (int)size : 0;
+}
+
+static int exchange(const struct rf_bench_target *target, struct rf_bench_grpc *grpc, int fd,
+                    uint32_t position, struct rf_error *err)
+{
+    const struct rf_bench_workload *workload = &target->workload;
+    struct rf_bench_tally tally = {0};
+    uint8_t input[ASK_REPLY_SIZE_MAX];
+    size_t size = 0;
+    int code = send_requests(workload, grpc, fd, position, 1, err);
+    while (code == 0 && tally.answered == 0) {
+        ssize_t got = recv(fd, input + size, sizeof(input) - size, 0);
+        if (got <= 0) {
+            return rf_error_set(err, -EIO, "closed, or no answer in %d s", ASK_TIMEOUT_S);
+        }
+        ptrdiff_t used =
+            grpc != NULL
+                ? rf_bench_grpc_read(grpc, target->truth, input + size, (size_t)got, &tally, err)
+                : rf_bench_replies_read(workload, target->truth, &position, 1, input,
+                                        size + (size_t)got, &tally, err);
+        size += (size_t)got;
+        code = used < 0 ? (int)used : send_requests(workload, grpc, fd, position, 0, err);
+    }
+    const struct rf_error *wrong = &tally.first_error;
+    return wrong->code < 0 ? rf_error_set(err, wrong->code, "%s", wrong->text) : code;
+}
+
+int rf_bench_target_ask(const struct rf_bench_target *target, uint32_t position,
+                        struct rf_error *err)
+{
+    const enum rf_bench_protocol protocol = target->workload.config.protocol;
+    struct rf_bench_grpc *grpc = NULL;
+    if (rf_bench_is_grpc(protocol) && (grpc = rf_bench_grpc_new(&target->workload, 1)) == NULL) {
+        return rf_error_set(err, -ENOMEM, "a gRPC connection: out of memory");
+    }
+    int fd = rf_bench_connect_and_greet(target->server, protocol, err);
+    if (fd >= 0) {
+        const struct timeval limit = {.tv_sec = ASK_TIMEOUT_S};
+        (void)setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof(limit)); /* cannot fail */
+        int code = exchange(target, grpc, fd, position, err);
+        if (code < 0) {
+            (void)close(fd);
+            fd = code;
+        }
+    }
+    rf_bench_grpc_free(grpc);
+    return fd;
+}
+
 int rf_bench_target_measure(const struct rf_bench_target *target,
                             struct rf_bench_load_config *config, bool check,
                             struct bench_result *ret_result, struct rf_error *ret_first_error,
                             struct rf_error *err)
 {
     config->server = target->server;
+    config->server_pid = target->process.pid;
     config->workload = &target->workload;
     config->truth = check ? target->truth : NULL;
     config->client = target->client;
@@ -103,6 +173,7 @@ int rf_bench_target_measure(const struct rf_bench_target *target,
     if (code == 0) {
         ret_result->name = rf_bench_protocol_name(target->workload.config.protocol);
         ret_result->engine = target->engine;
+        memcpy(ret_result->server_busy_poll, target->busy_poll, sizeof(target->busy_poll));
     }
     return code;
 }

@@ -21,8 +21,9 @@ enum { RF_BENCH_SERVER_SIZE = 300 /* longest host, brackets, port */ };
 
 /* A zeroed one can be ended. */
 struct rf_bench_target {
-    char server[RF_BENCH_SERVER_SIZE]; /* "HOST:PORT" */
-    const char *engine;                /* the server's; NULL: no choice, or not ours to know */
+    char server[RF_BENCH_SERVER_SIZE];     /* "HOST:PORT" */
+    const char *engine;                    /* the server's; NULL: no choice, or not ours to know */
+    char busy_poll[RF_BENCH_SETTING_SIZE]; /* of a registry that was started here */
     struct rf_bench_workload workload;
     struct rf_bench_truth *truth;  /* NULL: unchecked */
     struct regfast_client *client; /* of a registry, to follow its group */
@@ -39,6 +40,11 @@ RF_NODISCARD int rf_bench_target_start_ceiling(struct rf_bench_target *target,
  * answers are to be checked. Errors: no registry, no group. */
 RF_NODISCARD int rf_bench_target_prepare(struct rf_bench_target *target, bool check,
                                          struct rf_error *err);
+
+/* Connects, sends the request at `position` and checks its answer. Returns the open descriptor.
+ * Errors: those of connect; -EIO no answer; RF_EMALFORMED a wrong one. */
+RF_NODISCARD int rf_bench_target_ask(const struct rf_bench_target *target, uint32_t position,
+                                     struct rf_error *err);
 
 /* One run of the load. `config` is completed by the target's own; the result too. */
 RF_NODISCARD int rf_bench_target_measure(const struct rf_bench_target *target,

@@ -49,8 +49,16 @@ The machine:
 	Runs that server alone, for load from another machine: *regfast bench load -protocol ceiling*.
 
 *compare*
-	Measures ceiling, a registry with each engine, and redis-server and memcached if they are installed. Starts all of
+	Measures ceiling, a registry with each engine, and the peers that are installed. Starts all of
 	them, measures them in turn at each point of a grid, and shows the median of the rounds.
+
+	- *-protocols* _LIST_: how the registry is asked. _binary_, the default, has the peers redis-server and memcached.
+	  _grpc_ has grpc-go, which needs the packages golang-go and golang-google-grpc-dev. _http_ has nginx.
+	- *-idle* _N_: also measures each server's memory with _N_ open connections, after one request on each.
+	- *-baseline* _PATH_: also measures another registry program, such as an older one.
+
+	The report shows the requests for each second of the server's processor time. Polling would count as such time, so
+	the registry runs with *-busy-poll 0*. *-registry-args* can change that, and the report names the setting.
 
 Single lookups, without a network:
 
@@ -76,9 +84,10 @@ for a second, every request of that second counts as slow. Use it to measure lat
 
 *-json*
 	Prints an object with _version_, _command_, _environment_ (the machine, the build, _warnings_), _results_ and _ratios_.
-	A result has _name_ (ceiling, registry, redis, memcached), _engine_ (uring, epoll or null), _connections_, _depth_, _threads_,
+	A result has _name_ (such as ceiling, registry, registry-grpc, nginx), _engine_ (uring, epoll or null), _connections_, _depth_, _threads_,
 	_requests_per_second_, _p50_us_, _p99_us_, _p999_us_, _max_us_, _errors_ and more, as _disturbance_ and, of *disturb*,
 	_server_kib_, _tcp_kib_, _kernel_kib_, _server_cpu_s_, _changes_, _publisher_us_per_change_.
+	Results of *compare* have _requests_per_cpu_second_, _server_cpus_, _server_busy_poll_, _idle_kib_ and _idle_bytes_each_.
 
 	A result of *ring* has _members_, _replicas_, _method_, _ns_single_, _ns_batch_, _bytes_per_point_, _build_ms_, _add_ms_,
 	_memcpy_ms_ and _max_over_mean_.
@@ -121,9 +130,13 @@ Measure the latency of a registry at 200 000 requests a second, as JSON:
 
 	regfast bench load -s 10.0.0.1:9800 -group web -rate 200000 -depth 1024 -json
 
-Compare everything that this machine has, and draw a picture:
+Compare the binary protocol with its peers, and draw a picture:
 
 	regfast bench compare -duration 3 -plot compare.svg
+
+Compare gRPC with grpc-go and HTTP with nginx, in speed and in memory:
+
+	regfast bench compare -protocols grpc,http -grid 64x1,8x32 -idle 10000
 
 See what ten thousand idle connections cost:
 

@@ -257,7 +257,7 @@ static const struct cli_command commands[] = {
         .help = "Measures a registry, or what this machine can do:\n\n"
                 "  load     requests a second and latency of a running registry\n"
                 "  ceiling  what this machine can do: no registry can be faster\n"
-                "  compare  a registry beside the ceiling, redis and memcached\n"
+                "  compare  a registry beside the ceiling, redis, nginx and others\n"
                 "  disturb  a registry beside thousands of idle or bad clients\n"
                 "  members  adds a group of fake members to a running registry\n"
                 "  respond  the server of ceiling, for load from another machine\n"

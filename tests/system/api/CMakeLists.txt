@@ -18,4 +18,6 @@ rf_api_test(rolling_restart interop uring epoll)
 rf_api_test(prometheus interop auto)
 rf_api_test(routes threads uring epoll)
 
+rf_api_test(bench interop auto)
+
 rf_tests_wait_in_real_time()

@@ -69,6 +69,11 @@ static void append_reply(struct fixture *fixture, uint32_t position, uint64_t ve
         fixture->size += (size_t)sprintf((char *)at, "$%zu\r\n%s\r\n", strlen(value), value);
     } else if (config->protocol == RF_BENCH_MEMCACHED) {
         fixture->size += (size_t)sprintf((char *)at, "VA %zu\r\n%s\r\n", strlen(value), value);
+    } else if (config->protocol == RF_BENCH_REGISTRY_HTTP) {
+        int size = sprintf(value, "{\"id\":\"%s\",\"addr\":\"%s\"}\n", owner_of(draws[0])->id,
+                           owner_of(draws[0])->addr);
+        fixture->size += (size_t)sprintf(
+            (char *)at, "HTTP/1.1 200 OK\r\nContent-Length: %d\r\nA: b\r\n\r\n%s", size, value);
     } else if (config->keys_per_request == 1) {
         fixture->size += rf_wire_match_reply_encode(at, room, position, version, &owner);
     } else {
@@ -382,6 +387,35 @@ static void the_ceiling_gives_everybody_the_same_bytes(void **state)
     }
 }
 
+static void http_replies_are_checked_when_they_are_whole(void **state)
+{
+    (void)state;
+    struct fixture *fixture = fixture_new(RF_BENCH_REGISTRY_HTTP, 1);
+    for (size_t cut = 0; cut < fixture->ends[0]; cut++) {
+        assert_int_equal(read_stream(fixture, fixture->stream, cut, REPLIES), 0);
+    }
+    fixture->stream[fixture->ends[0] + strlen("HTTP/1.1 ")] = '5';
+    fixture->stream[fixture->ends[2] - 4] ^= 1;
+    assert_int_equal(read_stream(fixture, fixture->stream, fixture->size, REPLIES), fixture->size);
+    assert_int_equal(fixture->tally.checked, REPLIES - 2);
+    assert_int_equal(fixture->tally.refused, 1);
+    assert_int_equal(fixture->tally.wrong, 1);
+    assert_string_equal(fixture->tally.first_error.text, "request 1: refused: HTTP/1.1 500 OK");
+    fixture_free(fixture);
+}
+
+static void http_without_a_request_a_length_or_an_end_ends_the_connection(void **state)
+{
+    (void)state;
+    static const uint8_t no_length[] = "HTTP/1.1 200 OK\r\n\r\n";
+    static const uint8_t no_end[2000];
+    struct fixture *fixture = fixture_new(RF_BENCH_REGISTRY_HTTP, 1);
+    assert_int_equal(read_stream(fixture, fixture->stream, fixture->ends[0], 0), RF_EMALFORMED);
+    assert_int_equal(read_stream(fixture, no_length, sizeof(no_length) - 1, 1), RF_EMALFORMED);
+    assert_int_equal(read_stream(fixture, no_end, sizeof(no_end), 1), RF_EMALFORMED);
+    fixture_free(fixture);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -398,6 +432,8 @@ int main(void)
         cmocka_unit_test(unchecked_replies_are_counted_and_their_ids_compared),
         cmocka_unit_test(positions_begin_again_at_the_end),
         cmocka_unit_test(the_ceiling_gives_everybody_the_same_bytes),
+        cmocka_unit_test(http_replies_are_checked_when_they_are_whole),
+        cmocka_unit_test(http_without_a_request_a_length_or_an_end_ends_the_connection),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -12,6 +12,7 @@
 
 #include <cmocka.h>
 
+#include "bench/report/rounds.h"
 #include "tests/support/bench_results.h"
 
 static struct bench_samples samples;
@@ -407,6 +408,37 @@ static void a_full_disk_is_an_error_in_every_form(void **state)
     }
 }
 
+static void costs_are_compared_with_the_peer_of_the_protocol(void **state)
+{
+    (void)state;
+    struct bench_result *ours = bench_samples_add(&samples, "registry-http", "uring", 64, 1, 1e5);
+    ours->requests_per_cpu_second = 2e5;
+    ours->server_cpus = 0.5;
+    ours->idle = (struct bench_idle){1024, 4 << 20, 5 << 20};
+    strcpy(ours->server_busy_poll, "adaptive");
+    struct bench_result *peer = bench_samples_add(&samples, "nginx", NULL, 64, 1, 8e4);
+    peer->requests_per_cpu_second = 8e4;
+    peer->idle = (struct bench_idle){1024, 6 << 20, 10 << 20};
+    bench_samples_add(&samples, "grpc-go", NULL, 64, 1, 1e4)->requests_per_cpu_second = 1e4;
+    char *text = print(rf_bench_report_table);
+    assert_non_null(
+        strstr(text, "adaptive   64 x 1         200 000       0.50       5.0        1024\n"));
+    assert_non_null(strstr(text, "uring   nginx  64 x 1            2.50      0.50        0.25\n"));
+    assert_null(strstr(text, "uring   grpc-go"));
+    free(text);
+}
+
+static void requests_for_a_cpu_second_have_a_median_of_their_own(void **state)
+{
+    (void)state;
+    struct bench_result rounds[] = {{.requests_per_second = 1, .requests_per_cpu_second = 20},
+                                    {.requests_per_second = 2, .requests_per_cpu_second = 30},
+                                    {.requests_per_second = 3, .requests_per_cpu_second = 10}};
+    const struct bench_result median = rf_bench_rounds_median(rounds, 3);
+    assert_true(is_near(median.requests_per_second, 2));
+    assert_true(is_near(median.requests_per_cpu_second, 20));
+}
+
 int main(void)
 {
 #define REPORT_TEST(name) cmocka_unit_test_setup_teardown(name, begin, end)
@@ -428,6 +460,8 @@ int main(void)
         REPORT_TEST(rows_of_a_table_are_equally_long),
         REPORT_TEST(a_load_is_named_by_all_that_is_unusual),
         REPORT_TEST(a_full_disk_is_an_error_in_every_form),
+        REPORT_TEST(costs_are_compared_with_the_peer_of_the_protocol),
+        REPORT_TEST(requests_for_a_cpu_second_have_a_median_of_their_own),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
