@@ -550,8 +550,8 @@ enum regfast_registration_state {
 
 struct regfast_register_options {
     size_t size;       /* sizeof(struct regfast_register_options) */
-    const char *id;    /* name of this member, unique in the cluster: 1 to 128 letters, digits,
-                          "." or "-"; required */
+    const char *id;    /* name of this member, unique in the cluster: 1 to 128 bytes of
+                          printable UTF-8; required */
     const char *group; /* name of the group; required */
     const char *addr;  /* HOST:PORT at which clients reach this member; required. If HOST is
                           empty, the library takes the address that this machine uses towards the

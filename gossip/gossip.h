@@ -44,7 +44,7 @@ enum rf_gossip_state {
 
 /* Everything is copied by rf_gossip_start; zeroed fields are the defaults. */
 struct rf_gossip_config {
-    const char *name;      /* of the node, unique in the cluster: 1..128 of [A-Za-z0-9.-] */
+    const char *name;      /* of the node, unique in the cluster: 1..128 bytes, printable */
     const char *bind;      /* "HOST:PORT", ":PORT"; port 0: one that is free for UDP and TCP */
     const char *advertise; /* what others are told: "HOST:PORT", "HOST", ":PORT"; NULL: as bind.
                             * Without a port, or with port 0: the bound one. An empty or wildcard

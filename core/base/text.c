@@ -64,6 +64,15 @@ static size_t plain_size(const char *text)
     return size > 0 && !is_obeyed(character) ? size : 0;
 }
 
+bool rf_text_is_printable(const char *text)
+{
+    size_t size;
+    while ((size = plain_size(text)) > 0) {
+        text += size;
+    }
+    return *text == '\0';
+}
+
 void rf_text_clean(char *text)
 {
     while (*text != '\0') {

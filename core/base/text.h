@@ -25,6 +25,9 @@ size_t rf_text_character(const char *text, uint32_t *ret_character);
  * are no UTF-8.
  */
 
+/* Whether the text has none of them. */
+bool rf_text_is_printable(const char *text);
+
 /* Replaces each of their bytes by '?'. */
 void rf_text_clean(char *text);
 

@@ -189,6 +189,11 @@ static int add_to_list(const struct rf_option *option, const char *value, struct
     return code;
 }
 
+static bool is_empty(const struct rf_option *option, const char *value)
+{
+    return value[option->type == RF_OPTION_HOST_PORTS ? strspn(value, ", ") : 0] == '\0';
+}
+
 /* `value` is NULL for a flag without one only. */
 static int set(const struct rf_option *option, const char *value, struct rf_error *err)
 {
@@ -290,6 +295,10 @@ int rf_options_parse(const struct rf_options *options, int argc, char **argv, ui
                                     option->value_name);
             }
             value = argv[i];
+        }
+        if (option->type != RF_OPTION_FLAG && option->may_be_empty && is_empty(option, value)) {
+            *option->text = option->default_value;
+            continue;
         }
         int code = set(option, value, err);
         if (code < 0) {

@@ -56,6 +56,7 @@ struct rf_option {
     uint32_t *number32;          /* instead of `number`, or for a CHOICE its index in `choices` */
     struct rf_option_list *list; /* has no default_value */
     bool *is_given;              /* set if the option is given; may be NULL */
+    bool may_be_empty; /* of addresses: "", or a list without entries, means the default */
 };
 
 struct rf_options {

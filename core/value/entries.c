@@ -15,20 +15,17 @@ struct rf_entries rf_entries(const char *list)
 int rf_entries_next(struct rf_entries *entries, const char **ret_entry, size_t *ret_size,
                     struct rf_error *err)
 {
-    char quoted[RF_QUOTE_SIZE];
-    if (entries->rest == NULL) {
-        return 0;
-    }
-    const char *entry = entries->rest + strspn(entries->rest, " ");
+    const char *entry = entries->rest + strspn(entries->rest, ", ");
     size_t size = strcspn(entry, ",");
-    entries->rest = entry[size] == ',' ? entry + size + 1 : NULL;
-    entries->count++;
-    while (size > 0 && entry[size - 1] == ' ') {
-        size--;
-    }
     if (size == 0) {
-        return rf_error_set(err, -EINVAL, "entry %zu of %s is empty", entries->count,
-                            rf_text_quote(entries->list, quoted));
+        return entries->count > 0
+                   ? 0
+                   : rf_error_set(err, -EINVAL, "the list %s is empty", RF_QUOTED(entries->list));
+    }
+    entries->rest = entry + size;
+    entries->count++;
+    while (entry[size - 1] == ' ') {
+        size--;
     }
     *ret_entry = entry;
     *ret_size = size;
@@ -55,7 +52,7 @@ int rf_entries_split(char *list, size_t max, const char **ret_entries, struct rf
     if (code < 0) {
         return code;
     }
-    RF_ASSERT(end != NULL); /* even an empty list has an entry, or has failed for it */
+    RF_ASSERT(end != NULL); /* an empty list has failed */
     *end = '\0';
     return (int)entries.count;
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * entries.h - the entries of "A,B,C", as options have them. Spaces around one are not of it.
+ * Empty entries are skipped: scripts that build a list often leave a comma too many.
  */
 #ifndef RF_CORE_VALUE_ENTRIES_H
 #define RF_CORE_VALUE_ENTRIES_H
@@ -11,18 +12,18 @@
 
 struct rf_entries {
     const char *list; /* borrowed */
-    const char *rest; /* NULL: none is left */
+    const char *rest; /* behind the entry that was taken last */
     size_t count;     /* that were taken */
 };
 
-/* Those of `list`, of which there is at least one, even if that is empty. */
+/* Starts before the first entry of `list`. */
 struct rf_entries rf_entries(const char *list);
 
 /*
  * Takes the next one: *ret_entry points into the list and has *ret_size bytes, without a NUL.
  * Returns 1, or 0: none is left.
  *
- * Errors: -EINVAL the entry is empty: "a,,b", or a comma too many at either end.
+ * Errors: -EINVAL the list has no entry at all: "" or ",".
  */
 RF_NODISCARD int rf_entries_next(struct rf_entries *entries, const char **ret_entry,
                                  size_t *ret_size, struct rf_error *err);

@@ -37,19 +37,17 @@ void rf_swim_config_init(struct rf_swim_config *config, enum rf_gossip_profile p
 
 int rf_swim_name_check(const char *name, struct rf_error *err)
 {
-    static const char allowed[] =
-        "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789.-";
     char quoted[RF_QUOTE_SIZE];
     if (name == NULL || name[0] == '\0') {
-        return rf_error_set(err, -EINVAL, "no node name, expected 1..%d of A-Z a-z 0-9 . -",
+        return rf_error_set(err, -EINVAL, "no node name, expected 1..%d bytes",
                             RF_SWIM_OWN_NAME_SIZE_MAX);
     }
     if (strlen(name) > RF_SWIM_OWN_NAME_SIZE_MAX) {
         return rf_error_set(err, -EINVAL, "node name %s: %zu bytes, allowed 1..%d",
                             rf_text_quote(name, quoted), strlen(name), RF_SWIM_OWN_NAME_SIZE_MAX);
     }
-    if (name[strspn(name, allowed)] != '\0') {
-        return rf_error_set(err, -EINVAL, "node name %s: only A-Z a-z 0-9 . - are allowed",
+    if (!rf_text_is_printable(name)) {
+        return rf_error_set(err, -EINVAL, "node name %s: only printable characters are allowed",
                             rf_text_quote(name, quoted));
     }
     return 0;

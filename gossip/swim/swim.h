@@ -47,7 +47,7 @@ enum {
 };
 
 struct rf_swim_config {
-    const char *name;          /* copied: 1..128 of [A-Za-z0-9.-] */
+    const char *name;          /* copied: 1..128 bytes, printable */
     struct rf_address address; /* what others are told: 4-byte form for IPv4; port > 0 */
     const uint8_t *meta;       /* copied; encoded tags, at most RF_META_SIZE_MAX */
     size_t meta_size;

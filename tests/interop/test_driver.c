@@ -368,9 +368,10 @@ SCENARIO(a_bad_configuration_is_refused_with_what_would_be_right)
     const struct rf_gossip_config good = *config;
 
     config->name = "";
-    assert_refused(config, -EINVAL, "gossip: no node name, expected 1..128 of A-Z a-z 0-9 . -");
-    config->name = "a_b";
-    assert_refused(config, -EINVAL, "gossip: node name 'a_b': only A-Z a-z 0-9 . - are allowed");
+    assert_refused(config, -EINVAL, "gossip: no node name, expected 1..128 bytes");
+    config->name = "a\tb";
+    assert_refused(config, -EINVAL,
+                   "gossip: node name 'a\\x09b': only printable characters are allowed");
     *config = good;
     config->bind = "192.0.2.1:7370";
     assert_refused(config, -EADDRNOTAVAIL,

@@ -296,8 +296,8 @@ SCENARIO(wrong_options_are_refused_by_name)
     options = good;
     options.id = NULL;
     assert_refused(&options, -EINVAL, "no id: it is required");
-    options.id = "no_underscore";
-    assert_refused(&options, -EINVAL, "id: node name 'no_underscore'");
+    options.id = "no\ttab";
+    assert_refused(&options, -EINVAL, "id: node name 'no\\x09tab'");
     options = good;
     options.group = NULL;
     assert_refused(&options, -EINVAL, "no group");
@@ -315,9 +315,9 @@ SCENARIO(wrong_options_are_refused_by_name)
     options.registries = NULL;
     assert_refused(&options, -EINVAL, "registries: expected HOST:PORT");
     options.registries = ",";
-    assert_refused(&options, -EINVAL, "registries: expected HOST:PORT,...: entry 1 of ','");
-    options.registries = "10.0.0.1,,10.0.0.2";
-    assert_refused(&options, -EINVAL, "entry 2 of '10.0.0.1,,10.0.0.2' is empty");
+    assert_refused(&options, -EINVAL, "registries: expected HOST:PORT,...: the list ',' is empty");
+    options.registries = "10.0.0.1,,10.0.0.2:y";
+    assert_refused(&options, -EINVAL, "address '10.0.0.2:y': port 'y'");
     options.registries = "";
     assert_refused(&options, -EINVAL, "registries: expected HOST:PORT");
     options.registries = "10.0.0.1:x";

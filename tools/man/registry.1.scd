@@ -74,7 +74,8 @@ A registry has two addresses. Clients connect to *-addr*, port 9800. Members and
 
 # MOST USED OPTIONS
 
-An option has one dash or two. Its value follows after a space or "=".
+An option has one dash or two. Its value follows after a space or "=". An empty *-registries*, *-bind*, *-advertise* or
+*-bind-advertise* means the default. Empty entries of a list are skipped.
 
 *-registries* _HOST:PORT_,...
 	Addresses of other registries, to join their cluster: where they gossip, or where clients connect. Any other member will do
@@ -106,7 +107,7 @@ An option has one dash or two. Its value follows after a space or "=".
 	*-advertise*.
 
 *-id* _NAME_
-	Name of this registry, unique in the cluster: at most 128 letters, digits, "." and "-". Default: the name of the host, "-"
+	Name of this registry, unique in the cluster: at most 128 bytes of printable UTF-8. Default: the name of the host, "-"
 	and the port of *-bind*.
 
 # WHO MAY JOIN

@@ -326,11 +326,11 @@ static const struct rf_option table[] = {
     {"bind", "HOST:PORT",
      "Own gossip address, UDP and TCP. Port 0 takes any free one. Default: all addresses, any "
      "port.",
-     RF_OPTION_BIND, .port_default = 7370, .scope = CLI_SCOPE_REGISTER,
+     RF_OPTION_BIND, .port_default = 7370, .scope = CLI_SCOPE_REGISTER, .may_be_empty = true,
      .text = &rf_cli_values.registration.bind},
     {"bind-advertise", "HOST:PORT",
      "Gossip address that the others are told. Default: the address of -bind.", RF_OPTION_HOST_PORT,
-     .port_default = 7370, .scope = CLI_SCOPE_REGISTER,
+     .port_default = 7370, .scope = CLI_SCOPE_REGISTER, .may_be_empty = true,
      .text = &rf_cli_values.registration.bind_advertise},
     {"encrypt", "KEY",
      "The cluster's key for gossip: base64 of 16, 24 or 32 bytes. "

@@ -86,6 +86,7 @@ static const struct rf_option table[] = {
      .type = RF_OPTION_HOST_PORTS,
      .port_default = RF_GOSSIP_PORT_DEFAULT,
      .scope = HELP_FIRST,
+     .may_be_empty = true,
      .text = &values.registries},
     {.name = "data-dir",
      .value_name = "DIR",
@@ -114,6 +115,7 @@ static const struct rf_option table[] = {
      .port_default = RF_GOSSIP_PORT_DEFAULT,
      .scope = HELP_FIRST,
      .default_value = ":7370",
+     .may_be_empty = true,
      .text = &values.gossip.bind},
     {.name = "advertise",
      .value_name = "HOST:PORT",
@@ -121,6 +123,7 @@ static const struct rf_option table[] = {
      .type = RF_OPTION_BIND,
      .port_default = CLIENT_PORT,
      .scope = HELP_FIRST,
+     .may_be_empty = true,
      .text = &values.advertise},
     {.name = "bind-advertise",
      .value_name = "HOST:PORT",
@@ -128,6 +131,7 @@ static const struct rf_option table[] = {
      .type = RF_OPTION_BIND,
      .port_default = RF_GOSSIP_PORT_DEFAULT,
      .scope = HELP_FIRST,
+     .may_be_empty = true,
      .text = &values.gossip.advertise},
     {.name = "id",
      .value_name = "NAME",
@@ -286,7 +290,7 @@ static const struct rf_option table[] = {
 
 static const struct rf_options options = {table, sizeof(table) / sizeof(table[0])};
 
-/* Of a host's name only what gossip allows in a node's name. */
+/* Only characters that every Serf peer accepts, also one that validates names. */
 static void default_id(const char *bind, char ret_id[RF_GOSSIP_OWN_NAME_SIZE_MAX + 1])
 {
     char host[HOST_NAME_MAX + 1] = "";

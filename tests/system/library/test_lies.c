@@ -655,7 +655,7 @@ static void lies_in_options_and_registries_are_refused(void **state)
     none = NULL;
     larger.later = 1;
     assert_int_equal(regfast_open("h:1", &larger.known, &none, error, sizeof(error)), -EINVAL);
-    static const char *const bad[] = {NULL, "", "h:0", "h:65536", "h:1,", ",h:1", "::1:9800"};
+    static const char *const bad[] = {NULL, "", "h:0", "h:65536", ",", ",h:0", "::1:9800"};
     for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
         assert_int_equal(regfast_open(bad[i], NULL, &none, error, sizeof(error)), -EINVAL);
         assert_true(error[0] != '\0');
@@ -664,8 +664,8 @@ static void lies_in_options_and_registries_are_refused(void **state)
         regfast_open("1,2,3,4,5,6,7,8,9,a,b,c,d,e,f,g,h", NULL, &none, error, sizeof(error)),
         -EINVAL);
     assert_string_equal(error, "more than 16 registries");
-    assert_int_equal(regfast_open("h:1,,h:2", NULL, &none, error, sizeof(error)), -EINVAL);
-    assert_string_equal(error, "registries: entry 2 of 'h:1,,h:2' is empty");
+    assert_int_equal(regfast_open(", ,", NULL, &none, error, sizeof(error)), -EINVAL);
+    assert_string_equal(error, "registries: the list ', ,' is empty");
     assert_null(none);
     regfast_close(NULL);
     assert_string_equal(regfast_server(NULL), "");

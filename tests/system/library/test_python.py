@@ -315,8 +315,8 @@ class Registering(unittest.TestCase):
             with self.assertRaisesRegex(regfast.UnavailableError, "127.0.0.1:1: Connection refused"):
                 registration.wait(timeout=1)
             self.assertIs(registration.state, regfast.RegistrationState.JOINING)
-        with self.assertRaisesRegex(regfast.Error, "no_underscore"):
-            self.register("127.0.0.1:1", "no_underscore")
+        with self.assertRaisesRegex(regfast.Error, "only printable"):
+            self.register("127.0.0.1:1", "no\ttab")
         with self.assertRaisesRegex(ValueError, "replicas 65536"):
             regfast.Registration(id="a", group="web", addr=":80", registries=":1", replicas=65536)
 

@@ -207,8 +207,9 @@ static void options_address_lists_are_checked_one_by_one(void **state)
     assert_string_equal(registries, "a:1,[::1]:2,c:3");
     refused("-registries a:1,b:0", "port '0' in -registries: allowed 1..65535");
     assert_int_equal(parse("-registries a"), -EINVAL); /* no default port */
-    assert_int_equal(parse("-registries a:1,,b:2"), -EINVAL);
-    assert_int_equal(parse("-registries a:1,"), -EINVAL);
+    assert_int_equal(parse("-registries a:1,,b:2"), 0);
+    assert_int_equal(parse("-registries a:1,"), 0);
+    refused("-registries ,", "-registries: the list ',' is empty");
     char line[512] = "-registries ";
     memset(line + strlen(line), 'x', 400);
     refused(line, "-registries: address of 400 bytes, allowed 1..299");

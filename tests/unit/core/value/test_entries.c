@@ -42,14 +42,14 @@ static void entries_are_taken_one_after_the_other_without_their_spaces(void **st
     assert_string_equal(trace("  a:1 ,  b c ,d"), "[a:1][b c][d]");
 }
 
-static void entries_that_are_empty_are_refused_with_their_place(void **state)
+static void empty_entries_are_skipped_and_an_empty_list_is_refused(void **state)
 {
     (void)state;
-    assert_string_equal(trace(""), "entry 1 of '' is empty");
-    assert_string_equal(trace("a:1,,b:2"), "entry 2 of 'a:1,,b:2' is empty");
-    assert_string_equal(trace("a:1,  "), "entry 2 of 'a:1,  ' is empty");
-    assert_string_equal(trace(",a:1"), "entry 1 of ',a:1' is empty");
-    assert_string_equal(trace(" , "), "entry 1 of ' , ' is empty");
+    assert_string_equal(trace(""), "the list '' is empty");
+    assert_string_equal(trace("a:1,,b:2"), "[a:1][b:2]");
+    assert_string_equal(trace("a:1,  "), "[a:1]");
+    assert_string_equal(trace(",a:1"), "[a:1]");
+    assert_string_equal(trace(" , "), "the list ' , ' is empty");
 }
 
 static void entries_are_cut_in_place(void **state)
@@ -60,7 +60,7 @@ static void entries_are_cut_in_place(void **state)
     char one[] = "a:1 ";
     char two[] = " a:1 , b:2 ";
     char three[] = "a:1,b:2,c:3";
-    char empty[] = "a:1,";
+    char empty[] = ",";
     assert_int_equal(rf_entries_split(one, 2, entries, &err), 1);
     assert_string_equal(entries[0], "a:1");
     assert_string_equal(entries[1], "before");
@@ -70,14 +70,14 @@ static void entries_are_cut_in_place(void **state)
     assert_int_equal(rf_entries_split(three, 2, entries, &err), RF_ELIMIT);
     assert_string_equal(err.text, "more than 2 entries");
     assert_int_equal(rf_entries_split(empty, 2, entries, &err), -EINVAL);
-    assert_string_equal(err.text, "entry 2 of 'a:1,' is empty");
+    assert_string_equal(err.text, "the list ',' is empty");
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(entries_are_taken_one_after_the_other_without_their_spaces),
-        cmocka_unit_test(entries_that_are_empty_are_refused_with_their_place),
+        cmocka_unit_test(empty_entries_are_skipped_and_an_empty_list_is_refused),
         cmocka_unit_test(entries_are_cut_in_place),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -655,7 +655,7 @@ static void configurations_out_of_range_are_refused(void **state)
     good.name = "n";
     good.address = address_of("n");
     struct rf_swim_config bad[6] = {good, good, good, good, good, good};
-    bad[0].name = "white space";
+    bad[0].name = "two\nlines";
     bad[1].name = "";
     bad[2].address.port = 0;
     bad[3].meta_size = RF_META_SIZE_MAX + 1;

@@ -90,6 +90,47 @@ static void config_takes_one_or_two_dashes_and_both_forms_of_value(void **state)
     rf_registry_config_fini(&config);
 }
 
+static void config_takes_empty_addresses_as_not_given(void **state)
+{
+    (void)state;
+    struct rf_registry_config config;
+    struct rf_error err;
+    assert_int_equal(parse(&config, &err, "-bind=:1", "-bind=", "-registries=", "-advertise", "",
+                           "-bind-advertise=", NULL),
+                     0);
+    assert_string_equal(config.gossip.bind, ":7370");
+    assert_null(config.gossip.advertise);
+    assert_null(config.advertise);
+    assert_int_equal(config.gossip.seeds_count, 0);
+    rf_registry_config_fini(&config);
+
+    assert_int_equal(parse(&config, &err, "-registries=,", NULL), 0);
+    assert_int_equal(config.gossip.seeds_count, 0);
+    rf_registry_config_fini(&config);
+
+    assert_int_equal(parse(&config, &err, "-registries=,a:1,,b:2,", NULL), 0);
+    assert_int_equal(config.gossip.seeds_count, 2);
+    assert_string_equal(config.gossip.seeds[0], "a:1");
+    assert_string_equal(config.gossip.seeds[1], "b:2");
+    rf_registry_config_fini(&config);
+
+    assert_int_equal(parse(&config, &err, "-addr=", NULL), -EINVAL);
+    assert_int_equal(parse(&config, &err, "-registries=", "a:1", NULL), -EINVAL);
+}
+
+static void config_takes_any_printable_id(void **state)
+{
+    (void)state;
+    static const char *const ids[] = {"app_registry_1", "a b/c:d@\"e\"", "größe"};
+    for (size_t i = 0; i < sizeof(ids) / sizeof(ids[0]); i++) {
+        struct rf_registry_config config;
+        struct rf_error err;
+        assert_int_equal(parse(&config, &err, "-id", ids[i], NULL), 0);
+        assert_string_equal(config.gossip.name, ids[i]);
+        rf_registry_config_fini(&config);
+    }
+}
+
 static void config_limits_of_the_server_are_options(void **state)
 {
     (void)state;
@@ -135,15 +176,15 @@ static void config_errors_name_the_option_and_what_is_allowed(void **state)
     assert_non_null(strstr(err.text, "addr"));
     assert_int_equal(parse(&config, &err, "serve", NULL), -EINVAL);
     assert_non_null(strstr(err.text, "serve"));
-    assert_int_equal(parse(&config, &err, "-registries", "a:1,,b:2", NULL), -EINVAL);
+    assert_int_equal(parse(&config, &err, "-registries", "a:1,,b:0", NULL), -EINVAL);
 
     char name[RF_GOSSIP_OWN_NAME_SIZE_MAX + 2];
     memset(name, 'a', sizeof(name) - 1);
     name[sizeof(name) - 1] = '\0';
     assert_int_equal(parse(&config, &err, "-id", name, NULL), -EINVAL);
     assert_non_null(strstr(err.text, "129"));
-    assert_int_equal(parse(&config, &err, "-id", "a_b", NULL), -EINVAL);
-    assert_non_null(strstr(err.text, "-id: node name 'a_b': only A-Z a-z"));
+    assert_int_equal(parse(&config, &err, "-id", "a\xff", NULL), -EINVAL);
+    assert_non_null(strstr(err.text, "-id: node name 'a\\xff': only printable"));
 }
 
 /* Else one of them would be told that another program has its port. */
@@ -255,6 +296,8 @@ int main(void)
         cmocka_unit_test(config_defaults_are_those_of_the_go_registry),
         cmocka_unit_test(options_that_are_no_more_are_refused_with_the_reason),
         cmocka_unit_test(config_takes_one_or_two_dashes_and_both_forms_of_value),
+        cmocka_unit_test(config_takes_empty_addresses_as_not_given),
+        cmocka_unit_test(config_takes_any_printable_id),
         cmocka_unit_test(config_limits_of_the_server_are_options),
         cmocka_unit_test(config_errors_name_the_option_and_what_is_allowed),
         cmocka_unit_test(config_refuses_one_port_for_gossip_and_clients),
