@@ -11,11 +11,15 @@
 #include "core/base/error.h"
 
 #define RF_REGISTRY_GROUP "registry-group" /* whose members are the registries */
+/* Our registries announce their -placement in this tag. A Go registry does not have it. */
+#define RF_PLACEMENT_TAG "default-placement"
+#define RF_REPLICAS_GO_TEXT "10000" /* RF_REPLICAS_GO as a tag */
 
 enum {
     RF_NAME_SIZE_MAX = 255,     /* bytes of an id, group or address: one length byte on the wire */
     RF_REPLICAS_MAX = 65535,    /* points of a member: a ring of 65535 members counts in 32 bits */
-    RF_REPLICAS_DEFAULT = 1000, /* the tag is absent: the Go registry's default */
+    RF_REPLICAS_DEFAULT = 1000, /* the tag is absent */
+    RF_REPLICAS_GO = 10000,     /* what the Go registry and all its services announce */
 };
 
 enum rf_member_state {

@@ -70,7 +70,8 @@ its tags:
 If the tags of a member make no sense, the registry logs the reason and leaves the member out.
 
 A registry has two addresses. Clients connect to *-addr*, port 9800. Members and other registries gossip with *-bind*, port
-7370. Every registry is a member of the group _registry-group_.
+7370. Every registry is a member of the group _registry-group_, with the weight 10000. Its tag *default-placement* names its
+*-placement*.
 
 # MOST USED OPTIONS
 
@@ -125,7 +126,8 @@ An option has one dash or two. Its value follows after a space or "=". An empty 
 # KEYS
 
 *-placement* v1|crc32
-	How keys are given to members. _crc32_ answers like the Go registry. All registries need the same rule. Default: _v1_.
+	How keys are given to members. _crc32_ answers like the Go registry. All registries need the same rule. A registry
+	warns once (_placement\_differs_) of each registry that has another rule. Default: _v1_.
 
 # CLIENTS
 

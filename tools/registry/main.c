@@ -135,6 +135,8 @@ static int start_gossip(struct registry *registry, struct rf_error *err)
     const struct rf_gossip_tag tags[] = {
         {"group", RF_REGISTRY_GROUP},
         {"addr", registry->advertised},
+        {"replicas", RF_REPLICAS_GO_TEXT}, /* a Go registry lists no member without it */
+        {RF_PLACEMENT_TAG, rf_placement_name(config->placement)},
     };
     struct rf_gossip_config gossip_config = config->gossip;
     gossip_config.tags = tags;

@@ -63,6 +63,23 @@ static void note_capped(struct rf_intake *intake, const char *id, const char *re
     }
 }
 
+/* Warns of a registry that gives keys to other members than this one does. */
+static void note_placement(struct rf_intake *intake, const struct rf_member *registry,
+                           const char *announced)
+{
+    const bool is_go = announced == NULL && registry->replicas == RF_REPLICAS_GO;
+    const char *theirs = is_go ? rf_placement_name(RF_PLACEMENT_CRC32) : announced;
+    const char *ours = rf_placement_name(intake->placement);
+    if (theirs != NULL && strcmp(theirs, ours) != 0 && is_news(intake, registry->id, theirs)) {
+        rf_log(&intake->log, RF_LOG_WARN,
+               "placement_differs id=%s theirs=%s ours=%s text=\"clients get different owners for "
+               "the same key: %s\"",
+               RF_QUOTED(registry->id), RF_QUOTED(theirs), ours,
+               is_go ? "beside a Go registry, start this one with -placement crc32"
+                     : "start all registries with the same -placement");
+    }
+}
+
 /* It has failed once more. Only the third time within ten minutes is worth a line. */
 static void note_failure(struct rf_intake *intake, uint64_t now_ns, const char *id)
 {
@@ -111,6 +128,9 @@ static bool put(struct rf_intake *intake, uint64_t now_ns, const struct rf_gossi
     }
     if (capped) {
         note_capped(intake, node->name, replicas);
+    }
+    if (rf_member_is_in_ring(member.state) && strcmp(member.group, RF_REGISTRY_GROUP) == 0) {
+        note_placement(intake, &member, rf_gossip_member_tag(node, RF_PLACEMENT_TAG));
     }
     if (has_failed) {
         note_failure(intake, now_ns, node->name);

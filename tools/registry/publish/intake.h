@@ -41,12 +41,13 @@ enum { RF_INTAKE_COUNTERS_COUNT = RF_COUNTERS_COUNT(RF_INTAKE_COUNTERS) };
 
 extern const struct rf_counter_info rf_intake_counters_info[RF_INTAKE_COUNTERS_COUNT];
 
-/* Caller's storage, cache-line aligned, zeroed but for the first three. Threads: the publisher's;
+/* Caller's storage, cache-line aligned, zeroed but for the first four. Threads: the publisher's;
  * the counters may be read by any. */
 struct rf_intake {
     struct rf_roster *roster;     /* borrowed */
     struct rf_failures *failures; /* borrowed */
     struct rf_log log;
+    enum rf_placement placement; /* of this registry */
     struct rf_intake_counters counters;
     uint64_t told[RF_INTAKE_TOLD_COUNT];
     uint64_t minute;      /* of the monotonic clock */

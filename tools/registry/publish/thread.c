@@ -279,6 +279,7 @@ int rf_publisher_thread_new(enum rf_placement placement, bool is_to_join, const 
     }
     memset(thread, 0, sizeof(*thread));
     thread->intake.log = *log;
+    thread->intake.placement = placement;
     rf_gossip_metrics_init(&thread->metrics);
     (void)pthread_mutex_init(&thread->notify_lock, NULL); /* cannot fail with default attributes */
     struct rf_catalog *first = NULL;
