@@ -545,7 +545,7 @@ enum regfast_registration_state {
     REGFAST_REGISTRATION_JOINED,  /* this process is a member of its group */
     REGFAST_REGISTRATION_WAITING, /* another member has this id: the library waits until the id is
                                      free, and then joins */
-    REGFAST_REGISTRATION_LEFT,    /* it has left */
+    REGFAST_REGISTRATION_LEFT,    /* it has left, or its weight was refused */
 };
 
 struct regfast_register_options {
@@ -563,7 +563,7 @@ struct regfast_register_options {
     const char *registries;
     const char *bind;           /* HOST:PORT for the gossip of this member; NULL: any free port */
     const char *bind_advertise; /* HOST:PORT at which others reach `bind`; NULL: `bind` itself */
-    uint32_t replicas;          /* weight, 1..65535; 0: 1000 */
+    uint32_t replicas;          /* weight, 1..65535; 0: the library chooses, usually 1000 */
     const char *encrypt; /* key of an encrypted cluster: 16, 24 or 32 bytes in base64; NULL: the
                             cluster is not encrypted */
     /* File with the keys of an encrypted cluster, in Serf's format, mode 0600. When the cluster
@@ -586,6 +586,12 @@ struct regfast_register_options {
  * This function does not wait for the join. The registries need not run yet: the library tries them
  * again and again, for as long as it takes. regfast_registration_wait tells whether the member has
  * joined, or what is wrong.
+ *
+ * The library looks at the cluster before it joins. Without `replicas` the weight is 10000 if there
+ * is a Go registry, or if most living members of the group have 10000. Otherwise it is 1000. It
+ * never changes by itself later. A Go registry has one weight for a whole group, so beside it only
+ * 10000 is allowed. With another weight this process does not join, and regfast_registration_wait
+ * says why.
  *
  * This process may fork workers. They do not get the sockets of the registration, so they may
  * outlive this process: its id is free all the same.
@@ -615,7 +621,8 @@ REGFAST_API const char *regfast_registration_addr(const struct regfast_registrat
  * dead. If both are meant to run, give one of them another id.
  *
  * Errors: -ETIMEDOUT it has not joined yet, and the text says which address failed and why; -EEXIST
- *         another member has this id, and the library goes on waiting; -ESHUTDOWN it has left.
+ *         another member has this id, and the library goes on waiting; -EPERM the weight is not
+ *         allowed beside a Go registry, and the registration has ended; -ESHUTDOWN it has left.
  */
 REGFAST_API int regfast_registration_wait(struct regfast_registration *registration,
                                           uint32_t timeout_ms, char *errbuf, size_t errbuf_size);
@@ -641,7 +648,8 @@ REGFAST_API int regfast_registration_fd(const struct regfast_registration *regis
  * With 0 this member gets no new keys, and lists show it as REGFAST_MEMBER_DRAINING, until you give
  * it a weight again.
  * Errors: -EINVAL the weight is too large; -ESHUTDOWN it has left; -ETIMEDOUT the library's thread
- *         did not answer: the weight may change later.
+ *         did not answer: the weight may change later; -EPERM a Go registry is in the cluster, and
+ *         the weight is not 10000.
  */
 REGFAST_API int regfast_set_replicas(struct regfast_registration *registration, uint32_t replicas,
                                      char *errbuf, size_t errbuf_size);
@@ -666,6 +674,9 @@ REGFAST_API int regfast_leave(struct regfast_registration *registration, uint32_
  * Clients see the weight 0 within about a second. If your clients remember an answer for longer,
  * choose a longer `drain_ms`. With 0 it leaves at once. `leave_timeout_ms` is the time for
  * regfast_leave. If all members of a group drain at the same time, no member is left for its keys.
+ *
+ * A Go registry knows no weight 0. Beside one this function leaves first, and then waits for
+ * `drain_ms`.
  * Errors: as regfast_leave; -ETIMEDOUT also if the library's thread did not answer.
  */
 REGFAST_API int regfast_drain(struct regfast_registration *registration, uint32_t drain_ms,

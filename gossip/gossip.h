@@ -39,7 +39,7 @@ enum rf_gossip_state {
     RF_GOSSIP_JOINING, /* it knows no other member that is alive; the first state */
     RF_GOSSIP_JOINED,
     RF_GOSSIP_WAITING, /* another node has its name: `waits_for_name` */
-    RF_GOSSIP_GONE,    /* it has left, or lost its name */
+    RF_GOSSIP_GONE,    /* it has left, has lost its name, or its weight was refused */
 };
 
 /* Everything is copied by rf_gossip_start; zeroed fields are the defaults. */
@@ -99,6 +99,15 @@ struct rf_gossip_config {
      * the other node.
      */
     bool waits_for_name;
+    /*
+     * The tag `replicas` must suit the cluster (table/census.h). The node reads a list of members
+     * before it joins. If its weight is not allowed, it closes unseen; its status has the
+     * `refusal`.
+     */
+    bool checks_weight;
+    /* With `checks_weight`: `replicas` is only a default, which that list may turn into 10000. A
+     * weight from rf_gossip_set_tags is never changed. */
+    bool chooses_weight;
     /* Called on the gossip thread with each new state; it must not wait, nor call the node. NULL:
      * none. */
     void (*on_state)(void *context, enum rf_gossip_state state);
@@ -152,7 +161,8 @@ void rf_gossip_free(struct rf_gossip *gossip);
 
 /*
  * Replaces the tags and announces them.
- * Errors: as rf_gossip_start for tags; -ESHUTDOWN the node has left; -ETIMEDOUT. Threads: any.
+ * Errors: as rf_gossip_start for tags; -EPERM see `checks_weight`; -ESHUTDOWN the node has left;
+ *         -ETIMEDOUT. Threads: any.
  */
 RF_NODISCARD int rf_gossip_set_tags(struct rf_gossip *gossip, const struct rf_gossip_tag *tags,
                                     size_t tags_count, struct rf_error *err);
@@ -354,6 +364,7 @@ struct rf_gossip_status {
     size_t alive_count;                  /* alive or leaving, this node included */
     uint64_t join_tries_count;           /* of seeds, and of members known before */
     char join_error[RF_ERROR_TEXT_SIZE]; /* why the last attempt failed; empty: it did not */
+    struct rf_error refusal;             /* see `checks_weight`; code 0: none */
 };
 
 /* Errors: -ETIMEDOUT, -ENOMEM. Threads: any; waits for the gossip thread like rf_gossip_members. */

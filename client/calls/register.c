@@ -40,7 +40,7 @@ struct regfast_registration {
     char addr[NAME_SIZE];      /* as given */
     char told_addr[NAME_SIZE]; /* as clients are told: with a host */
     char group[NAME_SIZE];
-    /* What is announced: names and values of those above, and the weight. */
+    /* What gossip is given: names and values of those above, and the weight. */
     char replicas[REPLICAS_SIZE];
     struct rf_gossip_tag tags[TAGS_COUNT];
 };
@@ -174,6 +174,8 @@ static int configure(struct regfast_registration *registration,
         .tags_count = TAGS_COUNT,
         .find_gossip = rf_client_find_gossip,
         .waits_for_name = true,
+        .checks_weight = true,
+        .chooses_weight = options->replicas == 0,
         .on_state = state_set,
         .on_state_context = registration,
     };
@@ -309,6 +311,9 @@ static int look(struct regfast_registration *registration, struct rf_error *err)
     if (code < 0) {
         return rf_error_set(err, code, "the gossip thread does not answer: %s", rf_strerror(code));
     }
+    if (status.refusal.code < 0) {
+        return rf_error_set(err, status.refusal.code, "%s", status.refusal.text);
+    }
     if (status.state == RF_GOSSIP_WAITING) {
         return rf_error_set(err, -EEXIST,
                             "another member has this id: waiting until it is gone; if it is to "
@@ -383,6 +388,14 @@ int regfast_leave(struct regfast_registration *registration, uint32_t timeout_ms
     return code;
 }
 
+/* Signals do not cut it short. */
+static void wait_ms(uint32_t time_ms)
+{
+    const struct timespec end = rf_clock_timespec(rf_clock_ns() + time_ms * RF_MS);
+    while (clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &end, NULL) == EINTR) {
+    }
+}
+
 int regfast_drain(struct regfast_registration *registration, uint32_t drain_ms,
                   uint32_t leave_timeout_ms)
 {
@@ -393,9 +406,14 @@ int regfast_drain(struct regfast_registration *registration, uint32_t drain_ms,
         return 0;
     }
     int code = announce(registration, 0, NULL);
-    const uint64_t end_ns = rf_clock_ns() + drain_ms * RF_MS;
-    const struct timespec end = rf_clock_timespec(end_ns);
-    while (code == 0 && clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &end, NULL) == EINTR) {
+    if (code == -EPERM) {
+        /* A Go registry knows no weight 0: only leaving takes the keys away. */
+        code = regfast_leave(registration, leave_timeout_ms);
+        wait_ms(drain_ms);
+        return code;
+    }
+    if (code == 0) {
+        wait_ms(drain_ms);
     }
     int leave_code = regfast_leave(registration, leave_timeout_ms);
     return code < 0 ? code : leave_code;

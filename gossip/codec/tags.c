@@ -79,3 +79,18 @@ bool rf_tags_find(struct rf_slice meta, struct rf_slice name, struct rf_slice *r
     }
     return is_found;
 }
+
+int rf_tags_replace(struct rf_slice meta, const char *name, struct rf_slice value,
+                    struct rf_packer *packer)
+{
+    struct rf_tag tags[RF_META_SIZE_MAX / 3]; /* a tag takes at least 3 bytes */
+    size_t count = 0;
+    struct rf_tags_cursor cursor = rf_tags_begin(meta);
+    while (count < sizeof(tags) / sizeof(tags[0]) && rf_tags_next(&cursor, &tags[count])) {
+        if (rf_slice_equal_text(tags[count].name, name)) {
+            tags[count].value = value;
+        }
+        count++;
+    }
+    return rf_tags_encode(tags, count, packer);
+}

@@ -93,19 +93,10 @@ static struct rf_place_host clients_of(const struct rf_place *place, struct rf_s
 static int complete(struct rf_slice meta, const struct rf_place_host *clients,
                     uint8_t ret_meta[RF_META_SIZE_MAX], struct rf_error *err)
 {
-    struct rf_tag tags[RF_META_SIZE_MAX / 3]; /* a tag takes at least 3 bytes */
-    size_t count = 0;
     char text[RF_ADDRESS_TEXT_SIZE];
     rf_address_format(&clients->address, text);
-    struct rf_tags_cursor cursor = rf_tags_begin(meta);
-    while (count < sizeof(tags) / sizeof(tags[0]) && rf_tags_next(&cursor, &tags[count])) {
-        if (rf_slice_equal_text(tags[count].name, "addr")) {
-            tags[count].value = rf_slice_text(text);
-        }
-        count++;
-    }
     struct rf_packer packer = rf_packer(ret_meta, RF_META_SIZE_MAX);
-    int size = rf_tags_encode(tags, count, &packer);
+    int size = rf_tags_replace(meta, "addr", rf_slice_text(text), &packer);
     return size >= 0 ? size
                      : rf_error_set(err, RF_ELIMIT,
                                     "gossip: tags of %zu bytes: with addr=%s they do not fit into "

@@ -11,7 +11,6 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/container.h"
-#include "gossip/node/config.h"
 #include "gossip/node/member_list.h"
 
 /* The gossip thread answers within its longest input, a push/pull of the largest cluster. */
@@ -177,42 +176,6 @@ void rf_driver_call_end(void *argument, int code, const struct rf_error *err)
 
 /* ---- what others may ask and tell ---- */
 
-struct tags_argument {
-    uint8_t bytes[RF_META_SIZE_MAX];
-    size_t size;
-};
-
-static int set_tags(struct rf_gossip *gossip, uint64_t now_ns, void *argument, struct rf_error *err)
-{
-    const struct tags_argument *tags = argument;
-    if (!gossip->is_open || gossip->is_leaving) {
-        return rf_error_set(err, -ESHUTDOWN, "gossip: the node has left");
-    }
-    const struct rf_place before = gossip->place;
-    uint8_t meta[RF_META_SIZE_MAX];
-    int code = rf_place_set_tags(&gossip->place, rf_slice(tags->bytes, tags->size), meta,
-                                 &gossip->log, err);
-    if (code >= 0) {
-        code = rf_serf_set_meta(gossip->serf, now_ns, meta, (size_t)code, err);
-    }
-    if (code < 0) {
-        gossip->place = before;
-    }
-    return code;
-}
-
-int rf_gossip_set_tags(struct rf_gossip *gossip, const struct rf_gossip_tag *tags,
-                       size_t tags_count, struct rf_error *err)
-{
-    struct tags_argument argument = {0};
-    int size = rf_driver_tags_encode(tags, tags_count, argument.bytes, err);
-    if (size < 0) {
-        return size;
-    }
-    argument.size = (size_t)size;
-    return rf_driver_call(gossip, set_tags, &argument, sizeof(argument), err);
-}
-
 static int list_members(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
                         struct rf_error *err)
 {
@@ -267,6 +230,7 @@ static int get_status(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
         .members_count = rf_serf_members_count(gossip->serf),
         .alive_count = alive_count,
         .join_tries_count = gossip->joiner.tries_count,
+        .refusal = gossip->refusal,
     };
     memcpy(status->join_error, gossip->joiner.error, sizeof(status->join_error));
     return 0;

@@ -3,8 +3,11 @@
 #include <string.h>
 #include <time.h>
 
+#include "gossip/codec/tags.h"
+#include "gossip/node/config.h"
 #include "gossip/node/member_list.h"
 #include "gossip/node/node.h"
+#include "gossip/table/census.h"
 
 enum {
     LOOK_MS = 20, /* how late the end of spreading is seen */
@@ -136,6 +139,119 @@ int rf_gossip_rtt(struct rf_gossip *gossip, const char *a, const char *b, uint64
     int code = rf_driver_call(gossip, rtt_look, &rtt, sizeof(rtt), err);
     if (code == 0) {
         *ret_rtt_ns = rtt.rtt_ns;
+    }
+    return code;
+}
+
+/* ---- this member's tags ---- */
+
+static int announce(struct rf_gossip *gossip, uint64_t now_ns, struct rf_slice tags,
+                    struct rf_error *err)
+{
+    const struct rf_place before = gossip->place;
+    uint8_t meta[RF_META_SIZE_MAX];
+    int code = rf_place_set_tags(&gossip->place, tags, meta, &gossip->log, err);
+    if (code >= 0) {
+        code = rf_serf_set_meta(gossip->serf, now_ns, meta, (size_t)code, err);
+    }
+    if (code < 0) {
+        gossip->place = before;
+        return code;
+    }
+    gossip->chooses_weight = false;
+    return 0;
+}
+
+static int check_weight(const struct rf_serf *serf, struct rf_slice tags, struct rf_error *err)
+{
+    struct rf_census census = rf_census(tags);
+    struct rf_serf_member_view member;
+    size_t cursor = 0;
+    while (rf_serf_member_next(serf, &cursor, &member)) {
+        if (rf_member_is_in_ring(rf_member_state_of(member.status))) {
+            rf_census_add(&census, rf_slice(member.name, member.name_size),
+                          rf_slice(member.meta, member.meta_size));
+        }
+    }
+    return rf_census_check(&census, err);
+}
+
+struct tags_argument {
+    uint8_t bytes[RF_META_SIZE_MAX];
+    size_t size;
+};
+
+static int set_tags(struct rf_gossip *gossip, uint64_t now_ns, void *argument, struct rf_error *err)
+{
+    const struct tags_argument *given = argument;
+    const struct rf_slice tags = rf_slice(given->bytes, given->size);
+    if (!gossip->is_open || gossip->is_leaving) {
+        return rf_error_set(err, -ESHUTDOWN, "gossip: the node has left");
+    }
+    int code = gossip->checks_weight ? check_weight(gossip->serf, tags, err) : 0;
+    return code < 0 ? code : announce(gossip, now_ns, tags, err);
+}
+
+int rf_gossip_set_tags(struct rf_gossip *gossip, const struct rf_gossip_tag *tags,
+                       size_t tags_count, struct rf_error *err)
+{
+    struct tags_argument argument = {0};
+    int size = rf_driver_tags_encode(tags, tags_count, argument.bytes, err);
+    if (size < 0) {
+        return size;
+    }
+    argument.size = (size_t)size;
+    return rf_driver_call(gossip, set_tags, &argument, sizeof(argument), err);
+}
+
+static int take_go_weight(struct rf_gossip *gossip, uint64_t now_ns, struct rf_slice tags,
+                          struct rf_error *err)
+{
+    uint8_t bytes[RF_META_SIZE_MAX];
+    struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
+    if (rf_tags_replace(tags, "replicas", rf_slice_text(RF_REPLICAS_GO_TEXT), &packer) < 0) {
+        return rf_error_set(
+            err, RF_ELIMIT,
+            "gossip: with replicas=%d the tags do not fit into the allowed %d bytes",
+            RF_REPLICAS_GO, RF_META_SIZE_MAX);
+    }
+    return announce(gossip, now_ns, rf_packer_slice(&packer), err);
+}
+
+/* Returns whether the list tells anything. The list of another hidden node is empty, and a seed
+ * may be this node itself. */
+static bool count_list(const struct rf_gossip *gossip, struct rf_slice list,
+                       struct rf_census *census)
+{
+    bool has_others = false;
+    struct rf_push_node_state node;
+    struct rf_unpacker nodes = rf_unpacker(list);
+    while (rf_stream_next_node(&nodes, &node, NULL)) {
+        has_others |= !rf_slice_equal_text(node.name, gossip->name) ||
+                      !rf_address_equal(&node.address, &gossip->advertised);
+        if (node.state == RF_NODE_ALIVE || node.state == RF_NODE_SUSPECT) {
+            rf_census_add(census, node.name, node.meta);
+        }
+    }
+    return has_others;
+}
+
+int rf_driver_settle_weight(struct rf_gossip *gossip, uint64_t now_ns,
+                            const struct rf_stream_message *message, struct rf_error *err)
+{
+    if (!rf_serf_is_hidden(gossip->serf) || message->type != RF_MESSAGE_PUSH_PULL) {
+        return 0;
+    }
+    const struct rf_slice tags = rf_slice(gossip->place.meta, gossip->place.meta_size);
+    struct rf_census census = rf_census(tags);
+    if (!count_list(gossip, message->push_pull.nodes, &census)) {
+        return 0;
+    }
+    int code = gossip->chooses_weight && rf_census_wants_go_weight(&census)
+                   ? take_go_weight(gossip, now_ns, tags, err)
+                   : rf_census_check(&census, err);
+    if (code == 0) {
+        rf_serf_show(gossip->serf);
     }
     return code;
 }

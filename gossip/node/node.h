@@ -3,7 +3,7 @@
  * node.h - the node behind gossip.h: what its parts share. Each part calls only those above it.
  *
  *   call.c      has something done on the gossip thread; what other threads may ask
- *   member.c    what they may ask about one member
+ *   member.c    what they may ask about one member; this member's own tags and weight
  *   log.c       what the node says, and how often at most
  *   remember.c  what it remembers over a restart
  *   ask.c       what it asks of the cluster about keys
@@ -105,6 +105,7 @@ struct rf_gossip {
     uint8_t label[RF_GOSSIP_LABEL_SIZE_MAX];
     struct rf_address bound;
     bool has_consumer;
+    bool checks_weight;
     void (*on_state)(void *context, enum rf_gossip_state state); /* NULL: none */
     void *on_state_context;
     pthread_t thread;
@@ -140,6 +141,8 @@ struct rf_gossip {
     uint64_t place_at_ns; /* it is looked at again; UINT64_MAX: both addresses were given */
     struct rf_address advertised;
     struct rf_driver_snapshot snapshot;
+    struct rf_error refusal; /* of its weight, before it joined; code 0: none */
+    bool chooses_weight;
     bool is_open; /* the sockets are */
     bool is_leaving;
     bool has_left;
@@ -211,6 +214,17 @@ void rf_driver_call_answer(struct rf_call *call);
 
 /* Threads: the gossip thread's. */
 enum rf_gossip_state rf_driver_state(const struct rf_gossip *gossip);
+
+/* ---- member.c; threads: the gossip thread's ---- */
+
+/*
+ * To be called with each message of a stream, before the machine gets it. The first list of members
+ * settles the weight of a hidden node, and shows the node.
+ * Errors: -EPERM its weight is not allowed; RF_ELIMIT; -ENOMEM. The node then stays hidden.
+ */
+RF_NODISCARD int rf_driver_settle_weight(struct rf_gossip *gossip, uint64_t now_ns,
+                                         const struct rf_stream_message *message,
+                                         struct rf_error *err);
 
 /* ---- keys.c; threads: the gossip thread's ---- */
 

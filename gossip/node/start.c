@@ -147,6 +147,7 @@ static int machine_start(struct rf_gossip *gossip, const struct rf_gossip_config
     serf_config.is_encrypted = rf_keyring_count(gossip->keyring) > 0;
     serf_config.is_registry = config->is_registry;
     serf_config.waits_for_name = config->waits_for_name;
+    serf_config.starts_hidden = config->checks_weight;
     serf_config.restore = restore;
     code = rf_serf_new(&serf_config, rf_random_seed(), now_ns, &gossip->serf, err);
     if (code < 0) {
@@ -232,6 +233,8 @@ static struct rf_gossip *gossip_new(const struct rf_gossip_config *config)
     memset(gossip, 0, size);
     gossip->log = config->log;
     gossip->has_consumer = config->has_consumer;
+    gossip->checks_weight = config->checks_weight;
+    gossip->chooses_weight = config->chooses_weight;
     gossip->on_state = config->on_state;
     gossip->on_state_context = config->on_state_context;
     gossip->wake_fd = -1;

@@ -282,6 +282,9 @@ static void packet_handle(struct rf_gossip *gossip, uint64_t now_ns,
     struct rf_gossip_counters *counters = &gossip->counters;
     rf_counter_add(&counters->packets_received, 1);
     rf_counter_add(&counters->packet_bytes_received, size);
+    if (rf_serf_is_hidden(gossip->serf)) {
+        return; /* it is meant for an earlier process at this address */
+    }
     int code = rf_packet_open(&gossip->packet, &gossip->envelope, datagram->data, size);
     if (code < 0) {
         char text[RF_ADDRESS_TEXT_SIZE];
@@ -382,6 +385,11 @@ static void stream_result(struct rf_gossip *gossip, uint64_t now_ns,
     char text[RF_ADDRESS_TEXT_SIZE];
     const uint8_t *reply = NULL;
     size_t reply_size = 0;
+    if (result->message != NULL &&
+        rf_driver_settle_weight(gossip, now_ns, result->message, &gossip->refusal) < 0) {
+        node_close(gossip);
+        return;
+    }
     switch (result->type) {
     case RF_STREAM_RESULT_NONE:
         return;

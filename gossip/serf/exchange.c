@@ -144,6 +144,18 @@ static bool is_own_state(const struct rf_serf *serf, const struct rf_stream_mess
            rf_address_equal(&state.address, &self->address);
 }
 
+/* The peer has answered an empty list, and does not know this node yet. */
+static void look_done(struct rf_serf *serf, const struct rf_swim_exchange *look)
+{
+    if (serf->is_hidden) {
+        push_pull_done(serf, look, RF_EMALFORMED, "a reply without members");
+        return;
+    }
+    uint64_t exchange_id =
+        rf_swim_push_pull(serf->swim, serf->now_ns, &look->address, look->purpose, look->join_id);
+    RF_ASSERT(exchange_id != 0); /* the place of the look is free */
+}
+
 static void exchange_done(struct rf_serf *serf, uint64_t exchange_id, int code, const char *text,
                           const struct rf_stream_message *reply)
 {
@@ -161,6 +173,10 @@ static void exchange_done(struct rf_serf *serf, uint64_t exchange_id, int code, 
         is_own_state(serf, reply)) {
         code = rf_error_set(&err, -ELOOP, "it is this node itself");
     } else if (code == 0 && reply != NULL && reply->type == RF_MESSAGE_PUSH_PULL) {
+        if (exchange_id <= serf->last_look_id) {
+            look_done(serf, &exchange);
+            return;
+        }
         code = merge(serf, &exchange.address, false, reply, &err);
     } else if (code == 0 && reply != NULL && reply->type == RF_MESSAGE_ERR) {
         code = rf_error_set(&err, RF_EUNAVAILABLE, "the peer answered: %.*s",
@@ -230,4 +246,14 @@ int rf_serf_join(struct rf_serf *serf, uint64_t now_ns, const struct rf_address 
     rf_serf_end(serf);
     *ret_join_id = serf->join_id;
     return 0;
+}
+
+bool rf_serf_is_hidden(const struct rf_serf *serf)
+{
+    return serf->is_hidden;
+}
+
+void rf_serf_show(struct rf_serf *serf)
+{
+    serf->is_hidden = false;
 }

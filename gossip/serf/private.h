@@ -181,7 +181,9 @@ struct rf_serf {
     uint64_t limits_at_ns;       /* when drops by limits are looked at again */
     uint64_t limits_seen[4];     /* drops by each kind of limit, as of then */
     struct rf_contest contest;
-    bool is_waiting; /* another node has our name: query/waiting.c */
+    uint64_t last_look_id; /* push/pulls up to this exchange were sent hidden */
+    bool is_hidden;        /* see rf_serf_show */
+    bool is_waiting;       /* another node has our name: query/waiting.c */
     uint64_t waiting_since_ns;
     uint64_t tell_at_ns;    /* the registries are told next where we are; UINT64_MAX: not again */
     uint64_t tell_until_ns; /* once we have the name */

@@ -71,6 +71,7 @@ static void start(struct rf_serf *serf, const struct rf_serf_config *config, uin
     serf->config.swim.name = NULL;
     serf->config.swim.meta = NULL;
     serf->config.restore = NULL;
+    serf->is_hidden = config->starts_hidden;
     serf->member_time = 1;
     serf->event_time = 1;
     serf->query_time = 1;

@@ -74,6 +74,7 @@ struct rf_serf_config {
                             are registries too */
     bool waits_for_name; /* if another node has its name it waits until that is free, where else
                             RF_OUTPUT_NAME_LOST would end it: rf_serf_is_waiting */
+    bool starts_hidden;  /* see rf_serf_show */
     bool is_encrypted; /* the driver has keys: key queries become RF_OUTPUT_KEY_REQUEST; without it
                           the machine answers them */
     /*
@@ -158,6 +159,15 @@ void rf_serf_exchange_done(struct rf_serf *serf, uint64_t now_ns, uint64_t excha
 RF_NODISCARD int rf_serf_join(struct rf_serf *serf, uint64_t now_ns,
                               const struct rf_address *addresses, size_t addresses_count,
                               uint64_t *ret_join_id, struct rf_error *err);
+
+/*
+ * A hidden node looks at a cluster before the cluster learns of it. Its joins send an empty list,
+ * which every peer answers with its own. The driver reads that reply, may change the metadata, and
+ * calls rf_serf_show before rf_serf_exchange_done. The join is then repeated in the usual way.
+ * The driver gives a hidden node no packets: their answers would carry its metadata.
+ */
+bool rf_serf_is_hidden(const struct rf_serf *serf);
+void rf_serf_show(struct rf_serf *serf);
 
 /*
  * Leaves gracefully: the others are told, which takes 1 to 12 s (2 to 3 s in a small LAN cluster),

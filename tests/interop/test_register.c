@@ -512,6 +512,110 @@ SCENARIO(a_service_whose_old_place_is_silent_waits_for_its_id_and_has_it_when_th
     node_kill(&registry);
 }
 
+/* ---- weights beside a Go registry ---- */
+
+/* A node with these tags; `seed` may be NULL. */
+static struct node weighted_node(const char *name, const char *group, const char *replicas,
+                                 const char *seed)
+{
+    const struct rf_gossip_tag tags[] = {{"group", group}, {"replicas", replicas}};
+    struct rf_gossip_config *config = node_config(name);
+    config->profile = RF_GOSSIP_LAN;
+    config->tags = tags;
+    config->tags_count = 2;
+    config->seeds = &seed;
+    config->seeds_count = seed != NULL;
+    return node_start(config);
+}
+
+static struct regfast_registration *joined(const struct node *seed, const char *id,
+                                           uint32_t replicas)
+{
+    struct regfast_register_options options = options_for(seed->address);
+    options.id = id;
+    options.replicas = replicas;
+    struct regfast_registration *registration = registered(&options);
+    assert_int_equal(regfast_registration_wait(registration, FIXTURE_EVENTUALLY_MS, NULL, 0), 0);
+    return registration;
+}
+
+SCENARIO(a_weight_stays_10000_until_the_go_registry_has_gone)
+{
+    struct node go = weighted_node("go", RF_REGISTRY_GROUP, "10000", NULL);
+    struct regfast_registration *drains = joined(&go, "web_1", 0);
+    struct regfast_registration *stays = joined(&go, "web_2", 10000);
+    char error[REGFAST_ERROR_SIZE];
+    assert_int_equal(regfast_set_replicas(stays, 0, error, sizeof(error)), -EPERM);
+    assert_contains(error, "replicas 0: only 10000 is allowed while the Go registry 'go'");
+    assert_int_equal(regfast_set_replicas(stays, 10000, NULL, 0), 0);
+
+    assert_int_equal(regfast_drain(drains, 100, 15000), 0);
+    assert_soon(node_sees(&go, "web_1", RF_MEMBER_LEFT));
+    assert_true(node_sees_tag(&go, "web_1", "replicas", "10000"));
+    assert_int_equal(log_count("go", "member_update"), 0);
+
+    node_leave(&go);
+    assert_eventually(regfast_set_replicas(stays, 5, NULL, 0) == 0);
+    regfast_registration_free(drains);
+    regfast_registration_free(stays);
+}
+
+/* A registry calls the address of a member that has failed, and may reach its next process. */
+SCENARIO(a_wrong_weight_is_refused_also_when_the_go_registry_calls_first)
+{
+    char silent[64];
+    char bind[64];
+    snprintf(silent, sizeof(silent), "%s:%u", fixture_host(), fixture_port());
+    snprintf(bind, sizeof(bind), "%s:%u", fixture_host(), fixture_port());
+    struct regfast_register_options options = options_for(silent);
+    options.bind = bind;
+    struct regfast_registration *registration = registered(&options);
+    assert_int_equal(regfast_set_replicas(registration, 5, NULL, 0), 0);
+    struct node go = weighted_node("go", RF_REGISTRY_GROUP, "10000", bind);
+    assert_int_equal(regfast_registration_wait(registration, FIXTURE_EVENTUALLY_MS, NULL, 0),
+                     -EPERM);
+    assert_soon(regfast_registration_state(registration) == REGFAST_REGISTRATION_LEFT);
+    assert_int_equal(node_members_count(&go), 1);
+    assert_int_equal(regfast_leave(registration, 0), 0);
+    regfast_registration_free(registration);
+    node_kill(&go);
+}
+
+SCENARIO(a_new_member_takes_10000_if_most_of_its_group_have_it)
+{
+    struct node first = weighted_node("first", "web", "10000", NULL);
+    struct node draining = weighted_node("draining", "web", "0", first.address);
+    struct node stranger = weighted_node("stranger", "db", "10000", first.address);
+    assert_soon(node_members_count(&first) == 3);
+    struct regfast_registration *all[4];
+    all[0] = joined(&first, "follows", 0);
+    all[1] = joined(&first, "light-1", 7);
+    all[2] = joined(&first, "light-2", 7);
+    all[3] = joined(&first, "at-a-tie", 0);
+    assert_true(node_sees_tag(&first, "follows", "replicas", "10000"));
+    assert_true(node_sees_tag(&first, "light-1", "replicas", "7"));
+    assert_true(node_sees_tag(&first, "at-a-tie", "replicas", "1000"));
+    for (size_t i = 0; i < 4; i++) {
+        regfast_registration_free(all[i]);
+    }
+    node_kill(&stranger);
+    node_kill(&draining);
+    node_kill(&first);
+}
+
+SCENARIO(a_running_member_keeps_its_weight_when_a_go_registry_comes)
+{
+    struct node registry = node_start_at("registry", NULL);
+    struct regfast_registration *registration = joined(&registry, "web-1", 0);
+    struct node go = weighted_node("go", RF_REGISTRY_GROUP, "10000", registry.address);
+    assert_eventually(regfast_set_replicas(registration, 1000, NULL, 0) == -EPERM);
+    assert_int_equal(regfast_registration_wait(registration, 0, NULL, 0), 0);
+    assert_soon(node_sees_tag(&go, "web-1", "replicas", "1000"));
+    regfast_registration_free(registration);
+    node_kill(&go);
+    node_kill(&registry);
+}
+
 /* ---- registries that are given by their address for clients ---- */
 
 /* A registry with these addresses. */
@@ -744,6 +848,10 @@ int main(int argc, char **argv)
         scenario_test(a_worker_that_outlives_its_service_does_not_keep_the_name),
         scenario_test(
             a_service_whose_old_place_is_silent_waits_for_its_id_and_has_it_when_that_is_dead),
+        scenario_test(a_weight_stays_10000_until_the_go_registry_has_gone),
+        scenario_test(a_wrong_weight_is_refused_also_when_the_go_registry_calls_first),
+        scenario_test(a_new_member_takes_10000_if_most_of_its_group_have_it),
+        scenario_test(a_running_member_keeps_its_weight_when_a_go_registry_comes),
         scenario_test(a_registry_may_be_given_by_either_of_its_addresses),
         scenario_test(a_registry_that_is_late_and_then_moves_is_found_at_its_address_for_clients),
         scenario_test(a_registry_is_found_by_ipv6),

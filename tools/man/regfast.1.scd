@@ -184,7 +184,7 @@ Write options with one dash or two, before or after the command, and their value
 
 *-remove* _ID_, *-add* _ID_[:_REPLICAS_], *-weight* _ID_=_N_
 	For *what-if*: a member that goes, one that joins, and one whose replicas change to _N_. All may be repeated. Without _REPLICAS_ a member joins with what
-	it had before, or 1000. An _ID_ with a colon needs its _REPLICAS_.
+	it had before, or 1000, or 10000 if most members have that. An _ID_ with a colon needs its _REPLICAS_.
 
 *-wait* _SECONDS_
 	For *verify*: retry for up to this many seconds while registries differ or do not answer. Default: 5.
@@ -215,10 +215,12 @@ Write options with one dash or two, before or after the command, and their value
 	Own gossip address, and the one that the others are told. Default: all addresses with any free port, and the address of *-bind*.
 
 *-replicas* _N_
-	Weight, 1 to 65535. Default: 1000.
+	Weight, 1 to 65535. Default: 1000; 10000 if a Go registry is in the cluster, or if most living members of the group have
+	10000. A Go registry has one weight for a whole group, so beside it the command refuses any weight but 10000.
 
 *-drain* _MS_
-	Finish for this long before leaving: the member gets no new keys, and ends what it has begun. Default: 0.
+	Finish for this long before leaving: the member gets no new keys, and ends what it has begun. Beside a Go registry
+	the member leaves first, and the command then waits for this long. Default: 0.
 
 *-keyring-file* _FILE_
 	File with the cluster's keys for gossip: a JSON array of base64 texts as serf writes it, mode 0600.

@@ -350,8 +350,10 @@ static const struct rf_option table[] = {
      "begun.",
      RF_OPTION_NUMBER, .max = 24 * 3600 * 1000, .scope = CLI_SCOPE_REGISTER, .default_value = "0",
      .number32 = &rf_cli_values.drain_ms},
-    {"replicas", "N", "Weight: twice as many replicas, twice as many keys.", RF_OPTION_NUMBER,
-     .min = 1, .max = 65535, .scope = CLI_SCOPE_REGISTER, .default_value = "1000",
+    {"replicas", "N",
+     "Weight: twice as many replicas, twice as many keys. Default: 1000; 10000 beside a Go "
+     "registry, or if most members of the group have 10000.",
+     RF_OPTION_NUMBER, .min = 1, .max = 65535, .scope = CLI_SCOPE_REGISTER,
      .number32 = &rf_cli_values.registration.replicas},
     {"relay", "N", "Let this many other nodes repeat each answer, in case one is lost.",
      RF_OPTION_NUMBER, .max = 5, .scope = CLI_SCOPE_KEYS, .default_value = "0",
@@ -367,7 +369,8 @@ static const struct rf_option table[] = {
     {"remove", "ID", "A member that goes. May be repeated.", RF_OPTION_TEXT_LIST,
      .scope = CLI_SCOPE_WHAT_IF, .list = &rf_cli_values.remove},
     {"add", "ID[:REPLICAS]",
-     "A member that joins. Default for REPLICAS: what it had before, or 1000. May be repeated.",
+     "A member that joins. Default for REPLICAS: what it had before, or 1000, or 10000 if most "
+     "members have that. May be repeated.",
      RF_OPTION_TEXT_LIST, .scope = CLI_SCOPE_WHAT_IF, .list = &rf_cli_values.add},
     {"weight", "ID=N", "A member whose replicas change to N. May be repeated.", RF_OPTION_TEXT_LIST,
      .scope = CLI_SCOPE_WHAT_IF, .list = &rf_cli_values.weight},

@@ -23,7 +23,7 @@ class RegistrationState(enum.IntEnum):
     JOINING = 0  # it has not reached a registry or another member yet
     JOINED = 1  # this process is a member of its group
     WAITING = 2  # another member has this id; the library waits until that member is gone
-    LEFT = 3
+    LEFT = 3  # it has left, or its weight was refused
 
 
 class Registration:
@@ -36,7 +36,8 @@ class Registration:
 
     `addr` is the address at which clients reach this process. `registries` are addresses of
     registries, "HOST:PORT,...": those for clients or those for gossip. `replicas` is the weight.
-    The other options are those of regfast_register(3).
+    Without it the library chooses, usually 1000. The other options are those of
+    regfast_register(3).
 
     The registries need not run yet: the library tries them until one answers. `wait` waits for
     that. At the end of the `with` block the process leaves the group.
@@ -51,7 +52,7 @@ class Registration:
         group: str,
         addr: str,
         registries: str,
-        replicas: int = 1000,
+        replicas: int | None = None,
         bind: str | None = None,
         bind_advertise: str | None = None,
         encrypt: str | None = None,
@@ -62,7 +63,7 @@ class Registration:
         self._handle = ctypes.c_void_p()
         self._gate = Gate("the registration", is_exclusive=True)
         self._code = 0  # of leaving
-        if not 1 <= replicas <= 65535:
+        if replicas is not None and not 1 <= replicas <= 65535:
             raise ValueError(f"replicas {replicas}: allowed 1..65535")
         texts = {
             "id": id,
@@ -78,7 +79,7 @@ class Registration:
         }
         options = _library.RegisterOptions(
             size=ctypes.sizeof(_library.RegisterOptions),
-            replicas=replicas,
+            replicas=replicas or 0,
             **{name: bytes_of(text, name) for name, text in texts.items() if text is not None},
         )
         call("regfast_register", options, ctypes.byref(self._handle))
@@ -127,6 +128,7 @@ class Registration:
         Raises UnavailableError if it has not joined after `timeout` seconds; the text says why.
         Raises Error with the name "EEXIST" if another member still has the same id then. The library
         goes on waiting until the id is free.
+        Raises Error with the name "EPERM" if the weight is not allowed beside a Go registry.
         """
         deadline = time.monotonic() + timeout
         while True:

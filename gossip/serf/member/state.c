@@ -279,20 +279,41 @@ void rf_serf_merge_state(struct rf_serf *serf, struct rf_slice user_state)
     merge_events(serf, state->events);
 }
 
+static void put_exchange(struct rf_serf *serf, const struct rf_swim_event *due,
+                         struct rf_slice message)
+{
+    const struct rf_output output = {.type = RF_OUTPUT_EXCHANGE,
+                                     .address = due->address,
+                                     .bytes = message.data,
+                                     .bytes_size = message.size,
+                                     .exchange_id = due->exchange_id,
+                                     .deadline_ns = due->deadline_ns,
+                                     .expect = RF_EXPECT_PUSH_PULL};
+    (void)rf_output_put(&serf->out, &output); /* lost: it runs into its deadline */
+}
+
+/* A push/pull without nodes and without state. */
+static void open_look(struct rf_serf *serf, const struct rf_swim_event *due)
+{
+    uint8_t bytes[64];
+    struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
+    int size = rf_push_pull_header_encode(&(struct rf_push_pull_header){0}, &packer);
+    RF_ASSERT(size > 0);
+    serf->last_look_id = due->exchange_id;
+    put_exchange(serf, due, rf_packer_slice(&packer));
+}
+
 void rf_serf_open_push_pull(struct rf_serf *serf, const struct rf_swim_event *due)
 {
+    if (serf->is_hidden) {
+        open_look(serf, due);
+        return;
+    }
     uint8_t *bytes = NULL;
     size_t size = 0;
     if (rf_serf_make_push_pull(serf, due->is_join, &bytes, &size) < 0) {
         return; /* it runs into its deadline and is reported then */
     }
-    const struct rf_output output = {.type = RF_OUTPUT_EXCHANGE,
-                                     .address = due->address,
-                                     .bytes = bytes,
-                                     .bytes_size = size,
-                                     .exchange_id = due->exchange_id,
-                                     .deadline_ns = due->deadline_ns,
-                                     .expect = RF_EXPECT_PUSH_PULL};
-    (void)rf_output_put(&serf->out, &output); /* lost: it runs into its deadline too */
+    put_exchange(serf, due, rf_slice(bytes, size));
     free(bytes);
 }

@@ -137,8 +137,9 @@ int rf_cli_register(const struct cli_options *options)
     const struct timespec moment = {.tv_nsec = 50 * 1000000L};
     (void)sigtimedwait(&signals, NULL, &moment);
     (void)sigprocmask(SIG_UNBLOCK, &signals, NULL); /* a second one ends us at once */
-    code = options->drain_ms > 0 ? regfast_drain(registration, options->drain_ms, LEAVE_TIMEOUT_MS)
-                                 : regfast_leave(registration, LEAVE_TIMEOUT_MS);
+    code = status == CLI_OK && options->drain_ms > 0
+               ? regfast_drain(registration, options->drain_ms, LEAVE_TIMEOUT_MS)
+               : regfast_leave(registration, LEAVE_TIMEOUT_MS);
     regfast_registration_free(registration);
     (void)rf_lines_flush(output.out, PRINT_PATIENCE_MS); /* what nobody reads is lost */
     (void)rf_lines_flush(output.err, PRINT_PATIENCE_MS);

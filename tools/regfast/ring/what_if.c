@@ -148,9 +148,22 @@ static int check_present(const struct plan *plan, const char *id)
     return CLI_OK;
 }
 
+/* The weight that a new member of this group takes if none is given. */
+static uint32_t default_replicas(const struct cli_ring *ring)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < ring->members_count; i++) {
+        count += ring->by_slot[i]->replicas == RF_REPLICAS_GO;
+    }
+    return 2 * count > ring->members_count ? RF_REPLICAS_GO : RF_REPLICAS_DEFAULT;
+}
+
 static int check_absent(const struct plan *plan, struct change *change)
 {
     const struct regfast_member *member = rf_cli_ring_find(&plan->ring, change->id);
+    if (!change->has_replicas) {
+        change->replicas = default_replicas(&plan->ring);
+    }
     if (member == NULL) {
         return CLI_OK;
     }
