@@ -553,6 +553,7 @@ static void call_serve(struct rf_gossip *gossip, uint64_t now_ns)
     struct rf_call *call = rf_driver_call_run(gossip, now_ns);
     outputs_do(gossip, now_ns);
     if (call != NULL) {
+        state_look(gossip); /* on_state is never behind a status that the caller got */
         rf_driver_call_answer(call);
     }
 }

@@ -536,6 +536,7 @@ static struct regfast_registration *joined(const struct node *seed, const char *
     options.replicas = replicas;
     struct regfast_registration *registration = registered(&options);
     assert_int_equal(regfast_registration_wait(registration, FIXTURE_EVENTUALLY_MS, NULL, 0), 0);
+    assert_int_equal(regfast_registration_state(registration), REGFAST_REGISTRATION_JOINED);
     return registration;
 }
 
