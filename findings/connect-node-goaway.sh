@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: MIT
 #
-# connect-node 2.1.2 (Node 18 and 20): a call can fail although the server stops gracefully.
+# connect-node 2.1.2 and 2.3.2 (Node 18 and 20): a call can fail although the server stops gracefully.
 #
 # Expected: a GOAWAY with the last stream 2^31-1 refuses no call. So a server that sends it, and goes on answering,
 #           can restart without a failed call.
@@ -16,7 +16,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cd "$work"
 npm install --silent --ignore-scripts --prefix . \
-    @connectrpc/connect-node@2.1.2 @connectrpc/connect@2.1.2 @bufbuild/protobuf@2.10.0 || exit 2
+    @connectrpc/connect-node@2.3.2 @connectrpc/connect@2.3.2 @bufbuild/protobuf@2.17.0 || exit 2
 
 node --input-type=module <<'END'
 import { once } from 'node:events';

@@ -12,6 +12,7 @@ import cluster
 import scenes
 from channels import Channel
 
+REQUEST = {"group": "web", "key": "alice"}
 SERVICE = {"id": "web-1", "group": "web", "addr": "10.0.0.1:80"}
 CALLS_AT_ONCE = 4  # on each channel
 PAUSE_S = 0.01  # between two bursts of a channel; other tests need the processors, too
@@ -58,14 +59,15 @@ class RollingRestart(unittest.TestCase):
 
     def load(self, channel):
         while not self.done.wait(PAUSE_S):
-            for call in [channel.start("/R/Match", {"group": "web", "key": "alice"}) for _ in range(CALLS_AT_ONCE)]:
+            for call in [channel.start("/R/Match", REQUEST, timeout_ms=30_000) for _ in range(CALLS_AT_ONCE)]:
                 if (result := call.result()) != SERVICE:
                     self.failures[f"{channel.name}: {result}"] += 1
                 self.calls[channel.name] += 1
 
     def wait_for_calls(self):
         before = dict(self.calls)
-        cluster.until(lambda: all(self.calls[name] > before[name] + 20 for name in before), "each client makes calls", 60)
+        for name, count in before.items():
+            cluster.until(lambda: self.calls[name] > count + 20, f"{name} makes calls", 60)
 
     def wait_for_return(self, registry, channels):
         """A client waits a second or more before it tries an address again. An operator gives it that time."""
