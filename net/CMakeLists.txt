@@ -17,6 +17,12 @@ endfunction()
 
 rf_embed(rf_openapi api/json/openapi.json)
 
+add_custom_command(OUTPUT ${generated}/page.html ${generated}/page_policy.c
+    DEPENDS api/page/bundle.py api/page/page.html api/page/page.css api/page/page.js
+    COMMAND python3 ${CMAKE_CURRENT_SOURCE_DIR}/api/page/bundle.py ${generated})
+target_sources(rf_generated PRIVATE ${generated}/page_policy.c)
+rf_embed(rf_page_file ${generated}/page.html)
+
 foreach(name r regfast health reflection)
     # protobuf-c cuts a string at a NUL, and a key may have one. Bytes are the same on the wire, so
     # the C code is made from a copy with bytes. Reflection shows the file as it is.

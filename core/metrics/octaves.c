@@ -63,8 +63,7 @@ uint64_t rf_octave_low_ns(unsigned octave)
     return octave == 0 ? 0 : (uint64_t)RF_OCTAVE_PARTS << (octave - 1);
 }
 
-/* The largest value of a part. */
-static uint64_t part_high_ns(unsigned octave, unsigned part)
+uint64_t rf_octave_part_high_ns(unsigned octave, unsigned part)
 {
     uint64_t width = octave == 0 ? 1 : UINT64_C(1) << (octave - 1);
     return rf_octave_low_ns(octave) + (part + 1) * width - 1;
@@ -79,7 +78,7 @@ uint64_t rf_octaves_quantile_ns(const struct rf_octaves *octaves, uint32_t ppm)
         for (unsigned part = 0; part < RF_OCTAVE_PARTS; part++) {
             seen += octaves->counts[octave][part];
             if (seen >= rank) {
-                return part_high_ns(octave, part);
+                return rf_octave_part_high_ns(octave, part);
             }
         }
     }

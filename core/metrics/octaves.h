@@ -40,6 +40,9 @@ uint64_t rf_octaves_quantile_ns(const struct rf_octaves *octaves, uint32_t ppm);
 /* The smallest value of an octave: 0, 8, 16, 32, ... */
 uint64_t rf_octave_low_ns(unsigned octave);
 
+/* The largest value of a part. */
+uint64_t rf_octave_part_high_ns(unsigned octave, unsigned part);
+
 /* Writes the eight counts, decimal, with spaces between: "0 3 12 0 0 0 0 1". Returns their sum. */
 uint64_t rf_octave_format(const struct rf_octaves *octaves, unsigned octave,
                           char ret_text[RF_OCTAVE_TEXT_SIZE]);

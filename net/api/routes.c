@@ -5,6 +5,7 @@
 #include "net/api/json/original.h"
 #include "net/api/json/v1.h"
 #include "net/api/monitor.h"
+#include "net/api/page/page.h"
 #include "net/api/scan.h"
 #include "net/api/wait.h"
 
@@ -39,6 +40,11 @@ static const struct route {
     {"/livez", NOTHING, GET, rf_monitor_live},
     {"/readyz", NOTHING, GET, rf_monitor_ready},
     {"/openapi.json", NOTHING, GET, rf_v1_openapi},
+    {"/", NOTHING, GET, rf_page_html},
+    {"/v1/status", NOTHING, GET, rf_page_status},
+    {"/v1/ring/", GROUP, GET_VERSIONED, rf_page_ring},
+    {"/v1/changes", NOTHING, GET, rf_page_changes},
+    {"/v1/registries", NOTHING, GET, rf_page_registries},
 };
 
 static enum rest rest_of(struct rf_wire_bytes rest)

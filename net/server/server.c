@@ -196,7 +196,7 @@ static int reserve(struct rf_server *server, const struct rf_server_config *conf
 }
 
 static void set_info(struct rf_server *server, uint32_t connections_max,
-                     const struct rf_counters_view others[RF_INFO_VIEWS_MAX])
+                     const struct rf_server_config *config)
 {
     server->info = (struct rf_info_source){
         .program_version = server->version,
@@ -209,11 +209,12 @@ static void set_info(struct rf_server *server, uint32_t connections_max,
         .workers_count = server->workers_count,
         .counters = server->counters,
         .latencies = server->latencies,
+        .board = config->board,
     };
     size_t count = 0;
     for (int i = 0; i < RF_INFO_VIEWS_MAX; i++) {
-        server->info.others[i] = others[i];
-        count += others[i].count;
+        server->info.others[i] = config->counters[i];
+        count += config->counters[i].count;
     }
     RF_ASSERT(count <= RF_INFO_OTHERS_MAX);
 }
@@ -248,7 +249,7 @@ static int start_workers(struct rf_server *server, const struct rf_server_config
         .buffers_size_max = buffers_size_max,
     };
     memset(server->workers, 0, server->workers_count * sizeof(struct rf_worker));
-    set_info(server, worker_config.connections_max, config->counters);
+    set_info(server, worker_config.connections_max, config);
     for (unsigned i = 0; i < server->workers_count; i++) {
         worker_config.index = i;
         worker_config.listener_fd = server->listener_fds[i];

@@ -79,6 +79,7 @@ struct rf_server_config {
     /* What the rest of the program counts, for `info`: RF_INFO_OTHERS_MAX at most all told, with
      * names of at most 32 bytes. The counters and the tables outlive the server. */
     struct rf_counters_view counters[RF_INFO_VIEWS_MAX];
+    struct rf_board *board; /* for the page; may be NULL; outlives the server */
 
     unsigned io_features_off;  /* for tests: enum rf_engine_feature bits to take for missing */
     unsigned io_buffers_count; /* for tests: of each io_uring worker, a power of two; 0: enough */

@@ -264,6 +264,12 @@ These options are rarely needed. All members of a cluster should have the same.
 *-leave-propagate-ms* _MS_
 	How long this node still answers after it has left. Default: lan 1000, wan 1000, local 1000.
 
+# WEB PAGE
+
+Open *-addr* in a browser, for example _http://localhost:9800/_. The page shows groups, members, the latest changes, and the owner
+of a key. It only reads. While it is open, the registry connects to the *-advertise* address of each other registry once a second,
+to show whether all of them agree.
+
 # RESTARTS
 
 With *-data-dir* the registry writes all members that are alive or failed to the file _members.snapshot_, at most twice a

@@ -24,6 +24,7 @@
 #include "tools/registry/config.h"
 #include "tools/registry/counters.h"
 #include "tools/registry/publish/thread.h"
+#include "tools/registry/surveyor.h"
 
 enum {
     EXIT_START = 1, /* a port in use, io_uring missing under -io uring, out of memory */
@@ -39,7 +40,7 @@ enum {
     /* Descriptors. */
     FDS_ALWAYS_OPEN = 32,
     FDS_OF_WORKER = 4,
-    FDS_KEPT = 256, /* gossip has up to 192 streams, and the admin socket 16 clients */
+    FDS_KEPT = 256, /* gossip has up to 192 streams, the admin socket 16, the surveyor 48 */
 };
 
 struct registry {
@@ -50,6 +51,7 @@ struct registry {
     struct rf_publisher_thread *publisher;
     struct rf_server *server;
     struct rf_gossip *gossip;
+    struct rf_surveyor surveyor;
     struct rf_data_dir data_dir;               /* open if one is wanted */
     struct rf_admin *admin;                    /* NULL: none is wanted */
     char advertised[RF_REGISTRY_ADDRESS_SIZE]; /* to clients */
@@ -99,6 +101,7 @@ static int start_server(struct registry *registry, struct rf_error *err)
     server_config.connections_max = registry->connections_max;
     server_config.publisher = rf_publisher_thread_publisher(registry->publisher);
     server_config.log = registry->log;
+    server_config.board = rf_publisher_thread_board(registry->publisher);
     server_config.version = RF_VERSION;
     server_config.node_id = config->gossip.name;
     server_config.counters[0] = rf_publisher_thread_counters(registry->publisher);
@@ -329,6 +332,9 @@ static int wait_for_end(struct registry *registry, const sigset_t *signals)
 {
     const struct timespec second = {.tv_sec = 1};
     for (;;) {
+        rf_surveyor_tick(&registry->surveyor, rf_publisher_thread_board(registry->publisher),
+                         rf_publisher_thread_publisher(registry->publisher),
+                         registry->config.gossip.name);
         int signal_number = sigtimedwait(signals, NULL, &second);
         struct rf_gossip_status status;
         if (signal_number < 0 && rf_gossip_get_status(registry->gossip, &status) == 0) {

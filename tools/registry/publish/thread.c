@@ -36,6 +36,8 @@ enum {
 struct rf_publisher_thread {
     struct rf_publisher publisher;
     struct rf_intake intake;
+    struct rf_history history;
+    struct rf_board *board;
     struct rf_gossip_metrics metrics;
     uint64_t metrics_at_ns;   /* when they are copied again */
     struct rf_gossip *gossip; /* borrowed; NULL: not running */
@@ -153,6 +155,9 @@ static void publish_catalog(struct rf_publisher_thread *thread)
            "catalog version=%llu digest=%016llx groups=%zu members=%zu alive=%zu",
            (unsigned long long)catalog->version, (unsigned long long)catalog->digest,
            catalog->groups_count, catalog->members_count, catalog->alive_count);
+    rf_history_add(&thread->history, rf_catalog_of(rf_publisher_current(&thread->publisher)),
+                   catalog, rf_clock_ns());
+    rf_board_post_history(thread->board, &thread->history);
     rf_publish(&thread->publisher, &catalog->published);
     thread->is_retired = true;
     thread->trim_at_ns = rf_clock_ns() + RF_ROSTER_TRIM_AFTER_MS * RF_MS;
@@ -302,7 +307,8 @@ int rf_publisher_thread_new(enum rf_placement placement, bool is_to_join, const 
     rf_roster_want_shares(thread->intake.roster);
     rf_roster_set_large(thread->intake.roster, LARGE_POINTS);
     thread->intake.failures = rf_failures_new();
-    if (thread->intake.failures == NULL) {
+    thread->board = rf_board_new();
+    if (thread->intake.failures == NULL || thread->board == NULL) {
         ret = rf_error_set(err, -ENOMEM, "publisher: out of memory");
         goto fail;
     }
@@ -318,6 +324,7 @@ int rf_publisher_thread_new(enum rf_placement placement, bool is_to_join, const 
     return 0;
 
 fail:
+    rf_board_free(thread->board);
     rf_roster_free(thread->intake.roster);
     rf_failures_free(thread->intake.failures);
     if (thread->stop_fd >= 0) {
@@ -346,6 +353,11 @@ rf_publisher_thread_gossip_counters(const struct rf_publisher_thread *thread)
 struct rf_publisher *rf_publisher_thread_publisher(struct rf_publisher_thread *thread)
 {
     return &thread->publisher;
+}
+
+struct rf_board *rf_publisher_thread_board(struct rf_publisher_thread *thread)
+{
+    return thread->board;
 }
 
 void rf_publisher_thread_set_notify(struct rf_publisher_thread *thread,
@@ -398,6 +410,7 @@ void rf_publisher_thread_free(struct rf_publisher_thread *thread)
         return;
     }
     rf_publisher_fini(&thread->publisher);
+    rf_board_free(thread->board);
     rf_roster_free(thread->intake.roster);
     (void)pthread_mutex_destroy(&thread->notify_lock);
     rf_failures_free(thread->intake.failures);

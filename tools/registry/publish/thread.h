@@ -19,6 +19,7 @@
 #include "core/ring/ring.h"
 #include "core/sync/publish.h"
 #include "gossip/gossip.h"
+#include "net/api/page/board.h"
 
 /* Sent to this process when gossip says that the node's name is lost: there will be no more news,
  * so the program should end. Blocked in every thread but the one that waits for it. */
@@ -39,6 +40,9 @@ RF_NODISCARD int rf_publisher_thread_new(enum rf_placement placement, bool is_to
 
 /* What servers read from. Lifetime: the thread's. */
 struct rf_publisher *rf_publisher_thread_publisher(struct rf_publisher_thread *thread);
+
+/* Where the thread posts the history of changes. Lifetime: the thread's. */
+struct rf_board *rf_publisher_thread_board(struct rf_publisher_thread *thread);
 
 /* What it counts of members. Threads: any. Lifetime: the thread's. */
 struct rf_counters_view rf_publisher_thread_counters(const struct rf_publisher_thread *thread);
