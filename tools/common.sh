@@ -44,6 +44,7 @@ serf               command serf
 '
 # Real clients, for tests/system/api.
 test_needs+='
+chromium               command chromium
 golang-go              command go
 golang-google-grpc-dev file /usr/share/gocode/src/google.golang.org/grpc
 protobuf-compiler      command protoc

@@ -21,4 +21,8 @@ rf_api_test(moving interop auto)
 
 rf_api_test(bench interop auto)
 
+# The web page.
+rf_api_test(page interop auto)
+rf_api_test(page_routes threads auto)
+
 rf_tests_wait_in_real_time()

@@ -1,0 +1,199 @@
+# SPDX-License-Identifier: MIT
+"""The page at / in a real browser. With RF_SCREENSHOTS=DIR it leaves pictures of all that it checks."""
+import os
+import subprocess
+import unittest
+from pathlib import Path
+
+import cluster
+from browser import Browser
+from cluster import BUILD, Process, Registry, until
+
+FLAWS = Path(__file__).with_name("flaws.js").read_text(encoding="utf-8")
+
+
+def regfast(registry, *arguments):
+    """The rows that the command prints. It asks by the binary protocol."""
+    output = subprocess.check_output([BUILD / "bin/regfast", "-s", registry.addr, *arguments], encoding="utf-8")
+    return [line.split("\t") for line in output.splitlines()]
+
+
+class Page(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.browser = Browser(cls.addClassCleanup)
+
+    def open(self, registry):
+        self.url = f"http://{registry.addr}/"
+        self.browser.look(1400, "light")
+        self.browser.open(self.url)
+        self.see("#identity b", "registry-1")
+
+    def see(self, selector, *texts):
+        try:
+            until(lambda: self.browser.texts(selector) == list(texts), selector, 60)
+        except TimeoutError:
+            self.assertEqual(self.browser.texts(selector), list(texts))
+
+    def see_part(self, selector, part):
+        until(lambda: part in " ".join(self.browser.texts(selector)), f"{selector} says '{part}'", 60)
+
+    def focused(self):
+        return self.browser.evaluate("(({ id, tagName }) => id || tagName)(document.activeElement)")
+
+    def tab_to(self, start):
+        until(lambda: self.browser.press("Tab") or self.focused().startswith(start), f"Tab reaches {start}")
+
+    def choose(self, start):
+        self.tab_to(start)
+        self.browser.press("Enter")
+
+    def requests(self):
+        return [event["request"]["url"] for event in self.browser.reported("Network.requestWillBeSent")]
+
+    def check(self, scene):
+        """All text is readable, no script has failed, and the page has asked only its registry."""
+        backgrounds = set()
+        for width in 360, 840, 1400:
+            for scheme in "dark", "light":
+                self.browser.look(width, scheme)
+                if folder := os.environ.get("RF_SCREENSHOTS"):
+                    self.browser.screenshot(f"{folder}/{scene}-{width}-{scheme}.png")
+                self.assertEqual(self.browser.evaluate(FLAWS), [], f"{scene}, {width} pixels, {scheme}")
+                backgrounds.add(self.browser.evaluate("getComputedStyle(document.body).backgroundColor"))
+        self.assertEqual(len(backgrounds), 2)
+        self.assertEqual(self.browser.reported("Runtime.exceptionThrown"), [])
+        self.assertEqual([log for log in self.browser.reported("Log.entryAdded") if log["entry"]["source"] == "security"], [])
+        self.assertIn(f"{self.url}v1/status", self.requests())
+        self.assertEqual([url for url in self.requests() if not url.startswith((self.url, "data:"))], [])
+
+    def test_keys_move_as_the_preview_says_when_a_service_is_killed(self):
+        registry = Registry(self.addCleanup)
+        self.addCleanup(Registry(self.addCleanup, "-registries", registry.gossip, name="registry-2").kill)
+        registry.service("db", "db-1", "10.0.1.1:5432")
+        services = {f"web-{i}": registry.service("web", f"web-{i}", f"10.0.0.{i}:80") for i in (1, 2, 3)}
+        self.open(registry)
+        self.see("#groups b", "db", "web", "registry-group")
+        self.see_part("#changes", "web-3 joined in web")
+        self.see("#agreement", "all 2 agree")
+
+        self.choose("link:#group=web")
+        self.see("#alive b", *services)
+        self.browser.press("/", *"alice")
+        explained = registry.get("/v1/explain/web/alice")
+        owner, heir = regfast(registry, "match", "web", "alice")[0][1], explained["next"]["id"]
+        self.see("#answer b", owner, heir, f"{explained['position']:.1%}")
+        self.assertAlmostEqual(explained["position"], places=3, second=self.browser.evaluate("""
+            (({ cx, cy }) => (Math.atan2(cx.baseVal.value, -cy.baseVal.value) / 2 / Math.PI + 1) % 1)
+            (document.querySelector(".pin"))"""))
+        self.assertEqual(len(self.browser.texts("#ring .place")), 180)
+        self.see("#ring .share", *(f"{m['id']}: {m['share']:.1%}" for m in registry.get("/v1/groups/web")["members"]))
+        self.check("key")
+
+        sample = regfast(registry, "match", "web", *(f"user-{i + 1}" for i in range(1000)))
+        moving = [key for key, member, _ in sample if member == owner]
+        self.choose(f"take-out:{owner}")
+        self.see("#moved h3", f"{len(moving)} of 1000 sample keys would move")
+        self.see("#preview-summary b", f"{explained['owner']['share']:.1%}")
+        self.assertEqual(self.focused(), f"take-out:{owner}")
+        foretold = self.browser.texts("#moved li:has(div)")
+        self.check("preview")
+        self.choose("SUMMARY")
+        self.browser.press("Tab", *"alice")
+        self.see("#moved :is(h3, li)", "1 of your 1 key would move", f"alice to {heir}")
+        self.browser.press("Escape")
+        self.see("#preview")
+        self.assertEqual(self.focused(), f"take-out:{owner}")
+        self.assertEqual(registry.states("web")[owner], "alive")
+
+        services.pop(owner).kill()
+        self.see("#failed b", owner)
+        self.see("#alive b", *services)
+        self.see("#owner", heir)
+        self.see_part("#changes", f"{owner} failed in web")
+        self.assertEqual(foretold, [f"{key} to {member}" for key, member, _ in regfast(registry, "match", "web", *moving[:8])])
+        self.check("killed")
+
+    def test_an_empty_registry_that_stops_and_starts_again(self):
+        registry = Registry(self.addCleanup)
+        self.open(registry)
+        self.see_part("#welcome", f"-registries {registry.gossip}")
+        self.see("#agreement", "only one")
+        self.see("#rate .large", "0")
+        self.check("empty")
+        regfast(registry, "match", "registry-group", *map(str, range(1000)))
+        until(lambda: "peak 0" not in self.browser.texts("#rate p"), "the lookups are shown")
+        self.see_part("#latency .large", "s")
+
+        registry.stop()
+        self.see("#contact", "no answer")
+        self.see("#agreement", "unknown")
+        self.check("stopped")
+        registry = Registry(self.addCleanup, "-registries", "127.0.0.1:1", port=registry.port)
+        self.see("#contact", "not joined")
+        self.see("#welcome")
+        registry.service("web", "web-1", "10.0.0.1:80")
+        self.see("#alive b", "web-1")
+        self.choose("take-out:web-1")
+        self.see_part("#preview", "No key would have an owner")
+        self.check("alone")
+
+    def test_long_and_hostile_names_are_only_text(self):
+        group = "<img src=//example.invalid/x>?#%2F&+".ljust(200, "W")
+        names = ["\"'></script><script>alert(1)</script>&x=+", "W" * 128, "__proto__", "\u202eevil-\u05d0\u05d1"]
+        registry = Registry(self.addCleanup)
+        other = Registry(self.addCleanup, "-registries", registry.gossip, "-placement", "crc32", name="R" * 128)
+        for name in names:
+            Process(self.addCleanup, "serf", "agent", "-node", name, "-tag", f"group={group}", "-tag", f"addr=<img>{'m' * 200}",
+                    "-bind", "127.0.0.1:0", "-rpc-addr", "127.0.0.1:0", "-retry-join", registry.gossip)
+        self.open(registry)
+        self.see("#alive b", *names)
+        self.see("#agreement", "they differ")
+        self.choose("link:#group=%3Cimg")
+        self.see("#group-name", group)
+        self.browser.press("/", *"..")
+        self.see_part("#answer", "A browser cannot ask")
+        self.browser.press(*"/<b>?é#%")
+        self.see_part("#answer", registry.get("/v1/explain/registry-group/..%2F%3Cb%3E%3F%C3%A9%23%25")["hash"])
+        self.choose(f"take-out:{names[0]}")
+        until(lambda: sorted(self.browser.texts("#heirs bdi")) == names[1:], "the others get the keys")
+        self.assertEqual(self.browser.evaluate("document.querySelectorAll('img, script').length"), 1)
+        self.check("hostile")
+        other.kill()
+        self.see("#agreement", "1 of 2 answered")
+        self.browser.evaluate("location.hash = 'group=wbe'")
+        self.see_part("#members", "no group 'wbe'")
+        self.check("unknown")
+
+    def test_a_thousand_members(self):
+        registry = Registry(self.addCleanup)
+        Process(self.addCleanup, BUILD / "bin/regfast", "bench", "members", "-members", "1000", "-replicas", "100",
+                "-gossip", registry.gossip)
+        self.open(registry)
+        self.see("#alive h3", "1000 alive")
+        self.see_part("#caption", "Gray: 1000 small shares")
+        self.check("thousand")
+        names = list(registry.states("web"))
+        self.choose("more:alive")
+        self.see("#alive b", *names[:108])
+        self.browser.press("/", "Tab", *names[-1])
+        self.see("#alive b", names[-1])
+
+    def test_the_policy_stops_foreign_scripts_and_requests(self):
+        registry, elsewhere = Registry(self.addCleanup), Registry(self.addCleanup)
+        self.open(registry)
+        with self.assertRaisesRegex(RuntimeError, "Failed to fetch"):
+            self.browser.evaluate(f"fetch('http://{elsewhere.addr}/livez', {{ mode: 'no-cors' }})")
+        with self.assertRaisesRegex(RuntimeError, "TrustedHTML"):
+            self.browser.evaluate("document.body.innerHTML = '<p>'")
+
+    def test_the_check_finds_flaws(self):
+        self.open(Registry(self.addCleanup))
+        for style, flaw in [("width: 1rem; overflow: hidden; white-space: nowrap", "outside its box: Traffic"),
+                            ("margin-bottom: -1.75rem", "overlap: Traffic, Lookups a second"),
+                            ("color: silver", "too pale: Traffic")]:
+            self.browser.evaluate(f"document.getElementById('traffic-title').style.cssText = '{style}'")
+            self.assertIn(flaw, self.browser.evaluate(FLAWS))
+
+
+cluster.main()
