@@ -22,6 +22,7 @@ static void push(struct rf_table *table, struct rf_table_link *link)
 /* Without memory the table stays as it is. */
 static void resize(struct rf_table *table, size_t buckets_count)
 {
+    RF_ASSERT(buckets_count >= BUCKETS_MIN && (buckets_count & (buckets_count - 1)) == 0);
     struct rf_table resized = {.buckets = calloc(buckets_count, sizeof(resized.buckets[0])),
                                .buckets_count = buckets_count,
                                .count = table->count};

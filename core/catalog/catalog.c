@@ -16,6 +16,7 @@ static_assert(RF_MEMBERS_MAX < UINT32_MAX && RF_GROUPS_MAX < UINT32_MAX, "positi
 struct rf_shared_ring *rf_shared_ring_ref(struct rf_shared_ring *shared)
 {
     if (shared != NULL) {
+        RF_ASSERT(shared->refs > 0);
         shared->refs++;
     }
     return shared;
@@ -23,6 +24,7 @@ struct rf_shared_ring *rf_shared_ring_ref(struct rf_shared_ring *shared)
 
 void rf_shared_ring_unref(struct rf_shared_ring *shared)
 {
+    RF_ASSERT(shared == NULL || shared->refs > 0);
     if (shared != NULL && --shared->refs == 0) {
         rf_ring_free(shared->ring);
         free(shared->positions);
@@ -32,6 +34,7 @@ void rf_shared_ring_unref(struct rf_shared_ring *shared)
 
 void rf_group_block_unref(struct rf_group_block *block)
 {
+    RF_ASSERT(block == NULL || block->refs > 0);
     if (block != NULL && --block->refs == 0) {
         rf_shared_ring_unref(block->shared);
         rf_poison(block, block->size);
@@ -72,6 +75,7 @@ struct rf_catalog_index *rf_catalog_index_new(const struct rf_group *const *grou
 
 void rf_catalog_index_unref(struct rf_catalog_index *index)
 {
+    RF_ASSERT(index == NULL || index->refs > 0);
     if (index != NULL && --index->refs == 0) {
         rf_poison(index, index_size(index->mask + 1));
         free(index);

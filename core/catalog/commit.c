@@ -148,6 +148,8 @@ static int make_ring(const struct rf_roster *roster, const struct rf_roster_grou
         free(shared);
         return code;
     }
+    RF_ASSERT(rf_ring_members_count(shared->ring) == group->alive_count);
+    RF_ASSERT(rf_ring_points_count(shared->ring) == group->points_count);
     shared->refs = 1;
     if (roster->wants_shares) {
         shared->positions = calloc(rf_ring_slots_count(shared->ring), sizeof(shared->positions[0]));
@@ -339,6 +341,8 @@ static void discard_group(struct rf_roster_group *group)
 int rf_roster_group_prepare(const struct rf_roster *roster, struct rf_roster_group *group,
                             struct rf_error *err)
 {
+    RF_ASSERT(group->members_count > 0);
+    RF_ASSERT(group->next == NULL && group->next_entries == NULL);
     struct ring_change change;
     struct rf_shared_ring *shared = NULL;
     group->next_entries = collect_entries(group);
@@ -377,6 +381,7 @@ void rf_roster_entries_place(struct rf_roster_entry **entries, const struct rf_g
         const struct rf_member *member = group->by_slot[slot];
         if (member != NULL) {
             struct rf_roster_entry *entry = entries[member - group->members];
+            RF_ASSERT(!entry->in_ring); /* a member has one slot */
             entry->in_ring = true;
             entry->slot = (uint16_t)slot;
             entry->ring_replicas = member->replicas;
@@ -388,6 +393,8 @@ void rf_roster_entries_place(struct rf_roster_entry **entries, const struct rf_g
 static void accept_group(struct rf_roster_group *group)
 {
     const struct rf_group *next = &group->next->group;
+    RF_ASSERT(group->is_dirty && !group->is_taken);
+    RF_ASSERT(next->members_count == group->members_count);
     for (size_t i = 0; i < group->entries_count; i++) {
         if (group->entries[i]->is_gone) {
             rf_roster_entry_free(group->entries[i]);
@@ -507,6 +514,7 @@ static struct rf_catalog *make_catalog(const struct rf_roster *roster)
 /* The roster takes over all that was made; groups that were not stay touched. Cannot fail. */
 static void accept_catalog(struct rf_roster *roster, struct rf_catalog *catalog)
 {
+    RF_ASSERT(catalog->version == roster->version + 1);
     if (catalog->index != roster->index) {
         rf_catalog_index_unref(roster->index);
         roster->index = catalog->index; /* made with one reference: the roster's */

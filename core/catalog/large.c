@@ -51,6 +51,7 @@ static void free_copy(struct rf_roster_group *copy)
 
 static struct rf_roster_group *copy_group(const struct rf_roster_group *group)
 {
+    RF_ASSERT(group->next == NULL); /* no commit is under way */
     const size_t size = sizeof(*group) + group->name_size + 1;
     struct rf_roster_group *copy = malloc(size);
     struct rf_roster_entry **entries = calloc(group->entries_count + 1, sizeof(entries[0]));
@@ -123,6 +124,7 @@ struct rf_large_group *rf_large_group_take(struct rf_roster *roster)
         free(large);
         return NULL;
     }
+    RF_ASSERT(group->is_dirty && !group->is_taken);
     mark_taken(copy, true);
     group->is_taken = true;
     group->is_dirty = false;
@@ -147,6 +149,7 @@ void rf_large_group_make(struct rf_large_group *large)
 static void stop_being_fresh(struct rf_roster_group *group, struct rf_roster_entry *entry)
 {
     if (entry->is_fresh) {
+        RF_ASSERT(group->fresh_count > 0);
         rf_list_remove(&group->fresh, &entry->fresh);
         group->fresh_count--;
         entry->is_fresh = false;
@@ -181,6 +184,7 @@ static bool is_same(const struct rf_roster_entry *a, const struct rf_roster_entr
 static void accept(struct rf_roster *roster, struct rf_roster_group *group,
                    struct rf_roster_group *copy)
 {
+    RF_ASSERT(copy->entries_count == group->entries_count);
     struct rf_group_block *block = copy->next;
     struct rf_roster_entry **entries = copy->next_entries;
     const size_t count = copy->members_count;
@@ -221,6 +225,8 @@ static void accept(struct rf_roster *roster, struct rf_roster_group *group,
 
 int rf_large_group_end(struct rf_roster *roster, struct rf_large_group *large, struct rf_error *err)
 {
+    RF_ASSERT(large->group->is_taken);
+    RF_ASSERT(large->group->committed == large->copy->committed); /* commits left it out */
     const int code = large->code;
     if (code < 0) {
         (void)rf_error_set(err, code, "%s", large->err.text);

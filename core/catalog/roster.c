@@ -168,6 +168,7 @@ static struct rf_roster_group *add_group(struct rf_roster *roster, const char *n
     group->name_size = name_size;
     memcpy(group->name, name, name_size);
     const size_t at = group_position(roster, name);
+    RF_ASSERT(at == roster->groups_count || strcmp(roster->groups[at]->name, name) > 0);
     memmove(&roster->groups[at + 1], &roster->groups[at],
             (roster->groups_count - at) * sizeof(roster->groups[0]));
     roster->groups[at] = group;
@@ -181,6 +182,8 @@ void rf_roster_group_drop_if_unused(struct rf_roster *roster, struct rf_roster_g
         return;
     }
     const size_t at = group_position(roster, group->name);
+    RF_ASSERT(at < roster->groups_count && roster->groups[at] == group);
+    RF_ASSERT(group->fresh_count == 0);
     roster->groups_count--;
     memmove(&roster->groups[at], &roster->groups[at + 1],
             (roster->groups_count - at) * sizeof(roster->groups[0]));
@@ -197,6 +200,7 @@ static void touch(struct rf_roster *roster, struct rf_roster_group *group)
 
 static void sums_add(struct rf_roster *roster, struct rf_roster_entry *entry)
 {
+    RF_ASSERT(!entry->is_gone);
     struct rf_roster_group *group = entry->group;
     entry->changed = roster->version + 1;
     roster->groups_used += group->members_count == 0;
@@ -209,22 +213,26 @@ static void sums_add(struct rf_roster *roster, struct rf_roster_entry *entry)
         roster->points_count += entry->replicas;
         group->digest += entry->digest;
     }
+    RF_ASSERT(group->points_count <= RF_RING_POINTS_MAX); /* check_limits came first */
     touch(roster, group);
 }
 
 static void sums_subtract(struct rf_roster *roster, const struct rf_roster_entry *entry)
 {
     struct rf_roster_group *group = entry->group;
+    RF_ASSERT(group->members_count > 0 && roster->groups_used > 0);
     group->members_count--;
     roster->members_count--;
     roster->groups_used -= group->members_count == 0;
     if (rf_member_is_in_ring(entry->state)) {
+        RF_ASSERT(group->alive_count > 0 && group->points_count >= entry->replicas);
         group->alive_count--;
         roster->alive_count--;
         group->points_count -= entry->replicas;
         roster->points_count -= entry->replicas;
         group->digest -= entry->digest;
     }
+    RF_ASSERT(group->alive_count > 0 || (group->points_count == 0 && group->digest == 0));
     touch(roster, group);
 }
 
@@ -286,6 +294,7 @@ static int check_limits(const struct rf_roster *roster, const struct rf_roster_e
 /* Allocates nothing, so that forgetting a member cannot fail. */
 static void remove_entry(struct rf_roster *roster, struct rf_roster_entry *entry)
 {
+    RF_ASSERT(!entry->is_gone);
     struct rf_roster_group *group = entry->group;
     rf_table_remove(&roster->entries, &entry->by_id);
     sums_subtract(roster, entry);
@@ -293,6 +302,7 @@ static void remove_entry(struct rf_roster *roster, struct rf_roster_entry *entry
         entry->is_gone = true;
         return;
     }
+    RF_ASSERT(group->fresh_count > 0);
     rf_list_remove(&group->fresh, &entry->fresh);
     group->fresh_count--;
     rf_roster_entry_free(entry);
@@ -356,6 +366,7 @@ static int insert_entry(struct rf_roster *roster, struct rf_roster_entry *before
         }
         return rf_error_set(err, -ENOMEM, "one more member");
     }
+    RF_ASSERT(before == NULL || before->group != group);
     entry->group = group;
     entry->is_fresh = true;
     rf_list_append(&group->fresh, &entry->fresh);
@@ -365,6 +376,7 @@ static int insert_entry(struct rf_roster *roster, struct rf_roster_entry *before
     }
     sums_add(roster, entry);
     rf_table_insert(&roster->entries, &entry->by_id, hash_of(roster, entry->id));
+    RF_ASSERT(roster->entries.count == roster->members_count);
     return 1;
 }
 

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <sys/mman.h>
 
+#include "core/base/assert.h"
 #include "core/base/sanitizer.h"
 #include "core/ring/private.h"
 #include "core/sync/publish.h"
@@ -264,6 +265,7 @@ void rf_ring_free(struct rf_ring *ring)
     const size_t size = ring->size;
     rf_poison(ring, size); /* readers of a catalog see it until the grace period ends */
     pthread_mutex_lock(&family->mutex);
+    RF_ASSERT(family->rings_count > 0);
     if (size >= HUGE_SIZE_MIN && family->rings_count > 1) {
         keep_spare(family, (char *)ring, size);
     } else {

@@ -6,6 +6,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "core/base/assert.h"
 #include "core/base/sanitizer.h"
 
 /*
@@ -75,6 +76,7 @@ struct rf_hazard_value *rf_hazard_current(const struct rf_hazard *hazard)
 /* membarrier has failed after it worked. Who has seen any of these may have done so unseen. */
 static void begin_fencing(struct rf_hazard *hazard)
 {
+    RF_ASSERT(!hazard->is_fenced);
     struct rf_hazard_value *current = rf_hazard_current(hazard);
     hazard->is_fenced = true;
     store_current(hazard, current);
@@ -126,6 +128,7 @@ bool rf_hazard_reclaim(struct rf_hazard *hazard)
             value->free(value);
         }
     }
+    RF_ASSERT((hazard->retired == NULL) == (hazard->retired_count == 0));
     return is_waiting;
 }
 
@@ -181,6 +184,7 @@ struct rf_hazard_line *rf_hazard_line_take(struct rf_hazard *hazard)
 
 void rf_hazard_line_give(struct rf_hazard_line *line)
 {
+    RF_ASSERT(atomic_load_explicit(&line->is_taken, memory_order_relaxed));
     if (line->process != getpid()) { /* it may name what a thread of the parent was about */
         atomic_store_explicit(&line->held, 0, memory_order_release);
     }

@@ -75,6 +75,7 @@ void rf_publish(struct rf_publisher *publisher, struct rf_published *next)
 
 static void free_value(struct rf_published *published)
 {
+    RF_ASSERT(published->magic == magic_live);
     published->magic = 0;
     published->free(published);
 }

@@ -80,6 +80,7 @@ void *rf_queue_pop(struct rf_queue *queue)
             return NULL;
         }
     }
+    RF_ASSERT(queue->head_seen - tail <= queue->capacity);
     void *item = queue->slots[tail & (queue->capacity - 1)];
     atomic_store_explicit(&queue->tail, tail + 1, memory_order_release);
     return item;
