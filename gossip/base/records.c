@@ -51,6 +51,7 @@ static bool reserve(struct rf_records *records, size_t size)
 
 static void append(struct rf_records *records, const void *data, size_t size)
 {
+    RF_ASSERT(size <= records->capacity - records->size);
     if (size > 0) {
         memcpy(records->bytes + records->size, data, size);
     }

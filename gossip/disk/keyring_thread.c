@@ -28,6 +28,7 @@ struct rf_keyring_thread {
 
 static void do_job(struct rf_keyring_thread *thread, enum job_state job)
 {
+    RF_ASSERT((thread->keyring != NULL) == (job == JOB_SAVE));
     thread->err = (struct rf_error){0};
     if (job == JOB_SAVE) {
         thread->code = rf_keyring_file_save(thread->path, thread->keyring, &thread->err);
@@ -114,6 +115,7 @@ static void begin(struct rf_keyring_thread *thread, enum job_state job)
 
 void rf_keyring_thread_save(struct rf_keyring_thread *thread, struct rf_keyring *keyring)
 {
+    RF_ASSERT(thread->keyring == NULL); /* the last job's ring was taken */
     thread->keyring = keyring;
     begin(thread, JOB_SAVE);
 }

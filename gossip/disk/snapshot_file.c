@@ -80,6 +80,7 @@ static int write_all(int fd, const uint8_t *bytes, size_t size, uint64_t offset)
 
 static int append(struct rf_snapshot_file *file, const struct rf_snapshot_batch *batch)
 {
+    RF_ASSERT(file->fd >= 0 && !file->is_failing);
     int code = write_all(file->fd, batch->bytes, batch->size, file->size);
     if (code < 0) {
         int undone = ftruncate(file->fd, (off_t)file->size);
@@ -106,6 +107,7 @@ static int write_temporary(const struct rf_snapshot_file *file, int fd,
 /* The old file is whole until the new one is, and then gone at once. */
 static int replace(struct rf_snapshot_file *file, const struct rf_snapshot_batch *batch)
 {
+    RF_ASSERT(batch->is_whole);
     int fd = openat(file->dir_fd, TEMPORARY_NAME,
                     O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
     if (fd < 0) {
@@ -248,6 +250,7 @@ bool rf_snapshot_file_wants_whole(const struct rf_snapshot_file *file)
 
 void rf_snapshot_file_give(struct rf_snapshot_file *file, struct rf_snapshot_batch *batch)
 {
+    RF_ASSERT(!atomic_load_explicit(&file->stop_wanted, memory_order_relaxed));
     if (batch->is_whole) { /* before it is seen: what is asked for from then on is another */
         atomic_store_explicit(&file->wants_whole, false, memory_order_relaxed);
     }

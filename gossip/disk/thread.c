@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <time.h>
 
+#include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/thread.h"
 
@@ -28,6 +29,7 @@ bool rf_disk_thread_end(struct rf_disk_thread *thread)
     while (sem_clockwait(&thread->ended, CLOCK_MONOTONIC, &until) < 0 && errno == EINTR) {
     }
     pthread_mutex_lock(&thread->mutex);
+    RF_ASSERT(!thread->is_abandoned);
     bool is_ended = thread->is_ended;
     thread->is_abandoned = !is_ended;
     pthread_t handle = thread->thread;
@@ -67,6 +69,7 @@ bool rf_disk_thread_was_abandoned_at_end(struct rf_disk_thread *thread)
     if (!rf_disk_thread_lock_owner(thread)) {
         return true;
     }
+    RF_ASSERT(!thread->is_ended);
     thread->is_ended = true;
     sem_post(&thread->ended);
     pthread_mutex_unlock(&thread->mutex);

@@ -58,6 +58,7 @@ bool rf_replay_is_new(struct rf_replay *replay, const uint8_t nonce[RF_NONCE_SIZ
         replay->counts[replay->newer] = 0;
         memset(replay->sets[replay->newer], 0, 2 * replay->entries_max * sizeof(uint64_t));
     }
+    RF_ASSERT(replay->counts[replay->newer] < replay->entries_max);
     *find(replay, replay->newer, fingerprint) = fingerprint;
     replay->counts[replay->newer]++;
     return true;

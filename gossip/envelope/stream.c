@@ -52,6 +52,7 @@ void rf_stream_parser_fini(struct rf_stream_parser *parser)
 
 static int refuse(struct rf_stream_parser *parser, enum rf_stream_refusal refusal, int code)
 {
+    RF_ASSERT(code < 0 && parser->state != STATE_REFUSED);
     parser->state = STATE_REFUSED;
     parser->refusal = refusal;
     parser->code = code;
@@ -107,6 +108,7 @@ static int wait_for_field(struct rf_stream_parser *parser)
  * taken or refused however it was cut. */
 static int accept_field(struct rf_stream_parser *parser, const struct rf_unpacker *unpacker)
 {
+    RF_ASSERT(unpacker->offset >= parser->offset);
     if (unpacker->offset - parser->offset > RF_STREAM_FIELD_MAX) {
         return RF_EMALFORMED;
     }
@@ -179,6 +181,7 @@ static int step_first_byte(struct rf_stream_parser *parser)
 
 static int step_frame(struct rf_stream_parser *parser)
 {
+    RF_ASSERT(!parser->is_whole); /* encryption is the outer layer */
     struct rf_slice bytes = message_bytes(parser);
     if (bytes.size < FRAME_HEADER_SIZE) {
         return 0;
@@ -328,6 +331,8 @@ static size_t inflated_max(size_t packed_size)
 static int step_inflate(struct rf_stream_parser *parser)
 {
     struct rf_slice bytes = message_bytes(parser);
+    RF_ASSERT(!parser->is_compressed);
+    RF_ASSERT(parser->buf_offset + parser->buf_size <= bytes.size);
     struct rf_compress compress = {
         .algo = (uint8_t)parser->algo,
         .buf = rf_slice(bytes.data + parser->buf_offset, parser->buf_size),
@@ -484,6 +489,7 @@ static int step_tail(struct rf_stream_parser *parser)
     bool is_user = message->type == RF_MESSAGE_USER;
     size_t size = is_user ? parser->user_header.size : message->push_pull.header.user_state_size;
     struct rf_slice bytes = message_bytes(parser);
+    RF_ASSERT(parser->nodes_left == 0 && parser->offset <= bytes.size);
     if (bytes.size - parser->offset < size) {
         return parser->is_whole ? malformed(parser, RF_EMALFORMED) : 0;
     }
@@ -533,6 +539,7 @@ static int step(struct rf_stream_parser *parser)
 
 static int append(struct rf_stream_parser *parser, const uint8_t *data, size_t size)
 {
+    RF_ASSERT(!parser->is_whole); /* a whole message is taken or refused at once */
     if (size > parser->bytes_capacity - parser->bytes_size) {
         /* Doubled at most: memory stays in proportion to what has arrived. */
         size_t capacity = 2 * parser->bytes_capacity;

@@ -10,6 +10,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "core/base/assert.h"
 #include "core/base/thread.h"
 
 /*
@@ -148,6 +149,7 @@ int rf_lookup_take(struct rf_lookup *lookup, struct rf_address addresses[RF_LOOK
     if (lookup->result < 0) {
         return rf_error_set(err, lookup->result, "%s", lookup->err.text);
     }
+    RF_ASSERT(lookup->result <= RF_LOOKUP_ADDRESSES_MAX);
     memcpy(addresses, lookup->addresses, (size_t)lookup->result * sizeof(addresses[0]));
     return lookup->result;
 }

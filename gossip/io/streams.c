@@ -106,6 +106,8 @@ static size_t room_for(const struct rf_streams *streams, const struct stream *st
     size_t accepted_count;
     size_t site_size;
     site_measure(streams, &stream->site, &accepted_count, &site_size);
+    RF_ASSERT(site_size <= RF_GOSSIP_ADDRESS_STREAM_BYTES_MAX);
+    RF_ASSERT(site_size <= streams->buffered_size);
     size_t site_room = RF_GOSSIP_ADDRESS_STREAM_BYTES_MAX - site_size;
     size_t room = RF_GOSSIP_STREAM_BYTES_MAX - streams->buffered_size;
     *ret_is_site = site_room < room;
@@ -131,6 +133,7 @@ static void note_peak(struct rf_streams *streams, const struct stream *stream, s
 
 static void account(struct rf_streams *streams, struct stream *stream)
 {
+    RF_ASSERT(stream->accounted_size <= streams->buffered_size);
     size_t size = rf_stream_parser_memory_size(&stream->parser) + stream->output_size;
     streams->buffered_size += size - stream->accounted_size;
     stream->accounted_size = size;
@@ -150,6 +153,7 @@ static int find_free_slot(const struct rf_streams *streams)
 static void watch(struct rf_streams *streams, int slot, uint32_t events)
 {
     struct stream *stream = &streams->slots[slot];
+    RF_ASSERT(stream->state != STATE_FREE);
     if (stream->interest == events) {
         return;
     }
@@ -172,6 +176,7 @@ static int slot_take(struct rf_streams *streams, int fd, enum stream_state state
         return -1;
     }
     struct stream *stream = &streams->slots[slot];
+    RF_ASSERT(stream->accounted_size == 0 && streams->deadlines_ns[slot] == UINT64_MAX);
     uint32_t generation = stream->generation + 1;
     *stream =
         (struct stream){.state = state, .fd = fd, .generation = generation, .interest = events};
@@ -225,6 +230,7 @@ void rf_streams_close_in_child(struct rf_streams *streams)
 static int output_set(struct rf_streams *streams, struct stream *stream, const uint8_t *bytes,
                       size_t size)
 {
+    RF_ASSERT(stream->output == NULL); /* a stream sends one message */
     struct rf_stream_options options = {.is_reply = stream->is_accepted, .compress = true};
     size_t size_max = rf_stream_sealed_size_max(streams->config.envelope, &options, size);
     bool is_site;
@@ -258,6 +264,7 @@ static struct rf_stream_result done(const struct rf_streams *streams, int slot, 
                                     const char *text)
 {
     const struct stream *stream = &streams->slots[slot];
+    RF_ASSERT(stream->state == STATE_HANDED && !stream->is_accepted);
     return (struct rf_stream_result){
         .type = RF_STREAM_RESULT_DONE,
         .slot = slot,
@@ -273,6 +280,8 @@ static struct rf_stream_result done(const struct rf_streams *streams, int slot, 
 static struct rf_stream_result fail(struct rf_streams *streams, int slot, int code,
                                     const char *text)
 {
+    RF_ASSERT(streams->slots[slot].state == STATE_CONNECT ||
+              streams->slots[slot].state == STATE_ACTIVE);
     rf_counter_add(&streams->config.counters->streams_failed, 1);
     if (streams->slots[slot].is_accepted) {
         rf_streams_close(streams, slot);
@@ -288,6 +297,7 @@ static struct rf_stream_result fail(struct rf_streams *streams, int slot, int co
 static int flush(struct rf_streams *streams, int slot)
 {
     struct stream *stream = &streams->slots[slot];
+    RF_ASSERT(stream->state == STATE_ACTIVE || stream->state == STATE_REPLY);
     while (stream->output_sent < stream->output_size) {
         ssize_t sent = send(stream->fd, stream->output + stream->output_sent,
                             stream->output_size - stream->output_sent, MSG_NOSIGNAL);
@@ -307,6 +317,7 @@ static int flush(struct rf_streams *streams, int slot)
 static void reply_advance(struct rf_streams *streams, int slot)
 {
     struct stream *stream = &streams->slots[slot];
+    RF_ASSERT(stream->state == STATE_REPLY && stream->is_accepted);
     if (flush(streams, slot) < 0) {
         rf_counter_add(&streams->config.counters->streams_failed, 1);
         rf_streams_close(streams, slot);
@@ -370,6 +381,7 @@ static const char *rejection_text(enum rf_stream_refusal refusal, int code)
 static struct rf_stream_result reject(struct rf_streams *streams, int slot, int code)
 {
     struct stream *stream = &streams->slots[slot];
+    RF_ASSERT(stream->state == STATE_ACTIVE && stream->is_accepted);
     const char *text = rf_stream_refusal_text(stream->parser.refusal);
     struct rf_stream_result result = {.type = RF_STREAM_RESULT_REJECT,
                                       .slot = -1,
@@ -411,6 +423,8 @@ static struct rf_stream_result refuse(struct rf_streams *streams, int slot, int 
 static struct rf_stream_result feed(struct rf_streams *streams, int slot, size_t size)
 {
     struct stream *stream = &streams->slots[slot];
+    RF_ASSERT(stream->state == STATE_ACTIVE);
+    RF_ASSERT(stream->output_size <= stream->accounted_size);
     struct rf_stream_parser *parser = &stream->parser;
     bool is_site;
     parser->memory_max = stream->accounted_size + room_for(streams, stream, &is_site) -
@@ -515,6 +529,7 @@ static struct rf_stream_result active_advance(struct rf_streams *streams, int sl
 static struct rf_stream_result connect_advance(struct rf_streams *streams, int slot)
 {
     struct stream *stream = &streams->slots[slot];
+    RF_ASSERT(stream->state == STATE_CONNECT && !stream->is_accepted);
     int error = 0;
     socklen_t size = sizeof(error);
     if (getsockopt(stream->fd, SOL_SOCKET, SO_ERROR, &error, &size) < 0) {
@@ -580,6 +595,7 @@ void rf_streams_accept(struct rf_streams *streams, uint64_t now_ns, int fd,
     stream->site = site;
     rf_stream_parser_init(&stream->parser, streams->config.envelope, RF_STREAM_REQUEST);
     streams->accepted_count++;
+    RF_ASSERT(streams->accepted_count <= RF_STREAM_SLOTS - streams->own_count);
     streams->deadlines_ns[slot] = now_ns + streams->config.timeout_ns;
     rf_counter_add(&counters->streams_accepted, 1);
 }
@@ -648,6 +664,7 @@ struct rf_stream_result rf_streams_expire(struct rf_streams *streams, uint64_t n
             continue;
         }
         struct stream *stream = &streams->slots[slot];
+        RF_ASSERT(stream->state != STATE_FREE);
         if (stream->state != STATE_LINGER) {
             rf_counter_add(&streams->config.counters->streams_timed_out, 1);
         }

@@ -162,6 +162,7 @@ struct rf_call *rf_driver_call_run(struct rf_gossip *gossip, uint64_t now_ns)
 
 void rf_driver_call_answer(struct rf_call *call)
 {
+    RF_ASSERT(call->code != RF_DRIVER_LATER);
     call_end(call, call->code);
 }
 

@@ -99,6 +99,7 @@ static uint64_t first_after_loss(struct rf_joiner *joiner)
 
 static void seed_rest(struct rf_joiner *joiner, struct rf_seed *seed)
 {
+    RF_ASSERT(seed->lookup == NULL);
     seed->state = RF_SEED_IDLE;
     seed->next_ns = next_after(joiner, seed->since_ns);
 }
@@ -203,6 +204,7 @@ static void seed_begin(struct rf_joiner *joiner, struct rf_seed *seed)
 /* What listens at the seed is not what we took it for: tries the other way, if it was not yet. */
 static void seed_mistaken(struct rf_joiner *joiner, struct rf_seed *seed)
 {
+    RF_ASSERT(seed->state != RF_SEED_IDLE);
     if (joiner->find_gossip == NULL) {
         seed_failed(joiner, seed, seed->why);
         return;
@@ -229,6 +231,7 @@ static size_t seed_pick(struct rf_joiner *joiner, struct rf_seed *seed,
                         const struct rf_address *found, size_t found_count,
                         struct rf_address *ret_addresses)
 {
+    RF_ASSERT(found_count <= RF_LOOKUP_ADDRESSES_MAX);
     struct rf_address joined[RF_LOOKUP_ADDRESSES_MAX];
     size_t joined_count = 0;
     size_t count = 0;
@@ -252,6 +255,7 @@ static size_t seed_pick(struct rf_joiner *joiner, struct rf_seed *seed,
 /* The lookup is done: joins what it gave. */
 static void seed_resolved(struct rf_joiner *joiner, struct rf_seed *seed)
 {
+    RF_ASSERT(seed->state == RF_SEED_RESOLVING);
     struct rf_address found[RF_LOOKUP_ADDRESSES_MAX];
     struct rf_address addresses[RF_LOOKUP_ADDRESSES_MAX];
     struct rf_error err = {0};
@@ -295,6 +299,7 @@ static void count_try(struct rf_joiner *joiner)
 /* Its time has come: tries it, unless all is well. */
 static void seed_due(struct rf_joiner *joiner, struct rf_seed *seed)
 {
+    RF_ASSERT(seed->state == RF_SEED_IDLE);
     if (joiner->is_settled && is_in_order(joiner, seed)) {
         seed->is_failing = false;
         seed->next_ns = joiner->now_ns + RF_JOIN_PAUSE_MAX_NS;
@@ -330,6 +335,7 @@ static void known_begin(struct rf_joiner *joiner)
     struct rf_address addresses[RF_JOIN_KNOWN_MAX];
     bool is_last = false;
     RF_ASSERT(!known->is_joining && !joiner->is_settled);
+    RF_ASSERT(known->count_max <= RF_JOIN_KNOWN_MAX);
     size_t picked_count = rf_serf_rejoin_pick(joiner->serf, picked, known->count_max, &is_last);
     known->is_exhausted = known->is_exhausted || is_last;
     known->has_success = false;
@@ -360,6 +366,7 @@ static void known_begin(struct rf_joiner *joiner)
 /* No other member answers: all seeds are looked for again, and those we knew. */
 static void unsettle(struct rf_joiner *joiner)
 {
+    RF_ASSERT(joiner->is_settled && joiner->has_joined);
     rf_log(joiner->log, RF_LOG_WARN,
            "alone seeds=%zu next=\"no other member answers: joining again\"", joiner->seeds_count);
     joiner->is_settled = false;
@@ -418,6 +425,7 @@ static bool may_be_foreign(int code)
 static void address_done(struct rf_joiner *joiner, struct rf_seed *seed,
                          const struct rf_output *output)
 {
+    RF_ASSERT(seed->state == RF_SEED_JOINING && seed->join_id == output->join_id);
     if (output->code == -ELOOP) {
         if (joiner->own_count < RF_JOIN_OWN_MAX) {
             joiner->own[joiner->own_count++] = output->address;
@@ -453,6 +461,7 @@ static void address_done(struct rf_joiner *joiner, struct rf_seed *seed,
 /* All addresses of the seed are done. Those that failed do not matter if one has worked. */
 static void seed_done(struct rf_joiner *joiner, struct rf_seed *seed)
 {
+    RF_ASSERT(seed->state == RF_SEED_JOINING);
     if (seed->has_success) {
         seed->is_for_clients = seed->is_asked;
         seed_rest(joiner, seed);
@@ -469,6 +478,7 @@ static void seed_done(struct rf_joiner *joiner, struct rf_seed *seed)
 static void known_done(struct rf_joiner *joiner, const struct rf_output *output)
 {
     struct rf_joiner_known *known = &joiner->known;
+    RF_ASSERT(known->is_joining && known->join_id == output->join_id);
     char address[RF_ADDRESS_TEXT_SIZE];
     rf_address_format(&output->address, address);
     if (output->code == 0) {

@@ -94,6 +94,7 @@ static int ring_prepare(struct rf_gossip *gossip, const struct rf_key_job *job,
 
 static void ring_replace(struct rf_gossip *gossip, struct rf_keyring *next)
 {
+    RF_ASSERT(gossip->key_jobs_count > 0 && !gossip->is_keyring_busy);
     rf_keyring_swap(gossip->keyring, next);
     rf_keyring_free(next);
     rf_counter_set(&gossip->counters.keys, rf_keyring_count(gossip->keyring));
@@ -168,6 +169,7 @@ static int reload_begin(struct rf_gossip *gossip, uint64_t now_ns, void *argumen
         return rf_error_set(err, RF_ELIMIT,
                             "gossip: the keyring file is being read %zu times already", readings);
     }
+    RF_ASSERT(gossip->key_jobs_count < RF_KEY_JOBS_MAX);
     struct rf_key_job *job = &gossip->key_jobs[gossip->key_jobs_count++];
     *job = (struct rf_key_job){.reload = argument};
     rf_text_quote(gossip->name, job->by);

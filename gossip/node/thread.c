@@ -99,6 +99,7 @@ static void exchange_begin(struct rf_gossip *gossip, uint64_t now_ns,
 
 static void event_put(struct rf_gossip *gossip, struct rf_gossip_event *event)
 {
+    RF_ASSERT(gossip->has_consumer);
     rf_counter_add(&gossip->counters.events, 1);
     if (event != NULL) {
         event->cut_off_ns = gossip->cut_off_ns;
@@ -147,6 +148,7 @@ static void name_lost(struct rf_gossip *gossip, const struct rf_output *output)
 
 static void output_do(struct rf_gossip *gossip, uint64_t now_ns, const struct rf_output *output)
 {
+    RF_ASSERT(gossip->is_open);
     switch (output->type) {
     case RF_OUTPUT_PACKET:
         packet_send(gossip, output);
@@ -161,6 +163,7 @@ static void output_do(struct rf_gossip *gossip, uint64_t now_ns, const struct rf
         rf_joiner_result(&gossip->joiner, now_ns, output);
         break;
     case RF_OUTPUT_LEFT:
+        RF_ASSERT(gossip->is_leaving && !gossip->has_left);
         if (output->code == 0) {
             rf_log(&gossip->log, RF_LOG_INFO, "left name=%s", gossip->name);
         } else {
@@ -201,6 +204,7 @@ static void state_look(struct rf_gossip *gossip)
 {
     enum rf_gossip_state state = rf_driver_state(gossip);
     if (gossip->state != state) {
+        RF_ASSERT(gossip->state != RF_GOSSIP_GONE);
         gossip->state = state;
         if (gossip->on_state != NULL) {
             gossip->on_state(gossip->on_state_context, state);
@@ -232,6 +236,7 @@ static void cut_off_look(struct rf_gossip *gossip)
 static void node_close(struct rf_gossip *gossip)
 {
     RF_ASSERT(gossip->is_open);
+    RF_ASSERT(gossip->failures_count == 0);
     gossip->close_wanted = false;
     gossip->is_open = false;
     rf_fork_guard_remove(&gossip->fork_guard);
@@ -277,6 +282,7 @@ static void outputs_do(struct rf_gossip *gossip, uint64_t now_ns)
 static void packet_handle(struct rf_gossip *gossip, uint64_t now_ns,
                           const struct rf_datagram *datagram)
 {
+    RF_ASSERT(gossip->is_open);
     const struct rf_address *from = &datagram->from;
     size_t size = datagram->size;
     struct rf_gossip_counters *counters = &gossip->counters;
@@ -357,6 +363,7 @@ static void accept_failed(struct rf_gossip *gossip, uint64_t now_ns, int error)
 
 static void tcp_ready(struct rf_gossip *gossip, uint64_t now_ns)
 {
+    RF_ASSERT(gossip->is_open);
     for (int i = 0; i < ACCEPTS_MAX; i++) {
         struct sockaddr_storage sockaddr;
         socklen_t size = sizeof(sockaddr);
@@ -382,6 +389,7 @@ static void tcp_ready(struct rf_gossip *gossip, uint64_t now_ns)
 static void stream_result(struct rf_gossip *gossip, uint64_t now_ns,
                           const struct rf_stream_result *result)
 {
+    RF_ASSERT(gossip->is_open);
     char text[RF_ADDRESS_TEXT_SIZE];
     const uint8_t *reply = NULL;
     size_t reply_size = 0;
@@ -471,6 +479,7 @@ static int timeout_ms(const struct rf_gossip *gossip)
 
 static void leave_begin(struct rf_gossip *gossip, uint64_t now_ns)
 {
+    RF_ASSERT(gossip->is_open && !gossip->is_leaving);
     gossip->is_leaving = true;
     rf_log(&gossip->log, RF_LOG_INFO, "leaving name=%s", gossip->name);
     if (rf_serf_is_waiting(gossip->serf)) { /* the others would take it for the other node's */
@@ -487,6 +496,7 @@ static void leave_begin(struct rf_gossip *gossip, uint64_t now_ns)
 /* Addresses of the machine come late at boot, and change. */
 static void place_look(struct rf_gossip *gossip, uint64_t now_ns)
 {
+    RF_ASSERT(gossip->is_open && !gossip->is_leaving);
     uint8_t meta[RF_META_SIZE_MAX];
     size_t meta_size = 0;
     /* Who is joined at boot is to be told an address that leads back. */

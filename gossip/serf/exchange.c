@@ -112,6 +112,7 @@ static void announce(struct rf_serf *serf)
 static void push_pull_done(struct rf_serf *serf, const struct rf_swim_exchange *exchange, int code,
                            const char *text)
 {
+    RF_ASSERT(exchange->purpose != RF_EXCHANGE_NONE && exchange->purpose != RF_EXCHANGE_PING);
     rf_swim_push_pull_done(serf->swim, serf->now_ns, exchange, code);
     if (exchange->purpose == RF_EXCHANGE_JOIN) {
         if (code == 0) {

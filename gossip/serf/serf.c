@@ -188,11 +188,14 @@ void rf_serf_end(struct rf_serf *serf)
     leave_step(serf);
     forget_step(serf);
     rf_serf_drain(serf);
+    RF_ASSERT((rf_swim_self(serf->swim)->state == RF_NODE_LEFT) ==
+              (serf->leave_step >= RF_LEAVE_SWIM));
     serf->is_in_input = false;
 }
 
 bool rf_serf_next(struct rf_serf *serf, struct rf_output *ret_output)
 {
+    RF_ASSERT(!serf->is_in_input);
     return rf_output_next(&serf->out, ret_output);
 }
 
@@ -282,6 +285,7 @@ static void on_node(struct rf_serf *serf, const struct rf_swim_event *event)
 
 static void on_swim_left(struct rf_serf *serf, bool is_heard)
 {
+    RF_ASSERT(serf->leave_step >= RF_LEAVE_SWIM);
     if (serf->leave_step == RF_LEAVE_SWIM) {
         serf->leave_code = is_heard ? 0 : -EHOSTUNREACH;
         serf->leave_step = RF_LEAVE_PROPAGATE;

@@ -76,6 +76,7 @@ static void copy_alive(struct rf_swim_claim *claim, const struct rf_alive *alive
 void rf_swim_claim(struct rf_swim *swim, uint64_t now_ns, struct rf_node *node,
                    const struct rf_alive *alive)
 {
+    RF_ASSERT(rf_slice_equal(node->link.name, alive->node));
     struct rf_address places[2] = {rf_address_unmapped(&node->address),
                                    rf_address_unmapped(&alive->address)};
     bool is_same_place = rf_address_equal(&places[0], &places[1]); /* told in another form */

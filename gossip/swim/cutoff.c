@@ -45,9 +45,11 @@ static void call(struct rf_swim *swim, const struct rf_node *node)
 {
     struct rf_swim_cutoff *cutoff = &swim->cutoff;
     RF_ASSERT(cutoff->calls_count < RF_SWIM_CALLS_MAX);
+    RF_ASSERT(node != swim->self);
     cutoff->calls[cutoff->calls_count++] = (struct rf_swim_call){
         .address = *rf_node_place(node), .is_registry = rf_swim_is_registry(swim, node)};
     rf_swim_ping_alone(swim, rf_node_place(node), rf_slice(NULL, 0), ++swim->seq_no);
+    RF_ASSERT(swim->seq_no - cutoff->first_seq_no == cutoff->calls_count - 1); /* acks find it so */
 }
 
 /* The member whose time ends next, other registries, and any others. */
@@ -82,6 +84,7 @@ static void round_begin(struct rf_swim *swim, uint64_t now_ns)
 static void call_by_tcp(struct rf_swim *swim)
 {
     struct rf_swim_cutoff *cutoff = &swim->cutoff;
+    RF_ASSERT(cutoff->streams_at_ns != UINT64_MAX); /* once in a round */
     cutoff->streams_at_ns = UINT64_MAX;
     for (uint32_t i = 0; i < cutoff->calls_count; i++) {
         if (!cutoff->calls[i].has_answered) {
@@ -95,6 +98,7 @@ static void call_by_tcp(struct rf_swim *swim)
 static void round_end(struct rf_swim *swim)
 {
     struct rf_swim_cutoff *cutoff = &swim->cutoff;
+    RF_ASSERT(cutoff->calls_count > 0);
     for (size_t i = 0; i < cutoff->calls_count; i++) {
         struct rf_swim_exchange exchange;
         (void)rf_swim_exchange_take(swim, cutoff->calls[i].exchange_id, &exchange);

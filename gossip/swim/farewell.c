@@ -23,6 +23,7 @@ void rf_swim_farewell_begin(struct rf_swim *swim, uint64_t now_ns, struct rf_sli
 {
     struct rf_swim_farewell *farewell = &swim->farewell;
     RF_ASSERT(words.size <= sizeof(farewell->words));
+    RF_ASSERT(swim->is_leaving && farewell->calls == 0);
     memcpy(farewell->words, words.data, words.size);
     farewell->words_size = words.size;
     farewell->seq_no = ++swim->seq_no;
@@ -40,6 +41,7 @@ void rf_swim_farewell_acked(struct rf_swim *swim, uint32_t seq_no)
 /* The ping names the node, so that nobody else answers who is at its address now. */
 static void tell(struct rf_swim *swim, const struct rf_node *node)
 {
+    RF_ASSERT(swim->self->state == RF_NODE_LEFT);
     struct rf_swim_farewell *farewell = &swim->farewell;
     struct rf_slice self = swim->self->link.name;
     const struct rf_message messages[] = {
@@ -85,6 +87,7 @@ void rf_swim_farewell_tick(struct rf_swim *swim, uint64_t now_ns)
     if (farewell->round_at_ns > now_ns || rf_swim_farewell_is_over(swim, now_ns)) {
         return;
     }
+    RF_ASSERT(farewell->turns < TURNS);
     size_t room = farewell->calls == 0 ? FIRST_CALLS : MORE_CALLS;
     for (; room > 0 && farewell->told < swim->nodes.count; farewell->told++) {
         const struct rf_node *node = swim->nodes.list[farewell->next++ % swim->nodes.count];

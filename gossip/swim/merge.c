@@ -205,6 +205,7 @@ static uint64_t left_deadline_ns(const struct rf_swim *swim)
 
 static void tell_left(struct rf_swim *swim)
 {
+    RF_ASSERT(swim->is_leaving);
     const struct rf_swim_event event = {.type = RF_SWIM_EVENT_LEFT,
                                         .is_heard = rf_swim_farewell_is_heard(swim)};
     if (rf_swim_tell(swim, &event)) {
@@ -253,6 +254,7 @@ void rf_swim_leave(struct rf_swim *swim, uint64_t now_ns, struct rf_slice words,
     if (swim->is_leaving) {
         return;
     }
+    RF_ASSERT(swim->self->state == RF_NODE_ALIVE);
     swim->is_leaving = true;
     swim->move.rounds_left = 0;
     struct rf_dead dead = {.incarnation = swim->self->incarnation,
@@ -269,6 +271,8 @@ void rf_swim_leave(struct rf_swim *swim, uint64_t now_ns, struct rf_slice words,
 
 int rf_swim_update(struct rf_swim *swim, uint64_t now_ns, struct rf_slice meta)
 {
+    RF_ASSERT(!swim->is_leaving);
+    RF_ASSERT(swim->self->incarnation == swim->incarnation);
     if (swim->incarnation == UINT32_MAX) {
         return RF_ELIMIT; /* others would not believe it */
     }
@@ -288,6 +292,8 @@ int rf_swim_update(struct rf_swim *swim, uint64_t now_ns, struct rf_slice meta)
 int rf_swim_move(struct rf_swim *swim, uint64_t now_ns, const struct rf_address *address,
                  struct rf_slice meta)
 {
+    RF_ASSERT(!swim->is_leaving);
+    RF_ASSERT(swim->self->incarnation == swim->incarnation);
     if (swim->incarnation == UINT32_MAX) {
         return RF_ELIMIT; /* others would not believe it */
     }

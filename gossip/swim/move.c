@@ -65,6 +65,7 @@ bool rf_swim_move_is_missed(const struct rf_swim *swim, uint32_t incarnation)
 
 void rf_swim_move_round(struct rf_swim *swim)
 {
+    RF_ASSERT(swim->move.rounds_left == 0 || !swim->is_leaving);
     if (swim->move.rounds_left > 0 && --swim->move.rounds_left == 0) {
         swim->is_untold = true; /* rf_swim_retry_own_news is next */
     }

@@ -49,6 +49,7 @@ void rf_swim_accept(struct rf_swim *swim, uint64_t now_ns, struct rf_node *node,
                     const struct rf_alive *alive)
 {
     RF_ASSERT(node != swim->self || !swim->is_leaving);
+    RF_ASSERT(rf_slice_equal(node->link.name, alive->node));
     bool is_updated = !rf_slice_equal(rf_slice(node->meta, node->meta_size), alive->meta) ||
                       !rf_address_equal(&node->address, &alive->address);
     if (!rf_node_set_meta(node, alive->meta)) {
@@ -66,6 +67,7 @@ void rf_swim_accept(struct rf_swim *swim, uint64_t now_ns, struct rf_node *node,
     if (old_state != RF_NODE_ALIVE) {
         rf_node_table_set_state(&swim->nodes, node, RF_NODE_ALIVE, now_ns);
     }
+    RF_ASSERT(swim->suspects.count == swim->nodes.state_counts[RF_NODE_SUSPECT]);
     rf_swim_queue_alive(swim, node);
     if (old_state == RF_NODE_DEAD || old_state == RF_NODE_LEFT) {
         rf_swim_tell_node(swim, RF_SWIM_EVENT_JOIN, node);

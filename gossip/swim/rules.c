@@ -96,6 +96,7 @@ static void report_conflict(struct rf_swim *swim, uint64_t now_ns, struct rf_nod
  */
 static void tell_the_dead(struct rf_swim *swim, uint64_t now_ns, struct rf_node *node)
 {
+    RF_ASSERT(!rf_node_is_there(node));
     struct rf_message message = {
         .type = RF_MESSAGE_DEAD,
         .dead = {.incarnation = node->incarnation,
@@ -196,6 +197,7 @@ static void hear_of_other(struct rf_swim *swim, uint64_t now_ns, const struct rf
         return;
     }
     struct rf_node *node = rf_node_table_find(&swim->nodes, alive->node);
+    RF_ASSERT(node != swim->self);
     bool is_same_place = node == NULL || rf_address_equal(&node->address, &alive->address);
     /* Its own word, over a connection to its address that we made, counts: whom somebody has had
      * refute a forged accusation just below the limit would else be dead for all others, for ever.
@@ -262,6 +264,7 @@ static void suspicion_start(struct rf_swim *swim, uint64_t now_ns, struct rf_nod
         return; /* it stays alive until the next suspect message */
     }
     rf_node_table_set_state(&swim->nodes, node, RF_NODE_SUSPECT, now_ns);
+    RF_ASSERT(swim->suspects.count == swim->nodes.state_counts[RF_NODE_SUSPECT]);
     swim->stats.suspicions++;
     rf_swim_notice(swim, RF_NOTICE_SUSPECT, node, NULL);
 }
@@ -291,6 +294,7 @@ void rf_swim_suspect(struct rf_swim *swim, uint64_t now_ns, const struct rf_susp
     if (is_absurd(swim, node->incarnation, suspect->incarnation)) {
         return;
     }
+    RF_ASSERT((node->suspicion != NULL) == (node->state == RF_NODE_SUSPECT));
     struct rf_message message = {.type = RF_MESSAGE_SUSPECT, .suspect = *suspect};
     if (node->suspicion != NULL) {
         uint64_t deadline_ns = node->suspicion->deadline_ns;
@@ -402,6 +406,7 @@ void rf_swim_dead(struct rf_swim *swim, uint64_t now_ns, const struct rf_dead *d
     node->incarnation = dead->incarnation;
     rf_swim_queue_dead(swim, node, dead->from);
     rf_node_table_set_state(&swim->nodes, node, has_left ? RF_NODE_LEFT : RF_NODE_DEAD, now_ns);
+    RF_ASSERT(swim->suspects.count == swim->nodes.state_counts[RF_NODE_SUSPECT]);
     if (!has_left) {
         swim->died++;
         tell_who_declared(swim, node, dead->from);

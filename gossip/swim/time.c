@@ -55,6 +55,7 @@ static void tell_people(struct rf_swim *swim, uint64_t late_ns)
  */
 static void make_up_for(struct rf_swim *swim, uint64_t now_ns, uint64_t late_ns)
 {
+    RF_ASSERT(late_ns <= now_ns - swim->seen_ns); /* no pause counts twice */
     struct rf_suspicion_params params =
         rf_suspicion_params(swim->config.suspicion_mult, swim->config.suspicion_max_timeout_mult,
                             swim->config.probe_interval_ns, swim->nodes.count);

@@ -6,6 +6,7 @@
  * Such a node is where its streams and pings come from. Others are still told what it announces:
  * otherwise it would see its name at another address, and might end.
  */
+#include "core/base/assert.h"
 #include "gossip/swim/private.h"
 
 enum { LOOKS_MAX = 8 }; /* through all nodes for one state: anybody can invent nodes */
@@ -34,6 +35,7 @@ static bool is_sender(struct rf_swim *swim, const struct rf_node *node)
 
 static void set_place(struct rf_swim *swim, struct rf_node *node, const struct rf_address *from)
 {
+    RF_ASSERT(node != swim->self && rf_address_is_wildcard(&node->address));
     bool is_new = node->place.ip_size == 0;
     node->place = rf_address_unmapped(from);
     node->place.port = node->address.port;

@@ -125,7 +125,9 @@ bool rf_broadcast_queue(struct rf_broadcast_queue *queue, struct rf_slice name,
     RF_ASSERT(message.size > 0);
     struct rf_name_link *old = name.size > 0 ? rf_name_table_find(&queue->names, name) : NULL;
     if (old != NULL) {
-        remove_at(queue, position(queue, 0, (struct rf_broadcast *)old));
+        size_t at = position(queue, 0, (struct rf_broadcast *)old);
+        RF_ASSERT(at < queue->count && &queue->items[at]->link == old);
+        remove_at(queue, at);
     }
     if (message.size > queue->size_max) {
         queue->dropped++;
@@ -172,6 +174,7 @@ static uint32_t limit_of(const struct rf_broadcast *item, const struct rf_broadc
 static void age(struct rf_broadcast_queue *queue, const size_t *taken, size_t taken_count,
                 const struct rf_broadcast_limits *limits)
 {
+    RF_ASSERT(taken_count > 0 && taken_count <= TAKE_MAX);
     struct rf_broadcast *items[TAKE_MAX];
     for (size_t i = 0; i < taken_count; i++) {
         items[i] = queue->items[taken[i]];
@@ -183,6 +186,7 @@ static void age(struct rf_broadcast_queue *queue, const size_t *taken, size_t ta
         memmove(&queue->items[to], &queue->items[from], (end - from) * sizeof(queue->items[0]));
         to += end - from;
     }
+    RF_ASSERT(to + taken_count == queue->count);
     queue->count = to;
     for (size_t i = 0; i < taken_count; i++) {
         if (items[i]->transmits + 1 >= limit_of(items[i], limits)) {
@@ -223,6 +227,7 @@ size_t rf_broadcast_take(struct rf_broadcast_queue *queue, const struct rf_broad
     if (taken_count > 0) {
         age(queue, taken, taken_count, limits);
     }
+    RF_ASSERT(used <= limits->bytes);
     return used;
 }
 

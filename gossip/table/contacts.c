@@ -52,6 +52,7 @@ static struct rf_contact *contact_add(struct rf_contacts *contacts, struct rf_sl
     }
     contact->list_index = contacts->count;
     contacts->list[contacts->count++] = contact;
+    RF_ASSERT(contacts->count == contacts->names.table.count);
     return contact;
 }
 
@@ -90,6 +91,7 @@ void rf_contacts_remove(struct rf_contacts *contacts, struct rf_slice name)
 
 static void swap(struct rf_contacts *contacts, size_t a, size_t b)
 {
+    RF_ASSERT(a < contacts->count && b < contacts->count);
     struct rf_contact *contact = contacts->list[a];
     contacts->list[a] = contacts->list[b];
     contacts->list[b] = contact;

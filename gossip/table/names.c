@@ -4,6 +4,8 @@
 
 #include <string.h>
 
+#include "core/base/assert.h"
+
 static uint64_t mix(uint64_t a, uint64_t b)
 {
     unsigned __int128 product = (unsigned __int128)a * b;
@@ -51,6 +53,7 @@ struct rf_name_link *rf_name_table_find(const struct rf_name_table *table, struc
 
 bool rf_name_table_insert(struct rf_name_table *table, struct rf_name_link *link)
 {
+    RF_ASSERT(rf_name_table_find(table, link->name) == NULL);
     if (!rf_table_reserve(&table->table)) {
         return false;
     }

@@ -44,6 +44,7 @@ struct rf_node *rf_node_table_find(const struct rf_node_table *table, struct rf_
 
 static void swap(struct rf_node_table *table, size_t a, size_t b)
 {
+    RF_ASSERT(a < table->count && b < table->count);
     struct rf_node *node = table->list[a];
     table->list[a] = table->list[b];
     table->list[b] = node;
@@ -82,6 +83,7 @@ struct rf_node *rf_node_table_add(struct rf_node_table *table, struct rf_slice n
     node->list_index = table->count;
     table->list[table->count++] = node;
     swap(table, node->list_index, rf_random_below(random, table->count));
+    RF_ASSERT(table->count == table->names.table.count);
     return node;
 }
 
@@ -101,6 +103,7 @@ void rf_node_table_remove(struct rf_node_table *table, struct rf_node *node)
 void rf_node_table_set_address(struct rf_node_table *table, struct rf_node *node,
                                const struct rf_address *address)
 {
+    RF_ASSERT(table->list[node->list_index] == node);
     if (!rf_address_equal(&node->address, address)) {
         node->place = (struct rf_address){0};
     }

@@ -14,6 +14,7 @@ static bool fires_before(const struct rf_node *a, const struct rf_node *b)
 
 static void place(struct rf_suspects *suspects, size_t index, struct rf_node *node)
 {
+    RF_ASSERT(index < suspects->count);
     suspects->list[index] = node;
     node->suspicion->heap_index = index;
 }

@@ -127,6 +127,7 @@ bool rf_serf_event_new(struct rf_serf *serf, uint64_t ltime, struct rf_slice nam
     slot->first = event;
     slot->count++;
     serf->event_bytes += event_size(event);
+    RF_ASSERT(serf->event_bytes <= RF_SERF_EVENT_BYTES_MAX);
     return true;
 }
 
@@ -201,6 +202,7 @@ bool rf_serf_query_new(struct rf_serf *serf, uint64_t ltime, uint32_t id)
         serf->stats.serf_dropped_memory++;
         return false;
     }
+    RF_ASSERT(slot->count < slot->capacity);
     slot->ids[slot->count++] = id;
     return true;
 }

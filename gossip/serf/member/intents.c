@@ -115,6 +115,7 @@ bool rf_serf_join_intent(struct rf_serf *serf, uint64_t ltime, struct rf_slice n
     if (ltime <= member->status_ltime) {
         return false;
     }
+    RF_ASSERT(ltime <= serf->member_time);
     member->status_ltime = ltime;
     member->is_returning = member->status == RF_SERF_LEFT;
     bool is_own_leave = rf_swim_is_self(serf->swim, name) && serf->leave_step != RF_LEAVE_NOT;
@@ -127,6 +128,7 @@ bool rf_serf_join_intent(struct rf_serf *serf, uint64_t ltime, struct rf_slice n
 /* Erases it: at once if it is gone, otherwise when the leave will have spread. */
 static void prune(struct rf_serf *serf, struct rf_member_entry *member)
 {
+    RF_ASSERT(member->status != RF_SERF_ALIVE);
     if (rf_swim_is_self(serf->swim, member->link.name)) {
         return; /* we forget the others when we are gone, not ourselves */
     }
@@ -179,6 +181,7 @@ bool rf_serf_leave_intent(struct rf_serf *serf, uint64_t ltime, struct rf_slice 
         rf_serf_announce_join(serf);
         return false;
     }
+    RF_ASSERT(member->status_ltime <= ltime && ltime <= serf->member_time);
     member->status_ltime = ltime;
     member->is_returning = false;
     leave_member(serf, member);

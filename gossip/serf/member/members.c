@@ -49,10 +49,21 @@ static void emit(struct rf_serf *serf, const struct rf_member_entry *member,
     (void)rf_output_put(&serf->out, &output); /* lost: a resync follows */
 }
 
+/* A member may come back from any status. It goes in two steps: alive, leaving or failed, left. */
+static bool may_become(enum rf_serf_status from, enum rf_serf_status to)
+{
+    if (to == RF_SERF_LEFT) {
+        return from == RF_SERF_LEAVING || from == RF_SERF_FAILED;
+    }
+    return to == RF_SERF_ALIVE || from == RF_SERF_ALIVE;
+}
+
 void rf_serf_member_change(struct rf_serf *serf, struct rf_member_entry *member,
                            enum rf_serf_status status, enum rf_member_change change)
 {
     RF_ASSERT(status != RF_SERF_NONE && serf->status_counts[member->status] > 0);
+    RF_ASSERT(serf->members_list[member->list_index] == member);
+    RF_ASSERT(may_become(member->status, status));
     bool was_there = rf_member_entry_is_there(member);
     serf->status_counts[member->status]--;
     serf->status_counts[status]++;
@@ -111,6 +122,7 @@ void rf_serf_member_erase(struct rf_serf *serf, struct rf_member_entry *member)
 {
     RF_ASSERT(serf->members_list[member->list_index] == member);
     RF_ASSERT(!rf_swim_is_self(serf->swim, member->link.name));
+    RF_ASSERT(member->status != RF_SERF_ALIVE && serf->status_counts[member->status] > 0);
     size_t last = serf->members.table.count - 1;
     serf->members_list[member->list_index] = serf->members_list[last];
     serf->members_list[member->list_index]->list_index = member->list_index;
@@ -167,6 +179,7 @@ static struct rf_member_entry *member_add(struct rf_serf *serf, const struct rf_
     serf->members_list[member->list_index] = member;
     serf->status_counts[RF_SERF_ALIVE]++;
     rf_swim_set_members_count(serf->swim, serf->members.table.count);
+    RF_ASSERT(serf->members.table.count <= serf->config.members_max);
     return member;
 fail:
     (void)lacks_memory(serf);

@@ -70,6 +70,7 @@ static void expire(struct rf_table_link *link, void *context)
 {
     struct rf_serf *serf = context;
     struct rf_intent *intent = RF_CONTAINER(link, struct rf_intent, link.link);
+    RF_ASSERT(intent->at_ns <= serf->now_ns);
     if (serf->now_ns - intent->at_ns > serf->config.recent_intent_ns) {
         rf_name_table_remove(&serf->intents, &intent->link);
         free(intent);

@@ -27,6 +27,7 @@ static void restore_clocks(struct rf_serf *serf, const struct rf_snapshot_clocks
 
 int rf_serf_restore(struct rf_serf *serf, const struct rf_snapshot *snapshot)
 {
+    RF_ASSERT(serf->members.table.count == 1 && serf->contacts.count == 0); /* a new machine */
     restore_clocks(serf, &snapshot->clocks);
     const struct rf_node *self = rf_swim_self(serf->swim);
     for (size_t i = 0; i < snapshot->contacts.count; i++) {

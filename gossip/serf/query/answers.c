@@ -18,6 +18,7 @@ enum { HEARD_CAPACITY_MIN = 64, ASK_GOES_ON = 1 };
 /* The place of a hash in the set, or the free one where it belongs. */
 static uint64_t *heard_find(const struct rf_ask *ask, uint64_t hash)
 {
+    RF_ASSERT(ask->heard_count < ask->heard_capacity); /* so the search ends */
     size_t i = (size_t)hash & (ask->heard_capacity - 1);
     while (ask->heard[i] != 0 && ask->heard[i] != hash) {
         i = (i + 1) & (ask->heard_capacity - 1);
@@ -46,6 +47,7 @@ static bool heard_grow(struct rf_ask *ask)
 /* Whether this is the first answer, or acknowledgement, of that name. */
 static bool is_news(struct rf_serf *serf, struct rf_ask *ask, struct rf_slice from, bool is_ack)
 {
+    RF_ASSERT(ask->id != 0 && ask->code == ASK_GOES_ON);
     uint64_t hash = rf_name_hash(serf->members.seed, from) ^ (is_ack ? ACK_MARK : 0);
     hash += hash == 0;
     /* Names come and go in the table while we wait; twice as many as it holds is enough for all. */

@@ -82,6 +82,7 @@ static void name_lost(struct rf_serf *serf, const char *why)
 static void call_rival(struct rf_serf *serf, uint64_t own_ms)
 {
     struct rf_contest *contest = &serf->contest;
+    RF_ASSERT(!contest->is_running); /* the vote comes first */
     uint64_t timeout_ns = PATIENCE * serf->config.swim.probe_timeout_ns;
     contest->asked_ms = own_ms;
     contest->call_until_ns = serf->now_ns + timeout_ns;
@@ -98,6 +99,7 @@ static bool is_calling(const struct rf_serf *serf)
 static void compare_ages(struct rf_serf *serf)
 {
     struct rf_contest *contest = &serf->contest;
+    RF_ASSERT(!contest->is_running && contest->deadline_ns == UINT64_MAX);
     contest->is_undecided = true;
     if (contest->is_younger) {
         call_rival(serf, 0);
@@ -174,6 +176,7 @@ static void vote_start(struct rf_serf *serf, const struct rf_address *other)
 {
     struct rf_contest *contest = &serf->contest;
     RF_ASSERT(!contest->is_running && contest->voters == NULL);
+    RF_ASSERT(serf->leave_step == RF_LEAVE_NOT && !serf->is_waiting);
     uint64_t *voters = calloc(RF_SERF_VOTERS_MAX, sizeof(voters[0]));
     if (voters == NULL) {
         serf->stats.serf_dropped_memory++;
@@ -236,6 +239,7 @@ void rf_serf_on_conflict(struct rf_serf *serf, struct rf_slice name, const struc
 static bool is_new_voter(struct rf_serf *serf, struct rf_slice from)
 {
     struct rf_contest *contest = &serf->contest;
+    RF_ASSERT(contest->is_running);
     const struct rf_node *node = rf_node_table_find(rf_swim_nodes(serf->swim), from);
     if (node == NULL || !has_vote(serf, node)) {
         return false;
@@ -272,6 +276,7 @@ void rf_serf_on_vote(struct rf_serf *serf, const struct rf_serf_query_response *
         contest->votes_for_us += is_for_us;
         contest->votes_for_others += !is_for_us;
     }
+    RF_ASSERT(contest->votes_for_us + contest->votes_for_others <= contest->voters_count);
 }
 
 void rf_serf_contest_tick(struct rf_serf *serf)

@@ -8,6 +8,7 @@
  * the other node is gone they give it the name (gossip/swim/claim.c). It knows that they have when
  * a node pings it by its name: before, all pings for that name went to the other node.
  */
+#include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/value/member.h"
 #include "gossip/serf/private.h"
@@ -52,6 +53,7 @@ static void tell(struct rf_serf *serf)
 
 void rf_serf_wait_for_name(struct rf_serf *serf)
 {
+    RF_ASSERT(serf->config.waits_for_name);
     if (!serf->is_waiting) {
         serf->is_waiting = true;
         serf->waiting_since_ns = serf->now_ns;

@@ -65,6 +65,7 @@ static void start_regular(struct rf_swim *swim, uint64_t now_ns, struct rf_node 
 static void start_second_look(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_probe *look,
                               const struct rf_swim_probe *refused)
 {
+    RF_ASSERT(!look->is_active && refused->is_refused);
     const struct rf_swim_config *config = &swim->config;
     uint64_t call_ns = refused->refused_ns + config->probe_interval_ns;
     *look = (struct rf_swim_probe){
@@ -145,6 +146,7 @@ static bool is_certain(const struct rf_swim_probe *probe)
 /* Who refuses has answered, so that is no sign that we are slow. */
 static void count_failure(struct rf_swim *swim, const struct rf_swim_probe *probe)
 {
+    RF_ASSERT(probe->nacks <= probe->nacks_expected);
     swim->extra_ended += probe->is_extra;
     swim->extra_failed += probe->is_extra && is_certain(probe);
     if (probe->is_refused) {
@@ -226,6 +228,7 @@ static void start_extra(struct rf_swim *swim, uint64_t now_ns, size_t count)
  */
 static void look_around(struct rf_swim *swim, uint64_t now_ns)
 {
+    RF_ASSERT(swim->extra_failed <= swim->extra_ended);
     bool has_failed =
         swim->extra_failed >= MANY && MOST_PART * swim->extra_failed >= swim->extra_ended;
     if (has_failed || swim->died >= MANY) {
@@ -243,6 +246,7 @@ static void look_around(struct rf_swim *swim, uint64_t now_ns)
 /* Its time has passed without an ack by UDP. */
 static void probe_expire(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_probe *expired)
 {
+    RF_ASSERT(expired->is_active && expired->expiry_ns <= now_ns);
     struct rf_swim_probe probe = *expired;
     if (probe.tcp_acked) {
         swim->stats.probes_tcp++;
@@ -270,6 +274,7 @@ static void probe_expire(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_p
  */
 static void hurry(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_probe *probe)
 {
+    RF_ASSERT(probe->is_refused && !probe->is_second);
     uint64_t end_ns = now_ns + swim->config.probe_interval_ns - swim->config.probe_timeout_ns;
     end_ns = end_ns > probe->timeout_ns ? end_ns : probe->timeout_ns;
     probe->expiry_ns = rf_earlier(probe->expiry_ns, end_ns);
@@ -296,6 +301,7 @@ static bool has_ended(const struct rf_swim *swim, uint64_t now_ns,
 
 static void declare_dead(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_probe *probe)
 {
+    RF_ASSERT(probe->is_second && probe->is_refused); /* one refusal is not enough */
     struct rf_dead dead = {.incarnation = probe->incarnation,
                            .node = probe->node->link.name,
                            .from = swim->self->link.name};
@@ -307,6 +313,7 @@ static void declare_dead(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_p
 
 static void probe_step(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_probe *probe)
 {
+    RF_ASSERT(swim->nodes.list[probe->node->list_index] == probe->node);
     if (probe->is_second && !rf_node_is_there(probe->node)) {
         rf_swim_probe_end(swim, probe); /* others were faster */
         return;

@@ -9,6 +9,7 @@
 
 static struct rf_swim_relay *relay_at(const struct rf_swim *swim, size_t position)
 {
+    RF_ASSERT(position < swim->relays_count && swim->relays_count <= RF_SWIM_RELAYS_MAX);
     return &swim->relays[(swim->relays_first + position) % RF_SWIM_RELAYS_MAX];
 }
 

@@ -76,6 +76,7 @@ void rf_swim_catch_up_tick(struct rf_swim *swim, uint64_t now_ns)
         rf_swim_push_pull(swim, now_ns, rf_node_place(partner), RF_EXCHANGE_PERIODIC, 0) != 0) {
         swim->stats.push_pulls_early++; /* with all streams in use the next one will do */
     }
+    RF_ASSERT(swim->catch_up_step < CATCH_UP_STEPS);
     swim->catch_up_step++;
     swim->catch_up_at_ns = swim->catch_up_step == CATCH_UP_STEPS
                                ? UINT64_MAX

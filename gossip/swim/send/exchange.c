@@ -11,12 +11,14 @@ uint64_t rf_swim_exchange_open(struct rf_swim *swim, const struct rf_swim_exchan
     for (size_t i = 0; i < RF_SWIM_EXCHANGES_MAX; i++) {
         struct rf_swim_exchange *place = &swim->exchanges[i];
         if (place->purpose == RF_EXCHANGE_NONE) {
+            RF_ASSERT(swim->exchanges_count < RF_SWIM_EXCHANGES_MAX);
             *place = *exchange;
             place->id = ++swim->exchange_id;
             swim->exchanges_count++;
             return place->id;
         }
     }
+    RF_ASSERT(swim->exchanges_count == RF_SWIM_EXCHANGES_MAX);
     return 0;
 }
 
@@ -80,6 +82,8 @@ uint64_t rf_swim_exchange_expired(const struct rf_swim *swim, uint64_t now_ns)
 uint64_t rf_swim_push_pull(struct rf_swim *swim, uint64_t now_ns, const struct rf_address *address,
                            enum rf_exchange_purpose purpose, uint64_t join_id)
 {
+    RF_ASSERT(purpose != RF_EXCHANGE_PING);
+    RF_ASSERT(join_id == 0 || purpose == RF_EXCHANGE_JOIN);
     struct rf_swim_exchange exchange = {.purpose = purpose,
                                         .join_id = join_id,
                                         .address = *address,

@@ -59,6 +59,7 @@ void rf_swim_queue_alive(struct rf_swim *swim, const struct rf_node *node)
 
 void rf_swim_queue_dead(struct rf_swim *swim, const struct rf_node *node, struct rf_slice from)
 {
+    RF_ASSERT(node != swim->self || swim->is_leaving);
     struct rf_message message = {
         .type = RF_MESSAGE_DEAD,
         .dead = {.incarnation = node->incarnation, .node = node->link.name, .from = from}};

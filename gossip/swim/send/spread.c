@@ -74,6 +74,7 @@ static void builder_send(struct rf_swim *swim, struct builder *builder, const st
 static void builder_fill(struct rf_swim *swim, struct builder *builder, size_t bytes)
 {
     struct rf_broadcast_sink *sink = &builder->sink;
+    RF_ASSERT(bytes <= sizeof(builder->bytes) - sink->bytes_size);
     struct rf_broadcast_limits limits = {.bytes = bytes,
                                          .overhead = PART_OVERHEAD,
                                          .count = RF_COMPOUND_PARTS_MAX - sink->count,
