@@ -174,6 +174,7 @@ int regfast_next(struct regfast_client *client, struct regfast_completion *ret_c
 
 void rf_client_drop_submissions(struct regfast_client *client)
 {
+    RF_ASSERT(client->submissions.count == client->calls.count + client->done.count);
     struct rf_call *call;
     while ((call = take_first(&client->calls)) != NULL) {
         RF_ASSERT(call->is_submitted); /* no thread is in a call now */

@@ -81,6 +81,8 @@ static bool is_lost(int code)
 void rf_call_lost(struct regfast_client *client, struct rf_call *call, int code, uint64_t now_ns,
                   const struct rf_error *err)
 {
+    RF_ASSERT(client->up_ns == 0);
+    RF_ASSERT(!call->is_done && call->attempts < ATTEMPTS_MAX);
     call->is_sent = false;
     call->attempts++;
     call->misses = 0;
@@ -97,6 +99,7 @@ void rf_call_lost(struct regfast_client *client, struct rf_call *call, int code,
 void rf_call_missed(struct regfast_client *client, struct rf_call *call, int code, uint64_t now_ns,
                     const struct rf_error *err)
 {
+    RF_ASSERT(client->up_ns == 0 && !call->is_done);
     struct rf_error all = *err;
     call->is_sent = false;
     call->misses++;
@@ -123,6 +126,7 @@ void rf_client_end_calls(struct regfast_client *client, const struct rf_error *e
         }
         rf_call_finish(client, call, err->code, err);
     }
+    RF_ASSERT(client->calls.count == 0);
 }
 
 /* ---- turns ---- */

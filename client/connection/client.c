@@ -12,6 +12,7 @@
 /* In a child of the process that had it, each goes on with a connection of its own. */
 static int go_on_in_child(struct regfast_client *client, struct rf_error *err)
 {
+    RF_ASSERT(client->gate == NULL); /* only a client without a thread is whole in a child */
     int code = rf_link_after_fork(&client->link, err);
     if (code == 0) {
         client->process = getpid();
@@ -83,6 +84,7 @@ static void *run(void *context)
 
 int rf_client_start_thread(struct regfast_client *client, struct rf_error *err)
 {
+    RF_ASSERT(client->gate == NULL);
     int code = rf_gate_new(&client->gate, err);
     if (code < 0) {
         return code;

@@ -78,6 +78,7 @@ static int look_at_attempt(int fd)
 
 static void end_attempt(struct rf_dial *dial, int index)
 {
+    RF_ASSERT(index < dial->attempts_count);
     int *fd = &dial->attempts[index].fd;
     if (*fd >= 0) {
         /* A child process may have it still: then it would stay in the set, and connected. */
@@ -125,6 +126,7 @@ static uint64_t end_ns(const struct rf_dial *dial)
 /* Begins the next attempt. Without a descriptor for it, those under way go on alone. */
 static int begin_next(struct rf_dial *dial, uint64_t now_ns)
 {
+    RF_ASSERT(dial->attempts_count < dial->addresses_count);
     int fd = begin_attempt(dial, &dial->addresses[dial->attempts_count]);
     dial->next_ns = now_ns + RF_DIAL_DELAY_MS * RF_MS;
     if (rf_dial_is_local(fd)) {
@@ -182,6 +184,7 @@ void rf_dial_stop(struct rf_dial *dial)
 
 void rf_dial_reject(struct rf_dial *dial)
 {
+    RF_ASSERT(dial->resume < dial->addresses_count);
     dial->resume = (dial->resume + 1) % dial->addresses_count;
 }
 

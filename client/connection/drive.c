@@ -133,6 +133,7 @@ static uint64_t wanted_ns(const struct regfast_client *client)
 /* Sends calls before watches, so that replies do not wait for pages of a watch. */
 static void begin_session(struct regfast_client *client, uint64_t now_ns)
 {
+    RF_ASSERT(client->link.state == RF_LINK_UP && client->up_ns == 0);
     struct rf_error err;
     client->up_ns = now_ns;
     client->serial++;
@@ -155,6 +156,7 @@ static void begin_session(struct regfast_client *client, uint64_t now_ns)
 
 static void begin_connecting(struct regfast_client *client, uint64_t now_ns)
 {
+    RF_ASSERT(client->registry == NULL && client->up_ns == 0);
     struct rf_error err;
     client->registry = rf_registries_next(&client->registries);
     client->turn_ns = now_ns + client->call_timeout_ns;
@@ -196,6 +198,7 @@ static void connect_registry(struct regfast_client *client)
 
 void rf_client_forget(struct regfast_client *client)
 {
+    RF_ASSERT(client->link.state == RF_LINK_CLOSED);
     client->registry = NULL;
     client->up_ns = 0;
     rf_client_watches_lost(client);

@@ -158,6 +158,7 @@ int rf_gate_wait_change(struct rf_gate *gate, uint64_t deadline_ns, struct rf_er
 
 void rf_gate_tell_change(struct rf_gate *gate)
 {
+    RF_ASSERT(gate->is_held);
     pthread_cond_broadcast(&gate->is_changed);
 }
 

@@ -85,6 +85,8 @@ int rf_link_after_fork(struct rf_link *link, struct rf_error *err)
 
 static void set_up(struct rf_link *link)
 {
+    RF_ASSERT(link->fd >= 0 && link->state != RF_LINK_UP);
+    RF_ASSERT(!link->is_waiting_to_send);
     socklen_t size = sizeof(link->cookie);
     link->state = RF_LINK_UP;
     link->cookie = 0; /* a kernel that tells none tells none later */
@@ -158,6 +160,7 @@ int rf_link_start(struct rf_link *link, const struct rf_host_port *host_port,
                   const struct rf_address *first, struct rf_error *err)
 {
     RF_ASSERT(link->state == RF_LINK_CLOSED);
+    RF_ASSERT(link->fd < 0 && link->lookup == NULL);
     link->first = *first;
     link->dial = (struct rf_dial){0};
     int code = rf_lookup_start(host_port, link->event_fd, &link->lookup, err);
@@ -169,6 +172,7 @@ int rf_link_start(struct rf_link *link, const struct rf_host_port *host_port,
 
 static int step_connecting(struct rf_link *link, uint64_t now_ns, struct rf_error *err)
 {
+    RF_ASSERT(link->fd < 0 && link->lookup == NULL);
     int code = rf_dial_step(&link->dial, now_ns, &link->fd);
     if (code == 1) {
         change_socket(link, EPOLLIN);

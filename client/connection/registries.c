@@ -116,6 +116,7 @@ struct rf_registry *rf_registries_told_end(struct rf_registries *registries,
         }
     }
     RF_ASSERT((ret == NULL) == (current == NULL)); /* the one in use stays */
+    RF_ASSERT(registries->count > 0);              /* the given ones stay too */
     return ret;
 }
 
@@ -138,9 +139,15 @@ struct rf_registry *rf_registries_next(struct rf_registries *registries)
     return (struct rf_registry *)rf_registries_next_const(registries);
 }
 
+static bool is_listed(const struct rf_registries *registries, const struct rf_registry *registry)
+{
+    return registry >= registries->entries && registry < registries->entries + registries->count;
+}
+
 bool rf_registries_mark_doubtful(const struct rf_registries *registries,
                                  struct rf_registry *registry, uint64_t now_ns)
 {
+    RF_ASSERT(is_listed(registries, registry));
     registry->doubt_ns = now_ns + RF_REGISTRY_DOUBT_MS * RF_MS;
     for (size_t i = 0; i < registries->count; i++) {
         const struct rf_registry *other = &registries->entries[i];
@@ -173,6 +180,7 @@ void rf_registries_postpone_unproven(struct rf_registries *registries, uint64_t 
 void rf_registries_failed(struct rf_registries *registries, struct rf_registry *registry,
                           uint64_t up_ns, uint64_t now_ns)
 {
+    RF_ASSERT(is_listed(registries, registry));
     if (up_ns > 0 && now_ns - up_ns >= RF_REGISTRY_REST_MS_MAX * RF_MS) {
         registry->failures = 0;
     }

@@ -150,6 +150,7 @@ void rf_session_forget(struct rf_session *session, const void *token)
 static int ask(struct rf_session *session, enum rf_wire_op op, uint64_t now_ns,
                struct rf_error *err)
 {
+    RF_ASSERT(!session->is_asked); /* one at a time */
     uint8_t frame[RF_WIRE_HEADER_SIZE];
     rf_wire_header_store(frame, op, RF_WIRE_OK, 0, 0);
     int code = rf_session_request(session, frame, sizeof(frame), session, err);
@@ -164,6 +165,7 @@ int rf_session_watch(struct rf_session *session, uint64_t now_ns,
                      const struct rf_wire_watch_request *request, void *token, struct rf_error *err)
 {
     RF_ASSERT(token != NULL);
+    RF_ASSERT(session->watches_count <= session->watches_begun);
     if (session->watches_begun == RF_SESSION_WATCHES_MAX) {
         return rf_error_set(err, RF_ELIMIT, "a connection can have at most %d watches",
                             RF_SESSION_WATCHES_MAX);
@@ -382,6 +384,7 @@ static int read_placement(const struct rf_wire_header *header, const uint8_t *pa
 static int take_own(struct rf_session *session, uint64_t now_ns, struct rf_session_event *event,
                     struct rf_error *err)
 {
+    RF_ASSERT(session->is_asked);
     session->is_asked = false;
     session->asked_ns = now_ns;
     event->token = NULL;

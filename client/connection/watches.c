@@ -53,6 +53,7 @@ int rf_client_watches_begin(struct regfast_client *client, uint64_t now_ns, stru
 
 void rf_client_watches_lost(struct regfast_client *client)
 {
+    RF_ASSERT(client->up_ns == 0);
     for (struct regfast_watch *watch = first(client); watch != NULL; watch = next(watch)) {
         if (watch->is_begun) {
             rf_replica_disconnected(watch->replica);
@@ -63,6 +64,7 @@ void rf_client_watches_lost(struct regfast_client *client)
 
 static void placed(struct regfast_client *client, enum rf_placement placement)
 {
+    RF_ASSERT(client->session.is_placement_known);
     client->watches.placement = placement;
     for (struct regfast_watch *watch = first(client); watch != NULL; watch = next(watch)) {
         if (watch->is_begun) {
@@ -182,6 +184,7 @@ static int on_heard(struct regfast_client *client, const struct rf_session_event
 int rf_client_watches_event(struct regfast_client *client, const struct rf_session_event *event,
                             uint64_t now_ns, struct rf_error *err)
 {
+    RF_ASSERT(client->up_ns != 0);
     char quoted[RF_QUOTE_SIZE];
     struct regfast_watch *watch = event->token;
     int code = 0;
@@ -242,6 +245,7 @@ int rf_client_watch_new(struct regfast_client *client, const char *group,
 void rf_client_watch_end(struct regfast_watch *watch)
 {
     struct regfast_client *client = watch->client;
+    RF_ASSERT(watch != client->watches.discovery);
     rf_list_remove(&client->watches.list, &watch->link);
     RF_ASSERT(client->watches.count > 0);
     client->watches.count--;
@@ -258,6 +262,7 @@ void rf_client_watch_free(struct regfast_watch *watch)
 
 int rf_client_discover(struct regfast_client *client, struct rf_error *err)
 {
+    RF_ASSERT(client->watches.discovery == NULL);
     return rf_client_watch_new(client, REGISTRIES_GROUP, &client->watches.discovery, err);
 }
 

@@ -65,6 +65,7 @@ static int merge_cells(const struct rf_loads *loads, const struct rf_group *grou
     while (at < loads->count) {
         next->cells[next->count++] = loads->cells[at++];
     }
+    RF_ASSERT(next->count <= loads->count + group->alive_count);
     return 0;
 }
 
@@ -122,6 +123,7 @@ static void count_in(struct rf_loads *loads, struct rf_load_cell *cell)
 void rf_loads_enter(struct rf_loads *loads, const struct rf_group *group,
                     struct rf_load_cell *const *by_slot, const struct rf_loads_next *next)
 {
+    RF_ASSERT(next->count >= loads->count); /* only a sweep takes cells away */
     const size_t slots_count =
         group == NULL || group->ring == NULL ? 0 : rf_ring_slots_count(group->ring);
     loads->round++;
@@ -157,6 +159,7 @@ void rf_loads_sweep(struct rf_loads *loads)
     for (size_t i = 0; i < loads->count; i++) {
         struct rf_load_cell *cell = loads->cells[i];
         if (atomic_load_explicit(&cell->word, memory_order_acquire) == ABSENT) {
+            RF_ASSERT(cell->round < loads->round); /* the published view does not have it */
             free(cell);
         } else {
             loads->cells[kept_count++] = cell;

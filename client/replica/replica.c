@@ -50,6 +50,7 @@ void rf_replica_free(struct rf_replica *replica)
 
 static void forget_told(struct rf_replica *replica)
 {
+    RF_ASSERT(!replica->is_under_way);
     rf_roster_free(replica->roster);
     replica->roster = NULL;
     replica->instance = 0;
@@ -102,6 +103,7 @@ void rf_replica_resume(const struct rf_replica *replica, uint64_t *ret_instance,
 static int begin_update(struct rf_replica *replica, const struct rf_wire_watch_head *head,
                         struct rf_error *err)
 {
+    RF_ASSERT(!replica->is_void);
     if (head->is_whole) {
         if (replica->roster == NULL) {
             int code = rf_roster_new(replica->placement, &replica->roster, err);
@@ -137,6 +139,7 @@ static const char *copy_name(char name[RF_NAME_SIZE_MAX + 1], struct rf_wire_byt
 static int apply_change(struct rf_replica *replica, const struct rf_wire_change *change,
                         struct rf_error *err)
 {
+    RF_ASSERT(replica->is_under_way);
     char id[RF_NAME_SIZE_MAX + 1];
     char addr[RF_NAME_SIZE_MAX + 1];
     (void)copy_name(id, change->member.owner.id);
@@ -204,6 +207,7 @@ static void swap_view(struct rf_replica *replica, struct rf_view *view, uint64_t
  * memory waits in the replica, as the roster does not make it again. */
 static int commit(struct rf_replica *replica, struct rf_error *err)
 {
+    RF_ASSERT(!replica->is_under_way); /* readers never see half an update */
     struct rf_catalog *catalog = NULL;
     int code = rf_roster_commit(replica->roster, &catalog, err);
     if (code == 0 && catalog != NULL) {
@@ -282,6 +286,7 @@ static bool knows_few(const struct rf_replica *replica, const struct rf_view *vi
  * is reason to doubt that the registry knows the group. */
 static int judge(struct rf_replica *replica, uint64_t now_ns, struct rf_error *err)
 {
+    RF_ASSERT(!replica->is_void && !replica->is_under_way);
     const struct rf_view *view = rf_replica_view(replica);
     if (view->ring != NULL && rf_roster_sums(replica->roster, replica->group).alive_count == 0 &&
         !are_all_gone(replica, view)) {
