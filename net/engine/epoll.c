@@ -208,6 +208,8 @@ static bool next_due(struct engine *engine, struct rf_event *ret_event)
     if (socket == NULL) {
         return false;
     }
+    RF_ASSERT((socket->state & STATE_DUE) != 0);
+    RF_ASSERT((socket->state & (STATE_CLOSED | STATE_ENDED)) != 0);
     engine->due = socket->due_next;
     socket->state &= (uint8_t)~STATE_DUE;
     bool is_closed = (socket->state & STATE_CLOSED) != 0;
@@ -274,6 +276,7 @@ static bool next_received(struct engine *engine, struct rf_engine_socket *socket
 static bool next_sent(struct engine *engine, struct rf_engine_socket *socket,
                       struct rf_event *ret_event)
 {
+    RF_ASSERT((socket->state & (STATE_SENDING | STATE_CLOSED)) == STATE_SENDING);
     int sent = send_once(socket, socket->send_data, socket->send_size);
     if (sent == -EAGAIN) {
         return false;

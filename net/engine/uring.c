@@ -84,6 +84,7 @@ static void uring_free(struct rf_engine *base)
 {
     struct engine *engine = engine_of(base);
     RF_ASSERT(engine->todo == NULL && engine->due == NULL && engine->quiet == NULL);
+    RF_ASSERT(engine->quiet_count == 0);
     if (engine->ring.ring_fd >= 0) {
         io_uring_queue_exit(&engine->ring);
     }
@@ -163,6 +164,8 @@ static int uring_send(struct rf_engine *base, struct rf_engine_socket *socket, c
 /* Ends what has been closed once neither the kernel nor the todo list knows it. */
 static void finish_close(struct engine *engine, struct rf_engine_socket *socket)
 {
+    RF_ASSERT((socket->state & STATE_CLOSED) != 0);
+    RF_ASSERT(socket->fd >= 0); /* it ends once */
     if (socket->inflight == 0 && (socket->todo & TODO_LISTED) == 0) {
         (void)close(socket->fd); /* errors say nothing useful */
         socket->fd = -1;
@@ -218,6 +221,7 @@ static bool submit_receive(struct engine *engine, struct rf_engine_socket *socke
 
 static bool submit_cancel(struct engine *engine, struct rf_engine_socket *socket)
 {
+    RF_ASSERT((socket->state & STATE_ARMED) != 0 && socket->inflight > 0);
     struct io_uring_sqe *sqe = get_entry(engine);
     if (sqe == NULL) {
         return false;
@@ -470,6 +474,7 @@ static bool next_quiet(struct engine *engine, struct rf_event *ret_event)
 
 static void on_cancel(struct engine *engine, struct rf_engine_socket *socket, int result)
 {
+    RF_ASSERT(socket->inflight > 0);
     socket->inflight--;
     if ((socket->state & STATE_CLOSED) != 0) {
         finish_close(engine, socket);
@@ -536,6 +541,7 @@ static bool uring_next(struct rf_engine *base, struct rf_event *ret_event)
     if (socket == NULL) {
         return false;
     }
+    RF_ASSERT(socket->inflight == 0 && socket->fd < 0); /* the worker may free it now */
     engine->due = socket->due_next;
     *ret_event = (struct rf_event){.kind = RF_EVENT_CLOSED, .socket = socket};
     return true;
