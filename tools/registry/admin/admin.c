@@ -153,6 +153,7 @@ static json_t *handle_line(const struct rf_admin *admin, const struct connection
 
 static void connection_close(struct connection *connection)
 {
+    RF_ASSERT(connection->fd >= 0);
     (void)close(connection->fd); /* the client has its reply or wants none */
     connection->fd = -1;
     free(connection->reply);
@@ -163,6 +164,7 @@ static void connection_close(struct connection *connection)
 /* Takes the reply; without memory for it the connection ends. */
 static void reply_set(struct connection *connection, uint32_t write_ms, json_t *reply)
 {
+    RF_ASSERT(connection->fd >= 0 && connection->reply == NULL);
     char *text = reply == NULL ? NULL : json_dumps(reply, JSON_COMPACT);
     json_decref(reply);
     size_t size = text == NULL ? 0 : strlen(text);
@@ -199,6 +201,7 @@ static void reply_error(struct connection *connection, int code, const char *for
 static void reply_write(struct connection *connection, uint32_t idle_ms)
 {
     while (connection->reply != NULL) {
+        RF_ASSERT(connection->reply_sent < connection->reply_size);
         ssize_t sent =
             send(connection->fd, connection->reply + connection->reply_sent,
                  connection->reply_size - connection->reply_sent, MSG_NOSIGNAL | MSG_DONTWAIT);
@@ -234,6 +237,7 @@ static bool has_line(const struct connection *connection)
 
 static void line_handle(const struct rf_admin *admin, struct connection *connection)
 {
+    RF_ASSERT(has_line(connection) && !connection->is_last);
     char *end = memchr(connection->line, '\n', connection->used);
     if (end == NULL) {
         reply_error(connection, -EINVAL, "request: a line of more than %d bytes",
@@ -252,6 +256,7 @@ static void line_handle(const struct rf_admin *admin, struct connection *connect
 
 static void connection_read(struct connection *connection)
 {
+    RF_ASSERT(connection->reply == NULL && connection->used < sizeof(connection->line));
     ssize_t size = recv(connection->fd, connection->line + connection->used,
                         sizeof(connection->line) - connection->used, MSG_DONTWAIT);
     if (size > 0) {
@@ -312,6 +317,7 @@ static void listener_ready(struct rf_admin *admin)
         connection_refuse(fd);
         return;
     }
+    RF_ASSERT(connection->reply == NULL); /* no reply goes to another client */
     connection->fd = fd;
     connection->used = 0;
     connection->is_last = false;

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <xxhash.h>
 
+#include "core/base/assert.h"
 #include "core/base/list.h"
 #include "core/base/random.h"
 #include "core/base/table.h"
@@ -93,6 +94,7 @@ bool rf_failures_add(struct rf_failures *failures, uint64_t now_ns, const char *
     if (member == NULL) {
         return false;
     }
+    RF_ASSERT(member->count <= RF_FAILURES_MANY);
     struct failure *failure = &member->last[member->next];
     const bool was_unstable = member->count == RF_FAILURES_MANY;
     if (was_unstable) { /* the new failure takes the place of the oldest one */
@@ -117,6 +119,10 @@ const char *rf_failures_next_stable(struct rf_failures *failures, uint64_t now_n
     struct failure *oldest = RF_LIST_FIRST(&failures->by_time, struct failure, by_time);
     while (oldest != NULL && now_ns - oldest->at_ns >= RF_FAILURES_WINDOW_NS) {
         struct member *member = oldest->member;
+        RF_ASSERT(member->count > 0);
+        RF_ASSERT(
+            oldest ==
+            &member->last[(member->next + RF_FAILURES_MANY - member->count) % RF_FAILURES_MANY]);
         rf_list_remove(&failures->by_time, &oldest->by_time);
         member->count--;
         if (member->count == RF_FAILURES_MANY - 1) {
@@ -129,5 +135,6 @@ const char *rf_failures_next_stable(struct rf_failures *failures, uint64_t now_n
         }
         oldest = RF_LIST_FIRST(&failures->by_time, struct failure, by_time);
     }
+    RF_ASSERT((oldest == NULL) == (failures->members.count == 0));
     return NULL;
 }

@@ -198,6 +198,7 @@ static void begin_large(struct rf_publisher_thread *thread)
 
 static void end_large(struct rf_publisher_thread *thread)
 {
+    RF_ASSERT(thread->large != NULL); /* large_fd is written once for each group */
     struct rf_error err = {0};
     eventfd_t made;
     if (!pthread_equal(thread->large_thread, pthread_self())) {
