@@ -55,6 +55,7 @@ static bool accept_ping(struct rf_serf *serf, const struct rf_ping *ping, const 
                         size_t *ret_reply_size)
 {
     enum { ACK_SIZE_MAX = 64 };
+    rf_serf_keep_telling(serf); /* the ping may be the look of a registry: waiting.c */
     uint8_t *bytes = malloc(ACK_SIZE_MAX);
     if (bytes == NULL) {
         serf->stats.serf_dropped_memory++;

@@ -298,6 +298,7 @@ void rf_serf_open_push_pull(struct rf_serf *serf, const struct rf_swim_event *du
 
 /* query/waiting.c */
 void rf_serf_wait_for_name(struct rf_serf *serf); /* also if it waits already */
+void rf_serf_keep_telling(struct rf_serf *serf);  /* no effect if it does not tell now */
 void rf_serf_waiting_tick(struct rf_serf *serf);
 
 /* query/contest.c */

@@ -409,6 +409,7 @@ void rf_swim_dead(struct rf_swim *swim, uint64_t now_ns, const struct rf_dead *d
     RF_ASSERT(swim->suspects.count == swim->nodes.state_counts[RF_NODE_SUSPECT]);
     if (!has_left) {
         swim->died++;
+        node->claim_at_ns = 0; /* the next claim of its name has another answer: look at once */
         tell_who_declared(swim, node, dead->from);
     }
     rf_swim_tell_node(swim, RF_SWIM_EVENT_LEAVE, node);

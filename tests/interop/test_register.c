@@ -480,14 +480,14 @@ SCENARIO(a_service_whose_old_place_is_silent_waits_for_its_id_and_has_it_when_th
     other->seeds = &seed;
     other->seeds_count = 1;
     struct node witness = node_start(other);
+    struct regfast_register_options options = options_for(registry.address);
     struct process *old = process_start(
         "old", ARGUMENTS(regfast_program, "register", "-group", "web", "-id", "web-1", "-addr",
-                         "10.0.0.1:80", "-registries", registry.address, "-bind", fixture_host()));
+                         "10.0.0.1:80", "-registries", registry.address, "-bind", options.bind));
     assert_soon(node_sees(&registry, "web-1", RF_MEMBER_ALIVE));
     assert_eventually(node_sees(&witness, "web-1", RF_MEMBER_ALIVE));
     process_signal(old, SIGSTOP);
 
-    struct regfast_register_options options = options_for(registry.address);
     options.addr = "10.0.0.2:80";
     options.on_state = keep_state;
     options.on_state_context = &last_state;

@@ -667,6 +667,53 @@ static void a_service_that_waits_has_its_name_when_its_silent_place_is_dead(void
     FOR_SEEDS(replaced_while_silent);
 }
 
+static bool is_node_2_failed_at_0(const struct rf_sim *sim)
+{
+    return rf_sim_status(sim, 0, 2) == RF_SERF_FAILED;
+}
+
+static bool is_node_2_alive_at_0(const struct rf_sim *sim)
+{
+    return rf_sim_status(sim, 0, 2) == RF_SERF_ALIVE;
+}
+
+/* Node 1 hears of the new node-2 first, and pings it. The registry knows the old one. */
+static void replaced_before_all_knew(struct rf_sim *sim)
+{
+    sim->registries_count = 1;
+    rf_sim_start(sim, 4);
+    rf_sim_kill(sim, 3);
+    rf_sim_join(sim, 1, 0);
+    rf_sim_run(sim, 10 * RF_SIM_S + rf_random_below(&sim->random, RF_SIM_S));
+    rf_sim_cut(sim, 0, 1, true);
+    rf_sim_cut(sim, 2, 1, true);
+    rf_sim_join(sim, 2, 0);
+    rf_sim_run(sim, 50 * RF_SIM_MS);
+    sim->config.waits_for_name = true;
+    rf_sim_start_node(sim, 3, "node-2");
+    rf_sim_join(sim, 3, 0);
+    rf_sim_run(sim, 450 * RF_SIM_MS);
+    rf_sim_heal(sim);
+    rf_sim_run(sim, 3 * RF_SIM_S);
+    struct rf_serf_member_view member;
+    assert_true(rf_serf_member_find(sim->nodes[1].serf, "node-2", 6, &member));
+    assert_true(rf_address_equal(&member.address, &sim->nodes[3].address));
+
+    rf_sim_crash(sim, 2);
+    assert_true(rf_sim_run_until(sim, is_node_2_failed_at_0, RF_SIM_MINUTE));
+    assert_true(rf_sim_run_until(sim, is_node_2_alive_at_0, 2 * RF_SIM_S));
+    rf_sim_run(sim, 20 * RF_SIM_S);
+    assert_int_equal(sim->nodes[0].changes[RF_MEMBER_CHANGE_FAILED], 1);
+    assert_false(rf_serf_is_waiting(sim->nodes[3].serf));
+    assert_int_equal(sim->nodes[3].serf->tell_at_ns, UINT64_MAX); /* it has stopped telling */
+}
+
+static void a_service_that_one_member_pings_still_gets_its_name_at_the_registry(void **state)
+{
+    (void)state;
+    FOR_SEEDS(replaced_before_all_knew);
+}
+
 /* Two nodes and nobody who could vote. The first has run for a minute when the second comes;
  * without `is_first_older` both start at once. Returns who ends: the index, or -1 unless it is
  * exactly one. */
@@ -820,6 +867,7 @@ int main(void)
         cmocka_unit_test(a_member_that_is_stopped_keeps_its_name),
         cmocka_unit_test(a_member_that_is_cut_off_keeps_its_name_until_it_is_declared_dead),
         cmocka_unit_test(a_service_that_waits_has_its_name_when_its_silent_place_is_dead),
+        cmocka_unit_test(a_service_that_one_member_pings_still_gets_its_name_at_the_registry),
         cmocka_unit_test(of_two_nodes_with_one_name_the_younger_ends),
         cmocka_unit_test(a_majority_counts_more_than_age),
         cmocka_unit_test(a_cluster_under_churn_comes_to_rest),

@@ -7,17 +7,18 @@
  * its name. It tells the registries once in a probe interval where it is. They look, and as soon as
  * the other node is gone they give it the name (gossip/swim/claim.c). It knows that they have when
  * a node pings it by its name: before, all pings for that name went to the other node.
+ *
+ * That ping speaks for one member only, which may never have heard of the other node. A registry
+ * that still has the name elsewhere looks again when it is told, by a ping on a stream. So this
+ * node goes on telling until no such ping comes any more.
  */
 #include "core/base/assert.h"
-#include "core/base/clock.h"
 #include "core/value/member.h"
 #include "gossip/serf/private.h"
 
 enum {
-    TOLD_MAX = 8, /* registries that are told in a probe interval */
-    /* It goes on telling them for so long once it has the name: they do not all hear of the other
-     * node's death at the same moment. */
-    AFTERWARDS_S = 5,
+    TOLD_MAX = 8,   /* registries that are told in a probe interval */
+    AFTERWARDS = 5, /* probe intervals without a look, after which all registries agree */
 };
 
 static bool is_registry(const struct rf_node *node)
@@ -61,6 +62,11 @@ void rf_serf_wait_for_name(struct rf_serf *serf)
     }
 }
 
+void rf_serf_keep_telling(struct rf_serf *serf)
+{
+    serf->tell_until_ns = serf->now_ns + AFTERWARDS * serf->config.swim.probe_interval_ns;
+}
+
 void rf_serf_waiting_tick(struct rf_serf *serf)
 {
     if (serf->now_ns < serf->tell_at_ns) {
@@ -68,7 +74,7 @@ void rf_serf_waiting_tick(struct rf_serf *serf)
     }
     if (serf->is_waiting && rf_swim_named_ns(serf->swim) > serf->waiting_since_ns) {
         serf->is_waiting = false;
-        serf->tell_until_ns = serf->now_ns + AFTERWARDS_S * RF_S;
+        rf_serf_keep_telling(serf);
     }
     if (serf->leave_step != RF_LEAVE_NOT ||
         (!serf->is_waiting && serf->now_ns >= serf->tell_until_ns)) {
