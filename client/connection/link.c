@@ -188,6 +188,7 @@ static int step_connecting(struct rf_link *link, uint64_t now_ns, struct rf_erro
 
 int rf_link_step(struct rf_link *link, uint64_t now_ns, struct rf_error *err)
 {
+    RF_ASSERT((link->lookup != NULL) == (link->state == RF_LINK_RESOLVING));
     if (link->state == RF_LINK_RESOLVING) {
         struct rf_address addresses[RF_LOOKUP_ADDRESSES_MAX];
         int code = rf_lookup_take(link->lookup, addresses, err);

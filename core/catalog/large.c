@@ -111,6 +111,7 @@ static void mark_taken(const struct rf_roster_group *copy, bool is_taken)
         copy->entries[i]->origin->is_taken = is_taken && !copy->entries[i]->is_gone;
     }
     RF_LIST_EACH(entry, &copy->fresh, struct rf_roster_entry, fresh) {
+        RF_ASSERT(entry->origin->is_taken != is_taken);
         entry->origin->is_taken = is_taken;
     }
 }

@@ -12,6 +12,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "core/base/assert.h"
 #include "core/base/sanitizer.h"
 #include "core/base/text.h"
 #include "core/base/thread.h"
@@ -95,6 +96,7 @@ static struct buffer *take(struct rf_lines *lines, uint64_t *left_out_count, uin
     }
     struct buffer *taken = lines->filling;
     lines->filling = &lines->buffers[taken == &lines->buffers[0]];
+    RF_ASSERT(lines->filling->used == 0); /* all of it was written */
     *left_out_count += lines->left_out_count;
     lines->left_out_count = 0;
     *ret_count = atomic_load(&lines->put_count);
@@ -109,6 +111,7 @@ static void *run(void *context)
     for (;;) {
         uint64_t count;
         struct buffer *taken = take(lines, &left_out_count, &count);
+        RF_ASSERT(taken->text[taken->used - 1] == '\n');
         /* One write for each line: others may write to the same file. */
         for (size_t at = 0; at < taken->used;) {
             const char *line = taken->text + at;

@@ -127,6 +127,7 @@ static int inflate(struct rf_packet *packet, struct rf_slice *message)
         packet->inflated_size = sizeof(packet->inflated);
         return rc;
     }
+    RF_ASSERT((size_t)rc <= left);
     packet->inflated_size += (size_t)rc;
     *message = rf_slice(output, (size_t)rc);
     return 0;
@@ -156,6 +157,7 @@ static int unwrap(struct rf_packet *packet, int level, struct rf_slice *message)
             return RF_ELIMIT;
         }
         if (is_compound) {
+            RF_ASSERT(packet->open_count < RF_PACKET_DEPTH_MAX);
             int rc = rf_compound_open(*message, &packet->open[packet->open_count]);
             if (rc < 0) {
                 return rc;

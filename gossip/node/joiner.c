@@ -385,6 +385,7 @@ void rf_joiner_tick(struct rf_joiner *joiner, uint64_t now_ns)
     }
     for (size_t i = 0; i < joiner->seeds_count; i++) {
         struct rf_seed *seed = &joiner->seeds[i];
+        RF_ASSERT((seed->lookup != NULL) == (seed->state == RF_SEED_RESOLVING));
         if (seed->state == RF_SEED_IDLE && seed->next_ns <= now_ns) {
             seed_due(joiner, seed);
         }

@@ -49,7 +49,7 @@ static void call(struct rf_swim *swim, const struct rf_node *node)
     cutoff->calls[cutoff->calls_count++] = (struct rf_swim_call){
         .address = *rf_node_place(node), .is_registry = rf_swim_is_registry(swim, node)};
     rf_swim_ping_alone(swim, rf_node_place(node), rf_slice(NULL, 0), ++swim->seq_no);
-    RF_ASSERT(swim->seq_no - cutoff->first_seq_no == cutoff->calls_count - 1); /* acks find it so */
+    RF_ASSERT(swim->seq_no - cutoff->first_seq_no == cutoff->calls_count - 1);
 }
 
 /* The member whose time ends next, other registries, and any others. */

@@ -66,6 +66,7 @@ bool rf_suspicion_confirm(struct rf_suspicion *suspicion, uint64_t accuser_hash)
     if (rf_suspicion_has_accuser(suspicion, accuser_hash)) {
         return false;
     }
+    RF_ASSERT(suspicion->confirmations < RF_SUSPICION_CONFIRMATIONS_MAX);
     suspicion->confirmations++;
     suspicion->accusers[suspicion->confirmations] = accuser_hash;
     set_deadline(suspicion,

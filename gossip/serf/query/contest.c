@@ -282,6 +282,7 @@ void rf_serf_on_vote(struct rf_serf *serf, const struct rf_serf_query_response *
 void rf_serf_contest_tick(struct rf_serf *serf)
 {
     struct rf_contest *contest = &serf->contest;
+    RF_ASSERT((contest->voters != NULL) == contest->is_running);
     if (serf->now_ns < contest->deadline_ns) {
         return;
     }
