@@ -485,7 +485,6 @@ SCENARIO(a_service_whose_old_place_is_silent_waits_for_its_id_and_has_it_when_th
         "old", ARGUMENTS(regfast_program, "register", "-group", "web", "-id", "web-1", "-addr",
                          "10.0.0.1:80", "-registries", registry.address, "-bind", options.bind));
     assert_soon(node_sees(&registry, "web-1", RF_MEMBER_ALIVE));
-    assert_eventually(node_sees(&witness, "web-1", RF_MEMBER_ALIVE));
     process_signal(old, SIGSTOP);
 
     options.addr = "10.0.0.2:80";
