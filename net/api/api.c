@@ -5,7 +5,9 @@
 #include "net/api/grpc/grpc.h"
 #include "net/api/routes.h"
 
-void rf_api_answer(struct rf_rpc *call, const struct rf_answer_context *context)
+enum { CALL_WORK_SIZE = 64 }; /* also a call that reads and makes nothing takes time */
+
+size_t rf_api_answer(struct rf_rpc *call, const struct rf_answer_context *context)
 {
     RF_ASSERT(rf_rpc_is_due(call, context));
     struct rf_rpc_request *request = &call->request;
@@ -20,7 +22,13 @@ void rf_api_answer(struct rf_rpc *call, const struct rf_answer_context *context)
         rf_routes_answer(call, context);
     }
     call->is_woken = false;
-    if (reply->body.has_failed) {
+    const size_t work_size =
+        CALL_WORK_SIZE +
+        (reply->body.has_failed ? RF_RPC_TURN_SIZE : rf_writer_size(&reply->body)) +
+        rf_writer_size(&request->target);
+    if (reply->status == 304) {
+        rf_writer_clear(&reply->body);
+    } else if (reply->body.has_failed) {
         rf_writer_clear(&reply->body);
         reply->status = status_before;
         reply->is_whole = false;
@@ -35,4 +43,5 @@ void rf_api_answer(struct rf_rpc *call, const struct rf_answer_context *context)
         rf_writer_clear(&request->target);
         rf_writer_clear(&request->body);
     }
+    return work_size;
 }

@@ -10,8 +10,9 @@
 /*
  * Answers a call that is due (rf_rpc_is_due). Afterwards its reply is whole, or the call waits. A
  * call that waits may have a status and a part of its body: it is a stream then.
+ * Returns how much of the connection's turn it has used, in bytes (RF_RPC_TURN_SIZE).
  * Cost: no lock and no system call. A list takes O(members).
  */
-void rf_api_answer(struct rf_rpc *call, const struct rf_answer_context *context);
+size_t rf_api_answer(struct rf_rpc *call, const struct rf_answer_context *context);
 
 #endif

@@ -148,8 +148,7 @@ static void answer_versioned(const struct rf_query *query, const struct route *r
     reply->version = version;
     route->answer(query);
     if (reply->status == 200 && rf_version_is(query->call->request.cached, version)) {
-        rf_writer_clear(&reply->body);
-        reply->status = 304;
+        reply->status = 304; /* rf_api_answer drops the body */
         reply->type = NULL;
     }
 }

@@ -51,6 +51,7 @@ struct rf_protocol_result {
     size_t answered;      /* requests; a malformed one, which ends the connection, does not count */
     size_t need;          /* see the status */
     uint64_t deadline_ns; /* call `feed` then; replaces the deadline before. 0: none */
+    bool is_turn_over;    /* with ROOM: it has worked enough; serve the other clients first */
 };
 
 /*

@@ -43,6 +43,19 @@ void rf_connection_received(struct rf_worker *worker, struct rf_connection *conn
     rf_connection_mark_dirty(worker, connection);
 }
 
+/* Nothing is being sent: a connection that was blocked goes on. */
+static void go_on(struct rf_worker *worker, struct rf_connection *connection)
+{
+    const bool was_blocked = connection->phase == RF_CONNECTION_BLOCKED;
+    if (was_blocked) {
+        connection->phase = RF_CONNECTION_SERVING;
+    }
+    rf_connection_tell_overdue(worker, connection);
+    if (was_blocked) {
+        rf_connection_resume(worker, connection);
+    }
+}
+
 void rf_connection_sent(struct rf_worker *worker, struct rf_connection *connection, int result)
 {
     if (connection->phase == RF_CONNECTION_CLOSED) {
@@ -59,14 +72,7 @@ void rf_connection_sent(struct rf_worker *worker, struct rf_connection *connecti
     rf_counter_add(&worker->counters.bytes_sent, (uint64_t)result);
     rf_connection_send_more(worker, connection, true);
     if (connection->sending == NULL) {
-        const bool was_blocked = connection->phase == RF_CONNECTION_BLOCKED;
-        if (was_blocked) {
-            connection->phase = RF_CONNECTION_SERVING;
-        }
-        rf_connection_tell_overdue(worker, connection);
-        if (was_blocked) {
-            rf_connection_resume(worker, connection);
-        }
+        go_on(worker, connection);
     }
     rf_connection_mark_dirty(worker, connection);
 }
@@ -133,7 +139,13 @@ void rf_connections_wake(struct rf_worker *worker)
          i < RF_WAKE_ROUND_MAX && rf_alarms_deadline_ns(&worker->alarms) <= worker->now_ns; i++) {
         struct rf_connection *connection =
             RF_CONTAINER(rf_alarms_take(&worker->alarms), struct rf_connection, alarm);
-        rf_connection_resume(worker, connection);
+        if (connection->phase == RF_CONNECTION_BLOCKED && connection->sending == NULL) {
+            /* Its next turn. It has lost its place if it was due meanwhile. */
+            rf_watches_resume(&worker->watches, &connection->peer.watcher);
+            go_on(worker, connection);
+        } else {
+            rf_connection_resume(worker, connection);
+        }
         rf_connection_mark_dirty(worker, connection);
     }
 }

@@ -53,7 +53,7 @@ enum rf_timer_kind {
 enum rf_connection_phase {
     RF_CONNECTION_DETECTING, /* its protocol is not known yet */
     RF_CONNECTION_SERVING,
-    RF_CONNECTION_BLOCKED,   /* the next answer does not fit until a send completes */
+    RF_CONNECTION_BLOCKED,   /* until a send makes room, or until its next turn */
     RF_CONNECTION_DRAINING,  /* no more requests; waits until all answers are sent */
     RF_CONNECTION_LINGERING, /* our half is closed, waits for the peer's */
     RF_CONNECTION_CLOSED,    /* waits for RF_EVENT_CLOSED */

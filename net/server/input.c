@@ -30,6 +30,12 @@ static size_t feed(struct rf_worker *worker, struct rf_connection *connection,
                                        out->data + out->end, rf_buffer_room(out), &result);
         consumed += result.consumed;
         rf_connection_take_output(worker, connection, status, &result);
+        if (result.is_turn_over) {
+            RF_ASSERT(status == RF_PROTOCOL_ROOM);
+            connection->phase = RF_CONNECTION_BLOCKED;
+            rf_alarm_set(&worker->alarms, &connection->alarm, worker->now_ns + 1);
+            return consumed;
+        }
     } while (status == RF_PROTOCOL_ROOM);
     connection->need = (uint32_t)result.need;
     return consumed;

@@ -13,7 +13,7 @@ void rf_connection_check(const struct rf_connection *connection)
 {
     const enum rf_connection_phase phase = connection->phase;
     const bool is_sending = connection->sending != NULL;
-    RF_ASSERT(is_sending || phase != RF_CONNECTION_BLOCKED);
+    RF_ASSERT(is_sending || phase != RF_CONNECTION_BLOCKED || rf_alarm_is_set(&connection->alarm));
     RF_ASSERT(!is_sending || phase != RF_CONNECTION_LINGERING);
     RF_ASSERT(is_sending == (connection->timer == RF_TIMER_STALL));
     RF_ASSERT((phase == RF_CONNECTION_LINGERING) == (connection->timer == RF_TIMER_LINGER));

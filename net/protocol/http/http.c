@@ -30,6 +30,7 @@ struct run {
     const uint8_t *in, *in_end;
     char *out, *out_end;
     size_t answered;
+    size_t work_size; /* of this turn */
     uint64_t deadline_ns;
 };
 
@@ -121,7 +122,10 @@ static enum next begin(struct run *run)
 static enum next read_request(struct run *run, struct exchange *exchange)
 {
     struct rf_rpc *call = &exchange->call;
-    run->in += rf_http_parse(&exchange->parser, call, run->in, (size_t)(run->in_end - run->in));
+    const size_t used =
+        rf_http_parse(&exchange->parser, call, run->in, (size_t)(run->in_end - run->in));
+    run->in += used;
+    run->work_size += used;
     if (exchange->parser.wants_continue) {
         exchange->parser.wants_continue = false;
         put(run, "HTTP/1.1 100 Continue\r\n\r\n");
@@ -131,14 +135,14 @@ static enum next read_request(struct run *run, struct exchange *exchange)
     }
     run->deadline_ns = rf_rpc_await_request(call, run->context);
     rf_counter_add(&run->context->counters->connections_closed_malformed, call->reply.is_whole);
-    return call->reply.is_whole ? GO_ON : WAIT;
+    return call->reply.is_whole || used >= RF_RPC_TURN_SIZE ? GO_ON : WAIT;
 }
 
 static enum next write_reply(struct run *run, struct exchange *exchange)
 {
     struct rf_rpc *call = &exchange->call;
     if (rf_rpc_is_due(call, run->context)) {
-        rf_api_answer(call, run->context);
+        run->work_size += rf_api_answer(call, run->context);
     }
     if (call->reply.status != 0 && !exchange->has_sent_head) {
         put_head(run, exchange);
@@ -173,7 +177,8 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_answer
                       .out = (char *)out,
                       .out_end = (char *)out + out_size};
     enum next next = GO_ON;
-    while (next == GO_ON && run.out_end - run.out >= STEP_ROOM) {
+    while (next == GO_ON && run.out_end - run.out >= STEP_ROOM &&
+           run.work_size < RF_RPC_TURN_SIZE) {
         struct exchange *exchange = peer->state;
         if (exchange == NULL) {
             next = begin(&run);
@@ -189,6 +194,7 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_answer
         .answered = run.answered,
         .need = next == GO_ON ? STEP_ROOM : 0,
         .deadline_ns = next == WAIT ? run.deadline_ns : 0,
+        .is_turn_over = next == GO_ON && run.work_size >= RF_RPC_TURN_SIZE,
     };
     return next == GO_ON ? RF_PROTOCOL_ROOM : next == WAIT ? RF_PROTOCOL_MORE : RF_PROTOCOL_CLOSE;
 }

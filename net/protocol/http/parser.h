@@ -27,7 +27,8 @@ struct rf_http_parser {
 
 /*
  * Returns how many bytes it has used: whole lines, and any part of a body. It stops when the
- * request is whole, or when the call has failed. After a failure the next request cannot be found.
+ * request is whole, when the call has failed, or when it has used RF_RPC_TURN_SIZE. After a failure
+ * the next request cannot be found.
  */
 size_t rf_http_parse(struct rf_http_parser *parser, struct rf_rpc *call, const uint8_t *in,
                      size_t in_size);
