@@ -25,7 +25,7 @@ size_t rf_api_answer(struct rf_rpc *call, const struct rf_answer_context *contex
     const size_t work_size =
         CALL_WORK_SIZE +
         (reply->body.has_failed ? RF_RPC_TURN_SIZE : rf_writer_size(&reply->body)) +
-        rf_writer_size(&request->target);
+        rf_writer_size(&request->target) + (request->is_whole ? rf_writer_size(&request->body) : 0);
     if (reply->status == 304) {
         rf_writer_clear(&reply->body);
     } else if (reply->body.has_failed) {

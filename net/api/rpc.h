@@ -20,8 +20,7 @@ enum {
     RF_RPC_BODY_SIZE_MAX = 128 * 1024, /* 1024 keys of 120 bytes; parsed within milliseconds */
     RF_GRPC_MESSAGE_SIZE_MAX = 4 * 1024 * 1024, /* as in the Go registry */
     RF_GRPC_PREFIX_SIZE = 5,                    /* before each message: a flag and its size */
-    /* Bytes that a connection may read and make before the others are served: some 50 lookups. One
-     * full receive reaches it. */
+    /* Bytes that a connection may read and make before the others are served: some 50 lookups. */
     RF_RPC_TURN_SIZE = 8 * 1024,
     RF_RPC_FIELDS_MAX = 6,
     RF_RPC_FIELDS_SIZE_MAX = 1024, /* all their names and values */

@@ -16,9 +16,8 @@ enum {
 
 static bool grow(struct rf_writer *writer, size_t size)
 {
-    const size_t size_max = rf_buffer_pool_is_short(writer->pool)
-                                ? RF_BUFFER_SMALL_SIZE - sizeof(struct rf_buffer)
-                                : WRITER_SIZE_MAX;
+    const size_t size_max =
+        rf_buffer_pool_is_short(writer->pool) ? RF_WRITER_SHORT_SIZE_MAX : WRITER_SIZE_MAX;
     writer->has_failed = writer->has_failed || rf_writer_size(writer) + size > size_max ||
                          !rf_buffer_reserve(writer->pool, &writer->buffer, size);
     return !writer->has_failed;

@@ -17,6 +17,9 @@
 #include "core/wire/wire.h"
 #include "net/answer/buffer.h"
 
+/* What a writer can hold while the pool is short. */
+enum { RF_WRITER_SHORT_SIZE_MAX = RF_BUFFER_SMALL_SIZE - sizeof(struct rf_buffer) };
+
 /* Zeroed but for `pool`: empty. */
 struct rf_writer {
     struct rf_buffer_pool *pool;

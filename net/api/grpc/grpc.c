@@ -12,6 +12,9 @@
 #include "net/api/scan.h"
 #include "net/api/wait.h"
 
+/* A stream keeps its request for as long as it lasts, and decodes it whenever it wakes. */
+enum { STREAM_REQUEST_SIZE_MAX = 16 * 1024 };
+
 enum kind { UNARY, SERVER_STREAM, BIDIRECTIONAL };
 
 static const struct method {
@@ -108,6 +111,21 @@ static void answer_next_message(struct rf_rpc *call, const struct rf_answer_cont
     }
 }
 
+/* Whether a stream may begin or go on. If not, the call has failed. */
+static bool admit_stream(struct rf_rpc *call, const struct rf_answer_context *context,
+                         const struct method *method)
+{
+    if (!rf_rpc_is_grpc(call)) {
+        rf_rpc_fail(call, 415, "%s is a stream; call it by gRPC", method->name);
+    } else if (rf_writer_size(&call->request.body) > STREAM_REQUEST_SIZE_MAX) {
+        rf_rpc_fail(call, 413, "%s takes at most %d bytes at once", method->name,
+                    STREAM_REQUEST_SIZE_MAX);
+    } else if (call->reply.status == 0 && rf_buffer_pool_is_scarce(context->pool)) {
+        rf_rpc_lack_memory(call);
+    }
+    return !call->reply.is_whole;
+}
+
 void rf_grpc_answer(struct rf_rpc *call, const struct rf_answer_context *context)
 {
     const struct method *method = find_method(call);
@@ -117,8 +135,8 @@ void rf_grpc_answer(struct rf_rpc *call, const struct rf_answer_context *context
     if (call->request.method != RF_METHOD_POST) {
         call->reply.field = (struct rf_rpc_field){"Allow", "POST"};
         rf_rpc_fail(call, 405, "%s takes only POST", method->name);
-    } else if (method->kind != UNARY && !rf_rpc_is_grpc(call)) {
-        rf_rpc_fail(call, 415, "%s is a stream; call it by gRPC", method->name);
+    } else if (method->kind != UNARY && !admit_stream(call, context, method)) {
+        return;
     } else if (method->kind == BIDIRECTIONAL) {
         answer_next_message(call, context, method);
     } else {

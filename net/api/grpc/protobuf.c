@@ -72,6 +72,10 @@ const void *rf_protobuf_decode(struct rf_rpc *call, const ProtobufCMessageDescri
     struct arena arena = {.left = bytes.size + (fields_size < DECODED_FIELDS_SIZE_MAX
                                                     ? fields_size
                                                     : DECODED_FIELDS_SIZE_MAX)};
+    const bool is_short = rf_buffer_pool_is_short(memory->pool);
+    if (is_short) { /* enough for a lookup, whose bytes are few fields */
+        arena.left = RF_WRITER_SHORT_SIZE_MAX;
+    }
     arena.next = rf_writer_extend(memory, arena.left);
     if (arena.next == NULL) {
         rf_rpc_lack_memory(call);
@@ -79,7 +83,9 @@ const void *rf_protobuf_decode(struct rf_rpc *call, const ProtobufCMessageDescri
     }
     ProtobufCAllocator allocator = {arena_take, arena_keep, &arena};
     const void *message = protobuf_c_message_unpack(type, &allocator, bytes.size, bytes.data);
-    if (message == NULL && arena.is_full) {
+    if (message == NULL && arena.is_full && is_short) {
+        rf_rpc_lack_memory(call);
+    } else if (message == NULL && arena.is_full) {
         rf_rpc_fail(call, 413, "the message has too many fields; allowed are %d keys",
                     RF_WIRE_KEYS_MAX);
     } else if (message == NULL) {

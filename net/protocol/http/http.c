@@ -7,6 +7,7 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "net/api/api.h"
+#include "net/api/scan.h"
 
 enum {
     /* Free output with which any step can be taken: a head, and a part of the body. */
@@ -105,7 +106,14 @@ static void put_body(struct run *run, struct exchange *exchange)
 static enum next begin(struct run *run)
 {
     const struct rf_answer_context *context = run->context;
-    if (run->in == run->in_end) {
+    const struct rf_wire_bytes first = {
+        run->in, run->in_end - run->in < 2 ? (size_t)(run->in_end - run->in) : 2};
+    if (rf_scan_is(first, "\r\n")) { /* old clients send it after a body; it begins no request */
+        run->in += first.size;
+        run->work_size += first.size;
+        return GO_ON;
+    }
+    if (first.size == 0 || rf_scan_is(first, "\r")) {
         run->deadline_ns = context->is_stopping ? context->goodbye_ns : 0;
         return context->is_stopping && context->now_ns >= context->goodbye_ns ? CLOSE : WAIT;
     }
@@ -122,10 +130,12 @@ static enum next begin(struct run *run)
 static enum next read_request(struct run *run, struct exchange *exchange)
 {
     struct rf_rpc *call = &exchange->call;
+    const size_t body_size = rf_writer_size(&call->request.body);
     const size_t used =
         rf_http_parse(&exchange->parser, call, run->in, (size_t)(run->in_end - run->in));
     run->in += used;
-    run->work_size += used;
+    /* A body counts when it is decoded. */
+    run->work_size += used - (rf_writer_size(&call->request.body) - body_size);
     if (exchange->parser.wants_continue) {
         exchange->parser.wants_continue = false;
         put(run, "HTTP/1.1 100 Continue\r\n\r\n");
@@ -133,9 +143,14 @@ static enum next read_request(struct run *run, struct exchange *exchange)
     if (call->request.is_whole) {
         return GO_ON;
     }
+    const bool is_cut = used < RF_RPC_TURN_SIZE; /* the connection keeps the rest of the input */
+    if (is_cut && run->in_end - run->in > RF_WRITER_SHORT_SIZE_MAX &&
+        rf_buffer_pool_is_short(run->context->pool)) {
+        rf_rpc_lack_memory(call);
+    }
     run->deadline_ns = rf_rpc_await_request(call, run->context);
     rf_counter_add(&run->context->counters->connections_closed_malformed, call->reply.is_whole);
-    return call->reply.is_whole || used >= RF_RPC_TURN_SIZE ? GO_ON : WAIT;
+    return call->reply.is_whole || !is_cut ? GO_ON : WAIT;
 }
 
 static enum next write_reply(struct run *run, struct exchange *exchange)

@@ -46,7 +46,8 @@ static void take_request_line(struct rf_http_parser *parser, struct rf_rpc *call
     struct rf_wire_bytes version = line;
     const struct rf_wire_bytes method = rf_scan_until(&version, ' ');
     const struct rf_wire_bytes target = rf_scan_until(&version, ' ');
-    if (!is_token(method) || target.size == 0 || !rf_scan_skip(&version, "HTTP/")) {
+    if (!is_token(method) || target.size == 0 || !rf_scan_skip(&version, "HTTP/") ||
+        version.size > strlen("1.1")) {
         rf_rpc_fail(call, 400,
                     "%s is not METHOD TARGET HTTP/1.1; write a space in the target as %%20",
                     RF_SCAN_QUOTED(line));
@@ -162,7 +163,7 @@ static void take_line(struct rf_http_parser *parser, struct rf_rpc *call, struct
         end_head(parser, call);
     } else if (parser->step == TRAILER) {
         rf_rpc_end_request(call);
-    } /* old clients send an empty line after a body */
+    }
 }
 
 /* Returns the size of the first line; 0: its end has not come. */
