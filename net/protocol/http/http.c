@@ -134,8 +134,9 @@ static enum next read_request(struct run *run, struct exchange *exchange)
     const size_t used =
         rf_http_parse(&exchange->parser, call, run->in, (size_t)(run->in_end - run->in));
     run->in += used;
-    /* A body counts when it is decoded. */
-    run->work_size += used - (rf_writer_size(&call->request.body) - body_size);
+    if (!call->reply.is_whole) { /* a refusal goes out at once; a body counts when it is decoded */
+        run->work_size += used - (rf_writer_size(&call->request.body) - body_size);
+    }
     if (exchange->parser.wants_continue) {
         exchange->parser.wants_continue = false;
         put(run, "HTTP/1.1 100 Continue\r\n\r\n");

@@ -45,7 +45,8 @@ static uint64_t expire(struct rf_http2_session *session, struct rf_http2_stream 
         return UINT64_MAX;
     }
     if (!call->request.is_whole && call->reply.status == 0) {
-        return rf_rpc_await_request(call, context);
+        /* Only whole headers tell which form the error must have. */
+        return session->block.id == stream->id ? UINT64_MAX : rf_rpc_await_request(call, context);
     }
     return call->wake_ns > context->now_ns ? call->wake_ns
                                            : UINT64_MAX; /* other replies go first */
@@ -109,23 +110,54 @@ static uint64_t say_goodbye(struct rf_http2_session *session)
     return session->goaways_count == 1 ? context->goodbye_ns : UINT64_MAX;
 }
 
+/* A client that stops within a frame or within headers holds memory, and none of its streams can go
+ * on. Returns when to look again. */
+static uint64_t await_rest(struct rf_http2_session *session)
+{
+    const struct rf_answer_context *context = session->context;
+    if (session->cut_ns == 0) {
+        session->cut_ns = context->now_ns;
+    }
+    const uint64_t end_ns = session->cut_ns + context->patience_ns;
+    if (context->now_ns >= end_ns) {
+        rf_http2_fail(session, NGHTTP2_ENHANCE_YOUR_CALM,
+                      "the rest of a frame or of the headers did not come");
+    }
+    return end_ns;
+}
+
+/* Takes frames and answers their calls, as far as the room and the turn allow. Returns a deadline.
+ */
+static uint64_t take_frames(struct rf_http2_session *session, const uint8_t *in, size_t in_size,
+                            struct rf_protocol_result *result)
+{
+    while (can_go_on(session) && !rf_http2_is_turn_over(session)) {
+        const size_t left = in_size - result->consumed;
+        result->need = rf_http2_need(session, in + result->consumed, left);
+        if (result->need > left) {
+            return left > 0 || session->block.id != 0 ? await_rest(session) : UINT64_MAX;
+        }
+        struct rf_http2_stream *stream = rf_http2_receive(session, in + result->consumed);
+        result->consumed += result->need;
+        if (session->block.id == 0) {
+            session->cut_ns = 0;
+        }
+        if (stream != NULL) {
+            rf_http2_serve(session, stream);
+        }
+    }
+    return UINT64_MAX;
+}
+
 static enum rf_protocol_status converse(struct rf_http2_session *session, const uint8_t *in,
                                         size_t in_size, struct rf_protocol_result *result)
 {
     /* Before streams end, so that their clients start the next ones elsewhere. */
     const uint64_t goodbye_ns = session->context->is_stopping ? say_goodbye(session) : UINT64_MAX;
-    while (can_go_on(session)) {
-        const size_t left = in_size - result->consumed;
-        result->need = rf_http2_need(session, in + result->consumed, left);
-        if (result->need > left) {
-            break;
-        }
-        struct rf_http2_stream *stream = rf_http2_receive(session, in + result->consumed);
-        result->consumed += result->need;
-        if (stream != NULL) {
-            rf_http2_serve(session, stream);
-        }
-    }
+    session->work_size = 0;
+    const uint64_t rest_ns = take_frames(session, in, in_size, result);
+    const bool has_read_enough = rf_http2_is_turn_over(session);
+    session->work_size = 0; /* new calls must not starve the streams that wait */
     uint64_t deadline_ns;
     do {
         deadline_ns = tend_streams(session);
@@ -133,11 +165,12 @@ static enum rf_protocol_status converse(struct rf_http2_session *session, const 
     if (session->has_failed || (session->goaways_count == 2 && session->streams_count == 0)) {
         return RF_PROTOCOL_CLOSE;
     }
-    if (!rf_http2_has_room(session)) {
+    result->is_turn_over = has_read_enough || rf_http2_is_turn_over(session);
+    if (result->is_turn_over || !rf_http2_has_room(session)) {
         result->need = RF_HTTP2_STEP_ROOM;
         return RF_PROTOCOL_ROOM;
     }
-    deadline_ns = rf_earlier(deadline_ns, goodbye_ns);
+    deadline_ns = rf_earlier(deadline_ns, rf_earlier(goodbye_ns, rest_ns));
     result->deadline_ns = deadline_ns == UINT64_MAX ? 0 : deadline_ns;
     return RF_PROTOCOL_MORE;
 }

@@ -11,6 +11,10 @@ enum {
     WINDOW_UPDATE_SIZE = 1 << 20,
     SETTING_SIZE = 6,
     PRIORITY_SIZE = 5,
+    /* What counts against the turn. One full receive of any frames but large DATA ends it. */
+    WORK_PER_FRAME = 32,
+    WORK_PER_BYTE = 2,
+    HEADER_BYTES_PER_WORK = 16, /* decoded ones: a byte can stand for 4 KiB */
 };
 
 struct frame {
@@ -89,6 +93,7 @@ static void on_fragment(struct rf_http2_session *session, struct frame *frame)
         return;
     }
     block->id = 0;
+    session->work_size += block->size / HEADER_BYTES_PER_WORK;
     if (stream == NULL) {
         if (!block->is_trailer) {
             rf_http2_reset(session, frame->id, NGHTTP2_REFUSED_STREAM);
@@ -293,6 +298,8 @@ struct rf_http2_stream *rf_http2_receive(struct rf_http2_session *session, const
                           .flags = in[4],
                           .id = load_31(in + 5),
                           .payload = in + RF_HTTP2_HEAD_SIZE};
+    session->work_size +=
+        WORK_PER_FRAME + (frame.type == NGHTTP2_DATA ? 0 : frame.size * WORK_PER_BYTE);
     if (!session->has_settings && frame.type != NGHTTP2_SETTINGS) {
         rf_http2_fail(session, NGHTTP2_PROTOCOL_ERROR, "the first frame must be SETTINGS");
     } else if (frame.size > RF_HTTP2_PAYLOAD_SIZE_MAX) {

@@ -126,11 +126,12 @@ static bool step(struct rf_http2_session *session, struct rf_http2_stream *strea
     const struct rf_answer_context *context = session->context;
     struct rf_rpc *call = &stream->call;
     if (rf_rpc_is_due(call, context)) {
-        if (session->unsent_size >=
-            (rf_buffer_pool_is_scarce(context->pool) ? 1 : RF_HTTP2_UNSENT_SIZE_MAX)) {
+        if (rf_http2_is_turn_over(session) ||
+            session->unsent_size >=
+                (rf_buffer_pool_is_scarce(context->pool) ? 1 : RF_HTTP2_UNSENT_SIZE_MAX)) {
             return false;
         }
-        rf_api_answer(call, context);
+        session->work_size += rf_api_answer(call, context);
     } else if (call->reply.status == 0) {
         return false;
     } else if (!stream->has_sent_head || (rf_rpc_is_grpc(call) && call->reply.is_whole &&

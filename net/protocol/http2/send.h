@@ -10,8 +10,8 @@
 /* Unsent replies of a client that opens no window. From this size on, its other calls wait. */
 enum { RF_HTTP2_UNSENT_SIZE_MAX = 1024 * 1024 };
 
-/* Goes as far as the request, the room and the windows allow. A stream that has ended on both sides
- * is freed. */
+/* Goes as far as the request, the room, the turn and the windows allow. A stream that has ended on
+ * both sides is freed. */
 void rf_http2_serve(struct rf_http2_session *session, struct rf_http2_stream *stream);
 
 #endif

@@ -20,6 +20,8 @@ enum {
     RF_HTTP2_PAYLOAD_SIZE_MAX = 16384, /* what every peer takes (4.2) */
     /* Free output with which any step can be taken: headers, trailers, and some small frames. */
     RF_HTTP2_STEP_ROOM = 4 * RF_RPC_FIELDS_SIZE_MAX,
+    /* Some 60 lookups: one connection carries the calls of many threads. */
+    RF_HTTP2_TURN_SIZE = 2 * RF_RPC_TURN_SIZE,
 };
 
 struct rf_http2_stream {
@@ -58,9 +60,10 @@ struct rf_http2_session {
     uint64_t resets_ns; /* when all resets so far are forgiven */
     int64_t window;     /* for replies */
     int64_t initial_window;
-    size_t received_size;   /* of DATA, since our last WINDOW_UPDATE */
-    size_t unsent_size;     /* of all replies */
-    uint64_t moved_ns;      /* when DATA was last sent */
+    size_t received_size; /* of DATA, since our last WINDOW_UPDATE */
+    size_t unsent_size;   /* of all replies */
+    uint64_t moved_ns;    /* when DATA was last sent */
+    uint64_t cut_ns;      /* since when the rest of a frame or of headers is missing; 0: none is */
     unsigned goaways_count; /* of the two that a stop sends */
     bool has_preface;
     bool has_settings;
@@ -72,6 +75,7 @@ struct rf_http2_session {
     struct rf_watcher *watcher;
     uint8_t *out, *out_end;
     size_t answered;
+    size_t work_size; /* of this turn */
 };
 
 /* NULL: out of memory. */
@@ -90,6 +94,11 @@ void rf_http2_close(struct rf_http2_session *session, uint32_t id);
 static inline bool rf_http2_has_room(const struct rf_http2_session *session)
 {
     return session->out_end - session->out >= RF_HTTP2_STEP_ROOM;
+}
+
+static inline bool rf_http2_is_turn_over(const struct rf_http2_session *session)
+{
+    return session->work_size >= RF_HTTP2_TURN_SIZE;
 }
 
 /* Writes the head of a frame. Returns where its `size` bytes of payload belong. */
