@@ -1,0 +1,250 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * dialogue.h - plays a worker and one connection for a protocol of HTTP, as a fuzzer's input says.
+ *
+ * The input begins with DIALOGUE_PLAN_SIZE bytes: the size of a piece, the room for output, and six
+ * events, of which one follows each piece in turn. The rest is what the client sends. After it the
+ * client stays silent, and the server stops. The protocol must then close by itself.
+ */
+#ifndef RF_TESTS_FUZZ_DIALOGUE_H
+#define RF_TESTS_FUZZ_DIALOGUE_H
+
+#include "core/base/assert.h"
+#include "core/base/clock.h"
+#include "net/protocol/protocol.h"
+#include "tests/support/sample_catalog.h"
+
+enum {
+    DIALOGUE_PLAN_SIZE = 8,
+    DIALOGUE_OUTPUT_SIZE = 512 * 1024, /* a few bytes can ask for more: then the client goes */
+    DIALOGUE_POOL_SIZE = 256 * 1024 * 1024,
+    DIALOGUE_HELD_MAX = 32 * 1024, /* input that a protocol may leave to the connection */
+    DIALOGUE_CATALOGS_COUNT = 8,
+    DIALOGUE_IDLE_FEEDS_MAX = 1000, /* in a row, that neither read nor write */
+};
+
+/* The letters are for seeds. Any other byte is no event. */
+enum dialogue_event {
+    EVENT_SECOND = 't',
+    EVENT_DEADLINE = 'T',
+    EVENT_CATALOG = 'c',
+    EVENT_STOP = 's',
+    EVENT_GONE = 'g',       /* the client */
+    EVENT_POOL_FIRST = '0', /* other connections hold from no buffers to all */
+    EVENT_POOL_LAST = '8',
+};
+
+struct dialogue {
+    const struct rf_protocol *protocol;
+    struct rf_peer peer;
+    struct rf_answer_context context;
+    size_t catalog_index;
+    uint64_t others_size;       /* of the pool */
+    const uint8_t *in, *in_end; /* has come, and is not consumed */
+    size_t room;
+    uint64_t deadline_ns;
+    unsigned idle_feeds_count;
+    bool is_closed; /* by the protocol */
+    bool is_gone;   /* the client: the output may end anywhere */
+    uint8_t *output;
+    size_t output_size;
+};
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static const struct rf_catalog *dialogue_catalog(size_t index)
+{
+    static const struct rf_catalog *catalogs[DIALOGUE_CATALOGS_COUNT];
+    if (catalogs[0] != NULL) {
+        return catalogs[index];
+    }
+    struct rf_roster *roster = sample_roster();
+    rf_roster_want_shares(roster);
+    catalogs[0] = sample_commit(roster);
+    sample_put(roster, "web", "\"\\<\xc3\xa4", "10.0.0.4:80", 10, RF_MEMBER_ALIVE);
+    catalogs[1] = sample_commit(roster);
+    sample_put(roster, "new", "web-1", "10.0.0.1:80", 10, RF_MEMBER_ALIVE);
+    catalogs[2] = sample_commit(roster);
+    RF_ASSERT(rf_roster_remove(roster, "web-1") == 1);
+    catalogs[3] = sample_commit(roster);
+    const enum rf_contact contacts[] = {RF_CONTACT_UNJOINED, RF_CONTACT_CUT_OFF, RF_CONTACT_LOST,
+                                        RF_CONTACT_GOOD};
+    for (size_t i = 4; i < DIALOGUE_CATALOGS_COUNT; i++) {
+        RF_ASSERT(rf_roster_set_contact(roster, contacts[i - 4]));
+        catalogs[i] = sample_commit(roster);
+    }
+    rf_roster_free(roster);
+    return catalogs[index];
+}
+
+/* Both buffers end where the sanitizer sees a byte too far. */
+static enum rf_protocol_status dialogue_call(struct dialogue *d, size_t room,
+                                             struct rf_protocol_result *ret_result)
+{
+    static uint8_t buffer[RF_BUFFER_LARGE_SIZE];
+    const size_t size = (size_t)(d->in_end - d->in);
+    uint8_t *in = malloc(1 + size);
+    RF_ASSERT(in != NULL && room <= sizeof(buffer));
+    uint8_t *out = buffer + sizeof(buffer) - room;
+    const enum rf_protocol_status status = d->protocol->feed(
+        &d->peer, &d->context, memcpy(in + 1, d->in, size), size, out, room, ret_result);
+    free(in);
+    RF_ASSERT(ret_result->consumed <= size && ret_result->written <= room);
+    memcpy(d->output + d->output_size, out, ret_result->written);
+    d->output_size += ret_result->written;
+    d->in += ret_result->consumed;
+    d->deadline_ns = ret_result->deadline_ns;
+    d->is_closed = status == RF_PROTOCOL_CLOSE;
+    d->is_gone = DIALOGUE_OUTPUT_SIZE - d->output_size < sizeof(buffer);
+    return status;
+}
+
+static bool dialogue_is_open(const struct dialogue *d)
+{
+    return !d->is_closed && !d->is_gone;
+}
+
+static void dialogue_feed(struct dialogue *d)
+{
+    for (size_t room = d->room; dialogue_is_open(d);) {
+        struct rf_protocol_result result;
+        const enum rf_protocol_status status = dialogue_call(d, room, &result);
+        d->idle_feeds_count = result.consumed + result.written > 0 ? 0 : d->idle_feeds_count + 1;
+        RF_ASSERT(d->idle_feeds_count <= DIALOGUE_IDLE_FEEDS_MAX);
+        RF_ASSERT(!result.is_turn_over || status == RF_PROTOCOL_ROOM);
+        if (status == RF_PROTOCOL_MORE) {
+            RF_ASSERT(result.need == 0 || result.need > (size_t)(d->in_end - d->in));
+            RF_ASSERT(result.deadline_ns == 0 || result.deadline_ns > d->context.now_ns);
+            RF_ASSERT(d->in_end - d->in <= DIALOGUE_HELD_MAX);
+            return;
+        }
+        room = result.need > d->room ? result.need : d->room;
+    }
+}
+
+/* The end of a worker's round: watchers are told, and deadlines are kept. */
+static void dialogue_round(struct dialogue *d)
+{
+    rf_watches_look(d->context.watches, d->context.catalog, d->context.now_ns);
+    if (dialogue_is_open(d) && rf_watches_take(d->context.watches) != NULL) {
+        struct rf_protocol_result result;
+        uint8_t out[1];
+        RF_ASSERT(d->protocol->tell(&d->peer, &d->context, out, sizeof(out), &result) ==
+                  RF_PROTOCOL_MORE);
+        RF_ASSERT(result.written == 0 && rf_watcher_first(&d->peer.watcher) == NULL);
+        d->deadline_ns = result.deadline_ns;
+    }
+    if (d->deadline_ns != 0 && d->deadline_ns <= d->context.now_ns) {
+        dialogue_feed(d);
+    }
+}
+
+/* Leaves so many small buffers free that the pool is, or soon becomes, scarce, short or empty. */
+static void dialogue_squeeze(struct dialogue *d, size_t level)
+{
+    enum { ALL = DIALOGUE_POOL_SIZE / RF_BUFFER_SMALL_SIZE };
+    static const uint64_t counts[] = {ALL, ALL / 2 + 4, ALL / 2, ALL / 4 + 4, ALL / 4, 3, 2, 1, 0};
+    struct rf_buffer_pool *pool = d->context.pool;
+    const uint64_t own_size = pool->size - d->others_size;
+    const uint64_t size = (ALL - counts[level]) * RF_BUFFER_SMALL_SIZE;
+    pool->size = size > own_size ? size : own_size;
+    d->others_size = pool->size - own_size;
+}
+
+static void dialogue_event(struct dialogue *d, uint8_t event)
+{
+    struct rf_answer_context *context = &d->context;
+    if (event == EVENT_SECOND) {
+        context->now_ns += RF_S;
+    } else if (event == EVENT_DEADLINE && d->deadline_ns > context->now_ns) {
+        context->now_ns = d->deadline_ns;
+    } else if (event == EVENT_CATALOG && d->catalog_index + 1 < DIALOGUE_CATALOGS_COUNT) {
+        context->catalog = dialogue_catalog(++d->catalog_index);
+        rf_watches_published(context->watches);
+    } else if (event == EVENT_STOP && !context->is_stopping) {
+        context->is_stopping = true;
+        context->goodbye_ns = context->now_ns + RF_GOODBYE_MS * RF_MS;
+        d->deadline_ns = context->now_ns;
+    } else if (event >= EVENT_POOL_FIRST && event <= EVENT_POOL_LAST) {
+        dialogue_squeeze(d, event - EVENT_POOL_FIRST);
+    }
+    d->is_gone |= event == EVENT_GONE;
+    dialogue_round(d);
+}
+
+/* The protocol has asked for no call. So a call must find nothing to do. */
+static void dialogue_check_asleep(struct dialogue *d)
+{
+    const size_t size = d->output_size;
+    if (d->others_size == 0) {
+        dialogue_feed(d);
+        RF_ASSERT(d->output_size == size);
+    }
+}
+
+static void dialogue_play(struct dialogue *d, const uint8_t *plan, const uint8_t *end)
+{
+    enum { EVENTS_COUNT = DIALOGUE_PLAN_SIZE - 2 };
+    const size_t piece = plan[0] == 0 ? SIZE_MAX : plan[0];
+    for (size_t i = 0, after = 0; after < 2 * (size_t)EVENTS_COUNT && dialogue_is_open(d); i++) {
+        d->idle_feeds_count = 0;
+        if (d->in_end < end) {
+            d->in_end = (size_t)(end - d->in_end) < piece ? end : d->in_end + piece;
+            dialogue_feed(d);
+            dialogue_check_asleep(d);
+        } else {
+            after++;
+        }
+        dialogue_event(d, plan[2 + i % EVENTS_COUNT]);
+    }
+    dialogue_event(d, EVENT_STOP);
+    while (dialogue_is_open(d)) {
+        RF_ASSERT(d->deadline_ns != 0);
+        dialogue_event(d, EVENT_DEADLINE);
+    }
+}
+
+/* `output` has DIALOGUE_OUTPUT_SIZE bytes. Of the result, read only the output and `is_gone`. */
+static struct dialogue dialogue_run(const struct rf_protocol *protocol, const uint8_t *plan,
+                                    const uint8_t *data, size_t size, uint8_t *output)
+{
+    /* /metrics shows counters that stand still, so that equal requests get equal replies. */
+    static struct rf_server_counters shown, counters;
+    static struct rf_histogram latency;
+    static const struct rf_server_counters *const all_counters[] = {&shown};
+    static const struct rf_histogram *const latencies[] = {&latency};
+    static const struct rf_info_source info = {.program_version = "1",
+                                               .node_id = "n",
+                                               .engine = "epoll",
+                                               .engine_reason = "asked for",
+                                               .instance = 1,
+                                               .workers_count = 1,
+                                               .counters = all_counters,
+                                               .latencies = latencies};
+    static struct rf_buffer_pool pool = {.size_max = DIALOGUE_POOL_SIZE};
+    static struct rf_watches watches;
+    rf_watches_init(&watches, &counters);
+    struct dialogue d = {
+        .protocol = protocol,
+        .context = {.catalog = dialogue_catalog(0),
+                    .info = &info,
+                    .counters = &counters,
+                    .watches = &watches,
+                    .pool = &pool,
+                    .now_ns = RF_S,
+                    .patience_ns = 10 * RF_S},
+        .in = data,
+        .in_end = data,
+        .room = 1 + (size_t)plan[1] * plan[1],
+        .output = output,
+    };
+    dialogue_play(&d, plan, data + size);
+    protocol->end(&d.peer);
+    pool.size -= d.others_size;
+    RF_ASSERT(pool.size == 0 && watches.count == 0);
+    rf_buffer_pool_fini(&pool);
+    rf_watches_fini(&watches);
+    return d;
+}
+
+#endif
