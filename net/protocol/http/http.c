@@ -13,6 +13,7 @@ enum {
     /* Free output with which any step can be taken: a head, and a part of the body. */
     STEP_ROOM = 2 * RF_RPC_FIELDS_SIZE_MAX,
     CHUNK_FRAME_SIZE = 32, /* around a chunk, and the last chunk behind it */
+    WORK_PER_BYTE = 2,     /* of lines: one full receive of tiny chunks ends the turn */
 };
 
 /* The state of a connection, from the first byte of a request to the last of its reply. */
@@ -135,7 +136,8 @@ static enum next read_request(struct run *run, struct exchange *exchange)
         rf_http_parse(&exchange->parser, call, run->in, (size_t)(run->in_end - run->in));
     run->in += used;
     if (!call->reply.is_whole) { /* a refusal goes out at once; a body counts when it is decoded */
-        run->work_size += used - (rf_writer_size(&call->request.body) - body_size);
+        run->work_size +=
+            WORK_PER_BYTE * (used - (rf_writer_size(&call->request.body) - body_size));
     }
     if (exchange->parser.wants_continue) {
         exchange->parser.wants_continue = false;
