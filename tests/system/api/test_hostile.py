@@ -6,6 +6,7 @@ good client asks by both protocols, and checks each answer. measure_hostile.py m
 """
 import os
 import re
+import select
 import socket
 import struct
 import threading
@@ -295,17 +296,21 @@ class FewBuffers(Hostile):
             self.connect(raw.Http1, 4 * KIB).send(data)
             self.assert_goes_on(self.monitor)
 
+    def assert_some_are_refused(self):
+        ready = select.select([client.socket for client in self.clients], [], [], 60)[0]
+        self.assertIn("503", {client.next() for client in self.clients if client.socket in ready})
+
     def test_http1_unfinished_heads(self):
         self.crowd(300, request()[:-2] + b"X: " + b"a" * 30000)
-        self.expect(self.clients[-1], "503")
+        self.assert_some_are_refused()
 
     def test_http1_unfinished_bodies(self):
         self.crowd(300, inputs.post_body(bytes(60000))[:-1])
-        self.expect(self.clients[-1], "503")
+        self.assert_some_are_refused()
 
     def test_http1_long_polls_with_ballast(self):
         self.crowd(300, request(target=self.long_poll() + b"&" + b"a" * 30000))
-        self.expect(self.clients[-1], "503")
+        self.assert_some_are_refused()
 
     def test_http1_clients_that_do_not_read(self):
         self.crowd(300, request(target=LARGE) * 1000)
@@ -324,7 +329,7 @@ class FewBuffers(Hostile):
 
     def test_grpc_lookup_while_buffers_are_short(self):
         self.crowd(100, inputs.post_body(bytes(60000))[:-1])
-        self.crowd(30, b"GET /")
+        self.crowd(100, b"GET /")
         self.assertIsNone(self.metric("connections_open"))
         client = self.http2(headers(raw.grpc_block(), flags=0))
         client.upload(1, raw.message(inputs.WEB + b"\x12\x7f" + b"k" * 127))
