@@ -33,9 +33,9 @@ struct rf_peer {
     };
 };
 
-/* How long a client may go on asking after the goodbye: many round trips, and a fifth of the time
- * that a registry waits for its server to stop. */
-enum { RF_GOODBYE_MS = 1000 };
+/* How long a client may go on asking after the goodbye. A busy client writes its calls seconds
+ * before it reads. A registry waits 5 s for its server to stop, and closing may take one. */
+enum { RF_GOODBYE_MS = 3000 };
 
 enum rf_protocol_status {
     RF_PROTOCOL_MORE, /* all is written that can be now; `need` bytes of input, those not consumed
