@@ -58,7 +58,13 @@ static const struct route *find_route(struct rf_wire_bytes path, struct rf_wire_
 {
     for (size_t i = 0; i < sizeof(routes) / sizeof(routes[0]); i++) {
         struct rf_wire_bytes rest = path;
-        if (rf_scan_skip(&rest, routes[i].path) && rest_of(rest) == routes[i].rest) {
+        if (!rf_scan_skip(&rest, routes[i].path)) {
+            continue;
+        }
+        if (routes[i].kind == GET_ORIGINAL) { /* the Go registry redirects /match/ to /match */
+            (void)rf_scan_skip(&rest, "/");
+        }
+        if (rest_of(rest) == routes[i].rest) {
             *ret_rest = rest;
             return &routes[i];
         }

@@ -9,7 +9,6 @@
 
 enum {
     FORMAT_SIZE = 512,
-    REPLACEMENT_CHARACTER = 0xfffd,
     /* More than the longest list of one group, and far from what a buffer's 32 bits can count. */
     WRITER_SIZE_MAX = 256 * 1024 * 1024,
 };
@@ -67,11 +66,13 @@ static bool is_plain(unsigned char c)
 /* Writes the first character of `text`, which is not plain. Returns its size in `text`. */
 static size_t write_special(struct rf_writer *writer, const char *text)
 {
-    uint32_t character = REPLACEMENT_CHARACTER;
+    uint32_t character;
     const size_t size = rf_text_character(text, &character);
-    if (character == '"' || character == '\\') {
+    if (size == 0) {
+        rf_write(writer, "\xef\xbf\xbd");
+    } else if (character == '"' || character == '\\') {
         rf_write_format(writer, "\\%c", *text);
-    } else if (size <= 1 || character == 0x2028 || character == 0x2029) {
+    } else if (size == 1 || character == 0x2028 || character == 0x2029) {
         rf_write_format(writer, "\\u%04x", character);
     } else {
         rf_write_bytes(writer, text, size);

@@ -85,6 +85,7 @@ CASES = {
     "/readyz": ok('{"status":"ok"}'),
     "/openapi.json": (200, JSON, (cluster.TOP / "net/api/json/openapi.json").read_text(encoding="utf-8")),
     "/match?group=web&key=alice": GO_ALICE,
+    "/match/?group=web&key=alice": GO_ALICE,
     "/match?key=%zz&key=alice&key=bob&group=web": GO_ALICE,
     "/match?group=idle": (200, GO_JSON, '{"code":2,"msg":"no result matched"}'),
     "/match": GO_NO_GROUP,

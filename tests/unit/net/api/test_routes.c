@@ -279,8 +279,9 @@ static void any_name_gives_valid_json_and_metrics(void **state)
 {
     (void)state;
     join("\"\\\xff", "<&>\xc3\xa9\xe2\x80\xa8");
-    assert_has(get("/match?group=%22%5c%FF"),
-               "{\"id\":\"\\u003c\\u0026\\u003e\xc3\xa9\\u2028\",\"group\":\"\\\"\\\\\\ufffd\",");
+    assert_has(
+        get("/match?group=%22%5c%FF"),
+        "{\"id\":\"\\u003c\\u0026\\u003e\xc3\xa9\\u2028\",\"group\":\"\\\"\\\\\xef\xbf\xbd\",");
     assert_has(get("/metrics"), "{group=\"\\\"\\\\\\\\xff\"} 1.000000\n");
 }
 
