@@ -96,8 +96,11 @@ static bool admit_method(struct rf_rpc *call, const struct route *route, struct 
         return true;
     }
     call->reply.field = (struct rf_rpc_field){"Allow", route->kind == POST ? "POST" : "GET, HEAD"};
-    rf_rpc_fail(call, 405, "%s takes only %s; see /openapi.json", RF_SCAN_QUOTED(path),
-                call->reply.field.value);
+    const char *remedy = route->answer == rf_v1_match_many
+                             ? "for one key use GET /v1/match/GROUP/KEY"
+                             : "see /openapi.json";
+    rf_rpc_fail(call, 405, "%s takes only %s; %s", RF_SCAN_QUOTED(path), call->reply.field.value,
+                remedy);
     return false;
 }
 

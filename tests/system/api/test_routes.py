@@ -48,7 +48,8 @@ CASES = {
     "/v1/match/idle/alice": NO_OWNER,
     "/v1/match//alice": wrong("the group's name is empty"),
     "/v1/match/web/100%": wrong("'web/100%' is not percent-encoded: write % as %25, and ; as %3B"),
-    "/v1/match/web": error(405, "unimplemented", "'/v1/match/web' takes only POST; see /openapi.json"),
+    "/v1/match/web":
+        error(405, "unimplemented", "'/v1/match/web' takes only POST; for one key use GET /v1/match/GROUP/KEY"),
     '/v1/match/web -d {"keys":["bob","alice"]}': ok(f'{{"owners":[{TWO},{ONE}]}}'),
     '/v1/match/web?without=web-2 -d {"keys":["bob"]} -H Expect:100-continue --expect100-timeout 0.1':
         ok(f'{{"owners":[{ONE}]}}'),
