@@ -482,7 +482,8 @@ static void leave_begin(struct rf_gossip *gossip, uint64_t now_ns)
     RF_ASSERT(gossip->is_open && !gossip->is_leaving);
     gossip->is_leaving = true;
     rf_log(&gossip->log, RF_LOG_INFO, "leaving name=%s", gossip->name);
-    if (rf_serf_is_waiting(gossip->serf)) { /* the others would take it for the other node's */
+    /* It is no member. The others would take its leave for that of a node with the same name. */
+    if (rf_serf_is_waiting(gossip->serf) || rf_serf_is_hidden(gossip->serf)) {
         gossip->has_left = true;
         node_close(gossip);
         return;

@@ -822,8 +822,7 @@ SCENARIO(a_consumer_that_falls_behind_is_given_the_whole_list)
     node_kill(&a);
 }
 
-/* Somebody else, who is there, says that NAME is his. Returns his socket. */
-static int claim_name(const struct node *node, const char *name)
+static int listen_on_loopback(struct rf_address *ret_address)
 {
     struct sockaddr_in place = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     socklen_t place_size = sizeof(place);
@@ -832,20 +831,40 @@ static int claim_name(const struct node *node, const char *name)
     assert_int_equal(bind(listener, (struct sockaddr *)&place, place_size), 0);
     assert_int_equal(listen(listener, 16), 0);
     assert_int_equal(getsockname(listener, (struct sockaddr *)&place, &place_size), 0);
+    *ret_address =
+        (struct rf_address){.ip = {127, 0, 0, 1}, .ip_size = 4, .port = ntohs(place.sin_port)};
+    return listener;
+}
+
+static void tell_alive(const struct node *node, const char *name, struct rf_address address)
+{
     uint8_t bytes[256];
     struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
     struct rf_message alive = {
         .type = RF_MESSAGE_ALIVE,
-        .alive = {.incarnation = 9,
-                  .node = rf_slice_text(name),
-                  .address = {.ip = {127, 0, 0, 1}, .ip_size = 4, .port = ntohs(place.sin_port)}}};
+        .alive = {.incarnation = 9, .node = rf_slice_text(name), .address = address}};
     memcpy(alive.alive.vsn, rf_vsn_ours, RF_VSN_SIZE);
     int size = rf_message_encode(&alive, &packer);
     assert_true(size > 0);
     int fd = stranger(node, SOCK_DGRAM);
     assert_int_equal(send(fd, bytes, (size_t)size, 0), size);
     close(fd);
+}
+
+/* Another node, which listens, says that it has NAME. Returns its socket. */
+static int claim_name(const struct node *node, const char *name)
+{
+    struct rf_address address;
+    int listener = listen_on_loopback(&address);
+    tell_alive(node, name, address);
     return listener;
+}
+
+/* Tells `node` of its rival each time, as gossip does. */
+static bool has_lost_name_to(const struct node *node, const char *name, const struct node *rival)
+{
+    tell_alive(node, name, node_status(rival).advertised);
+    return node_status(node).name_lost;
 }
 
 SCENARIO(a_consumer_that_falls_behind_still_hears_that_the_name_is_lost)
@@ -853,11 +872,9 @@ SCENARIO(a_consumer_that_falls_behind_still_hears_that_the_name_is_lost)
     struct node older = node_start_at("a", NULL);
     sleep_ms(100);
     struct rf_gossip_config *config = node_config("a");
-    const char *seed = older.address;
     config->has_consumer = true;
-    config->seeds = &seed;
-    config->seeds_count = 1;
-    struct node a = node_start(config);
+    struct node a =
+        node_start(config); /* no seed: the vote must not begin before the queue is full */
     enum { CHANGES = RF_GOSSIP_EVENTS_MAX + 10 };
     char value[16];
     const struct rf_gossip_tag tags[] = {{"n", value}};
@@ -865,7 +882,7 @@ SCENARIO(a_consumer_that_falls_behind_still_hears_that_the_name_is_lost)
         snprintf(value, sizeof(value), "%d", i);
         assert_int_equal(rf_gossip_set_tags(a.gossip, tags, 1, NULL), 0);
     }
-    assert_soon(node_status(&a).name_lost); /* no other node can vote, and it is the younger */
+    assert_soon(has_lost_name_to(&a, "a", &older)); /* no node can vote, and it is the younger */
     assert_false(node_status(&older).name_lost);
     enum rf_gossip_event_kind last = RF_GOSSIP_EVENT_MEMBER;
     struct rf_gossip_event *event;
@@ -877,6 +894,50 @@ SCENARIO(a_consumer_that_falls_behind_still_hears_that_the_name_is_lost)
     assert_int_equal(last, RF_GOSSIP_EVENT_NAME_LOST);
     node_kill(&a);
     node_kill(&older);
+}
+
+/* Answers a push/pull with a list of one member. The caller may have closed the stream. */
+static void answer_as_seed(int fd, struct rf_address address)
+{
+    uint8_t bytes[256];
+    struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
+    const struct rf_push_pull_header header = {.nodes_count = 1};
+    struct rf_push_node_state seed = {.name = rf_slice_text("seed"),
+                                      .address = address,
+                                      .incarnation = 1,
+                                      .state = RF_NODE_ALIVE};
+    memcpy(seed.vsn, rf_vsn_ours, RF_VSN_SIZE);
+    assert_true(rf_push_pull_header_encode(&header, &packer) > 0);
+    assert_true(rf_push_node_state_encode(&seed, &packer) > 0);
+    (void)send(fd, bytes, packer.size, MSG_NOSIGNAL);
+}
+
+/* The cluster would take its leave for that of a living member with the same name. */
+SCENARIO(a_node_that_leaves_during_its_look_stays_unseen)
+{
+    struct rf_address address;
+    char text[RF_ADDRESS_TEXT_SIZE];
+    struct pollfd listener = {.fd = listen_on_loopback(&address), .events = POLLIN};
+    const char *seed = rf_address_format(&address, text);
+    struct rf_gossip_config *config = node_config("a");
+    config->profile = RF_GOSSIP_WAN; /* the look waits longest for its answer */
+    config->checks_weight = true;
+    config->seeds = &seed;
+    config->seeds_count = 1;
+    struct node a = node_start(config);
+    assert_int_equal(poll(&listener, 1, FIXTURE_SOON_MS), 1);
+    int look = accept4(listener.fd, NULL, NULL, SOCK_CLOEXEC);
+    assert_true(look >= 0);
+    int code = rf_gossip_leave(a.gossip, 0);
+    assert_true(code == 0 || code == -ETIMEDOUT);
+    assert_soon(log_count("a", "leaving name=a") == 1);
+    answer_as_seed(look, address);
+    assert_int_equal(rf_gossip_leave(a.gossip, 15000), 0);
+    assert_true(node_status(&a).left);
+    assert_int_equal(COUNTER(&a, streams_connected), 1);
+    close(look);
+    close(listener.fd);
+    node_kill(&a);
 }
 
 /* What the next event of that kind says; those before it are passed over. */
@@ -1066,6 +1127,7 @@ int main(int argc, char **argv)
         scenario_test(a_node_finds_out_that_a_seed_is_itself_and_has_joined),
         scenario_test(a_consumer_that_falls_behind_is_given_the_whole_list),
         scenario_test(a_consumer_that_falls_behind_still_hears_that_the_name_is_lost),
+        scenario_test(a_node_that_leaves_during_its_look_stays_unseen),
         scenario_test(a_registry_that_nobody_answers_tells_that_it_is_cut_off),
         scenario_test(news_never_go_back_in_time_under_overload),
         scenario_test(many_threads_may_call_at_once),
