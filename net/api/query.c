@@ -3,11 +3,17 @@
 
 #include "net/api/scan.h"
 
+enum { VALUES_MAX = RF_WIRE_KEYS_MAX + 64 }; /* of a body: the keys, and fields that we ignore */
+
 /* Percent-decodes `text` to *room, and moves that on. A '+' becomes `plus`. */
 static bool decode(struct rf_wire_bytes text, char plus, uint8_t **room,
                    struct rf_wire_bytes *ret_text)
 {
     const char *in = text.data;
+    if (plus == '+' && memchr(in, '%', text.size) == NULL) { /* most paths */
+        *ret_text = text;
+        return true;
+    }
     size_t size = 0;
     for (size_t i = 0; i < text.size; i++) {
         uint64_t byte = (uint8_t)(in[i] == '+' ? plus : in[i]);
@@ -83,9 +89,27 @@ void rf_query_fini(struct rf_query *query)
     rf_writer_clear(&query->decoded);
 }
 
+/* jansson takes some 200 bytes and 100 ns for a value, which may have 2 bytes. */
+static bool has_too_many_values(const uint8_t *json, size_t size)
+{
+    size_t count = 0;
+    bool is_in_string = false;
+    for (size_t i = 0; i < size && count <= VALUES_MAX; i++) {
+        is_in_string ^= json[i] == '"';
+        count += !is_in_string && (json[i] == ',' || json[i] == '[' || json[i] == '{');
+        i += json[i] == '\\';
+    }
+    return count > VALUES_MAX;
+}
+
 json_t *rf_query_body(const struct rf_query *query, const char *example)
 {
     const struct rf_writer *body = &query->call->request.body;
+    if (has_too_many_values(rf_writer_data(body), rf_writer_size(body))) {
+        rf_rpc_fail(query->call, 413, "the body has too many values; allowed are %d keys",
+                    RF_WIRE_KEYS_MAX);
+        return NULL;
+    }
     json_error_t error;
     json_t *json = json_loadb((const char *)rf_writer_data(body), rf_writer_size(body),
                               JSON_ALLOW_NUL, &error);

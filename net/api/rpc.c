@@ -170,7 +170,8 @@ void rf_rpc_fields(const struct rf_rpc *call, struct rf_rpc_fields *ret_fields)
     if (reply->version.instance != 0) {
         ret_fields->etag[0] = '"';
         (void)rf_version_format(reply->version, ret_fields->etag + 1);
-        *next++ = (struct rf_rpc_field){"ETag", strcat(ret_fields->etag, "\"")};
+        memcpy(strchr(ret_fields->etag, '\0'), "\"", 2);
+        *next++ = (struct rf_rpc_field){"ETag", ret_fields->etag};
     }
     if (reply->version.instance != 0 || call->request.wants_events) {
         *next++ = (struct rf_rpc_field){"Cache-Control", "no-cache"};

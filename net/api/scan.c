@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "net/api/scan.h"
 
-#include <stdio.h>
+#include "core/value/bytes.h"
 
 struct rf_wire_bytes rf_scan_until(struct rf_wire_bytes *text, char separator)
 {
@@ -24,6 +24,28 @@ struct rf_wire_bytes rf_scan_trim(struct rf_wire_bytes text)
         end--;
     }
     return (struct rf_wire_bytes){begin, (size_t)(end - begin)};
+}
+
+/* Whether 8 bytes are all in ' '..'~': only then neither sum sets the top bit of a byte. */
+static bool are_printable(uint64_t bytes)
+{
+    const uint64_t ones = UINT64_MAX / 0xff;
+    return (((bytes - ones * ' ') | (bytes + ones)) & ones * 0x80) == 0;
+}
+
+bool rf_scan_has_control(struct rf_wire_bytes text)
+{
+    const uint8_t *bytes = text.data;
+    size_t i = 0;
+    while (i + 8 <= text.size && are_printable(rf_load_le64(bytes + i))) {
+        i += 8;
+    }
+    for (; i < text.size; i++) {
+        if (bytes[i] < ' ' ? bytes[i] != '\t' : bytes[i] == 0x7f) {
+            return true;
+        }
+    }
+    return false;
 }
 
 bool rf_scan_has_item(struct rf_wire_bytes list, const char *word)

@@ -22,7 +22,8 @@ static inline bool rf_scan_is(struct rf_wire_bytes text, const char *word)
 /* Compares without regard to case. */
 static inline bool rf_scan_is_like(struct rf_wire_bytes text, const char *word)
 {
-    return text.size == strlen(word) && strncasecmp(text.data, word, text.size) == 0;
+    return text.size == strlen(word) &&
+           (rf_scan_is(text, word) || strncasecmp(text.data, word, text.size) == 0);
 }
 
 /* If `text` begins with `word`, takes it away and returns true. */
@@ -41,6 +42,9 @@ struct rf_wire_bytes rf_scan_until(struct rf_wire_bytes *text, char separator);
 
 /* Without spaces and tabs at both ends. */
 struct rf_wire_bytes rf_scan_trim(struct rf_wire_bytes text);
+
+/* Whether it has a control character other than a tab. */
+bool rf_scan_has_control(struct rf_wire_bytes text);
 
 /* Whether a list such as "a, b;q=1" has the item `word`, in any case. */
 bool rf_scan_has_item(struct rf_wire_bytes list, const char *word);

@@ -13,22 +13,13 @@ enum {
     WRITER_SIZE_MAX = 256 * 1024 * 1024,
 };
 
-static bool grow(struct rf_writer *writer, size_t size)
+bool rf_writer_grow(struct rf_writer *writer, size_t size)
 {
     const size_t size_max =
         rf_buffer_pool_is_short(writer->pool) ? RF_WRITER_SHORT_SIZE_MAX : WRITER_SIZE_MAX;
     writer->has_failed = writer->has_failed || rf_writer_size(writer) + size > size_max ||
                          !rf_buffer_reserve(writer->pool, &writer->buffer, size);
     return !writer->has_failed;
-}
-
-uint8_t *rf_writer_extend(struct rf_writer *writer, size_t size)
-{
-    if ((writer->buffer == NULL || rf_buffer_room(writer->buffer) < size) && !grow(writer, size)) {
-        return NULL;
-    }
-    writer->buffer->end += (uint32_t)size;
-    return writer->buffer->data + writer->buffer->end - size;
 }
 
 void rf_writer_consume(struct rf_writer *writer, size_t size)
@@ -39,12 +30,6 @@ void rf_writer_consume(struct rf_writer *writer, size_t size)
     } else {
         writer->buffer->begin += (uint32_t)size;
     }
-}
-
-void rf_writer_clear(struct rf_writer *writer)
-{
-    rf_buffer_put(writer->pool, writer->buffer);
-    *writer = (struct rf_writer){.pool = writer->pool};
 }
 
 void rf_write_format(struct rf_writer *writer, const char *format, ...)

@@ -27,14 +27,32 @@ struct rf_writer {
     bool has_failed;
 };
 
+/* The slow part of rf_writer_extend. */
+bool rf_writer_grow(struct rf_writer *writer, size_t size);
+
 /* Appends `size` bytes, at least 1, which the caller fills. NULL: it has failed. */
-uint8_t *rf_writer_extend(struct rf_writer *writer, size_t size);
+static inline uint8_t *rf_writer_extend(struct rf_writer *writer, size_t size)
+{
+    const bool has_room = writer->buffer != NULL && rf_buffer_room(writer->buffer) >= size;
+    if (!has_room && !rf_writer_grow(writer, size)) {
+        return NULL;
+    }
+    writer->buffer->end += (uint32_t)size;
+    return writer->buffer->data + writer->buffer->end - size;
+}
 
 /* Removes the first `size` bytes. A writer that is empty then holds no memory. */
 void rf_writer_consume(struct rf_writer *writer, size_t size);
 
 /* Makes it empty, and forgets a failure. */
-void rf_writer_clear(struct rf_writer *writer);
+static inline void rf_writer_clear(struct rf_writer *writer)
+{
+    if (writer->buffer != NULL) {
+        rf_buffer_put(writer->pool, writer->buffer);
+        writer->buffer = NULL;
+    }
+    writer->has_failed = false;
+}
 
 static inline size_t rf_writer_size(const struct rf_writer *writer)
 {

@@ -116,11 +116,18 @@ void rf_protobuf_add(struct rf_rpc *call, const ProtobufCMessage *part)
 ProtobufCBinaryData rf_protobuf_name(const char *name, struct rf_protobuf_name *room)
 {
     static const uint8_t replacement[] = {0xef, 0xbf, 0xbd};
+    size_t ascii_size = 0;
+    while ((signed char)name[ascii_size] > 0) {
+        ascii_size++;
+    }
+    if (name[ascii_size] == '\0') {
+        return (ProtobufCBinaryData){ascii_size, (uint8_t *)name};
+    }
     RF_ASSERT(strlen(name) <= RF_NAME_SIZE_MAX);
     uint8_t *out = room->bytes;
     while (*name != '\0') {
         uint32_t character;
-        size_t size = (unsigned char)*name < 0x80 ? 1 : rf_text_character(name, &character);
+        size_t size = rf_text_character(name, &character);
         if (size == 0) {
             out = mempcpy(out, replacement, sizeof(replacement));
             name++;

@@ -47,8 +47,8 @@ struct rf_protobuf_name {
     uint8_t bytes[3 * RF_NAME_SIZE_MAX];
 };
 
-/* An id, group or address as a field, in `room`. A byte that is no UTF-8 becomes U+FFFD: clients
- * would refuse the whole message. */
+/* An id, group or address as a field, which borrows it or `room`. A byte that is no UTF-8 becomes
+ * U+FFFD: clients would refuse the whole message. */
 ProtobufCBinaryData rf_protobuf_name(const char *name, struct rf_protobuf_name *room);
 
 #endif

@@ -13,7 +13,7 @@ enum {
     /* Free output with which any step can be taken: a head, and a part of the body. */
     STEP_ROOM = 2 * RF_RPC_FIELDS_SIZE_MAX,
     CHUNK_FRAME_SIZE = 32, /* around a chunk, and the last chunk behind it */
-    WORK_PER_BYTE = 2,     /* of lines: one full receive of tiny chunks ends the turn */
+    WORK_PER_BYTE = 2,     /* of lines: parsing costs more than writing */
 };
 
 /* The state of a connection, from the first byte of a request to the last of its reply. */
@@ -146,7 +146,7 @@ static enum next read_request(struct run *run, struct exchange *exchange)
     if (call->request.is_whole) {
         return GO_ON;
     }
-    const bool is_cut = used < RF_RPC_TURN_SIZE; /* the connection keeps the rest of the input */
+    const bool is_cut = used < RF_HTTP_STEP_SIZE; /* the connection keeps the rest of the input */
     if (is_cut && run->in_end - run->in > RF_WRITER_SHORT_SIZE_MAX &&
         rf_buffer_pool_is_short(run->context->pool)) {
         rf_rpc_lack_memory(call);

@@ -18,17 +18,6 @@ static bool is_token(struct rf_wire_bytes text)
     return text.size > 0;
 }
 
-static bool has_control(struct rf_wire_bytes line)
-{
-    for (size_t i = 0; i < line.size; i++) {
-        const uint8_t c = ((const uint8_t *)line.data)[i];
-        if ((c < ' ' && c != '\t') || c == 0x7f) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* "/path" also of "http://host/path", which clients send to a proxy. */
 static struct rf_wire_bytes without_host(struct rf_wire_bytes target)
 {
@@ -181,7 +170,7 @@ static size_t read_line(struct rf_http_parser *parser, struct rf_rpc *call, cons
     }
     const bool has_return = end > in && end[-1] == '\r';
     const struct rf_wire_bytes line = {in, (size_t)(end - in) - has_return};
-    if (!has_return || has_control(line)) {
+    if (!has_return || rf_scan_has_control(line)) {
         rf_rpc_fail(call, 400, "the line %s %s", RF_SCAN_QUOTED(line),
                     has_return ? "has a control character" : "must end with CR and LF");
     } else {
@@ -209,7 +198,7 @@ size_t rf_http_parse(struct rf_http_parser *parser, struct rf_rpc *call, const u
                      size_t in_size)
 {
     size_t used = 0;
-    for (size_t size = 1; size > 0 && used < in_size && used < RF_RPC_TURN_SIZE &&
+    for (size_t size = 1; size > 0 && used < in_size && used < RF_HTTP_STEP_SIZE &&
                           !call->request.is_whole && !call->reply.is_whole;
          used += size) {
         if (parser->step == REQUEST_LINE && in[used] == RF_TLS_HANDSHAKE) {

@@ -12,6 +12,8 @@
 
 enum { RF_TLS_HANDSHAKE = 0x16 }; /* the first byte of a client that wants TLS */
 
+enum { RF_HTTP_STEP_SIZE = 1024 }; /* parsed between two looks whether the turn is over */
+
 /* Zeroed: nothing has come. */
 struct rf_http_parser {
     bool is_old;         /* HTTP/1.0 */
@@ -27,8 +29,8 @@ struct rf_http_parser {
 
 /*
  * Returns how many bytes it has used: whole lines, and any part of a body. It stops when the
- * request is whole, when the call has failed, or when it has used RF_RPC_TURN_SIZE. After a failure
- * the next request cannot be found.
+ * request is whole, when the call has failed, or when it has used RF_HTTP_STEP_SIZE. After a
+ * failure the next request cannot be found.
  */
 size_t rf_http_parse(struct rf_http_parser *parser, struct rf_rpc *call, const uint8_t *in,
                      size_t in_size);

@@ -66,7 +66,7 @@ static void take_field(struct rf_http2_block *block, struct rf_http2_stream *str
     block->size += name.size + value.size + FIELD_OVERHEAD;
     if (stream != NULL && !block->is_malformed) {
         block->is_malformed =
-            name.size == 0 || !nghttp2_check_header_value(value.data, value.size) ||
+            name.size == 0 || rf_scan_has_control(value) ||
             !(field->name[0] == ':' ? take_pseudo(block, &stream->call, name, value)
                                     : take_regular(block, stream, name, value));
     }

@@ -7,6 +7,10 @@
 /* First bytes of fields in HPACK (RFC 7541, section 6 and appendix A). */
 enum { LITERAL = 0x00, STATUS = 0x08, TABLE_SIZE_0 = 0x20, STATUS_200 = 0x88, LONG_STRING = 0x7f };
 
+/* What nearly every gRPC reply has: status 200 and content-type, then grpc-status 0. */
+static const char grpc_head[] = "\x88\x0f\x10\020application/grpc";
+static const char grpc_ok[] = "\0\013grpc-status\0010";
+
 static uint8_t *encode_string(uint8_t *at, const void *data, size_t size)
 {
     RF_ASSERT(size <= RF_RPC_FIELDS_SIZE_MAX);
@@ -40,6 +44,9 @@ static uint8_t *encode_name(uint8_t *at, const char *name)
 
 static uint8_t *encode_head(uint8_t *at, const struct rf_rpc *call)
 {
+    if (rf_rpc_is_grpc(call) && !call->reply.is_stale && call->reply.field.name == NULL) {
+        return mempcpy(at, grpc_head, sizeof(grpc_head) - 1);
+    }
     if (call->reply.status == 200) {
         *at++ = STATUS_200;
     } else {
@@ -58,6 +65,9 @@ static uint8_t *encode_head(uint8_t *at, const struct rf_rpc *call)
 static uint8_t *encode_grpc_status(uint8_t *at, const struct rf_rpc_reply *reply)
 {
     const struct rf_writer *message = &reply->grpc_message;
+    if (reply->grpc_code == RF_GRPC_OK) {
+        return mempcpy(at, grpc_ok, sizeof(grpc_ok) - 1);
+    }
     at = encode_number(encode_name(at, "grpc-status"), reply->grpc_code);
     return rf_writer_size(message) == 0
                ? at

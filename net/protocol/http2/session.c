@@ -6,6 +6,8 @@
 #include "core/base/grow.h"
 #include "core/value/bytes.h"
 
+enum { WORK_PER_RESET = RF_HTTP2_TURN_SIZE / 16 }; /* calls that are given up get short turns */
+
 struct rf_http2_session *rf_http2_session_new(void)
 {
     struct rf_http2_session *session = calloc(1, sizeof(*session));
@@ -109,6 +111,7 @@ void rf_http2_count_reset(struct rf_http2_session *session)
 {
     const uint64_t now_ns = session->context->now_ns;
     const uint64_t each_ns = RF_S / RF_HTTP2_RESETS_PER_S;
+    session->work_size += WORK_PER_RESET;
     session->resets_ns = (session->resets_ns > now_ns ? session->resets_ns : now_ns) + each_ns;
     if (session->resets_ns - now_ns > RF_HTTP2_RESETS_BURST * each_ns) {
         rf_http2_fail(session, NGHTTP2_ENHANCE_YOUR_CALM, "too many streams were reset");

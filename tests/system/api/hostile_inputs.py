@@ -89,8 +89,9 @@ HTTP1 = {
     "request_inside_body": (request(b"Content-Length: 29") + b"GET /no HTTP/1.1\r\nHost: a\r\n\r\n", "200"),
     "length_in_trailer": (request(CHUNKED) + b"0\r\nContent-Length: 5\r\n\r\n", "200"),
     "largest_body": (post_body(KEYS.ljust(128 * KIB)), "200"),
-    "deep_json": (post_body(b"[" * 128 * KIB), "400"),
-    "json_of_many_objects": (post_body(b'{"keys":[' + b"{}," * 40000 + b"{}]}"), "400|413"),
+    "deep_json": (post_body(b"[" * 128 * KIB), "413"),
+    "deep_json_within_the_limit": (post_body(b"[" * KIB), "400"),
+    "json_of_many_objects": (post_body(b'{"keys":[' + b"{}," * 40000 + b"{}]}"), "413"),
     "json_without_utf8": (post_body(b'{"keys":["\xff"]}'), "400"),
     "too_many_keys": (post_body(b'{"keys":[' + b'"",' * 1024 + b'""]}'), "413"),
 }

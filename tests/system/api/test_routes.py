@@ -60,6 +60,9 @@ CASES = {
     '/v1/match/web -d ["a"]': wrong('the body must be JSON such as {"keys":["alice","bob"]}: it is an array'),
     '/v1/match/web -d {"keys":[' + '"",' * 1024 + '""]}':
         error(413, "resource_exhausted", "1025 keys, allowed 0..1024 in one request"),
+    '/v1/match/web?without=web-2 -d {"keys":["' + r'\",[' * 2000 + '"]}': ok(f'{{"owners":[{ONE}]}}'),
+    '/v1/match/web -d {"keys":[' + r'"\\",' * 2000 + '""]}':
+        error(413, "resource_exhausted", "the body has too many values; allowed are 1024 keys"),
     "/v1/owners/web/bob": ok(f'{{"owners":[{TWO},{ONE}]}}'),
     "/v1/owners/web/bob?n=1": ok(f'{{"owners":[{TWO}]}}'),
     "/v1/owners/web/bob?n=1024": ok(f'{{"owners":[{TWO},{ONE}]}}'),

@@ -3,6 +3,7 @@
  * The routes behind HTTP/1.1, on a virtual clock: the states of a registry that real processes
  * reach only after minutes. tests/system/api has the ordinary answers.
  */
+#include <ctype.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -10,6 +11,7 @@
 #include <cmocka.h>
 
 #include "core/base/clock.h"
+#include "net/api/scan.h"
 #include "net/protocol/detect.h"
 #include "net/protocol/http/http.h"
 #include "net/protocol/http2/http2.h"
@@ -154,6 +156,20 @@ static void first_bytes_tell_the_version_of_http(void **state)
         assert_false(rf_detect((const uint8_t *)cases[i].bytes, size - 1, &protocol));
         assert_true(rf_detect((const uint8_t *)cases[i].bytes, size, &protocol));
         assert_ptr_equal(protocol, cases[i].protocol);
+    }
+}
+
+static void a_control_character_is_found_beside_any_byte_at_any_place(void **state)
+{
+    (void)state;
+    for (unsigned pair = 0; pair < 65536; pair++) {
+        for (size_t at = 0; at < 10; at++) {
+            uint8_t text[] = "ordinary text";
+            const uint8_t a = text[at] = (uint8_t)pair;
+            const uint8_t b = text[at + 1] = (uint8_t)(pair >> 8);
+            assert_int_equal(rf_scan_has_control((struct rf_wire_bytes){text, sizeof(text) - 1}),
+                             (iscntrl(a) && a != '\t') || (iscntrl(b) && b != '\t'));
+        }
     }
 }
 
@@ -343,6 +359,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(first_bytes_tell_the_version_of_http),
+        TEST(a_control_character_is_found_beside_any_byte_at_any_place),
         TEST(each_route_says_how_far_the_registry_can_be_trusted),
         TEST(a_registry_alone_is_ready_after_a_minute_if_services_have_joined),
         TEST(a_long_poll_ends_by_a_change_by_time_or_by_a_stop),
