@@ -70,6 +70,13 @@ static inline bool rf_buffer_pool_is_short(const struct rf_buffer_pool *pool)
     return pool->size > pool->size_max / 4 * 3;
 }
 
+/* Bytes that are given out beyond seven eighths: connections that hold many should be closed. */
+static inline uint64_t rf_buffer_pool_excess(const struct rf_buffer_pool *pool)
+{
+    const uint64_t size_max = pool->size_max / 8 * 7;
+    return pool->size > size_max ? pool->size - size_max : 0;
+}
+
 static inline size_t rf_buffer_used(const struct rf_buffer *buffer)
 {
     return buffer == NULL ? 0 : buffer->end - buffer->begin;

@@ -48,11 +48,12 @@ enum rf_engine_feature {
 
 /*
  * A connected socket, embedded in a connection, 8-byte aligned. Zeroed before rf_engine_open; all
- * fields are the engine's, `fd` may be read.
+ * fields but `wants_bulk` are the engine's, `fd` may be read.
  * Lifetime: from rf_engine_open to the RF_EVENT_CLOSED event.
  */
 struct rf_engine_socket {
     int fd;
+    bool wants_bulk;  /* all that waits may be received in one round */
     uint8_t state;    /* engine's bits */
     uint8_t todo;     /* uring: operations to submit */
     uint8_t inflight; /* uring: operations that the kernel has */
@@ -62,6 +63,7 @@ struct rf_engine_socket {
     struct rf_engine_socket *due_next;   /* of those with an event that needs no kernel */
     struct rf_engine_socket *quiet_next; /* uring: of those whose send was submitted quietly */
     int due_result;
+    uint8_t short_count; /* uring: receives in a row that did not fill their buffer */
 };
 
 enum rf_event_kind {

@@ -30,6 +30,9 @@ enum {
     /* Quiet sends that may keep their buffers until something else happens, 1 MiB; with more the
      * wait that submits them does not block. */
     QUIET_HELD_MAX = 16,
+    /* A multishot receive takes all that waits, up to megabytes, before any other client is served.
+     * So a socket that wants no bulk gets one only after so many short receives in a row. */
+    MULTISHOT_AFTER = 8,
     NO_BUFFER = -1,
 };
 
@@ -206,7 +209,8 @@ static bool submit_receive(struct engine *engine, struct rf_engine_socket *socke
     if (sqe == NULL) {
         return false;
     }
-    if ((engine->features & RF_ENGINE_MULTISHOT_RECEIVE) != 0) {
+    if ((engine->features & RF_ENGINE_MULTISHOT_RECEIVE) != 0 &&
+        (socket->wants_bulk || socket->short_count == MULTISHOT_AFTER)) {
         io_uring_prep_recv_multishot(sqe, socket->fd, NULL, 0, 0);
     } else {
         io_uring_prep_recv(sqe, socket->fd, NULL, engine->buffers.size, 0);
@@ -420,6 +424,9 @@ static bool on_receive(struct engine *engine, struct rf_engine_socket *socket, i
     *ret_event = (struct rf_event){.kind = RF_EVENT_RECEIVED, .result = result, .socket = socket};
     if (result > 0) {
         RF_ASSERT(engine->buffer != NO_BUFFER);
+        const bool is_full = (size_t)result == engine->buffers.size;
+        socket->short_count =
+            is_full ? 0 : socket->short_count + (socket->short_count < MULTISHOT_AFTER);
         ret_event->data = rf_uring_buffer(&engine->buffers, (unsigned)engine->buffer);
     }
     return true;

@@ -82,6 +82,7 @@ struct rf_protocol {
     /* Frees the state, and ends its watches. It is the last call, and comes once. May be NULL. */
     void (*end)(struct rf_peer *peer);
 
+    bool wants_bulk;          /* it takes no turns: a deep pipeline is answered in one round */
     bool has_no_idle_timeout; /* its clients fail a call after a close that was not announced */
 };
 

@@ -208,6 +208,21 @@ static void end_cut_requests(struct rf_worker *worker)
     }
 }
 
+/* Keeps the last eighth of the buffers free for clients that read. Closes the connections whose
+ * send has waited longest, but none that began in this round. */
+static void end_stalled_sends(struct rf_worker *worker)
+{
+    const uint64_t newest_ns = worker->now_ns + worker->timers[RF_TIMER_STALL].timeout_ns;
+    uint64_t closing_size = 0; /* comes back when the engine is done with it */
+    struct rf_connection *connection;
+    while (rf_buffer_pool_excess(&worker->pool) > closing_size &&
+           (connection = first_of_timer(worker, RF_TIMER_STALL)) != NULL &&
+           connection->deadline_ns < newest_ns) {
+        closing_size += connection->sending->size_max;
+        rf_connection_abandon(worker, connection, &worker->counters.connections_closed_memory);
+    }
+}
+
 /* Whether a client that has sent nothing lately may stay. It may wait for an answer. And if this
  * process was stopped for a while, more has come than one round takes. */
 static bool may_be_silent(const struct rf_connection *connection)
@@ -238,6 +253,7 @@ void rf_connections_expire(struct rf_worker *worker)
             rf_connection_abandon(worker, connection, counted[i]);
         }
     }
+    end_stalled_sends(worker);
     if (rf_buffer_pool_is_short(&worker->pool) && worker->now_ns >= worker->cut_look_ns) {
         end_cut_requests(worker);
     }

@@ -111,7 +111,7 @@ void rf_connections_flush(struct rf_worker *worker);
 void rf_connections_wake(struct rf_worker *worker);
 
 /* Closes connections whose deadline is over and, if buffers are short, those whose clients do not
- * send the rest of a request. */
+ * send the rest of a request, or do not read. */
 void rf_connections_expire(struct rf_worker *worker);
 
 /* The earliest deadline, UINT64_MAX: none. */

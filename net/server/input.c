@@ -10,6 +10,18 @@
 #include "net/protocol/gossip/gossip.h"
 #include "net/server/worker.h"
 
+/* The connection goes on in the next round, if there are buffers to keep its input for that long.
+ */
+static void end_turn(struct rf_worker *worker, struct rf_connection *connection, size_t left_size)
+{
+    if (left_size > 0 && rf_buffer_pool_excess(&worker->pool) > 0) {
+        rf_connection_abandon(worker, connection, &worker->counters.connections_closed_memory);
+        return;
+    }
+    connection->phase = RF_CONNECTION_BLOCKED;
+    rf_alarm_set(&worker->alarms, &connection->alarm, worker->now_ns + 1);
+}
+
 /*
  * Gives bytes to the protocol. Returns how many it consumed. It stops early if the connection
  * blocks or ends.
@@ -32,8 +44,7 @@ static size_t feed(struct rf_worker *worker, struct rf_connection *connection,
         rf_connection_take_output(worker, connection, status, &result);
         if (result.is_turn_over) {
             RF_ASSERT(status == RF_PROTOCOL_ROOM);
-            connection->phase = RF_CONNECTION_BLOCKED;
-            rf_alarm_set(&worker->alarms, &connection->alarm, worker->now_ns + 1);
+            end_turn(worker, connection, size - consumed);
             return consumed;
         }
     } while (status == RF_PROTOCOL_ROOM);
@@ -201,6 +212,7 @@ static void detect(struct rf_worker *worker, struct rf_connection *connection, c
         log_gossip(worker, connection);
     }
     connection->phase = RF_CONNECTION_SERVING;
+    connection->socket.wants_bulk = connection->protocol->wants_bulk;
     connection->need = (uint32_t)held + 1;
     rf_connection_start_timer(worker, connection, RF_TIMER_IDLE);
     answer(worker, connection, data, size);

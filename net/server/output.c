@@ -62,7 +62,9 @@ static enum room make_room(struct rf_worker *worker, struct rf_connection *conne
         rf_buffer_put(&worker->pool, connection->filling);
         connection->filling = NULL;
     }
-    size_t size = RF_BUFFER_LARGE_SIZE - sizeof(struct rf_buffer);
+    const bool is_sparing =
+        !connection->protocol->wants_bulk && rf_buffer_pool_is_scarce(&worker->pool);
+    size_t size = is_sparing ? need : RF_BUFFER_LARGE_SIZE - sizeof(struct rf_buffer);
     connection->filling = rf_buffer_get(&worker->pool, need > size ? need : size);
     return connection->filling == NULL ? ROOM_NO_MEMORY : ROOM_MADE;
 }

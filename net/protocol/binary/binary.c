@@ -728,4 +728,4 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_answer
 }
 
 const struct rf_protocol rf_binary_protocol = {
-    .feed = feed, .tell = rf_binary_tell, .finish = rf_binary_finish};
+    .feed = feed, .tell = rf_binary_tell, .finish = rf_binary_finish, .wants_bulk = true};
