@@ -222,13 +222,10 @@ static bool find_moves(const struct rf_ring *before, const struct rf_ring *after
 void rf_ring_shares(const struct rf_ring *ring, unsigned __int128 *ret_positions)
 {
     memset(ret_positions, 0, ring->slots_count * sizeof(ret_positions[0]));
-    struct walk walk = {ring, 0};
-    uint64_t previous = last_position(ring, NULL);
-    while (!is_at_end(&walk)) {
-        uint64_t position = ring->hashes[walk.at];
-        ret_positions[owner_at(&walk)] += arc_size(previous, position);
-        pass(&walk, position);
-        previous = position;
+    const uint64_t *hashes = ring->hashes;
+    ret_positions[ring->slots[0]] = arc_size(last_position(ring, NULL), hashes[0]);
+    for (size_t i = 1; i < ring->points_count; i++) { /* of equal points the later ones get 0 */
+        ret_positions[ring->slots[i]] += hashes[i] - hashes[i - 1];
     }
 }
 
