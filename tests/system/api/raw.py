@@ -128,24 +128,24 @@ PREFACE = MAGIC + setting(INITIAL_WINDOW, 2**30) + frame(WINDOW_UPDATE, 0, 0, u3
 
 class Decoder:
     """HPACK, by libnghttp2."""
-    library = ctypes.CDLL("libnghttp2.so.14")
+    nghttp2 = ctypes.CDLL("libnghttp2.so.14")
     IS_LAST, HAS_FIELD = 1, 2
 
     def __init__(self):
         self.table = ctypes.c_void_p()
-        assert self.library.nghttp2_hd_inflate_new(ctypes.byref(self.table)) == 0
+        assert self.nghttp2.nghttp2_hd_inflate_new(ctypes.byref(self.table)) == 0
 
     def decode(self, data):
         pair = (ctypes.c_char_p * 5)()  # struct nghttp2_nv begins with the name and the value
         flags = ctypes.c_int()
         while not flags.value & self.IS_LAST:
-            used = self.library.nghttp2_hd_inflate_hd2(self.table, pair, ctypes.byref(flags), data,
+            used = self.nghttp2.nghttp2_hd_inflate_hd2(self.table, pair, ctypes.byref(flags), data,
                                                        ctypes.c_size_t(len(data)), 1)
             assert used >= 0, data
             data = data[used:]
             if flags.value & self.HAS_FIELD:
                 yield pair[0].decode(), pair[1].decode()
-        self.library.nghttp2_hd_inflate_end_headers(self.table)
+        self.nghttp2.nghttp2_hd_inflate_end_headers(self.table)
 
 
 class Http2(Connection):
