@@ -22,6 +22,7 @@ libmimalloc-dev header mimalloc.h
 libcmocka-dev   header cmocka.h
 libssl-dev      header openssl/evp.h
 libjansson-dev  header jansson.h
+libinih-dev     header ini.h
 libnghttp2-dev  header nghttp2/nghttp2.h
 libprotobuf-c-dev   header protobuf-c/protobuf-c.h
 protobuf-c-compiler command protoc-c
