@@ -1,0 +1,76 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * check.h - checks one service again and again, by TCP or HTTP.
+ *
+ * No call blocks or allocates, and a check has at most one descriptor. So one loop can drive many:
+ *
+ *   struct pollfd fd = rf_check_pollfd(&check);
+ *   poll(&fd, 1, ...);                           until rf_check_deadline_ns(&check)
+ *   if (rf_check_step(&check, rf_clock_ns()))    check.health.is_sick has changed
+ *
+ * A try begins each interval. It has failed if it has no answer when the next one is due. A try for
+ * which this process has no descriptor or no memory does not count: it tells nothing of the
+ * service.
+ *
+ * Threads: one at a time.
+ */
+#ifndef RF_CORE_CHECK_CHECK_H
+#define RF_CORE_CHECK_CHECK_H
+
+#include <poll.h>
+
+#include "core/check/health.h"
+#include "core/check/target.h"
+
+enum {
+    RF_CHECK_INTERVAL_MS = 1000, /* the usual one */
+    RF_CHECK_ADDRESSES_MAX = 4,  /* "localhost" has two, and a service may listen on only one */
+    RF_CHECK_REASON_SIZE = 64,
+};
+
+/* The caller's storage; it may be moved. The caller may read the first two fields, and may set
+ * `health`. */
+struct rf_check {
+    struct rf_health health;
+    char reason[RF_CHECK_REASON_SIZE]; /* why the last try failed; empty: it did not */
+
+    struct rf_check_target target;
+    struct rf_address addresses[RF_CHECK_ADDRESSES_MAX];
+    size_t addresses_count;
+    size_t address_index; /* in use: it stays as long as it takes connections */
+    uint64_t interval_ns;
+    uint64_t next_ns;
+
+    /* The try that is under way. */
+    enum { RF_CHECK_IDLE, RF_CHECK_CONNECTING, RF_CHECK_READING, RF_CHECK_DISCARDING } phase;
+    int fd;
+    size_t refusals_count;
+    size_t received_size;
+    char head[sizeof("HTTP/1.1 200") - 1];
+};
+
+/*
+ * The service is healthy at first, and the first try is due at `first_ns`.
+ *
+ * `addresses` are those of the target's host: the caller resolves it, because that may block. Their
+ * ports are ignored, and only the first RF_CHECK_ADDRESSES_MAX are used. If one refuses, the same
+ * try goes on with the next. Without an address every try fails.
+ */
+void rf_check_init(struct rf_check *check, const struct rf_check_target *target,
+                   const struct rf_address *addresses, size_t addresses_count, uint64_t interval_ns,
+                   uint64_t first_ns);
+
+/* Ends the try that is under way. A zeroed check is allowed. */
+void rf_check_fini(struct rf_check *check);
+
+/* What to wait for. `fd` is -1 between two tries. Each step may change it. */
+struct pollfd rf_check_pollfd(const struct rf_check *check);
+
+/* When the next step is due, if the descriptor is not ready before. */
+uint64_t rf_check_deadline_ns(const struct rf_check *check);
+
+/* Does what can be done now; a call too many does no harm. Returns whether `health.is_sick` has
+ * changed. */
+bool rf_check_step(struct rf_check *check, uint64_t now_ns);
+
+#endif

@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * health.h - a member is sick after three failed checks in a row, and healthy after one good check.
+ */
+#ifndef RF_CORE_CHECK_HEALTH_H
+#define RF_CORE_CHECK_HEALTH_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+enum { RF_HEALTH_FAILURES_MAX = 3 }; /* one slow answer shall not move keys */
+
+/* Zeroed: healthy. Set `is_sick` for a service that has to pass a check first. */
+struct rf_health {
+    bool is_sick;
+    uint8_t failures_count; /* in a row, up to RF_HEALTH_FAILURES_MAX */
+};
+
+/* Counts the result of one check. Returns whether `is_sick` has changed. */
+static inline bool rf_health_count(struct rf_health *health, bool is_good)
+{
+    const bool was_sick = health->is_sick;
+    if (is_good) {
+        *health = (struct rf_health){0};
+    } else if (health->failures_count < RF_HEALTH_FAILURES_MAX) {
+        health->is_sick |= ++health->failures_count == RF_HEALTH_FAILURES_MAX;
+    }
+    return health->is_sick != was_sick;
+}
+
+#endif
