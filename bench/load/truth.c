@@ -104,7 +104,7 @@ static int find_slots(const struct rf_bench_workload *workload, enum rf_placemen
         return rf_error_set(err, -ENOMEM, "%zu members: out of memory", members_count);
     }
     for (size_t i = 0; i < members_count; i++) {
-        ring_members[i] = (struct rf_ring_member){members[i].id, members[i].replicas};
+        ring_members[i] = (struct rf_ring_member){members[i].id, members[i].replicas, NULL};
     }
     struct rf_ring *ring;
     int code = rf_ring_build(placement, ring_members, members_count, &ring, err);

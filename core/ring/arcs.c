@@ -260,7 +260,7 @@ static uint32_t number_of(const struct rf_ring *ring, uint16_t slot, uint64_t po
         uint64_t chunk[CHUNK_POINTS];
         uint32_t left = member->replicas - first;
         uint32_t count = left < CHUNK_POINTS ? left : CHUNK_POINTS;
-        rf_placement_points(ring->placement, member->id, first, count, chunk);
+        rf_placement_points(ring->placement, rf_ring_member_point(member), first, count, chunk);
         for (uint32_t i = 0; i < count; i++) {
             if (chunk[i] == point) {
                 return first + i;

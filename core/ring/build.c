@@ -148,7 +148,7 @@ static void distribute(struct rf_ring *ring, bool is_counting)
             uint64_t chunk[CHUNK_POINTS];
             uint32_t left = member->replicas - done;
             uint32_t count = left < CHUNK_POINTS ? left : CHUNK_POINTS;
-            rf_placement_points(ring->placement, member->id, done, count, chunk);
+            rf_placement_points(ring->placement, rf_ring_member_point(member), done, count, chunk);
             for (uint32_t i = 0; i < count; i++) {
                 uint16_t residue;
                 uint64_t k = rf_ring_line_of(ring, chunk[i], &residue);
@@ -258,7 +258,7 @@ static void check_member(const struct rf_ring *ring, uint16_t slot)
     RF_ASSERT(member->replicas >= 1 && member->replicas <= RF_REPLICAS_MAX);
     for (uint32_t i = 0; i < member->replicas; i++) {
         uint64_t hash;
-        rf_placement_points(ring->placement, member->id, i, 1, &hash);
+        rf_placement_points(ring->placement, rf_ring_member_point(member), i, 1, &hash);
         size_t at = rf_ring_first_point(ring, hash);
         while (at < ring->points_count && ring->hashes[at] == hash && ring->slots[at] != slot) {
             at++;

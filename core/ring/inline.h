@@ -31,8 +31,19 @@ static inline uint64_t rf_placement_hash_inline(enum rf_placement placement, con
     if (RF_LIKELY(placement == RF_PLACEMENT_V1)) {
         return XXH3_64bits(key, key_size);
     }
-    /* The running value is the complement of the crc: the form that a position wants. */
-    return (uint64_t)rf_crc32_feed(UINT32_MAX, key, key_size) << 32;
+    if (placement == RF_PLACEMENT_CRC32) { /* the running value is the complement of the crc */
+        return (uint64_t)rf_crc32_feed(UINT32_MAX, key, key_size) << 32;
+    }
+    return rf_placement_hash(placement, key, key_size);
+}
+
+/* rf_rule_hash. */
+static inline uint64_t rf_rule_hash_inline(struct rf_rule rule, const void *key, size_t key_size)
+{
+    if (RF_LIKELY(rule.placement == RF_PLACEMENT_V1)) {
+        return XXH3_64bits(key, key_size);
+    }
+    return rf_rule_hash(rule, key, key_size);
 }
 
 /* How many of the fifteen residues are below `residue`: four steps of a binary search, as 15 is

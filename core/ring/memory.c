@@ -156,8 +156,9 @@ static bool sum_ids(const struct rf_ring_member *members, size_t slots_count, si
 {
     size_t size = 0;
     for (size_t slot = 0; slot < slots_count; slot++) {
+        size_t point_size = members[slot].point != NULL ? strlen(members[slot].point) + 1 : 0;
         if (members[slot].id != NULL &&
-            __builtin_add_overflow(size, strlen(members[slot].id) + 1, &size)) {
+            __builtin_add_overflow(size, strlen(members[slot].id) + 1 + point_size, &size)) {
             return false;
         }
     }
@@ -173,6 +174,10 @@ static void copy_members(struct rf_ring *ring, const struct rf_ring_member *memb
         if (members[slot].id != NULL) {
             copies[slot] = (struct rf_ring_member){.id = ids, .replicas = members[slot].replicas};
             ids = stpcpy(ids, members[slot].id) + 1;
+            if (members[slot].point != NULL) {
+                copies[slot].point = ids;
+                ids = stpcpy(ids, members[slot].point) + 1;
+            }
             ring->members_count++;
         }
     }

@@ -1,21 +1,29 @@
 /* SPDX-License-Identifier: MIT
  *
  * placement.c - where keys and the points of members lie: the only part of a ring that other
- * languages must copy bit by bit. The definition is core/ring/RING.md.
+ * languages must copy bit by bit. The definitions are RING.md and PLACEMENTS.md.
  *
- * A position is 64 bits and the owner is always the first point at or after the key. The Go
+ * A position is 64 bits and the owner is the first point at or after the key. The Go
  * registry's rule, the greatest point not above the key, becomes that one when every crc is
  * replaced by its complement; the complement is the upper half of the position, so that the
  * multiplication in private.h spreads 32-bit values over all lines.
  */
+#include "core/ring/placement.h"
+
 #include <endian.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
-#include "core/base/assert.h"
+#include "core/base/text.h"
 #include "core/ring/inline.h"
+#include "core/value/hashes.h"
+#include "core/value/member.h"
+
+#define DIGITS "0123456789"
 
 static void points_v1(const char *id, uint32_t first, size_t count, uint64_t *ret_points)
 {
@@ -51,49 +59,225 @@ static void points_crc32(const char *id, uint32_t first, size_t count, uint64_t 
     }
 }
 
-void rf_placement_points(enum rf_placement placement, const char *id, uint32_t first, size_t count,
-                         uint64_t *ret_points)
+/* The running crc of HOST, a zero byte and PORT. */
+static uint32_t nginx_start(const char *text)
 {
-    switch (placement) {
-    case RF_PLACEMENT_V1:
-        points_v1(id, first, count, ret_points);
-        return;
-    case RF_PLACEMENT_CRC32:
-        points_crc32(id, first, count, ret_points);
+    const bool is_socket = strncasecmp(text, "unix:", 5) == 0;
+    const char *host = is_socket ? text + 5 : text;
+    const char *colon = is_socket ? NULL : strrchr(host, ':');
+    if (colon == NULL || colon[1 + strspn(colon + 1, DIGITS)] != '\0') {
+        return rf_crc32_feed(UINT32_MAX, host, strlen(host) + 1);
+    }
+    uint32_t running = rf_crc32_feed(UINT32_MAX, host, (size_t)(colon - host));
+    running = rf_crc32_feed(running, "", 1);
+    return rf_crc32_feed(running, colon + 1, strlen(colon + 1));
+}
+
+static void points_nginx(const char *text, uint32_t first, size_t count, uint64_t *ret_points)
+{
+    const uint32_t start = nginx_start(text);
+    uint32_t point = 0;
+    for (size_t i = 0; i < first + count; i++) {
+        const uint8_t before[] = {(uint8_t)point, (uint8_t)(point >> 8), (uint8_t)(point >> 16),
+                                  (uint8_t)(point >> 24)};
+        point = ~rf_crc32_feed(start, before, sizeof(before));
+        if (i >= first) {
+            ret_points[i - first] = (uint64_t)point << 32;
+        }
+    }
+}
+
+static void points_haproxy(const char *text, uint32_t first, size_t count, uint64_t *ret_points)
+{
+    size_t digits_count = strspn(text, DIGITS);
+    if (digits_count == 0 || digits_count > 10 || text[digits_count] != '\0') {
+        /* A number made of the text would not do: only 20 bits count, so members would collide. */
+        points_v1(text, first, count, ret_points);
+        for (size_t i = 0; i < count; i++) {
+            ret_points[i] = ret_points[i] >> 32 << 32;
+        }
         return;
     }
-    RF_ASSERT(!"a placement");
+    uint32_t start = (uint32_t)strtoull(text, NULL, 10) * 4096 + first;
+    for (size_t i = 0; i < count; i++) {
+        ret_points[i] = (uint64_t)rf_hash_avalanche(start + (uint32_t)i) << 32;
+    }
 }
 
-uint64_t rf_placement_hash(enum rf_placement placement, const void *key, size_t key_size)
+/* A member's text, a separator, and room for the number of a point. */
+struct label {
+    char text[RF_NAME_SIZE_MAX + sizeof(":0-4294967295")];
+    size_t stem_size;
+};
+
+static void label_init(struct label *label, const char *text, size_t size, const char *separator)
 {
-    return rf_placement_hash_inline(placement, key, key_size);
+    char *end = mempcpy(label->text, text, size < RF_NAME_SIZE_MAX ? size : RF_NAME_SIZE_MAX);
+    label->stem_size = (size_t)(stpcpy(end, separator) - label->text);
 }
 
-static const char *const placement_names[] = {"v1", "crc32"};
+/* Clients of memcached leave its usual port out, and give a socket the port 0. */
+static void label_init_memcached(struct label *label, const char *text)
+{
+    const char *port = strrchr(text, ':');
+    bool is_usual = port != NULL && strcmp(port, ":11211") == 0;
+    label_init(label, text, is_usual ? (size_t)(port - text) : strlen(text),
+               port == NULL && text[0] == '/' ? ":0-" : "-");
+}
+
+/* Writes the number, and returns the size of the whole label. */
+static size_t label_number(struct label *label, size_t number)
+{
+    return label->stem_size + format_decimal((uint32_t)number, label->text + label->stem_size);
+}
+
+static void points_ketama(const char *text, uint32_t first, size_t count, uint64_t *ret_points)
+{
+    struct label label;
+    label_init_memcached(&label, text);
+    uint32_t words[4];
+    for (size_t i = 0; i < count; i++) {
+        if (i == 0 || (first + i) % 4 == 0) {
+            rf_md5(label.text, label_number(&label, (first + i) / 4), words);
+        }
+        ret_points[i] = (uint64_t)words[(first + i) % 4] << 32;
+    }
+}
+
+/* A point lies where its label would lie as a key. */
+static void hash_labels(enum rf_placement placement, struct label *label, uint32_t first,
+                        size_t count, uint64_t *ret_points)
+{
+    for (size_t i = 0; i < count; i++) {
+        ret_points[i] = rf_placement_hash(placement, label->text, label_number(label, first + i));
+    }
+}
+
+static void points_ring_hash(const char *text, uint32_t first, size_t count, uint64_t *ret_points)
+{
+    struct label label;
+    label_init(&label, text, strlen(text), "_");
+    hash_labels(RF_PLACEMENT_RING_HASH, &label, first, count, ret_points);
+}
+
+static void points_ketama_plain(const char *text, uint32_t first, size_t count,
+                                uint64_t *ret_points)
+{
+    struct label label;
+    label_init_memcached(&label, text);
+    hash_labels(RF_PLACEMENT_KETAMA_PLAIN, &label, first, count, ret_points);
+}
+
+/* In uhashring a point does not own the key that lies on it, so our points lie one lower. */
+static void points_uhashring(const char *text, uint32_t first, size_t count, uint64_t *ret_points)
+{
+    struct label label;
+    label_init(&label, text, strlen(text), "-");
+    hash_labels(RF_PLACEMENT_UHASHRING, &label, first, count, ret_points);
+    for (size_t i = 0; i < count; i++) {
+        ret_points[i]--;
+    }
+}
+
+static uint64_t key_v1(const void *key, size_t size)
+{
+    return XXH3_64bits(key, size);
+}
+
+static uint64_t key_crc32(const void *key, size_t size)
+{
+    return (uint64_t)~rf_crc32(key, size) << 32;
+}
+
+static uint64_t key_nginx(const void *key, size_t size)
+{
+    return (uint64_t)rf_crc32(key, size) << 32;
+}
+
+/* twemproxy does not hash the empty key, and memcached has no such key. */
+static uint64_t key_ketama(const void *key, size_t size)
+{
+    return size == 0 ? 0 : (uint64_t)rf_hash_md5(key, size) << 32;
+}
+
+static uint64_t key_ring_hash(const void *key, size_t size)
+{
+    return XXH64(key != NULL ? key : "", size, 0);
+}
+
+static uint64_t key_haproxy(const void *key, size_t size)
+{
+    return (uint64_t)rf_hash_avalanche(rf_hash_sdbm(key, size)) << 32;
+}
+
+static uint64_t key_ketama_plain(const void *key, size_t size)
+{
+    return (uint64_t)rf_hash_one_at_a_time(key, size) << 32;
+}
+
+static uint64_t key_uhashring(const void *key, size_t size)
+{
+    uint32_t words[4];
+    rf_md5(key, size, words);
+    return __builtin_bswap64((uint64_t)words[1] << 32 | words[0]);
+}
+
+static const struct {
+    const char *name;
+    unsigned bits;
+    uint64_t (*key)(const void *key, size_t size);
+    void (*points)(const char *text, uint32_t first, size_t count, uint64_t *ret_points);
+} placements[RF_PLACEMENTS_COUNT] = {
+    [RF_PLACEMENT_V1] = {"v1", 64, key_v1, points_v1},
+    [RF_PLACEMENT_CRC32] = {"crc32", 32, key_crc32, points_crc32},
+    [RF_PLACEMENT_NGINX] = {"nginx", 32, key_nginx, points_nginx},
+    [RF_PLACEMENT_KETAMA] = {"ketama", 32, key_ketama, points_ketama},
+    [RF_PLACEMENT_RING_HASH] = {"ring_hash", 64, key_ring_hash, points_ring_hash},
+    [RF_PLACEMENT_HAPROXY] = {"haproxy", 32, key_haproxy, points_haproxy},
+    [RF_PLACEMENT_KETAMA_PLAIN] = {"ketama_plain", 32, key_ketama_plain, points_ketama_plain},
+    [RF_PLACEMENT_UHASHRING] = {"uhashring", 64, key_uhashring, points_uhashring},
+};
 
 const char *rf_placement_name(enum rf_placement placement)
 {
-    return placement_names[placement];
+    return placements[placement].name;
 }
 
 int rf_placement_parse(const char *name, enum rf_placement *ret_placement, struct rf_error *err)
 {
-    for (size_t i = 0; i < sizeof(placement_names) / sizeof(placement_names[0]); i++) {
-        if (strcmp(name, placement_names[i]) == 0) {
+    for (size_t i = 0; i < RF_PLACEMENTS_COUNT; i++) {
+        if (strcmp(name, placements[i].name) == 0) {
             *ret_placement = (enum rf_placement)i;
             return 0;
         }
     }
-    return rf_error_set(err, -EINVAL, "placement '%s': allowed are v1, crc32", name);
+    return rf_error_set(err, -EINVAL,
+                        "placement %s: allowed are v1, crc32, nginx, ketama, ring_hash, haproxy, "
+                        "ketama_plain, uhashring",
+                        RF_QUOTED(name));
+}
+
+unsigned rf_placement_bits(enum rf_placement placement)
+{
+    return placements[placement].bits;
 }
 
 void rf_placement_format(enum rf_placement placement, uint64_t position,
                          char ret_text[RF_POSITION_TEXT_SIZE])
 {
-    if (placement == RF_PLACEMENT_CRC32) { /* rings hold its complement, in the upper half */
-        (void)snprintf(ret_text, RF_POSITION_TEXT_SIZE, "%08" PRIx32, (uint32_t) ~(position >> 32));
-    } else {
-        (void)snprintf(ret_text, RF_POSITION_TEXT_SIZE, "%016" PRIx64, position);
-    }
+    const unsigned bits = rf_placement_bits(placement);
+    const uint64_t value = placement == RF_PLACEMENT_CRC32 ? ~position : position;
+    (void)snprintf(ret_text, RF_POSITION_TEXT_SIZE, "%0*" PRIx64, (int)bits / 4,
+                   value >> (64 - bits));
+}
+
+void rf_placement_points(enum rf_placement placement, const char *text, uint32_t first,
+                         size_t count, uint64_t *ret_points)
+{
+    placements[placement].points(text, first, count, ret_points);
+}
+
+uint64_t rf_placement_hash(enum rf_placement placement, const void *key, size_t key_size)
+{
+    return placements[placement].key(key, key_size);
 }

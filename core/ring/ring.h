@@ -20,15 +20,11 @@
 #include <stdint.h>
 
 #include "core/base/error.h"
+#include "core/ring/placement.h"
 
 enum {
     RF_RING_SLOTS_MAX = 65535,             /* members of one ring: a slot is 16 bits */
     RF_RING_POINTS_MAX = 64 * 1024 * 1024, /* of one ring, in all: about 1.2 GiB */
-};
-
-enum rf_placement {
-    RF_PLACEMENT_V1,    /* XXH3, the first point at or after the hash */
-    RF_PLACEMENT_CRC32, /* as the Go registry: the greatest point not above the hash */
 };
 
 struct rf_ring; /* private to ring*.c */
@@ -36,30 +32,18 @@ struct rf_ring; /* private to ring*.c */
 struct rf_ring_member {
     const char *id;    /* unique in the ring, NUL-terminated, not empty */
     uint32_t replicas; /* 1..RF_REPLICAS_MAX */
+    const char *point; /* the text of its points, which members may share; NULL: the id */
 };
 
-/* "v1", "crc32"; parse: -EINVAL names what is allowed. */
-const char *rf_placement_name(enum rf_placement placement);
-RF_NODISCARD int rf_placement_parse(const char *name, enum rf_placement *ret_placement,
-                                    struct rf_error *err);
-
-/* The hash of a key, as the lookups below want it. For crc32 it is the complement of the crc in the
- * upper 32 bits: in this form the first point at or after the hash owns it, as in v1. */
-uint64_t rf_placement_hash(enum rf_placement placement, const void *key, size_t key_size);
-
-/* A position as the placement's definition writes it: 16 hexadecimal digits, or the 8 of a crc. */
-enum { RF_POSITION_TEXT_SIZE = 17 };
-void rf_placement_format(enum rf_placement placement, uint64_t position,
-                         char ret_text[RF_POSITION_TEXT_SIZE]);
-
-/* The points `first`..`first` + `count` - 1 of a member, in the same form, in no order. */
-void rf_placement_points(enum rf_placement placement, const char *id, uint32_t first, size_t count,
-                         uint64_t *ret_points);
+static inline const char *rf_ring_member_point(const struct rf_ring_member *member)
+{
+    return member->point != NULL ? member->point : member->id;
+}
 
 /*
  * Builds the ring of `members`, in any order, of which there is at least one; member i gets slot i.
  *
- * Ownership: ids are copied. The caller owns *ret_ring, ended by rf_ring_free; untouched on
+ * Ownership: texts are copied. The caller owns *ret_ring, ended by rf_ring_free; untouched on
  *            failure.
  * Errors:    -ERANGE too many members or points, or replicas out of range; -EEXIST an id twice;
  *            -ENOMEM.

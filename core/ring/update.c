@@ -124,7 +124,8 @@ static int points_make(struct rf_ring_points *points, enum rf_placement placemen
     size_t at = 0;
     for (size_t i = 0; i < slots_count; i++) {
         const struct rf_ring_member *member = &members[slots[i]];
-        rf_placement_points(placement, member->id, 0, member->replicas, points->hashes + at);
+        rf_placement_points(placement, rf_ring_member_point(member), 0, member->replicas,
+                            points->hashes + at);
         for (size_t end = at + member->replicas; at < end; at++) {
             points->slots[at] = slots[i];
         }

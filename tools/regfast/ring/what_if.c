@@ -227,7 +227,7 @@ static int make_after(struct plan *plan)
     for (size_t i = 0; i < plan->changes_count; i++) {
         if (plan->changes[i].replicas > 0) {
             plan->members[plan->members_count++] =
-                (struct rf_ring_member){plan->changes[i].id, plan->changes[i].replicas};
+                (struct rf_ring_member){plan->changes[i].id, plan->changes[i].replicas, NULL};
         }
     }
     struct rf_error err;

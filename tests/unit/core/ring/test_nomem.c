@@ -12,7 +12,7 @@
 #include "tests/support/failing_alloc.h"
 
 static const struct rf_ring_member members[] = {
-    {"a", 400}, {"b", 300}, {"c", 20}, {"d", 20}, {"e", 20}};
+    {"a", 400, NULL}, {"b", 300, NULL}, {"c", 20, NULL}, {"d", 20, NULL}, {"e", 20, NULL}};
 
 static struct rf_ring *build(size_t count)
 {
@@ -88,9 +88,12 @@ static void ring_update_without_memory_says_so_and_leaves_nothing(void **state)
 static void ring_update_needs_no_block_where_one_is_spare(void **state)
 {
     (void)state;
-    static const struct rf_ring_member many[] = {
-        {"a", 60000}, {"b", 60000}, {"c", 60000}, {"d", 60000}, {"e", 10}};
-    static const struct rf_ring_member added = {"f", 10};
+    static const struct rf_ring_member many[] = {{"a", 60000, NULL},
+                                                 {"b", 60000, NULL},
+                                                 {"c", 60000, NULL},
+                                                 {"d", 60000, NULL},
+                                                 {"e", 10, NULL}};
+    static const struct rf_ring_member added = {"f", 10, NULL};
     static const uint16_t removed = 4;
     struct rf_ring *rings[3] = {NULL};
     uint16_t slot;

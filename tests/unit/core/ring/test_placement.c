@@ -187,7 +187,8 @@ static void placement_is_named_and_parsed(void **state)
     assert_int_equal(rf_placement_parse("crc32", &placement, &err), 0);
     assert_int_equal(placement, RF_PLACEMENT_CRC32);
     assert_int_equal(rf_placement_parse("CRC32", &placement, &err), -EINVAL);
-    assert_string_equal(err.text, "placement 'CRC32': allowed are v1, crc32");
+    assert_string_equal(err.text, "placement 'CRC32': allowed are v1, crc32, nginx, ketama, "
+                                  "ring_hash, haproxy, ketama_plain, uhashring");
     assert_int_equal(placement, RF_PLACEMENT_CRC32);
 }
 

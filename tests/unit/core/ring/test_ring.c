@@ -37,7 +37,7 @@ static const char *owner(const struct rf_ring *ring, uint64_t hash)
 static void ring_of_one_point_owns_the_whole_circle(void **state)
 {
     (void)state;
-    static const struct rf_ring_member member = {"only", 1};
+    static const struct rf_ring_member member = {"only", 1, NULL};
     struct rf_ring *ring = build(RF_PLACEMENT_V1, &member, 1);
     uint64_t point;
     rf_placement_points(RF_PLACEMENT_V1, "only", 0, 1, &point);
@@ -57,7 +57,8 @@ static void ring_of_one_point_owns_the_whole_circle(void **state)
 static void ring_owner_wraps_behind_the_last_point(void **state)
 {
     (void)state;
-    static const struct rf_ring_member members[] = {{"a", 50}, {"b", 50}, {"c", 50}};
+    static const struct rf_ring_member members[] = {
+        {"a", 50, NULL}, {"b", 50, NULL}, {"c", 50, NULL}};
     for (int placement = RF_PLACEMENT_V1; placement <= RF_PLACEMENT_CRC32; placement++) {
         struct rf_ring *ring = build((enum rf_placement)placement, members, 3);
         uint64_t first = UINT64_MAX;
@@ -84,7 +85,8 @@ static void ring_owner_wraps_behind_the_last_point(void **state)
 static void ring_batch_of_any_size_writes_exactly_its_slots(void **state)
 {
     (void)state;
-    static const struct rf_ring_member members[] = {{"a", 500}, {"b", 500}, {"c", 500}};
+    static const struct rf_ring_member members[] = {
+        {"a", 500, NULL}, {"b", 500, NULL}, {"c", 500, NULL}};
     struct rf_ring *ring = build(RF_PLACEMENT_V1, members, 3);
     enum { MAX = 300, UNTOUCHED = 777 };
     uint64_t hashes[MAX];
@@ -109,7 +111,7 @@ static void ring_batch_of_any_size_writes_exactly_its_slots(void **state)
 static void ring_form_can_be_forced_to_what_the_cpu_has(void **state)
 {
     (void)state;
-    static const struct rf_ring_member member = {"a", 10};
+    static const struct rf_ring_member member = {"a", 10, NULL};
     struct rf_ring *ring = build(RF_PLACEMENT_V1, &member, 1);
     assert_int_equal(rf_ring_form(ring), rf_ring_form_best());
     assert_true(rf_ring_force_form(ring, RF_RING_SCALAR));
@@ -216,8 +218,10 @@ static void ring_of_equal_points_gives_them_to_the_smallest_id(void **state)
 static void ring_update_keeps_slots_and_reuses_free_ones(void **state)
 {
     (void)state;
-    static const struct rf_ring_member members[] = {{"a", 1000}, {"b", 50}, {"c", 1000}, {"d", 50}};
-    static const struct rf_ring_member added[] = {{"e", 60}, {"b", 20}, {"f", 10}};
+    static const struct rf_ring_member members[] = {
+        {"a", 1000, NULL}, {"b", 50, NULL}, {"c", 1000, NULL}, {"d", 50, NULL}};
+    static const struct rf_ring_member added[] = {
+        {"e", 60, NULL}, {"b", 20, NULL}, {"f", 10, NULL}};
     struct rf_ring *ring = build(RF_PLACEMENT_V1, members, 4);
     static const uint16_t removed[] = {1};
     uint16_t slots[3];
@@ -248,7 +252,7 @@ static void ring_update_keeps_slots_and_reuses_free_ones(void **state)
 static void ring_update_without_change_is_a_copy(void **state)
 {
     (void)state;
-    static const struct rf_ring_member members[] = {{"a", 100}, {"b", 100}};
+    static const struct rf_ring_member members[] = {{"a", 100, NULL}, {"b", 100, NULL}};
     struct rf_ring *ring = build(RF_PLACEMENT_V1, members, 2);
     struct rf_ring *next = NULL;
     assert_int_equal(rf_ring_update(ring, NULL, 0, NULL, 0, NULL, &next, NULL), 0);
@@ -294,15 +298,18 @@ static void ring_stays_small_and_right_as_it_grows_and_shrinks(void **state)
 static void ring_of_a_large_family_is_made_where_one_was_freed(void **state)
 {
     (void)state;
-    static const struct rf_ring_member many[] = {
-        {"a", 60000}, {"b", 60000}, {"c", 60000}, {"d", 60000}, {"e", 10}};
-    static const struct rf_ring_member huge = {"huge", 60000};
+    static const struct rf_ring_member many[] = {{"a", 60000, NULL},
+                                                 {"b", 60000, NULL},
+                                                 {"c", 60000, NULL},
+                                                 {"d", 60000, NULL},
+                                                 {"e", 10, NULL}};
+    static const struct rf_ring_member huge = {"huge", 60000, NULL};
     struct rf_ring *before = build(RF_PLACEMENT_V1, many, COUNT(many));
     struct rf_ring *ring = before;
     const void *blocks[2] = {before, NULL};
     uint16_t slot = 4;
     for (int i = 1; i < 7; i++) {
-        const struct rf_ring_member small = {i % 2 == 0 ? "even" : "odd", 10};
+        const struct rf_ring_member small = {i % 2 == 0 ? "even" : "odd", 10, NULL};
         struct rf_ring *next = NULL;
         assert_int_equal(rf_ring_update(ring, &slot, 1, &small, 1, &slot, &next, NULL), 0);
         rf_ring_check(next);
@@ -350,7 +357,7 @@ static void ring_refuses_what_is_out_of_range(void **state)
     assert_string_equal(err.text, "ring of 67173375 points: allowed are 1..67108864");
     assert_null(ring);
 
-    static const struct rf_ring_member first = {"first", 1};
+    static const struct rf_ring_member first = {"first", 1, NULL};
     struct rf_ring *one = build(RF_PLACEMENT_V1, &first, 1);
     uint16_t *slots = calloc(RF_RING_SLOTS_MAX, sizeof(slots[0]));
     assert_non_null(slots);
@@ -367,7 +374,8 @@ static void ring_refuses_what_is_out_of_range(void **state)
 static void ring_refuses_one_id_twice(void **state)
 {
     (void)state;
-    static const struct rf_ring_member members[] = {{"a", 1000}, {"b", 1000}, {"a", 3}};
+    static const struct rf_ring_member members[] = {
+        {"a", 1000, NULL}, {"b", 1000, NULL}, {"a", 3, NULL}};
     struct rf_ring *ring = NULL;
     struct rf_error err = {0};
     assert_int_equal(rf_ring_build(RF_PLACEMENT_V1, members, 3, &ring, &err), -EEXIST);
@@ -376,8 +384,8 @@ static void ring_refuses_one_id_twice(void **state)
     assert_null(ring);
 
     struct rf_ring *two = build(RF_PLACEMENT_V1, members, 2);
-    static const struct rf_ring_member twins[] = {{"c", 3}, {"c", 5}};
-    static const struct rf_ring_member heavy = {"a", 5000};
+    static const struct rf_ring_member twins[] = {{"c", 3, NULL}, {"c", 5, NULL}};
+    static const struct rf_ring_member heavy = {"a", 5000, NULL};
     uint16_t slots[2] = {99, 99};
     /* One is there already; both come at once; one that makes the ring be built anew. */
     assert_int_equal(rf_ring_update(two, NULL, 0, &members[2], 1, slots, &ring, &err), -EEXIST);

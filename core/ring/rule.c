@@ -1,0 +1,288 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * rule.c - a placement with its settings: its text, the hash of a key, the numbers of points.
+ */
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/base/text.h"
+#include "core/ring/inline.h"
+#include "core/value/hashes.h"
+#include "core/value/member.h"
+
+enum {
+    HAPROXY_WEIGHT_MAX = 256,
+    RING_HASH_SIZE_MIN = 1024, /* gRPC's defaults */
+    RING_HASH_SIZE_MAX = 4096,
+};
+
+/* A name stands before a shorter name with which it begins. */
+static const struct function {
+    const char *name;
+    uint32_t (*hash)(const void *key, size_t size); /* NULL: the placement's own */
+    enum rf_placement placement;
+    bool has_avalanche;
+} functions[] = {
+    {0},
+    {"md5", NULL, RF_PLACEMENT_KETAMA, false},
+    {"fnv1a_64", rf_hash_fnv1a_64, RF_PLACEMENT_KETAMA, false},
+    {"fnv1_64", rf_hash_fnv1_64, RF_PLACEMENT_KETAMA, false},
+    {"fnv1a_32", rf_hash_fnv1a_32, RF_PLACEMENT_KETAMA, false},
+    {"fnv1_32", rf_hash_fnv1_32, RF_PLACEMENT_KETAMA, false},
+    {"murmur", rf_hash_murmur, RF_PLACEMENT_KETAMA, false},
+    {"crc32a", rf_crc32, RF_PLACEMENT_KETAMA, false},
+    {"crc32", rf_hash_crc32, RF_PLACEMENT_KETAMA, false},
+    {"crc16", rf_hash_crc16, RF_PLACEMENT_KETAMA, false},
+    {"hsieh", rf_hash_hsieh, RF_PLACEMENT_KETAMA, false},
+    {"jenkins", rf_hash_jenkins, RF_PLACEMENT_KETAMA, false},
+    {"one_at_a_time", rf_hash_one_at_a_time, RF_PLACEMENT_KETAMA, false},
+    {"sdbm:avalanche", NULL, RF_PLACEMENT_HAPROXY, true},
+    {"sdbm", rf_hash_sdbm, RF_PLACEMENT_HAPROXY, false},
+    {"djb2:avalanche", rf_hash_djb2, RF_PLACEMENT_HAPROXY, true},
+    {"djb2", rf_hash_djb2, RF_PLACEMENT_HAPROXY, false},
+    {"wt6:avalanche", rf_hash_wt6, RF_PLACEMENT_HAPROXY, true},
+    {"wt6", rf_hash_wt6, RF_PLACEMENT_HAPROXY, false},
+    {"crc32:avalanche", rf_crc32, RF_PLACEMENT_HAPROXY, true},
+    {"crc32", rf_crc32, RF_PLACEMENT_HAPROXY, false},
+};
+
+/* ---- text ---- */
+
+/* Steps over ":WORD", if *rest begins with it. */
+static bool take(const char **rest, const char *word)
+{
+    if (**rest != ':' || strncmp(*rest + 1, word, strlen(word)) != 0) {
+        return false;
+    }
+    *rest += 1 + strlen(word);
+    return true;
+}
+
+static uint8_t take_function(const char **rest, enum rf_placement placement)
+{
+    for (size_t i = 1; i < sizeof(functions) / sizeof(functions[0]); i++) {
+        if (functions[i].placement == placement && take(rest, functions[i].name)) {
+            return functions[i].hash == NULL ? 0 : (uint8_t)i;
+        }
+    }
+    return 0;
+}
+
+static bool is_visible(char character)
+{
+    return character > ' ' && character <= '~';
+}
+
+static bool parse_settings(const char *rest, struct rf_rule *rule)
+{
+    rule->function = take_function(&rest, rule->placement);
+    if (rule->placement == RF_PLACEMENT_KETAMA) {
+        rule->is_npm = take(&rest, "npm");
+        if (take(&rest, "tag=")) {
+            if (!is_visible(rest[0]) || !is_visible(rest[1])) {
+                return false;
+            }
+            rule->hash_tag[0] = *rest++;
+            rule->hash_tag[1] = *rest++;
+        }
+    }
+    return *rest == '\0';
+}
+
+static const char *allowed_settings(enum rf_placement placement)
+{
+    if (placement == RF_PLACEMENT_KETAMA) {
+        return "write ketama[:HASH][:npm][:tag=XY]; HASH is md5, fnv1a_64, fnv1_64, fnv1a_32, "
+               "fnv1_32, murmur, crc32a, crc32, crc16, hsieh, jenkins or one_at_a_time";
+    }
+    if (placement == RF_PLACEMENT_HAPROXY) {
+        return "write haproxy[:HASH[:avalanche]]; HASH is sdbm, djb2, wt6 or crc32";
+    }
+    return "only ketama and haproxy have settings";
+}
+
+int rf_rule_parse(const char *text, struct rf_rule *ret_rule, struct rf_error *err)
+{
+    char name[RF_QUOTE_SIZE];
+    (void)snprintf(name, sizeof(name), "%s", text);
+    name[strcspn(name, ":")] = '\0';
+    struct rf_rule rule = {0};
+    int code = rf_placement_parse(name, &rule.placement, err);
+    if (code < 0) {
+        return code;
+    }
+    if (!parse_settings(text + strlen(name), &rule)) {
+        return rf_error_set(err, -EINVAL, "placement %s: %s", RF_QUOTED(text),
+                            allowed_settings(rule.placement));
+    }
+    *ret_rule = rule;
+    return 0;
+}
+
+const char *rf_rule_format(struct rf_rule rule, char ret_text[RF_RULE_TEXT_SIZE])
+{
+    const bool has_function = rule.function != 0;
+    const char tag[] = {rule.hash_tag[0], rule.hash_tag[1], '\0'};
+    (void)snprintf(ret_text, RF_RULE_TEXT_SIZE, "%s%s%s%s%s%s", rf_placement_name(rule.placement),
+                   has_function ? ":" : "", has_function ? functions[rule.function].name : "",
+                   rule.is_npm ? ":npm" : "", tag[0] != '\0' ? ":tag=" : "", tag);
+    return ret_text;
+}
+
+int rf_rule_compare(struct rf_rule a, struct rf_rule b)
+{
+    static_assert(sizeof(a) == 8, "a rule has no padding, and fits in a register");
+    return memcmp(&a, &b, sizeof(a)) == 0 ? 0 : strcmp(RF_RULE_TEXT(a), RF_RULE_TEXT(b));
+}
+
+/* ---- keys ---- */
+
+/* Narrows a key to the text in its first hash tag, unless that text is empty. */
+static void narrow_to_tag(const char tag[2], const char **key, size_t *size)
+{
+    const char *start = memchr(*key, tag[0], *size);
+    if (start == NULL) {
+        return;
+    }
+    start++;
+    const char *end = memchr(start, tag[1], (size_t)(*key + *size - start));
+    if (end != NULL && end > start) {
+        *key = start;
+        *size = (size_t)(end - start);
+    }
+}
+
+/* Not inlined, so that v1 does not pay for its stack frame. */
+__attribute__((noinline)) static uint64_t hash_by_settings(struct rf_rule rule, const char *key,
+                                                           size_t key_size)
+{
+    if (rule.hash_tag[0] != '\0' && key_size > 0) {
+        narrow_to_tag(rule.hash_tag, &key, &key_size);
+    }
+    if (rule.function == 0 || (rule.placement == RF_PLACEMENT_KETAMA && key_size == 0)) {
+        return rf_placement_hash(rule.placement, key, key_size);
+    }
+    const struct function *function = &functions[rule.function];
+    uint32_t hash = function->hash(key, key_size);
+    return (uint64_t)(function->has_avalanche ? rf_hash_avalanche(hash) : hash) << 32;
+}
+
+uint64_t rf_rule_hash(struct rf_rule rule, const void *key, size_t key_size)
+{
+    if (RF_LIKELY(rule.placement == RF_PLACEMENT_V1)) {
+        return XXH3_64bits(key, key_size);
+    }
+    return hash_by_settings(rule, key, key_size);
+}
+
+/* ---- numbers of points ---- */
+
+/* Of the members that have a weight. */
+struct weights {
+    size_t count;
+    uint64_t sum;
+    uint32_t min;
+};
+
+static struct weights weigh(const struct rf_rule_member *members, size_t members_count)
+{
+    struct weights weights = {.min = UINT32_MAX};
+    for (size_t i = 0; i < members_count; i++) {
+        if (members[i].weight > 0) {
+            weights.count++;
+            weights.sum += members[i].weight;
+            weights.min = members[i].weight < weights.min ? members[i].weight : weights.min;
+        }
+    }
+    return weights;
+}
+
+/* The rounding of each step is part of the rule: 25 equal servers have 156 points, not 160. */
+static uint64_t count_ketama(bool is_npm, uint32_t weight, const struct weights *all)
+{
+    if (is_npm) {
+        return 4 * (uint64_t)((double)weight / (double)all->sum * 40 * (double)all->count);
+    }
+    return 4 * (uint64_t)((float)weight / (float)all->sum * 40 * (float)all->count);
+}
+
+static uint64_t count_member(struct rf_rule rule, uint32_t weight, const struct weights *all)
+{
+    switch (rule.placement) {
+    case RF_PLACEMENT_V1:
+    case RF_PLACEMENT_CRC32:
+        return weight;
+    case RF_PLACEMENT_NGINX:
+    case RF_PLACEMENT_UHASHRING:
+        return 160 * (uint64_t)weight;
+    case RF_PLACEMENT_KETAMA:
+        return count_ketama(rule.is_npm, weight, all);
+    case RF_PLACEMENT_KETAMA_PLAIN:
+        return 100 * (uint64_t)weight;
+    case RF_PLACEMENT_HAPROXY:
+        return 16 * (uint64_t)(weight < HAPROXY_WEIGHT_MAX ? weight : HAPROXY_WEIGHT_MAX);
+    case RF_PLACEMENT_RING_HASH:
+        break;
+    }
+    RF_ASSERT(!"a placement that counts member by member");
+    return 0;
+}
+
+static int compare_points(const void *a, const void *b)
+{
+    const struct rf_rule_member *x = *(const struct rf_rule_member *const *)a;
+    const struct rf_rule_member *y = *(const struct rf_rule_member *const *)b;
+    int order = strcmp(x->point != NULL ? x->point : x->id, y->point != NULL ? y->point : y->id);
+    return order != 0 ? order : strcmp(x->id, y->id);
+}
+
+static uint32_t round_up(double value)
+{
+    uint32_t whole = (uint32_t)value;
+    return whole + (whole < value);
+}
+
+/* Fractions of points pass from each member to the next, so the order counts. A group has no
+ * order; we sort by address, as gRPC for Go does. */
+static int count_ring_hash(const struct rf_rule_member *members, size_t members_count,
+                           const struct weights *all, uint32_t *ret_counts, struct rf_error *err)
+{
+    const struct rf_rule_member **sorted = calloc(members_count, sizeof(const void *));
+    if (sorted == NULL) {
+        return rf_error_set(err, -ENOMEM, "out of memory for the points of %zu members",
+                            members_count);
+    }
+    for (size_t i = 0; i < members_count; i++) {
+        sorted[i] = &members[i];
+    }
+    qsort(sorted, members_count, sizeof(const void *), compare_points);
+
+    double share_min = all->min / (double)all->sum;
+    double size = round_up(share_min * RING_HASH_SIZE_MIN) / share_min;
+    size = size < RING_HASH_SIZE_MAX ? size : RING_HASH_SIZE_MAX;
+    double due = 0;
+    for (size_t i = 0; i < members_count; i++) {
+        /* volatile: a fused multiply-add would round differently on some CPUs. */
+        volatile double part = size * (sorted[i]->weight / (double)all->sum);
+        ret_counts[sorted[i] - members] = round_up(due + part) - round_up(due);
+        due += part;
+    }
+    free((void *)sorted);
+    return 0;
+}
+
+int rf_rule_count_points(struct rf_rule rule, const struct rf_rule_member *members,
+                         size_t members_count, uint32_t *ret_counts, struct rf_error *err)
+{
+    const struct weights all = weigh(members, members_count);
+    if (rule.placement == RF_PLACEMENT_RING_HASH && all.count > 0) {
+        return count_ring_hash(members, members_count, &all, ret_counts, err);
+    }
+    for (size_t i = 0; i < members_count; i++) {
+        uint64_t count = members[i].weight == 0 ? 0 : count_member(rule, members[i].weight, &all);
+        ret_counts[i] = count < RF_REPLICAS_MAX ? (uint32_t)count : RF_REPLICAS_MAX;
+    }
+    return 0;
+}
