@@ -41,6 +41,7 @@ iproute2           command ip
 man-db             command man
 procps             command ps
 nftables           command nft
+python3-venv       file /usr/lib/python3.11/ensurepip
 serf               command serf
 '
 # Real clients, for tests/system/api.

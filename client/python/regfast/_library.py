@@ -3,13 +3,13 @@
 and constant here to what a C compiler makes of the header."""
 
 import ctypes
-import ctypes.util
 import errno
 import os
 from ctypes import POINTER, Structure, c_char, c_char_p, c_int, c_size_t, c_uint32, c_uint64
 from ctypes import c_void_p
 from typing import Any
 
+SONAME = "libregfast.so.0"
 ERROR_SIZE = 256
 NAME_SIZE = 256
 OWNERS_MAX = 1024
@@ -181,22 +181,15 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
 
 
 def load() -> ctypes.CDLL:
-    named = os.environ.get("REGFAST_LIBRARY")
-    reason: OSError | None = None
-    for name in [named] if named else ["libregfast.so.0", ctypes.util.find_library("regfast")]:
-        if name is None:
-            continue
-        try:
-            library = ctypes.CDLL(name)
-            break
-        except OSError as error:
-            reason = error
-    else:
+    carried = os.path.join(os.path.dirname(__file__), SONAME)  # by a wheel
+    name = os.environ.get("REGFAST_LIBRARY") or (carried if os.path.exists(carried) else SONAME)
+    try:
+        return ctypes.CDLL(name)
+    except OSError as error:
         raise ImportError(
-            f"cannot load libregfast: {reason}; install it, or set REGFAST_LIBRARY to the path of "
-            "libregfast.so.0"
-        )
-    return library
+            f"cannot load libregfast: {error}; install it, or set REGFAST_LIBRARY to the path of "
+            f"{SONAME}"
+        ) from None
 
 
 def declare(library: ctypes.CDLL, prefix: str) -> None:

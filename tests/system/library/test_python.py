@@ -544,6 +544,38 @@ class Fork(unittest.TestCase):
 
 
 class Package(unittest.TestCase):
+    WHEEL = SOURCE / "tools" / "packaging" / "python" / "wheel"
+
+    def test_wheel_needs_no_compiler_no_network_and_no_library(self) -> None:
+        registry = Registry("r", "-encrypt", key := "A" * 22 + "==")
+        self.addCleanup(registry.stop, signal.SIGKILL)
+        folder = self.enterContext(tempfile.TemporaryDirectory())
+        library = BUILD / "wheel" / "libregfast.so.0"
+        wheel = subprocess.check_output([self.WHEEL, library, folder], text=True).strip()
+        subprocess.run(["/usr/bin/python3", "-m", "venv", "--without-pip", folder], check=True)
+        pip = max(Path("/usr/share/python-wheels").glob("pip-*.whl")) / "pip"  # installing it is slow
+
+        def python(*arguments: str | Path) -> str:
+            return subprocess.check_output(
+                [f"{folder}/bin/python", *arguments], env={"PATH": "/nowhere"}, cwd="/", text=True
+            )
+
+        python(pip, "install", "--no-index", wheel)
+        # ssl brings the system's libcrypto into the process, beside the one in the wheel.
+        said = python("-c", f"""if True:
+            import importlib.metadata, ssl, regfast
+            assert regfast.version() == importlib.metadata.version("regfast")
+            regfast.Registration(id="a", group="web", addr="a:80", bind="127.0.0.1:0",
+                                 registries="{registry.bind}", encrypt="{key}").wait({WAIT_S})
+            print(open("/proc/self/maps").read())""")
+        self.assertIn("site-packages/regfast/libregfast.so.0", said)
+        self.assertNotRegex(said, "libck|libxxhash")
+
+    def test_wheel_refuses_a_library_that_needs_others(self) -> None:
+        command = [str(self.WHEEL), os.environ["REGFAST_LIBRARY"], "/nowhere"]
+        said = subprocess.run(command, capture_output=True, text=True, check=False)
+        self.assertIn("only glibc is allowed", said.stderr)
+
     def test_installs_by_pip(self) -> None:
         for module in ("pip", "setuptools", "wheel"):
             if importlib.util.find_spec(module) is None:
