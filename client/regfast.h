@@ -284,10 +284,12 @@ enum regfast_member_state {
     REGFAST_MEMBER_UNSTABLE = 5, /* running; has keys; but it has failed three times within ten
                                     minutes: look for the reason */
     REGFAST_MEMBER_DRAINING = 6, /* running, with weight 0: finishes its work, gets no new keys */
+    REGFAST_MEMBER_SICK = 7,     /* running, but its check fails; has no keys */
+    REGFAST_MEMBER_ALL_SICK = 8, /* its check fails; has keys, as its group has no healthy member */
 };
 
-/* The state as a word: "alive", "leaving", "left", "failed", "unstable", "draining", or "unknown"
- * for any other number. */
+/* The state as a word: "alive", "leaving", "left", "failed", "unstable", "draining", "sick",
+ * "all-sick", or "unknown" for any other number. */
 REGFAST_API const char *regfast_member_state_name(enum regfast_member_state state);
 
 struct regfast_member {
@@ -653,6 +655,21 @@ REGFAST_API int regfast_registration_fd(const struct regfast_registration *regis
  */
 REGFAST_API int regfast_set_replicas(struct regfast_registration *registration, uint32_t replicas,
                                      char *errbuf, size_t errbuf_size);
+
+/*
+ * Tells the cluster whether this service can do its work, and returns at once. A member is healthy
+ * at first. With `is_healthy` 0 it gets no keys, and lists show it as REGFAST_MEMBER_SICK. It keeps
+ * its weight, and gets the same keys back when it is healthy again. You may call this after each of
+ * your own checks: only a change is sent.
+ *
+ * If no healthy member is left for the keys of the group, all sick members keep their keys. Lists
+ * then show them as REGFAST_MEMBER_ALL_SICK. A Go registry takes every member for healthy.
+ * Errors: -ESHUTDOWN it has left; -EPERM its weight was refused; -ETIMEDOUT the library's thread
+ *         did not answer: call again; REGFAST_ELIMIT `group` and `addr` are so long that gossip has
+ *         no room for 13 more bytes.
+ */
+REGFAST_API int regfast_set_healthy(struct regfast_registration *registration, int is_healthy,
+                                    char *errbuf, size_t errbuf_size);
 
 /*
  * Leaves the group in an orderly way: tells the others first, so that its keys move at once. That

@@ -167,6 +167,12 @@ void rf_gossip_free(struct rf_gossip *gossip);
 RF_NODISCARD int rf_gossip_set_tags(struct rf_gossip *gossip, const struct rf_gossip_tag *tags,
                                     size_t tags_count, struct rf_error *err);
 
+/*
+ * Adds the tag check=failed, or removes it. rf_gossip_set_tags keeps it.
+ * Errors: RF_ELIMIT the tag does not fit; -ESHUTDOWN the node has left; -ETIMEDOUT. Threads: any.
+ */
+RF_NODISCARD int rf_gossip_set_sick(struct rf_gossip *gossip, bool is_sick, struct rf_error *err);
+
 /* Where the sockets are bound. Constant; lifetime: the node's. */
 const struct rf_address *rf_gossip_bound(const struct rf_gossip *gossip);
 

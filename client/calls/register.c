@@ -370,6 +370,17 @@ int regfast_set_replicas(struct regfast_registration *registration, uint32_t rep
     return rf_client_report(code, &err, errbuf, errbuf_size);
 }
 
+int regfast_set_healthy(struct regfast_registration *registration, int is_healthy, char *errbuf,
+                        size_t errbuf_size)
+{
+    struct rf_error err = {0};
+    int code = look(registration, &err);
+    if (code == 0 || code == -ETIMEDOUT || code == -EEXIST) {
+        code = rf_gossip_set_sick(registration->gossip, is_healthy == 0, &err);
+    }
+    return rf_client_report(code, &err, errbuf, errbuf_size);
+}
+
 int regfast_leave(struct regfast_registration *registration, uint32_t timeout_ms)
 {
     if (registration == NULL) {
@@ -404,6 +415,9 @@ int regfast_drain(struct regfast_registration *registration, uint32_t drain_ms,
     }
     if (registration->gossip == NULL) {
         return 0;
+    }
+    if (look(registration, NULL) == -EPERM) {
+        return regfast_leave(registration, leave_timeout_ms); /* refused: it never had a key */
     }
     int code = announce(registration, 0, NULL);
     if (code == -EPERM) {

@@ -142,6 +142,18 @@ RF_NODISCARD int rf_roster_set_state(struct rf_roster *roster, const char *id,
 /* Groups get their `shares`. Call it before the first commit. Cost: one pass over each new ring. */
 void rf_roster_want_shares(struct rf_roster *roster);
 
+/*
+ * Decides in each touched group whether its sick members have keys. If a healthy member is in the
+ * ring, they become RF_MEMBER_SICK. Otherwise they become RF_MEMBER_ALL_SICK, as far as the limits
+ * allow. `on_change` is told when a group begins or ceases to be all sick.
+ *
+ * A registry calls this after its changes, before it commits or takes a large group. A client's
+ * copy does not: it is told the states. Cost: O(groups), plus O(members) for each touched group.
+ */
+typedef void rf_roster_on_all_sick(void *context, const char *group, bool is_all_sick);
+void rf_roster_settle_sick(struct rf_roster *roster, rf_roster_on_all_sick *on_change,
+                           void *context);
+
 /* What the next catalogs say; RF_CONTACT_GOOD at first. Returns whether it was another. */
 bool rf_roster_set_contact(struct rf_roster *roster, enum rf_contact contact);
 

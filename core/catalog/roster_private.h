@@ -51,6 +51,7 @@ struct rf_roster_group {
     bool is_dirty;        /* touched since the last commit, or since it was taken */
     bool is_taken;        /* a copy of it is being made */
     uint64_t turn;        /* when it was taken last, in takes; 0: never */
+    bool is_all_sick;     /* at the last rf_roster_settle_sick */
     bool is_left;         /* the commit under way leaves it as it was */
     struct rf_list fresh; /* entries that came after the last commit */
     size_t fresh_count;

@@ -21,6 +21,10 @@ const char *rf_member_state_name(enum rf_member_state state)
         return "unstable";
     case RF_MEMBER_DRAINING:
         return "draining";
+    case RF_MEMBER_SICK:
+        return "sick";
+    case RF_MEMBER_ALL_SICK:
+        return "all-sick";
     }
     return "unknown";
 }

@@ -14,6 +14,9 @@
 /* Our registries announce their -placement in this tag. A Go registry does not have it. */
 #define RF_PLACEMENT_TAG "default-placement"
 #define RF_REPLICAS_GO_TEXT "10000" /* RF_REPLICAS_GO as a tag */
+/* A member whose check fails has the tag check=failed. Other values mean nothing. */
+#define RF_CHECK_TAG "check"
+#define RF_CHECK_FAILED "failed"
 
 enum {
     RF_NAME_SIZE_MAX = 255,     /* bytes of an id, group or address: one length byte on the wire */
@@ -32,9 +35,12 @@ enum rf_member_state {
     RF_MEMBER_UNSTABLE = 5,
     /* What its tags say of a member that is alive or leaving: it has no weight any more. */
     RF_MEMBER_DRAINING, /* answers what it has been given, and is given nothing new */
+    /* Alive or leaving, with a weight, and its check fails: see rf_roster_settle_sick. */
+    RF_MEMBER_SICK,     /* not in the ring */
+    RF_MEMBER_ALL_SICK, /* in the ring, because its group has no healthy member for the keys */
 };
 
-enum { RF_MEMBER_STATES_COUNT = RF_MEMBER_DRAINING + 1 };
+enum { RF_MEMBER_STATES_COUNT = RF_MEMBER_ALL_SICK + 1 };
 
 /* Strings are NUL-terminated, 1..RF_NAME_SIZE_MAX bytes, free of control characters. */
 struct rf_member {
@@ -45,13 +51,20 @@ struct rf_member {
     enum rf_member_state state;
 };
 
-/* "alive", "leaving", "left", "failed", "unstable", "draining". */
+/* "alive", "leaving", "left", "failed", "unstable", "draining", "sick", "all-sick". */
 const char *rf_member_state_name(enum rf_member_state state);
 
 /* Whether keys may be given to a member in this state. */
 static inline bool rf_member_is_in_ring(enum rf_member_state state)
 {
-    return state == RF_MEMBER_ALIVE || state == RF_MEMBER_LEAVING || state == RF_MEMBER_UNSTABLE;
+    return state == RF_MEMBER_ALIVE || state == RF_MEMBER_LEAVING || state == RF_MEMBER_UNSTABLE ||
+           state == RF_MEMBER_ALL_SICK;
+}
+
+/* Whether this state says that the member's check fails. */
+static inline bool rf_member_is_sick(enum rf_member_state state)
+{
+    return state == RF_MEMBER_SICK || state == RF_MEMBER_ALL_SICK;
 }
 
 /*

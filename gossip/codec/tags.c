@@ -83,14 +83,21 @@ bool rf_tags_find(struct rf_slice meta, struct rf_slice name, struct rf_slice *r
 int rf_tags_replace(struct rf_slice meta, const char *name, struct rf_slice value,
                     struct rf_packer *packer)
 {
-    struct rf_tag tags[RF_META_SIZE_MAX / 3]; /* a tag takes at least 3 bytes */
+    enum { TAGS_MAX = RF_META_SIZE_MAX / 3 }; /* a tag takes at least 3 bytes */
+    struct rf_tag tags[TAGS_MAX + 1];
     size_t count = 0;
+    bool is_missing = value.size > 0;
     struct rf_tags_cursor cursor = rf_tags_begin(meta);
-    while (count < sizeof(tags) / sizeof(tags[0]) && rf_tags_next(&cursor, &tags[count])) {
-        if (rf_slice_equal_text(tags[count].name, name)) {
-            tags[count].value = value;
+    while (count < TAGS_MAX && rf_tags_next(&cursor, &tags[count])) {
+        if (!rf_slice_equal_text(tags[count].name, name)) {
+            count++;
+        } else if (value.size > 0) {
+            tags[count++].value = value;
+            is_missing = false;
         }
-        count++;
+    }
+    if (is_missing) {
+        tags[count++] = (struct rf_tag){.name = rf_slice_text(name), .value = value};
     }
     return rf_tags_encode(tags, count, packer);
 }

@@ -44,7 +44,7 @@ bool rf_tags_next(struct rf_tags_cursor *cursor, struct rf_tag *ret_tag);
 /* Finds a tag; of equal names the last, as in a Go map. */
 bool rf_tags_find(struct rf_slice meta, struct rf_slice name, struct rf_slice *ret_value);
 
-/* Appends a copy of `meta` in which the tag `name`, if it is there, has this value.
+/* Appends a copy of `meta` in which the tag `name` has this value. An empty value removes the tag.
  * Returns its size. Errors: as rf_tags_encode. */
 RF_NODISCARD int rf_tags_replace(struct rf_slice meta, const char *name, struct rf_slice value,
                                  struct rf_packer *packer);

@@ -158,8 +158,26 @@ static int announce(struct rf_gossip *gossip, uint64_t now_ns, struct rf_slice t
         gossip->place = before;
         return code;
     }
-    gossip->chooses_weight = false;
     return 0;
+}
+
+/* Announces `tags` with one of them changed, as by rf_tags_replace. */
+static int announce_with(struct rf_gossip *gossip, uint64_t now_ns, struct rf_slice tags,
+                         struct rf_gossip_tag tag, struct rf_error *err)
+{
+    uint8_t bytes[RF_META_SIZE_MAX];
+    struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
+    if (rf_tags_replace(tags, tag.name, rf_slice_text(tag.value), &packer) < 0) {
+        return rf_error_set(err, RF_ELIMIT,
+                            "gossip: with %s=%s the tags do not fit into the allowed %d bytes",
+                            tag.name, tag.value, RF_META_SIZE_MAX);
+    }
+    return announce(gossip, now_ns, rf_packer_slice(&packer), err);
+}
+
+static struct rf_gossip_tag check_tag(bool is_sick)
+{
+    return (struct rf_gossip_tag){RF_CHECK_TAG, is_sick ? RF_CHECK_FAILED : ""};
 }
 
 static int check_weight(const struct rf_serf *serf, struct rf_slice tags, struct rf_error *err)
@@ -189,7 +207,14 @@ static int set_tags(struct rf_gossip *gossip, uint64_t now_ns, void *argument, s
         return rf_error_set(err, -ESHUTDOWN, "gossip: the node has left");
     }
     int code = gossip->checks_weight ? check_weight(gossip->serf, tags, err) : 0;
-    return code < 0 ? code : announce(gossip, now_ns, tags, err);
+    if (code == 0) {
+        code = gossip->is_sick ? announce_with(gossip, now_ns, tags, check_tag(true), err)
+                               : announce(gossip, now_ns, tags, err);
+    }
+    if (code == 0) {
+        gossip->chooses_weight = false;
+    }
+    return code;
 }
 
 int rf_gossip_set_tags(struct rf_gossip *gossip, const struct rf_gossip_tag *tags,
@@ -204,18 +229,37 @@ int rf_gossip_set_tags(struct rf_gossip *gossip, const struct rf_gossip_tag *tag
     return rf_driver_call(gossip, set_tags, &argument, sizeof(argument), err);
 }
 
+static int set_sick(struct rf_gossip *gossip, uint64_t now_ns, void *argument, struct rf_error *err)
+{
+    const bool is_sick = *(const bool *)argument;
+    const struct rf_slice tags = rf_slice(gossip->place.meta, gossip->place.meta_size);
+    if (!gossip->is_open || gossip->is_leaving) {
+        return rf_error_set(err, -ESHUTDOWN, "gossip: the node has left");
+    }
+    if (is_sick == gossip->is_sick) {
+        return 0;
+    }
+    int code = announce_with(gossip, now_ns, tags, check_tag(is_sick), err);
+    if (code == 0) {
+        gossip->is_sick = is_sick;
+    }
+    return code;
+}
+
+int rf_gossip_set_sick(struct rf_gossip *gossip, bool is_sick, struct rf_error *err)
+{
+    return rf_driver_call(gossip, set_sick, &is_sick, sizeof(is_sick), err);
+}
+
 static int take_go_weight(struct rf_gossip *gossip, uint64_t now_ns, struct rf_slice tags,
                           struct rf_error *err)
 {
-    uint8_t bytes[RF_META_SIZE_MAX];
-    struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
-    if (rf_tags_replace(tags, "replicas", rf_slice_text(RF_REPLICAS_GO_TEXT), &packer) < 0) {
-        return rf_error_set(
-            err, RF_ELIMIT,
-            "gossip: with replicas=%d the tags do not fit into the allowed %d bytes",
-            RF_REPLICAS_GO, RF_META_SIZE_MAX);
+    const struct rf_gossip_tag weight = {"replicas", RF_REPLICAS_GO_TEXT};
+    int code = announce_with(gossip, now_ns, tags, weight, err);
+    if (code == 0) {
+        gossip->chooses_weight = false;
     }
-    return announce(gossip, now_ns, rf_packer_slice(&packer), err);
+    return code;
 }
 
 /* Returns whether the list tells anything. The list of another hidden node is empty, and a seed

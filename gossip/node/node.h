@@ -142,6 +142,7 @@ struct rf_gossip {
     struct rf_address advertised;
     struct rf_driver_snapshot snapshot;
     struct rf_error refusal; /* of its weight, before it joined; code 0: none */
+    bool is_sick;            /* see rf_gossip_set_sick */
     bool chooses_weight;
     bool is_open; /* the sockets are */
     bool is_leaving;

@@ -577,6 +577,7 @@ SCENARIO(a_wrong_weight_is_refused_also_when_the_go_registry_calls_first)
                      -EPERM);
     assert_soon(regfast_registration_state(registration) == REGFAST_REGISTRATION_LEFT);
     assert_int_equal(node_members_count(&go), 1);
+    assert_int_equal(regfast_drain(registration, UINT32_MAX, 0), 0); /* it has nothing to finish */
     assert_int_equal(regfast_leave(registration, 0), 0);
     regfast_registration_free(registration);
     node_kill(&go);
@@ -601,6 +602,25 @@ SCENARIO(a_new_member_takes_10000_if_most_of_its_group_have_it)
     }
     node_kill(&stranger);
     node_kill(&draining);
+    node_kill(&first);
+}
+
+SCENARIO(health_and_weight_do_not_change_each_other)
+{
+    struct node first = weighted_node("first", "web", "10000", NULL);
+    struct regfast_register_options options = options_for(first.address);
+    struct regfast_registration *registration = registered(&options);
+    assert_int_equal(regfast_set_healthy(registration, 0, NULL, 0), 0);
+    assert_eventually(node_sees_tag(&first, "web-1", "check", "failed"));
+    assert_true(node_sees_tag(&first, "web-1", "replicas", "10000"));
+    assert_int_equal(regfast_set_replicas(registration, 7, NULL, 0), 0);
+    assert_eventually(node_sees_tag(&first, "web-1", "replicas", "7"));
+    assert_true(node_sees_tag(&first, "web-1", "check", "failed"));
+    assert_int_equal(regfast_set_healthy(registration, 1, NULL, 0), 0);
+    assert_eventually(!node_sees_tag(&first, "web-1", "check", "failed"));
+    assert_true(node_sees_tag(&first, "web-1", "replicas", "7"));
+    assert_int_equal(regfast_set_healthy(NULL, 0, NULL, 0), -EINVAL);
+    regfast_registration_free(registration);
     node_kill(&first);
 }
 
@@ -853,6 +873,7 @@ int main(int argc, char **argv)
         scenario_test(a_wrong_weight_is_refused_also_when_the_go_registry_calls_first),
         scenario_test(a_new_member_takes_10000_if_most_of_its_group_have_it),
         scenario_test(a_running_member_keeps_its_weight_when_a_go_registry_comes),
+        scenario_test(health_and_weight_do_not_change_each_other),
         scenario_test(a_registry_may_be_given_by_either_of_its_addresses),
         scenario_test(a_registry_that_is_late_and_then_moves_is_found_at_its_address_for_clients),
         scenario_test(a_registry_is_found_by_ipv6),

@@ -76,7 +76,8 @@ and shows at most 20 members of a group. If no registry answers, it prints the l
 	Prints ID, ADDR, REPLICAS and STATE of each member. REPLICAS is the weight: twice as many replicas, twice as many keys. The states:
 
 	_alive_ gets keys. _unstable_ gets keys too, but has failed three times within ten minutes: look for the reason. _leaving_ has said that it leaves,
-	and still gets keys. _draining_ finishes its work, and gets no keys. _failed_ does not answer, and gets no keys. _left_ has left, and gets no keys.
+	and still gets keys. _draining_ finishes its work, and gets no keys. _sick_ fails its check, and gets no keys. _all-sick_ fails its
+	check, but gets keys, because no member of its group is healthy. _failed_ does not answer, and gets no keys. _left_ has left, and gets no keys.
 
 *groups* [*-all*]
 	On a terminal: prints each group with the number of members that get keys (IN RING) and of those that failed.

@@ -50,6 +50,8 @@ static const struct cli_command commands[] = {
                 "  unstable  gets keys, but has failed three times within ten minutes\n"
                 "  leaving   has said that it leaves, and still gets keys\n"
                 "  draining  finishes its work, and gets no keys\n"
+                "  sick      fails its check, and gets no keys\n"
+                "  all-sick  fails its check, but gets keys: no member is healthy\n"
                 "  failed    does not answer, and gets no keys\n"
                 "  left      has left, and gets no keys",
         .example = "$ regfast members web\n"

@@ -174,6 +174,7 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "regfast_registration_fd": (c_int, [c_void_p]),
     "regfast_registration_wait": (c_int, [c_void_p, c_uint32, *ERRBUF]),
     "regfast_set_replicas": (c_int, [c_void_p, c_uint32, *ERRBUF]),
+    "regfast_set_healthy": (c_int, [c_void_p, c_int, *ERRBUF]),
     "regfast_leave": (c_int, [c_void_p, c_uint32]),
     "regfast_drain": (c_int, [c_void_p, c_uint32, c_uint32]),
     "regfast_registration_free": (None, [c_void_p]),

@@ -205,9 +205,10 @@ void rf_v1_groups(const struct rf_query *query)
         const struct rf_group *group = catalog->groups[i];
         rf_write_comma(out);
         rf_write_json(out, "{\"name\":", group->name);
-        rf_write_format(out, ",\"members\":%zu,\"in_ring\":%zu,\"failed\":%u,",
-                        group->members_count, group->alive_count,
-                        group->state_counts[RF_MEMBER_FAILED]);
+        rf_write_format(
+            out, ",\"members\":%zu,\"in_ring\":%zu,\"failed\":%u,\"sick\":%u,",
+            group->members_count, group->alive_count, group->state_counts[RF_MEMBER_FAILED],
+            group->state_counts[RF_MEMBER_SICK] + group->state_counts[RF_MEMBER_ALL_SICK]);
         write_version(out, query, group->version, group->digest);
         rf_write(out, "}");
     }

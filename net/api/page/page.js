@@ -20,6 +20,8 @@ const STATES = {
   unstable: { tone: "warn", hasKeys: true, change: "is unstable", hint: "has keys, but failed often" },
   leaving: { tone: "warn", hasKeys: true, change: "is leaving", hint: "still has keys" },
   draining: { tone: "warn", change: "is draining", hint: "runs, and has no keys" },
+  "all-sick": { tone: "bad", hasKeys: true, change: "is sick, and has keys", hint: "all checks fail, so all keep their keys" },
+  sick: { tone: "bad", change: "is sick", hint: "its check fails: no keys" },
   failed: { tone: "bad", change: "failed", hint: "no keys" },
   left: { tone: "", change: "left", hint: "no keys" },
 };
@@ -392,7 +394,8 @@ function groupLink(group) {
   const href = `#${new URLSearchParams({ group: group.name })}`;
   return html("li", {}, html("a", { id: `link:${href}`, href, "aria-current": group.name === view.group },
     bold(name(group.name)),
-    note(counted(group.members, "member"), group.failed && [" · ", html("span", { class: "failed" }, `${group.failed} failed`)])));
+    note(counted(group.members, "member"),
+      ...["sick", "failed"].map((state) => group[state] && [" · ", html("span", { class: "failed" }, `${group[state]} ${state}`)]))));
 }
 
 function drawGroups() {

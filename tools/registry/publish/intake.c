@@ -94,6 +94,40 @@ static void note_failure(struct rf_intake *intake, uint64_t now_ns, const char *
     }
 }
 
+/* Makes a member sick whose tag says so. rf_intake_tick decides whether it keeps its keys. */
+static void apply_check(struct rf_intake *intake, const char *tag, struct rf_member *member)
+{
+    struct rf_member before;
+    if (!rf_member_is_in_ring(member->state)) {
+        return;
+    }
+    const bool is_sick = tag != NULL && strcmp(tag, RF_CHECK_FAILED) == 0;
+    const bool was_sick =
+        rf_roster_find(intake->roster, member->id, &before) && rf_member_is_sick(before.state);
+    if (is_sick) {
+        member->state = was_sick ? before.state : RF_MEMBER_SICK;
+    }
+    if (is_sick != was_sick && may_log(intake)) {
+        intake->lines_count++;
+        rf_log(&intake->log, RF_LOG_INFO, "member_%s id=%s group=%s", is_sick ? "sick" : "healthy",
+               RF_QUOTED(member->id), RF_QUOTED(member->group));
+    }
+}
+
+/* Not limited by may_log: the lines of the group's members may just have reached that limit. */
+static void note_all_sick(void *context, const char *group, bool is_all_sick)
+{
+    const struct rf_intake *intake = context;
+    if (is_all_sick) {
+        rf_log(&intake->log, RF_LOG_WARN,
+               "group_all_sick group=%s text=\"the checks of all its members fail, so all keep "
+               "their keys: look at the check, and at what the members depend on\"",
+               RF_QUOTED(group));
+    } else {
+        rf_log(&intake->log, RF_LOG_INFO, "group_all_sick_ended group=%s", RF_QUOTED(group));
+    }
+}
+
 /* Returns false if memory was short. */
 static bool put(struct rf_intake *intake, uint64_t now_ns, const struct rf_gossip_member *node)
 {
@@ -117,6 +151,7 @@ static bool put(struct rf_intake *intake, uint64_t now_ns, const struct rf_gossi
         member.state = RF_MEMBER_UNSTABLE;
     }
     if (ret == 0) {
+        apply_check(intake, rf_gossip_member_tag(node, RF_CHECK_TAG), &member);
         ret = rf_roster_put(intake->roster, &member, &err);
     }
     if (ret == -ENOMEM) {
@@ -150,6 +185,7 @@ bool rf_intake_tick(struct rf_intake *intake, uint64_t now_ns)
             is_changed = true;
         }
     }
+    rf_roster_settle_sick(intake->roster, note_all_sick, intake);
     return is_changed;
 }
 

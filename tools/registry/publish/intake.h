@@ -67,8 +67,9 @@ struct rf_intake {
 bool rf_intake_apply(struct rf_intake *intake, uint64_t now_ns, enum rf_gossip_event_kind kind,
                      const struct rf_gossip_members *members);
 
-/* Ends the marks of members whose third last failure is ten minutes ago: to be called about once a
- * second. Returns whether the roster has changed. */
+/* Ends the marks of members whose third last failure is ten minutes ago, and decides which sick
+ * members have keys. Call it before each commit, and about once a second. Returns whether time
+ * alone has changed the roster. */
 bool rf_intake_tick(struct rf_intake *intake, uint64_t now_ns);
 
 #endif

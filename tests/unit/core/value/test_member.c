@@ -173,14 +173,14 @@ static void refusals_name_the_member_the_field_and_what_is_allowed(void **state)
     assert_int_equal(rf_member_check(&member, NULL), 0);
 }
 
-static void every_state_has_a_name_and_three_are_in_the_ring(void **state)
+static void every_state_has_a_name_and_four_are_in_the_ring(void **state)
 {
     (void)state;
-    static const char *const names[] = {"alive",   "leaving",  "left",    "failed",
-                                        "unknown", "unstable", "draining"};
+    static const char *const names[] = {"alive",    "leaving",  "left", "failed",  "unknown",
+                                        "unstable", "draining", "sick", "all-sick"};
     for (int i = 0; i < RF_MEMBER_STATES_COUNT; i++) {
         assert_string_equal(rf_member_state_name((enum rf_member_state)i), names[i]);
-        assert_int_equal(rf_member_is_in_ring((enum rf_member_state)i), i < 2 || i == 5);
+        assert_int_equal(rf_member_is_in_ring((enum rf_member_state)i), i < 2 || i == 5 || i == 8);
     }
 }
 
@@ -194,7 +194,7 @@ int main(void)
         cmocka_unit_test(a_node_without_group_is_no_service_and_no_fault),
         cmocka_unit_test(names_are_refused_when_absent_empty_too_long_or_with_control_characters),
         cmocka_unit_test(refusals_name_the_member_the_field_and_what_is_allowed),
-        cmocka_unit_test(every_state_has_a_name_and_three_are_in_the_ring),
+        cmocka_unit_test(every_state_has_a_name_and_four_are_in_the_ring),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -123,6 +123,68 @@ static const char *roster_text(struct fixture *fixture)
     return text;
 }
 
+/* A member of "web", by a letter: alive, leaving, draining or failed. A capital: its check fails.
+ */
+static void see_checked(struct fixture *fixture, const char *id, char kind)
+{
+    const struct rf_gossip_tag tags[] = {{"group", "web"},
+                                         {"addr", "h:1"},
+                                         {"replicas", strchr("dD", kind) != NULL ? "0" : "5"},
+                                         {"check", kind < 'a' ? "failed" : "other"}};
+    struct rf_gossip_member node = {.name = id, .tags = tags, .tags_count = 4};
+    node.state = strchr("lL", kind) != NULL ? RF_MEMBER_LEAVING : node.state;
+    node.state = strchr("fF", kind) != NULL ? RF_MEMBER_FAILED : node.state;
+    const struct rf_gossip_members members = {.count = 1, .items = &node};
+    assert_true(rf_intake_apply(&fixture->intake, 1, RF_GOSSIP_EVENT_MEMBER, &members));
+    (void)rf_intake_tick(&fixture->intake, 1);
+}
+
+static void sick_members_have_keys_only_without_a_healthy_one_whatever_was_before(void **state)
+{
+    (void)state;
+    static const char *const cases[][3] = {
+        {"aa", "alive", "alive"},       {"Aa", "sick", "alive"},        {"aA", "alive", "sick"},
+        {"AA", "all-sick", "all-sick"}, {"Ad", "all-sick", "draining"}, {"Al", "sick", "leaving"},
+        {"AD", "all-sick", "draining"}, {"Af", "all-sick", "failed"},   {"aL", "alive", "sick"},
+        {"FD", "failed", "draining"}};
+    const size_t count = sizeof(cases) / sizeof(cases[0]);
+    for (size_t pair = 0; pair < count * count; pair++) {
+        void *fresh;
+        setup(&fresh);
+        struct fixture *fixture = fresh;
+        for (int step = 0; step < 2; step++) {
+            const char *const *now = cases[step == 0 ? pair / count : pair % count];
+            see_checked(fixture, "a", now[0][0]);
+            see_checked(fixture, "b", now[0][1]);
+            roster_text(fixture);
+            rf_catalog_check(fixture->catalog);
+            const struct rf_member *members = fixture->catalog->groups[0]->members;
+            assert_string_equal(rf_member_state_name(members[0].state), now[1]);
+            assert_string_equal(rf_member_state_name(members[1].state), now[2]);
+        }
+        teardown(&fresh);
+    }
+}
+
+static void a_group_is_all_sick_once_when_its_healthy_member_is_forgotten(void **state)
+{
+    struct fixture *fixture = *state;
+    see_checked(fixture, "a", 'a');
+    see_checked(fixture, "b", 'A');
+    roster_text(fixture);
+    assert_string_equal(fixture->log, "member_sick id='b' group='web'\n");
+    apply(fixture, RF_GOSSIP_EVENT_FORGOT, &(struct node){.name = "a"}, 1);
+    for (int i = 0; i < 2; i++) {
+        see_checked(fixture, "b", 'A');
+        assert_string_equal(roster_text(fixture), "web: b h:1 5 all-sick; ");
+        assert_int_equal(fixture->catalog->version, 2);
+        assert_int_equal(fixture->lines_count, 2);
+    }
+    assert_non_null(strstr(fixture->log, "group_all_sick group='web'"));
+    see_checked(fixture, "b", 'a');
+    assert_non_null(strstr(fixture->log, "group_all_sick_ended group='web'"));
+}
+
 static void a_member_without_weight_drains_until_it_has_left(void **state)
 {
     struct fixture *fixture = *state;
@@ -375,6 +437,9 @@ static void who_was_refused_for_a_limit_is_asked_for_when_there_may_be_room(void
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(sick_members_have_keys_only_without_a_healthy_one_whatever_was_before),
+        cmocka_unit_test_setup_teardown(
+            a_group_is_all_sick_once_when_its_healthy_member_is_forgotten, setup, teardown),
         cmocka_unit_test_setup_teardown(a_member_without_weight_drains_until_it_has_left, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(
