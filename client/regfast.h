@@ -295,7 +295,7 @@ REGFAST_API const char *regfast_member_state_name(enum regfast_member_state stat
 struct regfast_member {
     const char *id;
     const char *addr;
-    uint32_t replicas; /* weight */
+    uint32_t weight;
     enum regfast_member_state state;
 };
 
@@ -565,7 +565,13 @@ struct regfast_register_options {
     const char *registries;
     const char *bind;           /* HOST:PORT for the gossip of this member; NULL: any free port */
     const char *bind_advertise; /* HOST:PORT at which others reach `bind`; NULL: `bind` itself */
-    uint32_t replicas;          /* weight, 1..65535; 0: the library chooses, usually 1000 */
+    uint32_t weight;            /* 1..65535; 0: the default, usually 1000 */
+    /* The rule that gives the group's keys to its members: "v1", "crc32", "nginx", "ketama",
+       "ring_hash" or "haproxy". Give all members the same one. NULL: the registries' default */
+    const char *placement;
+    /* This member as the program of the placement knows it, for example "cache1:80" from a server
+       line of nginx. NULL: `addr`. The placements "v1" and "crc32" use the id instead */
+    const char *point;
     const char *encrypt; /* key of an encrypted cluster: 16, 24 or 32 bytes in base64; NULL: the
                             cluster is not encrypted */
     /* File with the keys of an encrypted cluster, in Serf's format, mode 0600. When the cluster
@@ -589,19 +595,19 @@ struct regfast_register_options {
  * again and again, for as long as it takes. regfast_registration_wait tells whether the member has
  * joined, or what is wrong.
  *
- * The library looks at the cluster before it joins. Without `replicas` the weight is 10000 if there
+ * The library looks at the cluster before it joins. Without `weight` the weight is 10000 if there
  * is a Go registry, or if most living members of the group have 10000. Otherwise it is 1000. It
  * never changes by itself later. A Go registry has one weight for a whole group, so beside it only
  * 10000 is allowed. With another weight this process does not join, and regfast_registration_wait
- * says why.
+ * says why. In a group with a placement other than "v1" and "crc32" the default weight is always 1.
  *
  * This process may fork workers. They do not get the sockets of the registration, so they may
  * outlive this process: its id is free all the same.
  *
  * Ownership: All strings are copied. Free *ret_registration with regfast_registration_free.
  * Errors:    -EINVAL an option is wrong, and the text names it; REGFAST_ELIMIT there are too many
- *            registries, or `group` and `addr` are too long: gossip has 512 bytes for both; -ENOENT
- *            there is no `keyring_file`; -EHOSTUNREACH the host name in `bind` is unknown;
+ *            registries, or `group`, `addr` and `point` are too long: gossip has 512 bytes for all;
+ *            -ENOENT there is no `keyring_file`; -EHOSTUNREACH the host name in `bind` is unknown;
  *            -EADDRINUSE, -EADDRNOTAVAIL the address `bind` cannot be used; -ENOMEM.
  */
 REGFAST_API int regfast_register(const struct regfast_register_options *options,
@@ -653,8 +659,8 @@ REGFAST_API int regfast_registration_fd(const struct regfast_registration *regis
  *         did not answer: the weight may change later; -EPERM a Go registry is in the cluster, and
  *         the weight is not 10000.
  */
-REGFAST_API int regfast_set_replicas(struct regfast_registration *registration, uint32_t replicas,
-                                     char *errbuf, size_t errbuf_size);
+REGFAST_API int regfast_set_weight(struct regfast_registration *registration, uint32_t weight,
+                                   char *errbuf, size_t errbuf_size);
 
 /*
  * Tells the cluster whether this service can do its work, and returns at once. A member is healthy

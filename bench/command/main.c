@@ -162,7 +162,7 @@ static const struct rf_option table[] = {
     {"members", "N", "Number of members in the group.", RF_OPTION_NUMBER, .min = 1,
      .max = RF_BENCH_MEMBERS_MAX, .scope = COMPARE | MEMBERS | DISTURB, .default_value = "100",
      .number32 = &values.registry.members_count},
-    {"replicas", "N", "Points of each member in the ring.", RF_OPTION_NUMBER, .min = 1,
+    {"weight", "N", "Weight of each member: its points in the ring.", RF_OPTION_NUMBER, .min = 1,
      .max = RF_REPLICAS_MAX, .scope = COMPARE | MEMBERS | DISTURB, .default_value = "1000",
      .number32 = &values.registry.replicas},
     {"gossip", "HOST:PORT", "The registry's gossip address.", RF_OPTION_HOST_PORT,

@@ -202,7 +202,7 @@ static int build_from_list(const struct rf_bench_workload *workload, enum rf_pla
     for (size_t i = 0; i < list->count; i++) {
         const struct regfast_member *member = &list->members[i];
         if (rf_member_is_in_ring((enum rf_member_state)member->state)) {
-            members[count++] = (struct rf_bench_member){member->id, member->addr, member->replicas};
+            members[count++] = (struct rf_bench_member){member->id, member->addr, member->weight};
         }
     }
     int code = count == 0

@@ -205,7 +205,7 @@ static struct regfast_member_list *make_members(const struct pages *pages)
     for (size_t i = 0; rf_wire_members_next(&left, &member); i++) {
         members[i].id = put_string(&strings, member.owner.id);
         members[i].addr = put_string(&strings, member.owner.addr);
-        members[i].replicas = member.replicas;
+        members[i].weight = member.replicas;
         members[i].state = (enum regfast_member_state)member.state;
     }
     list->version = pages->version;

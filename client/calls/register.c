@@ -14,6 +14,7 @@
 #include "client/regfast.h"
 #include "core/base/clock.h"
 #include "core/base/error.h"
+#include "core/ring/ring.h"
 #include "core/value/address.h"
 #include "core/value/entries.h"
 #include "core/value/member.h"
@@ -24,8 +25,8 @@ enum {
     REGISTRIES_TEXT_MAX = 16 * 1024, /* RF_GOSSIP_SEEDS_MAX names of full length */
     WAIT_STEP_MS = 10,               /* how late a wait may notice the join */
     NAME_SIZE = RF_NAME_SIZE_MAX + 1,
-    REPLICAS_SIZE = 16,
-    TAGS_COUNT = 3,
+    WEIGHT_SIZE = 16,
+    TAGS_MAX = 6,
 };
 
 /* A registry, or another service, may be on this machine: take a port that is free. */
@@ -40,9 +41,10 @@ struct regfast_registration {
     char addr[NAME_SIZE];      /* as given */
     char told_addr[NAME_SIZE]; /* as clients are told: with a host */
     char group[NAME_SIZE];
-    /* What gossip is given: names and values of those above, and the weight. */
-    char replicas[REPLICAS_SIZE];
-    struct rf_gossip_tag tags[TAGS_COUNT];
+    char placement[NAME_SIZE]; /* "": not given, as in the next two */
+    char point[NAME_SIZE];
+    char weight[WEIGHT_SIZE];
+    struct rf_gossip_tag tags[TAGS_MAX]; /* what gossip is given: see tags_list */
 };
 
 /* ---- state ---- */
@@ -98,10 +100,10 @@ static int addr_set(const char *addr, char *ret_addr, struct rf_error *err)
     return 0;
 }
 
-static int check_replicas(uint32_t replicas, uint32_t min, struct rf_error *err)
+static int check_weight(uint32_t weight, uint32_t min, struct rf_error *err)
 {
-    if (replicas < min || replicas > RF_REPLICAS_MAX) {
-        return rf_error_set(err, -EINVAL, "replicas %u, allowed %u..%d", replicas, min,
+    if (weight > RF_REPLICAS_MAX) {
+        return rf_error_set(err, -EINVAL, "weight %u, allowed %u..%d", weight, min,
                             RF_REPLICAS_MAX);
     }
     return 0;
@@ -116,26 +118,57 @@ static int check_id(const char *id, struct rf_error *err)
     return code < 0 ? rf_error_prefix(err, code, "id") : 0;
 }
 
-/* The tags of a member of `group`. What registries would not take must not go out: nobody would
- * tell the caller why. */
-static int tags_set(struct regfast_registration *registration, const char *id, const char *group,
-                    uint32_t replicas, struct rf_error *err)
+/* Keeps the values of the tags. What registries would not take must not go out: they could not tell
+ * the caller why. */
+static int tags_set(struct regfast_registration *registration,
+                    const struct regfast_register_options *options, struct rf_error *err)
 {
-    struct rf_member member;
-    if (group == NULL) {
+    if (options->group == NULL) {
         return rf_error_set(err, -EINVAL, "no group: it is required");
     }
-    snprintf(registration->replicas, sizeof(registration->replicas), "%u", replicas);
-    int code = rf_member_from_tags(id, group, registration->addr, registration->replicas,
-                                   RF_MEMBER_ALIVE, &member, NULL, err);
+    const struct rf_member member = {.id = options->id,
+                                     .group = options->group,
+                                     .addr = registration->addr,
+                                     .replicas = RF_REPLICAS_DEFAULT,
+                                     .point = options->point};
+    int code = rf_member_check(&member, err);
+    if (code == 0 && options->placement != NULL) {
+        enum rf_placement placement;
+        code = rf_placement_parse(options->placement, &placement, err);
+    }
     if (code < 0) {
         return code;
     }
-    strcpy(registration->group, group);
-    registration->tags[0] = (struct rf_gossip_tag){"addr", registration->addr};
-    registration->tags[1] = (struct rf_gossip_tag){"group", registration->group};
-    registration->tags[2] = (struct rf_gossip_tag){"replicas", registration->replicas};
+    strcpy(registration->group, options->group);
+    snprintf(registration->placement, NAME_SIZE, "%s",
+             options->placement != NULL ? options->placement : "");
+    strcpy(registration->point, options->point != NULL ? options->point : "");
+    if (options->weight > 0) {
+        snprintf(registration->weight, WEIGHT_SIZE, "%u", options->weight);
+    }
     return 0;
+}
+
+/* Fills registration->tags, and returns their number. A default weight is in `replicas` alone: it
+ * must not become a weight of nginx. */
+static size_t tags_list(struct regfast_registration *registration)
+{
+    const char *weight = registration->weight;
+    const struct rf_gossip_tag all[TAGS_MAX] = {
+        {"addr", registration->addr},
+        {"group", registration->group},
+        {"placement", registration->placement},
+        {"point", registration->point},
+        {"replicas", weight[0] != '\0' ? weight : RF_REPLICAS_DEFAULT_TEXT},
+        {"weight", weight},
+    };
+    size_t count = 0;
+    for (size_t i = 0; i < TAGS_MAX; i++) {
+        if (all[i].value[0] != '\0') {
+            registration->tags[count++] = all[i];
+        }
+    }
+    return count;
 }
 
 /* Also notes which address clients are told. Errors: as rf_gossip_get_status. */
@@ -154,13 +187,11 @@ static int configure(struct regfast_registration *registration,
                      const struct regfast_register_options *options,
                      struct rf_gossip_config *ret_config, struct rf_error *err)
 {
-    const uint32_t replicas =
-        options->replicas == 0 ? (uint32_t)RF_REPLICAS_DEFAULT : options->replicas;
     int code;
     if ((code = check_id(options->id, err)) < 0 ||
         (code = addr_set(options->addr, registration->addr, err)) < 0 ||
-        (code = check_replicas(replicas, 1, err)) < 0 ||
-        (code = tags_set(registration, options->id, options->group, replicas, err)) < 0) {
+        (code = check_weight(options->weight, 1, err)) < 0 ||
+        (code = tags_set(registration, options, err)) < 0) {
         return code;
     }
     *ret_config = (struct rf_gossip_config){
@@ -171,11 +202,11 @@ static int configure(struct regfast_registration *registration,
         .bind = options->bind == NULL ? BIND_DEFAULT : options->bind,
         .advertise = options->bind_advertise,
         .tags = registration->tags,
-        .tags_count = TAGS_COUNT,
+        .tags_count = tags_list(registration),
         .find_gossip = rf_client_find_gossip,
         .waits_for_name = true,
         .checks_weight = true,
-        .chooses_weight = options->replicas == 0,
+        .chooses_weight = options->weight == 0,
         .on_state = state_set,
         .on_state_context = registration,
     };
@@ -342,30 +373,31 @@ int regfast_registration_wait(struct regfast_registration *registration, uint32_
 
 /* Changes the weight. Nothing is changed on failure, but that the thread may still do it when it
  * did not answer in time. */
-static int announce(struct regfast_registration *registration, uint32_t replicas,
+static int announce(struct regfast_registration *registration, uint32_t weight,
                     struct rf_error *err)
 {
     int code = look(registration, err);
     if (code < 0 && code != -ETIMEDOUT && code != -EEXIST) {
         return code;
     }
-    char before[REPLICAS_SIZE];
-    strcpy(before, registration->replicas);
-    snprintf(registration->replicas, sizeof(registration->replicas), "%u", replicas);
-    code = rf_gossip_set_tags(registration->gossip, registration->tags, TAGS_COUNT, err);
+    char before[WEIGHT_SIZE];
+    strcpy(before, registration->weight);
+    snprintf(registration->weight, sizeof(registration->weight), "%u", weight);
+    code =
+        rf_gossip_set_tags(registration->gossip, registration->tags, tags_list(registration), err);
     if (code < 0) {
-        strcpy(registration->replicas, before);
+        strcpy(registration->weight, before);
     }
     return code;
 }
 
-int regfast_set_replicas(struct regfast_registration *registration, uint32_t replicas, char *errbuf,
-                         size_t errbuf_size)
+int regfast_set_weight(struct regfast_registration *registration, uint32_t weight, char *errbuf,
+                       size_t errbuf_size)
 {
     struct rf_error err = {0};
-    int code = check_replicas(replicas, 0, &err);
+    int code = check_weight(weight, 0, &err);
     if (code == 0) {
-        code = announce(registration, replicas, &err);
+        code = announce(registration, weight, &err);
     }
     return rf_client_report(code, &err, errbuf, errbuf_size);
 }

@@ -25,7 +25,7 @@ static int print_members(struct regfast_client *client, const char *group)
     printf("%s, version %" PRIu64 "\n", group, list->version);
     for (size_t i = 0; i < list->count; i++) {
         const struct regfast_member *member = &list->members[i];
-        printf("    %s at %s, weight %" PRIu32 ", %s\n", member->id, member->addr, member->replicas,
+        printf("    %s at %s, weight %" PRIu32 ", %s\n", member->id, member->addr, member->weight,
                regfast_member_state_name(member->state));
     }
     regfast_member_list_free(list);

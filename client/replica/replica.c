@@ -482,7 +482,7 @@ static struct regfast_member_list *make_list(const struct rf_view *view)
     for (size_t i = 0; i < count; i++) {
         members[i].id = put_string(&strings, group->members[i].id);
         members[i].addr = put_string(&strings, group->members[i].addr);
-        members[i].replicas = group->members[i].replicas;
+        members[i].weight = group->members[i].replicas;
         members[i].state = (enum regfast_member_state)group->members[i].state;
     }
     list->version = view->version;

@@ -313,12 +313,24 @@ int rf_options_parse(const struct rf_options *options, int argc, char **argv, ui
     return kept;
 }
 
+static bool is_in_scope(const struct rf_options *options, const char *name, uint32_t scope)
+{
+    for (size_t i = 0; i < options->count; i++) {
+        const struct rf_option *option = &options->table[i];
+        if (strcmp(option->name, name) == 0 &&
+            (option->scope == 0 || (option->scope & scope) != 0)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 const struct rf_option *rf_options_out_of_scope(const struct rf_options *options, uint64_t given,
                                                 uint32_t scope)
 {
     for (size_t i = 0; i < options->count; i++) {
         const struct rf_option *option = &options->table[i];
-        if ((given >> i & 1) != 0 && option->scope != 0 && (option->scope & scope) == 0) {
+        if ((given >> i & 1) != 0 && !is_in_scope(options, option->name, scope)) {
             return option;
         }
     }

@@ -81,7 +81,8 @@ RF_NODISCARD int rf_options_parse(const struct rf_options *options, int argc, ch
 const struct rf_option *rf_options_find(const struct rf_options *options, const char *argument,
                                         const char **ret_value);
 
-/* The first option in `given` whose scope has none of the bits in `scope`, or NULL. */
+/* The first option in `given` whose scope has none of the bits in `scope`, or NULL. An option
+ * may have several rows that differ only in scope and help. */
 const struct rf_option *rf_options_out_of_scope(const struct rf_options *options, uint64_t given,
                                                 uint32_t scope);
 

@@ -57,8 +57,15 @@ int rf_member_check(const struct rf_member *member, struct rf_error *err)
     if (code == 0) {
         code = check_name("addr", member->id, member->addr, err);
     }
+    if (code == 0 && member->point != NULL) {
+        code = check_name("point", member->id, member->point, err);
+    }
     if (code != 0) {
         return code;
+    }
+    if (member->weight > RF_REPLICAS_MAX) {
+        return rf_error_set(err, -EINVAL, "member %s: weight %u: allowed 1..%d",
+                            RF_QUOTED(member->id), member->weight, RF_REPLICAS_MAX);
     }
     const uint32_t replicas_min = rf_member_is_in_ring(member->state) ? 1 : 0;
     if (member->replicas < replicas_min || member->replicas > RF_REPLICAS_MAX) {

@@ -13,7 +13,8 @@
 #define RF_REGISTRY_GROUP "registry-group" /* whose members are the registries */
 /* Our registries announce their -placement in this tag. A Go registry does not have it. */
 #define RF_PLACEMENT_TAG "default-placement"
-#define RF_REPLICAS_GO_TEXT "10000" /* RF_REPLICAS_GO as a tag */
+#define RF_REPLICAS_DEFAULT_TEXT "1000" /* RF_REPLICAS_DEFAULT as a tag */
+#define RF_REPLICAS_GO_TEXT "10000"     /* RF_REPLICAS_GO as a tag */
 /* A member whose check fails has the tag check=failed. Other values mean nothing. */
 #define RF_CHECK_TAG "check"
 #define RF_CHECK_FAILED "failed"
@@ -49,6 +50,10 @@ struct rf_member {
     const char *addr;  /* what clients are given, verbatim: usually HOST:PORT */
     uint32_t replicas; /* weight: number of points, 1..RF_REPLICAS_MAX; out of the ring also 0 */
     enum rf_member_state state;
+    /* The tags for the placements of other programs. 0 and NULL: absent. */
+    uint32_t weight;       /* counts there in place of `replicas`: up to RF_REPLICAS_MAX */
+    const char *point;     /* is hashed there in place of `addr` */
+    const char *placement; /* the one that the member wants for its group */
 };
 
 /* "alive", "leaving", "left", "failed", "unstable", "draining", "sick", "all-sick". */

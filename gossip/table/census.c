@@ -50,7 +50,7 @@ int rf_census_check(const struct rf_census *census, struct rf_error *err)
     (void)snprintf(name, sizeof(name), "%.*s", (int)census->go_registry.size,
                    (const char *)census->go_registry.data); /* a long name is cut */
     return rf_error_set(err, -EPERM,
-                        "replicas %.*s: only %d is allowed while the Go registry %s is in the "
+                        "weight %.*s: only %d is allowed while the Go registry %s is in the "
                         "cluster, because it gives a whole group the weight of the first member "
                         "that it meets",
                         (int)census->replicas.size, (const char *)census->replicas.data,

@@ -60,7 +60,7 @@ static void call_members(struct regfast_client *client, char *error)
         return;
     }
     for (size_t i = 0; i < list->count; i++) {
-        require(list->members[i].addr[0] != '\0' && list->members[i].replicas > 0);
+        require(list->members[i].addr[0] != '\0' && list->members[i].weight > 0);
         require(i == 0 || strcmp(list->members[i - 1].id, list->members[i].id) < 0);
     }
     regfast_member_list_free(list);

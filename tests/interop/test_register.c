@@ -61,13 +61,18 @@ SCENARIO(a_registered_service_is_a_member_with_its_tags_until_it_leaves)
 {
     struct node registry = node_start_at("registry", NULL);
     struct regfast_register_options options = options_for(registry.address);
-    options.replicas = 17;
+    options.weight = 17;
+    options.placement = "crc32";
+    options.point = "cache1:80";
     struct regfast_registration *registration = registered(&options);
     assert_int_equal(regfast_registration_wait(registration, FIXTURE_EVENTUALLY_MS, NULL, 0), 0);
     assert_soon(node_sees(&registry, "web-1", RF_MEMBER_ALIVE));
     assert_true(node_sees_tag(&registry, "web-1", "group", "web"));
     assert_true(node_sees_tag(&registry, "web-1", "addr", "10.0.0.1:80"));
     assert_true(node_sees_tag(&registry, "web-1", "replicas", "17"));
+    assert_true(node_sees_tag(&registry, "web-1", "weight", "17"));
+    assert_true(node_sees_tag(&registry, "web-1", "placement", "crc32"));
+    assert_true(node_sees_tag(&registry, "web-1", "point", "cache1:80"));
     assert_int_equal(regfast_leave(registration, 15000), 0);
     assert_soon(node_sees(&registry, "web-1", RF_MEMBER_LEFT));
     assert_int_equal(regfast_leave(registration, 0), 0);
@@ -113,13 +118,13 @@ SCENARIO(a_weight_that_changes_is_told_to_all_and_to_those_that_come_later)
     snprintf(registries, sizeof(registries), "%s:%u", fixture_host(), fixture_port());
     struct regfast_register_options options = options_for(registries);
     struct regfast_registration *registration = registered(&options);
-    assert_int_equal(regfast_set_replicas(registration, 5, NULL, 0), 0); /* nobody is there yet */
+    assert_int_equal(regfast_set_weight(registration, 5, NULL, 0), 0); /* nobody is there yet */
     struct rf_gossip_config *config = node_config("registry");
     config->bind = registries;
     struct node registry = node_start(config);
     assert_int_equal(regfast_registration_wait(registration, FIXTURE_EVENTUALLY_MS, NULL, 0), 0);
     assert_soon(node_sees_tag(&registry, "web-1", "replicas", "5"));
-    assert_int_equal(regfast_set_replicas(registration, 65535, NULL, 0), 0);
+    assert_int_equal(regfast_set_weight(registration, 65535, NULL, 0), 0);
     assert_soon(node_sees_tag(&registry, "web-1", "replicas", "65535"));
     assert_true(node_sees_tag(&registry, "web-1", "group", "web"));
     assert_true(node_sees_tag(&registry, "web-1", "addr", "10.0.0.1:80"));
@@ -129,12 +134,12 @@ SCENARIO(a_weight_that_changes_is_told_to_all_and_to_those_that_come_later)
     node_kill(&registry);
 
     char error[REGFAST_ERROR_SIZE];
-    assert_int_equal(regfast_set_replicas(registration, 65536, error, sizeof(error)), -EINVAL);
-    assert_string_equal(error, "replicas 65536, allowed 0..65535");
-    assert_int_equal(regfast_set_replicas(NULL, 1, error, sizeof(error)), -EINVAL);
+    assert_int_equal(regfast_set_weight(registration, 65536, error, sizeof(error)), -EINVAL);
+    assert_string_equal(error, "weight 65536, allowed 0..65535");
+    assert_int_equal(regfast_set_weight(NULL, 1, error, sizeof(error)), -EINVAL);
     assert_string_equal(error, "the registration is NULL");
     (void)regfast_leave(registration, 15000);
-    assert_int_equal(regfast_set_replicas(registration, 1, NULL, 0), -ESHUTDOWN);
+    assert_int_equal(regfast_set_weight(registration, 1, NULL, 0), -ESHUTDOWN);
     regfast_registration_free(registration);
 }
 
@@ -144,10 +149,10 @@ SCENARIO(who_has_no_weight_for_a_while_can_take_it_back)
     struct regfast_register_options options = options_for(registry.address);
     struct regfast_registration *registration = registered(&options);
     assert_int_equal(regfast_registration_wait(registration, FIXTURE_EVENTUALLY_MS, NULL, 0), 0);
-    assert_int_equal(regfast_set_replicas(registration, 0, NULL, 0), 0);
+    assert_int_equal(regfast_set_weight(registration, 0, NULL, 0), 0);
     assert_soon(node_sees_tag(&registry, "web-1", "replicas", "0"));
     assert_true(node_sees(&registry, "web-1", RF_MEMBER_ALIVE));
-    assert_int_equal(regfast_set_replicas(registration, 500, NULL, 0), 0);
+    assert_int_equal(regfast_set_weight(registration, 500, NULL, 0), 0);
     assert_soon(node_sees_tag(&registry, "web-1", "replicas", "500"));
     assert_int_equal(regfast_leave(registration, 15000), 0);
     regfast_registration_free(registration);
@@ -309,8 +314,14 @@ SCENARIO(wrong_options_are_refused_by_name)
     options.addr = "10.0.0.1";
     assert_refused(&options, -EINVAL, "addr: address '10.0.0.1': no port");
     options = good;
-    options.replicas = 65536;
-    assert_refused(&options, -EINVAL, "replicas 65536, allowed 1..65535");
+    options.weight = 65536;
+    assert_refused(&options, -EINVAL, "weight 65536, allowed 1..65535");
+    options.weight = 0;
+    options.point = "";
+    assert_refused(&options, -EINVAL, "point of 0 bytes, allowed 1..255");
+    options.point = NULL;
+    options.placement = "ngnix";
+    assert_refused(&options, -EINVAL, "placement 'ngnix'");
     options = good;
     options.registries = NULL;
     assert_refused(&options, -EINVAL, "registries: expected HOST:PORT");
@@ -533,7 +544,7 @@ static struct regfast_registration *joined(const struct node *seed, const char *
 {
     struct regfast_register_options options = options_for(seed->address);
     options.id = id;
-    options.replicas = replicas;
+    options.weight = replicas;
     struct regfast_registration *registration = registered(&options);
     assert_int_equal(regfast_registration_wait(registration, FIXTURE_EVENTUALLY_MS, NULL, 0), 0);
     assert_int_equal(regfast_registration_state(registration), REGFAST_REGISTRATION_JOINED);
@@ -546,9 +557,9 @@ SCENARIO(a_weight_stays_10000_until_the_go_registry_has_gone)
     struct regfast_registration *drains = joined(&go, "web_1", 0);
     struct regfast_registration *stays = joined(&go, "web_2", 10000);
     char error[REGFAST_ERROR_SIZE];
-    assert_int_equal(regfast_set_replicas(stays, 0, error, sizeof(error)), -EPERM);
-    assert_contains(error, "replicas 0: only 10000 is allowed while the Go registry 'go'");
-    assert_int_equal(regfast_set_replicas(stays, 10000, NULL, 0), 0);
+    assert_int_equal(regfast_set_weight(stays, 0, error, sizeof(error)), -EPERM);
+    assert_contains(error, "weight 0: only 10000 is allowed while the Go registry 'go'");
+    assert_int_equal(regfast_set_weight(stays, 10000, NULL, 0), 0);
 
     assert_int_equal(regfast_drain(drains, 100, 15000), 0);
     assert_soon(node_sees(&go, "web_1", RF_MEMBER_LEFT));
@@ -556,7 +567,7 @@ SCENARIO(a_weight_stays_10000_until_the_go_registry_has_gone)
     assert_int_equal(log_count("go", "member_update"), 0);
 
     node_leave(&go);
-    assert_eventually(regfast_set_replicas(stays, 5, NULL, 0) == 0);
+    assert_eventually(regfast_set_weight(stays, 5, NULL, 0) == 0);
     regfast_registration_free(drains);
     regfast_registration_free(stays);
 }
@@ -571,7 +582,7 @@ SCENARIO(a_wrong_weight_is_refused_also_when_the_go_registry_calls_first)
     struct regfast_register_options options = options_for(silent);
     options.bind = bind;
     struct regfast_registration *registration = registered(&options);
-    assert_int_equal(regfast_set_replicas(registration, 5, NULL, 0), 0);
+    assert_int_equal(regfast_set_weight(registration, 5, NULL, 0), 0);
     struct node go = weighted_node("go", RF_REGISTRY_GROUP, "10000", bind);
     assert_int_equal(regfast_registration_wait(registration, FIXTURE_EVENTUALLY_MS, NULL, 0),
                      -EPERM);
@@ -595,6 +606,7 @@ SCENARIO(a_new_member_takes_10000_if_most_of_its_group_have_it)
     all[2] = joined(&first, "light-2", 7);
     all[3] = joined(&first, "at-a-tie", 0);
     assert_true(node_sees_tag(&first, "follows", "replicas", "10000"));
+    assert_true(node_sees_tag(&first, "follows", "weight", NULL));
     assert_true(node_sees_tag(&first, "light-1", "replicas", "7"));
     assert_true(node_sees_tag(&first, "at-a-tie", "replicas", "1000"));
     for (size_t i = 0; i < 4; i++) {
@@ -613,7 +625,7 @@ SCENARIO(health_and_weight_do_not_change_each_other)
     assert_int_equal(regfast_set_healthy(registration, 0, NULL, 0), 0);
     assert_eventually(node_sees_tag(&first, "web-1", "check", "failed"));
     assert_true(node_sees_tag(&first, "web-1", "replicas", "10000"));
-    assert_int_equal(regfast_set_replicas(registration, 7, NULL, 0), 0);
+    assert_int_equal(regfast_set_weight(registration, 7, NULL, 0), 0);
     assert_eventually(node_sees_tag(&first, "web-1", "replicas", "7"));
     assert_true(node_sees_tag(&first, "web-1", "check", "failed"));
     assert_int_equal(regfast_set_healthy(registration, 1, NULL, 0), 0);
@@ -629,7 +641,7 @@ SCENARIO(a_running_member_keeps_its_weight_when_a_go_registry_comes)
     struct node registry = node_start_at("registry", NULL);
     struct regfast_registration *registration = joined(&registry, "web-1", 0);
     struct node go = weighted_node("go", RF_REGISTRY_GROUP, "10000", registry.address);
-    assert_eventually(regfast_set_replicas(registration, 1000, NULL, 0) == -EPERM);
+    assert_eventually(regfast_set_weight(registration, 1000, NULL, 0) == -EPERM);
     assert_int_equal(regfast_registration_wait(registration, 0, NULL, 0), 0);
     assert_soon(node_sees_tag(&go, "web-1", "replicas", "1000"));
     regfast_registration_free(registration);

@@ -108,7 +108,7 @@ static bool lists(const struct registry *registry, const char *group, const char
     for (size_t i = 0; i < list->count; i++) {
         const struct regfast_member *member = &list->members[i];
         is_listed |= strcmp(member->id, id) == 0 && member->state == state &&
-                     (replicas == 0 || member->replicas == replicas);
+                     (replicas == 0 || member->weight == replicas);
     }
     regfast_member_list_free(list);
     return is_listed;
@@ -195,7 +195,7 @@ static struct regfast_registration *library_service_start(const char *id, const 
         .addr = "10.0.0.77:80",
         .registries = registries,
         .bind = bind,
-        .replicas = 10000,
+        .weight = 10000,
     };
     struct regfast_registration *registration = NULL;
     if (regfast_register(&options, &registration, error, sizeof(error)) < 0) {
@@ -319,7 +319,7 @@ SCENARIO(a_weight_is_followed_and_who_drains_gets_no_keys_and_never_looks_failed
         assert_soon(lists(registries[i], "web", "library", REGFAST_MEMBER_ALIVE, 10000));
         assert_in_range(keys_of(registries[i], "web", "library"), 400, 600);
     }
-    assert_int_equal(regfast_set_replicas(library, 2500, NULL, 0), 0);
+    assert_int_equal(regfast_set_weight(library, 2500, NULL, 0), 0);
     for (int i = 0; i < 2; i++) {
         assert_soon(lists(registries[i], "web", "library", REGFAST_MEMBER_ALIVE, 2500));
         assert_in_range(keys_of(registries[i], "web", "library"), 120, 280);

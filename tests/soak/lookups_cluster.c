@@ -171,7 +171,7 @@ static void member_begin(int index)
         .addr = addr,
         .registries = seeds,
         .bind = members[index].bind,
-        .replicas = REPLICAS,
+        .weight = REPLICAS,
     };
     if (regfast_register(&options, &members[index].registration, error, sizeof(error)) < 0) {
         (void)fprintf(stderr, "lookups: member '%s': %s\n", id, error);
@@ -214,8 +214,8 @@ static void *churn(void *argument)
             member_end(index, false);
             break;
         default:
-            (void)regfast_set_replicas(member->registration,
-                                       50 + (uint32_t)rf_random_below(&random, 100), NULL, 0);
+            (void)regfast_set_weight(member->registration,
+                                     50 + (uint32_t)rf_random_below(&random, 100), NULL, 0);
         }
         sleep_ms((unsigned)rf_random_below(&random, 1000));
     }

@@ -74,7 +74,7 @@ static void keep(int index, int run, const struct regfast_member_list *list)
     for (size_t i = 0; i < list->count; i++) {
         const int member = member_of(list->members[i].id);
         if (member >= 0 && is_in_ring(list->members[i].state)) {
-            known.replicas[member] = list->members[i].replicas;
+            known.replicas[member] = list->members[i].weight;
         }
     }
     (void)pthread_mutex_lock(&registry->mutex);

@@ -73,7 +73,7 @@ and shows at most 20 members of a group. If no registry answers, it prints the l
 	Prints ID and ADDR of the first _N_ members for a key: the one that has it, then those that would get it if the members before them went.
 
 *members* _GROUP_
-	Prints ID, ADDR, REPLICAS and STATE of each member. REPLICAS is the weight: twice as many replicas, twice as many keys. The states:
+	Prints ID, ADDR, WEIGHT and STATE of each member. A member with twice the weight gets twice as many keys. The states:
 
 	_alive_ gets keys. _unstable_ gets keys too, but has failed three times within ten minutes: look for the reason. _leaving_ has said that it leaves,
 	and still gets keys. _draining_ finishes its work, and gets no keys. _sick_ fails its check, and gets no keys. _all-sick_ fails its
@@ -87,7 +87,7 @@ and shows at most 20 members of a group. If no registry answers, it prints the l
 	keys. Registries with equal digests give equal answers.
 
 *watch* _GROUP_
-	Prints TIME, CHANGE, ID, ADDR, REPLICAS and STATE, until Ctrl-C or SIGTERM: first a line for each member that is _present_, then one for each
+	Prints TIME, CHANGE, ID, ADDR, WEIGHT and STATE, until Ctrl-C or SIGTERM: first a line for each member that is _present_, then one for each
 	that is _new_, has _changed_ or is _forgotten_.
 
 	If the registry goes away, *watch* continues with the next one of *-s*. It says on standard error when no registry answers (_stale_) and when one does
@@ -105,7 +105,7 @@ and shows at most 20 members of a group. If no registry answers, it prints the l
 	Prints the member that has the key, who takes over if that one goes, and everybody's share of all keys. *-verbose* adds the key's hash and its
 	place on the ring. The answer is computed from the list of members and compared with the registry's: if they differ, the command fails.
 
-*what-if* _GROUP_ [*-remove* _ID_]... [*-add* _ID_[:_REPLICAS_]]... [*-weight* _ID_=_N_]...
+*what-if* _GROUP_ [*-remove* _ID_]... [*-add* _ID_[:_WEIGHT_]]... [*-weight* _ID_=_N_]...
 	Prints how many keys a change of the group would move, from whom to whom, and everybody's share before and after. Nothing is changed. The table has
 	the 50 largest moves, *-json* all of them.
 
@@ -183,9 +183,9 @@ Write options with one dash or two, before or after the command, and their value
 *-verbose*
 	For *explain*: show the key's hash and its place on the ring too.
 
-*-remove* _ID_, *-add* _ID_[:_REPLICAS_], *-weight* _ID_=_N_
-	For *what-if*: a member that goes, one that joins, and one whose replicas change to _N_. All may be repeated. Without _REPLICAS_ a member joins with what
-	it had before, or 1000, or 10000 if most members have that. An _ID_ with a colon needs its _REPLICAS_.
+*-remove* _ID_, *-add* _ID_[:_WEIGHT_], *-weight* _ID_=_N_
+	For *what-if*: a member that goes, one that joins, and one whose weight changes to _N_. All may be repeated. Without _WEIGHT_ a member joins with what
+	it had before, or 1000, or 10000 if most members have that. An _ID_ with a colon needs its _WEIGHT_.
 
 *-wait* _SECONDS_
 	For *verify*: retry for up to this many seconds while registries differ or do not answer. Default: 5.
@@ -215,9 +215,18 @@ Write options with one dash or two, before or after the command, and their value
 *-bind* _HOST:PORT_, *-bind-advertise* _HOST:PORT_
 	Own gossip address, and the one that the others are told. Default: all addresses with any free port, and the address of *-bind*.
 
-*-replicas* _N_
+*-weight* _N_
 	Weight, 1 to 65535. Default: 1000; 10000 if a Go registry is in the cluster, or if most living members of the group have
 	10000. A Go registry has one weight for a whole group, so beside it the command refuses any weight but 10000.
+	With a placement other than _v1_ and _crc32_ the default is 1, as in the program that the placement follows.
+
+*-placement* _RULE_
+	The rule that gives the group's keys to its members: _v1_, _crc32_, _nginx_, _ketama_, _ring\_hash_ or _haproxy_. Give all
+	members of a group the same one. Default: the *-placement* of the registries.
+
+*-point* _TEXT_
+	The member as the placement's program knows it: the address in a _server_ line of nginx, the name of a server in twemproxy,
+	or its number in HAProxy. Default: *-addr*. The placements _v1_ and _crc32_ use the id instead.
 
 *-drain* _MS_
 	Finish for this long before leaving: the member gets no new keys, and ends what it has begun. Beside a Go registry

@@ -44,8 +44,8 @@ static const struct cli_command commands[] = {
         .name = "members",
         .arguments = "GROUP",
         .summary = "who is in a group",
-        .help = "Prints the members of a group. REPLICAS is a member's weight: twice as many\n"
-                "replicas, twice as many keys. STATE is one of:\n"
+        .help = "Prints the members of a group. A member with twice the WEIGHT gets twice as\n"
+                "many keys. STATE is one of:\n"
                 "  alive     gets keys\n"
                 "  unstable  gets keys, but has failed three times within ten minutes\n"
                 "  leaving   has said that it leaves, and still gets keys\n"
@@ -55,9 +55,9 @@ static const struct cli_command commands[] = {
                 "  failed    does not answer, and gets no keys\n"
                 "  left      has left, and gets no keys",
         .example = "$ regfast members web\n"
-                   "MEMBER  ADDR         REPLICAS  STATE\n"
-                   "web-1   10.0.0.7:80      1000  alive\n"
-                   "web-2   10.0.0.8:80      1000  failed",
+                   "MEMBER  ADDR         WEIGHT  STATE\n"
+                   "web-1   10.0.0.7:80    1000  alive\n"
+                   "web-2   10.0.0.8:80    1000  failed",
         .run = rf_cli_members,
         .arguments_min = 1,
         .arguments_max = 1,
@@ -86,9 +86,9 @@ static const struct cli_command commands[] = {
         .help = "Prints the members of a group, then a line for each change, until Ctrl-C. If\n"
                 "the registry goes away, the command says so and continues with the next one.",
         .example = "$ regfast watch web\n"
-                   "TIME      CHANGE   MEMBER  ADDR         REPLICAS  STATE\n"
-                   "14:03:07  present  web-1   10.0.0.7:80      1000  alive\n"
-                   "14:05:12  new      web-2   10.0.0.8:80      1000  alive",
+                   "TIME      CHANGE   MEMBER  ADDR         WEIGHT  STATE\n"
+                   "14:03:07  present  web-1   10.0.0.7:80    1000  alive\n"
+                   "14:05:12  new      web-2   10.0.0.8:80    1000  alive",
         .run = rf_cli_watch,
         .arguments_min = 1,
         .arguments_max = 1,
@@ -120,9 +120,9 @@ static const struct cli_command commands[] = {
         .example = "$ regfast explain web alice\n"
                    "alice -> web-1 (alive), next web-3\n"
                    "\n"
-                   "MEMBER  ADDR         REPLICAS   SHARE\n"
-                   "web-1   10.0.0.7:80      1000  49.2 %\n"
-                   "web-3   10.0.0.9:80      1000  50.8 %",
+                   "MEMBER  ADDR         WEIGHT   SHARE\n"
+                   "web-1   10.0.0.7:80    1000  49.2 %\n"
+                   "web-3   10.0.0.9:80    1000  50.8 %",
         .run = rf_cli_explain,
         .arguments_min = 2,
         .arguments_max = 2,
@@ -141,9 +141,9 @@ static const struct cli_command commands[] = {
                    "FROM   TO       KEYS\n"
                    "web-3  web-1  50.8 %\n"
                    "\n"
-                   "MEMBER  REPLICAS   SHARE  REPLICAS AFTER  SHARE AFTER\n"
-                   "web-1       1000  49.2 %            1000      100.0 %\n"
-                   "web-3       1000  50.8 %               -            -",
+                   "MEMBER  WEIGHT   SHARE  WEIGHT AFTER  SHARE AFTER\n"
+                   "web-1     1000  49.2 %          1000      100.0 %\n"
+                   "web-3     1000  50.8 %             -            -",
         .run = rf_cli_what_if,
         .arguments_min = 1,
         .arguments_max = 1,
@@ -352,11 +352,18 @@ static const struct rf_option table[] = {
      "begun.",
      RF_OPTION_NUMBER, .max = 24 * 3600 * 1000, .scope = CLI_SCOPE_REGISTER, .default_value = "0",
      .number32 = &rf_cli_values.drain_ms},
-    {"replicas", "N",
-     "Weight: twice as many replicas, twice as many keys. Default: 1000; 10000 beside a Go "
-     "registry, or if most members of the group have 10000.",
-     RF_OPTION_NUMBER, .min = 1, .max = 65535, .scope = CLI_SCOPE_REGISTER,
-     .number32 = &rf_cli_values.registration.replicas},
+    {"weight", "N",
+     "Twice the weight, twice as many keys. Default: 1000; 10000 beside a Go registry, or if most "
+     "members of the group have 10000; 1 with the placement of another program.",
+     RF_OPTION_TEXT_LIST, .scope = CLI_SCOPE_REGISTER, .list = &rf_cli_values.weight},
+    {"placement", "RULE",
+     "The rule that gives keys to members: v1, crc32, nginx, ketama, ring_hash or haproxy. "
+     "Default: the registries' own.",
+     RF_OPTION_TEXT, .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.registration.placement},
+    {"point", "TEXT",
+     "The member as the placement's program knows it, for example cache1:80 from a server line "
+     "of nginx. Default: the address.",
+     RF_OPTION_TEXT, .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.registration.point},
     {"relay", "N", "Let this many other nodes repeat each answer, in case one is lost.",
      RF_OPTION_NUMBER, .max = 5, .scope = CLI_SCOPE_KEYS, .default_value = "0",
      .number = &rf_cli_values.relay},
@@ -370,11 +377,11 @@ static const struct rf_option table[] = {
      .flag = &rf_cli_values.once},
     {"remove", "ID", "A member that goes. May be repeated.", RF_OPTION_TEXT_LIST,
      .scope = CLI_SCOPE_WHAT_IF, .list = &rf_cli_values.remove},
-    {"add", "ID[:REPLICAS]",
-     "A member that joins. Default for REPLICAS: what it had before, or 1000, or 10000 if most "
+    {"add", "ID[:WEIGHT]",
+     "A member that joins. Default for WEIGHT: what it had before, or 1000, or 10000 if most "
      "members have that. May be repeated.",
      RF_OPTION_TEXT_LIST, .scope = CLI_SCOPE_WHAT_IF, .list = &rf_cli_values.add},
-    {"weight", "ID=N", "A member whose replicas change to N. May be repeated.", RF_OPTION_TEXT_LIST,
+    {"weight", "ID=N", "A member whose weight changes to N. May be repeated.", RF_OPTION_TEXT_LIST,
      .scope = CLI_SCOPE_WHAT_IF, .list = &rf_cli_values.weight},
     {"s", "HOST:PORT,...", "Registries to ask, in this order.", RF_OPTION_HOST_PORTS,
      .port_default = 9800, .scope = CLI_SCOPE_ASK | CLI_SCOPE_COMMON,

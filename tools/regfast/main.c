@@ -9,6 +9,7 @@
 
 #include "core/program/options.h"
 #include "core/program/standard_fds.h"
+#include "core/value/member.h"
 #include "tools/regfast/commands.h"
 
 enum {
@@ -51,8 +52,27 @@ static uint64_t default_timeout_ms(const struct cli_command *command)
     return (command->scope & CLI_SCOPE_ASK) != 0 ? ASK_TIMEOUT_MS : ADMIN_TIMEOUT_MS;
 }
 
+/* For what-if -weight is a list of changes. For a member it is a number, and the last one counts.
+ */
+static int read_own_weight(void)
+{
+    for (size_t i = 0; i < rf_cli_values.weight.count; i++) {
+        struct rf_error err;
+        uint64_t weight;
+        if (rf_options_parse_number("-weight", rf_cli_values.weight.texts[i], 1, RF_REPLICAS_MAX,
+                                    &weight, &err) < 0) {
+            return rf_cli_fail(-EINVAL, "%s", err.text);
+        }
+        rf_cli_values.registration.weight = (uint32_t)weight;
+    }
+    return CLI_OK;
+}
+
 static int run_command(const struct cli_command *command, int arguments_count, char **arguments)
 {
+    if ((command->scope & CLI_SCOPE_REGISTER) != 0 && read_own_weight() != CLI_OK) {
+        return CLI_USAGE;
+    }
     rf_cli_values.arguments = arguments;
     rf_cli_values.arguments_count = arguments_count;
     if (rf_cli_values.admin == NULL) {

@@ -44,7 +44,7 @@ class COwner(Structure):
 
 
 class CMember(Structure):
-    _fields_ = [("id", c_char_p), ("addr", c_char_p), ("replicas", c_uint32), ("state", c_int)]
+    _fields_ = [("id", c_char_p), ("addr", c_char_p), ("weight", c_uint32), ("state", c_int)]
 
 
 class CMemberList(Structure):
@@ -108,7 +108,9 @@ class RegisterOptions(Structure):
         ("registries", c_char_p),
         ("bind", c_char_p),
         ("bind_advertise", c_char_p),
-        ("replicas", c_uint32),
+        ("weight", c_uint32),
+        ("placement", c_char_p),
+        ("point", c_char_p),
         ("encrypt", c_char_p),
         ("keyring_file", c_char_p),
         ("label", c_char_p),
@@ -173,7 +175,7 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "regfast_registration_state": (c_int, [c_void_p]),
     "regfast_registration_fd": (c_int, [c_void_p]),
     "regfast_registration_wait": (c_int, [c_void_p, c_uint32, *ERRBUF]),
-    "regfast_set_replicas": (c_int, [c_void_p, c_uint32, *ERRBUF]),
+    "regfast_set_weight": (c_int, [c_void_p, c_uint32, *ERRBUF]),
     "regfast_set_healthy": (c_int, [c_void_p, c_int, *ERRBUF]),
     "regfast_leave": (c_int, [c_void_p, c_uint32]),
     "regfast_drain": (c_int, [c_void_p, c_uint32, c_uint32]),

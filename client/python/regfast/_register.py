@@ -35,8 +35,8 @@ class Registration:
             serve()
 
     `addr` is the address at which clients reach this process. `registries` are addresses of
-    registries, "HOST:PORT,...": those for clients or those for gossip. `replicas` is the weight.
-    Without it the library chooses, usually 1000. The other options are those of
+    registries, "HOST:PORT,...": those for clients or those for gossip.
+    Without a `weight` the library chooses, usually 1000. The other options are those of
     regfast_register(3).
 
     The registries need not run yet: the library tries them until one answers. `wait` waits for
@@ -52,7 +52,7 @@ class Registration:
         group: str,
         addr: str,
         registries: str,
-        replicas: int | None = None,
+        weight: int | None = None,
         bind: str | None = None,
         bind_advertise: str | None = None,
         encrypt: str | None = None,
@@ -63,8 +63,8 @@ class Registration:
         self._handle = ctypes.c_void_p()
         self._gate = Gate("the registration", is_exclusive=True)
         self._code = 0  # of leaving
-        if replicas is not None and not 1 <= replicas <= 65535:
-            raise ValueError(f"replicas {replicas}: allowed 1..65535")
+        if weight is not None and not 1 <= weight <= 65535:
+            raise ValueError(f"weight {weight}: allowed 1..65535")
         texts = {
             "id": id,
             "group": group,
@@ -79,7 +79,7 @@ class Registration:
         }
         options = _library.RegisterOptions(
             size=ctypes.sizeof(_library.RegisterOptions),
-            replicas=replicas or 0,
+            weight=weight or 0,
             **{name: bytes_of(text, name) for name, text in texts.items() if text is not None},
         )
         call("regfast_register", options, ctypes.byref(self._handle))
@@ -141,12 +141,12 @@ class Registration:
                 if error.code not in (-errno.ETIMEDOUT, -errno.EEXIST) or left <= SLICE_S:
                     raise
 
-    def set_replicas(self, replicas: int) -> None:
+    def set_weight(self, weight: int) -> None:
         """Changes the weight, 0..65535. With 0 this process gets no new keys."""
-        if not 0 <= replicas <= 65535:
-            raise ValueError(f"replicas {replicas}: allowed 0..65535")
+        if not 0 <= weight <= 65535:
+            raise ValueError(f"weight {weight}: allowed 0..65535")
         with self._open() as handle:
-            call("regfast_set_replicas", handle, replicas)
+            call("regfast_set_weight", handle, weight)
 
     def leave(self, drain: float = 0.0, timeout: float = 12.0) -> None:
         """Leaves the group. With `drain` this process first gets no new keys for so many seconds,

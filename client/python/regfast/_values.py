@@ -41,7 +41,7 @@ class Owner:
 class Member:
     id: str
     addr: str
-    replicas: int  # weight
+    weight: int
     state: MemberState
 
 
@@ -93,7 +93,7 @@ def member_list_of(c_list: "ctypes._Pointer[_library.CMemberList]") -> MemberLis
     try:
         read = c_list.contents
         members = tuple(
-            Member(text_of(m.id), text_of(m.addr), m.replicas, MemberState(m.state))
+            Member(text_of(m.id), text_of(m.addr), m.weight, MemberState(m.state))
             for m in read.members[: read.count]
         )
         return MemberList(read.version, read.digest, members)

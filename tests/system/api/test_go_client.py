@@ -34,7 +34,7 @@ class GoClient(unittest.TestCase):
         self.services = {}
 
     def join(self, name):
-        self.services[name] = self.registry.service("web", name, ADDRS[name], "-replicas", str(WEIGHT))
+        self.services[name] = self.registry.service("web", name, ADDRS[name], "-weight", str(WEIGHT))
 
     def leave(self, name):
         self.services.pop(name).process.terminate()

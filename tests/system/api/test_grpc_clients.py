@@ -312,7 +312,7 @@ class Life(Case):
         first = own.service("db", "db-1", "10.0.0.1:80")
         version = all_see({"db-1": "alive"})[0]["version"]
         watches += [(channel.start(V1 + "Watch", {"group": "db", "since": version}), {"db-1": "alive"}) for channel in channels]
-        own.service("db", "db-2", "10.0.0.2:80", "-replicas", "7")
+        own.service("db", "db-2", "10.0.0.2:80", "-weight", "7")
         group = own.get("/v1/groups/db")
         for change in all_see({"db-1": "alive", "db-2": "alive"}):
             self.assertEqual(change, {"version": group["version"], "digest": group["digest"],

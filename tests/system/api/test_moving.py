@@ -53,10 +53,10 @@ class Moving(unittest.TestCase):
 
     def test_a_service_announces_10000_or_is_never_seen(self):
         for seed in self.go, self.ours:
-            run = subprocess.run(register("light", seed, "-replicas", "1000"), capture_output=True, text=True,
+            run = subprocess.run(register("light", seed, "-weight", "1000"), capture_output=True, text=True,
                                  timeout=60, check=False)
             self.assertEqual((run.returncode, run.stdout, run.stderr), (
-                1, "", "regfast: register 'light': replicas 1000: only 10000 is allowed while the Go registry 'go_1' "
+                1, "", "regfast: register 'light': weight 1000: only 10000 is allowed while the Go registry 'go_1' "
                 "is in the cluster, because it gives a whole group the weight of the first member that it meets\n"))
         cluster.Process(self.addCleanup, *register("web_1", self.go))
         self.assertEqual(until(lambda: self.go.heard("web_1"), "web_1 is heard"),

@@ -167,7 +167,7 @@ class Page(unittest.TestCase):
 
     def test_a_thousand_members(self):
         registry = Registry(self.addCleanup)
-        Process(self.addCleanup, BUILD / "bin/regfast", "bench", "members", "-members", "1000", "-replicas", "100",
+        Process(self.addCleanup, BUILD / "bin/regfast", "bench", "members", "-members", "1000", "-weight", "100",
                 "-gossip", registry.gossip)
         self.open(registry)
         self.see("#alive h3", "1000 alive")

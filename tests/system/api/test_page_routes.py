@@ -27,9 +27,9 @@ class Routes(unittest.TestCase):
 
     def test_ring_and_changes_follow_the_members(self):
         self.assertEqual(self.registry.get("/v1/ring/web")["code"], "not_found")
-        self.registry.service("web", "web-1", "10.0.0.1:80", "-replicas", "1")
+        self.registry.service("web", "web-1", "10.0.0.1:80", "-weight", "1")
         self.assertEqual(self.registry.get("/v1/ring/web"), {"places": [["web-1"]] * 180})
-        self.registry.service("web", "web-2", "10.0.0.2:80", "-replicas", "1")
+        self.registry.service("web", "web-2", "10.0.0.2:80", "-weight", "1")
         places = self.registry.get("/v1/ring/web")["places"]
         for key in range(50):  # The ring has two arcs, so a key has the owners of a place beside it.
             answer = self.registry.get(f"/v1/explain/web/{key}")

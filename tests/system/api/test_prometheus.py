@@ -98,7 +98,7 @@ class Prometheus(unittest.TestCase):
     def test_discovery_and_scrapes(self):
         first = cluster.Registry(self.addCleanup)
         second = cluster.Registry(self.addCleanup, "-registries", first.gossip, name="registry-2")
-        service = first.service(ODD_GROUP, "web-1", "10.0.0.1:80", "-replicas", "7")
+        service = first.service(ODD_GROUP, "web-1", "10.0.0.1:80", "-weight", "7")
         both = ["registry-1", "registry-2"]
         group = "group=" + json.dumps(ODD_GROUP)
         for i in range(100):

@@ -141,7 +141,7 @@ static void client_lists_members_with_their_states(void **state)
     assert_int_equal(list->count, 4);
     assert_string_equal(list->members[0].id, "web-1");
     assert_string_equal(list->members[2].addr, "10.0.0.3:80");
-    assert_int_equal(list->members[2].replicas, 300);
+    assert_int_equal(list->members[2].weight, 300);
     assert_int_equal(list->members[2].state, REGFAST_MEMBER_LEAVING);
     assert_string_equal(regfast_member_state_name(list->members[3].state), "failed");
     assert_true(list->version > 1 && list->digest != 0);

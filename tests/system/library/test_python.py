@@ -154,7 +154,7 @@ class Asking(WithRegistry):
             members = client.members("web")
             self.assertEqual([m.id for m in members], ["web-1", "web-2", "web-3"])
             self.assertEqual(members.members[1].addr, "10.0.0.2:80")
-            self.assertEqual(members.members[1].replicas, 1000)
+            self.assertEqual(members.members[1].weight, 1000)
             self.assertIs(members.members[1].state, regfast.MemberState.ALIVE)
             self.assertEqual(members.version, owner.version)
         with self.subTest("groups"):
@@ -294,7 +294,7 @@ class Registering(unittest.TestCase):
                 self.assertEqual(registration.addr, "10.0.0.1:80")
                 self.assertIs(registration.state, regfast.RegistrationState.JOINED)
                 eventually(lambda: states(self.client, "web").get(name) is regfast.MemberState.ALIVE)
-                registration.set_replicas(0)
+                registration.set_weight(0)
                 eventually(
                     lambda: states(self.client, "web").get(name) is regfast.MemberState.DRAINING
                 )
@@ -317,8 +317,8 @@ class Registering(unittest.TestCase):
             self.assertIs(registration.state, regfast.RegistrationState.JOINING)
         with self.assertRaisesRegex(regfast.Error, "only printable"):
             self.register("127.0.0.1:1", "no\ttab")
-        with self.assertRaisesRegex(ValueError, "replicas 65536"):
-            regfast.Registration(id="a", group="web", addr=":80", registries=":1", replicas=65536)
+        with self.assertRaisesRegex(ValueError, "weight 65536"):
+            regfast.Registration(id="a", group="web", addr=":80", registries=":1", weight=65536)
 
     def test_stays_with_the_parent(self) -> None:
         with self.register(self.registry.addr) as registration:

@@ -68,13 +68,13 @@ int rf_cli_owners(const struct cli_options *options)
 static int print_members(const struct regfast_member_list *list)
 {
     static const struct rf_column columns[] = {
-        {"MEMBER", RF_TEXT}, {"ADDR", RF_TEXT}, {"REPLICAS", RF_NUMBER}, {"STATE", RF_STATE}};
+        {"MEMBER", RF_TEXT}, {"ADDR", RF_TEXT}, {"WEIGHT", RF_NUMBER}, {"STATE", RF_STATE}};
     struct rf_sheet table = {RF_SHEET(columns), .is_list = true};
     for (size_t i = 0; i < list->count; i++) {
         const struct regfast_member *member = &list->members[i];
         rf_sheet_add(&table, "%s", member->id);
         rf_sheet_add(&table, "%s", member->addr);
-        rf_sheet_add(&table, "%" PRIu32, member->replicas);
+        rf_sheet_add(&table, "%" PRIu32, member->weight);
         rf_sheet_add(&table, "%s", regfast_member_state_name(member->state));
     }
     return rf_cli_print_table(&table);

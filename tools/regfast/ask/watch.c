@@ -21,9 +21,9 @@ enum {
     TIME_SIZE = 32,
 };
 
-static const struct rf_column columns[] = {{"TIME", RF_WHOLE},      {"CHANGE", RF_WHOLE},
-                                           {"MEMBER", RF_TEXT},     {"ADDR", RF_TEXT},
-                                           {"REPLICAS", RF_NUMBER}, {"STATE", RF_STATE}};
+static const struct rf_column columns[] = {{"TIME", RF_WHOLE},    {"CHANGE", RF_WHOLE},
+                                           {"MEMBER", RF_TEXT},   {"ADDR", RF_TEXT},
+                                           {"WEIGHT", RF_NUMBER}, {"STATE", RF_STATE}};
 
 struct watcher {
     const struct cli_options *options;
@@ -66,7 +66,7 @@ static int add_change(struct watcher *watcher, const char *change,
     rf_sheet_add(table, "%s", change);
     rf_sheet_add(table, "%s", member->id);
     rf_sheet_add(table, "%s", member->addr);
-    rf_sheet_add(table, "%" PRIu32, member->replicas);
+    rf_sheet_add(table, "%" PRIu32, member->weight);
     rf_sheet_add(table, "%s", regfast_member_state_name(member->state));
     return CLI_OK;
 }
@@ -110,7 +110,7 @@ static int print_state(const struct watcher *watcher, const struct regfast_watch
 
 static bool is_equal(const struct regfast_member *a, const struct regfast_member *b)
 {
-    return strcmp(a->addr, b->addr) == 0 && a->replicas == b->replicas && a->state == b->state;
+    return strcmp(a->addr, b->addr) == 0 && a->weight == b->weight && a->state == b->state;
 }
 
 /* Both are by id. */

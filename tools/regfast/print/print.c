@@ -88,8 +88,8 @@ json_t *rf_cli_json_name(const char *name)
 json_t *rf_cli_json_member(const struct regfast_member *member)
 {
     return json_pack("{s:o, s:o, s:I, s:s}", "id", rf_cli_json_name(member->id), "addr",
-                     rf_cli_json_name(member->addr), "replicas", (json_int_t)member->replicas,
-                     "state", regfast_member_state_name(member->state));
+                     rf_cli_json_name(member->addr), "weight", (json_int_t)member->weight, "state",
+                     regfast_member_state_name(member->state));
 }
 
 json_t *rf_cli_json_members(const struct regfast_member_list *list)

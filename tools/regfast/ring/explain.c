@@ -124,13 +124,13 @@ static bool is_told_so(const struct explanation *explanation)
 static int print_shares(const struct explanation *explanation)
 {
     static const struct rf_column columns[] = {
-        {"MEMBER", RF_TEXT}, {"ADDR", RF_TEXT}, {"REPLICAS", RF_NUMBER}, {"SHARE", RF_NUMBER}};
+        {"MEMBER", RF_TEXT}, {"ADDR", RF_TEXT}, {"WEIGHT", RF_NUMBER}, {"SHARE", RF_NUMBER}};
     struct rf_sheet table = {RF_SHEET(columns)};
     for (size_t slot = 0; slot < explanation->ring.members_count; slot++) {
         const struct regfast_member *member = explanation->ring.by_slot[slot];
         rf_sheet_add(&table, "%s", member->id);
         rf_sheet_add(&table, "%s", member->addr);
-        rf_sheet_add(&table, "%" PRIu32, member->replicas);
+        rf_sheet_add(&table, "%" PRIu32, member->weight);
         rf_sheet_add(&table, "%.1f %%", 100 * rf_cli_share(explanation->shares[slot]));
     }
     (void)putchar('\n'); /* main looks at the stream's error flag */
@@ -162,8 +162,7 @@ static void print_ring(const struct explanation *explanation)
                  place->lines_count - 1, place->line_points);
     rf_placement_format(ring->placement, place->point, position);
     rf_cli_print("point    %s, number %" PRIu32 " of 0..%" PRIu32 " of %s\n", position,
-                 place->number, owner_at(explanation, 0)->replicas - 1,
-                 owner_at(explanation, 0)->id);
+                 place->number, owner_at(explanation, 0)->weight - 1, owner_at(explanation, 0)->id);
     for (size_t i = 0; i < explanation->owners_count; i++) {
         const struct regfast_member *member = owner_at(explanation, i);
         rf_cli_print("%s    %s  %s\n", i == 0 ? "owner" : "next ", member->id, member->addr);
@@ -191,8 +190,8 @@ static json_t *json_shares(const struct explanation *explanation)
         const struct regfast_member *member = explanation->ring.by_slot[slot];
         unsigned __int128 positions = explanation->shares[slot];
         (void)json_array_append_new(
-            list, json_pack("{s:o, s:I, s:f, s:o}", "id", rf_cli_json_name(member->id), "replicas",
-                            (json_int_t)member->replicas, "share", rf_cli_share(positions),
+            list, json_pack("{s:o, s:I, s:f, s:o}", "id", rf_cli_json_name(member->id), "weight",
+                            (json_int_t)member->weight, "share", rf_cli_share(positions),
                             "positions", rf_cli_json_positions(positions)));
     }
     return list;

@@ -85,7 +85,7 @@ static int build(struct cli_ring *ring, char *error, size_t error_size)
         const struct regfast_member *member = &ring->list->members[i];
         if (rf_cli_is_in_ring(member)) {
             ring->members[ring->members_count] =
-                (struct rf_ring_member){member->id, member->replicas, NULL};
+                (struct rf_ring_member){member->id, member->weight, NULL};
             ring->by_slot[ring->members_count++] = member;
         }
     }

@@ -17,15 +17,15 @@ enum { MOVES_SHOWN_MAX = 50 /* in the table; JSON has all */ };
 
 /* One -remove, -add or -weight. */
 struct change {
-    char *id;          /* owned */
-    uint32_t replicas; /* afterwards; 0: not in the ring */
-    bool has_replicas; /* of an -add: given */
+    char *id;        /* owned */
+    uint32_t weight; /* afterwards; 0: not in the ring */
+    bool has_weight; /* of an -add: given */
 };
 
 /* A member before and after. */
 struct row {
     const char *id;
-    uint32_t replicas_before, replicas_after; /* 0: not in the ring */
+    uint32_t weight_before, weight_after; /* 0: not in the ring */
     unsigned __int128 before, after;
 };
 
@@ -92,26 +92,26 @@ static int add_change(struct plan *plan, const char *option, const char *text, s
     return CLI_OK;
 }
 
-static int parse_replicas(const char *option, const char *text, uint32_t *ret_replicas)
+static int parse_weight(const char *option, const char *text, uint32_t *ret_weight)
 {
     char name[64];
     struct rf_error err;
     uint64_t number;
-    (void)snprintf(name, sizeof(name), "what-if: replicas of -%s", option); /* our own are short */
+    (void)snprintf(name, sizeof(name), "what-if: weight of -%s", option); /* our own are short */
     if (rf_options_parse_number(name, text, 1, RF_REPLICAS_MAX, &number, &err) < 0) {
         return rf_cli_fail(-EINVAL, "%s", err.text);
     }
-    *ret_replicas = (uint32_t)number;
+    *ret_weight = (uint32_t)number;
     return CLI_OK;
 }
 
-/* ID[:replicas]. An id may have colons: what follows the last one is taken for replicas. */
+/* ID[:weight]. An id may have colons: what follows the last one is the weight. */
 static int add_added(struct plan *plan, const char *text)
 {
     const char *colon = strrchr(text, ':');
-    struct change change = {.replicas = RF_REPLICAS_DEFAULT, .has_replicas = colon != NULL};
+    struct change change = {.weight = RF_REPLICAS_DEFAULT, .has_weight = colon != NULL};
     if (colon != NULL) {
-        int status = parse_replicas("add", colon + 1, &change.replicas);
+        int status = parse_weight("add", colon + 1, &change.weight);
         if (status != CLI_OK) {
             return status;
         }
@@ -124,11 +124,11 @@ static int add_added(struct plan *plan, const char *text)
 static int add_weighted(struct plan *plan, const char *text)
 {
     const char *equals = strrchr(text, '=');
-    struct change change = {.has_replicas = true};
+    struct change change = {.has_weight = true};
     if (equals == NULL) {
         return fail_usage("weight", text, "ID=N is expected");
     }
-    int status = parse_replicas("weight", equals + 1, &change.replicas);
+    int status = parse_weight("weight", equals + 1, &change.weight);
     return status != CLI_OK ? status
                             : add_change(plan, "weight", text, (size_t)(equals - text), &change);
 }
@@ -149,11 +149,11 @@ static int check_present(const struct plan *plan, const char *id)
 }
 
 /* The weight that a new member of this group takes if none is given. */
-static uint32_t default_replicas(const struct cli_ring *ring)
+static uint32_t default_weight(const struct cli_ring *ring)
 {
     size_t count = 0;
     for (size_t i = 0; i < ring->members_count; i++) {
-        count += ring->by_slot[i]->replicas == RF_REPLICAS_GO;
+        count += ring->by_slot[i]->weight == RF_REPLICAS_GO;
     }
     return 2 * count > ring->members_count ? RF_REPLICAS_GO : RF_REPLICAS_DEFAULT;
 }
@@ -161,8 +161,8 @@ static uint32_t default_replicas(const struct cli_ring *ring)
 static int check_absent(const struct plan *plan, struct change *change)
 {
     const struct regfast_member *member = rf_cli_ring_find(&plan->ring, change->id);
-    if (!change->has_replicas) {
-        change->replicas = default_replicas(&plan->ring);
+    if (!change->has_weight) {
+        change->weight = default_weight(&plan->ring);
     }
     if (member == NULL) {
         return CLI_OK;
@@ -172,8 +172,8 @@ static int check_absent(const struct plan *plan, struct change *change)
             -EEXIST, "group '%s': member '%s' has keys already; -weight %s=N changes how many",
             plan->ring.group, change->id, change->id);
     }
-    if (!change->has_replicas && member->replicas > 0) { /* comes back as it was; not draining */
-        change->replicas = member->replicas;
+    if (!change->has_weight && member->weight > 0) { /* comes back as it was; not draining */
+        change->weight = member->weight;
     }
     return CLI_OK;
 }
@@ -225,9 +225,9 @@ static int make_after(struct plan *plan)
         }
     }
     for (size_t i = 0; i < plan->changes_count; i++) {
-        if (plan->changes[i].replicas > 0) {
+        if (plan->changes[i].weight > 0) {
             plan->members[plan->members_count++] =
-                (struct rf_ring_member){plan->changes[i].id, plan->changes[i].replicas, NULL};
+                (struct rf_ring_member){plan->changes[i].id, plan->changes[i].weight, NULL};
         }
     }
     struct rf_error err;
@@ -273,7 +273,7 @@ static bool add_rows(struct plan *plan, const struct rf_ring *ring, bool is_afte
             row = &plan->rows[plan->rows_count++];
             *row = wanted;
         }
-        *(is_after ? &row->replicas_after : &row->replicas_before) = member->replicas;
+        *(is_after ? &row->weight_after : &row->weight_before) = member->replicas;
         *(is_after ? &row->after : &row->before) = shares[slot];
     }
     free(shares);
@@ -338,31 +338,31 @@ static int print_moves(const struct plan *plan)
     return status;
 }
 
-static void add_weight_and_share(struct rf_sheet *table, uint32_t replicas,
+static void add_weight_and_share(struct rf_sheet *table, uint32_t weight,
                                  unsigned __int128 positions)
 {
-    if (replicas == 0) {
+    if (weight == 0) {
         rf_sheet_add(table, "-");
         rf_sheet_add(table, "-");
         return;
     }
-    rf_sheet_add(table, "%" PRIu32, replicas);
+    rf_sheet_add(table, "%" PRIu32, weight);
     rf_sheet_add(table, "%.1f %%", 100 * rf_cli_share(positions));
 }
 
 static int print_rows(const struct plan *plan)
 {
     static const struct rf_column columns[] = {{"MEMBER", RF_TEXT},
-                                               {"REPLICAS", RF_NUMBER},
+                                               {"WEIGHT", RF_NUMBER},
                                                {"SHARE", RF_NUMBER},
-                                               {"REPLICAS AFTER", RF_NUMBER},
+                                               {"WEIGHT AFTER", RF_NUMBER},
                                                {"SHARE AFTER", RF_NUMBER}};
     struct rf_sheet table = {RF_SHEET(columns)};
     for (size_t i = 0; i < plan->rows_count; i++) {
         const struct row *row = &plan->rows[i];
         rf_sheet_add(&table, "%s", row->id);
-        add_weight_and_share(&table, row->replicas_before, row->before);
-        add_weight_and_share(&table, row->replicas_after, row->after);
+        add_weight_and_share(&table, row->weight_before, row->before);
+        add_weight_and_share(&table, row->weight_after, row->after);
     }
     (void)putchar('\n'); /* main looks at the stream's error flag */
     return rf_cli_print_table(&table);
@@ -397,11 +397,11 @@ static json_t *json_moves(const struct plan *plan)
 }
 
 /* Null where a member is not in the ring. */
-static json_t *json_state(uint32_t replicas, unsigned __int128 positions)
+static json_t *json_state(uint32_t weight, unsigned __int128 positions)
 {
-    return replicas == 0
+    return weight == 0
                ? json_null()
-               : json_pack("{s:I, s:f, s:o}", "replicas", (json_int_t)replicas, "share",
+               : json_pack("{s:I, s:f, s:o}", "weight", (json_int_t)weight, "share",
                            rf_cli_share(positions), "positions", rf_cli_json_positions(positions));
 }
 
@@ -410,10 +410,10 @@ static int print_json(const struct plan *plan)
     json_t *members = json_array();
     for (size_t i = 0; i < plan->rows_count; i++) {
         const struct row *row = &plan->rows[i];
-        (void)json_array_append_new(
-            members, json_pack("{s:o, s:o, s:o}", "id", json_id(row->id), "before",
-                               json_state(row->replicas_before, row->before), "after",
-                               json_state(row->replicas_after, row->after)));
+        (void)json_array_append_new(members,
+                                    json_pack("{s:o, s:o, s:o}", "id", json_id(row->id), "before",
+                                              json_state(row->weight_before, row->before), "after",
+                                              json_state(row->weight_after, row->after)));
     }
     unsigned __int128 sum = sum_of(plan);
     return rf_cli_print_json(
@@ -428,7 +428,7 @@ int rf_cli_what_if(const struct cli_options *options)
 {
     size_t most = options->remove.count + options->add.count + options->weight.count;
     if (most == 0) {
-        return rf_cli_fail(-EINVAL, "what-if: no change; -remove ID, -add ID[:REPLICAS] or "
+        return rf_cli_fail(-EINVAL, "what-if: no change; -remove ID, -add ID[:WEIGHT] or "
                                     "-weight ID=N is expected");
     }
     struct plan plan = {.changes = calloc(most, sizeof(plan.changes[0]))};

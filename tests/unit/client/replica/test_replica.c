@@ -227,7 +227,7 @@ static void assert_published(const struct server *server)
     for (size_t i = 0; group != NULL && i < list->count; i++) {
         assert_string_equal(list->members[i].id, group->members[i].id);
         assert_string_equal(list->members[i].addr, group->members[i].addr);
-        assert_int_equal(list->members[i].replicas, group->members[i].replicas);
+        assert_int_equal(list->members[i].weight, group->members[i].replicas);
         assert_int_equal(list->members[i].state, group->members[i].state);
     }
     regfast_member_list_free(list);
