@@ -3,7 +3,7 @@
 file(GLOB support_sources CONFIGURE_DEPENDS support/*.c)
 list(FILTER support_sources EXCLUDE REGEX "/failed\\.c$")
 add_library(rf_test_support STATIC ${support_sources})
-target_link_libraries(rf_test_support PUBLIC rf_gossip rf_core)
+target_link_libraries(rf_test_support PUBLIC rf_gossip rf_core resolv)
 target_compile_definitions(rf_test_support PRIVATE RF_TESTS_DIR="${CMAKE_CURRENT_SOURCE_DIR}")
 
 # What each program with cmocka links.

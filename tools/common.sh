@@ -46,6 +46,7 @@ serf               command serf
 '
 # Real clients, for tests/system/api.
 test_needs+='
+bind9-dnsutils         command dig
 chromium               command chromium
 golang-go              command go
 golang-google-grpc-dev file /usr/share/gocode/src/google.golang.org/grpc

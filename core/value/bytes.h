@@ -49,7 +49,17 @@ static inline void rf_store_le64(uint8_t *at, uint64_t value)
     memcpy(at, &value, sizeof(value));
 }
 
-/* gRPC and HTTP/2 are big-endian. */
+/* gRPC, HTTP/2 and DNS are big-endian. */
+static inline uint16_t rf_load_be16(const uint8_t *at)
+{
+    return __builtin_bswap16(rf_load_le16(at));
+}
+
+static inline void rf_store_be16(uint8_t *at, uint16_t value)
+{
+    rf_store_le16(at, __builtin_bswap16(value));
+}
+
 static inline uint32_t rf_load_be32(const uint8_t *at)
 {
     return __builtin_bswap32(rf_load_le32(at));

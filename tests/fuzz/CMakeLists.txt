@@ -26,7 +26,7 @@ if(RF_FUZZ)
     target_compile_options(rf_counting PUBLIC -fsanitize=fuzzer-no-link)
     target_compile_definitions(rf_counting PRIVATE RF_TESTS_DIR="${PROJECT_SOURCE_DIR}/tests")
     target_link_libraries(rf_counting PUBLIC PkgConfig::CK PkgConfig::XXHASH PkgConfig::CRYPTO
-                          PkgConfig::URING PkgConfig::JANSSON PkgConfig::NGHTTP2 rf_generated Threads::Threads m)
+                          PkgConfig::URING PkgConfig::JANSSON PkgConfig::NGHTTP2 rf_generated Threads::Threads m resolv)
 endif()
 
 add_library(rf_replay STATIC replay_main.c)

@@ -133,6 +133,11 @@ An option has one dash or two. Its value follows after a space or "=". An empty 
 
 *regfast info* counts what these options do. *registry -counters* explains the counters.
 
+*-dns* _HOST:PORT_
+	Answer DNS here, over UDP and TCP. Without a port: 8600. Default: no DNS. _GROUP_.regfast has the members of a group, and
+	_KEY_._GROUP_.regfast the owner of a key, as A, AAAA and SRV records. A key may have a-z, 0-9, - and \_. HAProxy's
+	server-template asks for \_GROUP.\_tcp.regfast. Try it with *dig @127.0.0.1 -p 8600 registry-group.regfast SRV*.
+
 *-connections* _N_
 	Clients that may be connected at the same time, at most 4194304. More are refused (_connections_refused_). Default: _65536_.
 	With a low limit of open files they are fewer, because gossip and files need some: the log says how many

@@ -14,6 +14,7 @@
 #include "core/value/entries.h"
 #include "core/value/member.h"
 #include "gossip/base/key.h"
+#include "net/server/dns/sockets.h"
 
 enum {
     CLIENT_PORT = 9800,
@@ -167,6 +168,13 @@ static const struct rf_option table[] = {
      .choices = placement_choices,
      .default_value = "v1",
      .number32 = &values.placement},
+    {.name = "dns",
+     .value_name = "HOST:PORT",
+     .help = "Answer DNS here, UDP and TCP: GROUP.regfast and KEY.GROUP.regfast. Default: no DNS.",
+     .type = RF_OPTION_BIND,
+     .port_default = RF_DNS_PORT_DEFAULT,
+     .scope = HELP_CLIENTS,
+     .text = &values.dns},
     {.name = "connections",
      .value_name = "N",
      .help = "Clients that may be connected at the same time. More are refused.",

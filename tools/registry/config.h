@@ -32,6 +32,7 @@ struct rf_registry_config {
     struct rf_gossip_config gossip;
 
     const char *advertise; /* what clients are told; NULL: as server.addr */
+    const char *dns;       /* where DNS is answered; NULL: nowhere */
     const char *data_dir;  /* NULL: nothing is kept */
     const char *admin;     /* path of the admin socket; NULL: none */
     bool insecure_gossip;  /* no warning that gossip is not encrypted */

@@ -2,6 +2,7 @@
 #include "tools/registry/counters.h"
 
 #include "net/answer/counters.h"
+#include "net/protocol/dns/counters.h"
 #include "tools/registry/publish/gossip_metrics.h"
 #include "tools/registry/publish/intake.h"
 
@@ -21,5 +22,6 @@ void rf_registry_print_counters(FILE *stream)
     rf_gossip_metrics_init(&metrics);
     print_rows(stream, rf_intake_counters_info, RF_INTAKE_COUNTERS_COUNT);
     print_rows(stream, metrics.info, RF_GOSSIP_METRICS_COUNT);
+    print_rows(stream, rf_dns_counters_info, RF_DNS_COUNTERS_COUNT);
     print_rows(stream, rf_server_counters_info, RF_SERVER_COUNTERS_COUNT);
 }

@@ -19,6 +19,7 @@
 #include "core/program/standard_fds.h"
 #include "core/value/member.h"
 #include "gossip/gossip.h"
+#include "net/server/dns/server.h"
 #include "net/server/server.h"
 #include "tools/registry/admin/commands.h"
 #include "tools/registry/config.h"
@@ -44,12 +45,15 @@ enum {
 };
 
 struct registry {
+    struct rf_dns_counters dns_counters;
     struct rf_registry_config config;
     struct rf_lines *lines;   /* standard error */
     struct rf_log log;        /* writes there */
     uint32_t connections_max; /* as open files allow */
     struct rf_publisher_thread *publisher;
     struct rf_server *server;
+    struct rf_dns_sockets dns_sockets; /* with -dns: open until the process ends */
+    struct rf_dns_server *dns;
     struct rf_gossip *gossip;
     struct rf_surveyor surveyor;
     struct rf_data_dir data_dir;               /* open if one is wanted */
@@ -74,6 +78,16 @@ static void raise_descriptor_limit(const struct rf_log *log)
     }
 }
 
+/* DNS connections get at most an eighth of the descriptors. */
+static unsigned limit_dns_connections(void)
+{
+    struct rlimit limit;
+    if (getrlimit(RLIMIT_NOFILE, &limit) < 0 || limit.rlim_cur / 8 > RF_DNS_CONNECTIONS_MAX) {
+        return RF_DNS_CONNECTIONS_MAX;
+    }
+    return (unsigned)(limit.rlim_cur / 8);
+}
+
 /*
  * How many clients may connect, so that gossip, the admin socket and files never lack descriptors.
  * Where there are few, clients get half of them.
@@ -82,7 +96,8 @@ static uint32_t limit_connections(const struct rf_registry_config *config)
 {
     const uint64_t workers = config->server.workers != 0 ? config->server.workers
                                                          : (uint64_t)sysconf(_SC_NPROCESSORS_ONLN);
-    const uint64_t always_open = FDS_ALWAYS_OPEN + workers * FDS_OF_WORKER;
+    const uint64_t of_dns = config->dns != NULL ? RF_DNS_FDS + limit_dns_connections() : 0;
+    const uint64_t always_open = FDS_ALWAYS_OPEN + workers * FDS_OF_WORKER + of_dns;
     struct rlimit limit;
     if (getrlimit(RLIMIT_NOFILE, &limit) < 0 || limit.rlim_cur == RLIM_INFINITY) {
         return config->server.connections_max;
@@ -106,12 +121,32 @@ static int start_server(struct registry *registry, struct rf_error *err)
     server_config.node_id = config->gossip.name;
     server_config.counters[0] = rf_publisher_thread_counters(registry->publisher);
     server_config.counters[1] = rf_publisher_thread_gossip_counters(registry->publisher);
+    server_config.counters[2] = (struct rf_counters_view){
+        rf_dns_counters_info, &registry->dns_counters, RF_DNS_COUNTERS_COUNT};
     int ret = rf_server_start(&server_config, &registry->server, err);
     if (ret < 0) {
         return ret;
     }
     return rf_registry_config_advertised(config, rf_server_port(registry->server),
                                          registry->advertised, err);
+}
+
+static int start_dns(struct registry *registry, struct rf_error *err)
+{
+    const struct rf_dns_server_config config = {
+        .sockets = registry->dns_sockets,
+        .connections_max = limit_dns_connections(),
+        .publisher = rf_publisher_thread_publisher(registry->publisher),
+        .counters = &registry->dns_counters,
+    };
+    const int ret = rf_dns_server_start(&config, &registry->dns, err);
+    if (ret == 0) {
+        const struct rf_address bound = rf_dns_sockets_address(&config.sockets);
+        char text[RF_ADDRESS_TEXT_SIZE];
+        rf_log(&registry->log, RF_LOG_INFO, "dns addr=%s connections_max=%u",
+               rf_address_format(&bound, text), config.connections_max);
+    }
+    return ret;
 }
 
 static void notify_server(void *context)
@@ -210,6 +245,10 @@ static int start(struct registry *registry, struct rf_error *err)
     }
     if (ret == 0) {
         ret = start_server(registry, err);
+    }
+    if (ret == 0 && registry->config.dns != NULL) {
+        ret = rf_dns_sockets_open(registry->config.dns, &registry->dns_sockets, err);
+        ret = ret < 0 ? ret : start_dns(registry, err);
     }
     if (ret == 0) {
         ret = open_admin(registry, err);
@@ -389,6 +428,7 @@ static void fini(struct registry *registry)
         rf_publisher_thread_set_notify(registry->publisher, NULL, NULL);
     }
     rf_server_free(registry->server);
+    rf_dns_server_free(registry->dns);
     if (registry->publisher != NULL) {
         rf_publisher_thread_stop(registry->publisher);
     }

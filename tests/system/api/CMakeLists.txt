@@ -20,6 +20,8 @@ rf_api_test(routes threads uring epoll)
 rf_api_test(moving interop auto)
 rf_api_test(hostile interop uring epoll)
 
+rf_api_test(dns threads auto)
+
 rf_api_test(bench interop auto)
 
 # The web page.

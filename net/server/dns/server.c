@@ -1,0 +1,121 @@
+/* SPDX-License-Identifier: MIT */
+#include "net/server/dns/server.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <sys/epoll.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
+
+#include "core/base/clock.h"
+#include "core/base/thread.h"
+#include "net/server/dns/tcp.h"
+#include "net/server/dns/udp.h"
+
+enum { ACCEPT_PAUSE_MS = 100 }; /* a listener stays readable after a failed accept */
+enum { STOP, DATAGRAMS, CONNECTIONS, LISTENER, POLLED_COUNT };
+
+struct rf_dns_server {
+    pthread_t thread;
+    int stop; /* an eventfd */
+    int listener;
+    uint64_t accept_again_ns;
+    struct rf_dns_source source;
+    struct rf_dns_tcp tcp;
+    struct rf_dns_udp udp;
+};
+
+static void wait_for_work(struct rf_dns_server *server, struct pollfd polled[POLLED_COUNT])
+{
+    const uint64_t now_ns = rf_clock_ns();
+    const bool is_paused = now_ns < server->accept_again_ns;
+    const uint64_t until_ns = rf_earlier(rf_dns_tcp_expire(&server->tcp, now_ns),
+                                         is_paused ? server->accept_again_ns : UINT64_MAX);
+    const int timeout_ms = until_ns == UINT64_MAX ? -1 : (int)((until_ns - now_ns) / RF_MS) + 1;
+    polled[STOP] = (struct pollfd){server->stop, POLLIN, 0};
+    polled[DATAGRAMS] = (struct pollfd){server->udp.fd, POLLIN, 0};
+    polled[CONNECTIONS] = (struct pollfd){server->tcp.epoll, POLLIN, 0};
+    polled[LISTENER] = (struct pollfd){is_paused ? -1 : server->listener, POLLIN, 0};
+    (void)poll(polled, POLLED_COUNT, timeout_ms); /* if it fails, nothing is ready */
+}
+
+static void *run(void *context)
+{
+    struct rf_dns_server *server = context;
+    (void)pthread_setname_np(pthread_self(), "rf-dns"); /* only for ps and top */
+    for (;;) {
+        struct pollfd polled[POLLED_COUNT];
+        wait_for_work(server, polled);
+        const uint64_t now_ns = rf_clock_ns();
+        if (polled[DATAGRAMS].revents != 0) {
+            rf_dns_udp_serve(&server->udp);
+        }
+        if (polled[CONNECTIONS].revents != 0) {
+            rf_dns_tcp_serve(&server->tcp, now_ns);
+        }
+        if (polled[STOP].revents != 0) {
+            rf_dns_tcp_expire(&server->tcp, UINT64_MAX);
+            return NULL;
+        }
+        if (polled[LISTENER].revents != 0 &&
+            !rf_dns_tcp_accept(&server->tcp, server->listener, now_ns)) {
+            rf_counter_add(&server->source.counters->dns_io_errors, 1);
+            server->accept_again_ns = now_ns + ACCEPT_PAUSE_MS * RF_MS;
+        }
+    }
+}
+
+static int init(struct rf_dns_server *server, const struct rf_dns_server_config *config)
+{
+    server->listener = config->sockets.tcp;
+    server->source.counters = config->counters;
+    server->source.random.state = rf_random_seed();
+    server->udp.source = &server->source;
+    server->udp.fd = config->sockets.udp;
+    server->tcp.source = &server->source;
+    server->tcp.connections_max = config->connections_max;
+    server->tcp.epoll = epoll_create1(EPOLL_CLOEXEC);
+    server->stop = server->tcp.epoll < 0 ? -1 : eventfd(0, EFD_CLOEXEC);
+    const int code = server->stop < 0 ? -errno : rf_dns_sockets_prepare(&config->sockets);
+    return code < 0 ? code : rf_reader_init(&server->source.reader, config->publisher);
+}
+
+static void release(struct rf_dns_server *server)
+{
+    rf_reader_fini(&server->source.reader);
+    if (server->stop >= 0) {
+        (void)close(server->stop);
+    }
+    if (server->tcp.epoll >= 0) {
+        (void)close(server->tcp.epoll);
+    }
+    free(server);
+}
+
+int rf_dns_server_start(const struct rf_dns_server_config *config,
+                        struct rf_dns_server **ret_server, struct rf_error *err)
+{
+    RF_ASSERT(config->connections_max >= 1);
+    struct rf_dns_server *server = calloc(1, sizeof(*server));
+    if (server == NULL) {
+        return rf_error_set(err, -ENOMEM, "cannot start DNS: out of memory");
+    }
+    int code = init(server, config);
+    code = code < 0 ? code : rf_thread_start(&server->thread, run, server);
+    if (code < 0) {
+        release(server);
+        return rf_error_set(err, code, "cannot start DNS: %s", rf_strerror(code));
+    }
+    *ret_server = server;
+    return 0;
+}
+
+void rf_dns_server_free(struct rf_dns_server *server)
+{
+    if (server != NULL) {
+        (void)eventfd_write(server->stop, 1); /* cannot fail: it is the only write */
+        (void)pthread_join(server->thread, NULL);
+        release(server);
+    }
+}

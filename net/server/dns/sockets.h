@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * sockets.h - the two sockets of a DNS port.
+ */
+#ifndef RF_NET_SERVER_DNS_SOCKETS_H
+#define RF_NET_SERVER_DNS_SOCKETS_H
+
+#include "core/base/error.h"
+#include "core/value/address.h"
+
+enum { RF_DNS_PORT_DEFAULT = 8600 };
+
+struct rf_dns_sockets {
+    int udp; /* bound */
+    int tcp; /* listens at the same address */
+};
+
+/*
+ * Opens both on "HOST:PORT" or "HOST". An empty host: every IPv4 address. Port 0: a free one.
+ * Ownership: the caller closes them.
+ * Errors:    -EINVAL, -EHOSTUNREACH the address; -EADDRINUSE, -EACCES, ...
+ * Cost:      may block to resolve a host name.
+ */
+RF_NODISCARD int rf_dns_sockets_open(const char *addr, struct rf_dns_sockets *ret_sockets,
+                                     struct rf_error *err);
+
+/* Sets the options that the server needs; another process may have opened the sockets. */
+RF_NODISCARD int rf_dns_sockets_prepare(const struct rf_dns_sockets *sockets);
+
+struct rf_address rf_dns_sockets_address(const struct rf_dns_sockets *sockets);
+
+#endif

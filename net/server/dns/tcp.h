@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * tcp.h - DNS over TCP (RFC 7766). A connection holds one query and one reply. Its next query stays
+ * in the kernel until the reply is sent. No function here blocks.
+ */
+#ifndef RF_NET_SERVER_DNS_TCP_H
+#define RF_NET_SERVER_DNS_TCP_H
+
+#include "core/base/list.h"
+#include "net/server/dns/source.h"
+
+/* A connection without a whole query for this time is closed. */
+enum { RF_DNS_IDLE_MS = 30 * 1000 };
+
+/* The caller sets the first three fields, and zeroes the others. */
+struct rf_dns_tcp {
+    struct rf_dns_source *source;
+    int epoll; /* borrowed; readable when there is work for rf_dns_tcp_serve */
+    unsigned connections_max;
+    unsigned connections_count;
+    struct rf_list connections; /* the one whose last query is oldest comes first */
+};
+
+/* Accepts a connection if one waits. At the limit it replaces the one that is idle for longest, so
+ * silent clients lock no other out. False: out of descriptors or memory; try again later. */
+bool rf_dns_tcp_accept(struct rf_dns_tcp *tcp, int listener, uint64_t now_ns);
+
+/* Gives some of the connections that are ready a turn of one query. */
+void rf_dns_tcp_serve(struct rf_dns_tcp *tcp, uint64_t now_ns);
+
+/* Closes idle connections; all at UINT64_MAX. Returns when to call it again; UINT64_MAX: never. */
+uint64_t rf_dns_tcp_expire(struct rf_dns_tcp *tcp, uint64_t now_ns);
+
+#endif
