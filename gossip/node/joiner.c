@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "core/base/assert.h"
+#include "core/base/clock.h"
 
 int rf_joiner_init(struct rf_joiner *joiner, const char *const *seeds, size_t seeds_count,
                    struct rf_error *err)
@@ -60,7 +61,7 @@ void rf_joiner_begin(struct rf_joiner *joiner, uint64_t now_ns, const struct rf_
     joiner->counters = counters;
     joiner->serf = serf;
     joiner->random.state = seed;
-    joiner->has_joined = joiner->seeds_count == 0;
+    joiner->recall_end_ns = now_ns + (rf_serf_rejoin_count(serf) > 0 ? RF_JOIN_RECALL_NS : 0);
     for (size_t i = 0; i < joiner->seeds_count; i++) {
         joiner->seeds[i].next_ns = joiner->seeds[i].since_ns = now_ns;
     }
@@ -68,6 +69,7 @@ void rf_joiner_begin(struct rf_joiner *joiner, uint64_t now_ns, const struct rf_
     joiner->known.since_ns = now_ns;
     bool has_anybody = joiner->seeds_count > 0 || rf_serf_rejoin_count(serf) > 0;
     joiner->known.next_ns = has_anybody ? now_ns : UINT64_MAX;
+    joiner->has_joined = !has_anybody;
 }
 
 /* ---- pauses ---- */
@@ -157,19 +159,31 @@ static bool is_own(const struct rf_joiner *joiner, const struct rf_address *addr
     return has_address(joiner->own, joiner->own_count, address);
 }
 
+static bool has_other_seed(const struct rf_joiner *joiner)
+{
+    for (size_t i = 0; i < joiner->seeds_count; i++) {
+        if (!joiner->seeds[i].is_own) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* When this node takes itself for the whole cluster. UINT64_MAX: it has joined, or has to. */
+static uint64_t found_cluster_ns(const struct rf_joiner *joiner)
+{
+    return joiner->has_joined || has_other_seed(joiner) ? UINT64_MAX : joiner->recall_end_ns;
+}
+
 /* A list of all registries may well be given to each of them. If it has no other, there is nobody
  * to join. */
 static void seed_is_own(struct rf_joiner *joiner, struct rf_seed *seed)
 {
     seed->is_own = true;
     seed_rest(joiner, seed);
-    for (size_t i = 0; i < joiner->seeds_count; i++) {
-        if (!joiner->seeds[i].is_own) {
-            return;
-        }
+    if (!has_other_seed(joiner)) {
+        snprintf(joiner->error, sizeof(joiner->error), "every seed is this node itself");
     }
-    joiner->has_joined = true;
-    snprintf(joiner->error, sizeof(joiner->error), "every seed is this node itself");
 }
 
 /* Whether a living member is wherever the seed has let us join. */
@@ -321,7 +335,9 @@ static void known_rest(struct rf_joiner *joiner)
 {
     struct rf_joiner_known *known = &joiner->known;
     known->is_joining = false;
-    if (!known->is_exhausted) {
+    if (known->is_exhausted) {
+        joiner->recall_end_ns = joiner->now_ns;
+    } else {
         known->since_ns = joiner->now_ns;
     }
     known->next_ns = next_after(joiner, known->since_ns);
@@ -396,6 +412,7 @@ void rf_joiner_tick(struct rf_joiner *joiner, uint64_t now_ns)
     if (!joiner->is_settled && !joiner->known.is_joining && joiner->known.next_ns <= now_ns) {
         known_begin(joiner);
     }
+    joiner->has_joined = joiner->has_joined || found_cluster_ns(joiner) <= now_ns;
 }
 
 uint64_t rf_joiner_deadline_ns(const struct rf_joiner *joiner)
@@ -409,7 +426,7 @@ uint64_t rf_joiner_deadline_ns(const struct rf_joiner *joiner)
             deadline_ns = seed->next_ns;
         }
     }
-    return deadline_ns;
+    return rf_earlier(deadline_ns, found_cluster_ns(joiner));
 }
 
 /* ---- results ---- */

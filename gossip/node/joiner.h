@@ -44,6 +44,8 @@
 
 #define RF_JOIN_PAUSE_MIN_NS UINT64_C(1000000000)
 #define RF_JOIN_PAUSE_MAX_NS UINT64_C(30000000000) /* serf's retry interval */
+/* A node without seeds looks this long for the members that it knew. Then it is a new cluster. */
+#define RF_JOIN_RECALL_NS UINT64_C(3000000000)
 /* For each living member, so that all together try no more often than once in that time. */
 #define RF_JOIN_SHARE_MIN_NS UINT64_C(20000000)
 #define RF_JOIN_SHARE_MAX_NS UINT64_C(200000000)
@@ -109,6 +111,7 @@ struct rf_joiner {
     uint64_t now_ns;                /* of the input that is handled */
     bool is_settled;                /* somebody has let us join, and we were not alone since */
     bool has_joined;                /* as RF_GOSSIP_EVENT_JOINED says; stays */
+    uint64_t recall_end_ns;         /* see RF_JOIN_RECALL_NS */
     uint64_t tries_count;           /* of seeds and of those we knew */
     char error[RF_ERROR_TEXT_SIZE]; /* the last failure; empty: none, or we have joined since */
 };
