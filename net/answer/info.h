@@ -34,7 +34,7 @@ struct rf_info_source {
     _Atomic(bool) is_leaving;
     uint64_t instance; /* of this start, at random, not 0: versions are counted anew by each */
     uint64_t started_ns;
-    uint64_t connections_max;
+    _Atomic(uint64_t) connections_max;
     unsigned workers_count;
     const struct rf_server_counters *const *counters;  /* one for each worker */
     const struct rf_histogram *const *latencies;       /* likewise: of requests, in the server */

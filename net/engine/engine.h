@@ -88,6 +88,7 @@ struct rf_engine;
 struct rf_engine_ops { /* one table for each engine */
     void (*free)(struct rf_engine *engine);
     void (*accept_start)(struct rf_engine *engine);
+    bool (*accept_stop)(struct rf_engine *engine);
     void (*open)(struct rf_engine *engine, struct rf_engine_socket *socket, int fd);
     void (*receive_pause)(struct rf_engine *engine, struct rf_engine_socket *socket);
     void (*receive_resume)(struct rf_engine *engine, struct rf_engine_socket *socket);
@@ -143,6 +144,13 @@ static inline void rf_engine_free(struct rf_engine *engine)
 static inline void rf_engine_accept_start(struct rf_engine *engine)
 {
     engine->ops->accept_start(engine);
+}
+
+/* Ends accepting and leaves the listener as it is. Call it between two rounds. False: connections
+ * may still arrive; call it again after the next round. */
+static inline bool rf_engine_accept_stop(struct rf_engine *engine)
+{
+    return engine->ops->accept_stop(engine);
 }
 
 /* Takes over an accepted descriptor and starts to receive. */

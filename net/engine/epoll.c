@@ -78,6 +78,13 @@ static void epoll_accept_start(struct rf_engine *base)
     }
 }
 
+static bool epoll_accept_stop(struct rf_engine *base)
+{
+    struct engine *engine = engine_of(base);
+    (void)epoll_ctl(engine->epoll_fd, EPOLL_CTL_DEL, engine->listener_fd, NULL); /* or it was out */
+    return true;
+}
+
 static void due_add(struct engine *engine, struct rf_engine_socket *socket, int result)
 {
     if ((socket->state & STATE_DUE) == 0) {
@@ -331,6 +338,7 @@ static bool epoll_next(struct rf_engine *base, struct rf_event *ret_event)
 static const struct rf_engine_ops epoll_ops = {
     .free = epoll_free,
     .accept_start = epoll_accept_start,
+    .accept_stop = epoll_accept_stop,
     .open = epoll_open,
     .receive_pause = epoll_receive_pause,
     .receive_resume = epoll_receive_resume,

@@ -55,7 +55,15 @@ enum { /* socket->todo */
 };
 
 /* Low bits of an entry's user data: whose completion it is; the rest is the socket. */
-enum tag { TAG_RECEIVE, TAG_SEND, TAG_CANCEL, TAG_ACCEPT, TAG_WAKE, TAG_MASK = 7 };
+enum tag {
+    TAG_RECEIVE,
+    TAG_SEND,
+    TAG_CANCEL,
+    TAG_ACCEPT,
+    TAG_ACCEPT_CANCEL,
+    TAG_WAKE,
+    TAG_MASK = 7
+};
 static_assert(_Alignof(struct rf_engine_socket) > TAG_MASK, "low bits of its address are free");
 
 struct engine {
@@ -103,6 +111,13 @@ static void uring_accept_start(struct rf_engine *base)
     struct engine *engine = engine_of(base);
     RF_ASSERT(engine->listener_fd >= 0);
     engine->is_accept_wanted = true;
+}
+
+static bool uring_accept_stop(struct rf_engine *base)
+{
+    struct engine *engine = engine_of(base);
+    engine->is_accept_wanted = false;
+    return !engine->is_accept_armed;
 }
 
 /* ---- what is to be submitted ---- */
@@ -319,6 +334,13 @@ static bool submit_standing(struct engine *engine)
         }
         tag(sqe, NULL, TAG_ACCEPT);
         engine->is_accept_armed = true;
+    } else if (!engine->is_accept_wanted && engine->is_accept_armed) {
+        struct io_uring_sqe *sqe = get_entry(engine);
+        if (sqe == NULL) {
+            return false;
+        }
+        io_uring_prep_cancel64(sqe, TAG_ACCEPT, 0);
+        tag(sqe, NULL, TAG_ACCEPT_CANCEL);
     }
     return true;
 }
@@ -387,7 +409,8 @@ static bool on_accept(struct engine *engine, int result, unsigned flags, struct 
         return true;
     }
     /* A connection that was gone before we took it is no failure of ours. */
-    if (result == -ECONNABORTED || result == -EINTR || result == -EPROTO || result == -EAGAIN) {
+    if (result == -ECONNABORTED || result == -EINTR || result == -EPROTO || result == -EAGAIN ||
+        !engine->is_accept_wanted) {
         return false;
     }
     engine->is_accept_wanted = false;
@@ -513,6 +536,8 @@ static bool on_completion(struct engine *engine, uint64_t user_data, int result,
         return false;
     case TAG_ACCEPT:
         return on_accept(engine, result, flags, ret_event);
+    case TAG_ACCEPT_CANCEL: /* the accept tells its own end */
+        return false;
     case TAG_WAKE:
         engine->is_wake_armed = false;
         *ret_event = (struct rf_event){.kind = RF_EVENT_WOKEN};
@@ -557,6 +582,7 @@ static bool uring_next(struct rf_engine *base, struct rf_event *ret_event)
 static const struct rf_engine_ops uring_ops = {
     .free = uring_free,
     .accept_start = uring_accept_start,
+    .accept_stop = uring_accept_stop,
     .open = uring_open,
     .receive_pause = uring_receive_pause,
     .receive_resume = uring_receive_resume,

@@ -2,6 +2,8 @@
 #include "net/server/listener.h"
 
 #include <errno.h>
+#include <fcntl.h>
+#include <linux/filter.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <stdbool.h>
@@ -80,7 +82,7 @@ static int open_first(const struct rf_address *address)
     return fd;
 }
 
-static uint16_t bound_port(int fd)
+static struct rf_address bound_address(int fd)
 {
     struct sockaddr_storage sockaddr;
     socklen_t size = sizeof(sockaddr);
@@ -88,7 +90,7 @@ static uint16_t bound_port(int fd)
     int code = getsockname(fd, (struct sockaddr *)&sockaddr, &size);
     RF_ASSERT(code == 0);
     rf_address_from_sockaddr((const struct sockaddr *)&sockaddr, &address);
-    return address.port;
+    return address;
 }
 
 static int refuse(int code, const char *addr, struct rf_error *err)
@@ -131,7 +133,48 @@ int rf_listeners_open(const char *addr, int *fds, unsigned count, uint16_t *ret_
             return refuse(fd, addr, err);
         }
         fds[opened] = fd;
-        address.port = bound_port(fd); /* where it was 0 */
+        address.port = bound_address(fd).port; /* where it was 0 */
+    }
+    *ret_port = address.port;
+    return 0;
+}
+
+/* From now on a new connection goes to one of the first `count` sockets of the port of `fd`. This
+ * outlasts the process, so each process that inherits the sockets has to say it again. */
+static void steer(int fd, unsigned count)
+{
+    struct sock_filter steps[] = {
+        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, (uint32_t)(SKF_AD_OFF + SKF_AD_RANDOM)),
+        BPF_STMT(BPF_ALU | BPF_MOD | BPF_K, count),
+        BPF_STMT(BPF_RET | BPF_A, 0),
+    };
+    const struct sock_fprog program = {sizeof(steps) / sizeof(steps[0]), steps};
+    /* If this fails, a client is reset that connects just when a surplus socket is shut down. */
+    (void)setsockopt(fd, SOL_SOCKET, SO_ATTACH_REUSEPORT_CBPF, &program, sizeof(program));
+}
+
+int rf_listeners_inherit(unsigned inherited_count, int *fds, unsigned count, uint16_t *ret_port,
+                         struct rf_error *err)
+{
+    RF_ASSERT(inherited_count >= 1 && count >= 1);
+    const struct rf_address address = bound_address(fds[0]);
+    for (unsigned i = 0; i < inherited_count; i++) {
+        /* The earlier process may have had another engine, or other values. */
+        (void)fcntl(fds[i], F_SETFL, i < count ? 0 : O_NONBLOCK);
+        (void)set_inherited(fds[i]);
+    }
+    for (unsigned i = inherited_count; i < count; i++) {
+        int fd = open_listening(&address, false);
+        if (fd < 0) {
+            char text[RF_ADDRESS_TEXT_SIZE];
+            return refuse(fd, rf_address_format(&address, text), err);
+        }
+        fds[i] = fd;
+    }
+    steer(fds[0], count);
+    if (inherited_count > count) {
+        const struct timespec pause = {.tv_nsec = RF_LISTENER_HANDSHAKE_MS * 1000000L};
+        (void)nanosleep(&pause, NULL); /* a signal makes it short */
     }
     *ret_port = address.port;
     return 0;

@@ -26,6 +26,8 @@ enum {
      * time after its process has ended, if that was killed, and who restarts it is faster. */
     RF_LISTENER_IN_USE_MS = 1000,
     RF_LISTENER_RETRY_MS = 10,
+    /* Time for a client that has begun to connect to finish: a round trip. */
+    RF_LISTENER_HANDSHAKE_MS = 100,
 };
 
 /*
@@ -38,5 +40,17 @@ enum {
  */
 RF_NODISCARD int rf_listeners_open(const char *addr, int *fds, unsigned count, uint16_t *ret_port,
                                    struct rf_error *err);
+
+/*
+ * Goes on with the sockets of an earlier process. They are the first `inherited_count` of `fds`, in
+ * the order in which they were opened. If `count` is greater, more are opened. If it is smaller,
+ * the surplus ones get no more connections: the caller accepts what they hold, and shuts them down.
+ *
+ * Ownership: descriptors are the caller's, also after an error.
+ * Errors:    -EMFILE, ...: "cannot listen on ...".
+ * Cost:      blocks for RF_LISTENER_HANDSHAKE_MS if there is a surplus.
+ */
+RF_NODISCARD int rf_listeners_inherit(unsigned inherited_count, int *fds, unsigned count,
+                                      uint16_t *ret_port, struct rf_error *err);
 
 #endif

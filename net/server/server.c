@@ -29,7 +29,8 @@ struct rf_server {
     uint16_t port;
     unsigned workers_count;
     unsigned started_count; /* all, or none */
-    int *listener_fds;      /* workers_count; -1: closed */
+    bool has_begun;
+    int listener_fds[RF_WORKERS_MAX]; /* of the workers, then surplus ones; -1: closed */
     struct rf_worker *workers;
     const struct rf_server_counters **counters; /* one for each worker */
     const struct rf_histogram **latencies;      /* likewise */
@@ -179,17 +180,15 @@ static int reserve(struct rf_server *server, const struct rf_server_config *conf
     server->workers = aligned_alloc(CACHE_LINE_SIZE, count * sizeof(struct rf_worker));
     server->counters = calloc(count, sizeof(const struct rf_server_counters *));
     server->latencies = calloc(count, sizeof(const struct rf_histogram *));
-    server->listener_fds = calloc(count, sizeof(int));
     server->version = copy_text(config->version);
     server->node_id = copy_text(config->node_id);
     if (server->workers == NULL || server->counters == NULL || server->latencies == NULL ||
-        server->listener_fds == NULL || server->version == NULL || server->node_id == NULL) {
+        server->version == NULL || server->node_id == NULL) {
         return -ENOMEM;
     }
     for (unsigned i = 0; i < count; i++) {
         server->counters[i] = &server->workers[i].counters;
         server->latencies[i] = &server->workers[i].latency;
-        server->listener_fds[i] = -1;
     }
     server->workers_count = count;
     return 0;
@@ -241,7 +240,11 @@ static int start_workers(struct rf_server *server, const struct rf_server_config
         .publisher = config->publisher,
         .info = &server->info,
         .log = &server->log,
-        .connections_max = or_default(config->connections_max, RF_CONNECTIONS_MAX_DEFAULT),
+        .surplus_fds = server->listener_fds + server->workers_count,
+        .surplus_count = config->inherited_count > server->workers_count
+                             ? config->inherited_count - server->workers_count
+                             : 0,
+        .hands_over = config->hands_over,
         .busy_poll_us = config->busy_poll_us,
         .detect_timeout_ms = or_default(config->detect_timeout_ms, RF_DETECT_TIMEOUT_MS_DEFAULT),
         .stall_timeout_ms = or_default(config->stall_timeout_ms, RF_STALL_TIMEOUT_MS_DEFAULT),
@@ -249,7 +252,7 @@ static int start_workers(struct rf_server *server, const struct rf_server_config
         .buffers_size_max = buffers_size_max,
     };
     memset(server->workers, 0, server->workers_count * sizeof(struct rf_worker));
-    set_info(server, worker_config.connections_max, config);
+    set_info(server, or_default(config->connections_max, RF_CONNECTIONS_MAX_DEFAULT), config);
     for (unsigned i = 0; i < server->workers_count; i++) {
         worker_config.index = i;
         worker_config.listener_fd = server->listener_fds[i];
@@ -265,10 +268,10 @@ static int start_workers(struct rf_server *server, const struct rf_server_config
             return code;
         }
     }
-    for (unsigned i = 0; i < server->workers_count; i++) {
-        rf_worker_begin(&server->workers[i]);
-    }
     server->started_count = server->workers_count;
+    if (!config->is_held) {
+        rf_server_begin(server);
+    }
     return 0;
 }
 
@@ -311,6 +314,9 @@ int rf_server_start(const struct rf_server_config *config, struct rf_server **re
         return rf_error_set(err, -ENOMEM, "server of %zu bytes", sizeof(*server));
     }
     server->log = config->log;
+    for (unsigned i = 0; i < RF_WORKERS_MAX; i++) {
+        server->listener_fds[i] = i < config->inherited_count ? config->inherited_fds[i] : -1;
+    }
     code = choose_instance(&server->info.instance);
     if (code < 0) {
         code = rf_error_set(err, code, "random number of this start: %s", strerror(-code));
@@ -327,7 +333,10 @@ int rf_server_start(const struct rf_server_config *config, struct rf_server **re
     if (code < 0) {
         goto fail;
     }
-    code = rf_listeners_open(config->addr, server->listener_fds, count, &server->port, err);
+    code = config->inherited_count > 0
+               ? rf_listeners_inherit(config->inherited_count, server->listener_fds, count,
+                                      &server->port, err)
+               : rf_listeners_open(config->addr, server->listener_fds, count, &server->port, err);
     if (code < 0) {
         goto fail;
     }
@@ -343,6 +352,40 @@ int rf_server_start(const struct rf_server_config *config, struct rf_server **re
 fail:
     rf_server_free(server);
     return code;
+}
+
+void rf_server_begin(struct rf_server *server)
+{
+    RF_ASSERT(!server->has_begun);
+    server->has_begun = true;
+    for (unsigned i = 0; i < server->started_count; i++) {
+        rf_worker_begin(&server->workers[i]);
+    }
+}
+
+const int *rf_server_listeners(const struct rf_server *server)
+{
+    return server->listener_fds;
+}
+
+void rf_server_change(struct rf_server *server, const struct rf_server_config *config)
+{
+    atomic_store(&server->info.connections_max,
+                 or_default(config->connections_max, RF_CONNECTIONS_MAX_DEFAULT));
+    for (unsigned i = 0; i < server->started_count; i++) {
+        atomic_store(&server->workers[i].busy_poll_us, config->busy_poll_us);
+        rf_engine_wake(server->workers[i].engine);
+    }
+}
+
+uint64_t rf_server_roll_call(struct rf_server *server)
+{
+    uint64_t oldest_ns = UINT64_MAX;
+    for (unsigned i = 0; i < server->started_count; i++) {
+        oldest_ns = rf_earlier(oldest_ns, atomic_load(&server->workers[i].woken_ns));
+        rf_engine_wake(server->workers[i].engine);
+    }
+    return oldest_ns;
 }
 
 uint16_t rf_server_port(const struct rf_server *server)
@@ -392,6 +435,9 @@ void rf_server_notify(struct rf_server *server)
 
 unsigned rf_server_stop(struct rf_server *server, unsigned timeout_ms)
 {
+    while (!server->has_begun && server->started_count > 0) {
+        rf_worker_dismiss(&server->workers[--server->started_count]);
+    }
     uint64_t deadline_ns = rf_clock_ns() + (uint64_t)timeout_ms * RF_MS;
     for (unsigned i = 0; i < server->started_count; i++) {
         rf_worker_stop(&server->workers[i], deadline_ns);
@@ -401,7 +447,7 @@ unsigned rf_server_stop(struct rf_server *server, unsigned timeout_ms)
         dropped_count += rf_worker_join(&server->workers[i]);
     }
     server->started_count = 0;
-    for (unsigned i = 0; i < server->workers_count; i++) {
+    for (unsigned i = 0; i < RF_WORKERS_MAX; i++) {
         if (server->listener_fds[i] >= 0) {
             (void)close(server->listener_fds[i]);
             server->listener_fds[i] = -1;
@@ -419,7 +465,6 @@ void rf_server_free(struct rf_server *server)
     free(server->workers);
     free(server->counters);
     free(server->latencies);
-    free(server->listener_fds);
     free(server->version);
     free(server->node_id);
     free(server);

@@ -10,6 +10,7 @@
 #ifndef RF_NET_SERVER_SERVER_H
 #define RF_NET_SERVER_SERVER_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "core/base/error.h"
@@ -81,6 +82,14 @@ struct rf_server_config {
     struct rf_counters_view counters[RF_INFO_VIEWS_MAX];
     struct rf_board *board; /* for the page; may be NULL; outlives the server */
 
+    /* A restart that keeps the port open. */
+    const int
+        *inherited_fds; /* rf_server_listeners of an earlier process; the server closes them */
+    unsigned inherited_count; /* 0: it opens `addr`; at most RF_WORKERS_MAX */
+    bool is_held;             /* clients wait in the backlog until rf_server_begin */
+    bool hands_over; /* from rf_server_stop on, new clients wait in the backlog for the next process
+                      */
+
     unsigned io_features_off;  /* for tests: enum rf_engine_feature bits to take for missing */
     unsigned io_buffers_count; /* for tests: of each io_uring worker, a power of two; 0: enough */
 };
@@ -101,6 +110,18 @@ struct rf_server; /* private to server.c */
  */
 RF_NODISCARD int rf_server_start(const struct rf_server_config *config,
                                  struct rf_server **ret_server, struct rf_error *err);
+
+/* Lets a server with `is_held` accept clients. */
+void rf_server_begin(struct rf_server *server);
+
+/* The listening sockets, one for each worker. Lifetime: until rf_server_stop. */
+const int *rf_server_listeners(const struct rf_server *server);
+
+/* Takes over `connections_max` and `busy_poll_us`. Clients beyond a lower limit stay connected. */
+void rf_server_change(struct rf_server *server, const struct rf_server_config *config);
+
+/* Wakes all workers. Returns the time since which each of them has handled a wake. Never blocks. */
+uint64_t rf_server_roll_call(struct rf_server *server);
 
 /* The port that it listens on, also where the configuration said 0. */
 uint16_t rf_server_port(const struct rf_server *server);

@@ -42,7 +42,7 @@ static bool is_at_limit(const struct rf_worker *worker)
     for (unsigned i = 0; i < info->workers_count; i++) {
         open_count += rf_counter_get(&info->counters[i]->connections_open);
     }
-    return open_count >= worker->config.connections_max;
+    return open_count >= info->connections_max;
 }
 
 static void on_accepted(struct rf_worker *worker, int fd)
@@ -58,7 +58,7 @@ static void on_accepted(struct rf_worker *worker, int fd)
             rf_log(worker->config.log, RF_LOG_WARN,
                    "connection_refused worker=%u text=\"%u clients are connected, the limit: raise "
                    "-connections, or the limit of open files if that is lower\"",
-                   worker->config.index, worker->config.connections_max);
+                   worker->config.index, (unsigned)worker->config.info->connections_max);
         }
         (void)close(fd);
         return;
@@ -82,7 +82,32 @@ static void on_accept_failed(struct rf_worker *worker, int error)
     }
 }
 
+static void empty_surplus_listeners(struct rf_worker *worker)
+{
+    const struct rf_worker_config *config = &worker->config;
+    const int flags = SOCK_CLOEXEC | (config->engine_kind == RF_ENGINE_EPOLL ? SOCK_NONBLOCK : 0);
+    worker->now_ns = rf_clock_ns();
+    for (unsigned i = config->index; i < config->surplus_count; i += config->info->workers_count) {
+        int fd;
+        while ((fd = accept4(config->surplus_fds[i], NULL, NULL, flags)) >= 0) {
+            on_accepted(worker, fd);
+        }
+        (void)shutdown(config->surplus_fds[i], SHUT_RDWR);
+    }
+}
+
 /* ---- the loop ---- */
+
+static void on_woken(struct rf_worker *worker)
+{
+    const uint32_t busy_poll_us = atomic_load(&worker->busy_poll_us);
+    if (busy_poll_us != worker->config.busy_poll_us) {
+        worker->config.busy_poll_us = busy_poll_us;
+        rf_spin_init(&worker->spin, busy_poll_us);
+    }
+    atomic_store_explicit(&worker->woken_ns, worker->now_ns, memory_order_relaxed);
+    rf_watches_published(&worker->watches);
+}
 
 static struct rf_connection *connection_of(struct rf_engine_socket *socket)
 {
@@ -169,7 +194,7 @@ static int run_round(struct rf_worker *worker, uint64_t deadline_ns)
             rf_connection_closed(worker, connection_of(event.socket));
             break;
         case RF_EVENT_WOKEN: /* the loop looks at `stop` after each round */
-            rf_watches_published(&worker->watches);
+            on_woken(worker);
             break;
         }
     }
@@ -189,6 +214,7 @@ static uint64_t next_deadline_ns(const struct rf_worker *worker)
 
 static int serve(struct rf_worker *worker)
 {
+    empty_surplus_listeners(worker);
     int code = 0;
     while (code == 0 && atomic_load_explicit(&worker->stop, memory_order_acquire) == RF_STOP_NO) {
         code = run_round(worker, rf_earlier(next_deadline_ns(worker), worker->accept_at_ns));
@@ -215,6 +241,18 @@ static int stop_accepting(struct rf_worker *worker)
     return code;
 }
 
+/* Leaves the backlog to the next process. */
+static int hand_over(struct rf_worker *worker)
+{
+    int code = 0;
+    while (code == 0 && !rf_engine_accept_stop(worker->engine)) {
+        code = run_round(worker, worker->now_ns + RF_MS);
+    }
+    worker->is_stopping = true;
+    worker->goodbye_ns = worker->now_ns + RF_HAND_OVER_GOODBYE_MS * RF_MS;
+    return code;
+}
+
 /* Closes what is left, whatever waits, and sees all of it closed. */
 static int drop_all(struct rf_worker *worker)
 {
@@ -229,7 +267,7 @@ static int drop_all(struct rf_worker *worker)
 
 static int drain(struct rf_worker *worker)
 {
-    int code = stop_accepting(worker);
+    int code = worker->config.hands_over ? hand_over(worker) : stop_accepting(worker);
     if (code < 0) {
         return code;
     }
@@ -281,6 +319,7 @@ static int set_up(struct rf_worker *worker, struct rf_error *err)
 static void *run(void *context)
 {
     struct rf_worker *worker = context;
+    (void)pthread_setname_np(pthread_self(), "rf-worker"); /* for people */
     worker->start_code = set_up(worker, &worker->start_error);
     bool is_set_up = worker->start_code == 0;
     (void)sem_post(&worker->started);
@@ -319,6 +358,7 @@ int rf_worker_start(struct rf_worker *worker, const struct rf_worker_config *con
                     struct rf_error *err)
 {
     worker->config = *config;
+    atomic_init(&worker->busy_poll_us, config->busy_poll_us);
     (void)sem_init(&worker->started, 0, 0); /* cannot fail for 0 */
     (void)sem_init(&worker->begin, 0, 0);
     int code = rf_thread_start(&worker->thread, run, worker);

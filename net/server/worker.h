@@ -26,6 +26,8 @@ enum {
     /* Accepting again after there were no descriptors or memory: soon enough for a client that
      * waits in the backlog, too seldom to cost anything. */
     RF_ACCEPT_PAUSE_MS = 100,
+    /* Instead of RF_GOODBYE_MS if new clients wait for the next process meanwhile. */
+    RF_HAND_OVER_GOODBYE_MS = 500,
     /* The same line is logged at most so often for each worker, however often it happens. */
     RF_LOG_PAUSE_MS = 10 * 1000,
 };
@@ -37,11 +39,13 @@ struct rf_worker_config {
     unsigned engine_features;
     unsigned engine_buffers_count;
     unsigned index;
-    int listener_fd; /* the server's */
+    int listener_fd;        /* the server's */
+    const int *surplus_fds; /* listeners without a worker (listener.h); the server's */
+    unsigned surplus_count;
+    bool hands_over; /* as in rf_server_config */
     struct rf_publisher *publisher;
     const struct rf_info_source *info;
     const struct rf_log *log;
-    uint32_t connections_max; /* of all workers */
     uint32_t busy_poll_us;
     uint32_t detect_timeout_ms;
     uint32_t stall_timeout_ms;
@@ -87,6 +91,8 @@ struct rf_worker {
     _Atomic(int) stop; /* enum rf_stop */
     _Atomic(uint64_t) stop_deadline_ns;
     _Atomic(unsigned) dropped_count;
+    _Atomic(uint32_t) busy_poll_us; /* taken over at the next wake */
+    _Atomic(uint64_t) woken_ns;     /* when it has last handled a wake */
 };
 
 /* What a worker's connections answer from now. Opens an epoch section, which rf_reader_leave
