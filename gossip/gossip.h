@@ -128,6 +128,9 @@ uint32_t rf_gossip_settings_leave_ms(const struct rf_gossip_settings *settings,
 /* Whether a node of ours may have this name. Errors: -EINVAL, the text says why not. */
 RF_NODISCARD int rf_gossip_name_check(const char *name, struct rf_error *err);
 
+/* Whether a node could start with this keyring file. Errors: those of keyring_file.h. */
+RF_NODISCARD int rf_gossip_keyring_check(const char *path, struct rf_error *err);
+
 struct rf_gossip; /* private to the driver */
 
 /*
@@ -222,7 +225,8 @@ enum rf_gossip_event_kind {
      * This node knows the members of its cluster: those that it was told when it joined came before
      * this event. It stays true for the node's life, also when it is cut off later. The event comes
      * once a seed, or a member known from before a restart, has let it join; without seeds, or if
-     * all of them are this node itself, it comes at the start. After a RESYNC it comes again.
+     * all of them are this node itself, it comes when each member known from before was called in
+     * vain, after 3 s at the latest. After a RESYNC it comes again.
      */
     RF_GOSSIP_EVENT_JOINED,
 };

@@ -43,6 +43,7 @@ procps             command ps
 nftables           command nft
 python3-venv       file /usr/lib/python3.11/ensurepip
 serf               command serf
+systemd            command systemd-analyze
 '
 # Real clients, for tests/system/api.
 test_needs+='
@@ -60,6 +61,10 @@ haproxy                daemon haproxy
 nginx                  daemon nginx
 prometheus             daemon prometheus
 '
+
+# Our registries must not take the options of an installed one, nor talk to systemd.
+export REGFAST_CONFIG=none
+unset NOTIFY_SOCKET WATCHDOG_USEC
 
 started_s=$SECONDS
 

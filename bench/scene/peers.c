@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
@@ -91,6 +92,7 @@ static int start_registry(struct rf_bench_target *target,
         }
     }
     note_busy_poll(target, argv);
+    (void)setenv("REGFAST_CONFIG", "none", 0); /* not the options of an installed registry */
     int code = rf_bench_process_start(&target->process, argv, config->cpu, err);
     char port[16] = "";
     if (code == 0) {

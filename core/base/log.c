@@ -12,9 +12,15 @@ enum { LINE_SIZE = 1024 }; /* longer lines are cut: a name and an address of 255
 
 static const char *const level_names[] = {"error", "warn", "info", "debug"};
 
+bool rf_log_wants(const struct rf_log *log, enum rf_log_level level)
+{
+    return log->write != NULL &&
+           level <= (log->level_now != NULL ? *log->level_now : log->level_max);
+}
+
 void rf_log(const struct rf_log *log, enum rf_log_level level, const char *format, ...)
 {
-    if (log->write == NULL || level > log->level_max) {
+    if (!rf_log_wants(log, level)) {
         return;
     }
     char line[LINE_SIZE];

@@ -8,6 +8,8 @@
 #ifndef RF_CORE_BASE_LOG_H
 #define RF_CORE_BASE_LOG_H
 
+#include <stdbool.h>
+
 #include "core/base/error.h"
 
 enum rf_log_level { RF_LOG_ERROR, RF_LOG_WARN, RF_LOG_INFO, RF_LOG_DEBUG };
@@ -17,7 +19,12 @@ struct rf_log {
     /* Called from any thread, one whole line without newline; NULL: nothing is logged. */
     void (*write)(void *context, enum rf_log_level level, const char *line);
     void *context;
+    /* Counts instead of `level_max`, for a level that changes while threads log. May be NULL. */
+    const _Atomic(enum rf_log_level) *level_now;
 };
+
+/* Whether a line of this level would be written. */
+bool rf_log_wants(const struct rf_log *log, enum rf_log_level level);
 
 /* Formats and passes on one line: rf_log(log, RF_LOG_INFO, "joined seed=%s members=%zu", ...). */
 void rf_log(const struct rf_log *log, enum rf_log_level level, const char *format, ...)

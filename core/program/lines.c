@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -30,6 +31,7 @@ struct buffer {
 
 struct rf_lines {
     int fd;
+    bool is_journal;
     pthread_mutex_t mutex; /* guards `filling`, what it points to, and `left_out_count` */
     pthread_cond_t filled;
     struct buffer buffers[2];
@@ -40,6 +42,29 @@ struct rf_lines {
     atomic_uint_least64_t done_count;  /* of these, written or reported as left out */
     atomic_uint_least64_t write_count; /* grows while the reader reads */
 };
+
+/* ---- the journal ---- */
+
+static const char *const priorities[] = {
+    [RF_LOG_ERROR] = "<3>", [RF_LOG_WARN] = "<4>", [RF_LOG_INFO] = "<6>", [RF_LOG_DEBUG] = "<7>"};
+
+/* The variable alone is no proof: a child whose output goes elsewhere inherits it, too. */
+static bool is_journal(int fd)
+{
+    const char *stream = getenv("JOURNAL_STREAM");
+    struct stat status;
+    char own[48];
+    if (stream == NULL || fstat(fd, &status) < 0) {
+        return false;
+    }
+    (void)snprintf(own, sizeof(own), "%ju:%ju", (uintmax_t)status.st_dev, (uintmax_t)status.st_ino);
+    return strcmp(own, stream) == 0;
+}
+
+const char *rf_lines_priority(int fd, enum rf_log_level level)
+{
+    return is_journal(fd) ? priorities[level] : "";
+}
 
 /* ---- the thread ---- */
 
@@ -63,8 +88,12 @@ static bool write_fully(struct rf_lines *lines, const char *text, size_t size)
 }
 
 /* "<time> <level> <line>"; returns its size. */
-static size_t format(enum rf_log_level level, const char *line, char text[LOG_LINE_SIZE])
+static size_t format(const struct rf_lines *lines, enum rf_log_level level, const char *line,
+                     char text[LOG_LINE_SIZE])
 {
+    if (lines->is_journal) {
+        return (size_t)snprintf(text, LOG_LINE_SIZE, "%s%s", priorities[level], line);
+    }
     struct timespec now;
     struct tm parts;
     (void)clock_gettime(CLOCK_REALTIME, &now); /* cannot fail for this clock */
@@ -82,7 +111,7 @@ static bool report_left_out(struct rf_lines *lines, uint64_t count)
                    "log_lines_left_out count=%llu text=\"the program that reads this log did not "
                    "read for a while, or the log could not be written\"",
                    (unsigned long long)count);
-    size_t size = format(RF_LOG_WARN, line, text);
+    size_t size = format(lines, RF_LOG_WARN, line, text);
     text[size] = '\n';
     return write_fully(lines, text, size + 1);
 }
@@ -135,6 +164,7 @@ int rf_lines_start(int fd, struct rf_lines **ret_lines, struct rf_error *err)
         return rf_error_set(err, -ENOMEM, "no memory for the log");
     }
     lines->fd = fd;
+    lines->is_journal = is_journal(fd);
     lines->filling = &lines->buffers[0];
     pthread_mutex_init(&lines->mutex, NULL);
     pthread_cond_init(&lines->filled, NULL);
@@ -181,7 +211,7 @@ void rf_lines_put(struct rf_lines *lines, const char *text)
 static void put_log(void *context, enum rf_log_level level, const char *line)
 {
     char text[LOG_LINE_SIZE];
-    put(context, text, format(level, line, text));
+    put(context, text, format(context, level, line, text));
 }
 
 struct rf_log rf_lines_log(struct rf_lines *lines, enum rf_log_level level_max)

@@ -27,7 +27,12 @@ RF_NODISCARD int rf_lines_start(int fd, struct rf_lines **ret_lines, struct rf_e
  * \xNN. */
 void rf_lines_put(struct rf_lines *lines, const char *text);
 
-/* A log that writes "<RFC 3339 time> <level> <line>" there. */
+/* What a line that is written to `fd` begins with to have this level in the journal. "" if `fd` is
+ * not the journal. */
+const char *rf_lines_priority(int fd, enum rf_log_level level);
+
+/* A log that writes "<RFC 3339 time> <level> <line>" there. For systemd's journal, which has its
+ * own clock, a line begins with its priority instead: "<4>" for a warning. */
 struct rf_log rf_lines_log(struct rf_lines *lines, enum rf_log_level level_max);
 
 /*

@@ -117,7 +117,7 @@ static int check_host_ports(const char *name, const char *text, uint16_t port_de
 
 static int set_flag(const struct rf_option *option, const char *value, struct rf_error *err)
 {
-    if (value == NULL || strcmp(value, "true") == 0) {
+    if (strcmp(value, "true") == 0) {
         *option->flag = true;
     } else if (strcmp(value, "false") == 0) {
         *option->flag = false;
@@ -171,7 +171,7 @@ static int check_text(const struct rf_option *option, const char *value, struct 
     }
     if (!rf_text_is_clean(value)) {
         return rf_error_set(err, -EINVAL, "-%s %s: has control characters", option->name,
-                            RF_QUOTED(value));
+                            option->is_secret ? option->value_name : RF_QUOTED(value));
     }
     return 0;
 }
@@ -189,12 +189,12 @@ static int add_to_list(const struct rf_option *option, const char *value, struct
     return code;
 }
 
-static bool is_empty(const struct rf_option *option, const char *value)
+static bool means_default(const struct rf_option *option, const char *value)
 {
-    return value[option->type == RF_OPTION_HOST_PORTS ? strspn(value, ", ") : 0] == '\0';
+    return option->may_be_empty &&
+           value[option->type == RF_OPTION_HOST_PORTS ? strspn(value, ", ") : 0] == '\0';
 }
 
-/* `value` is NULL for a flag without one only. */
 static int set(const struct rf_option *option, const char *value, struct rf_error *err)
 {
     char name[DISPLAY_NAME_SIZE];
@@ -268,10 +268,22 @@ static int refuse_unknown(const struct rf_options *options, const char *argument
                : rf_error_set(err, -EINVAL, "unknown option %s, perhaps -%s", quoted, meant);
 }
 
-int rf_options_parse(const struct rf_options *options, int argc, char **argv, uint64_t *ret_given,
-                     struct rf_error *err)
+int rf_options_set(const struct rf_option *option, const char *value, struct rf_error *err)
 {
-    uint64_t given = 0;
+    if (means_default(option, value)) {
+        *option->text = option->default_value;
+        return 0;
+    }
+    int code = set(option, value, err);
+    if (code == 0 && option->is_given != NULL) {
+        *option->is_given = true;
+    }
+    return code;
+}
+
+int rf_options_parse_texts(const struct rf_options *options, int argc, char **argv,
+                           const char *texts[RF_OPTIONS_MAX], struct rf_error *err)
+{
     int kept = 0;
     bool has_ended = false;
     set_defaults(options);
@@ -296,20 +308,30 @@ int rf_options_parse(const struct rf_options *options, int argc, char **argv, ui
             }
             value = argv[i];
         }
-        if (option->type != RF_OPTION_FLAG && option->may_be_empty && is_empty(option, value)) {
-            *option->text = option->default_value;
-            continue;
-        }
-        int code = set(option, value, err);
+        value = value != NULL ? value : "true";
+        int code = rf_options_set(option, value, err);
         if (code < 0) {
             return code;
         }
-        given |= UINT64_C(1) << (option - options->table);
-        if (option->is_given != NULL) {
-            *option->is_given = true;
+        texts[option - options->table] = value;
+    }
+    return kept;
+}
+
+int rf_options_parse(const struct rf_options *options, int argc, char **argv, uint64_t *ret_given,
+                     struct rf_error *err)
+{
+    const char *texts[RF_OPTIONS_MAX] = {0};
+    int kept = rf_options_parse_texts(options, argc, argv, texts, err);
+    if (kept < 0) {
+        return kept;
+    }
+    *ret_given = 0;
+    for (size_t i = 0; i < options->count; i++) {
+        if (texts[i] != NULL && !means_default(&options->table[i], texts[i])) {
+            *ret_given |= UINT64_C(1) << i;
         }
     }
-    *ret_given = given;
     return kept;
 }
 

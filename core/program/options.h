@@ -57,6 +57,7 @@ struct rf_option {
     struct rf_option_list *list; /* has no default_value */
     bool *is_given;              /* set if the option is given; may be NULL */
     bool may_be_empty; /* of addresses: "", or a list without entries, means the default */
+    bool is_secret;    /* of a TEXT: its value is never printed */
 };
 
 struct rf_options {
@@ -75,6 +76,17 @@ struct rf_options {
  */
 RF_NODISCARD int rf_options_parse(const struct rf_options *options, int argc, char **argv,
                                   uint64_t *ret_given, struct rf_error *err);
+
+/*
+ * As rf_options_parse, for a program that has more sources of options. texts[i] becomes the last
+ * value given for table[i], also an empty one, or "true" for a bare flag. Other entries stay.
+ */
+RF_NODISCARD int rf_options_parse_texts(const struct rf_options *options, int argc, char **argv,
+                                        const char *texts[RF_OPTIONS_MAX], struct rf_error *err);
+
+/* Sets one option as -name=value would. It borrows `value`. Errors: -EINVAL. */
+RF_NODISCARD int rf_options_set(const struct rf_option *option, const char *value,
+                                struct rf_error *err);
 
 /* The option that "-name", "--name" or "-name=value" names, or NULL; *ret_value is what follows
  * '=', or NULL. */

@@ -11,6 +11,7 @@
 
 #include "core/base/assert.h"
 #include "core/base/text.h"
+#include "gossip/disk/keyring_file.h"
 #include "gossip/node/node.h"
 
 enum {
@@ -175,6 +176,16 @@ static int reload_begin(struct rf_gossip *gossip, uint64_t now_ns, void *argumen
     rf_text_quote(gossip->name, job->by);
     jobs_do(gossip, now_ns);
     return RF_DRIVER_LATER;
+}
+
+int rf_gossip_keyring_check(const char *path, struct rf_error *err)
+{
+    struct rf_keyring *keyring;
+    int code = rf_keyring_file_load(path, &keyring, err);
+    if (code == 0) {
+        rf_keyring_free(keyring);
+    }
+    return code;
 }
 
 int rf_gossip_keys_reload(struct rf_gossip *gossip, struct rf_error *err)

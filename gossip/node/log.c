@@ -61,7 +61,7 @@ void rf_driver_log(struct rf_gossip *gossip, enum rf_driver_topic topic, enum rf
                    const char *format, ...)
 {
     uint32_t suppressed_count = 0;
-    if (gossip->log.write == NULL || level > gossip->log.level_max ||
+    if (!rf_log_wants(&gossip->log, level) ||
         !gate_opens(&gossip->gates[topic], topic, &suppressed_count)) {
         return;
     }

@@ -173,6 +173,17 @@ An option has one dash or two. Its value follows after a space or "=". An empty 
 
 # OPERATION
 
+*-config* _FILE_|none
+	Read options from this file; see *CONFIGURATION FILE*. Default: the variable *REGFAST_CONFIG*, otherwise
+	_/etc/regfast/registry.conf_ if it exists.
+
+*-check-config*
+	Check all options and the keyring file, and exit with 0 or 2. An error names its line or variable. No port is opened,
+	so a registry may be running.
+
+*-print-config*
+	Print the value of each option and where it comes from, and exit. The key of *-encrypt* is not shown.
+
 *-admin* _PATH_
 	Socket for *regfast -admin*, at most 107 bytes. It can change the cluster, and only the user who runs the registry may open
 	it. Default: _admin.sock_ in *-data-dir*; if that cannot be, the registry warns and goes on without. Without *-data-dir*
@@ -269,6 +280,31 @@ These options are rarely needed. All members of a cluster should have the same.
 *-leave-propagate-ms* _MS_
 	How long this node still answers after it has left. Default: lan 1000, wan 1000, local 1000.
 
+# CONFIGURATION FILE
+
+The registry reads its options from the file, then from the environment, then from the command line. The last value counts.
+
+```
+# /etc/regfast/registry.conf
+registries = 10.0.0.1, 10.0.0.2
+registries = 10.0.0.3
+log-level = warn    # a comment
+insecure-gossip = true
+```
+
+A name is an option without its leading dash. There are no sections and no quotes. A comment begins with "#" or ";", at the
+start of a line or after a space. A line has at most 198 bytes without its comment. Only *registries* may be repeated; its lines
+add up.
+
+# ENVIRONMENT
+
+Each option of the file has a variable: *-bind-advertise* is *REGFAST_BIND_ADVERTISE*. An empty variable counts as not set.
+The exception is *REGFAST_ADMIN*, which only *regfast*(1) reads. Other variables are ignored, for example *REGFAST_PORT*
+from Kubernetes. The registry warns of one that looks mistyped.
+
+Under systemd the registry reports when it is ready, feeds the watchdog, keeps its port open during a restart, and logs with
+priorities. See _tools/packaging/systemd/README.md_ in the documentation.
+
 # WEB PAGE
 
 Open *-addr* in a browser, for example _http://localhost:9800/_. The page shows groups, members, the latest changes, and the owner
@@ -281,6 +317,9 @@ With *-data-dir* the registry writes all members that are alive or failed to the
 second. After a restart it calls some of them and its *-registries*, and goes on until one answers. It does so too after it
 has left the cluster in order, because a registry that is stopped is usually started again. Remove the file to start without
 a past.
+
+Until a member answers, the registry says "unavailable" for a group that it does not know. Without *-registries* it does so for
+at most 3 seconds.
 
 Without *-data-dir* a registry remembers nobody. Members that use *regfast register* or libregfast call it within seconds after
 its restart. Serf agents never call a registry that has left: they need its *-data-dir*, or another registry in *-registries*.
@@ -297,7 +336,8 @@ the file, the registry does not start, because it would overwrite a file that ma
 	A second signal: exit at once with 1.
 
 *SIGHUP*
-	Read *-keyring-file* again. All other options are read at the start only.
+	Read *-config* and *-keyring-file* again, and take over the keys, *-log-level*, *-connections* and *-busy-poll*. If one of
+	the files has an error, or if another option has changed, nothing is taken over, and the log says why.
 
 # EXIT STATUS
 
@@ -309,7 +349,7 @@ the file, the registry does not start, because it would overwrite a file that ma
 	start the registry with another *-id*.
 
 *2*
-	Wrong usage.
+	Wrong usage, or an error in the configuration.
 
 # SEE ALSO
 

@@ -24,7 +24,7 @@ enum {
         RF_GOSSIP_OWN_NAME_SIZE_MAX - sizeof("-4294967295"), /* port or pid follows */
 };
 
-/* What the table below writes to; one command line in a process. */
+/* What the table below writes to; a configuration is a copy of it. */
 static struct rf_registry_config values;
 static const char *removed; /* the value of an option that is no more */
 
@@ -50,6 +50,8 @@ enum {
     HELP_NONE = 1 << 6, /* another name of an option above, or an option that is no more */
 };
 
+enum { RELOADABLE = 1 << 27 }; /* in the scope of an option that SIGHUP takes over */
+
 static const struct {
     uint32_t scope;
     const char *title;
@@ -63,9 +65,10 @@ static const struct {
 };
 
 /* Old command lines and unit files may still have it, and are told more than that it is unknown. */
-#define REMOVED(option)                                                              \
-    {                                                                                \
-        .name = option, .type = RF_OPTION_TEXT, .scope = HELP_NONE, .text = &removed \
+#define REMOVED(option)                                                                       \
+    {                                                                                         \
+        .name = option, .type = RF_OPTION_TEXT, .scope = HELP_NONE | RF_SOURCES_COMMAND_ONLY, \
+        .text = &removed                                                                      \
     }
 
 /* A row of the table of gossip's settings as an option. */
@@ -146,6 +149,7 @@ static const struct rf_option table[] = {
              "machine can read it in the list of processes: -keyring-file is safer.",
      .type = RF_OPTION_TEXT,
      .scope = HELP_ENCRYPTION,
+     .is_secret = true,
      .text = &values.encrypt},
     {.name = "label",
      .value_name = "NAME",
@@ -179,7 +183,7 @@ static const struct rf_option table[] = {
      .value_name = "N",
      .help = "Clients that may be connected at the same time. More are refused.",
      .type = RF_OPTION_NUMBER,
-     .scope = HELP_CLIENTS,
+     .scope = HELP_CLIENTS | RELOADABLE,
      .min = 1,
      .max = RF_CONNECTIONS_MAX,
      .default_value = "65536",
@@ -243,44 +247,65 @@ static const struct rf_option table[] = {
              "never, or adaptive, which polls only while requests come quickly. Polling answers "
              "faster and takes a whole core.",
      .type = RF_OPTION_TEXT,
-     .scope = HELP_CLIENTS,
+     .scope = HELP_CLIENTS | RELOADABLE,
      .default_value = "adaptive",
      .text = &values.busy_poll},
+    {.name = "config",
+     .value_name = "FILE",
+     .help = "Read options from this file, as lines NAME = VALUE; none: from no file. Variables "
+             "like REGFAST_LOG_LEVEL override it, and the command line overrides both. "
+             "Default: " RF_SOURCES_PATH_DEFAULT ", if it exists.",
+     .type = RF_OPTION_TEXT,
+     .scope = HELP_OPERATION | RF_SOURCES_COMMAND_ONLY,
+     .text = &values.path},
+    {.name = "check-config",
+     .help = "Check all options and the keyring file, and exit.",
+     .type = RF_OPTION_FLAG,
+     .scope = HELP_OPERATION | RF_SOURCES_COMMAND_ONLY,
+     .flag = &values.check_config},
+    {.name = "print-config",
+     .help = "Print the value of each option and where it comes from, and exit.",
+     .type = RF_OPTION_FLAG,
+     .scope = HELP_OPERATION | RF_SOURCES_COMMAND_ONLY,
+     .flag = &values.print_config},
     {.name = "admin",
      .value_name = "PATH",
      .help = "Socket for regfast -admin; it can change the cluster, and only this user may open "
              "it. Default: admin.sock in -data-dir. Without -data-dir there is none.",
      .type = RF_OPTION_TEXT,
-     .scope = HELP_OPERATION,
+     .scope = HELP_OPERATION | RF_SOURCES_NO_VARIABLE, /* REGFAST_ADMIN is for regfast */
      .text = &values.admin},
     {.name = "log-level",
      .value_name = "LEVEL",
      .help = "How much to log on standard error: error, warn, info or debug.",
      .type = RF_OPTION_CHOICE,
-     .scope = HELP_OPERATION,
+     .scope = HELP_OPERATION | RELOADABLE,
      .choices = log_level_choices,
      .default_value = "info",
      .number32 = &values.log_level},
     {.name = "counters",
      .help = "Print what each counter of regfast info means, and exit.",
      .type = RF_OPTION_FLAG,
-     .scope = HELP_OPERATION,
+     .scope = HELP_OPERATION | RF_SOURCES_COMMAND_ONLY,
      .flag = &values.counters},
     {.name = "version",
      .help = "Print the version and exit.",
      .type = RF_OPTION_FLAG,
-     .scope = HELP_OPERATION,
+     .scope = HELP_OPERATION | RF_SOURCES_COMMAND_ONLY,
      .flag = &values.version},
     {.name = "help",
      .help = "Print the most used options and examples, and exit.",
      .type = RF_OPTION_FLAG,
-     .scope = HELP_OPERATION,
+     .scope = HELP_OPERATION | RF_SOURCES_COMMAND_ONLY,
      .flag = &values.help},
-    {.name = "h", .type = RF_OPTION_FLAG, .scope = HELP_NONE, .flag = &values.help},
+    {.name = "h",
+     .type = RF_OPTION_FLAG,
+     .scope = HELP_NONE | RF_SOURCES_COMMAND_ONLY,
+     .flag = &values.help},
     {.name = "help-all",
      .help = "Print this text and exit.",
      .type = RF_OPTION_FLAG,
-     .scope = HELP_OPERATION,
+     .scope = HELP_OPERATION | RF_SOURCES_COMMAND_ONLY,
      .flag = &values.help_all},
     {.name = "profile",
      .value_name = "PROFILE",
@@ -330,6 +355,15 @@ static int set_id(struct rf_registry_config *config, struct rf_error *err)
     }
     int code = rf_gossip_name_check(config->gossip.name, err);
     return code < 0 ? rf_error_prefix(err, code, "option -id") : 0;
+}
+
+static int check_label(const char *label, struct rf_error *err)
+{
+    if (label != NULL && strlen(label) > RF_GOSSIP_LABEL_SIZE_MAX) {
+        return rf_error_set(err, -EINVAL, "option -label: label of %zu bytes, allowed 0..%d",
+                            strlen(label), RF_GOSSIP_LABEL_SIZE_MAX);
+    }
+    return 0;
 }
 
 static int set_key(struct rf_registry_config *config, struct rf_error *err)
@@ -459,10 +493,9 @@ static int refuse_argument(const char *argument, struct rf_error *err)
 int rf_registry_config_init(struct rf_registry_config *config, int argc, char **argv,
                             struct rf_error *err)
 {
-    uint64_t given;
-    values = (struct rf_registry_config){0}; /* options without a default stay as they are */
+    values = (struct rf_registry_config){.sources.options = &options};
     removed = NULL;
-    int ret = rf_options_parse(&options, argc, argv, &given, err);
+    int ret = rf_options_parse_texts(&options, argc, argv, values.sources.arguments, err);
     if (ret < 0) {
         return ret;
     }
@@ -479,12 +512,19 @@ int rf_registry_config_init(struct rf_registry_config *config, int argc, char **
                             "options -flap-hold, -protect and -protect-min are no more: a member "
                             "has keys as long as it is alive; remove them");
     }
+    ret = rf_sources_read(&values.sources, values.path, err);
+    *config = values;
+    if (ret < 0) {
+        rf_registry_config_fini(config);
+        return ret;
+    }
     const struct rf_gossip_config *gossip = &config->gossip;
     if ((ret = set_addr(config, err)) < 0 || (ret = check_ports(config, err)) < 0 ||
         (ret = set_limits(config, err)) < 0 ||
         (ret = rf_gossip_settings_check(&gossip->settings, gossip->profile, err)) < 0 ||
         (ret = set_admin(config, err)) < 0 || (ret = set_id(config, err)) < 0 ||
         (ret = set_key(config, err)) < 0 || (ret = set_seeds(config, err)) < 0) {
+        (void)rf_sources_locate(&config->sources, ret, err);
         rf_registry_config_fini(config);
     }
     return ret;
@@ -492,12 +532,69 @@ int rf_registry_config_init(struct rf_registry_config *config, int argc, char **
 
 void rf_registry_config_fini(struct rf_registry_config *config)
 {
+    rf_sources_fini(&config->sources);
     free(config->addr_text);
     config->addr_text = NULL;
     free(config->admin_text);
     config->admin_text = NULL;
     free(config->seeds_text);
     config->seeds_text = NULL;
+}
+
+int rf_registry_config_check_start(const struct rf_registry_config *config, struct rf_error *err)
+{
+    const char *path = config->gossip.keyring_file;
+    int ret = path != NULL ? rf_gossip_keyring_check(path, err) : 0;
+    if (ret < 0) {
+        (void)rf_error_prefix(err, ret, "option -keyring-file");
+    } else {
+        ret = check_label(config->gossip.label, err);
+    }
+    return ret < 0 ? rf_sources_locate(&config->sources, ret, err) : 0;
+}
+
+int rf_registry_config_check_change(const struct rf_registry_config *config,
+                                    const struct rf_registry_config *next, struct rf_error *err)
+{
+    for (size_t i = 0; i < options.count; i++) {
+        if ((table[i].scope & RELOADABLE) == 0 &&
+            strcmp(rf_sources_value(&config->sources, i), rf_sources_value(&next->sources, i)) !=
+                0) {
+            (void)rf_error_set(err, -EPERM,
+                               "option -%s has changed: restart the registry, or undo that change",
+                               table[i].name);
+            return rf_sources_locate(&next->sources, -EPERM, err);
+        }
+    }
+    return 0;
+}
+
+#define SETTING_DEFAULTS(kind, name, option, lan, wan, local, least, most, meaning) \
+    {[RF_GOSSIP_LAN] = #lan, [RF_GOSSIP_WAN] = #wan, [RF_GOSSIP_LOCAL] = #local},
+
+/* A default that depends on other options, or NULL. */
+static const char *derived_default(const struct rf_registry_config *config,
+                                   const struct rf_option *option)
+{
+    static const char *const of_profile[][3] = {RF_GOSSIP_SETTINGS(SETTING_DEFAULTS)};
+    for (size_t i = 0; i < sizeof(of_profile) / sizeof(of_profile[0]); i++) {
+        if (option->number == &values.gossip.settings.values[i]) {
+            return of_profile[i][config->gossip.profile];
+        }
+    }
+    if (option->text == &values.gossip.name) {
+        return config->gossip.name;
+    }
+    return option->text == &values.admin ? config->admin : NULL;
+}
+
+void rf_registry_config_print(const struct rf_registry_config *config, FILE *stream)
+{
+    for (size_t i = 0; i < options.count; i++) {
+        if ((table[i].scope & RF_SOURCES_NO_FILE) == 0) {
+            rf_sources_print(&config->sources, i, derived_default(config, &table[i]), stream);
+        }
+    }
 }
 
 static const char usage[] =
@@ -531,7 +628,7 @@ void rf_registry_config_print_help_all(FILE *stream)
     }
     fputs("\nAn option has one dash or two. Its value follows after a space or '='.\n\n"
           "SIGTERM or SIGINT (Ctrl-C): leave the cluster, answer open requests, and exit.\n"
-          "A second one: exit at once. SIGHUP: read -keyring-file again.\n\n"
+          "A second one: exit at once. SIGHUP: read -config and -keyring-file again.\n\n"
           "Exit codes: 0 stopped; 1 cannot start, or another node has this name; 2 wrong\n"
           "usage.\n",
           stream);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * config.h - the command line of registry: the Go registry's options and our own.
+ * config.h - the options of registry: the Go registry's and our own.
  */
 #ifndef RF_TOOLS_REGISTRY_CONFIG_H
 #define RF_TOOLS_REGISTRY_CONFIG_H
@@ -15,6 +15,7 @@
 #include "core/value/address.h"
 #include "gossip/gossip.h"
 #include "net/server/server.h"
+#include "tools/registry/sources.h"
 
 enum {
     RF_REGISTRY_ADDRESS_SIZE = RF_HOST_SIZE_MAX + sizeof("[]:65535"),
@@ -26,6 +27,10 @@ struct rf_registry_config {
     bool help_all;
     bool version;
     bool counters;
+
+    /* What to do with the configuration instead of running. */
+    bool check_config;
+    bool print_config;
 
     /* Passed on as they are; main.c adds what only the running program has. */
     struct rf_server_config server; /* its `addr` has a port */
@@ -40,12 +45,14 @@ struct rf_registry_config {
     enum rf_log_level log_level;
 
     /* As given. What they say is in `server` and `gossip`. */
+    const char *path;
     const char *registries;
     const char *encrypt;
     const char *busy_poll;
     uint64_t buffers_mib;
 
     /* What the above points to, if it is not in the command line. */
+    struct rf_sources sources;
     char *addr_text;  /* owned; NULL if -addr had a port */
     char *admin_text; /* owned; NULL if -admin was given, or there is no data_dir */
     char *seeds_text; /* owned */
@@ -56,14 +63,29 @@ struct rf_registry_config {
 };
 
 /*
- * Reads the command line. `argv` is borrowed for the life of the configuration, which points into
- * itself and so is not to be copied.
- * Errors: -EINVAL a wrong option or argument; RF_ELIMIT too many registries; -ENOMEM.
- * Threads: none may run yet.
+ * Reads the file, the environment and the command line. `argv` is borrowed for the life of the
+ * configuration, which points into itself and so is not to be copied. Errors: -EINVAL a wrong
+ * option or argument; RF_ELIMIT too many registries; -ENOMEM; -errno of the file. Threads: one at a
+ * time.
  */
 RF_NODISCARD int rf_registry_config_init(struct rf_registry_config *config, int argc, char **argv,
                                          struct rf_error *err);
 void rf_registry_config_fini(struct rf_registry_config *config);
+
+/* Checks what gossip would refuse at its start. Errors: -EINVAL; those of the keyring file. */
+RF_NODISCARD int rf_registry_config_check_start(const struct rf_registry_config *config,
+                                                struct rf_error *err);
+
+/*
+ * Whether a registry that was started with `config` can take over `next` while it runs.
+ * Errors: -EPERM names an option that differs and needs a restart.
+ */
+RF_NODISCARD int rf_registry_config_check_change(const struct rf_registry_config *config,
+                                                 const struct rf_registry_config *next,
+                                                 struct rf_error *err);
+
+/* Prints each option with its value and where that comes from, but no secret. */
+void rf_registry_config_print(const struct rf_registry_config *config, FILE *stream);
 
 /* What --help and --help-all print. */
 void rf_registry_config_print_help(FILE *stream);

@@ -26,6 +26,8 @@
 #include "tools/registry/counters.h"
 #include "tools/registry/publish/thread.h"
 #include "tools/registry/surveyor.h"
+#include "tools/registry/systemd/store.h"
+#include "tools/registry/systemd/watchdog.h"
 
 enum {
     EXIT_START = 1, /* a port in use, io_uring missing under -io uring, out of memory */
@@ -38,15 +40,27 @@ enum {
     LOG_PATIENCE_MS = 1000,     /* a reader that takes no line for so long does not read */
     FORCED_LOG_PATIENCE_MS = 200,
 
+    /* During a restart new clients wait for these two, and a call of libregfast has 3 s. */
+    HAND_OVER_TIMEOUT_MS = 1000, /* instead of STOP_TIMEOUT_MS */
+    MEMBERS_WAIT_MS = 1500,
+
     /* Descriptors. */
     FDS_ALWAYS_OPEN = 32,
     FDS_OF_WORKER = 4,
     FDS_KEPT = 256, /* gossip has up to 192 streams, the admin socket 16, the surveyor 48 */
 };
 
+static_assert((int)RF_STORE_SOCKETS_MAX == (int)RF_WORKERS_MAX, "a socket for each worker");
+
 struct registry {
     struct rf_dns_counters dns_counters;
-    struct rf_registry_config config;
+    int argc;
+    char **argv;
+    struct rf_registry_config config; /* of the start */
+    _Atomic(enum rf_log_level) log_level;
+    struct rf_notify notify;
+    struct rf_watchdog watchdog;
+    struct rf_stored listeners;
     struct rf_lines *lines;   /* standard error */
     struct rf_log log;        /* writes there */
     uint32_t connections_max; /* as open files allow */
@@ -117,6 +131,10 @@ static int start_server(struct registry *registry, struct rf_error *err)
     server_config.publisher = rf_publisher_thread_publisher(registry->publisher);
     server_config.log = registry->log;
     server_config.board = rf_publisher_thread_board(registry->publisher);
+    server_config.inherited_fds = registry->listeners.fds;
+    server_config.inherited_count = registry->listeners.count;
+    server_config.is_held = true;
+    server_config.hands_over = registry->notify.fd >= 0;
     server_config.version = RF_VERSION;
     server_config.node_id = config->gossip.name;
     server_config.counters[0] = rf_publisher_thread_counters(registry->publisher);
@@ -233,15 +251,38 @@ static int open_admin(struct registry *registry, struct rf_error *err)
     return code < 0 ? rf_error_set(err, code, "%s", why.text) : 0;
 }
 
+/* Clients that have waited through a restart wait a little more, to get an answer instead of
+ * "unavailable". So do the clients of a single registry: they have no other one to ask. */
+static void wait_for_members(const struct registry *registry)
+{
+    if (registry->listeners.count == 0 && registry->config.gossip.seeds_count > 0) {
+        return;
+    }
+    const uint64_t end_ns = rf_clock_ns() + MEMBERS_WAIT_MS * RF_MS;
+    while (!rf_publisher_thread_has_members(registry->publisher) && rf_clock_ns() < end_ns) {
+        (void)poll(NULL, 0, 1);
+    }
+}
+
+static void begin_serving(struct registry *registry)
+{
+    wait_for_members(registry);
+    rf_server_begin(registry->server);
+    rf_store_put(&registry->notify, &registry->listeners, rf_server_listeners(registry->server),
+                 rf_server_workers_count(registry->server));
+}
+
 /* The server first: its port, where any will do, is in the tags that gossip starts with. And gossip
  * after all that may be refused: what does not start has joined nobody. */
 static int start(struct registry *registry, struct rf_error *err)
 {
+    rf_store_take(&registry->notify, "clients", registry->config.server.addr, &registry->listeners);
     int ret = open_data_dir(registry, err);
     if (ret == 0) {
         ret = rf_publisher_thread_new(registry->config.placement,
-                                      registry->config.gossip.seeds_count > 0, &registry->log,
-                                      &registry->publisher, err);
+                                      registry->config.gossip.seeds_count > 0 ||
+                                          registry->config.data_dir != NULL,
+                                      &registry->log, &registry->publisher, err);
     }
     if (ret == 0) {
         ret = start_server(registry, err);
@@ -279,28 +320,85 @@ static void warn_insecure(const struct registry *registry)
            rf_address_format(bound, text));
 }
 
-static void reload(const struct registry *registry)
+static void tell_ready(const struct registry *registry)
+{
+    rf_notify_send(&registry->notify, -1, "READY=1\nSTATUS=Serving clients at %s",
+                   registry->advertised);
+}
+
+static int reload_keys(const struct registry *registry, struct rf_error *err)
+{
+    if (registry->config.gossip.keyring_file == NULL) {
+        return 0;
+    }
+    int code = rf_gossip_keys_reload(registry->gossip, err);
+    if (code < 0) {
+        return rf_error_prefix(err, code, "the keys stay as they are%s",
+                               code == -ETIMEDOUT ? " until their file can be read" : "");
+    }
+    rf_log(&registry->log, RF_LOG_INFO, "signal=SIGHUP: keyring file read");
+    return 0;
+}
+
+static void take_over(struct registry *registry, struct rf_registry_config *next)
+{
+    next->server.connections_max = limit_connections(next);
+    rf_server_change(registry->server, &next->server);
+    atomic_store(&registry->log_level, next->log_level);
+    if (next->sources.path != NULL) {
+        rf_log(&registry->log, RF_LOG_INFO,
+               "signal=SIGHUP: reloaded file=%s log_level=%s connections=%u busy_poll=%s",
+               next->sources.path, rf_log_level_name(next->log_level), next->server.connections_max,
+               next->busy_poll);
+    } else if (next->gossip.keyring_file == NULL) {
+        rf_log(&registry->log, RF_LOG_INFO,
+               "signal=SIGHUP: nothing to reload: there is no -config and no -keyring-file");
+    }
+}
+
+/* All or nothing: the keys are the last step that can fail, and the first that changes anything. */
+static int reload_all(struct registry *registry, struct rf_error *err)
+{
+    struct rf_registry_config next;
+    int code = rf_registry_config_init(&next, registry->argc, registry->argv, err);
+    if (code < 0) {
+        return code;
+    }
+    code = rf_registry_config_check_change(&registry->config, &next, err);
+    if (code == 0) {
+        code = reload_keys(registry, err);
+    }
+    if (code == 0) {
+        take_over(registry, &next);
+    }
+    rf_registry_config_fini(&next);
+    return code;
+}
+
+static void reload(struct registry *registry)
 {
     struct rf_error err = {0};
-    if (registry->config.gossip.keyring_file == NULL) {
-        rf_log(&registry->log, RF_LOG_INFO,
-               "signal=SIGHUP: nothing to reload: there is no -keyring-file, and all other options "
-               "are read at the start only");
+    rf_notify_send(&registry->notify, -1, "RELOADING=1\nMONOTONIC_USEC=%llu",
+                   (unsigned long long)(rf_clock_ns() / 1000));
+    if (reload_all(registry, &err) == 0) {
+        tell_ready(registry);
         return;
     }
-    int code = rf_gossip_keys_reload(registry->gossip, &err);
-    if (code < 0) {
-        rf_log(&registry->log, RF_LOG_ERROR, "signal=SIGHUP: the keys stay as they are%s: %s",
-               code == -ETIMEDOUT ? " until their file can be read" : "", err.text);
-    } else {
-        rf_log(&registry->log, RF_LOG_INFO, "signal=SIGHUP: keyring file read");
-    }
+    rf_log(&registry->log, RF_LOG_ERROR, "signal=SIGHUP: %s; nothing was reloaded", err.text);
+    rf_notify_send(&registry->notify, -1, "READY=1\nSTATUS=Nothing was reloaded: %s", err.text);
 }
 
 static void log_started(const struct registry *registry)
 {
     warn_insecure(registry);
     const struct rf_registry_config *config = &registry->config;
+    struct rf_error hint;
+    if (config->sources.path != NULL) {
+        rf_log(&registry->log, RF_LOG_INFO, "configured file=%s", config->sources.path);
+    }
+    if (rf_sources_find_typo(&config->sources, &hint)) {
+        rf_log(&registry->log, RF_LOG_WARN, "unknown_variable text=\"%s\"", hint.text);
+    }
     if (registry->connections_max < config->server.connections_max) {
         rf_log(
             &registry->log, RF_LOG_INFO,
@@ -366,6 +464,23 @@ static bool has_lost_name(const struct registry *registry)
     return rf_gossip_get_status(registry->gossip, &status) == 0 && status.name_lost;
 }
 
+static void look_at_threads(struct registry *registry)
+{
+    struct rf_gossip_status status;
+    const bool gossip_answers = rf_gossip_get_status(registry->gossip, &status) == 0;
+    if (gossip_answers) {
+        follow_address(registry, &status);
+    }
+    if (registry->watchdog.limit_ms > 0) {
+        const struct rf_watchdog_thread threads[] = {
+            {"gossip", gossip_answers ? rf_clock_ns() : 0},
+            {"publisher", rf_publisher_thread_moved_ns(registry->publisher)},
+            {"worker", rf_server_roll_call(registry->server)},
+        };
+        rf_watchdog_tick(&registry->watchdog, threads, sizeof(threads) / sizeof(threads[0]));
+    }
+}
+
 /* Returns the exit status. */
 static int wait_for_end(struct registry *registry, const sigset_t *signals)
 {
@@ -375,10 +490,6 @@ static int wait_for_end(struct registry *registry, const sigset_t *signals)
                          rf_publisher_thread_publisher(registry->publisher),
                          registry->config.gossip.name);
         int signal_number = sigtimedwait(signals, NULL, &second);
-        struct rf_gossip_status status;
-        if (signal_number < 0 && rf_gossip_get_status(registry->gossip, &status) == 0) {
-            follow_address(registry, &status);
-        }
         if (signal_number == SIGTERM || signal_number == SIGINT) {
             rf_log(&registry->log, RF_LOG_INFO, "stopping signal=%s",
                    signal_number == SIGTERM ? "SIGTERM" : "SIGINT");
@@ -393,6 +504,7 @@ static int wait_for_end(struct registry *registry, const sigset_t *signals)
         if (signal_number == SIGHUP) {
             reload(registry);
         }
+        look_at_threads(registry);
     }
 }
 
@@ -400,6 +512,7 @@ static void leave(struct registry *registry)
 {
     const uint32_t timeout_ms = rf_gossip_settings_leave_ms(&registry->config.gossip.settings,
                                                             registry->config.gossip.profile);
+    rf_notify_send(&registry->notify, -1, "STOPPING=1\nSTATUS=Leaving the cluster");
     rf_server_set_leaving(registry->server);
     if (rf_gossip_leave(registry->gossip, timeout_ms) == -ETIMEDOUT) {
         rf_log(
@@ -408,13 +521,14 @@ static void leave(struct registry *registry)
             timeout_ms);
     }
     rf_publisher_thread_set_notify(registry->publisher, NULL, NULL);
-    unsigned dropped = rf_server_stop(registry->server, STOP_TIMEOUT_MS);
+    const unsigned stop_ms = registry->notify.fd >= 0 ? HAND_OVER_TIMEOUT_MS : STOP_TIMEOUT_MS;
+    unsigned dropped = rf_server_stop(registry->server, stop_ms);
     if (dropped > 0) {
         rf_log(
             &registry->log, RF_LOG_WARN,
             "connections_dropped count=%u text=\"these clients did not read their replies within "
-            "%d ms\"",
-            dropped, STOP_TIMEOUT_MS);
+            "%u ms\"",
+            dropped, stop_ms);
     }
     rf_log(&registry->log, RF_LOG_INFO, "stopped");
 }
@@ -435,6 +549,7 @@ static void fini(struct registry *registry)
     rf_gossip_free(registry->gossip);
     rf_publisher_thread_free(registry->publisher);
     rf_data_dir_close(&registry->data_dir);
+    rf_notify_fini(&registry->notify);
     rf_registry_config_fini(&registry->config);
 }
 
@@ -452,20 +567,27 @@ static int run(struct registry *registry)
     (void)signal(SIGXFSZ, SIG_IGN); /* a limit of file sizes is as a full disk: an error of write */
 
     struct rf_error err = {0};
+    rf_notify_init(&registry->notify, &registry->log);
     if (rf_lines_start(STDERR_FILENO, &registry->lines, &err) < 0) {
         fprintf(stderr, "registry: %s\n", err.text);
         return EXIT_START;
     }
     rf_lines_flush_at_crash(registry->lines);
     registry->log = rf_lines_log(registry->lines, registry->config.log_level);
+    atomic_init(&registry->log_level, registry->config.log_level);
+    registry->log.level_now = &registry->log_level;
     raise_descriptor_limit(&registry->log);
     if (start(registry, &err) < 0) {
         char text[sizeof(err.text) + 16];
-        (void)snprintf(text, sizeof(text), "registry: %s", err.text);
+        (void)snprintf(text, sizeof(text), "%sregistry: %s",
+                       rf_lines_priority(STDERR_FILENO, RF_LOG_ERROR), err.text);
         rf_lines_put(registry->lines, text);
         return EXIT_START;
     }
+    begin_serving(registry);
     log_started(registry);
+    tell_ready(registry);
+    rf_watchdog_init(&registry->watchdog, &registry->notify);
     int code = wait_for_end(registry, &signals);
     let_second_signal_end(registry->lines);
     leave(registry);
@@ -482,14 +604,39 @@ static int end_printing(void)
     return EXIT_START;
 }
 
+static int refuse_config(const struct rf_error *err)
+{
+    fprintf(stderr, "%sregistry: %s; see registry --help\n",
+            rf_lines_priority(STDERR_FILENO, RF_LOG_ERROR), err->text);
+    return EXIT_USAGE;
+}
+
+/* -check-config and -print-config. */
+static int examine_config(const struct rf_registry_config *config)
+{
+    struct rf_error err = {0};
+    if (rf_sources_find_typo(&config->sources, &err)) {
+        fprintf(stderr, "registry: %s\n", err.text);
+    }
+    if (config->check_config && rf_registry_config_check_start(config, &err) < 0) {
+        return refuse_config(&err);
+    }
+    if (config->print_config) {
+        rf_registry_config_print(config, stdout);
+    } else {
+        printf("the configuration is valid (%s)\n",
+               config->sources.path != NULL ? config->sources.path : "no file was read");
+    }
+    return end_printing();
+}
+
 int main(int argc, char **argv)
 {
     static struct registry registry;
     struct rf_error err = {0};
     rf_standard_fds_hold();
     if (rf_registry_config_init(&registry.config, argc, argv, &err) < 0) {
-        fprintf(stderr, "registry: %s; see registry --help\n", err.text);
-        return EXIT_USAGE;
+        return refuse_config(&err);
     }
     if (registry.config.help) {
         rf_registry_config_print_help(stdout);
@@ -507,6 +654,11 @@ int main(int argc, char **argv)
         rf_registry_print_counters(stdout);
         return end_printing();
     }
+    if (registry.config.check_config || registry.config.print_config) {
+        return examine_config(&registry.config);
+    }
+    registry.argc = argc;
+    registry.argv = argv;
     int code = run(&registry);
     fini(&registry);
     if (registry.lines != NULL) {

@@ -24,6 +24,10 @@ rf_api_test(dns threads auto)
 
 rf_api_test(bench interop auto)
 
+# The registry as a service of the system.
+rf_api_test(configuration interop auto)
+rf_api_test(systemd interop uring epoll)
+
 # The web page.
 rf_api_test(page interop auto)
 rf_api_test(page_routes threads auto)

@@ -5,6 +5,7 @@
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
@@ -45,6 +46,8 @@ struct rf_publisher_thread {
     uint64_t cut_off_ns;      /* as events say */
     pthread_t thread;
     int stop_fd;
+    atomic_bool has_members;
+    _Atomic(uint64_t) moved_ns;
     pthread_mutex_t notify_lock; /* held while notify runs, once for each catalog */
     void (*notify)(void *context);
     void *notify_context;
@@ -272,6 +275,10 @@ static void *run(void *context)
         begin_large(thread);
         thread->is_retired = rf_publisher_reclaim(&thread->publisher);
         trim(thread);
+        if (thread->has_joined && !thread->is_commit_wanted && thread->large == NULL) {
+            atomic_store(&thread->has_members, true);
+        }
+        atomic_store(&thread->moved_ns, rf_clock_ns());
     }
 }
 
@@ -382,6 +389,16 @@ int rf_publisher_thread_start(struct rf_publisher_thread *thread, struct rf_goss
     }
     (void)pthread_setname_np(thread->thread, "rf-publisher"); /* only a name */
     return 0;
+}
+
+bool rf_publisher_thread_has_members(struct rf_publisher_thread *thread)
+{
+    return atomic_load(&thread->has_members);
+}
+
+uint64_t rf_publisher_thread_moved_ns(struct rf_publisher_thread *thread)
+{
+    return atomic_load(&thread->moved_ns);
 }
 
 void rf_publisher_thread_stop(struct rf_publisher_thread *thread)

@@ -29,7 +29,7 @@ struct rf_publisher_thread; /* private */
 
 /*
  * Makes the publisher with the empty catalog; the thread is not running yet. `is_to_join`: there
- * are other registries to join, so that to know no group means nothing until
+ * may be other nodes to join, so that to know no group means nothing until
  * RF_GOSSIP_EVENT_JOINED. Ownership: the caller ends *ret_thread with rf_publisher_thread_free.
  * Errors: -ENOMEM, -EMFILE.
  */
@@ -65,6 +65,12 @@ void rf_publisher_thread_set_notify(struct rf_publisher_thread *thread,
  */
 RF_NODISCARD int rf_publisher_thread_start(struct rf_publisher_thread *thread,
                                            struct rf_gossip *gossip, struct rf_error *err);
+
+/* Whether gossip has joined, and the members that it found were published. Threads: any. */
+bool rf_publisher_thread_has_members(struct rf_publisher_thread *thread);
+
+/* When it has last finished a round; it makes at least one a second. Threads: any. */
+uint64_t rf_publisher_thread_moved_ns(struct rf_publisher_thread *thread);
 
 /* Stops the thread if it runs; `gossip` may be freed then. The last catalog stays readable. */
 void rf_publisher_thread_stop(struct rf_publisher_thread *thread);
