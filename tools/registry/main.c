@@ -61,9 +61,10 @@ struct registry {
     struct rf_notify notify;
     struct rf_watchdog watchdog;
     struct rf_stored listeners;
-    struct rf_lines *lines;   /* standard error */
-    struct rf_log log;        /* writes there */
-    uint32_t connections_max; /* as open files allow */
+    struct rf_stored dns_stored; /* TCP, UDP */
+    struct rf_lines *lines;      /* standard error */
+    struct rf_log log;           /* writes there */
+    uint32_t connections_max;    /* as open files allow */
     struct rf_publisher_thread *publisher;
     struct rf_server *server;
     struct rf_dns_sockets dns_sockets; /* with -dns: open until the process ends */
@@ -149,6 +150,21 @@ static int start_server(struct registry *registry, struct rf_error *err)
                                          registry->advertised, err);
 }
 
+static int open_dns(struct registry *registry, struct rf_error *err)
+{
+    struct rf_stored *stored = &registry->dns_stored;
+    if (stored->count >= 2) {
+        registry->dns_sockets =
+            (struct rf_dns_sockets){.tcp = stored->fds[0], .udp = stored->fds[1]};
+        return 0;
+    }
+    if (stored->count == 1) { /* the store had no room for both */
+        rf_store_put(&registry->notify, stored, NULL, 0);
+        (void)close(stored->fds[--stored->count]);
+    }
+    return rf_dns_sockets_open(registry->config.dns, &registry->dns_sockets, err);
+}
+
 static int start_dns(struct registry *registry, struct rf_error *err)
 {
     const struct rf_dns_server_config config = {
@@ -159,6 +175,8 @@ static int start_dns(struct registry *registry, struct rf_error *err)
     };
     const int ret = rf_dns_server_start(&config, &registry->dns, err);
     if (ret == 0) {
+        const int fds[] = {config.sockets.tcp, config.sockets.udp};
+        rf_store_put(&registry->notify, &registry->dns_stored, fds, 2);
         const struct rf_address bound = rf_dns_sockets_address(&config.sockets);
         char text[RF_ADDRESS_TEXT_SIZE];
         rf_log(&registry->log, RF_LOG_INFO, "dns addr=%s connections_max=%u",
@@ -264,19 +282,23 @@ static void wait_for_members(const struct registry *registry)
     }
 }
 
-static void begin_serving(struct registry *registry)
+static int begin_serving(struct registry *registry, struct rf_error *err)
 {
     wait_for_members(registry);
     rf_server_begin(registry->server);
     rf_store_put(&registry->notify, &registry->listeners, rf_server_listeners(registry->server),
                  rf_server_workers_count(registry->server));
+    return registry->config.dns != NULL ? start_dns(registry, err) : 0;
 }
 
 /* The server first: its port, where any will do, is in the tags that gossip starts with. And gossip
  * after all that may be refused: what does not start has joined nobody. */
 static int start(struct registry *registry, struct rf_error *err)
 {
-    rf_store_take(&registry->notify, "clients", registry->config.server.addr, &registry->listeners);
+    rf_store_take(&registry->notify, "clients", registry->config.server.addr, 0,
+                  &registry->listeners);
+    rf_store_take(&registry->notify, "dns", registry->config.dns, RF_DNS_PORT_DEFAULT,
+                  &registry->dns_stored);
     int ret = open_data_dir(registry, err);
     if (ret == 0) {
         ret = rf_publisher_thread_new(registry->config.placement,
@@ -288,8 +310,7 @@ static int start(struct registry *registry, struct rf_error *err)
         ret = start_server(registry, err);
     }
     if (ret == 0 && registry->config.dns != NULL) {
-        ret = rf_dns_sockets_open(registry->config.dns, &registry->dns_sockets, err);
-        ret = ret < 0 ? ret : start_dns(registry, err);
+        ret = open_dns(registry, err);
     }
     if (ret == 0) {
         ret = open_admin(registry, err);
@@ -475,6 +496,7 @@ static void look_at_threads(struct registry *registry)
         const struct rf_watchdog_thread threads[] = {
             {"gossip", gossip_answers ? rf_clock_ns() : 0},
             {"publisher", rf_publisher_thread_moved_ns(registry->publisher)},
+            {"dns", registry->dns != NULL ? rf_dns_server_moved_ns(registry->dns) : UINT64_MAX},
             {"worker", rf_server_roll_call(registry->server)},
         };
         rf_watchdog_tick(&registry->watchdog, threads, sizeof(threads) / sizeof(threads[0]));
@@ -577,14 +599,13 @@ static int run(struct registry *registry)
     atomic_init(&registry->log_level, registry->config.log_level);
     registry->log.level_now = &registry->log_level;
     raise_descriptor_limit(&registry->log);
-    if (start(registry, &err) < 0) {
+    if (start(registry, &err) < 0 || begin_serving(registry, &err) < 0) {
         char text[sizeof(err.text) + 16];
         (void)snprintf(text, sizeof(text), "%sregistry: %s",
                        rf_lines_priority(STDERR_FILENO, RF_LOG_ERROR), err.text);
         rf_lines_put(registry->lines, text);
         return EXIT_START;
     }
-    begin_serving(registry);
     log_started(registry);
     tell_ready(registry);
     rf_watchdog_init(&registry->watchdog, &registry->notify);

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <poll.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
@@ -14,6 +15,7 @@
 #include "net/server/dns/udp.h"
 
 enum { ACCEPT_PAUSE_MS = 100 }; /* a listener stays readable after a failed accept */
+enum { SLEEP_MS_MAX = 1000, FIRST_QUERY_AT_STOP_MS = 250 };
 enum { STOP, DATAGRAMS, CONNECTIONS, LISTENER, POLLED_COUNT };
 
 struct rf_dns_server {
@@ -21,6 +23,8 @@ struct rf_dns_server {
     int stop; /* an eventfd */
     int listener;
     uint64_t accept_again_ns;
+    uint64_t accepted_ns;
+    _Atomic(uint64_t) moved_ns;
     struct rf_dns_source source;
     struct rf_dns_tcp tcp;
     struct rf_dns_udp udp;
@@ -30,14 +34,28 @@ static void wait_for_work(struct rf_dns_server *server, struct pollfd polled[POL
 {
     const uint64_t now_ns = rf_clock_ns();
     const bool is_paused = now_ns < server->accept_again_ns;
-    const uint64_t until_ns = rf_earlier(rf_dns_tcp_expire(&server->tcp, now_ns),
-                                         is_paused ? server->accept_again_ns : UINT64_MAX);
-    const int timeout_ms = until_ns == UINT64_MAX ? -1 : (int)((until_ns - now_ns) / RF_MS) + 1;
+    const uint64_t until_ns =
+        rf_earlier(rf_dns_tcp_expire(&server->tcp, now_ns),
+                   is_paused ? server->accept_again_ns : now_ns + SLEEP_MS_MAX * RF_MS);
+    const int timeout_ms = (int)((until_ns - now_ns) / RF_MS) + 1;
     polled[STOP] = (struct pollfd){server->stop, POLLIN, 0};
     polled[DATAGRAMS] = (struct pollfd){server->udp.fd, POLLIN, 0};
     polled[CONNECTIONS] = (struct pollfd){server->tcp.epoll, POLLIN, 0};
     polled[LISTENER] = (struct pollfd){is_paused ? -1 : server->listener, POLLIN, 0};
     (void)poll(polled, POLLED_COUNT, timeout_ms); /* if it fails, nothing is ready */
+}
+
+static void end_connections(struct rf_dns_server *server)
+{
+    const uint64_t end_ns = server->accepted_ns + FIRST_QUERY_AT_STOP_MS * RF_MS;
+    uint64_t now_ns;
+    while ((now_ns = rf_clock_ns()) < end_ns &&
+           rf_dns_tcp_expire(&server->tcp, now_ns) != UINT64_MAX) {
+        struct pollfd polled = {server->tcp.epoll, POLLIN, 0};
+        (void)poll(&polled, 1, (int)((end_ns - now_ns) / RF_MS) + 1);
+        rf_dns_tcp_serve(&server->tcp, now_ns);
+    }
+    rf_dns_tcp_expire(&server->tcp, UINT64_MAX);
 }
 
 static void *run(void *context)
@@ -48,6 +66,7 @@ static void *run(void *context)
         struct pollfd polled[POLLED_COUNT];
         wait_for_work(server, polled);
         const uint64_t now_ns = rf_clock_ns();
+        atomic_store_explicit(&server->moved_ns, now_ns, memory_order_relaxed);
         if (polled[DATAGRAMS].revents != 0) {
             rf_dns_udp_serve(&server->udp);
         }
@@ -55,11 +74,14 @@ static void *run(void *context)
             rf_dns_tcp_serve(&server->tcp, now_ns);
         }
         if (polled[STOP].revents != 0) {
-            rf_dns_tcp_expire(&server->tcp, UINT64_MAX);
+            end_connections(server);
             return NULL;
         }
-        if (polled[LISTENER].revents != 0 &&
-            !rf_dns_tcp_accept(&server->tcp, server->listener, now_ns)) {
+        if (polled[LISTENER].revents == 0) {
+            continue;
+        }
+        server->accepted_ns = now_ns;
+        if (!rf_dns_tcp_accept(&server->tcp, server->listener, now_ns)) {
             rf_counter_add(&server->source.counters->dns_io_errors, 1);
             server->accept_again_ns = now_ns + ACCEPT_PAUSE_MS * RF_MS;
         }
@@ -109,6 +131,11 @@ int rf_dns_server_start(const struct rf_dns_server_config *config,
     }
     *ret_server = server;
     return 0;
+}
+
+uint64_t rf_dns_server_moved_ns(struct rf_dns_server *server)
+{
+    return atomic_load_explicit(&server->moved_ns, memory_order_relaxed);
 }
 
 void rf_dns_server_free(struct rf_dns_server *server)

@@ -33,8 +33,11 @@ struct rf_dns_server; /* private to server.c */
 RF_NODISCARD int rf_dns_server_start(const struct rf_dns_server_config *config,
                                      struct rf_dns_server **ret_server, struct rf_error *err);
 
-/* Ends the thread and closes the connections. What waits in the two sockets stays there for the
- * next server. NULL is allowed. */
+/* When the thread has last made a round; it makes at least one a second. Threads: any. */
+uint64_t rf_dns_server_moved_ns(struct rf_dns_server *server);
+
+/* Ends the thread and closes the connections. A client that has just connected gets 250 ms to ask.
+ * What waits in the two sockets stays there for the next server. NULL is allowed. */
 void rf_dns_server_free(struct rf_dns_server *server);
 
 #endif

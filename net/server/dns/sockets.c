@@ -4,13 +4,15 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <netinet/tcp.h>
+#include <poll.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "net/server/listener.h"
 
 enum {
-    PORT_TRIES = 32, /* a port that is free for TCP may be taken for UDP */
+    /* A port that is free for TCP may be taken for UDP. Or systemd is about to close it. */
+    PORT_TRIES = RF_LISTENER_IN_USE_MS / RF_LISTENER_RETRY_MS,
     /* For bursts and restarts: some 2500 queries, if net.core.rmem_max allows it. */
     RECEIVE_BUFFER_SIZE = 1024 * 1024,
 };
@@ -79,10 +81,11 @@ int rf_dns_sockets_open(const char *addr, struct rf_dns_sockets *ret_sockets, st
     if (code < 0) {
         return rf_error_prefix(err, code, "cannot answer DNS on %s", addr);
     }
-    int tries = address.port == 0 ? PORT_TRIES : 1;
-    do {
+    code = open_both(&address, ret_sockets);
+    for (int i = 1; code == -EADDRINUSE && i < PORT_TRIES; i++) {
+        (void)poll(NULL, 0, RF_LISTENER_RETRY_MS);
         code = open_both(&address, ret_sockets);
-    } while (code == -EADDRINUSE && --tries > 0);
+    }
     return code < 0 ? rf_error_set(err, code, "cannot answer DNS on %s: %s", addr, explain(code))
                     : 0;
 }

@@ -19,7 +19,7 @@ struct rf_dns_sockets {
  * Opens both on "HOST:PORT" or "HOST". An empty host: every IPv4 address. Port 0: a free one.
  * Ownership: the caller closes them.
  * Errors:    -EINVAL, -EHOSTUNREACH the address; -EADDRINUSE, -EACCES, ...
- * Cost:      may block to resolve a host name.
+ * Cost:      may block to resolve a host name, and for a second if the port is in use.
  */
 RF_NODISCARD int rf_dns_sockets_open(const char *addr, struct rf_dns_sockets *ret_sockets,
                                      struct rf_error *err);

@@ -20,6 +20,7 @@ import cluster
 PTRACE_DETACH, PTRACE_SEIZE, PTRACE_INTERRUPT = 17, 0x4206, 0x4207
 WAIT_FOR_THREAD = 0x40000000  # __WALL
 LOOKUP = "/v1/match/web/alice"
+QUERY = b"id\0\0\0\1" + bytes(6) + b"\3web\7regfast\0\0\1\0\1"  # DNS: the addresses of web.regfast
 
 
 class Manager:
@@ -78,6 +79,7 @@ class Service(cluster.Registry):
         cleanup(self.stop)
         manager.wait_for("READY=1")
         self.port, self.addr, self.gossip = int(started[1]), f"127.0.0.1:{started[1]}", started[2]
+        self.dns_port = int(re.search(r"dns addr=\S+:(\d+)", self.log())[1])
 
 
 class Systemd(unittest.TestCase):
@@ -87,7 +89,7 @@ class Systemd(unittest.TestCase):
 
     def start(self, *options, workers=2):
         return Service(self.addCleanup, self.manager, "-addr", "127.0.0.1:0", "-bind", "127.0.0.1:0",
-                       "-data-dir", self.folder, "-workers", str(workers), *options)
+                       "-dns", "127.0.0.1:0", "-data-dir", self.folder, "-workers", str(workers), *options)
 
     def connect(self, addr):
         connection = http.client.HTTPConnection(addr, timeout=60)
@@ -96,6 +98,13 @@ class Systemd(unittest.TestCase):
 
     def check_answer(self, connection):
         self.assertIn('"web-1"', connection.getresponse().read().decode())
+
+    def ask_dns(self, port, kind):
+        client = self.enterContext(socket.socket(type=kind))
+        client.settimeout(60)
+        client.connect(("127.0.0.1", port))
+        client.send(QUERY if kind == socket.SOCK_DGRAM else len(QUERY).to_bytes(2, "big") + QUERY)
+        return client
 
     def load(self, addr, done):
         """Each lookup has a new connection, and is not tried again."""
@@ -123,10 +132,13 @@ class Systemd(unittest.TestCase):
             waiting = [self.connect(addr) for _ in range(20)]
             for connection in waiting:
                 connection.request("GET", LOOKUP, headers={"Connection": "close"})
+            queries = [self.ask_dns(registry.dns_port, kind) for kind in (socket.SOCK_DGRAM, socket.SOCK_STREAM)]
             registry = self.start("-io", engine, workers=workers)
+            for query in queries:
+                self.assertIn(bytes([10, 0, 0, 1]), query.recv(512))
             for connection in waiting:
                 self.check_answer(connection)
-            self.assertEqual(list(self.manager.store), [f"clients-{i}" for i in range(workers)])
+            self.assertEqual(sorted(self.manager.store), [f"clients-{i}" for i in range(workers)] + ["dns-0", "dns-1"])
         done.set()
         self.assertTrue(all(load.result() for load in loads))
 
@@ -150,11 +162,11 @@ class Systemd(unittest.TestCase):
     def test_another_address_replaces_the_stored_sockets(self):
         first = self.start()
         first.kill()
-        wider = self.start("-addr", f":{first.port}")
+        wider = self.start("-addr", f":{first.port}", "-dns", f":{first.dns_port}")
         self.assertIn("registry-1", wider.states("registry-group"))
         wider.stop()
         self.start("-addr", "127.0.0.2:0", workers=1)
-        self.assertEqual(list(self.manager.store), ["clients-0"])
+        self.assertEqual(sorted(self.manager.store), ["clients-0", "dns-0", "dns-1"])
         with socket.socket(fileno=os.dup(self.manager.store["clients-0"])) as stored:
             self.assertEqual(stored.getsockname()[0], "127.0.0.2")
 
@@ -165,7 +177,7 @@ class Systemd(unittest.TestCase):
         registry = self.start()
         threads = {(task / "comm").read_text().strip(): int(task.name)
                    for task in Path(f"/proc/{registry.process.pid}/task").iterdir()}
-        for name in ("worker", "publisher") if cluster.ENGINE == "uring" else ("worker", "gossip"):
+        for name in ("worker", "publisher") if cluster.ENGINE == "uring" else ("dns", "gossip"):
             self.manager.wait_for("WATCHDOG=1", self.manager.messages.count("WATCHDOG=1") + 1)
             thread, earlier = threads[f"rf-{name}"], len(registry.log())
             self.ptrace(PTRACE_SEIZE, thread)

@@ -51,10 +51,10 @@ static bool listens_at(int fd, const struct rf_address *address)
 }
 
 /* The server reports an address that is wrong. */
-static bool resolve(const char *addr, struct rf_address *ret_address)
+static bool resolve(const char *addr, uint16_t port_default, struct rf_address *ret_address)
 {
     struct rf_host_port host_port;
-    return addr != NULL && rf_host_port_parse_bind(addr, 0, &host_port, NULL) == 0 &&
+    return addr != NULL && rf_host_port_parse_bind(addr, port_default, &host_port, NULL) == 0 &&
            rf_host_port_resolve(&host_port, ret_address, 1, NULL) >= 0;
 }
 
@@ -64,10 +64,10 @@ static void take_out(const struct rf_notify *notify, const char *name, unsigned 
 }
 
 void rf_store_take(const struct rf_notify *notify, const char *name, const char *addr,
-                   struct rf_stored *ret_stored)
+                   uint16_t port_default, struct rf_stored *ret_stored)
 {
     struct rf_address address;
-    const bool is_wanted = find(name, 0) >= 0 && resolve(addr, &address);
+    const bool is_wanted = find(name, 0) >= 0 && resolve(addr, port_default, &address);
     *ret_stored = (struct rf_stored){.name = name};
     for (unsigned i = 0; i < RF_STORE_SOCKETS_MAX; i++) {
         const int fd = find(name, i);

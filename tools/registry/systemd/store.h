@@ -25,7 +25,7 @@ struct rf_stored {
  * for all names before opening a port. Cost: may block to resolve a host name.
  */
 void rf_store_take(const struct rf_notify *notify, const char *name, const char *addr,
-                   struct rf_stored *ret_stored);
+                   uint16_t port_default, struct rf_stored *ret_stored);
 
 /* Makes the store hold exactly `fds`, which begin with those of `stored`. They stay the caller's.
  */
