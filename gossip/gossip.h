@@ -226,7 +226,7 @@ enum rf_gossip_event_kind {
      * this event. It stays true for the node's life, also when it is cut off later. The event comes
      * once a seed, or a member known from before a restart, has let it join; without seeds, or if
      * all of them are this node itself, it comes when each member known from before was called in
-     * vain, after 3 s at the latest. After a RESYNC it comes again.
+     * vain, after about 3 s at the latest. After a RESYNC it comes again.
      */
     RF_GOSSIP_EVENT_JOINED,
 };

@@ -7,7 +7,6 @@
 #include <string.h>
 
 #include "core/base/assert.h"
-#include "core/base/clock.h"
 
 int rf_joiner_init(struct rf_joiner *joiner, const char *const *seeds, size_t seeds_count,
                    struct rf_error *err)
@@ -169,10 +168,13 @@ static bool has_other_seed(const struct rf_joiner *joiner)
     return false;
 }
 
-/* When this node takes itself for the whole cluster. UINT64_MAX: it has joined, or has to. */
-static uint64_t found_cluster_ns(const struct rf_joiner *joiner)
+/* Without other seeds, and once the members that it knew had their time, a node is the whole
+ * cluster. This needs no deadline of its own: the next tick is soon enough. */
+static void accept_being_first(struct rf_joiner *joiner)
 {
-    return joiner->has_joined || has_other_seed(joiner) ? UINT64_MAX : joiner->recall_end_ns;
+    if (!joiner->has_joined && joiner->now_ns >= joiner->recall_end_ns) {
+        joiner->has_joined = !has_other_seed(joiner);
+    }
 }
 
 /* A list of all registries may well be given to each of them. If it has no other, there is nobody
@@ -181,6 +183,7 @@ static void seed_is_own(struct rf_joiner *joiner, struct rf_seed *seed)
 {
     seed->is_own = true;
     seed_rest(joiner, seed);
+    accept_being_first(joiner);
     if (!has_other_seed(joiner)) {
         snprintf(joiner->error, sizeof(joiner->error), "every seed is this node itself");
     }
@@ -337,6 +340,7 @@ static void known_rest(struct rf_joiner *joiner)
     known->is_joining = false;
     if (known->is_exhausted) {
         joiner->recall_end_ns = joiner->now_ns;
+        accept_being_first(joiner);
     } else {
         known->since_ns = joiner->now_ns;
     }
@@ -412,7 +416,7 @@ void rf_joiner_tick(struct rf_joiner *joiner, uint64_t now_ns)
     if (!joiner->is_settled && !joiner->known.is_joining && joiner->known.next_ns <= now_ns) {
         known_begin(joiner);
     }
-    joiner->has_joined = joiner->has_joined || found_cluster_ns(joiner) <= now_ns;
+    accept_being_first(joiner);
 }
 
 uint64_t rf_joiner_deadline_ns(const struct rf_joiner *joiner)
@@ -426,7 +430,7 @@ uint64_t rf_joiner_deadline_ns(const struct rf_joiner *joiner)
             deadline_ns = seed->next_ns;
         }
     }
-    return rf_earlier(deadline_ns, found_cluster_ns(joiner));
+    return deadline_ns;
 }
 
 /* ---- results ---- */

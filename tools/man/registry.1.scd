@@ -319,7 +319,7 @@ has left the cluster in order, because a registry that is stopped is usually sta
 a past.
 
 Until a member answers, the registry says "unavailable" for a group that it does not know. Without *-registries* it does so for
-at most 3 seconds.
+up to 4 seconds.
 
 Without *-data-dir* a registry remembers nobody. Members that use *regfast register* or libregfast call it within seconds after
 its restart. Serf agents never call a registry that has left: they need its *-data-dir*, or another registry in *-registries*.
