@@ -23,6 +23,8 @@ enum {
     BATCH = 64,              /* keys of one request of many, a usual number */
     AGREE_KEYS = 200 * 1000, /* on which all methods must agree first */
     ID_SIZE = 24,
+    TAIL_SHARE = 10000, /* as a divisor: the lookups above the 99.99th percentile */
+    TAIL_NS_MAX = 8191, /* longer ones were interrupted, and count as this */
 };
 
 struct plan {
@@ -129,7 +131,8 @@ static const struct {
 static const double none = (double)NAN;
 
 struct result {
-    double ns_single, ns_batch, bytes_per_point, build_ms, add_ms, memcpy_ms, max_over_mean;
+    double ns_single, ns_batch, ns_tail, bytes_per_point, build_ms, add_ms, memcpy_ms,
+        max_over_mean;
 };
 
 /* ---- measuring ---- */
@@ -153,6 +156,23 @@ static double time_run(run_function *run, struct subject *subject, size_t count)
     double end_ns = now_ns();
     subject->next_key += count;
     return (end_ns - start_ns) / (double)count;
+}
+
+/* The 99.99th percentile of lookups that are timed one by one, with one reading of the clock. */
+static double time_tail(struct subject *subject, size_t count)
+{
+    uint32_t counts[TAIL_NS_MAX + 1] = {0};
+    for (size_t i = 0; i < count; i++) {
+        const uint64_t start_ns = rf_clock_ns();
+        sink = run_line(subject, subject->next_key++, 1);
+        const uint64_t ns = rf_clock_ns() - start_ns;
+        counts[ns < TAIL_NS_MAX ? ns : TAIL_NS_MAX]++;
+    }
+    size_t ns = TAIL_NS_MAX;
+    for (size_t slower = counts[ns]; slower <= count / TAIL_SHARE; slower += counts[ns]) {
+        ns--;
+    }
+    return (double)ns;
 }
 
 static int check_agreement(struct subject *subject, struct rf_error *err)
@@ -183,6 +203,7 @@ static void measure_lookups(struct subject *subject, const char *set, const stru
 {
     double single[METHODS_COUNT][ROUNDS_MAX];
     double batch[METHODS_COUNT][ROUNDS_MAX];
+    double tail[ROUNDS_MAX];
     for (size_t round = 0; round < plan->rounds; round++) {
         rf_bench_quick_progress(set, "round", round + 1, plan->rounds);
         for (size_t m = 0; m < METHODS_COUNT; m++) {
@@ -191,7 +212,9 @@ static void measure_lookups(struct subject *subject, const char *set, const stru
                 batch[m][round] = time_run(methods[m].run_batch, subject, plan->lookups);
             }
         }
+        tail[round] = time_tail(subject, plan->lookups);
     }
+    results[METHOD_LINE].ns_tail = rf_bench_quick_median(tail, plan->rounds);
     for (size_t m = 0; m < METHODS_COUNT; m++) {
         results[m].ns_single = rf_bench_quick_median(single[m], plan->rounds);
         results[m].ns_batch =
@@ -294,7 +317,7 @@ static int measure_set(uint32_t members_count, uint32_t replicas, const struct p
     char set[32];
     (void)snprintf(set, sizeof(set), "%u x %u", members_count, replicas);
     for (size_t m = 0; m < METHODS_COUNT; m++) {
-        results[m] = (struct result){none, none, none, none, none, none, none};
+        results[m] = (struct result){none, none, none, none, none, none, none, none};
     }
     struct subject subject = {0};
     char(*ids)[ID_SIZE] = calloc(members_count, sizeof(ids[0]));
@@ -340,10 +363,10 @@ static void print_number(double value, int decimals)
 static void print_heading(void)
 {
     (void)printf("search   of lines by %s\n\n", rf_ring_form_name(rf_ring_form_best()));
-    (void)printf("%-13s %-7s %9s %9s %9s %9s %9s %9s %9s\n", "members x", "method", "ns/lookup",
-                 "ns/batch", "bytes per", "build", "add one", "memcpy", "share max");
-    (void)printf("%-13s %-7s %9s %9s %9s %9s %9s %9s %9s\n", "replicas", "", "", "", "point", "ms",
-                 "ms", "ms", "over mean");
+    (void)printf("%-13s %-7s %9s %9s %9s %9s %9s %9s %9s %9s\n", "members x", "method", "ns/lookup",
+                 "ns/batch", "ns at", "bytes per", "build", "add one", "memcpy", "share max");
+    (void)printf("%-13s %-7s %9s %9s %9s %9s %9s %9s %9s %9s\n", "replicas", "", "", "", "99.99 %",
+                 "point", "ms", "ms", "ms", "over mean");
 }
 
 static void print_results(uint32_t members, uint32_t replicas,
@@ -356,6 +379,7 @@ static void print_results(uint32_t members, uint32_t replicas,
         (void)printf("%-13s %-7s", set, methods[m].name);
         print_number(result->ns_single, 1);
         print_number(result->ns_batch, 1);
+        print_number(result->ns_tail, 0);
         print_number(result->bytes_per_point, 1);
         print_number(result->build_ms, 2);
         print_number(result->add_ms, 3);
@@ -373,10 +397,11 @@ static int append_results(json_t *array, uint32_t members, uint32_t replicas,
     for (size_t m = 0; code == 0 && m < METHODS_COUNT; m++) {
         const struct result *result = &results[m];
         json_t *object =
-            json_pack("{s:i, s:i, s:s, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "members", (int)members,
-                      "replicas", (int)replicas, "method", methods[m].name, "ns_single",
-                      rf_bench_quick_number(result->ns_single), "ns_batch",
-                      rf_bench_quick_number(result->ns_batch), "bytes_per_point",
+            json_pack("{s:i, s:i, s:s, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "members",
+                      (int)members, "replicas", (int)replicas, "method", methods[m].name,
+                      "ns_single", rf_bench_quick_number(result->ns_single), "ns_batch",
+                      rf_bench_quick_number(result->ns_batch), "ns_tail",
+                      rf_bench_quick_number(result->ns_tail), "bytes_per_point",
                       rf_bench_quick_number(result->bytes_per_point), "build_ms",
                       rf_bench_quick_number(result->build_ms), "add_ms",
                       rf_bench_quick_number(result->add_ms), "memcpy_ms",
@@ -412,7 +437,8 @@ static const char rows[] =
     "  hash    XXH3 of the key alone; all other rows include it\n"
     "  binary  binary search in the sorted points\n"
     "  index   an index into the sorted points, then a scan\n"
-    "  line    the ring of regfast: one cache line; ns/batch is for 64 keys at a time\n";
+    "  line    the ring of regfast: one cache line; ns/batch is for 64 keys at a time;\n"
+    "          99.99 % is of lookups timed one by one, and includes the clock\n";
 
 int main(int argc, char **argv)
 {

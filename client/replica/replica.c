@@ -209,6 +209,7 @@ static int commit(struct rf_replica *replica, struct rf_error *err)
 {
     RF_ASSERT(!replica->is_under_way); /* readers never see half an update */
     struct rf_catalog *catalog = NULL;
+    (void)rf_hazard_reclaim(&replica->hazard); /* the next ring takes the memory of an old one */
     int code = rf_roster_commit(replica->roster, &catalog, err);
     if (code == 0 && catalog != NULL) {
         rf_catalog_free(replica->committed);

@@ -27,7 +27,6 @@ void rf_shared_ring_unref(struct rf_shared_ring *shared)
     RF_ASSERT(shared == NULL || shared->refs > 0);
     if (shared != NULL && --shared->refs == 0) {
         rf_ring_free(shared->ring);
-        free(shared->positions);
         free(shared);
     }
 }

@@ -24,7 +24,7 @@
 enum {
     RF_GROUPS_MAX = 65536,   /* bounds the name table; a group costs at least one gossip member */
     RF_MEMBERS_MAX = 262144, /* of all groups, remembered ones included: four full rings */
-    RF_POINTS_MAX = 4 * RF_RING_POINTS_MAX, /* of all rings: four full ones, about 5 GiB */
+    RF_POINTS_MAX = 4 * RF_RING_POINTS_MAX, /* of all rings: four full ones, about 3 GB */
     /* Forgotten ids that a group remembers. All of them fit a page of the binary protocol; who
      * missed more is given the whole list. */
     RF_FORGOTTEN_MAX = 128,
@@ -58,7 +58,7 @@ struct rf_group {
     const struct rf_forgotten *forgotten; /* by version, ascending */
     size_t forgotten_count;
     uint32_t state_counts[RF_MEMBER_STATES_COUNT]; /* members in each state */
-    /* [i]: the part of all keys that members[i] owns, 0..1. All 0 without rf_roster_want_shares. */
+    /* [i]: the part of all keys that members[i] owns, 0..1. */
     const float *shares;
     float share_max;
 };
@@ -139,9 +139,6 @@ RF_NODISCARD int rf_roster_put(struct rf_roster *roster, const struct rf_member 
 RF_NODISCARD int rf_roster_set_state(struct rf_roster *roster, const char *id,
                                      enum rf_member_state state, struct rf_error *err);
 
-/* Groups get their `shares`. Call it before the first commit. Cost: one pass over each new ring. */
-void rf_roster_want_shares(struct rf_roster *roster);
-
 /*
  * Decides in each touched group whether its sick members have keys. If a healthy member is in the
  * ring, they become RF_MEMBER_SICK. Otherwise they become RF_MEMBER_ALL_SICK, as far as the limits
@@ -209,6 +206,8 @@ RF_NODISCARD int rf_roster_commit(struct rf_roster *roster, struct rf_catalog **
  *   code = rf_large_group_end(roster, large, err);  the next commit has the group as it was taken
  *
  * take: the one whose turn it is; NULL: none waits, or there is no memory. One group at a time.
+ *       A group is passed over until the catalogs with its older rings are freed. So it never has
+ *       more than two rings.
  * end:  frees `large`. Errors: those of rf_roster_commit; the group stays as it was, and waits.
  */
 struct rf_large_group;

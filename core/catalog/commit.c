@@ -133,7 +133,7 @@ static int make_ring(const struct rf_roster *roster, const struct rf_roster_grou
         return rf_error_set(err, -ENOMEM, "ring of %zu members", group->alive_count);
     }
     int code;
-    if (before == NULL || change->removed_count == rf_ring_members_count(before->ring)) {
+    if (before == NULL || rf_ring_placement(before->ring) != roster->placement) {
         code = rf_ring_build(roster->placement, change->added, change->added_count, &shared->ring,
                              err);
         for (size_t i = 0; i < change->added_count; i++) {
@@ -151,14 +151,6 @@ static int make_ring(const struct rf_roster *roster, const struct rf_roster_grou
     RF_ASSERT(rf_ring_members_count(shared->ring) == group->alive_count);
     RF_ASSERT(rf_ring_points_count(shared->ring) == group->points_count);
     shared->refs = 1;
-    if (roster->wants_shares) {
-        shared->positions = calloc(rf_ring_slots_count(shared->ring), sizeof(shared->positions[0]));
-        if (shared->positions == NULL) {
-            rf_shared_ring_unref(shared);
-            return rf_error_set(err, -ENOMEM, "shares of %zu members", group->alive_count);
-        }
-        rf_ring_shares(shared->ring, shared->positions);
-    }
     *ret_shared = shared;
     return 0;
 }
@@ -229,9 +221,10 @@ static void fill_shares(struct rf_group_block *block, float *shares, size_t slot
 {
     struct rf_group *group = &block->group;
     memset(shares, 0, group->members_count * sizeof(shares[0]));
-    for (size_t slot = 0; slot < slots_count && block->shared->positions != NULL; slot++) {
+    for (size_t slot = 0; slot < slots_count; slot++) {
         if (group->by_slot[slot] != NULL) {
-            const float share = (float)block->shared->positions[slot] / (float)RF_RING_POSITIONS;
+            const float share =
+                (float)rf_ring_share(group->ring, (uint16_t)slot) / (float)RF_RING_POSITIONS;
             shares[group->by_slot[slot] - group->members] = share;
             group->share_max = share > group->share_max ? share : group->share_max;
         }

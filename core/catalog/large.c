@@ -91,12 +91,18 @@ static bool is_before(const struct rf_roster_group *a, const struct rf_roster_gr
                               : rf_roster_group_points(a) < rf_roster_group_points(b);
 }
 
+static bool has_older_ring(const struct rf_roster_group *group)
+{
+    const struct rf_ring *ring = group->committed != NULL ? group->committed->group.ring : NULL;
+    return ring != NULL && rf_ring_has_kin(ring);
+}
+
 static struct rf_roster_group *find_next(const struct rf_roster *roster)
 {
     struct rf_roster_group *next = NULL;
     for (size_t i = 0; i < roster->groups_count; i++) {
         struct rf_roster_group *group = roster->groups[i];
-        if (!group->is_taken && rf_roster_group_is_left(roster, group) &&
+        if (!group->is_taken && rf_roster_group_is_left(roster, group) && !has_older_ring(group) &&
             (next == NULL || is_before(group, next))) {
             next = group;
         }
@@ -131,7 +137,6 @@ struct rf_large_group *rf_large_group_take(struct rf_roster *roster)
     group->is_dirty = false;
     group->turn = ++roster->takes_count;
     large->settings = (struct rf_roster){
-        .wants_shares = roster->wants_shares,
         .placement = roster->placement,
         .version = roster->version,
     };

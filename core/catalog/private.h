@@ -12,7 +12,6 @@
 struct rf_shared_ring {
     struct rf_ring *ring;
     size_t refs;
-    unsigned __int128 *positions; /* as rf_ring_shares gives them; NULL: shares are not wanted */
 };
 
 /* One allocation: this, the encoded owners and entries (first: each is a cache line), the members,

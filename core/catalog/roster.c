@@ -26,12 +26,6 @@ int rf_roster_new(enum rf_placement placement, struct rf_roster **ret_roster, st
     return 0;
 }
 
-void rf_roster_want_shares(struct rf_roster *roster)
-{
-    RF_ASSERT(roster->version == 0);
-    roster->wants_shares = true;
-}
-
 bool rf_roster_set_contact(struct rf_roster *roster, enum rf_contact contact)
 {
     bool is_changed = roster->contact != contact;

@@ -72,7 +72,6 @@ struct rf_roster_group {
 struct rf_roster {
     enum rf_placement placement;
     enum rf_contact contact;
-    bool wants_shares;
     struct rf_table entries; /* by id */
     uint64_t hash_seed;
 

@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/ring/private.h"
+#include "core/ring/line.h"
 
 enum {
     PAIRS_CAPACITY_MIN = 64,
@@ -150,83 +150,65 @@ static bool map_slots(const struct rf_ring *before, const struct rf_ring *after,
 /* A place among the points of a ring, which may be absent. */
 struct walk {
     const struct rf_ring *ring;
-    size_t at;
+    struct rf_ring_cursor at;
+    size_t left;   /* points, with this one */
+    uint64_t last; /* the last position that `slot` owns from here; after all points UINT64_MAX */
+    uint16_t slot;
 };
 
-static bool is_at_end(const struct walk *walk)
+static void walk_to(struct walk *walk, struct rf_ring_cursor at, size_t left)
 {
-    return walk->ring == NULL || walk->at == walk->ring->points_count;
+    walk->at = at;
+    walk->left = left;
+    walk->last = left > 0 ? rf_ring_cursor_hash(walk->ring, at) : UINT64_MAX;
+    walk->slot = rf_ring_cursor_slot(walk->ring, at);
 }
 
-static uint16_t owner_at(const struct walk *walk)
+static struct walk walk_begin(const struct rf_ring *ring)
 {
-    if (walk->ring == NULL) {
-        return RF_RING_NOBODY;
+    struct walk walk = {.ring = ring, .last = UINT64_MAX, .slot = RF_RING_NOBODY};
+    if (ring != NULL) {
+        walk_to(&walk, rf_ring_cursor_find(ring, 0), ring->points_count);
     }
-    return walk->ring->slots[is_at_end(walk) ? 0 : walk->at];
+    return walk;
 }
 
 static void pass(struct walk *walk, uint64_t position)
 {
-    while (!is_at_end(walk) && walk->ring->hashes[walk->at] == position) {
-        walk->at++;
+    while (walk->left > 0 && walk->last == position) {
+        walk_to(walk, rf_ring_cursor_next(walk->ring, walk->at), walk->left - 1);
     }
-}
-
-/* The next point of either. */
-static uint64_t next_position(const struct walk *a, const struct walk *b)
-{
-    uint64_t in_a = is_at_end(a) ? UINT64_MAX : a->ring->hashes[a->at];
-    uint64_t in_b = is_at_end(b) ? UINT64_MAX : b->ring->hashes[b->at];
-    return in_a < in_b ? in_a : in_b;
-}
-
-static uint64_t last_position(const struct rf_ring *a, const struct rf_ring *b)
-{
-    uint64_t in_a = a == NULL ? 0 : a->hashes[a->points_count - 1];
-    uint64_t in_b = b == NULL ? 0 : b->hashes[b->points_count - 1];
-    return in_a > in_b ? in_a : in_b;
-}
-
-/* The first arc begins behind the last point; where that is the only position, it is the circle. */
-static unsigned __int128 arc_size(uint64_t previous, uint64_t position)
-{
-    return position == previous ? RF_RING_POSITIONS : (unsigned __int128)(position - previous);
 }
 
 /* Adds up what differs. `same` tells for each slot after which one it was before. */
 static bool find_moves(const struct rf_ring *before, const struct rf_ring *after,
                        const uint16_t *same, struct pairs *pairs)
 {
-    struct walk old_walk = {before, 0};
-    struct walk new_walk = {after, 0};
-    uint64_t previous = last_position(before, after);
-    while (!is_at_end(&old_walk) || !is_at_end(&new_walk)) {
-        uint64_t position = next_position(&old_walk, &new_walk);
-        uint16_t from = owner_at(&old_walk);
-        uint16_t to = owner_at(&new_walk);
-        uint16_t was = to == RF_RING_NOBODY || same == NULL ? (uint16_t)RF_RING_NOBODY : same[to];
-        if ((was != from || from == RF_RING_NOBODY) &&
-            !add_to_pair(pairs, from, to, arc_size(previous, position))) {
+    struct walk old_walk = walk_begin(before);
+    struct walk new_walk = walk_begin(after);
+    for (unsigned __int128 first = 0; first < RF_RING_POSITIONS;) {
+        const uint64_t last = old_walk.last < new_walk.last ? old_walk.last : new_walk.last;
+        const unsigned __int128 size = last - first + 1;
+        const uint16_t from = old_walk.slot;
+        const uint16_t to = new_walk.slot;
+        if (from != (same != NULL ? same[to] : to) && !add_to_pair(pairs, from, to, size)) {
             return false;
         }
-        pass(&old_walk, position);
-        pass(&new_walk, position);
-        previous = position;
+        pass(&old_walk, last);
+        pass(&new_walk, last);
+        first += size;
     }
     return true;
 }
 
 /* ---- public ---- */
 
-void rf_ring_shares(const struct rf_ring *ring, unsigned __int128 *ret_positions)
+unsigned __int128 rf_ring_share(const struct rf_ring *ring, uint16_t slot)
 {
-    memset(ret_positions, 0, ring->slots_count * sizeof(ret_positions[0]));
-    const uint64_t *hashes = ring->hashes;
-    ret_positions[ring->slots[0]] = arc_size(last_position(ring, NULL), hashes[0]);
-    for (size_t i = 1; i < ring->points_count; i++) { /* of equal points the later ones get 0 */
-        ret_positions[ring->slots[i]] += hashes[i] - hashes[i - 1];
-    }
+    RF_ASSERT(slot < ring->slots_count);
+    /* The owner of position 0 has at least that one, so its 0 stands for 2^64. */
+    const bool has_all = ring->shares[slot] == 0 && slot == ring->lines[0].slots[0];
+    return has_all ? RF_RING_POSITIONS : ring->shares[slot];
 }
 
 int rf_ring_diff(const struct rf_ring *before, const struct rf_ring *after,
@@ -252,36 +234,35 @@ int rf_ring_diff(const struct rf_ring *before, const struct rf_ring *after,
     return 0;
 }
 
-/* Which of a member's points lies there. */
-static uint32_t number_of(const struct rf_ring *ring, uint16_t slot, uint64_t point)
+/* Finds the owner's point that the ring stores at `stored`. It lies there, or it is the last one
+ * before: see rf_ring_takes_nearest. */
+static void find_point(const struct rf_ring *ring, uint64_t stored, struct rf_ring_place *place)
 {
-    const struct rf_ring_member *member = &ring->members[slot];
-    for (uint32_t first = 0; first < member->replicas; first += CHUNK_POINTS) {
+    const struct rf_ring_member *member = &ring->members[place->slot];
+    place->point = stored + 1; /* the farthest */
+    for (uint32_t first = 0; first < member->replicas && place->point != stored;
+         first += CHUNK_POINTS) {
         uint64_t chunk[CHUNK_POINTS];
         uint32_t left = member->replicas - first;
         uint32_t count = left < CHUNK_POINTS ? left : CHUNK_POINTS;
         rf_placement_points(ring->placement, rf_ring_member_point(member), first, count, chunk);
         for (uint32_t i = 0; i < count; i++) {
-            if (chunk[i] == point) {
-                return first + i;
+            if (stored - chunk[i] < stored - place->point) {
+                place->point = chunk[i];
+                place->number = first + i;
             }
         }
     }
-    RF_ASSERT(!"a point of this member");
-    return 0;
 }
 
 void rf_ring_locate(const struct rf_ring *ring, uint64_t hash, struct rf_ring_place *ret_place)
 {
-    size_t first = rf_ring_first_point(ring, hash);
-    struct rf_ring_place place = {
-        .lines_count = ring->lines_count,
-        .point = ring->hashes[first],
-        .slot = ring->slots[first],
-    };
+    const struct rf_ring_cursor first = rf_ring_cursor_find(ring, hash);
+    struct rf_ring_place place = {.lines_count = ring->lines_count,
+                                  .slot = rf_ring_cursor_slot(ring, first)};
     place.line = rf_ring_line_of(ring, hash, &place.residue);
-    place.line_points = ring->offsets[place.line + 1] - ring->offsets[place.line];
-    place.number = number_of(ring, place.slot, place.point);
+    place.line_points = (uint32_t)rf_ring_line_count(ring, place.line);
+    find_point(ring, rf_ring_cursor_hash(ring, first), &place);
     RF_ASSERT(place.slot == rf_ring_owner(ring, hash));
     *ret_place = place;
 }

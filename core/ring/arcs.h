@@ -19,11 +19,8 @@
 
 enum { RF_RING_NOBODY = UINT16_MAX }; /* no slot of any ring */
 
-/*
- * How much each slot owns: ret_positions[rf_ring_slots_count(ring)], 0 for free slots.
- * Cost: O(points).
- */
-void rf_ring_shares(const struct rf_ring *ring, unsigned __int128 *ret_positions);
+/* How much a slot below rf_ring_slots_count owns; 0 if it is free. Cost: O(1). */
+unsigned __int128 rf_ring_share(const struct rf_ring *ring, uint16_t slot);
 
 /* What the member in slot `from` of the ring before has to give to the one in slot `to` of the ring
  * after. */
@@ -49,7 +46,7 @@ RF_NODISCARD int rf_ring_diff(const struct rf_ring *before, const struct rf_ring
 struct rf_ring_place {
     uint64_t line; /* of lines_count: says how, and not who; it depends on the ring's past */
     uint64_t lines_count;
-    uint64_t point;       /* the first one at or after the hash */
+    uint64_t point;       /* the one that owns the hash */
     uint32_t line_points; /* points of that line */
     uint32_t number;      /* which of its member's points that is; of equal ones the first */
     uint16_t residue;     /* of the hash in its line */

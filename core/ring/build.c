@@ -1,304 +1,212 @@
 /* SPDX-License-Identifier: MIT
  *
- * build.c - building a ring, and what it says about itself. Its memory is memory.c, looking up
- * lookup.c, making one ring from another update.c.
+ * build.c - a ring from nothing.
+ *
+ * All points are hashed twice: to count those of each line, and to drop each into its line. Then
+ * each line is sorted. So a build needs only half a byte for each point beside the ring.
  */
-#include "core/ring/ring.h"
-
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/ring/private.h"
-#include "core/value/member.h"
+#include "core/ring/line.h"
+#include "core/ring/points.h"
 
-enum {
-    CHUNK_POINTS = 256,      /* hashed at a time, on the stack */
-    INSERTION_SORT_MAX = 32, /* points; about where a heap gets faster */
-};
+enum { CHUNK_POINTS = 64 }; /* whose cache misses overlap */
 
-static_assert((uint64_t)RF_RING_POINTS_MAX <= UINT32_MAX, "offsets are 32 bits");
+static_assert((uint64_t)RF_RING_POINTS_MAX * RF_RING_ENTRY_WORDS <= UINT32_MAX, "32-bit offsets");
 static_assert(RF_RING_SLOTS_MAX <= UINT16_MAX, "a slot is 16 bits");
 
-uint64_t rf_ring_lines_for(size_t points_count)
+struct build {
+    const struct rf_ring_plan *plan;
+    struct rf_ring shape; /* has only lines_count, until the ring's size is known */
+    uint32_t *by_line;    /* first the number of points; then where the next cold word goes */
+    uint64_t *hashes;     /* room for those of any one member */
+    struct rf_ring_point *moved;  /* all points, if rf_ring_takes_nearest */
+    struct rf_ring_point *points; /* room for those of any one line */
+    struct rf_ring *ring;
+};
+
+typedef void chunk_function(struct build *build, const struct rf_ring_point *points, size_t count);
+
+static size_t chunk_count(size_t done, size_t count)
 {
-    size_t lines_count = (points_count + RF_RING_MEAN_POINTS / 2) / RF_RING_MEAN_POINTS;
-    return lines_count > 0 ? lines_count : 1;
+    return count - done < CHUNK_POINTS ? count - done : CHUNK_POINTS;
 }
 
-/* ---- order ---- */
-
-bool rf_ring_point_is_before(const struct rf_ring_member *members, uint64_t hash_a, uint16_t slot_a,
-                             uint64_t hash_b, uint16_t slot_b)
+static void visit_member(struct build *build, uint16_t slot, chunk_function *visit)
 {
-    if (RF_LIKELY(hash_a != hash_b)) {
-        return hash_a < hash_b;
-    }
-    /* strcmp is memcmp, then length: ids hold no NUL, and it compares bytes as unsigned. */
-    return slot_a != slot_b && strcmp(members[slot_a].id, members[slot_b].id) < 0;
-}
-
-/* Lets the point at `root` sink to its place in the heap of `count` points, the last on top. */
-static void heap_sink(const struct rf_ring_member *members, uint64_t *hashes, uint16_t *slots,
-                      size_t root, size_t count)
-{
-    uint64_t hash = hashes[root];
-    uint16_t slot = slots[root];
-    for (size_t child = 2 * root + 1; child < count; child = 2 * root + 1) {
-        if (child + 1 < count && rf_ring_point_is_before(members, hashes[child], slots[child],
-                                                         hashes[child + 1], slots[child + 1])) {
-            child++;
+    const enum rf_placement placement = build->plan->placement;
+    const unsigned bits = rf_placement_bits(placement);
+    const struct rf_ring_member *member = &build->plan->members[slot];
+    rf_placement_points(placement, rf_ring_member_point(member), 0, member->replicas,
+                        build->hashes);
+    for (uint32_t done = 0; done < member->replicas; done += CHUNK_POINTS) {
+        struct rf_ring_point points[CHUNK_POINTS];
+        const size_t count = chunk_count(done, member->replicas);
+        for (uint32_t i = 0; i < count; i++) {
+            const uint64_t hash = build->hashes[done + i];
+            points[i] = (struct rf_ring_point){hash, slot, rf_ring_mark(bits, hash, done + i)};
         }
-        if (!rf_ring_point_is_before(members, hash, slot, hashes[child], slots[child])) {
-            break;
+        visit(build, points, count);
+    }
+}
+
+static void visit_all(struct build *build, chunk_function *visit)
+{
+    const struct rf_ring_plan *plan = build->plan;
+    if (build->moved != NULL) {
+        for (size_t done = 0; done < plan->points_count; done += CHUNK_POINTS) {
+            visit(build, &build->moved[done], chunk_count(done, plan->points_count));
         }
-        hashes[root] = hashes[child];
-        slots[root] = slots[child];
-        root = child;
-    }
-    hashes[root] = hash;
-    slots[root] = slot;
-}
-
-static void heap_sort(const struct rf_ring_member *members, uint64_t *hashes, uint16_t *slots,
-                      size_t count)
-{
-    for (size_t i = count / 2; i-- > 0;) {
-        heap_sink(members, hashes, slots, i, count);
-    }
-    for (size_t end = count; end-- > 1;) {
-        uint64_t hash = hashes[0];
-        uint16_t slot = slots[0];
-        hashes[0] = hashes[end];
-        slots[0] = slots[end];
-        hashes[end] = hash;
-        slots[end] = slot;
-        heap_sink(members, hashes, slots, 0, end);
-    }
-}
-
-/* Lines are short, so insertion does; but ids are anybody's choice, and it takes little work to
- * find ids whose points fall into one line: those get a bound of n log n, and no allocation. */
-void rf_ring_points_sort(const struct rf_ring_member *members, uint64_t *hashes, uint16_t *slots,
-                         size_t count)
-{
-    if (count > INSERTION_SORT_MAX) {
-        heap_sort(members, hashes, slots, count);
         return;
     }
-    for (size_t i = 1; i < count; i++) {
-        uint64_t hash = hashes[i];
-        uint16_t slot = slots[i];
-        size_t at = i;
-        for (;
-             at > 0 && rf_ring_point_is_before(members, hash, slot, hashes[at - 1], slots[at - 1]);
-             at--) {
-            hashes[at] = hashes[at - 1];
-            slots[at] = slots[at - 1];
-        }
-        hashes[at] = hash;
-        slots[at] = slot;
-    }
-}
-
-int rf_ring_refuse_twins(const struct rf_ring *ring, size_t first, size_t end, struct rf_error *err)
-{
-    for (size_t i = first + 1; i < end; i++) {
-        if (RF_UNLIKELY(ring->hashes[i] == ring->hashes[i - 1]) &&
-            ring->slots[i] != ring->slots[i - 1] &&
-            strcmp(ring->members[ring->slots[i]].id, ring->members[ring->slots[i - 1]].id) == 0) {
-            return rf_error_set(err, -EEXIST, "member '%s' twice: an id is unique in its ring",
-                                ring->members[ring->slots[i]].id);
-        }
-    }
-    return 0;
-}
-
-/* ---- filling ---- */
-
-void rf_ring_line_make(const struct rf_ring *ring, uint64_t k, struct rf_ring_line *ret_line)
-{
-    size_t first = ring->offsets[k];
-    size_t end = ring->offsets[k + 1];
-    size_t count = end - first;
-    size_t in_line = count < RF_RING_LINE_POINTS ? count : RF_RING_LINE_POINTS;
-    for (size_t i = 0; i < in_line; i++) {
-        (void)rf_ring_line_of(ring, ring->hashes[first + i], &ret_line->residues[i]);
-        ret_line->slots[i] = ring->slots[first + i];
-    }
-    size_t next = first + in_line;
-    uint16_t follower = ring->slots[next < ring->points_count ? next : 0];
-    for (size_t i = in_line; i < RF_RING_LINE_POINTS; i++) {
-        ret_line->residues[i] = UINT16_MAX;
-        ret_line->slots[i] = follower;
-    }
-    ret_line->slots[RF_RING_LINE_POINTS] = follower;
-    ret_line->points_count = (uint16_t)(count < UINT16_MAX ? count : UINT16_MAX);
-}
-
-/* Hashes the points of all members in turn; counts them by line, or places them by line. */
-static void distribute(struct rf_ring *ring, bool is_counting)
-{
-    uint32_t *offsets = (uint32_t *)ring->offsets;
-    uint64_t *hashes = (uint64_t *)ring->hashes;
-    uint16_t *slots = (uint16_t *)ring->slots;
-    for (size_t slot = 0; slot < ring->slots_count; slot++) {
-        const struct rf_ring_member *member = &ring->members[slot];
-        for (uint32_t done = 0; member->id != NULL && done < member->replicas;) {
-            uint64_t chunk[CHUNK_POINTS];
-            uint32_t left = member->replicas - done;
-            uint32_t count = left < CHUNK_POINTS ? left : CHUNK_POINTS;
-            rf_placement_points(ring->placement, rf_ring_member_point(member), done, count, chunk);
-            for (uint32_t i = 0; i < count; i++) {
-                uint16_t residue;
-                uint64_t k = rf_ring_line_of(ring, chunk[i], &residue);
-                if (is_counting) {
-                    offsets[k + 1]++;
-                } else {
-                    uint32_t at = offsets[k]++;
-                    hashes[at] = chunk[i];
-                    slots[at] = (uint16_t)slot;
-                }
-            }
-            done += count;
+    for (size_t slot = 0; slot < plan->slots_count; slot++) {
+        if (plan->members[slot].id != NULL) {
+            visit_member(build, (uint16_t)slot, visit);
         }
     }
 }
 
-/* Points are hashed twice, to count and to place: that is cheaper than to keep and sort them, and
- * a build needs no memory beside the ring. */
-int rf_ring_fill(struct rf_ring *ring, struct rf_error *err)
+static void count_chunk(struct build *build, const struct rf_ring_point *points, size_t count)
 {
-    uint32_t *offsets = (uint32_t *)ring->offsets;
-    memset(offsets, 0, (ring->lines_count + 1) * sizeof(offsets[0]));
-    distribute(ring, true);
-    for (uint64_t k = 0; k < ring->lines_count; k++) {
-        offsets[k + 1] += offsets[k];
+    for (size_t i = 0; i < count; i++) {
+        uint16_t residue;
+        build->by_line[rf_ring_line_of(&build->shape, points[i].hash, &residue)]++;
     }
-    RF_ASSERT(offsets[ring->lines_count] == ring->points_count);
-    distribute(ring, false);
-    /* Placing has moved each offset on to the next one's start. */
-    memmove(offsets + 1, offsets, ring->lines_count * sizeof(offsets[0]));
-    offsets[0] = 0;
-    for (uint64_t k = 0; k < ring->lines_count; k++) {
-        rf_ring_points_sort(ring->members, (uint64_t *)ring->hashes + offsets[k],
-                            (uint16_t *)ring->slots + offsets[k], offsets[k + 1] - offsets[k]);
-        int code = rf_ring_refuse_twins(ring, offsets[k], offsets[k + 1], err);
+}
+
+static void drop_chunk(struct build *build, const struct rf_ring_point *points, size_t count)
+{
+    struct rf_ring *ring = build->ring;
+    uint16_t residue;
+    for (size_t i = 0; i < count; i++) {
+        const uint64_t k = rf_ring_line_of(ring, points[i].hash, &residue);
+        __builtin_prefetch(&ring->lines[k]);
+        __builtin_prefetch(&build->by_line[k]);
+    }
+    for (size_t i = 0; i < count; i++) {
+        const uint64_t k = rf_ring_line_of(ring, points[i].hash, &residue);
+        __builtin_prefetch(&ring->cold[build->by_line[k]]);
+    }
+    for (size_t i = 0; i < count; i++) {
+        const uint64_t k = rf_ring_line_of(ring, points[i].hash, &residue);
+        struct rf_ring_line *line = &ring->lines[k];
+        const uint16_t at = line->points_count;
+        if (RF_LIKELY(at < RF_RING_LINE_POINTS)) {
+            line->points_count++;
+            line->residues[at] = residue;
+            line->slots[at] = points[i].slot;
+            ring->cold[build->by_line[k]++] = points[i].mark;
+        } else {
+            const struct rf_ring_entry entry = {residue, points[i].slot, points[i].mark};
+            memcpy(&ring->cold[build->by_line[k]], &entry, sizeof(entry));
+            build->by_line[k] += RF_RING_ENTRY_WORDS;
+        }
+    }
+}
+
+static int count_points(struct build *build, struct rf_error *err)
+{
+    const struct rf_ring_plan *plan = build->plan;
+    uint32_t replicas_max = 1;
+    for (size_t slot = 0; slot < plan->slots_count; slot++) {
+        if (plan->members[slot].replicas > replicas_max) {
+            replicas_max = plan->members[slot].replicas;
+        }
+    }
+    build->by_line = calloc(build->shape.lines_count, sizeof(build->by_line[0]));
+    build->hashes = malloc(replicas_max * sizeof(build->hashes[0]));
+    if (build->by_line == NULL || build->hashes == NULL) {
+        return rf_ring_plan_fail(plan, err);
+    }
+    if (rf_ring_takes_nearest(plan->placement)) {
+        const int code = rf_ring_points_make(plan->placement, plan->members, NULL,
+                                             plan->slots_count, &build->moved, err);
         if (code < 0) {
             return code;
         }
+        rf_ring_points_move_to_gaps(plan->placement, build->moved, plan->points_count);
     }
-    struct rf_ring_line *lines = (struct rf_ring_line *)ring->lines;
-    for (uint64_t k = 0; k < ring->lines_count; k++) {
-        rf_ring_line_make(ring, k, &lines[k]);
-    }
+    visit_all(build, count_chunk);
     return 0;
+}
+
+/* Makes the ring, with all points in their lines in any order. */
+static int drop_points(struct build *build, struct rf_error *err)
+{
+    const uint64_t lines_count = build->shape.lines_count;
+    size_t cold_count = 0;
+    size_t count_max = 1;
+    for (uint64_t k = 0; k < lines_count; k++) {
+        const size_t count = build->by_line[k];
+        count_max = count > count_max ? count : count_max;
+        build->by_line[k] = (uint32_t)cold_count;
+        cold_count += rf_ring_cold_count(count);
+    }
+    build->points = malloc(count_max * sizeof(build->points[0]));
+    struct rf_ring *ring = build->ring = rf_ring_new(build->plan, lines_count, cold_count);
+    if (build->points == NULL || ring == NULL) {
+        return rf_ring_plan_fail(build->plan, err);
+    }
+    for (uint64_t k = 0; k < lines_count; k++) {
+        ring->offsets[k] = build->by_line[k];
+        memset(ring->lines[k].residues, 0xff, sizeof(ring->lines[k].residues));
+        ring->lines[k].points_count = 0;
+    }
+    visit_all(build, drop_chunk);
+    return 0;
+}
+
+/* From the last line to the first, so that each knows its follower. */
+static int sort_lines(struct build *build, struct rf_error *err)
+{
+    struct rf_ring *ring = build->ring;
+    uint16_t follower = 0; /* not known for the last line, and mended at the end */
+    for (uint64_t k = ring->lines_count; k-- > 0;) {
+        const size_t count = rf_ring_line_read(ring, k, build->points);
+        const int code = rf_ring_points_sort(ring->members, build->points, count, err);
+        if (code < 0) {
+            return code;
+        }
+        rf_ring_line_write(ring, k, build->points, count, follower);
+        follower = ring->lines[k].slots[0];
+    }
+    rf_ring_line_mend_before(ring, 0);
+    return 0;
+}
+
+int rf_ring_plan_build(const struct rf_ring_plan *plan, struct rf_ring **ret_ring,
+                       struct rf_error *err)
+{
+    const size_t lines_count = (plan->points_count + RF_RING_MEAN_POINTS / 2) / RF_RING_MEAN_POINTS;
+    struct build build = {.plan = plan, .shape.lines_count = lines_count > 0 ? lines_count : 1};
+    int code = count_points(&build, err);
+    if (code == 0) {
+        code = drop_points(&build, err);
+    }
+    if (code == 0) {
+        code = sort_lines(&build, err);
+    }
+    if (code == 0) {
+        RF_DEBUG_CHECK(rf_ring_check(build.ring));
+        *ret_ring = build.ring;
+    } else {
+        rf_ring_free(build.ring);
+    }
+    free(build.by_line);
+    free(build.hashes);
+    free(build.moved);
+    free(build.points);
+    return code;
 }
 
 int rf_ring_build(enum rf_placement placement, const struct rf_ring_member *members,
                   size_t members_count, struct rf_ring **ret_ring, struct rf_error *err)
 {
     RF_ASSERT(members_count >= 1);
-    size_t points_count;
-    struct rf_ring *ring = NULL;
-    int code = rf_ring_count_points(members, members_count, &points_count, err);
-    if (code == 0) {
-        code = rf_ring_new(placement, members, members_count, rf_ring_lines_for(points_count), NULL,
-                           &ring, err);
-    }
-    if (code == 0) {
-        code = rf_ring_fill(ring, err);
-    }
-    if (code != 0) {
-        rf_ring_free(ring);
-        return code;
-    }
-    RF_DEBUG_CHECK(rf_ring_check(ring));
-    *ret_ring = ring;
-    return 0;
-}
-
-/* ---- what it says about itself ---- */
-
-enum rf_placement rf_ring_placement(const struct rf_ring *ring)
-{
-    return ring->placement;
-}
-
-size_t rf_ring_members_count(const struct rf_ring *ring)
-{
-    return ring->members_count;
-}
-
-size_t rf_ring_points_count(const struct rf_ring *ring)
-{
-    return ring->points_count;
-}
-
-size_t rf_ring_slots_count(const struct rf_ring *ring)
-{
-    return ring->slots_count;
-}
-
-size_t rf_ring_size(const struct rf_ring *ring)
-{
-    return ring->size;
-}
-
-const struct rf_ring_member *rf_ring_member(const struct rf_ring *ring, uint16_t slot)
-{
-    return slot < ring->slots_count && ring->members[slot].id != NULL ? &ring->members[slot] : NULL;
-}
-
-/* Asserts that every point of a member is where a search finds it. */
-static void check_member(const struct rf_ring *ring, uint16_t slot)
-{
-    const struct rf_ring_member *member = &ring->members[slot];
-    RF_ASSERT(member->id[0] != '\0');
-    RF_ASSERT(member->replicas >= 1 && member->replicas <= RF_REPLICAS_MAX);
-    for (uint32_t i = 0; i < member->replicas; i++) {
-        uint64_t hash;
-        rf_placement_points(ring->placement, rf_ring_member_point(member), i, 1, &hash);
-        size_t at = rf_ring_first_point(ring, hash);
-        while (at < ring->points_count && ring->hashes[at] == hash && ring->slots[at] != slot) {
-            at++;
-        }
-        RF_ASSERT(at < ring->points_count && ring->hashes[at] == hash && ring->slots[at] == slot);
-    }
-}
-
-static void check_line(const struct rf_ring *ring, uint64_t k)
-{
-    RF_ASSERT(ring->offsets[k] <= ring->offsets[k + 1]);
-    for (size_t i = ring->offsets[k]; i < ring->offsets[k + 1]; i++) {
-        uint16_t residue;
-        RF_ASSERT(rf_ring_line_of(ring, ring->hashes[i], &residue) == k);
-        RF_ASSERT(rf_ring_member(ring, ring->slots[i]) != NULL);
-        RF_ASSERT(i == 0 || !rf_ring_point_is_before(ring->members, ring->hashes[i], ring->slots[i],
-                                                     ring->hashes[i - 1], ring->slots[i - 1]));
-    }
-    struct rf_ring_line line;
-    rf_ring_line_make(ring, k, &line);
-    RF_ASSERT(memcmp(&line, &ring->lines[k], sizeof(line)) == 0);
-}
-
-void rf_ring_check(const struct rf_ring *ring)
-{
-    RF_ASSERT((uintptr_t)ring->lines % RF_RING_LINE_SIZE == 0);
-    RF_ASSERT(ring->lines_count >= 1 && ring->points_count >= 1);
-    RF_ASSERT(ring->points_count <= RF_RING_POINTS_MAX && ring->slots_count <= RF_RING_SLOTS_MAX);
-    RF_ASSERT(ring->offsets[0] == 0 && ring->offsets[ring->lines_count] == ring->points_count);
-    for (uint64_t k = 0; k < ring->lines_count; k++) {
-        check_line(ring, k);
-    }
-    size_t members_count = 0;
-    size_t points_count = 0;
-    for (size_t slot = 0; slot < ring->slots_count; slot++) {
-        if (ring->members[slot].id != NULL) {
-            check_member(ring, (uint16_t)slot);
-            members_count++;
-            points_count += ring->members[slot].replicas;
-        }
-    }
-    RF_ASSERT(members_count == ring->members_count && points_count == ring->points_count);
+    struct rf_ring_plan plan = {
+        .placement = placement, .members = members, .slots_count = members_count};
+    const int code = rf_ring_plan_count(&plan, err);
+    return code < 0 ? code : rf_ring_plan_build(&plan, ret_ring, err);
 }

@@ -11,6 +11,9 @@
 #ifndef RF_CORE_RING_INLINE_H
 #define RF_CORE_RING_INLINE_H
 
+#include <endian.h>
+#include <string.h>
+
 #define XXH_INLINE_ALL /* a call costs as much as hashing a short key */
 #include <xxhash.h>
 
@@ -46,6 +49,19 @@ static inline uint64_t rf_rule_hash_inline(struct rf_rule rule, const void *key,
     return rf_rule_hash(rule, key, key_size);
 }
 
+/* A point of placement v1 follows from its member's seed and its number. */
+static inline uint64_t rf_placement_v1_seed(const char *id)
+{
+    return XXH3_64bits(id, strlen(id));
+}
+
+__attribute__((flatten)) static inline uint64_t rf_placement_v1_point(uint64_t seed,
+                                                                      uint64_t number)
+{
+    const uint64_t input[2] = {htole64(seed), htole64(number)};
+    return XXH3_64bits(input, sizeof(input));
+}
+
 /* How many of the fifteen residues are below `residue`: four steps of a binary search, as 15 is
  * 2^4 - 1; the compiler makes them free of branches. */
 static inline unsigned rf_ring_before_scalar(const struct rf_ring_line *line, uint16_t residue)
@@ -71,6 +87,16 @@ static inline unsigned rf_ring_before_sse2(const struct rf_ring_line *line, uint
 }
 #endif
 
+/* The same, in the best form that any caller can inline. */
+static inline unsigned rf_ring_before(const struct rf_ring_line *line, uint16_t residue)
+{
+#if RF_RING_HAS_X86
+    return rf_ring_before_sse2(line, residue);
+#else
+    return rf_ring_before_scalar(line, residue);
+#endif
+}
+
 /* Whether a line cannot tell the owner, given how many of its points are before the residue: the
  * key's residue is that of a point, or is behind the fifteenth. */
 static inline bool rf_ring_line_is_unsure(const struct rf_ring_line *line, uint16_t residue,
@@ -87,11 +113,7 @@ static inline bool rf_ring_owner_of_line(const struct rf_ring *ring, uint64_t ha
 {
     uint16_t residue;
     const struct rf_ring_line *line = &ring->lines[rf_ring_line_of(ring, hash, &residue)];
-#if RF_RING_HAS_X86
-    unsigned before_count = rf_ring_before_sse2(line, residue);
-#else
-    unsigned before_count = rf_ring_before_scalar(line, residue);
-#endif
+    unsigned before_count = rf_ring_before(line, residue);
     *ret_slot = line->slots[before_count];
     return !rf_ring_line_is_unsure(line, residue, before_count);
 }
@@ -101,13 +123,9 @@ static inline uint16_t rf_ring_owner_inline(const struct rf_ring *ring, uint64_t
 {
     uint16_t residue;
     const struct rf_ring_line *line = &ring->lines[rf_ring_line_of(ring, hash, &residue)];
-#if RF_RING_HAS_X86
-    unsigned before_count = rf_ring_before_sse2(line, residue);
-#else
-    unsigned before_count = rf_ring_before_scalar(line, residue);
-#endif
+    unsigned before_count = rf_ring_before(line, residue);
     if (rf_ring_line_is_unsure(line, residue, before_count)) {
-        return rf_ring_owner_exact(ring, line, hash, before_count);
+        return rf_ring_owner_exact(ring, hash, before_count);
     }
     return line->slots[before_count];
 }

@@ -20,35 +20,6 @@ enum {
     BATCH_AHEAD = 64,
 };
 
-/* ---- exact ---- */
-
-size_t rf_ring_first_point(const struct rf_ring *ring, uint64_t hash)
-{
-    uint16_t residue;
-    uint64_t k = rf_ring_line_of(ring, hash, &residue);
-    size_t first = ring->offsets[k];
-    size_t count = ring->offsets[k + 1] - first;
-    while (count > 0) { /* a line may hold any number of points: halve it */
-        size_t half = count / 2;
-        if (ring->hashes[first + half] < hash) {
-            first += half + 1;
-            count -= half + 1;
-        } else {
-            count = half;
-        }
-    }
-    return first < ring->points_count ? first : 0;
-}
-
-uint16_t rf_ring_owner_exact(const struct rf_ring *ring, const struct rf_ring_line *line,
-                             uint64_t hash, unsigned before_count)
-{
-    if (before_count == RF_RING_LINE_POINTS && line->points_count == RF_RING_LINE_POINTS) {
-        return line->slots[RF_RING_LINE_POINTS];
-    }
-    return ring->slots[rf_ring_first_point(ring, hash)];
-}
-
 /* ---- the forms ---- */
 
 #if RF_RING_HAS_X86
@@ -73,7 +44,7 @@ AVX2 static inline unsigned rf_ring_before_avx2(const struct rf_ring_line *line,
         const struct rf_ring_line *line = &ring->lines[rf_ring_line_of(ring, hash, &residue)]; \
         unsigned before_count = rf_ring_before_##form(line, residue);                          \
         if (rf_ring_line_is_unsure(line, residue, before_count)) {                             \
-            return rf_ring_owner_exact(ring, line, hash, before_count);                        \
+            return rf_ring_owner_exact(ring, hash, before_count);                              \
         }                                                                                      \
         return line->slots[before_count];                                                      \
     }                                                                                          \

@@ -10,14 +10,14 @@
 
 #include "core/base/assert.h"
 #include "core/base/sanitizer.h"
-#include "core/ring/private.h"
+#include "core/ring/inline.h"
 #include "core/sync/publish.h"
 #include "core/value/member.h"
 
 enum {
     HUGE_PAGE_SIZE = 2 * 1024 * 1024, /* of x86-64 and AArch64; elsewhere only an alignment */
-    HUGE_SIZE_MIN = 2 * HUGE_PAGE_SIZE,
-    UNUSED_SHARE_MAX = 16, /* as a divisor: what may be unused at the end of a large block */
+    HUGE_SIZE_MIN = HUGE_PAGE_SIZE,
+    UNUSED_SHARE_MAX = 32, /* as a divisor: what may be unused at the end of a large block */
 };
 
 /*
@@ -53,38 +53,46 @@ static void family_free(struct rf_ring_family *family)
 
 /* Where the arrays of a ring lie in its block, in bytes from its start. */
 struct layout {
-    size_t lines, hashes, offsets, members, slots, ids, size;
+    size_t lines, offsets, cold, seeds, shares, members, texts, size;
 };
 
-/* Reserves `count` items at the end of the layout; false if that overflows. */
-static bool layout_add(struct layout *layout, size_t count, size_t item_size, size_t *ret_offset)
+/* Reserves room at the end. The limits of a ring keep all sizes far from an overflow. */
+static size_t layout_add(struct layout *layout, size_t size)
 {
-    size_t bytes;
-    size_t aligned = (layout->size + 7) & ~(size_t)7;
-    if (aligned < layout->size || __builtin_mul_overflow(count, item_size, &bytes) ||
-        __builtin_add_overflow(aligned, bytes, &layout->size)) {
-        return false;
-    }
-    *ret_offset = aligned;
-    return true;
+    const size_t offset = (layout->size + 7) & ~(size_t)7;
+    layout->size = offset + size;
+    return offset;
 }
 
-static bool layout_make(struct layout *layout, uint64_t lines_count, size_t points_count,
-                        size_t slots_count, size_t ids_size)
+static size_t text_size(const char *text)
+{
+    return text != NULL ? strlen(text) + 1 : 0;
+}
+
+static struct layout layout_of(const struct rf_ring_plan *plan, uint64_t lines_count,
+                               size_t cold_count)
 {
     static_assert(sizeof(struct rf_ring) <= 2 * RF_RING_LINE_SIZE, "lines start there");
-    *layout = (struct layout){.size = (size_t)2 * RF_RING_LINE_SIZE};
-    return layout_add(layout, lines_count, sizeof(struct rf_ring_line), &layout->lines) &&
-           layout_add(layout, points_count, sizeof(uint64_t), &layout->hashes) &&
-           layout_add(layout, lines_count + 1, sizeof(uint32_t), &layout->offsets) &&
-           layout_add(layout, slots_count, sizeof(struct rf_ring_member), &layout->members) &&
-           layout_add(layout, points_count, sizeof(uint16_t), &layout->slots) &&
-           layout_add(layout, ids_size, 1, &layout->ids);
+    struct layout layout = {.size = (size_t)2 * RF_RING_LINE_SIZE};
+    size_t texts_size = 0;
+    for (size_t slot = 0; slot < plan->slots_count; slot++) {
+        texts_size += text_size(plan->members[slot].id) + text_size(plan->members[slot].point);
+    }
+    const bool has_kin_more = plan->kin != NULL && plan->kin->slots_count > plan->slots_count;
+    const size_t shares_count = has_kin_more ? plan->kin->slots_count : plan->slots_count;
+    layout.lines = layout_add(&layout, lines_count * sizeof(struct rf_ring_line));
+    layout.offsets = layout_add(&layout, (lines_count + 1) * sizeof(uint32_t));
+    layout.cold = layout_add(&layout, cold_count * sizeof(uint16_t));
+    layout.seeds = layout_add(&layout, plan->slots_count * sizeof(uint64_t));
+    layout.shares = layout_add(&layout, shares_count * sizeof(uint64_t));
+    layout.members = layout_add(&layout, plan->slots_count * sizeof(struct rf_ring_member));
+    layout.texts = layout_add(&layout, texts_size);
+    return layout;
 }
 
 /* ---- blocks ---- */
 
-/* Large blocks have sizes that lie 1/32 to 1/16 apart, up to 2 MiB: so the spare one fits although
+/* Large blocks have sizes that lie 1/64 to 1/32 apart, up to 2 MiB: so the spare one fits although
  * a ring is a little larger than the last, and most end with a whole huge page instead of some
  * hundred small ones. */
 static size_t block_size(size_t size)
@@ -123,18 +131,18 @@ static void drop_spare(struct rf_ring_family *family)
     }
 }
 
-/* The spare one, if it is large enough for *size and not too large, which then is its size. */
-static char *take_spare(struct rf_ring_family *family, size_t *size)
+/* The spare one, if it is large enough and not too large. */
+static char *take_spare(struct rf_ring_family *family, size_t size, size_t *ret_size)
 {
     pthread_mutex_lock(&family->mutex);
     char *block = family->spare;
-    if (block == NULL || family->spare_size < *size ||
-        family->spare_size - *size > *size / UNUSED_SHARE_MAX) {
+    if (block == NULL || family->spare_size < size ||
+        family->spare_size - size > size / UNUSED_SHARE_MAX) {
         drop_spare(family);
         block = NULL;
     } else {
-        *size = family->spare_size;
-        RF_ASAN_ALLOW(block, *size);
+        *ret_size = family->spare_size;
+        RF_ASAN_ALLOW(block, *ret_size);
         family->spare = NULL;
     }
     pthread_mutex_unlock(&family->mutex);
@@ -151,48 +159,35 @@ static void keep_spare(struct rf_ring_family *family, char *block, size_t size)
 
 /* ---- rings ---- */
 
-/* The sum of the ids with their NULs; false if that overflows. */
-static bool sum_ids(const struct rf_ring_member *members, size_t slots_count, size_t *ret_size)
+static void copy_members(struct rf_ring *ring, const struct rf_ring_member *members, char *texts)
 {
-    size_t size = 0;
-    for (size_t slot = 0; slot < slots_count; slot++) {
-        size_t point_size = members[slot].point != NULL ? strlen(members[slot].point) + 1 : 0;
-        if (members[slot].id != NULL &&
-            __builtin_add_overflow(size, strlen(members[slot].id) + 1 + point_size, &size)) {
-            return false;
-        }
-    }
-    *ret_size = size;
-    return true;
-}
-
-static void copy_members(struct rf_ring *ring, const struct rf_ring_member *members, char *ids)
-{
-    struct rf_ring_member *copies = (struct rf_ring_member *)ring->members;
     for (size_t slot = 0; slot < ring->slots_count; slot++) {
-        copies[slot] = (struct rf_ring_member){0};
-        if (members[slot].id != NULL) {
-            copies[slot] = (struct rf_ring_member){.id = ids, .replicas = members[slot].replicas};
-            ids = stpcpy(ids, members[slot].id) + 1;
-            if (members[slot].point != NULL) {
-                copies[slot].point = ids;
-                ids = stpcpy(ids, members[slot].point) + 1;
-            }
-            ring->members_count++;
+        struct rf_ring_member *copy = &ring->members[slot];
+        *copy = members[slot];
+        if (copy->id == NULL) {
+            continue;
+        }
+        ring->members_count++;
+        ring->seeds[slot] = rf_placement_v1_seed(rf_ring_member_point(copy));
+        copy->id = texts;
+        texts = stpcpy(texts, members[slot].id) + 1;
+        if (copy->point != NULL) {
+            copy->point = texts;
+            texts = stpcpy(texts, members[slot].point) + 1;
         }
     }
 }
 
-int rf_ring_count_points(const struct rf_ring_member *members, size_t slots_count,
-                         size_t *ret_points_count, struct rf_error *err)
+int rf_ring_plan_count(struct rf_ring_plan *plan, struct rf_error *err)
 {
+    const size_t slots_count = plan->slots_count;
     if (slots_count > RF_RING_SLOTS_MAX) {
         return rf_error_set(err, -ERANGE, "ring of %zu members: allowed are 1..%d", slots_count,
                             RF_RING_SLOTS_MAX);
     }
     size_t points_count = 0;
     for (size_t slot = 0; slot < slots_count; slot++) {
-        const struct rf_ring_member *member = &members[slot];
+        const struct rf_ring_member *member = &plan->members[slot];
         if (member->id == NULL) {
             continue;
         }
@@ -207,58 +202,53 @@ int rf_ring_count_points(const struct rf_ring_member *members, size_t slots_coun
         return rf_error_set(err, -ERANGE, "ring of %zu points: allowed are 1..%d", points_count,
                             RF_RING_POINTS_MAX);
     }
-    *ret_points_count = points_count;
+    plan->points_count = points_count;
     return 0;
 }
 
-int rf_ring_new(enum rf_placement placement, const struct rf_ring_member *members,
-                size_t slots_count, uint64_t lines_count, const struct rf_ring *kin,
-                struct rf_ring **ret_ring, struct rf_error *err)
+struct rf_ring *rf_ring_new(const struct rf_ring_plan *plan, uint64_t lines_count,
+                            size_t cold_count)
 {
-    size_t points_count = 0;
-    int code = rf_ring_count_points(members, slots_count, &points_count, err);
-    if (code < 0) {
-        return code;
+    RF_ASSERT(plan->points_count >= 1 && cold_count >= plan->points_count);
+    struct rf_ring_family *family = plan->kin != NULL ? plan->kin->family : family_new();
+    if (family == NULL) {
+        return NULL;
     }
-    RF_ASSERT(points_count >= 1);
-    struct layout layout;
-    size_t ids_size;
-    size_t size = 0;
-    char *block = NULL;
-    struct rf_ring_family *family = kin != NULL ? kin->family : family_new();
-    if (family != NULL && sum_ids(members, slots_count, &ids_size) &&
-        layout_make(&layout, lines_count, points_count, slots_count, ids_size)) {
+    const struct layout layout = layout_of(plan, lines_count, cold_count);
+    size_t size;
+    char *block = take_spare(family, layout.size, &size);
+    if (block == NULL) {
         size = block_size(layout.size);
-        block = take_spare(family, &size);
-        block = block == NULL ? block_new(size) : block;
+        block = block_new(size);
     }
     if (block == NULL) {
-        if (kin == NULL) {
-            family_free(family);
-        }
-        return rf_error_set(err, -ENOMEM, "ring of %zu points: out of memory", points_count);
+        family_free(plan->kin == NULL ? family : NULL);
+        return NULL;
     }
     struct rf_ring *ring = (struct rf_ring *)(void *)block;
     *ring = (struct rf_ring){
         .lines = (void *)(block + layout.lines),
         .lines_count = lines_count,
-        .form = rf_ring_form_best(),
-        .placement = placement,
+        .form = plan->kin != NULL ? plan->kin->form : rf_ring_form_best(),
+        .placement = plan->placement,
         .offsets = (void *)(block + layout.offsets),
-        .hashes = (void *)(block + layout.hashes),
-        .slots = (void *)(block + layout.slots),
-        .points_count = points_count,
+        .cold = (void *)(block + layout.cold),
+        .seeds = (void *)(block + layout.seeds),
+        .shares = (void *)(block + layout.shares),
         .members = (void *)(block + layout.members),
-        .slots_count = slots_count,
+        .points_count = plan->points_count,
+        .slots_count = plan->slots_count,
         .family = family,
         .size = size,
     };
     pthread_mutex_lock(&family->mutex);
     family->rings_count++;
     pthread_mutex_unlock(&family->mutex);
-    copy_members(ring, members, block + layout.ids);
-    *ret_ring = ring;
-    return 0;
+    ring->offsets[0] = 0;
+    ring->offsets[lines_count] = (uint32_t)cold_count;
+    memset(ring->shares, 0, layout.members - layout.shares);
+    copy_members(ring, plan->members, block + layout.texts);
+    return ring;
 }
 
 void rf_ring_free(struct rf_ring *ring)
@@ -291,4 +281,12 @@ void rf_ring_trim(const struct rf_ring *ring)
     pthread_mutex_lock(&ring->family->mutex);
     drop_spare(ring->family);
     pthread_mutex_unlock(&ring->family->mutex);
+}
+
+bool rf_ring_has_kin(const struct rf_ring *ring)
+{
+    pthread_mutex_lock(&ring->family->mutex);
+    const bool has_kin = ring->family->rings_count > 1;
+    pthread_mutex_unlock(&ring->family->mutex);
+    return has_kin;
 }

@@ -8,7 +8,8 @@
  */
 #include <string.h>
 
-#include "core/ring/private.h"
+#include "core/ring/line.h"
+#include "core/ring/points.h"
 #include "core/value/member.h"
 
 enum {
@@ -54,25 +55,22 @@ static void add_found(struct search *search, uint16_t slot)
 static void walk(struct search *search, size_t points_max)
 {
     const struct rf_ring *ring = search->ring;
-    size_t at = rf_ring_first_point(ring, search->hash);
-    for (size_t i = 0; i < points_max && search->found < search->wanted; i++, at++) {
-        at = at < ring->points_count ? at : 0;
-        uint16_t slot = ring->slots[at];
+    struct rf_ring_cursor at = rf_ring_cursor_find(ring, search->hash);
+    for (size_t i = 0; i < points_max; i++, at = rf_ring_cursor_next(ring, at)) {
+        uint16_t slot = rf_ring_cursor_slot(ring, at);
         if (!is_found(search, slot)) {
             add_found(search, slot);
+        }
+        if (search->found == search->wanted) {
+            return;
         }
     }
 }
 
 /* ---- the rest ---- */
 
-/* A member by its first point at or after the hash. */
-struct candidate {
-    uint64_t distance; /* from the hash, upwards and round */
-    uint16_t slot;
-};
-
-static uint64_t first_distance(const struct rf_ring *ring, uint64_t hash, uint16_t slot)
+/* A member's first point at or after the hash. Its `hash` is the distance, upwards and round. */
+static struct rf_ring_point first_point(const struct rf_ring *ring, uint64_t hash, uint16_t slot)
 {
     const struct rf_ring_member *member = &ring->members[slot];
     uint64_t distance = UINT64_MAX;
@@ -86,27 +84,26 @@ static uint64_t first_distance(const struct rf_ring *ring, uint64_t hash, uint16
             distance = each < distance ? each : distance;
         }
     }
-    return distance;
+    return (struct rf_ring_point){.hash = distance, .slot = slot};
 }
 
-static bool is_nearer(const struct rf_ring *ring, const struct candidate *a,
-                      const struct candidate *b)
+static bool is_nearer(const struct rf_ring *ring, const struct rf_ring_point *a,
+                      const struct rf_ring_point *b)
 {
-    return rf_ring_point_is_before(ring->members, a->distance, a->slot, b->distance, b->slot);
+    return rf_ring_point_compare(ring->members, a, b) < 0;
 }
 
 /* Keeps the nearest of those not found, in order. */
 static void find_rest(struct search *search)
 {
-    struct candidate nearest[REST_MAX];
+    struct rf_ring_point nearest[REST_MAX];
     size_t wanted = search->wanted - search->found;
     size_t count = 0;
     for (size_t slot = 0; slot < search->ring->slots_count; slot++) {
         if (search->ring->members[slot].id == NULL || is_found(search, (uint16_t)slot)) {
             continue;
         }
-        struct candidate candidate = {first_distance(search->ring, search->hash, (uint16_t)slot),
-                                      (uint16_t)slot};
+        struct rf_ring_point candidate = first_point(search->ring, search->hash, (uint16_t)slot);
         if (count == wanted && !is_nearer(search->ring, &candidate, &nearest[count - 1])) {
             continue;
         }
@@ -151,13 +148,13 @@ size_t rf_ring_owners(const struct rf_ring *ring, uint64_t hash, size_t count, u
 static bool find_where(const struct rf_ring *ring, uint64_t hash,
                        bool (*accepts)(void *user, uint16_t slot), void *user, uint16_t *ret_slot)
 {
-    struct candidate nearest = {0};
+    struct rf_ring_point nearest = {0};
     bool is_found = false;
     for (size_t slot = 0; slot < ring->slots_count; slot++) {
         if (ring->members[slot].id == NULL || !accepts(user, (uint16_t)slot)) {
             continue;
         }
-        struct candidate candidate = {first_distance(ring, hash, (uint16_t)slot), (uint16_t)slot};
+        struct rf_ring_point candidate = first_point(ring, hash, (uint16_t)slot);
         if (!is_found || is_nearer(ring, &candidate, &nearest)) {
             nearest = candidate;
             is_found = true;
@@ -172,12 +169,12 @@ static bool find_where(const struct rf_ring *ring, uint64_t hash,
 bool rf_ring_owner_where(const struct rf_ring *ring, uint64_t hash,
                          bool (*accepts)(void *user, uint16_t slot), void *user, uint16_t *ret_slot)
 {
-    size_t at = rf_ring_first_point(ring, hash);
+    struct rf_ring_cursor at = rf_ring_cursor_find(ring, hash);
     size_t points_max = ring->points_count < WALK_WHERE ? ring->points_count : WALK_WHERE;
-    for (size_t i = 0; i < points_max; i++, at++) {
-        at = at < ring->points_count ? at : 0;
-        if (accepts(user, ring->slots[at])) {
-            *ret_slot = ring->slots[at];
+    for (size_t i = 0; i < points_max; i++, at = rf_ring_cursor_next(ring, at)) {
+        uint16_t slot = rf_ring_cursor_slot(ring, at);
+        if (accepts(user, slot)) {
+            *ret_slot = slot;
             return true;
         }
     }

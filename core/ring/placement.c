@@ -27,10 +27,9 @@
 
 static void points_v1(const char *id, uint32_t first, size_t count, uint64_t *ret_points)
 {
-    uint64_t input[2] = {htole64(XXH3_64bits(id, strlen(id))), 0};
+    const uint64_t seed = rf_placement_v1_seed(id);
     for (size_t i = 0; i < count; i++) {
-        input[1] = htole64(first + i);
-        ret_points[i] = XXH3_64bits(input, sizeof(input));
+        ret_points[i] = rf_placement_v1_point(seed, first + i);
     }
 }
 

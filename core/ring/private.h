@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * private.h - the layout of a ring, for ring*.c, inline.h and nobody else. Why it is so:
- * core/ring/RING.md.
+ * private.h - the layout of a ring, only for this room. Why it is so: core/ring/RING.md.
  */
 #ifndef RF_CORE_RING_PRIVATE_H
 #define RF_CORE_RING_PRIVATE_H
@@ -19,16 +18,14 @@ enum {
     RF_RING_MEAN_POINTS = 8,  /* of a line, as built: 5 to 12 were tried, 8 is near the best */
 };
 
-/*
- * The points of one of lines_count equal parts of the circle. Points beyond the fifteenth are not
- * in the line: who lies behind the fifteenth is sent to the cold arrays.
- */
+/* The points of one of lines_count equal parts of the circle, by hash, then by their members' ids.
+ * Points after the fifteenth spill into the cold array. */
 struct rf_ring_line {
-    alignas(RF_RING_LINE_SIZE) uint16_t residues[RF_RING_LINE_POINTS]; /* ascending; then
-                                                                          UINT16_MAX */
-    uint16_t points_count; /* of this part of the circle; UINT16_MAX: that or more */
-    /* [i]: owner of keys behind residue i - 1 and at or before residue i. Those of absent points
-     * are the owner that follows the line, so slots[0] answers for an empty line too. */
+    /* Ascending; after the last point UINT16_MAX. */
+    alignas(RF_RING_LINE_SIZE) uint16_t residues[RF_RING_LINE_POINTS];
+    uint16_t points_count; /* spilled ones too; UINT16_MAX: that or more */
+    /* [i]: the member of point i. The rest, at least the last one, is the follower: the member of
+     * the first point after this line. So slots[0] answers for an empty line too. */
     uint16_t slots[RF_RING_LINE_POINTS + 1];
 };
 
@@ -36,32 +33,38 @@ static_assert(sizeof(struct rf_ring_line) == RF_RING_LINE_SIZE, "a line is a cac
 
 struct rf_ring_family; /* private to memory.c */
 
-/*
- * One block of memory: this, then the arrays. Points are ordered by hash, then by id of the member
- * (memcmp, then length), and those of line k are hashes[offsets[k]] up to hashes[offsets[k + 1]],
- * exclusive. `hashes`, `slots` and `offsets` are the cold arrays.
- */
+/* One block of memory: this, then the arrays. */
 struct rf_ring {
-    const struct rf_ring_line *lines;
+    struct rf_ring_line *lines;
     uint64_t lines_count;
     enum rf_ring_form form;
     enum rf_placement placement;
-    const uint32_t *offsets; /* [lines_count + 1] */
-    const uint64_t *hashes;  /* [points_count] */
-    const uint16_t *slots;   /* [points_count] */
+    /* Line k has cold[offsets[k]] up to cold[offsets[k + 1]], exclusive: a mark for each point in
+     * the line, then a struct rf_ring_entry for each spilled one. */
+    uint32_t *offsets;
+    uint16_t *cold;
+    uint64_t *seeds;                /* by slot, for placement v1: rf_placement_v1_seed */
+    uint64_t *shares;               /* by slot: the positions that it owns, modulo 2^64 */
+    struct rf_ring_member *members; /* [slots_count]; id == NULL: free */
     size_t points_count;
-    const struct rf_ring_member *members; /* [slots_count]; id == NULL: free */
     size_t members_count;
     size_t slots_count;
     struct rf_ring_family *family; /* shared with the rings that this was made from, or from it */
     size_t size;                   /* of the block */
 };
 
-/* Sorted points that do not make a ring: those that an update adds or removes. */
-struct rf_ring_points {
-    uint64_t *hashes;
-    uint16_t *slots;
-    size_t count;
+/* What a ring stores of a point. Its full hash follows from this and its line. */
+struct rf_ring_entry {
+    uint16_t residue;
+    uint16_t slot;
+    uint16_t mark; /* see rf_ring_mark */
+};
+
+/* A point while a ring is made. */
+struct rf_ring_point {
+    uint64_t hash;
+    uint16_t slot;
+    uint16_t mark;
 };
 
 /* The line of a position, and how far into it: the 16 bits after those that tell the line. */
@@ -73,44 +76,44 @@ static inline uint64_t rf_ring_line_of(const struct rf_ring *ring, uint64_t hash
     return (uint64_t)(product >> 64);
 }
 
+/* The 16 bits that a line lacks to tell a point's hash. On a circle of 2^32 positions these are the
+ * lowest of the position. Otherwise they are the point's number, from which it is hashed again. */
+static inline uint16_t rf_ring_mark(unsigned position_bits, uint64_t hash, uint32_t number)
+{
+    return (uint16_t)(position_bits == 32 ? hash >> 32 : number);
+}
+
 /* The owner where the line cannot tell it: see rf_ring_line_is_unsure. */
 __attribute__((noinline, cold)) uint16_t rf_ring_owner_exact(const struct rf_ring *ring,
-                                                             const struct rf_ring_line *line,
                                                              uint64_t hash, unsigned before_count);
 
-/* The index of the first point at or after `hash`, wrapping; from the cold arrays. */
-size_t rf_ring_first_point(const struct rf_ring *ring, uint64_t hash);
+/* ---- memory.c ---- */
 
-/* Whether point (hash_a, slot_a) is before (hash_b, slot_b): by hash, then by id. */
-bool rf_ring_point_is_before(const struct rf_ring_member *members, uint64_t hash_a, uint16_t slot_a,
-                             uint64_t hash_b, uint16_t slot_b);
+/* What a new ring is made of. */
+struct rf_ring_plan {
+    enum rf_placement placement;
+    const struct rf_ring_member *members; /* [slots_count]; free slots have no id */
+    size_t slots_count;
+    size_t points_count;       /* set by rf_ring_plan_count */
+    const struct rf_ring *kin; /* the ring that it is made from, or NULL */
+};
 
-void rf_ring_points_sort(const struct rf_ring_member *members, uint64_t *hashes, uint16_t *slots,
-                         size_t count);
+/* Errors: -ERANGE too many members or points, or replicas out of range. */
+RF_NODISCARD int rf_ring_plan_count(struct rf_ring_plan *plan, struct rf_error *err);
 
-/*
- * A ring with its members and room for their points, nothing placed yet. `members` is
- * [slots_count], free slots have no id; ids are copied. `kin` is the ring that it is made from, or
- * NULL. Errors: -ERANGE, -ENOMEM.
- */
-RF_NODISCARD int rf_ring_new(enum rf_placement placement, const struct rf_ring_member *members,
-                             size_t slots_count, uint64_t lines_count, const struct rf_ring *kin,
-                             struct rf_ring **ret_ring, struct rf_error *err);
+/* Says that there was no memory for this ring. Returns -ENOMEM. */
+#define rf_ring_plan_fail(plan, err) \
+    rf_error_set(err, -ENOMEM, "ring of %zu points: out of memory", (plan)->points_count)
 
-/* Places all points of all members. Errors: -EEXIST. */
-RF_NODISCARD int rf_ring_fill(struct rf_ring *ring, struct rf_error *err);
+/* A ring with copies of its members and room for their points. All shares are 0; there is one for
+ * each slot of the kin too. NULL: no memory. */
+struct rf_ring *rf_ring_new(const struct rf_ring_plan *plan, uint64_t lines_count,
+                            size_t cold_count);
 
-/* Sums up replicas. Errors: -ERANGE too many members or points, or replicas out of range. */
-RF_NODISCARD int rf_ring_count_points(const struct rf_ring_member *members, size_t slots_count,
-                                      size_t *ret_points_count, struct rf_error *err);
+/* ---- build.c ---- */
 
-uint64_t rf_ring_lines_for(size_t points_count);
-
-/* -EEXIST if two members have one id, which shows as equal points: points [first, end) only. */
-RF_NODISCARD int rf_ring_refuse_twins(const struct rf_ring *ring, size_t first, size_t end,
-                                      struct rf_error *err);
-
-/* Line k as the cold arrays say it must be. Its neighbours' points must be placed. */
-void rf_ring_line_make(const struct rf_ring *ring, uint64_t k, struct rf_ring_line *ret_line);
+/* Builds the ring from nothing. Errors: -EEXIST, -ENOMEM. */
+RF_NODISCARD int rf_ring_plan_build(const struct rf_ring_plan *plan, struct rf_ring **ret_ring,
+                                    struct rf_error *err);
 
 #endif

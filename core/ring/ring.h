@@ -24,7 +24,7 @@
 
 enum {
     RF_RING_SLOTS_MAX = 65535,             /* members of one ring: a slot is 16 bits */
-    RF_RING_POINTS_MAX = 64 * 1024 * 1024, /* of one ring, in all: about 1.2 GiB */
+    RF_RING_POINTS_MAX = 64 * 1024 * 1024, /* of one ring, in all: about 700 MB */
 };
 
 struct rf_ring; /* private to ring*.c */
@@ -45,8 +45,8 @@ static inline const char *rf_ring_member_point(const struct rf_ring_member *memb
  *
  * Ownership: texts are copied. The caller owns *ret_ring, ended by rf_ring_free; untouched on
  *            failure.
- * Errors:    -ERANGE too many members or points, or replicas out of range; -EEXIST an id twice;
- *            -ENOMEM.
+ * Errors:    -ERANGE too many members or points, or replicas out of range; -EEXIST an id twice
+ *            with the same `point`; -ENOMEM.
  * Cost:      O(P) for P points, plus the sort of each line: not hot-path.
  */
 RF_NODISCARD int rf_ring_build(enum rf_placement placement, const struct rf_ring_member *members,
@@ -55,14 +55,14 @@ RF_NODISCARD int rf_ring_build(enum rf_placement placement, const struct rf_ring
 
 /*
  * Makes the ring that has neither the members in `removed_slots` nor lacks those in `added`, by
- * copying the lines and patching those that change; it is rebuilt when the mean leaves 6 1/4..11
+ * copying the lines and patching those that change; it is rebuilt when the mean leaves 6 3/4..11
  * points a line, or when so much changes that this is faster. At least one member must remain.
  * `ring` is not changed. A member whose weight changes is removed and added. ret_slots[i]
  * (added_count of them, may be NULL if there are none) is the slot of added[i]; slots of the others
  * are kept, also by a rebuild.
  *
  * Errors: as rf_ring_build; a removed slot that is not in use is the caller's mistake.
- * Cost:   one copy of the ring and O(points added and removed).
+ * Cost:   one copy of the ring and O(points added and removed). A ring of haproxy is rebuilt.
  */
 RF_NODISCARD int rf_ring_update(const struct rf_ring *ring, const uint16_t *removed_slots,
                                 size_t removed_count, const struct rf_ring_member *added,
@@ -72,7 +72,7 @@ RF_NODISCARD int rf_ring_update(const struct rf_ring *ring, const uint16_t *remo
 /*
  * The slot of the owner of `hash`.
  * Threads: any, as long as the ring lives. Cannot fail, allocate or block.
- * Cost:    one cache line; in one lookup of about 700 the points themselves too.
+ * Cost:    one cache line; in one lookup of about 700 two more.
  */
 uint16_t rf_ring_owner(const struct rf_ring *ring, uint64_t hash);
 
@@ -124,12 +124,15 @@ RF_NODISCARD bool rf_ring_force_form(struct rf_ring *ring, enum rf_ring_form for
 
 /*
  * Frees a ring that no thread can see; NULL is allowed. While there are rings that were made from
- * it, or it from them, the block of a large one (from 4 MiB on) is kept for the next of them; one
+ * it, or it from them, the block of a large one (from 2 MiB on) is kept for the next of them; one
  * block at most, until rf_ring_trim.
  * Threads: any, also while another makes a ring from one that stays.
  */
 void rf_ring_free(struct rf_ring *ring);
 void rf_ring_trim(const struct rf_ring *ring);
+
+/* Whether a ring that it was made from, or one made from it, is not freed yet. Threads: any. */
+bool rf_ring_has_kin(const struct rf_ring *ring);
 
 /* Asserts every invariant of `ring`. O(P): for tests and debug builds. */
 void rf_ring_check(const struct rf_ring *ring);

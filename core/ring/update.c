@@ -2,24 +2,23 @@
  *
  * update.c - the ring after a change of membership, made from the one before.
  *
- * The number of lines stays, so a point that stays keeps its line, and only lines with an added or
- * removed point, or just before one, differ from the old ones. The walk goes from the last line to
- * the first: what follows a line is then written before it, and the owner that follows is known,
- * but for the last line, which is mended at the end.
+ * The number of lines stays, so a point that stays keeps its line. Lines with an added or removed
+ * point are written again, and the others are copied. At the end the followers are mended.
  */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/ring/private.h"
+#include "core/ring/line.h"
+#include "core/ring/points.h"
 
 enum {
     /* The mean points of a line at which the ring gets another number of lines, in quarters: below,
-     * it takes more than 21 bytes a point; above, more than one line in ten is over-full. */
-    MEAN_QUARTERS_MIN = 25,
+     * it takes more than 13 bytes a point; above, more than one line in ten is over-full. */
+    MEAN_QUARTERS_MIN = 27,
     MEAN_QUARTERS_MAX = 44,
     /* Of the old points or the new ones, as a divisor: where more change, about every line does,
-     * and building anew is faster than to sort and merge. */
+     * and building from nothing is faster. */
     CHANGED_SHARE_MAX = 8,
 };
 
@@ -97,207 +96,197 @@ static int change_members(struct change *change, const uint16_t *removed_slots,
     return 0;
 }
 
-static size_t sum_replicas(const struct rf_ring_member *members, const uint16_t *slots,
-                           size_t slots_count)
-{
-    size_t sum = 0;
-    for (size_t i = 0; i < slots_count; i++) {
-        sum += members[slots[i]].replicas;
-    }
-    return sum;
-}
+/* ---- patching ---- */
 
-/* All points of the members in `slots`, sorted. Ended by points_fini, also after a failure. */
-static int points_make(struct rf_ring_points *points, enum rf_placement placement,
-                       const struct rf_ring_member *members, const uint16_t *slots,
-                       size_t slots_count, struct rf_error *err)
-{
-    points->count = sum_replicas(members, slots, slots_count);
-    if (points->count == 0) {
-        return 0;
-    }
-    points->hashes = malloc(points->count * sizeof(points->hashes[0]));
-    points->slots = malloc(points->count * sizeof(points->slots[0]));
-    if (points->hashes == NULL || points->slots == NULL) {
-        return rf_error_set(err, -ENOMEM, "change of %zu points: out of memory", points->count);
-    }
-    size_t at = 0;
-    for (size_t i = 0; i < slots_count; i++) {
-        const struct rf_ring_member *member = &members[slots[i]];
-        rf_placement_points(placement, rf_ring_member_point(member), 0, member->replicas,
-                            points->hashes + at);
-        for (size_t end = at + member->replicas; at < end; at++) {
-            points->slots[at] = slots[i];
-        }
-    }
-    rf_ring_points_sort(members, points->hashes, points->slots, points->count);
-    return 0;
-}
+/* A line that changes. */
+struct edit {
+    uint32_t line;
+    uint32_t removed_count;
+    uint32_t added_count;
+    bool has_new_first; /* its first owner has changed */
+};
 
-static void points_fini(struct rf_ring_points *points)
-{
-    free(points->hashes);
-    free(points->slots);
-}
+struct patch {
+    const struct change *change;
+    struct rf_ring_point *removed, *added; /* sorted */
+    size_t removed_count, added_count;
+    struct edit *edits; /* by line */
+    size_t edits_count;
+    struct rf_ring_point *points; /* room for those of any edit */
+    struct rf_ring *ring;
+};
 
-/* ---- the walk ---- */
-
-/* The line of the last of the first `count` points, or -1. */
-static int64_t last_line(const struct rf_ring *ring, const struct rf_ring_points *points,
-                         size_t count)
+/* The line of a point; after the last point, one that no ring has. */
+static uint32_t line_at(const struct rf_ring *ring, const struct rf_ring_point *points, size_t at,
+                        size_t count)
 {
     uint16_t residue;
-    RF_ASSERT(count <= points->count);
-    return count == 0 ? -1 : (int64_t)rf_ring_line_of(ring, points->hashes[count - 1], &residue);
+    return at < count ? (uint32_t)rf_ring_line_of(ring, points[at].hash, &residue) : UINT32_MAX;
 }
 
-/* How many of the first `count` points are in line k, given that none is behind it. */
-static size_t count_in_line(const struct rf_ring *ring, const struct rf_ring_points *points,
-                            size_t count, int64_t k)
+static void list_edits(struct patch *patch)
 {
-    size_t in_line = 0;
-    while (in_line < count && last_line(ring, points, count - in_line) == k) {
-        in_line++;
-    }
-    return in_line;
-}
-
-/* Copies the points of lines [from, to), to end where those of line `to` start. */
-static void copy_points(struct rf_ring *ring, const struct rf_ring *old, uint64_t from, uint64_t to)
-{
-    uint32_t *offsets = (uint32_t *)ring->offsets;
-    uint32_t shift = offsets[to] - old->offsets[to]; /* modulo 2^32 */
-    for (uint64_t k = from; k < to; k++) {
-        offsets[k] = old->offsets[k] + shift;
-    }
-    size_t first = old->offsets[from];
-    size_t count = old->offsets[to] - first;
-    memcpy((uint64_t *)ring->hashes + offsets[from], old->hashes + first,
-           count * sizeof(ring->hashes[0]));
-    memcpy((uint16_t *)ring->slots + offsets[from], old->slots + first,
-           count * sizeof(ring->slots[0]));
-}
-
-/* Merges what stays of line k with `added` from index `first` to `end`, exclusive, to the cold
- * arrays. */
-static void merge_line(struct rf_ring *ring, const struct change *change, uint64_t k,
-                       size_t removed_count, const struct rf_ring_points *added, size_t first,
-                       size_t end)
-{
-    const struct rf_ring *old = change->old;
-    uint32_t *offsets = (uint32_t *)ring->offsets;
-    uint64_t *hashes = (uint64_t *)ring->hashes;
-    uint16_t *slots = (uint16_t *)ring->slots;
-    size_t old_end = old->offsets[k + 1];
-    size_t count = old_end - old->offsets[k] - removed_count + (end - first);
-    RF_ASSERT(count <= offsets[k + 1]);
-    size_t at = offsets[k] = offsets[k + 1] - (uint32_t)count;
-    for (size_t i = old->offsets[k]; i < old_end; i++) {
-        if (change_removes(change, old->slots[i])) {
-            continue;
+    const struct rf_ring *old = patch->change->old;
+    size_t removed_at = 0;
+    size_t added_at = 0;
+    struct edit *edit = NULL;
+    while (removed_at < patch->removed_count || added_at < patch->added_count) {
+        const uint32_t removed_line =
+            line_at(old, patch->removed, removed_at, patch->removed_count);
+        const uint32_t added_line = line_at(old, patch->added, added_at, patch->added_count);
+        const uint32_t line = removed_line < added_line ? removed_line : added_line;
+        if (edit == NULL || edit->line != line) {
+            edit = &patch->edits[patch->edits_count++];
+            *edit = (struct edit){.line = line};
         }
-        while (first < end &&
-               rf_ring_point_is_before(ring->members, added->hashes[first], added->slots[first],
-                                       old->hashes[i], old->slots[i])) {
-            hashes[at] = added->hashes[first];
-            slots[at++] = added->slots[first++];
-        }
-        hashes[at] = old->hashes[i];
-        slots[at++] = old->slots[i];
-    }
-    for (; first < end; first++) {
-        hashes[at] = added->hashes[first];
-        slots[at++] = added->slots[first];
-    }
-    RF_ASSERT(at == offsets[k + 1]);
-}
-
-/* Makes anew the lines before `k` whose follower is the first point of line k, or behind it: the
- * line before it, and, while they are empty, those before that; `from` is the first to look at. */
-static void mend_before(struct rf_ring *ring, uint64_t from, uint64_t k)
-{
-    while (k-- > from) {
-        rf_ring_line_make(ring, k, (struct rf_ring_line *)&ring->lines[k]);
-        if (ring->lines[k].points_count > 0) {
-            break;
+        if (line == removed_line) {
+            edit->removed_count++;
+            removed_at++;
+        } else {
+            edit->added_count++;
+            added_at++;
         }
     }
 }
 
-/* Fills `ring`, which has as many lines as the old one. Errors: -EEXIST. */
-static int walk(struct rf_ring *ring, const struct change *change,
-                const struct rf_ring_points *removed, const struct rf_ring_points *added,
-                struct rf_error *err)
+/* Makes the edits, and the ring with room for them. False: no memory. */
+static bool prepare(struct patch *patch, const struct rf_ring_plan *plan)
 {
-    size_t removed_left = removed->count;
-    size_t added_left = added->count;
-    uint64_t to = ring->lines_count; /* lines from here on are done */
-    /* All at once, those that change too: so large a memcpy does not go through the caches. */
-    memcpy((struct rf_ring_line *)ring->lines, change->old->lines, to * sizeof(ring->lines[0]));
-    ((uint32_t *)ring->offsets)[to] = (uint32_t)ring->points_count;
-    ((uint16_t *)ring->slots)[0] = 0; /* read as the last line's follower before it is known */
-    while (removed_left > 0 || added_left > 0) {
-        int64_t removed_line = last_line(ring, removed, removed_left);
-        int64_t added_line = last_line(ring, added, added_left);
-        int64_t line = removed_line > added_line ? removed_line : added_line;
-        uint64_t k = (uint64_t)line;
-        copy_points(ring, change->old, k + 1, to);
-        mend_before(ring, k + 1, to);
-        size_t removed_count = count_in_line(ring, removed, removed_left, line);
-        size_t added_count = count_in_line(ring, added, added_left, line);
-        removed_left -= removed_count;
-        added_left -= added_count;
-        merge_line(ring, change, k, removed_count, added, added_left, added_left + added_count);
-        int code = rf_ring_refuse_twins(ring, ring->offsets[k], ring->offsets[k + 1], err);
+    const struct rf_ring *old = patch->change->old;
+    patch->edits = malloc((patch->removed_count + patch->added_count + 1) * sizeof(struct edit));
+    if (patch->edits == NULL) {
+        return false;
+    }
+    list_edits(patch);
+    size_t cold_count = old->offsets[old->lines_count];
+    size_t room = 1;
+    for (size_t i = 0; i < patch->edits_count; i++) {
+        const struct edit *edit = &patch->edits[i];
+        const size_t count = rf_ring_line_count(old, edit->line);
+        cold_count += rf_ring_cold_count(count + edit->added_count - edit->removed_count);
+        cold_count -= rf_ring_cold_count(count);
+        room = count + edit->added_count > room ? count + edit->added_count : room;
+    }
+    patch->points = malloc(room * sizeof(patch->points[0]));
+    patch->ring = rf_ring_new(plan, old->lines_count, cold_count);
+    return patch->points != NULL && patch->ring != NULL;
+}
+
+/* Copies lines [from, to). The offset of line `from` is set; this sets those up to line `to`. */
+static void copy_lines(struct rf_ring *ring, const struct rf_ring *old, uint64_t from, uint64_t to)
+{
+    typedef uint32_t lanes __attribute__((vector_size(16), aligned(4)));
+    const uint32_t shift = ring->offsets[from] - old->offsets[from]; /* modulo 2^32 */
+    uint64_t k = from;
+    for (; k + 4 <= to; k += 4) {
+        *(lanes *)&ring->offsets[k] = *(const lanes *)&old->offsets[k] + shift;
+    }
+    for (; k <= to; k++) {
+        ring->offsets[k] = old->offsets[k] + shift;
+    }
+    memcpy(&ring->lines[from], &old->lines[from], (to - from) * sizeof(ring->lines[0]));
+    memcpy(&ring->cold[ring->offsets[from]], &old->cold[old->offsets[from]],
+           (old->offsets[to] - old->offsets[from]) * sizeof(ring->cold[0]));
+}
+
+/* Writes a changed line, with its old follower. Its new points begin at added[added_at]. */
+static int edit_line(struct patch *patch, struct edit *edit, size_t added_at, struct rf_error *err)
+{
+    const struct rf_ring *old = patch->change->old;
+    struct rf_ring *ring = patch->ring;
+    struct rf_ring_point *points = patch->points;
+    const uint64_t k = edit->line;
+    const uint16_t follower = rf_ring_line_follower(old, k);
+    const size_t old_count = rf_ring_line_read(old, k, points);
+    rf_ring_line_unshare(ring, points, old_count, follower);
+    size_t count = 0;
+    for (size_t i = 0; i < old_count; i++) {
+        if (!change_removes(patch->change, points[i].slot)) {
+            points[count++] = points[i];
+        }
+    }
+    RF_ASSERT(count == old_count - edit->removed_count);
+    for (size_t i = 0; i < edit->added_count; i++) {
+        points[count++] = patch->added[added_at + i];
+    }
+    const int code = rf_ring_points_sort(ring->members, points, count, err);
+    ring->offsets[k + 1] = ring->offsets[k] + (uint32_t)rf_ring_cold_count(count);
+    rf_ring_line_write(ring, k, points, count, follower);
+    edit->has_new_first = ring->lines[k].slots[0] != old->lines[k].slots[0];
+    return code;
+}
+
+static int apply_edits(struct patch *patch, struct rf_error *err)
+{
+    const struct rf_ring *old = patch->change->old;
+    struct rf_ring *ring = patch->ring;
+    memcpy(ring->shares, old->shares, old->slots_count * sizeof(ring->shares[0]));
+    uint64_t done = 0;
+    size_t added_at = 0;
+    for (size_t i = 0; i < patch->edits_count; i++) {
+        struct edit *edit = &patch->edits[i];
+        copy_lines(ring, old, done, edit->line);
+        const int code = edit_line(patch, edit, added_at, err);
         if (code < 0) {
             return code;
         }
-        rf_ring_line_make(ring, k, (struct rf_ring_line *)&ring->lines[k]);
-        to = k;
+        added_at += edit->added_count;
+        done = edit->line + 1;
     }
-    copy_points(ring, change->old, 0, to);
-    mend_before(ring, 0, to);
-    RF_ASSERT(ring->offsets[0] == 0);
-    mend_before(ring, 0, ring->lines_count); /* now that the first point of all is known */
+    copy_lines(ring, old, done, ring->lines_count);
+    for (size_t i = patch->edits_count; i-- > 0;) { /* backwards: empty lines are mended once */
+        if (patch->edits[i].has_new_first) {
+            rf_ring_line_mend_before(ring, patch->edits[i].line);
+        }
+    }
+    RF_DEBUG_CHECK(rf_ring_check(ring));
     return 0;
 }
 
-/* ---- */
-
 /* Whether the lines of the old ring are still a good number, and few of them change. */
-static bool is_worth_patching(const struct change *change, size_t points_count,
-                              size_t changed_count)
+static bool is_worth_patching(const struct rf_ring_plan *plan, size_t changed_count)
 {
-    const struct rf_ring *old = change->old;
-    size_t quarters = 4 * points_count;
+    const struct rf_ring *old = plan->kin;
+    const size_t quarters = 4 * plan->points_count;
     /* One line is right for whatever fits in it, however little that is. */
     bool is_enough = quarters >= MEAN_QUARTERS_MIN * old->lines_count || old->lines_count == 1;
     return is_enough && quarters <= MEAN_QUARTERS_MAX * old->lines_count &&
            changed_count <= old->points_count / CHANGED_SHARE_MAX &&
-           changed_count <= points_count / CHANGED_SHARE_MAX;
+           changed_count <= plan->points_count / CHANGED_SHARE_MAX;
 }
 
-static int patch(const struct change *change, const uint16_t *removed_slots, size_t removed_count,
-                 size_t added_count, struct rf_ring **ret_ring, struct rf_error *err)
+static int make_next(const struct change *change, const struct rf_ring_plan *plan,
+                     const uint16_t *removed_slots, size_t removed_count, size_t added_count,
+                     struct rf_ring **ret_ring, struct rf_error *err)
 {
     const struct rf_ring *old = change->old;
-    struct rf_ring_points removed = {0};
-    struct rf_ring_points added = {0};
-    int code =
-        points_make(&removed, old->placement, old->members, removed_slots, removed_count, err);
+    struct patch patch = {
+        .change = change,
+        .removed_count = rf_ring_points_sum(old->members, removed_slots, removed_count),
+        .added_count = rf_ring_points_sum(change->members, change->added_slots, added_count),
+    };
+    if (rf_ring_takes_nearest(plan->placement) || /* points that stay would have to move */
+        !is_worth_patching(plan, patch.removed_count + patch.added_count)) {
+        return rf_ring_plan_build(plan, ret_ring, err);
+    }
+    int code = rf_ring_points_make(plan->placement, old->members, removed_slots, removed_count,
+                                   &patch.removed, err);
     if (code == 0) {
-        code = points_make(&added, old->placement, change->members, change->added_slots,
-                           added_count, err);
+        code = rf_ring_points_make(plan->placement, change->members, change->added_slots,
+                                   added_count, &patch.added, err);
     }
     if (code == 0) {
-        code = rf_ring_new(old->placement, change->members, change->slots_count, old->lines_count,
-                           old, ret_ring, err);
+        code = prepare(&patch, plan) ? apply_edits(&patch, err) : rf_ring_plan_fail(plan, err);
     }
     if (code == 0) {
-        code = walk(*ret_ring, change, &removed, &added, err);
+        *ret_ring = patch.ring;
+    } else {
+        rf_ring_free(patch.ring);
     }
-    points_fini(&removed);
-    points_fini(&added);
+    free(patch.removed);
+    free(patch.added);
+    free(patch.edits);
+    free(patch.points);
     return code;
 }
 
@@ -306,34 +295,19 @@ int rf_ring_update(const struct rf_ring *ring, const uint16_t *removed_slots, si
                    struct rf_ring **ret_ring, struct rf_error *err)
 {
     struct change change = {.old = ring};
-    struct rf_ring *next = NULL;
-    size_t points_count;
     int code = change_members(&change, removed_slots, removed_count, added, added_count, err);
+    struct rf_ring_plan plan = {.placement = ring->placement,
+                                .members = change.members,
+                                .slots_count = change.slots_count,
+                                .kin = ring};
     if (code == 0) {
-        code = rf_ring_count_points(change.members, change.slots_count, &points_count, err);
+        code = rf_ring_plan_count(&plan, err);
     }
     if (code == 0) {
-        size_t changed_count = sum_replicas(ring->members, removed_slots, removed_count) +
-                               sum_replicas(change.members, change.added_slots, added_count);
-        if (is_worth_patching(&change, points_count, changed_count)) {
-            code = patch(&change, removed_slots, removed_count, added_count, &next, err);
-        } else {
-            code = rf_ring_new(ring->placement, change.members, change.slots_count,
-                               rf_ring_lines_for(points_count), ring, &next, err);
-            if (code == 0) {
-                code = rf_ring_fill(next, err);
-            }
-        }
+        code = make_next(&change, &plan, removed_slots, removed_count, added_count, ret_ring, err);
     }
-    if (code == 0) {
-        next->form = ring->form;
-        RF_DEBUG_CHECK(rf_ring_check(next));
-        if (added_count > 0) {
-            memcpy(ret_slots, change.added_slots, added_count * sizeof(ret_slots[0]));
-        }
-        *ret_ring = next;
-    } else {
-        rf_ring_free(next);
+    if (code == 0 && added_count > 0) {
+        memcpy(ret_slots, change.added_slots, added_count * sizeof(ret_slots[0]));
     }
     change_fini(&change);
     return code;

@@ -59,7 +59,6 @@ static const struct rf_catalog *dialogue_catalog(size_t index)
         return catalogs[index];
     }
     struct rf_roster *roster = sample_roster();
-    rf_roster_want_shares(roster);
     catalogs[0] = sample_commit(roster);
     sample_put(roster, "web", "\"\\<\xc3\xa4", "10.0.0.4:80", 10, RF_MEMBER_ALIVE);
     catalogs[1] = sample_commit(roster);

@@ -26,7 +26,6 @@ struct explanation {
     struct rf_ring_place place;
     uint16_t owners[OWNERS_MAX]; /* slots, the owner first */
     size_t owners_count;
-    unsigned __int128 *shares; /* by slot */
     /* What the registry says. */
     struct regfast_owner match;
     struct regfast_owner told[OWNERS_MAX];
@@ -83,21 +82,14 @@ static int ask(const struct cli_options *options, const char *group,
                        ATTEMPTS_MAX);
 }
 
-static int compute(struct explanation *explanation)
+static void compute(struct explanation *explanation)
 {
     const struct rf_ring *ring = explanation->ring.ring;
-    explanation->shares = calloc(rf_ring_slots_count(ring), sizeof(explanation->shares[0]));
-    if (explanation->shares == NULL) {
-        return rf_cli_fail(-ENOMEM, "no memory for the shares of %zu members",
-                           rf_ring_members_count(ring));
-    }
     explanation->hash =
         rf_placement_hash(explanation->ring.placement, explanation->key, strlen(explanation->key));
     rf_ring_locate(ring, explanation->hash, &explanation->place);
     explanation->owners_count =
         rf_ring_owners(ring, explanation->hash, OWNERS_MAX, explanation->owners);
-    rf_ring_shares(ring, explanation->shares);
-    return CLI_OK;
 }
 
 static const struct regfast_member *owner_at(const struct explanation *explanation, size_t index)
@@ -131,7 +123,8 @@ static int print_shares(const struct explanation *explanation)
         rf_sheet_add(&table, "%s", member->id);
         rf_sheet_add(&table, "%s", member->addr);
         rf_sheet_add(&table, "%" PRIu32, member->weight);
-        rf_sheet_add(&table, "%.1f %%", 100 * rf_cli_share(explanation->shares[slot]));
+        rf_sheet_add(&table, "%.1f %%",
+                     100 * rf_cli_share(rf_ring_share(explanation->ring.ring, (uint16_t)slot)));
     }
     (void)putchar('\n'); /* main looks at the stream's error flag */
     return rf_cli_print_table(&table);
@@ -188,7 +181,7 @@ static json_t *json_shares(const struct explanation *explanation)
     json_t *list = json_array();
     for (size_t slot = 0; slot < explanation->ring.members_count; slot++) {
         const struct regfast_member *member = explanation->ring.by_slot[slot];
-        unsigned __int128 positions = explanation->shares[slot];
+        unsigned __int128 positions = rf_ring_share(explanation->ring.ring, (uint16_t)slot);
         (void)json_array_append_new(
             list, json_pack("{s:o, s:I, s:f, s:o}", "id", rf_cli_json_name(member->id), "weight",
                             (json_int_t)member->weight, "share", rf_cli_share(positions),
@@ -245,14 +238,13 @@ int rf_cli_explain(const struct cli_options *options)
 {
     struct explanation explanation = {.key = options->arguments[1]};
     int status = ask(options, options->arguments[0], &explanation);
-    status = status == CLI_OK ? compute(&explanation) : status;
     if (status == CLI_OK) {
+        compute(&explanation);
         status = options->json ? print_json(&explanation) : print_text(options, &explanation);
     }
     if (status == CLI_OK && !is_told_so(&explanation)) {
         status = fail_differs(&explanation);
     }
-    free(explanation.shares);
     rf_cli_ring_free(&explanation.ring);
     return status;
 }

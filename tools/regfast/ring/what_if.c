@@ -252,17 +252,10 @@ static int compare_rows(const void *a, const void *b)
 }
 
 /* Puts a ring's members, who are not there yet, behind the others. */
-static bool add_rows(struct plan *plan, const struct rf_ring *ring, bool is_after)
+static void add_rows(struct plan *plan, const struct rf_ring *ring, bool is_after)
 {
     size_t known = plan->rows_count; /* sorted */
     size_t slots_count = ring != NULL ? rf_ring_slots_count(ring) : 0;
-    unsigned __int128 *shares = calloc(slots_count + 1, sizeof(shares[0]));
-    if (shares == NULL) {
-        return false;
-    }
-    if (ring != NULL) {
-        rf_ring_shares(ring, shares);
-    }
     for (size_t slot = 0; slot < slots_count; slot++) {
         const struct rf_ring_member *member = rf_ring_member(ring, (uint16_t)slot);
         RF_ASSERT(member != NULL); /* a ring without a past has no free slots */
@@ -274,21 +267,20 @@ static bool add_rows(struct plan *plan, const struct rf_ring *ring, bool is_afte
             *row = wanted;
         }
         *(is_after ? &row->weight_after : &row->weight_before) = member->replicas;
-        *(is_after ? &row->after : &row->before) = shares[slot];
+        *(is_after ? &row->after : &row->before) = rf_ring_share(ring, (uint16_t)slot);
     }
-    free(shares);
-    return true;
 }
 
 static int make_rows(struct plan *plan)
 {
     size_t most = plan->ring.members_count + plan->members_count + 1;
     plan->rows = calloc(most, sizeof(plan->rows[0]));
-    /* The first ring's members are in the order of their ids: a registry lists them so. */
-    if (plan->rows == NULL || !add_rows(plan, plan->ring.ring, false) ||
-        !add_rows(plan, plan->after, true)) {
+    if (plan->rows == NULL) {
         return rf_cli_fail(-ENOMEM, "no memory for the shares of %zu members", plan->members_count);
     }
+    /* The first ring's members are in the order of their ids: a registry lists them so. */
+    add_rows(plan, plan->ring.ring, false);
+    add_rows(plan, plan->after, true);
     qsort(plan->rows, plan->rows_count, sizeof(plan->rows[0]), compare_rows);
     return CLI_OK;
 }

@@ -272,8 +272,8 @@ static void *run(void *context)
         if (thread->is_commit_wanted && rf_clock_ns() >= thread->commit_at_ns) {
             publish_catalog(thread);
         }
-        begin_large(thread);
         thread->is_retired = rf_publisher_reclaim(&thread->publisher);
+        begin_large(thread); /* in the memory of the ring that was just freed */
         trim(thread);
         if (thread->has_joined && !thread->is_commit_wanted && thread->large == NULL) {
             atomic_store(&thread->has_members, true);
@@ -312,7 +312,6 @@ int rf_publisher_thread_new(enum rf_placement placement, bool is_to_join, const 
     if (ret < 0) {
         goto fail;
     }
-    rf_roster_want_shares(thread->intake.roster);
     rf_roster_set_large(thread->intake.roster, LARGE_POINTS);
     thread->intake.failures = rf_failures_new();
     thread->board = rf_board_new();

@@ -277,6 +277,28 @@ static void groups_that_are_made_apart_take_turns(void **state)
     }
 }
 
+static void a_group_that_is_made_apart_never_has_three_rings(void **state)
+{
+    (void)state;
+    rf_roster_set_large(roster, 2);
+    struct rf_catalog *held[2]; /* as by slow readers */
+    for (uint32_t i = 0; i < 4; i++) {
+        put_weight("busy", 10 + i);
+        rf_catalog_free(commit());
+        if (i >= 2) {
+            assert_null(rf_large_group_take(roster));
+            rf_catalog_free(held[i % 2]);
+        }
+        struct rf_large_group *large = rf_large_group_take(roster);
+        assert_non_null(large);
+        rf_large_group_make(large);
+        assert_int_equal(rf_large_group_end(roster, large, NULL), 0);
+        held[i % 2] = commit();
+    }
+    rf_catalog_free(held[0]);
+    rf_catalog_free(held[1]);
+}
+
 static void a_group_remembers_so_many_forgotten_members_and_no_more(void **state)
 {
     (void)state;
@@ -337,6 +359,7 @@ int main(void)
         ROSTER_TEST(groups_that_are_made_apart_change_as_others_do),
         ROSTER_TEST(a_group_that_is_made_apart_does_not_keep_the_others),
         ROSTER_TEST(groups_that_are_made_apart_take_turns),
+        ROSTER_TEST(a_group_that_is_made_apart_never_has_three_rings),
         ROSTER_TEST(a_group_remembers_so_many_forgotten_members_and_no_more),
         ROSTER_TEST(more_forgotten_at_once_than_fit_leave_nothing_to_go_on_from),
         ROSTER_TEST(a_group_that_came_back_has_no_past),

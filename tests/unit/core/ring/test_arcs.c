@@ -213,9 +213,7 @@ static void ring_shares_of_one_member_are_the_circle(void **state)
         for (uint32_t replicas = 1; replicas <= 100; replicas += 33) {
             struct set set = {.ids = {"a"}, .members = {{set.ids[0], replicas}}, .count = 1};
             struct rf_ring *ring = build((enum rf_placement)placement, &set);
-            unsigned __int128 share;
-            rf_ring_shares(ring, &share);
-            assert_true(share == RF_RING_POSITIONS);
+            assert_true(rf_ring_share(ring, 0) == RF_RING_POSITIONS);
             rf_ring_free(ring);
         }
     }
@@ -231,7 +229,9 @@ static void ring_shares_sum_up_to_the_circle_and_are_what_moves_to_nobody(void *
         struct rf_ring *ring = build(placement, &set);
         unsigned __int128 shares[MEMBERS_MAX];
         unsigned __int128 sum = 0;
-        rf_ring_shares(ring, shares);
+        for (size_t slot = 0; slot < set.count; slot++) {
+            shares[slot] = rf_ring_share(ring, (uint16_t)slot);
+        }
         struct rf_ring_move *moves;
         size_t count;
         assert_int_equal(rf_ring_diff(ring, NULL, &moves, &count, NULL), 0);

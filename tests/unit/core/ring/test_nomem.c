@@ -41,7 +41,7 @@ static void ring_build_without_memory_says_so_and_leaves_nothing(void **state)
         assert_null(ring);
         assert_string_equal(err.text, "ring of 760 points: out of memory");
     }
-    assert_int_equal(failures, 2); /* a ring is one block, and what its kin will share */
+    assert_int_equal(failures, 5); /* three to work in, the ring, and what its kin will share */
 }
 
 /* Fails each allocation of one update in turn; returns how many there were. */
@@ -78,11 +78,12 @@ static void ring_update_without_memory_says_so_and_leaves_nothing(void **state)
     (void)state;
     static const uint16_t small = 2;
     static const uint16_t large = 0;
-    /* Patched: the next members and slots, the points that go and those that come, the ring. */
-    assert_int_equal(fail_update(&small, 1, &members[4], 1), 7);
+    /* Patched: the next members and slots, two each for the points that go, those that come and
+     * the edits, and the ring. */
+    assert_int_equal(fail_update(&small, 1, &members[4], 1), 9);
     /* Rebuilt, as more than an eighth changes. */
-    assert_int_equal(fail_update(&large, 1, &members[4], 1), 3);
-    assert_int_equal(fail_update(&large, 1, NULL, 0), 3);
+    assert_int_equal(fail_update(&large, 1, &members[4], 1), 6);
+    assert_int_equal(fail_update(&large, 1, NULL, 0), 6);
 }
 
 static void ring_update_needs_no_block_where_one_is_spare(void **state)
@@ -105,7 +106,7 @@ static void ring_update_needs_no_block_where_one_is_spare(void **state)
         if (is_trimmed) {
             rf_ring_trim(rings[1]);
         }
-        failing_alloc_in = 5; /* after the next members and slots, and the points that come */
+        failing_alloc_in = 7; /* after the next members, the points that come and the edits */
         const int code = rf_ring_update(rings[1], NULL, 0, &added, 1, &slot, &rings[0], NULL);
         assert_int_equal(code, is_trimmed ? -ENOMEM : 0);
         failing_alloc_in = 0;

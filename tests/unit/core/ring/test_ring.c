@@ -284,9 +284,9 @@ static void ring_stays_small_and_right_as_it_grows_and_shrinks(void **state)
         rf_ring_free(ring);
         ring = next;
         rf_ring_check(ring);
-        /* 21 bytes a point, and what the members take. */
+        /* 13 bytes a point, and what the members take. */
         assert_true(rf_ring_size(ring) <=
-                    21 * rf_ring_points_count(ring) + 64 * rf_ring_members_count(ring) + 256);
+                    13 * rf_ring_points_count(ring) + 64 * rf_ring_members_count(ring) + 256);
     }
     assert_int_equal(rf_ring_members_count(ring), 3);
     rf_ring_free(ring);

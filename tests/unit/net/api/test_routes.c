@@ -109,7 +109,6 @@ static int set_up(void **state)
 {
     (void)state;
     roster = sample_roster();
-    rf_roster_want_shares(roster);
     rf_watches_init(&watches, &counters);
     pool = (struct rf_buffer_pool){.size_max = 8 << 20};
     context = (struct rf_answer_context){.info = &info,

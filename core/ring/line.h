@@ -1,0 +1,67 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * line.h - reads and writes the points of a ring's lines, and walks over them. Only for this room.
+ */
+#ifndef RF_CORE_RING_LINE_H
+#define RF_CORE_RING_LINE_H
+
+#include "core/ring/private.h"
+
+enum { RF_RING_ENTRY_WORDS = sizeof(struct rf_ring_entry) / sizeof(uint16_t) };
+
+/* How many words of the cold array a line with so many points has. */
+static inline size_t rf_ring_cold_count(size_t points_count)
+{
+    return points_count <= RF_RING_LINE_POINTS
+               ? points_count
+               : RF_RING_LINE_POINTS + (points_count - RF_RING_LINE_POINTS) * RF_RING_ENTRY_WORDS;
+}
+
+/* The number of points of line k, from the offsets alone. */
+static inline size_t rf_ring_line_count(const struct rf_ring *ring, uint64_t k)
+{
+    const size_t cold_count = ring->offsets[k + 1] - ring->offsets[k];
+    return cold_count <= RF_RING_LINE_POINTS
+               ? cold_count
+               : RF_RING_LINE_POINTS + (cold_count - RF_RING_LINE_POINTS) / RF_RING_ENTRY_WORDS;
+}
+
+static inline uint16_t rf_ring_line_follower(const struct rf_ring *ring, uint64_t k)
+{
+    return ring->lines[k].slots[RF_RING_LINE_POINTS];
+}
+
+/* Gives the points of line k, and returns their number. If the line is not sorted yet, they usually
+ * come out sorted all the same. */
+size_t rf_ring_line_read(const struct rf_ring *ring, uint64_t k, struct rf_ring_point *ret_points);
+
+/* Stores sorted points as line k, whose offsets are set, and adds them to the shares. */
+void rf_ring_line_write(struct rf_ring *ring, uint64_t k, const struct rf_ring_point *points,
+                        size_t count, uint16_t follower);
+
+/* Takes from the shares what rf_ring_line_write added for the same points and follower. */
+void rf_ring_line_unshare(struct rf_ring *ring, const struct rf_ring_point *points, size_t count,
+                          uint16_t follower);
+
+/* Mends the followers of the lines before line k, and with them the shares. It goes round the
+ * circle, so all lines must be written. */
+void rf_ring_line_mend_before(struct rf_ring *ring, uint64_t k);
+
+/* ---- walking ---- */
+
+/* One point of a ring. */
+struct rf_ring_cursor {
+    uint64_t line;
+    size_t at;
+};
+
+/* The first point at or after `hash`, wrapping. */
+struct rf_ring_cursor rf_ring_cursor_find(const struct rf_ring *ring, uint64_t hash);
+
+/* The next point, wrapping. */
+struct rf_ring_cursor rf_ring_cursor_next(const struct rf_ring *ring, struct rf_ring_cursor cursor);
+
+uint16_t rf_ring_cursor_slot(const struct rf_ring *ring, struct rf_ring_cursor cursor);
+uint64_t rf_ring_cursor_hash(const struct rf_ring *ring, struct rf_ring_cursor cursor);
+
+#endif

@@ -1,0 +1,136 @@
+/* SPDX-License-Identifier: MIT */
+#include "core/ring/points.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { INSERTION_STEPS_MAX = 32 }; /* for one point; about where qsort gets faster */
+
+int rf_ring_point_compare(const struct rf_ring_member *members, const struct rf_ring_point *a,
+                          const struct rf_ring_point *b)
+{
+    if (RF_LIKELY(a->hash != b->hash)) {
+        return a->hash < b->hash ? -1 : 1;
+    }
+    /* strcmp is memcmp, then length: ids hold no NUL, and it compares bytes as unsigned. */
+    return strcmp(members[a->slot].id, members[b->slot].id);
+}
+
+static int compare(const void *a, const void *b, void *members)
+{
+    return rf_ring_point_compare(members, a, b);
+}
+
+/* Points are nearly always close to their places already. False: they are not, or two are equal. */
+static bool sort_by_insertion(struct rf_ring_point *points, size_t count)
+{
+    for (size_t i = 1; i < count; i++) {
+        if (RF_LIKELY(points[i - 1].hash < points[i].hash)) {
+            continue;
+        }
+        const struct rf_ring_point point = points[i];
+        size_t at = i;
+        for (; at > 0 && point.hash < points[at - 1].hash; at--) {
+            points[at] = points[at - 1];
+        }
+        points[at] = point;
+        if (i - at > INSERTION_STEPS_MAX || (at > 0 && point.hash == points[at - 1].hash)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+int rf_ring_points_sort(const struct rf_ring_member *members, struct rf_ring_point *points,
+                        size_t count, struct rf_error *err)
+{
+    if (RF_LIKELY(sort_by_insertion(points, count))) {
+        return 0;
+    }
+    qsort_r(points, count, sizeof(points[0]), compare, (void *)members);
+    for (size_t i = 1; i < count; i++) {
+        if (points[i].slot != points[i - 1].slot &&
+            rf_ring_point_compare(members, &points[i], &points[i - 1]) == 0) {
+            return rf_error_set(err, -EEXIST, "member '%s' twice: an id is unique in its ring",
+                                members[points[i].slot].id);
+        }
+    }
+    return 0;
+}
+
+static uint16_t slot_at(const uint16_t *slots, size_t i)
+{
+    return slots != NULL ? slots[i] : (uint16_t)i;
+}
+
+size_t rf_ring_points_sum(const struct rf_ring_member *members, const uint16_t *slots,
+                          size_t slots_count)
+{
+    size_t sum = 0;
+    for (size_t i = 0; i < slots_count; i++) {
+        sum += members[slot_at(slots, i)].replicas;
+    }
+    return sum;
+}
+
+static size_t bucket_of(uint64_t hash, size_t buckets_count)
+{
+    return (size_t)((unsigned __int128)hash * buckets_count >> 64);
+}
+
+/* A bucket sort, with as many buckets as points. */
+int rf_ring_points_make(enum rf_placement placement, const struct rf_ring_member *members,
+                        const uint16_t *slots, size_t slots_count,
+                        struct rf_ring_point **ret_points, struct rf_error *err)
+{
+    const size_t count = rf_ring_points_sum(members, slots, slots_count);
+    *ret_points = NULL;
+    if (count == 0) {
+        return 0;
+    }
+    struct rf_ring_point *points = *ret_points = calloc(count, sizeof(points[0]));
+    uint64_t *hashes = calloc(count, sizeof(uint64_t) + sizeof(uint32_t));
+    if (points == NULL || hashes == NULL) {
+        free(hashes);
+        return rf_error_set(err, -ENOMEM, "sorting %zu points: out of memory", count);
+    }
+    const unsigned bits = rf_placement_bits(placement);
+    uint32_t *ends = (void *)&hashes[count]; /* of the buckets */
+    for (size_t i = 0, at = 0; i < slots_count; i++) {
+        const struct rf_ring_member *member = &members[slot_at(slots, i)];
+        if (member->id != NULL) {
+            rf_placement_points(placement, rf_ring_member_point(member), 0, member->replicas,
+                                &hashes[at]);
+            at += member->replicas;
+        }
+    }
+    for (size_t at = 0; at < count; at++) {
+        ends[bucket_of(hashes[at], count)]++;
+    }
+    for (size_t bucket = 1; bucket < count; bucket++) {
+        ends[bucket] += ends[bucket - 1];
+    }
+    for (size_t i = 0, at = 0; i < slots_count; i++) {
+        const uint16_t slot = slot_at(slots, i);
+        for (uint32_t number = 0; number < members[slot].replicas; number++) {
+            const uint64_t hash = hashes[at++];
+            points[--ends[bucket_of(hash, count)]] =
+                (struct rf_ring_point){hash, slot, rf_ring_mark(bits, hash, number)};
+        }
+    }
+    free(hashes);
+    return rf_ring_points_sort(members, points, count, err);
+}
+
+void rf_ring_points_move_to_gaps(enum rf_placement placement, struct rf_ring_point *points,
+                                 size_t count)
+{
+    RF_ASSERT(count > 0 && rf_placement_bits(placement) == 32);
+    const uint64_t first_again = (points[0].hash >> 32) + ((uint64_t)1 << 32);
+    for (size_t i = 0; i < count; i++) {
+        const uint64_t next = i + 1 < count ? points[i + 1].hash >> 32 : first_again;
+        points[i].hash = ((points[i].hash >> 32) + next) / 2 << 32;
+        points[i].mark = rf_ring_mark(32, points[i].hash, 0);
+    }
+}

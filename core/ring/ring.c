@@ -1,0 +1,132 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * ring.c - what a ring says about itself, and its invariants.
+ */
+#include "core/ring/ring.h"
+
+#include "core/ring/line.h"
+#include "core/ring/points.h"
+#include "core/value/member.h"
+
+enum { CHUNK_POINTS = 1024 }; /* hashed at a time, on the stack */
+
+enum rf_placement rf_ring_placement(const struct rf_ring *ring)
+{
+    return ring->placement;
+}
+
+size_t rf_ring_members_count(const struct rf_ring *ring)
+{
+    return ring->members_count;
+}
+
+size_t rf_ring_points_count(const struct rf_ring *ring)
+{
+    return ring->points_count;
+}
+
+size_t rf_ring_slots_count(const struct rf_ring *ring)
+{
+    return ring->slots_count;
+}
+
+size_t rf_ring_size(const struct rf_ring *ring)
+{
+    return ring->size;
+}
+
+const struct rf_ring_member *rf_ring_member(const struct rf_ring *ring, uint16_t slot)
+{
+    return slot < ring->slots_count && ring->members[slot].id != NULL ? &ring->members[slot] : NULL;
+}
+
+/* ---- invariants ---- */
+
+/* Sums that the members and the lines must agree on. They spare the check any memory of its own. */
+struct sums {
+    size_t points_count;
+    uint64_t points; /* of hashes, each times the factor of its slot */
+    uint64_t shares; /* the same of arcs */
+};
+
+static uint64_t factor_of(size_t slot)
+{
+    return 2 * slot + 1;
+}
+
+static void check_member(const struct rf_ring *ring, size_t slot, struct sums *sums)
+{
+    const struct rf_ring_member *member = &ring->members[slot];
+    RF_ASSERT(member->id[0] != '\0');
+    RF_ASSERT(member->replicas >= 1 && member->replicas <= RF_REPLICAS_MAX);
+    for (uint32_t done = 0; done < member->replicas; done += CHUNK_POINTS) {
+        uint64_t hashes[CHUNK_POINTS];
+        const uint32_t left = member->replicas - done;
+        const uint32_t count = left < CHUNK_POINTS ? left : CHUNK_POINTS;
+        rf_placement_points(ring->placement, rf_ring_member_point(member), done, count, hashes);
+        for (uint32_t i = 0; i < count; i++) {
+            sums->points += hashes[i] * factor_of(slot);
+        }
+    }
+    sums->points_count += member->replicas;
+    sums->shares += ring->shares[slot] * factor_of(slot);
+}
+
+/* `last` is the point before the line, and becomes its last one. */
+static void check_line(const struct rf_ring *ring, uint64_t k, struct rf_ring_point *last,
+                       struct sums *sums)
+{
+    const struct rf_ring_line *line = &ring->lines[k];
+    const size_t count = rf_ring_line_count(ring, k);
+    const uint16_t follower = rf_ring_line_follower(ring, k);
+    RF_ASSERT(ring->offsets[k] + rf_ring_cold_count(count) == ring->offsets[k + 1]);
+    RF_ASSERT(line->points_count == (count < UINT16_MAX ? count : UINT16_MAX));
+    RF_ASSERT(follower == ring->lines[(k + 1) % ring->lines_count].slots[0]);
+    for (size_t i = 0; i < count; i++) {
+        const struct rf_ring_cursor cursor = {k, i};
+        const struct rf_ring_point point = {.hash = rf_ring_cursor_hash(ring, cursor),
+                                            .slot = rf_ring_cursor_slot(ring, cursor)};
+        uint16_t residue;
+        RF_ASSERT(rf_ring_member(ring, point.slot) != NULL);
+        RF_ASSERT(rf_ring_line_of(ring, point.hash, &residue) == k);
+        RF_ASSERT(i == 0 || rf_ring_point_compare(ring->members, last, &point) <= 0);
+        RF_ASSERT(i < RF_RING_LINE_POINTS
+                      ? line->residues[i] == residue
+                      : point.hash == last->hash || rf_ring_owner(ring, point.hash) == point.slot);
+        sums->points += point.hash * factor_of(point.slot);
+        sums->shares += (point.hash - last->hash) * factor_of(point.slot);
+        *last = point;
+    }
+    for (size_t i = count; i < RF_RING_LINE_POINTS; i++) {
+        RF_ASSERT(line->residues[i] == UINT16_MAX && line->slots[i] == follower);
+    }
+    sums->points_count += count;
+}
+
+void rf_ring_check(const struct rf_ring *ring)
+{
+    RF_ASSERT((uintptr_t)ring->lines % RF_RING_LINE_SIZE == 0);
+    RF_ASSERT(ring->lines_count >= 1 && ring->points_count >= 1 && ring->offsets[0] == 0);
+    RF_ASSERT(ring->points_count <= RF_RING_POINTS_MAX && ring->slots_count <= RF_RING_SLOTS_MAX);
+    struct sums of_lines = {0};
+    struct rf_ring_point last = {0};
+    for (uint64_t k = 0; k < ring->lines_count; k++) {
+        check_line(ring, k, &last, &of_lines);
+    }
+    of_lines.shares -= last.hash * factor_of(ring->lines[0].slots[0]); /* the first arc wraps */
+    struct sums of_members = {0};
+    size_t members_count = 0;
+    for (size_t slot = 0; slot < ring->slots_count; slot++) {
+        if (ring->members[slot].id != NULL) {
+            check_member(ring, slot, &of_members);
+            members_count++;
+        } else {
+            RF_ASSERT(ring->shares[slot] == 0);
+        }
+    }
+    RF_ASSERT(members_count == ring->members_count);
+    RF_ASSERT(of_lines.points_count == ring->points_count);
+    RF_ASSERT(of_members.points_count == ring->points_count);
+    RF_ASSERT(of_lines.shares == of_members.shares);
+    RF_ASSERT(of_lines.points == of_members.points || rf_ring_takes_nearest(ring->placement));
+}
