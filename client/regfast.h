@@ -500,6 +500,55 @@ REGFAST_API int regfast_local_owners(struct regfast_reader *reader, const void *
                                      struct regfast_owner *ret_owners);
 
 /*
+ * ---- regfast_local_holders: keep state in memory that follows its key ----
+ *
+ * Two workers hold the state of a key: its owner, and the backup that gets the key if the owner
+ * dies. Workers learn of a change of the group at different times, so for a moment two of them may
+ * believe that they own a key. With these rules no confirmed update is lost.
+ *
+ * Rule 1. Every message carries the sender's digest. A worker with another digest refuses it. A
+ * worker also refuses messages for a key that it is changing at that moment.
+ *
+ * Rule 2. The owner gives each change the next revision number, and sends it to the backup. The
+ * backup takes only a higher revision than it has. Only then does the owner keep the change and
+ * answer.
+ *
+ * Rule 3. Before an owner uses a key, it takes the key over. It asks every running worker for its
+ * copy, also those that drain, and all must answer. It stores the newest copy by rule 2, two
+ * revisions higher: the last owner may have left one change unfinished. It takes the key over again
+ * when the digest has changed, when another worker has asked for the key, and when rule 2 has
+ * failed.
+ *
+ * Rule 4. After each change of the group, a worker sends an empty update for each of its copies to
+ * the owner. That renews the copies of owner and backup. If the update succeeds and the worker's
+ * own copy was not renewed, it drops the copy.
+ *
+ * Rule 5. After a refusal, or if it cannot connect, the router waits a moment and looks the owner
+ * up again. It never goes to the backup by itself. If it has sent an update and gets no answer, the
+ * result is unknown: it may repeat the update only if doing it twice is harmless.
+ *
+ * Rule 6. To stop, a worker refuses changes, sets its weight to 0, and follows rule 4 until it has
+ * no copy. Then it leaves.
+ *
+ * State is lost if owner and backup die before rule 4 has made a new copy. If the network splits
+ * and both parts have a registry, both go on, and the updates of one part are lost afterwards.
+ */
+
+/* The members that hold the state of a key. */
+struct regfast_holders {
+    uint64_t digest; /* of the group: processes with equal digests find the same holders */
+    struct regfast_owner owner;  /* the member that has the key */
+    struct regfast_owner backup; /* the next in line; its id is "" if only one member has keys */
+};
+
+/* Finds the holders of a key in the copy of a watch. Owner, backup and digest are of the same
+ * version of the group, also while the copy changes.
+ * Errors: REGFAST_ENOTFOUND no member of the group can get keys; -EAGAIN there is no copy yet;
+ *         -EINVAL an argument is NULL, or the key is longer than REGFAST_KEY_SIZE_MAX. */
+REGFAST_API int regfast_local_holders(struct regfast_reader *reader, const void *key,
+                                      size_t key_size, struct regfast_holders *ret_holders);
+
+/*
  * ---- regfast_match_bounded: find a member for a key that is not overloaded ----
  *
  * If very many requests are for one key, its owner has too much to do. regfast_match_bounded then

@@ -148,6 +148,27 @@ static void all_forms_answer_as_the_ring_does_for_keys_and_names_of_any_size(voi
     }
 }
 
+static void holders_are_the_first_two_in_line_with_the_digest(void **state)
+{
+    (void)state;
+    struct regfast_holders holders;
+    assert_int_equal(regfast_local_holders(reader, "k", 1, &holders), -EAGAIN);
+    assert_int_equal(regfast_local_holders(NULL, "k", 1, &holders), -EINVAL);
+    assert_int_equal(regfast_local_holders(reader, NULL, 1, &holders), -EINVAL);
+    assert_int_equal(regfast_local_holders(reader, "k", 1, NULL), -EINVAL);
+    for (uint16_t count = 1; count <= 5; count++) {
+        struct regfast_owner line[2] = {0};
+        put_number(count, 20, RF_MEMBER_ALIVE);
+        assert_int_equal(tell(), 1);
+        memset(&holders, 'x', sizeof(holders));
+        assert_int_equal(regfast_local_holders(reader, "k", 1, &holders), 0);
+        assert_int_equal(regfast_local_owners(reader, "k", 1, 2, line), count == 1 ? 1 : 2);
+        assert_string_equal(holders.owner.id, line[0].id);
+        assert_string_equal(holders.backup.id, line[1].id);
+        assert_int_equal(holders.digest, group_now()->digest);
+    }
+}
+
 static void arguments_that_are_none_are_refused(void **state)
 {
     (void)state;
@@ -579,6 +600,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(
             all_forms_answer_as_the_ring_does_for_keys_and_names_of_any_size, start, stop),
+        cmocka_unit_test_setup_teardown(holders_are_the_first_two_in_line_with_the_digest, start,
+                                        stop),
         cmocka_unit_test_setup_teardown(arguments_that_are_none_are_refused, start, stop),
         cmocka_unit_test_setup_teardown(bounded_match_is_the_first_with_room_whoever_comes_and_goes,
                                         start, stop),
