@@ -16,27 +16,34 @@ If you look up many keys, keep a copy of the group. Lookups then need no network
         watch.wait()
         print(watch.match("alice").addr)
 
-A server becomes a member of a group with regfast.Registration.
+A server becomes a member of a group with regfast.register. A program with asyncio follows a group
+with regfast.watch.
 
 A key is bytes or str; a str is encoded as UTF-8. A call that fails raises regfast.Error, whose text
-says what is wrong. The module needs the library libregfast.so.0. If the system does not find it,
-set the environment variable REGFAST_LIBRARY to its path.
+says what is wrong. The wheel carries the library libregfast.so.0; otherwise the module uses the
+system's. To use another one, set the environment variable REGFAST_LIBRARY to its path.
 """
 
+from ._changes import Change, Changes, watch
 from ._client import Client
 from ._library import Error, NotFoundError, UnavailableError, version
+from ._membership import Membership, register
 from ._register import Registration, RegistrationState
-from ._values import Group, GroupList, Member, MemberList, MemberState, Owner
+from ._values import Group, GroupList, Holders, Member, MemberList, MemberState, Owner
 from ._watch import Watch, WatchState, WatchStatus
 
 __all__ = [
+    "Change",
+    "Changes",
     "Client",
     "Error",
     "Group",
     "GroupList",
+    "Holders",
     "Member",
     "MemberList",
     "MemberState",
+    "Membership",
     "NotFoundError",
     "Owner",
     "Registration",
@@ -45,5 +52,7 @@ __all__ = [
     "Watch",
     "WatchState",
     "WatchStatus",
+    "register",
     "version",
+    "watch",
 ]

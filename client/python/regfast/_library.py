@@ -43,6 +43,10 @@ class COwner(Structure):
     _fields_ = [("version", c_uint64), ("id", c_char * NAME_SIZE), ("addr", c_char * NAME_SIZE)]
 
 
+class CHolders(Structure):
+    _fields_ = [("digest", c_uint64), ("owner", COwner), ("backup", COwner)]
+
+
 class CMember(Structure):
     _fields_ = [("id", c_char_p), ("addr", c_char_p), ("weight", c_uint32), ("state", c_int)]
 
@@ -125,6 +129,7 @@ STRUCTS: dict[str, type[Structure]] = {
     "regfast_options": Options,
     "regfast_key": CKey,
     "regfast_owner": COwner,
+    "regfast_holders": CHolders,
     "regfast_member": CMember,
     "regfast_member_list": CMemberList,
     "regfast_group": CGroup,
@@ -170,6 +175,7 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "regfast_local_match": (c_int, [c_void_p, c_char_p, c_size_t, POINTER(COwner)]),
     "regfast_local_match_many": (c_int, [c_void_p, POINTER(CKey), c_size_t, POINTER(COwner)]),
     "regfast_local_owners": (c_int, [c_void_p, c_char_p, c_size_t, c_size_t, POINTER(COwner)]),
+    "regfast_local_holders": (c_int, [c_void_p, c_char_p, c_size_t, POINTER(CHolders)]),
     "regfast_register": (c_int, [POINTER(RegisterOptions), POINTER(c_void_p), *ERRBUF]),
     "regfast_registration_addr": (c_char_p, [c_void_p]),
     "regfast_registration_state": (c_int, [c_void_p]),

@@ -29,10 +29,7 @@ class RegistrationState(enum.IntEnum):
 class Registration:
     """Makes this process a member of a group, until it leaves.
 
-        with regfast.Registration(
-            id="web-1", group="web", addr="10.0.3.7:80", registries="10.0.0.1:9800"
-        ):
-            serve()
+    regfast.register makes one for the time of a block, waits for the join, and drains at the end.
 
     `addr` is the address at which clients reach this process. `registries` are addresses of
     registries, "HOST:PORT,...": those for clients or those for gossip.
@@ -53,6 +50,8 @@ class Registration:
         addr: str,
         registries: str,
         weight: int | None = None,
+        placement: str | None = None,
+        point: str | None = None,
         bind: str | None = None,
         bind_advertise: str | None = None,
         encrypt: str | None = None,
@@ -70,6 +69,8 @@ class Registration:
             "group": group,
             "addr": addr,
             "registries": registries,
+            "placement": placement,
+            "point": point,
             "bind": bind,
             "bind_advertise": bind_advertise,
             "encrypt": encrypt,
@@ -147,6 +148,11 @@ class Registration:
             raise ValueError(f"weight {weight}: allowed 0..65535")
         with self._open() as handle:
             call("regfast_set_weight", handle, weight)
+
+    def set_healthy(self, is_healthy: bool) -> None:
+        """A member that is not healthy gets no keys, unless its group has no healthy member."""
+        with self._open() as handle:
+            call("regfast_set_healthy", handle, bool(is_healthy))
 
     def leave(self, drain: float = 0.0, timeout: float = 12.0) -> None:
         """Leaves the group. With `drain` this process first gets no new keys for so many seconds,

@@ -38,11 +38,25 @@ class Owner:
 
 
 @dataclass(frozen=True, slots=True)
+class Holders:
+    """The members that hold the state of a key: see regfast_local_holders(3)."""
+
+    digest: int  # of the group: processes with equal digests find the same holders
+    owner: Owner
+    backup: Owner | None  # the next in line; None if only one member has keys
+
+
+@dataclass(frozen=True, slots=True)
 class Member:
     id: str
     addr: str
     weight: int
     state: MemberState
+
+    @property
+    def is_running(self) -> bool:
+        """It has neither left nor failed. It may have no keys, for example while it drains."""
+        return self.state not in (MemberState.LEFT, MemberState.FAILED)
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,7 +15,8 @@ from typing import TYPE_CHECKING, Self
 from . import _library
 from ._gate import Gate, renew_in_children
 from ._library import bytes_of, call, error_of, key_of, lib, local, text_of
-from ._values import MemberList, Owner, c_keys_of, member_list_of, owner_of, owners_of_count
+from ._values import Holders, MemberList, Owner
+from ._values import c_keys_of, member_list_of, owner_of, owners_of_count
 
 if TYPE_CHECKING:
     from ._client import Client
@@ -157,7 +158,7 @@ class Watch:
                 raise ValueError("the watch is closed")
             code: int = getattr(local, function)(self._reader, *arguments)
         if code == -errno.EAGAIN:
-            raise error_of(code, f"group '{self.group}': there is no copy of it yet; call wait()")
+            raise error_of(code, f"group '{self.group}': there is no copy of it yet; wait for it first")
         if code == _library.ENOTFOUND:
             raise error_of(code, f"group '{self.group}': none of its members can get keys")
         if code < 0:
@@ -188,3 +189,11 @@ class Watch:
         data = key_of(key)
         found = self._ask("regfast_local_owners", data, len(data), max(count, 0), owners)
         return [owner_of(owner) for owner in owners[:found]]
+
+    def holders(self, key: bytes | str) -> Holders:
+        """Finds the key's owner and backup, with the digest of the same version of the group."""
+        found = _library.CHolders()
+        data = key_of(key)
+        self._ask("regfast_local_holders", data, len(data), found)
+        backup = owner_of(found.backup) if found.backup.id else None
+        return Holders(found.digest, owner_of(found.owner), backup)

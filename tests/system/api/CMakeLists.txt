@@ -28,6 +28,18 @@ rf_api_test(bench interop auto)
 rf_api_test(configuration interop auto)
 rf_api_test(systemd interop uring epoll)
 
+# The shard examples. Python lacks the sanitizers' runtime, so under them all workers are in C.
+if(RF_SANITIZE)
+    set(shard_case test_c)
+    set(shard_label interop)
+else()
+    set(shard_case test_c_beside_python)
+    set(shard_label library)
+endif()
+add_test(NAME library.shard COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/test_shard.py
+                                    ${PROJECT_BINARY_DIR} auto Shard.${shard_case})
+set_tests_properties(library.shard PROPERTIES TIMEOUT 600 LABELS ${shard_label})
+
 # The web page.
 rf_api_test(page interop auto)
 rf_api_test(page_routes threads auto)

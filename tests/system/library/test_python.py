@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """test_python.py BUILD_DIR - the Python module against a registry with services that come and go."""
 
+import asyncio
 import contextlib
 import ctypes
 import importlib.util
@@ -17,6 +18,7 @@ import time
 import unittest
 from collections.abc import Callable
 from pathlib import Path
+from typing import Any
 
 SOURCE = Path(__file__).resolve().parents[3]
 BUILD = Path(sys.argv.pop(1)).resolve()
@@ -332,6 +334,128 @@ class Registering(unittest.TestCase):
             self.assertEqual(in_child(use), 0)
             registration.wait(WAIT_S)
             self.assertIs(states(self.client, "web")["py-1"], regfast.MemberState.ALIVE)
+
+
+def has_threads() -> bool:
+    return any(thread.name.startswith("regfast.") for thread in threading.enumerate())
+
+
+class Blocks(unittest.IsolatedAsyncioTestCase):
+    """regfast.register and regfast.watch."""
+
+    def setUp(self) -> None:
+        self.registry = Registry("r")
+        self.addCleanup(self.registry.stop, signal.SIGKILL)
+
+    def tearDown(self) -> None:
+        eventually(lambda: not has_threads())
+
+    def register(self, name: str, **options: Any) -> regfast.Membership:
+        options = {"registries": self.registry.bind, "drain": 0, **options}
+        return regfast.register("web", id=name, addr=f"{name}:80", bind="127.0.0.1:0", **options)
+
+    def watch(self) -> regfast.Changes:
+        return regfast.watch("web", registries=self.registry.addr, heartbeat=0.5)
+
+    async def next(self, changes: regfast.Changes) -> regfast.Change:
+        """Skips changes of `is_stale` alone, which a busy machine causes."""
+        while True:
+            change = await asyncio.wait_for(anext(changes), WAIT_S)
+            if change.joined or change.changed or change.gone:
+                return change
+
+    async def test_cancelled_member_drains_while_the_loop_runs(self) -> None:
+        async def serve() -> None:
+            async with self.register("a", weight=7, drain=3):
+                has_joined.set()
+                await asyncio.Future()
+
+        async with self.watch() as web:
+            has_joined, task = asyncio.Event(), asyncio.create_task(serve())
+            member = regfast.Member("a", "a:80", 7, regfast.MemberState.ALIVE)
+            self.assertEqual((await self.next(web)).joined, (member,))
+            holders = regfast.Holders(web.members().digest, web.match("k"), None)
+            self.assertEqual(web.holders("k"), holders)
+            await has_joined.wait()
+            task.cancel()
+            self.assertIs((await self.next(web)).changed[0].state, regfast.MemberState.DRAINING)
+            task.cancel()
+            while not (await self.next(web)).gone:
+                pass
+            self.assertIs(web.members().members[0].state, regfast.MemberState.LEFT)
+
+    async def test_slow_consumer_gets_one_difference_after_a_cancelled_wait(self) -> None:
+        async with self.watch() as web:
+            with self.assertRaises(TimeoutError):
+                await asyncio.wait_for(self.next(web), 0.1)
+            with self.assertRaises(KeyError), self.register("a") as registration:
+                for weight in (1, 2, 3):
+                    registration.set_weight(weight)
+                    eventually(lambda: [m.weight for m in web._follower.newest[0]] == [weight])
+                self.assertEqual([m.weight for m in (await self.next(web)).joined], [3])
+                for is_healthy, state in ((False, "ALL_SICK"), (True, "ALIVE")):
+                    registration.set_healthy(is_healthy)
+                    self.assertEqual((await self.next(web)).changed[0].state.name, state)
+                raise KeyError
+            eventually(lambda: web.members().members[0].state is regfast.MemberState.LEFT)
+
+    async def test_restart_of_the_registry_changes_no_member(self) -> None:
+        async with self.watch() as web, self.register("a"), asyncio.timeout(2 * WAIT_S):
+            await self.next(web)
+            self.registry.stop(signal.SIGKILL)
+            while not (await anext(web)).is_stale:
+                pass
+            self.assertEqual(web.match("alice").id, "a")
+            again = Process(
+                "registry", "-id", "r", "-addr", self.registry.addr, "-bind", self.registry.bind
+            )
+            self.addCleanup(again.stop, signal.SIGKILL)
+            change = await anext(web)
+            self.assertEqual(change, regfast.Change(change.members, (), (), (), is_stale=False))
+
+    async def test_watch_ends_by_break_and_by_close(self) -> None:
+        async for change in self.watch():
+            self.assertEqual(len(change.members), 0)
+            break
+        eventually(lambda: not has_threads())
+        web = self.watch()
+        asyncio.get_running_loop().call_later(0.1, web.close)
+        with self.assertRaises(StopAsyncIteration):
+            await self.next(web)
+
+    async def test_without_a_registry(self) -> None:
+        for make in (self.register, regfast.watch):
+            with self.assertRaisesRegex(regfast.UnavailableError, "127.0.0.1:1"):
+                async with make("a", registries="127.0.0.1:1", timeout=1):
+                    self.fail()
+            with self.assertRaises(TimeoutError):
+                async with asyncio.timeout(0.1), make("a", registries="127.0.0.1:1", timeout=None):
+                    self.fail()
+        with self.register("a", registries="127.0.0.1:1", timeout=0) as registration:
+            self.assertIs(registration.state, regfast.RegistrationState.JOINING)
+
+    def test_options_reach_the_library(self) -> None:
+        for name, value in (("placement", "nowhere"), ("point", "p" * 999)):
+            with self.assertRaisesRegex(regfast.Error, name), self.register("a", **{name: value}):
+                self.fail()
+
+    def test_programs_of_the_page(self) -> None:
+        def start(program: str) -> Process:
+            program = program.replace("127.0.0.1:9800", self.registry.addr)
+            process = Process(sys.executable, "-Buc", f"import sys; sys.path = {sys.path}\n{program}")
+            self.addCleanup(process.stop, signal.SIGKILL)
+            return process
+
+        page = (SOURCE / "client" / "python" / "README.md").read_text()
+        serve, ask, follow, ask_copy = re.findall(r"```python\n(.*?)```", page, re.S)
+        member, follower = start(serve), start(follow)
+        member.wait_for("serving at")
+        follower.wait_for(r"joined web-1 \S+ 2000")
+        for program in (ask, ask_copy):
+            start(program).wait_for("^web-1")
+        member.stop()
+        self.assertEqual(member.process.returncode, 0)
+        follower.wait_for("gone web-1")
 
 
 class Errors(unittest.TestCase):

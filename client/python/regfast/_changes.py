@@ -1,0 +1,165 @@
+# SPDX-License-Identifier: MIT
+"""The changes of a group for asyncio. A thread does all the waiting, and keeps only the newest
+member list: a slow consumer costs no memory, and a cancelled one loses nothing."""
+
+import asyncio
+import math
+import threading
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Any, Self
+
+from ._client import Client
+from ._library import UnavailableError
+from ._values import Member, MemberList
+from ._watch import SLICE_S, WatchState
+
+
+@dataclass(frozen=True, slots=True)
+class Change:
+    """How the group differs from the change before. In the first one all members have joined."""
+
+    members: MemberList  # all of them, as they are now
+    joined: tuple[Member, ...]  # are running, and were not before
+    changed: tuple[Member, ...]  # are still running, with another address, weight or state
+    gone: tuple[Member, ...]  # have left or failed; each as it was before
+    is_stale: bool  # no registry confirms the list: it may be old
+
+
+def change_of(before: Change | None, members: MemberList, is_stale: bool) -> Change | None:
+    """None if there is nothing to tell, as when another registry sends the same members."""
+    old = {m.id: m for m in before.members if m.is_running} if before else {}
+    new = {m.id: m for m in members if m.is_running}
+    if before and (old, before.members.digest, before.is_stale) == (new, members.digest, is_stale):
+        return None
+    return Change(
+        members,
+        joined=tuple(m for m in new.values() if m.id not in old),
+        changed=tuple(m for m in new.values() if old.get(m.id, m) != m),
+        gone=tuple(m for m in old.values() if m.id not in new),
+        is_stale=is_stale,
+    )
+
+
+class Follower(threading.Thread):
+    """Owns the client. It has no reference to its Changes, so that dropping that ends it."""
+
+    def __init__(self, client: Client, group: str, timeout: float) -> None:
+        super().__init__(name=f"regfast.watch {group}", daemon=True)
+        self.client = client
+        self.copy = client.watch(group)
+        self.deadline = time.monotonic() + timeout
+        self.newest: tuple[MemberList, bool] | None = None
+        self.error: Exception | None = None
+        self.is_closed = False
+        self.wakers: set[Callable[[], object]] = set()
+
+    def run(self) -> None:
+        with self.client:
+            try:
+                self.follow()
+            except Exception as error:
+                self.error = error
+            self.wake()
+
+    def follow(self) -> None:
+        updates, state = 0, WatchState.EMPTY
+        while not self.is_closed:
+            try:
+                status = self.copy.wait(updates, SLICE_S)
+            except UnavailableError:
+                if self.newest is None and time.monotonic() >= self.deadline:
+                    raise
+                status = self.copy.status
+            if (status.updates, status.state) != (updates, state):
+                updates, state = status.updates, status.state
+                self.newest = self.copy.members(), state is WatchState.STALE
+                self.wake()
+
+    def wake(self) -> None:
+        for waker in self.wakers.copy():
+            with suppress(RuntimeError):  # its loop is closed
+                waker()
+
+    async def until(self, condition: Callable[[], bool]) -> None:
+        """Also returns when it is closed."""
+        loop, event = asyncio.get_running_loop(), asyncio.Event()
+        self.wakers.add(waker := lambda: loop.call_soon_threadsafe(event.set))
+        try:
+            while not self.is_closed and not condition():
+                if self.error is not None:
+                    raise self.error
+                await event.wait()
+                event.clear()
+        finally:
+            self.wakers.remove(waker)
+
+
+class Changes:
+    """What regfast.watch returns: an asynchronous iterator of Change, for one consumer.
+
+    It also has the lookups of Watch: match, match_many, owners, holders and members. They never
+    wait, and use the newest copy of the group, which may be ahead of the last Change.
+    """
+
+    def __init__(self, follower: Follower) -> None:
+        self._follower = follower
+        self._seen: tuple[MemberList, bool] | None = None
+        self._told: Change | None = None
+        self.match = follower.copy.match
+        self.match_many = follower.copy.match_many
+        self.owners = follower.copy.owners
+        self.holders = follower.copy.holders
+        self.members = follower.copy.members
+        follower.start()
+
+    async def __aenter__(self) -> Self:
+        try:
+            await self._follower.until(lambda: self._follower.newest is not None)
+        except BaseException:
+            self.close()
+            raise
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        self.close()
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> Change:
+        while True:
+            await self._follower.until(lambda: self._follower.newest is not self._seen)
+            if self._follower.is_closed:
+                raise StopAsyncIteration
+            self._seen = self._follower.newest
+            assert self._seen is not None
+            if change := change_of(self._told, *self._seen):
+                self._told = change
+                return change
+
+    def __del__(self) -> None:
+        self.close()
+
+    def close(self) -> None:
+        """Ends the iteration, and returns at once. The connection closes within a second."""
+        self._follower.is_closed = True
+        self._follower.wake()
+
+
+def watch(group: str, *, registries: str, timeout: float | None = 30, **options: Any) -> Changes:
+    """Follows a group, without ever blocking the event loop:
+
+        async for change in regfast.watch("web", registries="10.0.0.1:9800"):
+            print(change.joined, change.gone)
+
+    `async with` waits for the first copy of the group, and closes the watch at its end. Without it
+    the watch ends with its last reference.
+
+    Waiting for the first copy raises UnavailableError after `timeout` seconds; None waits for ever.
+    After that the watch outlives any registry. `options` are those of Client.
+    """
+    client = Client(registries, background=True, **options)
+    return Changes(Follower(client, group, math.inf if timeout is None else timeout))
