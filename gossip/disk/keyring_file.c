@@ -248,9 +248,12 @@ int rf_keyring_file_load(const char *path, struct rf_keyring **ret_keyring, stru
     int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK);
     if (fd < 0) {
         int code = -errno;
-        (void)rf_error_set(err, code, "%s%s", rf_strerror(code),
-                           code == -ENOENT ? ": create it, mode 0600, with [\"<base64 of a key>\"]"
-                                           : "");
+        (void)rf_error_set(
+            err, code, "%s%s", rf_strerror(code),
+            code == -ENOENT ? ": create it, mode 0600, with [\"<base64 of a key>\"]"
+            : code == -EACCES
+                ? ": this user must own it; for regfast.service, put it into /var/lib/regfast"
+                : "");
         return name_file(path, code, err);
     }
     int code = rf_keyring_new(&keyring, err);
