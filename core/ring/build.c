@@ -2,107 +2,85 @@
  *
  * build.c - a ring from nothing.
  *
- * All points are hashed twice: to count those of each line, and to drop each into its line. Then
- * each line is sorted. So a build needs only half a byte for each point beside the ring.
+ * To drop each point into its line would cost a cache miss for each. So points go first into
+ * sectors: runs of lines that fit a processor's own cache. Then each sector is sorted and written.
+ * Meanwhile the points wait in the ring's own lines, so a build needs little memory beside it.
  */
 #include <errno.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "core/ring/line.h"
 #include "core/ring/points.h"
 
-enum { CHUNK_POINTS = 64 }; /* whose cache misses overlap */
+enum {
+    SECTOR_LINES = 1024, /* two copies of their points take 256 KiB */
+    RADIX_BITS = 9,      /* of a residue are sorted by counting; the rest seldom matters */
+    RECORDS_AHEAD = 16,  /* are prefetched: more than a cache line */
+};
 
 static_assert((uint64_t)RF_RING_POINTS_MAX * RF_RING_ENTRY_WORDS <= UINT32_MAX, "32-bit offsets");
 static_assert(RF_RING_SLOTS_MAX <= UINT16_MAX, "a slot is 16 bits");
 
+/* A point that waits in its sector. */
+struct __attribute__((packed, may_alias)) record {
+    uint32_t value; /* a position of 32 bits, or else the point's number */
+    uint16_t slot;
+};
+
 struct build {
     const struct rf_ring_plan *plan;
-    struct rf_ring shape; /* has only lines_count, until the ring's size is known */
-    uint32_t *by_line;    /* first the number of points; then where the next cold word goes */
-    uint64_t *hashes;     /* room for those of any one member */
+    uint64_t lines_count;
+    size_t sectors_count;
+    uint32_t *starts; /* [lines_count + 1]: the number of points before each line */
+    uint32_t *nexts;  /* [sectors_count], in the memory of `starts`: where the next record goes */
+    uint64_t *hashes; /* room for those of any one member */
     struct rf_ring_point *moved;  /* all points, if rf_ring_takes_nearest */
-    struct rf_ring_point *points; /* room for those of any one line */
+    struct rf_ring_point *points; /* room for those of any one sector, twice */
+    struct record *records;       /* in the ring's lines, or in `own_records` */
+    struct record *own_records;
     struct rf_ring *ring;
 };
 
-typedef void chunk_function(struct build *build, const struct rf_ring_point *points, size_t count);
+/* ---- from members to sectors ---- */
 
-static size_t chunk_count(size_t done, size_t count)
-{
-    return count - done < CHUNK_POINTS ? count - done : CHUNK_POINTS;
-}
+typedef void visitor(struct build *build, uint16_t slot, const uint64_t *hashes, size_t count);
 
-static void visit_member(struct build *build, uint16_t slot, chunk_function *visit)
-{
-    const enum rf_placement placement = build->plan->placement;
-    const unsigned bits = rf_placement_bits(placement);
-    const struct rf_ring_member *member = &build->plan->members[slot];
-    rf_placement_points(placement, rf_ring_member_point(member), 0, member->replicas,
-                        build->hashes);
-    for (uint32_t done = 0; done < member->replicas; done += CHUNK_POINTS) {
-        struct rf_ring_point points[CHUNK_POINTS];
-        const size_t count = chunk_count(done, member->replicas);
-        for (uint32_t i = 0; i < count; i++) {
-            const uint64_t hash = build->hashes[done + i];
-            points[i] = (struct rf_ring_point){hash, slot, rf_ring_mark(bits, hash, done + i)};
-        }
-        visit(build, points, count);
-    }
-}
-
-static void visit_all(struct build *build, chunk_function *visit)
+static void visit_all(struct build *build, visitor *visit)
 {
     const struct rf_ring_plan *plan = build->plan;
     if (build->moved != NULL) {
-        for (size_t done = 0; done < plan->points_count; done += CHUNK_POINTS) {
-            visit(build, &build->moved[done], chunk_count(done, plan->points_count));
+        for (size_t i = 0; i < plan->points_count; i++) {
+            visit(build, build->moved[i].slot, &build->moved[i].hash, 1);
         }
         return;
     }
     for (size_t slot = 0; slot < plan->slots_count; slot++) {
-        if (plan->members[slot].id != NULL) {
-            visit_member(build, (uint16_t)slot, visit);
+        const struct rf_ring_member *member = &plan->members[slot];
+        if (member->id != NULL) {
+            rf_placement_points(plan->placement, rf_ring_member_point(member), 0, member->replicas,
+                                build->hashes);
+            visit(build, (uint16_t)slot, build->hashes, member->replicas);
         }
     }
 }
 
-static void count_chunk(struct build *build, const struct rf_ring_point *points, size_t count)
+static void count_by_line(struct build *build, uint16_t slot, const uint64_t *hashes, size_t count)
 {
+    (void)slot;
     for (size_t i = 0; i < count; i++) {
-        uint16_t residue;
-        build->by_line[rf_ring_line_of(&build->shape, points[i].hash, &residue)]++;
+        build->starts[rf_ring_part_of(hashes[i], build->lines_count) + 1]++;
     }
 }
 
-static void drop_chunk(struct build *build, const struct rf_ring_point *points, size_t count)
+static void add_records(struct build *restrict build, uint16_t slot, const uint64_t *hashes,
+                        size_t count)
 {
-    struct rf_ring *ring = build->ring;
-    uint16_t residue;
+    const bool is_position = build->ring->position_bits == 32;
     for (size_t i = 0; i < count; i++) {
-        const uint64_t k = rf_ring_line_of(ring, points[i].hash, &residue);
-        __builtin_prefetch(&ring->lines[k]);
-        __builtin_prefetch(&build->by_line[k]);
-    }
-    for (size_t i = 0; i < count; i++) {
-        const uint64_t k = rf_ring_line_of(ring, points[i].hash, &residue);
-        __builtin_prefetch(&ring->cold[build->by_line[k]]);
-    }
-    for (size_t i = 0; i < count; i++) {
-        const uint64_t k = rf_ring_line_of(ring, points[i].hash, &residue);
-        struct rf_ring_line *line = &ring->lines[k];
-        const uint16_t at = line->points_count;
-        if (RF_LIKELY(at < RF_RING_LINE_POINTS)) {
-            line->points_count++;
-            line->residues[at] = residue;
-            line->slots[at] = points[i].slot;
-            ring->cold[build->by_line[k]++] = points[i].mark;
-        } else {
-            const struct rf_ring_entry entry = {residue, points[i].slot, points[i].mark};
-            memcpy(&ring->cold[build->by_line[k]], &entry, sizeof(entry));
-            build->by_line[k] += RF_RING_ENTRY_WORDS;
-        }
+        const size_t sector = rf_ring_part_of(hashes[i], build->lines_count) / SECTOR_LINES;
+        struct record *record = &build->records[build->nexts[sector]++];
+        *record = (struct record){(uint32_t)(is_position ? hashes[i] >> 32 : i), slot};
+        __builtin_prefetch(record + RECORDS_AHEAD);
     }
 }
 
@@ -115,11 +93,12 @@ static int count_points(struct build *build, struct rf_error *err)
             replicas_max = plan->members[slot].replicas;
         }
     }
-    build->by_line = calloc(build->shape.lines_count, sizeof(build->by_line[0]));
+    build->starts = calloc(build->lines_count + 1 + build->sectors_count, sizeof(uint32_t));
     build->hashes = malloc(replicas_max * sizeof(build->hashes[0]));
-    if (build->by_line == NULL || build->hashes == NULL) {
+    if (build->starts == NULL || build->hashes == NULL) {
         return rf_ring_plan_fail(plan, err);
     }
+    build->nexts = &build->starts[build->lines_count + 1];
     if (rf_ring_takes_nearest(plan->placement)) {
         const int code = rf_ring_points_make(plan->placement, plan->members, NULL,
                                              plan->slots_count, &build->moved, err);
@@ -128,49 +107,109 @@ static int count_points(struct build *build, struct rf_error *err)
         }
         rf_ring_points_move_to_gaps(plan->placement, build->moved, plan->points_count);
     }
-    visit_all(build, count_chunk);
+    visit_all(build, count_by_line);
     return 0;
 }
 
-/* Makes the ring, with all points in their lines in any order. */
-static int drop_points(struct build *build, struct rf_error *err)
+static uint64_t sector_end(const struct build *build, uint64_t first_line)
 {
-    const uint64_t lines_count = build->shape.lines_count;
+    const uint64_t end = first_line + SECTOR_LINES;
+    return end < build->lines_count ? end : build->lines_count;
+}
+
+/* Sums up the counts, and allocates by them. False: no memory. */
+static bool make_room(struct build *build)
+{
+    uint32_t *starts = build->starts;
     size_t cold_count = 0;
+    for (uint64_t k = 0; k < build->lines_count; k++) {
+        cold_count += rf_ring_cold_count(starts[k + 1]);
+        starts[k + 1] += starts[k];
+    }
+    /* Sectors are written from the last to the first. None may overwrite the records of those
+     * before it. That holds unless the points are spread very unevenly. */
+    const size_t records_size = (build->plan->points_count + RECORDS_AHEAD) * sizeof(struct record);
+    bool fits_in_lines = records_size <= build->lines_count * RF_RING_LINE_SIZE;
     size_t count_max = 1;
-    for (uint64_t k = 0; k < lines_count; k++) {
-        const size_t count = build->by_line[k];
+    for (uint64_t k = 0; k < build->lines_count; k += SECTOR_LINES) {
+        const size_t count = starts[sector_end(build, k)] - starts[k];
         count_max = count > count_max ? count : count_max;
-        build->by_line[k] = (uint32_t)cold_count;
-        cold_count += rf_ring_cold_count(count);
+        fits_in_lines &= starts[k] * sizeof(struct record) <= k * RF_RING_LINE_SIZE;
+        build->nexts[k / SECTOR_LINES] = starts[k];
     }
-    build->points = malloc(count_max * sizeof(build->points[0]));
-    struct rf_ring *ring = build->ring = rf_ring_new(build->plan, lines_count, cold_count);
-    if (build->points == NULL || ring == NULL) {
-        return rf_ring_plan_fail(build->plan, err);
+    build->points = calloc(2 * count_max, sizeof(build->points[0]));
+    build->ring = rf_ring_new(build->plan, build->lines_count, cold_count);
+    if (build->points == NULL || build->ring == NULL) {
+        return false;
     }
-    for (uint64_t k = 0; k < lines_count; k++) {
-        ring->offsets[k] = build->by_line[k];
-        memset(ring->lines[k].residues, 0xff, sizeof(ring->lines[k].residues));
-        ring->lines[k].points_count = 0;
+    build->own_records = fits_in_lines ? NULL : malloc(records_size);
+    build->records = fits_in_lines ? (void *)build->ring->lines : build->own_records;
+    return build->records != NULL;
+}
+
+/* ---- from sectors to lines ---- */
+
+static size_t digit_of(const struct rf_ring *ring, uint64_t hash)
+{
+    return hash * ring->lines_count >> (64 - RADIX_BITS);
+}
+
+/* Puts the points of lines [first, end) into build->points, by line and nearly sorted. It is a
+ * radix sort, which has no branch that the processor could get wrong. */
+__attribute__((flatten)) static void read_sector(const struct build *build, uint64_t first,
+                                                 uint64_t end)
+{
+    const struct rf_ring ring = *build->ring; /* a copy stays in registers */
+    const struct record *records = &build->records[build->starts[first]];
+    const size_t count = build->starts[end] - build->starts[first];
+    struct rf_ring_point *points = build->points;
+    struct rf_ring_point *by_digit = &points[count];
+    uint32_t digit_ends[1 << RADIX_BITS] = {0};
+    uint32_t line_nexts[SECTOR_LINES];
+    for (size_t i = 0; i < count; i++) {
+        const struct record record = records[i];
+        const uint64_t hash = ring.position_bits == 32
+                                  ? (uint64_t)record.value << 32
+                                  : rf_ring_hash_of_number(&ring, record.slot, record.value);
+        points[i] = (struct rf_ring_point){hash, record.slot, (uint16_t)record.value};
+        digit_ends[digit_of(&ring, hash)]++;
     }
-    visit_all(build, drop_chunk);
-    return 0;
+    for (size_t digit = 1; digit < 1 << RADIX_BITS; digit++) {
+        digit_ends[digit] += digit_ends[digit - 1];
+    }
+    for (size_t i = 0; i < count; i++) {
+        by_digit[--digit_ends[digit_of(&ring, points[i].hash)]] = points[i];
+    }
+    for (uint64_t k = first; k < end; k++) {
+        line_nexts[k - first] = build->starts[k] - build->starts[first];
+    }
+    for (size_t i = 0; i < count; i++) {
+        const uint64_t k = rf_ring_part_of(by_digit[i].hash, ring.lines_count);
+        points[line_nexts[k - first]++] = by_digit[i];
+    }
 }
 
 /* From the last line to the first, so that each knows its follower. */
-static int sort_lines(struct build *build, struct rf_error *err)
+static int write_lines(struct build *build, struct rf_error *err)
 {
     struct rf_ring *ring = build->ring;
+    const uint32_t *starts = build->starts;
     uint16_t follower = 0; /* not known for the last line, and mended at the end */
-    for (uint64_t k = ring->lines_count; k-- > 0;) {
-        const size_t count = rf_ring_line_read(ring, k, build->points);
-        const int code = rf_ring_points_sort(ring->members, build->points, count, err);
+    for (size_t sector = build->sectors_count; sector-- > 0;) {
+        const uint64_t first = sector * SECTOR_LINES;
+        const uint64_t end = sector_end(build, first);
+        read_sector(build, first, end);
+        const int code =
+            rf_ring_points_sort(ring->members, build->points, starts[end] - starts[first], err);
         if (code < 0) {
             return code;
         }
-        rf_ring_line_write(ring, k, build->points, count, follower);
-        follower = ring->lines[k].slots[0];
+        for (uint64_t k = end; k-- > first;) {
+            const size_t count = starts[k + 1] - starts[k];
+            ring->offsets[k] = ring->offsets[k + 1] - (uint32_t)rf_ring_cold_count(count);
+            rf_ring_line_write(ring, k, &build->points[starts[k] - starts[first]], count, follower);
+            follower = ring->lines[k].slots[0];
+        }
     }
     rf_ring_line_mend_before(ring, 0);
     return 0;
@@ -180,13 +219,15 @@ int rf_ring_plan_build(const struct rf_ring_plan *plan, struct rf_ring **ret_rin
                        struct rf_error *err)
 {
     const size_t lines_count = (plan->points_count + RF_RING_MEAN_POINTS / 2) / RF_RING_MEAN_POINTS;
-    struct build build = {.plan = plan, .shape.lines_count = lines_count > 0 ? lines_count : 1};
+    struct build build = {.plan = plan, .lines_count = lines_count > 0 ? lines_count : 1};
+    build.sectors_count = (build.lines_count + SECTOR_LINES - 1) / SECTOR_LINES;
     int code = count_points(&build, err);
-    if (code == 0) {
-        code = drop_points(&build, err);
+    if (code == 0 && !make_room(&build)) {
+        code = rf_ring_plan_fail(plan, err);
     }
     if (code == 0) {
-        code = sort_lines(&build, err);
+        visit_all(&build, add_records);
+        code = write_lines(&build, err);
     }
     if (code == 0) {
         RF_DEBUG_CHECK(rf_ring_check(build.ring));
@@ -194,7 +235,8 @@ int rf_ring_plan_build(const struct rf_ring_plan *plan, struct rf_ring **ret_rin
     } else {
         rf_ring_free(build.ring);
     }
-    free(build.by_line);
+    free(build.starts);
+    free(build.own_records);
     free(build.hashes);
     free(build.moved);
     free(build.points);

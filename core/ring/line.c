@@ -10,8 +10,6 @@
 
 #include <string.h>
 
-#include "core/ring/inline.h"
-
 /* ---- one point ---- */
 
 /* `at` is RF_RING_LINE_POINTS or more. */
@@ -31,21 +29,10 @@ static inline struct rf_ring_entry entry_at(const struct rf_ring *ring, uint64_t
                                   ring->cold[ring->offsets[k] + at]};
 }
 
-static uint64_t hash_of_number(const struct rf_ring *ring, uint16_t slot, uint16_t number)
-{
-    uint64_t hash;
-    rf_placement_points(ring->placement, rf_ring_member_point(&ring->members[slot]), number, 1,
-                        &hash);
-    return hash;
-}
-
 static inline uint64_t hash_of(const struct rf_ring *ring, uint64_t k, struct rf_ring_entry entry)
 {
-    if (RF_LIKELY(ring->placement == RF_PLACEMENT_V1)) {
-        return rf_placement_v1_point(ring->seeds[entry.slot], entry.mark);
-    }
-    if (rf_placement_bits(ring->placement) == 64) {
-        return hash_of_number(ring, entry.slot, entry.mark);
+    if (ring->position_bits == 64) {
+        return rf_ring_hash_of_number(ring, entry.slot, entry.mark);
     }
     /* At most 2^16 positions have this line and residue. The mark tells them apart. */
     const uint64_t product = k << 32 | (uint64_t)entry.residue << 16;
@@ -68,38 +55,11 @@ static inline size_t count_of(const struct rf_ring *ring, uint64_t k)
 
 /* ---- one line ---- */
 
-/* Each point's place in the order of residues; equal ones keep their order. It compares all pairs,
- * four at a time. That is faster than a sort, whose branches the processor cannot predict. */
-static inline void rank_points(const struct rf_ring_line *line,
-                               int32_t ret_ranks[RF_RING_LINE_POINTS + 1])
+size_t rf_ring_line_read(const struct rf_ring *ring, uint64_t k, struct rf_ring_point *ret_points)
 {
-    typedef int32_t lanes __attribute__((vector_size(16)));
-    uint16_t residues[RF_RING_LINE_POINTS + 1];
-    int32_t keys[RF_RING_LINE_POINTS + 1];
-    lanes parts[4];
-    lanes ranks[4] = {{0}};
-    memcpy(residues, line, sizeof(residues)); /* the last lane is no point, and is not counted */
-    for (int i = 0; i <= RF_RING_LINE_POINTS; i++) {
-        keys[i] = residues[i] << 4 | i;
-    }
-    memcpy(parts, keys, sizeof(parts));
-    for (int i = 0; i < RF_RING_LINE_POINTS; i++) {
-        ranks[0] -= parts[0] > keys[i]; /* true is -1 */
-        ranks[1] -= parts[1] > keys[i];
-        ranks[2] -= parts[2] > keys[i];
-        ranks[3] -= parts[3] > keys[i];
-    }
-    memcpy(ret_ranks, ranks, sizeof(ranks));
-}
-
-__attribute__((flatten)) size_t rf_ring_line_read(const struct rf_ring *ring, uint64_t k,
-                                                  struct rf_ring_point *restrict ret_points)
-{
-    const size_t count = rf_ring_line_count(ring, k);
-    int32_t ranks[RF_RING_LINE_POINTS + 1];
-    rank_points(&ring->lines[k], ranks);
+    const size_t count = count_of(ring, k);
     for (size_t i = 0; i < count; i++) {
-        ret_points[i < RF_RING_LINE_POINTS ? (size_t)ranks[i] : i] = point_at(ring, k, i);
+        ret_points[i] = point_at(ring, k, i);
     }
     return count;
 }

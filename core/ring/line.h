@@ -5,7 +5,7 @@
 #ifndef RF_CORE_RING_LINE_H
 #define RF_CORE_RING_LINE_H
 
-#include "core/ring/private.h"
+#include "core/ring/inline.h"
 
 enum { RF_RING_ENTRY_WORDS = sizeof(struct rf_ring_entry) / sizeof(uint16_t) };
 
@@ -31,8 +31,20 @@ static inline uint16_t rf_ring_line_follower(const struct rf_ring *ring, uint64_
     return ring->lines[k].slots[RF_RING_LINE_POINTS];
 }
 
-/* Gives the points of line k, and returns their number. If the line is not sorted yet, they usually
- * come out sorted all the same. */
+/* The hash of a member's point. */
+static inline uint64_t rf_ring_hash_of_number(const struct rf_ring *ring, uint16_t slot,
+                                              uint32_t number)
+{
+    if (RF_LIKELY(ring->placement == RF_PLACEMENT_V1)) {
+        return rf_placement_v1_point(ring->seeds[slot], number);
+    }
+    uint64_t hash;
+    rf_placement_points(ring->placement, rf_ring_member_point(&ring->members[slot]), number, 1,
+                        &hash);
+    return hash;
+}
+
+/* Gives the points of line k, and returns their number. */
 size_t rf_ring_line_read(const struct rf_ring *ring, uint64_t k, struct rf_ring_point *ret_points);
 
 /* Stores sorted points as line k, whose offsets are set, and adds them to the shares. */

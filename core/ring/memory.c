@@ -231,6 +231,7 @@ struct rf_ring *rf_ring_new(const struct rf_ring_plan *plan, uint64_t lines_coun
         .lines_count = lines_count,
         .form = plan->kin != NULL ? plan->kin->form : rf_ring_form_best(),
         .placement = plan->placement,
+        .position_bits = rf_placement_bits(plan->placement),
         .offsets = (void *)(block + layout.offsets),
         .cold = (void *)(block + layout.cold),
         .seeds = (void *)(block + layout.seeds),

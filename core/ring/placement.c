@@ -47,14 +47,28 @@ static size_t format_decimal(uint32_t number, char ret_digits[10])
 }
 
 /* The running value is the complement of the crc: the form that a position wants. */
+static uint64_t point_crc32(const char *id, size_t id_size, uint32_t number)
+{
+    char digits[10];
+    const uint32_t running = rf_crc32_feed(UINT32_MAX, digits, format_decimal(number, digits));
+    return (uint64_t)rf_crc32_feed(running, id, id_size) << 32;
+}
+
+/* A crc is linear: another last digit flips the same bits, whatever digits come before it. So one
+ * crc gives ten points. */
 static void points_crc32(const char *id, uint32_t first, size_t count, uint64_t *ret_points)
 {
-    size_t id_size = strlen(id);
-    for (size_t i = 0; i < count; i++) {
-        char digits[10];
-        size_t digits_count = format_decimal(first + (uint32_t)i, digits);
-        uint32_t running = rf_crc32_feed(UINT32_MAX, digits, digits_count);
-        ret_points[i] = (uint64_t)rf_crc32_feed(running, id, id_size) << 32;
+    const size_t id_size = strlen(id);
+    uint64_t by_digit[10];
+    for (uint32_t digit = 0; digit < 10; digit++) {
+        by_digit[digit] = point_crc32(id, id_size, digit);
+    }
+    for (uint32_t i = 0; i < count;) {
+        uint32_t digit = (first + i) % 10;
+        const uint64_t tens = point_crc32(id, id_size, first + i) ^ by_digit[digit];
+        while (digit < 10 && i < count) {
+            ret_points[i++] = tens ^ by_digit[digit++];
+        }
     }
 }
 

@@ -22,8 +22,9 @@ static int compare(const void *a, const void *b, void *members)
     return rf_ring_point_compare(members, a, b);
 }
 
-/* Points are nearly always close to their places already. False: they are not, or two are equal. */
-static bool sort_by_insertion(struct rf_ring_point *points, size_t count)
+/* Points are nearly always close to their places already. False: they are not. */
+static bool sort_by_insertion(const struct rf_ring_member *members, struct rf_ring_point *points,
+                              size_t count)
 {
     for (size_t i = 1; i < count; i++) {
         if (RF_LIKELY(points[i - 1].hash < points[i].hash)) {
@@ -31,11 +32,11 @@ static bool sort_by_insertion(struct rf_ring_point *points, size_t count)
         }
         const struct rf_ring_point point = points[i];
         size_t at = i;
-        for (; at > 0 && point.hash < points[at - 1].hash; at--) {
+        for (; at > 0 && rf_ring_point_compare(members, &point, &points[at - 1]) < 0; at--) {
             points[at] = points[at - 1];
         }
         points[at] = point;
-        if (i - at > INSERTION_STEPS_MAX || (at > 0 && point.hash == points[at - 1].hash)) {
+        if (i - at > INSERTION_STEPS_MAX) {
             return false;
         }
     }
@@ -45,13 +46,12 @@ static bool sort_by_insertion(struct rf_ring_point *points, size_t count)
 int rf_ring_points_sort(const struct rf_ring_member *members, struct rf_ring_point *points,
                         size_t count, struct rf_error *err)
 {
-    if (RF_LIKELY(sort_by_insertion(points, count))) {
-        return 0;
+    if (!sort_by_insertion(members, points, count)) {
+        qsort_r(points, count, sizeof(points[0]), compare, (void *)members);
     }
-    qsort_r(points, count, sizeof(points[0]), compare, (void *)members);
     for (size_t i = 1; i < count; i++) {
-        if (points[i].slot != points[i - 1].slot &&
-            rf_ring_point_compare(members, &points[i], &points[i - 1]) == 0) {
+        if (RF_UNLIKELY(rf_ring_point_compare(members, &points[i], &points[i - 1]) == 0) &&
+            points[i].slot != points[i - 1].slot) {
             return rf_error_set(err, -EEXIST, "member '%s' twice: an id is unique in its ring",
                                 members[points[i].slot].id);
         }
@@ -72,11 +72,6 @@ size_t rf_ring_points_sum(const struct rf_ring_member *members, const uint16_t *
         sum += members[slot_at(slots, i)].replicas;
     }
     return sum;
-}
-
-static size_t bucket_of(uint64_t hash, size_t buckets_count)
-{
-    return (size_t)((unsigned __int128)hash * buckets_count >> 64);
 }
 
 /* A bucket sort, with as many buckets as points. */
@@ -106,7 +101,7 @@ int rf_ring_points_make(enum rf_placement placement, const struct rf_ring_member
         }
     }
     for (size_t at = 0; at < count; at++) {
-        ends[bucket_of(hashes[at], count)]++;
+        ends[rf_ring_part_of(hashes[at], count)]++;
     }
     for (size_t bucket = 1; bucket < count; bucket++) {
         ends[bucket] += ends[bucket - 1];
@@ -115,7 +110,7 @@ int rf_ring_points_make(enum rf_placement placement, const struct rf_ring_member
         const uint16_t slot = slot_at(slots, i);
         for (uint32_t number = 0; number < members[slot].replicas; number++) {
             const uint64_t hash = hashes[at++];
-            points[--ends[bucket_of(hash, count)]] =
+            points[--ends[rf_ring_part_of(hash, count)]] =
                 (struct rf_ring_point){hash, slot, rf_ring_mark(bits, hash, number)};
         }
     }

@@ -7,6 +7,12 @@
 
 #include "core/ring/private.h"
 
+/* In which of so many equal parts of the circle a position lies. */
+static inline size_t rf_ring_part_of(uint64_t hash, size_t parts_count)
+{
+    return (size_t)((unsigned __int128)hash * parts_count >> 64);
+}
+
 /* Negative, 0 or positive, as for qsort: by hash, then by the member's id. */
 int rf_ring_point_compare(const struct rf_ring_member *members, const struct rf_ring_point *a,
                           const struct rf_ring_point *b);

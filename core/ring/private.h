@@ -39,6 +39,7 @@ struct rf_ring {
     uint64_t lines_count;
     enum rf_ring_form form;
     enum rf_placement placement;
+    unsigned position_bits; /* rf_placement_bits */
     /* Line k has cold[offsets[k]] up to cold[offsets[k + 1]], exclusive: a mark for each point in
      * the line, then a struct rf_ring_entry for each spilled one. */
     uint32_t *offsets;

@@ -382,7 +382,7 @@ static void an_absurd_weight_is_refused_where_the_points_end(void **state)
     (void)state;
     struct rf_roster *roster = make_roster();
     struct rf_error err = {0};
-    put_many(roster, "web", 0, 1024, RF_REPLICAS_MAX, RF_MEMBER_ALIVE); /* no commit: 1.2 GiB */
+    put_many(roster, "web", 0, 1024, RF_REPLICAS_MAX, RF_MEMBER_ALIVE); /* no commit: 700 MB */
     assert_int_equal(put(roster, "web", "x", 1025, RF_MEMBER_ALIVE, &err), RF_ELIMIT);
     assert_string_equal(err.text,
                         "member 'x': replicas 1025: group 'web' has room for 1024 of 67108864 "

@@ -129,12 +129,13 @@ static void every_placement_answers_as_its_full_hashes_after_each_change(void **
     }
 }
 
+/* The line lies early, so the points cannot wait in the lines while the ring is built. */
 static void a_line_may_have_more_points_than_16_bits_count(void **state)
 {
     (void)state;
     char text[16];
     uint64_t pair[2] = {0, UINT64_MAX};
-    for (unsigned number = 0; (pair[0] ^ pair[1]) >> 47 != 0; number++) {
+    for (unsigned number = 0; (pair[0] ^ pair[1]) >> 47 != 0 || pair[0] >> 62 != 0; number++) {
         (void)snprintf(text, sizeof(text), "%u", number);
         rf_placement_points(RF_PLACEMENT_V1, text, 0, 2, pair);
     }
