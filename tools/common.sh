@@ -23,6 +23,7 @@ libcmocka-dev   header cmocka.h
 libssl-dev      header openssl/evp.h
 libjansson-dev  header jansson.h
 libinih-dev     header ini.h
+libyaml-dev     header yaml.h
 libnghttp2-dev  header nghttp2/nghttp2.h
 libprotobuf-c-dev   header protobuf-c/protobuf-c.h
 protobuf-c-compiler command protoc-c
@@ -59,6 +60,7 @@ nodejs                 any node
 npm                    any npm
 haproxy                daemon haproxy
 nginx                  daemon nginx
+nutcracker             daemon nutcracker
 prometheus             daemon prometheus
 '
 

@@ -13,16 +13,21 @@ static const struct cli_command commands[] = {
         .arguments = "GROUP KEY...",
         .summary = "which member has a key",
         .help = "Prints each key, the member that has it, and the member's address. The KEY -\n"
-                "stands for standard input, where each line is a key.",
+                "stands for standard input, where each line is a key.\n\n"
+                "With -placement and -servers there is no GROUP, and no registry is asked. The\n"
+                "answer is what nginx, HAProxy, twemproxy or gRPC gives for these servers.",
         .example = "$ regfast match web alice bob\n"
                    "KEY    MEMBER  ADDR\n"
                    "alice  web-1   10.0.0.7:80\n"
-                   "bob    web-3   10.0.0.9:80",
+                   "bob    web-3   10.0.0.9:80\n"
+                   "$ regfast match -placement nginx -servers a:80,b:80=2,c:80 /logo.png\n"
+                   "KEY        SERVER\n"
+                   "/logo.png  b:80",
         .run = rf_cli_match,
-        .arguments_min = 2,
+        .arguments_min = 1,
         .arguments_max = ARGUMENTS_ANY,
         .section = CLI_SECTION_ASK,
-        .scope = CLI_SCOPE_ASK,
+        .scope = CLI_SCOPE_ASK | CLI_SCOPE_MATCH,
     },
     {
         .name = "owners",
@@ -149,6 +154,27 @@ static const struct cli_command commands[] = {
         .arguments_max = 1,
         .section = CLI_SECTION_LOOK_INTO,
         .scope = CLI_SCOPE_ASK | CLI_SCOPE_WHAT_IF,
+    },
+    {
+        .name = "import",
+        .arguments = "FILE",
+        .summary = "servers of nginx, HAProxy or twemproxy as groups",
+        .help = "Reads a configuration of nginx, HAProxy or twemproxy. Prints each upstream,\n"
+                "backend or pool, how to register its servers, and which keys would then move.\n"
+                "Nothing is changed. Lines that were not understood are named at the end, and\n"
+                "the exit code is then 1.",
+        .example = "$ regfast import nginx.conf\n"
+                   "upstream cache (nginx.conf:12): hash $request_uri consistent\n"
+                   "No key moves. With another placement about 44 % would.\n"
+                   "Register with: -placement nginx -point POINT -weight WEIGHT\n"
+                   "SERVER       ADDR         POINT        WEIGHT  STATE\n"
+                   "10.0.0.7     10.0.0.7:80  10.0.0.7          1  up\n"
+                   "10.0.0.8:81  10.0.0.8:81  10.0.0.8:81       2  up",
+        .run = rf_cli_import,
+        .arguments_min = 1,
+        .arguments_max = 1,
+        .section = CLI_SECTION_LOOK_INTO,
+        .scope = CLI_SCOPE_IMPORT,
     },
     {
         .name = "verify",
@@ -302,6 +328,7 @@ struct cli_options rf_cli_values = {
     .registration = {.size = sizeof(struct regfast_register_options)},
 };
 
+static const char *const format_choices[] = {"nginx", "haproxy", "twemproxy", NULL};
 static const char *const profile_choices[] = {"lan", "wan", "local", NULL};
 
 static const struct rf_option table[] = {
@@ -364,6 +391,17 @@ static const struct rf_option table[] = {
      "The member as the placement's program knows it, for example cache1:80 from a server line "
      "of nginx. Default: the address.",
      RF_OPTION_TEXT, .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.registration.point},
+    {"placement", "RULE",
+     "The rule for -servers: nginx, ketama, ring_hash, haproxy, v1 and more; see man regfast.",
+     RF_OPTION_TEXT, .scope = CLI_SCOPE_MATCH, .text = &rf_cli_values.registration.placement},
+    {"servers", "LIST",
+     "Servers to choose from: SERVER[=WEIGHT][@POINT],... Write each as the program's file does. "
+     "POINT is its name in twemproxy, or its id in HAProxy.",
+     RF_OPTION_TEXT, .scope = CLI_SCOPE_MATCH, .text = &rf_cli_values.servers},
+    {"format", "PROGRAM",
+     "Whose file it is: nginx, haproxy or twemproxy. Default: what it looks like.",
+     RF_OPTION_CHOICE, .choices = format_choices, .scope = CLI_SCOPE_IMPORT,
+     .text = &rf_cli_values.format},
     {"relay", "N", "Let this many other nodes repeat each answer, in case one is lost.",
      RF_OPTION_NUMBER, .max = 5, .scope = CLI_SCOPE_KEYS, .default_value = "0",
      .number = &rf_cli_values.relay},

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/ring/placement.h"
 #include "tools/regfast/commands.h"
 
 enum {
@@ -146,6 +147,16 @@ static void print_members(const struct line *line, const char *head, const char 
     regfast_close(client);
 }
 
+static void print_placements(const char *head, const char *prefix)
+{
+    for (int i = 0; i < RF_PLACEMENTS_COUNT; i++) {
+        const char *name = rf_placement_name((enum rf_placement)i);
+        if (is_prefix(prefix, name)) {
+            printf("%s%s\n", head, name);
+        }
+    }
+}
+
 /* What a word of a usage, "GROUP" or "FILE", stands for; `head` is what stands before it. */
 static void print_kind(const struct line *line, const char *kind, const char *head,
                        const char *prefix)
@@ -157,6 +168,8 @@ static void print_kind(const struct line *line, const char *kind, const char *he
         print_members(line, head, prefix);
     } else if (strcmp(kind, "FILE") == 0 || strcmp(kind, "PATH") == 0) {
         printf("\tfiles\n");
+    } else if (strcmp(kind, "RULE") == 0) {
+        print_placements(head, prefix);
     } else if (strcmp(kind, "[COMMAND]") == 0) {
         print_commands(line->program, prefix);
     } else if (strcmp(kind, "[BENCHMARK") == 0) {

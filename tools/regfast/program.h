@@ -42,6 +42,10 @@ struct cli_options {
     /* Of register. NULL: not given. */
     struct regfast_register_options registration;
     uint32_t drain_ms;
+    /* Of match, with registration.placement. */
+    const char *servers;
+    /* Of import. */
+    const char *format;
     /* Of groups. */
     bool all;
     /* Of explain. */
@@ -67,7 +71,7 @@ typedef int cli_run(const struct cli_options *options);
 cli_run rf_cli_match, rf_cli_owners, rf_cli_members, rf_cli_groups, rf_cli_info, rf_cli_ping,
     rf_cli_explain, rf_cli_what_if, rf_cli_verify, rf_cli_top, rf_cli_complete, rf_cli_watch,
     rf_cli_register, rf_cli_forget, rf_cli_rtt, rf_cli_keys, rf_cli_help, rf_cli_overview,
-    rf_cli_bench;
+    rf_cli_import, rf_cli_bench;
 
 /*
  * Sends a request to the admin socket and waits for its result. Takes `request` (NULL: there was no

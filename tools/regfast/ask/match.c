@@ -2,7 +2,7 @@
  *
  * match.c - regfast match: keys from the command line and from standard input. They are asked for
  * in batches, so that any number of lines takes bounded memory. Only -json keeps all answers, since
- * it prints one document.
+ * it prints one document. With -servers a ring of our own answers, and no registry.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -11,6 +11,7 @@
 
 #include "core/program/sheet.h"
 #include "core/program/terminal.h"
+#include "tools/regfast/import/list.h"
 #include "tools/regfast/print/failure.h"
 #include "tools/regfast/program.h"
 
@@ -18,10 +19,13 @@ enum { BATCH_MAX = 4096 }; /* keys: some requests' worth */
 
 static const struct rf_column columns[] = {
     {"KEY", RF_TEXT}, {"MEMBER", RF_TEXT}, {"ADDR", RF_TEXT}};
+static const struct rf_column server_columns[] = {{"KEY", RF_TEXT}, {"SERVER", RF_TEXT}};
 
 struct batch {
     const struct cli_options *options;
     const char *group;
+    struct rf_ring *ring; /* of -servers, instead of a group */
+    struct rf_rule rule;
     json_t *matches;       /* NULL without -json */
     bool is_for_people;    /* standard output is a terminal */
     struct rf_sheet table; /* then */
@@ -52,6 +56,23 @@ static void print_match(struct batch *batch, size_t index)
                                                           (json_int_t)owner->version));
 }
 
+static void print_server(struct batch *batch, const struct regfast_key *key)
+{
+    uint16_t slot = rf_ring_owner(batch->ring, rf_rule_hash(batch->rule, key->data, key->size));
+    const char *server = rf_ring_member(batch->ring, slot)->id;
+    if (batch->is_for_people) {
+        rf_sheet_add(&batch->table, "%.*s", (int)key->size, (const char *)key->data);
+        rf_sheet_add(&batch->table, "%s", server);
+    } else if (batch->matches == NULL) {
+        (void)fwrite(key->data, 1, key->size, stdout); /* main looks at the stream's error flag */
+        rf_cli_print("\t%s\n", server);
+    } else {
+        (void)json_array_append_new(
+            batch->matches, json_pack("{s:o, s:o}", "key", rf_cli_json_text(key->data, key->size),
+                                      "server", rf_cli_json_name(server)));
+    }
+}
+
 static void drop_keys(struct batch *batch)
 {
     for (size_t i = 0; i < batch->count; i++) {
@@ -64,10 +85,17 @@ static void drop_keys(struct batch *batch)
 static int flush(struct batch *batch)
 {
     char error[REGFAST_ERROR_SIZE];
-    int code = regfast_match_many(batch->options->client, batch->group, batch->keys, batch->count,
+    int code = 0;
+    if (batch->ring != NULL) {
+        for (size_t i = 0; i < batch->count; i++) {
+            print_server(batch, &batch->keys[i]);
+        }
+    } else {
+        code = regfast_match_many(batch->options->client, batch->group, batch->keys, batch->count,
                                   batch->owners, error, sizeof(error));
-    for (size_t i = 0; code == 0 && i < batch->count; i++) {
-        print_match(batch, i);
+        for (size_t i = 0; code == 0 && i < batch->count; i++) {
+            print_match(batch, i);
+        }
     }
     drop_keys(batch);
     if (code < 0) {
@@ -135,20 +163,57 @@ static int match_all(struct batch *batch, int keys_count, char **keys)
     return status == CLI_OK ? flush(batch) : status;
 }
 
+static int match_group(struct batch *batch)
+{
+    const struct cli_options *options = batch->options;
+    if (options->registration.placement != NULL) {
+        return rf_cli_fail(-EINVAL, "match: -placement needs -servers; a group has its own");
+    }
+    if (options->arguments_count == 1) {
+        return rf_cli_fail(-EINVAL,
+                           "match: 1 argument, expected GROUP KEY...; see regfast match --help");
+    }
+    batch->table = (struct rf_sheet){RF_SHEET(columns)};
+    batch->group = options->arguments[0];
+    int status = match_all(batch, options->arguments_count - 1, options->arguments + 1);
+    if (status == CLI_OK && options->json) {
+        status = rf_cli_print_json(json_pack("{s:o, s:O}", "group", rf_cli_json_name(batch->group),
+                                             "matches", batch->matches));
+    }
+    return status;
+}
+
+static int match_servers(struct batch *batch)
+{
+    const struct cli_options *options = batch->options;
+    struct rf_error err;
+    if (options->registration.placement == NULL) {
+        return rf_cli_fail(-EINVAL, "match: -servers needs -placement, for example nginx");
+    }
+    if (rf_rule_parse(options->registration.placement, &batch->rule, &err) < 0) {
+        return rf_cli_fail(err.code, "%s", err.text);
+    }
+    if (rf_server_list_build(batch->rule, options->servers, &batch->ring, &err) < 0) {
+        return rf_cli_fail(err.code, "option -servers: %s", err.text);
+    }
+    batch->table = (struct rf_sheet){RF_SHEET(server_columns)};
+    int status = match_all(batch, options->arguments_count, options->arguments);
+    if (status == CLI_OK && options->json) {
+        status = rf_cli_print_json(json_pack("{s:s, s:O}", "placement", RF_RULE_TEXT(batch->rule),
+                                             "matches", batch->matches));
+    }
+    return status;
+}
+
 int rf_cli_match(const struct cli_options *options)
 {
     static struct batch whole; /* large for a stack */
     struct batch *batch = &whole;
     batch->options = options;
     batch->is_for_people = !options->json && rf_terminal(stdout).is_there;
-    batch->table = (struct rf_sheet){RF_SHEET(columns)};
-    batch->group = options->arguments[0];
     batch->matches = options->json ? json_array() : NULL;
-    int status = match_all(batch, options->arguments_count - 1, options->arguments + 1);
-    if (status == CLI_OK && options->json) {
-        status = rf_cli_print_json(json_pack("{s:o, s:O}", "group", rf_cli_json_name(batch->group),
-                                             "matches", batch->matches));
-    }
+    int status = options->servers != NULL ? match_servers(batch) : match_group(batch);
+    rf_ring_free(batch->ring);
     drop_keys(batch);
     json_decref(batch->matches);
     return status;

@@ -1,0 +1,150 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * import.c - regfast import: prints each pool of a file as the group that it would become.
+ */
+#include <errno.h>
+#include <stdio.h>
+
+#include "tools/regfast/import/formats.h"
+#include "tools/regfast/import/moves.h"
+#include "tools/regfast/program.h"
+
+enum { PROSE_WIDTH = 80 };
+
+static const struct rf_column columns[] = {{"SERVER", RF_TEXT},
+                                           {"ADDR", RF_TEXT},
+                                           {"POINT", RF_WHOLE},
+                                           {"WEIGHT", RF_NUMBER},
+                                           {"STATE", RF_WHOLE}};
+
+static const char *state_of(const struct pool_server *server)
+{
+    if (server->is_backup) {
+        return "backup";
+    }
+    return rf_pool_server_weight(server) == 0 ? "down" : "up";
+}
+
+static void print_prose(const char *text)
+{
+    rf_sheet_print_prose(text, PROSE_WIDTH, 0, stdout);
+    printf("\n"); /* main looks at the stream's error flag */
+}
+
+static int print_servers(const struct pool *pool)
+{
+    struct rf_sheet table = {RF_SHEET(columns)};
+    for (const struct pool_server *server = pool->servers; server != NULL; server = server->next) {
+        rf_sheet_add(&table, "%s", server->name);
+        rf_sheet_add(&table, "%s", server->addr);
+        rf_sheet_add(&table, "%s", server->point);
+        rf_sheet_add(&table, "%u", server->weight);
+        rf_sheet_add(&table, "%s", state_of(server));
+    }
+    const char *quote = pool->rule.hash_tag[0] != '\0' ? "'" : "";
+    rf_cli_print("Register with: -placement %s%s%s -point POINT -weight WEIGHT\n", quote,
+                 RF_RULE_TEXT(pool->rule), quote);
+    return rf_cli_print_table(&table);
+}
+
+static int print_pools(struct pools *pools, const struct pool_format *format)
+{
+    int status = CLI_OK;
+    for (const struct pool *pool = pools->first; pool != NULL && status == CLI_OK;
+         pool = pool->next) {
+        rf_cli_print("%s%s %s (%s:%zu): %s\n", pool == pools->first ? "" : "\n", format->pool_word,
+                     pool->name, pool->line.file, pool->line.number, pool->setting);
+        print_prose(rf_pool_moves(pools, pool).text);
+        status = pool->servers != NULL ? print_servers(pool) : CLI_OK;
+        for (size_t i = 0; pool->notes[i] != NULL; i++) {
+            print_prose(pool->notes[i]);
+        }
+    }
+    return status;
+}
+
+/* Takes both. Returns the array, or NULL if there is no memory. */
+static json_t *append(json_t *array, json_t *value)
+{
+    if (json_array_append_new(array, value) < 0) {
+        json_decref(array);
+        return NULL;
+    }
+    return array;
+}
+
+static json_t *json_pool(const struct pool *pool, struct pool_moves moves)
+{
+    json_t *servers = json_array();
+    for (const struct pool_server *server = pool->servers; server != NULL; server = server->next) {
+        servers = append(servers, json_pack("{s:o, s:o, s:o, s:I, s:s}", "name",
+                                            rf_cli_json_name(server->name), "addr",
+                                            rf_cli_json_name(server->addr), "point",
+                                            rf_cli_json_name(server->point), "weight",
+                                            (json_int_t)server->weight, "state", state_of(server)));
+    }
+    json_t *notes = json_array();
+    for (size_t i = 0; pool->notes[i] != NULL; i++) {
+        notes = append(notes, json_string(pool->notes[i]));
+    }
+    return json_pack("{s:o, s:o, s:I, s:o, s:s, s:o, s:s, s:o, s:o}", "name",
+                     rf_cli_json_name(pool->name), "file", rf_cli_json_name(pool->line.file),
+                     "line", (json_int_t)pool->line.number, "setting",
+                     rf_cli_json_name(pool->setting), "placement", RF_RULE_TEXT(pool->rule),
+                     "moves_share", moves.share < 0 ? json_null() : json_real(moves.share),
+                     "verdict", moves.text, "servers", servers, "notes", notes);
+}
+
+static int print_json(struct pools *pools, const struct pool_format *format)
+{
+    json_t *list = json_array();
+    for (const struct pool *pool = pools->first; pool != NULL; pool = pool->next) {
+        list = append(list, json_pool(pool, rf_pool_moves(pools, pool)));
+    }
+    json_t *problems = json_array();
+    for (const struct pool_problem *at = pools->problems; at != NULL; at = at->next) {
+        problems = append(
+            problems, json_pack("{s:o, s:I, s:o}", "file", rf_cli_json_name(at->line.file), "line",
+                                (json_int_t)at->line.number, "text", rf_cli_json_name(at->text)));
+    }
+    return rf_cli_print_json(
+        json_pack("{s:s, s:o, s:o}", "format", format->name, "pools", list, "problems", problems));
+}
+
+static int import(const struct cli_options *options, struct pools *pools, const char *path)
+{
+    struct rf_error err;
+    const char *text = rf_pools_load(pools, path, &err);
+    if (text == NULL) {
+        return rf_cli_fail(err.code, "%s", err.text);
+    }
+    const struct pool_format *format = rf_pool_format(options->format, text);
+    format->read(pools, text);
+    int status = CLI_OK;
+    if (!pools->is_full) {
+        status = options->json ? print_json(pools, format) : print_pools(pools, format);
+    }
+    if (pools->is_full) {
+        return rf_cli_fail(-ENOMEM, "%s: out of memory, or more than %d MiB; import it in parts",
+                           path, POOLS_ROOM >> 20);
+    }
+    for (const struct pool_problem *at = pools->problems; at != NULL; at = at->next) {
+        status = rf_cli_fail(RF_EMALFORMED, "%s:%zu: %s", at->line.file, at->line.number, at->text);
+    }
+    if (pools->first == NULL) {
+        return rf_cli_fail(REGFAST_ENOTFOUND, "%s has no %s; if it is not for %s, give -format",
+                           path, format->pool_word, format->name);
+    }
+    return status;
+}
+
+int rf_cli_import(const struct cli_options *options)
+{
+    const char *path = options->arguments[0];
+    const char *slash = strrchr(path, '/');
+    struct pools pools = {.room = POOLS_ROOM, .line = {.file = path}};
+    pools.folder = rf_pools_text(&pools, "%.*s", slash != NULL ? (int)(slash + 1 - path) : 0, path);
+    int status = import(options, &pools, path);
+    rf_pools_fini(&pools);
+    return status;
+}

@@ -1,0 +1,96 @@
+/* SPDX-License-Identifier: MIT */
+#include "tools/regfast/import/list.h"
+
+#include <errno.h>
+
+#include "core/base/text.h"
+#include "core/value/entries.h"
+#include "core/value/member.h"
+#include "tools/regfast/import/pools.h"
+
+static void read_server(struct pools *pools, enum rf_placement placement, const char *text)
+{
+    const bool is_by_id = rf_placement_is_by_id(placement);
+    const char *point = rf_pools_cut_last(pools, &text, '@');
+    const char *weight = rf_pools_cut_last(pools, &text, '=');
+    struct pool_server server = {.name = text,
+                                 .addr = text,
+                                 .point = point != NULL ? point : text,
+                                 .weight = is_by_id ? RF_REPLICAS_DEFAULT : 1};
+    if (weight != NULL) { /* a greater weight would be cut: not the program's answer */
+        uint32_t max = placement == RF_PLACEMENT_HAPROXY ? 256 : RF_REPLICAS_MAX;
+        if (placement == RF_PLACEMENT_NGINX || placement == RF_PLACEMENT_UHASHRING) {
+            max = RF_REPLICAS_MAX / 160;
+        }
+        (void)rf_pools_number(pools, "weight", weight, 0, max, &server.weight);
+    }
+    if (point != NULL && strchr(point, '=') != NULL && weight == NULL) {
+        rf_pools_complain(pools, "server %s: write =WEIGHT before @POINT", RF_QUOTED(text));
+    }
+    if (placement == RF_PLACEMENT_HAPROXY && point == NULL &&
+        text[strspn(text, "0123456789")] != '\0') {
+        server.point = NULL;
+    }
+    rf_pools_add(pools, server);
+}
+
+static int read_list(struct pools *pools, enum rf_placement placement, const char *list,
+                     struct rf_error *err)
+{
+    struct rf_entries entries = rf_entries(list);
+    const char *entry;
+    size_t size;
+    int code;
+    while ((code = rf_entries_next(&entries, &entry, &size, err)) > 0) {
+        read_server(pools, placement, rf_pools_text(pools, "%.*s", (int)size, entry));
+    }
+    rf_pools_end(pools);
+    return pools->problems != NULL ? rf_error_set(err, -EINVAL, "%s", pools->problems->text) : code;
+}
+
+static int build(struct pools *pools, const struct pool *pool, struct rf_ring **ret_ring,
+                 struct rf_error *err)
+{
+    struct rf_rule_member *listed = rf_pools_take(pools, pool->servers_count * sizeof(*listed));
+    struct rf_ring_member *members = rf_pools_take(pools, pool->servers_count * sizeof(*members));
+    uint32_t *counts = rf_pools_take(pools, pool->servers_count * sizeof(*counts));
+    if (pools->is_full) {
+        return rf_error_set(err, -ENOMEM, "out of memory");
+    }
+    size_t count = 0;
+    for (const struct pool_server *server = pool->servers; server != NULL; server = server->next) {
+        listed[count++] = (struct rf_rule_member){server->name, server->point, server->weight};
+    }
+    int code = rf_rule_count_points(pool->rule, listed, count, counts, err);
+    if (code < 0) {
+        return code;
+    }
+    size_t members_count = 0;
+    for (size_t i = 0; i < count; i++) {
+        if (counts[i] > 0) {
+            members[members_count++] =
+                (struct rf_ring_member){listed[i].id, counts[i], listed[i].point};
+        }
+    }
+    if (members_count == 0) {
+        return rf_error_set(err, -EINVAL, "all weights are 0; one server must have more");
+    }
+    return rf_ring_build(pool->rule.placement, members, members_count, ret_ring, err);
+}
+
+int rf_server_list_build(struct rf_rule rule, const char *list, struct rf_ring **ret_ring,
+                         struct rf_error *err)
+{
+    struct pools pools = {.room = POOLS_ROOM};
+    struct pool *pool = rf_pools_begin(&pools, "", rule.placement);
+    if (pool == NULL) {
+        return rf_error_set(err, -ENOMEM, "out of memory");
+    }
+    pool->rule = rule;
+    int code = read_list(&pools, rule.placement, list, err);
+    if (code == 0) {
+        code = build(&pools, pool, ret_ring, err);
+    }
+    rf_pools_fini(&pools);
+    return code;
+}

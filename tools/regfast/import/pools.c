@@ -1,0 +1,318 @@
+/* SPDX-License-Identifier: MIT */
+#include "tools/regfast/import/pools.h"
+
+#include <errno.h>
+#include <search.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "core/base/assert.h"
+#include "core/base/text.h"
+#include "core/program/options.h"
+#include "core/value/member.h"
+
+enum { FILE_SIZE_MAX = 16 << 20 };
+
+/* ---- memory ---- */
+
+struct pool_block {
+    struct pool_block *next;
+    max_align_t data[];
+};
+
+void rf_pools_fini(struct pools *pools)
+{
+    rf_pools_end(pools);
+    while (pools->blocks != NULL) {
+        struct pool_block *block = pools->blocks;
+        pools->blocks = block->next;
+        free(block);
+    }
+}
+
+void *rf_pools_take(struct pools *pools, size_t size)
+{
+    size += sizeof(struct pool_block);
+    struct pool_block *block = size <= pools->room ? calloc(1, size) : NULL;
+    if (block == NULL) {
+        pools->is_full = true;
+        return NULL;
+    }
+    pools->room -= size;
+    block->next = pools->blocks;
+    pools->blocks = block;
+    return block->data;
+}
+
+static const char *RF_PRINTF(2, 0) make_text(struct pools *pools, const char *format, va_list args)
+{
+    char *made;
+    int size = vasprintf(&made, format, args);
+    if (size < 0) {
+        pools->is_full = true;
+        return "";
+    }
+    char *text = rf_pools_take(pools, (size_t)size + 1);
+    if (text != NULL) {
+        memcpy(text, made, (size_t)size);
+    }
+    free(made);
+    return text != NULL ? text : "";
+}
+
+const char *rf_pools_text(struct pools *pools, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    const char *text = make_text(pools, format, args);
+    va_end(args);
+    return text;
+}
+
+const char *rf_pools_join(struct pools *pools, const char *const *words, size_t count)
+{
+    const char *text = "";
+    for (size_t i = 0; i < count; i++) {
+        text = rf_pools_text(pools, "%s%s%s", text, i > 0 ? " " : "", words[i]);
+    }
+    return text;
+}
+
+const char *rf_pools_cut_last(struct pools *pools, const char **text, char mark)
+{
+    const char *found = strrchr(*text, mark);
+    if (found == NULL) {
+        return NULL;
+    }
+    *text = rf_pools_text(pools, "%.*s", (int)(found - *text), *text);
+    return found + 1;
+}
+
+/* Returns why the file cannot be read, or NULL. */
+static const char *read_text(FILE *file, char ret_text[FILE_SIZE_MAX + 1])
+{
+    size_t size = fread(ret_text, 1, FILE_SIZE_MAX + 1, file);
+    if (ferror(file) != 0) {
+        return strerror(errno);
+    }
+    if (size > FILE_SIZE_MAX) {
+        return "it has more than 16 MiB";
+    }
+    ret_text[size] = '\0';
+    return strlen(ret_text) < size ? "it is no text" : NULL;
+}
+
+const char *rf_pools_load(struct pools *pools, const char *path, struct rf_error *err)
+{
+    FILE *file = fopen(path, "re");
+    char *buffer = file != NULL ? malloc(FILE_SIZE_MAX + 1) : NULL;
+    const char *reason = buffer != NULL ? read_text(file, buffer) : strerror(errno);
+    const char *text = NULL;
+    if (buffer != NULL && reason == NULL) {
+        bool has_mark = strncmp(buffer, "\xef\xbb\xbf", 3) == 0; /* of the byte order */
+        text = rf_pools_text(pools, "%s", buffer + (has_mark ? 3 : 0));
+    } else {
+        (void)rf_error_set(err, -EIO, "cannot read %s: %s", path, reason);
+    }
+    free(buffer);
+    if (file != NULL) {
+        (void)fclose(file); /* it was only read */
+    }
+    return text;
+}
+
+/* ---- words ---- */
+
+void rf_pools_complain(struct pools *pools, const char *format, ...)
+{
+    struct pool_problem *problem = rf_pools_take(pools, sizeof(*problem));
+    if (problem == NULL) {
+        return;
+    }
+    va_list args;
+    va_start(args, format);
+    problem->text = make_text(pools, format, args);
+    va_end(args);
+    problem->line = pools->line;
+    if (pools->problems == NULL) {
+        pools->problems = problem;
+    } else {
+        pools->last_problem->next = problem;
+    }
+    pools->last_problem = problem;
+    if (pools->open != NULL) {
+        pools->open->has_problems = true;
+    }
+}
+
+bool rf_pools_refuse_variable(struct pools *pools, const char *text)
+{
+    if (strpbrk(text, "${<%") == NULL) {
+        return false;
+    }
+    rf_pools_complain(pools, "%s: a variable or template; fill it in first", RF_QUOTED(text));
+    return true;
+}
+
+bool rf_pools_number(struct pools *pools, const char *what, const char *text, uint32_t min,
+                     uint32_t max, uint32_t *ret_number)
+{
+    struct rf_error err;
+    uint64_t number;
+    if (rf_pools_refuse_variable(pools, text)) {
+        return false;
+    }
+    if (rf_options_parse_number(what, text, min, max, &number, &err) < 0) {
+        rf_pools_complain(pools, "%s", err.text);
+        return false;
+    }
+    *ret_number = (uint32_t)number;
+    return true;
+}
+
+bool rf_word_is_in(const char *word, size_t size, const char *list)
+{
+    while (*list != '\0') {
+        size_t entry_size = strcspn(list, " ");
+        if (entry_size == size && memcmp(word, list, size) == 0) {
+            return true;
+        }
+        list += entry_size + (list[entry_size] == ' ');
+    }
+    return false;
+}
+
+/* ---- pools ---- */
+
+struct pool *rf_pools_begin(struct pools *pools, const char *name, enum rf_placement placement)
+{
+    rf_pools_end(pools);
+    struct pool *pool = rf_pools_take(pools, sizeof(*pool));
+    if (pool == NULL) {
+        return NULL;
+    }
+    *pool = (struct pool){.name = rf_pools_text(pools, "%s", name),
+                          .line = pools->line,
+                          .setting = "round robin",
+                          .rule = {.placement = placement}};
+    if (pools->first == NULL) {
+        pools->first = pool;
+    } else {
+        pools->last->next = pool;
+    }
+    pools->last = pool;
+    pools->open = pool;
+    return pool;
+}
+
+void rf_pool_note(struct pool *pool, const char *note)
+{
+    size_t i = 0;
+    while (pool->notes[i] != NULL && strcmp(pool->notes[i], note) != 0) {
+        i++;
+    }
+    RF_ASSERT(i + 1 < POOL_NOTES_MAX);
+    pool->notes[i] = note;
+}
+
+static int compare_names(const void *a, const void *b)
+{
+    return strcmp(((const struct pool_server *)a)->name, ((const struct pool_server *)b)->name);
+}
+
+static int compare_texts(const void *a, const void *b)
+{
+    return strcmp(a, b);
+}
+
+struct pool_server *rf_pools_find(struct pools *pools, const char *name)
+{
+    const struct pool_server key = {.name = name};
+    struct pool_server **found = tfind(&key, &pools->names, compare_names);
+    return found != NULL ? *found : NULL;
+}
+
+static bool has_point(struct pools *pools, const char *point)
+{
+    return tfind(point, &pools->points, compare_texts) != NULL;
+}
+
+static bool is_name(const char *text)
+{
+    return text[0] != '\0' && strlen(text) <= RF_NAME_SIZE_MAX && rf_text_is_clean(text);
+}
+
+static bool may_add(struct pools *pools, const struct pool_server *server)
+{
+    if (!is_name(server->name) || !is_name(server->addr) ||
+        (server->point != NULL && !is_name(server->point))) {
+        rf_pools_complain(pools, "server %s: name, address and point need 1..%d printable bytes",
+                          RF_QUOTED(server->name), RF_NAME_SIZE_MAX);
+    } else if (rf_pools_find(pools, server->name) != NULL) {
+        rf_pools_complain(pools, "server %s is listed twice", RF_QUOTED(server->name));
+    } else if (server->point != NULL && has_point(pools, server->point)) {
+        rf_pools_complain(pools, "server %s: another server has the point %s",
+                          RF_QUOTED(server->name), RF_QUOTED(server->point));
+    } else {
+        return true;
+    }
+    return false;
+}
+
+void rf_pools_add(struct pools *pools, struct pool_server server)
+{
+    struct pool *pool = pools->open;
+    struct pool_server *copy = may_add(pools, &server) ? rf_pools_take(pools, sizeof(*copy)) : NULL;
+    if (copy == NULL) {
+        return;
+    }
+    *copy = server;
+    if (tsearch(copy, &pools->names, compare_names) == NULL ||
+        (copy->point != NULL && tsearch(copy->point, &pools->points, compare_texts) == NULL)) {
+        pools->is_full = true;
+    }
+    if (pool->servers_count++ == 0) {
+        pool->servers = copy;
+    } else {
+        pool->last_server->next = copy;
+    }
+    pool->last_server = copy;
+    if (server.is_backup) {
+        rf_pool_note(pool, "A group has no backup servers. Do not register them: they would take "
+                           "keys from the others.");
+    } else if (rf_pool_server_weight(&server) == 0) {
+        rf_pool_note(pool, "Register a server that is down only when it should get keys.");
+    }
+    if (server.addr[0] == '/' || rf_word_is_in(server.addr, strcspn(server.addr, ":@"), "unix")) {
+        rf_pool_note(pool,
+                     "A member needs HOST:PORT as its address, not a socket. Keep its POINT.");
+    }
+}
+
+static void keep(void *in_a_block)
+{
+    (void)in_a_block;
+}
+
+void rf_pools_end(struct pools *pools)
+{
+    if (pools->open == NULL) {
+        return;
+    }
+    size_t number = 0; /* a server with a number of its own uses one up too */
+    for (struct pool_server *server = pools->open->servers; server != NULL; server = server->next) {
+        if (server->point != NULL) {
+            number++;
+            continue;
+        }
+        do {
+            server->point = rf_pools_text(pools, "%zu", ++number);
+        } while (has_point(pools, server->point));
+    }
+    tdestroy(pools->names, keep);
+    tdestroy(pools->points, keep);
+    pools->names = NULL;
+    pools->points = NULL;
+    pools->open = NULL;
+}
