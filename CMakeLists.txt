@@ -71,6 +71,7 @@ add_subdirectory(tools)
 
 # Each folder's page, in that folder again, so that what they say of paths holds.
 foreach(page README.md CHANGELOG.md client/README.md core/README.md core/catalog/CATALOG.md core/ring/RING.md
+             core/ring/PLACEMENTS.md
              core/ring/ring.svg core/wire/WIRE.md gossip/README.md
              client/python/README.md
              gossip/base/README.md gossip/codec/README.md gossip/disk/README.md gossip/envelope/README.md

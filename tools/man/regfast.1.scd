@@ -69,6 +69,13 @@ and shows at most 20 members of a group. If no registry answers, it prints the l
 *match* _GROUP_ _KEY_...
 	Prints KEY, ID and ADDR: the member that has each key. The _KEY_ - stands for standard input, where each line is a key, also an empty one.
 
+*match* *-placement* _RULE_ *-servers* _SERVER_[=_WEIGHT_][@_POINT_],... _KEY_...
+	Prints KEY and SERVER: the server that another program chooses. No registry is asked. PLACEMENTS lists the rules.
+
+	Write each _SERVER_ as the program's file does. _WEIGHT_ is 1 by default, 1000 for _v1_ and _crc32_; give 0 for a server that is down.
+	_POINT_ is the server's name in twemproxy, or its _id_ in HAProxy. For _haproxy_ a _SERVER_ that is a number is that id, and the others are
+	numbered in the order of the list.
+
 *owners* _GROUP_ _KEY_ _N_
 	Prints ID and ADDR of the first _N_ members for a key: the one that has it, then those that would get it if the members before them went.
 
@@ -108,6 +115,14 @@ and shows at most 20 members of a group. If no registry answers, it prints the l
 *what-if* _GROUP_ [*-remove* _ID_]... [*-add* _ID_[:_WEIGHT_]]... [*-weight* _ID_=_N_]...
 	Prints how many keys a change of the group would move, from whom to whom, and everybody's share before and after. Nothing is changed. The table has
 	the 50 largest moves, *-json* all of them.
+
+*import* _FILE_ [*-format* _PROGRAM_]
+	Reads a configuration of _nginx_, _haproxy_ or _twemproxy_; *-format* says which, if the guess is wrong. Prints each upstream, backend or pool,
+	the *-placement*, *-point* and *-weight* with which its servers should register, and which keys would then move, and why. Nothing is changed.
+
+	Includes of nginx are followed, from the folder of _FILE_. Variables, templates and conditions are not evaluated. Lines that were not understood are
+	named on standard error, and the rest is read. Join several files of HAProxy first: *regfast import <(cat \*.cfg)*. Exits with 1 if a line was not
+	understood, and with 3 if the file has no pool.
 
 *verify* [*-wait* _SECONDS_]
 	Asks every registry of the cluster what it knows. Prints who agrees with the majority, who differs and in which group, and who does not answer. It
@@ -243,6 +258,29 @@ Write options with one dash or two, before or after the command, and their value
 
 *-profile* lan|wan|local
 	Timing of gossip, equal on all nodes. Default: _lan_.
+
+# PLACEMENTS
+
+The values of *-placement*. _PLACEMENTS.md_ in the documentation has the exact rules and their limits.
+
+*v1*, *crc32*
+	The rule of regfast, and that of the Go registry.
+
+*nginx*
+	nginx with _hash KEY consistent_.
+
+*ketama*[:_HASH_][*:npm*][*:tag=*_XY_]
+	Alone: libmemcached with weights. With *npm*: the packages memcached and hashring. For twemproxy give its _hash_ and _hash\_tag_, as in
+	_ketama:fnv1a\_64:tag={}_. Its default is _fnv1a\_64_; the default here is _md5_.
+
+*ring_hash*
+	gRPC.
+
+*haproxy*[:_HASH_[*:avalanche*]]
+	HAProxy with _hash-type consistent_ and the words that follow it.
+
+*ketama_plain*, *uhashring*
+	libmemcached without weights, and Python's uhashring.
 
 # EXIT STATUS
 
