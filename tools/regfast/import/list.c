@@ -51,25 +51,16 @@ static int read_list(struct pools *pools, enum rf_placement placement, const cha
 static int build(struct pools *pools, const struct pool *pool, struct rf_ring **ret_ring,
                  struct rf_error *err)
 {
-    struct rf_rule_member *listed = rf_pools_take(pools, pool->servers_count * sizeof(*listed));
     struct rf_ring_member *members = rf_pools_take(pools, pool->servers_count * sizeof(*members));
-    uint32_t *counts = rf_pools_take(pools, pool->servers_count * sizeof(*counts));
-    if (pools->is_full) {
+    const uint32_t *counts = rf_pools_count_points(pools, pool);
+    if (pools->is_full || counts == NULL) {
         return rf_error_set(err, -ENOMEM, "out of memory");
     }
-    size_t count = 0;
-    for (const struct pool_server *server = pool->servers; server != NULL; server = server->next) {
-        listed[count++] = (struct rf_rule_member){server->name, server->point, server->weight};
-    }
-    int code = rf_rule_count_points(pool->rule, listed, count, counts, err);
-    if (code < 0) {
-        return code;
-    }
     size_t members_count = 0;
-    for (size_t i = 0; i < count; i++) {
-        if (counts[i] > 0) {
-            members[members_count++] =
-                (struct rf_ring_member){listed[i].id, counts[i], listed[i].point};
+    for (const struct pool_server *server = pool->servers; server != NULL; server = server->next) {
+        const uint32_t count = *counts++;
+        if (count > 0) {
+            members[members_count++] = (struct rf_ring_member){server->name, count, server->point};
         }
     }
     if (members_count == 0) {

@@ -151,6 +151,8 @@ static void read_parameter(struct pools *pools, const char *word, struct pool_se
         server->is_down = true;
     } else if (strcmp(word, "backup") == 0) {
         server->is_backup = true;
+    } else if (strncmp(word, "service=", 8) == 0) {
+        rf_pools_complain(pools, "%s: DNS has these servers, not the file", RF_QUOTED(word));
     } else if (!rf_word_is_in(word, strcspn(word, "="),
                               "max_fails fail_timeout max_conns slow_start resolve route")) {
         rf_pools_complain(pools, "server %s: unknown parameter %s", RF_QUOTED(server->name),

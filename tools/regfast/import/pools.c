@@ -290,6 +290,20 @@ void rf_pools_add(struct pools *pools, struct pool_server server)
     }
 }
 
+const uint32_t *rf_pools_count_points(struct pools *pools, const struct pool *pool)
+{
+    struct rf_rule_member *members = rf_pools_take(pools, pool->servers_count * sizeof(*members));
+    uint32_t *counts = rf_pools_take(pools, pool->servers_count * sizeof(*counts));
+    if (members == NULL || counts == NULL) {
+        return NULL;
+    }
+    size_t count = 0;
+    for (const struct pool_server *server = pool->servers; server != NULL; server = server->next) {
+        members[count++] = (struct rf_rule_member){server->name, server->point, server->weight};
+    }
+    return rf_rule_count_points(pool->rule, members, count, counts, NULL) == 0 ? counts : NULL;
+}
+
 static void keep(void *in_a_block)
 {
     (void)in_a_block;

@@ -112,6 +112,9 @@ void rf_pools_add(struct pools *pools, struct pool_server server);
 /* Ends the open pool, if there is one. Servers without a point are numbered as HAProxy does. */
 void rf_pools_end(struct pools *pools);
 
+/* How many points each server has by its `weight`. NULL: there is no memory. */
+const uint32_t *rf_pools_count_points(struct pools *pools, const struct pool *pool);
+
 /* Adds a constant sentence, once. */
 void rf_pool_note(struct pool *pool, const char *note);
 

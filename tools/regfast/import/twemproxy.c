@@ -67,10 +67,32 @@ static void read_server(struct pools *pools, const char *text)
         server.name = name != NULL ? name : server.addr;
         server.point = point_of(pools, server.addr, name);
         rf_pools_add(pools, server);
-        if (server.weight > RF_REPLICAS_MAX) {
-            rf_pools_complain(pools, "weight %u: a member may have %d; divide all weights",
-                              server.weight, RF_REPLICAS_MAX);
+    }
+}
+
+/* Only the ratios of weights count, so those that are too great for a member can be divided. */
+static void scale_weights(struct pools *pools, struct pool *pool)
+{
+    uint32_t divisor = 1;
+    for (const struct pool_server *server = pool->servers; server != NULL; server = server->next) {
+        while (server->weight / divisor > RF_REPLICAS_MAX) {
+            divisor *= 2;
         }
+    }
+    if (divisor == 1) {
+        return;
+    }
+    const uint32_t *before = rf_pools_count_points(pools, pool);
+    for (struct pool_server *server = pool->servers; server != NULL; server = server->next) {
+        server->weight = server->weight > divisor ? server->weight / divisor : 1;
+    }
+    const uint32_t *after = rf_pools_count_points(pools, pool);
+    rf_pool_note(pool, "The weights are scaled down: a member may have at most 65535.");
+    if (before != NULL && after != NULL &&
+        memcmp(before, after, pool->servers_count * sizeof(*after)) != 0) {
+        pools->line = pool->line;
+        rf_pools_complain(pools, "weights scaled down to at most %d give other points",
+                          RF_REPLICAS_MAX);
     }
 }
 
@@ -159,6 +181,7 @@ static void read_pool(struct reader *reader, const char *name, int index)
     reader->distribution = "ketama";
     reader->ejects = false;
     read_mapping(reader, index, "the settings of a pool", read_setting);
+    scale_weights(reader->pools, pool);
     pool->setting = rf_pools_text(reader->pools, "distribution %s, hash %s", reader->distribution,
                                   reader->hash);
     if (strcmp(reader->distribution, "ketama") == 0) {
