@@ -1,0 +1,75 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * fuzz_import.c - any text may be a configuration of each program, a rule, or a list of servers.
+ *
+ * Input: the text. If its first line is a rule, the rest is also read as a list and as a key.
+ */
+#include <stdlib.h>
+
+#include "core/base/assert.h"
+#include "core/base/text.h"
+#include "tools/regfast/import/formats.h"
+#include "tools/regfast/import/list.h"
+#include "tools/regfast/import/moves.h"
+
+enum { ROOM = 32 << 10 /* so little that it is often used up */, LIST_SIZE_MAX = 40 };
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static void check_rule(struct rf_rule rule)
+{
+    struct rf_rule again = {0};
+    int code = rf_rule_parse(RF_RULE_TEXT(rule), &again, NULL);
+    RF_ASSERT(code == 0 && memcmp(&rule, &again, sizeof(rule)) == 0);
+}
+
+static void check_pool(struct pools *pools, const struct pool *pool)
+{
+    size_t count = 0;
+    for (const struct pool_server *server = pool->servers; server != NULL; server = server->next) {
+        RF_ASSERT(server->point[0] != '\0' && rf_text_is_clean(server->point));
+        count++;
+    }
+    RF_ASSERT(count == pool->servers_count);
+    check_rule(pool->rule);
+    const double share = rf_pool_moves(pools, pool).share;
+    RF_ASSERT(pool->has_problems ? share < 0 : share <= 1);
+}
+
+static void read_file(const char *format, const char *text)
+{
+    struct pools pools = {.room = ROOM, .line = {.file = ""}};
+    rf_pool_format(format, text)->read(&pools, text);
+    RF_ASSERT(pools.is_full || pools.open == NULL);
+    for (const struct pool *pool = pools.first; pool != NULL && !pools.is_full; pool = pool->next) {
+        check_pool(&pools, pool);
+    }
+    rf_pools_fini(&pools);
+}
+
+static void read_list(char *text)
+{
+    struct rf_rule rule;
+    if (rf_rule_parse(strsep(&text, "\n"), &rule, NULL) < 0 || text == NULL) {
+        return;
+    }
+    check_rule(rule);
+    const uint64_t hash = rf_rule_hash(rule, text, strlen(text));
+    struct rf_ring *ring;
+    if (strlen(text) <= LIST_SIZE_MAX && rf_server_list_build(rule, text, &ring, NULL) == 0) {
+        RF_ASSERT(strstr(text, rf_ring_member(ring, rf_ring_owner(ring, hash))->id) != NULL);
+        rf_ring_free(ring);
+    }
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    char *text = strndup(size > 0 ? (const char *)data : "", size);
+    RF_ASSERT(text != NULL);
+    read_file("nginx", text);
+    read_file("haproxy", text);
+    read_file("twemproxy", text);
+    read_list(text);
+    free(text);
+    return 0;
+}

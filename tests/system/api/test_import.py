@@ -1,0 +1,269 @@
+# SPDX-License-Identifier: MIT
+"""regfast match -servers and regfast import, against recorded answers and against the running programs."""
+import json
+import os
+import random
+import re
+import shutil
+import socket
+import socketserver
+import subprocess
+import tempfile
+import threading
+import unittest
+from pathlib import Path
+
+import cluster
+
+SAMPLES = cluster.TOP / "tests/fuzz/corpus/import"
+CHANCE = random.Random(1)
+KEYS = ["".join(CHANCE.choices("abcdefgh0123:/{}é€", k=1 + i % 40)) for i in range(int(os.getenv("RF_KEYS", "200")))]
+
+
+def regfast(*arguments, text=""):
+    return subprocess.run([cluster.BUILD / "bin/regfast", *arguments], input=text, capture_output=True, encoding="utf-8")
+
+
+class Case(unittest.TestCase):
+    def setUp(self):
+        self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+
+    def write(self, name, text):
+        path = self.folder / name
+        path.parent.mkdir(exist_ok=True)
+        path.write_text(text)
+        return path
+
+    def differences(self, rule, servers, keys, owners):
+        run = regfast("match", "-placement", rule, "-servers", ",".join(servers), "-", text="\n".join(keys))
+        self.assertEqual((run.returncode, run.stderr), (0, ""))
+        return sum(line != f"{key}\t{owner}" for line, key, owner in zip(run.stdout.splitlines(), keys, owners, strict=True))
+
+    def read(self, path, problems=()):
+        """The pools of a file. `problems` has the line of each problem, and a part of its text."""
+        run = regfast("import", "-json", path)
+        answer = json.loads(run.stdout)
+        self.assertEqual(run.stderr.splitlines(), ["regfast: {file}:{line}: {text}".format(**p) for p in answer["problems"]])
+        self.assertEqual([problem["line"] for problem in answer["problems"]], [line for line, _ in problems], run.stderr)
+        for problem, (_, text) in zip(answer["problems"], problems):
+            self.assertIn(text, problem["text"])
+        self.assertEqual(run.returncode, 1 if problems else 0)
+        return answer["pools"]
+
+
+class Lists(Case):
+    RULES = {
+        "hash $http_x_key consistent": "nginx", "ring_hash {}": "ring_hash", "hash-type consistent": "haproxy",
+        "hashring": "ketama:npm", "memcached": "ketama:npm", "hash md5": "ketama", "hash fnv1a_64": "ketama:fnv1a_64",
+        "MEMCACHED_BEHAVIOR_KETAMA_WEIGHTED": "ketama", "MEMCACHED_BEHAVIOR_KETAMA": "ketama_plain", "{}": "uhashring",
+    }
+
+    @staticmethod
+    def entry(setting, server, weight, more=""):
+        if more == "disabled":
+            return f"{server}=0"
+        point = f"{server}:11211" if setting == "hashring" else more.removeprefix("id ")
+        return f"{server}={weight}" + (f"@{point}" if point else "")
+
+    def test_every_recorded_configuration_has_the_recorded_owners(self):
+        sizes = []
+        for path in sorted((cluster.TOP / "tests/vectors/placements").glob("*.txt")):
+            for config in path.read_text(encoding="utf-8").split("\nconfig\t")[1:]:
+                (name, setting), *rows = [line.split("\t") for line in config.splitlines() if line]
+                servers = [self.entry(setting, *row[1:]) for row in rows if len(row) > 2]
+                keys, owners = zip(*(row for row in rows if len(row) == 2))
+                sizes.append(len(keys))
+                with self.subTest(f"{path.stem} {name}"):
+                    self.assertEqual(self.differences(self.RULES[setting], servers, keys, owners), 0)
+        self.assertEqual((len(sizes), sum(sizes)), (16, 4804))
+
+    def test_json_names_the_rule_and_the_server(self):
+        run = regfast("match", "-json", "-placement", "ketama:md5", "-servers", "a=0, b,", "key")
+        self.assertEqual(json.loads(run.stdout), {"placement": "ketama", "matches": [{"key": "key", "server": "b"}]})
+
+    def test_mistakes_are_named(self):
+        for arguments, text in [
+            ("-servers a", "needs -placement"), ("-placement nginx web", "needs -servers"),
+            ("-placement ketama:sha1 -servers a", "fnv1a_64"), ("-placement nginx -servers a,a", "'a' is listed twice"),
+            ("-placement nginx -servers a=410", "0..409"), ("-placement v1 -servers a=0", "all weights are 0"),
+            ("-placement nginx -servers =2", "1..255"), ("-placement haproxy -servers a@1,b@1", "has the point '1'"),
+            ("-placement ketama -servers a@b=2", "=WEIGHT before @POINT"), ("-placement nginx -servers ,", "-servers"),
+        ]:
+            run = regfast("match", *arguments.split(), "key")
+            self.assertEqual((run.returncode, run.stdout), (2, ""), arguments)
+            self.assertIn(text, run.stderr)
+
+
+class Files(Case):
+    def check_sample(self, name, rule, servers, problems):
+        pools = self.read(SAMPLES / name, problems)
+        self.assertEqual([(pool["name"], pool["moves_share"]) for pool in pools],
+                         [("cache", 0), ("broken", None), ("modulo", 0.375), ("turns", None)])
+        self.assertEqual(pools[0]["placement"], rule)
+        self.assertEqual(["{addr} {point} {weight} {state}".format(**server) for server in pools[0]["servers"]], servers)
+
+    def test_nginx_is_read_past_its_mistakes(self):
+        self.check_sample(
+            "nginx.conf", "nginx",
+            ["10.0.0.9:80 10.0.0.9:80 1 backup", "10.0.0.1:80 10.0.0.1 2 up", "[::1]:81 [::1]:81 1 down",
+             "unix:/run/a.sock unix:/run/a.sock 1 up"],
+            [(16, "variable"), (17, "weight 'x'"), (18, "template"), (19, "'server'"), (19, "'c:80'"), (21, "shuffle")])
+
+    def test_haproxy_is_read_past_its_mistakes(self):
+        self.check_sample(
+            "haproxy.cfg", "haproxy:djb2:avalanche",
+            ["${A}:80 2 2 up", "10.0.0.2:80 1 0 down", "web.example:80 4 2 up", "web.example:80 5 2 up",
+             "10.0.0.3:80 6 2 backup"],
+            [(16, "sha1"), (17, ".if"), (18, "variable"), (20, "twice")])
+
+    def test_twemproxy_is_read_past_its_mistakes(self):
+        self.check_sample(
+            "nutcracker.yml", "ketama:fnv1a_64:tag={}",
+            ["10.0.0.1:11211 10.0.0.1:11211 2 up", "10.0.0.2:6379 second 1 up", "/run/a.sock /run/a.sock: 1 up"],
+            [(11, "YAML"), (13, "sha1"), (15, "HOST:PORT:WEIGHT"), (16, "template")])
+
+    def test_includes_are_followed_but_not_in_a_circle(self):
+        self.write("sites/a.conf", "upstream a { include servers; }\ninclude main;")
+        self.write("servers", "server a:1; server b:1;")
+        os.mkfifo(self.folder / "pipe")
+        path = self.write("main", "include sites/*.conf; include sites/*.none;\n\ninclude gone;\ninclude pipe;\ninclude no/*;")
+        [pool] = self.read(path, [(2, "includes itself"), (3, "No such file"), (4, "no regular file"), (5, "folder")])
+        self.assertEqual((pool["file"], len(pool["servers"])), (f"{self.folder}/sites/a.conf", 2))
+
+    def test_shared_points_move_only_if_ids_sort_otherwise_than_lines(self):
+        path = self.write("ties", """upstream a { hash $uri consistent; server a; server unix:a; }
+                                     upstream b { hash $uri consistent; server unix:a; server a; }""")
+        self.assertEqual([pool["moves_share"] for pool in self.read(path)], [0, 1])
+
+    def test_weights_too_great_for_a_member_are_scaled_down(self):
+        path = self.write("heavy", "a:\n  servers: ['a:1:100000', 'b:1:1']\nb:\n  servers: ['a:1:1000001', 'b:1:1000000']")
+        pool, _ = self.read(path, [(3, "65535")])
+        self.assertEqual(([server["weight"] for server in pool["servers"]], pool["moves_share"]), ([50000, 1], 0))
+
+    def test_the_example_of_the_help_is_true(self):
+        path = self.write("nginx.conf", "\n" * 11 + """upstream cache {
+            hash $request_uri consistent; server 10.0.0.7; server 10.0.0.8:81 weight=2; }""")
+        printed = regfast("import", path).stdout.replace(str(path), path.name)
+        self.assertIn(f"$ regfast import nginx.conf\n{printed}\n", regfast("help", "import").stdout)
+
+    def test_what_is_no_configuration_is_refused(self):
+        for arguments, code, text in [
+            ([self.folder / "gone"], 1, "No such file"), ([self.folder], 1, "Is a directory"), (["/dev/zero"], 1, "16 MiB"),
+            (["/dev/null"], 3, "no upstream"), (["-format", "haproxy", SAMPLES / "nginx.conf"], 3, "no backend"),
+        ]:
+            run = regfast("import", *arguments)
+            self.assertEqual((run.returncode, run.stdout), (code, ""), arguments)
+            self.assertIn(text, run.stderr)
+
+
+class Cache(socketserver.StreamRequestHandler):
+    """Stands behind twemproxy, and has its own address as the value of every key."""
+
+    def handle(self):
+        for line in self.rfile:
+            self.wfile.write(b"VALUE %s 0 %d\r\n%s\r\nEND\r\n" % (line.split()[1], len(self.server.addr), self.server.addr))
+
+
+class Programs(Case):
+    """Each program runs with a file. What import makes of that file must give the program's owners."""
+
+    def start(self, program, *arguments):
+        self.program = cluster.Process(self.addCleanup, shutil.which(program) or f"/usr/sbin/{program}", *arguments)
+
+    def ask(self, pool, request, end, pattern):
+        """Sends a request for each key to the pool's socket, and returns what `pattern` finds in the replies."""
+        with socket.socket(socket.AF_UNIX) as peer, peer.makefile("rb") as replies:
+            cluster.until(lambda: peer.connect_ex(f"{self.folder}/{pool['name']}") == 0 or self.program.process.poll(),
+                          "the program listens")
+            self.assertIsNone(self.program.process.poll(), self.program.log())
+            peer.settimeout(60)
+            lines = []
+            for key in KEYS:
+                peer.sendall((request % key).encode())
+                while (line := replies.readline()) not in (end, b""):
+                    lines.append(line.decode().strip())
+        return re.findall(pattern, "\n".join(lines), re.M)
+
+    def ask_http(self, pool):
+        return self.ask(pool, "HEAD / HTTP/1.1\r\nHost: a\r\nKey: %s\r\n\r\n", b"\r\n", "^owner: (.*)")
+
+    def check(self, pool, field, owners):
+        servers = [f"{s[field]}={s['weight']}@{s['point']}" for s in pool["servers"] if s["state"] == "up"]
+        with self.subTest(pool["placement"]):
+            self.assertEqual(pool["moves_share"], 0)
+            self.assertEqual(self.differences(pool["placement"], servers, KEYS, owners), 0)
+
+    def test_nginx(self):
+        paths = " ".join(f"{kind}_temp_path {self.folder};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
+        path = self.write("file", f"""
+            daemon off; master_process off; pid {self.folder}/pid; events {{}}
+            http {{
+                access_log off; keepalive_requests 1000000; {paths}
+                upstream pool {{  # the servers need not answer: nginx says which one it tried
+                    server 127.0.0.9:1 backup;
+                    hash $http_key consistent;
+                    server 127.0.0.1:1 max_fails=0;
+                    server 127.0.0.1:1 max_fails=0 weight=2;
+                    server 127.0.0.2 max_fails=0 weight=3;
+                    server 127.0.0.3:1 down;
+                    server unix:/nonexistent:1 max_fails=0;
+                }}
+                server {{
+                    listen unix:{self.folder}/pool;
+                    location / {{ proxy_pass http://pool; proxy_next_upstream off; add_header owner $upstream_addr always; }}
+                }}
+            }}""")
+        self.start("nginx", "-e", "stderr", "-g", "error_log stderr emerg;", "-c", path)
+        [pool] = self.read(path)
+        self.check(pool, "addr", self.ask_http(pool))
+
+    def test_haproxy_with_each_hash(self):
+        hashes = ["", *(name + more for name in ("sdbm", "djb2", "wt6", "crc32") for more in ("", " avalanche"))]
+        end = self.folder / "end"
+        path = self.write("file", f"""
+            global
+                maxconn 100
+            defaults
+                mode http
+                balance hdr(Key)
+                default-server weight 2
+            frontend end
+                bind {end}
+                http-request return status 204\n""" + "".join(f"""
+            listen pool{i}
+                bind {self.folder}/pool{i}
+                hash-type consistent {name}
+                http-response set-header owner %s
+                server a {end}
+                server b {end} backup
+                server-template t 2-4 {end} weight 1
+                server c {end} id 3 weight 5
+                server d {end} disabled
+                server e {end} id 2000000000
+                server f {end}\n""" for i, name in enumerate(hashes)))
+        self.start("haproxy", "-db", "-f", path)
+        for pool, _ in zip(self.read(path), hashes, strict=True):
+            self.check(pool, "name", self.ask_http(pool))
+
+    def cache(self, path=None):
+        server = (socketserver.ThreadingUnixStreamServer(path, Cache) if path else
+                  socketserver.ThreadingTCPServer(("127.0.0.1", 0), Cache))
+        server.addr = (path or "%s:%d" % server.server_address).encode()
+        threading.Thread(target=self.enterContext(server).serve_forever, args=[0.05]).start()
+        self.addCleanup(server.shutdown)
+        return server.addr.decode()
+
+    def test_twemproxy_with_each_hash(self):
+        hashes = "md5 fnv1a_64 fnv1_64 fnv1a_32 fnv1_32 murmur crc32a crc32 crc16 hsieh jenkins one_at_a_time".split()
+        settings = [f"hash: {name}" for name in hashes] + ['hash_tag: "{}"', 'hash_tag: "::"']
+        servers = [f"{self.cache()}:1", f"{self.cache()}:3 named", f"{self.cache()}:2 old:11211", f"{self.cache()}:1 /odd",
+                   self.cache(f"{self.folder}/cache") + ":2"]
+        path = self.write("file", "".join(f"pool{i}:\n  listen: {self.folder}/pool{i}\n  {setting}\n  servers:\n" +
+                                          "".join(f"   - {server}\n" for server in servers) for i, setting in enumerate(settings)))
+        # Its statistics need a port. A cache holds this one on 127.0.0.1, so it is free on another address.
+        self.start("nutcracker", "-c", path, "-a", "127.0.9.9", "-s", servers[0].split(":")[1])
+        for pool, _ in zip(self.read(path), settings, strict=True):
+            self.check(pool, "addr", self.ask(pool, "get %s\r\n", b"END\r\n", "^VALUE .*\n(.*)"))
+
+
+cluster.main()

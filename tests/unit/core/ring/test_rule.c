@@ -1,0 +1,151 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * test_rule.c - texts of rules, and numbers of points. tests/system/api/test_import.py compares
+ * owners with those of the real programs.
+ */
+#include <errno.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "core/base/text.h"
+#include "core/ring/inline.h"
+#include "core/value/member.h"
+
+#define COUNT(array) (sizeof(array) / sizeof((array)[0]))
+
+static struct rf_rule rule_of(const char *text)
+{
+    struct rf_rule rule = {0};
+    assert_int_equal(rf_rule_parse(text, &rule, NULL), 0);
+    return rule;
+}
+
+static void rule_has_one_text_and_sorts_by_it(void **state)
+{
+    (void)state;
+    static const char *const sorted[] = {
+        "crc32",         "haproxy",      "haproxy:crc32:avalanche",
+        "haproxy:sdbm",  "ketama",       "ketama:crc32",
+        "ketama:crc32a", "ketama:npm",   "ketama:one_at_a_time:npm:tag={}",
+        "ketama:tag=::", "ketama_plain", "v1"};
+    for (size_t i = 0; i < COUNT(sorted); i++) {
+        assert_string_equal(RF_RULE_TEXT(rule_of(sorted[i])), sorted[i]);
+        assert_true(i == 0 || rf_rule_compare(rule_of(sorted[i - 1]), rule_of(sorted[i])) < 0);
+    }
+    assert_int_equal(rf_rule_compare(rule_of("ketama:md5"), rule_of("ketama")), 0);
+    assert_int_equal(rf_rule_compare(rule_of("haproxy:sdbm:avalanche"), rule_of("haproxy")), 0);
+}
+
+static void rule_that_is_wrong_is_refused_in_one_clean_line(void **state)
+{
+    (void)state;
+    static const char *const wrong[] = {"",
+                                        ":",
+                                        "v1:",
+                                        "a\nb",
+                                        "nginx:md5",
+                                        "ketama:sdbm",
+                                        "ketama:md55",
+                                        "ketama:tag=",
+                                        "ketama:tag={",
+                                        "ketama:tag={}}",
+                                        "ketama:tag=\n}",
+                                        "haproxy:npm",
+                                        "haproxy:avalanche"};
+    for (size_t i = 0; i < COUNT(wrong); i++) {
+        struct rf_rule rule = {0};
+        struct rf_error err;
+        assert_int_equal(rf_rule_parse(wrong[i], &rule, &err), -EINVAL);
+        assert_true(rf_text_is_clean(err.text));
+        assert_string_equal(RF_RULE_TEXT(rule), "v1");
+    }
+}
+
+static void points_are_the_same_one_by_one_for_any_text(void **state)
+{
+    (void)state;
+    char longest[RF_NAME_SIZE_MAX + 1] = "";
+    memset(longest, '/', RF_NAME_SIZE_MAX);
+    const char *const texts[] = {"7", "a:80", ":11211", "unix:", "99999999999999999999", longest};
+    for (size_t i = 0; i < RF_PLACEMENTS_COUNT * COUNT(texts); i++) {
+        const struct rf_rule rule = {.placement = (enum rf_placement)(i / COUNT(texts))};
+        const char *text = texts[i % COUNT(texts)];
+        uint64_t points[50];
+        rf_placement_points(rule.placement, text, 0, COUNT(points), points);
+        for (uint32_t number = 0; number < COUNT(points); number++) {
+            uint64_t point;
+            rf_placement_points(rule.placement, text, number, 1, &point);
+            assert_int_equal(point, points[number]);
+            assert_int_equal((uint32_t)point == 0, rf_placement_bits(rule.placement) == 32);
+        }
+        assert_int_equal(rf_rule_hash_inline(rule, text, strlen(text)),
+                         rf_placement_hash(rule.placement, text, strlen(text)));
+        assert_int_equal(rf_rule_hash(rule, NULL, 0), rf_rule_hash(rule, "", 0));
+    }
+}
+
+/* The sizes of groups of equal members in which the smallest id has not the `usual` points; for 0,
+ * not those of the greatest id. The smallest id stands last. */
+static void assert_odd_sizes(const char *rule, uint32_t usual, const char *expected)
+{
+    char ids[100][4];
+    struct rf_rule_member members[100];
+    uint32_t counts[100];
+    char found[512] = "";
+    for (unsigned i = 0; i < 100; i++) {
+        (void)snprintf(ids[i], sizeof(ids[i]), "%u", 999 - i);
+        members[i] = (struct rf_rule_member){ids[i], NULL, 1};
+        assert_int_equal(rf_rule_count_points(rule_of(rule), members, i + 1, counts, NULL), 0);
+        if (usual != 0 ? counts[i] != usual : counts[i] > counts[0]) {
+            (void)snprintf(found + strlen(found), sizeof(found) - strlen(found), " %u", i + 1);
+        }
+    }
+    assert_string_equal(found, expected);
+}
+
+static void counts_are_rounded_as_the_programs_round_them(void **state)
+{
+    (void)state;
+    assert_odd_sizes("ketama", 160, " 25 47 50 55 61 71 94 100");
+    assert_odd_sizes("ketama:npm", 160, " 7 14 28 49 56 98");
+    assert_odd_sizes("ring_hash", 0, " 75 77 91 93 99");
+}
+
+static void counts_take_any_weight_and_leave_out_weight_0(void **state)
+{
+    (void)state;
+    static const struct rf_rule_member members[] = {
+        {"a", NULL, 0}, {"b", "x", UINT32_MAX}, {"c", "x", UINT32_MAX}, {"d", "y", 1}};
+    for (int i = 0; i < RF_PLACEMENTS_COUNT; i++) {
+        const struct rf_rule rule = {.placement = (enum rf_placement)i};
+        uint32_t counts[4] = {1};
+        uint32_t without[3];
+        assert_int_equal(rf_rule_count_points(rule, NULL, 0, NULL, NULL), 0);
+        assert_int_equal(rf_rule_count_points(rule, members, 1, counts, NULL), 0);
+        assert_int_equal(counts[0], 0);
+        assert_int_equal(rf_rule_count_points(rule, members, 4, counts, NULL), 0);
+        assert_int_equal(rf_rule_count_points(rule, members + 1, 3, without, NULL), 0);
+        assert_int_equal(counts[0], 0);
+        assert_in_range(counts[1], 1, RF_REPLICAS_MAX);
+        assert_memory_equal(counts + 1, without, sizeof(without));
+        assert_int_equal(counts[3] == 0, rf_placement_counts_by_group(rule.placement));
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(rule_has_one_text_and_sorts_by_it),
+        cmocka_unit_test(rule_that_is_wrong_is_refused_in_one_clean_line),
+        cmocka_unit_test(points_are_the_same_one_by_one_for_any_text),
+        cmocka_unit_test(counts_are_rounded_as_the_programs_round_them),
+        cmocka_unit_test(counts_take_any_weight_and_leave_out_weight_0),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
