@@ -8,6 +8,7 @@
 
 #include <stdlib.h>
 
+#include "core/base/assert.h"
 #include "core/value/member.h"
 
 enum { NGINX_POINTS = 160 }; /* for each unit of weight */
@@ -55,6 +56,7 @@ static double compare_owners(const struct point *points, size_t count)
     uint64_t moved = 0;
     for (size_t i = 2 * count; i-- > 0;) {
         const struct point *point = &points[i % count];
+        RF_ASSERT(point->server != NULL);
         const uint32_t arc = point->position - points[(i + count - 1) % count].position;
         if (arc > 0 && !point->server->is_down) {
             theirs = point->server;
