@@ -634,6 +634,8 @@ struct regfast_register_options {
        NULL: none */
     void (*on_state)(void *context, int state);
     void *on_state_context; /* the `context` of `on_state` */
+    int starts_sick; /* not 0: it joins as after regfast_set_healthy with 0; for a service that is
+                        not ready yet */
 };
 
 /*
@@ -712,8 +714,8 @@ REGFAST_API int regfast_set_weight(struct regfast_registration *registration, ui
                                    char *errbuf, size_t errbuf_size);
 
 /*
- * Tells the cluster whether this service can do its work, and returns at once. A member is healthy
- * at first. With `is_healthy` 0 it gets no keys, and lists show it as REGFAST_MEMBER_SICK. It keeps
+ * Tells the cluster whether this service can do its work, and returns at once.
+ * With `is_healthy` 0 it gets no keys, and lists show it as REGFAST_MEMBER_SICK. It keeps
  * its weight, and gets the same keys back when it is healthy again. You may call this after each of
  * your own checks: only a change is sent.
  *

@@ -207,6 +207,7 @@ static int configure(struct regfast_registration *registration,
         .waits_for_name = true,
         .checks_weight = true,
         .chooses_weight = options->weight == 0,
+        .starts_sick = options->starts_sick != 0,
         .on_state = state_set,
         .on_state_context = registration,
     };

@@ -108,3 +108,16 @@ int rf_driver_tags_encode(const struct rf_gossip_tag *tags, size_t tags_count,
     }
     return size;
 }
+
+int rf_driver_tags_with(struct rf_slice tags, struct rf_gossip_tag tag,
+                        uint8_t ret_tags[RF_META_SIZE_MAX], struct rf_error *err)
+{
+    struct rf_packer packer = rf_packer(ret_tags, RF_META_SIZE_MAX);
+    int size = rf_tags_replace(tags, tag.name, rf_slice_text(tag.value), &packer);
+    if (size < 0) {
+        return rf_error_set(err, RF_ELIMIT,
+                            "gossip: with %s=%s the tags do not fit into the allowed %d bytes",
+                            tag.name, tag.value, RF_META_SIZE_MAX);
+    }
+    return size;
+}

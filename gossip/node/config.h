@@ -23,4 +23,8 @@ RF_NODISCARD int rf_gossip_settings_apply(const struct rf_gossip_settings *setti
 RF_NODISCARD int rf_driver_tags_encode(const struct rf_gossip_tag *tags, size_t tags_count,
                                        uint8_t meta[RF_META_SIZE_MAX], struct rf_error *err);
 
+/* Copies `tags` with one changed, as rf_tags_replace does. Returns the size. Errors: RF_ELIMIT. */
+RF_NODISCARD int rf_driver_tags_with(struct rf_slice tags, struct rf_gossip_tag tag,
+                                     uint8_t ret_tags[RF_META_SIZE_MAX], struct rf_error *err);
+
 #endif

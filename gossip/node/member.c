@@ -166,13 +166,8 @@ static int announce_with(struct rf_gossip *gossip, uint64_t now_ns, struct rf_sl
                          struct rf_gossip_tag tag, struct rf_error *err)
 {
     uint8_t bytes[RF_META_SIZE_MAX];
-    struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
-    if (rf_tags_replace(tags, tag.name, rf_slice_text(tag.value), &packer) < 0) {
-        return rf_error_set(err, RF_ELIMIT,
-                            "gossip: with %s=%s the tags do not fit into the allowed %d bytes",
-                            tag.name, tag.value, RF_META_SIZE_MAX);
-    }
-    return announce(gossip, now_ns, rf_packer_slice(&packer), err);
+    int size = rf_driver_tags_with(tags, tag, bytes, err);
+    return size < 0 ? size : announce(gossip, now_ns, rf_slice(bytes, (size_t)size), err);
 }
 
 static struct rf_gossip_tag check_tag(bool is_sick)

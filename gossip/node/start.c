@@ -235,6 +235,7 @@ static struct rf_gossip *gossip_new(const struct rf_gossip_config *config)
     gossip->has_consumer = config->has_consumer;
     gossip->checks_weight = config->checks_weight;
     gossip->chooses_weight = config->chooses_weight;
+    gossip->is_sick = config->starts_sick;
     gossip->on_state = config->on_state;
     gossip->on_state_context = config->on_state_context;
     gossip->wake_fd = -1;
@@ -259,6 +260,21 @@ static void log_started(const struct rf_gossip *gossip)
            rf_keyring_count(gossip->keyring) > 0 ? "yes" : "no", gossip->sockets.udp_buffer_size);
 }
 
+/* Returns their size. */
+static int first_tags(const struct rf_gossip_config *config, uint8_t ret_tags[RF_META_SIZE_MAX],
+                      struct rf_error *err)
+{
+    uint8_t healthy[RF_META_SIZE_MAX];
+    int size = rf_driver_tags_encode(config->tags, config->tags_count,
+                                     config->starts_sick ? healthy : ret_tags, err);
+    if (size < 0 || !config->starts_sick) {
+        return size;
+    }
+    return rf_driver_tags_with(rf_slice(healthy, (size_t)size),
+                               (struct rf_gossip_tag){RF_CHECK_TAG, RF_CHECK_FAILED}, ret_tags,
+                               err);
+}
+
 static int start(struct rf_gossip *gossip, const struct rf_gossip_config *config,
                  struct rf_error *err)
 {
@@ -270,7 +286,7 @@ static int start(struct rf_gossip *gossip, const struct rf_gossip_config *config
     }
     strcpy(gossip->name, config->name);
     gossip->place.peer = rf_first_peer(config->seeds, config->seeds_count);
-    int meta_size = rf_driver_tags_encode(config->tags, config->tags_count, given, err);
+    int meta_size = first_tags(config, given, err);
     if (meta_size >= 0) {
         meta_size = rf_place_set_tags(&gossip->place, rf_slice(given, (size_t)meta_size), meta,
                                       &gossip->log, err);

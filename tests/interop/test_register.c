@@ -621,10 +621,14 @@ SCENARIO(health_and_weight_do_not_change_each_other)
 {
     struct node first = weighted_node("first", "web", "10000", NULL);
     struct regfast_register_options options = options_for(first.address);
+    options.starts_sick = 1;
     struct regfast_registration *registration = registered(&options);
-    assert_int_equal(regfast_set_healthy(registration, 0, NULL, 0), 0);
     assert_eventually(node_sees_tag(&first, "web-1", "check", "failed"));
     assert_true(node_sees_tag(&first, "web-1", "replicas", "10000"));
+    assert_int_equal(regfast_set_healthy(registration, 1, NULL, 0), 0);
+    assert_eventually(!node_sees_tag(&first, "web-1", "check", "failed"));
+    assert_true(node_sees_tag(&first, "web-1", "replicas", "10000"));
+    assert_int_equal(regfast_set_healthy(registration, 0, NULL, 0), 0);
     assert_int_equal(regfast_set_weight(registration, 7, NULL, 0), 0);
     assert_eventually(node_sees_tag(&first, "web-1", "replicas", "7"));
     assert_true(node_sees_tag(&first, "web-1", "check", "failed"));

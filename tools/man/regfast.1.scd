@@ -43,6 +43,12 @@ What would happen if _web-3_ went?
 $ regfast what-if web -remove web-3
 ```
 
+Start a service, and keep it in the group _web_ while it answers:
+
+```
+$ regfast run -group web -port 8081 -check http://:8081/health -- ./service --port 8081
+```
+
 Register a service that cannot do it itself, for as long as the command runs:
 
 ```
@@ -102,9 +108,16 @@ and shows at most 20 members of a group. If no registry answers, it prints the l
 
 ## Register a service
 
+*run* *-group* _GROUP_ *-port* _PORT_ *--* _PROGRAM_ [_ARGUMENT_]...
+	Starts the program, and joins the group when the port answers. When the program ends, the member leaves, and the command ends with the
+	program's exit code. It can be process 1 of a container. Its own lines go to standard error.
+
+	On SIGTERM, SIGINT or SIGQUIT the member gives its keys away. The program gets the signal after *-drain*, and is killed after *-grace*.
+	Each further one of these signals ends the current wait. Other signals are passed on at once. No process of the program outlives the command.
+
 *register* *-group* _GROUP_ *-id* _ID_ *-addr* _HOST:PORT_ *-registries* _HOST:PORT_,...
-	Joins the cluster as a member of the group, and leaves on Ctrl-C or SIGTERM. If another node already uses the id, the command fails after some
-	seconds. A second signal ends it at once.
+	Joins the cluster as a member of the group, and leaves on Ctrl-C or SIGTERM. If another node already uses the id, the command waits until
+	the id is free. A second signal ends it at once.
 
 ## Look into it
 
@@ -217,7 +230,29 @@ Write options with one dash or two, before or after the command, and their value
 *-relay* _N_
 	For *keys*: let this many other nodes repeat each answer, in case one is lost. Default: 0.
 
-## Of register
+## Of run
+
+*-port* _PORT_
+	The port of this machine at which the program listens. Without it, the program has to answer at *-addr*. Give both if a port is forwarded.
+
+*-restart*
+	Start the program again whenever it ends by itself: after 1 s, 2 s, 4 s, up to 60 s. After a run of 60 s the pauses begin again at 1 s.
+
+*-grace* _MS_
+	Time that the program gets to end, before it is killed. Default: 5000.
+
+For *run*, *-id* is _HOSTNAME_-_PORT_ by default, *-addr* is this machine with *-port*, and *-registries* is _127.0.0.1:9800_.
+
+## Of run and register
+
+*-check* tcp|_URL_|_COMMAND_|none
+	_tcp_ passes if the service's port takes a connection; it does not notice a service that hangs. A _URL_ with http:// passes with a
+	status from 200 to 399. A _COMMAND_ for /bin/sh passes with exit code 0. After three failed checks in a row the member is _sick_, and gets
+	no keys. After one good check it has them back. If all members of a group are sick, all keep their keys. Default: _tcp_ for *run*,
+	_none_ for *register*.
+
+*-check-interval* _MS_
+	Time from one check to the next. A check that takes longer fails. Default: 1000.
 
 *-group* _GROUP_, *-id* _ID_, *-addr* _HOST:PORT_
 	The group to join, the member's name, which is unique in the cluster, and the service's address, which clients are given. Without a
@@ -225,7 +260,7 @@ Write options with one dash or two, before or after the command, and their value
 	and follows when the machine gets another one.
 
 *-registries* _HOST:PORT_,...
-	Gossip addresses of members of the cluster. They are tried until one answers.
+	Addresses of registries, for gossip or for clients. They are tried until one answers.
 
 *-bind* _HOST:PORT_, *-bind-advertise* _HOST:PORT_
 	Own gossip address, and the one that the others are told. Default: all addresses with any free port, and the address of *-bind*.
@@ -245,7 +280,7 @@ Write options with one dash or two, before or after the command, and their value
 
 *-drain* _MS_
 	Finish for this long before leaving: the member gets no new keys, and ends what it has begun. Beside a Go registry
-	the member leaves first, and the command then waits for this long. Default: 0.
+	the member leaves first, and the command then waits for this long. Default: 2000 for *run*, 0 for *register*.
 
 *-keyring-file* _FILE_
 	File with the cluster's keys for gossip: a JSON array of base64 texts as serf writes it, mode 0600.
@@ -298,6 +333,9 @@ The values of *-placement*. _PLACEMENTS.md_ in the documentation has the exact r
 
 *4*
 	No registry answers; for *verify*, some do not.
+
+*run* ends with the exit code of its program, or with 128 + _N_ if signal _N_ has ended the program. Its own codes are *2* for wrong usage, *125*
+if the port is taken or the member is refused, *126* if the program cannot be started, and *127* if the program is not found.
 
 # SEE ALSO
 

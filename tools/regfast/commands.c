@@ -101,12 +101,29 @@ static const struct cli_command commands[] = {
         .scope = CLI_SCOPE_ASK,
     },
     {
+        .name = "run",
+        .arguments = "-group GROUP -port PORT -- PROGRAM [ARGUMENT]...",
+        .summary = "start a service, and keep it in a group while it answers",
+        .help = "Starts the program, and joins the group when the port answers. On Ctrl-C or\n"
+                "SIGTERM the member first gives its keys away, and then the program gets the\n"
+                "signal. Other signals are passed on at once. When the program ends, the member\n"
+                "leaves, and this command ends with the program's exit code.",
+        .example = "$ regfast run -group web -port 8081 -- python3 -m http.server 8081\n"
+                   "joined group 'web' as 'myhost-8081' for 10.0.0.7:8081",
+        .run = rf_cli_run,
+        .arguments_min = 1,
+        .arguments_max = ARGUMENTS_ANY,
+        .section = CLI_SECTION_REGISTER,
+        .scope = CLI_SCOPE_REGISTER | CLI_SCOPE_RUN,
+    },
+    {
         .name = "register",
         .arguments = "-group GROUP -id ID -addr ADDR -registries ADDR,...",
         .summary = "keep a service in a group while this command runs",
         .help = "Joins the cluster as a member of the group, and leaves on Ctrl-C or SIGTERM.\n"
-                "Run it beside a service that cannot register itself. If another node already\n"
-                "uses this id, the command fails after some seconds.",
+                "Run it beside a service that cannot register itself. With -check the member\n"
+                "gets no keys while the service does not answer. If another node already uses\n"
+                "this id, the command waits until the id is free.",
         .example =
             "$ regfast register -group web -id web-1 -addr 10.0.0.7:80 -registries 10.0.0.1\n"
             "joined group 'web' as 'web-1' for 10.0.0.7:80",
@@ -344,12 +361,29 @@ static const struct rf_option table[] = {
      .scope = CLI_SCOPE_FORGET, .flag = &rf_cli_values.prune},
     {"group", "GROUP", "The group to join.", RF_OPTION_TEXT, .scope = CLI_SCOPE_REGISTER,
      .text = &rf_cli_values.registration.group},
-    {"id", "ID", "The member's name, unique in the cluster.", RF_OPTION_TEXT,
-     .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.registration.id},
-    {"addr", "HOST:PORT", "The service's address, which clients are given.", RF_OPTION_HOST_PORT,
-     .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.registration.addr},
+    {"port", "PORT", "The port of this machine at which the program listens.", RF_OPTION_NUMBER,
+     .min = 1, .max = 65535, .scope = CLI_SCOPE_RUN, .number32 = &rf_cli_values.port},
+    {"check", "CHECK",
+     "tcp, a URL such as http://127.0.0.1:8081/health, a shell command, or none. After three "
+     "failed checks the member gets no keys, until one passes. tcp does not notice a service that "
+     "hangs. Default: tcp for run, none for register.",
+     RF_OPTION_TEXT, .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.check},
+    {"check-interval", "MS", "Time from one check to the next. A check that takes longer fails.",
+     RF_OPTION_NUMBER, .min = 10, .max = 3600 * 1000, .scope = CLI_SCOPE_REGISTER,
+     .default_value = "1000", .number32 = &rf_cli_values.check_interval_ms},
+    {"restart", NULL, "Start the program again when it ends: after 1 s, 2 s, 4 s, up to 60 s.",
+     RF_OPTION_FLAG, .scope = CLI_SCOPE_RUN, .flag = &rf_cli_values.restart},
+    {"grace", "MS", "Time that the program gets to end, before it is killed.", RF_OPTION_NUMBER,
+     .max = 24 * 3600 * 1000, .scope = CLI_SCOPE_RUN, .default_value = "5000",
+     .number32 = &rf_cli_values.grace_ms},
+    {"id", "ID", "The member's name, unique in the cluster. Default for run: HOSTNAME-PORT.",
+     RF_OPTION_TEXT, .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.registration.id},
+    {"addr", "HOST:PORT",
+     "The service's address, which clients are given. Default for run: this machine, with -port.",
+     RF_OPTION_HOST_PORT, .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.registration.addr},
     {"registries", "HOST:PORT,...",
-     "Gossip addresses of members of the cluster. They are tried until one answers.",
+     "Addresses of registries, for gossip or for clients. They are tried until one answers. "
+     "Default for run: " CLI_SERVER_DEFAULT ".",
      RF_OPTION_HOST_PORTS, .port_default = 7370, .scope = CLI_SCOPE_REGISTER,
      .text = &rf_cli_values.registration.registries},
     {"bind", "HOST:PORT",
@@ -376,9 +410,9 @@ static const struct rf_option table[] = {
      .default_value = "lan", .text = &rf_cli_values.registration.profile},
     {"drain", "MS",
      "Finish for this long before leaving: the member gets no new keys, and ends what it has "
-     "begun.",
-     RF_OPTION_NUMBER, .max = 24 * 3600 * 1000, .scope = CLI_SCOPE_REGISTER, .default_value = "0",
-     .number32 = &rf_cli_values.drain_ms},
+     "begun. Default: 2000 for run, 0 for register.",
+     RF_OPTION_NUMBER, .max = 24 * 3600 * 1000, .scope = CLI_SCOPE_REGISTER,
+     .is_given = &rf_cli_values.has_drain, .number32 = &rf_cli_values.drain_ms},
     {"weight", "N",
      "Twice the weight, twice as many keys. Default: 1000; 10000 beside a Go registry, or if most "
      "members of the group have 10000; 1 with the placement of another program.",

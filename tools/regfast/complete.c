@@ -157,10 +157,20 @@ static void print_placements(const char *head, const char *prefix)
     }
 }
 
+static void print_words(const char *const *words, const char *head, const char *prefix)
+{
+    for (size_t i = 0; words != NULL && words[i] != NULL; i++) {
+        if (is_prefix(prefix, words[i])) {
+            printf("%s%s\n", head, words[i]);
+        }
+    }
+}
+
 /* What a word of a usage, "GROUP" or "FILE", stands for; `head` is what stands before it. */
 static void print_kind(const struct line *line, const char *kind, const char *head,
                        const char *prefix)
 {
+    static const char *const checks[] = {"tcp", "none", NULL};
     if (is_prefix("GROUP", kind)) {
         print_groups(line, head, prefix);
     } else if (is_prefix("ID", kind) && line->command != NULL &&
@@ -170,6 +180,8 @@ static void print_kind(const struct line *line, const char *kind, const char *he
         printf("\tfiles\n");
     } else if (strcmp(kind, "RULE") == 0) {
         print_placements(head, prefix);
+    } else if (strcmp(kind, "CHECK") == 0) {
+        print_words(checks, head, prefix);
     } else if (strcmp(kind, "[COMMAND]") == 0) {
         print_commands(line->program, prefix);
     } else if (strcmp(kind, "[BENCHMARK") == 0) {
@@ -180,11 +192,7 @@ static void print_kind(const struct line *line, const char *kind, const char *he
 static void print_values(const struct line *line, const struct rf_option *option, const char *head,
                          const char *prefix)
 {
-    for (size_t i = 0; option->choices != NULL && option->choices[i] != NULL; i++) {
-        if (is_prefix(prefix, option->choices[i])) {
-            printf("%s%s\n", head, option->choices[i]);
-        }
-    }
+    print_words(option->choices, head, prefix);
     if (option->value_name != NULL) {
         print_kind(line, option->value_name, head, prefix);
     }
@@ -209,6 +217,10 @@ static void print_alternatives(const char *usage, const char *prefix)
 static void print_arguments(const struct line *line, const char *prefix)
 {
     const char *usage = line->command->arguments;
+    if (strstr(usage, " -- PROGRAM") != NULL) {
+        print_kind(line, line->has_options_ended ? "FILE" : "", "", prefix);
+        return;
+    }
     if (strstr(usage, " | ") != NULL) {
         if (line->arguments_count == 0) {
             print_alternatives(usage, prefix);

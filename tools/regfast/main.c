@@ -120,6 +120,16 @@ static int run_taking_all(int argc, char **argv)
     return status != CLI_OK ? status : run_command(command, argc - 2, argv + 2);
 }
 
+static int count_literals(int argc, char **argv)
+{
+    for (int i = 1; i < argc; i++) {
+        if (strcmp(argv[i], "--") == 0) {
+            return argc - i - 1;
+        }
+    }
+    return 0;
+}
+
 static int run(int argc, char **argv)
 {
     /* What regfast does without a command. */
@@ -130,6 +140,7 @@ static int run(int argc, char **argv)
     if (status >= 0) {
         return status;
     }
+    rf_cli_values.literals_count = count_literals(argc, argv);
     int count = rf_options_parse(rf_cli_program.options, argc, argv, &given, &err);
     if (count < 0) {
         return rf_cli_fail(-EINVAL, "%s", err.text);

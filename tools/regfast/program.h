@@ -33,15 +33,23 @@ struct cli_options {
     struct regfast_client *client;     /* NULL for commands that ask no registry */
     char **arguments;                  /* after the command's name */
     int arguments_count;
+    int literals_count;  /* words after "--" */
     const char *server;  /* HOST:PORT,... */
     uint64_t timeout_ms; /* 0 until a command's own default is put here */
     const char *admin;   /* path of a registry's admin socket; NULL: none is known */
     bool json;
     bool help;
     bool version;
-    /* Of register. NULL: not given. */
+    /* Of register and run. NULL: not given. */
     struct regfast_register_options registration;
     uint32_t drain_ms;
+    bool has_drain;
+    const char *check;
+    uint32_t check_interval_ms;
+    /* Of run. */
+    uint32_t port;
+    uint32_t grace_ms;
+    bool restart;
     /* Of match, with registration.placement. */
     const char *servers;
     /* Of import. */
@@ -71,7 +79,7 @@ typedef int cli_run(const struct cli_options *options);
 cli_run rf_cli_match, rf_cli_owners, rf_cli_members, rf_cli_groups, rf_cli_info, rf_cli_ping,
     rf_cli_explain, rf_cli_what_if, rf_cli_verify, rf_cli_top, rf_cli_complete, rf_cli_watch,
     rf_cli_register, rf_cli_forget, rf_cli_rtt, rf_cli_keys, rf_cli_help, rf_cli_overview,
-    rf_cli_import, rf_cli_bench;
+    rf_cli_import, rf_cli_run, rf_cli_bench;
 
 /*
  * Sends a request to the admin socket and waits for its result. Takes `request` (NULL: there was no

@@ -121,6 +121,7 @@ class RegisterOptions(Structure):
         ("profile", c_char_p),
         ("on_state", c_void_p),
         ("on_state_context", c_void_p),
+        ("starts_sick", c_int),
     ]
 
 

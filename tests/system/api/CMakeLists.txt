@@ -41,6 +41,9 @@ add_test(NAME library.shard COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_D
                                     ${PROJECT_BINARY_DIR} auto Shard.${shard_case})
 set_tests_properties(library.shard PROPERTIES TIMEOUT 600 LABELS ${shard_label})
 
+# regfast run, and checks.
+rf_api_test(run interop auto)
+
 # The web page.
 rf_api_test(page interop auto)
 rf_api_test(page_routes threads auto)

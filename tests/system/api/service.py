@@ -1,0 +1,56 @@
+# SPDX-License-Identifier: MIT
+"""service.py PORT [HABIT]... - a small HTTP service with bad habits, for test_run.py.
+
+Each of its processes prints "pid N". SIGUSR1 switches between status 200 and 503. SIGTERM and SIGINT end it with code 7.
+"""
+import os
+import signal
+import socket
+import sys
+
+habits = sys.argv[2:]
+status = 200
+
+
+def say(text):
+    os.write(1, f"{text}\n".encode())
+
+
+def switch(*_):
+    global status
+    status = 503 if status == 200 else 200
+
+
+def end(*_):
+    say("asked to end")
+    if "stubborn" not in habits:
+        os._exit(7)
+
+
+signal.signal(signal.SIGUSR1, switch)
+signal.signal(signal.SIGTERM, end)
+signal.signal(signal.SIGINT, end)
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR2])
+if "daemon" in habits:
+    if os.fork():
+        os._exit(0)
+    os.setsid()
+say(f"pid {os.getpid()}")
+if "late" in habits:
+    signal.sigwait([signal.SIGUSR2])
+if "reads" in habits:
+    say("read " + input())
+listener = socket.create_server(("" if "public" in habits else "127.0.0.1", int(sys.argv[1])), reuse_port=True)
+listener.settimeout(0.5)  # Python misses a signal that comes just before a call waits
+if "forks" in habits and os.fork() == 0:
+    if os.fork() == 0:
+        os.setsid()
+        habits.append("stubborn")
+    say(f"pid {os.getpid()}")
+while True:
+    try:
+        with listener.accept()[0] as connection:
+            if connection.recv(4096):
+                connection.sendall(b"HTTP/1.0 %d X\r\n\r\n" % status)
+    except OSError:
+        pass

@@ -1,0 +1,127 @@
+/* SPDX-License-Identifier: MIT */
+#include "tools/regfast/service/checker.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "core/base/clock.h"
+#include "core/base/text.h"
+#include "tools/regfast/service/port.h"
+
+#define SHELL "/bin/sh"
+
+/* "https://..." and "tcp:8081" are mistakes to report, not commands that fail each second. */
+static bool is_command(const char *text)
+{
+    const size_t word_size = strspn(text, "abcdefghijklmnopqrstuvwxyz0123456789.");
+    return text[word_size] != ':' && strcmp(text, "tcp") != 0 && strcmp(text, "http") != 0;
+}
+
+static int init_network(struct cli_checker *checker, const struct cli_options *options,
+                        const struct rf_host_port *service, struct rf_error *err)
+{
+    struct rf_check_target target;
+    struct cli_port port;
+    int code = rf_check_target_parse(options->check, service, &target, err);
+    if (code < 0) {
+        return code;
+    }
+    code = rf_cli_port_find(&target.place, options->registration.registries, &port, err);
+    if (code < 0) {
+        return rf_error_prefix(err, code, "check %s", RF_QUOTED(options->check));
+    }
+    if (target.place.host[0] == '\0') {
+        strcpy(target.place.host, "localhost"); /* for the header Host */
+    }
+    rf_check_init(&checker->network, &target, port.addresses, port.count,
+                  checker->interval_ms * RF_MS, 0);
+    checker->network.health = checker->health;
+    checker->kind = CLI_CHECK_NETWORK;
+    return 0;
+}
+
+int rf_cli_checker_init(struct cli_checker *checker, const struct cli_options *options,
+                        const struct rf_host_port *service, struct rf_error *err)
+{
+    if (options->check == NULL || strcmp(options->check, "none") == 0) {
+        *checker = (struct cli_checker){.deadline_ns = UINT64_MAX};
+        return 0;
+    }
+    *checker =
+        (struct cli_checker){.health.is_sick = true, .interval_ms = options->check_interval_ms};
+    if (!is_command(options->check)) {
+        return init_network(checker, options, service, err);
+    }
+    if (access(SHELL, X_OK) < 0) {
+        return rf_error_set(err, -EINVAL, "check %s: a command needs %s; use tcp or a URL here",
+                            RF_QUOTED(options->check), SHELL);
+    }
+    checker->kind = CLI_CHECK_COMMAND;
+    checker->command = options->check;
+    return 0;
+}
+
+void rf_cli_checker_stop(struct cli_checker *checker)
+{
+    rf_check_fini(&checker->network);
+    rf_cli_family_abandon(&checker->family);
+    checker->kind = CLI_CHECK_NONE;
+    checker->deadline_ns = UINT64_MAX;
+}
+
+struct pollfd rf_cli_checker_pollfd(const struct cli_checker *checker)
+{
+    return checker->kind == CLI_CHECK_NETWORK ? rf_check_pollfd(&checker->network)
+                                              : rf_cli_family_pollfd(&checker->family);
+}
+
+static_assert((int)CLI_END_TEXT_SIZE <= (int)RF_CHECK_REASON_SIZE, "an end is a reason");
+
+/* Counts the try, and kills what is left of its command. */
+static void end_try(struct cli_checker *checker, bool is_good)
+{
+    (void)rf_health_count(&checker->health, is_good);
+    rf_cli_family_signal_all(&checker->family, SIGKILL);
+    checker->phase = CLI_COMMAND_COUNTED;
+}
+
+static void step_command(struct cli_checker *checker, uint64_t now_ns)
+{
+    struct cli_family *family = &checker->family;
+    rf_cli_family_update(family);
+    if (checker->phase == CLI_COMMAND_STARTED && !family->is_first_running) {
+        strcpy(checker->reason, family->first.text);
+        end_try(checker, family->first.exit_code == 0);
+    }
+    if (now_ns >= checker->deadline_ns) {
+        if (checker->phase != CLI_COMMAND_COUNTED) {
+            (void)snprintf(checker->reason, sizeof(checker->reason), "no end within %u ms",
+                           checker->interval_ms);
+            end_try(checker, false);
+        }
+        checker->phase = CLI_COMMAND_DUE;
+        checker->deadline_ns = now_ns + checker->interval_ms * RF_MS;
+    }
+    /* A command that hangs on a dead disk survives SIGKILL. Such processes must not pile up. */
+    if (checker->phase == CLI_COMMAND_DUE && !family->is_any_running) {
+        const char *argv[] = {SHELL, "-c", checker->command, NULL};
+        rf_cli_family_start(family, (char *const *)argv, true);
+        checker->phase = CLI_COMMAND_STARTED;
+    }
+}
+
+void rf_cli_checker_step(struct cli_checker *checker, uint64_t now_ns)
+{
+    if (checker->kind == CLI_CHECK_COMMAND) {
+        step_command(checker, now_ns);
+    } else if (checker->kind == CLI_CHECK_NETWORK) {
+        (void)rf_check_step(&checker->network, now_ns);
+        checker->health = checker->network.health;
+        checker->deadline_ns = rf_check_deadline_ns(&checker->network);
+        strcpy(checker->reason, checker->network.reason);
+    }
+}

@@ -1,0 +1,78 @@
+/* SPDX-License-Identifier: MIT */
+#include "tools/regfast/service/console.h"
+
+#include <errno.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/signalfd.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "core/base/assert.h"
+#include "core/base/clock.h"
+
+enum { PRINT_PATIENCE_MS = 500, LINE_SIZE = 1024 };
+
+int rf_cli_console_open(struct cli_console *console, sigset_t signals, bool has_stdout,
+                        struct rf_error *err)
+{
+    (void)signal(SIGCHLD, SIG_DFL);     /* if our parent ignored it, exit codes would be lost */
+    (void)sigaddset(&signals, SIGCHLD); /* these calls cannot fail for valid signals */
+    (void)sigprocmask(SIG_BLOCK, &signals, NULL);
+    console->signal_fd = signalfd(-1, &signals, SFD_NONBLOCK | SFD_CLOEXEC);
+    if (console->signal_fd < 0) {
+        return rf_error_set(err, -errno, "no descriptor for signals: %s", strerror(errno));
+    }
+    int code = rf_lines_start(STDERR_FILENO, &console->err, err);
+    console->out = console->err;
+    return code == 0 && has_stdout ? rf_lines_start(STDOUT_FILENO, &console->out, err) : code;
+}
+
+void rf_cli_say(const struct cli_console *console, const char *format, ...)
+{
+    char line[LINE_SIZE];
+    const int size =
+        snprintf(line, sizeof(line), "regfast: %s '%.128s': ", console->command, console->id);
+    va_list arguments;
+    va_start(arguments, format);
+    (void)vsnprintf(line + size, sizeof(line) - (size_t)size, format, arguments);
+    va_end(arguments);
+    rf_lines_put(console->err, line);
+}
+
+int rf_cli_console_wait(const struct cli_console *console, const struct pollfd *fds, size_t count,
+                        uint64_t deadline_ns)
+{
+    RF_ASSERT(count <= CLI_WAIT_FDS_MAX);
+    struct pollfd all[1 + CLI_WAIT_FDS_MAX] = {{.fd = console->signal_fd, .events = POLLIN}};
+    memcpy(all + 1, fds, count * sizeof(fds[0]));
+    const struct timespec time =
+        rf_clock_timespec(deadline_ns - rf_earlier(deadline_ns, rf_clock_ns()));
+    struct signalfd_siginfo info;
+    if (ppoll(all, 1 + count, &time, NULL) <= 0 ||
+        read(console->signal_fd, &info, sizeof(info)) != sizeof(info)) {
+        return 0;
+    }
+    while (waitpid(-1, NULL, WNOHANG) > 0) {
+    }
+    return info.ssi_signo == SIGCHLD ? 0 : (int)info.ssi_signo;
+}
+
+void rf_cli_console_flush(const struct cli_console *console)
+{
+    (void)rf_lines_flush(console->out, PRINT_PATIENCE_MS); /* lines that are not read are lost */
+    (void)rf_lines_flush(console->err, PRINT_PATIENCE_MS);
+}
+
+bool rf_cli_patience_ends(struct cli_patience *patience, uint64_t now_ns)
+{
+    if (patience->wait_ns == 0) {
+        *patience = (struct cli_patience){.since_ns = now_ns, .wait_ns = 2 * RF_S};
+    }
+    if (now_ns - patience->since_ns < patience->wait_ns) {
+        return false;
+    }
+    patience->wait_ns *= 10;
+    return true;
+}

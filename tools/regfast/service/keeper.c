@@ -1,0 +1,169 @@
+/* SPDX-License-Identifier: MIT */
+#include "tools/regfast/service/keeper.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "core/base/clock.h"
+
+enum {
+    CHILDREN_TEXT_SIZE = 4096, /* 500 children; killing reaches further ones in its next round */
+    KILL_AGAIN_MS = 50,        /* no signal tells of a new orphan */
+};
+
+struct keeper {
+    int report_fd;
+    pid_t first; /* 0: it has ended */
+    pid_t group; /* of the first process; 0: it is empty, and its number may be used again */
+};
+
+static void report(int fd, struct cli_report what)
+{
+    const ssize_t size = write(fd, &what, sizeof(what));
+    (void)size; /* it fails only if regfast does not listen any more */
+}
+
+_Noreturn static void fail_to_start(int report_fd)
+{
+    report(report_fd, (struct cli_report){CLI_REPORT_NOT_STARTED, errno});
+    _exit(EXIT_FAILURE);
+}
+
+static void tie_to_parent(pid_t parent, int signal_number)
+{
+    (void)prctl(PR_SET_PDEATHSIG, (unsigned long)signal_number);
+    if (getppid() != parent) {
+        _exit(EXIT_FAILURE);
+    }
+}
+
+_Noreturn static void become_program(char *const *argv, bool is_quiet, int report_fd)
+{
+    const int null_fd = is_quiet ? open("/dev/null", O_RDWR | O_CLOEXEC) : -1;
+    for (int fd = STDIN_FILENO; null_fd >= 0 && fd <= STDERR_FILENO; fd++) {
+        (void)dup2(null_fd, fd);
+    }
+    /* A shell lets its background jobs ignore these two, but they are meant when we pass them on.
+     */
+    (void)signal(SIGINT, SIG_DFL);
+    (void)signal(SIGQUIT, SIG_DFL);
+    sigset_t none;
+    (void)sigemptyset(&none);
+    (void)sigprocmask(SIG_SETMASK, &none, NULL);
+    (void)execvp(argv[0], argv);
+    fail_to_start(report_fd);
+}
+
+/* /proc may be that of another namespace, where processes have other numbers. */
+static bool is_child(pid_t pid)
+{
+    siginfo_t info;
+    return waitid(P_PID, (id_t)pid, &info, WEXITED | WNOHANG | WNOWAIT) == 0;
+}
+
+/* Signals each child, or with `whole_groups` the process groups that daemons have made. */
+static void signal_children(const struct keeper *keeper, int signal_number, bool whole_groups)
+{
+    char text[CHILDREN_TEXT_SIZE];
+    const int fd = open("/proc/thread-self/children", O_RDONLY);
+    if (fd < 0) {
+        return;
+    }
+    const ssize_t size = read(fd, text, sizeof(text) - 1);
+    (void)close(fd);
+    text[size > 0 ? size : 0] = '\0';
+    char *at = text;
+    for (pid_t child; (child = (pid_t)strtol(at, &at, 10)) > 0;) {
+        const pid_t group = is_child(child) ? getpgid(child) : -1;
+        if (group > 1 && !(whole_groups && group == keeper->group)) {
+            (void)kill(whole_groups ? -group : child, signal_number);
+        }
+    }
+}
+
+static void signal_all(const struct keeper *keeper, int signal_number)
+{
+    signal_children(keeper, signal_number, true);
+    if (keeper->group > 0) {
+        (void)kill(-keeper->group, signal_number);
+    }
+}
+
+static void obey(const struct keeper *keeper, int order)
+{
+    if (order < 0) {
+        signal_all(keeper, -order);
+    } else if (keeper->first > 0) {
+        (void)kill(keeper->first, order);
+    } else {
+        signal_children(keeper, order, false);
+    }
+}
+
+/* Ends the keeper when no process is left. */
+static void reap(struct keeper *keeper)
+{
+    int status = 0;
+    pid_t pid;
+    while ((pid = waitpid(-1, &status, WNOHANG)) > 0) {
+        if (pid == keeper->first) {
+            keeper->first = 0;
+            report(keeper->report_fd, (struct cli_report){CLI_REPORT_FIRST_ENDED, status});
+        }
+    }
+    if (pid < 0) {
+        report(keeper->report_fd, (struct cli_report){CLI_REPORT_LAST_ENDED, status});
+        _exit(EXIT_SUCCESS);
+    }
+    /* The kernel does not give a group's number to another session while the group has members. */
+    if (keeper->group > 0 && kill(-keeper->group, 0) < 0 && errno == ESRCH) {
+        keeper->group = 0;
+    }
+}
+
+_Noreturn static void keep(struct keeper *keeper)
+{
+    sigset_t signals;
+    (void)sigemptyset(&signals);
+    (void)sigaddset(&signals, SIGCHLD);
+    (void)sigaddset(&signals, CLI_KEEPER_SEND);
+    (void)sigaddset(&signals, CLI_KEEPER_KILL);
+    for (bool is_killing = false;;) {
+        /* A group can become empty without a signal, so the keeper looks each second. */
+        const struct timespec time = rf_clock_timespec(is_killing ? KILL_AGAIN_MS * RF_MS : RF_S);
+        siginfo_t info;
+        const int signal_number = sigtimedwait(&signals, &info, &time);
+        reap(keeper);
+        is_killing |= signal_number == CLI_KEEPER_KILL;
+        if (is_killing) {
+            signal_all(keeper, SIGKILL);
+        } else if (signal_number == CLI_KEEPER_SEND) {
+            obey(keeper, info.si_value.sival_int);
+        }
+    }
+}
+
+void rf_cli_keeper_run(char *const *argv, bool is_quiet, pid_t parent, int report_fd)
+{
+    /* In a session of its own the program can read the terminal, but Ctrl-C reaches only regfast.
+     */
+    (void)setsid();
+    (void)prctl(PR_SET_NAME, "rf-keeper");
+    (void)prctl(PR_SET_CHILD_SUBREAPER, 1UL);
+    tie_to_parent(parent, CLI_KEEPER_KILL);
+    const pid_t self = getpid();
+    const pid_t first = fork();
+    if (first < 0) {
+        fail_to_start(report_fd);
+    }
+    (void)setpgid(first, first); /* in both processes, since either may run first */
+    if (first == 0) {
+        tie_to_parent(self, SIGKILL);
+        become_program(argv, is_quiet, report_fd);
+    }
+    keep(&(struct keeper){.report_fd = report_fd, .first = first, .group = first});
+}

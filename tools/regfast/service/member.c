@@ -1,0 +1,85 @@
+/* SPDX-License-Identifier: MIT */
+#include "tools/regfast/service/member.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "core/base/clock.h"
+
+enum { LOOK_MS = 100 }; /* how late the join is seen */
+
+static void print_joined(const struct cli_member *member)
+{
+    const struct regfast_register_options *options = &member->options;
+    const char *addr = regfast_registration_addr(member->registration);
+    char *text = NULL;
+    if (member->prints_json) {
+        json_t *document = json_pack("{s:b, s:o, s:o, s:o}", "joined", 1, "group",
+                                     rf_cli_json_name(options->group), "id",
+                                     rf_cli_json_name(options->id), "addr", rf_cli_json_name(addr));
+        text = json_dumps(document, CLI_JSON_FLAGS);
+        json_decref(document);
+    } else if (asprintf(&text, "joined group '%s' as '%s' for %s", options->group, options->id,
+                        addr) < 0) {
+        text = NULL;
+    }
+    rf_lines_put(member->console->out, text == NULL ? "joined" : text); /* out of memory */
+    free(text);
+}
+
+/* A member whose id another one gets waits for the id, and joins again. */
+static int follow_join(struct cli_member *member, uint64_t now_ns, char error[REGFAST_ERROR_SIZE])
+{
+    int code = regfast_registration_wait(member->registration, 0, error, REGFAST_ERROR_SIZE);
+    if (code < 0 && code != -ETIMEDOUT && code != -EEXIST) {
+        return code;
+    }
+    if (code == -EEXIST && member->has_joined) {
+        member->has_joined = false;
+        member->patience = (struct cli_patience){0};
+    }
+    if (code == 0 && !member->has_joined) {
+        member->has_joined = true;
+        print_joined(member);
+    } else if (!member->has_joined && rf_cli_patience_ends(&member->patience, now_ns)) {
+        rf_cli_say(member->console, "%s; still trying", error);
+    }
+    return 0;
+}
+
+static int tell_health(struct cli_member *member, char error[REGFAST_ERROR_SIZE])
+{
+    const bool is_sick = member->checker.health.is_sick;
+    int code = regfast_set_healthy(member->registration, !is_sick, error, REGFAST_ERROR_SIZE);
+    if (code < 0 || is_sick == member->is_told_sick) {
+        return code == -ETIMEDOUT ? 0 : code; /* the next step tries again */
+    }
+    member->is_told_sick = is_sick;
+    if (is_sick) {
+        rf_cli_say(member->console, "sick after %d failed checks: %s", RF_HEALTH_FAILURES_MAX,
+                   member->checker.reason);
+    } else {
+        rf_cli_say(member->console, "healthy: the check passes");
+    }
+    return 0;
+}
+
+int rf_cli_member_step(struct cli_member *member, char error[REGFAST_ERROR_SIZE])
+{
+    const uint64_t now_ns = rf_clock_ns();
+    const struct rf_health *health = &member->checker.health;
+    rf_cli_checker_step(&member->checker, now_ns);
+    member->deadline_ns = rf_earlier(member->checker.deadline_ns,
+                                     now_ns + (member->has_joined ? RF_S : LOOK_MS * RF_MS));
+    int code = 0;
+    if (member->registration == NULL) {
+        if (health->is_sick && health->failures_count < RF_HEALTH_FAILURES_MAX) {
+            return 0;
+        }
+        member->options.starts_sick = health->is_sick;
+        code = regfast_register(&member->options, &member->registration, error, REGFAST_ERROR_SIZE);
+    }
+    code = code < 0 ? code : tell_health(member, error);
+    return code < 0 ? code : follow_join(member, now_ns, error);
+}

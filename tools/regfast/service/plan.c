@@ -1,0 +1,94 @@
+/* SPDX-License-Identifier: MIT */
+#include "tools/regfast/service/plan.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "core/base/text.h"
+
+enum { DRAIN_MS = 2000 }; /* twice what clients need to see a change */
+
+static int check_usage(const struct cli_options *options, struct rf_error *err)
+{
+    /* Without it, the --port of the program would silently be ours. */
+    if (options->arguments_count > options->literals_count) {
+        return rf_error_set(err, -EINVAL, "write -- before the program %s",
+                            RF_QUOTED(options->arguments[0]));
+    }
+    if (options->registration.group == NULL) {
+        return rf_error_set(err, -EINVAL, "-group is missing; see regfast run --help");
+    }
+    if (options->port == 0 && options->registration.addr == NULL) {
+        return rf_error_set(err, -EINVAL, "-port is missing; see regfast run --help");
+    }
+    return 0;
+}
+
+/* Sets the member's address and id, and the place where the program listens. */
+static int name_member(struct cli_plan *plan, struct rf_error *err)
+{
+    struct regfast_register_options *registration = &plan->options.registration;
+    const uint16_t port = (uint16_t)plan->options.port;
+    if (registration->addr == NULL) {
+        (void)snprintf(plan->addr, sizeof(plan->addr), ":%u", port);
+        registration->addr = plan->addr;
+    }
+    struct rf_host_port announced;
+    int code = rf_host_port_parse(registration->addr, 0, &announced, err);
+    if (code < 0) {
+        return code;
+    }
+    if (registration->id == NULL) {
+        char host[HOST_NAME_MAX + 1] = "";
+        (void)gethostname(host, sizeof(host)); /* every name fits */
+        (void)snprintf(plan->id, sizeof(plan->id), "%s-%u", host, announced.port);
+        registration->id = plan->id;
+    }
+    plan->port.place = port != 0 ? (struct rf_host_port){.port = port} : announced;
+    return 0;
+}
+
+/* Whether the first of the registries is written as a loopback address. */
+static bool is_local(const char *registries)
+{
+    static const char *const starts[] = {"127.", "localhost", "[::1]"};
+    for (size_t i = 0; i < sizeof(starts) / sizeof(starts[0]); i++) {
+        if (strncmp(registries, starts[i], strlen(starts[i])) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+int rf_cli_plan_find_port(struct cli_plan *plan, struct rf_error *err)
+{
+    const struct regfast_register_options *registration = &plan->options.registration;
+    int code = rf_cli_port_find(&plan->port.place, registration->registries, &plan->port, err);
+    const bool is_forwarded = plan->options.port != 0 && registration->addr != plan->addr;
+    if (code == 0 && rf_host_is_any(plan->port.place.host) && !is_forwarded) {
+        plan->may_announce_loopback = is_local(registration->registries);
+        if (!plan->may_announce_loopback) {
+            plan->port.count = 1; /* the address that clients get */
+        }
+    }
+    return code;
+}
+
+int rf_cli_plan_init(struct cli_plan *plan, const struct cli_options *options, struct rf_error *err)
+{
+    *plan = (struct cli_plan){.options = *options};
+    struct cli_options *own = &plan->options;
+    own->arguments[own->arguments_count] = NULL; /* they are a part of main's argv */
+    own->check = own->check != NULL ? own->check : "tcp";
+    own->drain_ms = own->has_drain ? own->drain_ms : DRAIN_MS;
+    if (own->registration.registries == NULL) {
+        own->registration.registries = CLI_SERVER_DEFAULT;
+    }
+    int code;
+    if ((code = check_usage(options, err)) < 0 || (code = name_member(plan, err)) < 0) {
+        return code;
+    }
+    return rf_cli_checker_init(&plan->checker, own, &plan->port.place, err);
+}

@@ -1,0 +1,71 @@
+/* SPDX-License-Identifier: MIT */
+#include "tools/regfast/service/port.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/base/clock.h"
+#include "core/value/entries.h"
+#include "core/value/own_address.h"
+
+enum { KNOCK_MS = 250, REGISTRIES_MAX = 64 /* as in regfast.h */ };
+
+static struct rf_address own_address(const char *host, const char *registries)
+{
+    const char *peers[REGISTRIES_MAX];
+    char *copy = strdup(registries);
+    const int count = copy == NULL ? 0 : rf_entries_split(copy, REGISTRIES_MAX, peers, NULL);
+    const struct rf_address peer = rf_first_peer(peers, count > 0 ? (size_t)count : 0);
+    free(copy);
+    struct rf_address own;
+    if (rf_own_address(&peer, strchr(host, ':') == NULL, &own) == RF_OWN_LOOPBACK) {
+        (void)rf_own_address(&peer, false, &own);
+    }
+    return own;
+}
+
+int rf_cli_port_find(const struct rf_host_port *place, const char *registries,
+                     struct cli_port *ret_port, struct rf_error *err)
+{
+    struct cli_port port = {.place = *place};
+    if (rf_host_is_any(place->host)) {
+        port.addresses[port.count++] = own_address(place->host, registries);
+        port.addresses[port.count++] = (struct rf_address){.ip = {127, 0, 0, 1}, .ip_size = 4};
+        port.addresses[port.count++] = (struct rf_address){.ip = {[15] = 1}, .ip_size = 16};
+    } else {
+        int count = rf_host_port_resolve(place, port.addresses, RF_CHECK_ADDRESSES_MAX, err);
+        if (count < 0) {
+            return count;
+        }
+        port.count = (size_t)count;
+    }
+    for (size_t i = 0; i < port.count; i++) {
+        port.addresses[i].port = place->port;
+    }
+    *ret_port = port;
+    return 0;
+}
+
+/* One try of a check: its clock stands still. */
+static bool answers(const struct rf_address *address)
+{
+    const struct rf_check_target target = {.kind = RF_CHECK_TCP, .place.port = address->port};
+    struct rf_check check;
+    rf_check_init(&check, &target, address, 1, RF_S, 0);
+    check.health.is_sick = true;
+    (void)rf_check_step(&check, 0);
+    struct pollfd fd = rf_check_pollfd(&check);
+    const bool is_good = fd.fd >= 0 && poll(&fd, 1, KNOCK_MS) > 0 && rf_check_step(&check, 0);
+    rf_check_fini(&check);
+    return is_good;
+}
+
+const struct rf_address *rf_cli_port_knock(const struct cli_port *port)
+{
+    for (size_t i = 0; i < port->count; i++) {
+        if (answers(&port->addresses[i])) {
+            return &port->addresses[i];
+        }
+    }
+    return NULL;
+}

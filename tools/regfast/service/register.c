@@ -1,0 +1,97 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * register.c - regfast register: a member for as long as this process runs.
+ */
+#include <errno.h>
+
+#include "core/base/clock.h"
+#include "tools/regfast/service/member.h"
+
+/* Serf gives its two announcements 5 s each to spread at the most, and the end 1 s. */
+enum { LEAVE_TIMEOUT_MS = 12 * 1000 };
+
+static int check_required(const struct cli_options *options)
+{
+    const struct {
+        const char *name;
+        const char *value;
+    } required[] = {{"group", options->registration.group},
+                    {"id", options->registration.id},
+                    {"addr", options->registration.addr},
+                    {"registries", options->registration.registries}};
+    for (size_t i = 0; i < sizeof(required) / sizeof(required[0]); i++) {
+        if (required[i].value == NULL) {
+            return rf_cli_fail(-EINVAL, "register: -%s is missing; see regfast register --help",
+                               required[i].name);
+        }
+    }
+    return CLI_OK;
+}
+
+/* Until a signal comes, or the membership fails. Returns an exit code. */
+static int stay(struct cli_member *member, const sigset_t *signals)
+{
+    char error[REGFAST_ERROR_SIZE];
+    int code;
+    while ((code = rf_cli_member_step(member, error)) == 0) {
+        const struct pollfd fd = rf_cli_checker_pollfd(&member->checker);
+        if (rf_cli_console_wait(member->console, &fd, 1, member->deadline_ns) != 0) {
+            const struct timespec moment = rf_clock_timespec(CLI_SAME_SIGNAL_MS * RF_MS);
+            (void)sigtimedwait(signals, NULL, &moment);
+            break;
+        }
+    }
+    rf_cli_checker_stop(&member->checker);
+    (void)sigprocmask(SIG_UNBLOCK, signals, NULL); /* the next one ends us at once */
+    if (code == 0) {
+        return CLI_OK;
+    }
+    return member->registration == NULL
+               ? rf_cli_fail(code, "%s", error)
+               : rf_cli_fail(code, "register '%s': %s", member->options.id, error);
+}
+
+/* Returns an exit code. */
+static int leave(const struct cli_member *member, uint32_t drain_ms)
+{
+    if (member->registration == NULL) {
+        return CLI_OK;
+    }
+    int code = drain_ms > 0 ? regfast_drain(member->registration, drain_ms, LEAVE_TIMEOUT_MS)
+                            : regfast_leave(member->registration, LEAVE_TIMEOUT_MS);
+    regfast_registration_free(member->registration);
+    rf_cli_console_flush(member->console);
+    if (code < 0) {
+        (void)rf_cli_fail(code, "left, but not everybody may know: %s",
+                          code == -EHOSTUNREACH ? "no other member answers"
+                                                : regfast_strerror(code));
+        return CLI_FAILED; /* whatever the code: no registry was asked */
+    }
+    return CLI_OK;
+}
+
+int rf_cli_register(const struct cli_options *options)
+{
+    int status = check_required(options);
+    if (status != CLI_OK) {
+        return status;
+    }
+    sigset_t signals;
+    (void)sigemptyset(&signals); /* these calls cannot fail for valid signals */
+    (void)sigaddset(&signals, SIGTERM);
+    (void)sigaddset(&signals, SIGINT);
+
+    struct cli_console console = {.command = "register", .id = options->registration.id};
+    struct cli_member member = {
+        .console = &console, .options = options->registration, .prints_json = options->json};
+    struct rf_host_port service;
+    struct rf_error err = {0};
+    if (rf_host_port_parse(options->registration.addr, 0, &service, &err) < 0 ||
+        rf_cli_checker_init(&member.checker, options, &service, &err) < 0 ||
+        rf_cli_console_open(&console, signals, true, &err) < 0) {
+        return rf_cli_fail(err.code, "%s", err.text);
+    }
+    status = stay(&member, &signals);
+    const int leave_status = leave(&member, status == CLI_OK ? options->drain_ms : 0);
+    return status != CLI_OK ? status : leave_status;
+}

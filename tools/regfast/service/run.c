@@ -1,0 +1,341 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * run.c - regfast run: starts a program, and keeps it in a group for as long as it answers.
+ */
+#include <errno.h>
+#include <inttypes.h>
+#include <unistd.h>
+
+#include "core/base/clock.h"
+#include "core/base/text.h"
+#include "tools/regfast/service/member.h"
+#include "tools/regfast/service/plan.h"
+
+enum {
+    EXIT_OWN_FAILURE = 125, /* as env and timeout have it: 1 would look like the program's */
+    KNOCK_INTERVAL_MS = 100,
+    DAEMON_MS = 1000, /* a daemon may open its port first, and go to the background then */
+    KILL_PATIENCE_MS = 5000,
+    LEAVE_TIMEOUT_MS = 3000, /* the keys have moved before, and a container has 10 s to stop */
+    PAUSE_FIRST_S = 1,
+    PAUSE_MAX_S = 60, /* after a life of this length the pauses begin again */
+};
+
+struct run {
+    struct cli_plan plan;
+    struct cli_console console;
+    bool has_ever_started;
+
+    /* Requests to stop. Each further one cuts a wait short. */
+    unsigned stops_count;
+    int stop_signal; /* of the last one */
+    uint64_t stop_ns;
+
+    /* Of one life of the program. */
+    struct cli_family family;
+    struct cli_member member;
+    uint64_t daemon_until_ns;
+    bool is_daemon; /* the first process has only started the others */
+    char loopback_addr[RF_ADDRESS_TEXT_SIZE];
+};
+
+/* ---- signals ---- */
+
+static sigset_t signals_to_take(void)
+{
+    static const int own[] = {SIGABRT, SIGBUS, SIGCONT, SIGFPE,  SIGILL, SIGPIPE,
+                              SIGSEGV, SIGSYS, SIGTRAP, SIGTTIN, SIGTTOU};
+    sigset_t signals;
+    (void)sigfillset(&signals); /* these calls cannot fail for valid signals */
+    for (size_t i = 0; i < sizeof(own) / sizeof(own[0]); i++) {
+        (void)sigdelset(&signals, own[i]);
+    }
+    return signals;
+}
+
+static void request_stop(struct run *run, int signal_number)
+{
+    const uint64_t now_ns = rf_clock_ns();
+    if (now_ns - run->stop_ns > CLI_SAME_SIGNAL_MS * RF_MS) {
+        run->stops_count++;
+        run->stop_signal = signal_number;
+        run->stop_ns = now_ns;
+    }
+}
+
+static bool is_terminal_closed(void)
+{
+    return !isatty(STDIN_FILENO) && errno == EIO;
+}
+
+static void take_signal(struct run *run, int signal_number)
+{
+    if (signal_number == SIGTERM || signal_number == SIGINT || signal_number == SIGQUIT) {
+        request_stop(run, signal_number);
+    } else if (signal_number == SIGHUP && is_terminal_closed()) {
+        request_stop(run, SIGTERM);
+    } else if (signal_number == SIGTSTP) {
+        rf_cli_family_signal_all(&run->family, SIGSTOP);
+        (void)raise(SIGSTOP);
+        rf_cli_family_signal_all(&run->family, SIGCONT);
+    } else {
+        rf_cli_family_signal(&run->family, signal_number);
+    }
+}
+
+/* ---- waiting ---- */
+
+static void wait_for_news(struct run *run, uint64_t deadline_ns)
+{
+    struct cli_family *family = &run->family;
+    const struct pollfd fds[] = {rf_cli_family_pollfd(family),
+                                 rf_cli_checker_pollfd(&run->member.checker)};
+    const int signal_number = rf_cli_console_wait(&run->console, fds, 2, deadline_ns);
+    rf_cli_family_update(family);
+    run->is_daemon |= !family->is_first_running && family->first.exit_code == 0 &&
+                      rf_clock_ns() < run->daemon_until_ns;
+    if (signal_number != 0) {
+        take_signal(run, signal_number);
+    }
+}
+
+static bool has_processes(const struct run *run)
+{
+    return run->family.is_any_running;
+}
+
+static bool is_running(const struct run *run)
+{
+    return run->is_daemon ? has_processes(run) : run->family.is_first_running;
+}
+
+static bool is_wanted(const struct run *run)
+{
+    return run->stops_count == 0;
+}
+
+/* Returns whether the condition has ended. False: the time is over, or a request to stop came. */
+static bool wait_while(struct run *run, bool (*condition)(const struct run *), uint64_t deadline_ns)
+{
+    const unsigned stops_count = run->stops_count;
+    while (condition(run) && run->stops_count == stops_count && rf_clock_ns() < deadline_ns) {
+        wait_for_news(run, deadline_ns);
+    }
+    return !condition(run);
+}
+
+static uint64_t after_ms(uint32_t time_ms)
+{
+    return rf_clock_ns() + time_ms * RF_MS;
+}
+
+/* ---- one life of the program ---- */
+
+/* Otherwise the port would answer for a program that cannot listen. */
+static bool is_port_free(struct run *run)
+{
+    char text[RF_ADDRESS_TEXT_SIZE];
+    struct rf_error err;
+    if (rf_cli_plan_find_port(&run->plan, &err) < 0) {
+        rf_cli_say(&run->console, "%s", err.text);
+        return false;
+    }
+    const struct rf_address *taken = rf_cli_port_knock(&run->plan.port);
+    if (taken != NULL) {
+        rf_cli_say(&run->console,
+                   "another process already answers at %s: end it, or give another -port",
+                   rf_address_format(taken, text));
+    }
+    return taken == NULL;
+}
+
+/* Also chooses the address for clients. */
+static bool is_port_open(struct run *run)
+{
+    const struct cli_port *port = &run->plan.port;
+    const struct rf_address *open = rf_cli_port_knock(port);
+    if (open == NULL || open == &port->addresses[0] || !run->plan.may_announce_loopback) {
+        return open != NULL;
+    }
+    if (rf_cli_port_knock(port) != open) {
+        return false; /* the program has begun to listen between two addresses of the first knock */
+    }
+    run->member.options.addr = rf_address_format(open, run->loopback_addr);
+    rf_cli_say(&run->console, "the program listens only at %s: other machines cannot reach it",
+               run->loopback_addr);
+    return true;
+}
+
+static void wait_for_port(struct run *run)
+{
+    struct cli_patience patience = {0};
+    char text[RF_ADDRESS_TEXT_SIZE];
+    while (is_running(run) && is_wanted(run) && !is_port_open(run)) {
+        if (rf_cli_patience_ends(&patience, rf_clock_ns())) {
+            rf_cli_say(&run->console,
+                       "waiting for the program to answer at %s; if it listens elsewhere, give "
+                       "that as -addr instead",
+                       rf_address_format(&run->plan.port.addresses[0], text));
+        }
+        wait_for_news(run, after_ms(KNOCK_INTERVAL_MS));
+    }
+}
+
+/* Until the program ends or has to stop. Returns false if it cannot be a member. */
+static bool serve(struct run *run)
+{
+    char error[REGFAST_ERROR_SIZE];
+    int code = 0;
+    run->daemon_until_ns = UINT64_MAX;
+    wait_for_port(run);
+    run->daemon_until_ns = after_ms(DAEMON_MS);
+    while (is_running(run) && is_wanted(run) &&
+           (code = rf_cli_member_step(&run->member, error)) == 0) {
+        wait_for_news(run, run->member.deadline_ns);
+    }
+    run->daemon_until_ns = 0;
+    rf_cli_checker_stop(&run->member.checker);
+    if (code < 0) {
+        rf_cli_say(&run->console, "%s", error);
+        request_stop(run, SIGTERM);
+    }
+    return code == 0;
+}
+
+static void leave(struct run *run)
+{
+    struct regfast_registration *registration = run->member.registration;
+    if (registration != NULL && regfast_leave(registration, LEAVE_TIMEOUT_MS) < 0) {
+        rf_cli_say(&run->console, "left, but some members may notice that only later");
+    }
+    regfast_registration_free(registration);
+    run->member.registration = NULL;
+}
+
+/* Gives the keys away. A program that still runs answers until the clients know. */
+static void drain(struct run *run)
+{
+    struct regfast_registration *registration = run->member.registration;
+    const uint32_t drain_ms = run->plan.options.drain_ms;
+    if (registration == NULL) {
+        return;
+    }
+    const bool is_known =
+        run->member.has_joined || regfast_registration_wait(registration, 0, NULL, 0) == 0;
+    if (regfast_set_weight(registration, 0, NULL, 0) < 0) {
+        leave(run); /* a Go registry knows no weight 0 */
+    }
+    if (is_known && is_running(run) && drain_ms > 0) {
+        rf_cli_say(&run->console, "draining for %u ms", drain_ms);
+        (void)wait_while(run, is_running, after_ms(drain_ms));
+    }
+}
+
+/* The first process gets the signal alone, so that it can end its workers in its own order.
+ * Returns whether all processes have ended in time. */
+static bool ask_to_end(struct run *run)
+{
+    const struct cli_family *family = &run->family;
+    const uint64_t deadline_ns = after_ms(run->plan.options.grace_ms);
+    rf_cli_family_signal_all(family, SIGCONT);
+    if (is_running(run)) {
+        /* A shell script obeys SIGINT only if its child gets it too, as from a terminal. */
+        if (run->stop_signal == SIGINT || run->is_daemon) {
+            rf_cli_family_signal_all(family, run->stop_signal);
+        } else {
+            rf_cli_family_signal(family, run->stop_signal);
+        }
+        if (!wait_while(run, is_running, deadline_ns)) {
+            return false;
+        }
+    }
+    rf_cli_family_signal_all(family, SIGTERM);
+    return wait_while(run, has_processes, deadline_ns);
+}
+
+static void end_processes(struct run *run)
+{
+    if (ask_to_end(run)) {
+        return;
+    }
+    rf_cli_say(&run->console, "killing %s; -grace gives it more time to end",
+               is_running(run) ? "the program" : "what the program has left behind");
+    rf_cli_family_signal_all(&run->family, SIGKILL);
+    if (!wait_while(run, has_processes, after_ms(KILL_PATIENCE_MS))) {
+        rf_cli_say(&run->console, "some of its processes are still there");
+        rf_cli_family_abandon(&run->family);
+    }
+}
+
+/* Returns the program's exit code. */
+static int report_end(const struct run *run)
+{
+    const struct cli_end *end = run->is_daemon ? &run->family.last : &run->family.first;
+    const char *program = run->plan.options.arguments[0];
+    if (run->family.has_failed_to_start) {
+        rf_cli_say(&run->console, "cannot start %s: %s", RF_QUOTED(program), end->text);
+    } else if (is_wanted(run)) {
+        rf_cli_say(&run->console, "%s has ended with %s", RF_QUOTED(program), end->text);
+    }
+    return end->exit_code;
+}
+
+/* Returns an exit code. The member has no keys then, but has not left yet. */
+static int live(struct run *run)
+{
+    const struct cli_options *options = &run->plan.options;
+    if (!is_port_free(run)) {
+        return EXIT_OWN_FAILURE;
+    }
+    run->is_daemon = false;
+    run->member = (struct cli_member){.console = &run->console,
+                                      .options = options->registration,
+                                      .prints_json = options->json,
+                                      .checker = run->plan.checker};
+    rf_cli_family_start(&run->family, options->arguments, false);
+    const bool is_accepted = serve(run);
+    drain(run);
+    end_processes(run);
+    run->has_ever_started |= !run->family.has_failed_to_start;
+    return is_accepted ? report_end(run) : EXIT_OWN_FAILURE;
+}
+
+/* ---- all lives ---- */
+
+/* Returns the exit code of the last life. */
+static int supervise(struct run *run)
+{
+    for (uint64_t pause_s = PAUSE_FIRST_S;; pause_s = rf_earlier(2 * pause_s, PAUSE_MAX_S)) {
+        const uint64_t start_ns = rf_clock_ns();
+        const int exit_code = live(run);
+        const uint64_t end_ns = rf_clock_ns();
+        if (!run->plan.options.restart || !run->has_ever_started || !is_wanted(run)) {
+            leave(run);
+            return exit_code;
+        }
+        pause_s = end_ns - start_ns >= PAUSE_MAX_S * RF_S ? PAUSE_FIRST_S : pause_s;
+        rf_cli_say(&run->console, "starting it again in %" PRIu64 " s", pause_s);
+        leave(run);
+        wait_for_news(run, 0); /* leaving may have taken the whole pause */
+        if (wait_while(run, is_wanted, end_ns + pause_s * RF_S)) {
+            return exit_code;
+        }
+    }
+}
+
+int rf_cli_run(const struct cli_options *options)
+{
+    struct run run = {.console.command = "run"};
+    struct rf_error err = {0};
+    int code = rf_cli_plan_init(&run.plan, options, &err);
+    if (code == 0) {
+        run.console.id = run.plan.options.registration.id;
+        code = rf_cli_console_open(&run.console, signals_to_take(), false, &err);
+    }
+    if (code < 0) {
+        return rf_cli_fail(code, "run: %s", err.text) == CLI_USAGE ? CLI_USAGE : EXIT_OWN_FAILURE;
+    }
+    const int exit_code = supervise(&run);
+    rf_cli_console_flush(&run.console);
+    return exit_code;
+}
