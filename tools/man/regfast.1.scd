@@ -93,7 +93,7 @@ and shows at most 20 members of a group. If no registry answers, it prints the l
 	check, but gets keys, because no member of its group is healthy. _failed_ does not answer, and gets no keys. _left_ has left, and gets no keys.
 
 *groups* [*-all*]
-	On a terminal: prints each group with the number of members that get keys (IN RING) and of those that failed.
+	On a terminal: prints each group with the number of members that get keys (IN RING), that are sick, and that failed.
 	Groups without living members are left out, unless *-all* is given.
 
 	In a pipe: prints NAME, MEMBERS, ALIVE, VERSION and DIGEST of all groups. MEMBERS includes those that failed or left, ALIVE counts those that get

@@ -73,13 +73,13 @@ static const struct cli_command commands[] = {
         .name = "groups",
         .arguments = "",
         .summary = "which groups there are",
-        .help = "Prints each group with the number of its members that get keys (IN RING) and of\n"
-                "those that failed. Groups without living members are shown with -all. In a pipe\n"
+        .help = "Prints each group with the number of its members that get keys (IN RING), that\n"
+                "are sick, and that failed. -all adds groups without living members. In a pipe\n"
                 "all groups are printed: NAME, MEMBERS, IN RING, VERSION and DIGEST.",
         .example = "$ regfast groups\n"
-                   "GROUP           IN RING  FAILED\n"
-                   "registry-group        3       0\n"
-                   "web                   5       1",
+                   "GROUP           IN RING  SICK  FAILED\n"
+                   "registry-group        3     0       0\n"
+                   "web                   5     0       1",
         .run = rf_cli_groups,
         .section = CLI_SECTION_ASK,
         .scope = CLI_SCOPE_ASK | CLI_SCOPE_GROUPS,

@@ -51,18 +51,25 @@ static int print_groups_for_scripts(const struct regfast_group_list *list)
     return rf_cli_print_table(&table);
 }
 
+struct faults {
+    size_t sick_count;
+    size_t failed_count;
+};
+
 /* Returns a negative code on failure; a group that is gone meanwhile has none. */
-static int count_failed(struct regfast_client *client, const char *group, size_t *ret_count,
+static int count_faults(struct regfast_client *client, const char *group, struct faults *ret_faults,
                         char error[REGFAST_ERROR_SIZE])
 {
     struct regfast_member_list *list;
-    *ret_count = 0;
+    *ret_faults = (struct faults){0};
     int code = regfast_members(client, group, &list, error, REGFAST_ERROR_SIZE);
     if (code < 0) {
         return code == REGFAST_ENOTFOUND ? 0 : code;
     }
     for (size_t i = 0; i < list->count; i++) {
-        *ret_count += list->members[i].state == REGFAST_MEMBER_FAILED ? 1 : 0;
+        const enum regfast_member_state state = list->members[i].state;
+        ret_faults->sick_count += state == REGFAST_MEMBER_SICK || state == REGFAST_MEMBER_ALL_SICK;
+        ret_faults->failed_count += state == REGFAST_MEMBER_FAILED;
     }
     regfast_member_list_free(list);
     return 0;
@@ -72,22 +79,23 @@ static int print_groups_for_people(const struct cli_options *options,
                                    const struct regfast_group_list *list)
 {
     static const struct rf_column columns[] = {
-        {"GROUP", RF_TEXT}, {"IN RING", RF_NUMBER}, {"FAILED", RF_FAULTS}};
+        {"GROUP", RF_TEXT}, {"IN RING", RF_NUMBER}, {"SICK", RF_FAULTS}, {"FAILED", RF_FAULTS}};
     struct rf_sheet table = {RF_SHEET(columns)};
     char error[REGFAST_ERROR_SIZE];
     size_t hidden_count = 0;
     int code = 0;
     for (size_t i = 0; code == 0 && i < list->count; i++) {
         const struct regfast_group *group = &list->groups[i];
-        size_t failed_count;
+        struct faults faults;
         if (group->alive_count == 0 && !options->all) {
             hidden_count++;
             continue;
         }
-        code = count_failed(options->client, group->name, &failed_count, error);
+        code = count_faults(options->client, group->name, &faults, error);
         rf_sheet_add(&table, "%s", group->name);
         rf_sheet_add(&table, "%" PRIu32, group->alive_count);
-        rf_sheet_add(&table, "%zu", failed_count);
+        rf_sheet_add(&table, "%zu", faults.sick_count);
+        rf_sheet_add(&table, "%zu", faults.failed_count);
     }
     int status = rf_cli_print_table(&table);
     if (hidden_count > 0) {
