@@ -148,7 +148,8 @@ REGFAST_API const char *regfast_server(const struct regfast_client *client);
  *
  * regfast uses consistent hashing: the owner of a key depends only on the key and on who is in the
  * group with which weight. So all clients and all registries agree, and when a member joins or
- * leaves, only its own keys move.
+ * leaves, only its own keys move. The placements "ketama" and "ring_hash" may move some more keys,
+ * as the programs do that they follow.
  */
 
 /* The member to which a key belongs. */
@@ -187,6 +188,9 @@ REGFAST_API int regfast_match_many(struct regfast_client *client, const char *gr
  * REGFAST_OWNERS_MAX. The second one gets the key if the owner stops, the third one if both stop.
  * So these are the members on which to keep copies of the key's data. If it fails, the content of
  * ret_owners is undefined.
+ *
+ * With the placements "ketama", "ring_hash" and "haproxy" another member than the second one may
+ * get the key.
  * Returns how many members it found: fewer than `count` if the group is smaller.
  */
 REGFAST_API int regfast_owners(struct regfast_client *client, const char *group, const void *key,
@@ -297,6 +301,7 @@ struct regfast_member {
     const char *addr;
     uint32_t weight;
     enum regfast_member_state state;
+    const char *point; /* the text that the group's placement hashes; NULL: the id */
 };
 
 struct regfast_member_list {
@@ -304,6 +309,7 @@ struct regfast_member_list {
     uint64_t digest;  /* of the group: equal on all registries that agree */
     size_t count;
     const struct regfast_member *members; /* sorted by id */
+    const char *placement; /* the rule that gives keys to members, such as "v1" or "nginx" */
 };
 
 /* Lists all members of the group, also those that have left or failed a while ago.
@@ -323,6 +329,7 @@ struct regfast_group {
     uint32_t alive_count;   /* members that have keys */
     uint64_t version;
     uint64_t digest;
+    const char *placement; /* as in struct regfast_member_list */
 };
 
 struct regfast_group_list {

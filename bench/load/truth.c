@@ -7,12 +7,13 @@
 #include <string.h>
 
 #include "core/base/assert.h"
+#include "core/catalog/weighted.h"
 #include "core/value/member.h"
 #include "core/wire/wire.h"
 
 enum { ANSWER_SIZE_MAX = 3 * RF_NAME_SIZE_MAX + 32 }; /* the longest is gRPC's: id, group, addr */
 
-const struct rf_bench_member rf_bench_ceiling_member = {"instance-000", "10.20.30.100:80", 1};
+const struct rf_bench_member rf_bench_ceiling_member = {"instance-000", "10.20.30.100:80", 1, NULL};
 
 static struct rf_wire_owner owner_of(const struct rf_bench_member *member)
 {
@@ -90,7 +91,7 @@ static struct rf_bench_truth *allocate(size_t members_count, size_t draws_count)
     return truth;
 }
 
-static int find_slots(const struct rf_bench_workload *workload, enum rf_placement placement,
+static int find_slots(const struct rf_bench_workload *workload, struct rf_rule rule,
                       const struct rf_bench_member *members, size_t members_count, uint16_t *slots,
                       struct rf_error *err)
 {
@@ -99,15 +100,16 @@ static int find_slots(const struct rf_bench_workload *workload, enum rf_placemen
         memset(slots, 0, draws_count * sizeof(*slots));
         return 0;
     }
-    struct rf_ring_member *ring_members = calloc(members_count, sizeof(*ring_members));
+    struct rf_rule_member *ring_members = calloc(members_count, sizeof(*ring_members));
     if (ring_members == NULL) {
         return rf_error_set(err, -ENOMEM, "%zu members: out of memory", members_count);
     }
     for (size_t i = 0; i < members_count; i++) {
-        ring_members[i] = (struct rf_ring_member){members[i].id, members[i].replicas, NULL};
+        ring_members[i] =
+            (struct rf_rule_member){members[i].id, members[i].point, members[i].replicas};
     }
-    struct rf_ring *ring;
-    int code = rf_ring_build(placement, ring_members, members_count, &ring, err);
+    struct rf_weighted_ring ring;
+    int code = rf_weighted_ring_init(rule, ring_members, members_count, &ring, err);
     free(ring_members);
     if (code < 0) {
         return code;
@@ -115,9 +117,10 @@ static int find_slots(const struct rf_bench_workload *workload, enum rf_placemen
     for (size_t i = 0; i < draws_count; i++) {
         char key[RF_BENCH_KEY_SIZE];
         rf_bench_key(workload->draws[i], key);
-        slots[i] = rf_ring_owner(ring, rf_placement_hash(placement, key, sizeof(key)));
+        const uint64_t hash = rf_rule_hash(rule, key, sizeof(key));
+        slots[i] = (uint16_t)ring.indexes[rf_ring_owner(ring.ring, hash)];
     }
-    rf_ring_free(ring);
+    rf_weighted_ring_fini(&ring);
     return 0;
 }
 
@@ -133,7 +136,7 @@ static void fill_answers(struct rf_bench_truth *truth, const struct rf_bench_wor
     }
 }
 
-int rf_bench_truth_build(const struct rf_bench_workload *workload, enum rf_placement placement,
+int rf_bench_truth_build(const struct rf_bench_workload *workload, struct rf_rule rule,
                          uint64_t version, const struct rf_bench_member *members,
                          size_t members_count, struct rf_bench_truth **ret_truth,
                          struct rf_error *err)
@@ -150,7 +153,7 @@ int rf_bench_truth_build(const struct rf_bench_workload *workload, enum rf_place
     truth->id_mask = config->protocol == RF_BENCH_REGISTRY ? UINT32_MAX : 0;
     uint16_t *slots = (uint16_t *)(void *)((char *)truth->memory +
                                            members_count * sizeof(struct rf_bench_answer));
-    int code = find_slots(workload, placement, members, members_count, slots, err);
+    int code = find_slots(workload, rule, members, members_count, slots, err);
     if (code < 0) {
         rf_bench_truth_free(truth);
         return code;
@@ -170,27 +173,7 @@ void rf_bench_truth_free(struct rf_bench_truth *truth)
 
 /* ---- from a registry ---- */
 
-static int fetch_placement(struct regfast_client *client, enum rf_placement *ret_placement,
-                           struct rf_error *err)
-{
-    char text[REGFAST_ERROR_SIZE];
-    struct regfast_info_list *info;
-    int code = regfast_info(client, &info, text, sizeof(text));
-    if (code < 0) {
-        return rf_error_set(err, code, "%s", text);
-    }
-    code = rf_error_set(err, -ENOENT, "the registry does not say its placement");
-    for (size_t i = 0; i < info->count; i++) {
-        const struct regfast_info *entry = &info->entries[i];
-        if (strcmp(entry->name, "placement") == 0 && entry->type == REGFAST_INFO_TEXT) {
-            code = rf_placement_parse(entry->text, ret_placement, err);
-        }
-    }
-    regfast_info_list_free(info);
-    return code;
-}
-
-static int build_from_list(const struct rf_bench_workload *workload, enum rf_placement placement,
+static int build_from_list(const struct rf_bench_workload *workload, struct rf_rule rule,
                            const struct regfast_member_list *list,
                            struct rf_bench_truth **ret_truth, struct rf_error *err)
 {
@@ -202,14 +185,15 @@ static int build_from_list(const struct rf_bench_workload *workload, enum rf_pla
     for (size_t i = 0; i < list->count; i++) {
         const struct regfast_member *member = &list->members[i];
         if (rf_member_is_in_ring((enum rf_member_state)member->state)) {
-            members[count++] = (struct rf_bench_member){member->id, member->addr, member->weight};
+            members[count++] =
+                (struct rf_bench_member){member->id, member->addr, member->weight, member->point};
         }
     }
-    int code = count == 0
-                   ? rf_error_set(err, RF_ENOTFOUND, "group '%s' has nobody who could answer",
-                                  workload->config.group)
-                   : rf_bench_truth_build(workload, placement, list->version, members, count,
-                                          ret_truth, err);
+    int code =
+        count == 0
+            ? rf_error_set(err, RF_ENOTFOUND, "group '%s' has nobody who could answer",
+                           workload->config.group)
+            : rf_bench_truth_build(workload, rule, list->version, members, count, ret_truth, err);
     free(members);
     return code;
 }
@@ -217,18 +201,15 @@ static int build_from_list(const struct rf_bench_workload *workload, enum rf_pla
 int rf_bench_truth_fetch(const struct rf_bench_workload *workload, struct regfast_client *client,
                          struct rf_bench_truth **ret_truth, struct rf_error *err)
 {
-    enum rf_placement placement = RF_PLACEMENT_V1;
-    int code = fetch_placement(client, &placement, err);
-    if (code < 0) {
-        return code;
-    }
     char text[REGFAST_ERROR_SIZE];
     struct regfast_member_list *list;
-    code = regfast_members(client, workload->config.group, &list, text, sizeof(text));
+    int code = regfast_members(client, workload->config.group, &list, text, sizeof(text));
     if (code < 0) {
         return rf_error_set(err, code, "%s", text);
     }
-    code = build_from_list(workload, placement, list, ret_truth, err);
+    struct rf_rule rule;
+    code = rf_rule_parse(list->placement, &rule, err);
+    code = code < 0 ? code : build_from_list(workload, rule, list, ret_truth, err);
     regfast_member_list_free(list);
     return code;
 }

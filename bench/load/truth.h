@@ -50,6 +50,7 @@ struct rf_bench_member {
     const char *id;
     const char *addr;
     uint32_t replicas;
+    const char *point; /* NULL: the id */
 };
 
 /*
@@ -58,10 +59,10 @@ struct rf_bench_member {
  * Ownership: nothing is borrowed; ended by rf_bench_truth_free.
  * Errors:    of rf_ring_build; -ENOMEM.
  */
-RF_NODISCARD int rf_bench_truth_build(const struct rf_bench_workload *workload,
-                                      enum rf_placement placement, uint64_t version,
-                                      const struct rf_bench_member *members, size_t members_count,
-                                      struct rf_bench_truth **ret_truth, struct rf_error *err);
+RF_NODISCARD int rf_bench_truth_build(const struct rf_bench_workload *workload, struct rf_rule rule,
+                                      uint64_t version, const struct rf_bench_member *members,
+                                      size_t members_count, struct rf_bench_truth **ret_truth,
+                                      struct rf_error *err);
 
 /* Asks the registry for the workload's group and its placement. Errors: those of regfast_members;
  * RF_ENOTFOUND the group has nobody in its ring. */

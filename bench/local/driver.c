@@ -17,7 +17,7 @@ struct local_driver *local_driver_new(const char *group)
         return NULL;
     }
     if (driver != NULL) {
-        rf_replica_connected(driver->replica, "bench", RF_PLACEMENT_V1);
+        rf_replica_connected(driver->replica, "bench");
     }
     return driver;
 }

@@ -18,7 +18,7 @@
 struct local_driver;
 struct regfast_reader;
 
-/* Connected, placement v1. NULL: no memory. */
+/* Connected. NULL: no memory. */
 LOCAL_DRIVER_API struct local_driver *local_driver_new(const char *group);
 LOCAL_DRIVER_API void local_driver_free(struct local_driver *driver);
 

@@ -31,7 +31,8 @@ static int begin_page(struct local_feed *feed, bool is_whole, struct rf_wire_lis
     const struct rf_wire_watch_head head = {.instance = INSTANCE,
                                             .version = feed->version,
                                             .digest = feed->digest,
-                                            .is_whole = is_whole};
+                                            .is_whole = is_whole,
+                                            .placement = {"v1", 2}};
     return rf_wire_watch_reply_begin(list, feed->frame, RF_WIRE_PAGE_SIZE_MAX, 1, &head);
 }
 

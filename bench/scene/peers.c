@@ -247,10 +247,10 @@ static int start_and_fill_store(struct rf_bench_target *target, uint32_t members
     RF_ASSERT(members_count <= RF_BENCH_MEMBERS_MAX);
     for (uint32_t i = 0; i < members_count; i++) { /* as the fake ones are */
         rf_bench_member_text(i, ids[i], addrs[i]);
-        members[i] = (struct rf_bench_member){ids[i], addrs[i], replicas};
+        members[i] = (struct rf_bench_member){ids[i], addrs[i], replicas, NULL};
     }
-    int code = rf_bench_truth_build(&target->workload, RF_PLACEMENT_V1, 0, members, members_count,
-                                    &target->truth, err);
+    int code = rf_bench_truth_build(&target->workload, RF_RULE(RF_PLACEMENT_V1), 0, members,
+                                    members_count, &target->truth, err);
     if (code == 0) {
         code = start_store(target, cpu, err);
     }

@@ -80,7 +80,7 @@ static int ask_engine(struct rf_bench_target *target, struct rf_error *err)
 int rf_bench_target_prepare(struct rf_bench_target *target, bool check, struct rf_error *err)
 {
     if (!rf_bench_is_registry(target->workload.config.protocol)) {
-        return check ? rf_bench_truth_build(&target->workload, RF_PLACEMENT_V1,
+        return check ? rf_bench_truth_build(&target->workload, RF_RULE(RF_PLACEMENT_V1),
                                             RF_BENCH_CEILING_VERSION, &rf_bench_ceiling_member, 1,
                                             &target->truth, err)
                      : 0;

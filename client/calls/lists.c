@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "client/calls/request.h"
+#include "core/base/text.h"
 #include "core/catalog/catalog.h"
 
 enum {
@@ -22,6 +23,7 @@ struct pages {
     uint32_t count;
     uint64_t version;
     uint64_t digest;
+    char placement[RF_NAME_SIZE_MAX + 1]; /* of a list of members */
 };
 
 /* What pages of members and of groups have in common. */
@@ -33,6 +35,7 @@ struct page {
     struct rf_wire_cursor entries;
     struct rf_wire_bytes first; /* name in the first entry */
     struct rf_wire_bytes last;
+    struct rf_wire_bytes placement; /* empty in a page of groups */
 };
 
 /* How to read one kind of list. */
@@ -110,6 +113,8 @@ static int take_page(struct rf_call *call, const uint8_t *payload, size_t size,
     pages->count += page.count;
     pages->version = page.version;
     pages->digest = page.digest;
+    memcpy(pages->placement, page.placement.data, page.placement.size);
+    pages->placement[page.placement.size] = '\0';
     return 0;
 }
 
@@ -179,7 +184,7 @@ static int decode_members(struct rf_wire_bytes payload, struct page *ret_page, s
         return code;
     }
     *ret_page = (struct page){reply.version, reply.digest, reply.more, reply.count,
-                              reply.members, {NULL, 0},    {NULL, 0}};
+                              reply.members, {NULL, 0},    {NULL, 0},  reply.placement};
     struct rf_wire_member member;
     for (struct rf_wire_cursor left = reply.members; rf_wire_members_next(&left, &member);) {
         if (ret_page->first.size == 0) {
@@ -194,7 +199,8 @@ static struct regfast_member_list *make_members(const struct pages *pages)
 {
     /* Each string takes as many bytes as on the wire: a NUL for the size. */
     struct regfast_member_list *list =
-        allocate(sizeof(*list), sizeof(struct regfast_member), pages->count, pages->size);
+        allocate(sizeof(*list), sizeof(struct regfast_member), pages->count,
+                 pages->size + rf_text_size(pages->placement));
     if (list == NULL) {
         return NULL;
     }
@@ -207,7 +213,9 @@ static struct regfast_member_list *make_members(const struct pages *pages)
         members[i].addr = put_string(&strings, member.owner.addr);
         members[i].weight = member.replicas;
         members[i].state = (enum regfast_member_state)member.state;
+        members[i].point = member.point.size > 0 ? put_string(&strings, member.point) : NULL;
     }
+    list->placement = rf_text_put(&strings, pages->placement);
     list->version = pages->version;
     list->digest = pages->digest;
     list->count = pages->count;
@@ -246,7 +254,7 @@ static int decode_groups(struct rf_wire_bytes payload, struct page *ret_page, st
         return code;
     }
     *ret_page = (struct page){reply.version, reply.digest, reply.more, reply.count,
-                              reply.groups,  {NULL, 0},    {NULL, 0}};
+                              reply.groups,  {NULL, 0},    {NULL, 0},  {"", 0}};
     struct rf_wire_group group;
     for (struct rf_wire_cursor left = reply.groups; rf_wire_groups_next(&left, &group);) {
         if (ret_page->first.size == 0) {
@@ -274,6 +282,7 @@ static struct regfast_group_list *make_groups(const struct pages *pages)
         groups[i].alive_count = group.alive_count;
         groups[i].version = group.version;
         groups[i].digest = group.digest;
+        groups[i].placement = put_string(&strings, group.placement);
     }
     list->version = pages->version;
     list->digest = pages->digest;

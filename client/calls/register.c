@@ -14,7 +14,7 @@
 #include "client/regfast.h"
 #include "core/base/clock.h"
 #include "core/base/error.h"
-#include "core/ring/ring.h"
+#include "core/ring/placement.h"
 #include "core/value/address.h"
 #include "core/value/entries.h"
 #include "core/value/member.h"
@@ -133,8 +133,8 @@ static int tags_set(struct regfast_registration *registration,
                                      .point = options->point};
     int code = rf_member_check(&member, err);
     if (code == 0 && options->placement != NULL) {
-        enum rf_placement placement;
-        code = rf_placement_parse(options->placement, &placement, err);
+        struct rf_rule rule;
+        code = rf_rule_parse(options->placement, &rule, err);
     }
     if (code < 0) {
         return code;

@@ -307,7 +307,6 @@ static void take_events(struct regfast_client *client)
             take_reply(client, &event);
             break;
         case RF_SESSION_TOLD:
-        case RF_SESSION_PLACEMENT:
         case RF_SESSION_HEARD:
             code = rf_client_watches_event(client, &event, now_ns, &err);
             if (code == RF_EUNAVAILABLE) {

@@ -88,8 +88,7 @@ int rf_session_begin(struct rf_session *session, uint64_t now_ns, struct rf_erro
     session->watches_begun = 0;
     session->watches_count = 0;
     session->request_id = 0;
-    session->is_info_asked = false;
-    session->is_placement_known = false;
+    session->is_told = false;
     session->is_asked = false;
     session->asked_ns = now_ns;
     session->heard_ns = now_ns;
@@ -145,14 +144,13 @@ void rf_session_forget(struct rf_session *session, const void *token)
     }
 }
 
-/* Asks the registry something whose answer says that it is there. The session itself is the token:
+/* Asks the registry whether it is there. The session itself is the token:
  * nobody else's can be that. */
-static int ask(struct rf_session *session, enum rf_wire_op op, uint64_t now_ns,
-               struct rf_error *err)
+static int ask(struct rf_session *session, uint64_t now_ns, struct rf_error *err)
 {
     RF_ASSERT(!session->is_asked); /* one at a time */
     uint8_t frame[RF_WIRE_HEADER_SIZE];
-    rf_wire_header_store(frame, op, RF_WIRE_OK, 0, 0);
+    rf_wire_header_store(frame, RF_WIRE_PING, RF_WIRE_OK, 0, 0);
     int code = rf_session_request(session, frame, sizeof(frame), session, err);
     if (code == 0) {
         session->is_asked = true;
@@ -170,13 +168,6 @@ int rf_session_watch(struct rf_session *session, uint64_t now_ns,
         return rf_error_set(err, RF_ELIMIT, "a connection can have at most %d watches",
                             RF_SESSION_WATCHES_MAX);
     }
-    if (!session->is_info_asked) {
-        int code = ask(session, RF_WIRE_INFO, now_ns, err);
-        if (code < 0) {
-            return code;
-        }
-        session->is_info_asked = true;
-    }
     const size_t size_max = RF_WIRE_HEADER_SIZE + 1 + RF_NAME_SIZE_MAX + 16;
     int code = reserve_out(session, size_max, err);
     if (code < 0) {
@@ -186,6 +177,10 @@ int rf_session_watch(struct rf_session *session, uint64_t now_ns,
                                                session->watches_begun, request);
     RF_ASSERT(size > 0);
     session->out_size += size;
+    if (session->watches_begun == 0) { /* its reply is the first heartbeat */
+        session->is_asked = true;
+        session->asked_ns = now_ns;
+    }
     session->watches[session->watches_begun++] = token;
     session->watches_count++;
     return 0;
@@ -295,9 +290,6 @@ static int check_header(const struct rf_session *session, const uint8_t *frame,
             return rf_error_set(err, RF_EMALFORMED, "update of watch %u, but there are only %u",
                                 header->request_id, session->watches_begun);
         }
-        if (rf_wire_is_answer(header->status) && !session->is_placement_known) {
-            return rf_error_set(err, RF_EMALFORMED, "update of a watch before the reply to INFO");
-        }
         return 0;
     }
     if (session->expected_count == 0) {
@@ -355,49 +347,35 @@ static int take_frame(struct rf_session *session, struct rf_wire_header *ret_hea
     return 1;
 }
 
-static int read_placement(const struct rf_wire_header *header, const uint8_t *payload,
-                          enum rf_placement *ret_placement, struct rf_error *err)
+static void note_answer(struct rf_session *session, uint64_t now_ns)
 {
-    static const char name[] = "placement";
-    struct rf_wire_info_reply reply;
-    struct rf_wire_info info;
-    int code = rf_wire_info_reply_decode(payload, header->payload_size, &reply, err);
-    if (code < 0) {
-        return code;
-    }
-    while (rf_wire_info_next(&reply.entries, &info)) {
-        char text[16];
-        if (info.name.size == sizeof(name) - 1 &&
-            memcmp(info.name.data, name, info.name.size) == 0 && info.type == RF_WIRE_INFO_TEXT &&
-            info.value.size < sizeof(text)) {
-            memcpy(text, info.value.data, info.value.size);
-            text[info.value.size] = '\0';
-            return rf_placement_parse(text, ret_placement, err) == 0
-                       ? 0
-                       : rf_error_prefix(err, RF_EMALFORMED, "the registry says");
-        }
-    }
-    return rf_error_set(err, RF_EMALFORMED, "the registry does not tell its placement");
+    RF_ASSERT(session->is_asked);
+    session->is_asked = false;
+    session->asked_ns = now_ns;
 }
 
 /* A reply to what the session itself has asked. */
 static int take_own(struct rf_session *session, uint64_t now_ns, struct rf_session_event *event,
                     struct rf_error *err)
 {
-    RF_ASSERT(session->is_asked);
-    session->is_asked = false;
-    session->asked_ns = now_ns;
+    note_answer(session, now_ns);
     event->token = NULL;
-    event->type = event->header.op == RF_WIRE_PING ? RF_SESSION_HEARD : RF_SESSION_PLACEMENT;
-    if (!rf_wire_is_answer(event->header.status)) {
-        return rf_session_read_error(&event->header, event->payload, err);
+    event->type = RF_SESSION_HEARD;
+    return rf_wire_is_answer(event->header.status)
+               ? 1
+               : rf_session_read_error(&event->header, event->payload, err);
+}
+
+/* A page of a watch. Returns whether the watch goes on. */
+static bool take_told(struct rf_session *session, uint64_t now_ns, struct rf_session_event *event)
+{
+    if (!session->is_told) {
+        session->is_told = true;
+        note_answer(session, now_ns);
     }
-    if (event->type == RF_SESSION_HEARD) {
-        return 1;
-    }
-    int code = read_placement(&event->header, event->payload, &event->placement, err);
-    session->is_placement_known = code == 0;
-    return code < 0 ? code : 1;
+    event->type = RF_SESSION_TOLD;
+    event->token = session->watches[event->header.request_id];
+    return event->token != NULL;
 }
 
 int rf_session_next(struct rf_session *session, uint64_t now_ns, struct rf_session_event *ret_event,
@@ -416,10 +394,8 @@ int rf_session_next(struct rf_session *session, uint64_t now_ns, struct rf_sessi
             return rf_session_read_error(&event.header, event.payload, err);
         }
         if (event.header.op == RF_WIRE_WATCH && session->watches_begun > 0) {
-            event.type = RF_SESSION_TOLD;
-            event.token = session->watches[event.header.request_id];
-            if (event.token == NULL) {
-                continue; /* nobody wants to know any more */
+            if (!take_told(session, now_ns, &event)) {
+                continue;
             }
             *ret_event = event;
             return 1;
@@ -470,5 +446,5 @@ int rf_session_tick(struct rf_session *session, uint64_t now_ns, struct rf_error
     if (session->is_asked) {
         return rf_error_set(err, -ETIMEDOUT, "no answer to a heartbeat in time");
     }
-    return ask(session, RF_WIRE_PING, now_ns, err);
+    return ask(session, now_ns, err);
 }

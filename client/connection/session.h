@@ -4,8 +4,8 @@
  * out. No socket and no clock; the definition of the bytes is core/wire/WIRE.md.
  *
  * Requests are pipelined, and answered in their order; what is told about watched groups comes in
- * between. While something is watched the registry is asked what it is (its placement is part of
- * every answer) and then, heartbeat by heartbeat, whether it is still there.
+ * between. While something is watched the registry is asked, heartbeat by heartbeat, whether it is
+ * still there.
  *
  * The driver's loop:
  *     rf_session_room, recv, rf_session_received     the socket has bytes
@@ -23,7 +23,6 @@
 #include <stdint.h>
 
 #include "core/base/error.h"
-#include "core/ring/ring.h"
 #include "core/wire/wire.h"
 
 enum {
@@ -49,19 +48,17 @@ struct rf_session {
     uint32_t watches_begun;                /* the next one's request id */
     uint32_t watches_count;                /* that have not ended */
     uint32_t request_id;                   /* the next one's */
-    bool is_info_asked;
-    bool is_placement_known;
-    bool is_asked;     /* a heartbeat, or INFO, is in flight */
-    uint64_t asked_ns; /* when, or when the last one was answered */
-    uint64_t heard_ns; /* when the last frame came */
-    bool has_heard;    /* one came */
+    bool is_told;                          /* a watch has had a reply */
+    bool is_asked;                         /* a heartbeat, or the first WATCH, is in flight */
+    uint64_t asked_ns;                     /* when, or when the last one was answered */
+    uint64_t heard_ns;                     /* when the last frame came */
+    bool has_heard;                        /* one came */
 };
 
 enum rf_session_event_type {
-    RF_SESSION_REPLY,     /* to a request: token, header, payload */
-    RF_SESSION_TOLD,      /* about a watched group: token, header, payload */
-    RF_SESSION_PLACEMENT, /* the registry's; comes before the first RF_SESSION_TOLD */
-    RF_SESSION_HEARD,     /* a heartbeat was answered: header */
+    RF_SESSION_REPLY, /* to a request: token, header, payload */
+    RF_SESSION_TOLD,  /* about a watched group: token, header, payload */
+    RF_SESSION_HEARD, /* a heartbeat was answered: header */
 };
 
 struct rf_session_event {
@@ -69,7 +66,6 @@ struct rf_session_event {
     void *token;
     struct rf_wire_header header;
     const uint8_t *payload; /* borrowed until the next call */
-    enum rf_placement placement;
 };
 
 void rf_session_init(struct rf_session *session, uint64_t heartbeat_ns);

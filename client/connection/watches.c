@@ -35,9 +35,7 @@ static int begin(struct regfast_watch *watch, uint64_t now_ns, struct rf_error *
         return code;
     }
     watch->is_begun = true;
-    if (client->session.is_placement_known) {
-        rf_replica_connected(watch->replica, client->registry->text, client->watches.placement);
-    }
+    rf_replica_connected(watch->replica, client->registry->text);
     return 0;
 }
 
@@ -58,17 +56,6 @@ void rf_client_watches_lost(struct regfast_client *client)
         if (watch->is_begun) {
             rf_replica_disconnected(watch->replica);
             watch->is_begun = false;
-        }
-    }
-}
-
-static void placed(struct regfast_client *client, enum rf_placement placement)
-{
-    RF_ASSERT(client->session.is_placement_known);
-    client->watches.placement = placement;
-    for (struct regfast_watch *watch = first(client); watch != NULL; watch = next(watch)) {
-        if (watch->is_begun) {
-            rf_replica_connected(watch->replica, client->registry->text, placement);
         }
     }
 }
@@ -198,9 +185,6 @@ int rf_client_watches_event(struct regfast_client *client, const struct rf_sessi
             (void)rf_error_prefix(err, code, "watch of group %s",
                                   rf_text_quote(watch->group, quoted));
         }
-        break;
-    case RF_SESSION_PLACEMENT:
-        placed(client, event->placement);
         break;
     case RF_SESSION_HEARD:
         code = on_heard(client, event, now_ns, err);

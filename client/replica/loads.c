@@ -40,15 +40,15 @@ static struct rf_load_cell *make_cell(const char *id)
     return cell;
 }
 
-/* Merges the members in the ring with the cells that there are, both by id. `by_member` is
- * [group->members_count]. A cell of round 0 is new. */
+/* Merges the members that have a slot with the cells that there are, both by id. places[i] is where
+ * the cell of members[i] goes, or NULL. A cell of round 0 is new. */
 static int merge_cells(const struct rf_loads *loads, const struct rf_group *group,
-                       struct rf_load_cell **by_member, struct rf_loads_next *next)
+                       struct rf_load_cell ***places, struct rf_loads_next *next)
 {
     size_t at = 0;
     for (size_t i = 0; i < group->members_count; i++) {
         const struct rf_member *member = &group->members[i];
-        if (!rf_member_is_in_ring(member->state)) {
+        if (places[i] == NULL) {
             continue;
         }
         while (at < loads->count && strcmp(loads->cells[at]->id, member->id) < 0) {
@@ -60,7 +60,7 @@ static int merge_cells(const struct rf_loads *loads, const struct rf_group *grou
             return -ENOMEM;
         }
         next->cells[next->count++] = cell;
-        by_member[i] = cell;
+        *places[i] = cell;
     }
     while (at < loads->count) {
         next->cells[next->count++] = loads->cells[at++];
@@ -87,21 +87,22 @@ int rf_loads_prepare(struct rf_loads *loads, const struct rf_group *group,
     group = group != NULL ? group : &nobody;
     struct rf_loads_next next = {
         .cells = calloc(loads->count + group->alive_count + 1, sizeof(next.cells[0]))};
-    struct rf_load_cell **by_member = calloc(group->members_count + 1, sizeof(by_member[0]));
-    int code = next.cells == NULL || by_member == NULL
-                   ? -ENOMEM
-                   : merge_cells(loads, group, by_member, &next);
+    struct rf_load_cell ***places = calloc(group->members_count + 1, sizeof(places[0]));
+    const size_t slots_count = group->ring == NULL ? 0 : rf_ring_slots_count(group->ring);
+    for (size_t slot = 0; places != NULL && slot < slots_count; slot++) {
+        ret_by_slot[slot] = NULL;
+        if (group->by_slot[slot] != NULL) {
+            places[group->by_slot[slot] - group->members] = &ret_by_slot[slot];
+        }
+    }
+    int code =
+        next.cells == NULL || places == NULL ? -ENOMEM : merge_cells(loads, group, places, &next);
     if (code < 0) {
         discard(&next);
     } else {
-        const size_t slots_count = group->ring == NULL ? 0 : rf_ring_slots_count(group->ring);
-        for (size_t slot = 0; slot < slots_count; slot++) {
-            const struct rf_member *member = group->by_slot[slot];
-            ret_by_slot[slot] = member == NULL ? NULL : by_member[member - group->members];
-        }
         *ret_next = next;
     }
-    free(by_member);
+    free(places);
     return code;
 }
 

@@ -94,8 +94,7 @@ static inline void copy_owner(const struct rf_view *view, uint16_t slot,
 __attribute__((noinline)) static uint64_t hash_any(const struct rf_view *view, const void *key,
                                                    size_t key_size)
 {
-    return rf_placement_hash_inline(view->kind == RF_VIEW_V1 ? RF_PLACEMENT_V1 : RF_PLACEMENT_CRC32,
-                                    key, key_size);
+    return rf_rule_hash_inline(view->rule, key, key_size);
 }
 
 /* Whatever the view and the key. */
@@ -245,8 +244,8 @@ static const double factor_default = 1.25;
 
 struct bound {
     const struct rf_view *view;
-    double loads_per_replica; /* a member of weight w may have fewer requests than this times w */
-    uint64_t count_seen;      /* of the member that was accepted last */
+    double loads_per_point; /* a member of n points may have fewer requests than this times n */
+    uint64_t count_seen;    /* of the member that was accepted last */
 };
 
 /* A whole number is below ceil(x) if it is below x. */
@@ -255,7 +254,7 @@ static bool has_room(void *user, uint16_t slot)
     struct bound *bound = user;
     bound->count_seen = rf_load_count(bound->view->cells[slot]);
     return (double)bound->count_seen <
-           bound->loads_per_replica * rf_ring_member(bound->view->ring, slot)->replicas;
+           bound->loads_per_point * rf_ring_member(bound->view->ring, slot)->replicas;
 }
 
 /* One try: false if nobody has room, or he who had has not any more, since others are at it too. */
@@ -265,7 +264,7 @@ static bool assign(struct rf_replica *replica, const struct rf_view *view, uint6
     const uint64_t total = atomic_load(&replica->loads.total); /* with this one */
     struct bound bound = {
         .view = view,
-        .loads_per_replica = factor * (double)total / (double)rf_ring_points_count(view->ring),
+        .loads_per_point = factor * (double)total / (double)rf_ring_points_count(view->ring),
     };
     uint16_t slot = rf_ring_owner_inline(view->ring, hash);
     bool is_found = has_room(&bound, slot);

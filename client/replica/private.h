@@ -20,7 +20,7 @@ struct rf_replica {
     /* The writer's. */
     char group[RF_NAME_SIZE_MAX + 1];
     char server[sizeof(((struct regfast_watch_status *)NULL)->server)]; /* of the connection */
-    enum rf_placement placement;
+    struct rf_rule rule;                                                /* of `roster` */
     struct rf_roster *roster; /* what was told; NULL: to be begun anew */
     uint64_t trim_at_ns;      /* 0: it was trimmed since the last change */
     uint64_t instance;        /* of the last complete update; 0: the next one is whole */

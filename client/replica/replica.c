@@ -73,16 +73,11 @@ static void drop_half(struct rf_replica *replica)
     replica->is_current = false;
 }
 
-void rf_replica_connected(struct rf_replica *replica, const char *server,
-                          enum rf_placement placement)
+void rf_replica_connected(struct rf_replica *replica, const char *server)
 {
     drop_half(replica);
     replica->is_void = false;
     (void)snprintf(replica->server, sizeof(replica->server), "%s", server);
-    if (replica->roster != NULL && replica->placement != placement) {
-        forget_told(replica); /* its ring is of no use for the next one */
-    }
-    replica->placement = placement;
 }
 
 void rf_replica_disconnected(struct rf_replica *replica)
@@ -100,13 +95,39 @@ void rf_replica_resume(const struct rf_replica *replica, uint64_t *ret_instance,
 
 /* ---- what is told ---- */
 
+static const char *copy_name(char name[RF_NAME_SIZE_MAX + 1], struct rf_wire_bytes bytes)
+{
+    RF_ASSERT(bytes.size <= RF_NAME_SIZE_MAX);
+    memcpy(name, bytes.data, bytes.size);
+    name[bytes.size] = '\0';
+    return name;
+}
+
+/* The registry has held the vote: here all members want the group's rule. */
+static int take_placement(struct rf_replica *replica, const struct rf_wire_watch_head *head,
+                          struct rf_error *err)
+{
+    char text[RF_NAME_SIZE_MAX + 1];
+    struct rf_rule rule;
+    if (rf_rule_parse(copy_name(text, head->placement), &rule, NULL) < 0) {
+        return rf_error_set(err, RF_EMALFORMED, "placement %s is unknown here: update libregfast",
+                            RF_QUOTED(text));
+    }
+    if (rf_rule_compare(rule, replica->rule) != 0) {
+        replica->is_under_way = false;
+        forget_told(replica); /* so only a whole update is taken now */
+        replica->rule = rule;
+    }
+    return 0;
+}
+
 static int begin_update(struct rf_replica *replica, const struct rf_wire_watch_head *head,
                         struct rf_error *err)
 {
     RF_ASSERT(!replica->is_void);
     if (head->is_whole) {
         if (replica->roster == NULL) {
-            int code = rf_roster_new(replica->placement, &replica->roster, err);
+            int code = rf_roster_new(replica->rule, &replica->roster, err);
             if (code < 0) {
                 return code;
             }
@@ -128,20 +149,13 @@ static int begin_update(struct rf_replica *replica, const struct rf_wire_watch_h
     return 0;
 }
 
-static const char *copy_name(char name[RF_NAME_SIZE_MAX + 1], struct rf_wire_bytes bytes)
-{
-    RF_ASSERT(bytes.size <= RF_NAME_SIZE_MAX);
-    memcpy(name, bytes.data, bytes.size);
-    name[bytes.size] = '\0';
-    return name;
-}
-
 static int apply_change(struct rf_replica *replica, const struct rf_wire_change *change,
                         struct rf_error *err)
 {
     RF_ASSERT(replica->is_under_way);
     char id[RF_NAME_SIZE_MAX + 1];
     char addr[RF_NAME_SIZE_MAX + 1];
+    char point[RF_NAME_SIZE_MAX + 1];
     (void)copy_name(id, change->member.owner.id);
     if (change->is_forgotten) {
         (void)rf_roster_remove(replica->roster, id); /* it may be unknown */
@@ -153,6 +167,8 @@ static int apply_change(struct rf_replica *replica, const struct rf_wire_change 
         .addr = copy_name(addr, change->member.owner.addr),
         .replicas = change->member.replicas,
         .state = change->member.state,
+        .weight = change->member.replicas,
+        .point = change->member.point.size > 0 ? copy_name(point, change->member.point) : NULL,
     };
     int code = rf_roster_put(replica->roster, &member, err);
     if (code == RF_ELIMIT && replica->is_whole && rf_roster_sweep(replica->roster) > 0) {
@@ -375,9 +391,12 @@ static int take_page(struct rf_replica *replica, const struct rf_wire_watch_repl
 {
     struct rf_wire_cursor changes = page->changes;
     struct rf_wire_change change;
-    int code = 0;
     if (replica->is_void) {
         return rf_error_set(err, RF_EMALFORMED, "a page on a connection that was given up");
+    }
+    int code = take_placement(replica, &page->head, err);
+    if (code < 0) {
+        return code;
     }
     if (!replica->is_under_way || page->head.is_whole) {
         code = begin_update(replica, &page->head, err);
@@ -455,18 +474,12 @@ void rf_replica_status(struct rf_replica *replica, uint64_t now_ns, uint64_t sta
 
 static size_t list_strings_size(const struct rf_group *group)
 {
-    size_t size = 0;
+    size_t size = RF_RULE_TEXT_SIZE;
     for (size_t i = 0; group != NULL && i < group->members_count; i++) {
-        size += strlen(group->members[i].id) + 1 + strlen(group->members[i].addr) + 1;
+        const struct rf_member *member = &group->members[i];
+        size += rf_text_size(member->id) + rf_text_size(member->addr) + rf_text_size(member->point);
     }
     return size;
-}
-
-static const char *put_string(char **at, const char *text)
-{
-    char *string = *at;
-    *at = stpcpy(string, text) + 1;
-    return string;
 }
 
 static struct regfast_member_list *make_list(const struct rf_view *view)
@@ -481,11 +494,13 @@ static struct regfast_member_list *make_list(const struct rf_view *view)
     struct regfast_member *members = (struct regfast_member *)(list + 1);
     char *strings = (char *)(members + count);
     for (size_t i = 0; i < count; i++) {
-        members[i].id = put_string(&strings, group->members[i].id);
-        members[i].addr = put_string(&strings, group->members[i].addr);
+        members[i].id = rf_text_put(&strings, group->members[i].id);
+        members[i].addr = rf_text_put(&strings, group->members[i].addr);
         members[i].weight = group->members[i].replicas;
         members[i].state = (enum regfast_member_state)group->members[i].state;
+        members[i].point = rf_text_put(&strings, group->members[i].point);
     }
+    list->placement = rf_rule_format(view->rule, strings);
     list->version = view->version;
     list->digest = group == NULL ? 0 : group->digest;
     list->count = count;

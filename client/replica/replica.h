@@ -20,7 +20,6 @@
 
 #include "client/regfast.h"
 #include "core/base/error.h"
-#include "core/ring/ring.h"
 #include "core/wire/wire.h"
 
 struct rf_replica;
@@ -32,10 +31,8 @@ RF_NODISCARD int rf_replica_new(const char *group, struct rf_replica **ret_repli
 /* No reader is left. NULL is allowed. */
 void rf_replica_free(struct rf_replica *replica);
 
-/* A new connection is up, to a registry that is called `server` and places keys so. What was half
- * told is void. */
-void rf_replica_connected(struct rf_replica *replica, const char *server,
-                          enum rf_placement placement);
+/* A new connection is up, to a registry that is called `server`. What was half told is void. */
+void rf_replica_connected(struct rf_replica *replica, const char *server);
 
 /* It is lost, or given up. */
 void rf_replica_disconnected(struct rf_replica *replica);
@@ -51,8 +48,9 @@ void rf_replica_resume(const struct rf_replica *replica, uint64_t *ret_instance,
  * Errors: RF_EUNAVAILABLE the registry does not know those who are in the ring, and nobody else, or
  *         for a minute hardly any of them: a complete update that is refused. The connection is
  * good, but another registry may know more. With all others the connection is of no use, and pages
- * that still come are refused: RF_EMALFORMED; RF_EDIGEST what was told has another digest, all is
- * asked for anew; RF_ELIMIT more than a roster holds; -ENOMEM. What is published stays.
+ * that still come are refused: RF_EMALFORMED, also for an unknown placement; RF_EDIGEST what was
+ * told has another digest, all is asked for anew; RF_ELIMIT more than a roster holds; -ENOMEM. What
+ * is published stays.
  */
 RF_NODISCARD int rf_replica_page(struct rf_replica *replica, const struct rf_wire_watch_reply *page,
                                  uint64_t now_ns, struct rf_error *err);

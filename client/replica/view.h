@@ -30,7 +30,7 @@ enum rf_view_kind {
     RF_VIEW_UNKNOWN, /* nothing is known yet */
     RF_VIEW_EMPTY,   /* nobody is in the ring */
     RF_VIEW_V1,      /* a ring of that placement */
-    RF_VIEW_CRC32,
+    RF_VIEW_OTHER,   /* of any other */
 };
 
 struct rf_shared_catalog; /* private to view.c */
@@ -43,6 +43,7 @@ struct rf_view {
     const struct rf_view_owner *owners; /* by slot */
     uint64_t version;                   /* of the group, on the registry that told it */
     enum rf_view_kind kind;
+    struct rf_rule rule;
 
     const struct rf_group *group;      /* NULL: nobody is known */
     struct rf_load_cell *const *cells; /* by slot */

@@ -11,6 +11,26 @@ static bool is_control(unsigned char c)
     return c < 0x20 || c == 0x7f;
 }
 
+size_t rf_text_size(const char *text)
+{
+    return text == NULL ? 0 : strlen(text) + 1;
+}
+
+const char *rf_text_put(char **at, const char *text)
+{
+    if (text == NULL) {
+        return NULL;
+    }
+    char *copy = *at;
+    *at = stpcpy(copy, text) + 1;
+    return copy;
+}
+
+bool rf_text_is_equal(const char *a, const char *b)
+{
+    return a == NULL || b == NULL ? a == b : strcmp(a, b) == 0;
+}
+
 bool rf_text_is_clean(const char *text)
 {
     for (const char *c = text; *c != '\0'; c++) {

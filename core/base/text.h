@@ -16,6 +16,14 @@ enum {
 /* Whether there are no bytes below 0x20 and no 0x7f: nothing that could forge a line of a log. */
 bool rf_text_is_clean(const char *text);
 
+/* For many texts in one allocation: the room that a text needs, and its copy at *at, which moves
+ * on. NULL needs no room, and its copy is NULL. */
+size_t rf_text_size(const char *text);
+const char *rf_text_put(char **at, const char *text);
+
+/* Whether two texts are equal. NULL is equal only to NULL. */
+bool rf_text_is_equal(const char *a, const char *b);
+
 /* Decodes the first character of `text`. Returns its size, 1..4 bytes; 0 if it is no UTF-8. */
 size_t rf_text_character(const char *text, uint32_t *ret_character);
 

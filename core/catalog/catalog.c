@@ -138,7 +138,9 @@ static void check_slots(const struct rf_group *group)
         if (member != NULL) {
             RF_ASSERT(member >= group->members && member < group->members + group->members_count);
             RF_ASSERT(strcmp(member->id, in_ring->id) == 0);
-            RF_ASSERT(member->replicas == in_ring->replicas);
+            RF_ASSERT(member->point == NULL
+                          ? member->replicas == in_ring->replicas
+                          : strcmp(member->point, rf_ring_member_point(in_ring)) == 0);
             RF_ASSERT(rf_member_is_in_ring(member->state));
             rf_wire_owner_short_init(&owner, member->id, member->addr);
             rf_wire_entry_short_init(&entry, member->id, member->addr);
@@ -147,8 +149,9 @@ static void check_slots(const struct rf_group *group)
         RF_ASSERT(memcmp(&owner, &group->owners[slot], sizeof(owner)) == 0);
         RF_ASSERT(memcmp(&entry, &group->entries[slot], sizeof(entry)) == 0);
     }
-    RF_ASSERT(used_count == group->alive_count);
-    RF_ASSERT(rf_ring_members_count(group->ring) == group->alive_count);
+    RF_ASSERT(used_count == group->alive_count ||
+              rf_placement_counts_by_group(group->rule.placement));
+    RF_ASSERT(rf_ring_members_count(group->ring) == used_count);
 }
 
 /* What deltas are made from (rf_group.since). */
@@ -167,7 +170,7 @@ static void check_changes(const struct rf_group *group)
     RF_ASSERT(newest <= group->version); /* who came and went between commits left no trace */
 }
 
-void rf_group_check(const struct rf_group *group, enum rf_placement placement)
+void rf_group_check(const struct rf_group *group)
 {
     check_changes(group);
     uint64_t digest = 0;
@@ -178,17 +181,18 @@ void rf_group_check(const struct rf_group *group, enum rf_placement placement)
         const struct rf_member *member = &group->members[i];
         RF_ASSERT(rf_member_check(member, NULL) == 0);
         RF_ASSERT(member->group == group->name);
+        RF_ASSERT((member->point == NULL) == rf_placement_is_by_id(group->rule.placement));
         RF_ASSERT(i == 0 || strcmp(member[-1].id, member->id) < 0);
         if (rf_member_is_in_ring(member->state)) {
             digest += rf_digest_member(member);
             alive_count++;
         }
     }
-    RF_ASSERT(digest == group->digest);
+    RF_ASSERT(rf_digest_group(group->rule, digest) == group->digest);
     RF_ASSERT(alive_count == group->alive_count);
     RF_ASSERT((group->ring == NULL) == (alive_count == 0));
     if (group->ring != NULL) {
-        RF_ASSERT(rf_ring_placement(group->ring) == placement);
+        RF_ASSERT(rf_ring_placement(group->ring) == group->rule.placement);
         check_slots(group);
     }
 }
@@ -204,12 +208,12 @@ void rf_catalog_check(const struct rf_catalog *catalog)
         RF_ASSERT(i == 0 || strcmp(catalog->groups[i - 1]->name, group->name) < 0);
         RF_ASSERT(group->version >= 1 && group->version <= catalog->version);
         RF_ASSERT(rf_catalog_group(catalog, group->name, group->name_size) == group);
-        rf_group_check(group, catalog->placement);
+        rf_group_check(group);
         groups_sum += group->digest;
         members_count += group->members_count;
         alive_count += group->alive_count;
     }
-    RF_ASSERT(rf_digest_catalog(catalog->placement, groups_sum) == catalog->digest);
+    RF_ASSERT(rf_digest_catalog(catalog->default_rule, groups_sum) == catalog->digest);
     RF_ASSERT(members_count == catalog->members_count);
     RF_ASSERT(alive_count == catalog->alive_count);
 }

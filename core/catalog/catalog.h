@@ -28,6 +28,8 @@ enum {
     /* Forgotten ids that a group remembers. All of them fit a page of the binary protocol; who
      * missed more is given the whole list. */
     RF_FORGOTTEN_MAX = 128,
+    /* Rules that the living members of one group want. A change of the placement needs two. */
+    RF_GROUP_RULES_MAX = 8,
 };
 
 /* A member that is not remembered any more; it may have come back since. */
@@ -42,17 +44,21 @@ struct rf_group {
     size_t name_size; /* bytes, without the NUL */
     uint64_t version; /* of the catalog in which it last changed, on this node */
     uint64_t digest;  /* order-independent, of its members in the ring: equal on all nodes */
-    const struct rf_ring *ring;      /* NULL: no member is in the ring */
-    const struct rf_member *members; /* sorted by id; those left or failed are among them */
+    const struct rf_ring *ring; /* NULL: no member is in the ring */
+    struct rf_rule rule;        /* its placement: hash keys with it */
+    /* Sorted by id; those left or failed are among them. Their tags are resolved by the rule:
+     * `replicas` and `weight` both have the weight that counts, `point` is the text that is hashed
+     * or NULL for the id, and `placement` is NULL. */
+    const struct rf_member *members;
     size_t members_count;
-    size_t alive_count;                     /* in the ring */
+    size_t alive_count; /* in the ring; one that the rule gives no points has no slot there */
     const struct rf_member *const *by_slot; /* slot of the ring -> member; NULL for free slots */
     /* slot -> its member, encoded for replies to MATCH, and for the lists of the others; size 0 for
      * free slots and for members too long */
     const struct rf_wire_owner_short *owners;
     const struct rf_wire_owner_short *entries;
     /* What has changed after version v, for v >= since: the members whose `changed` is greater
-     * than v, and the forgotten ones whose `version` is. */
+     * than v, and the forgotten ones whose `version` is. A new rule ends the past. */
     uint64_t since;
     const uint64_t *changed;              /* [i]: the version in which members[i] last changed */
     const struct rf_forgotten *forgotten; /* by version, ascending */
@@ -61,6 +67,8 @@ struct rf_group {
     /* [i]: the part of all keys that members[i] owns, 0..1. */
     const float *shares;
     float share_max;
+    char rule_text[RF_RULE_TEXT_SIZE];
+    size_t outvoted_count; /* living members that want another rule */
 };
 
 /* Whether a registry hears the cluster whose members it lists. */
@@ -78,7 +86,7 @@ struct rf_catalog {
     struct rf_published published; /* first: a catalog is what is published */
     uint64_t version;              /* counts up on this node, from 1 */
     uint64_t digest; /* of placement and all members in rings: equal digests mean equal answers */
-    enum rf_placement placement;
+    struct rf_rule default_rule; /* for members without the tag; keys need their group's */
     enum rf_contact contact;
     const struct rf_group *const *groups; /* sorted by name */
     size_t groups_count;
@@ -115,19 +123,21 @@ void rf_catalog_free(struct rf_catalog *catalog);
 /* Asserts every invariant of `catalog`, digests included, but not those of its rings. O(members):
  * for tests and debug builds. Threads: any, in a section. */
 void rf_catalog_check(const struct rf_catalog *catalog);
-void rf_group_check(const struct rf_group *group, enum rf_placement placement);
+void rf_group_check(const struct rf_group *group);
 
 struct rf_roster; /* private to roster.c */
 
-RF_NODISCARD int rf_roster_new(enum rf_placement placement, struct rf_roster **ret_roster,
+/* A member without a `placement` wants `default_rule`. */
+RF_NODISCARD int rf_roster_new(struct rf_rule default_rule, struct rf_roster **ret_roster,
                                struct rf_error *err);
 void rf_roster_free(struct rf_roster *roster); /* catalogs live on */
 
 /*
  * Inserts or replaces the member of that id, in whatever group it was. Strings are copied.
  * Returns 1 if something changed, 0 if it was so already.
- * Errors: RF_ELIMIT a limit above, or the ring's; -EINVAL a member that rf_member_check refuses;
- *         -ENOMEM. The roster is as before: a member that was known stays what it was.
+ * Errors: RF_ELIMIT a limit above, or the ring's; -EINVAL a member that rf_member_check refuses, or
+ *         whose placement is unknown; -ENOMEM. The roster is as before: a member that was known
+ *         stays what it was.
  */
 RF_NODISCARD int rf_roster_put(struct rf_roster *roster, const struct rf_member *member,
                                struct rf_error *err);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "core/base/assert.h"
+#include "core/base/text.h"
 #include "core/catalog/digest.h"
 #include "core/catalog/roster_private.h"
 #include "core/ring/arcs.h"
@@ -67,18 +68,54 @@ struct ring_change {
     struct rf_ring_member *added;
     uint16_t *added_slots;
     size_t added_count;
+    size_t points_count; /* of the whole next ring */
 };
 
-static bool leaves_ring(const struct rf_roster_entry *entry)
+/* A member as the next catalog lists it. */
+static struct rf_member listed(const struct rf_roster_group *group,
+                               const struct rf_roster_entry *entry)
 {
-    return entry->in_ring && (entry->is_gone || !rf_member_is_in_ring(entry->state) ||
-                              entry->replicas != entry->ring_replicas);
+    return rf_member_under(group->tally.rule, entry->member);
 }
 
-static bool enters_ring(const struct rf_roster_entry *entry)
+/* The weight of a listed member for the ring. */
+static uint32_t ring_weight(const struct rf_member *member)
 {
-    return rf_member_is_in_ring(entry->state) &&
-           (!entry->in_ring || entry->replicas != entry->ring_replicas);
+    return rf_member_is_in_ring(member->state) ? member->weight : 0;
+}
+
+/* Sets `points` of all next entries: in some placements one member changes those of all. */
+static int count_points(const struct rf_roster_group *group)
+{
+    const size_t count = group->members_count;
+    struct rf_rule_member *members = calloc(count, sizeof(members[0]));
+    uint32_t *points = calloc(count, sizeof(points[0]));
+    int code = -ENOMEM;
+    if (members != NULL && points != NULL) {
+        for (size_t i = 0; i < count; i++) {
+            const struct rf_member member = listed(group, group->next_entries[i]);
+            members[i] = (struct rf_rule_member){member.id, member.point, ring_weight(&member)};
+        }
+        code = rf_rule_count_points(group->tally.rule, members, count, points, NULL);
+    }
+    for (size_t i = 0; code == 0 && i < count; i++) {
+        group->next_entries[i]->points = points[i];
+    }
+    free(members);
+    free(points);
+    return code;
+}
+
+/* Whether a member has the same points in the next ring as in the last one. */
+static bool stays_in_ring(const struct rf_roster_group *group, const struct rf_roster_entry *entry)
+{
+    if (!entry->in_ring || entry->is_gone) {
+        return false;
+    }
+    const struct rf_group *before = &group->committed->group;
+    return before->rule.placement == group->tally.rule.placement &&
+           rf_ring_member(before->ring, entry->slot)->replicas == entry->points &&
+           rf_text_is_equal(before->by_slot[entry->slot]->point, listed(group, entry).point);
 }
 
 static void ring_change_fini(struct ring_change *change)
@@ -95,29 +132,30 @@ static int ring_change_init(struct ring_change *change, const struct rf_roster_g
         .added = calloc(group->members_count + 1, sizeof(change->added[0])),
         .added_slots = calloc(group->members_count + 1, sizeof(change->added_slots[0])),
     };
-    if (change->removed_slots == NULL || change->added == NULL || change->added_slots == NULL) {
+    if (change->removed_slots == NULL || change->added == NULL || change->added_slots == NULL ||
+        count_points(group) != 0) {
         ring_change_fini(change);
         return -ENOMEM;
     }
     for (size_t i = 0; i < group->entries_count; i++) {
-        if (leaves_ring(group->entries[i])) {
+        if (group->entries[i]->in_ring && !stays_in_ring(group, group->entries[i])) {
             change->removed_slots[change->removed_count++] = group->entries[i]->slot;
         }
     }
     for (size_t i = 0; i < group->members_count; i++) {
         const struct rf_roster_entry *entry = group->next_entries[i];
-        if (enters_ring(entry)) {
+        change->points_count += entry->points;
+        if (entry->points > 0 && !stays_in_ring(group, entry)) {
             change->added[change->added_count++] =
-                (struct rf_ring_member){.id = entry->id, .replicas = entry->replicas};
+                (struct rf_ring_member){entry->id, entry->points, listed(group, entry).point};
         }
     }
     return 0;
 }
 
 /* *ret_shared is NULL if nobody is in the ring, else referred to once more. */
-static int make_ring(const struct rf_roster *roster, const struct rf_roster_group *group,
-                     struct ring_change *change, struct rf_shared_ring **ret_shared,
-                     struct rf_error *err)
+static int make_ring(const struct rf_roster_group *group, struct ring_change *change,
+                     struct rf_shared_ring **ret_shared, struct rf_error *err)
 {
     struct rf_shared_ring *before = group->committed == NULL ? NULL : group->committed->shared;
     if (group->alive_count == 0) {
@@ -133,9 +171,9 @@ static int make_ring(const struct rf_roster *roster, const struct rf_roster_grou
         return rf_error_set(err, -ENOMEM, "ring of %zu members", group->alive_count);
     }
     int code;
-    if (before == NULL || rf_ring_placement(before->ring) != roster->placement) {
-        code = rf_ring_build(roster->placement, change->added, change->added_count, &shared->ring,
-                             err);
+    if (before == NULL || rf_ring_placement(before->ring) != group->tally.rule.placement) {
+        code = rf_ring_build(group->tally.rule.placement, change->added, change->added_count,
+                             &shared->ring, err);
         for (size_t i = 0; i < change->added_count; i++) {
             change->added_slots[i] = (uint16_t)i;
         }
@@ -148,8 +186,7 @@ static int make_ring(const struct rf_roster *roster, const struct rf_roster_grou
         free(shared);
         return code;
     }
-    RF_ASSERT(rf_ring_members_count(shared->ring) == group->alive_count);
-    RF_ASSERT(rf_ring_points_count(shared->ring) == group->points_count);
+    RF_ASSERT(rf_ring_points_count(shared->ring) == change->points_count);
     shared->refs = 1;
     *ret_shared = shared;
     return 0;
@@ -174,13 +211,20 @@ static void forget(struct forgotten *forgotten, const char *id, uint64_t version
     forgotten->list[forgotten->count++] = (struct rf_forgotten){.id = id, .version = version};
 }
 
+static bool has_new_rule(const struct rf_roster_group *group)
+{
+    return group->committed != NULL &&
+           rf_rule_compare(group->committed->group.rule, group->tally.rule) != 0;
+}
+
 /* What the next commit will say was forgotten. */
 static void collect_forgotten(const struct rf_roster *roster, const struct rf_roster_group *group,
                               struct forgotten *forgotten)
 {
     const uint64_t version = roster->version + 1;
     *forgotten = (struct forgotten){.since = version};
-    if (group->committed == NULL) {
+    /* A new rule may change the weight and the point of every member. */
+    if (group->committed == NULL || has_new_rule(group)) {
         return;
     }
     const struct rf_group *before = &group->committed->group;
@@ -201,19 +245,13 @@ static size_t strings_size(const struct rf_roster_group *group, const struct for
 {
     size_t size = group->name_size + 1;
     for (size_t i = 0; i < group->members_count; i++) {
-        size += strlen(group->next_entries[i]->id) + 1 + strlen(group->next_entries[i]->addr) + 1;
+        const struct rf_member member = listed(group, group->next_entries[i]);
+        size += rf_text_size(member.id) + rf_text_size(member.addr) + rf_text_size(member.point);
     }
     for (size_t i = 0; i < forgotten->count; i++) {
         size += strlen(forgotten->list[i].id) + 1;
     }
     return size;
-}
-
-static const char *copy_text(char **at, const char *text)
-{
-    char *copy = *at;
-    *at = stpcpy(copy, text) + 1;
-    return copy;
 }
 
 /* For a block whose members and slots are filled. */
@@ -247,21 +285,19 @@ static void fill_block(struct rf_group_block *block, const struct rf_roster_grou
     size_t added_at = 0;
     memset(owners, 0, 2 * slots_count * sizeof(owners[0])); /* the entries too */
     memset(by_slot, 0, slots_count * sizeof(by_slot[0]));
-    block->group.name = copy_text(&strings, group->name);
+    block->group.name = rf_text_put(&strings, group->name);
     for (size_t i = 0; i < group->members_count; i++) {
         const struct rf_roster_entry *entry = group->next_entries[i];
-        members[i] = (struct rf_member){
-            .id = copy_text(&strings, entry->id),
-            .group = block->group.name,
-            .addr = copy_text(&strings, entry->addr),
-            .replicas = entry->replicas,
-            .state = entry->state,
-        };
+        members[i] = listed(group, entry);
+        members[i].id = rf_text_put(&strings, members[i].id);
+        members[i].group = block->group.name;
+        members[i].addr = rf_text_put(&strings, members[i].addr);
+        members[i].point = rf_text_put(&strings, members[i].point);
         changed[i] = entry->changed;
-        block->group.state_counts[entry->state]++;
-        if (rf_member_is_in_ring(entry->state)) {
+        block->group.state_counts[members[i].state]++;
+        if (entry->points > 0) {
             const uint16_t slot =
-                enters_ring(entry) ? change->added_slots[added_at++] : entry->slot;
+                stays_in_ring(group, entry) ? entry->slot : change->added_slots[added_at++];
             RF_ASSERT(slot < slots_count && by_slot[slot] == NULL);
             by_slot[slot] = &members[i];
             rf_wire_owner_short_init(&owners[slot], members[i].id, members[i].addr);
@@ -269,7 +305,7 @@ static void fill_block(struct rf_group_block *block, const struct rf_roster_grou
         }
     }
     for (size_t i = 0; i < forgotten->count; i++) {
-        list[i] = (struct rf_forgotten){.id = copy_text(&strings, forgotten->list[i].id),
+        list[i] = (struct rf_forgotten){.id = rf_text_put(&strings, forgotten->list[i].id),
                                         .version = forgotten->list[i].version};
     }
     RF_ASSERT(added_at == change->added_count && strings <= (char *)block + block->size);
@@ -310,7 +346,9 @@ static struct rf_group_block *make_block(const struct rf_roster *roster,
             {
                 .name_size = group->name_size,
                 .version = roster->version + 1,
-                .digest = group->digest,
+                .digest = rf_tally_digest(&group->tally),
+                .rule = group->tally.rule,
+                .outvoted_count = group->tally.outvoted_count,
                 .ring = shared == NULL ? NULL : shared->ring,
                 .members_count = group->members_count,
                 .alive_count = group->alive_count,
@@ -318,8 +356,9 @@ static struct rf_group_block *make_block(const struct rf_roster *roster,
                 .forgotten_count = forgotten.count,
             },
     };
+    (void)rf_rule_format(block->group.rule, block->group.rule_text);
     fill_block(block, group, change, &forgotten, slots_count);
-    RF_DEBUG_CHECK(rf_group_check(&block->group, roster->placement));
+    RF_DEBUG_CHECK(rf_group_check(&block->group));
     return block;
 }
 
@@ -349,7 +388,7 @@ int rf_roster_group_prepare(const struct rf_roster *roster, struct rf_roster_gro
         return rf_error_set(err, code, "group '%s' of %zu members", group->name,
                             group->members_count);
     }
-    code = make_ring(roster, group, &change, &shared, err);
+    code = make_ring(group, &change, &shared, err);
     if (code != 0) {
         code = rf_error_prefix(err, code, "group '%s'", group->name);
     } else {
@@ -377,7 +416,6 @@ void rf_roster_entries_place(struct rf_roster_entry **entries, const struct rf_g
             RF_ASSERT(!entry->in_ring); /* a member has one slot */
             entry->in_ring = true;
             entry->slot = (uint16_t)slot;
-            entry->ring_replicas = member->replicas;
         }
     }
 }
@@ -418,23 +456,28 @@ uint64_t rf_roster_group_points(const struct rf_roster_group *group)
 {
     const struct rf_ring *ring = group->committed == NULL ? NULL : group->committed->group.ring;
     const uint64_t before = ring == NULL ? 0 : rf_ring_points_count(ring);
-    return group->points_count > before ? group->points_count : before;
+    const uint64_t now = group->tally.points[group->tally.rule.placement];
+    return now > before ? now : before;
 }
 
+/* Whether something has changed that the ring is made of. */
 static bool changes_ring(const struct rf_roster_group *group)
 {
     for (size_t i = 0; i < group->entries_count; i++) {
-        const struct rf_roster_entry *entry = group->entries[i];
-        if (leaves_ring(entry) || (!entry->is_gone && enters_ring(entry))) {
+        const struct rf_member *before = &group->committed->group.members[i];
+        const struct rf_member now = listed(group, group->entries[i]);
+        const uint32_t weight = group->entries[i]->is_gone ? 0 : ring_weight(&now);
+        if (weight != ring_weight(before) ||
+            (weight > 0 && !rf_text_is_equal(before->point, now.point))) {
             return true;
         }
     }
     RF_LIST_EACH(entry, &group->fresh, struct rf_roster_entry, fresh) {
-        if (enters_ring(entry)) {
+        if (rf_member_is_in_ring(entry->member.state)) {
             return true;
         }
     }
-    return false;
+    return has_new_rule(group);
 }
 
 bool rf_roster_group_is_left(const struct rf_roster *roster, const struct rf_roster_group *group)
@@ -487,8 +530,8 @@ static struct rf_catalog *make_catalog(const struct rf_roster *roster)
     *catalog = (struct rf_catalog){
         .published = {.free = rf_catalog_free_published},
         .version = roster->version + 1,
-        .digest = rf_digest_catalog(roster->placement, groups_sum),
-        .placement = roster->placement,
+        .digest = rf_digest_catalog(roster->default_rule, groups_sum),
+        .default_rule = roster->default_rule,
         .contact = roster->contact,
         .groups = groups,
         .groups_count = count,

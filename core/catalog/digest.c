@@ -8,7 +8,7 @@
 
 enum {
     FIELD_SIZE_MAX = 1 + RF_NAME_SIZE_MAX,
-    MEMBER_SIZE_MAX = 3 * FIELD_SIZE_MAX + 4,
+    MEMBER_SIZE_MAX = 4 * FIELD_SIZE_MAX + 4,
 };
 
 /* Length first, so that no two lists of fields give the same bytes. */
@@ -36,13 +36,28 @@ uint64_t rf_digest_member(const struct rf_member *member)
     at = put_text(at, member->id);
     at = put_text(at, member->addr);
     at = put_u(at, member->replicas, 4);
+    if (member->point != NULL) {
+        at = put_text(at, member->point);
+    }
     return XXH3_64bits(bytes, (size_t)(at - bytes));
 }
 
-uint64_t rf_digest_catalog(enum rf_placement placement, uint64_t groups_sum)
+static uint64_t hash_with_rule(struct rf_rule rule, uint64_t sum)
 {
     uint8_t bytes[8 + FIELD_SIZE_MAX];
-    uint8_t *at = put_u(bytes, groups_sum, 8);
-    at = put_text(at, rf_placement_name(placement));
+    uint8_t *at = put_u(bytes, sum, 8);
+    at = put_text(at, RF_RULE_TEXT(rule));
     return XXH3_64bits(bytes, (size_t)(at - bytes));
+}
+
+uint64_t rf_digest_group(struct rf_rule rule, uint64_t members_sum)
+{
+    return rule.placement == RF_PLACEMENT_V1 || members_sum == 0
+               ? members_sum
+               : hash_with_rule(rule, members_sum);
+}
+
+uint64_t rf_digest_catalog(struct rf_rule rule, uint64_t groups_sum)
+{
+    return hash_with_rule(rule, groups_sum);
 }

@@ -12,11 +12,13 @@
 #include "core/ring/ring.h"
 #include "core/value/member.h"
 
-/* Of one member. A group's digest is the sum, modulo 2^64, over its members in the ring; 0 if there
- * are none. `member` is as rf_member_check wants it; its state does not count. */
+/* Of one member, as a catalog lists it. Its state does not count. */
 uint64_t rf_digest_member(const struct rf_member *member);
 
-/* Of a catalog, from the sum of its groups' digests. */
-uint64_t rf_digest_catalog(enum rf_placement placement, uint64_t groups_sum);
+/* Of a group, from the sum of the digests of its members in the ring, modulo 2^64. */
+uint64_t rf_digest_group(struct rf_rule rule, uint64_t members_sum);
+
+/* Of a catalog, from its default rule and the sum of its groups' digests. */
+uint64_t rf_digest_catalog(struct rf_rule rule, uint64_t groups_sum);
 
 #endif

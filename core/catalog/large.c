@@ -28,16 +28,15 @@ void rf_roster_set_large(struct rf_roster *roster, uint64_t points_count)
 static struct rf_roster_entry *copy_entry(struct rf_roster_entry *entry)
 {
     const size_t size = sizeof(*entry) + strlen(entry->id) + 1;
-    const size_t addr_size = strlen(entry->addr) + 1;
     struct rf_roster_entry *copy = malloc(size);
-    char *addr = malloc(addr_size);
-    if (copy == NULL || addr == NULL) {
-        free(copy);
-        free(addr);
+    if (copy == NULL) {
         return NULL;
     }
     memcpy(copy, entry, size);
-    copy->addr = memcpy(addr, entry->addr, addr_size);
+    if (!rf_roster_entry_set(copy, &entry->member)) {
+        free(copy);
+        return NULL;
+    }
     copy->fresh = (struct rf_list_link){0};
     copy->origin = entry;
     return copy;
@@ -137,7 +136,6 @@ struct rf_large_group *rf_large_group_take(struct rf_roster *roster)
     group->is_dirty = false;
     group->turn = ++roster->takes_count;
     large->settings = (struct rf_roster){
-        .placement = roster->placement,
         .version = roster->version,
     };
     large->group = group;
@@ -178,11 +176,6 @@ static void give_back(struct rf_roster *roster, struct rf_roster_group *group,
     rf_roster_group_drop_if_unused(roster, group);
 }
 
-static bool is_same(const struct rf_roster_entry *a, const struct rf_roster_entry *b)
-{
-    return a->replicas == b->replicas && a->state == b->state && strcmp(a->addr, b->addr) == 0;
-}
-
 /*
  * The group takes over what was made, as a commit does. This has a version of its own, before that
  * of the next catalog: what has changed meanwhile is newer.
@@ -205,7 +198,7 @@ static void accept(struct rf_roster *roster, struct rf_roster_group *group,
         struct rf_roster_entry *entry = entries[i]->origin;
         stop_being_fresh(group, entry);
         entry->in_ring = false;
-        if (!is_same(entry, entries[i])) {
+        if (!rf_member_is_equal(&entry->member, &entries[i]->member)) {
             entry->changed = roster->version + 1;
         }
         entries[i] = entry;

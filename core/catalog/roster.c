@@ -8,16 +8,15 @@
 #include "core/base/grow.h"
 #include "core/base/random.h"
 #include "core/base/text.h"
-#include "core/catalog/digest.h"
 #include "core/catalog/roster_private.h"
 
-int rf_roster_new(enum rf_placement placement, struct rf_roster **ret_roster, struct rf_error *err)
+int rf_roster_new(struct rf_rule default_rule, struct rf_roster **ret_roster, struct rf_error *err)
 {
     struct rf_roster *roster = calloc(1, sizeof(*roster));
     if (roster == NULL) {
         return rf_error_set(err, -ENOMEM, "roster");
     }
-    roster->placement = placement;
+    roster->default_rule = default_rule;
     /* Names come from others, who shall not know which of them share a bucket. Nothing that can be
      * seen depends on it. */
     roster->hash_seed = rf_random_seed();
@@ -34,17 +33,26 @@ bool rf_roster_set_contact(struct rf_roster *roster, enum rf_contact contact)
     return is_changed;
 }
 
-/* Not strdup: the tests that let allocations fail see ours only. */
-static char *copy_text(const char *text)
+bool rf_roster_entry_set(struct rf_roster_entry *entry, const struct rf_member *member)
 {
-    const size_t size = strlen(text) + 1;
-    char *copy = malloc(size);
-    return copy == NULL ? NULL : memcpy(copy, text, size);
+    char *at = malloc(rf_text_size(member->addr) + rf_text_size(member->point) +
+                      rf_text_size(member->placement));
+    if (at == NULL) {
+        return false;
+    }
+    entry->texts = at;
+    entry->member = *member;
+    entry->member.id = entry->id;
+    entry->member.group = entry->group->name;
+    entry->member.addr = rf_text_put(&at, member->addr);
+    entry->member.point = rf_text_put(&at, member->point);
+    entry->member.placement = rf_text_put(&at, member->placement);
+    return true;
 }
 
 void rf_roster_entry_free(struct rf_roster_entry *entry)
 {
-    free(entry->addr);
+    free(entry->texts);
     free(entry);
 }
 
@@ -107,11 +115,7 @@ bool rf_roster_find(const struct rf_roster *roster, const char *id, struct rf_me
     if (entry == NULL) {
         return false;
     }
-    *ret_member = (struct rf_member){.id = entry->id,
-                                     .group = entry->group->name,
-                                     .addr = entry->addr,
-                                     .replicas = entry->replicas,
-                                     .state = entry->state};
+    *ret_member = entry->member;
     return true;
 }
 
@@ -144,7 +148,7 @@ struct rf_roster_sums rf_roster_sums(const struct rf_roster *roster, const char 
 {
     const struct rf_roster_group *found = find_group(roster, group);
     return found == NULL ? (struct rf_roster_sums){0}
-                         : (struct rf_roster_sums){.digest = found->digest,
+                         : (struct rf_roster_sums){.digest = rf_tally_digest(&found->tally),
                                                    .members_count = found->members_count,
                                                    .alive_count = found->alive_count};
 }
@@ -159,6 +163,7 @@ static struct rf_roster_group *add_group(struct rf_roster *roster, const char *n
     if (group == NULL) {
         return NULL;
     }
+    group->tally.rule = roster->default_rule;
     group->name_size = name_size;
     memcpy(group->name, name, name_size);
     const size_t at = group_position(roster, name);
@@ -200,14 +205,14 @@ static void sums_add(struct rf_roster *roster, struct rf_roster_entry *entry)
     roster->groups_used += group->members_count == 0;
     group->members_count++;
     roster->members_count++;
-    if (rf_member_is_in_ring(entry->state)) {
+    if (rf_member_is_in_ring(entry->member.state)) {
         group->alive_count++;
         roster->alive_count++;
-        group->points_count += entry->replicas;
-        roster->points_count += entry->replicas;
-        group->digest += entry->digest;
     }
-    RF_ASSERT(group->points_count <= RF_RING_POINTS_MAX); /* check_limits came first */
+    roster->points_count -= rf_tally_points(&group->tally);
+    const bool is_added = rf_tally_add(&group->tally, &entry->member, entry->vote);
+    RF_ASSERT(is_added); /* check_limits came first */
+    roster->points_count += rf_tally_points(&group->tally);
     touch(roster, group);
 }
 
@@ -218,53 +223,67 @@ static void sums_subtract(struct rf_roster *roster, const struct rf_roster_entry
     group->members_count--;
     roster->members_count--;
     roster->groups_used -= group->members_count == 0;
-    if (rf_member_is_in_ring(entry->state)) {
-        RF_ASSERT(group->alive_count > 0 && group->points_count >= entry->replicas);
+    if (rf_member_is_in_ring(entry->member.state)) {
+        RF_ASSERT(group->alive_count > 0);
         group->alive_count--;
         roster->alive_count--;
-        group->points_count -= entry->replicas;
-        roster->points_count -= entry->replicas;
-        group->digest -= entry->digest;
     }
-    RF_ASSERT(group->alive_count > 0 || (group->points_count == 0 && group->digest == 0));
+    roster->points_count -= rf_tally_points(&group->tally);
+    rf_tally_subtract(&group->tally, &entry->member, entry->vote);
+    roster->points_count += rf_tally_points(&group->tally);
+    RF_ASSERT(group->alive_count > 0 || rf_tally_digest(&group->tally) == 0);
     touch(roster, group);
 }
 
 /* ---- changes ---- */
 
-static int check_ring_limits(const struct rf_roster *roster, const struct rf_roster_entry *before,
-                             const struct rf_roster_group *group, const struct rf_member *member,
-                             struct rf_error *err)
+/* The points of all rings without the member `before`, which may be NULL. *tally is that of
+ * `group`, and loses the member too. */
+static uint64_t points_without(const struct rf_roster *roster, const struct rf_roster_entry *before,
+                               const struct rf_roster_group *group, struct rf_tally *tally)
 {
-    char id[RF_QUOTE_SIZE];
-    char name[RF_QUOTE_SIZE];
-    const bool was_in_ring = before != NULL && rf_member_is_in_ring(before->state);
-    const bool was_in_group = was_in_ring && before->group == group;
-    const uint64_t replicas_before = was_in_ring ? before->replicas : 0;
-    const uint64_t others_count = group == NULL ? 0 : group->alive_count - was_in_group;
-    const uint64_t others_points =
-        group == NULL ? 0 : group->points_count - (was_in_group ? replicas_before : 0);
-    if (others_count + 1 > RF_RING_SLOTS_MAX) {
-        return rf_error_set(
-            err, RF_ELIMIT, "member %s: group %s has %d members in its ring, the most",
-            rf_text_quote(member->id, id), rf_text_quote(member->group, name), RF_RING_SLOTS_MAX);
+    if (before == NULL) {
+        return roster->points_count;
     }
-    if (others_points + member->replicas > RF_RING_POINTS_MAX) {
-        return rf_error_set(
-            err, RF_ELIMIT, "member %s: replicas %u: group %s has room for %llu of %d points",
-            rf_text_quote(member->id, id), member->replicas, rf_text_quote(member->group, name),
-            (unsigned long long)(RF_RING_POINTS_MAX - others_points), RF_RING_POINTS_MAX);
+    struct rf_tally rest = before->group->tally;
+    rf_tally_subtract(&rest, &before->member, before->vote);
+    if (before->group == group) {
+        *tally = rest;
     }
-    if (roster->points_count - replicas_before + member->replicas > RF_POINTS_MAX) {
+    return roster->points_count - rf_tally_points(&before->group->tally) + rf_tally_points(&rest);
+}
+
+/* Tries the change on a copy of the group's tally. */
+static int check_tally(const struct rf_roster *roster, const struct rf_roster_entry *before,
+                       const struct rf_roster_group *group, const struct rf_member *member,
+                       struct rf_rule vote, struct rf_error *err)
+{
+    struct rf_tally tally = group != NULL ? group->tally : (struct rf_tally){0};
+    uint64_t other_groups = points_without(roster, before, group, &tally);
+    other_groups -= rf_tally_points(&tally);
+    if (!rf_tally_add(&tally, member, vote)) {
         return rf_error_set(err, RF_ELIMIT,
-                            "member %s: replicas %u: all groups have %d points at most",
-                            rf_text_quote(member->id, id), member->replicas, RF_POINTS_MAX);
+                            "member %s: the members of group %s want %d other placements, the most",
+                            RF_QUOTED(member->id), RF_QUOTED(member->group), RF_GROUP_RULES_MAX);
+    }
+    const unsigned long long points = rf_tally_points(&tally);
+    if (points > RF_RING_POINTS_MAX) {
+        return rf_error_set(
+            err, RF_ELIMIT,
+            "member %s: with its weight and placement group %s would have %llu points, allowed %d",
+            RF_QUOTED(member->id), RF_QUOTED(member->group), points, RF_RING_POINTS_MAX);
+    }
+    if (other_groups + points > RF_POINTS_MAX) {
+        return rf_error_set(err, RF_ELIMIT,
+                            "member %s: with its weight and placement all groups would have %llu "
+                            "points, allowed %d",
+                            RF_QUOTED(member->id), other_groups + points, RF_POINTS_MAX);
     }
     return 0;
 }
 
 static int check_limits(const struct rf_roster *roster, const struct rf_roster_entry *before,
-                        const struct rf_member *member, struct rf_error *err)
+                        const struct rf_member *member, struct rf_rule vote, struct rf_error *err)
 {
     char id[RF_QUOTE_SIZE];
     char name[RF_QUOTE_SIZE];
@@ -280,9 +299,15 @@ static int check_limits(const struct rf_roster *roster, const struct rf_roster_e
                             rf_text_quote(member->id, id), rf_text_quote(member->group, name),
                             RF_GROUPS_MAX);
     }
-    return rf_member_is_in_ring(member->state)
-               ? check_ring_limits(roster, before, group, member, err)
-               : 0;
+    const bool has_slot =
+        before != NULL && before->group == group && rf_member_is_in_ring(before->member.state);
+    if (rf_member_is_in_ring(member->state) && !has_slot && group != NULL &&
+        group->alive_count >= RF_RING_SLOTS_MAX) {
+        return rf_error_set(
+            err, RF_ELIMIT, "member %s: group %s has %d members in its ring, the most",
+            rf_text_quote(member->id, id), rf_text_quote(member->group, name), RF_RING_SLOTS_MAX);
+    }
+    return check_tally(roster, before, group, member, vote, err);
 }
 
 /* Allocates nothing, so that forgetting a member cannot fail. */
@@ -303,65 +328,68 @@ static void remove_entry(struct rf_roster *roster, struct rf_roster_entry *entry
     rf_roster_group_drop_if_unused(roster, group);
 }
 
-static int change_entry(struct rf_roster *roster, struct rf_roster_entry *entry,
-                        const struct rf_member *member, struct rf_error *err)
+static bool has_texts(const struct rf_roster_entry *entry, const struct rf_member *member)
 {
-    if (strcmp(entry->addr, member->addr) != 0) {
-        char *addr = copy_text(member->addr);
-        if (addr == NULL) {
-            return rf_error_set(err, -ENOMEM, "address of a member");
-        }
-        sums_subtract(roster, entry);
-        free(entry->addr);
-        entry->addr = addr;
-    } else {
-        sums_subtract(roster, entry);
+    return strcmp(entry->member.addr, member->addr) == 0 &&
+           rf_text_is_equal(entry->member.point, member->point) &&
+           rf_text_is_equal(entry->member.placement, member->placement);
+}
+
+/* Needs memory only for new texts. */
+static int change_entry(struct rf_roster *roster, struct rf_roster_entry *entry,
+                        const struct rf_member *member, struct rf_rule vote, struct rf_error *err)
+{
+    const struct rf_roster_entry before = *entry;
+    if (!has_texts(entry, member) && !rf_roster_entry_set(entry, member)) {
+        return rf_error_set(err, -ENOMEM, "address of a member");
     }
-    entry->replicas = member->replicas;
-    entry->state = member->state;
-    entry->digest = rf_digest_member(member);
+    sums_subtract(roster, &before);
+    if (before.texts != entry->texts) {
+        free(before.texts);
+    }
+    entry->member.replicas = member->replicas;
+    entry->member.weight = member->weight;
+    entry->member.state = member->state;
+    entry->vote = vote;
     sums_add(roster, entry);
     return 1;
 }
 
-static struct rf_roster_entry *make_entry(const struct rf_roster *roster,
+static struct rf_roster_entry *make_entry(struct rf_roster_group *group,
                                           const struct rf_member *member)
 {
     const size_t id_size = strlen(member->id) + 1;
     struct rf_roster_entry *entry = calloc(1, sizeof(*entry) + id_size);
-    char *addr = copy_text(member->addr);
-    if (entry == NULL || addr == NULL) {
-        free(entry);
-        free(addr);
+    if (entry == NULL) {
         return NULL;
     }
     memcpy(entry->id, member->id, id_size);
-    entry->addr = addr;
-    entry->replicas = member->replicas;
-    entry->state = member->state;
-    entry->digest = rf_digest_member(member);
-    entry->generation = roster->generation;
+    entry->group = group;
+    if (!rf_roster_entry_set(entry, member)) {
+        free(entry);
+        return NULL;
+    }
     return entry;
 }
 
 /* `before`, if any, is the member of that id in another group. */
 static int insert_entry(struct rf_roster *roster, struct rf_roster_entry *before,
-                        const struct rf_member *member, struct rf_error *err)
+                        const struct rf_member *member, struct rf_rule vote, struct rf_error *err)
 {
-    struct rf_roster_entry *entry =
-        rf_table_reserve(&roster->entries) ? make_entry(roster, member) : NULL;
     struct rf_roster_group *group = find_group(roster, member->group);
-    if (entry != NULL && group == NULL) {
-        group = add_group(roster, member->group);
+    group = group != NULL ? group : add_group(roster, member->group);
+    if (group == NULL) {
+        return rf_error_set(err, -ENOMEM, "one more group");
     }
-    if (entry == NULL || group == NULL) {
-        if (entry != NULL) {
-            rf_roster_entry_free(entry);
-        }
+    struct rf_roster_entry *entry =
+        rf_table_reserve(&roster->entries) ? make_entry(group, member) : NULL;
+    if (entry == NULL) {
+        rf_roster_group_drop_if_unused(roster, group);
         return rf_error_set(err, -ENOMEM, "one more member");
     }
     RF_ASSERT(before == NULL || before->group != group);
-    entry->group = group;
+    entry->vote = vote;
+    entry->generation = roster->generation;
     entry->is_fresh = true;
     rf_list_append(&group->fresh, &entry->fresh);
     group->fresh_count++;
@@ -376,7 +404,11 @@ static int insert_entry(struct rf_roster *roster, struct rf_roster_entry *before
 
 int rf_roster_put(struct rf_roster *roster, const struct rf_member *member, struct rf_error *err)
 {
+    struct rf_rule vote = roster->default_rule;
     int code = rf_member_check(member, err);
+    if (code == 0 && member->placement != NULL) {
+        code = rf_rule_parse(member->placement, &vote, err);
+    }
     if (code != 0) {
         return code;
     }
@@ -385,34 +417,30 @@ int rf_roster_put(struct rf_roster *roster, const struct rf_member *member, stru
     if (before != NULL) {
         before->generation = roster->generation;
         is_same_group = strcmp(before->group->name, member->group) == 0;
-        if (is_same_group && before->replicas == member->replicas &&
-            before->state == member->state && strcmp(before->addr, member->addr) == 0) {
+        if (rf_member_is_equal(&before->member, member)) {
             return 0;
         }
     }
-    code = check_limits(roster, before, member, err);
+    code = check_limits(roster, before, member, vote, err);
     if (code != 0) {
         return code;
     }
-    return is_same_group ? change_entry(roster, before, member, err)
-                         : insert_entry(roster, before, member, err);
+    return is_same_group ? change_entry(roster, before, member, vote, err)
+                         : insert_entry(roster, before, member, vote, err);
 }
 
 int rf_roster_set_state(struct rf_roster *roster, const char *id, enum rf_member_state state,
                         struct rf_error *err)
 {
     struct rf_roster_entry *entry = find_entry(roster, id);
-    if (entry == NULL || entry->state == state) {
+    if (entry == NULL || entry->member.state == state) {
         return 0;
     }
-    const struct rf_member member = {.id = entry->id,
-                                     .group = entry->group->name,
-                                     .addr = entry->addr,
-                                     .replicas = entry->replicas,
-                                     .state = state};
+    struct rf_member member = entry->member;
+    member.state = state;
     int code = rf_member_check(&member, err); /* who drains has no weight for the ring */
-    code = code != 0 ? code : check_limits(roster, entry, &member, err);
-    return code != 0 ? code : change_entry(roster, entry, &member, err);
+    code = code != 0 ? code : check_limits(roster, entry, &member, entry->vote, err);
+    return code != 0 ? code : change_entry(roster, entry, &member, entry->vote, err);
 }
 
 int rf_roster_remove(struct rf_roster *roster, const char *id)

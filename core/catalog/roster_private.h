@@ -12,6 +12,7 @@
 #include "core/base/table.h"
 #include "core/catalog/catalog.h"
 #include "core/catalog/private.h"
+#include "core/catalog/tally.h"
 
 /*
  * A member. What it is now stands in the upper half; the lower half says what the ring of the last
@@ -21,12 +22,11 @@
 struct rf_roster_entry {
     struct rf_table_link by_id;
     struct rf_roster_group *group;
-    char *addr;
-    uint32_t replicas;
-    enum rf_member_state state;
-    uint64_t digest;     /* as if it were in the ring */
-    uint64_t changed;    /* the version of the commit that shows its last change first */
-    uint64_t generation; /* of the last rf_roster_mark before it was put last */
+    struct rf_member member; /* as it was put */
+    char *texts;             /* its addr, point and placement */
+    struct rf_rule vote;     /* its placement, or the default */
+    uint64_t changed;        /* the version of the commit that shows its last change first */
+    uint64_t generation;     /* of the last rf_roster_mark before it was put last */
 
     bool is_gone;
     bool is_fresh; /* came after the last commit: in `fresh`, not in `entries` */
@@ -37,7 +37,8 @@ struct rf_roster_entry {
 
     bool in_ring; /* of the last commit */
     uint16_t slot;
-    uint32_t ring_replicas;
+
+    uint32_t points; /* in the ring that is being made */
 
     char id[];
 };
@@ -46,8 +47,7 @@ struct rf_roster_group {
     /* Now. */
     size_t members_count;
     size_t alive_count;
-    uint64_t points_count;
-    uint64_t digest;
+    struct rf_tally tally;
     bool is_dirty;        /* touched since the last commit, or since it was taken */
     bool is_taken;        /* a copy of it is being made */
     uint64_t turn;        /* when it was taken last, in takes; 0: never */
@@ -70,7 +70,7 @@ struct rf_roster_group {
 };
 
 struct rf_roster {
-    enum rf_placement placement;
+    struct rf_rule default_rule;
     enum rf_contact contact;
     struct rf_table entries; /* by id */
     uint64_t hash_seed;
@@ -83,7 +83,7 @@ struct rf_roster {
 
     size_t members_count;
     size_t alive_count;
-    uint64_t points_count;
+    uint64_t points_count; /* the sum of rf_tally_points */
     uint64_t generation;
 
     uint64_t large_points; /* groups of so many are large; 0: none is */
@@ -113,6 +113,11 @@ bool rf_roster_group_is_left(const struct rf_roster *roster, const struct rf_ros
 
 /* Drops a group without members that no commit has seen: it need not wait for the next commit. */
 void rf_roster_group_drop_if_unused(struct rf_roster *roster, struct rf_roster_group *group);
+
+/* Makes entry->member a copy of `member`, which has the entry's id and group. It does not free the
+ * texts before. False: no memory, and nothing has changed. */
+RF_NODISCARD bool rf_roster_entry_set(struct rf_roster_entry *entry,
+                                      const struct rf_member *member);
 
 /* Frees an entry that nothing refers to any more. */
 void rf_roster_entry_free(struct rf_roster_entry *entry);

@@ -28,13 +28,14 @@ static void walk(const struct rf_roster_group *group, struct ward *ward,
 
 static void look(struct ward *ward, const struct rf_roster_entry *entry)
 {
-    ward->has_healthy |= rf_member_is_in_ring(entry->state) && !rf_member_is_sick(entry->state);
+    ward->has_healthy |=
+        rf_member_is_in_ring(entry->member.state) && !rf_member_is_sick(entry->member.state);
 }
 
 static void settle(struct ward *ward, const struct rf_roster_entry *entry)
 {
     const enum rf_member_state state = ward->has_healthy ? RF_MEMBER_SICK : RF_MEMBER_ALL_SICK;
-    if (rf_member_is_sick(entry->state) &&
+    if (rf_member_is_sick(entry->member.state) &&
         rf_roster_set_state(ward->roster, entry->id, state, NULL) >= 0) {
         ward->is_all_sick = !ward->has_healthy;
     }

@@ -77,6 +77,9 @@ struct rf_rule {
     char hash_tag[2]; /* ketama: only the part of a key between these is hashed; or zeros */
 };
 
+/* A placement without settings. */
+#define RF_RULE(kind) ((struct rf_rule){.placement = (kind)})
+
 /*
  * Reads PLACEMENT, ketama[:FUNCTION][:npm][:tag=XY] or haproxy[:FUNCTION[:avalanche]].
  * Errors: -EINVAL names what is allowed. `text` need not be trusted.

@@ -29,6 +29,14 @@ const char *rf_member_state_name(enum rf_member_state state)
     return "unknown";
 }
 
+bool rf_member_is_equal(const struct rf_member *a, const struct rf_member *b)
+{
+    return a->state == b->state && a->replicas == b->replicas && a->weight == b->weight &&
+           strcmp(a->id, b->id) == 0 && strcmp(a->group, b->group) == 0 &&
+           strcmp(a->addr, b->addr) == 0 && rf_text_is_equal(a->point, b->point) &&
+           rf_text_is_equal(a->placement, b->placement);
+}
+
 static int check_name(const char *what, const char *id, const char *name, struct rf_error *err)
 {
     char id_quoted[RF_QUOTE_SIZE];
@@ -98,6 +106,12 @@ static bool parse_replicas(const char *text, uint32_t *ret_replicas, bool *ret_c
     *ret_replicas = replicas;
     *ret_capped = is_capped;
     return true;
+}
+
+bool rf_member_parse_weight(const char *text, uint32_t *ret_weight)
+{
+    bool is_capped;
+    return parse_replicas(text, ret_weight, &is_capped);
 }
 
 int rf_member_from_tags(const char *id, const char *group, const char *addr, const char *replicas,

@@ -48,7 +48,7 @@ struct rf_member {
     const char *id;
     const char *group;
     const char *addr;  /* what clients are given, verbatim: usually HOST:PORT */
-    uint32_t replicas; /* weight: number of points, 1..RF_REPLICAS_MAX; out of the ring also 0 */
+    uint32_t replicas; /* the weight in v1 and crc32, 1..RF_REPLICAS_MAX; out of the ring also 0 */
     enum rf_member_state state;
     /* The tags for the placements of other programs. 0 and NULL: absent. */
     uint32_t weight;       /* counts there in place of `replicas`: up to RF_REPLICAS_MAX */
@@ -87,6 +87,12 @@ RF_NODISCARD int rf_member_from_tags(const char *id, const char *group, const ch
                                      const char *replicas, enum rf_member_state state,
                                      struct rf_member *ret_member, bool *ret_capped,
                                      struct rf_error *err);
+
+/* Reads the tag `weight`, and caps it at RF_REPLICAS_MAX. False: it is no decimal number. */
+bool rf_member_parse_weight(const char *text, uint32_t *ret_weight);
+
+/* Whether all fields are equal, texts by their content. */
+bool rf_member_is_equal(const struct rf_member *a, const struct rf_member *b);
 
 /* Whether `member` is as the struct says. Errors: -EINVAL names the first field that is not. */
 RF_NODISCARD int rf_member_check(const struct rf_member *member, struct rf_error *err);

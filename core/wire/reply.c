@@ -71,6 +71,24 @@ void rf_wire_entry_short_init(struct rf_wire_owner_short *entry, const char *id,
 
 /* ---- writing lists ---- */
 
+static uint8_t *put_name(uint8_t *at, struct rf_wire_bytes name)
+{
+    RF_ASSERT(name.size - 1 < RF_NAME_SIZE_MAX);
+    at[0] = (uint8_t)name.size;
+    memcpy(at + 1, name.data, name.size);
+    return at + 1 + name.size;
+}
+
+/* It stands between the head and the first member. */
+static int add_placement(struct rf_wire_list *list, struct rf_wire_bytes placement)
+{
+    if (1 + placement.size > list->size_max - list->size) {
+        return -ENOBUFS;
+    }
+    list->size = (size_t)(put_name(list->frame + list->size, placement) - list->frame);
+    return 0;
+}
+
 /* Sets up a list whose head ends with its count, and before that, in a page, the flag. */
 static int begin(struct rf_wire_list *list, uint8_t *out, size_t out_size, enum rf_wire_op op,
                  uint32_t request_id, size_t head_size, bool has_more, uint32_t count_max)
@@ -117,9 +135,11 @@ static int begin_page(struct rf_wire_list *list, uint8_t *out, size_t out_size, 
 }
 
 int rf_wire_members_reply_begin(struct rf_wire_list *list, uint8_t *out, size_t out_size,
-                                uint32_t request_id, uint64_t version, uint64_t digest)
+                                uint32_t request_id, uint64_t version, uint64_t digest,
+                                struct rf_wire_bytes placement)
 {
-    return begin_page(list, out, out_size, RF_WIRE_MEMBERS, request_id, version, digest);
+    int code = begin_page(list, out, out_size, RF_WIRE_MEMBERS, request_id, version, digest);
+    return code < 0 ? code : add_placement(list, placement);
 }
 
 int rf_wire_groups_reply_begin(struct rf_wire_list *list, uint8_t *out, size_t out_size,
@@ -145,6 +165,7 @@ int rf_wire_watch_reply_begin(struct rf_wire_list *list, uint8_t *out, size_t ou
         rf_store_le64(at + 8, head->version);
         rf_store_le64(at + 16, head->digest);
         at[24] = head->is_whole;
+        code = add_placement(list, head->placement);
     }
     return code;
 }
@@ -161,14 +182,6 @@ static uint8_t *grow(struct rf_wire_list *list, size_t entry_size)
     return at;
 }
 
-static uint8_t *put_name(uint8_t *at, struct rf_wire_bytes name)
-{
-    RF_ASSERT(name.size - 1 < RF_NAME_SIZE_MAX);
-    at[0] = (uint8_t)name.size;
-    memcpy(at + 1, name.data, name.size);
-    return at + 1 + name.size;
-}
-
 int rf_wire_owners_reply_add(struct rf_wire_list *list, const struct rf_wire_owner *owner)
 {
     uint8_t *at = grow(list, 2 + owner->id.size + owner->addr.size);
@@ -179,9 +192,20 @@ int rf_wire_owners_reply_add(struct rf_wire_list *list, const struct rf_wire_own
     return 0;
 }
 
+struct rf_wire_member rf_wire_member_of(const struct rf_member *member)
+{
+    return (struct rf_wire_member){
+        .owner = {{member->id, strlen(member->id)}, {member->addr, strlen(member->addr)}},
+        .replicas = (uint16_t)member->replicas,
+        .state = member->state,
+        .point = {member->point, member->point != NULL ? strlen(member->point) : 0},
+    };
+}
+
 static size_t member_size(const struct rf_wire_member *member)
 {
-    return 2 + member->owner.id.size + member->owner.addr.size + MEMBER_TAIL_SIZE;
+    return 2 + member->owner.id.size + member->owner.addr.size + MEMBER_TAIL_SIZE + 1 +
+           member->point.size;
 }
 
 static void put_member(uint8_t *at, const struct rf_wire_member *member)
@@ -190,6 +214,10 @@ static void put_member(uint8_t *at, const struct rf_wire_member *member)
     at = put_name(put_name(at, member->owner.id), member->owner.addr);
     rf_store_le16(at, member->replicas);
     at[2] = (uint8_t)member->state;
+    at[MEMBER_TAIL_SIZE] = 0;
+    if (member->point.size > 0) {
+        (void)put_name(at + MEMBER_TAIL_SIZE, member->point);
+    }
 }
 
 int rf_wire_members_reply_add(struct rf_wire_list *list, const struct rf_wire_member *member)
@@ -226,7 +254,7 @@ int rf_wire_watch_reply_add_forgotten(struct rf_wire_list *list, struct rf_wire_
 
 int rf_wire_groups_reply_add(struct rf_wire_list *list, const struct rf_wire_group *group)
 {
-    uint8_t *at = grow(list, 1 + group->name.size + GROUP_TAIL_SIZE);
+    uint8_t *at = grow(list, 1 + group->name.size + GROUP_TAIL_SIZE + 1 + group->placement.size);
     if (at == NULL) {
         return -ENOBUFS;
     }
@@ -235,6 +263,7 @@ int rf_wire_groups_reply_add(struct rf_wire_list *list, const struct rf_wire_gro
     rf_store_le32(at + 4, group->alive_count);
     rf_store_le64(at + 8, group->version);
     rf_store_le64(at + 16, group->digest);
+    (void)put_name(at + GROUP_TAIL_SIZE, group->placement);
     return 0;
 }
 
@@ -308,6 +337,15 @@ static bool take_name(struct input *input, struct rf_wire_bytes *ret_name)
     return true;
 }
 
+static bool take_name_or_none(struct input *input, struct rf_wire_bytes *ret_name)
+{
+    if (input->at < input->end && *input->at == 0) {
+        *ret_name = (struct rf_wire_bytes){++input->at, 0};
+        return true;
+    }
+    return take_name(input, ret_name);
+}
+
 static bool take_owner(struct input *input, void *ret_owner)
 {
     struct rf_wire_owner *ret = ret_owner;
@@ -324,7 +362,8 @@ static bool take_member(struct input *input, void *ret_member)
     ret->replicas = rf_load_le16(input->at);
     ret->state = (enum rf_member_state)input->at[2];
     input->at += MEMBER_TAIL_SIZE;
-    return ret->replicas >= 1 || !rf_member_is_in_ring(ret->state);
+    return (ret->replicas >= 1 || !rf_member_is_in_ring(ret->state)) &&
+           take_name_or_none(input, &ret->point);
 }
 
 static bool take_change(struct input *input, void *ret_change)
@@ -349,7 +388,7 @@ static bool take_group(struct input *input, void *ret_group)
     ret->version = rf_load_le64(input->at + 8);
     ret->digest = rf_load_le64(input->at + 16);
     input->at += GROUP_TAIL_SIZE;
-    return ret->alive_count <= ret->members_count;
+    return ret->alive_count <= ret->members_count && take_name(input, &ret->placement);
 }
 
 static bool take_info(struct input *input, void *ret_info)
@@ -412,9 +451,10 @@ static const struct list lists[] = {
     [RF_WIRE_WATCH] = {"watch", "change", WATCH_HEAD_SIZE, take_change, false, 0},
 };
 
-/* Checks all of a list, head and entries. */
+/* Checks all of a list, head and entries. `ret_placement` is NULL if the list has none. */
 static int decode_list(const struct list *list, const uint8_t *payload, size_t size,
-                       struct rf_wire_cursor *ret_entries, struct rf_error *err)
+                       struct rf_wire_bytes *ret_placement, struct rf_wire_cursor *ret_entries,
+                       struct rf_error *err)
 {
     union {
         struct rf_wire_bytes name; /* of a member or group, too */
@@ -434,6 +474,11 @@ static int decode_list(const struct list *list, const uint8_t *payload, size_t s
                             list->count_max);
     }
     int code = list->is_page ? check_page(input.at[-3], count, err) : 0;
+    if (code == 0 && ret_placement != NULL && !take_name(&input, ret_placement)) {
+        return rf_error_set(err, RF_EMALFORMED,
+                            "the placement is cut, empty or has control characters");
+    }
+    const uint8_t *first = input.at;
     struct rf_wire_bytes before = {NULL, 0};
     for (unsigned i = 0; code == 0 && i < count; i++) {
         if (!list->take(&input, &entry)) {
@@ -453,7 +498,7 @@ static int decode_list(const struct list *list, const uint8_t *payload, size_t s
                             input.end - input.at);
     }
     if (code == 0) {
-        *ret_entries = (struct rf_wire_cursor){payload + list->head_size, count};
+        *ret_entries = (struct rf_wire_cursor){first, count};
     }
     return code;
 }
@@ -483,7 +528,7 @@ int rf_wire_match_reply_decode(const uint8_t *payload, size_t size, struct rf_wi
 int rf_wire_owners_reply_decode(const uint8_t *payload, size_t size,
                                 struct rf_wire_owners_reply *ret, struct rf_error *err)
 {
-    int code = decode_list(&lists[RF_WIRE_OWNERS], payload, size, &ret->owners, err);
+    int code = decode_list(&lists[RF_WIRE_OWNERS], payload, size, NULL, &ret->owners, err);
     if (code == 0) {
         ret->version = rf_load_le64(payload);
         ret->count = (uint16_t)ret->owners.left;
@@ -494,7 +539,8 @@ int rf_wire_owners_reply_decode(const uint8_t *payload, size_t size,
 int rf_wire_members_reply_decode(const uint8_t *payload, size_t size,
                                  struct rf_wire_members_reply *ret, struct rf_error *err)
 {
-    int code = decode_list(&lists[RF_WIRE_MEMBERS], payload, size, &ret->members, err);
+    int code =
+        decode_list(&lists[RF_WIRE_MEMBERS], payload, size, &ret->placement, &ret->members, err);
     if (code == 0) {
         ret->version = rf_load_le64(payload);
         ret->digest = rf_load_le64(payload + 8);
@@ -507,7 +553,7 @@ int rf_wire_members_reply_decode(const uint8_t *payload, size_t size,
 int rf_wire_groups_reply_decode(const uint8_t *payload, size_t size,
                                 struct rf_wire_groups_reply *ret, struct rf_error *err)
 {
-    int code = decode_list(&lists[RF_WIRE_GROUPS], payload, size, &ret->groups, err);
+    int code = decode_list(&lists[RF_WIRE_GROUPS], payload, size, NULL, &ret->groups, err);
     if (code == 0) {
         ret->version = rf_load_le64(payload);
         ret->digest = rf_load_le64(payload + 8);
@@ -520,7 +566,7 @@ int rf_wire_groups_reply_decode(const uint8_t *payload, size_t size,
 int rf_wire_info_reply_decode(const uint8_t *payload, size_t size, struct rf_wire_info_reply *ret,
                               struct rf_error *err)
 {
-    int code = decode_list(&lists[RF_WIRE_INFO], payload, size, &ret->entries, err);
+    int code = decode_list(&lists[RF_WIRE_INFO], payload, size, NULL, &ret->entries, err);
     if (code == 0) {
         ret->count = (uint16_t)ret->entries.left;
     }
@@ -534,14 +580,16 @@ int rf_wire_watch_reply_decode(const uint8_t *payload, size_t size, struct rf_wi
         return rf_error_set(err, RF_EMALFORMED, "flags 'whole' and 'more' are %u and %u: 0 or 1",
                             payload[24], payload[25]);
     }
+    struct rf_wire_bytes placement;
     struct rf_wire_cursor changes;
-    int code = decode_list(&lists[RF_WIRE_WATCH], payload, size, &changes, err);
+    int code = decode_list(&lists[RF_WIRE_WATCH], payload, size, &placement, &changes, err);
     if (code == 0) {
         *ret = (struct rf_wire_watch_reply){
             .head = {.instance = rf_load_le64(payload),
                      .version = rf_load_le64(payload + 8),
                      .digest = rf_load_le64(payload + 16),
-                     .is_whole = payload[24] != 0},
+                     .is_whole = payload[24] != 0,
+                     .placement = placement},
             .more = payload[25] != 0,
             .count = (uint16_t)changes.left,
             .changes = changes,
@@ -580,6 +628,7 @@ bool rf_wire_members_next(struct rf_wire_cursor *members, struct rf_wire_member 
     ret_member->replicas = rf_load_le16(members->at);
     ret_member->state = (enum rf_member_state)members->at[2];
     members->at += MEMBER_TAIL_SIZE;
+    ret_member->point = next_name(members);
     return true;
 }
 
@@ -594,6 +643,7 @@ bool rf_wire_groups_next(struct rf_wire_cursor *groups, struct rf_wire_group *re
     ret_group->version = rf_load_le64(groups->at + 8);
     ret_group->digest = rf_load_le64(groups->at + 16);
     groups->at += GROUP_TAIL_SIZE;
+    ret_group->placement = next_name(groups);
     groups->left--;
     return true;
 }

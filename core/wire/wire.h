@@ -334,9 +334,13 @@ struct rf_wire_owner {
 
 struct rf_wire_member {
     struct rf_wire_owner owner;
-    uint16_t replicas; /* 1..RF_REPLICAS_MAX; out of the ring also 0 */
+    uint16_t replicas; /* the weight: 1..RF_REPLICAS_MAX; out of the ring also 0 */
     enum rf_member_state state;
+    struct rf_wire_bytes point; /* the text of its points; empty: the id */
 };
+
+/* A member of a catalog as an entry. Borrows its strings. */
+struct rf_wire_member rf_wire_member_of(const struct rf_member *member);
 
 struct rf_wire_group {
     struct rf_wire_bytes name;
@@ -344,6 +348,7 @@ struct rf_wire_group {
     uint32_t alive_count;   /* in the ring */
     uint64_t version;
     uint64_t digest;
+    struct rf_wire_bytes placement;
 };
 
 enum rf_wire_info_type {
@@ -420,7 +425,7 @@ struct rf_wire_list {
 
 /*
  * Begins a reply at `out`. Every reply begins with -ENOBUFS instead of 0 if not even an empty list
- * fits: 32 bytes are enough for any. For a page of MEMBERS or GROUPS let `out_size` be at most
+ * fits: 300 bytes are enough for any. For a page of MEMBERS or GROUPS let `out_size` be at most
  * RF_WIRE_PAGE_SIZE_MAX and add until -ENOBUFS; for an owners reply (`op` is RF_WIRE_MATCH_MANY or
  * RF_WIRE_OWNERS) RF_WIRE_OWNERS_REPLY_SIZE_MAX is always enough.
  */
@@ -429,7 +434,7 @@ RF_NODISCARD int rf_wire_owners_reply_begin(struct rf_wire_list *list, uint8_t *
                                             uint32_t request_id, uint64_t version);
 RF_NODISCARD int rf_wire_members_reply_begin(struct rf_wire_list *list, uint8_t *out,
                                              size_t out_size, uint32_t request_id, uint64_t version,
-                                             uint64_t digest);
+                                             uint64_t digest, struct rf_wire_bytes placement);
 RF_NODISCARD int rf_wire_groups_reply_begin(struct rf_wire_list *list, uint8_t *out,
                                             size_t out_size, uint32_t request_id, uint64_t version,
                                             uint64_t digest);
@@ -441,7 +446,8 @@ struct rf_wire_watch_head {
     uint64_t instance; /* of the server: another one counts versions anew */
     uint64_t version;  /* of the group; those of the last page hold for what all pages make */
     uint64_t digest;
-    bool is_whole; /* what was known before is void: all members follow */
+    bool is_whole;                  /* what was known before is void: all members follow */
+    struct rf_wire_bytes placement; /* of the group; a new one comes with `is_whole` */
 };
 
 RF_NODISCARD int rf_wire_watch_reply_begin(struct rf_wire_list *list, uint8_t *out, size_t out_size,
@@ -525,7 +531,8 @@ struct rf_wire_members_reply {
     uint64_t digest;  /* of the group */
     bool more;        /* ask again after the last id; never set on an empty page */
     uint16_t count;
-    struct rf_wire_cursor members; /* ids strictly ascending: memcmp, then size */
+    struct rf_wire_cursor members;  /* ids strictly ascending: memcmp, then size */
+    struct rf_wire_bytes placement; /* of the group */
 };
 
 RF_NODISCARD int rf_wire_members_reply_decode(const uint8_t *payload, size_t size,

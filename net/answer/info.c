@@ -162,7 +162,7 @@ size_t rf_info_reply_encode(uint8_t *out, size_t out_size, uint32_t request_id,
     add_text(&rows, "contact", rf_contact_name(catalog->contact));
     add_u64(&rows, "version", catalog->version);
     add_text(&rows, "digest", digest);
-    add_text(&rows, "placement", rf_placement_name(catalog->placement));
+    add_text(&rows, "placement", RF_RULE_TEXT(catalog->default_rule));
     add_u64(&rows, "groups", catalog->groups_count);
     add_u64(&rows, "members", catalog->members_count);
     add_u64(&rows, "alive", catalog->alive_count);

@@ -46,10 +46,10 @@ bool rf_find_admit_keys(struct rf_rpc *call, size_t count);
 
 /* The hash of a key, which counts as looked up. */
 static inline uint64_t rf_find_hash(const struct rf_answer_context *context,
-                                    struct rf_wire_bytes key)
+                                    const struct rf_group *group, struct rf_wire_bytes key)
 {
     rf_counter_add(&context->counters->keys_matched, 1);
-    return rf_placement_hash(context->catalog->placement, key.data, key.size);
+    return rf_rule_hash(group->rule, key.data, key.size);
 }
 
 /* The owner of a key, in a group that was found with RF_WANT_OWNER. */
@@ -57,7 +57,7 @@ static inline const struct rf_member *rf_find_owner(const struct rf_answer_conte
                                                     const struct rf_group *group,
                                                     struct rf_wire_bytes key)
 {
-    return group->by_slot[rf_ring_owner(group->ring, rf_find_hash(context, key))];
+    return group->by_slot[rf_ring_owner(group->ring, rf_find_hash(context, group, key))];
 }
 
 #endif

@@ -32,14 +32,21 @@ static uint8_t next_byte(struct input *input)
 
 /* What the replica was told, as if this page were the last one: so that its digest is right. */
 static uint64_t digest_with(const struct rf_replica *replica, struct rf_wire_cursor changes,
-                            bool is_whole)
+                            const struct rf_wire_watch_head *head)
 {
     struct rf_roster *roster = NULL;
     struct rf_wire_change change;
-    int code = rf_roster_new(replica->placement, &roster, NULL);
+    struct rf_rule rule;
+    char placement[RF_NAME_SIZE_MAX + 1] = {0};
+    memcpy(placement, head->placement.data, head->placement.size);
+    if (rf_rule_parse(placement, &rule, NULL) < 0) {
+        return 0;
+    }
+    int code = rf_roster_new(rule, &roster, NULL);
     RF_ASSERT(code == 0);
     const struct rf_view *view = rf_replica_view(replica);
-    for (size_t i = 0; !is_whole && view->group != NULL && i < view->group->members_count; i++) {
+    for (size_t i = 0; !head->is_whole && view->group != NULL && i < view->group->members_count;
+         i++) {
         code = rf_roster_put(roster, &view->group->members[i], NULL);
         RF_ASSERT(code >= 0);
     }
@@ -52,11 +59,15 @@ static uint64_t digest_with(const struct rf_replica *replica, struct rf_wire_cur
             continue;
         }
         memcpy(addr, change.member.owner.addr.data, change.member.owner.addr.size);
+        char point[RF_NAME_SIZE_MAX + 1] = {0};
+        memcpy(point, change.member.point.data, change.member.point.size);
         const struct rf_member member = {.id = id,
                                          .group = "web",
                                          .addr = addr,
                                          .replicas = change.member.replicas,
-                                         .state = change.member.state};
+                                         .state = change.member.state,
+                                         .weight = change.member.replicas,
+                                         .point = point[0] != '\0' ? point : NULL};
         code = rf_roster_put(roster, &member, NULL);
         RF_ASSERT(code >= 0 || code == -EINVAL || code == RF_ELIMIT);
     }
@@ -73,8 +84,7 @@ static void check_view(struct rf_replica *replica, struct regfast_reader *reader
     RF_ASSERT((status.state == REGFAST_WATCH_EMPTY) == (view->kind == RF_VIEW_UNKNOWN));
     RF_ASSERT(status.version == view->version);
     if (view->group != NULL) {
-        rf_group_check(view->group,
-                       view->ring == NULL ? RF_PLACEMENT_V1 : rf_ring_placement(view->ring));
+        rf_group_check(view->group);
         RF_ASSERT(status.digest == view->group->digest);
     }
     for (uint64_t key = 0; key < KEYS_TRIED; key++) {
@@ -83,8 +93,7 @@ static void check_view(struct rf_replica *replica, struct regfast_reader *reader
         int code = regfast_local_match(reader, &key, sizeof(key), &owner);
         RF_ASSERT((code == 0) == (view->ring != NULL));
         if (code == 0 && view->group != NULL) { /* it is: a ring is a group's */
-            const uint64_t hash =
-                rf_placement_hash(rf_ring_placement(view->ring), &key, sizeof(key));
+            const uint64_t hash = rf_rule_hash(view->group->rule, &key, sizeof(key));
             const struct rf_member *wanted = rf_group_owner(view->group, hash);
             RF_ASSERT(wanted != NULL && strcmp(owner.id, wanted->id) == 0);
             RF_ASSERT(strcmp(owner.addr, wanted->addr) == 0);
@@ -121,7 +130,7 @@ static void take_page(struct rf_replica *replica, struct input *input, bool is_m
     input->at += size;
     if (rf_wire_watch_reply_decode(payload, size, &page, NULL) == 0 && is_light(page.changes)) {
         if (is_made_right) {
-            page.head.digest = digest_with(replica, page.changes, page.head.is_whole);
+            page.head.digest = digest_with(replica, page.changes, &page.head);
             page.head.instance = page.head.is_whole || replica->instance == 0
                                      ? page.head.instance | 1
                                      : replica->instance;
@@ -154,7 +163,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             rf_replica_disconnected(replica);
             break;
         case 1:
-            rf_replica_connected(replica, "r", what & 8 ? RF_PLACEMENT_CRC32 : RF_PLACEMENT_V1);
+            rf_replica_connected(replica, "r");
             break;
         case 2:
             rf_replica_heard(replica, what);
@@ -164,7 +173,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             break;
         default:
             if (replica->is_void) {
-                rf_replica_connected(replica, "r", RF_PLACEMENT_V1);
+                rf_replica_connected(replica, "r");
             }
             take_page(replica, &input, true);
             break;

@@ -92,7 +92,7 @@ static struct rf_catalog *commit(struct rf_roster *roster)
 static void check_retold(const struct rf_catalog *told)
 {
     struct rf_roster *roster = NULL;
-    const int code = rf_roster_new(told->placement, &roster, NULL);
+    const int code = rf_roster_new(told->default_rule, &roster, NULL);
     RF_ASSERT(code == 0);
     for (size_t i = 0; i < told->groups_count; i++) {
         const struct rf_group *group = told->groups[i];
@@ -159,7 +159,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct rf_roster *roster = NULL;
     const enum rf_placement placement =
         next_byte(&input) % 2 == 0 ? RF_PLACEMENT_V1 : RF_PLACEMENT_CRC32;
-    const int code = rf_roster_new(placement, &roster, NULL);
+    const int code = rf_roster_new(RF_RULE(placement), &roster, NULL);
     RF_ASSERT(code == 0);
     while (input.at < input.end) {
         step(roster, &input, held);

@@ -25,7 +25,6 @@ static size_t asked, answered;
 static bool is_watched[RF_SESSION_WATCHES_MAX];
 static char watch_tokens[RF_SESSION_WATCHES_MAX];
 static size_t watched;
-static bool is_placed;
 static bool is_preface_sent;
 static uint64_t now_ns;
 
@@ -41,7 +40,6 @@ static bool begin(void)
     asked = 0;
     answered = 0;
     watched = 0;
-    is_placed = false;
     is_preface_sent = false;
     memset(is_watched, 0, sizeof(is_watched));
     return rf_session_begin(&session, now_ns, NULL) == 0;
@@ -107,14 +105,9 @@ static bool take(void)
         case RF_SESSION_TOLD:
             index = (size_t)((char *)event.token - watch_tokens);
             require(index < watched && is_watched[index]);
-            require(is_placed || event.header.status != RF_WIRE_OK);
-            break;
-        case RF_SESSION_PLACEMENT:
-            require(watched > 0 && !is_placed);
-            is_placed = true;
             break;
         case RF_SESSION_HEARD:
-            require(is_placed);
+            require(watched > 0);
             break;
         }
     }

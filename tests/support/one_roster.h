@@ -12,7 +12,7 @@ static struct rf_roster *roster;
 static inline int roster_set_up(void **state)
 {
     (void)state;
-    return rf_roster_new(RF_PLACEMENT_V1, &roster, NULL);
+    return rf_roster_new(RF_RULE(RF_PLACEMENT_V1), &roster, NULL);
 }
 
 static inline int roster_tear_down(void **state)

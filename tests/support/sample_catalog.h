@@ -34,7 +34,7 @@ static inline struct rf_roster *sample_roster(void)
 {
     struct rf_error err;
     struct rf_roster *roster;
-    if (rf_roster_new(RF_PLACEMENT_V1, &roster, &err) < 0) {
+    if (rf_roster_new(RF_RULE(RF_PLACEMENT_V1), &roster, &err) < 0) {
         abort();
     }
     for (int i = 1; i <= SAMPLE_WEB_COUNT; i++) {

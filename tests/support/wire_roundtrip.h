@@ -125,7 +125,7 @@ static inline long wire_members_again(const struct rf_wire_header *header, const
     int code = rf_wire_members_reply_decode(payload, header->payload_size, &reply, NULL);
     if (code == 0) {
         code = rf_wire_members_reply_begin(&list, out, out_size, header->request_id, reply.version,
-                                           reply.digest);
+                                           reply.digest, reply.placement);
     }
     while (code == 0 && rf_wire_members_next(&reply.members, &member)) {
         code = rf_wire_members_reply_add(&list, &member);

@@ -93,10 +93,10 @@ and shows at most 20 members of a group. If no registry answers, it prints the l
 	check, but gets keys, because no member of its group is healthy. _failed_ does not answer, and gets no keys. _left_ has left, and gets no keys.
 
 *groups* [*-all*]
-	On a terminal: prints each group with the number of members that get keys (IN RING), that are sick, and that failed.
+	On a terminal: prints each group with its placement and the number of members that get keys (IN RING), that are sick, and that failed.
 	Groups without living members are left out, unless *-all* is given.
 
-	In a pipe: prints NAME, MEMBERS, ALIVE, VERSION and DIGEST of all groups. MEMBERS includes those that failed or left, ALIVE counts those that get
+	In a pipe: prints NAME, MEMBERS, ALIVE, VERSION, DIGEST and PLACEMENT of all groups. MEMBERS includes those that failed or left, ALIVE counts those that get
 	keys. Registries with equal digests give equal answers.
 
 *watch* _GROUP_
@@ -125,7 +125,7 @@ and shows at most 20 members of a group. If no registry answers, it prints the l
 	Prints the member that has the key, who takes over if that one goes, and everybody's share of all keys. *-verbose* adds the key's hash and its
 	place on the ring. The answer is computed from the list of members and compared with the registry's: if they differ, the command fails.
 
-*what-if* _GROUP_ [*-remove* _ID_]... [*-add* _ID_[:_WEIGHT_]]... [*-weight* _ID_=_N_]...
+*what-if* _GROUP_ [*-remove* _ID_]... [*-add* _ID_[:_WEIGHT_][@_POINT_]]... [*-weight* _ID_=_N_]...
 	Prints how many keys a change of the group would move, from whom to whom, and everybody's share before and after. Nothing is changed. The table has
 	the 50 largest moves, *-json* all of them.
 
@@ -211,9 +211,10 @@ Write options with one dash or two, before or after the command, and their value
 *-verbose*
 	For *explain*: show the key's hash and its place on the ring too.
 
-*-remove* _ID_, *-add* _ID_[:_WEIGHT_], *-weight* _ID_=_N_
+*-remove* _ID_, *-add* _ID_[:_WEIGHT_][@_POINT_], *-weight* _ID_=_N_
 	For *what-if*: a member that goes, one that joins, and one whose weight changes to _N_. All may be repeated. Without _WEIGHT_ a member joins with what
-	it had before, or 1000, or 10000 if most members have that. An _ID_ with a colon needs its _WEIGHT_.
+	it had before, or 1000, or 10000 if most members have that. An _ID_ with a colon needs its _WEIGHT_, and one with an @ needs a last @.
+	With the placement of another program the default weight is 1, and a new member needs _POINT_: its address, or its *-point*.
 
 *-wait* _SECONDS_
 	For *verify*: retry for up to this many seconds while registries differ or do not answer. Default: 5.

@@ -67,7 +67,15 @@ its tags:
 	Weight from 1 to 65535; a member with twice the weight gets twice the keys. Default: 1000. With 0 the member drains:
 	it gets no new keys.
 
-If the tags of a member make no sense, the registry logs the reason and leaves the member out.
+*placement*
+	The rule that gives the group's keys to its members; see *-placement*, which is the default. If living members disagree,
+	most votes win, then the smaller name, and the registry warns once (_placement\_disputed_).
+
+*weight*, *point*
+	For all placements but _v1_ and _crc32_: the weight (default: 1), and the text that is hashed (default: *addr*).
+
+If *group*, *addr* or *replicas* make no sense, the registry logs the reason and leaves the member out. A bad *placement*,
+*weight* or *point* is logged (_tag\_ignored_) and counts as absent.
 
 A registry has two addresses. Clients connect to *-addr*, port 9800. Members and other registries gossip with *-bind*, port
 7370. Every registry is a member of the group _registry-group_, with the weight 10000. Its tag *default-placement* names its
@@ -125,9 +133,10 @@ An option has one dash or two. Its value follows after a space or "=". An empty 
 
 # KEYS
 
-*-placement* v1|crc32
+*-placement* _RULE_
 	How keys are given to members. _crc32_ answers like the Go registry. All registries need the same rule. A registry
-	warns once (_placement\_differs_) of each registry that has another rule. Default: _v1_.
+	warns once (_placement\_differs_) of each registry that has another rule. The rules _nginx_, _ketama_, _ring\_hash_ and
+	_haproxy_ answer like other programs. The tag *placement* of members comes before this option. Default: _v1_.
 
 # CLIENTS
 

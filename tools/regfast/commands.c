@@ -75,11 +75,11 @@ static const struct cli_command commands[] = {
         .summary = "which groups there are",
         .help = "Prints each group with the number of its members that get keys (IN RING), that\n"
                 "are sick, and that failed. -all adds groups without living members. In a pipe\n"
-                "all groups are printed: NAME, MEMBERS, IN RING, VERSION and DIGEST.",
+                "all groups are printed: NAME, MEMBERS, IN RING, VERSION, DIGEST and PLACEMENT.",
         .example = "$ regfast groups\n"
-                   "GROUP           IN RING  SICK  FAILED\n"
-                   "registry-group        3     0       0\n"
-                   "web                   5     0       1",
+                   "GROUP           IN RING  SICK  FAILED  PLACEMENT\n"
+                   "registry-group        3     0       0  v1\n"
+                   "web                   5     0       1  nginx",
         .run = rf_cli_groups,
         .section = CLI_SECTION_ASK,
         .scope = CLI_SCOPE_ASK | CLI_SCOPE_GROUPS,
@@ -449,9 +449,9 @@ static const struct rf_option table[] = {
      .flag = &rf_cli_values.once},
     {"remove", "ID", "A member that goes. May be repeated.", RF_OPTION_TEXT_LIST,
      .scope = CLI_SCOPE_WHAT_IF, .list = &rf_cli_values.remove},
-    {"add", "ID[:WEIGHT]",
-     "A member that joins. Default for WEIGHT: what it had before, or 1000, or 10000 if most "
-     "members have that. May be repeated.",
+    {"add", "ID[:WEIGHT][@POINT]",
+     "A member that joins. Default for WEIGHT: what it had before, or what register would take. "
+     "POINT is its address, for the placements of other programs. May be repeated.",
      RF_OPTION_TEXT_LIST, .scope = CLI_SCOPE_WHAT_IF, .list = &rf_cli_values.add},
     {"weight", "ID=N", "A member whose weight changes to N. May be repeated.", RF_OPTION_TEXT_LIST,
      .scope = CLI_SCOPE_WHAT_IF, .list = &rf_cli_values.weight},

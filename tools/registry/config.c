@@ -31,8 +31,6 @@ static const char *removed; /* the value of an option that is no more */
 /* By their values, since a row of the table stores the index. */
 static const char *const io_choices[] = {
     [RF_IO_AUTO] = "auto", [RF_IO_URING] = "uring", [RF_IO_EPOLL] = "epoll", NULL};
-static const char *const placement_choices[] = {
-    [RF_PLACEMENT_V1] = "v1", [RF_PLACEMENT_CRC32] = "crc32", NULL};
 static const char *const log_level_choices[] = {[RF_LOG_ERROR] = "error",
                                                 [RF_LOG_WARN] = "warn",
                                                 [RF_LOG_INFO] = "info",
@@ -165,13 +163,13 @@ static const struct rf_option table[] = {
      .flag = &values.insecure_gossip},
     {.name = "placement",
      .value_name = "RULE",
-     .help = "How keys are given to members: v1, or crc32 to answer like the Go registry that this "
-             "one replaces. All registries need the same rule.",
-     .type = RF_OPTION_CHOICE,
+     .help = "How keys are given to members that name no rule: v1, crc32 to answer like the Go "
+             "registry that this one replaces, nginx, ketama, ring_hash or haproxy. All registries "
+             "need the same rule.",
+     .type = RF_OPTION_TEXT,
      .scope = HELP_KEYS,
-     .choices = placement_choices,
      .default_value = "v1",
-     .number32 = &values.placement},
+     .text = &values.placement},
     {.name = "dns",
      .value_name = "HOST:PORT",
      .help = "Answer DNS here, UDP and TCP: GROUP.regfast and KEY.GROUP.regfast. Default: no DNS.",
@@ -520,6 +518,7 @@ int rf_registry_config_init(struct rf_registry_config *config, int argc, char **
     }
     const struct rf_gossip_config *gossip = &config->gossip;
     if ((ret = set_addr(config, err)) < 0 || (ret = check_ports(config, err)) < 0 ||
+        (ret = rf_rule_parse(config->placement, &config->rule, err)) < 0 ||
         (ret = set_limits(config, err)) < 0 ||
         (ret = rf_gossip_settings_check(&gossip->settings, gossip->profile, err)) < 0 ||
         (ret = set_admin(config, err)) < 0 || (ret = set_id(config, err)) < 0 ||

@@ -41,7 +41,8 @@ struct rf_registry_config {
     const char *data_dir;  /* NULL: nothing is kept */
     const char *admin;     /* path of the admin socket; NULL: none */
     bool insecure_gossip;  /* no warning that gossip is not encrypted */
-    enum rf_placement placement;
+    const char *placement;
+    struct rf_rule rule; /* of `placement` */
     enum rf_log_level log_level;
 
     /* As given. What they say is in `server` and `gossip`. */

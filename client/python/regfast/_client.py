@@ -151,7 +151,14 @@ class Client:
         try:
             read = c_list.contents
             groups = tuple(
-                Group(text_of(g.name), g.members_count, g.alive_count, g.version, g.digest)
+                Group(
+                    text_of(g.name),
+                    g.members_count,
+                    g.alive_count,
+                    g.version,
+                    g.digest,
+                    text_of(g.placement),
+                )
                 for g in read.groups[: read.count]
             )
             return GroupList(read.version, read.digest, groups)

@@ -48,7 +48,13 @@ class CHolders(Structure):
 
 
 class CMember(Structure):
-    _fields_ = [("id", c_char_p), ("addr", c_char_p), ("weight", c_uint32), ("state", c_int)]
+    _fields_ = [
+        ("id", c_char_p),
+        ("addr", c_char_p),
+        ("weight", c_uint32),
+        ("state", c_int),
+        ("point", c_char_p),
+    ]
 
 
 class CMemberList(Structure):
@@ -57,6 +63,7 @@ class CMemberList(Structure):
         ("digest", c_uint64),
         ("count", c_size_t),
         ("members", POINTER(CMember)),
+        ("placement", c_char_p),
     ]
 
 
@@ -67,6 +74,7 @@ class CGroup(Structure):
         ("alive_count", c_uint32),
         ("version", c_uint64),
         ("digest", c_uint64),
+        ("placement", c_char_p),
     ]
 
 

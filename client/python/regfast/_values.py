@@ -52,6 +52,7 @@ class Member:
     addr: str
     weight: int
     state: MemberState
+    point: str | None = None  # the text that the group's placement hashes; None: the id
 
     @property
     def is_running(self) -> bool:
@@ -66,6 +67,7 @@ class MemberList:
     version: int
     digest: int  # equal on all registries that agree
     members: tuple[Member, ...]
+    placement: str = "v1"  # the rule that gives keys to members
 
     def __len__(self) -> int:
         return len(self.members)
@@ -81,6 +83,7 @@ class Group:
     alive_count: int  # members that have keys
     version: int
     digest: int
+    placement: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,10 +110,16 @@ def member_list_of(c_list: "ctypes._Pointer[_library.CMemberList]") -> MemberLis
     try:
         read = c_list.contents
         members = tuple(
-            Member(text_of(m.id), text_of(m.addr), m.weight, MemberState(m.state))
+            Member(
+                text_of(m.id),
+                text_of(m.addr),
+                m.weight,
+                MemberState(m.state),
+                text_of(m.point) if m.point else None,
+            )
             for m in read.members[: read.count]
         )
-        return MemberList(read.version, read.digest, members)
+        return MemberList(read.version, read.digest, members, text_of(read.placement))
     finally:
         lib.regfast_member_list_free(c_list)
 

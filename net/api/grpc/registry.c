@@ -114,8 +114,8 @@ void rf_grpc_match_many(struct rf_rpc *call, const struct rf_answer_context *con
     if (group != NULL) {
         uint16_t slots[RF_WIRE_KEYS_MAX];
         for (size_t i = 0; i < request->n_keys; i++) {
-            slots[i] = rf_ring_owner(group->ring,
-                                     rf_find_hash(context, rf_protobuf_bytes(request->keys[i])));
+            slots[i] = rf_ring_owner(
+                group->ring, rf_find_hash(context, group, rf_protobuf_bytes(request->keys[i])));
         }
         reply_owners(call, group, slots, request->n_keys);
     }
@@ -134,13 +134,13 @@ void rf_grpc_owners(struct rf_rpc *call, const struct rf_answer_context *context
         rf_find_or_fail(call, context, rf_protobuf_bytes(request->group), RF_WANT_OWNER);
     if (group != NULL) {
         uint16_t slots[RF_WIRE_OWNERS_MAX];
-        const uint64_t hash = rf_find_hash(context, rf_protobuf_bytes(request->key));
+        const uint64_t hash = rf_find_hash(context, group, rf_protobuf_bytes(request->key));
         const size_t wanted = request->n == 0 ? RF_OWNERS_DEFAULT : request->n;
         reply_owners(call, group, slots, rf_ring_owners(group->ring, hash, wanted, slots));
     }
 }
 
-/* MembersResponse and WatchResponse begin with the same three fields, so these two write both. */
+/* MembersResponse and WatchResponse have four fields in common, so these two write both. */
 static void add_version(struct rf_rpc *call, const struct rf_answer_context *context,
                         const struct rf_group *group)
 {
@@ -151,6 +151,7 @@ static void add_version(struct rf_rpc *call, const struct rf_answer_context *con
     part.version = rf_protobuf_text(
         rf_version_format((struct rf_version){context->info->instance, group->version}, version));
     part.digest = rf_protobuf_text(digest);
+    part.placement = rf_protobuf_text(group->rule_text);
     rf_protobuf_add(call, &part.base);
 }
 
@@ -163,6 +164,10 @@ static void add_member(struct rf_rpc *call, const struct rf_member *member, floa
     item.state = rf_protobuf_text(rf_member_state_name(member->state));
     item.weight = member->replicas;
     item.share = (double)share;
+    struct rf_protobuf_name point;
+    if (member->point != NULL) {
+        item.point = rf_protobuf_name(member->point, &point);
+    }
     Regfast__V1__MembersResponse part = REGFAST__V1__MEMBERS_RESPONSE__INIT;
     part.n_members = 1;
     part.members = (Regfast__V1__Member *[]){&item};

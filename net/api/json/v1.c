@@ -4,6 +4,7 @@
 #include <inttypes.h>
 
 #include "net/api/find.h"
+#include "net/api/json/without.h"
 #include "net/api/scan.h"
 #include "net/api/wait.h"
 
@@ -37,6 +38,9 @@ static void begin_member(struct rf_writer *out, const struct rf_member *member)
     rf_write_json(out, ",\"state\":", rf_member_state_name(member->state));
     rf_write(out, ",\"weight\":");
     rf_write(out, weight);
+    if (member->point != NULL) {
+        rf_write_json(out, ",\"point\":", member->point);
+    }
 }
 
 static void write_member(struct rf_writer *out, const struct rf_group *group,
@@ -56,42 +60,24 @@ static void write_version(struct rf_writer *out, const struct rf_query *query, u
                     rf_version_format(version, text), digest);
 }
 
+static void write_group_head(struct rf_writer *out, const struct rf_query *query,
+                             const struct rf_group *group)
+{
+    write_version(out, query, group->version, group->digest);
+    rf_write_json(out, ",\"placement\":", group->rule_text);
+}
+
 /* ---- owners ---- */
-
-/* A group that has an owner, also if `without` goes. NULL: the call has failed. */
-static const struct rf_group *find_ring(const struct rf_query *query)
-{
-    const struct rf_group *group =
-        rf_find_or_fail(query->call, query->context, query->group, RF_WANT_OWNER);
-    if (group != NULL && group->alive_count == 1 &&
-        rf_scan_is(query->without, group->by_slot[rf_ring_owner(group->ring, 0)]->id)) {
-        rf_rpc_fail(query->call, 404, "without %s no member of the group has keys",
-                    RF_SCAN_QUOTED(query->without));
-        return NULL;
-    }
-    return group;
-}
-
-static const struct rf_member *find_owner(const struct rf_query *query,
-                                          const struct rf_group *group, struct rf_wire_bytes key)
-{
-    const uint64_t hash = rf_find_hash(query->context, key);
-    const struct rf_member *owner = group->by_slot[rf_ring_owner(group->ring, hash)];
-    uint16_t slots[2];
-    if (rf_scan_is(query->without, owner->id) && rf_ring_owners(group->ring, hash, 2, slots) == 2) {
-        return group->by_slot[slots[1]];
-    }
-    return owner;
-}
 
 void rf_v1_match(const struct rf_query *query)
 {
     rf_counter_add(&query->context->counters->requests_match, 1);
-    const struct rf_group *group = find_ring(query);
-    if (group != NULL) {
+    struct rf_without without;
+    if (rf_without_init(&without, query)) {
         struct rf_writer *out = reply(query);
-        begin_owner(out, find_owner(query, group, query->key));
+        begin_owner(out, rf_without_owner(&without, query->key));
         rf_write(out, "}\n");
+        rf_without_fini(&without);
     }
 }
 
@@ -115,20 +101,20 @@ void rf_v1_match_many(const struct rf_query *query)
     rf_counter_add(&query->context->counters->requests_match_many, 1);
     json_t *body = rf_query_body(query, "{\"keys\":[\"alice\",\"bob\"]}");
     const json_t *keys = json_object_get(body, "keys");
-    const struct rf_group *group =
-        body != NULL && admit_keys(query->call, keys) ? find_ring(query) : NULL;
-    if (group != NULL) {
+    struct rf_without without;
+    if (body != NULL && admit_keys(query->call, keys) && rf_without_init(&without, query)) {
         query->call->reply.version =
-            (struct rf_version){query->context->info->instance, group->version};
+            (struct rf_version){query->context->info->instance, without.group->version};
         struct rf_writer *out = reply(query);
         rf_write(out, "{\"owners\":[");
         for (size_t i = 0; i < json_array_size(keys); i++) {
             const json_t *key = json_array_get(keys, i);
-            write_owner(out, find_owner(query, group,
-                                        (struct rf_wire_bytes){json_string_value(key),
-                                                               json_string_length(key)}));
+            write_owner(
+                out, rf_without_owner(&without, (struct rf_wire_bytes){json_string_value(key),
+                                                                       json_string_length(key)}));
         }
         rf_write(out, "]}\n");
+        rf_without_fini(&without);
     }
     json_decref(body);
 }
@@ -150,7 +136,8 @@ void rf_v1_owners(const struct rf_query *query)
         return;
     }
     uint16_t slots[RF_WIRE_OWNERS_MAX];
-    count = rf_ring_owners(group->ring, rf_find_hash(query->context, query->key), count, slots);
+    count =
+        rf_ring_owners(group->ring, rf_find_hash(query->context, group, query->key), count, slots);
     struct rf_writer *out = reply(query);
     rf_write(out, "{\"owners\":[");
     for (size_t i = 0; i < count; i++) {
@@ -167,15 +154,15 @@ void rf_v1_explain(const struct rf_query *query)
     if (group == NULL) {
         return;
     }
-    const enum rf_placement placement = query->context->catalog->placement;
-    const uint64_t hash = rf_find_hash(query->context, query->key);
+    const uint64_t hash = rf_find_hash(query->context, group, query->key);
     uint16_t slots[2];
     const size_t count = rf_ring_owners(group->ring, hash, 2, slots);
     char text[RF_POSITION_TEXT_SIZE];
-    rf_placement_format(placement, hash, text);
+    rf_placement_format(group->rule.placement, hash, text);
     struct rf_writer *out = reply(query);
-    rf_write_format(out, "{\"placement\":\"%s\",\"hash\":\"%s\",\"position\":%.6f,\"owner\":",
-                    rf_placement_name(placement), text, (double)hash / 0x1p64);
+    rf_write_json(out, "{\"placement\":", group->rule_text);
+    rf_write_format(out, ",\"hash\":\"%s\",\"position\":%.6f,\"owner\":", text,
+                    (double)hash / 0x1p64);
     write_member(out, group, group->by_slot[slots[0]]);
     rf_write(out, ",\"next\":");
     if (count == 2) {
@@ -209,7 +196,7 @@ void rf_v1_groups(const struct rf_query *query)
             out, ",\"members\":%zu,\"in_ring\":%zu,\"failed\":%u,\"sick\":%u,",
             group->members_count, group->alive_count, group->state_counts[RF_MEMBER_FAILED],
             group->state_counts[RF_MEMBER_SICK] + group->state_counts[RF_MEMBER_ALL_SICK]);
-        write_version(out, query, group->version, group->digest);
+        write_group_head(out, query, group);
         rf_write(out, "}");
     }
     rf_write(out, "]}\n");
@@ -226,7 +213,7 @@ void rf_v1_group(const struct rf_query *query)
     struct rf_writer *out = reply(query);
     rf_write_json(out, "{\"name\":", group->name);
     rf_write(out, ",");
-    write_version(out, query, group->version, group->digest);
+    write_group_head(out, query, group);
     rf_write(out, ",\"members\":[");
     for (size_t i = 0; i < group->members_count; i++) {
         rf_write_comma(out);
@@ -240,7 +227,7 @@ static void write_event(struct rf_writer *out, const struct rf_query *query,
 {
     const struct rf_group *group = update->group;
     rf_write_format(out, "id: %s\ndata: {", update->version);
-    write_version(out, query, group->version, group->digest);
+    write_group_head(out, query, group);
     rf_write_format(out, ",\"whole\":%s,\"stale\":%s,\"removed\":[",
                     update->base == 0 ? "true" : "false",
                     query->call->reply.is_stale ? "true" : "false");

@@ -190,7 +190,7 @@ async function askMoves(group, id, ownKeys) {
   const [before, after] = await Promise.all(
     ["", `?without=${encodeURIComponent(id)}`].map((query) => ask(["match", group], query, { keys })));
   if (before.message || after.message) return { id, ...(before.message ? before : after) };
-  const moves = keys.map((key, i) => ({ key, to: after.owners[i].id })).filter((_, i) => before.owners[i].id === id);
+  const moves = keys.map((key, i) => ({ key, to: after.owners[i].id })).filter(({ to }, i) => to !== before.owners[i].id);
   const source = !lines.length ? `${keys.length} sample keys`
     : `your ${lines.length > KEYS_MAX ? "first " : ""}${counted(keys.length, "key")}`;
   return { id, moves, source };
@@ -252,12 +252,16 @@ function arc(from, to, radius) {
   return `M${point(from, radius)}${half((from + to) / 2)}${half(to)}`;
 }
 
+// These placements count the points of all members again when one goes.
+const recounts = () => /^(ketama|ring_hash)(:|$)/.test(data.group.placement);
+const passesToNext = () => !recounts() && !/^haproxy/.test(data.group.placement);
+
 function placeMarks(out) {
   return (data.ring.places ?? []).map(([owner, next], i, all) => {
     const moves = owner === out?.id;
     const position = i / all.length;
     return svg("path", {
-      class: `place ${color(moves ? next : owner)} ${out && !moves ? "faint" : ""}`,
+      class: `place ${color(moves && passesToNext() ? next : owner)} ${out && !moves ? "faint" : ""}`,
       d: `M${point(position, 126)}L${point(position, moves ? 154 : 146)}`,
     });
   });
@@ -299,7 +303,7 @@ function keyPin({ position, owner, next }, out) {
 
 function drawRing(out) {
   const count = owners().length;
-  const [figure, caption] = out ? [percent(out.share), "of all keys would move"]
+  const [figure, caption] = out ? [percent(out.share), recounts() ? "or more would move" : "of all keys would move"]
     : [`${count}`, count === 1 ? "member has keys" : "members have keys"];
   fill("ring", placeMarks(out), shareArcs(out), data.answer?.owner && keyPin(data.answer, out),
     svg("text", { class: "large", y: 2 }, figure), svg("text", { y: 25 }, caption));
@@ -314,7 +318,7 @@ function drawAnswer(out) {
   const moves = owner.id === out?.id;
   fill("answer",
     fact("owner", moves ? "Owner now" : "Owner", dotted(owner.id), owner.addr),
-    fact("next", moves ? "Would move to" : "Next in line", next ? dotted(next.id) : "none", next?.addr ?? "the owner is alone"),
+    fact("next", moves && passesToNext() ? "Would move to" : "Next in line", next ? dotted(next.id) : "none", next?.addr ?? "the owner is alone"),
     fact("position", "Place on the ring", percent(position), `hash ${hash}`));
 }
 
@@ -357,7 +361,8 @@ function drawPreview(out) {
   fill("preview-title", "Without ", name(out.id));
   fill("preview-summary",
     isAlone ? "No key would have an owner: this is the last member with keys."
-      : [bold(percent(out.share)), " of all keys would move. All other keys would stay."],
+      : [bold(percent(out.share)), " of all keys would move. ",
+        recounts() ? "This placement may also move keys between the other members." : "All other keys would stay."],
     " This is a preview: the cluster does not change.");
   fill("moves", !isAlone && (data.preview.message ? name(data.preview.message) : moveLists(data.preview)));
 }
@@ -371,7 +376,7 @@ function drawGroup() {
     ["regfast register", "-group web -id web-1", "-addr 127.0.0.1:8081", `-registries ${data.status.gossip}`].join(" \\\n  "));
   if (!data.group) return;
   fill("group-name", name(data.group.name));
-  fill("group-summary", `${counted(data.group.members?.length ?? 0, "member")} · placement ${data.status.placement}`);
+  fill("group-summary", `${counted(data.group.members?.length ?? 0, "member")} · placement ${data.group.placement ?? data.status.placement}`);
   drawAnswer(out);
   drawRing(out);
   drawCaption(out);

@@ -184,7 +184,7 @@ struct matches {
 static void parse_matches(struct run *run, struct matches *matches)
 {
     const uint64_t head_max = RF_WIRE_REQUEST_SIZE_MAX - RF_WIRE_HEADER_SIZE;
-    const enum rf_placement placement = run->context->catalog->placement;
+    struct rf_rule rule = {0};
     const uint8_t *at = run->in + run->consumed;
     const uint8_t *end = run->in + run->in_size;
     size_t count = 0;
@@ -198,11 +198,12 @@ static void parse_matches(struct run *run, struct matches *matches)
             break;
         }
         if (count == 0) {
-            (void)find_group(run, request.group);
+            const struct rf_group *group = find_group(run, request.group);
+            rule = group != NULL ? group->rule : rule;
         } else if (!is_group_of_last(run, request.group)) {
             break;
         }
-        matches->hashes[count] = rf_placement_hash(placement, request.key.data, request.key.size);
+        matches->hashes[count] = rf_rule_hash(rule, request.key.data, request.key.size);
         matches->request_ids[count] = rf_load_le32(at + 8);
         at += RF_WIRE_HEADER_SIZE + payload_size;
         matches->ends[count] = (size_t)(at - run->in);
@@ -307,13 +308,13 @@ static bool add_owners(struct rf_wire_list *list, const struct rf_group *group,
 }
 
 /* Takes up to KEYS_AT_ONCE keys and hashes them. Returns how many; stops before one that is cut. */
-static size_t hash_keys(enum rf_placement placement, struct rf_wire_cursor *keys,
-                        const uint8_t *end, uint64_t hashes[KEYS_AT_ONCE])
+static size_t hash_keys(struct rf_rule rule, struct rf_wire_cursor *keys, const uint8_t *end,
+                        uint64_t hashes[KEYS_AT_ONCE])
 {
     struct rf_wire_bytes key;
     size_t count = 0;
     while (count < KEYS_AT_ONCE && keys->left > 0 && rf_wire_keys_take(keys, end, &key)) {
-        hashes[count++] = rf_placement_hash(placement, key.data, key.size);
+        hashes[count++] = rf_rule_hash(rule, key.data, key.size);
     }
     return count;
 }
@@ -346,7 +347,6 @@ static enum answer answer_match_many(struct run *run, const struct request *requ
                    ? refuse_match_many(run, request)
                    : reply_not_found(run, &request->header, group);
     }
-    const enum rf_placement placement = run->context->catalog->placement;
     struct rf_wire_list list;
     bool has_room =
         rf_wire_owners_reply_begin(&list, out_at(run), out_room(run), RF_WIRE_MATCH_MANY,
@@ -354,7 +354,7 @@ static enum answer answer_match_many(struct run *run, const struct request *requ
     while (many.keys.left > 0) {
         uint64_t hashes[KEYS_AT_ONCE];
         uint16_t slots[KEYS_AT_ONCE];
-        size_t count = hash_keys(placement, &many.keys, many.keys_end, hashes);
+        size_t count = hash_keys(group->rule, &many.keys, many.keys_end, hashes);
         if (count == 0) {
             return refuse_match_many(run, request);
         }
@@ -388,8 +388,7 @@ static enum answer answer_owners(struct run *run, const struct request *request)
         return reply_not_found(run, &request->header, group);
     }
     uint16_t slots[RF_WIRE_OWNERS_MAX];
-    uint64_t hash =
-        rf_placement_hash(run->context->catalog->placement, owners.key.data, owners.key.size);
+    uint64_t hash = rf_rule_hash(group->rule, owners.key.data, owners.key.size);
     size_t count = rf_ring_owners(group->ring, hash, owners.count, slots);
     size_t need = RF_WIRE_OWNERS_REPLY_SIZE_MAX(count);
     struct rf_wire_list list;
@@ -463,15 +462,13 @@ static enum answer answer_members(struct run *run, const struct request *request
     }
     struct rf_wire_list list;
     if (rf_wire_members_reply_begin(&list, out_at(run), page_room(run), request->header.request_id,
-                                    group->version, group->digest) < 0) {
+                                    group->version, group->digest,
+                                    bytes_of(group->rule_text)) < 0) {
         return no_room(run, RF_WIRE_PAGE_SIZE_MAX);
     }
     size_t i = first_after(group->members, group->members_count, members.after, member_id_at);
     for (; code == 0 && i < group->members_count; i++) {
-        const struct rf_member *member = &group->members[i];
-        const struct rf_wire_member entry = {.owner = owner_of(member),
-                                             .replicas = (uint16_t)member->replicas,
-                                             .state = member->state};
+        const struct rf_wire_member entry = rf_wire_member_of(&group->members[i]);
         code = rf_wire_members_reply_add(&list, &entry);
     }
     return end_page(run, &list, code < 0);
@@ -502,7 +499,8 @@ static enum answer answer_groups(struct run *run, const struct request *request)
                                             .members_count = (uint32_t)group->members_count,
                                             .alive_count = (uint32_t)group->alive_count,
                                             .version = group->version,
-                                            .digest = group->digest};
+                                            .digest = group->digest,
+                                            .placement = bytes_of(group->rule_text)};
         code = rf_wire_groups_reply_add(&list, &entry);
     }
     return end_page(run, &list, code < 0);

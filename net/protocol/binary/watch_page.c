@@ -7,7 +7,8 @@
 
 /* All forgotten ids go into the first page, with room to spare. */
 enum { FORGOTTEN_SIZE_MAX = RF_FORGOTTEN_MAX * (2 + RF_NAME_SIZE_MAX) };
-static_assert(RF_WIRE_HEADER_SIZE + 28 + FORGOTTEN_SIZE_MAX + 1 + RF_WIRE_OWNER_SIZE_MAX + 3 <=
+static_assert(RF_WIRE_HEADER_SIZE + 28 + RF_RULE_TEXT_SIZE + FORGOTTEN_SIZE_MAX + 1 +
+                      RF_WIRE_OWNER_SIZE_MAX + 4 + RF_NAME_SIZE_MAX <=
                   RF_WIRE_PAGE_SIZE_MAX,
               "a page gets beyond the forgotten ones");
 
@@ -74,14 +75,10 @@ static int add_members(struct rf_watch_cursor *cursor, struct rf_wire_list *list
 {
     int code = 0;
     for (size_t i = next_member(cursor, group); i < group->members_count; i++) {
-        const struct rf_member *member = &group->members[i];
-        const struct rf_wire_member entry = {
-            .owner = {bytes_of(member->id), bytes_of(member->addr)},
-            .replicas = (uint16_t)member->replicas,
-            .state = member->state};
         if (group->changed[i] <= cursor->base) {
             continue;
         }
+        const struct rf_wire_member entry = rf_wire_member_of(&group->members[i]);
         code = rf_wire_watch_reply_add_member(list, &entry);
         if (code < 0) {
             break;
@@ -120,8 +117,11 @@ static size_t encode_absent(struct rf_watch_cursor *cursor, const struct rf_cata
                             uint64_t instance, uint32_t request_id, uint8_t *out, size_t out_size)
 {
     struct rf_wire_list list;
-    const struct rf_wire_watch_head head = {
-        .instance = instance, .version = catalog->version, .is_whole = true};
+    const struct rf_wire_watch_head head = {.instance = instance,
+                                            .version = catalog->version,
+                                            .is_whole = true,
+                                            .placement =
+                                                bytes_of(RF_RULE_TEXT(catalog->default_rule))};
     if (rf_wire_watch_reply_begin(&list, out, out_size, request_id, &head) < 0) {
         return 0;
     }
@@ -143,7 +143,8 @@ size_t rf_watch_page_encode(struct rf_watch_cursor *cursor, const struct rf_grou
     const struct rf_wire_watch_head head = {.instance = instance,
                                             .version = group->version,
                                             .digest = group->digest,
-                                            .is_whole = choose_list(cursor, group)};
+                                            .is_whole = choose_list(cursor, group),
+                                            .placement = bytes_of(group->rule_text)};
     struct rf_wire_list list;
     int code = rf_wire_watch_reply_begin(&list, out, room, request_id, &head);
     if (code == 0) {

@@ -24,13 +24,12 @@ static struct outcome not_found(const struct rf_catalog *catalog, const char *wh
     return (struct outcome){RF_DNS_NXDOMAIN, why};
 }
 
-static struct rf_dns_members members_of(const struct rf_catalog *catalog,
-                                        const struct rf_group *group, const char *key)
+static struct rf_dns_members members_of(const struct rf_group *group, const char *key)
 {
     if (key[0] == '\0') {
         return (struct rf_dns_members){group->members, group->members_count, group->alive_count};
     }
-    const uint64_t hash = rf_placement_hash(catalog->placement, key, strlen(key));
+    const uint64_t hash = rf_rule_hash(group->rule, key, strlen(key));
     return (struct rf_dns_members){rf_group_owner(group, hash), 1, 1};
 }
 
@@ -55,7 +54,7 @@ static struct outcome answer_group(const struct rf_dns_context *context,
         return not_found(catalog,
                          "no member of the group has keys: all have failed, left or drained");
     }
-    const struct rf_dns_members members = members_of(catalog, group, name->key);
+    const struct rf_dns_members members = members_of(group, name->key);
     const uint16_t type = reply->query->type;
     bool has_addr = true;
     if (name->kind == RF_DNS_NAME_GROUP && asks_for_host(type)) {

@@ -19,6 +19,7 @@ rf_api_test(prometheus interop auto)
 rf_api_test(routes threads uring epoll)
 rf_api_test(moving interop auto)
 rf_api_test(import interop auto)
+rf_api_test(placements interop auto)
 rf_api_test(hostile interop uring epoll)
 
 rf_api_test(dns threads auto)

@@ -315,7 +315,7 @@ class Life(Case):
         own.service("db", "db-2", "10.0.0.2:80", "-weight", "7")
         group = own.get("/v1/groups/db")
         for change in all_see({"db-1": "alive", "db-2": "alive"}):
-            self.assertEqual(change, {"version": group["version"], "digest": group["digest"],
+            self.assertEqual(change, {"version": group["version"], "digest": group["digest"], "placement": "v1",
                                       "members": [{"id": "db-2", "addr": "10.0.0.2:80", "state": "alive", "weight": 7}]})
         first.stop()
         all_see({"db-2": "alive"})

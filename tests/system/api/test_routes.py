@@ -71,10 +71,10 @@ CASES = {
     "/v1/explain/web/alice":
         ok(f'{{"placement":"v1","hash":"4da10dd61a0116b0","position":0.303239,"owner":{MEMBER_ONE},"next":{MEMBER_TWO}}}'),
     "/v1/explain/wbe/alice": NO_GROUP,
-    "/v1/groups": ok('{V,"groups":[{"name":"idle","members":1,"in_ring":0,"failed":0,"sick":0,V},'
-                     '{"name":"registry-group","members":1,"in_ring":1,"failed":0,"sick":0,V},'
-                     '{"name":"web","members":2,"in_ring":2,"failed":0,"sick":0,V}]}'),
-    "/v1/groups/web": ok(f'{{"name":"web",V,"members":[{MEMBER_ONE},{MEMBER_TWO}]}}'),
+    "/v1/groups": ok('{V,"groups":[{"name":"idle","members":1,"in_ring":0,"failed":0,"sick":0,V,"placement":"v1"},'
+                     '{"name":"registry-group","members":1,"in_ring":1,"failed":0,"sick":0,V,"placement":"v1"},'
+                     '{"name":"web","members":2,"in_ring":2,"failed":0,"sick":0,V,"placement":"v1"}]}'),
+    "/v1/groups/web": ok(f'{{"name":"web",V,"placement":"v1","members":[{MEMBER_ONE},{MEMBER_TWO}]}}'),
     "/v1/groups/wbe": NO_GROUP,
     "/v1/groups/web?since=12": wrong("since '12': give the version of an earlier answer, such as 5f0c9a3e71b2d4c7-12"),
     **{f"/v1/groups/web?wait={wait}": wrong(f"wait '{wait}': give a time such as 500ms or 30s, at most 10m")

@@ -358,14 +358,14 @@ static void lies_of_silence_after_an_answer_get_the_whole_time(void **state)
     stop();
 }
 
-/* Answers calls, but not what it is, which is asked for a watch. */
+/* Answers calls, but no watch. */
 static int tell_owners_only(unsigned index, const struct rf_wire_header *request, uint8_t *out)
 {
     (void)index;
     switch (request->op) {
     case RF_WIRE_MATCH:
         return put_owner(request, out);
-    case RF_WIRE_INFO:
+    case RF_WIRE_WATCH:
         return put_error(request, RF_WIRE_INTERNAL, "no memory", out);
     default:
         return HANG;
@@ -606,8 +606,9 @@ static int put_page(const struct rf_wire_header *request, uint64_t version, cons
                     uint8_t *out)
 {
     struct rf_wire_list list;
-    struct rf_wire_member member = {{{id, strlen(id)}, {"a", 1}}, 1, RF_MEMBER_ALIVE};
-    if (rf_wire_members_reply_begin(&list, out, OUT_SIZE, request->request_id, version, 1) < 0 ||
+    struct rf_wire_member member = {{{id, strlen(id)}, {"a", 1}}, 1, RF_MEMBER_ALIVE, {0}};
+    if (rf_wire_members_reply_begin(&list, out, OUT_SIZE, request->request_id, version, 1,
+                                    (struct rf_wire_bytes){"v1", 2}) < 0 ||
         rf_wire_members_reply_add(&list, &member) < 0) {
         abort();
     }

@@ -493,19 +493,14 @@ static void pretend_send(int fd, const uint8_t *data, size_t size)
     (void)!send(fd, data, size, MSG_NOSIGNAL | MSG_DONTWAIT);
 }
 
-/* Answers INFO and tells of one member: all of it, half of it, or with a digest that is not its. */
+/* Tells of one member: all of it, half of it, or with a digest that is not its. */
 static void pretend_to_tell(int fd, enum manner manner)
 {
     uint8_t out[1024];
     struct rf_wire_list list;
     const struct rf_wire_watch_head head = {
-        .instance = 7, .version = 1, .digest = 42, .is_whole = true};
-    const struct rf_wire_member member = {{{"web-1", 5}, {"a:1", 3}}, 1, RF_MEMBER_ALIVE};
-    if (rf_wire_info_reply_begin(&list, out, sizeof(out), 0) < 0 ||
-        rf_wire_info_reply_add_text(&list, "placement", "v1") < 0) {
-        abort();
-    }
-    pretend_send(fd, out, rf_wire_list_end(&list, false));
+        .instance = 7, .version = 1, .digest = 42, .is_whole = true, .placement = {"v1", 2}};
+    const struct rf_wire_member member = {{{"web-1", 5}, {"a:1", 3}}, 1, RF_MEMBER_ALIVE, {0}};
     struct rf_wire_watch_head empty = head;
     empty.digest = 0;
     if (rf_wire_watch_reply_begin(&list, out, sizeof(out), 0,
@@ -528,7 +523,7 @@ static void pretend(struct pretender *pretender, int fd)
         }
         if (pretender->manner == TRICKLES) { /* of a frame that never ends */
             const uint8_t byte = 0;
-            const uint8_t frame[] = {0, 1, 0, 0, RF_WIRE_INFO, 0, 0, 0, 0, 0, 0, 0};
+            const uint8_t frame[] = {0, 1, 0, 0, RF_WIRE_WATCH, 0, 0, 0, 0, 0, 0, 0};
             pretend_send(fd, has_spoken ? &byte : frame, has_spoken ? 1 : sizeof(frame));
         } else if (pretender->manner == SPEAKS_HTTP && !has_spoken) {
             pretend_send(fd, (const uint8_t *)http, sizeof(http) - 1);

@@ -82,10 +82,10 @@ static int print_members(const struct regfast_member_list *list)
 
 static int print_members_json(const char *group, const struct regfast_member_list *list)
 {
-    return rf_cli_print_json(json_pack("{s:o, s:I, s:o, s:o}", "group", rf_cli_json_name(group),
-                                       "version", (json_int_t)list->version, "digest",
-                                       rf_cli_json_digest(list->digest), "members",
-                                       rf_cli_json_members(list)));
+    return rf_cli_print_json(json_pack(
+        "{s:o, s:I, s:o, s:o, s:o}", "group", rf_cli_json_name(group), "version",
+        (json_int_t)list->version, "digest", rf_cli_json_digest(list->digest), "placement",
+        rf_cli_json_name(list->placement), "members", rf_cli_json_members(list)));
 }
 
 int rf_cli_members(const struct cli_options *options)

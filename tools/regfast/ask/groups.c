@@ -22,10 +22,12 @@ static int print_groups_json(const struct regfast_group_list *list)
     for (size_t i = 0; i < list->count; i++) {
         const struct regfast_group *group = &list->groups[i];
         (void)json_array_append_new(
-            groups, json_pack("{s:o, s:I, s:I, s:I, s:o}", "name", rf_cli_json_name(group->name),
-                              "members", (json_int_t)group->members_count, "alive",
-                              (json_int_t)group->alive_count, "version", (json_int_t)group->version,
-                              "digest", rf_cli_json_digest(group->digest)));
+            groups,
+            json_pack("{s:o, s:I, s:I, s:I, s:o, s:o}", "name", rf_cli_json_name(group->name),
+                      "members", (json_int_t)group->members_count, "alive",
+                      (json_int_t)group->alive_count, "version", (json_int_t)group->version,
+                      "digest", rf_cli_json_digest(group->digest), "placement",
+                      rf_cli_json_name(group->placement)));
     }
     return rf_cli_print_json(json_pack("{s:I, s:o, s:o}", "version", (json_int_t)list->version,
                                        "digest", rf_cli_json_digest(list->digest), "groups",
@@ -34,11 +36,9 @@ static int print_groups_json(const struct regfast_group_list *list)
 
 static int print_groups_for_scripts(const struct regfast_group_list *list)
 {
-    static const struct rf_column columns[] = {{"NAME", RF_TEXT},
-                                               {"MEMBERS", RF_NUMBER},
-                                               {"ALIVE", RF_NUMBER},
-                                               {"VERSION", RF_NUMBER},
-                                               {"DIGEST", RF_WHOLE}};
+    static const struct rf_column columns[] = {{"NAME", RF_TEXT},    {"MEMBERS", RF_NUMBER},
+                                               {"ALIVE", RF_NUMBER}, {"VERSION", RF_NUMBER},
+                                               {"DIGEST", RF_WHOLE}, {"PLACEMENT", RF_WHOLE}};
     struct rf_sheet table = {RF_SHEET(columns), .is_list = true};
     for (size_t i = 0; i < list->count; i++) {
         const struct regfast_group *group = &list->groups[i];
@@ -47,6 +47,7 @@ static int print_groups_for_scripts(const struct regfast_group_list *list)
         rf_sheet_add(&table, "%" PRIu32, group->alive_count);
         rf_sheet_add(&table, "%" PRIu64, group->version);
         rf_sheet_add(&table, "%016" PRIx64, group->digest);
+        rf_sheet_add(&table, "%s", group->placement);
     }
     return rf_cli_print_table(&table);
 }
@@ -78,8 +79,11 @@ static int count_faults(struct regfast_client *client, const char *group, struct
 static int print_groups_for_people(const struct cli_options *options,
                                    const struct regfast_group_list *list)
 {
-    static const struct rf_column columns[] = {
-        {"GROUP", RF_TEXT}, {"IN RING", RF_NUMBER}, {"SICK", RF_FAULTS}, {"FAILED", RF_FAULTS}};
+    static const struct rf_column columns[] = {{"GROUP", RF_TEXT},
+                                               {"IN RING", RF_NUMBER},
+                                               {"SICK", RF_FAULTS},
+                                               {"FAILED", RF_FAULTS},
+                                               {"PLACEMENT", RF_TEXT}};
     struct rf_sheet table = {RF_SHEET(columns)};
     char error[REGFAST_ERROR_SIZE];
     size_t hidden_count = 0;
@@ -96,6 +100,7 @@ static int print_groups_for_people(const struct cli_options *options,
         rf_sheet_add(&table, "%" PRIu32, group->alive_count);
         rf_sheet_add(&table, "%zu", faults.sick_count);
         rf_sheet_add(&table, "%zu", faults.failed_count);
+        rf_sheet_add(&table, "%s", group->placement);
     }
     int status = rf_cli_print_table(&table);
     if (hidden_count > 0) {

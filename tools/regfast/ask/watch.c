@@ -12,6 +12,7 @@
 #include <time.h>
 
 #include "core/base/clock.h"
+#include "core/base/text.h"
 #include "core/program/sheet.h"
 #include "core/program/terminal.h"
 #include "tools/regfast/print/screen.h"
@@ -110,7 +111,8 @@ static int print_state(const struct watcher *watcher, const struct regfast_watch
 
 static bool is_equal(const struct regfast_member *a, const struct regfast_member *b)
 {
-    return strcmp(a->addr, b->addr) == 0 && a->weight == b->weight && a->state == b->state;
+    return strcmp(a->addr, b->addr) == 0 && a->weight == b->weight && a->state == b->state &&
+           rf_text_is_equal(a->point, b->point);
 }
 
 /* Both are by id. */

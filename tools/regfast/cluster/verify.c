@@ -25,7 +25,7 @@ struct registry {
     const struct regfast_member *member;
     struct regfast_client *client;
     struct regfast_group_list *groups; /* NULL: it has not answered */
-    char placement[16];
+    char placement[REGFAST_NAME_SIZE];
     char error[REGFAST_ERROR_SIZE];
     bool differs;
 };
@@ -143,7 +143,7 @@ typedef void on_difference(void *context, const struct registry *registry, const
                            uint64_t digest, uint64_t others_digest);
 
 /* Calls for each group of which a registry that differs says something else than the most. There
- * are none if only its placement is another one. */
+ * are none if only its -placement is another one, and no group follows that. */
 static void each_difference(const struct check *check, on_difference *tell, void *context)
 {
     const struct registry *most = check->reference;

@@ -26,6 +26,7 @@ struct explanation {
     struct rf_ring_place place;
     uint16_t owners[OWNERS_MAX]; /* slots, the owner first */
     size_t owners_count;
+    const struct regfast_member *heir; /* has the key if the owner goes; NULL: no other member */
     /* What the registry says. */
     struct regfast_owner match;
     struct regfast_owner told[OWNERS_MAX];
@@ -66,7 +67,7 @@ static int ask(const struct cli_options *options, const char *group,
         if (status != CLI_OK) {
             return status;
         }
-        if (explanation->ring.ring == NULL) {
+        if (explanation->ring.placed.ring == NULL) {
             return rf_cli_fail_call(options, group, REGFAST_ENOTFOUND, "");
         }
         int code = ask_once(options->client, explanation, error);
@@ -82,19 +83,45 @@ static int ask(const struct cli_options *options, const char *group,
                        ATTEMPTS_MAX);
 }
 
-static void compute(struct explanation *explanation)
+static const struct regfast_member *owner_at(const struct explanation *explanation, size_t index)
 {
-    const struct rf_ring *ring = explanation->ring.ring;
+    return explanation->ring.in_ring[explanation->ring.placed.indexes[explanation->owners[index]]];
+}
+
+static int find_heir(struct explanation *explanation)
+{
+    struct cli_ring *ring = &explanation->ring;
+    if (rf_placement_passes_to_next(ring->rule.placement)) {
+        explanation->heir = explanation->owners_count > 1 ? owner_at(explanation, 1) : NULL;
+        return CLI_OK;
+    }
+    struct rf_error err;
+    struct rf_weighted_ring rest;
+    struct rf_rule_member *owner = &ring->members[ring->placed.indexes[explanation->owners[0]]];
+    const uint32_t weight = owner->weight;
+    owner->weight = 0;
+    int code = rf_weighted_ring_init(ring->rule, ring->members, ring->members_count, &rest, &err);
+    owner->weight = weight;
+    if (code < 0) {
+        return rf_cli_fail(code, "explain: %s", err.text);
+    }
+    if (rest.ring != NULL) {
+        explanation->heir =
+            ring->in_ring[rest.indexes[rf_ring_owner(rest.ring, explanation->hash)]];
+    }
+    rf_weighted_ring_fini(&rest);
+    return CLI_OK;
+}
+
+static int compute(struct explanation *explanation)
+{
+    const struct rf_ring *ring = explanation->ring.placed.ring;
     explanation->hash =
-        rf_placement_hash(explanation->ring.placement, explanation->key, strlen(explanation->key));
+        rf_rule_hash(explanation->ring.rule, explanation->key, strlen(explanation->key));
     rf_ring_locate(ring, explanation->hash, &explanation->place);
     explanation->owners_count =
         rf_ring_owners(ring, explanation->hash, OWNERS_MAX, explanation->owners);
-}
-
-static const struct regfast_member *owner_at(const struct explanation *explanation, size_t index)
-{
-    return explanation->ring.by_slot[explanation->owners[index]];
+    return find_heir(explanation);
 }
 
 static bool is_told_so(const struct explanation *explanation)
@@ -118,13 +145,13 @@ static int print_shares(const struct explanation *explanation)
     static const struct rf_column columns[] = {
         {"MEMBER", RF_TEXT}, {"ADDR", RF_TEXT}, {"WEIGHT", RF_NUMBER}, {"SHARE", RF_NUMBER}};
     struct rf_sheet table = {RF_SHEET(columns)};
-    for (size_t slot = 0; slot < explanation->ring.members_count; slot++) {
-        const struct regfast_member *member = explanation->ring.by_slot[slot];
+    for (size_t i = 0; i < explanation->ring.members_count; i++) {
+        const struct regfast_member *member = explanation->ring.in_ring[i];
         rf_sheet_add(&table, "%s", member->id);
         rf_sheet_add(&table, "%s", member->addr);
         rf_sheet_add(&table, "%" PRIu32, member->weight);
         rf_sheet_add(&table, "%.1f %%",
-                     100 * rf_cli_share(rf_ring_share(explanation->ring.ring, (uint16_t)slot)));
+                     100 * rf_cli_share(rf_weighted_ring_share(&explanation->ring.placed, i)));
     }
     (void)putchar('\n'); /* main looks at the stream's error flag */
     return rf_cli_print_table(&table);
@@ -134,28 +161,29 @@ static int print_shares(const struct explanation *explanation)
 static void print_answer(const struct explanation *explanation)
 {
     const struct regfast_member *owner = owner_at(explanation, 0);
-    bool has_next = explanation->owners_count > 1;
+    bool has_next = explanation->heir != NULL;
     rf_cli_print("%s -> %s (%s), %s%s\n", explanation->key, owner->id,
                  regfast_member_state_name(owner->state), has_next ? "next " : "nobody is next",
-                 has_next ? owner_at(explanation, 1)->id : "");
+                 has_next ? explanation->heir->id : "");
 }
 
 static void print_ring(const struct explanation *explanation)
 {
     const struct cli_ring *ring = &explanation->ring;
     const struct rf_ring_place *place = &explanation->place;
+    const struct rf_ring_member *owner = rf_ring_member(ring->placed.ring, place->slot);
     char position[RF_POSITION_TEXT_SIZE];
     rf_cli_print("\ngroup    %s, version %" PRIu64 " of %s, placement %s\n", ring->group,
-                 ring->list->version, ring->server, rf_placement_name(ring->placement));
+                 ring->list->version, ring->server, ring->list->placement);
     rf_cli_print("ring     members %zu, points %zu\n", ring->members_count,
-                 rf_ring_points_count(ring->ring));
-    rf_placement_format(ring->placement, explanation->hash, position);
+                 rf_ring_points_count(ring->placed.ring));
+    rf_placement_format(ring->rule.placement, explanation->hash, position);
     rf_cli_print("hash     %s\n", position);
     rf_cli_print("line     %" PRIu64 " of 0..%" PRIu64 ", points %" PRIu32 "\n", place->line,
                  place->lines_count - 1, place->line_points);
-    rf_placement_format(ring->placement, place->point, position);
+    rf_placement_format(ring->rule.placement, place->point, position);
     rf_cli_print("point    %s, number %" PRIu32 " of 0..%" PRIu32 " of %s\n", position,
-                 place->number, owner_at(explanation, 0)->weight - 1, owner_at(explanation, 0)->id);
+                 place->number, owner->replicas - 1, rf_ring_member_point(owner));
     for (size_t i = 0; i < explanation->owners_count; i++) {
         const struct regfast_member *member = owner_at(explanation, i);
         rf_cli_print("%s    %s  %s\n", i == 0 ? "owner" : "next ", member->id, member->addr);
@@ -179,9 +207,9 @@ static json_t *json_owner(const char *id, const char *addr)
 static json_t *json_shares(const struct explanation *explanation)
 {
     json_t *list = json_array();
-    for (size_t slot = 0; slot < explanation->ring.members_count; slot++) {
-        const struct regfast_member *member = explanation->ring.by_slot[slot];
-        unsigned __int128 positions = rf_ring_share(explanation->ring.ring, (uint16_t)slot);
+    for (size_t i = 0; i < explanation->ring.members_count; i++) {
+        const struct regfast_member *member = explanation->ring.in_ring[i];
+        unsigned __int128 positions = rf_weighted_ring_share(&explanation->ring.placed, i);
         (void)json_array_append_new(
             list, json_pack("{s:o, s:I, s:f, s:o}", "id", rf_cli_json_name(member->id), "weight",
                             (json_int_t)member->weight, "share", rf_cli_share(positions),
@@ -196,23 +224,23 @@ static int print_json(const struct explanation *explanation)
     const struct rf_ring_place *place = &explanation->place;
     char hash[RF_POSITION_TEXT_SIZE];
     char point[RF_POSITION_TEXT_SIZE];
-    rf_placement_format(ring->placement, explanation->hash, hash);
-    rf_placement_format(ring->placement, place->point, point);
+    rf_placement_format(ring->rule.placement, explanation->hash, hash);
+    rf_placement_format(ring->rule.placement, place->point, point);
     json_t *owners = json_array();
     for (size_t i = 0; i < explanation->owners_count; i++) {
         const struct regfast_member *member = owner_at(explanation, i);
         (void)json_array_append_new(owners, json_owner(member->id, member->addr));
     }
-    json_t *heir = explanation->owners_count > 1
-                       ? json_owner(owner_at(explanation, 1)->id, owner_at(explanation, 1)->addr)
+    json_t *heir = explanation->heir != NULL
+                       ? json_owner(explanation->heir->id, explanation->heir->addr)
                        : json_null();
     return rf_cli_print_json(json_pack(
         "{s:o, s:o, s:s, s:I, s:s, s:I, s:I, s:s, s:{s:I, s:I, s:I}, s:{s:s, s:I}, s:o, s:o, s:o, "
         "s:{s:b, s:o}}",
         "group", rf_cli_json_name(ring->group), "key", rf_cli_json_name(explanation->key), "server",
         ring->server, "version", (json_int_t)ring->list->version, "placement",
-        rf_placement_name(ring->placement), "members", (json_int_t)ring->members_count, "points",
-        (json_int_t)rf_ring_points_count(ring->ring), "hash", hash, "line", "index",
+        ring->list->placement, "members", (json_int_t)ring->members_count, "points",
+        (json_int_t)rf_ring_points_count(ring->placed.ring), "hash", hash, "line", "index",
         (json_int_t)place->line, "count", (json_int_t)place->lines_count, "points",
         (json_int_t)place->line_points, "point", "hash", point, "number", (json_int_t)place->number,
         "owners", owners, "takes_over", heir, "shares", json_shares(explanation), "registry",
@@ -238,8 +266,8 @@ int rf_cli_explain(const struct cli_options *options)
 {
     struct explanation explanation = {.key = options->arguments[1]};
     int status = ask(options, options->arguments[0], &explanation);
+    status = status == CLI_OK ? compute(&explanation) : status;
     if (status == CLI_OK) {
-        compute(&explanation);
         status = options->json ? print_json(&explanation) : print_text(options, &explanation);
     }
     if (status == CLI_OK && !is_told_so(&explanation)) {

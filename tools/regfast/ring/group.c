@@ -10,8 +10,6 @@
 #include "core/value/member.h"
 #include "tools/regfast/print/failure.h"
 
-enum { ATTEMPTS_MAX = 3 /* to hear placement and members from one registry */ };
-
 static_assert((int)REGFAST_MEMBER_DRAINING == (int)RF_MEMBER_DRAINING,
               "states of the library are those of the core");
 
@@ -20,64 +18,30 @@ bool rf_cli_is_in_ring(const struct regfast_member *member)
     return rf_member_is_in_ring((enum rf_member_state)member->state);
 }
 
-static int ask_placement(struct regfast_client *client, enum rf_placement *ret_placement,
-                         char *error, size_t error_size)
+static int ask(struct regfast_client *client, struct cli_ring *ring, char *error, size_t error_size)
 {
-    struct regfast_info_list *list;
-    int code = regfast_info(client, &list, error, error_size);
+    struct rf_error err;
+    int code = regfast_members(client, ring->group, &ring->list, error, error_size);
     if (code < 0) {
         return code;
     }
-    struct rf_error err;
-    const char *name = "";
-    for (size_t i = 0; i < list->count; i++) {
-        const struct regfast_info *entry = &list->entries[i];
-        if (entry->type == REGFAST_INFO_TEXT && strcmp(entry->name, "placement") == 0) {
-            name = entry->text;
-        }
+    ring->server = strdup(regfast_server(client));
+    if (ring->server == NULL) {
+        (void)snprintf(error, error_size, "no memory");
+        return -ENOMEM;
     }
-    code = rf_placement_parse(name, ret_placement, &err);
-    if (code < 0) {
-        (void)snprintf(error, error_size, "%s: %s", regfast_server(client), err.text);
-        code = -EPROTO; /* not what was given here */
+    if (rf_rule_parse(ring->list->placement, &ring->rule, &err) < 0) {
+        (void)snprintf(error, error_size, "%s: %s", ring->server, err.text);
+        return -EPROTO; /* not what was given here */
     }
-    regfast_info_list_free(list);
-    return code;
-}
-
-/* Placement and members from one registry: the client may change to another one in between. */
-static int ask(struct regfast_client *client, struct cli_ring *ring, char *error, size_t error_size)
-{
-    for (int attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-        int code = ask_placement(client, &ring->placement, error, error_size);
-        free(ring->server);
-        ring->server = strdup(regfast_server(client));
-        if (code < 0) {
-            return code;
-        }
-        if (ring->server == NULL) {
-            (void)snprintf(error, error_size, "no memory");
-            return -ENOMEM;
-        }
-        code = regfast_members(client, ring->group, &ring->list, error, error_size);
-        if (code < 0) {
-            return code;
-        }
-        if (strcmp(regfast_server(client), ring->server) == 0) {
-            return 0;
-        }
-        regfast_member_list_free(ring->list);
-        ring->list = NULL;
-    }
-    (void)snprintf(error, error_size, "no registry answers two questions in turn");
-    return REGFAST_EUNAVAILABLE;
+    return 0;
 }
 
 static int build(struct cli_ring *ring, char *error, size_t error_size)
 {
-    ring->by_slot = calloc(ring->list->count + 1, sizeof(const void *));
+    ring->in_ring = calloc(ring->list->count + 1, sizeof(const void *));
     ring->members = calloc(ring->list->count + 1, sizeof(ring->members[0]));
-    if (ring->by_slot == NULL || ring->members == NULL) {
+    if (ring->in_ring == NULL || ring->members == NULL) {
         (void)snprintf(error, error_size, "no memory for %zu members", ring->list->count);
         return -ENOMEM;
     }
@@ -85,16 +49,13 @@ static int build(struct cli_ring *ring, char *error, size_t error_size)
         const struct regfast_member *member = &ring->list->members[i];
         if (rf_cli_is_in_ring(member)) {
             ring->members[ring->members_count] =
-                (struct rf_ring_member){member->id, member->weight, NULL};
-            ring->by_slot[ring->members_count++] = member;
+                (struct rf_rule_member){member->id, member->point, member->weight};
+            ring->in_ring[ring->members_count++] = member;
         }
-    }
-    if (ring->members_count == 0) {
-        return 0;
     }
     struct rf_error err;
     int code =
-        rf_ring_build(ring->placement, ring->members, ring->members_count, &ring->ring, &err);
+        rf_weighted_ring_init(ring->rule, ring->members, ring->members_count, &ring->placed, &err);
     if (code < 0) {
         (void)snprintf(error, error_size, "%s: %s", ring->server, err.text);
     }
@@ -118,9 +79,9 @@ int rf_cli_ring_load(const struct cli_options *options, const char *group,
 
 void rf_cli_ring_free(struct cli_ring *ring)
 {
-    rf_ring_free(ring->ring);
+    rf_weighted_ring_fini(&ring->placed);
     free(ring->members);
-    free((void *)ring->by_slot);
+    free((void *)ring->in_ring);
     regfast_member_list_free(ring->list);
     free(ring->server);
     *ring = (struct cli_ring){0};

@@ -5,23 +5,23 @@
 #ifndef RF_TOOLS_REGFAST_RING_GROUP_H
 #define RF_TOOLS_REGFAST_RING_GROUP_H
 
-#include "core/ring/ring.h"
+#include "core/catalog/weighted.h"
 #include "tools/regfast/program.h"
 
 /* Ended by rf_cli_ring_free. */
 struct cli_ring {
     const char *group; /* borrowed */
-    enum rf_placement placement;
+    struct rf_rule rule;
     char *server;                          /* who has said so */
     struct regfast_member_list *list;      /* all members */
-    const struct regfast_member **by_slot; /* [members_count]: those in the ring, by id */
-    struct rf_ring_member *members;        /* [members_count]: by_slot, as rings take them */
+    const struct regfast_member **in_ring; /* [members_count], by id */
+    struct rf_rule_member *members;        /* the same, as rules take them */
     size_t members_count;
-    struct rf_ring *ring; /* slot i is members[i]; NULL: it would be empty */
+    struct rf_weighted_ring placed; /* of `members` */
 };
 
-/* Asks the registry for its placement and the group's members, all of one registry. Returns an exit
- * code, and has printed why if it is not CLI_OK: then there is nothing to free. */
+/* Asks a registry for the group. Returns an exit code, and has printed why if it is not CLI_OK:
+ * then there is nothing to free. */
 int rf_cli_ring_load(const struct cli_options *options, const char *group,
                      struct cli_ring *ret_ring);
 void rf_cli_ring_free(struct cli_ring *ring);

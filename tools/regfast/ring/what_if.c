@@ -7,7 +7,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/base/assert.h"
 #include "core/program/sheet.h"
 #include "core/ring/arcs.h"
 #include "core/value/member.h"
@@ -17,9 +16,10 @@ enum { MOVES_SHOWN_MAX = 50 /* in the table; JSON has all */ };
 
 /* One -remove, -add or -weight. */
 struct change {
-    char *id;        /* owned */
-    uint32_t weight; /* afterwards; 0: not in the ring */
-    bool has_weight; /* of an -add: given */
+    char *id;          /* owned */
+    uint32_t weight;   /* afterwards; 0: not in the ring */
+    bool has_weight;   /* of an -add: given */
+    const char *point; /* borrowed; NULL: the id */
 };
 
 /* A member before and after. */
@@ -33,9 +33,9 @@ struct plan {
     struct cli_ring ring;
     struct change *changes;
     size_t changes_count;
-    struct rf_ring_member *members; /* afterwards, in no order */
+    struct rf_rule_member *members; /* afterwards, in no order */
     size_t members_count;
-    struct rf_ring *after; /* NULL: it would be empty */
+    struct rf_weighted_ring after;
     struct rf_ring_move *moves;
     size_t moves_count;
     struct row *rows; /* by id */
@@ -51,7 +51,7 @@ static void end(struct plan *plan)
     free(plan->members);
     free(plan->moves);
     free(plan->rows);
-    rf_ring_free(plan->after);
+    rf_weighted_ring_fini(&plan->after);
     rf_cli_ring_free(&plan->ring);
 }
 
@@ -105,19 +105,23 @@ static int parse_weight(const char *option, const char *text, uint32_t *ret_weig
     return CLI_OK;
 }
 
-/* ID[:weight]. An id may have colons: what follows the last one is the weight. */
+/* ID[:WEIGHT][@POINT]. An id may have colons: what follows the last one is the weight. */
 static int add_added(struct plan *plan, const char *text)
 {
-    const char *colon = strrchr(text, ':');
-    struct change change = {.weight = RF_REPLICAS_DEFAULT, .has_weight = colon != NULL};
+    const char *at = strrchr(text, '@');
+    const char *end = at != NULL ? at : text + strlen(text);
+    const char *colon = memrchr(text, ':', (size_t)(end - text));
+    struct change change = {.has_weight = colon != NULL,
+                            .point = at != NULL && at[1] != '\0' ? at + 1 : NULL};
     if (colon != NULL) {
-        int status = parse_weight("add", colon + 1, &change.weight);
+        char weight[REGFAST_NAME_SIZE];
+        (void)snprintf(weight, sizeof(weight), "%.*s", (int)(end - colon - 1), colon + 1);
+        int status = parse_weight("add", weight, &change.weight);
         if (status != CLI_OK) {
             return status;
         }
     }
-    size_t id_size = colon != NULL ? (size_t)(colon - text) : strlen(text);
-    return add_change(plan, "add", text, id_size, &change);
+    return add_change(plan, "add", text, (size_t)((colon != NULL ? colon : end) - text), &change);
 }
 
 /* ID=N. */
@@ -151,9 +155,12 @@ static int check_present(const struct plan *plan, const char *id)
 /* The weight that a new member of this group takes if none is given. */
 static uint32_t default_weight(const struct cli_ring *ring)
 {
+    if (!rf_placement_is_by_id(ring->rule.placement)) {
+        return 1;
+    }
     size_t count = 0;
     for (size_t i = 0; i < ring->members_count; i++) {
-        count += ring->by_slot[i]->weight == RF_REPLICAS_GO;
+        count += ring->in_ring[i]->weight == RF_REPLICAS_GO;
     }
     return 2 * count > ring->members_count ? RF_REPLICAS_GO : RF_REPLICAS_DEFAULT;
 }
@@ -174,6 +181,30 @@ static int check_absent(const struct plan *plan, struct change *change)
     }
     if (!change->has_weight && member->weight > 0) { /* comes back as it was; not draining */
         change->weight = member->weight;
+    }
+    return CLI_OK;
+}
+
+/* A known member keeps its point. A new one needs it, if the placement does not hash ids. */
+static int check_point(const struct plan *plan, struct change *change)
+{
+    const struct regfast_member *member = rf_cli_ring_find(&plan->ring, change->id);
+    const char *placement = plan->ring.list->placement;
+    if (change->point == NULL && member != NULL) {
+        change->point = member->point;
+    }
+    const bool is_by_id = rf_placement_is_by_id(plan->ring.rule.placement);
+    if (is_by_id && change->point != NULL) {
+        return rf_cli_fail(-EINVAL,
+                           "what-if: placement %s hashes ids: leave out '@%s', or add a last @ if "
+                           "it is a part of the id",
+                           placement, change->point);
+    }
+    if (!is_by_id && change->point == NULL) {
+        return rf_cli_fail(
+            -EINVAL,
+            "what-if: placement %s hashes a member's address or point: write -add %s@POINT",
+            placement, change->id);
     }
     return CLI_OK;
 }
@@ -205,6 +236,7 @@ static int check_changes(struct plan *plan, const struct cli_options *options)
     for (size_t i = 0; status == CLI_OK && i < plan->changes_count; i++) {
         status = i < added_first ? check_present(plan, plan->changes[i].id)
                                  : check_absent(plan, &plan->changes[i]);
+        status = status == CLI_OK ? check_point(plan, &plan->changes[i]) : status;
     }
     return status;
 }
@@ -219,25 +251,23 @@ static int make_after(struct plan *plan)
         return rf_cli_fail(-ENOMEM, "no memory for %zu members", most);
     }
     for (size_t i = 0; i < plan->ring.members_count; i++) {
-        const struct rf_ring_member *member = &plan->ring.members[i];
+        const struct rf_rule_member *member = &plan->ring.members[i];
         if (find_change(plan, member->id, strlen(member->id)) == NULL) {
             plan->members[plan->members_count++] = *member;
         }
     }
     for (size_t i = 0; i < plan->changes_count; i++) {
         if (plan->changes[i].weight > 0) {
-            plan->members[plan->members_count++] =
-                (struct rf_ring_member){plan->changes[i].id, plan->changes[i].weight, NULL};
+            plan->members[plan->members_count++] = (struct rf_rule_member){
+                plan->changes[i].id, plan->changes[i].point, plan->changes[i].weight};
         }
     }
     struct rf_error err;
-    int code = 0;
-    if (plan->members_count > 0) {
-        code = rf_ring_build(plan->ring.placement, plan->members, plan->members_count, &plan->after,
-                             &err);
-    }
+    int code = rf_weighted_ring_init(plan->ring.rule, plan->members, plan->members_count,
+                                     &plan->after, &err);
     if (code == 0) {
-        code = rf_ring_diff(plan->ring.ring, plan->after, &plan->moves, &plan->moves_count, &err);
+        code = rf_ring_diff(plan->ring.placed.ring, plan->after.ring, &plan->moves,
+                            &plan->moves_count, &err);
     }
     return code < 0 ? rf_cli_fail(code, "what-if: %s", err.text) : CLI_OK;
 }
@@ -252,13 +282,14 @@ static int compare_rows(const void *a, const void *b)
 }
 
 /* Puts a ring's members, who are not there yet, behind the others. */
-static void add_rows(struct plan *plan, const struct rf_ring *ring, bool is_after)
+static void add_rows(struct plan *plan, bool is_after)
 {
     size_t known = plan->rows_count; /* sorted */
-    size_t slots_count = ring != NULL ? rf_ring_slots_count(ring) : 0;
-    for (size_t slot = 0; slot < slots_count; slot++) {
-        const struct rf_ring_member *member = rf_ring_member(ring, (uint16_t)slot);
-        RF_ASSERT(member != NULL); /* a ring without a past has no free slots */
+    const struct rf_rule_member *members = is_after ? plan->members : plan->ring.members;
+    const size_t count = is_after ? plan->members_count : plan->ring.members_count;
+    const struct rf_weighted_ring *placed = is_after ? &plan->after : &plan->ring.placed;
+    for (size_t i = 0; i < count; i++) {
+        const struct rf_rule_member *member = &members[i];
         struct row wanted = {.id = member->id};
         struct row *row =
             known == 0 ? NULL : bsearch(&wanted, plan->rows, known, sizeof(wanted), compare_rows);
@@ -266,8 +297,8 @@ static void add_rows(struct plan *plan, const struct rf_ring *ring, bool is_afte
             row = &plan->rows[plan->rows_count++];
             *row = wanted;
         }
-        *(is_after ? &row->weight_after : &row->weight_before) = member->replicas;
-        *(is_after ? &row->after : &row->before) = rf_ring_share(ring, (uint16_t)slot);
+        *(is_after ? &row->weight_after : &row->weight_before) = member->weight;
+        *(is_after ? &row->after : &row->before) = rf_weighted_ring_share(placed, i);
     }
 }
 
@@ -279,8 +310,8 @@ static int make_rows(struct plan *plan)
         return rf_cli_fail(-ENOMEM, "no memory for the shares of %zu members", plan->members_count);
     }
     /* The first ring's members are in the order of their ids: a registry lists them so. */
-    add_rows(plan, plan->ring.ring, false);
-    add_rows(plan, plan->after, true);
+    add_rows(plan, false);
+    add_rows(plan, true);
     qsort(plan->rows, plan->rows_count, sizeof(plan->rows[0]), compare_rows);
     return CLI_OK;
 }
@@ -316,8 +347,8 @@ static int print_moves(const struct plan *plan)
     unsigned __int128 rest = sum_of(plan);
     for (size_t i = 0; i < shown; i++) {
         const struct rf_ring_move *move = &plan->moves[i];
-        rf_sheet_add(&table, "%s", id_or_nobody(plan->ring.ring, move->from));
-        rf_sheet_add(&table, "%s", id_or_nobody(plan->after, move->to));
+        rf_sheet_add(&table, "%s", id_or_nobody(plan->ring.placed.ring, move->from));
+        rf_sheet_add(&table, "%s", id_or_nobody(plan->after.ring, move->to));
         rf_sheet_add(&table, "%.1f %%", 100 * rf_cli_share(move->positions));
         rest -= move->positions;
     }
@@ -380,9 +411,9 @@ static json_t *json_moves(const struct plan *plan)
         const struct rf_ring_move *move = &plan->moves[i];
         (void)json_array_append_new(list,
                                     json_pack("{s:o, s:o, s:f, s:o}", "from",
-                                              json_id(id_of(plan->ring.ring, move->from)), "to",
-                                              json_id(id_of(plan->after, move->to)), "share",
-                                              rf_cli_share(move->positions), "positions",
+                                              json_id(id_of(plan->ring.placed.ring, move->from)),
+                                              "to", json_id(id_of(plan->after.ring, move->to)),
+                                              "share", rf_cli_share(move->positions), "positions",
                                               rf_cli_json_positions(move->positions)));
     }
     return list;
@@ -408,12 +439,11 @@ static int print_json(const struct plan *plan)
                                               json_state(row->weight_after, row->after)));
     }
     unsigned __int128 sum = sum_of(plan);
-    return rf_cli_print_json(
-        json_pack("{s:o, s:s, s:I, s:s, s:f, s:o, s:o, s:o}", "group", json_id(plan->ring.group),
-                  "server", plan->ring.server, "version", (json_int_t)plan->ring.list->version,
-                  "placement", rf_placement_name(plan->ring.placement), "moves_share",
-                  rf_cli_share(sum), "moves_positions", rf_cli_json_positions(sum), "moves",
-                  json_moves(plan), "members", members));
+    return rf_cli_print_json(json_pack(
+        "{s:o, s:s, s:I, s:s, s:f, s:o, s:o, s:o}", "group", json_id(plan->ring.group), "server",
+        plan->ring.server, "version", (json_int_t)plan->ring.list->version, "placement",
+        plan->ring.list->placement, "moves_share", rf_cli_share(sum), "moves_positions",
+        rf_cli_json_positions(sum), "moves", json_moves(plan), "members", members));
 }
 
 int rf_cli_what_if(const struct cli_options *options)

@@ -69,7 +69,7 @@ static void note_placement(struct rf_intake *intake, const struct rf_member *reg
 {
     const bool is_go = announced == NULL && registry->replicas == RF_REPLICAS_GO;
     const char *theirs = is_go ? rf_placement_name(RF_PLACEMENT_CRC32) : announced;
-    const char *ours = rf_placement_name(intake->placement);
+    const char *ours = RF_RULE_TEXT(intake->default_rule);
     if (theirs != NULL && strcmp(theirs, ours) != 0 && is_news(intake, registry->id, theirs)) {
         rf_log(&intake->log, RF_LOG_WARN,
                "placement_differs id=%s theirs=%s ours=%s text=\"clients get different owners for "
@@ -128,6 +128,62 @@ static void note_all_sick(void *context, const char *group, bool is_all_sick)
     }
 }
 
+static void note_ignored(struct rf_intake *intake, const char *id, const struct rf_error *err)
+{
+    if (is_news(intake, id, err->text)) {
+        rf_log(&intake->log, RF_LOG_WARN,
+               "tag_ignored id=%s reason=\"%s\" text=\"the member counts as if it did not have "
+               "this tag\"",
+               RF_QUOTED(id), err->text);
+    }
+}
+
+/* Warns of a weight that gives no more points than the next smaller one. */
+static void note_heavy(struct rf_intake *intake, const struct rf_member *member,
+                       struct rf_rule rule)
+{
+    if (member->weight < 2 || rf_placement_counts_by_group(rule.placement)) {
+        return;
+    }
+    const struct rf_rule_member pair[] = {{.weight = member->weight},
+                                          {.weight = member->weight - 1}};
+    uint32_t points[2];
+    if (rf_rule_count_points(rule, pair, 2, points, NULL) == 0 && points[0] == points[1] &&
+        is_news(intake, member->id, "heavy")) {
+        rf_log(&intake->log, RF_LOG_WARN,
+               "member_capped id=%s weight=%u points=%u text=\"placement %s gives no member more "
+               "points: use smaller weights\"",
+               RF_QUOTED(member->id), member->weight, points[0], rf_placement_name(rule.placement));
+    }
+}
+
+/* A bad value does not cost a member its keys: older services may use these names for other things.
+ */
+static void read_placement_tags(struct rf_intake *intake, const struct rf_gossip_member *node,
+                                struct rf_member *member)
+{
+    struct rf_error err;
+    struct rf_rule rule = intake->default_rule;
+    member->placement = rf_gossip_member_tag(node, "placement");
+    if (member->placement != NULL && rf_rule_parse(member->placement, &rule, &err) < 0) {
+        member->placement = NULL;
+        note_ignored(intake, member->id, &err);
+    }
+    member->point = rf_gossip_member_tag(node, "point");
+    if (member->point != NULL && rf_member_check(member, &err) < 0) {
+        member->point = NULL;
+        note_ignored(intake, member->id, &err);
+    }
+    const char *weight = rf_gossip_member_tag(node, "weight");
+    if (weight != NULL && member->replicas > 0 &&
+        (!rf_member_parse_weight(weight, &member->weight) || member->weight == 0)) {
+        (void)rf_error_set(&err, -EINVAL, "weight %s: allowed 1..%d; replicas=0 drains",
+                           RF_QUOTED(weight), RF_REPLICAS_MAX);
+        note_ignored(intake, member->id, &err);
+    }
+    note_heavy(intake, member, rule);
+}
+
 /* Returns false if memory was short. */
 static bool put(struct rf_intake *intake, uint64_t now_ns, const struct rf_gossip_member *node)
 {
@@ -151,6 +207,7 @@ static bool put(struct rf_intake *intake, uint64_t now_ns, const struct rf_gossi
         member.state = RF_MEMBER_UNSTABLE;
     }
     if (ret == 0) {
+        read_placement_tags(intake, node, &member);
         apply_check(intake, rf_gossip_member_tag(node, RF_CHECK_TAG), &member);
         ret = rf_roster_put(intake->roster, &member, &err);
     }
@@ -225,4 +282,32 @@ bool rf_intake_apply(struct rf_intake *intake, uint64_t now_ns, enum rf_gossip_e
         complete = put_all(intake, now_ns, members) && complete;
     }
     return complete;
+}
+
+/* `before` is NULL for a new group. Not limited by may_log: these lines are not repeated later. */
+static void note_vote(const struct rf_intake *intake, const struct rf_group *before,
+                      const struct rf_group *group)
+{
+    if (group->outvoted_count > 0 && (before == NULL || before->outvoted_count == 0)) {
+        rf_log(&intake->log, RF_LOG_WARN,
+               "placement_disputed group=%s used=%s outvoted_count=%zu text=\"its members want "
+               "different placements, and the majority decides: give all the same -placement\"",
+               RF_QUOTED(group->name), group->rule_text, group->outvoted_count);
+    }
+    if (before != NULL && before->ring != NULL && rf_rule_compare(before->rule, group->rule) != 0) {
+        rf_log(&intake->log, RF_LOG_INFO,
+               "placement_changed group=%s from=%s to=%s text=\"its keys get new owners\"",
+               RF_QUOTED(group->name), before->rule_text, group->rule_text);
+    }
+}
+
+void rf_intake_note_placements(const struct rf_intake *intake, const struct rf_catalog *before,
+                               const struct rf_catalog *after)
+{
+    for (size_t i = 0; i < after->groups_count; i++) {
+        const struct rf_group *group = after->groups[i];
+        if (group->version > before->version) {
+            note_vote(intake, rf_catalog_group(before, group->name, group->name_size), group);
+        }
+    }
 }

@@ -47,7 +47,7 @@ struct rf_intake {
     struct rf_roster *roster;     /* borrowed */
     struct rf_failures *failures; /* borrowed */
     struct rf_log log;
-    enum rf_placement placement; /* of this registry */
+    struct rf_rule default_rule; /* of this registry */
     struct rf_intake_counters counters;
     uint64_t told[RF_INTAKE_TOLD_COUNT];
     uint64_t minute;      /* of the monotonic clock */
@@ -71,5 +71,10 @@ bool rf_intake_apply(struct rf_intake *intake, uint64_t now_ns, enum rf_gossip_e
  * members have keys. Call it before each commit, and about once a second. Returns whether time
  * alone has changed the roster. */
 bool rf_intake_tick(struct rf_intake *intake, uint64_t now_ns);
+
+/* Logs the groups of a new catalog whose members begin to disagree on the placement, and those
+ * whose placement has changed. */
+void rf_intake_note_placements(const struct rf_intake *intake, const struct rf_catalog *before,
+                               const struct rf_catalog *after);
 
 #endif

@@ -158,8 +158,9 @@ static void publish_catalog(struct rf_publisher_thread *thread)
            "catalog version=%llu digest=%016llx groups=%zu members=%zu alive=%zu",
            (unsigned long long)catalog->version, (unsigned long long)catalog->digest,
            catalog->groups_count, catalog->members_count, catalog->alive_count);
-    rf_history_add(&thread->history, rf_catalog_of(rf_publisher_current(&thread->publisher)),
-                   catalog, rf_clock_ns());
+    const struct rf_catalog *before = rf_catalog_of(rf_publisher_current(&thread->publisher));
+    rf_intake_note_placements(&thread->intake, before, catalog);
+    rf_history_add(&thread->history, before, catalog, rf_clock_ns());
     rf_board_post_history(thread->board, &thread->history);
     rf_publish(&thread->publisher, &catalog->published);
     thread->is_retired = true;
@@ -282,7 +283,7 @@ static void *run(void *context)
     }
 }
 
-int rf_publisher_thread_new(enum rf_placement placement, bool is_to_join, const struct rf_log *log,
+int rf_publisher_thread_new(struct rf_rule default_rule, bool is_to_join, const struct rf_log *log,
                             struct rf_publisher_thread **ret_thread, struct rf_error *err)
 {
     /* The catalog's readers rely on cache-line alignment of what ck embeds. */
@@ -292,7 +293,7 @@ int rf_publisher_thread_new(enum rf_placement placement, bool is_to_join, const 
     }
     memset(thread, 0, sizeof(*thread));
     thread->intake.log = *log;
-    thread->intake.placement = placement;
+    thread->intake.default_rule = default_rule;
     rf_gossip_metrics_init(&thread->metrics);
     (void)pthread_mutex_init(&thread->notify_lock, NULL); /* cannot fail with default attributes */
     struct rf_catalog *first = NULL;
@@ -308,7 +309,7 @@ int rf_publisher_thread_new(enum rf_placement placement, bool is_to_join, const 
         ret = rf_error_set(err, -errno, "publisher: eventfd: %s", strerror(errno));
         goto fail;
     }
-    ret = rf_roster_new(placement, &thread->intake.roster, err);
+    ret = rf_roster_new(default_rule, &thread->intake.roster, err);
     if (ret < 0) {
         goto fail;
     }

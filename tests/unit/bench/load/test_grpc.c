@@ -11,7 +11,7 @@
 enum { DATA = 0, HEADERS = 1, RESET = 3, SETTINGS = 4, PING = 6, GOAWAY = 7 };
 enum { END_STREAM = 1, END_HEADERS = 4, MESSAGE_SIZE = 18, DEPTH = 32 };
 
-static const struct rf_bench_member members[] = {{"a", "h:1", 100}, {"b", "h:2", 100}};
+static const struct rf_bench_member members[] = {{"a", "h:1", 100, NULL}, {"b", "h:2", 100, NULL}};
 static const char *const messages[] = {"\0\0\0\0\15\12\1a\22\3web\32\3h:1",
                                        "\0\0\0\0\15\12\1b\22\3web\32\3h:2"};
 
@@ -58,8 +58,8 @@ static int begin(void **state)
                                                     .keys_count = 500,
                                                     .keys_per_request = 1};
     assert_int_equal(rf_bench_workload_init(&workload, &config, NULL), 0);
-    assert_int_equal(rf_bench_truth_build(&workload, RF_PLACEMENT_V1, 0, members, 2, &truth, NULL),
-                     0);
+    assert_int_equal(
+        rf_bench_truth_build(&workload, RF_RULE(RF_PLACEMENT_V1), 0, members, 2, &truth, NULL), 0);
     tally = (struct rf_bench_tally){0};
     grpc = rf_bench_grpc_new(&workload, DEPTH);
     assert_true(receive(SETTINGS, 0, 0, "", 0));

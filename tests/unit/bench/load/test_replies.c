@@ -15,9 +15,9 @@
 enum { REPLIES = 40, STREAM_MAX = 256 * 1024, VERSION = 42 };
 
 static const struct rf_bench_member members[] = {
-    {"a", "10.0.0.1:80", 50},
-    {"instance-002", "10.0.0.2:8080", 100},
-    {"a-much-longer-name-of-a-member.example", "[2001:db8::1]:65535", 70},
+    {"a", "10.0.0.1:80", 50, NULL},
+    {"instance-002", "10.0.0.2:8080", 100, NULL},
+    {"a-much-longer-name-of-a-member.example", "[2001:db8::1]:65535", 70, NULL},
 };
 
 enum { MEMBERS = sizeof(members) / sizeof(members[0]) };
@@ -97,8 +97,8 @@ static struct fixture *fixture_new(enum rf_bench_protocol protocol, uint32_t key
                                                     .keys_count = 500,
                                                     .keys_per_request = keys_per_request};
     assert_int_equal(rf_bench_workload_init(&fixture->workload, &config, NULL), 0);
-    assert_int_equal(rf_bench_truth_build(&fixture->workload, RF_PLACEMENT_V1, VERSION, members,
-                                          MEMBERS, &fixture->truth, NULL),
+    assert_int_equal(rf_bench_truth_build(&fixture->workload, RF_RULE(RF_PLACEMENT_V1), VERSION,
+                                          members, MEMBERS, &fixture->truth, NULL),
                      0);
     for (uint32_t i = 0; i < REPLIES; i++) {
         append_reply(fixture, i, VERSION);
@@ -370,7 +370,7 @@ static void the_ceiling_gives_everybody_the_same_bytes(void **state)
         struct fixture *fixture = fixture_new(RF_BENCH_CEILING, keys);
         uint8_t *reply = fixture->stream;
         rf_bench_truth_free(fixture->truth);
-        assert_int_equal(rf_bench_truth_build(&fixture->workload, RF_PLACEMENT_V1,
+        assert_int_equal(rf_bench_truth_build(&fixture->workload, RF_RULE(RF_PLACEMENT_V1),
                                               RF_BENCH_CEILING_VERSION, &rf_bench_ceiling_member, 1,
                                               &fixture->truth, NULL),
                          0);

@@ -23,8 +23,10 @@ struct stream {
 /* A page of an update, with a member or two. */
 static void append_page(struct stream *stream, uint64_t version, bool more)
 {
-    const struct rf_wire_watch_head head = {.instance = 7, .version = version};
-    const struct rf_wire_member member = {{{"web-1", 5}, {"10.0.0.1:80", 11}}, 5, RF_MEMBER_ALIVE};
+    const struct rf_wire_watch_head head = {
+        .instance = 7, .version = version, .placement = {"v1", 2}};
+    const struct rf_wire_member member = {
+        {{"web-1", 5}, {"10.0.0.1:80", 11}}, 5, RF_MEMBER_ALIVE, {0}};
     struct rf_wire_list list;
     uint8_t *at = stream->bytes + stream->size;
     assert_int_equal(rf_wire_watch_reply_begin(&list, at, STREAM_MAX - stream->size, 1, &head), 0);

@@ -64,19 +64,10 @@ static void put_error(enum rf_wire_op op, enum rf_wire_status status, uint32_t i
                                         (uint8_t)op, status, id, text);
 }
 
-static void put_info(uint32_t id, const char *name, const char *value)
-{
-    struct rf_wire_list list;
-    assert_int_equal(
-        rf_wire_info_reply_begin(&list, stream + stream_size, STREAM_SIZE - stream_size, id), 0);
-    assert_int_equal(rf_wire_info_reply_add_u64(&list, "version", 3), 0);
-    assert_int_equal(rf_wire_info_reply_add_text(&list, name, value), 0);
-    stream_size += rf_wire_list_end(&list, false);
-}
-
 static void put_told(uint32_t id)
 {
-    const struct rf_wire_watch_head head = {.instance = 1, .version = 1, .is_whole = true};
+    const struct rf_wire_watch_head head = {
+        .instance = 1, .version = 1, .is_whole = true, .placement = {"v1", 2}};
     struct rf_wire_list list;
     assert_int_equal(rf_wire_watch_reply_begin(&list, stream + stream_size,
                                                STREAM_SIZE - stream_size, id, &head),
@@ -350,54 +341,36 @@ static void session_ends_at_an_error_about_the_whole_connection(void **state)
     fails(RF_EMALFORMED, "reply of operation 0 without a request");
 }
 
-static void session_asks_the_placement_once_and_before_it_watches(void **state)
+static void session_numbers_its_watches(void **state)
 {
     (void)state;
     assert_int_equal(watch(&tokens[0]), 0);
     assert_int_equal(watch(&tokens[1]), 0);
     sent_preface();
-    assert_int_equal(sent().op, RF_WIRE_INFO);
     for (uint32_t i = 0; i < 2; i++) {
         struct rf_wire_header header = sent();
         assert_int_equal(header.op, RF_WIRE_WATCH);
         assert_int_equal(header.request_id, i);
     }
     nothing_is_sent();
-    put_info(0, "placement", "crc32");
     put_told(1);
     put_told(0);
     receive_all();
-    struct rf_session_event event;
-    assert_int_equal(next(&event), 1);
-    assert_int_equal(event.type, RF_SESSION_PLACEMENT);
-    assert_int_equal(event.placement, RF_PLACEMENT_CRC32);
     comes(RF_SESSION_TOLD, &tokens[1]);
     comes(RF_SESSION_TOLD, &tokens[0]);
     nothing_comes();
 }
 
-static void watches_with(const char *name, const char *value, const char *text)
-{
-    assert_int_equal(rf_session_begin(&session, now_ns, &err), 0);
-    assert_int_equal(watch(&tokens[0]), 0);
-    put_info(0, name, value);
-    receive_all();
-    fails(RF_EMALFORMED, text);
-}
-
-static void session_needs_a_placement_that_it_knows(void **state)
+static void session_ends_at_an_error_in_place_of_a_heartbeat(void **state)
 {
     (void)state;
-    watches_with("engine", "epoll", "does not tell its placement");
-    watches_with("placement", "v9", "the registry says: placement 'v9'");
-    assert_int_equal(rf_session_begin(&session, now_ns, &err), 0);
     assert_int_equal(watch(&tokens[0]), 0);
     put_told(0);
     receive_all();
-    fails(RF_EMALFORMED, "before the reply to INFO");
-    assert_int_equal(rf_session_begin(&session, now_ns, &err), 0);
-    assert_int_equal(watch(&tokens[0]), 0);
-    put_error(RF_WIRE_INFO, RF_WIRE_INTERNAL, 0, "no memory");
+    comes(RF_SESSION_TOLD, &tokens[0]);
+    now_ns += HEARTBEAT_NS;
+    assert_int_equal(rf_session_tick(&session, now_ns, &err), 0);
+    put_error(RF_WIRE_PING, RF_WIRE_INTERNAL, 0, "no memory");
     receive_all();
     fails(-EREMOTEIO, "no memory");
 }
@@ -407,16 +380,16 @@ static void session_tells_of_watches_between_replies_until_they_end(void **state
     (void)state;
     assert_int_equal(watch(&tokens[0]), 0);
     assert_int_equal(watch(&tokens[1]), 0);
-    put_info(0, "placement", "v1");
+    put_told(0);
     ask(RF_WIRE_MATCH, &tokens[2]);
     ask(RF_WIRE_MATCH, &tokens[3]);
-    put_match(1);
+    put_match(0);
     put_told(0);
     put_told(1);
-    put_match(2);
+    put_match(1);
     put_told(0);
     receive_all();
-    comes(RF_SESSION_PLACEMENT, NULL);
+    comes(RF_SESSION_TOLD, &tokens[0]);
     comes(RF_SESSION_REPLY, &tokens[2]);
     comes(RF_SESSION_TOLD, &tokens[0]);
     rf_session_unwatch(&session, &tokens[1]);
@@ -445,11 +418,10 @@ static void session_heartbeats_only_while_it_watches(void **state)
     (void)state;
     assert_true(rf_session_deadline_ns(&session) == UINT64_MAX);
     assert_int_equal(watch(&tokens[0]), 0);
-    put_info(0, "placement", "v1");
+    put_told(0);
     receive_all();
-    comes(RF_SESSION_PLACEMENT, NULL);
+    comes(RF_SESSION_TOLD, &tokens[0]);
     sent_preface();
-    (void)sent();
     (void)sent();
     assert_true(rf_session_deadline_ns(&session) == now_ns + HEARTBEAT_NS);
     now_ns += HEARTBEAT_NS - 1;
@@ -458,7 +430,7 @@ static void session_heartbeats_only_while_it_watches(void **state)
     now_ns += 1;
     assert_int_equal(rf_session_tick(&session, now_ns, &err), 0);
     assert_int_equal(sent().op, RF_WIRE_PING);
-    put_frame(RF_WIRE_PING, 1, NULL, 0);
+    put_frame(RF_WIRE_PING, 0, NULL, 0);
     receive_all();
     comes(RF_SESSION_HEARD, NULL);
     assert_true(rf_session_deadline_ns(&session) == now_ns + HEARTBEAT_NS);
@@ -469,12 +441,12 @@ static void session_heartbeats_only_while_it_watches(void **state)
 static void session_gives_up_a_registry_that_is_silent(void **state)
 {
     (void)state;
-    assert_int_equal(watch(&tokens[0]), 0); /* INFO is the first heartbeat */
+    assert_int_equal(watch(&tokens[0]), 0); /* its reply is the first heartbeat */
     now_ns += 2 * HEARTBEAT_NS - 1;
     assert_int_equal(rf_session_tick(&session, now_ns, &err), 0);
-    put_info(0, "placement", "v1");
+    put_told(0);
     receive_all();
-    comes(RF_SESSION_PLACEMENT, NULL);
+    comes(RF_SESSION_TOLD, &tokens[0]);
     now_ns += HEARTBEAT_NS;
     assert_int_equal(rf_session_tick(&session, now_ns, &err), 0);
     now_ns += 2 * HEARTBEAT_NS - 1;
@@ -497,11 +469,11 @@ static void session_begins_anew_with_nothing_of_the_last_connection(void **state
     (void)state;
     assert_int_equal(watch(&tokens[0]), 0);
     ask(RF_WIRE_MATCH, &tokens[1]);
-    put_info(0, "placement", "v1");
-    put_match(1);
+    put_told(0);
+    put_match(0);
     receive(stream, stream_size - 3);
     stream_size = 0;
-    comes(RF_SESSION_PLACEMENT, NULL);
+    comes(RF_SESSION_TOLD, &tokens[0]);
     assert_int_equal(rf_session_begin(&session, now_ns, &err), 0);
     nothing_comes();
     ask(RF_WIRE_MATCH, &tokens[2]);
@@ -559,9 +531,9 @@ int main(void)
         cmocka_unit_test_setup_teardown(session_refuses_what_is_no_reply, setup, teardown),
         cmocka_unit_test_setup_teardown(session_ends_at_an_error_about_the_whole_connection, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(session_asks_the_placement_once_and_before_it_watches,
-                                        setup, teardown),
-        cmocka_unit_test_setup_teardown(session_needs_a_placement_that_it_knows, setup, teardown),
+        cmocka_unit_test_setup_teardown(session_numbers_its_watches, setup, teardown),
+        cmocka_unit_test_setup_teardown(session_ends_at_an_error_in_place_of_a_heartbeat, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(session_tells_of_watches_between_replies_until_they_end,
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(session_has_so_many_watches_and_no_more, setup, teardown),

@@ -34,10 +34,10 @@ static int start(void **state)
     (void)state;
     catalog = NULL;
     cursor = (struct rf_watch_cursor){0};
-    assert_int_equal(rf_roster_new(RF_PLACEMENT_V1, &roster, NULL), 0);
+    assert_int_equal(rf_roster_new(RF_RULE(RF_PLACEMENT_V1), &roster, NULL), 0);
     assert_int_equal(rf_replica_new("web", &replica, NULL), 0);
     assert_int_equal(rf_replica_reader_new(replica, &reader), 0);
-    rf_replica_connected(replica, "r", RF_PLACEMENT_V1);
+    rf_replica_connected(replica, "r");
     return 0;
 }
 

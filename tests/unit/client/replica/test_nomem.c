@@ -54,7 +54,8 @@ static int tell(const struct truth *truth)
         const struct rf_wire_watch_head head = {.instance = INSTANCE,
                                                 .version = truth->version,
                                                 .digest = digest,
-                                                .is_whole = part == 0};
+                                                .is_whole = part == 0,
+                                                .placement = {"v1", 2}};
         assert_int_equal(rf_wire_watch_reply_begin(&list, frame, sizeof(frame), 1, &head), 0);
         for (int i = part; i < truth->count; i += 2) {
             describe(i, id, &member);
@@ -93,7 +94,7 @@ static void assert_published(const struct truth *truth)
 static void tell_again(const struct truth *before, const struct truth *truth)
 {
     for (int tries = 0;; tries++) {
-        rf_replica_connected(replica, "r", RF_PLACEMENT_V1);
+        rf_replica_connected(replica, "r");
         int code = tell(truth);
         if (code == 1) {
             return;

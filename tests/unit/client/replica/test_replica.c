@@ -69,7 +69,7 @@ static void start_server(struct server *server)
 {
     server->instance = ++instances;
     server->catalog = NULL;
-    assert_int_equal(rf_roster_new(placement, &server->roster, NULL), 0);
+    assert_int_equal(rf_roster_new(RF_RULE(placement), &server->roster, NULL), 0);
     commit(server);
 }
 
@@ -123,7 +123,7 @@ static void connect_to(struct server *server)
     char name[16];
     disconnect();
     (void)snprintf(name, sizeof(name), "server-%d", (int)(server - servers));
-    rf_replica_connected(replica, name, placement);
+    rf_replica_connected(replica, name);
     rf_replica_resume(replica, &instance, &version);
     assert_true((instance == 0) == (version == 0));
     cursor = (struct rf_watch_cursor){.version = instance == server->instance ? version : 0};
@@ -647,14 +647,17 @@ static void pages_that_do_not_follow_are_refused(void **state)
     (void)state;
     const uint64_t instance = servers[0].instance;
     connect_to(&servers[0]);
-    assert_int_equal(take_odd(&(struct rf_wire_watch_head){.instance = instance}, false),
-                     RF_EMALFORMED); /* changes to nothing */
+    assert_int_equal(
+        take_odd(&(struct rf_wire_watch_head){.instance = instance, .placement = {"v1", 2}}, false),
+        RF_EMALFORMED); /* changes to nothing */
     put(&servers[0], 1, 1, RF_MEMBER_ALIVE);
     commit(&servers[0]);
     connect_to(&servers[0]);
     assert_int_equal(take_update(), 1);
-    struct rf_wire_watch_head head = {
-        .instance = instance, .version = 1, .digest = group_of(&servers[0])->digest};
+    struct rf_wire_watch_head head = {.instance = instance,
+                                      .version = 1,
+                                      .digest = group_of(&servers[0])->digest,
+                                      .placement = {"v1", 2}};
     assert_int_equal(take_odd(&head, false), RF_EMALFORMED); /* back in time */
     connect_to(&servers[0]);
     head.version = 5;
@@ -732,7 +735,8 @@ static void update_over_a_limit_leaves_the_old_answers(void **state)
     for (int i = 0; code == 0; i++) {
         struct rf_wire_list list;
         struct rf_wire_watch_reply page;
-        const struct rf_wire_watch_head head = {.instance = 77, .version = 1, .is_whole = i == 0};
+        const struct rf_wire_watch_head head = {
+            .instance = 77, .version = 1, .is_whole = i == 0, .placement = {"v1", 2}};
         assert_int_equal(rf_wire_watch_reply_begin(&list, frame, sizeof(frame), 1, &head), 0);
         for (int j = 0; j < 1000; j++) {
             char id[16];

@@ -165,7 +165,7 @@ static void groups_that_are_made_apart_change_as_others_do(void **state)
     (void)state;
     struct rf_random random = {.state = 20261221};
     struct rf_roster *plain = NULL;
-    assert_int_equal(rf_roster_new(RF_PLACEMENT_V1, &plain, NULL), 0);
+    assert_int_equal(rf_roster_new(RF_RULE(RF_PLACEMENT_V1), &plain, NULL), 0);
     rf_roster_set_large(roster, 4);
     struct view *views = calloc(VIEWS, sizeof(views[0]));
     assert_non_null(views);

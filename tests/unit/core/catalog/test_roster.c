@@ -209,7 +209,7 @@ static void run_model(enum rf_placement placement, uint64_t seed)
     for (int i = 0; i < IDS_COUNT; i++) {
         (void)snprintf(model.members[i].id, sizeof(model.members[i].id), "m%02d", i);
     }
-    assert_int_equal(rf_roster_new(placement, &roster, NULL), 0);
+    assert_int_equal(rf_roster_new(RF_RULE(placement), &roster, NULL), 0);
     for (int step = 0; step < 8000; step++) {
         const uint64_t what = rf_random_below(&random, 100);
         if (what < 40) {
@@ -272,7 +272,7 @@ static struct rf_catalog *arrive(struct rf_random *random)
     uint32_t order[COUNT];
     struct rf_roster *roster = NULL;
     struct rf_catalog *catalog = NULL;
-    assert_int_equal(rf_roster_new(RF_PLACEMENT_V1, &roster, NULL), 0);
+    assert_int_equal(rf_roster_new(RF_RULE(RF_PLACEMENT_V1), &roster, NULL), 0);
     for (uint32_t i = 0; i < COUNT; i++) {
         const uint32_t j = (uint32_t)rf_random_below(random, i + 1);
         order[i] = order[j];
@@ -347,7 +347,7 @@ static void put_many(struct rf_roster *roster, const char *group, uint32_t first
 static struct rf_roster *make_roster(void)
 {
     struct rf_roster *roster = NULL;
-    assert_int_equal(rf_roster_new(RF_PLACEMENT_V1, &roster, NULL), 0);
+    assert_int_equal(rf_roster_new(RF_RULE(RF_PLACEMENT_V1), &roster, NULL), 0);
     return roster;
 }
 
@@ -384,9 +384,8 @@ static void an_absurd_weight_is_refused_where_the_points_end(void **state)
     struct rf_error err = {0};
     put_many(roster, "web", 0, 1024, RF_REPLICAS_MAX, RF_MEMBER_ALIVE); /* no commit: 700 MB */
     assert_int_equal(put(roster, "web", "x", 1025, RF_MEMBER_ALIVE, &err), RF_ELIMIT);
-    assert_string_equal(err.text,
-                        "member 'x': replicas 1025: group 'web' has room for 1024 of 67108864 "
-                        "points");
+    assert_string_equal(err.text, "member 'x': with its weight and placement group 'web' would "
+                                  "have 67108865 points, allowed 67108864");
     assert_int_equal(put(roster, "web", "x", 1023, RF_MEMBER_ALIVE, NULL), 1);
     assert_int_equal(put(roster, "web", "x", 1025, RF_MEMBER_ALIVE, NULL), RF_ELIMIT);
     assert_int_equal(put(roster, "web", "x", 1024, RF_MEMBER_ALIVE, NULL), 1);
@@ -397,8 +396,8 @@ static void an_absurd_weight_is_refused_where_the_points_end(void **state)
     }
     assert_int_equal(put(roster, "z", "rest", 3 * 1024, RF_MEMBER_ALIVE, NULL), 1);
     assert_int_equal(put(roster, "z", "one", 1, RF_MEMBER_ALIVE, &err), RF_ELIMIT);
-    assert_string_equal(err.text,
-                        "member 'one': replicas 1: all groups have 268435456 points at most");
+    assert_string_equal(err.text, "member 'one': with its weight and placement all groups would "
+                                  "have 268435457 points, allowed 268435456");
     assert_int_equal(put(roster, "z", "rest", 1, RF_MEMBER_ALIVE, NULL), 1);
     assert_int_equal(put(roster, "z", "one", 1, RF_MEMBER_ALIVE, NULL), 1);
     rf_roster_free(roster);

@@ -68,11 +68,11 @@ static struct rf_catalog *commit_again(struct rf_roster *roster, uint64_t *versi
 static uint64_t run_scenario(void)
 {
     struct rf_roster *roster = NULL;
-    int code = rf_roster_new(RF_PLACEMENT_V1, &roster, NULL);
+    int code = rf_roster_new(RF_RULE(RF_PLACEMENT_V1), &roster, NULL);
     check_code(code);
     if (code < 0) {
         assert_null(roster);
-        assert_int_equal(rf_roster_new(RF_PLACEMENT_V1, &roster, NULL), 0);
+        assert_int_equal(rf_roster_new(RF_RULE(RF_PLACEMENT_V1), &roster, NULL), 0);
     }
     for (uint32_t i = 0; i < 150; i++) {
         char group[16];
@@ -132,7 +132,7 @@ static void a_group_without_memory_does_not_keep_others_from_changing(void **sta
     struct rf_roster *roster = NULL;
     struct rf_catalog *catalogs[4] = {NULL};
     struct rf_error err = {0};
-    assert_int_equal(rf_roster_new(RF_PLACEMENT_V1, &roster, NULL), 0);
+    assert_int_equal(rf_roster_new(RF_RULE(RF_PLACEMENT_V1), &roster, NULL), 0);
     put_alive(roster, "a", "a-1", "h:1");
     put_alive(roster, "b", "b-1", "h:1");
     put_alive(roster, "c", "c-1", "h:1");
@@ -209,7 +209,7 @@ static void the_memory_of_a_ring_is_kept_for_the_next_until_it_is_trimmed(void *
     (void)state;
     struct rf_roster *roster = NULL;
     struct rf_catalog *catalogs[4] = {NULL};
-    assert_int_equal(rf_roster_new(RF_PLACEMENT_V1, &roster, NULL), 0);
+    assert_int_equal(rf_roster_new(RF_RULE(RF_PLACEMENT_V1), &roster, NULL), 0);
     for (uint32_t i = 0; i < 4; i++) {
         put_again(roster, "g", i, 60000, "h:1");
     }
@@ -232,7 +232,7 @@ static void a_reader_without_memory_is_not_registered(void **state)
     struct rf_catalog *catalog = NULL;
     struct rf_publisher publisher;
     struct rf_reader reader = {0};
-    assert_int_equal(rf_roster_new(RF_PLACEMENT_V1, &roster, NULL), 0);
+    assert_int_equal(rf_roster_new(RF_RULE(RF_PLACEMENT_V1), &roster, NULL), 0);
     assert_int_equal(rf_roster_commit(roster, &catalog, NULL), 0);
     rf_publisher_init(&publisher, &catalog->published);
     failing_alloc_in = 1;

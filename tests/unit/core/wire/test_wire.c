@@ -273,6 +273,8 @@ static void wire_document_members_is_read_and_written(void **state)
     assert_member(&member, "web-2", "10.0.0.2:80", 1000, RF_MEMBER_ALIVE);
     assert_true(rf_wire_members_next(&reply.members, &member));
     assert_member(&member, "web-3", "[::1]:80", 65535, RF_MEMBER_FAILED);
+    assert_text(member.point, "b");
+    assert_text(reply.placement, "ketama");
     assert_false(rf_wire_members_next(&reply.members, &member));
 }
 
@@ -282,13 +284,15 @@ static void a_weight_of_nothing_is_taken_of_members_out_of_the_ring_only(void **
     for (int i = 0; i < RF_MEMBER_STATES_COUNT; i++) {
         uint8_t out[VECTOR_SIZE_MAX];
         struct rf_wire_member member = {
-            {text("web-2"), text("10.0.0.2:80")}, 1, (enum rf_member_state)i};
+            {text("web-2"), text("10.0.0.2:80")}, 1, (enum rf_member_state)i, {0}};
         struct rf_wire_members_reply reply;
         struct rf_wire_list list;
-        assert_int_equal(rf_wire_members_reply_begin(&list, out, sizeof(out), 4, 42, 1), 0);
+        assert_int_equal(rf_wire_members_reply_begin(&list, out, sizeof(out), 4, 42, 1,
+                                                     (struct rf_wire_bytes){"v1", 2}),
+                         0);
         assert_int_equal(rf_wire_members_reply_add(&list, &member), 0);
         const size_t size = rf_wire_list_end(&list, false);
-        rf_store_le16(&out[size - 3], 0); /* its replicas, before its state */
+        rf_store_le16(&out[size - 4], 0); /* its weight, before its state and point */
         const int code = rf_wire_members_reply_decode(out + RF_WIRE_HEADER_SIZE,
                                                       size - RF_WIRE_HEADER_SIZE, &reply, NULL);
         assert_int_equal(code, rf_member_is_in_ring(member.state) ? RF_EMALFORMED : 0);
@@ -335,8 +339,8 @@ static void wire_document_groups_is_read_and_written(void **state)
     assert_int_equal(after.size, 0);
 
     const struct rf_wire_group groups[] = {
-        {text("registry-group"), 3, 3, 7, 1},
-        {text("web"), 5, 4, 42, 0x0123456789abcdef},
+        {text("registry-group"), 3, 3, 7, 1, text("v1")},
+        {text("web"), 5, 4, 42, 0x0123456789abcdef, text("nginx")},
     };
     struct rf_wire_groups_reply reply;
     struct rf_wire_group entry;
@@ -352,6 +356,7 @@ static void wire_document_groups_is_read_and_written(void **state)
         assert_int_equal(entry.alive_count, groups[i].alive_count);
         assert_int_equal(entry.version, groups[i].version);
         assert_int_equal(entry.digest, groups[i].digest);
+        assert_int_equal(rf_wire_bytes_compare(entry.placement, groups[i].placement), 0);
     }
     assert_false(rf_wire_groups_next(&reply.groups, &entry));
 }
@@ -529,9 +534,11 @@ static void wire_replies_that_could_mislead_a_client_are_refused(void **state)
     uint8_t out[256];
     static const char *const ids[][2] = {{"b", "a"}, {"a", "a"}, {"ab", "a"}};
     for (size_t i = 0; i < 3; i++) {
-        assert_int_equal(rf_wire_members_reply_begin(&list, out, sizeof(out), 1, 1, 1), 0);
+        assert_int_equal(rf_wire_members_reply_begin(&list, out, sizeof(out), 1, 1, 1,
+                                                     (struct rf_wire_bytes){"v1", 2}),
+                         0);
         for (size_t j = 0; j < 2; j++) {
-            struct rf_wire_member member = {{text(ids[i][j]), text("x")}, 1, RF_MEMBER_LEFT};
+            struct rf_wire_member member = {{text(ids[i][j]), text("x")}, 1, RF_MEMBER_LEFT, {0}};
             assert_int_equal(rf_wire_members_reply_add(&list, &member), 0);
         }
         size_t size = rf_wire_list_end(&list, false);
@@ -539,11 +546,13 @@ static void wire_replies_that_could_mislead_a_client_are_refused(void **state)
                          RF_EMALFORMED);
         assert_string_equal(err.text, "member 1 of 2 is out of order");
     }
-    assert_int_equal(rf_wire_members_reply_begin(&list, out, sizeof(out), 1, 1, 1), 0);
+    assert_int_equal(rf_wire_members_reply_begin(&list, out, sizeof(out), 1, 1, 1,
+                                                 (struct rf_wire_bytes){"v1", 2}),
+                     0);
     size_t size = rf_wire_list_end(&list, true);
     assert_int_equal(rf_wire_members_reply_decode(out + 12, size - 12, &page, &err), RF_EMALFORMED);
     struct rf_wire_groups_reply groups;
-    struct rf_wire_group more_alive = {text("g"), 1, 2, 1, 1};
+    struct rf_wire_group more_alive = {text("g"), 1, 2, 1, 1, text("v1")};
     assert_int_equal(rf_wire_groups_reply_begin(&list, out, sizeof(out), 1, 1, 1), 0);
     assert_int_equal(rf_wire_groups_reply_add(&list, &more_alive), 0);
     size = rf_wire_list_end(&list, false);

@@ -171,7 +171,7 @@ static int start(void **state)
     (void)state;
     struct rf_catalog *first = NULL;
     memset(peers, 0, sizeof(peers));
-    assert_int_equal(rf_roster_new(RF_PLACEMENT_V1, &roster, NULL), 0);
+    assert_int_equal(rf_roster_new(RF_RULE(RF_PLACEMENT_V1), &roster, NULL), 0);
     assert_int_equal(rf_roster_commit(roster, &first, NULL), 0);
     rf_publisher_init(&publisher, &first->published);
     assert_int_equal(rf_reader_init(&reader, &publisher), 0);

@@ -35,7 +35,7 @@ static int setup(void **state)
     memset(fixture, 0, sizeof(*fixture));
     fixture->intake.log =
         (struct rf_log){.level_max = RF_LOG_DEBUG, .write = keep_line, .context = fixture};
-    assert_int_equal(rf_roster_new(RF_PLACEMENT_V1, &fixture->intake.roster, NULL), 0);
+    assert_int_equal(rf_roster_new(RF_RULE(RF_PLACEMENT_V1), &fixture->intake.roster, NULL), 0);
     fixture->intake.failures = rf_failures_new();
     assert_non_null(fixture->intake.failures);
     *state = fixture;
@@ -121,6 +121,35 @@ static const char *roster_text(struct fixture *fixture)
         }
     }
     return text;
+}
+
+static void bad_tags_of_a_placement_count_as_absent_and_are_logged_once(void **state)
+{
+    struct fixture *fixture = *state;
+    static const char *const cases[][5] = {
+        /* placement, weight, point; the weight that counts; the log */
+        {"eu-west", "3", "p", "1000", "placement 'eu-west'"},
+        {"nginx", "0.5", "p", "1", "weight '0.5': allowed 1..65535"},
+        {"nginx", "0", "p", "1", "replicas=0 drains"},
+        {"nginx", "3", "", "3", "point of 0 bytes"},
+        {"haproxy", "300", "1", "300", "member_capped id='a' weight=300 points=4096"},
+    };
+    for (size_t i = 0; i < 2 * sizeof(cases) / sizeof(cases[0]); i++) {
+        const char *const *row = cases[i / 2];
+        const struct rf_gossip_tag tags[] = {{"group", "web"},
+                                             {"addr", "h:1"},
+                                             {"placement", row[0]},
+                                             {"weight", row[1]},
+                                             {"point", row[2]}};
+        struct rf_gossip_member node = {.name = "a", .tags = tags, .tags_count = 5};
+        const struct rf_gossip_members members = {.count = 1, .items = &node};
+        char wanted[64];
+        fixture->log[0] = '\0';
+        assert_true(rf_intake_apply(&fixture->intake, 1, RF_GOSSIP_EVENT_MEMBER, &members));
+        (void)snprintf(wanted, sizeof(wanted), "web: a h:1 %s alive; ", row[3]);
+        assert_string_equal(roster_text(fixture), wanted);
+        assert_int_equal(strstr(fixture->log, row[4]) != NULL, i % 2 == 0);
+    }
 }
 
 /* A member of "web", by a letter: alive, leaving, draining or failed. A capital: its check fails.
@@ -437,6 +466,8 @@ static void who_was_refused_for_a_limit_is_asked_for_when_there_may_be_room(void
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(bad_tags_of_a_placement_count_as_absent_and_are_logged_once,
+                                        setup, teardown),
         cmocka_unit_test(sick_members_have_keys_only_without_a_healthy_one_whatever_was_before),
         cmocka_unit_test_setup_teardown(
             a_group_is_all_sick_once_when_its_healthy_member_is_forgotten, setup, teardown),

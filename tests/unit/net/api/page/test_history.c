@@ -17,7 +17,7 @@ static int set_up(void **state)
 {
     (void)state;
     history = (struct rf_history){0};
-    assert_int_equal(rf_roster_new(RF_PLACEMENT_V1, &roster, NULL), 0);
+    assert_int_equal(rf_roster_new(RF_RULE(RF_PLACEMENT_V1), &roster, NULL), 0);
     return rf_roster_commit(roster, &catalog, NULL);
 }
 

@@ -299,7 +299,7 @@ static const struct rf_group *group_named(const char *name)
 static const struct rf_member *owner_named(const char *group, const char *key)
 {
     return rf_group_owner(group_named(group),
-                          rf_placement_hash(catalog->placement, key, strlen(key)));
+                          rf_rule_hash(catalog->default_rule, key, strlen(key)));
 }
 
 static void assert_owner(const struct rf_wire_owner *owner, const struct rf_member *member)

@@ -52,7 +52,7 @@ static int start(void **state)
     (void)state;
     catalog = NULL;
     memset(&watcher, 0, sizeof(watcher));
-    return rf_roster_new(RF_PLACEMENT_V1, &roster, NULL);
+    return rf_roster_new(RF_RULE(RF_PLACEMENT_V1), &roster, NULL);
 }
 
 static int stop(void **state)

@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * tally.h - the sums over the members of one group: the vote on its placement, its points and its
+ * digest. One member can turn the vote, so the sums are kept for every placement.
+ *
+ * A tally is a plain value: a copy can try a change. No function here allocates.
+ */
+#ifndef RF_CORE_CATALOG_TALLY_H
+#define RF_CORE_CATALOG_TALLY_H
+
+#include "core/catalog/catalog.h"
+
+/* Starts as {.rule = the default}. */
+struct rf_tally {
+    struct rf_rule rule;   /* the winner; without a living member, the last one */
+    size_t outvoted_count; /* living members that want another rule */
+    struct rf_ballot {
+        struct rf_rule rule;
+        uint32_t count; /* 0: the ballot is free */
+    } ballots[RF_GROUP_RULES_MAX];
+    uint64_t points[RF_PLACEMENTS_COUNT];
+    uint64_t digest_by_id;
+    uint64_t digest_by_point;
+};
+
+/* A member as a catalog lists it under this rule: see rf_group.members. Borrows its strings. */
+struct rf_member rf_member_under(struct rf_rule rule, struct rf_member member);
+
+/* Counts a member that wants the rule `vote`. False: all ballots are in use, and nothing changes.
+ */
+RF_NODISCARD bool rf_tally_add(struct rf_tally *tally, const struct rf_member *member,
+                               struct rf_rule vote);
+
+/* Undoes rf_tally_add. */
+void rf_tally_subtract(struct rf_tally *tally, const struct rf_member *member, struct rf_rule vote);
+
+/* The points that count for the limits: those of the largest ring that a living member wants. So
+ * the number never grows when a member goes, whichever rule wins then. */
+uint64_t rf_tally_points(const struct rf_tally *tally);
+
+/* The digest of the group under the winner. */
+uint64_t rf_tally_digest(const struct rf_tally *tally);
+
+#endif

@@ -1,0 +1,174 @@
+# SPDX-License-Identifier: MIT
+"""Groups with the placement of another program, beside that program."""
+import json
+import os
+import re
+import socket
+import subprocess
+import tempfile
+import unittest
+from contextlib import closing
+from http.client import HTTPConnection
+from pathlib import Path
+
+import cluster
+from cluster import BUILD, Process, Registry, until
+
+URLS = [f"/images/{i * 7919}.png?size={i % 7}" for i in range(10000)]
+WEIGHTS = {"a": 1, "b": 2, "c": 1}
+os.environ["PATH"] += ":/usr/sbin"
+
+
+def listens(family, address):
+    with socket.socket(family) as probe:
+        return probe.connect_ex(address) == 0
+
+
+class Placements(unittest.TestCase):
+    def setUp(self):
+        self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.front = f"{self.folder}/front.sock"
+        self.registry = Registry(self.addCleanup)
+
+    def regfast(self, *arguments, text=None, code=0):
+        run = subprocess.run([BUILD / "bin/regfast", "-s", self.registry.addr, *arguments], input=text,
+                             capture_output=True, text=True, timeout=120)
+        self.assertEqual(run.returncode, code, run.stderr)
+        return run.stderr if code else run.stdout
+
+    def owners(self, keys):
+        return [line.split()[1] for line in self.regfast("match", "web", "-", text="\n".join(keys)).splitlines()]
+
+    def owners_by_http(self, keys, query=""):
+        with closing(HTTPConnection(self.registry.addr, timeout=30)) as connection:
+            connection.request("POST", "/v1/match/web" + query, json.dumps({"keys": keys}))
+            return [owner["id"] for owner in json.load(connection.getresponse())["owners"]]
+
+    def owners_by_proxy(self):
+        owners = []
+        with socket.socket(socket.AF_UNIX) as connection:
+            connection.connect(self.front)
+            connection.settimeout(60)
+            for first in range(0, len(URLS), 100):
+                connection.sendall("".join(f"GET {url} HTTP/1.1\r\nHost: x\r\n\r\n"
+                                           for url in URLS[first:first + 100]).encode())
+                text = ""
+                while len(names := re.findall(r"<(\w)>", text)) < 100:
+                    more = connection.recv(65536).decode()
+                    self.assertTrue(more, text)
+                    text += more
+                owners += names
+        return owners
+
+    def assert_as_proxy(self, names):
+        theirs = self.owners_by_proxy()
+        self.assertEqual(set(theirs), set(names))
+        self.assertEqual(sum(a != b for a, b in zip(theirs, self.owners(URLS), strict=True)), 0)
+        self.assertEqual("".join(self.owners_by_http(URLS[:500])), "".join(theirs[:500]))
+
+    def nginx(self, name, http):
+        paths = "".join(f"{kind}_temp_path {self.folder};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
+        config = self.folder / f"{name}.conf"
+        config.write_text(f"daemon off; master_process off; pid {self.folder}/{name}.pid; events {{}}"
+                          f"http {{ access_log off; keepalive_requests 100000; {paths} {http} }}")
+        return Process(self.addCleanup, "nginx", "-e", "stderr", "-c", config)
+
+    def upstream(self, name):
+        """A web server that answers with its name. The port stays ours after its end."""
+        holder = self.enterContext(socket.socket())
+        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        holder.bind(("127.0.0.1", 0))
+        addr = "%s:%d" % holder.getsockname()
+        server = self.nginx(name, f"server {{ listen {addr}; return 200 '<{name}>'; }}")
+        server.addr = addr
+        until(lambda: listens(socket.AF_INET, holder.getsockname()), f"{name} listens")
+        return server
+
+    def member(self, name, addr, placement, *options):
+        weight = ["-weight", str(WEIGHTS[name])] if WEIGHTS[name] > 1 else []
+        return self.registry.service("web", name, addr, "-placement", placement, *weight, *options)
+
+    def leave(self, name, member):
+        member.process.terminate()
+        until(lambda: self.registry.states("web")[name] in ("left", "failed"), f"{name} is gone")
+
+    def shares(self):
+        return {member["id"]: member["share"] for member in self.registry.get("/v1/groups/web")["members"]}
+
+    def assert_shares(self, what_if, shares):
+        for member in json.loads(what_if)["members"]:
+            self.assertAlmostEqual((member["after"] or {"share": 0})["share"], shares[member["id"]], places=5)
+
+    def leave_as_foretold(self, name, member):
+        keys = URLS[:500]
+        own = [key for key, owner in zip(keys, self.owners(keys)) if owner == name][:4]
+        heirs = [json.loads(self.regfast("explain", "-json", "web", key))["takes_over"]["id"] for key in own]
+        without = self.owners_by_http(keys, f"?without={name}")
+        what_if = self.regfast("what-if", "-json", "web", "-remove", name)
+        self.leave(name, member)
+        self.assertEqual("".join(self.owners(keys)), "".join(without))
+        self.assertEqual(self.owners(own), heirs)
+        self.assert_shares(what_if, self.shares())
+
+    def test_nginx_has_the_same_owners_also_after_one_is_down(self):
+        servers = {name: self.upstream(name) for name in WEIGHTS}
+        lines = "".join(f"server {servers[name].addr} weight={WEIGHTS[name]};" for name in WEIGHTS)
+        self.nginx("front", f"""upstream web {{ hash $request_uri consistent; {lines} keepalive 8; }}
+            server {{ listen unix:{self.front};
+                      location / {{ proxy_pass http://web; proxy_http_version 1.1; proxy_set_header Connection ""; }} }}""")
+        members = {name: self.member(name, servers[name].addr, "nginx") for name in WEIGHTS}
+        until(lambda: listens(socket.AF_UNIX, self.front), "nginx listens")
+        self.assert_as_proxy("abc")
+        servers["c"].kill()
+        self.leave_as_foretold("c", members["c"])
+        self.assert_as_proxy("ab")
+
+    def test_haproxy_has_the_same_owners_also_after_one_is_down(self):
+        servers = {name: self.upstream(name) for name in WEIGHTS}
+        config = self.folder / "haproxy.cfg"
+        config.write_text("\n".join([
+            "global", "nbthread 1", "maxconn 50", "listen web", "mode http", f"bind {self.front}",
+            *(f"timeout {kind} 60s" for kind in ("connect", "client", "server", "check")),
+            "balance uri whole", "hash-type consistent",
+            *(f"server {name} {servers[name].addr} weight {WEIGHTS[name]} check inter 1s fall 2" for name in WEIGHTS), ""]))
+        proxy = Process(self.addCleanup, "haproxy", "-db", "-f", config)
+        members = {name: self.member(name, servers[name].addr, "haproxy", "-point", str(number))
+                   for number, name in enumerate(WEIGHTS, 1)}
+        until(lambda: listens(socket.AF_UNIX, self.front), "HAProxy listens")
+        self.assert_as_proxy("abc")
+        servers["c"].kill()
+        self.leave_as_foretold("c", members["c"])
+        until(lambda: "web/c is DOWN" in proxy.log(), "HAProxy gives up c")
+        self.assert_as_proxy("ab")
+
+    def test_what_if_counts_the_points_of_all_again(self):
+        rule = "ketama:fnv1a_64:tag={}"
+        self.member("a", "10.0.0.1:11211", rule, "-point", "alpha")
+        self.member("c", "10.0.0.3:11211", rule)
+        self.assertIn("write -add b@POINT", self.regfast("what-if", "web", "-add", "b", code=2))
+        what_if = self.regfast("what-if", "-json", "web", "-add", "b:2@10.0.0.2:11211")
+        heavy = self.member("b", "10.0.0.2:11211", rule)
+        self.assert_shares(what_if, self.shares())
+        self.assertEqual(self.owners([f"x{{{url}}}" for url in URLS[:50]]), self.owners(URLS[:50]))
+        for group in self.registry.get("/v1/groups/web"), json.loads(self.regfast("members", "-json", "web")):
+            self.assertEqual(group["placement"], rule)
+            self.assertEqual([(member["weight"], member["point"]) for member in group["members"]],
+                             [(1, "alpha"), (2, "10.0.0.2:11211"), (1, "10.0.0.3:11211")])
+        self.leave_as_foretold("b", heavy)
+
+    def test_members_that_disagree_give_one_warning(self):
+        def placements():
+            return [line.split()[-1] for line in self.regfast("groups").splitlines()]
+
+        self.registry.service("web", "a", "10.0.0.1:80", "-weight", "10000")
+        self.registry.service("web", "b", "10.0.0.2:80", "-placement", "nginx")  # takes replicas=10000 by itself
+        self.assertEqual(placements(), ["v1", "nginx"])
+        self.assertEqual(self.registry.get("/v1/groups/web")["members"][1]["weight"], 1)
+        self.registry.service("web", "c", "10.0.0.3:80")
+        self.assertEqual(placements(), ["v1", "v1"])
+        self.assertEqual(self.registry.get("/v1/groups/web")["members"][1]["weight"], 10000)
+        until(lambda: "placement_changed group='web' from=nginx to=v1" in self.registry.log(), "the change is logged")
+        self.assertEqual(self.registry.log().count("placement_disputed group='web'"), 1)
+
+
+cluster.main()

@@ -1,0 +1,335 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * The placement of a group: from its members' tags, through the roster and WATCH, to a client's
+ * copy.
+ */
+#include <errno.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "client/replica/replica.h"
+#include "core/base/random.h"
+#include "core/base/text.h"
+#include "core/catalog/weighted.h"
+#include "core/ring/arcs.h"
+#include "net/protocol/binary/watch_page.h"
+
+enum { IDS = 8, STEPS = 80, KEYS = 20 };
+
+static const char *const ids[IDS] = {"a", "b", "c", "d", "e", "f", "g", "h"};
+static const char *const rules[] = {"v1",           "crc32",     "nginx",
+                                    "ketama",       "ring_hash", "haproxy",
+                                    "ketama_plain", "uhashring", "ketama:fnv1a_64:tag={}"};
+
+enum { RULES = sizeof(rules) / sizeof(rules[0]) };
+
+static struct rf_roster *roster;
+static struct rf_catalog *catalog;
+static struct rf_replica *replica;
+static struct regfast_reader *reader;
+static struct rf_watch_cursor cursor;
+static struct rf_member truth[IDS]; /* without an id: absent */
+static struct rf_error err;
+
+static int start(void **state)
+{
+    (void)state;
+    catalog = NULL;
+    cursor = (struct rf_watch_cursor){0};
+    memset(truth, 0, sizeof(truth));
+    assert_int_equal(rf_roster_new(RF_RULE(RF_PLACEMENT_V1), &roster, NULL), 0);
+    assert_int_equal(rf_replica_new("web", &replica, NULL), 0);
+    rf_replica_connected(replica, "r");
+    return rf_replica_reader_new(replica, &reader);
+}
+
+static int stop(void **state)
+{
+    (void)state;
+    regfast_reader_free(reader);
+    rf_replica_free(replica);
+    rf_catalog_free(catalog);
+    rf_roster_free(roster);
+    return 0;
+}
+
+static int put(const char *id, const char *placement, uint32_t weight)
+{
+    const struct rf_member member = {.id = id,
+                                     .group = "web",
+                                     .addr = id,
+                                     .replicas = 10,
+                                     .weight = weight,
+                                     .placement = placement};
+    return rf_roster_put(roster, &member, &err);
+}
+
+static const struct rf_group *commit(void)
+{
+    struct rf_catalog *next = NULL;
+    assert_int_equal(rf_roster_commit(roster, &next, NULL), 0);
+    if (next != NULL) {
+        rf_catalog_free(catalog);
+        catalog = next;
+    }
+    rf_catalog_check(catalog);
+    return rf_catalog_group(catalog, "web", 3);
+}
+
+static struct rf_wire_watch_reply next_page(const struct rf_group *group)
+{
+    static uint8_t frame[RF_WIRE_PAGE_SIZE_MAX];
+    struct rf_wire_watch_reply page;
+    const size_t size = rf_watch_page_encode(&cursor, group, catalog, 1, 1, frame, sizeof(frame));
+    assert_int_equal(rf_wire_watch_reply_decode(frame + RF_WIRE_HEADER_SIZE,
+                                                size - RF_WIRE_HEADER_SIZE, &page, NULL),
+                     0);
+    return page;
+}
+
+static void assert_copy_agrees(const struct rf_group *group)
+{
+    if (rf_watch_is_behind(&cursor, group)) {
+        const struct rf_wire_watch_reply page = next_page(group);
+        assert_int_equal(rf_replica_page(replica, &page, 1, NULL), 1); /* the digests are equal */
+    }
+    struct regfast_member_list *list;
+    assert_int_equal(rf_replica_members(replica, &list, NULL), 0);
+    assert_string_equal(list->placement, group->rule_text);
+    for (size_t i = 0; i < group->members_count; i++) {
+        assert_int_equal(list->members[i].weight, group->members[i].weight);
+        assert_true(rf_text_is_equal(list->members[i].point, group->members[i].point));
+    }
+    regfast_member_list_free(list);
+    for (int i = 0; i < KEYS; i++) {
+        char key[32];
+        struct regfast_owner owner;
+        struct regfast_load load;
+        const size_t size = (size_t)snprintf(key, sizeof(key), "x{%d-user}", i);
+        const uint64_t hash = rf_rule_hash(group->rule, key, size);
+        const char *wanted = group->by_slot[rf_ring_owner(group->ring, hash)]->id;
+        assert_int_equal(regfast_local_match(reader, key, size, &owner), 0);
+        assert_string_equal(owner.id, wanted);
+        assert_int_equal(regfast_match_bounded(reader, key, size, 0, &owner, &load), 0);
+        assert_string_equal(owner.id, wanted);
+        regfast_load_done(reader, &load);
+    }
+}
+
+/* ---- one by one ---- */
+
+/* Over all positions. The tags are read here, without the roster. */
+static void assert_ring_as_built(const struct rf_group *group)
+{
+    struct rf_rule_member members[IDS] = {0};
+    size_t count = 0;
+    for (const struct rf_member *m = truth; m < truth + IDS; m++) {
+        if (m->id != NULL && m->state == RF_MEMBER_ALIVE) {
+            const struct rf_rule_member by_id = {m->id, NULL, m->replicas};
+            const struct rf_rule_member by_point = {m->id, m->point != NULL ? m->point : m->addr,
+                                                    m->weight > 0 ? m->weight : 1};
+            members[count++] = rf_placement_is_by_id(group->rule.placement) ? by_id : by_point;
+        }
+    }
+    struct rf_weighted_ring built;
+    struct rf_ring_move *moves;
+    assert_int_equal(rf_weighted_ring_init(group->rule, members, count, &built, NULL), 0);
+    assert_int_equal(rf_ring_points_count(group->ring), rf_ring_points_count(built.ring));
+    assert_int_equal(rf_ring_diff(group->ring, built.ring, &moves, &count, NULL), 0);
+    assert_int_equal(count, 0);
+    rf_weighted_ring_fini(&built);
+}
+
+static void assert_digest_as_built(const struct rf_group *group)
+{
+    struct rf_roster *fresh;
+    assert_int_equal(rf_roster_new(RF_RULE(RF_PLACEMENT_V1), &fresh, NULL), 0);
+    for (size_t i = IDS; i-- > 0;) {
+        assert_true(truth[i].id == NULL || rf_roster_put(fresh, &truth[i], NULL) == 1);
+    }
+    assert_int_equal(rf_roster_sums(fresh, "web").digest, group->digest);
+    rf_roster_free(fresh);
+}
+
+/* Member 0 always has keys. Without a `rule` each member chooses one. */
+static void change(struct rf_random *random, size_t i, const char *rule)
+{
+    static const char *const points[] = {NULL, NULL, "1", "2", "3", "cache:80"};
+    static const char *const addrs[] = {"a:1", "a:2", "b:11211", "c:80", "[::1]:80"};
+    const uint64_t what = i == 0 ? 3 : rf_random_below(random, 9);
+    if (what == 0) {
+        truth[i].id = NULL;
+        (void)rf_roster_remove(roster, ids[i]);
+        return;
+    }
+    struct rf_member *member = &truth[i];
+    if (member->id == NULL || rf_random_below(random, 2) == 0) {
+        *member = (struct rf_member){.id = ids[i], .group = "web"};
+        member->addr = addrs[rf_random_below(random, 5)];
+        member->point = points[rf_random_below(random, 6)];
+    }
+    member->state = what == 1 ? RF_MEMBER_FAILED : what == 2 ? RF_MEMBER_DRAINING : RF_MEMBER_ALIVE;
+    member->replicas = what == 2 ? 0 : 50 + (uint32_t)rf_random_below(random, 3);
+    member->weight = (uint32_t)rf_random_below(random, 3);
+    member->placement = rule != NULL ? rule : rules[rf_random_below(random, RULES)];
+    assert_true(rf_roster_put(roster, member, NULL) >= 0);
+}
+
+/* In the second half the group is a large one, and also changes while its ring is made. */
+static void walk(const char *rule, int steps_count)
+{
+    struct rf_random random = {rule != NULL ? strlen(rule) : 1};
+    for (int step = 0; step < steps_count; step++) {
+        rf_roster_set_large(roster, step >= steps_count / 2);
+        change(&random, step == 0 ? 0 : rf_random_below(&random, IDS), rule);
+        const struct rf_group *group = commit();
+        for (struct rf_large_group *large; (large = rf_large_group_take(roster)) != NULL;) {
+            if (rf_random_below(&random, 3) == 0) {
+                change(&random, rf_random_below(&random, IDS), rule);
+                (void)commit();
+            }
+            rf_large_group_make(large);
+            assert_int_equal(rf_large_group_end(roster, large, NULL), 0);
+            group = commit();
+            assert_copy_agrees(group);
+        }
+        assert_true(rule == NULL || strcmp(rule, group->rule_text) == 0);
+        assert_ring_as_built(group);
+        assert_digest_as_built(group);
+        assert_copy_agrees(group);
+    }
+}
+
+static void changes_one_by_one_give_the_ring_built_from_nothing(void **state)
+{
+    for (size_t i = 0; i < RULES; i++) {
+        walk(rules[i], STEPS);
+        assert_int_equal(stop(state), 0);
+        assert_int_equal(start(state), 0);
+    }
+    walk(NULL, 3 * STEPS);
+}
+
+/* ---- the vote ---- */
+
+static void assert_vote(const char *winner, size_t outvoted_count)
+{
+    const struct rf_group *group = commit();
+    assert_string_equal(group->rule_text, winner);
+    assert_int_equal(group->outvoted_count, outvoted_count);
+    assert_copy_agrees(group);
+}
+
+static void most_living_members_decide_and_then_the_smaller_name(void **state)
+{
+    (void)state;
+    assert_int_equal(put("a", NULL, 0), 1);
+    assert_vote("v1", 0);
+    assert_int_equal(put("b", "ketama", 0), 1);
+    assert_vote("ketama", 1);
+    assert_int_equal(put("c", "v1", 0), 1);
+    assert_vote("v1", 1);
+    assert_int_equal(put("d", "ketama:md5", 0), 1);
+    assert_vote("ketama", 2);
+    assert_int_equal(rf_roster_set_state(roster, "b", RF_MEMBER_DRAINING, NULL), 1);
+    assert_int_equal(rf_roster_set_state(roster, "d", RF_MEMBER_SICK, NULL), 1);
+    assert_vote("ketama", 2);
+    assert_int_equal(rf_roster_set_state(roster, "b", RF_MEMBER_FAILED, NULL), 1);
+    assert_vote("v1", 1);
+    assert_int_equal(put("a", "v9", 0), -EINVAL);
+}
+
+static void digest_covers_rule_weight_and_point(void **state)
+{
+    (void)state;
+    struct rf_member member = {.id = "a",
+                               .group = "web",
+                               .addr = "10.0.0.1:80",
+                               .replicas = 1000,
+                               .weight = 2,
+                               .point = "cache1:80",
+                               .placement = "nginx"};
+    assert_int_equal(rf_roster_put(roster, &member, NULL), 1);
+    assert_int_equal(commit()->digest, 0x25a17699ff0b46f1); /* both are in CATALOG.md */
+    member.placement = NULL;
+    assert_int_equal(rf_roster_put(roster, &member, NULL), 1);
+    assert_int_equal(commit()->digest, 0xc4244781227e1089);
+}
+
+static void light_member_has_no_slot_until_the_heavy_one_goes(void **state)
+{
+    (void)state;
+    assert_int_equal(put("a", "ketama", 1), 1);
+    for (int i = 0; i < 2; i++) {
+        assert_int_equal(put("b", "ketama", 1000), 1);
+        assert_vote("ketama", 0);
+        assert_int_equal(commit()->alive_count, 2);
+        assert_int_equal(rf_ring_members_count(commit()->ring), 1);
+        assert_true(commit()->shares[0] == 0);
+        assert_int_equal(rf_roster_remove(roster, "b"), 1);
+        assert_vote("ketama", 0);
+        assert_true(commit()->shares[0] == 1);
+    }
+}
+
+static void vote_for_a_ring_that_is_too_large_is_refused(void **state)
+{
+    (void)state;
+    for (int i = 0; i < 1100; i++) {
+        char id[16];
+        (void)snprintf(id, sizeof(id), "%d", i);
+        assert_int_equal(put(id, NULL, 400), 1);
+    }
+    assert_int_equal(put("a", "nginx", 1), RF_ELIMIT);
+    assert_non_null(strstr(err.text, "would have 70400160 points"));
+    assert_int_equal(put("a", "ketama", 1), 1);
+}
+
+static void ninth_rule_in_a_group_is_refused(void **state)
+{
+    (void)state;
+    for (size_t i = 0; i < RF_GROUP_RULES_MAX; i++) {
+        assert_int_equal(put(ids[i], rules[i], 1), 1);
+    }
+    assert_int_equal(put("x", rules[RF_GROUP_RULES_MAX], 1), RF_ELIMIT);
+    assert_int_equal(put("a", rules[RF_GROUP_RULES_MAX], 1), 1);
+}
+
+static void copy_refuses_an_unknown_rule_and_a_new_one_without_all_members(void **state)
+{
+    (void)state;
+    assert_int_equal(put("a", "nginx", 1), 1);
+    assert_vote("nginx", 0);
+    assert_int_equal(put("b", "nginx", 1), 1);
+    struct rf_wire_watch_reply page = next_page(commit());
+    page.head.placement = (struct rf_wire_bytes){"v9", 2};
+    assert_int_equal(rf_replica_page(replica, &page, 1, &err), RF_EMALFORMED);
+    assert_string_equal(err.text, "placement 'v9' is unknown here: update libregfast");
+    rf_replica_connected(replica, "r");
+    page.head.placement = (struct rf_wire_bytes){"v1", 2};
+    assert_int_equal(rf_replica_page(replica, &page, 1, NULL), RF_EMALFORMED);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(changes_one_by_one_give_the_ring_built_from_nothing, start,
+                                        stop),
+        cmocka_unit_test_setup_teardown(most_living_members_decide_and_then_the_smaller_name, start,
+                                        stop),
+        cmocka_unit_test_setup_teardown(digest_covers_rule_weight_and_point, start, stop),
+        cmocka_unit_test_setup_teardown(light_member_has_no_slot_until_the_heavy_one_goes, start,
+                                        stop),
+        cmocka_unit_test_setup_teardown(vote_for_a_ring_that_is_too_large_is_refused, start, stop),
+        cmocka_unit_test_setup_teardown(ninth_rule_in_a_group_is_refused, start, stop),
+        cmocka_unit_test_setup_teardown(
+            copy_refuses_an_unknown_rule_and_a_new_one_without_all_members, start, stop),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
