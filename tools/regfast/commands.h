@@ -23,8 +23,8 @@ enum {
     CLI_SCOPE_TOP = 128,
     CLI_SCOPE_GROUPS = 256,
     CLI_SCOPE_EXPLAIN = 512,
-    CLI_SCOPE_RUN = 2048,
     CLI_SCOPE_COMMON = 1024, /* no command's: options that the list of commands shows */
+    CLI_SCOPE_RUN = 2048,
     CLI_SCOPE_MATCH = 8192,
     CLI_SCOPE_IMPORT = 16384,
 };

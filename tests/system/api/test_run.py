@@ -90,6 +90,9 @@ class Services(unittest.TestCase):
         lines = subprocess.check_output([REGFAST, "-s", (registry or self.registry).addr, "match", "web", *KEYS], text=True)
         return [line.split("\t")[1] for line in lines.splitlines()]
 
+    def what_if(self, *change):
+        return subprocess.check_output([REGFAST, "-s", self.registry.addr, "what-if", "web", *change], text=True)
+
     def loses_keys(self, pid, number, *states):
         start = time.monotonic()
         os.kill(pid, number)
@@ -227,12 +230,13 @@ class Services(unittest.TestCase):
     def test_if_all_are_sick_all_keep_their_keys_also_at_a_new_registry(self):
         script = Path(self.enterContext(tempfile.TemporaryDirectory())) / "check"
         script.write_text("true")
-        other = self.other("-check", f". {script}", "-check-interval", INTERVAL_MS)
+        other = self.other("-check", f". {script}", "-check-interval", "500")  # a shell starts slowly under load
         Run(self.addCleanup, REGFAST, "register", "-group", "web", "-id", "it", "-addr", f"localhost:{self.port}",
             "-bind", "127.0.0.1:0", "-registries", self.registry.addr, "-check", "tcp", "-check-interval", INTERVAL_MS)
         self.becomes("sick")
         watch = Run(self.addCleanup, REGFAST, "-s", self.registry.addr, "watch", "web")
         watch.says("sick")
+        self.assertRegex(self.what_if("-remove", "other"), r"other +it +100.0 %")
 
         script.write_text(f"sleep 600 & echo $! >>{script}.pids; wait")
         self.becomes("all-sick")
@@ -243,6 +247,7 @@ class Services(unittest.TestCase):
         until(lambda: new.states("web") == {"it": "all-sick", "other": "all-sick"}, "the new registry agrees")
         self.assertEqual(set(self.owners()), {"it", "other"})
         self.assertEqual(self.owners(new), self.owners())
+        self.assertIn("100.0 % of the keys", self.what_if("-add", "healthy"))
         self.assertEqual(new.get("/v1/groups")["groups"][-1]["sick"], 2)
         metrics = http.client.HTTPConnection(new.addr, timeout=30)
         self.addCleanup(metrics.close)

@@ -243,24 +243,40 @@ static int check_changes(struct plan *plan, const struct cli_options *options)
 
 /* ---- the ring afterwards ---- */
 
+/* Adds the members that are sick after the changes, or the healthy ones. A member of -add is
+ * healthy. */
+static void collect_after(struct plan *plan, bool wants_sick)
+{
+    for (size_t i = 0; i < plan->ring.list->count; i++) {
+        const struct regfast_member *member = &plan->ring.list->members[i];
+        const bool is_sick = rf_member_is_sick((enum rf_member_state)member->state);
+        if (is_sick == wants_sick && (is_sick || rf_cli_is_in_ring(member)) && member->weight > 0 &&
+            find_change(plan, member->id, strlen(member->id)) == NULL) {
+            plan->members[plan->members_count++] =
+                (struct rf_rule_member){member->id, member->point, member->weight};
+        }
+    }
+    for (size_t i = 0; i < plan->changes_count; i++) {
+        const struct change *change = &plan->changes[i];
+        const struct regfast_member *member = rf_cli_ring_find(&plan->ring, change->id);
+        const bool is_sick = member != NULL && member->state == REGFAST_MEMBER_ALL_SICK;
+        if (is_sick == wants_sick && change->weight > 0) {
+            plan->members[plan->members_count++] =
+                (struct rf_rule_member){change->id, change->point, change->weight};
+        }
+    }
+}
+
 static int make_after(struct plan *plan)
 {
-    size_t most = plan->ring.members_count + plan->changes_count;
+    size_t most = plan->ring.list->count + plan->changes_count;
     plan->members = calloc(most, sizeof(plan->members[0]));
     if (plan->members == NULL) {
         return rf_cli_fail(-ENOMEM, "no memory for %zu members", most);
     }
-    for (size_t i = 0; i < plan->ring.members_count; i++) {
-        const struct rf_rule_member *member = &plan->ring.members[i];
-        if (find_change(plan, member->id, strlen(member->id)) == NULL) {
-            plan->members[plan->members_count++] = *member;
-        }
-    }
-    for (size_t i = 0; i < plan->changes_count; i++) {
-        if (plan->changes[i].weight > 0) {
-            plan->members[plan->members_count++] = (struct rf_rule_member){
-                plan->changes[i].id, plan->changes[i].point, plan->changes[i].weight};
-        }
+    collect_after(plan, false);
+    if (plan->members_count == 0) {
+        collect_after(plan, true); /* without a healthy member, the sick ones have the keys */
     }
     struct rf_error err;
     int code = rf_weighted_ring_init(plan->ring.rule, plan->members, plan->members_count,
