@@ -18,6 +18,7 @@
 #include "core/base/error.h"
 #include "core/base/log.h"
 #include "core/value/address.h"
+#include "core/value/guest.h"
 #include "core/value/member.h"
 #include "gossip/base/counters.h"
 #include "gossip/base/data_dir.h"
@@ -93,6 +94,7 @@ struct rf_gossip_config {
      * it finds out whether it is cut off itself. While it is, it declares no member failed:
      * RF_GOSSIP_EVENT_CUT_OFF. The members whose tag `group` is this node's are registries too. */
     bool is_registry;
+    bool takes_guests; /* it carries out the orders that other registries pass on to it */
     /*
      * If another node has this node's name, it waits until that is free, where it would else close
      * its sockets (RF_GOSSIP_EVENT_NAME_LOST). While it waits it is no member, and the others keep
@@ -288,6 +290,27 @@ RF_NODISCARD int rf_gossip_forget(struct rf_gossip *gossip, const char *name, bo
  */
 RF_NODISCARD int rf_gossip_rtt(struct rf_gossip *gossip, const char *a, const char *b,
                                uint64_t *ret_rtt_ns, struct rf_error *err);
+
+/* ---- guests: serf/guest/README.md. Lists and events have them like other members. ---- */
+
+/*
+ * Carries out an order, or passes it on to the guest's host. Its `forward` is zeroed at first.
+ * Errors:  -EINPROGRESS the host has not answered yet: call again soon, with the same order;
+ *          -EINVAL the id, or tags that are too long; -EEXIST the id belongs to a node, or to
+ *          another group; -EPERM see `checks_weight`; RF_ENOTFOUND no such guest to renew or
+ *          delete; RF_ELIMIT too many guests; -ESHUTDOWN; -ETIMEDOUT; -ENOMEM.
+ * Threads: any; waits for the gossip thread like rf_gossip_members.
+ */
+RF_NODISCARD int rf_gossip_guest_order(struct rf_gossip *gossip, struct rf_guest_order *order,
+                                       struct rf_error *err);
+
+/* As rf_gossip_members, but only this node's guests that have the tag RF_GUEST_CHECK_TAG. */
+RF_NODISCARD int rf_gossip_guests_to_check(struct rf_gossip *gossip,
+                                           struct rf_gossip_members **ret_members);
+
+/* Announces the health of such a guest. Other names are ignored.
+ * Errors: -ESHUTDOWN; -ETIMEDOUT; -ENOMEM. Threads: any. */
+int rf_gossip_guest_set_sick(struct rf_gossip *gossip, const char *name, bool is_sick);
 
 /* ---- keys ---- */
 

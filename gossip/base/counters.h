@@ -138,12 +138,17 @@ struct rf_swim_stats {
     X(reconnects, "exchanges", "attempts to reach failed members")                        \
     X(reaped, "members", "members forgotten")                                             \
     X(forgets, "intents", "members declared to have left, by our operators")              \
+    X(guests_expired, "members", "members by HTTP that were not renewed here in time")    \
+    X(guests_taken_over, "members", "members by HTTP taken over from another registry")   \
+    X(guest_orders_passed, "requests", "writes by HTTP passed on to another registry")    \
     X(coordinate_updates, "acks", "round trips that moved our network coordinate")        \
     X(coordinate_resets, "events", "times that our network coordinate started again")     \
     X(coordinates_refused, "acks", "acks whose network coordinate cannot be one")         \
     X(members, "members", "now: members remembered, this one included")                   \
     X(members_failed, "members", "now: of these failed")                                  \
     X(members_left, "members", "now: of these left")                                      \
+    X(guests, "members", "now: members by HTTP that are remembered")                      \
+    X(guests_hosted, "members", "now: of these the ones that this node speaks for")       \
     X(contacts, "nodes", "now: nodes of a snapshot that are no members again yet")        \
     X(intents, "intents", "now: recent intents of unknown names")                         \
     X(intent_queue_depth, "messages", "now: intents waiting to be gossiped")              \

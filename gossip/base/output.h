@@ -87,7 +87,9 @@ struct rf_output {
         struct { /* RF_OUTPUT_MEMBER */
             uint64_t status_ltime;
             enum rf_member_change change;
-            uint8_t status; /* enum rf_serf_status */
+            uint8_t status;              /* enum rf_serf_status */
+            bool is_guest;               /* `address` is that of its host */
+            uint32_t hosted_incarnation; /* of a living guest of this node; otherwise 0 */
         };
         struct { /* RF_OUTPUT_JOIN_RESULT */
             uint64_t join_id;

@@ -80,6 +80,12 @@ bool rf_tags_find(struct rf_slice meta, struct rf_slice name, struct rf_slice *r
     return is_found;
 }
 
+struct rf_slice rf_tags_value(struct rf_slice meta, const char *name)
+{
+    struct rf_slice value;
+    return rf_tags_find(meta, rf_slice_text(name), &value) ? value : rf_slice_text("");
+}
+
 int rf_tags_replace(struct rf_slice meta, const char *name, struct rf_slice value,
                     struct rf_packer *packer)
 {

@@ -44,6 +44,9 @@ bool rf_tags_next(struct rf_tags_cursor *cursor, struct rf_tag *ret_tag);
 /* Finds a tag; of equal names the last, as in a Go map. */
 bool rf_tags_find(struct rf_slice meta, struct rf_slice name, struct rf_slice *ret_value);
 
+/* The value of a tag. An absent tag is empty. */
+struct rf_slice rf_tags_value(struct rf_slice meta, const char *name);
+
 /* Appends a copy of `meta` in which the tag `name` has this value. An empty value removes the tag.
  * Returns its size. Errors: as rf_tags_encode. */
 RF_NODISCARD int rf_tags_replace(struct rf_slice meta, const char *name, struct rf_slice value,

@@ -12,14 +12,26 @@ enum {
     MARKER = 0xd7, /* any byte that is rare in names, addresses and small numbers */
     HEAD_SIZE = 4,
     CRC_SIZE = 4,
-    PAYLOAD_SIZE_MAX = RF_SNAPSHOT_RECORD_SIZE_MAX - HEAD_SIZE - CRC_SIZE,
+    PAYLOAD_SIZE_MAX = RF_SNAPSHOT_GUEST_SIZE_MAX - HEAD_SIZE - CRC_SIZE,
     CLOCKS_SIZE = 24,
     MEMBER_HEAD_SIZE = 4, /* state, port, ip size */
+    GUEST_HEAD_SIZE = 5,  /* incarnation, name size */
 };
 
-enum record_type { RECORD_SELF = 1, RECORD_CLOCKS = 2, RECORD_MEMBER = 3, RECORD_FORGET = 4 };
+enum record_type {
+    RECORD_SELF = 1,
+    RECORD_CLOCKS = 2,
+    RECORD_MEMBER = 3,
+    RECORD_FORGET = 4,
+    RECORD_GUEST = 5,
+    RECORD_RUNNING = 6,
+};
 
-static_assert(MEMBER_HEAD_SIZE + 16 + RF_GOSSIP_NAME_SIZE_MAX == PAYLOAD_SIZE_MAX, "the longest");
+static_assert(HEAD_SIZE + MEMBER_HEAD_SIZE + 16 + RF_GOSSIP_NAME_SIZE_MAX + CRC_SIZE ==
+                  RF_SNAPSHOT_RECORD_SIZE_MAX,
+              "the longest member");
+static_assert(GUEST_HEAD_SIZE + RF_GOSSIP_NAME_SIZE_MAX + RF_META_SIZE_MAX == PAYLOAD_SIZE_MAX,
+              "the longest");
 
 /* ---- writing ---- */
 
@@ -78,17 +90,38 @@ size_t rf_snapshot_put_forget(uint8_t at[RF_SNAPSHOT_RECORD_SIZE_MAX], struct rf
     return record_end(at, RECORD_FORGET, name.size);
 }
 
+size_t rf_snapshot_put_guest(uint8_t at[RF_SNAPSHOT_GUEST_SIZE_MAX], struct rf_slice name,
+                             struct rf_slice meta, uint32_t incarnation)
+{
+    check_name(name);
+    RF_ASSERT(meta.size > 0 && meta.size <= RF_META_SIZE_MAX);
+    uint8_t *payload = at + HEAD_SIZE;
+    rf_store_le32(payload, incarnation);
+    payload[4] = (uint8_t)name.size;
+    memcpy(payload + GUEST_HEAD_SIZE, name.data, name.size);
+    memcpy(payload + GUEST_HEAD_SIZE + name.size, meta.data, meta.size);
+    return record_end(at, RECORD_GUEST, GUEST_HEAD_SIZE + name.size + meta.size);
+}
+
+size_t rf_snapshot_put_running(uint8_t at[RF_SNAPSHOT_RECORD_SIZE_MAX], uint64_t wall_s)
+{
+    rf_store_le64(at + HEAD_SIZE, wall_s);
+    return record_end(at, RECORD_RUNNING, sizeof(wall_s));
+}
+
 /* ---- reading ---- */
 
 void rf_snapshot_init(struct rf_snapshot *snapshot, uint64_t seed)
 {
     memset(snapshot, 0, sizeof(*snapshot));
     rf_contacts_init(&snapshot->contacts, seed);
+    rf_name_table_init(&snapshot->guests.names, seed);
 }
 
 void rf_snapshot_fini(struct rf_snapshot *snapshot)
 {
     rf_contacts_fini(&snapshot->contacts);
+    rf_guests_fini(&snapshot->guests);
 }
 
 static bool is_name(struct rf_slice name)
@@ -121,6 +154,31 @@ static void read_clocks(struct rf_snapshot *snapshot, struct rf_slice payload)
     }
 }
 
+static void forget_guest(struct rf_snapshot *snapshot, struct rf_slice name)
+{
+    rf_guests_remove(&snapshot->guests, rf_guests_find(&snapshot->guests, name));
+}
+
+static int read_guest(struct rf_snapshot *snapshot, struct rf_slice payload)
+{
+    if (payload.size < GUEST_HEAD_SIZE || payload.size - GUEST_HEAD_SIZE < payload.data[4]) {
+        return 0;
+    }
+    const struct rf_slice name = rf_slice(payload.data + GUEST_HEAD_SIZE, payload.data[4]);
+    const struct rf_slice meta = rf_slice_after(payload, GUEST_HEAD_SIZE + name.size);
+    forget_guest(snapshot, name);
+    if (!is_name(name) || meta.size > RF_META_SIZE_MAX || !rf_guest_is_meta(meta) ||
+        snapshot->guests.count == RF_GUESTS_HOSTED_MAX) {
+        return 0;
+    }
+    struct rf_guest *guest = rf_guests_add(&snapshot->guests, name, meta);
+    if (guest == NULL) {
+        return -ENOMEM;
+    }
+    guest->incarnation = rf_load_le32(payload.data);
+    return 0;
+}
+
 static int read_member(struct rf_snapshot *snapshot, struct rf_slice payload)
 {
     if (payload.size < MEMBER_HEAD_SIZE) {
@@ -138,6 +196,7 @@ static int read_member(struct rf_snapshot *snapshot, struct rf_slice payload)
     if (rf_slice_equal_text(name, snapshot->name)) {
         return 0;
     }
+    forget_guest(snapshot, name);
     int code = rf_contacts_put(&snapshot->contacts, name, &address, payload.data[0] == 1);
     if (code == RF_ELIMIT) {
         snapshot->dropped_count++;
@@ -159,6 +218,12 @@ static int read_record(struct rf_snapshot *snapshot, uint8_t type, struct rf_sli
         return read_member(snapshot, payload);
     case RECORD_FORGET:
         rf_contacts_remove(&snapshot->contacts, payload);
+        forget_guest(snapshot, payload);
+        return 0;
+    case RECORD_GUEST:
+        return read_guest(snapshot, payload);
+    case RECORD_RUNNING:
+        snapshot->running_s = payload.size == sizeof(uint64_t) ? rf_load_le64(payload.data) : 0;
         return 0;
     default:
         return 0;

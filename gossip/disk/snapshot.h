@@ -5,8 +5,8 @@
  * A snapshot is a row of records, each with its own CRC; later ones overrule earlier ones, so a
  * file of them is kept by appending, and made small again by writing a whole one anew. A record
  * that is cut or flipped is passed over byte by byte until the next sound one: damage costs the
- * records it is in and none beside. Nothing here can make a node wrong, only slower to find the
- * others.
+ * records it is in and none beside. Damage makes a node slower to find the others, or wrong about
+ * a guest for one time to live.
  *
  *     marker d7 | type u8 | payload size u16 | payload | CRC-32 of all before u32 (little-endian)
  *
@@ -14,6 +14,8 @@
  *     2 clocks  member, event and query time, u64 each
  *     3 member  1 alive or 0 failed u8, port u16, ip size (4 or 16) u8, ip, name
  *     4 forget  name
+ *     5 guest   incarnation u32, name size u8, name, tags: this node is its host
+ *     6 running seconds since 1970 u64: this node ran then, and had guests
  *
  * Records of other types are passed over, so that an older program can read what a newer one wrote.
  *
@@ -29,10 +31,12 @@
 #include "core/base/error.h"
 #include "gossip/codec/message.h"
 #include "gossip/table/contacts.h"
+#include "gossip/table/guests.h"
 
 enum {
-    /* head, the longest payload (a member with 16 bytes of ip), CRC */
+    /* head, the longest payload but a guest's (a member with 16 bytes of ip), CRC */
     RF_SNAPSHOT_RECORD_SIZE_MAX = 4 + 20 + RF_GOSSIP_NAME_SIZE_MAX + 4,
+    RF_SNAPSHOT_GUEST_SIZE_MAX = 4 + 5 + RF_GOSSIP_NAME_SIZE_MAX + RF_META_SIZE_MAX + 4,
     /* What is read at most: twice a whole snapshot of RF_CONTACTS_MAX, and what follows it. */
     RF_SNAPSHOT_SIZE_MAX = 64 << 20,
 };
@@ -49,6 +53,8 @@ struct rf_snapshot {
     uint32_t incarnation;                   /* the last one that node used; 0: not known */
     struct rf_snapshot_clocks clocks;
     struct rf_contacts contacts; /* members that were alive or had failed; not the node itself */
+    struct rf_guests guests;     /* that the node spoke for: names, tags and incarnations */
+    uint64_t running_s;          /* when it last did so, by the wall clock */
     size_t records_count;        /* sound ones */
     size_t skipped_size;         /* bytes that were in none */
     size_t dropped_count;        /* members beyond RF_CONTACTS_MAX */
@@ -76,5 +82,8 @@ size_t rf_snapshot_put_clocks(uint8_t at[RF_SNAPSHOT_RECORD_SIZE_MAX],
 size_t rf_snapshot_put_member(uint8_t at[RF_SNAPSHOT_RECORD_SIZE_MAX], struct rf_slice name,
                               const struct rf_address *address, bool is_alive);
 size_t rf_snapshot_put_forget(uint8_t at[RF_SNAPSHOT_RECORD_SIZE_MAX], struct rf_slice name);
+size_t rf_snapshot_put_guest(uint8_t at[RF_SNAPSHOT_GUEST_SIZE_MAX], struct rf_slice name,
+                             struct rf_slice meta, uint32_t incarnation);
+size_t rf_snapshot_put_running(uint8_t at[RF_SNAPSHOT_RECORD_SIZE_MAX], uint64_t wall_s);
 
 #endif

@@ -92,7 +92,8 @@ static int note_asked(struct rf_gossip *gossip, struct rf_ask *ask)
     struct rf_serf_member_view member;
     int code = 0;
     while (code == 0 && rf_serf_member_next(gossip->serf, &cursor, &member)) {
-        if (member.status == RF_SERF_ALIVE || member.status == RF_SERF_LEAVING) {
+        if (!member.is_guest &&
+            (member.status == RF_SERF_ALIVE || member.status == RF_SERF_LEAVING)) {
             code =
                 note(ask, RECORD_ASKED, rf_slice(member.name, member.name_size), rf_slice(NULL, 0));
         }

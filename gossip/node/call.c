@@ -177,30 +177,46 @@ void rf_driver_call_end(void *argument, int code, const struct rf_error *err)
 
 /* ---- what others may ask and tell ---- */
 
+struct list_argument {
+    bool only_checked;
+    struct rf_gossip_members *members;
+};
+
 static int list_members(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
                         struct rf_error *err)
 {
-    struct rf_gossip_members **ret_members = argument;
+    struct list_argument *list = argument;
     (void)now_ns; /* nothing is changed */
     (void)err;
-    *ret_members = rf_member_list_new(gossip->serf);
-    return *ret_members == NULL ? -ENOMEM : 0;
+    list->members = rf_member_list_new(gossip->serf, list->only_checked);
+    return list->members == NULL ? -ENOMEM : 0;
 }
 
 static void drop_members(void *argument)
 {
-    rf_gossip_members_free(*(struct rf_gossip_members **)argument);
+    rf_gossip_members_free(((struct list_argument *)argument)->members);
+}
+
+static int get_members(struct rf_gossip *gossip, bool only_checked,
+                       struct rf_gossip_members **ret_members)
+{
+    struct list_argument list = {.only_checked = only_checked};
+    int code =
+        rf_driver_call_long(gossip, list_members, drop_members, &list, sizeof(list), 0, NULL);
+    if (code == 0) {
+        *ret_members = list.members;
+    }
+    return code;
 }
 
 int rf_gossip_members(struct rf_gossip *gossip, struct rf_gossip_members **ret_members)
 {
-    struct rf_gossip_members *members = NULL;
-    int code =
-        rf_driver_call_long(gossip, list_members, drop_members, &members, sizeof(members), 0, NULL);
-    if (code == 0) {
-        *ret_members = members;
-    }
-    return code;
+    return get_members(gossip, false, ret_members);
+}
+
+int rf_gossip_guests_to_check(struct rf_gossip *gossip, struct rf_gossip_members **ret_members)
+{
+    return get_members(gossip, true, ret_members);
 }
 
 enum rf_gossip_state rf_driver_state(const struct rf_gossip *gossip)

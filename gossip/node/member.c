@@ -143,6 +143,46 @@ int rf_gossip_rtt(struct rf_gossip *gossip, const char *a, const char *b, uint64
     return code;
 }
 
+/* ---- guests ---- */
+
+static int order_guest(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
+                       struct rf_error *err)
+{
+    if (!gossip->is_open) {
+        return rf_error_set(err, -ESHUTDOWN, "this registry has left; ask another one");
+    }
+    return rf_serf_guest_order(gossip->serf, now_ns, argument, err);
+}
+
+int rf_gossip_guest_order(struct rf_gossip *gossip, struct rf_guest_order *order,
+                          struct rf_error *err)
+{
+    return rf_driver_call(gossip, order_guest, order, sizeof(*order), err);
+}
+
+struct health_argument {
+    char name[RF_NAME_SIZE_MAX + 1];
+    bool is_sick;
+};
+
+static int set_guest_sick(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
+                          struct rf_error *err)
+{
+    const struct health_argument *health = argument;
+    if (!gossip->is_open) {
+        return rf_error_set(err, -ESHUTDOWN, "gossip: the node has left");
+    }
+    rf_serf_guest_set_sick(gossip->serf, now_ns, health->name, health->is_sick);
+    return 0;
+}
+
+int rf_gossip_guest_set_sick(struct rf_gossip *gossip, const char *name, bool is_sick)
+{
+    struct health_argument health = {.is_sick = is_sick};
+    memcpy(health.name, name, strnlen(name, RF_NAME_SIZE_MAX));
+    return rf_driver_call(gossip, set_guest_sick, &health, sizeof(health), NULL);
+}
+
 /* ---- this member's tags ---- */
 
 static int announce(struct rf_gossip *gossip, uint64_t now_ns, struct rf_slice tags,

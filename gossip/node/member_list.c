@@ -106,15 +106,29 @@ static void *block_new(size_t header_size, const struct measure *measure, struct
     return block;
 }
 
-/* A block whose members are all that the machine knows. */
+static bool is_any(const struct rf_serf_member_view *member)
+{
+    (void)member;
+    return true;
+}
+
+static bool is_checked_here(const struct rf_serf_member_view *member)
+{
+    return member->is_hosted && rf_tags_value(meta_of(member), RF_GUEST_CHECK_TAG).size > 0;
+}
+
+/* A block with all members of the machine that are wanted. */
 static void *block_of_all(size_t header_size, const struct rf_serf *serf,
+                          bool (*is_wanted)(const struct rf_serf_member_view *member),
                           struct rf_gossip_members *ret_members)
 {
     struct measure measure = {0};
     struct rf_serf_member_view member;
     size_t cursor = 0;
     while (rf_serf_member_next(serf, &cursor, &member)) {
-        measure_member(&measure, &member);
+        if (is_wanted(&member)) {
+            measure_member(&measure, &member);
+        }
     }
     struct writer writer = {0};
     void *block = block_new(header_size, &measure, &writer);
@@ -124,16 +138,19 @@ static void *block_of_all(size_t header_size, const struct rf_serf *serf,
     *ret_members = (struct rf_gossip_members){measure.members_count, writer.members};
     cursor = 0;
     while (rf_serf_member_next(serf, &cursor, &member)) {
-        write_member(&writer, &member);
+        if (is_wanted(&member)) {
+            write_member(&writer, &member);
+        }
     }
     RF_ASSERT(writer.members == ret_members->items + ret_members->count);
     return block;
 }
 
-struct rf_gossip_members *rf_member_list_new(const struct rf_serf *serf)
+struct rf_gossip_members *rf_member_list_new(const struct rf_serf *serf, bool only_checked)
 {
     struct rf_gossip_members members;
-    struct rf_gossip_members *list = block_of_all(sizeof(*list), serf, &members);
+    struct rf_gossip_members *list =
+        block_of_all(sizeof(*list), serf, only_checked ? is_checked_here : is_any, &members);
     if (list != NULL) {
         *list = members;
     }
@@ -143,7 +160,7 @@ struct rf_gossip_members *rf_member_list_new(const struct rf_serf *serf)
 struct rf_gossip_event *rf_member_event_resync_new(const struct rf_serf *serf)
 {
     struct rf_gossip_members members;
-    struct rf_gossip_event *event = block_of_all(sizeof(*event), serf, &members);
+    struct rf_gossip_event *event = block_of_all(sizeof(*event), serf, is_any, &members);
     if (event != NULL) {
         *event = (struct rf_gossip_event){.kind = RF_GOSSIP_EVENT_RESYNC, .members = members};
     }

@@ -13,8 +13,8 @@
 /* Serf's status as others know it. */
 enum rf_member_state rf_member_state_of(enum rf_serf_status status);
 
-/* All members. NULL: no memory. */
-struct rf_gossip_members *rf_member_list_new(const struct rf_serf *serf);
+/* All members, or only the guests that this node has to check. NULL: no memory. */
+struct rf_gossip_members *rf_member_list_new(const struct rf_serf *serf, bool only_checked);
 
 /* An event about one member. NULL: no memory. */
 struct rf_gossip_event *rf_member_event_new(enum rf_gossip_event_kind kind,

@@ -80,6 +80,7 @@ struct rf_driver_snapshot {
     uint64_t next_ns;                 /* no handing over before */
     struct rf_snapshot_clocks clocks; /* as they were last put */
     uint32_t incarnation;
+    uint64_t hosting_s;
 };
 
 struct rf_call; /* call.c */

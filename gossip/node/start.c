@@ -146,6 +146,7 @@ static int machine_start(struct rf_gossip *gossip, const struct rf_gossip_config
     serf_config.swim.wall_ns = rf_clock_wall_ns();
     serf_config.is_encrypted = rf_keyring_count(gossip->keyring) > 0;
     serf_config.is_registry = config->is_registry;
+    serf_config.takes_guests = config->takes_guests;
     serf_config.waits_for_name = config->waits_for_name;
     serf_config.starts_hidden = config->checks_weight;
     serf_config.restore = restore;

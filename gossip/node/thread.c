@@ -112,8 +112,9 @@ static void member_changed(struct rf_gossip *gossip, uint64_t now_ns,
 {
     rf_driver_log_member(gossip, output);
     rf_driver_snapshot_member(gossip, output);
-    if (output->change == RF_MEMBER_CHANGE_LEAVE || output->change == RF_MEMBER_CHANGE_FAILED ||
-        output->change == RF_MEMBER_CHANGE_REAP) {
+    if (!output->is_guest &&
+        (output->change == RF_MEMBER_CHANGE_LEAVE || output->change == RF_MEMBER_CHANGE_FAILED ||
+         output->change == RF_MEMBER_CHANGE_REAP)) {
         rf_joiner_gone(&gossip->joiner, now_ns, &output->address);
     }
     if (!gossip->has_consumer) {

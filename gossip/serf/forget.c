@@ -8,8 +8,6 @@
 #include "core/base/text.h"
 #include "gossip/serf/private.h"
 
-enum { LTIME_MARGIN = 64 }; /* see intent_ltime */
-
 static int check_target(const struct rf_serf *serf, struct rf_slice name, bool prune,
                         struct rf_error *err)
 {
@@ -18,6 +16,12 @@ static int check_target(const struct rf_serf *serf, struct rf_slice name, bool p
     (void)rf_text_quote((const char *)name.data, quoted);
     if (name.size == 0 || name.size > RF_GOSSIP_NAME_SIZE_MAX) {
         return rf_error_set(err, RF_ENOTFOUND, "no member has a name of %zu bytes", name.size);
+    }
+    if (rf_guests_find(serf->guests, name) != NULL) {
+        return rf_error_set(err, -EINVAL,
+                            "member %s was registered by HTTP: end it with DELETE. It is forgotten "
+                            "five minutes after its end",
+                            quoted);
     }
     if (member == NULL && !prune) {
         return rf_error_set(err, RF_ENOTFOUND, "no member %s", quoted);
@@ -42,18 +46,6 @@ static int check_target(const struct rf_serf *serf, struct rf_slice name, bool p
     return 0;
 }
 
-/*
- * Later than the clock, which is what the reference takes. Ours may lag behind: a join intent that
- * gossip did not bring has a time that we have not seen, and the times of members that have left
- * grow by one with each push/pull among Serf's own agents. Whoever knows of such a time would
- * ignore an intent with ours. Push/pulls keep the lag to a few steps.
- */
-static uint64_t intent_ltime(const struct rf_serf *serf)
-{
-    uint64_t ltime = serf->member_time;
-    return ltime <= UINT64_MAX - LTIME_MARGIN ? ltime + LTIME_MARGIN : ltime;
-}
-
 int rf_serf_forget(struct rf_serf *serf, uint64_t now_ns, const char *name, bool prune,
                    struct rf_error *err)
 {
@@ -63,8 +55,7 @@ int rf_serf_forget(struct rf_serf *serf, uint64_t now_ns, const char *name, bool
         return code;
     }
     rf_serf_begin(serf, now_ns);
-    uint64_t ltime = intent_ltime(serf);
-    rf_clock_witness(&serf->member_time, ltime);
+    uint64_t ltime = rf_serf_proxy_ltime(serf);
     struct rf_serf_message message = {.type = RF_SERF_LEAVE,
                                       .leave = {.ltime = ltime, .node = target, .prune = prune}};
     (void)rf_serf_leave_intent(serf, ltime, target, prune); /* broadcast here, with a notice */

@@ -24,6 +24,9 @@
 /* The user queues of the SWIM machine, in the order in which their messages are sent. */
 enum { RF_QUEUE_INTENTS, RF_QUEUE_QUERIES, RF_QUEUE_EVENTS };
 
+/* The first byte of a user message between our registries: guest/forward.c. Serf's end at 9. */
+enum { RF_SERF_GUEST_NOTE = 0x67 };
+
 struct rf_member_entry {
     struct rf_name_link link; /* first */
     size_t list_index;
@@ -61,6 +64,19 @@ struct rf_intent {
 static inline bool rf_member_entry_is_there(const struct rf_member_entry *member)
 {
     return member->status == RF_SERF_ALIVE || member->status == RF_SERF_LEAVING;
+}
+
+static inline enum rf_serf_status rf_guest_status(const struct rf_guest *guest)
+{
+    return guest->state == RF_NODE_ALIVE  ? RF_SERF_ALIVE
+           : guest->state == RF_NODE_LEFT ? RF_SERF_LEFT
+                                          : RF_SERF_FAILED;
+}
+
+static inline bool rf_node_is_registry(const struct rf_node *node)
+{
+    return rf_slice_equal_text(rf_tags_value(rf_slice(node->meta, node->meta_size), "group"),
+                               RF_REGISTRY_GROUP);
 }
 
 struct rf_event {
@@ -152,6 +168,9 @@ struct rf_serf {
     struct rf_member_entry **members_list;
     size_t members_capacity;
     size_t status_counts[5]; /* by enum rf_serf_status */
+
+    struct rf_guests *guests; /* rf_swim_guests; no name is both here and in `members` */
+    uint64_t guests_at_ns;    /* the next look at all of them; UINT64_MAX: none is needed */
 
     struct rf_contacts contacts; /* from before the restart, and no members yet */
     size_t contacts_next;        /* of the list: whom rf_serf_rejoin_pick gives next */
@@ -265,6 +284,10 @@ void rf_serf_spread_own_intent(struct rf_serf *serf);
 void rf_serf_announce_join(struct rf_serf *serf);
 /* Applies a leave intent of ours with the clock's time, and has it spread. */
 void rf_serf_announce_leave(struct rf_serf *serf);
+/* The Lamport time for an intent on behalf of another member. It moves the clock. */
+uint64_t rf_serf_proxy_ltime(struct rf_serf *serf);
+/* Tells Serf's agents that a guest has joined or left. Our nodes need no intents for guests. */
+void rf_serf_announce_guest_intent(struct rf_serf *serf, struct rf_guest *guest);
 /* Both return whether the intent is to be rebroadcast. */
 bool rf_serf_join_intent(struct rf_serf *serf, uint64_t ltime, struct rf_slice name);
 bool rf_serf_leave_intent(struct rf_serf *serf, uint64_t ltime, struct rf_slice name, bool prune);
@@ -295,6 +318,48 @@ int rf_serf_make_push_pull(struct rf_serf *serf, bool join, uint8_t **ret_bytes,
 void rf_serf_merge_state(struct rf_serf *serf, struct rf_slice user_state);
 /* Opens the stream of a push/pull that is due, with our state. */
 void rf_serf_open_push_pull(struct rf_serf *serf, const struct rf_swim_event *due);
+
+/* guest/record.c */
+/* Whether a process that gossips has that name. Then no guest can have it. */
+bool rf_serf_is_node_there(const struct rf_serf *serf, struct rf_slice name);
+/* The other node that speaks for the guest; NULL: there is none. */
+const struct rf_node *rf_serf_guest_host(const struct rf_serf *serf, const struct rf_guest *guest);
+/* Tell the state of a guest: by gossip; to one node; by gossip and to each registry. */
+void rf_serf_guest_gossip(struct rf_serf *serf, const struct rf_guest *guest);
+void rf_serf_guest_tell(struct rf_serf *serf, const struct rf_guest *guest,
+                        const struct rf_node *to);
+void rf_serf_guest_announce(struct rf_serf *serf, const struct rf_guest *guest);
+/* The guest is as `alive` says. The caller sets its `end_ns`. NULL: no room, or out of memory. */
+struct rf_guest *rf_serf_guest_accept(struct rf_serf *serf, const struct rf_alive *alive,
+                                      bool is_hosted);
+/* Sets its `end_ns`, from now. */
+void rf_serf_guest_keep(struct rf_serf *serf, struct rf_guest *guest, uint32_t seconds);
+void rf_serf_guest_end(struct rf_serf *serf, struct rf_guest *guest, enum rf_node_state_type state);
+void rf_serf_guest_forget(struct rf_serf *serf, struct rf_guest *guest);
+void rf_serf_guests_check(const struct rf_serf *serf);
+
+/* guest/host.c */
+/* Carries out an order here, whichever node was the host. Only a put needs `meta`, and only a put
+ * may name an unknown guest. Errors: -EINVAL the tags do not fit; RF_ELIMIT; -ENOMEM. */
+RF_NODISCARD int rf_serf_host_do(struct rf_serf *serf, enum rf_guest_op op, struct rf_slice name,
+                                 struct rf_slice meta);
+void rf_serf_host_delete(struct rf_serf *serf, struct rf_guest *guest);
+void rf_serf_host_set_sick(struct rf_serf *serf, const struct rf_guest *guest, bool is_sick);
+/* Gossips the guest at this node's address, with an incarnation above `accused`. */
+void rf_serf_host_refute(struct rf_serf *serf, struct rf_guest *guest, uint32_t accused);
+
+/* guest/rules.c */
+void rf_serf_on_guest(struct rf_serf *serf, struct rf_slice name, struct rf_slice bytes);
+void rf_serf_guests_restore(struct rf_serf *serf, const struct rf_snapshot *snapshot);
+void rf_serf_guests_look_soon(struct rf_serf *serf); /* a host may have come or gone */
+void rf_serf_guests_shift(struct rf_serf *serf, uint64_t late_ns);
+void rf_serf_guests_tick(struct rf_serf *serf);
+
+/* guest/forward.c */
+/* Returns -EINPROGRESS, or -EHOSTUNREACH: the host is gone, is silent, or has refused. */
+int rf_serf_forward(struct rf_serf *serf, struct rf_guest_order *order,
+                    const struct rf_guest *guest, struct rf_slice meta);
+void rf_serf_on_guest_note(struct rf_serf *serf, struct rf_slice bytes);
 
 /* query/waiting.c */
 void rf_serf_wait_for_name(struct rf_serf *serf); /* also if it waits already */
@@ -330,6 +395,9 @@ void rf_serf_asks_check(const struct rf_serf *serf);
 /* Errors: -ENOBUFS the payload is too large for an answer, which was not sent. */
 RF_NODISCARD int rf_serf_respond(struct rf_serf *serf, const struct rf_serf_query *query,
                                  uint32_t flags, struct rf_slice payload);
+/* Sends that answer in the name of each hosted guest, if a Serf agent asks. */
+void rf_serf_respond_for_guests(struct rf_serf *serf, const struct rf_serf_query *query,
+                                struct rf_slice payload);
 
 /* query/keys.c */
 /* What a query's name says; false: it is not about keys. */

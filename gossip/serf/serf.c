@@ -82,6 +82,8 @@ static void start(struct rf_serf *serf, const struct rf_serf_config *config, uin
     serf->forget_until_ns = UINT64_MAX;
     serf->intent_at_ns = UINT64_MAX;
     serf->resync_at_ns = UINT64_MAX;
+    serf->guests = rf_swim_guests(serf->swim);
+    serf->guests_at_ns = UINT64_MAX;
     serf->reap_at_ns = now_ns + config->reap_interval_ns;
     serf->reconnect_at_ns = now_ns + config->reconnect_interval_ns;
     rf_serf_coordinates_init(serf);
@@ -120,6 +122,9 @@ int rf_serf_new(const struct rf_serf_config *config, uint64_t seed, uint64_t now
         rf_serf_free(serf);
         return rf_error_set(err, -ENOMEM, "node '%s': out of memory", config->swim.name);
     }
+    if (config->restore != NULL) {
+        rf_serf_guests_restore(serf, config->restore);
+    }
     *ret_serf = serf;
     return 0;
 }
@@ -151,6 +156,7 @@ static void late(struct rf_serf *serf, uint64_t late_ns)
     if (serf->leave_at_ns != UINT64_MAX) {
         serf->leave_at_ns += late_ns;
     }
+    rf_serf_guests_shift(serf, late_ns);
 }
 
 void rf_serf_begin(struct rf_serf *serf, uint64_t now_ns)
@@ -224,6 +230,10 @@ static void on_relay(struct rf_serf *serf, const struct rf_serf_relay *relay)
 
 void rf_serf_on_user(struct rf_serf *serf, struct rf_slice bytes)
 {
+    if (bytes.size > 0 && bytes.data[0] == RF_SERF_GUEST_NOTE) {
+        rf_serf_on_guest_note(serf, bytes);
+        return;
+    }
     struct rf_serf_message message;
     int code = rf_serf_message_decode(bytes, &message);
     if (code < 0) {
@@ -304,6 +314,10 @@ void rf_serf_drain(struct rf_serf *serf)
         case RF_SWIM_EVENT_LEAVE:
         case RF_SWIM_EVENT_UPDATE:
             on_node(serf, &event);
+            rf_serf_guests_look_soon(serf);
+            break;
+        case RF_SWIM_EVENT_GUEST:
+            rf_serf_on_guest(serf, event.name, event.bytes);
             break;
         case RF_SWIM_EVENT_CONFLICT:
             rf_serf_on_conflict(serf, event.name, &event.address);
@@ -325,6 +339,7 @@ void rf_serf_drain(struct rf_serf *serf)
             break;
         case RF_SWIM_EVENT_LOST:
             rf_serf_resync_nodes(serf);
+            rf_serf_guests_look_soon(serf);
             break;
         }
     }
@@ -455,6 +470,8 @@ void rf_serf_get_stats(const struct rf_serf *serf, struct rf_serf_stats *ret_sta
     ret_stats->members_failed = serf->status_counts[RF_SERF_FAILED];
     ret_stats->members_left = serf->status_counts[RF_SERF_LEFT];
     ret_stats->contacts = serf->contacts.count;
+    ret_stats->guests = serf->guests->count;
+    ret_stats->guests_hosted = serf->guests->hosted_count;
     ret_stats->intents = serf->intents.table.count;
     ret_stats->intent_queue_depth = rf_swim_queue_count(serf->swim, RF_QUEUE_INTENTS);
     ret_stats->query_queue_depth = rf_swim_queue_count(serf->swim, RF_QUEUE_QUERIES);
@@ -470,6 +487,7 @@ void rf_serf_check(const struct rf_serf *serf)
 {
     rf_swim_check(serf->swim);
     rf_serf_members_check(serf);
+    rf_serf_guests_check(serf);
     rf_serf_contacts_check(serf);
     rf_serf_events_check(serf);
     rf_serf_asks_check(serf);

@@ -72,6 +72,7 @@ struct rf_serf_config {
     size_t intents_max;
     bool is_registry;    /* keeps silent members while it is cut off; the nodes with its tag `group`
                             are registries too */
+    bool takes_guests;   /* carries out the orders that other registries pass on */
     bool waits_for_name; /* if another node has its name it waits until that is free, where else
                             RF_OUTPUT_NAME_LOST would end it: rf_serf_is_waiting */
     bool starts_hidden;  /* see rf_serf_show */
@@ -296,16 +297,18 @@ struct rf_serf_member_view {
     uint8_t vsn[RF_VSN_SIZE];
     enum rf_serf_status status;
     uint64_t status_ltime;
+    bool is_guest;
+    bool is_hosted; /* a guest of this node */
 };
 
 /*
- * Visits every member, this node included, in no order: start with *cursor = 0, ends with false.
- * Lifetime: pointers are valid until the next input. O(1) a step.
+ * Visits every member, with this node and guests, in no order: start with *cursor = 0, ends with
+ * false. Lifetime: pointers are valid until the next input. O(1) a step.
  */
 bool rf_serf_member_next(const struct rf_serf *serf, size_t *cursor,
                          struct rf_serf_member_view *ret_member);
 
-/* The member of that name; false: none. */
+/* The member of that name, which is no guest; false: none. */
 bool rf_serf_member_find(const struct rf_serf *serf, const char *name, size_t name_size,
                          struct rf_serf_member_view *ret_member);
 
@@ -314,6 +317,14 @@ bool rf_serf_is_alive_at(const struct rf_serf *serf, const struct rf_address *ad
 
 size_t rf_serf_members_count(const struct rf_serf *serf); /* remembered ones included */
 size_t rf_serf_alive_count(const struct rf_serf *serf);   /* alive or leaving, this node included */
+
+/* For the snapshot: the time of the last input, in seconds since 1970. 0: it hosts no guest. */
+uint64_t rf_serf_hosting_s(const struct rf_serf *serf);
+
+/* As rf_gossip_guest_order and rf_gossip_guest_set_sick in gossip.h. Both are inputs. */
+RF_NODISCARD int rf_serf_guest_order(struct rf_serf *serf, uint64_t now_ns,
+                                     struct rf_guest_order *order, struct rf_error *err);
+void rf_serf_guest_set_sick(struct rf_serf *serf, uint64_t now_ns, const char *name, bool is_sick);
 
 /* Since when this node, a registry, is cut off: no other registry answers, nor do others, so that
  * it keeps silent members. 0: it is not, as far as it knows. */

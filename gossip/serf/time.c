@@ -70,6 +70,7 @@ void rf_serf_tick(struct rf_serf *serf, uint64_t now_ns)
     rf_serf_waiting_tick(serf);
     rf_serf_asks_tick(serf);
     members_tick(serf);
+    rf_serf_guests_tick(serf);
     limits_tick(serf);
     rf_serf_end(serf);
 }
@@ -83,6 +84,7 @@ uint64_t rf_serf_deadline_ns(const struct rf_serf *serf)
     deadline_ns = rf_earlier(deadline_ns, serf->intent_at_ns);
     deadline_ns = rf_earlier(deadline_ns, serf->resync_at_ns);
     deadline_ns = rf_earlier(deadline_ns, serf->reap_at_ns);
+    deadline_ns = rf_earlier(deadline_ns, serf->guests_at_ns);
     deadline_ns = rf_earlier(deadline_ns, serf->reconnect_at_ns);
     deadline_ns = rf_earlier(deadline_ns, rf_serf_asks_deadline_ns(serf));
     return rf_earlier(deadline_ns, serf->contest.deadline_ns);

@@ -93,6 +93,10 @@ static void merge_node(struct rf_swim *swim, uint64_t now_ns,
         .incarnation = state->incarnation, .node = state->name, .from = swim->self->link.name};
     struct rf_dead dead = {
         .incarnation = state->incarnation, .node = state->name, .from = state->name};
+    if (state->state != RF_NODE_ALIVE && rf_guest_is_meta(state->meta) &&
+        rf_guests_find(&swim->guests, state->name) == NULL) {
+        return; /* the end of a guest says nothing about a node that has its name now */
+    }
     switch (state->state) {
     case RF_NODE_ALIVE:
         if (rf_address_is_wildcard(&alive.address)) {
@@ -143,18 +147,30 @@ int rf_swim_merge(struct rf_swim *swim, uint64_t now_ns, const struct rf_address
     swim->caller = (struct rf_address){0};
     swim->stats.dropped_malformed += dropped_count;
     swim->stats.push_pulls++;
-    if (message->push_pull.header.nodes_count != swim->nodes.count) {
+    if (message->push_pull.header.nodes_count != swim->nodes.count + swim->guests.count) {
         rf_swim_catch_up_doubt(swim);
     }
     return 0;
+}
+
+static int guest_encode(const struct rf_guest *guest, struct rf_packer *packer)
+{
+    struct rf_push_node_state state = {.name = guest->link.name,
+                                       .address = guest->address,
+                                       .meta = guest->meta,
+                                       .incarnation = guest->incarnation,
+                                       .state = guest->state};
+    memcpy(state.vsn, rf_vsn_ours, RF_VSN_SIZE);
+    return rf_push_node_state_encode(&state, packer);
 }
 
 int rf_swim_state_encode(const struct rf_swim *swim, bool join, struct rf_slice user_state,
                          struct rf_packer *packer)
 {
     size_t start = packer->size;
-    struct rf_push_pull_header header = {
-        .nodes_count = swim->nodes.count, .user_state_size = user_state.size, .join = join};
+    struct rf_push_pull_header header = {.nodes_count = swim->nodes.count + swim->guests.count,
+                                         .user_state_size = user_state.size,
+                                         .join = join};
     int code = rf_push_pull_header_encode(&header, packer);
     for (size_t i = 0; i < swim->nodes.count && code >= 0; i++) {
         const struct rf_node *node = swim->nodes.list[i];
@@ -165,6 +181,9 @@ int rf_swim_state_encode(const struct rf_swim *swim, bool join, struct rf_slice 
                                            .state = node->state};
         memcpy(state.vsn, node->vsn, RF_VSN_SIZE);
         code = rf_push_node_state_encode(&state, packer);
+    }
+    for (size_t i = 0; i < swim->guests.count && code >= 0; i++) {
+        code = guest_encode(swim->guests.list[i], packer);
     }
     rf_pack_bytes(packer, user_state);
     return rf_packer_end(packer, start);

@@ -10,6 +10,12 @@ bool rf_swim_is_self(const struct rf_swim *swim, struct rf_slice name)
     return rf_slice_equal(swim->self->link.name, name);
 }
 
+bool rf_swim_answers_to(const struct rf_swim *swim, struct rf_slice name)
+{
+    return name.size == 0 || rf_swim_is_self(swim, name) ||
+           rf_guests_find_hosted(&swim->guests, name) != NULL;
+}
+
 void rf_swim_awareness_add(struct rf_swim *swim, int64_t add)
 {
     int64_t score = (int64_t)swim->awareness + add;

@@ -119,6 +119,7 @@ struct rf_swim {
     struct rf_random random;
     struct rf_node_table nodes;
     struct rf_node *self;
+    struct rf_guests guests;
     struct rf_suspects suspects;
     struct rf_broadcast_queue queue;
     uint32_t seq_no;      /* last one used */
@@ -269,8 +270,6 @@ void rf_swim_send(struct rf_swim *swim, const struct rf_address *to,
 /* Nothing rides on it. Returns whether it is sent: false if it is larger than `size_max`. */
 bool rf_swim_send_bounded(struct rf_swim *swim, const struct rf_address *to,
                           const struct rf_message *message, size_t size_max, size_t *ret_size);
-void rf_swim_send_alone(struct rf_swim *swim, const struct rf_address *to,
-                        const struct rf_message *message); /* nothing rides on it */
 void rf_swim_send_together(struct rf_swim *swim, const struct rf_node *to,
                            const struct rf_message *messages, size_t count);
 void rf_swim_gossip_tick(struct rf_swim *swim, uint64_t now_ns);
@@ -327,6 +326,8 @@ void rf_swim_probe_end(struct rf_swim *swim, struct rf_swim_probe *probe);
 void rf_swim_probe_abandon(struct rf_swim *swim, const struct rf_node *node);
 
 /* node.c */
+/* Whether a ping by that name is answered: it is empty, ours, or that of a hosted guest. */
+bool rf_swim_answers_to(const struct rf_swim *swim, struct rf_slice name);
 void rf_swim_awareness_add(struct rf_swim *swim, int64_t add);
 /* Announces us with an incarnation above that one. */
 void rf_swim_raise_incarnation(struct rf_swim *swim, uint32_t accused);

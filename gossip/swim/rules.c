@@ -28,6 +28,29 @@ static bool is_absurd(struct rf_swim *swim, uint32_t known, uint32_t incarnation
     return result;
 }
 
+/* The rules for guests are those of the machine above. */
+static void tell_of_guest(struct rf_swim *swim, struct rf_slice name, uint32_t incarnation,
+                          const struct rf_message *message)
+{
+    const struct rf_guest *guest = rf_guests_find(&swim->guests, name);
+    if (is_absurd(swim, guest == NULL ? 0 : guest->incarnation, incarnation)) {
+        return;
+    }
+    uint8_t bytes[RF_SWIM_MESSAGE_SIZE_MAX];
+    struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
+    int size = rf_message_encode(message, &packer);
+    RF_ASSERT(size > 0);
+    const struct rf_swim_event event = {
+        .type = RF_SWIM_EVENT_GUEST, .name = name, .bytes = rf_packer_slice(&packer)};
+    swim->stats.dropped_memory += !rf_swim_tell(swim, &event);
+}
+
+/* `node` has that name, or is NULL. A node that is there comes before a guest. */
+static bool is_guest(const struct rf_swim *swim, const struct rf_node *node, struct rf_slice name)
+{
+    return (node == NULL || !rf_node_is_there(node)) && rf_guests_find(&swim->guests, name) != NULL;
+}
+
 /* ---- alive ---- */
 
 /* Both ways: such a node would fail check_versions for ever, and with it every push/pull. */
@@ -240,7 +263,10 @@ void rf_swim_alive(struct rf_swim *swim, uint64_t now_ns, const struct rf_alive 
     if (alive.address.port == 0) {
         alive.address.port = swim->config.address.port;
     }
-    if (rf_swim_is_self(swim, alive.node)) {
+    if (!is_bootstrap && rf_guest_is_meta(alive.meta)) {
+        tell_of_guest(swim, alive.node, alive.incarnation,
+                      &(struct rf_message){.type = RF_MESSAGE_ALIVE, .alive = alive});
+    } else if (rf_swim_is_self(swim, alive.node)) {
         hear_of_self(swim, now_ns, &alive, is_bootstrap);
     } else {
         RF_ASSERT(!is_bootstrap);
@@ -284,6 +310,11 @@ static void keep_open(const struct rf_swim *swim, uint64_t now_ns, struct rf_sus
 void rf_swim_suspect(struct rf_swim *swim, uint64_t now_ns, const struct rf_suspect *suspect)
 {
     struct rf_node *node = rf_node_table_find(&swim->nodes, suspect->node);
+    if (is_guest(swim, node, suspect->node)) {
+        tell_of_guest(swim, suspect->node, suspect->incarnation,
+                      &(struct rf_message){.type = RF_MESSAGE_SUSPECT, .suspect = *suspect});
+        return;
+    }
     if (node == NULL || suspect->incarnation < node->incarnation) {
         if (node == swim->self) {
             rf_swim_answer_accuser(swim, now_ns, suspect->from);
@@ -376,6 +407,11 @@ static void tell_who_declared(struct rf_swim *swim, const struct rf_node *node,
 void rf_swim_dead(struct rf_swim *swim, uint64_t now_ns, const struct rf_dead *dead)
 {
     struct rf_node *node = rf_node_table_find(&swim->nodes, dead->node);
+    if (is_guest(swim, node, dead->node)) {
+        tell_of_guest(swim, dead->node, dead->incarnation,
+                      &(struct rf_message){.type = RF_MESSAGE_DEAD, .dead = *dead});
+        return;
+    }
     if (node == NULL || dead->incarnation < node->incarnation) {
         if (node == swim->self) {
             rf_swim_answer_accuser(swim, now_ns, dead->from);

@@ -108,6 +108,7 @@ static int check_config(const struct rf_swim_config *config, struct rf_error *er
 static void start(struct rf_swim *swim, const struct rf_swim_config *config, uint64_t now_ns)
 {
     rf_node_table_init(&swim->nodes, config->nodes_max, rf_random_next(&swim->random));
+    rf_name_table_init(&swim->guests.names, swim->nodes.names.seed);
     uint64_t queue_seed = rf_random_next(&swim->random);
     /* what a packet that carries nothing else has room for */
     size_t size_max = config->packet_size - 2 - config->packet_overhead - 2;
@@ -182,6 +183,7 @@ void rf_swim_free(struct rf_swim *swim)
         return;
     }
     rf_node_table_fini(&swim->nodes);
+    rf_guests_fini(&swim->guests);
     rf_broadcast_fini(&swim->queue);
     for (size_t i = 0; i < RF_SWIM_USER_QUEUES; i++) {
         rf_broadcast_fini(&swim->user_queues[i]);
@@ -310,8 +312,7 @@ bool rf_swim_on_stream(struct rf_swim *swim, const struct rf_stream_message *mes
 {
     swim->stats.users_received += message->type == RF_MESSAGE_USER;
     swim->stats.pings_received += message->type == RF_MESSAGE_PING;
-    return message->type != RF_MESSAGE_PING || message->ping.node.size == 0 ||
-           rf_swim_is_self(swim, message->ping.node);
+    return message->type != RF_MESSAGE_PING || rf_swim_answers_to(swim, message->ping.node);
 }
 
 bool rf_swim_exchange_done(struct rf_swim *swim, uint64_t now_ns, uint64_t exchange_id, int code,
@@ -340,6 +341,11 @@ const struct rf_node *rf_swim_self(const struct rf_swim *swim)
 const struct rf_node_table *rf_swim_nodes(const struct rf_swim *swim)
 {
     return &swim->nodes;
+}
+
+struct rf_guests *rf_swim_guests(struct rf_swim *swim)
+{
+    return &swim->guests;
 }
 
 struct rf_random *rf_swim_random(struct rf_swim *swim)

@@ -30,6 +30,7 @@
 #include "gossip/codec/message.h"
 #include "gossip/envelope/stream.h"
 #include "gossip/table/broadcast.h"
+#include "gossip/table/guests.h"
 #include "gossip/table/nodes.h"
 
 enum {
@@ -104,6 +105,7 @@ enum rf_swim_event_type {
     RF_SWIM_EVENT_CONFLICT,  /* somebody says that `name` is at `address` */
     RF_SWIM_EVENT_ACK,       /* `name` has answered a probe itself and in time: `rtt_ns`, `bytes` */
     RF_SWIM_EVENT_USER,      /* `bytes`: the body of a user message, without its type byte */
+    RF_SWIM_EVENT_GUEST,     /* `bytes`: an alive, suspect or dead message about the guest `name` */
     RF_SWIM_EVENT_LEFT,      /* the others were told that we leave, or time is up */
     RF_SWIM_EVENT_PUSH_PULL, /* due with `address`: `exchange_id`, `deadline_ns`, `is_join` */
     RF_SWIM_EVENT_NOTICE,    /* worth a line in the log: `notice`, `name`, `address`, `text` */
@@ -174,6 +176,17 @@ void rf_swim_set_ack_payload(struct rf_swim *swim, struct rf_slice payload);
 /* Whether a node is at that address, which came in a message: nothing else is sent there. A refusal
  * is counted. */
 bool rf_swim_may_send_to(struct rf_swim *swim, const struct rf_address *address);
+
+/* True once in a packet: a member gets one full answer to it, however often it asks there. */
+bool rf_swim_take_answer(struct rf_swim *swim);
+
+/* Sends a message without piggyback. */
+void rf_swim_send_alone(struct rf_swim *swim, const struct rf_address *to,
+                        const struct rf_message *message);
+
+/* Gossips a message about a guest. It replaces older news of that name, unless `name` is empty. */
+void rf_swim_queue_about(struct rf_swim *swim, struct rf_slice name,
+                         const struct rf_message *message);
 
 /* Sends a user message of its own, without piggyback. */
 void rf_swim_send_user(struct rf_swim *swim, const struct rf_address *to, struct rf_slice body);
@@ -282,6 +295,10 @@ RF_NODISCARD int rf_swim_move(struct rf_swim *swim, uint64_t now_ns,
 /* Lifetime: as long as the machine's. */
 const struct rf_node *rf_swim_self(const struct rf_swim *swim);
 const struct rf_node_table *rf_swim_nodes(const struct rf_swim *swim); /* this one included */
+
+/* The machine above keeps this table. This one lists it in push/pulls, and answers pings for hosted
+ * guests. Lifetime: as long as the machine's. */
+struct rf_guests *rf_swim_guests(struct rf_swim *swim);
 
 /* Both machines draw from it, so that equal seeds give equal runs. */
 struct rf_random *rf_swim_random(struct rf_swim *swim);

@@ -8,25 +8,19 @@
 #include "core/value/member.h"
 #include "gossip/codec/tags.h"
 
-/* An absent tag is empty. */
-static struct rf_slice tag_of(struct rf_slice meta, const char *name)
-{
-    struct rf_slice value;
-    return rf_tags_find(meta, rf_slice_text(name), &value) ? value : rf_slice_text("");
-}
-
 struct rf_census rf_census(struct rf_slice meta)
 {
-    return (struct rf_census){.group = tag_of(meta, "group"), .replicas = tag_of(meta, "replicas")};
+    return (struct rf_census){.group = rf_tags_value(meta, "group"),
+                              .replicas = rf_tags_value(meta, "replicas")};
 }
 
 void rf_census_add(struct rf_census *census, struct rf_slice name, struct rf_slice meta)
 {
-    const struct rf_slice group = tag_of(meta, "group");
-    const struct rf_slice replicas = tag_of(meta, "replicas");
+    const struct rf_slice group = rf_tags_value(meta, "group");
+    const struct rf_slice replicas = rf_tags_value(meta, "replicas");
     const bool has_go_weight = rf_slice_equal_text(replicas, RF_REPLICAS_GO_TEXT);
     if (has_go_weight && rf_slice_equal_text(group, RF_REGISTRY_GROUP) &&
-        tag_of(meta, RF_PLACEMENT_TAG).size == 0) {
+        rf_tags_value(meta, RF_PLACEMENT_TAG).size == 0) {
         census->go_registry = name;
     }
     if (rf_slice_equal(group, census->group) && !rf_slice_equal_text(replicas, "0")) {

@@ -87,6 +87,37 @@ void rf_serf_announce_leave(struct rf_serf *serf)
     }
 }
 
+/* ---- on behalf of others ---- */
+
+/*
+ * Later than the clock, which is what the reference takes. Ours may lag behind: a join intent that
+ * gossip did not bring has a time that we have not seen, and the times of members that have left
+ * grow by one with each push/pull among Serf's own agents. Whoever knows of such a time would
+ * ignore an intent with ours. Push/pulls keep the lag to a few steps.
+ */
+uint64_t rf_serf_proxy_ltime(struct rf_serf *serf)
+{
+    enum { MARGIN = 64 };
+    uint64_t ltime = serf->member_time + (serf->member_time <= UINT64_MAX - MARGIN ? MARGIN : 0);
+    rf_clock_witness(&serf->member_time, ltime);
+    return ltime;
+}
+
+void rf_serf_announce_guest_intent(struct rf_serf *serf, struct rf_guest *guest)
+{
+    const uint64_t ltime = rf_serf_proxy_ltime(serf);
+    struct rf_serf_message message = {.type = RF_SERF_JOIN,
+                                      .join = {.ltime = ltime, .node = guest->link.name}};
+    if (guest->state != RF_NODE_ALIVE) {
+        message = (struct rf_serf_message){.type = RF_SERF_LEAVE,
+                                           .leave = {.ltime = ltime, .node = guest->link.name}};
+    }
+    guest->intent_ltime = ltime;
+    if (rf_serf_others_alive(serf) > 0) {
+        (void)rf_serf_queue_intent(serf, &message, RF_BROADCAST_QUIET); /* counted if dropped */
+    }
+}
+
 /* ---- those of all ---- */
 
 static bool witness(struct rf_serf *serf, uint64_t ltime, struct rf_slice name)
@@ -166,6 +197,12 @@ bool rf_serf_leave_intent(struct rf_serf *serf, uint64_t ltime, struct rf_slice 
                           bool has_prune)
 {
     if (!witness(serf, ltime, name)) {
+        return false;
+    }
+    struct rf_guest *guest = rf_guests_find_hosted(serf->guests, name);
+    if (guest != NULL && ltime > guest->intent_ltime) {
+        serf->stats.refuted_leaves++;
+        rf_serf_announce_guest_intent(serf, guest);
         return false;
     }
     struct rf_member_entry *member = rf_serf_member(serf, name);

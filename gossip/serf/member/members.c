@@ -175,6 +175,7 @@ static struct rf_member_entry *member_add(struct rf_serf *serf, const struct rf_
         goto fail;
     }
     rf_contacts_remove(&serf->contacts, name);
+    rf_guests_remove(serf->guests, rf_guests_find(serf->guests, name)); /* it loses the name */
     member->list_index = serf->members.table.count - 1;
     serf->members_list[member->list_index] = member;
     serf->status_counts[RF_SERF_ALIVE]++;
@@ -312,13 +313,32 @@ static void view(const struct rf_member_entry *member, struct rf_serf_member_vie
     memcpy(ret_member->vsn, member->vsn, RF_VSN_SIZE);
 }
 
+static void view_guest(const struct rf_guest *guest, struct rf_serf_member_view *ret_member)
+{
+    *ret_member = (struct rf_serf_member_view){.name = guest->name,
+                                               .name_size = guest->link.name.size,
+                                               .address = guest->address,
+                                               .meta = guest->meta.data,
+                                               .meta_size = guest->meta.size,
+                                               .status = rf_guest_status(guest),
+                                               .is_guest = true,
+                                               .is_hosted = guest->is_hosted};
+    memcpy(ret_member->vsn, rf_vsn_ours, RF_VSN_SIZE);
+}
+
 bool rf_serf_member_next(const struct rf_serf *serf, size_t *cursor,
                          struct rf_serf_member_view *ret_member)
 {
-    if (*cursor >= serf->members.table.count) {
+    const size_t members_count = serf->members.table.count;
+    if (*cursor >= members_count + serf->guests->count) {
         return false;
     }
-    view(serf->members_list[(*cursor)++], ret_member);
+    if (*cursor < members_count) {
+        view(serf->members_list[*cursor], ret_member);
+    } else {
+        view_guest(serf->guests->list[*cursor - members_count], ret_member);
+    }
+    (*cursor)++;
     return true;
 }
 

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 
 #include "core/base/assert.h"
+#include "core/base/clock.h"
 #include "gossip/serf/private.h"
 
 /* ---- restoring ---- */
@@ -76,6 +77,12 @@ void rf_serf_get_clocks(const struct rf_serf *serf, struct rf_snapshot_clocks *r
     *ret_incarnation = rf_swim_self(serf->swim)->incarnation;
 }
 
+uint64_t rf_serf_hosting_s(const struct rf_serf *serf)
+{
+    const uint64_t wall_ns = serf->config.swim.wall_ns + (serf->now_ns - serf->start_ns);
+    return serf->guests->hosted_count > 0 ? wall_ns / RF_S : 0;
+}
+
 struct whole {
     uint8_t *bytes;
     size_t size;
@@ -109,12 +116,27 @@ static void put_members(const struct rf_serf *serf, struct whole *whole, bool is
     }
 }
 
+static void put_guests(const struct rf_serf *serf, struct whole *whole)
+{
+    for (size_t i = 0; i < serf->guests->count; i++) {
+        const struct rf_guest *guest = serf->guests->list[i];
+        if (guest->is_hosted) {
+            whole->size += rf_snapshot_put_guest(whole->bytes + whole->size, guest->link.name,
+                                                 guest->meta, guest->incarnation);
+        }
+    }
+    if (serf->guests->hosted_count > 0) {
+        whole->size += rf_snapshot_put_running(whole->bytes + whole->size, rf_serf_hosting_s(serf));
+    }
+}
+
 int rf_serf_snapshot(const struct rf_serf *serf, uint8_t **ret_bytes, size_t *ret_size)
 {
     size_t records_max = serf->members.table.count + serf->contacts.count;
     records_max = records_max < RF_CONTACTS_MAX ? records_max : RF_CONTACTS_MAX;
     struct whole whole = {.records_left = records_max};
-    whole.bytes = malloc((records_max + 2) * RF_SNAPSHOT_RECORD_SIZE_MAX);
+    whole.bytes = malloc((records_max + 3) * RF_SNAPSHOT_RECORD_SIZE_MAX +
+                         serf->guests->hosted_count * RF_SNAPSHOT_GUEST_SIZE_MAX);
     if (whole.bytes == NULL) {
         return -ENOMEM;
     }
@@ -126,6 +148,7 @@ int rf_serf_snapshot(const struct rf_serf *serf, uint8_t **ret_bytes, size_t *re
     whole.size += rf_snapshot_put_clocks(whole.bytes + whole.size, &clocks);
     put_members(serf, &whole, true);
     put_members(serf, &whole, false);
+    put_guests(serf, &whole);
     *ret_bytes = whole.bytes;
     *ret_size = whole.size;
     return 0;

@@ -69,3 +69,26 @@ int rf_serf_respond(struct rf_serf *serf, const struct rf_serf_query *query, uin
     relay_response(serf, query, rf_packer_slice(&packer));
     return 0;
 }
+
+/* An agent takes a change of keys for failed unless each member answers. Ours ask no guests. */
+void rf_serf_respond_for_guests(struct rf_serf *serf, const struct rf_serf_query *query,
+                                struct rf_slice payload)
+{
+    const struct rf_node *asker = rf_node_table_find(rf_swim_nodes(serf->swim), query->source_node);
+    if (asker == NULL || rf_node_is_registry(asker)) {
+        return;
+    }
+    for (size_t i = 0; i < serf->guests->count; i++) {
+        const struct rf_guest *guest = serf->guests->list[i];
+        const struct rf_serf_message message = {.type = RF_SERF_QUERY_RESPONSE,
+                                                .query_response = {.ltime = query->ltime,
+                                                                   .id = query->id,
+                                                                   .from = guest->link.name,
+                                                                   .payload = payload}};
+        uint8_t bytes[RF_QUERY_RESPONSE_SIZE_MAX];
+        struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
+        if (guest->is_hosted && rf_serf_message_encode(&message, &packer) > 0) {
+            rf_swim_send_user(serf->swim, rf_node_place(asker), rf_packer_slice(&packer));
+        }
+    }
+}

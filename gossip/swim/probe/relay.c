@@ -74,7 +74,7 @@ static bool has_address(const struct rf_address *address)
 void rf_swim_on_ping(struct rf_swim *swim, uint64_t now_ns, const struct rf_address *from,
                      const struct rf_ping *ping)
 {
-    if (ping->node.size > 0 && !rf_swim_is_self(swim, ping->node)) {
+    if (!rf_swim_answers_to(swim, ping->node)) {
         return; /* for whoever had this address before us */
     }
     struct rf_message ack = {

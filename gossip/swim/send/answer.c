@@ -36,13 +36,19 @@ static const struct rf_address *choose(const struct rf_swim *swim, const struct 
     return is_trusted ? claimed : from;
 }
 
+bool rf_swim_take_answer(struct rf_swim *swim)
+{
+    const bool is_first = !swim->has_acked;
+    swim->has_acked = true;
+    return is_first;
+}
+
 void rf_swim_answer(struct rf_swim *swim, const struct rf_address *from,
                     const struct rf_address *claimed, const struct rf_message *message)
 {
     const struct rf_address *to = choose(swim, from, claimed);
     /* Who pings does so once in a packet; thousands of pings fit into a compressed one. */
-    if (!swim->has_acked && rf_swim_is_member_address(swim, to)) {
-        swim->has_acked = true;
+    if (rf_swim_is_member_address(swim, to) && rf_swim_take_answer(swim)) {
         rf_swim_send(swim, to, message);
         return;
     }

@@ -332,6 +332,14 @@ void rf_sim_set_meta(struct rf_sim *sim, size_t index, const char *role)
     settle(sim, (uint32_t)index);
 }
 
+int rf_sim_guest_order(struct rf_sim *sim, size_t index, struct rf_guest_order *order)
+{
+    struct rf_sim_node *node = &sim->nodes[index];
+    int code = rf_serf_guest_order(node->serf, rf_sim_local_ns(sim, node), order, NULL);
+    settle(sim, (uint32_t)index);
+    return code;
+}
+
 static void receive(struct rf_sim *sim, uint32_t index, const struct rf_address *from,
                     struct rf_slice message)
 {
