@@ -64,3 +64,14 @@ int rf_check_target_parse(const char *text, const struct rf_host_port *service,
     *ret_target = target;
     return 0;
 }
+
+int rf_check_target_parse_untrusted(const char *text, const struct rf_host_port *service,
+                                    struct rf_check_target *ret_target, struct rf_error *err)
+{
+    const int code = rf_check_target_parse(text, service, ret_target, err);
+    if (code == 0 && strcasecmp(ret_target->place.host, service->host) != 0) {
+        return rf_error_set(err, -EINVAL, "check %s: it may go only to the host of addr, %s",
+                            RF_QUOTED(text), RF_QUOTED(service->host));
+    }
+    return code;
+}

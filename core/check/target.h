@@ -23,12 +23,17 @@ struct rf_check_target {
 
 /*
  * Reads `text`. `service` is the member's address: "tcp" goes there, and a URL without a host
- * ("http://:8082/health") goes to its host. A URL may name any host. A caller that does not trust
- * `text` must compare `place.host` with the host of `service`.
+ * ("http://:8082/health") goes to its host. A URL may name any host.
  *
  * Errors: -EINVAL; the text quotes `text`, and says what would be right.
  */
 RF_NODISCARD int rf_check_target_parse(const char *text, const struct rf_host_port *service,
                                        struct rf_check_target *ret_target, struct rf_error *err);
+
+/* As rf_check_target_parse, but a URL may name only the host of `service`. */
+RF_NODISCARD int rf_check_target_parse_untrusted(const char *text,
+                                                 const struct rf_host_port *service,
+                                                 struct rf_check_target *ret_target,
+                                                 struct rf_error *err);
 
 #endif

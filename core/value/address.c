@@ -233,6 +233,12 @@ const char *rf_host_port_format(const struct rf_host_port *host_port,
     return text;
 }
 
+bool rf_host_is_ip(const char *host)
+{
+    struct in6_addr ip;
+    return inet_pton(AF_INET, host, &ip) == 1 || inet_pton(AF_INET6, host, &ip) == 1;
+}
+
 bool rf_host_is_any(const char *host)
 {
     struct rf_address address = {0};

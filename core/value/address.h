@@ -70,6 +70,9 @@ RF_NODISCARD int rf_host_port_parse_bind(const char *text, uint16_t default_port
 const char *rf_host_port_format(const struct rf_host_port *host_port,
                                 char text[RF_HOST_PORT_TEXT_SIZE]);
 
+/* Whether a host is an IPv4 or IPv6 address, and not a name. */
+bool rf_host_is_ip(const char *host);
+
 /* Whether a host says "every interface": it is empty, or a wildcard address in any of its forms. */
 bool rf_host_is_any(const char *host);
 

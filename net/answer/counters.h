@@ -45,6 +45,7 @@
     X(TOTAL, replies_malformed, "replies", "replies: malformed request")                           \
     X(TOTAL, replies_limit, "replies", "replies: the request is above a limit")                    \
     X(TOTAL, replies_unsupported, "replies", "replies: unknown operation")                         \
+    X(TOTAL, replies_refused, "replies", "writes that are not allowed, or whose id is taken")      \
     X(TOTAL, replies_unavailable, "replies",                                                       \
       "replies: the registry cannot know, since it does not hear the others")                      \
     X(GAUGE, watches_open, "watches", "watches of groups now")                                     \

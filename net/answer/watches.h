@@ -56,6 +56,9 @@ struct rf_watcher {
     struct rf_list_link in_queue; /* of the watchers that are due */
     bool is_queued;
     uint16_t count; /* of its watches */
+    /* Set by a route: close the connection if the client's machine acknowledges no bytes for this
+     * long. The connection tells the kernel, and sets it back to 0. */
+    uint16_t silence_max_s;
 };
 
 /* Of one worker. */

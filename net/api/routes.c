@@ -8,15 +8,17 @@
 #include "net/api/page/page.h"
 #include "net/api/scan.h"
 #include "net/api/wait.h"
+#include "net/api/write/member.h"
 
 /* What follows the path of a route. */
-enum rest { NOTHING, GROUP, GROUP_AND_KEY };
+enum rest { NOTHING, GROUP, GROUP_AND_KEY, GROUP_AND_MEMBER };
 
 enum kind {
     GET,
     GET_VERSIONED, /* with ETag and long poll: of the group, or without one of the catalog */
     GET_ORIGINAL,  /* as the Go registry: no HEAD, and no complaint about parameters */
     POST,
+    PUT_DELETE,
 };
 
 static const struct route {
@@ -33,6 +35,7 @@ static const struct route {
     {"/v1/explain/", GROUP_AND_KEY, GET_VERSIONED, rf_v1_explain},
     {"/v1/groups", NOTHING, GET_VERSIONED, rf_v1_groups},
     {"/v1/groups/", GROUP, GET_VERSIONED, rf_v1_group},
+    {"/v1/groups/", GROUP_AND_MEMBER, PUT_DELETE, rf_v1_member},
     {"/R/Match", NOTHING, POST, rf_connect_match},
     {"/R/Members", NOTHING, POST, rf_connect_members},
     {"/v1/sd/prometheus", NOTHING, GET, rf_monitor_targets},
@@ -54,6 +57,13 @@ static enum rest rest_of(struct rf_wire_bytes rest)
                                                        : GROUP_AND_KEY;
 }
 
+/* "GROUP/members/ID" */
+static bool names_member(struct rf_wire_bytes rest)
+{
+    (void)rf_scan_until(&rest, '/');
+    return rf_scan_skip(&rest, "members/") && memchr(rest.data, '/', rest.size) == NULL;
+}
+
 static const struct route *find_route(struct rf_wire_bytes path, struct rf_wire_bytes *ret_rest)
 {
     for (size_t i = 0; i < sizeof(routes) / sizeof(routes[0]); i++) {
@@ -64,7 +74,8 @@ static const struct route *find_route(struct rf_wire_bytes path, struct rf_wire_
         if (routes[i].kind == GET_ORIGINAL) { /* the Go registry redirects /match/ to /match */
             (void)rf_scan_skip(&rest, "/");
         }
-        if (rest_of(rest) == routes[i].rest) {
+        if (routes[i].rest == GROUP_AND_MEMBER ? names_member(rest)
+                                               : rest_of(rest) == routes[i].rest) {
             *ret_rest = rest;
             return &routes[i];
         }
@@ -91,11 +102,14 @@ static void refuse_path(struct rf_rpc *call, struct rf_wire_bytes path)
 static bool admit_method(struct rf_rpc *call, const struct route *route, struct rf_wire_bytes path)
 {
     const enum rf_method method = call->request.method;
-    if (route->kind == POST ? method == RF_METHOD_POST
-                            : method == RF_METHOD_GET || method == RF_METHOD_HEAD) {
+    if (route->kind == POST         ? method == RF_METHOD_POST
+        : route->kind == PUT_DELETE ? method == RF_METHOD_PUT || method == RF_METHOD_DELETE
+                                    : method == RF_METHOD_GET || method == RF_METHOD_HEAD) {
         return true;
     }
-    call->reply.field = (struct rf_rpc_field){"Allow", route->kind == POST ? "POST" : "GET, HEAD"};
+    call->reply.field = (struct rf_rpc_field){"Allow", route->kind == POST         ? "POST"
+                                                       : route->kind == PUT_DELETE ? "PUT, DELETE"
+                                                                                   : "GET, HEAD"};
     const char *remedy = route->answer == rf_v1_match_many
                              ? "for one key use GET /v1/match/GROUP/KEY"
                              : "see /openapi.json";

@@ -8,6 +8,7 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "net/api/scan.h"
+#include "net/api/write/desk.h"
 
 /* The names are those of gRPC's codes, as Connect clients read them. */
 static const struct status {
@@ -19,9 +20,11 @@ static const struct status {
     {200, RF_GRPC_OK, NULL, "OK"},
     {304, RF_GRPC_OK, NULL, "Not Modified"},
     {400, RF_GRPC_INVALID_ARGUMENT, "invalid_argument", "Bad Request"},
+    {403, RF_GRPC_PERMISSION_DENIED, "permission_denied", "Forbidden"},
     {404, RF_GRPC_NOT_FOUND, "not_found", "Not Found"},
     {405, RF_GRPC_UNIMPLEMENTED, "unimplemented", "Method Not Allowed"},
     {408, RF_GRPC_DEADLINE_EXCEEDED, "deadline_exceeded", "Request Timeout"},
+    {409, RF_GRPC_ALREADY_EXISTS, "already_exists", "Conflict"},
     {413, RF_GRPC_RESOURCE_EXHAUSTED, "resource_exhausted", "Content Too Large"},
     {414, RF_GRPC_RESOURCE_EXHAUSTED, "resource_exhausted", "URI Too Long"},
     {415, RF_GRPC_UNIMPLEMENTED, "unimplemented", "Unsupported Media Type"},
@@ -68,6 +71,7 @@ void rf_rpc_fini(struct rf_rpc *call)
     if (call->watch != NULL) {
         rf_watch_end(call->watches, call->watch);
     }
+    rf_ticket_release(call->ticket);
     rf_writer_clear(&call->request.target);
     rf_writer_clear(&call->request.body);
     rf_writer_clear(&call->reply.body);
@@ -78,16 +82,25 @@ void rf_rpc_fini(struct rf_rpc *call)
 
 void rf_rpc_set_method(struct rf_rpc *call, struct rf_wire_bytes method)
 {
-    call->request.method = rf_scan_is(method, "GET")    ? RF_METHOD_GET
-                           : rf_scan_is(method, "POST") ? RF_METHOD_POST
-                           : rf_scan_is(method, "HEAD") ? RF_METHOD_HEAD
-                                                        : RF_METHOD_OTHER;
+    call->request.method = rf_scan_is(method, "GET")      ? RF_METHOD_GET
+                           : rf_scan_is(method, "POST")   ? RF_METHOD_POST
+                           : rf_scan_is(method, "HEAD")   ? RF_METHOD_HEAD
+                           : rf_scan_is(method, "PUT")    ? RF_METHOD_PUT
+                           : rf_scan_is(method, "DELETE") ? RF_METHOD_DELETE
+                                                          : RF_METHOD_OTHER;
 }
 
 void rf_rpc_set_target(struct rf_rpc *call, struct rf_wire_bytes target)
 {
     RF_ASSERT(rf_writer_size(&call->request.target) == 0);
     rf_write_bytes(&call->request.target, target.data, target.size);
+}
+
+void rf_rpc_set_host(struct rf_rpc *call, struct rf_wire_bytes host)
+{
+    if (host.size > 0 && host.size < RF_RPC_HOST_SIZE && call->request.host[0] == '\0') {
+        memcpy(call->request.host, host.data, host.size);
+    }
 }
 
 static enum rf_content content_of(struct rf_wire_bytes value)
@@ -112,6 +125,10 @@ void rf_rpc_add_header(struct rf_rpc *call, struct rf_wire_bytes name, struct rf
         (void)rf_version_parse(value, &request->cached);
     } else if (rf_scan_is_like(name, "last-event-id")) {
         (void)rf_version_parse(value, &request->since);
+    } else if (rf_scan_is_like(name, "origin")) {
+        request->has_origin = true;
+    } else if (rf_scan_is_like(name, "host")) {
+        rf_rpc_set_host(call, value);
     }
 }
 
@@ -196,6 +213,7 @@ void rf_rpc_count_failure(const struct rf_rpc *call, unsigned status)
                    : code == RF_GRPC_INVALID_ARGUMENT ? &counters->replies_malformed
                    : code == RF_GRPC_UNIMPLEMENTED    ? &counters->replies_unsupported
                    : code == RF_GRPC_UNAVAILABLE      ? &counters->replies_unavailable
+                   : status == 403 || status == 409   ? &counters->replies_refused
                                                       : &counters->replies_limit,
                    1);
 }

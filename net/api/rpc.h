@@ -22,11 +22,19 @@ enum {
     RF_GRPC_PREFIX_SIZE = 5,                    /* before each message: a flag and its size */
     /* Bytes that a connection may read and make before the others are served: some 50 lookups. */
     RF_RPC_TURN_SIZE = 8 * 1024,
+    RF_RPC_HOST_SIZE = 128, /* the full name of a pod in Kubernetes has some 60 bytes */
     RF_RPC_FIELDS_MAX = 6,
     RF_RPC_FIELDS_SIZE_MAX = 1024, /* all their names and values */
 };
 
-enum rf_method { RF_METHOD_OTHER, RF_METHOD_GET, RF_METHOD_HEAD, RF_METHOD_POST };
+enum rf_method {
+    RF_METHOD_OTHER,
+    RF_METHOD_GET,
+    RF_METHOD_HEAD,
+    RF_METHOD_POST,
+    RF_METHOD_PUT,
+    RF_METHOD_DELETE,
+};
 
 /* Any other body is read as JSON: curl -d names another type. */
 enum rf_content { RF_CONTENT_OTHER, RF_CONTENT_PROTO, RF_CONTENT_GRPC };
@@ -37,6 +45,8 @@ enum rf_grpc_code {
     RF_GRPC_INVALID_ARGUMENT = 3,
     RF_GRPC_DEADLINE_EXCEEDED = 4,
     RF_GRPC_NOT_FOUND = 5,
+    RF_GRPC_ALREADY_EXISTS = 6,
+    RF_GRPC_PERMISSION_DENIED = 7,
     RF_GRPC_RESOURCE_EXHAUSTED = 8,
     RF_GRPC_UNIMPLEMENTED = 12,
     RF_GRPC_INTERNAL = 13,
@@ -53,12 +63,14 @@ struct rf_rpc_request {
     enum rf_method method;
     enum rf_content content;
     bool wants_events; /* Accept: text/event-stream */
+    bool has_origin;
     bool is_whole;
     struct rf_version cached; /* If-None-Match */
     struct rf_version
         since; /* what the client knows: Last-Event-ID, or what a stream has told it */
     struct rf_writer target; /* path and query, as they came */
     struct rf_writer body;
+    char host[RF_RPC_HOST_SIZE]; /* Host or :authority; empty: none, or too long */
 };
 
 struct rf_rpc_reply {
@@ -76,10 +88,11 @@ struct rf_rpc_reply {
 struct rf_rpc {
     struct rf_rpc_request request;
     struct rf_rpc_reply reply;
-    bool is_woken;          /* its request has come, or its group has changed */
-    uint64_t wake_ns;       /* it is due then; 0: it waits for no time */
-    unsigned told;          /* a stream's own note of what it has told; 0 at first */
-    struct rf_watch *watch; /* NULL: it waits for no group */
+    bool is_woken;            /* its request has come, or its group has changed */
+    uint64_t wake_ns;         /* it is due then; 0: it waits for no time */
+    unsigned told;            /* a stream's own note of what it has told; 0 at first */
+    struct rf_watch *watch;   /* NULL: it waits for no group */
+    struct rf_ticket *ticket; /* of a write (write/desk.h), or NULL */
     struct rf_watcher *watcher;
     struct rf_watches *watches;
     struct rf_server_counters *counters;
@@ -96,6 +109,7 @@ void rf_rpc_fini(struct rf_rpc *call);
  */
 void rf_rpc_set_method(struct rf_rpc *call, struct rf_wire_bytes method);
 void rf_rpc_set_target(struct rf_rpc *call, struct rf_wire_bytes target);
+void rf_rpc_set_host(struct rf_rpc *call, struct rf_wire_bytes host);
 void rf_rpc_add_header(struct rf_rpc *call, struct rf_wire_bytes name, struct rf_wire_bytes value);
 void rf_rpc_add_body(struct rf_rpc *call, const uint8_t *data, size_t size);
 void rf_rpc_end_request(struct rf_rpc *call);

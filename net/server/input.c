@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "net/server/connection.h"
 
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <sys/socket.h>
 
 #include "core/base/assert.h"
@@ -22,6 +24,17 @@ static void end_turn(struct rf_worker *worker, struct rf_connection *connection,
     rf_alarm_set(&worker->alarms, &connection->alarm, worker->now_ns + 1);
 }
 
+/* By itself the kernel repeats unacknowledged bytes for a quarter of an hour. */
+static void limit_silence(struct rf_connection *connection)
+{
+    const unsigned timeout_ms = connection->peer.watcher.silence_max_s * 1000U;
+    if (timeout_ms != 0) {
+        connection->peer.watcher.silence_max_s = 0;
+        (void)setsockopt(connection->socket.fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms,
+                         sizeof(timeout_ms)); /* fails only if the connection has ended */
+    }
+}
+
 /*
  * Gives bytes to the protocol. Returns how many it consumed. It stops early if the connection
  * blocks or ends.
@@ -41,6 +54,7 @@ static size_t feed(struct rf_worker *worker, struct rf_connection *connection,
             connection->protocol->feed(&connection->peer, context, data + consumed, size - consumed,
                                        out->data + out->end, rf_buffer_room(out), &result);
         consumed += result.consumed;
+        limit_silence(connection);
         rf_connection_take_output(worker, connection, status, &result);
         if (result.is_turn_over) {
             RF_ASSERT(status == RF_PROTOCOL_ROOM);

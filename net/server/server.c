@@ -209,6 +209,7 @@ static void set_info(struct rf_server *server, uint32_t connections_max,
         .counters = server->counters,
         .latencies = server->latencies,
         .board = config->board,
+        .desk = config->desk,
     };
     size_t count = 0;
     for (int i = 0; i < RF_INFO_VIEWS_MAX; i++) {

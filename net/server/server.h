@@ -81,6 +81,7 @@ struct rf_server_config {
      * names of at most 32 bytes. The counters and the tables outlive the server. */
     struct rf_counters_view counters[RF_INFO_VIEWS_MAX];
     struct rf_board *board; /* for the page; may be NULL; outlives the server */
+    struct rf_desk *desk;   /* takes writes by HTTP; NULL: they are refused; outlives the server */
 
     /* A restart that keeps the port open. */
     const int

@@ -168,6 +168,16 @@ An option has one dash or two. Its value follows after a space or "=". An empty 
 	Memory for requests and replies of slow clients, all together. A client that needs more is closed
 	(_connections_closed_memory_). Each worker may use at least 8 MiB. Default: _1024_.
 
+*-http-write*
+	Let programs register by HTTP. _PUT /v1/groups/GROUP/members/ID_ with _{"addr":"HOST:PORT","ttl":30}_ adds a member, or
+	renews it for _ttl_ seconds. _DELETE_ ends it. Further fields are _weight_, _check_, _placement_ and _point_. With the
+	header _Accept: text/event-stream_, the member is renewed while the connection is open. Any registry with this option takes
+	these requests. There is no password: anyone who reaches *-addr* can write, but a web page cannot.
+
+*-http-hosts* _NAME,..._
+	Host names of this registry that the URL of a write may have. Other names are refused, against DNS rebinding. IP
+	addresses, _localhost_ and the host of *-advertise* are always allowed.
+
 *-workers* _N_
 	Threads that serve clients, at most 256. Default: _0_, one for each core that this process may use.
 

@@ -44,6 +44,8 @@ struct rf_registry_config {
     const char *placement;
     struct rf_rule rule; /* of `placement` */
     enum rf_log_level log_level;
+    bool http_write;
+    const char *http_hosts; /* with commas; NULL: none */
 
     /* As given. What they say is in `server` and `gossip`. */
     const char *path;

@@ -24,6 +24,7 @@
 #include "tools/registry/admin/commands.h"
 #include "tools/registry/config.h"
 #include "tools/registry/counters.h"
+#include "tools/registry/guest/clerk.h"
 #include "tools/registry/publish/thread.h"
 #include "tools/registry/surveyor.h"
 #include "tools/registry/systemd/store.h"
@@ -70,6 +71,7 @@ struct registry {
     struct rf_dns_sockets dns_sockets; /* with -dns: open until the process ends */
     struct rf_dns_server *dns;
     struct rf_gossip *gossip;
+    struct rf_clerk *clerk; /* NULL: no -http-write */
     struct rf_surveyor surveyor;
     struct rf_data_dir data_dir;               /* open if one is wanted */
     struct rf_admin *admin;                    /* NULL: none is wanted */
@@ -118,7 +120,8 @@ static uint32_t limit_connections(const struct rf_registry_config *config)
         return config->server.connections_max;
     }
     const uint64_t left = limit.rlim_cur > always_open ? limit.rlim_cur - always_open : 2;
-    const uint64_t kept = left / 2 < FDS_KEPT ? left / 2 : (uint64_t)FDS_KEPT;
+    const uint64_t wanted = FDS_KEPT + (config->http_write ? RF_CLERK_FDS_MAX : 0);
+    const uint64_t kept = left / 2 < wanted ? left / 2 : wanted;
     return left - kept < config->server.connections_max ? (uint32_t)(left - kept)
                                                         : config->server.connections_max;
 }
@@ -131,6 +134,7 @@ static int start_server(struct registry *registry, struct rf_error *err)
     server_config.connections_max = registry->connections_max;
     server_config.publisher = rf_publisher_thread_publisher(registry->publisher);
     server_config.log = registry->log;
+    server_config.desk = rf_clerk_desk(registry->clerk);
     server_config.board = rf_publisher_thread_board(registry->publisher);
     server_config.inherited_fds = registry->listeners.fds;
     server_config.inherited_count = registry->listeners.count;
@@ -220,6 +224,7 @@ static int start_gossip(struct registry *registry, struct rf_error *err)
     gossip_config.log = registry->log;
     gossip_config.has_consumer = true;
     gossip_config.is_registry = true;
+    gossip_config.takes_guests = config->http_write;
     int ret = rf_gossip_start(&gossip_config, &registry->gossip, err);
     if (ret < 0) {
         return ret;
@@ -306,6 +311,10 @@ static int start(struct registry *registry, struct rf_error *err)
                                           registry->config.data_dir != NULL,
                                       &registry->log, &registry->publisher, err);
     }
+    if (ret == 0 && registry->config.http_write) {
+        ret = rf_clerk_new(registry->config.http_hosts, registry->config.advertise,
+                           &registry->clerk, err);
+    }
     if (ret == 0) {
         ret = start_server(registry, err);
     }
@@ -317,6 +326,9 @@ static int start(struct registry *registry, struct rf_error *err)
     }
     if (ret == 0) {
         ret = start_gossip(registry, err);
+    }
+    if (ret == 0 && registry->clerk != NULL) {
+        ret = rf_clerk_start(registry->clerk, registry->gossip, &registry->log, err);
     }
     if (ret == 0 && registry->admin != NULL) {
         ret = rf_admin_start(registry->admin, registry->gossip, err);
@@ -564,6 +576,7 @@ static void fini(struct registry *registry)
         rf_publisher_thread_set_notify(registry->publisher, NULL, NULL);
     }
     rf_server_free(registry->server);
+    rf_clerk_free(registry->clerk);
     rf_dns_server_free(registry->dns);
     if (registry->publisher != NULL) {
         rf_publisher_thread_stop(registry->publisher);

@@ -77,6 +77,7 @@ static void take_header(struct rf_http_parser *parser, struct rf_rpc *call,
             rf_rpc_fail(call, 400, "the header Host comes twice");
         }
         parser->has_host = true;
+        rf_rpc_set_host(call, value);
     } else if (rf_scan_is_like(name, "content-length")) {
         take_length(parser, call, value, false);
     } else if (rf_scan_is_like(name, "transfer-encoding")) {

@@ -32,6 +32,8 @@ static bool take_pseudo(struct rf_http2_block *block, struct rf_rpc *call,
         rf_rpc_set_method(call, value);
     } else if (kind == PATH) {
         rf_rpc_set_target(call, value);
+    } else if (kind == AUTHORITY) {
+        rf_rpc_set_host(call, value);
     }
     return true;
 }

@@ -21,6 +21,7 @@ rf_api_test(moving interop auto)
 rf_api_test(import interop auto)
 rf_api_test(placements interop auto)
 rf_api_test(hostile interop uring epoll)
+rf_api_test(guests interop auto)
 
 rf_api_test(dns threads auto)
 

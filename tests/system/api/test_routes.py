@@ -158,10 +158,10 @@ class Answers(unittest.TestCase):
         self.assertEqual([self.registry.get(search)["data"]["service"]["id"] for search in searches], owners)
 
     def test_openapi_has_every_route(self):
-        rests = {"NOTHING": "", "GROUP": "{group}", "GROUP_AND_KEY": "{group}/{key}"}
-        table = re.findall(r'\{"(/[^"]*)", (\w+), (GET|POST)', (cluster.TOP / "net/api/routes.c").read_text(encoding="utf-8"))
+        rests = {"NOTHING": "", "GROUP": "{group}", "GROUP_AND_KEY": "{group}/{key}", "GROUP_AND_MEMBER": "{group}/members/{id}"}
+        table = re.findall(r'\{"(/[^"]*)", (\w+), (GET|POST|PUT_DELETE)', (cluster.TOP / "net/api/routes.c").read_text(encoding="utf-8"))
         self.assertEqual({path: list(methods) for path, methods in self.registry.get("/openapi.json")["paths"].items()},
-                         {path + rests[rest]: [method.lower()] for path, rest, method in table})
+                         {path + rests[rest]: method.lower().split("_") for path, rest, method in table})
 
 
 class Waiting(unittest.TestCase):

@@ -1,0 +1,183 @@
+# SPDX-License-Identifier: MIT
+"""Members that register by HTTP, with real registries, curl and Serf agents."""
+import base64
+import http.server
+import json
+import socket
+import subprocess
+import tempfile
+import threading
+import time
+import unittest
+
+import cluster
+from cluster import until
+
+CURL = ["curl", "-qsSgN", "--noproxy", "*"]
+VERSIONS = ["--http1.1", "--http2-prior-knowledge"]
+KEY = base64.b64encode(bytes(range(32))).decode()
+WRITE = ["-http-write", "-workers", "1", "-leave-propagate-ms", "1"]
+
+
+def curl(registry, method, name, *arguments, group="web"):
+    """Status and JSON."""
+    run = subprocess.run([*CURL, "-m", "60", "-w", "%{stderr}%{http_code}", "-X", method, *arguments,
+                          f"{registry.addr}/v1/groups/{group}/members/{name}"], capture_output=True, text=True, check=True)
+    return int(run.stderr), json.loads(run.stdout)
+
+
+def put(registry, name, *arguments, group="web", **fields):
+    return curl(registry, "PUT", name, "-d", json.dumps({"addr": "10.0.0.1:80", "ttl": 600, **fields}), *arguments, group=group)
+
+
+def await_state(registries, name, state):
+    until(lambda: all(registry.states("web").get(name) == state for registry in registries), f"{name} is {state}", 60)
+
+
+class Health(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.send_response(self.server.status if self.path == "/health" else 404)
+        self.end_headers()
+
+    def log_message(self, *_):
+        pass
+
+
+class OneRegistry(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.registry = cluster.Registry(cls.addClassCleanup, *WRITE, "-http-hosts", "one.example,two.example")
+
+    def refused(self, answer, status, words):
+        self.assertEqual(answer[0], status, answer)
+        self.assertIn(words, answer[1]["message"])
+
+    def test_put_drain_delete_and_the_end_of_the_time_to_live(self):
+        registry = self.registry
+        self.assertEqual(put(registry, "a%2F1", ttl=None), (200, {"id": "a/1", "group": "web", "via": "registry-1", "ttl": 30}))
+        await_state([registry], "a/1", "alive")
+        self.refused(put(registry, "a%2F1", group="db"), 409, "is in the group 'web'")
+        put(registry, "a%2F1", weight=0)
+        await_state([registry], "a/1", "draining")
+        self.assertEqual(curl(registry, "DELETE", "a%2F1")[0], 200)
+        await_state([registry], "a/1", "left")
+        self.refused(curl(registry, "DELETE", "a%2F1"), 404, "not registered")
+        put(registry, "short", ttl=1)
+        await_state([registry], "short", "left")
+
+    def test_wrong_requests(self):
+        for fields, words in [
+            ({"addr": None}, "addr is missing"), ({"addr": ":80"}, "names no machine"), ({"addr": "x\0y:1"}, "printable"),
+            ({"ttl": 0}, "1..3600"), ({"ttl": "9s"}, "no number"), ({"weight": 1.5}, "0..65535"), ({"tll": 1}, "unknown field 'tll'"),
+            ({"check": "http://169.254.169.254/"}, "only to the host of addr"), ({"check": "touch x"}, "'touch x'"),
+            ({"check": "http://10.0.0.1@example.com/"}, "example.com"), ({"placement": "best"}, "'best'"),
+            ({"point": "p" * 250, "group": "g" * 160}, "512 bytes"), ({"group": "registry-group"}, "for registries"),
+        ]:
+            self.refused(put(self.registry, "wrong", **fields), 400, words)
+        self.refused(put(self.registry, "n" * 129), 400, "129 bytes")
+        self.refused(put(self.registry, "registry-1"), 409, "gossips itself")
+        self.refused(curl(self.registry, "POST", "wrong"), 405, "PUT, DELETE")
+
+    def test_a_web_page_cannot_write(self):
+        for version in VERSIONS:
+            for host in ("localhost:1", "[::1]:1", "TWO.example"):
+                self.assertEqual(put(self.registry, "guarded", version, "-H", f"Host: {host}")[0], 200)
+            self.refused(put(self.registry, "guarded", version, "-H", "Origin: null"), 403, "Origin")
+            for host in ("127.0.0.1.evil.example:9800", "localhost" + ".x" * 99):
+                self.refused(curl(self.registry, "DELETE", "guarded", version, "-H", f"Host: {host}"), 403, "-http-hosts")
+
+    def test_an_open_connection_renews_until_it_closes_or_the_member_is_deleted(self):
+        registry = self.registry
+        streams = [cluster.Process(self.addCleanup, *CURL, version, "-X", "PUT", "-H", "Accept: text/event-stream", "-d",
+                                   '{"addr":"10.0.0.1:80","ttl":6}', f"{registry.addr}/v1/groups/web/members/open-{i}")
+                   for i, version in enumerate(VERSIONS)]
+        until(lambda: all("event: registered" in stream.log() for stream in streams), "both are registered")
+        put(registry, "open-1", weight=0, ttl=6)
+        until(lambda: all(stream.log().count(":\n\n") > 3 for stream in streams), "more than a time to live has passed")
+        await_state([registry], "open-0", "alive")
+        await_state([registry], "open-1", "draining")
+        streams[0].kill()
+        curl(registry, "DELETE", "open-1")
+        self.assertEqual(streams[1].process.wait(30), 0)
+        self.assertIn("event: ended", streams[1].log())
+        await_state([registry], "open-0", "left")
+
+    def test_the_only_registry_restarts(self):
+        folder = self.enterContext(tempfile.TemporaryDirectory())
+        registry = cluster.Registry(self.addCleanup, *WRITE, "-data-dir", folder)
+        for name in ("kept", "deleted"):
+            put(registry, name)
+        curl(registry, "DELETE", "deleted")
+        registry.stop()
+        registry = cluster.Registry(self.addCleanup, *WRITE, "-data-dir", folder)
+        until(lambda: registry.states("web") == {"kept": "alive"}, "the member is back")
+
+
+class Cluster(unittest.TestCase):
+    def setUp(self):
+        self.first = cluster.Registry(self.addCleanup, *WRITE, "-encrypt", KEY)
+        options = ["-encrypt", KEY, "-registries", self.first.gossip]
+        self.second = cluster.Registry(self.addCleanup, *WRITE, *options, name="registry-2")
+        self.reader = cluster.Registry(self.addCleanup, *WRITE[1:], *options, name="registry-3")
+        self.others = [self.second, self.reader]
+        until(lambda: all(len(registry.states("registry-group")) == 3 for registry in [self.first, *self.others]), "all have met")
+
+    def is_put_passed_on(self):
+        """On a busy machine the host may answer too late. So each try has a new member."""
+        name = str(time.monotonic_ns())
+        put(self.first, name, group="passed")
+        return put(self.second, name, group="passed", weight=5)[1]["via"] == "registry-1"
+
+    def test_no_key_moves_when_the_host_is_killed(self):
+        self.assertEqual(put(self.reader, "early")[0], 403)
+        for name in ("early", "late"):
+            put(self.first, name)
+            await_state(self.others, name, "alive")
+        before = [registry.get("/v1/groups/web") for registry in self.others]
+        until(self.is_put_passed_on, "a PUT is passed on")
+        put(self.first, "orphan", group="db", ttl=6)
+        self.first.kill()
+        self.assertEqual(put(self.second, "early")[1]["via"], "registry-2")
+        until(lambda: all(registry.states("db") == {"orphan": "failed"} for registry in self.others), "the orphan fails", 60)
+        self.assertEqual(put(self.second, "late")[1]["via"], "registry-2")
+        # The version is a part of the answer, so nothing has changed in between either.
+        self.assertEqual([registry.get("/v1/groups/web") for registry in self.others], before)
+
+    def test_a_check_follows_the_member(self):
+        service = self.enterContext(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Health))
+        service.status = 500
+        threading.Thread(target=service.serve_forever).start()
+        self.addCleanup(service.shutdown)
+        port = service.server_port
+        fields = {"addr": f"localhost:{port}", "check": f"http://localhost:{port}/health"}
+        put(self.second, "good", addr=f"127.0.0.1:{port}", check="tcp")
+        put(self.first, "checked", **fields)
+        await_state(self.others, "checked", "sick")
+        self.first.stop()
+        self.assertEqual(put(self.second, "checked", **fields)[1]["via"], "registry-2")
+        self.assertEqual(self.second.states("web"), {"good": "alive", "checked": "sick"})
+        service.status = 200
+        await_state(self.others, "checked", "alive")
+
+    def test_a_serf_agent_sees_it_and_can_list_keys(self):
+        with socket.create_server(("127.0.0.14", 0)) as free:  # no other test uses this address
+            rpc = f"-rpc-addr=127.0.0.14:{free.getsockname()[1]}"
+        put(self.first, "seen", weight=7)
+        agent = cluster.Process(self.addCleanup, "serf", "agent", "-node=agent", "-bind=127.0.0.1:0", rpc,
+                                f"-encrypt={KEY}", f"-join={self.first.gossip}")
+
+        def serf(command, *arguments):
+            return subprocess.run(["serf", command, rpc, *arguments], capture_output=True, text=True, check=False).stdout
+
+        until(lambda: "EventMemberJoin: seen" in agent.log(), "the agent has joined")
+        self.assertEqual(json.loads(serf("members", "-format=json", "-name=seen"))["members"][0]["tags"],
+                         {"group": "web", "addr": "10.0.0.1:80", "replicas": "7", "weight": "7", "via": "registry-1",
+                          "ttl": "600", "registered-by": "http"})
+        until(lambda: "[5/5]" in serf("keys", "-list"), "each member answers", 60)
+        # The agent has a coordinate only of a member that has answered its probe.
+        until(lambda: time.sleep(0.5) or "Estimated" in serf("rtt", "seen"), "a probe is answered")
+        curl(self.second, "DELETE", "seen")
+        until(lambda: "EventMemberLeave" in agent.log(), "the member has left", 90)
+
+
+cluster.main()
