@@ -39,6 +39,9 @@ enum rf_serf_type {
     RF_SERF_RELAY = 9,
 };
 
+/* Not Serf's: the type of a message between our registries (gossip/serf/guest/forward.c). */
+enum { RF_SERF_GUEST_NOTE = 0x67 };
+
 /* "leave", "join", ...; NULL for a type that is none of the above. */
 const char *rf_serf_type_name(uint8_t type);
 

@@ -24,9 +24,6 @@
 /* The user queues of the SWIM machine, in the order in which their messages are sent. */
 enum { RF_QUEUE_INTENTS, RF_QUEUE_QUERIES, RF_QUEUE_EVENTS };
 
-/* The first byte of a user message between our registries: guest/forward.c. Serf's end at 9. */
-enum { RF_SERF_GUEST_NOTE = 0x67 };
-
 struct rf_member_entry {
     struct rf_name_link link; /* first */
     size_t list_index;

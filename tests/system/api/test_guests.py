@@ -16,6 +16,7 @@ from cluster import until
 CURL = ["curl", "-qsSgN", "--noproxy", "*"]
 VERSIONS = ["--http1.1", "--http2-prior-knowledge"]
 KEY = base64.b64encode(bytes(range(32))).decode()
+OWN_HOST = "127.0.14.1"  # no other test uses it, so a free port stays free
 WRITE = ["-http-write", "-workers", "1", "-leave-propagate-ms", "1"]
 
 
@@ -28,6 +29,11 @@ def curl(registry, method, name, *arguments, group="web"):
 
 def put(registry, name, *arguments, group="web", **fields):
     return curl(registry, "PUT", name, "-d", json.dumps({"addr": "10.0.0.1:80", "ttl": 600, **fields}), *arguments, group=group)
+
+
+def free_port():
+    with socket.create_server((OWN_HOST, 0)) as free:
+        return free.getsockname()[1]
 
 
 def await_state(registries, name, state):
@@ -113,6 +119,15 @@ class OneRegistry(unittest.TestCase):
         until(lambda: registry.states("web") == {"kept": "alive"}, "the member is back")
 
 
+class Agent(unittest.TestCase):
+    def test_an_order_that_reaches_a_serf_agent_does_no_harm(self):
+        port = free_port()
+        agent = cluster.Process(self.addCleanup, "serf", "agent", f"-bind={OWN_HOST}:{port}", "-rpc-addr=127.0.0.1:0")
+        udp = self.enterContext(socket.socket(type=socket.SOCK_DGRAM))
+        until(lambda: udp.sendto(b"\x08\x67\0\0\1\xa1a\xa1b\xa0", (OWN_HOST, port))
+              and agent.log().count("unknown type: 103") > 1, "the agent goes on")
+
+
 class Cluster(unittest.TestCase):
     def setUp(self):
         self.first = cluster.Registry(self.addCleanup, *WRITE, "-encrypt", KEY)
@@ -160,8 +175,7 @@ class Cluster(unittest.TestCase):
         await_state(self.others, "checked", "alive")
 
     def test_a_serf_agent_sees_it_and_can_list_keys(self):
-        with socket.create_server(("127.0.0.14", 0)) as free:  # no other test uses this address
-            rpc = f"-rpc-addr=127.0.0.14:{free.getsockname()[1]}"
+        rpc = f"-rpc-addr={OWN_HOST}:{free_port()}"
         put(self.first, "seen", weight=7)
         agent = cluster.Process(self.addCleanup, "serf", "agent", "-node=agent", "-bind=127.0.0.1:0", rpc,
                                 f"-encrypt={KEY}", f"-join={self.first.gossip}")
