@@ -8,6 +8,7 @@ if(NOT CMAKE_BUILD_TYPE)
 endif()
 set(RF_SANITIZE "" CACHE STRING "Sanitizers, as -fsanitize= takes them: address,undefined or thread")
 option(RF_FUZZ "Build the libFuzzer programs (clang only)" OFF)
+option(RF_STATIC "Link registry and regfast statically; tools/package prepares the libraries" OFF)
 
 set(CMAKE_C_STANDARD 17)
 set(CMAKE_C_STANDARD_REQUIRED ON)
@@ -17,7 +18,9 @@ set(CMAKE_POSITION_INDEPENDENT_CODE ON)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/bin)
 include(CheckPIESupported)
-check_pie_supported(LANGUAGES C)
+if(NOT RF_STATIC) # -pie would cancel -static-pie
+    check_pie_supported(LANGUAGES C)
+endif()
 include(GNUInstallDirs)
 include(CTest)
 
@@ -32,8 +35,12 @@ pkg_check_modules(INIH REQUIRED IMPORTED_TARGET inih)
 pkg_check_modules(YAML REQUIRED IMPORTED_TARGET yaml-0.1)
 pkg_check_modules(NGHTTP2 REQUIRED IMPORTED_TARGET libnghttp2)
 pkg_check_modules(PROTOBUF_C REQUIRED IMPORTED_TARGET libprotobuf-c)
-pkg_check_modules(CMOCKA REQUIRED IMPORTED_TARGET cmocka)
-find_package(mimalloc 2 REQUIRED)
+if(BUILD_TESTING)
+    pkg_check_modules(CMOCKA REQUIRED IMPORTED_TARGET cmocka)
+endif()
+if(NOT RF_STATIC)
+    find_package(mimalloc 2 REQUIRED)
+endif()
 
 add_compile_definitions(_GNU_SOURCE RF_VERSION="${PROJECT_VERSION}")
 add_compile_options(
@@ -52,7 +59,12 @@ if(RF_SANITIZE)
     add_link_options(-fsanitize=${RF_SANITIZE})
 else()
     # _FORTIFY_SOURCE hides calls from the sanitizers, so it is for the other builds.
-    add_compile_options(-fstack-protector-strong -fstack-clash-protection -fcf-protection)
+    add_compile_options(-fstack-protector-strong -fstack-clash-protection)
+    if(CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
+        add_compile_options(-fcf-protection)
+    elseif(CMAKE_SYSTEM_PROCESSOR STREQUAL aarch64)
+        add_compile_options(-mbranch-protection=standard)
+    endif()
     add_compile_options($<$<CONFIG:Release>:-U_FORTIFY_SOURCE> $<$<CONFIG:Release>:-D_FORTIFY_SOURCE=2>)
 endif()
 add_link_options(-Wl,-z,relro,-z,now,-z,noexecstack)
@@ -78,6 +90,7 @@ foreach(page README.md CHANGELOG.md client/README.md core/README.md core/catalog
              gossip/io/README.md gossip/node/README.md gossip/serf/README.md gossip/serf/member/README.md
              gossip/serf/query/README.md gossip/swim/README.md gossip/swim/send/README.md
              gossip/swim/probe/README.md gossip/table/README.md
+             tools/packaging/INSTALL.md
              net/README.md net/engine/ENGINE.md net/server/SERVER.md net/protocol/binary/SPEED.md
              net/api/HTTP.md net/api/grpc/regfast.proto net/api/grpc/r.proto net/api/page/screenshot.png
              bench/README.md bench/compare.svg bench/open.svg tests/sim/README.md tools/regfast/service/RUN.md

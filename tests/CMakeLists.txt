@@ -55,7 +55,7 @@ function(rf_tests_wait_in_real_time)
     set_property(TEST ${tests} APPEND PROPERTY LABELS realtime)
 endfunction()
 if(NOT RF_SANITIZE STREQUAL thread) # these have no threads
-    foreach(area repo sim fuzz)
+    foreach(area repo sim fuzz packaging)
         add_subdirectory(${area})
     endforeach()
 endif()

@@ -1,12 +1,17 @@
 # SPDX-License-Identifier: MIT
 # What every installed program is linked with: mimalloc, unless a sanitizer wants its own malloc.
 function(rf_program name)
-    if(NOT RF_SANITIZE)
+    if(RF_STATIC)
+        target_link_libraries(${name} PRIVATE rf_static)
+    elseif(NOT RF_SANITIZE)
         target_link_libraries(${name} PRIVATE mimalloc)
     endif()
     install(TARGETS ${name} RUNTIME)
 endfunction()
 
+if(RF_STATIC)
+    add_subdirectory(packaging/static)
+endif()
 add_subdirectory(regfast)
 add_subdirectory(registry)
 add_subdirectory(man)

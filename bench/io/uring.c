@@ -148,7 +148,9 @@ static int spin(struct rf_bench_uring *uring, uint64_t timeout_ns)
     uint64_t start_ns = timeout_ns == 0 ? 0 : rf_clock_ns();
     while (io_uring_cq_ready(&uring->ring) == 0) {
         for (int i = 0; i < SPINS_BETWEEN_CLOCKS && !has_work_to_run(&uring->ring); i++) {
+#if defined(__x86_64__)
             __builtin_ia32_pause();
+#endif
         }
         if (has_work_to_run(&uring->ring)) {
             code = io_uring_get_events(&uring->ring);

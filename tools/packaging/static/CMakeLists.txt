@@ -1,0 +1,10 @@
+# SPDX-License-Identifier: MIT
+# What a static program is linked with. These are objects, so the linker takes them before libc's malloc.
+set(mimalloc ${RF_MIMALLOC_SOURCE}/src/static.c)
+add_library(rf_static OBJECT isolate.c ${mimalloc})
+set_source_files_properties(${mimalloc} PROPERTIES
+                            INCLUDE_DIRECTORIES ${RF_MIMALLOC_SOURCE}/include
+                            COMPILE_DEFINITIONS "MI_MALLOC_OVERRIDE;NDEBUG"
+                            COMPILE_OPTIONS "-w;-std=gnu17;-fno-builtin-malloc;-ftls-model=initial-exec")
+target_link_libraries(rf_static PUBLIC PkgConfig::CRYPTO)
+target_link_options(rf_static INTERFACE -static-pie)
