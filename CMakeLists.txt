@@ -91,7 +91,7 @@ foreach(page README.md CHANGELOG.md client/README.md core/README.md core/catalog
              gossip/serf/query/README.md gossip/swim/README.md gossip/swim/send/README.md
              gossip/swim/probe/README.md gossip/table/README.md
              tools/packaging/INSTALL.md
-             net/README.md net/engine/ENGINE.md net/server/SERVER.md net/protocol/binary/SPEED.md
+             net/README.md net/engine/ENGINE.md net/server/SERVER.md net/protocol/binary/SPEED.md net/protocol/dns/DNS.md
              net/api/HTTP.md net/api/grpc/regfast.proto net/api/grpc/r.proto net/api/page/screenshot.png
              bench/README.md bench/compare.svg bench/open.svg tests/sim/README.md tools/regfast/service/RUN.md
              tools/packaging/systemd/README.md tools/registry/admin/ADMIN.md)

@@ -146,6 +146,7 @@ An option has one dash or two. Its value follows after a space or "=". An empty 
 	Answer DNS here, over UDP and TCP. Without a port: 8600. Default: no DNS. _GROUP_.regfast has the members of a group, and
 	_KEY_._GROUP_.regfast the owner of a key, as A, AAAA and SRV records. A key may have a-z, 0-9, - and \_. HAProxy's
 	server-template asks for \_GROUP.\_tcp.regfast. Try it with *dig @127.0.0.1 -p 8600 registry-group.regfast SRV*.
+	_net/protocol/dns/DNS.md_ in the documentation has recipes for proxies and resolvers.
 
 *-connections* _N_
 	Clients that may be connected at the same time, at most 4194304. More are refused (_connections_refused_). Default: _65536_.

@@ -17,8 +17,8 @@ enum {
     RF_DNS_POINTER_MAX = 0x3fff,  /* a record can refer to a name up to this offset */
     RF_DNS_QUERY_SIZE_MAX = 1232, /* the longest name with cookie and padding needs less than 500 */
     RF_DNS_REPLY_SIZE_MAX = 65535,
-    /* Only a client that asks for it gets so much. HAProxy does not ask again over TCP, and this is
-     * the most that its manual recommends for UDP. */
+    /* Only a client that asks for it gets so much. HAProxy does not ask again over TCP, and is
+     * often configured for this size. */
     RF_DNS_DATAGRAM_SIZE_MAX = 8192,
     RF_DNS_TTL_S = 1,
     RF_DNS_CLASS_IN = 1,
