@@ -25,7 +25,7 @@
       "connections closed because buffers are at their limit")                                     \
     X(TOTAL, accept_errors, "errors",                                                              \
       "accepts that failed: too many open files, or out of memory")                                \
-    X(TOTAL, io_errors, "errors", "receives and sends that failed")                                \
+    X(TOTAL, io_errors, "errors", "receives and sends that failed, except by a client's reset")    \
     X(TOTAL, buffers_exhausted, "receives", "receives repeated because no shared buffer was free") \
     X(TOTAL, bytes_received, "bytes", "bytes received from clients")                               \
     X(TOTAL, bytes_sent, "bytes", "bytes sent to clients")                                         \

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "net/server/connection.h"
 
+#include <errno.h>
 #include <linux/tcp.h>
 #include <netinet/in.h>
 #include <stddef.h>
@@ -10,6 +11,17 @@
 #include "core/base/clock.h"
 #include "net/server/worker.h"
 
+/* A reset is no error of ours: HAProxy, for one, ends each health check with it. */
+static void fail(struct rf_worker *worker, struct rf_connection *connection, int code)
+{
+    if (code != -ECONNRESET && code != -EPIPE) {
+        rf_counter_add(&worker->counters.io_errors, 1);
+    } else if (!connection->is_peer_done) {
+        rf_counter_add(&worker->counters.connections_closed_by_peer, 1);
+    }
+    rf_connection_abandon(worker, connection, NULL);
+}
+
 void rf_connection_received(struct rf_worker *worker, struct rf_connection *connection,
                             const struct rf_event *event)
 {
@@ -17,8 +29,7 @@ void rf_connection_received(struct rf_worker *worker, struct rf_connection *conn
         return;
     }
     if (event->result < 0) {
-        rf_counter_add(&worker->counters.io_errors, 1);
-        rf_connection_abandon(worker, connection, NULL);
+        fail(worker, connection, event->result);
         return;
     }
     if (event->result == 0) {
@@ -62,8 +73,7 @@ void rf_connection_sent(struct rf_worker *worker, struct rf_connection *connecti
         return;
     }
     if (result < 0) {
-        rf_counter_add(&worker->counters.io_errors, 1);
-        rf_connection_abandon(worker, connection, NULL);
+        fail(worker, connection, result);
         return;
     }
     struct rf_buffer *buffer = connection->sending;

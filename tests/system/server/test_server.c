@@ -297,6 +297,7 @@ static void server_survives_peers_that_vanish(void **state)
                  (unsigned long long)test_info(&server, "io_errors"),
                  (unsigned long long)test_info(&server, "connections_closed_malformed"));
     }
+    assert_int_equal(test_info(&server, "io_errors"), 0);
 }
 
 /* Publishes while clients ask: every answer is one of a catalog that there was. */
