@@ -17,8 +17,23 @@ enum kind {
     GET,
     GET_VERSIONED, /* with ETag and long poll: of the group, or without one of the catalog */
     GET_ORIGINAL,  /* as the Go registry: no HEAD, and no complaint about parameters */
+    GET_HEALTH,    /* OPTIONS too: HAProxy's checks use it by default */
     POST,
     PUT_DELETE,
+};
+
+enum { GET_OR_HEAD = 1U << RF_METHOD_GET | 1U << RF_METHOD_HEAD };
+
+static const struct {
+    unsigned bits;
+    const char *names;
+} methods[] = {
+    [GET] = {GET_OR_HEAD, "GET, HEAD"},
+    [GET_VERSIONED] = {GET_OR_HEAD, "GET, HEAD"},
+    [GET_ORIGINAL] = {1U << RF_METHOD_GET, "GET"},
+    [GET_HEALTH] = {GET_OR_HEAD | 1U << RF_METHOD_OPTIONS, "GET, HEAD, OPTIONS"},
+    [POST] = {1U << RF_METHOD_POST, "POST"},
+    [PUT_DELETE] = {1U << RF_METHOD_PUT | 1U << RF_METHOD_DELETE, "PUT, DELETE"},
 };
 
 static const struct route {
@@ -40,8 +55,8 @@ static const struct route {
     {"/R/Members", NOTHING, POST, rf_connect_members},
     {"/v1/sd/prometheus", NOTHING, GET, rf_monitor_targets},
     {"/metrics", NOTHING, GET, rf_monitor_metrics},
-    {"/livez", NOTHING, GET, rf_monitor_live},
-    {"/readyz", NOTHING, GET, rf_monitor_ready},
+    {"/livez", NOTHING, GET_HEALTH, rf_monitor_live},
+    {"/readyz", NOTHING, GET_HEALTH, rf_monitor_ready},
     {"/openapi.json", NOTHING, GET, rf_v1_openapi},
     {"/", NOTHING, GET, rf_page_html},
     {"/v1/status", NOTHING, GET, rf_page_status},
@@ -101,15 +116,10 @@ static void refuse_path(struct rf_rpc *call, struct rf_wire_bytes path)
 
 static bool admit_method(struct rf_rpc *call, const struct route *route, struct rf_wire_bytes path)
 {
-    const enum rf_method method = call->request.method;
-    if (route->kind == POST         ? method == RF_METHOD_POST
-        : route->kind == PUT_DELETE ? method == RF_METHOD_PUT || method == RF_METHOD_DELETE
-                                    : method == RF_METHOD_GET || method == RF_METHOD_HEAD) {
+    if ((methods[route->kind].bits & 1U << call->request.method) != 0) {
         return true;
     }
-    call->reply.field = (struct rf_rpc_field){"Allow", route->kind == POST         ? "POST"
-                                                       : route->kind == PUT_DELETE ? "PUT, DELETE"
-                                                                                   : "GET, HEAD"};
+    call->reply.field = (struct rf_rpc_field){"Allow", methods[route->kind].names};
     const char *remedy = route->answer == rf_v1_match_many
                              ? "for one key use GET /v1/match/GROUP/KEY"
                              : "see /openapi.json";

@@ -82,12 +82,13 @@ void rf_rpc_fini(struct rf_rpc *call)
 
 void rf_rpc_set_method(struct rf_rpc *call, struct rf_wire_bytes method)
 {
-    call->request.method = rf_scan_is(method, "GET")      ? RF_METHOD_GET
-                           : rf_scan_is(method, "POST")   ? RF_METHOD_POST
-                           : rf_scan_is(method, "HEAD")   ? RF_METHOD_HEAD
-                           : rf_scan_is(method, "PUT")    ? RF_METHOD_PUT
-                           : rf_scan_is(method, "DELETE") ? RF_METHOD_DELETE
-                                                          : RF_METHOD_OTHER;
+    call->request.method = rf_scan_is(method, "GET")       ? RF_METHOD_GET
+                           : rf_scan_is(method, "POST")    ? RF_METHOD_POST
+                           : rf_scan_is(method, "HEAD")    ? RF_METHOD_HEAD
+                           : rf_scan_is(method, "PUT")     ? RF_METHOD_PUT
+                           : rf_scan_is(method, "DELETE")  ? RF_METHOD_DELETE
+                           : rf_scan_is(method, "OPTIONS") ? RF_METHOD_OPTIONS
+                                                           : RF_METHOD_OTHER;
 }
 
 void rf_rpc_set_target(struct rf_rpc *call, struct rf_wire_bytes target)

@@ -34,6 +34,7 @@ enum rf_method {
     RF_METHOD_POST,
     RF_METHOD_PUT,
     RF_METHOD_DELETE,
+    RF_METHOD_OPTIONS,
 };
 
 /* Any other body is read as JSON: curl -d names another type. */

@@ -2,7 +2,9 @@
 """Every route by curl, over HTTP/1.1 and HTTP/2, with good and bad input. Answers are compared literally."""
 import json
 import re
+import shutil
 import subprocess
+import tempfile
 import time
 import unittest
 from urllib.parse import quote
@@ -86,6 +88,10 @@ CASES = {
            '"__meta_regfast_state":"draining","__meta_regfast_weight":"0"}}]'),
     "/v1/sd/prometheus?group=wbe": ok("[]"),
     "/livez": ok('{"status":"ok"}'),
+    "/livez -X OPTIONS": ok('{"status":"ok"}'),
+    "/readyz -X OPTIONS": ok('{"status":"ok"}'),
+    "/readyz -X PUT": error(405, "unimplemented", "'/readyz' takes only GET, HEAD, OPTIONS; see /openapi.json"),
+    "/metrics -X OPTIONS": error(405, "unimplemented", "'/metrics' takes only GET, HEAD; see /openapi.json"),
     "/readyz": ok('{"status":"ok"}'),
     "/openapi.json": (200, JSON, (cluster.TOP / "net/api/json/openapi.json").read_text(encoding="utf-8")),
     "/match?group=web&key=alice": GO_ALICE,
@@ -183,11 +189,26 @@ class Waiting(unittest.TestCase):
         registry.stop()
         self.assertEqual([stream.process.wait(30) for stream in streams], [0, 0])
 
+    def test_the_default_checks_of_haproxy_pass_and_are_no_errors(self):
+        registry = cluster.Registry(self.addCleanup)
+        folder = self.enterContext(tempfile.TemporaryDirectory())
+        with open(f"{folder}/config", "w", encoding="utf-8") as config:
+            config.write(f"global\n maxconn 50\nlisten all\n mode http\n bind {folder}/socket\n"
+                         " option httpchk /readyz\n option log-health-checks\n timeout check 30s\n"
+                         f" server one {registry.addr} check inter 100\n"
+                         f" server two {registry.addr} check inter 100 proto h2\n")
+        haproxy = cluster.Process(self.addCleanup, shutil.which("haproxy") or "/usr/sbin/haproxy", "-db", "-f", config.name)
+        cluster.until(lambda: all(f"all/{name} succeeded" in haproxy.log() for name in ("one", "two")), "the checks pass")
+        haproxy.kill()
+        cluster.until(lambda: "\nregfast_connections_open 1\n" in curl(registry, "/metrics")[2], "their connections end")
+        self.assertIn("\nregfast_io_errors_total 0\n", curl(registry, "/metrics")[2])
+
     def test_a_registry_that_leaves_is_not_ready_and_still_answers(self):
         registry = cluster.Registry(self.addCleanup, "-leave-propagate-ms", "10000")
         registry.service("web", "web-1", "10.0.0.1:80")
         registry.process.terminate()
         cluster.until(lambda: curl(registry, "/readyz") == error(503, "unavailable", "this registry is leaving"), "not ready")
+        self.assertEqual(curl(registry, "/readyz", "-X", "OPTIONS")[0], 503)
         self.assertEqual(curl(registry, "/v1/match/web/k"), ok(ONE))
         registry.kill()
 
