@@ -509,6 +509,7 @@ static void look_at_threads(struct registry *registry)
             {"gossip", gossip_answers ? rf_clock_ns() : 0},
             {"publisher", rf_publisher_thread_moved_ns(registry->publisher)},
             {"dns", registry->dns != NULL ? rf_dns_server_moved_ns(registry->dns) : UINT64_MAX},
+            {"clerk", registry->clerk != NULL ? rf_clerk_roll_call(registry->clerk) : UINT64_MAX},
             {"worker", rf_server_roll_call(registry->server)},
         };
         rf_watchdog_tick(&registry->watchdog, threads, sizeof(threads) / sizeof(threads[0]));

@@ -174,10 +174,10 @@ class Systemd(unittest.TestCase):
         self.assertEqual(ctypes.CDLL(None).ptrace(request, thread, None, None), 0)
 
     def test_one_stuck_thread_starves_the_watchdog(self):
-        registry = self.start()
+        registry = self.start("-http-write")
         threads = {(task / "comm").read_text().strip(): int(task.name)
                    for task in Path(f"/proc/{registry.process.pid}/task").iterdir()}
-        for name in ("worker", "publisher") if cluster.ENGINE == "uring" else ("dns", "gossip"):
+        for name in ("worker", "publisher", "clerk") if cluster.ENGINE == "uring" else ("dns", "gossip"):
             self.manager.wait_for("WATCHDOG=1", self.manager.messages.count("WATCHDOG=1") + 1)
             thread, earlier = threads[f"rf-{name}"], len(registry.log())
             self.ptrace(PTRACE_SEIZE, thread)

@@ -16,6 +16,7 @@ struct rf_clerk {
     struct rf_checks checks;
     struct rf_gossip *gossip; /* NULL: the thread does not run */
     pthread_t thread;
+    _Atomic(uint64_t) moved_ns;
     atomic_bool is_stopping;
 };
 
@@ -46,6 +47,7 @@ static void *run(void *context)
 {
     struct rf_clerk *clerk = context;
     while (!atomic_load(&clerk->is_stopping)) {
+        atomic_store(&clerk->moved_ns, rf_clock_ns());
         rf_desk_take(&clerk->desk, &clerk->tickets);
         rf_checks_run(&clerk->checks, carry_out(clerk));
         eventfd_t count;
@@ -76,6 +78,13 @@ int rf_clerk_new(const char *hosts, const char *advertise, struct rf_clerk **ret
 struct rf_desk *rf_clerk_desk(struct rf_clerk *clerk)
 {
     return clerk == NULL ? NULL : &clerk->desk;
+}
+
+uint64_t rf_clerk_roll_call(struct rf_clerk *clerk)
+{
+    const uint64_t moved_ns = atomic_load(&clerk->moved_ns);
+    (void)eventfd_write(clerk->desk.wake_fd, 1); /* if it is full, it is readable */
+    return moved_ns;
 }
 
 int rf_clerk_start(struct rf_clerk *clerk, struct rf_gossip *gossip, const struct rf_log *log,
