@@ -81,11 +81,23 @@ static bool wait_for(sem_t *semaphore, uint32_t timeout_ms)
     return true;
 }
 
+/* While the gossip thread hangs, other callers may take the mutex again and again. This uses the
+ * wall clock because ThreadSanitizer does not know pthread_mutex_clocklock. */
+static bool wait_for_turn(struct rf_gossip *gossip)
+{
+    struct timespec deadline;
+    (void)clock_gettime(CLOCK_REALTIME, &deadline); /* cannot fail for this clock */
+    deadline.tv_sec += CALL_TIMEOUT_MS / 1000;
+    return pthread_mutex_timedlock(&gossip->call_mutex, &deadline) == 0;
+}
+
 /* Hands `call` to the gossip thread and waits for it, for `later_ms` more if it has begun. Returns
  * whether it is done. */
 static bool call_do(struct rf_gossip *gossip, struct rf_call *call, uint32_t later_ms)
 {
-    pthread_mutex_lock(&gossip->call_mutex);
+    if (!wait_for_turn(gossip)) {
+        return false;
+    }
     atomic_fetch_add_explicit(&call->refs, 1, memory_order_relaxed);
     struct rf_call *before = atomic_exchange_explicit(&gossip->call, call, memory_order_acq_rel);
     RF_ASSERT(before == NULL);
