@@ -45,12 +45,12 @@ void rf_replica_resume(const struct rf_replica *replica, uint64_t *ret_instance,
  * One page. Returns 1 if an update is complete, and what is published is what the registry knows; 0
  * if more pages follow.
  *
- * Errors: RF_EUNAVAILABLE the registry does not know those who are in the ring, and nobody else, or
- *         for a minute hardly any of them: a complete update that is refused. The connection is
- * good, but another registry may know more. With all others the connection is of no use, and pages
- * that still come are refused: RF_EMALFORMED, also for an unknown placement; RF_EDIGEST what was
- * told has another digest, all is asked for anew; RF_ELIMIT more than a roster holds; -ENOMEM. What
- * is published stays.
+ * Errors: RF_EUNAVAILABLE a complete update is refused, because the registry knows none of the
+ *         members in the ring, or for a minute hardly any. The connection is good, but another
+ *         registry may know more. After all other errors the connection is of no use, and its pages
+ *         are refused: RF_EMALFORMED, also for an unknown placement; RF_EDIGEST the members give
+ *         another digest, and all are asked for again; RF_ELIMIT more than a roster holds; -ENOMEM.
+ *         What is published stays.
  */
 RF_NODISCARD int rf_replica_page(struct rf_replica *replica, const struct rf_wire_watch_reply *page,
                                  uint64_t now_ns, struct rf_error *err);

@@ -26,8 +26,7 @@ struct rf_tally {
 /* A member as a catalog lists it under this rule: see rf_group.members. Borrows its strings. */
 struct rf_member rf_member_under(struct rf_rule rule, struct rf_member member);
 
-/* Counts a member that wants the rule `vote`. False: all ballots are in use, and nothing changes.
- */
+/* Counts a member that wants the rule `vote`. False: no ballot is free, and nothing changes. */
 RF_NODISCARD bool rf_tally_add(struct rf_tally *tally, const struct rf_member *member,
                                struct rf_rule vote);
 

@@ -67,6 +67,24 @@ class Page(unittest.TestCase):
         self.assertIn(f"{self.url}v1/status", self.requests())
         self.assertEqual([url for url in self.requests() if not url.startswith((self.url, "data:"))], [])
 
+    def test_the_preview_counts_keys_that_move_between_other_members(self):
+        registry = Registry(self.addCleanup)
+        services = [registry.service("web", f"web-{i}", f"10.0.0.{i}:80", "-placement", "ring_hash") for i in range(3)]
+        self.open(registry)
+        self.see("#groups b", "web", "registry-group")
+        self.choose("link:#group=web")
+        self.see_part("#group-summary", "placement ring_hash")
+        self.choose("take-out:web-0")
+        self.see_part("#preview-summary", "may also move keys between the other members")
+        foretold = self.browser.texts("#moved h3")
+        keys = [f"user-{i + 1}" for i in range(1000)]
+        before = regfast(registry, "match", "web", *keys)
+        services[0].process.terminate()
+        until(lambda: registry.states("web")["web-0"] in ("left", "failed"), "web-0 is gone")
+        givers = [old[1] for old, new in zip(before, regfast(registry, "match", "web", *keys)) if old != new]
+        self.assertEqual(len(set(givers)), 3)
+        self.assertEqual(foretold, [f"{len(givers)} of 1000 sample keys would move"])
+
     def test_keys_move_as_the_preview_says_when_a_service_is_killed(self):
         registry = Registry(self.addCleanup)
         self.addCleanup(Registry(self.addCleanup, "-registries", registry.gossip, name="registry-2").kill)

@@ -156,6 +156,14 @@ class Placements(unittest.TestCase):
                              [(1, "alpha"), (2, "10.0.0.2:11211"), (1, "10.0.0.3:11211")])
         self.leave_as_foretold("b", heavy)
 
+    def test_members_without_the_tag_follow_the_registry(self):
+        self.registry = Registry(self.addCleanup, "-placement", "ketama:murmur")
+        for addr in "a:80", "b:80":
+            self.registry.service("web", addr, addr)
+        alone = subprocess.check_output(
+            [BUILD / "bin/regfast", "match", "-placement", "ketama:murmur", "-servers", "a:80,b:80", *URLS[:50]], text=True)
+        self.assertEqual(self.owners(URLS[:50]), [line.split()[1] for line in alone.splitlines()])
+
     def test_members_that_disagree_give_one_warning(self):
         def placements():
             return [line.split()[-1] for line in self.regfast("groups").splitlines()]
