@@ -169,10 +169,20 @@ __attribute__((noinline)) static uint64_t hash_by_settings(struct rf_rule rule, 
     return (uint64_t)(function->has_avalanche ? rf_hash_avalanche(hash) : hash) << 32;
 }
 
-uint64_t rf_rule_hash(struct rf_rule rule, const void *key, size_t key_size)
+__attribute__((noinline)) static uint64_t hash_long_v1(const void *key, size_t key_size)
+{
+    return XXH3_64bits(key, key_size);
+}
+
+/* Only short keys are hashed in here, so that they pay for no saved register. */
+__attribute__((flatten)) uint64_t rf_rule_hash(struct rf_rule rule, const void *key,
+                                               size_t key_size)
 {
     if (RF_LIKELY(rule.placement == RF_PLACEMENT_V1)) {
-        return XXH3_64bits(key, key_size);
+        return key_size <= 16 ? XXH3_64bits(key, key_size) : hash_long_v1(key, key_size);
+    }
+    if (rule.placement == RF_PLACEMENT_CRC32) { /* it has no settings */
+        return rf_placement_hash(rule.placement, key, key_size);
     }
     return hash_by_settings(rule, key, key_size);
 }
