@@ -513,29 +513,39 @@ REGFAST_API int regfast_local_owners(struct regfast_reader *reader, const void *
  * dies. Workers learn of a change of the group at different times, so for a moment two of them may
  * believe that they own a key. With these rules no confirmed update is lost.
  *
+ * A worker answers three messages. An update goes to the owner, and changes a key. With "show" the
+ * owner asks for a worker's copy, and with "keep" it gives one to the backup. A worker must go on
+ * answering while it waits for another worker.
+ *
  * Rule 1. Every message carries the sender's digest. A worker with another digest refuses it. A
  * worker also refuses messages for a key that it is changing at that moment.
  *
- * Rule 2. The owner gives each change the next revision number, and sends it to the backup. The
- * backup takes only a higher revision than it has. Only then does the owner keep the change and
- * answer.
+ * Rule 2. The owner gives each change the next revision number, and sends it to the backup, if
+ * there is one. The backup takes only a higher revision than it has; a missing copy has revision 0.
+ * Only then does the owner keep the change and answer. If the backup's answer is lost, the owner
+ * reports an unknown result, not a refusal: the backup may have the change.
  *
  * Rule 3. Before an owner uses a key, it takes the key over. It asks every running worker for its
- * copy, also those that drain, and all must answer. It stores the newest copy by rule 2, two
- * revisions higher: the last owner may have left one change unfinished. It takes the key over again
- * when the digest has changed, when another worker has asked for the key, and when rule 2 has
- * failed.
+ * copy, also those that drain, and all must answer. The list of workers must have the digest of the
+ * update. The owner stores the newest copy by rule 2, two revisions higher: the last owner may have
+ * left one change unfinished. It takes the key over again when the digest has changed, when another
+ * worker has asked for the key, and when rule 2 has failed.
  *
  * Rule 4. After each change of the group, a worker sends an empty update for each of its copies to
- * the owner. That renews the copies of owner and backup. If the update succeeds and the worker's
- * own copy was not renewed, it drops the copy.
+ * the owner, which may be itself. It repeats the update until it succeeds. That renews the copies
+ * of owner and backup. If the worker's own copy was not renewed, it drops the copy.
  *
  * Rule 5. After a refusal, or if it cannot connect, the router waits a moment and looks the owner
  * up again. It never goes to the backup by itself. If it has sent an update and gets no answer, the
  * result is unknown: it may repeat the update only if doing it twice is harmless.
  *
- * Rule 6. To stop, a worker refuses changes, sets its weight to 0, and follows rule 4 until it has
- * no copy. Then it leaves.
+ * Rule 6. To stop, a worker refuses all messages but "show", sets its weight to 0, and follows rule
+ * 4 until it has no copy. Then it leaves. It also leaves if no member can get keys any more; its
+ * state is then lost.
+ *
+ * Rule 7. A worker takes a new port at each start. If its port is fixed, it joins and then tells
+ * every running worker to follow rule 4. Otherwise a quick restart does not change the group, and
+ * the lost copies are not made again.
  *
  * State is lost if owner and backup die before rule 4 has made a new copy. If the network splits
  * and both parts have a registry, both go on, and the updates of one part are lost afterwards.

@@ -341,7 +341,7 @@ static void *serve(void *listener)
     return NULL;
 }
 
-/* A new port at each start changes the digest, so the others learn that our memory is empty. */
+/* Rule 7: a new port changes the digest, so the others learn that our memory is empty. */
 static void listen_on(const char *host)
 {
     struct sockaddr_in address;

@@ -180,7 +180,7 @@ class Worker:
     async def run(self, registries, name, host):
         for number in (signal.SIGTERM, signal.SIGINT):
             asyncio.get_running_loop().add_signal_handler(number, self.stopping.set)
-        # A new port at each start changes the digest, so the others learn that our memory is empty.
+        # Rule 7: a new port changes the digest, so the others learn that our memory is empty.
         server = await asyncio.start_server(self.serve, host, 0)
         self.addr = f"{host}:{server.sockets[0].getsockname()[1]}"
         async with server, regfast.register(

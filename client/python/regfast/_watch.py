@@ -158,7 +158,7 @@ class Watch:
                 raise ValueError("the watch is closed")
             code: int = getattr(local, function)(self._reader, *arguments)
         if code == -errno.EAGAIN:
-            raise error_of(code, f"group '{self.group}': there is no copy of it yet; wait for it first")
+            raise error_of(code, f"group '{self.group}': there is no copy of it yet; call wait() first")
         if code == _library.ENOTFOUND:
             raise error_of(code, f"group '{self.group}': none of its members can get keys")
         if code < 0:

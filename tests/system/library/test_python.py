@@ -447,11 +447,11 @@ class Blocks(unittest.IsolatedAsyncioTestCase):
             return process
 
         page = (SOURCE / "client" / "python" / "README.md").read_text()
-        serve, ask, follow, ask_copy = re.findall(r"```python\n(.*?)```", page, re.S)
+        serve, ask, ask_copy, follow, ask_async = re.findall(r"```python\n(.*?)```", page, re.S)
         member, follower = start(serve), start(follow)
         member.wait_for("serving at")
         follower.wait_for(r"joined web-1 \S+ 2000")
-        for program in (ask, ask_copy):
+        for program in (ask, ask_copy, ask_async):
             start(program).wait_for("^web-1")
         member.stop()
         self.assertEqual(member.process.returncode, 0)
