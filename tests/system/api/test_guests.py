@@ -3,6 +3,7 @@
 import base64
 import http.server
 import json
+import re
 import socket
 import subprocess
 import tempfile
@@ -70,6 +71,17 @@ class OneRegistry(unittest.TestCase):
         self.refused(curl(registry, "DELETE", "a%2F1"), 404, "not registered")
         put(registry, "short", ttl=1)
         await_state([registry], "short", "left")
+
+    def test_the_script_of_the_page_joins_drains_and_leaves(self):
+        page = (cluster.TOP / "net/api/write/REGISTER.md").read_text(encoding="utf-8")
+        script = re.search(r"```sh\n(.*?)```", page, re.S)[1].replace("-m 5", "-m 60 --noproxy '*'")
+        script = script.replace("10.0.0.1:9800 10.0.0.2:9800", f"127.0.0.1:1 {self.registry.addr}")
+        shell = cluster.Process(self.addCleanup, "sh", "-c", script.replace("sleep 10", "sleep 1"))
+        await_state([self.registry], "web-1", "alive")
+        shell.stop()
+        await_state([self.registry], "web-1", "left")
+        weights = {member["id"]: member["weight"] for member in self.registry.get("/v1/groups/web")["members"]}
+        self.assertEqual(weights["web-1"], 0)
 
     def test_wrong_requests(self):
         for fields, words in [
