@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "core/program/options.h"
 
+#include <arpa/inet.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
@@ -64,7 +65,18 @@ static int refuse_address(const char *name, const char *text, uint16_t port_min,
     return rf_error_prefix(err, code, "%s", name);
 }
 
-/* What parses as a host and cannot be meant: the port alone, or a URL. */
+/* Whether the host has only digits and dots, and still is no IPv4 address. */
+static bool is_mistyped_ipv4(const char *text)
+{
+    const size_t size = strcspn(text, ":");
+    char host[HOST_PORT_SIZE_MAX];
+    struct in_addr ip;
+    (void)snprintf(host, sizeof(host), "%.*s", (int)size, text); /* it is cut */
+    return strchr(host, '.') != NULL && strspn(text, "0123456789.") == size &&
+           inet_aton(host, &ip) == 0;
+}
+
+/* Refuses usual mistakes. Most of them would pass as a host name, and fail only much later. */
 static int check_form(const char *name, const char *text, struct rf_error *err)
 {
     if (text[0] != '\0' && text[strspn(text, "0123456789")] == '\0') {
@@ -73,6 +85,14 @@ static int check_form(const char *name, const char *text, struct rf_error *err)
     }
     if (strstr(text, "://") != NULL) {
         return rf_error_set(err, -EINVAL, "%s %s: expected HOST:PORT, not a URL", name,
+                            RF_QUOTED(text));
+    }
+    if (text[0] == '-' || strcmp(text, "true") == 0 || strcmp(text, "false") == 0) {
+        return rf_error_set(err, -EINVAL, "%s %s: this option is no flag, it needs HOST:PORT", name,
+                            RF_QUOTED(text));
+    }
+    if (is_mistyped_ipv4(text)) {
+        return rf_error_set(err, -EINVAL, "%s %s: expected an IPv4 address as in 10.0.0.1:80", name,
                             RF_QUOTED(text));
     }
     return 0;

@@ -124,6 +124,10 @@ static int split(const char *text, struct parts *ret, struct rf_error *err)
     char quoted[RF_QUOTE_SIZE];
     struct parts parts = {.host = text, .host_size = strlen(text)};
     const char *colon = strchr(text, ':');
+    if (strstr(text, "://") != NULL) {
+        return rf_error_set(err, -EINVAL, "address %s: expected HOST:PORT, not a URL",
+                            rf_text_quote(text, quoted));
+    }
     if (text[0] == '[') {
         const char *bracket = strchr(text, ']');
         if (bracket == NULL || (bracket[1] != '\0' && bracket[1] != ':')) {

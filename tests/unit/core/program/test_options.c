@@ -194,6 +194,11 @@ static void options_addresses_are_checked_and_left_as_written(void **state)
     refused("-s [::1]:x", "port 'x' in -s: allowed 1..65535");
     refused("-s 9800", "-s '9800': a port needs a colon before it, :9800");
     refused("-bind 7370", "-bind '7370': a port needs a colon before it, :7370");
+    refused("-bind -v", "-bind '-v': this option is no flag, it needs HOST:PORT");
+    refused("-bind true", "-bind 'true': this option is no flag, it needs HOST:PORT");
+    refused("-s 10.0.0.1.80", "-s '10.0.0.1.80': expected an IPv4 address as in 10.0.0.1:80");
+    refused("-s 10.0..1:80", "-s '10.0..1:80': expected an IPv4 address as in 10.0.0.1:80");
+    assert_int_equal(parse("-s 127.1 -bind 10.0.0.1.example"), 0);
     refused("-s http://h:9800", "-s 'http://h:9800': expected HOST:PORT, not a URL");
     assert_int_equal(parse("-s ::1:80"), -EINVAL);
     assert_memory_equal(err.text, "-s: ", 4);

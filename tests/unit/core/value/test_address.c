@@ -179,6 +179,7 @@ static void host_and_port_refusals_say_which_part_is_wrong(void **state)
         {"[::1]80", 0, "address '[::1]80': expected [IPV6]:PORT"},
         {"[]:80", 0, "address '[]:80': what is in the brackets is no IPv6 address"},
         {"[h]:80", 0, "address '[h]:80': what is in the brackets is no IPv6 address"},
+        {"http://h:80", 0, "address 'http://h:80': expected HOST:PORT, not a URL"},
         {"a b:80", 0, "address 'a b:80': the host has characters that no host name has"},
         {"a\nb:80", 0, "address 'a\\x0ab:80': the host has characters that no host name has"},
         {"http//h:80", 0, "address 'http//h:80': the host has characters that no host name has"},
