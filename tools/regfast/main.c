@@ -141,9 +141,13 @@ static int run(int argc, char **argv)
         return status;
     }
     rf_cli_values.literals_count = count_literals(argc, argv);
+    /* Without --, the options of the program are read as ours. */
+    const bool lacks_dashes =
+        argc > 1 && strcmp(argv[1], "run") == 0 && rf_cli_values.literals_count == 0;
     int count = rf_options_parse(rf_cli_program.options, argc, argv, &given, &err);
     if (count < 0) {
-        return rf_cli_fail(-EINVAL, "%s", err.text);
+        return rf_cli_fail(-EINVAL, "%s%s", err.text,
+                           lacks_dashes ? "; write -- before the program" : "");
     }
     if (rf_cli_values.version) {
         printf("regfast %s\n", RF_VERSION);

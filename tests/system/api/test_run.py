@@ -185,6 +185,8 @@ class Services(unittest.TestCase):
                 (["true"], [], 0, "has ended with exit code 0"),
                 (["sh", "-c", "sleep 600 & exit 42"], [], 42, "exit code 42"),
                 (["/no/such"], ["-restart"], 127, "cannot start '/no/such': No such file"),
+                (["/bin/sleep 1"], [], 127, "no quotes around the whole command"),
+                ([], ["sleep", "-x"], 2, "unknown option '-x'; write -- before the program"),
                 (["/"], [], 126, "Permission denied"),
                 (["true"], ["-port", str(self.registry.port)], 125, f"already answers at {self.registry.addr}"),
                 (self.service(), ["-encrypt", "x", "-restart"], 125, "encrypt"),
@@ -194,6 +196,22 @@ class Services(unittest.TestCase):
                 run = self.start(program, *options)
                 self.assertEqual(run.code(), code, run.log())
                 self.assertIn(text, run.log())
+
+    def test_a_program_that_is_there_and_not_found(self):
+        folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        (folder / "my-service").write_text("#!/no/such\n")
+        (folder / "my-service").chmod(0o755)
+        for program, text in (("my-service", "write ./ before"), ("./my-service", "its interpreter is missing")):
+            self.start([program], before=("env", "-C", folder, "PATH=/usr/bin")).says(text)
+
+    def test_a_path_as_check_is_a_command_that_is_not_found(self):
+        for interval in ("200", "1000", "5000"):  # on a busy machine the shell may be too slow
+            run = Run(self.addCleanup, REGFAST, "register", "-group", "web", "-id", interval, "-addr", "10.0.0.2:80",
+                      "-bind", "127.0.0.1:0", "-registries", self.registry.addr, "-check", "/health", "-check-interval", interval)
+            run.says("sick after 3 failed checks")
+            if "no end within" not in until(lambda: re.search(r"failed checks: .*\n", run.log()), "the line is whole")[0]:
+                break
+        self.assertIn("command not found; -check takes", run.log())
 
     def test_on_a_terminal_the_program_reads_and_ctrl_c_drains_first(self):
         keyboard, terminal = os.openpty()

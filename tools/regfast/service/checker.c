@@ -94,7 +94,10 @@ static void step_command(struct cli_checker *checker, uint64_t now_ns)
     struct cli_family *family = &checker->family;
     rf_cli_family_update(family);
     if (checker->phase == CLI_COMMAND_STARTED && !family->is_first_running) {
-        strcpy(checker->reason, family->first.text);
+        const bool is_missing = family->first.exit_code == CLI_EXIT_NOT_FOUND;
+        strcpy(checker->reason,
+               is_missing ? "command not found; -check takes tcp, a whole URL or a command"
+                          : family->first.text);
         end_try(checker, family->first.exit_code == 0);
     }
     if (now_ns >= checker->deadline_ns) {

@@ -10,7 +10,7 @@
 
 #include "tools/regfast/service/keeper.h"
 
-enum { EXIT_CANNOT_RUN = 126, EXIT_NOT_FOUND = 127, EXIT_SIGNAL = 128 };
+enum { EXIT_CANNOT_RUN = 126, EXIT_SIGNAL = 128 };
 
 static struct cli_end end_by_signal(int signal_number)
 {
@@ -34,7 +34,7 @@ static void note_failure(struct cli_family *family, int error)
 {
     family->has_failed_to_start = true;
     family->is_first_running = false;
-    family->first.exit_code = error == ENOENT ? EXIT_NOT_FOUND : EXIT_CANNOT_RUN;
+    family->first.exit_code = error == ENOENT ? CLI_EXIT_NOT_FOUND : EXIT_CANNOT_RUN;
     (void)snprintf(family->first.text, sizeof(family->first.text), "%s", strerror(error));
 }
 

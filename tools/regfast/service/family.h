@@ -11,7 +11,7 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
-enum { CLI_END_TEXT_SIZE = 64 };
+enum { CLI_END_TEXT_SIZE = 64, CLI_EXIT_NOT_FOUND = 127 /* as in a shell */ };
 
 struct cli_end {
     int exit_code; /* as a shell tells it: 128 + N after signal N, 127 not found, 126 cannot run */

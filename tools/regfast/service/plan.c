@@ -12,13 +12,13 @@ enum { DRAIN_MS = 2000 }; /* twice what clients need to see a change */
 
 static int check_usage(const struct cli_options *options, struct rf_error *err)
 {
+    if (options->registration.group == NULL) {
+        return rf_error_set(err, -EINVAL, "-group is missing; see regfast run --help");
+    }
     /* Without it, the --port of the program would silently be ours. */
     if (options->arguments_count > options->literals_count) {
         return rf_error_set(err, -EINVAL, "write -- before the program %s",
                             RF_QUOTED(options->arguments[0]));
-    }
-    if (options->registration.group == NULL) {
-        return rf_error_set(err, -EINVAL, "-group is missing; see regfast run --help");
     }
     if (options->port == 0 && options->registration.addr == NULL) {
         return rf_error_set(err, -EINVAL, "-port is missing; see regfast run --help");

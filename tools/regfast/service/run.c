@@ -4,6 +4,7 @@
  */
 #include <errno.h>
 #include <inttypes.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "core/base/clock.h"
@@ -267,13 +268,24 @@ static void end_processes(struct run *run)
     }
 }
 
+/* Advice for a program that was not found, or "". */
+static const char *remedy_for(const char *program)
+{
+    if (access(program, F_OK) < 0) {
+        return strchr(program, ' ') != NULL ? "; put no quotes around the whole command" : "";
+    }
+    return strchr(program, '/') == NULL ? "; write ./ before a program in this folder"
+                                        : "; the file exists, so its interpreter is missing";
+}
+
 /* Returns the program's exit code. */
 static int report_end(const struct run *run)
 {
     const struct cli_end *end = run->is_daemon ? &run->family.last : &run->family.first;
     const char *program = run->plan.options.arguments[0];
     if (run->family.has_failed_to_start) {
-        rf_cli_say(&run->console, "cannot start %s: %s", RF_QUOTED(program), end->text);
+        rf_cli_say(&run->console, "cannot start %s: %s%s", RF_QUOTED(program), end->text,
+                   end->exit_code == CLI_EXIT_NOT_FOUND ? remedy_for(program) : "");
     } else if (is_wanted(run)) {
         rf_cli_say(&run->console, "%s has ended with %s", RF_QUOTED(program), end->text);
     }
