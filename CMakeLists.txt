@@ -89,7 +89,7 @@ foreach(page README.md CHANGELOG.md client/README.md core/README.md core/catalog
              gossip/base/README.md gossip/codec/README.md gossip/disk/README.md gossip/envelope/README.md
              gossip/io/README.md gossip/node/README.md gossip/serf/README.md gossip/serf/member/README.md
              gossip/serf/query/README.md gossip/swim/README.md gossip/swim/send/README.md
-             gossip/swim/probe/README.md gossip/table/README.md
+             gossip/swim/probe/README.md gossip/table/README.md gossip/serf/guest/README.md
              tools/packaging/INSTALL.md net/api/write/REGISTER.md
              net/README.md net/engine/ENGINE.md net/server/SERVER.md net/protocol/binary/SPEED.md net/protocol/dns/DNS.md
              net/api/HTTP.md net/api/grpc/regfast.proto net/api/grpc/r.proto net/api/page/screenshot.png
