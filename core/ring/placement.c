@@ -24,6 +24,7 @@
 #include "core/value/member.h"
 
 #define DIGITS "0123456789"
+#define CRC_X32 0xedb88320U /* x^32 modulo the polynomial of crc32 */
 
 static void points_v1(const char *id, uint32_t first, size_t count, uint64_t *ret_points)
 {
@@ -86,17 +87,47 @@ static uint32_t nginx_start(const char *text)
     return rf_crc32_feed(running, colon + 1, strlen(colon + 1));
 }
 
+static uint32_t nginx_next(uint32_t start, uint32_t point)
+{
+    const uint32_t bytes = htole32(point);
+    return ~rf_crc32_feed(start, &bytes, sizeof(bytes));
+}
+
+/* The product of two polynomials modulo that of the crc. The highest bit stands for 1. */
+static uint32_t crc_multiply(uint32_t a, uint32_t b)
+{
+    uint32_t product = 0;
+    for (; a != 0; a <<= 1) {
+        product ^= (a >> 31) * b;
+        b = b >> 1 ^ (b & 1) * CRC_X32;
+    }
+    return product;
+}
+
+/* The point after so many steps from 0. A step is point * factor + term, and two steps have that
+ * form again. Without this, reading a member's points in pieces would take quadratic time. */
+static uint32_t nginx_skip(uint32_t start, uint32_t steps_count)
+{
+    uint32_t point = 0;
+    uint32_t factor = CRC_X32;
+    uint32_t term = nginx_next(start, 0);
+    for (; steps_count > 0; steps_count /= 2) {
+        if (steps_count % 2 == 1) {
+            point = crc_multiply(point, factor) ^ term;
+        }
+        term ^= crc_multiply(term, factor);
+        factor = crc_multiply(factor, factor);
+    }
+    return point;
+}
+
 static void points_nginx(const char *text, uint32_t first, size_t count, uint64_t *ret_points)
 {
     const uint32_t start = nginx_start(text);
-    uint32_t point = 0;
-    for (size_t i = 0; i < first + count; i++) {
-        const uint8_t before[] = {(uint8_t)point, (uint8_t)(point >> 8), (uint8_t)(point >> 16),
-                                  (uint8_t)(point >> 24)};
-        point = ~rf_crc32_feed(start, before, sizeof(before));
-        if (i >= first) {
-            ret_points[i - first] = (uint64_t)point << 32;
-        }
+    uint32_t point = nginx_skip(start, first);
+    for (size_t i = 0; i < count; i++) {
+        point = nginx_next(start, point);
+        ret_points[i] = (uint64_t)point << 32;
     }
 }
 

@@ -59,7 +59,7 @@ void rf_placement_format(enum rf_placement placement, uint64_t position,
  * The points `first`..`first` + `count` - 1 of the member with this text. Every text has points.
  * Two points may be equal, also of one member. For haproxy the text is the server's number; any
  * other text gets the upper halves of its v1 points.
- * Cost: O(count); for nginx O(first + count), since each point follows from the one before it.
+ * Cost: O(count); for nginx O(log first + count).
  */
 void rf_placement_points(enum rf_placement placement, const char *text, uint32_t first,
                          size_t count, uint64_t *ret_points);

@@ -90,6 +90,22 @@ static void points_are_the_same_one_by_one_for_any_text(void **state)
     }
 }
 
+/* The chain of points repeats after 2^32 - 1 steps. To walk there would take minutes in all. */
+static void points_of_nginx_begin_anywhere(void **state)
+{
+    (void)state;
+    static uint64_t points[RF_REPLICAS_MAX];
+    uint64_t some[100];
+    rf_placement_points(RF_PLACEMENT_NGINX, "a:80", 0, COUNT(points), points);
+    for (uint32_t i = 0; i < COUNT(some); i++) {
+        const uint32_t first = i * 661;
+        rf_placement_points(RF_PLACEMENT_NGINX, "a:80", first, 1, some);
+        assert_int_equal(some[0], points[first]);
+        rf_placement_points(RF_PLACEMENT_NGINX, "a:80", UINT32_MAX - i, COUNT(some), some);
+        assert_int_equal(some[i], points[0]);
+    }
+}
+
 /* The sizes of groups of equal members in which the smallest id has not the `usual` points; for 0,
  * not those of the greatest id. The smallest id stands last. */
 static void assert_odd_sizes(const char *rule, uint32_t usual, const char *expected)
@@ -144,6 +160,7 @@ int main(void)
         cmocka_unit_test(rule_has_one_text_and_sorts_by_it),
         cmocka_unit_test(rule_that_is_wrong_is_refused_in_one_clean_line),
         cmocka_unit_test(points_are_the_same_one_by_one_for_any_text),
+        cmocka_unit_test(points_of_nginx_begin_anywhere),
         cmocka_unit_test(counts_are_rounded_as_the_programs_round_them),
         cmocka_unit_test(counts_take_any_weight_and_leave_out_weight_0),
     };
