@@ -35,6 +35,16 @@ static bool build_rest(struct rf_without *without)
     return is_built;
 }
 
+static bool is_in_ring(const struct rf_group *group, struct rf_wire_bytes id)
+{
+    for (size_t i = 0; i < group->members_count; i++) {
+        if (rf_scan_is(id, group->members[i].id)) {
+            return rf_member_is_in_ring(group->members[i].state);
+        }
+    }
+    return false;
+}
+
 bool rf_without_init(struct rf_without *without, const struct rf_query *query)
 {
     const struct rf_group *group =
@@ -49,7 +59,8 @@ bool rf_without_init(struct rf_without *without, const struct rf_query *query)
                     RF_SCAN_QUOTED(query->without));
         return false;
     }
-    return rf_placement_passes_to_next(group->rule.placement) || build_rest(without);
+    return rf_placement_passes_to_next(group->rule.placement) ||
+           !is_in_ring(group, query->without) || build_rest(without);
 }
 
 void rf_without_fini(struct rf_without *without)

@@ -17,7 +17,7 @@ enum { RF_WITHOUT_POINTS_MAX = 65536 }; /* points of such a ring: a worker needs
 struct rf_without {
     const struct rf_query *query;
     const struct rf_group *group;
-    struct rf_weighted_ring rest; /* zeroed where the next in line takes over */
+    struct rf_weighted_ring rest; /* zeroed where the group's own ring tells the owner */
 };
 
 /* Finds the group of a query, which need not have a `without`. False: the call has failed, and

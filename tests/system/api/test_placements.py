@@ -39,10 +39,18 @@ class Placements(unittest.TestCase):
     def owners(self, keys):
         return [line.split()[1] for line in self.regfast("match", "web", "-", text="\n".join(keys)).splitlines()]
 
-    def owners_by_http(self, keys, query=""):
+    def owners_alone(self, rule, servers, keys):
+        command = [BUILD / "bin/regfast", "match", "-placement", rule, "-servers", ",".join(servers), *keys]
+        return [line.split()[1] for line in subprocess.check_output(command, text=True).splitlines()]
+
+    def request(self, method, path, body):
         with closing(HTTPConnection(self.registry.addr, timeout=30)) as connection:
-            connection.request("POST", "/v1/match/web" + query, json.dumps({"keys": keys}))
-            return [owner["id"] for owner in json.load(connection.getresponse())["owners"]]
+            connection.request(method, path, json.dumps(body), {"Content-Type": "application/json"})
+            response = connection.getresponse()
+            return response.status, json.load(response)
+
+    def owners_by_http(self, keys, query=""):
+        return [owner["id"] for owner in self.request("POST", "/v1/match/web" + query, {"keys": keys})[1]["owners"]]
 
     def owners_by_proxy(self):
         owners = []
@@ -156,13 +164,68 @@ class Placements(unittest.TestCase):
                              [(1, "alpha"), (2, "10.0.0.2:11211"), (1, "10.0.0.3:11211")])
         self.leave_as_foretold("b", heavy)
 
+    def test_without_builds_no_large_ring(self):
+        self.registry = Registry(self.addCleanup, "-placement", "haproxy", "-http-write")
+
+        def put(name, weight):
+            self.request("PUT", f"/v1/groups/web/members/{name}", {"addr": f"{name}:80", "weight": weight, "ttl": 600})
+
+        def ask(members_count, without):
+            until(lambda: len(self.registry.states("web")) == members_count, "all are listed")
+            return self.request("POST", f"/v1/match/web?without={without}", {"keys": URLS[:20]})
+
+        for i in range(16):
+            put(f"m{i}", 256)  # 4096 points
+        self.assertEqual(ask(16, "m0")[0], 200)
+        put("more", 1)
+        put("drained", 0)
+        status, error = ask(18, "m0")
+        self.assertEqual(status, 413)
+        self.assertIn("65552 points, allowed 65536", str(error))
+        for name in "drained", "unknown":
+            self.assertEqual(self.owners_by_http(URLS[:20], f"?without={name}"), self.owners(URLS[:20]))
+
+    def test_every_door_follows_the_hash_and_the_tag_of_the_group(self):
+        rule = "ketama:fnv1a_64:tag=-_"  # DNS allows no braces
+        self.registry = Registry(self.addCleanup, "-dns", "127.0.0.1:0")
+        servers = [f"10.0.0.{i}:80" for i in (1, 2, 3)]
+        for addr in servers:
+            self.registry.service("web", addr, addr, "-placement", rule)
+        tags = [f"{i * 7919}user" for i in range(12)]
+        keys = [f"x-{tag}_y" for tag in tags]
+        wanted = self.owners_alone("ketama:fnv1a_64", servers, tags)
+        self.assertEqual(set(wanted), set(servers))
+        self.assertEqual(self.owners(keys), wanted)
+        self.assertEqual(self.owners_by_http(keys), wanted)
+
+        def rpc(method, *asked):
+            """Field 1 of each request is the group, and field 2 a key. An owner's id is its address too."""
+            body = b"\x0a\x03web" + b"".join(b"\x12%c%s" % (len(key), key.encode()) for key in asked)
+            with closing(HTTPConnection(self.registry.addr, timeout=30)) as connection:
+                connection.request("POST", f"/regfast.v1.Registry/{method}", body, {"Content-Type": "application/proto"})
+                return re.findall(r"10\.0\.0\.\d:80", connection.getresponse().read().decode())[::2]
+
+        self.assertEqual(rpc("MatchMany", *keys), wanted)
+        for method in "Match", "Owners":
+            self.assertEqual([rpc(method, key)[0] for key in keys], wanted, method)
+        for door, ask in {
+            "match": lambda key: self.registry.get(f"/v1/match/web/{key}"),
+            "owners": lambda key: self.registry.get(f"/v1/owners/web/{key}")["owners"][0],
+            "explain": lambda key: self.registry.get(f"/v1/explain/web/{key}")["owner"],
+            "Go's Match": lambda key: self.request("POST", "/R/Match", {"group": "web", "key": key})[1],
+            "regfast owners": lambda key: json.loads(self.regfast("owners", "-json", "web", key, "1"))["owners"][0],
+        }.items():
+            self.assertEqual([ask(key)["id"] for key in keys], wanted, door)
+        port = re.search(r"dns addr=\S+:(\d+)", self.registry.log())[1]
+        hosts = subprocess.check_output(
+            ["dig", "@127.0.0.1", "-p", port, "+short", "+time=30", *(f"{key}.web.regfast" for key in keys)], text=True)
+        self.assertEqual([f"{host}:80" for host in hosts.split()], wanted)
+
     def test_members_without_the_tag_follow_the_registry(self):
         self.registry = Registry(self.addCleanup, "-placement", "ketama:murmur")
         for addr in "a:80", "b:80":
             self.registry.service("web", addr, addr)
-        alone = subprocess.check_output(
-            [BUILD / "bin/regfast", "match", "-placement", "ketama:murmur", "-servers", "a:80,b:80", *URLS[:50]], text=True)
-        self.assertEqual(self.owners(URLS[:50]), [line.split()[1] for line in alone.splitlines()])
+        self.assertEqual(self.owners(URLS[:50]), self.owners_alone("ketama:murmur", ["a:80", "b:80"], URLS[:50]))
 
     def test_members_that_disagree_give_one_warning(self):
         def placements():
