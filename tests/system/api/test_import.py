@@ -86,6 +86,7 @@ class Lists(Case):
             ("-servers a", "needs -placement"), ("-placement nginx web", "needs -servers"),
             ("-placement ketama:sha1 -servers a", "fnv1a_64"), ("-placement nginx -servers a,a", "'a' is listed twice"),
             ("-placement nginx -servers a=410", "0..409"), ("-placement v1 -servers a=0", "all weights are 0"),
+            ("-placement ketama_plain -servers a=656", "0..655"),
             ("-placement nginx -servers =2", "1..255"), ("-placement haproxy -servers a@1,b@1", "has the point '1'"),
             ("-placement ketama -servers a@b=2", "=WEIGHT before @POINT"), ("-placement nginx -servers ,", "-servers"),
         ]:

@@ -21,6 +21,8 @@ static void read_server(struct pools *pools, enum rf_placement placement, const 
         uint32_t max = placement == RF_PLACEMENT_HAPROXY ? 256 : RF_REPLICAS_MAX;
         if (placement == RF_PLACEMENT_NGINX || placement == RF_PLACEMENT_UHASHRING) {
             max = RF_REPLICAS_MAX / 160;
+        } else if (placement == RF_PLACEMENT_KETAMA_PLAIN) {
+            max = RF_REPLICAS_MAX / 100;
         }
         (void)rf_pools_number(pools, "weight", weight, 0, max, &server.weight);
     }
