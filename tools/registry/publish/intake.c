@@ -11,6 +11,9 @@
 
 RF_COUNTERS_INFO(rf_intake_counters_info, RF_INTAKE_COUNTERS);
 
+/* In v1 and crc32 a smaller weight was probably meant as a factor. */
+enum { POINTS_LIKELY_MIN = 10 };
+
 static bool may_log(struct rf_intake *intake)
 {
     uint64_t minute = rf_clock_ns() / (60 * RF_S);
@@ -63,6 +66,32 @@ static void note_capped(struct rf_intake *intake, const char *id, const char *re
     }
 }
 
+static void remember_kind(struct rf_intake *intake, const char *id, bool is_go)
+{
+    const uint64_t hash = XXH3_64bits(id, strlen(id));
+    uint64_t *place = &intake->go_registries[hash % RF_INTAKE_GO_COUNT];
+    if (is_go || *place == hash) {
+        *place = is_go ? hash : 0;
+    }
+}
+
+/* The id of a living Go registry, or NULL. */
+static const char *find_go_registry(const struct rf_intake *intake,
+                                    const struct rf_catalog *catalog)
+{
+    const struct rf_group *group =
+        rf_catalog_group(catalog, RF_REGISTRY_GROUP, strlen(RF_REGISTRY_GROUP));
+    for (size_t i = 0; group != NULL && i < group->members_count; i++) {
+        const struct rf_member *member = &group->members[i];
+        const uint64_t hash = XXH3_64bits(member->id, strlen(member->id));
+        if (rf_member_is_in_ring(member->state) &&
+            intake->go_registries[hash % RF_INTAKE_GO_COUNT] == hash) {
+            return member->id;
+        }
+    }
+    return NULL;
+}
+
 /* Warns of a registry that gives keys to other members than this one does. */
 static void note_placement(struct rf_intake *intake, const struct rf_member *registry,
                            const char *announced)
@@ -70,6 +99,7 @@ static void note_placement(struct rf_intake *intake, const struct rf_member *reg
     const bool is_go = announced == NULL && registry->replicas == RF_REPLICAS_GO;
     const char *theirs = is_go ? rf_placement_name(RF_PLACEMENT_CRC32) : announced;
     const char *ours = RF_RULE_TEXT(intake->default_rule);
+    remember_kind(intake, registry->id, is_go);
     if (theirs != NULL && strcmp(theirs, ours) != 0 && is_news(intake, registry->id, theirs)) {
         rf_log(&intake->log, RF_LOG_WARN,
                "placement_differs id=%s theirs=%s ours=%s text=\"clients get different owners for "
@@ -301,13 +331,58 @@ static void note_vote(const struct rf_intake *intake, const struct rf_group *bef
     }
 }
 
-void rf_intake_note_placements(const struct rf_intake *intake, const struct rf_catalog *before,
+/* note_placement has warned of the groups that follow this registry's default. */
+static void note_beside_go(struct rf_intake *intake, const struct rf_group *group,
+                           const char *go_id)
+{
+    if (group->ring != NULL && group->rule.placement != RF_PLACEMENT_CRC32 &&
+        rf_rule_compare(group->rule, intake->default_rule) != 0 &&
+        is_news(intake, group->name, group->rule_text)) {
+        rf_log(&intake->log, RF_LOG_WARN,
+               "placement_differs id=%s group=%s theirs='crc32' ours=%s text=\"clients get "
+               "different owners for the same key: a Go registry ignores the tag placement, so do "
+               "not ask it for this group\"",
+               RF_QUOTED(go_id), RF_QUOTED(group->name), group->rule_text);
+    }
+}
+
+/* Names only the first such member: one mistake is often made for a whole group. */
+static void note_light(struct rf_intake *intake, const struct rf_group *group)
+{
+    const bool is_by_id = rf_placement_is_by_id(group->rule.placement);
+    for (size_t i = 0; group->alive_count > 1 && i < group->members_count; i++) {
+        const struct rf_member *member = &group->members[i];
+        const bool is_light = is_by_id ? member->weight < POINTS_LIKELY_MIN : group->shares[i] == 0;
+        if (!is_light || !rf_member_is_in_ring(member->state)) {
+            continue;
+        }
+        if (is_news(intake, member->id, is_by_id ? "few points" : "no keys")) {
+            rf_log(&intake->log, RF_LOG_WARN,
+                   "member_light id=%s group=%s placement=%s weight=%u text=\"%s\"",
+                   RF_QUOTED(member->id), RF_QUOTED(group->name), group->rule_text, member->weight,
+                   is_by_id ? "this weight is a number of points, too few for a fair share: the "
+                              "default is 1000, and 2000 gets twice the keys"
+                            : "it has no keys: give it a point or address that no other member "
+                              "has, and a weight nearer to theirs");
+        }
+        return;
+    }
+}
+
+void rf_intake_note_placements(struct rf_intake *intake, const struct rf_catalog *before,
                                const struct rf_catalog *after)
 {
+    const char *go_id = find_go_registry(intake, after);
+    const bool is_go_new = go_id != NULL && find_go_registry(intake, before) == NULL;
     for (size_t i = 0; i < after->groups_count; i++) {
         const struct rf_group *group = after->groups[i];
-        if (group->version > before->version) {
+        const bool is_changed = group->version > before->version;
+        if (is_changed) {
             note_vote(intake, rf_catalog_group(before, group->name, group->name_size), group);
+            note_light(intake, group);
+        }
+        if (go_id != NULL && (is_changed || is_go_new)) {
+            note_beside_go(intake, group, go_id);
         }
     }
 }

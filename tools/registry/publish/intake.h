@@ -26,6 +26,8 @@ enum {
     /* Lines a minute: reasons hold what others write, so they could be new every time. What is left
      * out is told the next time that its member is announced. */
     RF_INTAKE_LINES_MAX = 60,
+    /* Places for Go registries. Of two on the same place the later one is remembered. */
+    RF_INTAKE_GO_COUNT = 64,
 };
 
 /* X(kind, name, unit, meaning) */
@@ -50,6 +52,8 @@ struct rf_intake {
     struct rf_rule default_rule; /* of this registry */
     struct rf_intake_counters counters;
     uint64_t told[RF_INTAKE_TOLD_COUNT];
+    uint64_t go_registries[RF_INTAKE_GO_COUNT]; /* hashes of their ids */
+
     uint64_t minute;      /* of the monotonic clock */
     uint32_t lines_count; /* in it */
     bool has_no_room;     /* since the last list somebody was refused for a limit */
@@ -73,8 +77,9 @@ bool rf_intake_apply(struct rf_intake *intake, uint64_t now_ns, enum rf_gossip_e
 bool rf_intake_tick(struct rf_intake *intake, uint64_t now_ns);
 
 /* Logs the groups of a new catalog whose members begin to disagree on the placement, and those
- * whose placement has changed. */
-void rf_intake_note_placements(const struct rf_intake *intake, const struct rf_catalog *before,
+ * whose placement has changed. Warns of a placement that a Go registry does not follow, and of a
+ * member that gets next to no keys. */
+void rf_intake_note_placements(struct rf_intake *intake, const struct rf_catalog *before,
                                const struct rf_catalog *after);
 
 #endif

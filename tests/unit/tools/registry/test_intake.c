@@ -152,6 +152,71 @@ static void bad_tags_of_a_placement_count_as_absent_and_are_logged_once(void **s
     }
 }
 
+/* Announces a member with one more tag, and returns what is logged for the next catalog. */
+static char *notes_after(struct fixture *fixture, struct node node, const char *tag,
+                         const char *value)
+{
+    const struct rf_gossip_tag tags[] = {
+        {"group", node.group}, {"addr", node.addr}, {"replicas", node.replicas}, {tag, value}};
+    struct rf_gossip_member item = {
+        .name = node.name, .state = node.state, .tags = tags, .tags_count = 4};
+    const struct rf_gossip_members members = {.count = 1, .items = &item};
+    roster_text(fixture);
+    struct rf_catalog *before = fixture->catalog;
+    assert_true(rf_intake_apply(&fixture->intake, 1, RF_GOSSIP_EVENT_MEMBER, &members));
+    assert_int_equal(rf_roster_commit(fixture->intake.roster, &fixture->catalog, NULL), 0);
+    fixture->log[0] = '\0';
+    rf_intake_note_placements(&fixture->intake, before, fixture->catalog);
+    rf_catalog_free(before);
+    return fixture->log;
+}
+
+static void light_members_and_placements_beside_go_are_logged_once(void **state)
+{
+    static const struct {
+        struct node node;
+        const char *tag, *value;
+        const char *log; /* up to its text */
+    } steps[] = {
+        {{"a", "web", "a:1", "1000", 0}, "x", "", ""},
+        {{"b", "web", "b:1", "0", 0}, "x", "", ""},
+        {{"b", "web", "b:1", "2", 0},
+         "x",
+         "",
+         "member_light id='b' group='web' placement=v1 weight=2"},
+        {{"c", "web", "c:1", "2", 0}, "x", "", ""},
+        {{"d", "one", "d:1", "1", 0}, "placement", "nginx", ""},
+        {{"e", "one", "e:1", "1", 0}, "placement", "nginx", ""},
+        {{"e", "one", "d:1", "1", 0},
+         "placement",
+         "nginx",
+         "member_light id='e' group='one' placement=nginx weight=1"},
+        {{"go", RF_REGISTRY_GROUP, "g:1", "10000", 0},
+         "x",
+         "",
+         "placement_differs id='go' group='one' theirs='crc32' ours=nginx"},
+        {{"f", "one", "f:1", "1", 0}, "placement", "nginx", ""},
+        {{"g", "two", "g:1", "1", 0}, "placement", "crc32", ""},
+        {{"h", "three", "h:1", "1", 0},
+         "placement",
+         "ketama",
+         "placement_differs id='go' group='three' theirs='crc32' ours=ketama"},
+        {{"go", RF_REGISTRY_GROUP, "g:1", "10000", RF_MEMBER_LEFT}, "x", "", ""},
+        {{"i", "four", "i:1", "1", 0}, "placement", "nginx", ""},
+        {{"go", RF_REGISTRY_GROUP, "g:1", "10000", 0}, RF_PLACEMENT_TAG, "v1", ""},
+    };
+    struct fixture *fixture = *state;
+    for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]); i++) {
+        char *log = notes_after(fixture, steps[i].node, steps[i].tag, steps[i].value);
+        assert_ptr_equal(strchr(log, '\n'), strrchr(log, '\n'));
+        char *text = strstr(log, " text=");
+        if (text != NULL) {
+            *text = '\0';
+        }
+        assert_string_equal(log, steps[i].log);
+    }
+}
+
 /* A member of "web", by a letter: alive, leaving, draining or failed. A capital: its check fails.
  */
 static void see_checked(struct fixture *fixture, const char *id, char kind)
@@ -467,6 +532,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(bad_tags_of_a_placement_count_as_absent_and_are_logged_once,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(light_members_and_placements_beside_go_are_logged_once,
                                         setup, teardown),
         cmocka_unit_test(sick_members_have_keys_only_without_a_healthy_one_whatever_was_before),
         cmocka_unit_test_setup_teardown(
