@@ -509,8 +509,8 @@ REGFAST_API int regfast_local_owners(struct regfast_reader *reader, const void *
 /*
  * ---- regfast_local_holders: keep state in memory that follows its key ----
  *
- * Two workers hold the state of a key: its owner, and the backup that gets the key if the owner
- * dies. Workers learn of a change of the group at different times, so for a moment two of them may
+ * Two workers hold the state of a key: its owner, and as a backup the member that is next in
+ * line. Workers learn of a change of the group at different times, so for a moment two of them may
  * believe that they own a key. With these rules no confirmed update is lost.
  *
  * A worker answers three messages. An update goes to the owner, and changes a key. With "show" the
@@ -546,6 +546,9 @@ REGFAST_API int regfast_local_owners(struct regfast_reader *reader, const void *
  * Rule 7. A worker takes a new port at each start. If its port is fixed, it joins and then tells
  * every running worker to follow rule 4. Otherwise a quick restart does not change the group, and
  * the lost copies are not made again.
+ *
+ * If the owner dies, the backup gets the key. With the placements "ketama", "ring_hash" and
+ * "haproxy" another worker may get it, and finds the backup's copy by rule 3.
  *
  * State is lost if owner and backup die before rule 4 has made a new copy. If the network splits
  * and both parts have a registry, both go on, and the updates of one part are lost afterwards.

@@ -34,7 +34,8 @@ static const struct cli_command commands[] = {
         .arguments = "GROUP KEY N",
         .summary = "who has a key, and who is next in line",
         .help = "Prints N members for a key: first the one that has it, then those that would\n"
-                "get it if the members before them went. These are good places for copies.",
+                "get it if the members before them went. These are good places for copies.\n"
+                "In ketama, ring_hash and haproxy another member may get it: ask explain.",
         .example = "$ regfast owners web alice 2\n"
                    "MEMBER  ADDR\n"
                    "web-1   10.0.0.7:80\n"
