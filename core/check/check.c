@@ -19,7 +19,7 @@ void rf_check_init(struct rf_check *check, const struct rf_check_target *target,
                    const struct rf_address *addresses, size_t addresses_count, uint64_t interval_ns,
                    uint64_t first_ns)
 {
-    *check = (struct rf_check){.target = *target, .interval_ns = interval_ns, .next_ns = first_ns};
+    *check = (struct rf_check){.target = *target, .tick_ns = interval_ns / 2, .next_ns = first_ns};
     for (size_t i = 0; i < addresses_count && i < RF_CHECK_ADDRESSES_MAX; i++) {
         check->addresses[i] = rf_address_unmapped(&addresses[i]);
         check->addresses[i].port = check->target.place.port;
@@ -206,17 +206,16 @@ static void discard(struct rf_check *check)
 static void end_try(struct rf_check *check)
 {
     if (check->phase == RF_CHECK_CONNECTING) {
-        fail(check, "no connection within %" PRIu64 " ms", check->interval_ns / RF_MS);
+        fail(check, "no connection within %" PRIu64 " ms", check->tick_ns / RF_MS);
         next_address(check);
     } else if (check->phase == RF_CHECK_READING) {
-        fail(check, "no answer within %" PRIu64 " ms", check->interval_ns / RF_MS);
+        fail(check, "no answer within %" PRIu64 " ms", check->tick_ns / RF_MS);
     }
     hang_up(check);
 }
 
-static void begin_try(struct rf_check *check, uint64_t now_ns)
+static void begin_try(struct rf_check *check)
 {
-    check->next_ns = now_ns + check->interval_ns;
     check->refusals_count = 0;
     check->received_size = 0;
     if (check->addresses_count == 0) {
@@ -239,7 +238,11 @@ bool rf_check_step(struct rf_check *check, uint64_t now_ns)
     }
     if (now_ns >= check->next_ns) {
         end_try(check);
-        begin_try(check, now_ns);
+        check->next_ns = now_ns + check->tick_ns;
+        check->has_tried = rf_health_wants_try(&check->health, check->has_tried);
+        if (check->has_tried) {
+            begin_try(check);
+        }
     }
     return check->health.is_sick != was_sick;
 }

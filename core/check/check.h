@@ -8,9 +8,8 @@
  *   poll(&fd, 1, ...);                           until rf_check_deadline_ns(&check)
  *   if (rf_check_step(&check, rf_clock_ns()))    check.health.is_sick has changed
  *
- * A try begins each interval. It has failed if it has no answer when the next one is due. A try for
- * which this process has no descriptor or no memory does not count: it tells nothing of the
- * service.
+ * A try has half an interval for its answer, and health.h says when it begins. A try for which this
+ * process has no descriptor or no memory does not count: it tells nothing of the service.
  *
  * Threads: one at a time.
  */
@@ -38,8 +37,9 @@ struct rf_check {
     struct rf_address addresses[RF_CHECK_ADDRESSES_MAX];
     size_t addresses_count;
     size_t address_index; /* in use: it stays as long as it takes connections */
-    uint64_t interval_ns;
+    uint64_t tick_ns;     /* half an interval */
     uint64_t next_ns;
+    bool has_tried; /* at the last tick */
 
     /* The try that is under way. */
     enum { RF_CHECK_IDLE, RF_CHECK_CONNECTING, RF_CHECK_READING, RF_CHECK_DISCARDING } phase;

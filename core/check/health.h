@@ -28,4 +28,14 @@ static inline bool rf_health_count(struct rf_health *health, bool is_good)
     return health->is_sick != was_sick;
 }
 
+/*
+ * A checker's clock ticks twice in an interval. Each tick ends the try that is under way. Returns
+ * whether it also begins one: every second tick does, and each tick while a failure is to be
+ * confirmed. So a service that hangs is sick within two and a half intervals.
+ */
+static inline bool rf_health_wants_try(const struct rf_health *health, bool has_just_tried)
+{
+    return !has_just_tried || (health->failures_count > 0 && !health->is_sick);
+}
+
 #endif

@@ -16,7 +16,7 @@ import cluster
 from cluster import until
 
 REGFAST = cluster.BUILD / "bin/regfast"
-INTERVAL_MS = os.environ.get("CHECK_INTERVAL_MS", "200")
+INTERVAL_MS = os.environ.get("CHECK_INTERVAL_MS", "500")
 FOR_EVER = "3600000"
 KEYS = [f"key-{i}" for i in range(100)]
 
@@ -248,7 +248,7 @@ class Services(unittest.TestCase):
     def test_if_all_are_sick_all_keep_their_keys_also_at_a_new_registry(self):
         script = Path(self.enterContext(tempfile.TemporaryDirectory())) / "check"
         script.write_text("true")
-        other = self.other("-check", f". {script}", "-check-interval", "500")  # a shell starts slowly under load
+        other = self.other("-check", f". {script}", "-check-interval", "1000")  # a shell starts slowly under load
         Run(self.addCleanup, REGFAST, "register", "-group", "web", "-id", "it", "-addr", f"localhost:{self.port}",
             "-bind", "127.0.0.1:0", "-registries", self.registry.addr, "-check", "tcp", "-check-interval", INTERVAL_MS)
         self.becomes("sick")

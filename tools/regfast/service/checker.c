@@ -103,11 +103,12 @@ static void step_command(struct cli_checker *checker, uint64_t now_ns)
     if (now_ns >= checker->deadline_ns) {
         if (checker->phase != CLI_COMMAND_COUNTED) {
             (void)snprintf(checker->reason, sizeof(checker->reason), "no end within %u ms",
-                           checker->interval_ms);
+                           checker->interval_ms / 2);
             end_try(checker, false);
         }
-        checker->phase = CLI_COMMAND_DUE;
-        checker->deadline_ns = now_ns + checker->interval_ms * RF_MS;
+        checker->has_tried = rf_health_wants_try(&checker->health, checker->has_tried);
+        checker->phase = checker->has_tried ? CLI_COMMAND_DUE : CLI_COMMAND_COUNTED;
+        checker->deadline_ns = now_ns + checker->interval_ms * RF_MS / 2;
     }
     /* A command that hangs on a dead disk survives SIGKILL. Such processes must not pile up. */
     if (checker->phase == CLI_COMMAND_DUE && !family->is_any_running) {

@@ -58,7 +58,10 @@ static bool drive(struct rf_check *check, short events)
 
 static bool next_try(struct rf_check *check)
 {
-    const bool is_changed = rf_check_step(check, rf_check_deadline_ns(check));
+    bool is_changed = false;
+    do {
+        is_changed |= rf_check_step(check, rf_check_deadline_ns(check));
+    } while (!check->has_tried);
     return drive(check, POLLOUT) || is_changed;
 }
 
@@ -127,15 +130,20 @@ static void http_judges_answers_that_come_byte_by_byte(void **state)
     scene_end(&scene);
 }
 
-static void silence_fails_when_the_next_try_is_due(void **state)
+static void a_hang_just_after_a_good_try_makes_sick_within_three_intervals(void **state)
 {
     (void)state;
     struct scene scene = scene_begin(RF_CHECK_HTTP);
     assert_int_equal(listen(scene.fd, 8), 0);
-    for (int i = 0; i <= 3; i++) {
-        assert_int_equal(next_try(&scene.check), i == 3);
+    const int fd = take_request(&scene); /* at 1 s */
+    assert_int_equal(write(fd, "HTTP/1.1 200", 12), 12);
+    close(fd);
+    drive(&scene.check, POLLIN);
+    for (uint64_t ms = 1000; ms <= 3500; ms += 100) {
+        assert_int_equal(rf_check_step(&scene.check, ms * RF_MS), ms == 3500);
+        drive(&scene.check, POLLOUT);
     }
-    assert_string_equal(scene.check.reason, "no answer within 1000 ms");
+    assert_string_equal(scene.check.reason, "no answer within 500 ms");
     scene_end(&scene);
 }
 
@@ -206,7 +214,7 @@ int main(void)
         cmocka_unit_test(only_three_failures_in_a_row_make_sick),
         cmocka_unit_test(tcp_follows_the_port),
         cmocka_unit_test(http_judges_answers_that_come_byte_by_byte),
-        cmocka_unit_test(silence_fails_when_the_next_try_is_due),
+        cmocka_unit_test(a_hang_just_after_a_good_try_makes_sick_within_three_intervals),
         cmocka_unit_test(an_endless_answer_is_cut_off),
         cmocka_unit_test(our_lack_of_descriptors_does_not_count),
         cmocka_unit_test(targets_are_read_or_refused),
