@@ -632,7 +632,9 @@ struct regfast_register_options {
        a registry has for clients, usually port 9800, or its gossip address, usually port 7370.
        Without a port it is 7370. The gossip address of any other member works too */
     const char *registries;
-    const char *bind;           /* HOST:PORT for the gossip of this member; NULL: any free port */
+    /* HOST:PORT for the gossip of this member. NULL: any free port, on all addresses; but on
+       127.0.0.1 as long as `registries` and the gossip of all members are on loopback */
+    const char *bind;
     const char *bind_advertise; /* HOST:PORT at which others reach `bind`; NULL: `bind` itself */
     uint32_t weight;            /* 1..65535; 0: the default, usually 1000 */
     /* The rule that gives the group's keys to its members: "v1", "crc32", "nginx", "ketama",

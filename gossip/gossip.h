@@ -94,6 +94,9 @@ struct rf_gossip_config {
      * it finds out whether it is cut off itself. While it is, it declares no member failed:
      * RF_GOSSIP_EVENT_CUT_OFF. The members whose tag `group` is this node's are registries too. */
     bool is_registry;
+    /* `bind` is on loopback. When a member turns out to be elsewhere, this node moves to a free
+     * port on all addresses. Do not use rf_gossip_bound then. */
+    bool widens_bind;
     bool takes_guests; /* it carries out the orders that other registries pass on to it */
     /*
      * If another node has this node's name, it waits until that is free, where it would else close

@@ -31,6 +31,7 @@ enum {
 
 /* A registry, or another service, may be on this machine: take a port that is free. */
 #define BIND_DEFAULT ":0"
+#define BIND_LOCAL "127.0.0.1:0"
 
 struct regfast_registration {
     struct rf_gossip *gossip; /* NULL once it has left */
@@ -216,6 +217,16 @@ static int configure(struct regfast_registration *registration,
                : rf_gossip_profile_parse(options->profile, &ret_config->profile, err);
 }
 
+static bool are_local(const char *const *seeds, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (!rf_entry_is_loopback(seeds[i])) {
+            return false;
+        }
+    }
+    return true;
+}
+
 static int start(struct regfast_registration *registration,
                  const struct regfast_register_options *options, char *registries,
                  struct rf_error *err)
@@ -234,6 +245,11 @@ static int start(struct regfast_registration *registration,
     }
     config.seeds = seeds;
     config.seeds_count = (size_t)seeds_count;
+    if (options->bind == NULL && options->bind_advertise == NULL &&
+        are_local(seeds, config.seeds_count)) {
+        config.bind = BIND_LOCAL;
+        config.widens_bind = true;
+    }
     if (options->encrypt != NULL) {
         code = rf_key_parse(options->encrypt, strlen(options->encrypt), key_bytes, err);
         if (code < 0) {

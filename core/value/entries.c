@@ -56,3 +56,14 @@ int rf_entries_split(char *list, size_t max, const char **ret_entries, struct rf
     *end = '\0';
     return (int)entries.count;
 }
+
+bool rf_entry_is_loopback(const char *entry)
+{
+    static const char *const starts[] = {"127.", "localhost", "[::1]"};
+    for (size_t i = 0; i < sizeof(starts) / sizeof(starts[0]); i++) {
+        if (strncmp(entry, starts[i], strlen(starts[i])) == 0) {
+            return true;
+        }
+    }
+    return false;
+}

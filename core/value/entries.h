@@ -6,6 +6,7 @@
 #ifndef RF_CORE_VALUE_ENTRIES_H
 #define RF_CORE_VALUE_ENTRIES_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
 #include "core/base/error.h"
@@ -36,5 +37,8 @@ RF_NODISCARD int rf_entries_next(struct rf_entries *entries, const char **ret_en
  */
 RF_NODISCARD int rf_entries_split(char *list, size_t max, const char **ret_entries,
                                   struct rf_error *err);
+
+/* Whether an entry, or the first one of a list, is written as a loopback address. */
+bool rf_entry_is_loopback(const char *entry);
 
 #endif

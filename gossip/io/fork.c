@@ -47,6 +47,14 @@ int rf_fork_guard_add(struct rf_fork_guard *guard, struct rf_error *err)
     return 0;
 }
 
+void rf_fork_guard_replace(struct rf_fork_guard *guard, const struct rf_gossip_sockets *sockets)
+{
+    pthread_mutex_lock(&mutex);
+    rf_gossip_sockets_close(guard->sockets);
+    *guard->sockets = *sockets;
+    pthread_mutex_unlock(&mutex);
+}
+
 void rf_fork_guard_remove(const struct rf_fork_guard *guard)
 {
     pthread_mutex_lock(&mutex);

@@ -24,6 +24,9 @@ struct rf_fork_guard {
 /* From now on a child process closes these. Errors: -ENOMEM. Threads: any. */
 RF_NODISCARD int rf_fork_guard_add(struct rf_fork_guard *guard, struct rf_error *err);
 
+/* Closes the guarded sockets, and puts these in their place. Threads: any. */
+void rf_fork_guard_replace(struct rf_fork_guard *guard, const struct rf_gossip_sockets *sockets);
+
 /* Before the sockets are closed and the streams are freed. A guard that was never added, or is
  * removed already, is ignored. Threads: any; waits for a fork that is under way. */
 void rf_fork_guard_remove(const struct rf_fork_guard *guard);

@@ -104,7 +104,7 @@ struct rf_gossip {
     struct rf_log log;
     char name[RF_GOSSIP_OWN_NAME_SIZE_MAX + 1];
     uint8_t label[RF_GOSSIP_LABEL_SIZE_MAX];
-    struct rf_address bound;
+    struct rf_address bound; /* but see `widens_bind` */
     bool has_consumer;
     bool checks_weight;
     void (*on_state)(void *context, enum rf_gossip_state state); /* NULL: none */
@@ -145,7 +145,8 @@ struct rf_gossip {
     struct rf_error refusal; /* of its weight, before it joined; code 0: none */
     bool is_sick;            /* see rf_gossip_set_sick */
     bool chooses_weight;
-    bool is_open; /* the sockets are */
+    bool widens_bind; /* and has not done so yet */
+    bool is_open;     /* the sockets are */
     bool is_leaving;
     bool has_left;
     bool has_lost_name;

@@ -236,6 +236,7 @@ static struct rf_gossip *gossip_new(const struct rf_gossip_config *config)
     gossip->has_consumer = config->has_consumer;
     gossip->checks_weight = config->checks_weight;
     gossip->chooses_weight = config->chooses_weight;
+    gossip->widens_bind = config->widens_bind;
     gossip->is_sick = config->starts_sick;
     gossip->on_state = config->on_state;
     gossip->on_state_context = config->on_state_context;

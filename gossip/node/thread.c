@@ -278,6 +278,63 @@ static void outputs_do(struct rf_gossip *gossip, uint64_t now_ns)
     }
 }
 
+/* ---- sockets ---- */
+
+static int watch(const struct rf_gossip *gossip, int fd, uint64_t key)
+{
+    struct epoll_event event = {.events = EPOLLIN, .data.u64 = key};
+    return epoll_ctl(gossip->epoll_fd, EPOLL_CTL_ADD, fd, &event) < 0 ? -errno : 0;
+}
+
+static int watch_sockets(const struct rf_gossip *gossip, const struct rf_gossip_sockets *sockets)
+{
+    const int code = watch(gossip, sockets->udp_fd, KEY_UDP);
+    return code < 0 ? code : watch(gossip, sockets->tcp_fd, KEY_TCP);
+}
+
+/* An earlier process with this node's name does not count. */
+static bool lists_member_beyond_loopback(const struct rf_gossip *gossip,
+                                         const struct rf_stream_message *message)
+{
+    if (message == NULL || message->type != RF_MESSAGE_PUSH_PULL) {
+        return false;
+    }
+    struct rf_push_node_state node;
+    struct rf_unpacker nodes = rf_unpacker(message->push_pull.nodes);
+    while (rf_stream_next_node(&nodes, &node, NULL)) {
+        if (node.state == RF_NODE_ALIVE && !rf_address_is_loopback(&node.address) &&
+            !rf_slice_equal_text(node.name, gossip->name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Moves from loopback to all addresses. After a failure, the next push/pull tries again. */
+static void widen_bind(struct rf_gossip *gossip, uint64_t now_ns)
+{
+    struct rf_gossip_sockets sockets;
+    if (rf_gossip_sockets_open(&(struct rf_address){.ip_size = 4}, &sockets, NULL) < 0) {
+        return;
+    }
+    struct rf_place place = gossip->place;
+    rf_place_open_gossip(&place, sockets.bound.port, true, &gossip->log);
+    uint8_t meta[RF_META_SIZE_MAX];
+    const int size = rf_place_set_tags(&place, rf_slice(gossip->place.meta, place.meta_size), meta,
+                                       &gossip->log, NULL);
+    if (size < 0 || watch_sockets(gossip, &sockets) < 0 ||
+        rf_serf_move(gossip->serf, now_ns, &place.gossip.address, meta, (size_t)size, NULL) < 0) {
+        rf_gossip_sockets_close(&sockets);
+        return;
+    }
+    rf_fork_guard_replace(&gossip->fork_guard, &sockets);
+    gossip->widens_bind = false;
+    gossip->place = place;
+    gossip->place_at_ns = now_ns;
+    gossip->advertised = gossip->joiner.own[0] = place.gossip.address;
+    gossip->bound = gossip->joiner.own[1] = sockets.bound;
+}
+
 /* ---- inputs ---- */
 
 static void packet_handle(struct rf_gossip *gossip, uint64_t now_ns,
@@ -394,6 +451,9 @@ static void stream_result(struct rf_gossip *gossip, uint64_t now_ns,
     char text[RF_ADDRESS_TEXT_SIZE];
     const uint8_t *reply = NULL;
     size_t reply_size = 0;
+    if (gossip->widens_bind && lists_member_beyond_loopback(gossip, result->message)) {
+        widen_bind(gossip, now_ns);
+    }
     if (result->message != NULL &&
         rf_driver_settle_weight(gossip, now_ns, result->message, &gossip->refusal) < 0) {
         node_close(gossip);
@@ -600,19 +660,8 @@ static void consumer_serve(struct rf_gossip *gossip)
 
 int rf_driver_listen(const struct rf_gossip *gossip)
 {
-    const struct {
-        int fd;
-        uint64_t key;
-    } all[] = {{gossip->sockets.udp_fd, KEY_UDP},
-               {gossip->sockets.tcp_fd, KEY_TCP},
-               {gossip->wake_fd, KEY_WAKE}};
-    for (size_t i = 0; i < sizeof(all) / sizeof(all[0]); i++) {
-        struct epoll_event event = {.events = EPOLLIN, .data.u64 = all[i].key};
-        if (epoll_ctl(gossip->epoll_fd, EPOLL_CTL_ADD, all[i].fd, &event) < 0) {
-            return -errno;
-        }
-    }
-    return 0;
+    const int code = watch_sockets(gossip, &gossip->sockets);
+    return code < 0 ? code : watch(gossip, gossip->wake_fd, KEY_WAKE);
 }
 
 static void gauges_set(struct rf_gossip *gossip)

@@ -402,6 +402,9 @@ int rf_serf_move(struct rf_serf *serf, uint64_t now_ns, const struct rf_address 
     }
     rf_serf_begin(serf, now_ns);
     int code = rf_swim_move(serf->swim, now_ns, address, rf_slice(meta, meta_size));
+    if (code == 0 && serf->is_hidden) {
+        rf_swim_move_forget(serf->swim); /* its leave could hit another node of this name */
+    }
     rf_serf_end(serf);
     return code < 0 ? rf_error_set(err, code, "address: %s", rf_strerror(code)) : 0;
 }

@@ -47,6 +47,13 @@ void rf_swim_move_tell(struct rf_swim *swim)
     swim->move.rounds_left = rounds_count(swim); /* also if memory was short: it says more */
 }
 
+void rf_swim_move_forget(struct rf_swim *swim)
+{
+    swim->move.count = 0;
+    swim->move.rounds_left = 0;
+    rf_swim_queue_alive(swim, swim->self);
+}
+
 bool rf_swim_was_at(const struct rf_swim *swim, const struct rf_address *address)
 {
     for (uint32_t i = 0; i < swim->move.count && i < RF_SWIM_FORMERS_MAX; i++) {

@@ -290,6 +290,9 @@ void rf_swim_tell_place(struct rf_swim *swim, const struct rf_address *to);
 RF_NODISCARD int rf_swim_move(struct rf_swim *swim, uint64_t now_ns,
                               const struct rf_address *address, struct rf_slice meta);
 
+/* After rf_swim_move, if no other node has heard of this one: the old address is not mentioned. */
+void rf_swim_move_forget(struct rf_swim *swim);
+
 /* ---- what it knows ---- */
 
 /* Lifetime: as long as the machine's. */
@@ -309,6 +312,8 @@ uint64_t rf_swim_named_ns(const struct rf_swim *swim);
 uint64_t rf_swim_rival_gone_ns(const struct rf_swim *swim);
 /* Since when this node, a registry, is cut off from all others; 0: it is not. */
 uint64_t rf_swim_cut_off_ns(const struct rf_swim *swim);
+/* It is cut off, or all others have just fallen silent. To be sure takes half a minute. */
+bool rf_swim_may_be_cut_off(const struct rf_swim *swim, uint64_t now_ns);
 
 /* Whether that is this node's name. */
 bool rf_swim_is_self(const struct rf_swim *swim, struct rf_slice name);

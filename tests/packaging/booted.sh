@@ -37,7 +37,7 @@ first_commands()
     apt install ./first/regfast_*.deb ./first/regfast-registry_*.deb
     systemctl -q is-active regfast
     passed "two files installed, and the unit runs: $(elapsed)"
-    regfast run -group web -port 8081 -bind 127.0.0.1:0 -- python3 -m http.server -b 127.0.0.1 8081 &>run.log &
+    regfast run -group web -port 8081 -- python3 -m http.server -b 127.0.0.1 8081 &>run.log &
     eventually prints 127.0.0.1:8081 regfast match web alice
     passed "a service registered and looked up: $(elapsed)"
     kill $!

@@ -253,7 +253,8 @@ For *run*, *-id* is _HOSTNAME_-_PORT_ by default, *-addr* is this machine with *
 	_none_ for *register*.
 
 *-check-interval* _MS_
-	Time from one check to the next. A check that takes longer fails. Default: 1000.
+	Time from one check to the next. A check fails after half of this time. When a healthy member fails a check, the next ones come
+	twice as often. Default: 1000.
 
 *-group* _GROUP_, *-id* _ID_, *-addr* _HOST:PORT_
 	The group to join, the member's name, which is unique in the cluster, and the service's address, which clients are given. Without a
@@ -265,6 +266,7 @@ For *run*, *-id* is _HOSTNAME_-_PORT_ by default, *-addr* is this machine with *
 
 *-bind* _HOST:PORT_, *-bind-advertise* _HOST:PORT_
 	Own gossip address, and the one that the others are told. Default: all addresses with any free port, and the address of *-bind*.
+	Without both options the port is on 127.0.0.1, as long as *-registries* and the gossip of all members are on loopback.
 
 *-weight* _N_
 	Weight, 1 to 65535. Default: 1000; 10000 if a Go registry is in the cluster, or if most living members of the group have

@@ -369,7 +369,7 @@ static const struct rf_option table[] = {
      "failed checks the member gets no keys, until one passes. tcp does not notice a service that "
      "hangs. Default: tcp for run, none for register.",
      RF_OPTION_TEXT, .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.check},
-    {"check-interval", "MS", "Time from one check to the next. A check that takes longer fails.",
+    {"check-interval", "MS", "Time from one check to the next. A check fails after half of it.",
      RF_OPTION_NUMBER, .min = 10, .max = 3600 * 1000, .scope = CLI_SCOPE_REGISTER,
      .default_value = "1000", .number32 = &rf_cli_values.check_interval_ms},
     {"restart", NULL, "Start the program again when it ends: after 1 s, 2 s, 4 s, up to 60 s.",
@@ -389,7 +389,7 @@ static const struct rf_option table[] = {
      .text = &rf_cli_values.registration.registries},
     {"bind", "HOST:PORT",
      "Own gossip address, UDP and TCP. Port 0 takes any free one. Default: all addresses, any "
-     "port.",
+     "port; 127.0.0.1 in a cluster on loopback.",
      RF_OPTION_BIND, .port_default = 7370, .scope = CLI_SCOPE_REGISTER, .may_be_empty = true,
      .text = &rf_cli_values.registration.bind},
     {"bind-advertise", "HOST:PORT",

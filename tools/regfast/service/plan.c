@@ -3,10 +3,10 @@
 
 #include <errno.h>
 #include <stdio.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "core/base/text.h"
+#include "core/value/entries.h"
 
 enum { DRAIN_MS = 2000 }; /* twice what clients need to see a change */
 
@@ -50,25 +50,13 @@ static int name_member(struct cli_plan *plan, struct rf_error *err)
     return 0;
 }
 
-/* Whether the first of the registries is written as a loopback address. */
-static bool is_local(const char *registries)
-{
-    static const char *const starts[] = {"127.", "localhost", "[::1]"};
-    for (size_t i = 0; i < sizeof(starts) / sizeof(starts[0]); i++) {
-        if (strncmp(registries, starts[i], strlen(starts[i])) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
 int rf_cli_plan_find_port(struct cli_plan *plan, struct rf_error *err)
 {
     const struct regfast_register_options *registration = &plan->options.registration;
     int code = rf_cli_port_find(&plan->port.place, registration->registries, &plan->port, err);
     const bool is_forwarded = plan->options.port != 0 && registration->addr != plan->addr;
     if (code == 0 && rf_host_is_any(plan->port.place.host) && !is_forwarded) {
-        plan->may_announce_loopback = is_local(registration->registries);
+        plan->may_announce_loopback = rf_entry_is_loopback(registration->registries);
         if (!plan->may_announce_loopback) {
             plan->port.count = 1; /* the address that clients get */
         }
