@@ -168,6 +168,7 @@ struct rf_serf {
 
     struct rf_guests *guests; /* rf_swim_guests; no name is both here and in `members` */
     uint64_t guests_at_ns;    /* the next look at all of them; UINT64_MAX: none is needed */
+    bool is_holding_guests;   /* at the last look this node seemed to be cut off */
 
     struct rf_contacts contacts; /* from before the restart, and no members yet */
     size_t contacts_next;        /* of the list: whom rf_serf_rejoin_pick gives next */

@@ -122,6 +122,7 @@ struct rf_swim {
     struct rf_guests guests;
     struct rf_suspects suspects;
     struct rf_broadcast_queue queue;
+    struct rf_broadcast_queue guest_queue;
     uint32_t seq_no;      /* last one used */
     uint32_t incarnation; /* last one used */
     bool is_leaving;

@@ -113,6 +113,7 @@ static void start(struct rf_swim *swim, const struct rf_swim_config *config, uin
     /* what a packet that carries nothing else has room for */
     size_t size_max = config->packet_size - 2 - config->packet_overhead - 2;
     rf_broadcast_init(&swim->queue, config->queue_max, size_max, queue_seed);
+    rf_broadcast_init(&swim->guest_queue, config->queue_max, size_max, queue_seed);
     for (size_t i = 0; i < RF_SWIM_USER_QUEUES; i++) {
         rf_broadcast_init(&swim->user_queues[i], RF_SWIM_USER_QUEUE_MAX, size_max - 1, queue_seed);
     }
@@ -185,6 +186,7 @@ void rf_swim_free(struct rf_swim *swim)
     rf_node_table_fini(&swim->nodes);
     rf_guests_fini(&swim->guests);
     rf_broadcast_fini(&swim->queue);
+    rf_broadcast_fini(&swim->guest_queue);
     for (size_t i = 0; i < RF_SWIM_USER_QUEUES; i++) {
         rf_broadcast_fini(&swim->user_queues[i]);
     }
@@ -363,6 +365,14 @@ uint64_t rf_swim_rival_gone_ns(const struct rf_swim *swim)
     return swim->rival_gone_ns;
 }
 
+bool rf_swim_may_be_cut_off(const struct rf_swim *swim, uint64_t now_ns)
+{
+    const size_t there_count = swim->nodes.state_counts[RF_NODE_ALIVE] + swim->suspects.count;
+    const uint64_t heard_ns = swim->heard.last[swim->heard.newest].at_ns;
+    return rf_swim_cut_off_ns(swim) != 0 ||
+           (there_count > 1 && heard_ns < rf_swim_heard_since_ns(swim, now_ns, RF_SWIM_SURELY));
+}
+
 uint64_t rf_swim_cut_off_ns(const struct rf_swim *swim)
 {
     return swim->cutoff.since_ns;
@@ -371,7 +381,7 @@ uint64_t rf_swim_cut_off_ns(const struct rf_swim *swim)
 void rf_swim_get_stats(const struct rf_swim *swim, struct rf_swim_stats *ret_stats)
 {
     *ret_stats = swim->stats;
-    ret_stats->broadcasts_dropped = swim->queue.dropped;
+    ret_stats->broadcasts_dropped = swim->queue.dropped + swim->guest_queue.dropped;
     for (size_t i = 0; i < RF_SWIM_USER_QUEUES; i++) {
         ret_stats->broadcasts_dropped += swim->user_queues[i].dropped;
     }
@@ -388,6 +398,7 @@ void rf_swim_check(const struct rf_swim *swim)
 {
     rf_node_table_check(&swim->nodes);
     rf_broadcast_check(&swim->queue);
+    rf_broadcast_check(&swim->guest_queue);
     for (size_t i = 0; i < RF_SWIM_USER_QUEUES; i++) {
         rf_broadcast_check(&swim->user_queues[i]);
     }

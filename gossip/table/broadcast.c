@@ -119,16 +119,21 @@ static struct rf_broadcast *make(struct rf_broadcast_queue *queue, struct rf_sli
     return item;
 }
 
-bool rf_broadcast_queue(struct rf_broadcast_queue *queue, struct rf_slice name,
-                        struct rf_slice message, enum rf_broadcast_notice notice)
+void rf_broadcast_cancel(struct rf_broadcast_queue *queue, struct rf_slice name)
 {
-    RF_ASSERT(message.size > 0);
     struct rf_name_link *old = name.size > 0 ? rf_name_table_find(&queue->names, name) : NULL;
     if (old != NULL) {
         size_t at = position(queue, 0, (struct rf_broadcast *)old);
         RF_ASSERT(at < queue->count && &queue->items[at]->link == old);
         remove_at(queue, at);
     }
+}
+
+bool rf_broadcast_queue(struct rf_broadcast_queue *queue, struct rf_slice name,
+                        struct rf_slice message, enum rf_broadcast_notice notice)
+{
+    RF_ASSERT(message.size > 0);
+    rf_broadcast_cancel(queue, name);
     if (message.size > queue->size_max) {
         queue->dropped++;
         queue->finished |= (uint32_t)notice;

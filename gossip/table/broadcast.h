@@ -69,6 +69,9 @@ void rf_broadcast_fini(struct rf_broadcast_queue *queue);
 bool rf_broadcast_queue(struct rf_broadcast_queue *queue, struct rf_slice name,
                         struct rf_slice message, enum rf_broadcast_notice notice);
 
+/* Ends the queued message of that name, if there is one. It counts as finished. */
+void rf_broadcast_cancel(struct rf_broadcast_queue *queue, struct rf_slice name);
+
 /*
  * Copies messages into `sink` until nothing more fits: fewest transmissions first, of those the
  * largest that fits, of those the newest; none twice. Returns the bytes used of limits->bytes.

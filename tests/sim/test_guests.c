@@ -11,6 +11,7 @@
 
 #include <cmocka.h>
 
+#include "gossip/codec/serf_message.h"
 #include "tests/sim/cluster/cluster.h"
 
 enum { REGISTRIES = 3, NODES = 5, TTL_S = 10, MANY = 300 };
@@ -164,6 +165,27 @@ static void hundreds_are_taken_over_and_disturb_no_probe(void **state)
     assert_int_equal(rf_serf_rejoin_count(sim.nodes[2].serf), 1);
 }
 
+static void hundreds_of_new_ones_delay_no_query_and_no_news_of_a_node(void **state)
+{
+    (void)state;
+    for (int i = 0; i < MANY; i++) {
+        assert_int_equal(ask(0, RF_GUEST_PUT, i), 0);
+    }
+    const struct rf_serf_message query = {
+        .type = RF_SERF_QUERY,
+        .query = {.ltime = 1, .address = sim.nodes[1].address, .name = rf_slice_text("deploy")}};
+    uint8_t bytes[256];
+    struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
+    rf_pack_byte(&packer, RF_MESSAGE_USER);
+    assert_true(rf_serf_message_encode(&query, &packer) > 0);
+    rf_sim_inject(&sim, 0, bytes, packer.size);
+    assert_int_equal(RF_SIM_SUM(&sim, query_queue_depth), 1);
+    rf_sim_set_meta(&sim, 4, "sick");
+    run_s(3);
+    assert_int_equal(RF_SIM_SUM(&sim, query_queue_depth), 0);
+    assert_int_equal(RF_SIM_SUM(&sim, swim.queue_depth), 0);
+}
+
 static void an_orphan_ends_at_the_same_time_on_a_registry_that_starts_late(void **state)
 {
     (void)state;
@@ -294,6 +316,24 @@ static void it_is_back_when_a_cut_heals(void **state)
     assert_int_equal(seen_as(RF_SERF_ALIVE), 3);
 }
 
+static void a_takeover_behind_a_cut_does_not_end_it_later(void **state)
+{
+    (void)state;
+    assert_int_equal(ask(1, RF_GUEST_PUT, 0), 1);
+    run_s(4);
+    rf_sim_partition(&sim, 1, true, true);
+    assert_int_equal(ask(0, RF_GUEST_PUT, 0), 0);
+    for (int second = 0; second < 100; second++) {
+        assert_in_range(ask(1, RF_GUEST_RENEW, 0), 0, 1);
+        run_s(1);
+        if (second == 2 * TTL_S) {
+            rf_sim_heal(&sim);
+        }
+    }
+    assert_int_equal(seen_as(RF_SERF_ALIVE), 3);
+    assert_int_equal(ends_count, 0);
+}
+
 static void a_registry_that_missed_its_leave_can_register_it_again(void **state)
 {
     (void)state;
@@ -388,6 +428,7 @@ int main(void)
         CASE(a_guest_leaves_when_its_time_ends_and_is_forgotten),
         CASE(renewals_at_any_registry_keep_it_though_packets_are_lost),
         CASE(hundreds_are_taken_over_and_disturb_no_probe),
+        CASE(hundreds_of_new_ones_delay_no_query_and_no_news_of_a_node),
         CASE(an_orphan_ends_at_the_same_time_on_a_registry_that_starts_late),
         CASE(a_host_that_leaves_ends_no_guest_and_the_orphan_can_be_deleted),
         CASE(a_host_that_restarts_keeps_it_for_one_time_to_live),
@@ -396,6 +437,7 @@ int main(void)
         CASE(a_host_that_was_stopped_drops_it_silently),
         CASE(of_two_puts_at_once_one_wins),
         CASE(it_is_back_when_a_cut_heals),
+        CASE(a_takeover_behind_a_cut_does_not_end_it_later),
         CASE(a_registry_that_missed_its_leave_can_register_it_again),
         CASE(a_false_death_is_refuted_and_moves_no_key),
         CASE(a_node_comes_before_a_guest_of_its_name),

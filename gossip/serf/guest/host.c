@@ -84,6 +84,8 @@ static int put(struct rf_serf *serf, struct rf_slice name, struct rf_slice meta)
 {
     struct rf_guest *guest = rf_guests_find(serf->guests, name);
     const bool is_new = guest == NULL || guest->state != RF_NODE_ALIVE;
+    /* Only a name that has left needs an intent. Many intents would keep queries waiting. */
+    const bool is_back = is_new && (guest != NULL || rf_serf_member(serf, name) != NULL);
     const bool stays_sick = !is_new && rf_tags_value(guest->meta, RF_CHECK_TAG).size > 0 &&
                             has_same_tag(guest, meta, "addr") &&
                             has_same_tag(guest, meta, RF_GUEST_CHECK_TAG);
@@ -95,6 +97,8 @@ static int put(struct rf_serf *serf, struct rf_slice name, struct rf_slice meta)
     rf_serf_guest_keep(serf, guest, guest->ttl_s);
     if (is_new) {
         guest->new_until_ns = serf->now_ns + NEW_INTERVALS * serf->config.swim.probe_interval_ns;
+    }
+    if (is_back) {
         rf_serf_announce_guest_intent(serf, guest);
     }
     return 0;

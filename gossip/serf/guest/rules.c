@@ -177,7 +177,10 @@ void rf_serf_guests_tick(struct rf_serf *serf)
     if (serf->now_ns < serf->guests_at_ns) {
         return;
     }
-    uint64_t next_ns = UINT64_MAX;
+    /* Guests may be renewing beyond a cut. They have their whole time to live when it heals. */
+    const bool is_holding =
+        rf_swim_may_be_cut_off(serf->swim, serf->now_ns) && serf->guests->hosted_count > 0;
+    uint64_t next_ns = is_holding ? serf->now_ns : UINT64_MAX;
     /* A node that leaves takes no renewals any more, so it must not end a guest. */
     for (size_t i = serf->guests->count; i-- > 0 && serf->leave_step == RF_LEAVE_NOT;) {
         struct rf_guest *guest = serf->guests->list[i];
@@ -185,9 +188,15 @@ void rf_serf_guests_tick(struct rf_serf *serf)
             rf_serf_guest_forget(serf, guest);
             continue;
         }
+        if (is_holding && guest->is_hosted) {
+            rf_serf_guest_keep(serf, guest, guest->ttl_s);
+        } else if (serf->is_holding_guests && guest->is_hosted) {
+            rf_serf_guest_announce(serf, guest); /* the others may have missed a takeover */
+        }
         (guest->is_hosted ? look_at_own : look_at_other)(serf, guest);
         next_ns = rf_earlier(next_ns, rf_earlier(guest->end_ns, guest->refute_ns));
     }
+    serf->is_holding_guests = is_holding;
     const uint64_t soon_ns = serf->now_ns + LOOK_PAUSE_MS * RF_MS;
     serf->guests_at_ns = next_ns > soon_ns ? next_ns : soon_ns;
 }

@@ -5,20 +5,21 @@
 #include "core/base/assert.h"
 #include "gossip/swim/private.h"
 
-static bool queue(struct rf_swim *swim, struct rf_slice name, const struct rf_message *message,
-                  enum rf_broadcast_notice notice)
+static bool queue(struct rf_broadcast_queue *into, struct rf_slice name,
+                  const struct rf_message *message, enum rf_broadcast_notice notice)
 {
     uint8_t bytes[RF_SWIM_MESSAGE_SIZE_MAX];
     struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
     int size = rf_message_encode(message, &packer);
     RF_ASSERT(size > 0); /* two names of 255, Meta of 512 and field names are below the buffer */
-    return rf_broadcast_queue(&swim->queue, name, rf_packer_slice(&packer), notice);
+    return rf_broadcast_queue(into, name, rf_packer_slice(&packer), notice);
 }
 
 void rf_swim_queue_about(struct rf_swim *swim, struct rf_slice name,
                          const struct rf_message *message)
 {
-    (void)queue(swim, name, message, RF_BROADCAST_QUIET); /* a push/pull mends a loss */
+    (void)queue(&swim->guest_queue, name, message,
+                RF_BROADCAST_QUIET); /* a push/pull mends a loss */
 }
 
 /* Queues what is new about a node. Nobody but us can say again what is new about us, so that is not
@@ -26,7 +27,8 @@ void rf_swim_queue_about(struct rf_swim *swim, struct rf_slice name,
 void rf_swim_queue_news(struct rf_swim *swim, const struct rf_node *node,
                         const struct rf_message *message, enum rf_broadcast_notice notice)
 {
-    bool is_queued = queue(swim, node->link.name, message, notice);
+    rf_broadcast_cancel(&swim->guest_queue, node->link.name);
+    bool is_queued = queue(&swim->queue, node->link.name, message, notice);
     if (node == swim->self) {
         swim->is_untold = !is_queued;
     }

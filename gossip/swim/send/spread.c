@@ -65,7 +65,8 @@ static void builder_send(struct rf_swim *swim, struct builder *builder, const st
 }
 
 /*
- * Our queue first, then those of the layer above.
+ * Our queue first, then those of the layer above. News of guests comes last: a thousand of them
+ * fill all packets for minutes, and the registries have been told directly.
  *
  * Ours, not memberlist's: news is sent 12 times at least. In a cluster of nine the usual limit is
  * 4, and one change in twenty misses a node, which hears of it by a push/pull up to a minute later.
@@ -91,11 +92,14 @@ static void builder_fill(struct rf_swim *swim, struct builder *builder, size_t b
         limits.bytes -= rf_broadcast_take(&swim->user_queues[i], &limits, sink);
     }
     sink->prefix = -1;
+    limits.overhead = PART_OVERHEAD;
+    limits.count = RF_COMPOUND_PARTS_MAX - sink->count;
+    (void)rf_broadcast_take(&swim->guest_queue, &limits, sink); /* the packet is complete */
 }
 
 static bool has_broadcasts(const struct rf_swim *swim)
 {
-    size_t count = swim->queue.count;
+    size_t count = swim->queue.count + swim->guest_queue.count;
     for (size_t i = 0; i < RF_SWIM_USER_QUEUES; i++) {
         count += swim->user_queues[i].count;
     }
