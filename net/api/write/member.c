@@ -12,6 +12,7 @@
 enum {
     PATIENCE_MS = 10 * 1000, /* a silent host takes 1 s, and 5 s with -profile wan */
     CATALOG_WAIT_MS = 500,   /* only the ring of a very large group takes longer */
+    REFUSAL_WAIT_MS = 5000,  /* a member that is not listed by then was refused */
     RENEWALS_PER_TTL = 3,
 };
 
@@ -62,14 +63,18 @@ static int compare_id(const void *id, const void *member)
     return strcmp(id, ((const struct rf_member *)member)->id);
 }
 
-/* A client that has its answer shall find the result in its next lookup here. */
-static bool is_in_catalog(const struct rf_catalog *catalog, const struct rf_guest_order *order)
+static const struct rf_member *find_member(const struct rf_catalog *catalog,
+                                           const struct rf_guest_order *order)
 {
     const struct rf_group *group = rf_catalog_group(catalog, order->group, strlen(order->group));
-    const struct rf_member *member =
-        group == NULL
-            ? NULL
-            : bsearch(order->id, group->members, group->members_count, sizeof(*member), compare_id);
+    return group == NULL ? NULL
+                         : bsearch(order->id, group->members, group->members_count,
+                                   sizeof(group->members[0]), compare_id);
+}
+
+/* A client that has its answer shall find the result in its next lookup here. */
+static bool shows_result(const struct rf_member *member, const struct rf_guest_order *order)
+{
     if (member == NULL || member->state == RF_MEMBER_LEFT || member->state == RF_MEMBER_FAILED) {
         return order->op == RF_GUEST_DELETE;
     }
@@ -107,24 +112,52 @@ static void hold(const struct rf_query *query, struct rf_guest_order *order)
     rf_rpc_sleep(call, query->context, query->context->now_ns + pause_ns);
 }
 
+/* For an order that gossip has carried out. False: the catalog needs more time. */
+static bool confirm(const struct rf_query *query, uint64_t waited_ms)
+{
+    struct rf_rpc *call = query->call;
+    struct rf_guest_order *order = &call->ticket->order;
+    const struct rf_member *member = find_member(query->context->catalog, order);
+    const bool is_missing = member == NULL && order->op == RF_GUEST_PUT;
+    if (!shows_result(member, order) &&
+        waited_ms <
+            (is_missing && !query->context->is_stopping ? REFUSAL_WAIT_MS : CATALOG_WAIT_MS)) {
+        return false;
+    }
+    if (is_missing) {
+        fail(call, 503,
+             "the member is not listed, and has no keys; its group may have too many points or "
+             "placements: see member_refused in the registry's log");
+    } else if (call->request.wants_events && order->op != RF_GUEST_DELETE) {
+        hold(query, order);
+    } else {
+        write_result(rf_rpc_reply(call, 200, "application/json"), order);
+    }
+    return true;
+}
+
+/* Such a registry carries orders out, since it may be the last one. But it does not know the
+ * members of the others, and they do not hear of its own. So the client has to ask them too. */
+static bool is_isolated(const struct rf_catalog *catalog)
+{
+    return catalog->contact == RF_CONTACT_UNJOINED || catalog->contact == RF_CONTACT_LOST;
+}
+
 static void look_at_ticket(const struct rf_query *query)
 {
     struct rf_rpc *call = query->call;
-    struct rf_ticket *ticket = call->ticket;
+    const struct rf_ticket *ticket = call->ticket;
     const struct rf_answer_context *context = query->context;
     const uint64_t waited_ms = (context->now_ns - ticket->submitted_ns) / RF_MS;
     const bool is_done = rf_ticket_is_done(ticket);
-    if (is_done && ticket->result.code < 0) {
+    if (is_done && is_isolated(context->catalog)) {
+        fail(call, 503, rf_unavailable_text(context->catalog));
+    } else if (is_done && ticket->result.code < 0) {
         fail(call, status_of(ticket->result.code), ticket->result.text);
     } else if (!is_done && (context->is_stopping || waited_ms >= PATIENCE_MS)) {
         fail(call, 503, "this registry stops, or is too busy; ask another one");
-    } else if (!is_done ||
-               (waited_ms < CATALOG_WAIT_MS && !is_in_catalog(context->catalog, &ticket->order))) {
+    } else if (!is_done || !confirm(query, waited_ms)) {
         rf_rpc_sleep(call, context, rf_ticket_next_look_ns(ticket, context->now_ns));
-    } else if (call->request.wants_events && ticket->order.op != RF_GUEST_DELETE) {
-        hold(query, &ticket->order);
-    } else {
-        write_result(rf_rpc_reply(call, 200, "application/json"), &ticket->order);
     }
 }
 

@@ -96,6 +96,18 @@ class OneRegistry(unittest.TestCase):
         self.refused(put(self.registry, "registry-1"), 409, "gossips itself")
         self.refused(curl(self.registry, "POST", "wrong"), 405, "PUT, DELETE")
 
+    def test_a_member_that_the_catalog_refuses_is_told(self):
+        answers = [put(self.registry, f"voter-{tag}", group="vote", placement=f"ketama:fnv1a_64:tag={tag}{tag}") for tag in "abcdefghi"]
+        self.assertEqual({status for status, _ in answers[:-1]}, {200})
+        self.refused(answers[-1], 503, "member_refused")
+        until(lambda: "member_refused id='voter-i'" in self.registry.log(), "the log has the reason")
+
+    def test_a_registry_that_has_not_joined_sends_the_client_to_the_others(self):
+        registry = cluster.Registry(self.addCleanup, *WRITE, "-registries", "127.0.0.1:1")
+        self.refused(curl(registry, "DELETE", "elsewhere"), 503, "joined")
+        self.refused(put(registry, "here"), 503, "joined")
+        await_state([registry], "here", "alive")
+
     def test_a_web_page_cannot_write(self):
         for version in VERSIONS:
             for host in ("localhost:1", "[::1]:1", "TWO.example"):
@@ -148,6 +160,7 @@ class Cluster(unittest.TestCase):
         self.reader = cluster.Registry(self.addCleanup, *WRITE[1:], *options, name="registry-3")
         self.others = [self.second, self.reader]
         until(lambda: all(len(registry.states("registry-group")) == 3 for registry in [self.first, *self.others]), "all have met")
+        until(lambda: curl(self.second, "DELETE", "none")[0] == 404, "the second knows that it has joined")
 
     def is_put_passed_on(self):
         """On a busy machine the host may answer too late. So each try has a new member."""
