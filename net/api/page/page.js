@@ -358,9 +358,11 @@ function moveLists({ moves, source }) {
 
 function drawPreview(out) {
   const isAlone = owners().length === 1;
+  const hasSick = data.group.members.some((member) => member.state === "sick");
   fill("preview-title", "Without ", name(out.id));
   fill("preview-summary",
-    isAlone ? "No key would have an owner: this is the last member with keys."
+    isAlone && hasSick ? "The sick members would get all keys: this is the last healthy member."
+      : isAlone ? "No key would have an owner: this is the last member with keys."
       : [bold(percent(out.share)), " of all keys would move. ",
         recounts() ? "This placement may also move keys between the other members." : "All other keys would stay."],
     " This is a preview: the cluster does not change.");

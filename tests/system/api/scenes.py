@@ -32,6 +32,12 @@ def paused(program):
         program.process.send_signal(signal.SIGCONT)
 
 
+def sick_service(registry, group, name):
+    """Starts a member whose check fails."""
+    cluster.Process(registry.cleanup, cluster.BUILD / "bin/regfast", "register", "-group", group, "-id", name,
+                    "-addr", "127.0.0.1:1", "-check", "tcp", "-registries", registry.gossip)
+
+
 def pack(value):
     """The part of MessagePack that announce() needs."""
     if isinstance(value, dict):

@@ -312,13 +312,19 @@ class Life(Case):
         first = own.service("db", "db-1", "10.0.0.1:80")
         version = all_see({"db-1": "alive"})[0]["version"]
         watches += [(channel.start(V1 + "Watch", {"group": "db", "since": version}), {"db-1": "alive"}) for channel in channels]
-        own.service("db", "db-2", "10.0.0.2:80", "-weight", "7")
+        second = own.service("db", "db-2", "10.0.0.2:80", "-weight", "7")
         group = own.get("/v1/groups/db")
         for change in all_see({"db-1": "alive", "db-2": "alive"}):
             self.assertEqual(change, {"version": group["version"], "digest": group["digest"], "placement": "v1",
                                       "members": [{"id": "db-2", "addr": "10.0.0.2:80", "state": "alive", "weight": 7}]})
         first.stop()
         all_see({"db-2": "alive"})
+        scenes.sick_service(own, "db", "db-3")
+        all_see({"db-2": "alive", "db-3": "sick"})
+        for channel in channels:
+            self.assertEqual([member["id"] for member in channel.ask("/R/Members", {"group": "db"})["services"]], ["db-2"])
+        second.stop()
+        all_see({"db-3": "all-sick"})
 
         own.stop()
         for watch, _ in watches:

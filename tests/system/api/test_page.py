@@ -6,6 +6,7 @@ import unittest
 from pathlib import Path
 
 import cluster
+import scenes
 from browser import Browser
 from cluster import BUILD, Process, Registry, until
 
@@ -131,6 +132,21 @@ class Page(unittest.TestCase):
         self.see_part("#changes", f"{owner} failed in web")
         self.assertEqual(foretold, [f"{key} to {member}" for key, member, _ in regfast(registry, "match", "web", *moving[:8])])
         self.check("killed")
+
+    def test_a_sick_member_has_keys_only_without_a_healthy_one(self):
+        registry = Registry(self.addCleanup)
+        scenes.sick_service(registry, "web", "web-1")
+        self.open(registry)
+        self.see("#all-sick b", "web-1")
+        self.see("#ring .share", "web-1: 100.0%")
+        self.see_part("#groups", "1 sick")
+        self.check("all-sick")
+        registry.service("web", "web-2", "10.0.0.2:80")
+        self.see("#sick b", "web-1")
+        self.see("#ring .share", "web-2: 100.0%")
+        self.see_part("#changes", "web-1 is sick in web")
+        self.choose("take-out:web-2")
+        self.see_part("#preview", "sick members would get")
 
     def test_an_empty_registry_that_stops_and_starts_again(self):
         registry = Registry(self.addCleanup)
