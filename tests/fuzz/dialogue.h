@@ -11,6 +11,7 @@
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "net/api/write/desk.h"
 #include "net/protocol/protocol.h"
 #include "tests/support/sample_catalog.h"
 
@@ -121,6 +122,19 @@ static void dialogue_feed(struct dialogue *d)
     }
 }
 
+/* Plays the clerk. Orders for an id that begins with x fail. */
+static void dialogue_clear_desk(struct rf_desk *desk)
+{
+    struct rf_list tickets = {0};
+    rf_desk_take(desk, &tickets);
+    struct rf_ticket *ticket;
+    while ((ticket = RF_LIST_FIRST(&tickets, struct rf_ticket, link)) != NULL) {
+        rf_list_remove(&tickets, &ticket->link);
+        ticket->result.code = ticket->order.id[0] == 'x' ? RF_ENOTFOUND : 0;
+        rf_ticket_release(ticket);
+    }
+}
+
 /* The end of a worker's round: watchers are told, and deadlines are kept. */
 static void dialogue_round(struct dialogue *d)
 {
@@ -134,6 +148,7 @@ static void dialogue_round(struct dialogue *d)
         d->deadline_ns = result.deadline_ns;
     }
     if (d->deadline_ns != 0 && d->deadline_ns <= d->context.now_ns) {
+        dialogue_clear_desk(d->context.info->desk);
         dialogue_feed(d);
     }
 }
@@ -212,11 +227,13 @@ static struct dialogue dialogue_run(const struct rf_protocol *protocol, const ui
     static struct rf_histogram latency;
     static const struct rf_server_counters *const all_counters[] = {&shown};
     static const struct rf_histogram *const latencies[] = {&latency};
+    static struct rf_desk desk = {.wake_fd = -1, .hosts = "a"};
     static const struct rf_info_source info = {.program_version = "1",
                                                .node_id = "n",
                                                .engine = "epoll",
                                                .engine_reason = "asked for",
                                                .instance = 1,
+                                               .desk = &desk,
                                                .workers_count = 1,
                                                .counters = all_counters,
                                                .latencies = latencies};
@@ -239,6 +256,8 @@ static struct dialogue dialogue_run(const struct rf_protocol *protocol, const ui
     };
     dialogue_play(&d, plan, data + size);
     protocol->end(&d.peer);
+    dialogue_clear_desk(&desk);
+    RF_ASSERT(atomic_load(&desk.tickets_count) == 0);
     pool.size -= d.others_size;
     RF_ASSERT(pool.size == 0 && watches.count == 0);
     rf_buffer_pool_fini(&pool);

@@ -27,6 +27,8 @@ struct fuzz {
     uint64_t exchange_id;    /* last one that was asked for */
     uint64_t key_request_id; /* likewise; 0: none, or it is done */
     struct go_peer_view view;
+    struct rf_guest_order order;
+    int order_code;
 };
 
 static uint64_t take(struct fuzz *fuzz, size_t count)
@@ -61,6 +63,28 @@ static uint64_t take_ltime(struct fuzz *fuzz)
 }
 
 /* ---- messages that make sense ---- */
+
+/* Of a plain node, a registry, or a guest of the node "a" or "b". */
+static struct rf_slice meta_of(unsigned choice)
+{
+#define GUEST_VIA "\377\204\245group\241w\243ttl\2412\255registered-by\244http\243via\241"
+    static const char *const metas[] = {"", "\377\201\245group\256registry-group", GUEST_VIA "a",
+                                        GUEST_VIA "b"};
+    return rf_slice_text(metas[choice % 4]);
+}
+
+static void make_guest_note(struct fuzz *fuzz, struct rf_packer *packer)
+{
+    rf_pack_byte(packer, RF_MESSAGE_USER);
+    rf_pack_byte(packer, RF_SERF_GUEST_NOTE);
+    for (int i = 0; i < 3; i++) { /* kind, operation, id */
+        rf_pack_uint(packer, take(fuzz, 1) % 4);
+    }
+    rf_pack_raw(packer, take_name(fuzz));
+    rf_pack_raw(packer, take_name(fuzz));
+    const uint8_t choice = (uint8_t)take(fuzz, 1);
+    rf_pack_raw(packer, choice < 128 ? meta_of(choice) : take_bytes(fuzz));
+}
 
 static int make_serf_message(struct fuzz *fuzz, struct rf_packer *packer)
 {
@@ -124,6 +148,10 @@ static int make_node_message(struct fuzz *fuzz, struct rf_packer *packer)
             .node = name,
             .address = {.ip = {10, 0, 0, name.data[0]}, .ip_size = 4, .port = 7946}};
         message.alive.address.ip[3] += choice > 230; /* now and then a conflict */
+        message.alive.meta = meta_of(choice / 4U);
+        if (rf_guest_is_meta(message.alive.meta) && choice <= 230) {
+            message.alive.address.ip[3] = rf_tags_value(message.alive.meta, "via").data[0];
+        }
         memcpy(message.alive.vsn, rf_vsn_ours, RF_VSN_SIZE);
     } else if (choice % 4 == 2) {
         message.type = RF_MESSAGE_DEAD;
@@ -140,6 +168,7 @@ static int make_node_message(struct fuzz *fuzz, struct rf_packer *packer)
 static void receive(struct fuzz *fuzz, struct rf_slice bytes)
 {
     for (int i = 0; i < MACHINES; i++) {
+        rf_serf_packet_begin(fuzz->serfs[i], bytes.size);
         rf_serf_receive(fuzz->serfs[i], fuzz->now_ns, &from, bytes.data, bytes.size);
     }
 }
@@ -186,6 +215,7 @@ static void push_pull(struct fuzz *fuzz, bool is_reply)
             .address = {.ip = {10, 0, 0, name.data[0]}, .ip_size = 4, .port = 7946},
             .incarnation = (uint32_t)take(fuzz, 1),
             .state = (uint32_t)take(fuzz, 1) % 5};
+        states[i].meta = meta_of(states[i].incarnation / 4);
         memcpy(states[i].vsn, rf_vsn_ours, RF_VSN_SIZE);
     }
     struct rf_slice state = take_bytes(fuzz);
@@ -250,11 +280,25 @@ static void local_call(struct fuzz *fuzz)
     RF_ASSERT(codes[0] == codes[1]);
 }
 
+/* An order that waits for the guest's host is repeated, as the registry does it. */
+static void guest_order(struct fuzz *fuzz)
+{
+    if (fuzz->order_code != -EINPROGRESS) {
+        fuzz->order =
+            (struct rf_guest_order){.group = "w", .addr = "h:1", .check = "tcp", .ttl_s = 2};
+        fuzz->order.op = (enum rf_guest_op)(take(fuzz, 1) % RF_GUEST_OPS_COUNT);
+        fuzz->order.id[0] = (char)take_name(fuzz).data[0];
+    }
+    struct rf_guest_order twin = fuzz->order;
+    fuzz->order_code = rf_serf_guest_order(fuzz->serfs[0], fuzz->now_ns, &fuzz->order, NULL);
+    RF_ASSERT(rf_serf_guest_order(fuzz->serfs[1], fuzz->now_ns, &twin, NULL) == fuzz->order_code);
+}
+
 static void one_event(struct fuzz *fuzz)
 {
     uint8_t bytes[4096];
     struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
-    switch (take(fuzz, 1) % 13) {
+    switch (take(fuzz, 1) % 15) {
     case 0:
     case 1:
     case 2:
@@ -286,6 +330,15 @@ static void one_event(struct fuzz *fuzz)
         break;
     case 11:
         key_done(fuzz);
+        break;
+    case 13:
+        guest_order(fuzz);
+        break;
+    case 14:
+        make_guest_note(fuzz, &packer);
+        if (!packer.is_full) {
+            receive(fuzz, rf_packer_slice(&packer));
+        }
         break;
     default:
         local_call(fuzz);
@@ -329,6 +382,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     uint64_t seed = take(&fuzz, 2);
     config.is_encrypted = seed % 2 != 0;
     config.is_registry = seed % 4 < 2;
+    config.takes_guests = config.is_registry;
     for (int i = 0; i < MACHINES; i++) {
         int code = rf_serf_new(&config, seed, fuzz.now_ns, &fuzz.serfs[i], NULL);
         RF_ASSERT(code == 0);
