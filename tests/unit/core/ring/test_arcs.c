@@ -211,7 +211,7 @@ static void ring_shares_of_one_member_are_the_circle(void **state)
     (void)state;
     for (int placement = RF_PLACEMENT_V1; placement <= RF_PLACEMENT_CRC32; placement++) {
         for (uint32_t replicas = 1; replicas <= 100; replicas += 33) {
-            struct set set = {.ids = {"a"}, .members = {{set.ids[0], replicas}}, .count = 1};
+            struct set set = {.ids = {"a"}, .members = {{set.ids[0], replicas, NULL}}, .count = 1};
             struct rf_ring *ring = build((enum rf_placement)placement, &set);
             assert_true(rf_ring_share(ring, 0) == RF_RING_POSITIONS);
             rf_ring_free(ring);
@@ -248,9 +248,11 @@ static void ring_shares_sum_up_to_the_circle_and_are_what_moves_to_nobody(void *
 static void ring_diff_of_equal_rings_is_nothing_in_whatever_order_members_came(void **state)
 {
     (void)state;
-    struct set set = {.ids = {"a", "b"}, .members = {{set.ids[0], 9}, {set.ids[1], 5}}, .count = 2};
-    struct set turned = {
-        .ids = {"b", "a"}, .members = {{turned.ids[0], 5}, {turned.ids[1], 9}}, .count = 2};
+    struct set set = {
+        .ids = {"a", "b"}, .members = {{set.ids[0], 9, NULL}, {set.ids[1], 5, NULL}}, .count = 2};
+    struct set turned = {.ids = {"b", "a"},
+                         .members = {{turned.ids[0], 5, NULL}, {turned.ids[1], 9, NULL}},
+                         .count = 2};
     struct rf_ring *a = build(RF_PLACEMENT_V1, &set);
     struct rf_ring *b = build(RF_PLACEMENT_V1, &turned);
     struct rf_ring_move *moves;
