@@ -20,6 +20,7 @@ enum {
     /* Of the old points or the new ones, as a divisor: where more change, about every line does,
      * and building from nothing is faster. */
     CHANGED_SHARE_MAX = 8,
+    STREAM_LINES_MIN = 256 * 1024, /* 16 MiB: two such rings fill a usual last-level cache */
 };
 
 /* What is to change, worked out before the new ring is made. */
@@ -172,6 +173,28 @@ static bool prepare(struct patch *patch, const struct rf_ring_plan *plan)
     return patch->points != NULL && patch->ring != NULL;
 }
 
+/* The lines of a large ring are stored past the caches. Ordinary stores would first read each line
+ * that they overwrite, and drive out what lookups need. */
+static void copy_hot(struct rf_ring *ring, const struct rf_ring *old, uint64_t from, uint64_t to)
+{
+    const size_t size = (to - from) * sizeof(ring->lines[0]);
+#if RF_RING_HAS_X86
+    if (ring->lines_count >= STREAM_LINES_MIN) {
+        const __m128i *source = (const void *)&old->lines[from];
+        __m128i *target = (void *)&ring->lines[from];
+#pragma GCC unroll 4
+        for (size_t i = 0; i < size / sizeof(source[0]); i++) {
+            _mm_stream_si128(&target[i], source[i]);
+        }
+        if (to == ring->lines_count) {
+            _mm_sfence(); /* a release does not order such stores */
+        }
+        return;
+    }
+#endif
+    memcpy(&ring->lines[from], &old->lines[from], size);
+}
+
 /* Copies lines [from, to). The offset of line `from` is set; this sets those up to line `to`. */
 static void copy_lines(struct rf_ring *ring, const struct rf_ring *old, uint64_t from, uint64_t to)
 {
@@ -184,7 +207,7 @@ static void copy_lines(struct rf_ring *ring, const struct rf_ring *old, uint64_t
     for (; k <= to; k++) {
         ring->offsets[k] = old->offsets[k] + shift;
     }
-    memcpy(&ring->lines[from], &old->lines[from], (to - from) * sizeof(ring->lines[0]));
+    copy_hot(ring, old, from, to);
     memcpy(&ring->cold[ring->offsets[from]], &old->cold[old->offsets[from]],
            (old->offsets[to] - old->offsets[from]) * sizeof(ring->cold[0]));
 }

@@ -175,6 +175,21 @@ static void a_point_takes_11_bytes_as_built_and_13_after_changes(void **state)
     rf_ring_free(ring);
 }
 
+static void a_ring_larger_than_the_caches_changes_like_any_other(void **state)
+{
+    (void)state;
+    enum { COUNT = 33 };
+    for (size_t i = 0; i < COUNT; i++) {
+        members[i] = (struct rf_ring_member){.id = ids[i], .replicas = 65535};
+    }
+    struct rf_ring *ring = NULL;
+    assert_int_equal(rf_ring_build(RF_PLACEMENT_CRC32, members, COUNT, &ring, NULL), 0);
+    uint16_t slot = 7;
+    change(&ring, NULL, &slot);
+    rf_ring_check(ring);
+    rf_ring_free(ring);
+}
+
 int main(void)
 {
     for (unsigned i = 0; i < MEMBERS_MAX; i++) {
@@ -184,6 +199,7 @@ int main(void)
         cmocka_unit_test(every_placement_answers_as_its_full_hashes_after_each_change),
         cmocka_unit_test(a_line_may_have_more_points_than_16_bits_count),
         cmocka_unit_test(a_point_takes_11_bytes_as_built_and_13_after_changes),
+        cmocka_unit_test(a_ring_larger_than_the_caches_changes_like_any_other),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
