@@ -24,7 +24,7 @@ enum {
     AGREE_KEYS = 200 * 1000, /* on which all methods must agree first */
     ID_SIZE = 24,
     TAIL_SHARE = 10000, /* as a divisor: the lookups above the 99.99th percentile */
-    TAIL_NS_MAX = 8191, /* longer ones were interrupted, and count as this */
+    TAIL_NS_MAX = 4095, /* longer ones were interrupted, and do not count */
 };
 
 struct plan {
@@ -169,7 +169,7 @@ static double time_tail(struct subject *subject, size_t count)
         counts[ns < TAIL_NS_MAX ? ns : TAIL_NS_MAX]++;
     }
     size_t ns = TAIL_NS_MAX;
-    for (size_t slower = counts[ns]; slower <= count / TAIL_SHARE; slower += counts[ns]) {
+    for (size_t slower = 0; slower <= count / TAIL_SHARE && ns > 0; slower += counts[ns]) {
         ns--;
     }
     return (double)ns;
