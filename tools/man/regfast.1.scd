@@ -290,6 +290,7 @@ For *run*, *-id* is _HOSTNAME_-_PORT_ by default, *-addr* is this machine with *
 
 *-encrypt* _KEY_
 	The cluster's key for gossip, instead of a file: base64 of 16, 24 or 32 bytes. Other users of the machine can see it in the list of processes.
+	Default: the environment variable *REGFAST_ENCRYPT*, which they cannot see. The program and its checks do not inherit it.
 
 *-label* _NAME_
 	The cluster's label, if it has one.

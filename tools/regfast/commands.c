@@ -398,7 +398,8 @@ static const struct rf_option table[] = {
      .text = &rf_cli_values.registration.bind_advertise},
     {"encrypt", "KEY",
      "The cluster's key for gossip: base64 of 16, 24 or 32 bytes. "
-     "Other users of this machine can see it; -keyring-file hides it.",
+     "Other users of this machine can see it; -keyring-file or the variable REGFAST_ENCRYPT hides "
+     "it.",
      RF_OPTION_TEXT, .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.registration.encrypt},
     {"keyring-file", "FILE",
      "File with the cluster's keys for gossip, as serf writes it, mode 0600. "

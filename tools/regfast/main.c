@@ -68,11 +68,23 @@ static int read_own_weight(void)
     return CLI_OK;
 }
 
+/* Takes the cluster's key out of the environment, so that programs and checks do not inherit it. */
+static void take_key(struct regfast_register_options *registration)
+{
+    const char *key = getenv("REGFAST_ENCRYPT"); /* from exec, so it outlives unsetenv */
+    if (key != NULL && key[0] != '\0' && registration->encrypt == NULL &&
+        registration->keyring_file == NULL) {
+        registration->encrypt = key;
+    }
+    (void)unsetenv("REGFAST_ENCRYPT"); /* fails only for a bad name */
+}
+
 static int run_command(const struct cli_command *command, int arguments_count, char **arguments)
 {
     if ((command->scope & CLI_SCOPE_REGISTER) != 0 && read_own_weight() != CLI_OK) {
         return CLI_USAGE;
     }
+    take_key(&rf_cli_values.registration);
     rf_cli_values.arguments = arguments;
     rf_cli_values.arguments_count = arguments_count;
     if (rf_cli_values.admin == NULL) {

@@ -114,6 +114,13 @@ class Services(unittest.TestCase):
             os.kill(pid, cure)
             until(lambda: self.registry.states("web")["it"] == "alive" and self.owners() == before, "it has its keys back")
 
+    def test_the_key_may_come_from_a_variable_that_the_service_does_not_get(self):
+        key = "MDEyMzQ1Njc4OWFiY2RlZg=="
+        self.registry = cluster.Registry(self.addCleanup, "-encrypt", key)
+        self.addCleanup(self.registry.kill)
+        run = self.joined(self.service(), before=("env", "REGFAST_ENCRYPT=" + key))
+        self.assertNotIn(key.encode(), Path(f"/proc/{run.pids()[0]}/environ").read_bytes())
+
     def test_a_service_that_crashes_leaves_without_a_check(self):
         self.other()
         run = self.joined(self.service(), "-check-interval", FOR_EVER, "-drain", FOR_EVER)

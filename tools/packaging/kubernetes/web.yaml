@@ -28,7 +28,6 @@ spec:
             - -id=$(POD_NAME)
             - -addr=$(POD_IP):8081
             - -registries=regfast-gossip
-            - -encrypt=$(GOSSIP_KEY)
             - --
             - /service
           env:
@@ -36,7 +35,7 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
-            - name: GOSSIP_KEY
+            - name: REGFAST_ENCRYPT
               valueFrom: {secretKeyRef: {name: regfast-gossip, key: key}}
           readinessProbe:
             tcpSocket: {port: 8081}
