@@ -84,9 +84,10 @@ static inline uint16_t rf_ring_mark(unsigned position_bits, uint64_t hash, uint3
     return (uint16_t)(position_bits == 32 ? hash >> 32 : number);
 }
 
-/* The owner where the line cannot tell it: see rf_ring_line_is_unsure. */
-__attribute__((noinline, cold)) uint16_t rf_ring_owner_exact(const struct rf_ring *ring,
-                                                             uint64_t hash, unsigned before_count);
+/* The owner where the line cannot tell it: see rf_ring_line_is_unsure. (pure: loops keep the fields
+ * of the ring in registers.) */
+__attribute__((pure, cold)) uint16_t rf_ring_owner_exact(const struct rf_ring *ring, uint64_t hash,
+                                                         unsigned before_count);
 
 /* ---- memory.c ---- */
 
