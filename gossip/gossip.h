@@ -178,7 +178,8 @@ RF_NODISCARD int rf_gossip_set_tags(struct rf_gossip *gossip, const struct rf_go
 
 /*
  * Adds the tag check=failed, or removes it. rf_gossip_set_tags keeps it.
- * Errors: RF_ELIMIT the tag does not fit; -ESHUTDOWN the node has left; -ETIMEDOUT. Threads: any.
+ * Errors: RF_ELIMIT the tag does not fit; -EPERM its weight was refused; -ESHUTDOWN the node has
+ *         left; -ETIMEDOUT. Threads: any.
  */
 RF_NODISCARD int rf_gossip_set_sick(struct rf_gossip *gossip, bool is_sick, struct rf_error *err);
 

@@ -345,8 +345,7 @@ const char *regfast_registration_addr(const struct regfast_registration *registr
     return registration != NULL ? registration->told_addr : "";
 }
 
-/* 0: joined; negative: not, and `err` says why. */
-static int look(struct regfast_registration *registration, struct rf_error *err)
+static int check_open(const struct regfast_registration *registration, struct rf_error *err)
 {
     if (registration == NULL) {
         return rf_error_set(err, -EINVAL, "the registration is NULL");
@@ -354,8 +353,18 @@ static int look(struct regfast_registration *registration, struct rf_error *err)
     if (registration->gossip == NULL) {
         return rf_error_set(err, -ESHUTDOWN, "the registration has left");
     }
+    return 0;
+}
+
+/* 0: joined; negative: not, and `err` says why. */
+static int look(struct regfast_registration *registration, struct rf_error *err)
+{
+    int code = check_open(registration, err);
+    if (code < 0) {
+        return code;
+    }
     struct rf_gossip_status status;
-    int code = get_status(registration, &status);
+    code = get_status(registration, &status);
     if (code < 0) {
         return rf_error_set(err, code, "the gossip thread does not answer: %s", rf_strerror(code));
     }
@@ -393,8 +402,8 @@ int regfast_registration_wait(struct regfast_registration *registration, uint32_
 static int announce(struct regfast_registration *registration, uint32_t weight,
                     struct rf_error *err)
 {
-    int code = look(registration, err);
-    if (code < 0 && code != -ETIMEDOUT && code != -EEXIST) {
+    int code = check_open(registration, err);
+    if (code < 0) {
         return code;
     }
     char before[WEIGHT_SIZE];
@@ -423,8 +432,8 @@ int regfast_set_healthy(struct regfast_registration *registration, int is_health
                         size_t errbuf_size)
 {
     struct rf_error err = {0};
-    int code = look(registration, &err);
-    if (code == 0 || code == -ETIMEDOUT || code == -EEXIST) {
+    int code = check_open(registration, &err);
+    if (code == 0) {
         code = rf_gossip_set_sick(registration->gossip, is_healthy == 0, &err);
     }
     return rf_client_report(code, &err, errbuf, errbuf_size);

@@ -229,6 +229,14 @@ static int check_weight(const struct rf_serf *serf, struct rf_slice tags, struct
     return rf_census_check(&census, err);
 }
 
+static int fail_gone(const struct rf_gossip *gossip, struct rf_error *err)
+{
+    if (gossip->refusal.code < 0) {
+        return rf_error_set(err, gossip->refusal.code, "%s", gossip->refusal.text);
+    }
+    return rf_error_set(err, -ESHUTDOWN, "gossip: the node has left");
+}
+
 struct tags_argument {
     uint8_t bytes[RF_META_SIZE_MAX];
     size_t size;
@@ -239,7 +247,7 @@ static int set_tags(struct rf_gossip *gossip, uint64_t now_ns, void *argument, s
     const struct tags_argument *given = argument;
     const struct rf_slice tags = rf_slice(given->bytes, given->size);
     if (!gossip->is_open || gossip->is_leaving) {
-        return rf_error_set(err, -ESHUTDOWN, "gossip: the node has left");
+        return fail_gone(gossip, err);
     }
     int code = gossip->checks_weight ? check_weight(gossip->serf, tags, err) : 0;
     if (code == 0) {
@@ -269,7 +277,7 @@ static int set_sick(struct rf_gossip *gossip, uint64_t now_ns, void *argument, s
     const bool is_sick = *(const bool *)argument;
     const struct rf_slice tags = rf_slice(gossip->place.meta, gossip->place.meta_size);
     if (!gossip->is_open || gossip->is_leaving) {
-        return rf_error_set(err, -ESHUTDOWN, "gossip: the node has left");
+        return fail_gone(gossip, err);
     }
     if (is_sick == gossip->is_sick) {
         return 0;

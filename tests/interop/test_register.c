@@ -586,6 +586,11 @@ SCENARIO(a_wrong_weight_is_refused_also_when_the_go_registry_calls_first)
     struct node go = weighted_node("go", RF_REGISTRY_GROUP, "10000", bind);
     assert_int_equal(regfast_registration_wait(registration, FIXTURE_EVENTUALLY_MS, NULL, 0),
                      -EPERM);
+    char error[REGFAST_ERROR_SIZE];
+    assert_int_equal(regfast_set_healthy(registration, 0, error, sizeof(error)), -EPERM);
+    assert_contains(error, "weight 5: only 10000");
+    assert_int_equal(regfast_set_weight(registration, 10000, error, sizeof(error)), -EPERM);
+    assert_contains(error, "weight 5: only 10000");
     assert_soon(regfast_registration_state(registration) == REGFAST_REGISTRATION_LEFT);
     assert_int_equal(node_members_count(&go), 1);
     assert_int_equal(regfast_drain(registration, UINT32_MAX, 0), 0); /* it has nothing to finish */
