@@ -8,31 +8,42 @@
 
 /* ---- writing ---- */
 
+/* Where the next `size` bytes go. NULL: they do not fit, or the packer only counts. */
+static inline uint8_t *reserve(struct rf_packer *packer, size_t size)
+{
+    size_t start = packer->size;
+    if (packer->is_full || size > packer->size_max - start) {
+        packer->is_full = true;
+        return NULL;
+    }
+    packer->size = start + size;
+    return packer->data == NULL ? NULL : packer->data + start;
+}
+
 void rf_pack_bytes(struct rf_packer *packer, struct rf_slice bytes)
 {
-    if (packer->is_full || bytes.size > packer->size_max - packer->size) {
-        packer->is_full = true;
+    uint8_t *to = reserve(packer, bytes.size);
+    if (to != NULL && bytes.size > 0) {
+        memcpy(to, bytes.data, bytes.size);
+    }
+}
+
+/* `form`, then the lowest `width` bytes of `value`, the highest of them first. */
+static void pack_form(struct rf_packer *packer, uint8_t form, uint64_t value, size_t width)
+{
+    uint8_t *to = reserve(packer, 1 + width);
+    if (to == NULL) {
         return;
     }
-    if (packer->data != NULL && bytes.size > 0) {
-        memcpy(packer->data + packer->size, bytes.data, bytes.size);
+    to[0] = form;
+    for (size_t i = width; i > 0; i--, value >>= 8) {
+        to[i] = (uint8_t)value;
     }
-    packer->size += bytes.size;
 }
 
 void rf_pack_byte(struct rf_packer *packer, uint8_t byte)
 {
-    rf_pack_bytes(packer, rf_slice(&byte, 1));
-}
-
-/* `form`, then the lowest `width` bytes of `value`, the highest of them first. */
-static void pack_form(struct rf_packer *packer, uint8_t form, uint64_t value, int width)
-{
-    uint8_t bytes[9] = {form};
-    for (int i = 1; i <= width; i++) {
-        bytes[i] = (uint8_t)(value >> (8 * (width - i)));
-    }
-    rf_pack_bytes(packer, rf_slice(bytes, 1 + (size_t)width));
+    pack_form(packer, byte, 0, 0);
 }
 
 void rf_pack_nil(struct rf_packer *packer)
@@ -145,13 +156,16 @@ enum form_kind {
     FORM_RAW,
     FORM_ARRAY,
     FORM_MAP,
-    FORM_EXT
+    FORM_EXT,
+    FORM_INVALID,
+    FORM_CUT, /* the input ends inside the form */
 };
 
+/* It fits two registers, and functions return it there: each value of each message has one. */
 struct form {
     enum form_kind kind;
-    uint64_t value; /* the number, or the count, or the size; of FORM_INT: as two's complement */
-    size_t size;    /* of the form itself, without what it counts */
+    uint32_t size;  /* of the form itself, without what it counts */
+    uint64_t value; /* the number, count or size; of FORM_INT: as two's complement; of nil: 0 */
 };
 
 static uint64_t big_endian(const uint8_t *data, size_t size)
@@ -169,94 +183,71 @@ static const struct {
     uint8_t kind;
     uint8_t width;
 } forms[32] = {
-    {FORM_NIL, 0},   {FORM_EXT, 255}, {FORM_BOOL, 0}, {FORM_BOOL, 0}, /* c0..c3; c1 is no form */
-    {FORM_RAW, 1},   {FORM_RAW, 2},   {FORM_RAW, 4},                  /* bin */
-    {FORM_EXT, 1},   {FORM_EXT, 2},   {FORM_EXT, 4},                  /* ext */
-    {FORM_FLOAT, 4}, {FORM_FLOAT, 8},                                 /* ca, cb */
-    {FORM_UINT, 1},  {FORM_UINT, 2},  {FORM_UINT, 4}, {FORM_UINT, 8}, /* cc..cf */
-    {FORM_INT, 1},   {FORM_INT, 2},   {FORM_INT, 4},  {FORM_INT, 8},  /* d0..d3 */
-    {FORM_EXT, 0},   {FORM_EXT, 0},   {FORM_EXT, 0},  {FORM_EXT, 0},  {FORM_EXT, 0}, /* fixext */
-    {FORM_RAW, 1},   {FORM_RAW, 2},   {FORM_RAW, 4},                                 /* str */
-    {FORM_ARRAY, 2}, {FORM_ARRAY, 4}, {FORM_MAP, 2},  {FORM_MAP, 4},                 /* dc..df */
+    {FORM_NIL, 0},   {FORM_INVALID, 0}, {FORM_BOOL, 0}, {FORM_BOOL, 0},                /* c0..c3 */
+    {FORM_RAW, 1},   {FORM_RAW, 2},     {FORM_RAW, 4},                                 /* bin */
+    {FORM_EXT, 1},   {FORM_EXT, 2},     {FORM_EXT, 4},                                 /* ext */
+    {FORM_FLOAT, 4}, {FORM_FLOAT, 8},                                                  /* ca, cb */
+    {FORM_UINT, 1},  {FORM_UINT, 2},    {FORM_UINT, 4}, {FORM_UINT, 8},                /* cc..cf */
+    {FORM_INT, 1},   {FORM_INT, 2},     {FORM_INT, 4},  {FORM_INT, 8},                 /* d0..d3 */
+    {FORM_EXT, 0},   {FORM_EXT, 0},     {FORM_EXT, 0},  {FORM_EXT, 0},  {FORM_EXT, 0}, /* fixext */
+    {FORM_RAW, 1},   {FORM_RAW, 2},     {FORM_RAW, 4},                                 /* str */
+    {FORM_ARRAY, 2}, {FORM_ARRAY, 4},   {FORM_MAP, 2},  {FORM_MAP, 4},                 /* dc..df */
 };
 
-static struct form form_fixed(uint8_t first)
+/* Reads one of the forms c0..df from `left` bytes, at least one. */
+static struct form form_from_table(const uint8_t *data, size_t left)
 {
-    if (first < 0x80) {
-        return (struct form){FORM_UINT, first, 1};
+    uint8_t first = data[0];
+    enum form_kind kind = forms[first - 0xc0].kind;
+    uint32_t width = forms[first - 0xc0].width;
+    if (left < 1 + width) {
+        return (struct form){.kind = FORM_CUT};
     }
-    if (first < 0x90) {
-        return (struct form){FORM_MAP, first & 0x0f, 1};
+    uint64_t value = big_endian(data + 1, width);
+    if (kind == FORM_INT && width < 8 && data[1] >= 0x80) {
+        value |= UINT64_MAX << (8 * width); /* sign */
+    } else if (kind == FORM_BOOL) {
+        value = first & 1;
+    } else if (kind == FORM_EXT) {
+        value = 1 + (width == 0 ? (uint64_t)1 << (first - 0xd4) : value);
+    }
+    return (struct form){kind, 1 + width, value};
+}
+
+static inline __attribute__((always_inline)) struct form form_at(const uint8_t *data, size_t size,
+                                                                 size_t offset)
+{
+    if (offset == size) {
+        return (struct form){.kind = FORM_CUT};
+    }
+    uint8_t first = data[offset];
+    if (first < 0x80) {
+        return (struct form){FORM_UINT, 1, first};
     }
     if (first < 0xa0) {
-        return (struct form){FORM_ARRAY, first & 0x0f, 1};
+        return (struct form){first < 0x90 ? FORM_MAP : FORM_ARRAY, 1, first & 0x0f};
     }
     if (first < 0xc0) {
-        return (struct form){FORM_RAW, first & 0x1f, 1};
+        return (struct form){FORM_RAW, 1, first & 0x1f};
     }
-    return (struct form){FORM_INT, UINT64_MAX - (0xff - first), 1}; /* e0..ff: -32..-1 */
+    if (first < 0xe0) {
+        return form_from_table(data + offset, size - offset);
+    }
+    return (struct form){FORM_INT, 1, UINT64_MAX - (0xff - first)}; /* -32..-1 */
 }
 
-static int form_read(const struct rf_unpacker *unpacker, struct form *ret_form)
+/* The error of a reader that cannot use this form. */
+static int form_error(struct form form)
 {
-    size_t left = rf_unpacker_left(unpacker);
-    if (left == 0) {
-        return RF_EMORE;
-    }
-    const uint8_t *data = unpacker->data + unpacker->offset;
-    if (data[0] < 0xc0 || data[0] >= 0xe0) {
-        *ret_form = form_fixed(data[0]);
-        return 0;
-    }
-    size_t width = forms[data[0] - 0xc0].width;
-    if (width == 255) {
-        return RF_EMALFORMED;
-    }
-    if (left < 1 + width) {
-        return RF_EMORE;
-    }
-    struct form form = {forms[data[0] - 0xc0].kind, big_endian(data + 1, width), 1 + width};
-    if (form.kind == FORM_INT && width < 8 && form.value >> (8 * width - 1) != 0) {
-        form.value |= UINT64_MAX << (8 * width); /* sign */
-    } else if (form.kind == FORM_BOOL) {
-        form.value = data[0] & 1;
-    } else if (form.kind == FORM_EXT) {
-        form.value = 1 + (width == 0 ? (uint64_t)1 << (data[0] - 0xd4) : form.value);
-    }
-    *ret_form = form;
-    return 0;
-}
-
-/* Reads a form of `kind`; nil gives `*ret_form` with kind FORM_NIL and is passed. */
-static int form_expect(struct rf_unpacker *unpacker, enum form_kind kind, struct form *ret_form)
-{
-    int rc = form_read(unpacker, ret_form);
-    if (rc < 0) {
-        return rc;
-    }
-    if (ret_form->kind == FORM_NIL) {
-        unpacker->offset += ret_form->size;
-        ret_form->value = 0;
-        return 0;
-    }
-    return ret_form->kind == kind ? 0 : RF_EMALFORMED;
+    return form.kind == FORM_CUT ? RF_EMORE : RF_EMALFORMED;
 }
 
 int rf_unpack_uint(struct rf_unpacker *unpacker, uint64_t limit, uint64_t *ret_value)
 {
-    struct form form;
-    int rc = form_read(unpacker, &form);
-    if (rc < 0) {
-        return rc;
-    }
-    if (form.kind == FORM_NIL) {
-        form.value = 0;
-    } else if (form.kind == FORM_INT) {
-        if (form.value > INT64_MAX) {
-            return RF_EMALFORMED; /* negative */
-        }
-    } else if (form.kind != FORM_UINT) {
-        return RF_EMALFORMED;
+    struct form form = form_at(unpacker->data, unpacker->size, unpacker->offset);
+    if (form.kind != FORM_UINT && form.kind != FORM_NIL &&
+        (form.kind != FORM_INT || form.value > INT64_MAX)) {
+        return form_error(form);
     }
     unpacker->offset += form.size;
     if (form.value > limit) {
@@ -268,15 +259,10 @@ int rf_unpack_uint(struct rf_unpacker *unpacker, uint64_t limit, uint64_t *ret_v
 
 int rf_unpack_bool(struct rf_unpacker *unpacker, bool *ret_value)
 {
-    struct form form;
-    int rc = form_read(unpacker, &form);
-    if (rc < 0) {
-        return rc;
-    }
-    if (form.kind == FORM_NIL) {
-        form.value = 0;
-    } else if (form.kind != FORM_BOOL && (form.kind != FORM_UINT || form.value > 1)) {
-        return RF_EMALFORMED;
+    struct form form = form_at(unpacker->data, unpacker->size, unpacker->offset);
+    if (form.kind != FORM_BOOL && form.kind != FORM_NIL &&
+        (form.kind != FORM_UINT || form.value > 1)) {
+        return form_error(form);
     }
     unpacker->offset += form.size;
     *ret_value = form.value != 0;
@@ -285,47 +271,42 @@ int rf_unpack_bool(struct rf_unpacker *unpacker, bool *ret_value)
 
 int rf_unpack_double(struct rf_unpacker *unpacker, double *ret_value)
 {
-    struct form form;
-    int rc = form_expect(unpacker, FORM_FLOAT, &form);
-    if (rc < 0) {
-        return rc;
-    }
-    if (form.kind == FORM_NIL) {
-        *ret_value = 0;
-        return 0;
+    struct form form = form_at(unpacker->data, unpacker->size, unpacker->offset);
+    if (form.kind != FORM_FLOAT && form.kind != FORM_NIL) {
+        return form_error(form);
     }
     unpacker->offset += form.size;
-    if (form.size == 5) {
-        uint32_t bits = (uint32_t)form.value;
+    union {
+        uint32_t bits;
         float value;
-        memcpy(&value, &bits, sizeof(value));
-        *ret_value = (double)value;
-    } else {
-        memcpy(ret_value, &form.value, sizeof(*ret_value));
-    }
+    } narrow = {(uint32_t)form.value};
+    union {
+        uint64_t bits;
+        double value;
+    } wide = {form.value};
+    *ret_value = form.size == 1 + sizeof(float) ? (double)narrow.value : wide.value;
     return 0;
 }
 
 int rf_unpack_raw(struct rf_unpacker *unpacker, size_t size_max, struct rf_slice *ret_value)
 {
-    struct form form;
-    int rc = form_expect(unpacker, FORM_RAW, &form);
-    if (rc < 0) {
-        return rc;
+    const uint8_t *data = unpacker->data;
+    size_t size = unpacker->size;
+    size_t offset = unpacker->offset;
+    struct form form = form_at(data, size, offset);
+    if (form.kind != FORM_RAW && form.kind != FORM_NIL) {
+        return form_error(form);
     }
-    if (form.kind == FORM_NIL) {
-        *ret_value = rf_slice(NULL, 0);
-        return 0;
-    }
-    if (form.value > rf_unpacker_left(unpacker) - form.size) {
+    offset += form.size;
+    if (form.value > size - offset) {
         return RF_EMORE;
     }
-    const uint8_t *data = unpacker->data + unpacker->offset + form.size;
-    unpacker->offset += form.size + form.value;
+    unpacker->offset = offset + form.value;
     if (form.value > size_max) {
         return RF_ELIMIT;
     }
-    *ret_value = rf_slice(data, form.value);
+    ret_value->data = form.kind == FORM_NIL ? NULL : data + offset;
+    ret_value->size = form.value;
     return 0;
 }
 
@@ -333,17 +314,14 @@ int rf_unpack_raw(struct rf_unpacker *unpacker, size_t size_max, struct rf_slice
 static int unpack_count(struct rf_unpacker *unpacker, enum form_kind kind, size_t entry_size_min,
                         uint32_t *ret_count)
 {
-    struct form form;
-    int rc = form_expect(unpacker, kind, &form);
-    if (rc < 0) {
-        return rc;
+    struct form form = form_at(unpacker->data, unpacker->size, unpacker->offset);
+    if (form.kind != kind && form.kind != FORM_NIL) {
+        return form_error(form);
     }
-    if (form.kind != FORM_NIL) {
-        if (form.value * entry_size_min > rf_unpacker_left(unpacker) - form.size) {
-            return RF_EMORE;
-        }
-        unpacker->offset += form.size;
+    if (form.value * entry_size_min > rf_unpacker_left(unpacker) - form.size) {
+        return RF_EMORE;
     }
+    unpacker->offset += form.size;
     *ret_count = (uint32_t)form.value;
     return 0;
 }
@@ -363,41 +341,46 @@ bool rf_unpack_is_nil(const struct rf_unpacker *unpacker)
     return rf_unpacker_left(unpacker) > 0 && unpacker->data[unpacker->offset] == 0xc0;
 }
 
-int rf_unpack_skip(struct rf_unpacker *unpacker)
+/* Passes `count` values that lie in `depth` arrays or maps. Returns the offset after them, or an
+ * error. */
+static ptrdiff_t skip_values(const uint8_t *data, size_t size, size_t offset, uint64_t count,
+                             int depth)
 {
-    struct rf_unpacker at = *unpacker;
-    uint64_t left[RF_MSGPACK_DEPTH_MAX + 1]; /* values to pass on each level */
-    int depth = 0;
-    left[0] = 1;
-    while (depth >= 0) {
-        if (left[depth] == 0) {
-            depth--;
-            continue;
-        }
-        left[depth]--;
-        struct form form;
-        int rc = form_read(&at, &form);
-        if (rc < 0) {
-            return rc;
-        }
-        at.offset += form.size;
+    for (; count > 0; count--) {
+        struct form form = form_at(data, size, offset);
+        offset += form.size;
         if (form.kind == FORM_RAW || form.kind == FORM_EXT) {
-            if (form.value > rf_unpacker_left(&at)) {
+            if (form.value > size - offset) {
                 return RF_EMORE;
             }
-            at.offset += form.value;
+            offset += form.value;
         } else if (form.kind == FORM_ARRAY || form.kind == FORM_MAP) {
-            uint64_t count = form.value * (form.kind == FORM_MAP ? 2 : 1);
+            uint64_t inner_count = form.value * (form.kind == FORM_MAP ? 2 : 1);
             if (depth == RF_MSGPACK_DEPTH_MAX) {
                 return RF_EMALFORMED;
             }
-            if (count > rf_unpacker_left(&at)) {
+            if (inner_count > size - offset) {
                 return RF_EMORE;
             }
-            left[++depth] = count;
+            ptrdiff_t end = skip_values(data, size, offset, inner_count, depth + 1);
+            if (end < 0) {
+                return end;
+            }
+            offset = (size_t)end;
+        } else if (form.kind == FORM_INVALID || form.kind == FORM_CUT) {
+            return form_error(form);
         }
     }
-    *unpacker = at;
+    return (ptrdiff_t)offset;
+}
+
+int rf_unpack_skip(struct rf_unpacker *unpacker)
+{
+    ptrdiff_t end = skip_values(unpacker->data, unpacker->size, unpacker->offset, 1, 0);
+    if (end < 0) {
+        return (int)end;
+    }
+    unpacker->offset = (size_t)end;
     return 0;
 }
 

@@ -133,6 +133,7 @@ struct rf_fields;
 
 struct rf_field {
     const char *name;
+    uint8_t name_size;
     uint8_t kind;     /* enum rf_field_kind */
     uint8_t declared; /* position when a peer sends the struct as an array */
     bool omit_empty;  /* not written when zero or empty */
@@ -150,10 +151,10 @@ struct rf_fields {
 
 /* A field of `type`, and the fields of one in an array. What is optional follows `declared`, as in
  * RF_FIELD(struct rf_ack, payload, "Payload", BYTES, 1, .limit = 100). */
-#define RF_FIELD(type, member, wire_name, field_kind, position, ...)                \
-    {                                                                               \
-        .name = (wire_name), .kind = RF_FIELD_##field_kind, .declared = (position), \
-        .offset = offsetof(type, member), __VA_ARGS__                               \
+#define RF_FIELD(type, member, wire_name, field_kind, position, ...)                               \
+    {                                                                                              \
+        .name = (wire_name), .name_size = sizeof("" wire_name) - 1, .kind = RF_FIELD_##field_kind, \
+        .declared = (position), .offset = offsetof(type, member), __VA_ARGS__                      \
     }
 #define RF_FIELDS(array, type)                                    \
     {                                                             \

@@ -141,7 +141,7 @@ void rf_pack_struct(struct rf_packer *packer, const struct rf_fields *fields, co
         if (field->omit_empty && is_empty(field, bytes + field->offset)) {
             continue;
         }
-        rf_pack_raw(packer, rf_slice_text(field->name));
+        rf_pack_raw(packer, rf_slice(field->name, field->name_size));
         pack_field(packer, field, bytes + field->offset);
     }
 }
@@ -199,21 +199,25 @@ static int unpack_encoded(struct rf_unpacker *unpacker, bool is_map, struct rf_s
     return 0;
 }
 
-static int unpack_field(struct rf_unpacker *unpacker, const struct rf_field *field, void *at)
+static int unpack_uint(struct rf_unpacker *unpacker, const struct rf_field *field, void *at)
 {
     uint64_t number = 0;
-    int rc;
+    int rc = rf_unpack_uint(unpacker, uint_max(field), &number);
+    if (rc == 0 || rc == RF_ELIMIT) {
+        uint_set(field, at, number);
+    }
+    return rc;
+}
+
+static int unpack_field(struct rf_unpacker *unpacker, const struct rf_field *field, void *at)
+{
     switch ((enum rf_field_kind)field->kind) {
     case RF_FIELD_U8:
     case RF_FIELD_U16:
     case RF_FIELD_U32:
     case RF_FIELD_U64:
     case RF_FIELD_I64:
-        rc = rf_unpack_uint(unpacker, uint_max(field), &number);
-        if (rc == 0 || rc == RF_ELIMIT) {
-            uint_set(field, at, number);
-        }
-        return rc;
+        return unpack_uint(unpacker, field, at);
     case RF_FIELD_BOOL:
         return rf_unpack_bool(unpacker, at);
     case RF_FIELD_DOUBLE:
@@ -236,16 +240,31 @@ static int unpack_field(struct rf_unpacker *unpacker, const struct rf_field *fie
     return RF_EMALFORMED;
 }
 
-/* Looks first at the place after the one found last, `*place`: peers write in ascending order, and
- * push/pulls of large clusters have millions of fields. */
-static const struct rf_field *field_named(const struct rf_fields *fields, struct rf_slice name,
-                                          size_t *place)
+/* Names have a few bytes: a call of memcmp would cost more than this loop. */
+static bool has_name(const struct rf_field *field, struct rf_slice name)
 {
-    for (size_t i = 0; i < fields->count; i++) {
-        size_t at = *place + i < fields->count ? *place + i : *place + i - fields->count;
-        if (rf_slice_equal_text(name, fields->fields[at].name)) {
-            *place = at + 1 < fields->count ? at + 1 : 0;
-            return &fields->fields[at];
+    if (name.size != field->name_size) {
+        return false;
+    }
+    const char *own = field->name;
+    size_t i = 0;
+    while (i < name.size && name.data[i] == (uint8_t)own[i]) {
+        i++;
+    }
+    return i == name.size;
+}
+
+/* Looks first at `position`, which the name has in its map: peers write fields in our order, and
+ * push/pulls of large clusters have millions of them. */
+static const struct rf_field *field_named(const struct rf_fields *fields, struct rf_slice name,
+                                          size_t position)
+{
+    size_t count = fields->count;
+    for (size_t i = 0; i < count; i++, position++) {
+        position = position < count ? position : 0;
+        const struct rf_field *field = &fields->fields[position];
+        if (has_name(field, name)) {
+            return field;
         }
     }
     return NULL;
@@ -290,7 +309,6 @@ int rf_unpack_struct(struct rf_unpacker *unpacker, const struct rf_fields *field
         return rc;
     }
     int result = 0;
-    size_t place = 0;
     for (uint32_t i = 0; i < count; i++) {
         const struct rf_field *field;
         if (is_array) {
@@ -301,7 +319,7 @@ int rf_unpack_struct(struct rf_unpacker *unpacker, const struct rf_fields *field
             if (rc < 0) {
                 return rc;
             }
-            field = field_named(fields, name, &place);
+            field = field_named(fields, name, i);
         }
         rc = field == NULL ? rf_unpack_skip(&at) : unpack_field(&at, field, bytes + field->offset);
         if (rc == RF_ELIMIT) {
