@@ -136,107 +136,57 @@ struct entry {
     uint32_t size;
 };
 
-struct decoder {
-    struct entry entries[CODES_COUNT];
-    uint8_t *output; /* NULL: measure only */
-    size_t size;
-    size_t size_max;
-    uint32_t top;
-    unsigned width;
-    struct entry prev; /* string of the code before; size 0: none */
-};
-
-static int put_string(struct decoder *decoder, uint32_t code)
+/* Forward and by bytes: the newest entry's string ends with the byte that is put first. */
+static void copy_string(uint8_t *to, const uint8_t *from, uint32_t size)
 {
-    struct entry string = {.size = 1};
-    if (code >= CODE_CLEAR) {
-        string = code == decoder->top && decoder->prev.size > 0
-                     ? (struct entry){decoder->prev.start, decoder->prev.size + 1}
-                     : decoder->entries[code];
+    for (uint32_t i = 0; i < size; i++) {
+        to[i] = from[i];
     }
-    if (string.size > decoder->size_max - decoder->size) {
-        return RF_ELIMIT;
-    }
-    if (decoder->output != NULL) {
-        uint8_t *to = decoder->output + decoder->size;
-        if (code < CODE_CLEAR) {
-            *to = (uint8_t)code;
-        } else {
-            /* Forward and by bytes: the string of `top` ends with the byte that is put first. */
-            const uint8_t *from = decoder->output + string.start;
-            for (uint32_t i = 0; i < string.size; i++) {
-                to[i] = from[i];
-            }
-        }
-    }
-    if (decoder->prev.size > 0) {
-        decoder->entries[decoder->top] =
-            (struct entry){decoder->prev.start, decoder->prev.size + 1};
-    }
-    decoder->prev = (struct entry){(uint32_t)decoder->size, string.size};
-    decoder->size += string.size;
-    return 0;
-}
-
-static void clear(struct decoder *decoder)
-{
-    decoder->width = WIDTH_MIN;
-    decoder->top = CODE_END;
-    decoder->prev = (struct entry){0};
-}
-
-static int put_code_string(struct decoder *decoder, uint32_t code)
-{
-    if (code > decoder->top) {
-        return RF_EMALFORMED;
-    }
-    int rc = put_string(decoder, code);
-    if (rc < 0) {
-        return rc;
-    }
-    decoder->top++;
-    if (decoder->top == 1u << decoder->width) {
-        if (decoder->width == WIDTH_MAX) {
-            decoder->prev.size = 0; /* full, and frozen until a clear code */
-            decoder->top = CODE_LAST;
-        } else {
-            decoder->width++;
-        }
-    }
-    return 0;
 }
 
 int rf_lzw_decode(struct rf_slice input, uint8_t *ret_output, size_t ret_size_max)
 {
     RF_ASSERT(ret_size_max < INT32_MAX);
-    struct decoder decoder;
-    decoder.output = ret_output;
-    decoder.size = 0;
-    decoder.size_max = ret_size_max;
-    clear(&decoder);
-
+    struct entry entries[CODES_COUNT];
+    uint32_t top = CODE_END; /* the highest code that has a meaning */
+    unsigned width = WIDTH_MIN;
+    uint32_t size = 0;
     uint32_t bits = 0;
     unsigned bits_count = 0;
     for (size_t i = 0; i < input.size; i++) {
         bits |= (uint32_t)input.data[i] << bits_count;
         bits_count += 8;
-        if (bits_count < decoder.width) {
+        if (bits_count < width) {
             continue;
         }
-        uint32_t code = bits & ((1u << decoder.width) - 1);
-        bits >>= decoder.width;
-        bits_count -= decoder.width;
+        uint32_t code = bits & ((1u << width) - 1);
+        bits >>= width;
+        bits_count -= width;
         if (code == CODE_END) {
-            return (int)decoder.size;
+            return (int)size;
         }
         if (code == CODE_CLEAR) {
-            clear(&decoder);
+            top = CODE_END;
+            width = WIDTH_MIN;
             continue;
         }
-        int rc = put_code_string(&decoder, code);
-        if (rc < 0) {
-            return rc;
+        if (code > top) {
+            return RF_EMALFORMED;
         }
+        uint32_t string_size = code < CODE_CLEAR ? 1 : entries[code].size;
+        if (string_size > ret_size_max - size) {
+            return RF_ELIMIT;
+        }
+        if (ret_output != NULL && code < CODE_CLEAR) {
+            ret_output[size] = (uint8_t)code;
+        } else if (ret_output != NULL) {
+            copy_string(ret_output + size, ret_output + entries[code].start, string_size);
+        }
+        if (top < CODE_LAST) { /* else the dictionary is full, and frozen until a clear code */
+            entries[++top] = (struct entry){size, string_size + 1};
+            width += top == 1u << width;
+        }
+        size += string_size;
     }
     return RF_EMALFORMED; /* no end code */
 }
