@@ -60,8 +60,9 @@ static uint64_t point_crc32(const char *id, size_t id_size, uint32_t number)
 static void points_crc32(const char *id, uint32_t first, size_t count, uint64_t *ret_points)
 {
     const size_t id_size = strlen(id);
-    uint64_t by_digit[10];
-    for (uint32_t digit = 0; digit < 10; digit++) {
+    uint64_t by_digit[10] = {0};
+    for (uint32_t i = 0; i < 10 && i < count; i++) {
+        const uint32_t digit = (first + i) % 10;
         by_digit[digit] = point_crc32(id, id_size, digit);
     }
     for (uint32_t i = 0; i < count;) {
