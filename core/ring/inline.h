@@ -21,7 +21,7 @@
 #include "core/value/crc32.h"
 
 #if defined(__x86_64__)
-#include <immintrin.h>
+#include <emmintrin.h>
 #define RF_RING_HAS_X86 1
 #else
 #define RF_RING_HAS_X86 0

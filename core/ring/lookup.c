@@ -13,6 +13,10 @@
 
 #include "core/ring/inline.h"
 
+#if RF_RING_HAS_X86
+#include <immintrin.h>
+#endif
+
 enum {
     /* Lines on their way. The level 1 cache can await fewer, but prefetches queue at the next
      * level: of 8 to 64, the last was fastest on a ring larger than the caches and no slower on
