@@ -11,7 +11,7 @@
 #include "gossip/codec/serf_message.h"
 #include "gossip/table/names.h"
 
-enum { META_MAX = 512, PARTS_MAX = 127, NEST_MAX = 4 };
+enum { META_MAX = 512, PARTS_MAX = 127, NEST_MAX = 4, FIELDS_MAX = 16 };
 
 /* Near the end of 32 bits a Go node wraps when it refutes, and is gone for good. */
 #define INCARNATION_NEAR_THE_END (UINT32_MAX - (1u << 20))
@@ -19,22 +19,24 @@ enum { META_MAX = 512, PARTS_MAX = 127, NEST_MAX = 4 };
 /* ---- one struct: a map of named values, which is how we write each ---- */
 
 struct record {
-    struct rf_unpacker start; /* at the first key */
-    uint32_t count;
+    struct rf_slice bytes;
     size_t end; /* of the map in the bytes */
+    uint32_t count;
+    struct rf_slice keys[FIELDS_MAX]; /* in the bytes; the value follows its key */
 };
 
 static bool record_open(struct rf_slice bytes, struct record *ret)
 {
     struct rf_unpacker unpacker = rf_unpacker(bytes);
-    if (rf_unpack_map(&unpacker, &ret->count) != 0) {
+    if (rf_unpack_map(&unpacker, &ret->count) != 0 || ret->count > FIELDS_MAX) {
         return false;
     }
-    ret->start = unpacker;
-    unpacker.offset = 0;
-    if (rf_unpack_skip(&unpacker) != 0) {
-        return false;
+    for (struct rf_slice *key = ret->keys, *end = key + ret->count; key < end; key++) {
+        if (rf_unpack_raw(&unpacker, 64, key) != 0 || rf_unpack_skip(&unpacker) != 0) {
+            return false;
+        }
     }
+    ret->bytes = bytes;
     ret->end = unpacker.offset;
     return true;
 }
@@ -42,18 +44,12 @@ static bool record_open(struct rf_slice bytes, struct record *ret)
 /* A reader that stands at the value of `name`; false: there is no such field. */
 static bool field(const struct record *record, const char *name, struct rf_unpacker *ret)
 {
-    struct rf_unpacker unpacker = record->start;
-    for (uint32_t i = 0; i < record->count; i++) {
-        struct rf_slice key;
-        if (rf_unpack_raw(&unpacker, 64, &key) != 0) {
-            return false;
-        }
-        if (rf_slice_equal_text(key, name)) {
-            *ret = unpacker;
+    size_t size = strlen(name);
+    for (const struct rf_slice *key = record->keys, *end = key + record->count; key < end; key++) {
+        if (key->size == size && key->data[0] == name[0] && memcmp(key->data, name, size) == 0) {
+            *ret = rf_unpacker(record->bytes);
+            ret->offset = (size_t)(key->data + size - record->bytes.data);
             return true;
-        }
-        if (rf_unpack_skip(&unpacker) != 0) {
-            return false;
         }
     }
     return false;
@@ -250,7 +246,7 @@ static const char *dies_of_compound(struct go_peer_view *view, struct rf_slice m
 
 static const char *dies_of_part(struct go_peer_view *view, struct rf_slice message, int depth)
 {
-    struct record record = {0};
+    struct record record;
     if (message.size == 0 || depth > NEST_MAX) {
         return "an empty message";
     }

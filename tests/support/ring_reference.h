@@ -108,11 +108,12 @@ static inline uint64_t reference_hash_of(const struct reference *reference, uint
 /* Index of the first point not below `hash`; points_count if there is none. */
 static inline size_t reference_lower_bound(const struct reference *reference, uint64_t hash)
 {
+    const struct reference_point *points = reference->points;
     size_t low = 0;
     size_t high = reference->points_count;
     while (low < high) {
         size_t middle = low + (high - low) / 2;
-        if (reference->points[middle].hash < hash) {
+        if (points[middle].hash < hash) {
             low = middle + 1;
         } else {
             high = middle;
@@ -157,12 +158,13 @@ static inline size_t reference_owners(const struct reference *reference, uint64_
     size_t found = 0;
     size_t at = reference_owner_index(reference, hash);
     for (size_t walked = 0; walked < reference->points_count && found < count; walked++) {
+        const char *id = reference->points[at].id;
         bool is_new = true;
         for (size_t i = 0; i < found && is_new; i++) {
-            is_new = ret_ids[i] != reference->points[at].id;
+            is_new = ret_ids[i] != id;
         }
         if (is_new) {
-            ret_ids[found++] = reference->points[at].id;
+            ret_ids[found++] = id;
         }
         size_t next = at + 1 < reference->points_count ? at + 1 : 0;
         if (reference->placement == RF_PLACEMENT_CRC32 &&

@@ -64,7 +64,7 @@ static void check_entry(const struct rf_sim *sim, struct rf_sim_node *node,
     belief->is_gone = is_gone;
 }
 
-static void check_by_name(struct rf_sim *sim, uint32_t index, struct rf_slice name)
+void rf_sim_check_name(struct rf_sim *sim, uint32_t index, struct rf_slice name)
 {
     struct rf_sim_node *node = &sim->nodes[index];
     if (!reserve(sim, node) || node->serf == NULL) {
@@ -81,13 +81,7 @@ static void check_by_name(struct rf_sim *sim, uint32_t index, struct rf_slice na
     }
 }
 
-void rf_sim_check_name(struct rf_sim *sim, uint32_t index, struct rf_slice name)
-{
-    check_by_name(sim, index, name);
-}
-
-/* The node that a message of the three kinds is about. */
-static bool is_about(struct rf_slice bytes, struct rf_slice *ret_name)
+bool rf_sim_subject(struct rf_slice bytes, struct rf_slice *ret_name)
 {
     struct rf_message message;
     if (bytes.size == 0 || bytes.data[0] < RF_MESSAGE_SUSPECT || bytes.data[0] > RF_MESSAGE_DEAD ||
@@ -98,19 +92,6 @@ static bool is_about(struct rf_slice bytes, struct rf_slice *ret_name)
                 : message.type == RF_MESSAGE_ALIVE ? message.alive.node
                                                    : message.dead.node;
     return true;
-}
-
-void rf_sim_check_before(struct rf_sim *sim, uint32_t index, struct rf_slice message)
-{
-    struct rf_slice name;
-    if (sim->checks_beliefs && is_about(message, &name)) {
-        check_by_name(sim, index, name);
-    }
-}
-
-void rf_sim_check_after(struct rf_sim *sim, uint32_t index, struct rf_slice message)
-{
-    rf_sim_check_before(sim, index, message);
 }
 
 void rf_sim_check_all(struct rf_sim *sim, uint32_t index)

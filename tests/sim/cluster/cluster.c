@@ -344,9 +344,15 @@ static void receive(struct rf_sim *sim, uint32_t index, const struct rf_address 
                     struct rf_slice message)
 {
     struct rf_sim_node *node = &sim->nodes[index];
-    rf_sim_check_before(sim, index, message);
+    struct rf_slice subject;
+    bool has_subject = sim->checks_beliefs && rf_sim_subject(message, &subject);
+    if (has_subject) {
+        rf_sim_check_name(sim, index, subject);
+    }
     rf_serf_receive(node->serf, rf_sim_local_ns(sim, node), from, message.data, message.size);
-    rf_sim_check_after(sim, index, message);
+    if (has_subject) {
+        rf_sim_check_name(sim, index, subject);
+    }
 }
 
 void rf_sim_inject(struct rf_sim *sim, size_t index, const uint8_t *data, size_t size)

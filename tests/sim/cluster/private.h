@@ -66,8 +66,8 @@ void rf_sim_links_grow(struct rf_sim *sim, size_t capacity); /* before nodes_cap
 
 /* check.c */
 void rf_sim_beliefs_reset(struct rf_sim_node *node);
-void rf_sim_check_before(struct rf_sim *sim, uint32_t index, struct rf_slice message);
-void rf_sim_check_after(struct rf_sim *sim, uint32_t index, struct rf_slice message);
+/* The node that a suspect, alive or dead message is about. False for other messages. */
+bool rf_sim_subject(struct rf_slice bytes, struct rf_slice *ret_name);
 void rf_sim_check_name(struct rf_sim *sim, uint32_t index, struct rf_slice name);
 void rf_sim_check_all(struct rf_sim *sim, uint32_t index); /* every entry of its table */
 void rf_sim_check_node(struct rf_sim *sim, uint32_t index);

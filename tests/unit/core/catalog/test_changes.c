@@ -27,9 +27,10 @@ struct view {
     enum rf_member_state state[IDS];
 };
 
+/* Of "m0" to "m99". With strtol this was half of the test's time. */
 static int number_of(const char *id)
 {
-    return (int)strtol(id + 1, NULL, 10);
+    return id[2] == '\0' ? id[1] - '0' : 10 * (id[1] - '0') + id[2] - '0';
 }
 
 static struct view view_of(const struct rf_group *group)

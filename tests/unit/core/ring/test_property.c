@@ -90,12 +90,14 @@ static uint64_t possible(enum rf_placement placement, uint64_t hash)
 static void check_hashes(struct rf_ring *ring, const struct reference *reference, uint64_t *hashes,
                          size_t count)
 {
+    const char *owners[BATCH];
+    assert_true(count <= BATCH);
     for (size_t i = 0; i < count; i++) {
         hashes[i] = possible(reference->placement, hashes[i]);
+        owners[i] = reference_owner(reference, hashes[i]);
     }
     enum rf_ring_form best = rf_ring_form(ring);
     uint16_t slots[BATCH];
-    assert_true(count <= BATCH);
     for (int form = RF_RING_SCALAR; form <= RF_RING_AVX2; form++) {
         if (!rf_ring_force_form(ring, (enum rf_ring_form)form)) {
             continue;
@@ -104,7 +106,7 @@ static void check_hashes(struct rf_ring *ring, const struct reference *reference
         for (size_t i = 0; i < count; i++) {
             uint16_t slot = rf_ring_owner(ring, hashes[i]);
             uint16_t inlined = rf_ring_owner_inline(ring, hashes[i]);
-            const char *expected = reference_owner(reference, hashes[i]);
+            const char *expected = owners[i];
             if (slots[i] != slot || inlined != slot || strcmp(id_of(ring, slot), expected) != 0) {
                 fail_msg("hash %016lx, form %s: one %s, inlined %s, batch %s, expected %s",
                          hashes[i], rf_ring_form_name((enum rf_ring_form)form), id_of(ring, slot),
