@@ -15,6 +15,11 @@ if(RF_SANITIZE MATCHES address)
     add_test(NAME repo.test_leaks COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/test_leaks $<TARGET_FILE:leaky>)
     set_tests_properties(repo.test_leaks PROPERTIES TIMEOUT 600 LABELS repo)
 endif()
+if(RF_SANITIZE STREQUAL "address,undefined")
+    add_executable(faulty faulty.c)
+    add_test(NAME repo.test_reports COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/test_reports $<TARGET_FILE:faulty>)
+    set_tests_properties(repo.test_reports PROPERTIES TIMEOUT 600) # no label `repo`: both compilers run it
+endif()
 set_tests_properties(repo.includes repo.includes_can_fail repo.rooms repo.circles repo.format
                      repo.test_count repo.test_usage repo.test_crash repo.test_apt_lock
                      PROPERTIES TIMEOUT 600 LABELS repo)
