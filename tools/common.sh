@@ -40,6 +40,7 @@ curl               command curl
 git                command git
 iproute2           command ip
 man-db             command man
+mold               command mold
 procps             command ps
 nftables           command nft
 python3-venv       file /usr/lib/python3.11/ensurepip
@@ -220,6 +221,13 @@ thin_progress()
     done
 }
 
+# with_huge_pages COMMAND...: for compilers and analyzers. They follow pointers through a large heap, and
+# take up to a fifth less time if it has huge pages (glibc 2.35; others ignore this).
+with_huge_pages()
+{
+    GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.top_pad=$((64 << 20)) "$@"
+}
+
 # build_preset PRESET BUILD_DIR [TARGET...]: configures and builds. Returns non-zero if it fails.
 build_preset()
 {
@@ -229,7 +237,7 @@ build_preset()
     if command -v ccache >/dev/null; then
         configure+=(-DCMAKE_C_COMPILER_LAUNCHER=ccache)
     fi
-    local build=(cmake --build "$build_dir" --parallel "$(nproc)")
+    local build=(with_huge_pages cmake --build "$build_dir" --parallel "$(nproc)")
     if (($# > 0)); then
         build+=(--target "$@")
     fi
