@@ -13,12 +13,12 @@ NO_PROBES = ("-probe-interval-ms", "3600000", "-push-pull-interval-ms", "3600000
              "-broadcast-timeout-ms", "100", "-leave-propagate-ms", "1")
 
 
-def reserve_port(cleanup):
+def reserve_port(cleanup, host="127.0.0.1", reuse=socket.SO_REUSEADDR):
     """A TCP port for a server that starts later, or twice. The kernel gives it to no other test."""
     holder = socket.socket()
     cleanup(holder.close)
-    holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-    holder.bind(("127.0.0.1", 0))
+    holder.setsockopt(socket.SOL_SOCKET, reuse, 1)
+    holder.bind((host, 0))
     return holder.getsockname()[1]
 
 

@@ -13,6 +13,7 @@ import unittest
 from pathlib import Path
 
 import cluster
+import scenes
 from cluster import until
 
 REGFAST = cluster.BUILD / "bin/regfast"
@@ -23,11 +24,7 @@ KEYS = [f"key-{i}" for i in range(100)]
 
 def reserve_port(cleanup):
     """A port that refuses connections, and that only a listener with SO_REUSEPORT can take."""
-    holder = socket.socket()
-    cleanup(holder.close)
-    holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
-    holder.bind(("", 0))
-    return holder.getsockname()[1]
+    return scenes.reserve_port(cleanup, "", socket.SO_REUSEPORT)
 
 
 def process_state(pid):
