@@ -526,7 +526,7 @@ REGFAST_API int regfast_local_owners(struct regfast_reader *reader, const void *
  * reports an unknown result, not a refusal: the backup may have the change.
  *
  * Rule 3. Before an owner uses a key, it takes the key over. It asks every running worker for its
- * copy, also those that drain, and all must answer. The list of workers must have the digest of the
+ * copy, draining workers too. All must answer. The list of workers must have the digest of the
  * update. The owner stores the newest copy by rule 2, two revisions higher: the last owner may have
  * left one change unfinished. It takes the key over again when the digest has changed, when another
  * worker has asked for the key, and when rule 2 has failed.

@@ -189,11 +189,10 @@ static int build_from_list(const struct rf_bench_workload *workload, struct rf_r
                 (struct rf_bench_member){member->id, member->addr, member->weight, member->point};
         }
     }
-    int code =
-        count == 0
-            ? rf_error_set(err, RF_ENOTFOUND, "group '%s' has nobody who could answer",
-                           workload->config.group)
-            : rf_bench_truth_build(workload, rule, list->version, members, count, ret_truth, err);
+    int code = count == 0 ? rf_error_set(err, RF_ENOTFOUND, "group '%s' has no member in its ring",
+                                         workload->config.group)
+                          : rf_bench_truth_build(workload, rule, list->version, members, count,
+                                                 ret_truth, err);
     free(members);
     return code;
 }

@@ -29,7 +29,7 @@ size_t rf_ring_points_sum(const struct rf_ring_member *members, const uint16_t *
 /*
  * All points of the same members, sorted.
  * Ownership: *ret_points ends by free(), also after a failure. It is NULL if there are none.
- * Errors:    -EEXIST as above; -ENOMEM.
+ * Errors:    -EEXIST two members with one id have equal points; -ENOMEM.
  */
 RF_NODISCARD int rf_ring_points_make(enum rf_placement placement,
                                      const struct rf_ring_member *members, const uint16_t *slots,

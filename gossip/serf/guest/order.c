@@ -88,7 +88,7 @@ static int explain(int code, const struct rf_guest_order *order, struct rf_error
     return rf_error_set(err, code, "member %s: %s", RF_QUOTED(order->id), rf_strerror(code));
 }
 
-/* All tags but those that the host adds. */
+/* Encodes the guest's tags. The host adds its own later. */
 static int encode(const struct rf_serf *serf, const struct rf_guest_order *order,
                   const struct rf_guest *guest, struct rf_packer *packer, struct rf_error *err)
 {

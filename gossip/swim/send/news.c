@@ -22,8 +22,8 @@ void rf_swim_queue_about(struct rf_swim *swim, struct rf_slice name,
                 RF_BROADCAST_QUIET); /* a push/pull mends a loss */
 }
 
-/* Queues what is new about a node. Nobody but us can say again what is new about us, so that is not
- * given up for want of memory; of others it is counted in the queue. */
+/* Queues what is new about a node. If memory is short, the queue counts the loss. We try our
+ * own news again later, because no other node can repeat it. */
 void rf_swim_queue_news(struct rf_swim *swim, const struct rf_node *node,
                         const struct rf_message *message, enum rf_broadcast_notice notice)
 {
