@@ -140,13 +140,23 @@ static void uring_open(struct rf_engine *base, struct rf_engine_socket *socket, 
     todo_add(engine_of(base), socket, TODO_RECEIVE);
 }
 
+static bool may_multishot(const struct rf_engine_socket *socket)
+{
+    return socket->wants_bulk || socket->short_count == MULTISHOT_AFTER;
+}
+
+static void receive_cancel(struct engine *engine, struct rf_engine_socket *socket)
+{
+    if ((socket->state & (STATE_ARMED | STATE_CANCELLING)) == STATE_ARMED) {
+        todo_add(engine, socket, TODO_CANCEL);
+    }
+}
+
 static void uring_receive_pause(struct rf_engine *base, struct rf_engine_socket *socket)
 {
     socket->state &= (uint8_t)~STATE_RECEIVING;
     socket->todo &= (uint8_t)~TODO_RECEIVE;
-    if ((socket->state & (STATE_ARMED | STATE_CANCELLING)) == STATE_ARMED) {
-        todo_add(engine_of(base), socket, TODO_CANCEL);
-    }
+    receive_cancel(engine_of(base), socket);
 }
 
 static void receive_rearm(struct engine *engine, struct rf_engine_socket *socket)
@@ -160,7 +170,9 @@ static void receive_rearm(struct engine *engine, struct rf_engine_socket *socket
 static void uring_receive_resume(struct rf_engine *base, struct rf_engine_socket *socket)
 {
     socket->state |= STATE_RECEIVING;
-    socket->todo &= (uint8_t)~TODO_CANCEL; /* not submitted yet: then there is no need */
+    if (may_multishot(socket)) {
+        socket->todo &= (uint8_t)~TODO_CANCEL; /* not submitted yet: then there is no need */
+    }
     receive_rearm(engine_of(base), socket);
 }
 
@@ -198,8 +210,10 @@ static void uring_close(struct rf_engine *base, struct rf_engine_socket *socket)
     socket->state |= STATE_CLOSED;
     socket->todo &= TODO_LISTED; /* nothing of it is worth submitting; the list is left by wait */
     if (socket->inflight > 0) {
-        (void)shutdown(socket->fd, SHUT_RDWR); /* completes what is with the kernel */
+        (void)shutdown(socket->fd, SHUT_RDWR); /* completes a send, and tells the peer */
     }
+    /* A multishot receive may outlive the shutdown, if unread bytes came before it (ENGINE.md). */
+    uring_receive_pause(base, socket);
     finish_close(engine_of(base), socket);
 }
 
@@ -224,8 +238,7 @@ static bool submit_receive(struct engine *engine, struct rf_engine_socket *socke
     if (sqe == NULL) {
         return false;
     }
-    if ((engine->features & RF_ENGINE_MULTISHOT_RECEIVE) != 0 &&
-        (socket->wants_bulk || socket->short_count == MULTISHOT_AFTER)) {
+    if ((engine->features & RF_ENGINE_MULTISHOT_RECEIVE) != 0 && may_multishot(socket)) {
         io_uring_prep_recv_multishot(sqe, socket->fd, NULL, 0, 0);
     } else {
         io_uring_prep_recv(sqe, socket->fd, NULL, engine->buffers.size, 0);
@@ -450,6 +463,9 @@ static bool on_receive(struct engine *engine, struct rf_engine_socket *socket, i
         const bool is_full = (size_t)result == engine->buffers.size;
         socket->short_count =
             is_full ? 0 : socket->short_count + (socket->short_count < MULTISHOT_AFTER);
+        if (!may_multishot(socket)) {
+            receive_cancel(engine, socket); /* back to single receives, which miss no reset */
+        }
         ret_event->data = rf_uring_buffer(&engine->buffers, (unsigned)engine->buffer);
     }
     return true;
@@ -506,17 +522,16 @@ static void on_cancel(struct engine *engine, struct rf_engine_socket *socket, in
 {
     RF_ASSERT(socket->inflight > 0);
     socket->inflight--;
-    if ((socket->state & STATE_CLOSED) != 0) {
-        finish_close(engine, socket);
-        return;
-    }
     /* 0: its last completion will come. ENOENT: it has. EALREADY: it was running just then and may
      * be armed again. */
     if (result < 0 && (socket->state & STATE_ARMED) != 0) {
         socket->state &= (uint8_t)~STATE_CANCELLING;
-        if ((socket->state & STATE_RECEIVING) == 0) {
+        if ((socket->state & STATE_RECEIVING) == 0 || !may_multishot(socket)) {
             todo_add(engine, socket, TODO_CANCEL);
         }
+    }
+    if ((socket->state & STATE_CLOSED) != 0) {
+        finish_close(engine, socket);
     }
 }
 
