@@ -57,7 +57,7 @@ if(RF_SANITIZE)
     # -g1: reports name lines, and gcc takes a fifth less time.
     add_compile_options(-fsanitize=${RF_SANITIZE} -fno-sanitize-recover=all -g1)
     add_link_options(-fsanitize=${RF_SANITIZE})
-    # One runtime, in the program, as clang has it. With gcc's two shared ones a program starts more slowly,
+    # Static runtimes, as clang has them. With gcc's two shared ones a program starts more slowly,
     # and reports of undefined behaviour ignore log_path (tools/test-count.sh).
     add_link_options("$<$<C_COMPILER_ID:GNU>:-static-libasan;-static-libubsan>")
 else()
