@@ -55,7 +55,7 @@ RF_NODISCARD int rf_ring_build(enum rf_placement placement, const struct rf_ring
 
 /*
  * Makes a new ring, without the members in `removed_slots` and with the members in `added`. It
- * copies the lines and patches the changed ones. It builds anew when the mean leaves 6 3/4..11
+ * copies the lines and patches where needed. It builds anew when the mean leaves 6 3/4..11
  * points a line, or when so much changes that this is faster. At least one member must remain.
  * `ring` is not changed. A member whose weight changes is removed and added. ret_slots[i]
  * (added_count of them, may be NULL if there are none) is the slot of added[i]; slots of the others

@@ -39,6 +39,8 @@ static int end_engine(void **state)
 
 static bool has_input_ended, is_closed; /* as the events of `connection` say */
 
+static bool pauses_briefly; /* after each receive, as a worker may do */
+
 static void run_round(uint64_t timeout_ns)
 {
     struct rf_event event;
@@ -46,7 +48,7 @@ static void run_round(uint64_t timeout_ns)
     while (rf_engine_next(engine, &event)) {
         has_input_ended |= event.kind == RF_EVENT_RECEIVED && event.result <= 0;
         is_closed |= event.kind == RF_EVENT_CLOSED;
-        if (event.kind == RF_EVENT_RECEIVED && event.result > 0) { /* as a worker may do */
+        if (event.kind == RF_EVENT_RECEIVED && event.result > 0 && pauses_briefly) {
             rf_engine_receive_pause(engine, &connection);
             rf_engine_receive_resume(engine, &connection);
         }
@@ -141,6 +143,13 @@ static void end_of_a_peer_is_seen_behind_any_backlog(void **state)
     }
 }
 
+static void end_of_a_peer_is_seen_after_pauses(void **state)
+{
+    pauses_briefly = true;
+    end_of_a_peer_is_seen_behind_any_backlog(state);
+    pauses_briefly = false;
+}
+
 int main(int argc, char **argv)
 {
     test_choose_engine(argc, argv);
@@ -149,6 +158,8 @@ int main(int argc, char **argv)
             closed_socket_ends_whatever_is_unread_and_whatever_its_peer_does, start_engine,
             end_engine),
         cmocka_unit_test_setup_teardown(end_of_a_peer_is_seen_behind_any_backlog, start_engine,
+                                        end_engine),
+        cmocka_unit_test_setup_teardown(end_of_a_peer_is_seen_after_pauses, start_engine,
                                         end_engine),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
