@@ -28,7 +28,9 @@ struct record {
 static bool record_open(struct rf_slice bytes, struct record *ret)
 {
     struct rf_unpacker unpacker = rf_unpacker(bytes);
-    if (rf_unpack_map(&unpacker, &ret->count) != 0 || ret->count > FIELDS_MAX) {
+    struct rf_unpacker whole = unpacker; /* the limit of nesting counts this map too */
+    if (rf_unpack_skip(&whole) != 0 || rf_unpack_map(&unpacker, &ret->count) != 0 ||
+        ret->count > FIELDS_MAX) {
         return false;
     }
     for (struct rf_slice *key = ret->keys, *end = key + ret->count; key < end; key++) {
