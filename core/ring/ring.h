@@ -55,8 +55,8 @@ RF_NODISCARD int rf_ring_build(enum rf_placement placement, const struct rf_ring
 
 /*
  * Makes a new ring, without the members in `removed_slots` and with the members in `added`. It
- * copies the lines and patches where needed. It builds anew when the mean leaves 6 3/4..11
- * points a line, or when so much changes that this is faster. At least one member must remain.
+ * copies the lines and patches where needed. It rebuilds the ring if that is faster, or if the mean
+ * line would have under 6.75 or over 11 points. At least one member must remain.
  * `ring` is not changed. A member whose weight changes is removed and added. ret_slots[i]
  * (added_count of them, may be NULL if there are none) is the slot of added[i]; slots of the others
  * are kept, also by a rebuild.
