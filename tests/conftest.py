@@ -1,0 +1,79 @@
+# SPDX-License-Identifier: MIT
+"""Options and fixtures of all pytest tests. tests/README.md shows how to write one."""
+import importlib
+import os
+import sys
+from pathlib import Path
+
+import pytest
+
+sys.dont_write_bytecode = True
+pytest.register_assert_rewrite("harness")
+
+from harness import TOP, Build, Cluster  # noqa: E402
+
+ENGINES = ("uring", "epoll")
+
+# Registries must not read the options of an installed one, nor talk to systemd.
+os.environ["REGFAST_CONFIG"] = "none"
+for variable in ("NOTIFY_SOCKET", "WATCHDOG_USEC", "REGFAST_ADMIN", "REGFAST_ENCRYPT"):
+    os.environ.pop(variable, None)
+
+
+def pytest_addoption(parser):
+    parser.addoption("--build-dir", type=Path, default=TOP / "build/release", help="the build to test (build/release)")
+    parser.addoption("--engine", choices=("auto", *ENGINES), default="auto",
+                     help="of the registries in tests without the marker both_engines (auto)")
+
+
+def build_of(config):
+    directory = config.getoption("--build-dir")
+    if not (directory / "CMakeCache.txt").exists():
+        raise pytest.UsageError(f"--build-dir {directory}: there is no build; run tools/test, or name another directory")
+    return Build(directory)
+
+
+def pytest_generate_tests(metafunc):
+    if metafunc.definition.get_closest_marker("both_engines"):
+        metafunc.parametrize("engine", ENGINES, indirect=True, scope="module")
+
+
+def pytest_collection_modifyitems(config, items):
+    if build_of(config).sanitizers:
+        left_out = [item for item in items if item.get_closest_marker("unsanitized")]
+        config.hook.pytest_deselected(items=left_out)
+        items[:] = [item for item in items if item not in left_out]
+    for item in items:  # for tools/test-results
+        item.user_properties += [("id", item.nodeid), ("realtime", bool(item.get_closest_marker("realtime")))]
+
+
+@pytest.fixture(scope="session")
+def build(pytestconfig):
+    return build_of(pytestconfig)
+
+
+@pytest.fixture(scope="module")
+def engine(request):
+    return getattr(request, "param", request.config.getoption("--engine"))
+
+
+@pytest.fixture
+def cluster(build, engine, tmp_path):
+    """Starts programs, and stops them after the test."""
+    with Cluster(build, engine, tmp_path) as cluster:
+        yield cluster
+
+
+@pytest.fixture(scope="module")
+def module_cluster(build, engine, tmp_path_factory):
+    """As `cluster`, for programs that the tests of a file share."""
+    with Cluster(build, engine, tmp_path_factory.mktemp("module")) as cluster:
+        yield cluster
+
+
+@pytest.fixture(scope="session")
+def regfast(build):
+    """The Python module, with this build's library. Python has no sanitizer runtime: mark the test `unsanitized`."""
+    os.environ["REGFAST_LIBRARY"] = str(build.dir / "client/libregfast.so.0")
+    sys.path.insert(0, str(TOP / "client/python"))
+    return importlib.import_module("regfast")

@@ -1,0 +1,202 @@
+# SPDX-License-Identifier: MIT
+"""Registries, services and Serf agents, on loopback or on hosts in network namespaces."""
+import contextlib
+import functools
+import http.client
+import itertools
+import json
+import re
+import signal
+import socket
+import subprocess
+from pathlib import Path
+from urllib.parse import quote
+
+import pytest
+
+from .network import Network
+from .process import TIMEOUT_S, Process, need, run, until
+
+TOP = Path(__file__).resolve().parents[2]
+
+
+class Build:
+    """A build directory: `dir`, the programs `registry` and `regfast`, and CMake's variables in `cache`."""
+
+    def __init__(self, directory):
+        self.dir = directory.resolve()
+        self.registry = self.dir / "bin/registry"
+        self.regfast = self.dir / "bin/regfast"
+        self.cache = dict(re.findall(r"^(\w+):\w+=(.*)$", (self.dir / "CMakeCache.txt").read_text(), re.MULTILINE))
+        self.sanitizers = self.cache["RF_SANITIZE"]
+
+
+class Registry(Process):
+    """Cluster.registry makes one. `addr` and `port` are for clients, `gossip` is for members."""
+
+    def await_start(self, cluster, name, host, options):
+        self.cluster, self.id, self.host, self._options = cluster, name, host, options
+        until(lambda: " started " in self.log() or not self.running(), f"{self.name} starts")
+        if not self.running() and "io_uring is not available" in self.log():
+            pytest.skip(self.log())
+        self.started = dict(re.findall(r"(\w+)=(\S*)", self.wait_for(r" started (.*)\n")[1]))
+        self.ip = host.ip if host and host.ip else "127.0.0.1"
+        self.port = int(self.started["port"])
+        self.addr = f"{self.ip}:{self.port}"
+        self.gossip = self.started["bind"]
+
+    def again(self, *options):
+        """After it has ended: a new Registry with the same id, addresses and options, and these in addition."""
+        return self.cluster.registry(*self._options, "-addr", self.addr, "-bind", self.gossip, *options,
+                                     name=self.id, host=self.host)
+
+    def connect(self):
+        """A TCP connection to the client port, from the registry's own host. The caller closes it."""
+        connection = self.host.socket() if self.host else socket.socket()
+        connection.settimeout(TIMEOUT_S)
+        try:
+            connection.connect((self.ip, self.port))
+        except OSError:
+            connection.close()
+            raise
+        return connection
+
+    def request(self, method, path, body=None, headers=None):
+        """One HTTP/1.1 request. Returns the http.client.HTTPResponse, with the bytes in `body`. A dict is sent as JSON."""
+        with contextlib.closing(http.client.HTTPConnection(self.addr)) as connection:
+            connection.sock = self.connect()
+            connection.request(method, path, json.dumps(body) if isinstance(body, dict) else body, headers or {})
+            response = connection.getresponse()
+            response.body = response.read()
+            return response
+
+    def get(self, path):
+        """The JSON of an answer, whatever its status."""
+        return json.loads(self.request("GET", path).body)
+
+    def states(self, group):
+        """{id: state} of a group's members."""
+        return {member["id"]: member["state"] for member in self.get("/v1/groups/" + quote(group, safe="")).get("members", [])}
+
+    def await_state(self, group, member, state, seconds=TIMEOUT_S):
+        __tracebackhide__ = True
+        until(lambda: self.states(group).get(member) == state, f"{self.id} lists {member} as {state}", seconds)
+
+    def regfast(self, *arguments, **options):
+        """Runs `regfast -s ADDR ARGUMENT...` on the registry's host, as harness.run does."""
+        __tracebackhide__ = True
+        return self.cluster.regfast("-s", self.addr, *arguments, host=self.host, **options)
+
+    def service(self, group, name, addr, *options, host=None):
+        """Starts `regfast register` with this registry as seed, and waits until the member is listed."""
+        host = host or self.host
+        service = self.cluster.start(self.cluster.build.regfast, "register", "-group", group, "-id", name, "-addr", addr,
+                                     "-bind", f"{host.ip if host else '127.0.0.1'}:0", "-registries", self.gossip,
+                                     *options, name="service", host=host)
+        until(lambda: self.states(group).get(name) not in (None, "failed", "left") or not service.running(),
+              f"{self.id} lists {name}")
+        assert service.running(), service.log()
+        return service
+
+
+class Cluster:
+    """Owns what a test starts. Files go to `dir`.
+
+    At the end, running registries must stop gracefully, and everything else is killed. A crash or a sanitizer's
+    report of any program fails the test.
+    """
+
+    def __init__(self, build, engine, directory):
+        self.build, self.engine, self.dir = build, engine, directory
+        self._cleanup = contextlib.ExitStack()
+        self._numbers = itertools.count(1)
+        self._registries = []
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        with self._cleanup:
+            running = [registry for registry in self._registries if registry.running()]
+            for registry in running:
+                registry.send_signal(signal.SIGCONT)
+                registry.send_signal(signal.SIGTERM)
+            for registry in running:
+                code = registry.wait()
+                assert code in (0, -signal.SIGKILL), f"{registry.name} ended with code {code}"
+
+    def defer(self, function, *arguments):
+        """Calls the function at the end, before the cleanup of what was started earlier."""
+        self._cleanup.callback(function, *arguments)
+
+    def start(self, *command, name=None, host=None, kind=Process, **options):
+        """Starts any program in the background. `name` is for its log files; `options` go to Process."""
+        prefix = self.dir / f"{next(self._numbers)}-{name or Path(command[0]).name}"
+        process = kind([*(host.prefix if host else []), *command], prefix, **options)
+        self.defer(process.close)
+        return process
+
+    def regfast(self, *arguments, host=None, **options):
+        """Runs `regfast ARGUMENT...`, as harness.run does."""
+        __tracebackhide__ = True
+        return (host.run if host else run)(self.build.regfast, *arguments, **options)
+
+    def registry(self, *options, name=None, join=None, host=None, wrapper=(), **process_options):
+        """Starts a registry on free ports, and waits until it serves.
+
+        `options` override the defaults. `name` is its id: registry-1, registry-2 and so on. `join` is a Registry to use
+        as seed. `wrapper` is a command that executes the registry.
+        """
+        name = name or f"registry-{len(self._registries) + 1}"
+        options = (*(("-registries", join.gossip) if join else ()), *options)
+        ip = host.ip if host and host.ip else "127.0.0.1"
+        registry = self.start(*wrapper, self.build.registry, "-id", name, "-addr", f"{ip}:0", "-bind", f"{ip}:0",
+                              "-io", self.engine, *options, name="registry", host=host, kind=Registry, **process_options)
+        self._registries.append(registry)
+        registry.await_start(self, name, host, options)
+        return registry
+
+    def registries(self, count, *options, hosts=False):
+        """Starts registries, each on a host of its own if `hosts`, and waits until they all list one another."""
+        started = []
+        for _ in range(count):
+            started.append(self.registry(*options, join=started[0] if started else None, host=self.host() if hosts else None))
+        for registry, other in itertools.product(started, started):
+            registry.await_state("registry-group", other.id, "alive")
+        return started
+
+    def serf(self, name, *options, host=None):
+        """Starts a real Serf agent on free ports, unless `options` name others. All its output is in output()."""
+        need("serf")
+        return self.start("serf", "agent", "-node", name, "-bind", f"{host.ip if host and host.ip else '127.0.0.1'}:0",
+                          "-rpc-addr", "127.0.0.1:0", *options, host=host, stderr=subprocess.STDOUT)
+
+    def reserve_port(self, ip="127.0.0.1", reuse=socket.SO_REUSEADDR):
+        """A TCP port for a server that starts later, or twice. The kernel gives it to no other test."""
+        reservation = self._cleanup.enter_context(socket.socket())
+        reservation.setsockopt(socket.SOL_SOCKET, reuse, 1)
+        reservation.bind((ip, 0))
+        return reservation.getsockname()[1]
+
+    @functools.cached_property
+    def _network(self):
+        return Network(self)
+
+    def host(self, configured=True):
+        """A new Host on the cluster's bridge. Unless `configured`, its eth0 is down and has no address.
+
+        Skips the test where namespaces are not allowed.
+        """
+        return self._network.add_host(configured)
+
+    @contextlib.contextmanager
+    def partition(self, *side, verdict="drop"):
+        """Cuts these hosts off from all others, in both directions. The verdict "reject" answers as a firewall does."""
+        hosts = [host for host in self._network.hosts if host.ip]
+        for host in hosts:
+            host.filter(*(f"ip saddr {other.ip} {verdict}" for other in hosts if (other in side) != (host in side)))
+        try:
+            yield
+        finally:
+            for host in hosts:
+                host.filter()

@@ -1,0 +1,73 @@
+# SPDX-License-Identifier: MIT
+"""Hosts in network namespaces, on one bridge. All are in a user namespace, so they need no root."""
+import socket
+import sys
+
+import pytest
+
+from .process import TIMEOUT_S, need, run
+
+# Keeps the namespaces alive, and opens sockets in them for the test.
+SOCKET_SERVER = """
+import socket
+channel = socket.socket(fileno=0)
+channel.send(b"ready")
+while request := channel.recv(2):
+    with socket.socket(*request) as new:
+        socket.send_fds(channel, [b"ok"], [new.fileno()])
+"""
+
+
+class Host:
+    """A network namespace and a mount namespace. Cluster.host makes one; `ip` is its address on eth0."""
+
+    def __init__(self, cluster, unshare):
+        self._channel, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
+        cluster.defer(self._channel.close)
+        with theirs:
+            self.pid = cluster.start(*unshare, sys.executable, "-IS", "-c", SOCKET_SERVER, name="host", stdin=theirs).pid
+        self._channel.settimeout(TIMEOUT_S)
+        assert self._channel.recv(16) == b"ready"
+        self.ip = None
+        # Without --wd, entering a mount namespace changes to its root directory.
+        self.prefix = ["nsenter", f"--target={self.pid}", "--user", "--preserve-credentials", "--net", "--mount", "--wd"]
+        self.run("ip", "link", "set", "lo", "up")
+
+    def run(self, *command, **options):
+        """As harness.run, on this host and as its root."""
+        return run(*self.prefix, *command, **options)
+
+    def socket(self, family=socket.AF_INET, kind=socket.SOCK_STREAM):
+        """A new socket of this host, for use in the test's own process."""
+        self._channel.send(bytes([family, kind]))
+        return socket.socket(fileno=socket.recv_fds(self._channel, 16, 1)[1][0])
+
+    def filter(self, *rules):
+        """Replaces the nftables rules for incoming packets, such as "udp dport 7370 drop". No rule admits all."""
+        need("nft")
+        self.run("nft", "-f", "-", input="flush ruleset\ntable inet test {\nchain input {\n"
+                 "type filter hook input priority 0\n" + "\n".join(rules) + "\n}\n}\n")
+
+
+class Network:
+    def __init__(self, cluster):
+        need("unshare", "nsenter", "ip")
+        unshare = ["unshare", "--map-root-user", "--net", "--mount"]
+        probe = run(*unshare, "ip", "link", "add", "name", "a", "type", "veth", "peer", "name", "b", code=None)
+        if probe.returncode != 0:
+            pytest.skip(f"no network namespaces for this user: {probe.stderr}")
+        self._cluster = cluster
+        self._switch = Host(cluster, unshare)
+        self._switch.run("ip", "link", "add", "name", "switch", "up", "type", "bridge")
+        self.hosts = []
+
+    def add_host(self, configured):
+        host = Host(self._cluster, [*self._switch.prefix, "unshare", "--net", "--mount"])
+        self.hosts.append(host)
+        number = len(self.hosts)
+        self._switch.run("ip", "link", "add", "name", f"port{number}", "up", "master", "switch",
+                         "type", "veth", "peer", "name", "eth0", "netns", host.pid)
+        if configured:
+            host.ip = f"10.77.{number // 256}.{number % 256}"
+            host.run("ip", "-batch", "-", input=f"addr add {host.ip}/16 dev eth0\nlink set eth0 up\n")
+        return host

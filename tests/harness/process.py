@@ -1,0 +1,141 @@
+# SPDX-License-Identifier: MIT
+"""Running programs, and waiting for outcomes."""
+import contextlib
+import os
+import re
+import shutil
+import signal
+import subprocess
+import time
+from pathlib import Path
+
+import pytest
+
+TIMEOUT_S = 60  # for what normally takes a moment: enough for a sanitized build on a busy machine
+CRASH_SIGNALS = (signal.SIGSEGV, signal.SIGABRT, signal.SIGBUS, signal.SIGILL, signal.SIGFPE)
+SANITIZER_REPORT = re.compile(r"Sanitizer:|: runtime error: ")
+
+
+def until(condition, what=None, seconds=TIMEOUT_S):
+    """Polls `condition()` until it is true, and returns its value. `what` names it in the failure."""
+    __tracebackhide__ = True
+    deadline = time.monotonic() + seconds
+    interval = 0.01
+    while not (value := condition()):
+        if time.monotonic() > deadline:
+            raise TimeoutError(f"not within {seconds} s: {what or condition}")
+        time.sleep(interval)
+        interval = min(interval * 1.5, 0.1)
+    return value
+
+
+def need(*programs):
+    """Skips the test unless these programs are installed."""
+    for program in programs:
+        if not shutil.which(program):
+            pytest.skip(f"{program} is not installed")
+
+
+def assert_no_crash(command, code, stderr):
+    __tracebackhide__ = True
+    assert -code not in CRASH_SIGNALS, f"{command[0]} crashed with code {code}:\n{stderr}"
+    assert not SANITIZER_REPORT.search(stderr), f"{command[0]}:\n{stderr}"
+
+
+def popen_arguments(command, env):
+    return {"args": [str(word) for word in command],
+            "env": {name: str(value) for name, value in (os.environ | (env or {})).items() if value is not None}}
+
+
+def run(*command, code=0, env=None, **options):
+    """Runs a program to its end, and returns its subprocess.CompletedProcess, with text as output.
+
+    The exit code must be `code`; None allows any but a crash. `env` adds to the environment, and a value of None
+    removes a variable. `options` go to subprocess.run.
+    """
+    __tracebackhide__ = True
+    defaults = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "timeout": TIMEOUT_S}
+    if options.get("text", True):
+        defaults |= {"encoding": "utf-8", "errors": "surrogateescape"}
+    if "input" not in options:
+        defaults["stdin"] = subprocess.DEVNULL
+    result = subprocess.run(**popen_arguments(command, env), **defaults | options, check=False)
+    assert_no_crash(command, result.returncode, str(result.stderr))
+    assert code in (None, result.returncode), \
+        f"{result.args} ended with code {result.returncode}, expected {code}:\n{result.stdout}\n{result.stderr}"
+    return result
+
+
+class Process:
+    """A program in the background, in a session of its own. Cluster.start makes one.
+
+    Its output goes to the files PREFIX.out and PREFIX.log. `env` is as in run(); `options` go to subprocess.Popen.
+    """
+
+    def __init__(self, command, prefix, env=None, **options):
+        self.name = prefix.name
+        self._output, self._log = Path(f"{prefix}.out"), Path(f"{prefix}.log")
+        with self._output.open("ab") as output, self._log.open("ab") as log:
+            defaults = {"stdin": subprocess.DEVNULL, "stdout": output, "stderr": log, "start_new_session": True}
+            self.popen = subprocess.Popen(**popen_arguments(command, env), **defaults | options)
+        self.pid = self.popen.pid
+
+    def output(self):
+        """Standard output so far."""
+        return self._output.read_text(encoding="utf-8", errors="replace")
+
+    def log(self):
+        """Standard error so far."""
+        return self._log.read_text(encoding="utf-8", errors="replace")
+
+    def running(self):
+        return self.popen.poll() is None
+
+    def wait_for(self, pattern, seconds=TIMEOUT_S):
+        """Waits for a regular expression in either output, and returns the match. Fails if the program ends first."""
+        __tracebackhide__ = True
+
+        def search():
+            was_running = self.running()
+            found = re.search(pattern, self.log()) or re.search(pattern, self.output())
+            assert found or was_running, f"{self.name} ended with code {self.popen.returncode} before {pattern!r}"
+            return found
+        return until(search, f"{self.name} prints {pattern!r}", seconds)
+
+    def send_signal(self, number):
+        self.popen.send_signal(number)
+
+    def wait(self, seconds=TIMEOUT_S):
+        """Waits for the end. Returns the exit code, or the negated number of the signal."""
+        return self.popen.wait(seconds)
+
+    def stop(self, number=signal.SIGTERM):
+        """Stops it gracefully. It must exit with 0."""
+        self.send_signal(number)
+        code = self.wait()
+        assert code == 0, f"{self.name} ended with code {code}"
+
+    def kill(self):
+        """Ends it as a crash would."""
+        self.popen.kill()
+        self.wait()
+
+    @contextlib.contextmanager
+    def paused(self):
+        self.send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, self.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
+        try:
+            yield
+        finally:
+            self.send_signal(signal.SIGCONT)
+
+    def close(self):
+        """Kills it and its process group, and prints its output, which pytest shows if the test has failed."""
+        if self.popen.returncode is None:  # not reaped, so the group's id cannot have been reused
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(self.pid, signal.SIGKILL)
+        self.kill()
+        for stream, text in (("output", self.output()), ("log", self.log())):
+            if text:
+                print(f"---- {self.name}: {stream}\n{text[-20000:]}")
+        assert_no_crash(self.popen.args, self.popen.returncode, self.log())
