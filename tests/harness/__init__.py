@@ -2,6 +2,6 @@
 """Real processes for system tests. The fixture `cluster` (conftest.py) is the entry point."""
 from .cluster import TOP, Build, Cluster, Registry
 from .network import Host
-from .process import TIMEOUT_S, Process, need, run, until
+from .process import TIMEOUT_S, Process, need, refuses, run, until
 
-__all__ = ["TIMEOUT_S", "TOP", "Build", "Cluster", "Host", "Process", "Registry", "need", "run", "until"]
+__all__ = ["TIMEOUT_S", "TOP", "Build", "Cluster", "Host", "Process", "Registry", "need", "refuses", "run", "until"]

@@ -1,10 +1,12 @@
 # SPDX-License-Identifier: MIT
 """Registries, services and Serf agents, on loopback or on hosts in network namespaces."""
 import contextlib
+import fcntl
 import functools
 import http.client
 import itertools
 import json
+import os
 import re
 import signal
 import socket
@@ -40,7 +42,7 @@ class Registry(Process):
         if not self.running() and "io_uring is not available" in self.log():
             pytest.skip(self.log())
         self.started = dict(re.findall(r"(\w+)=(\S*)", self.wait_for(r" started (.*)\n")[1]))
-        self.ip = host.ip if host and host.ip else "127.0.0.1"
+        self.ip = cluster.ip if self.started["addr"].startswith(cluster.ip + ":") else host and host.ip or "127.0.0.1"
         self.port = int(self.started["port"])
         self.addr = f"{self.ip}:{self.port}"
         self.gossip = self.started["bind"]
@@ -74,9 +76,22 @@ class Registry(Process):
         """The JSON of an answer, whatever its status."""
         return json.loads(self.request("GET", path).body)
 
+    def members(self, group):
+        """{id: member as JSON} of a group."""
+        return {member["id"]: member for member in self.get("/v1/groups/" + quote(group, safe="")).get("members", [])}
+
     def states(self, group):
         """{id: state} of a group's members."""
-        return {member["id"]: member["state"] for member in self.get("/v1/groups/" + quote(group, safe="")).get("members", [])}
+        return {name: member["state"] for name, member in self.members(group).items()}
+
+    def alive(self, group="registry-group"):
+        """The ids of a group's members that are alive, as a set."""
+        return {name for name, state in self.states(group).items() if state == "alive"}
+
+    def await_alive(self, *members, group="registry-group"):
+        """Waits until exactly these members are alive."""
+        __tracebackhide__ = True
+        until(lambda: self.alive(group) == set(members), f"{self.id} lists exactly {members} as alive")
 
     def await_state(self, group, member, state, seconds=TIMEOUT_S):
         __tracebackhide__ = True
@@ -87,12 +102,13 @@ class Registry(Process):
         __tracebackhide__ = True
         return self.cluster.regfast("-s", self.addr, *arguments, host=self.host, **options)
 
+    def info(self):
+        """What `regfast info` reports: settings and counters."""
+        return json.loads(self.regfast("info", "-json").stdout)
+
     def service(self, group, name, addr, *options, host=None):
         """Starts `regfast register` with this registry as seed, and waits until the member is listed."""
-        host = host or self.host
-        service = self.cluster.start(self.cluster.build.regfast, "register", "-group", group, "-id", name, "-addr", addr,
-                                     "-bind", f"{host.ip if host else '127.0.0.1'}:0", "-registries", self.gossip,
-                                     *options, name="service", host=host)
+        service = self.cluster.service(self.gossip, group, name, addr, *options, host=host or self.host)
         until(lambda: self.states(group).get(name) not in (None, "failed", "left") or not service.running(),
               f"{self.id} lists {name}")
         assert service.running(), service.log()
@@ -102,12 +118,16 @@ class Registry(Process):
 class Cluster:
     """Owns what a test starts. Files go to `dir`.
 
+    `ip` is a loopback address of this cluster alone. Its members gossip there, so that they cannot reach another test's
+    member that has got the port of a dead one. Fixed ports are free there too.
+
     At the end, running registries must stop gracefully, and everything else is killed. A crash or a sanitizer's
     report of any program fails the test.
     """
 
     def __init__(self, build, engine, directory):
         self.build, self.engine, self.dir = build, engine, directory
+        self.ip = "127." + ".".join(str(1 + byte % 254) for byte in os.urandom(3))
         self._cleanup = contextlib.ExitStack()
         self._numbers = itertools.count(1)
         self._registries = []
@@ -141,17 +161,24 @@ class Cluster:
         __tracebackhide__ = True
         return (host.run if host else run)(self.build.regfast, *arguments, **options)
 
-    def registry(self, *options, name=None, join=None, host=None, wrapper=(), **process_options):
+    def _gossip_port(self, host):
+        return f"{host and host.ip or self.ip}:0"
+
+    def registry_command(self, *options, name="a", host=None, free_ports=True):
+        """The command line of Cluster.registry, for a registry that is not expected to start as usual."""
+        ports = ("-addr", f"{host and host.ip or '127.0.0.1'}:0", "-bind", self._gossip_port(host)) if free_ports else ()
+        return [self.build.registry, "-id", name, *ports, "-io", self.engine, *options]
+
+    def registry(self, *options, name=None, join=None, host=None, wrapper=(), free_ports=True, **process_options):
         """Starts a registry on free ports, and waits until it serves.
 
         `options` override the defaults. `name` is its id: registry-1, registry-2 and so on. `join` is a Registry to use
-        as seed. `wrapper` is a command that executes the registry.
+        as seed. `wrapper` is a command that executes the registry. Without `free_ports` it has its default addresses.
         """
         name = name or f"registry-{len(self._registries) + 1}"
         options = (*(("-registries", join.gossip) if join else ()), *options)
-        ip = host.ip if host and host.ip else "127.0.0.1"
-        registry = self.start(*wrapper, self.build.registry, "-id", name, "-addr", f"{ip}:0", "-bind", f"{ip}:0",
-                              "-io", self.engine, *options, name="registry", host=host, kind=Registry, **process_options)
+        registry = self.start(*wrapper, *self.registry_command(*options, name=name, host=host, free_ports=free_ports),
+                              name="registry", host=host, kind=Registry, **process_options)
         self._registries.append(registry)
         registry.await_start(self, name, host, options)
         return registry
@@ -165,10 +192,16 @@ class Cluster:
             registry.await_state("registry-group", other.id, "alive")
         return started
 
+    def service(self, seeds, group, name, addr, *options, host=None, **process_options):
+        """Starts `regfast register` on a free port. Unlike Registry.service, it does not wait."""
+        return self.start(self.build.regfast, "register", "-group", group, "-id", name, "-addr", addr,
+                          "-bind", self._gossip_port(host), "-registries", seeds, *options,
+                          name="service", host=host, **process_options)
+
     def serf(self, name, *options, host=None):
         """Starts a real Serf agent on free ports, unless `options` name others. All its output is in output()."""
         need("serf")
-        return self.start("serf", "agent", "-node", name, "-bind", f"{host.ip if host and host.ip else '127.0.0.1'}:0",
+        return self.start("serf", "agent", "-node", name, "-bind", self._gossip_port(host),
                           "-rpc-addr", "127.0.0.1:0", *options, host=host, stderr=subprocess.STDOUT)
 
     def reserve_port(self, ip="127.0.0.1", reuse=socket.SO_REUSEADDR):
@@ -177,6 +210,21 @@ class Cluster:
         reservation.setsockopt(socket.SOL_SOCKET, reuse, 1)
         reservation.bind((ip, 0))
         return reservation.getsockname()[1]
+
+    def full_pipe(self):
+        """The writing end of a pipe that is full and that nobody reads."""
+        reader, writer = os.pipe()
+        self.defer(os.close, reader)
+        self.defer(os.close, writer)
+        os.write(writer, bytes(fcntl.fcntl(writer, fcntl.F_SETPIPE_SZ, 4096)))
+        return writer
+
+    def stuck_disk(self):
+        """A `wrapper` under which fsync never returns. Skips the test where the kernel cannot do that."""
+        wrapper = self.build.dir / "tests/stuck_disk"
+        if run(wrapper, "/bin/true", code=None).returncode != 0:
+            pytest.skip("the kernel has no seccomp listeners")
+        return [wrapper]
 
     @functools.cached_property
     def _network(self):

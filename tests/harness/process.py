@@ -66,6 +66,14 @@ def run(*command, code=0, env=None, **options):
     return result
 
 
+def refuses(code, text, *command, **options):
+    """The program ends with `code`, no output, and one line on standard error that has `text`. Returns that line."""
+    __tracebackhide__ = True
+    result = run(*command, code=code, **options)
+    assert result.stdout == "" and result.stderr.count("\n") == 1 and str(text) in result.stderr, result
+    return result.stderr
+
+
 class Process:
     """A program in the background, in a session of its own. Cluster.start makes one.
 
