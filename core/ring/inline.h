@@ -18,7 +18,6 @@
 #include <xxhash.h>
 
 #include "core/ring/private.h"
-#include "core/value/crc32.h"
 
 #if defined(__x86_64__)
 #include <emmintrin.h>
@@ -33,9 +32,6 @@ static inline uint64_t rf_placement_hash_inline(enum rf_placement placement, con
 {
     if (RF_LIKELY(placement == RF_PLACEMENT_V1)) {
         return XXH3_64bits(key, key_size);
-    }
-    if (placement == RF_PLACEMENT_CRC32) { /* the running value is the complement of the crc */
-        return (uint64_t)rf_crc32_feed(UINT32_MAX, key, key_size) << 32;
     }
     return rf_placement_hash(placement, key, key_size);
 }

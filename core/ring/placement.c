@@ -20,6 +20,7 @@
 
 #include "core/base/text.h"
 #include "core/ring/inline.h"
+#include "core/value/crc32.h"
 #include "core/value/hashes.h"
 #include "core/value/member.h"
 
@@ -47,12 +48,12 @@ static size_t format_decimal(uint32_t number, char ret_digits[10])
     return digits_count;
 }
 
-/* The running value is the complement of the crc: the form that a position wants. */
+/* A position is the complement of the crc. */
 static uint64_t point_crc32(const char *id, size_t id_size, uint32_t number)
 {
     char digits[10];
-    const uint32_t running = rf_crc32_feed(UINT32_MAX, digits, format_decimal(number, digits));
-    return (uint64_t)rf_crc32_feed(running, id, id_size) << 32;
+    const uint32_t crc = rf_crc32(digits, format_decimal(number, digits));
+    return (uint64_t)~rf_crc32_append(crc, id, id_size) << 32;
 }
 
 /* A crc is linear: another last digit flips the same bits, whatever digits come before it. So one
@@ -74,24 +75,24 @@ static void points_crc32(const char *id, uint32_t first, size_t count, uint64_t 
     }
 }
 
-/* The running crc of HOST, a zero byte and PORT. */
+/* The crc of HOST, a zero byte and PORT. */
 static uint32_t nginx_start(const char *text)
 {
     const bool is_socket = strncasecmp(text, "unix:", 5) == 0;
     const char *host = is_socket ? text + 5 : text;
     const char *colon = is_socket ? NULL : strrchr(host, ':');
     if (colon == NULL || colon[1 + strspn(colon + 1, DIGITS)] != '\0') {
-        return rf_crc32_feed(UINT32_MAX, host, strlen(host) + 1);
+        return rf_crc32(host, strlen(host) + 1);
     }
-    uint32_t running = rf_crc32_feed(UINT32_MAX, host, (size_t)(colon - host));
-    running = rf_crc32_feed(running, "", 1);
-    return rf_crc32_feed(running, colon + 1, strlen(colon + 1));
+    uint32_t crc = rf_crc32(host, (size_t)(colon - host));
+    crc = rf_crc32_append(crc, "", 1);
+    return rf_crc32_append(crc, colon + 1, strlen(colon + 1));
 }
 
 static uint32_t nginx_next(uint32_t start, uint32_t point)
 {
     const uint32_t bytes = htole32(point);
-    return ~rf_crc32_feed(start, &bytes, sizeof(bytes));
+    return rf_crc32_append(start, &bytes, sizeof(bytes));
 }
 
 /* The product of two polynomials modulo that of the crc. The highest bit stands for 1. */

@@ -9,6 +9,7 @@
 
 #include "core/base/text.h"
 #include "core/ring/inline.h"
+#include "core/value/crc32.h"
 #include "core/value/hashes.h"
 #include "core/value/member.h"
 

@@ -14,7 +14,7 @@
 /* Characters of the text of `size` bytes, without a NUL. A constant, for arrays. */
 #define RF_BASE64_SIZE(size) (((size) + 2) / 3 * 4)
 
-/* Writes RF_BASE64_SIZE(size) characters and a NUL to `ret_text`. */
+/* Writes RF_BASE64_SIZE(size) characters and a NUL to `ret_text`. `size` is below 1 GiB. */
 void rf_base64_encode(const void *data, size_t size, char *ret_text);
 
 /*

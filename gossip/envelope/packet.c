@@ -112,7 +112,7 @@ static size_t inflated_max(size_t packed_size)
  * Replaces a compress message by what is in it. One that fails uses up the room for all others, so
  * that a packet of many bad ones costs no more work than RF_PACKET_PLAIN_MAX bytes.
  */
-static int inflate(struct rf_packet *packet, struct rf_slice *message)
+static int decompress(struct rf_packet *packet, struct rf_slice *message)
 {
     struct rf_message compress;
     int rc = rf_message_decode(*message, &compress);
@@ -166,7 +166,7 @@ static int unwrap(struct rf_packet *packet, int level, struct rf_slice *message)
             packet->open_count++;
             return 0;
         }
-        int rc = inflate(packet, message);
+        int rc = decompress(packet, message);
         if (rc < 0) {
             return rc;
         }

@@ -4,29 +4,13 @@
 
 #include <string.h>
 
+#include <xxhash.h>
+
 #include "core/base/assert.h"
 
-static uint64_t mix(uint64_t a, uint64_t b)
-{
-    unsigned __int128 product = (unsigned __int128)a * b;
-    return (uint64_t)product ^ (uint64_t)(product >> 64);
-}
-
-/* Multiply-and-fold over words, in the manner of wyhash. */
 uint64_t rf_name_hash(uint64_t seed, struct rf_slice name)
 {
-    uint64_t hash = mix(seed ^ 0xa0761d6478bd642f, name.size ^ 0xe7037ed1a0b428db);
-    size_t left = name.size;
-    const uint8_t *at = name.data;
-    while (left > 0) {
-        uint64_t word = 0;
-        size_t step = left < sizeof(word) ? left : sizeof(word);
-        memcpy(&word, at, step);
-        hash = mix(hash ^ word ^ 0x8ebc6af09c88c6e3, seed ^ 0x589965cc75374cc3);
-        at += step;
-        left -= step;
-    }
-    return mix(hash ^ seed, 0x1d8e4e27c47d124f);
+    return XXH3_64bits_withSeed(name.data, name.size, seed);
 }
 
 void rf_name_table_init(struct rf_name_table *table, uint64_t seed)

@@ -58,8 +58,10 @@ static void every_byte_at_every_place_survives(void **state)
 static void what_is_no_base64_is_refused(void **state)
 {
     (void)state;
-    static const char *const texts[] = {"Z",    "Zg",   "Zg=",  "Z===",  "====",     "=Zm9",
-                                        "Zm=v", "Zm9-", "Zm 9", "Zm9\n", "Zg==Zg==", "Zm9vZm9"};
+    static const char *const texts[] = {
+        "Z",    "Zg",       "Zg=",      "Z===",     "====",         "=Zm9",
+        "Zm=v", "Zm9-",     "Zm 9",     "Zm9\n",    "Zg==Zg==",     "Zm9vZm9",
+        "    ", "Zm9v    ", "    Zm9v", "Zm9v----", "Zm9v\r\n\r\n", "Zm9\xc1"};
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
         uint8_t data[16];
         assert_int_equal(rf_base64_decode(texts[i], strlen(texts[i]), data, sizeof(data)), -EINVAL);
