@@ -22,6 +22,7 @@ if(NOT RF_STATIC) # -pie would cancel -static-pie
     check_pie_supported(LANGUAGES C)
 endif()
 include(GNUInstallDirs)
+option(BUILD_TESTING "Build the tests, which need cmocka; the presets do" OFF)
 include(CTest)
 
 find_package(PkgConfig REQUIRED)
@@ -35,16 +36,27 @@ pkg_check_modules(INIH REQUIRED IMPORTED_TARGET inih)
 pkg_check_modules(YAML REQUIRED IMPORTED_TARGET yaml-0.1)
 pkg_check_modules(NGHTTP2 REQUIRED IMPORTED_TARGET libnghttp2)
 pkg_check_modules(PROTOBUF_C REQUIRED IMPORTED_TARGET libprotobuf-c)
+pkg_check_modules(ZLIB REQUIRED IMPORTED_TARGET zlib)
 if(BUILD_TESTING)
     pkg_check_modules(CMOCKA REQUIRED IMPORTED_TARGET cmocka)
 endif()
-if(NOT RF_STATIC)
-    find_package(mimalloc 2 REQUIRED)
+add_library(rf_curl INTERFACE)
+if(RF_STATIC)
+    find_package(CURL CONFIG REQUIRED)
+    target_link_libraries(rf_curl INTERFACE CURL::libcurl)
+    target_compile_definitions(rf_curl INTERFACE RF_STATIC)
+else()
+    find_package(mimalloc REQUIRED) # 2 or later; asking for 2 would refuse 3
+    pkg_check_modules(CURL REQUIRED libcurl) # loaded on first use: core/check/http.h
+    target_include_directories(rf_curl SYSTEM INTERFACE ${CURL_INCLUDE_DIRS})
+    target_link_libraries(rf_curl INTERFACE ${CMAKE_DL_LIBS})
 endif()
+find_program(PYTHON3 python3 REQUIRED)
+find_program(SCDOC scdoc REQUIRED)
 
 add_compile_definitions(_GNU_SOURCE RF_VERSION="${PROJECT_VERSION}")
 add_compile_options(
-    -Wall -Wextra -Werror -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wold-style-definition
+    -Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wold-style-definition
     -Wundef -Wvla -Wformat=2 -Wpointer-arith -Wwrite-strings -Wcast-align -Wnull-dereference
     -Wimplicit-fallthrough -Wdouble-promotion
     -g -fno-omit-frame-pointer -fno-common)

@@ -37,7 +37,7 @@ add_custom_command(
 add_library(regfast_static STATIC ${whole_object})
 set_target_properties(regfast_static PROPERTIES OUTPUT_NAME regfast LINKER_LANGUAGE C)
 # What the archive wants beside it; the shared library names its own.
-set(static_needs ${CK_STATIC_LDFLAGS} ${XXHASH_STATIC_LDFLAGS} ${CRYPTO_STATIC_LDFLAGS} -lm -pthread)
+set(static_needs ${CK_STATIC_LDFLAGS} ${XXHASH_STATIC_LDFLAGS} ${CRYPTO_STATIC_LDFLAGS} ${ZLIB_STATIC_LDFLAGS} -lm -pthread)
 list(REMOVE_DUPLICATES static_needs)
 foreach(folder ${CMAKE_C_IMPLICIT_LINK_DIRECTORIES}) # this machine's, and searched anyway
     list(REMOVE_ITEM static_needs -L${folder})

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
-find_program(PROTOC_C protoc-c REQUIRED)
+find_program(PROTOC protoc REQUIRED)
+find_program(PROTOC_GEN_C protoc-gen-c REQUIRED)
 set(generated ${CMAKE_CURRENT_BINARY_DIR}/generated)
 add_library(rf_generated STATIC)
 target_include_directories(rf_generated SYSTEM PUBLIC ${generated})
@@ -19,7 +20,7 @@ rf_embed(rf_openapi api/json/openapi.json)
 
 add_custom_command(OUTPUT ${generated}/page.html ${generated}/page_policy.c
     DEPENDS api/page/bundle.py api/page/page.html api/page/page.css api/page/page.js
-    COMMAND python3 ${CMAKE_CURRENT_SOURCE_DIR}/api/page/bundle.py ${generated})
+    COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/api/page/bundle.py ${generated})
 target_sources(rf_generated PRIVATE ${generated}/page_policy.c)
 rf_embed(rf_page_file ${generated}/page.html)
 
@@ -34,8 +35,8 @@ foreach(name r regfast health reflection)
     add_custom_command(
         OUTPUT ${generated}/${name}.pb-c.c ${generated}/${name}.pb-c.h ${generated}/${name}.set
         DEPENDS ${proto}
-        COMMAND ${PROTOC_C} -I${generated} --c_out=${generated} ${name}.proto
-        COMMAND ${PROTOC_C} -I${CMAKE_CURRENT_SOURCE_DIR}/api/grpc
+        COMMAND ${PROTOC} -I${generated} --plugin=protoc-gen-c=${PROTOC_GEN_C} --c_out=${generated} ${name}.proto
+        COMMAND ${PROTOC} -I${CMAKE_CURRENT_SOURCE_DIR}/api/grpc
                 --descriptor_set_out=${generated}/${name}.set ${name}.proto)
     target_sources(rf_generated PRIVATE ${generated}/${name}.pb-c.c)
     rf_embed(rf_${name}_descriptors ${generated}/${name}.set)

@@ -1,68 +1,41 @@
 # SPDX-License-Identifier: MIT
 # shellcheck shell=bash
 #
-# common.sh - sourced by tools/test and tools/demo: what this project needs of the machine, how it is
-# installed, and a build that shows how far it is. It expects bash 5 and nothing else.
+# common.sh - sourced by tools/test, tools/demo and tools/package: the packages that they need, how
+# these are installed, and a build with progress. It needs only bash 5.
 
-# One line each: the Debian package, and how to see without dpkg that what we need of it is there:
-#   command NAME, header FILE, file PATH
-#   any NAME      a command that may come from elsewhere, also on Debian
+# One line for each package: its name for apt, a probe for systems without dpkg, and optionally its
+# names for dnf, apk and pacman. The probes:
+#   command NAME, header FILE, file PATH, python MODULE
+#   library NAME  a module of pkg-config, or libNAME.so
+#   any NAME      a command that may come from elsewhere, also where apt is
 #   daemon NAME   a command whose package starts the service NAME; if we install it, we turn that off
-#   fuzzer        clang can link libFuzzer and the sanitizers
+#   fuzzer clang  clang can link libFuzzer and the sanitizers
 build_needs='
-gcc             command gcc
-libc6-dev       header stdio.h
-cmake           command cmake
-ninja-build     command ninja
-pkg-config      command pkg-config
-libck-dev       header ck_epoch.h
-liburing-dev    header liburing.h
-libxxhash-dev   header xxhash.h
-libmimalloc-dev header mimalloc.h
-libcmocka-dev   header cmocka.h
-libssl-dev      header openssl/evp.h
-libjansson-dev  header jansson.h
-libinih-dev     header ini.h
-libyaml-dev     header yaml.h
-libnghttp2-dev  header nghttp2/nghttp2.h
-libprotobuf-c-dev   header protobuf-c/protobuf-c.h
-protobuf-c-compiler command protoc-c
-python3         command python3
-scdoc           command scdoc
-'
-test_needs='
-g++                command g++
-clang              command clang
-libclang-rt-14-dev fuzzer
-llvm               command llvm-symbolizer
-clang-format       command clang-format
-curl               command curl
-git                command git
-iproute2           command ip
-man-db             command man
-mold               command mold
-procps             command ps
-nftables           command nft
-python3-venv       file /usr/lib/python3.11/ensurepip
-serf               command serf
-systemd            command systemd-analyze
-'
-# Real clients, for tests/system/api.
-test_needs+='
-bind9-dnsutils         command dig
-chromium               command chromium
-golang-go              command go
-golang-google-grpc-dev file /usr/share/gocode/src/google.golang.org/grpc
-protobuf-compiler      command protoc
-protoc-gen-go-1-3      file /usr/bin/protoc-gen-go
-grpc-proto             file /usr/share/grpc-proto
-python3-grpcio         file /usr/lib/python3/dist-packages/grpc
-nodejs                 any node
-npm                    any npm
-haproxy                daemon haproxy
-nginx                  daemon nginx
-nutcracker             daemon nutcracker
-prometheus             daemon prometheus
+gcc                  command gcc           gcc                 gcc                 gcc
+libc6-dev            header stdio.h        glibc-devel         musl-dev            glibc
+linux-libc-dev       header linux/types.h  kernel-headers      linux-headers       linux-api-headers
+cmake                command cmake         cmake               cmake               cmake
+ninja-build          command ninja         ninja-build         samurai             ninja
+pkgconf              command pkg-config    pkgconf-pkg-config  pkgconf             pkgconf
+libck-dev            library ck            ck-devel            ck-dev              ck
+libcmocka-dev        library cmocka        libcmocka-devel     cmocka-dev          cmocka
+libcurl4-openssl-dev library libcurl       libcurl-devel       curl-dev            curl
+libinih-dev          library inih          inih-devel          inih-dev            libinih
+libjansson-dev       library jansson       jansson-devel       jansson-dev         jansson
+libmimalloc-dev      library mimalloc      mimalloc-devel      mimalloc2-dev       mimalloc
+libnghttp2-dev       library libnghttp2    libnghttp2-devel    nghttp2-dev         libnghttp2
+libprotobuf-c-dev    library libprotobuf-c protobuf-c-devel    protobuf-c-dev      protobuf-c
+libssl-dev           library libcrypto     openssl-devel       openssl-dev         openssl
+liburing-dev         library liburing      liburing-devel      liburing-dev        liburing
+libxxhash-dev        library libxxhash     xxhash-devel        xxhash-dev          xxhash
+libyaml-dev          library yaml-0.1      libyaml-devel       yaml-dev            libyaml
+libzstd-dev          library libzstd       libzstd-devel       zstd-dev            zstd
+zlib1g-dev           library zlib          zlib-devel          zlib-dev            zlib
+protobuf-compiler    command protoc        protobuf-compiler   protoc              protobuf
+protobuf-c-compiler  command protoc-gen-c  protobuf-c-compiler protobuf-c-compiler protobuf-c
+python3              command python3       python3             python3             python
+scdoc                command scdoc         scdoc               scdoc               scdoc
 '
 
 # Our registries must not take the options of an installed one, nor talk to systemd.
@@ -87,40 +60,77 @@ die()
     exit "$code"
 }
 
-on_debian_12()
+# Prints apt-get, dnf, apk or pacman; nothing on other systems.
+package_manager()
 {
-    [[ -r /etc/os-release ]] && command -v dpkg-query >/dev/null &&
-        (. /etc/os-release && [[ $ID == debian && $VERSION_ID == 12 ]])
+    local manager
+    if [[ -e /etc/debian_version ]]; then # other distributions also package apt
+        echo apt-get
+        return
+    fi
+    for manager in dnf apk pacman; do
+        if command -v "$manager" >/dev/null; then
+            echo "$manager"
+            return
+        fi
+    done
 }
 
-# is_there PACKAGE KIND [WHAT]
+# The interpreter that finds the distribution's Python packages.
+system_python()
+{
+    PATH=/usr/bin:$PATH command -v python3
+}
+
+# is_there PACKAGE PROBE ARGUMENT
 is_there()
 {
-    if [[ $2 != any ]] && on_debian_12; then
-        [[ $(dpkg-query -W -f '${db:Status-Status}' "$1" 2>/dev/null) == installed ]]
+    if [[ $2 != any && $(package_manager) == apt-get ]]; then
+        [[ $(dpkg-query -W -f '${db:Status-Status}\n' "$1" 2>/dev/null) =~ (^|$'\n')installed ]]
         return
     fi
     case $2 in
-    command | any) command -v "$3" >/dev/null ;;
-    daemon) PATH=$PATH:/usr/sbin command -v "$3" >/dev/null ;;
+    command | any) command -v "$3" ;;
+    daemon) PATH=$PATH:/usr/sbin command -v "$3" ;;
     file) [[ -e $3 ]] ;;
-    header) echo "#include <$3>" | gcc -E - >/dev/null 2>&1 ;;
+    header) echo "#include <$3>" | gcc -E - ;;
+    library) pkg-config --exists "$3" || [[ $(gcc -print-file-name="lib$3.so") == /* ]] ;;
+    python) "$(system_python)" -c "import $3" ;;
     fuzzer)
         echo 'int LLVMFuzzerTestOneInput(const void *d, unsigned long n) { return !d && n; }' |
-            clang -fsanitize=fuzzer,address,undefined -x c - -o /dev/null 2>/dev/null
+            clang -fsanitize=fuzzer,address,undefined -x c - -o /dev/null
         ;;
-    esac
+    esac >/dev/null 2>&1
 }
 
-# missing_packages NEEDS: prints the packages that are not there, one a line.
+# missing_packages NEEDS: prints the packages that are not there, one a line, by their names on this
+# system. A name that is known only for Debian is printed as debian:NAME on other systems.
 missing_packages()
 {
-    local package kind what
-    while read -r package kind what; do
-        if [[ -n $package ]] && ! is_there "$package" "$kind" "$what"; then
-            echo "$package"
+    local package probe argument dnf apk pacman manager
+    manager=$(package_manager)
+    while read -r package probe argument dnf apk pacman; do
+        if [[ -n $package ]] && ! is_there "$package" "$probe" "$argument"; then
+            case $manager in
+            apt-get) echo "$package" ;;
+            dnf | apk | pacman) echo "${!manager:-debian:$package}" ;;
+            *) echo "debian:$package" ;;
+            esac
         fi
-    done <<<"$1"
+    done <<<"$1" | sort -u
+}
+
+# explain_missing PACKAGE...: ends the script on a system without apt.
+explain_missing()
+{
+    local package known=() unknown=() text="packages are missing."
+    local -A install=([dnf]='dnf install' [apk]='apk add' [pacman]='pacman -S --needed')
+    for package; do
+        [[ $package == debian:* ]] && unknown+=("${package#*:}") || known+=("$package")
+    done
+    ((${#known[@]} == 0)) || text+=$'\n'"As root, run: ${install[$(package_manager)]} ${known[*]}"
+    ((${#unknown[@]} == 0)) || text+=$'\n'"Install what Debian calls: ${unknown[*]}"
+    die 2 "$text"
 }
 
 # as_root COMMAND...: without input, through sudo if need be; never waits for a password that nobody
@@ -175,7 +185,7 @@ apt_get()
 stop_daemons()
 {
     local package kind name
-    while read -r package kind name; do
+    while read -r package kind name _; do
         if [[ $kind == daemon && " ${*:2} " == *" $package "* ]]; then
             say "turning off the service $name, which came with its package"
             as_root update-rc.d "$name" disable || say "could not disable the service $name"
@@ -192,9 +202,7 @@ install_packages()
     if ((${#missing[@]} == 0)); then
         return 0
     fi
-    if ! on_debian_12; then
-        die 2 "missing, by their Debian 12 names: ${missing[*]}; install them and try again"
-    fi
+    [[ $(package_manager) == apt-get ]] || explain_missing "${missing[@]}"
     if ((EUID != 0)) && ! command -v sudo >/dev/null; then
         die 2 "missing: ${missing[*]}; as root: apt-get install ${missing[*]}"
     fi
@@ -237,6 +245,7 @@ build_preset()
     if command -v ccache >/dev/null; then
         configure+=(-DCMAKE_C_COMPILER_LAUNCHER=ccache)
     fi
+    mkdir -p "$build_dir"
     local build=(with_huge_pages cmake --build "$build_dir" --parallel "$(nproc)")
     if (($# > 0)); then
         build+=(--target "$@")

@@ -5,15 +5,9 @@
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "core/base/clock.h"
-
-enum {
-    REQUEST_SIZE = RF_CHECK_PATH_SIZE_MAX + RF_HOST_PORT_TEXT_SIZE + 128,
-    DISCARD_SIZE_MAX = 256 * 1024, /* a longer answer is cut off */
-};
 
 void rf_check_init(struct rf_check *check, const struct rf_check_target *target,
                    const struct rf_address *addresses, size_t addresses_count, uint64_t interval_ns,
@@ -30,6 +24,8 @@ void rf_check_init(struct rf_check *check, const struct rf_check_target *target,
 static void hang_up(struct rf_check *check)
 {
     if (check->phase != RF_CHECK_IDLE) {
+        rf_http_request_free(check->request);
+        check->request = NULL;
         (void)close(check->fd); /* nothing waits to be sent */
         check->phase = RF_CHECK_IDLE;
     }
@@ -43,7 +39,7 @@ void rf_check_fini(struct rf_check *check)
 struct pollfd rf_check_pollfd(const struct rf_check *check)
 {
     return (struct pollfd){.fd = check->phase == RF_CHECK_IDLE ? -1 : check->fd,
-                           .events = check->phase == RF_CHECK_CONNECTING ? POLLOUT : POLLIN};
+                           .events = check->events};
 }
 
 uint64_t rf_check_deadline_ns(const struct rf_check *check)
@@ -80,6 +76,7 @@ static int dial(struct rf_check *check)
         return -errno;
     }
     check->phase = RF_CHECK_CONNECTING;
+    check->events = POLLOUT;
     return connect(check->fd, (struct sockaddr *)&to, size) == 0 || errno == EINPROGRESS ? 0
                                                                                          : -errno;
 }
@@ -122,19 +119,34 @@ static int connection_error(const struct rf_check *check)
     return rf_address_equal(&own, &check->addresses[check->address_index]) ? -ECONNREFUSED : -error;
 }
 
-static void send_request(struct rf_check *check)
+static void step_request(struct rf_check *check)
 {
-    char place[RF_HOST_PORT_TEXT_SIZE];
-    char request[REQUEST_SIZE];
-    const int size = snprintf(request, sizeof(request),
-                              "GET %s HTTP/1.1\r\nHost: %s\r\nUser-Agent: regfast-check\r\n"
-                              "Accept: */*\r\nConnection: close\r\n\r\n",
-                              check->target.path, rf_host_port_format(&check->target.place, place));
-    check->phase = RF_CHECK_READING;
-    if (send(check->fd, request, (size_t)size, MSG_NOSIGNAL) != size) {
-        fail(check, "closed without an answer");
+    const struct rf_http_progress progress = rf_http_request_step(check->request);
+    if (check->phase == RF_CHECK_READING && (progress.status != 0 || progress.events == 0)) {
+        check->phase = RF_CHECK_DISCARDING;
+        if (progress.status == 0) {
+            fail(check, "%s", progress.error);
+        } else if (progress.status >= 400) {
+            fail(check, "status %d", progress.status);
+        } else {
+            pass(check);
+        }
+    }
+    check->events = progress.events;
+    if (progress.events == 0) {
         hang_up(check);
     }
+}
+
+static void start_request(struct rf_check *check)
+{
+    check->request = rf_http_request_new(&check->target, check->fd);
+    if (check->request == NULL) {
+        hang_up(check);
+        return;
+    }
+    check->phase = RF_CHECK_READING;
+    step_request(check);
 }
 
 static void finish_connecting(struct rf_check *check)
@@ -146,57 +158,10 @@ static void finish_connecting(struct rf_check *check)
     const int code = connection_error(check);
     if (code < 0) {
         redial(check, code);
-    } else if (check->target.kind == RF_CHECK_HTTP) {
-        send_request(check);
+    } else if (check->target.kind != RF_CHECK_TCP) {
+        start_request(check);
     } else {
         pass(check);
-        hang_up(check);
-    }
-}
-
-/* ---- the answer ---- */
-
-static void judge_head(struct rf_check *check)
-{
-    char status[4] = "";
-    memcpy(status, check->head + strlen("HTTP/1.1 "), 3);
-    if (memcmp(check->head, "HTTP/1.", strlen("HTTP/1.")) != 0 ||
-        strspn(status, "0123456789") != 3) {
-        fail(check, "the answer is not HTTP");
-    } else if (status[0] != '2' && status[0] != '3') {
-        fail(check, "status %s", status);
-    } else {
-        pass(check);
-    }
-}
-
-/* Returns false if the connection has ended. */
-static bool receive(struct rf_check *check, char *bytes, size_t size)
-{
-    const ssize_t received = recv(check->fd, bytes, size, 0);
-    if (received > 0) {
-        check->received_size += (size_t)received;
-    }
-    return received > 0 || (received < 0 && errno == EAGAIN);
-}
-
-static void read_head(struct rf_check *check)
-{
-    if (!receive(check, check->head + check->received_size,
-                 sizeof(check->head) - check->received_size)) {
-        fail(check, "closed without an answer");
-        hang_up(check);
-    } else if (check->received_size == sizeof(check->head)) {
-        judge_head(check);
-        check->phase = RF_CHECK_DISCARDING;
-    }
-}
-
-/* Closing with unread bytes resets the connection, and many servers log that as an error. */
-static void discard(struct rf_check *check)
-{
-    char bytes[16 * 1024];
-    if (!receive(check, bytes, sizeof(bytes)) || check->received_size > DISCARD_SIZE_MAX) {
         hang_up(check);
     }
 }
@@ -217,7 +182,6 @@ static void end_try(struct rf_check *check)
 static void begin_try(struct rf_check *check)
 {
     check->refusals_count = 0;
-    check->received_size = 0;
     if (check->addresses_count == 0) {
         fail(check, "the host has no address");
     } else {
@@ -231,10 +195,8 @@ bool rf_check_step(struct rf_check *check, uint64_t now_ns)
     /* The socket comes first: if the caller is late, an answer that waits still counts. */
     if (check->phase == RF_CHECK_CONNECTING) {
         finish_connecting(check);
-    } else if (check->phase == RF_CHECK_READING) {
-        read_head(check);
-    } else if (check->phase == RF_CHECK_DISCARDING) {
-        discard(check);
+    } else if (check->phase != RF_CHECK_IDLE) {
+        step_request(check);
     }
     if (now_ns >= check->next_ns) {
         end_try(check);

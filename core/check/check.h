@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * check.h - checks one service again and again, by TCP or HTTP.
+ * check.h - checks one service again and again, by TCP, HTTP or HTTPS.
  *
- * No call blocks or allocates, and a check has at most one descriptor. So one loop can drive many:
+ * No call blocks, and a check waits for at most one descriptor. So one loop can drive many:
  *
  *   struct pollfd fd = rf_check_pollfd(&check);
  *   poll(&fd, 1, ...);                           until rf_check_deadline_ns(&check)
@@ -19,12 +19,13 @@
 #include <poll.h>
 
 #include "core/check/health.h"
-#include "core/check/target.h"
+#include "core/check/http.h"
 
 enum {
     RF_CHECK_INTERVAL_MS = 1000, /* the usual one */
     RF_CHECK_ADDRESSES_MAX = 4,  /* "localhost" has two, and a service may listen on only one */
     RF_CHECK_REASON_SIZE = 64,
+    RF_CHECK_FDS_MAX = 1 + RF_HTTP_FDS_MAX, /* open during a try */
 };
 
 /* The caller's storage; it may be moved. The caller may read the first two fields, and may set
@@ -45,12 +46,13 @@ struct rf_check {
     enum { RF_CHECK_IDLE, RF_CHECK_CONNECTING, RF_CHECK_READING, RF_CHECK_DISCARDING } phase;
     int fd;
     size_t refusals_count;
-    size_t received_size;
-    char head[sizeof("HTTP/1.1 200") - 1];
+    short events;
+    struct rf_http_request *request; /* NULL: TCP, or not connected yet */
 };
 
 /*
- * The service is healthy at first, and the first try is due at `first_ns`.
+ * The service is healthy at first, and the first try is due at `first_ns`. For a URL, rf_http_load
+ * must have succeeded.
  *
  * `addresses` are those of the target's host: the caller resolves it, because that may block. Their
  * ports are ignored, and only the first RF_CHECK_ADDRESSES_MAX are used. If one refuses, the same

@@ -7,9 +7,7 @@
 
 #include "core/base/text.h"
 
-enum { HTTP_PORT = 80 };
-
-static const char scheme[] = "http://";
+enum { HTTP_PORT = 80, HTTPS_PORT = 443 };
 
 /* Other bytes could end the request line, and add headers or a second request. */
 static bool is_visible_ascii(const char *text)
@@ -22,9 +20,10 @@ static bool is_visible_ascii(const char *text)
     return true;
 }
 
-/* `rest` follows the scheme. */
-static int parse_url(const char *rest, struct rf_check_target *target, struct rf_error *err)
+/* `url` begins with the scheme of `target->kind`. */
+static int parse_url(const char *url, struct rf_check_target *target, struct rf_error *err)
 {
+    const char *rest = strchr(url, ':') + strlen("://");
     const size_t place_size = strcspn(rest, "/?#");
     const char *path = rest + place_size + (rest[place_size] == '/');
     const size_t path_size = strcspn(path, "#");
@@ -33,7 +32,7 @@ static int parse_url(const char *rest, struct rf_check_target *target, struct rf
         return rf_error_set(err, -EINVAL, "write spaces and special characters as %%XX");
     }
     if (place_size == 0 || place_size >= sizeof(place) || memchr(rest, '@', place_size) != NULL) {
-        return rf_error_set(err, -EINVAL, "expected HOST:PORT after %s", scheme);
+        return rf_error_set(err, -EINVAL, "expected HOST:PORT after %.*s", (int)(rest - url), url);
     }
     if (1 + path_size > RF_CHECK_PATH_SIZE_MAX) {
         return rf_error_set(err, -EINVAL, "path of %zu bytes, allowed 1..%d", 1 + path_size,
@@ -41,8 +40,8 @@ static int parse_url(const char *rest, struct rf_check_target *target, struct rf
     }
     (void)snprintf(place, sizeof(place), "%.*s", (int)place_size, rest);
     (void)snprintf(target->path, sizeof(target->path), "/%.*s", (int)path_size, path);
-    target->kind = RF_CHECK_HTTP;
-    return rf_host_port_parse(place, HTTP_PORT, &target->place, err);
+    return rf_host_port_parse(place, target->kind == RF_CHECK_HTTPS ? HTTPS_PORT : HTTP_PORT,
+                              &target->place, err);
 }
 
 int rf_check_target_parse(const char *text, const struct rf_host_port *service,
@@ -50,10 +49,12 @@ int rf_check_target_parse(const char *text, const struct rf_host_port *service,
 {
     struct rf_check_target target = {.kind = RF_CHECK_TCP, .place = *service};
     int code = 0;
-    if (strncmp(text, scheme, strlen(scheme)) == 0) {
-        code = parse_url(text + strlen(scheme), &target, err);
+    const bool is_https = strncmp(text, "https://", strlen("https://")) == 0;
+    if (is_https || strncmp(text, "http://", strlen("http://")) == 0) {
+        target.kind = is_https ? RF_CHECK_HTTPS : RF_CHECK_HTTP;
+        code = parse_url(text, &target, err);
     } else if (strcmp(text, "tcp") != 0) {
-        code = rf_error_set(err, -EINVAL, "expected tcp or http://HOST:PORT/PATH");
+        code = rf_error_set(err, -EINVAL, "expected tcp or http[s]://HOST:PORT/PATH");
     }
     if (code < 0) {
         return rf_error_prefix(err, code, "check %s", RF_QUOTED(text));

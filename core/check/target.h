@@ -8,11 +8,12 @@
 #include "core/base/error.h"
 #include "core/value/address.h"
 
-enum { RF_CHECK_PATH_SIZE_MAX = 255 }; /* the request always fits into a new socket */
+enum { RF_CHECK_PATH_SIZE_MAX = 255 };
 
 enum rf_check_kind {
-    RF_CHECK_TCP,  /* good: the port takes a connection */
-    RF_CHECK_HTTP, /* good: GET gives a status from 200 to 399; a redirect is not followed */
+    RF_CHECK_TCP,   /* good: the port takes a connection */
+    RF_CHECK_HTTP,  /* good: GET gives a status from 200 to 399; a redirect is not followed */
+    RF_CHECK_HTTPS, /* the same over TLS; see http.h */
 };
 
 struct rf_check_target {

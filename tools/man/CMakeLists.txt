@@ -1,15 +1,5 @@
 # SPDX-License-Identifier: MIT
 # Manual pages: section 1 is written in scdoc, section 3 is made from regfast.h by a Python program.
-find_program(SCDOC scdoc)
-find_program(PYTHON3 python3)
-foreach(program scdoc python3)
-    string(TOUPPER ${program} found)
-    if(NOT ${found})
-        message(FATAL_ERROR "${program} is missing, which makes the manual pages. "
-                            "Install the package ${program}; on Debian: apt-get install ${program}")
-    endif()
-endforeach()
-
 file(GLOB pages CONFIGURE_DEPENDS *.scd)
 foreach(page ${pages})
     get_filename_component(name ${page} NAME_WLE)

@@ -248,7 +248,7 @@ For *run*, *-id* is _HOSTNAME_-_PORT_ by default, *-addr* is this machine with *
 
 *-check* tcp|_URL_|_COMMAND_|none
 	_tcp_ passes if the service's port takes a connection; it does not notice a service that hangs. A _URL_ with http:// passes with a
-	status from 200 to 399. A _COMMAND_ for /bin/sh passes with exit code 0. After three failed checks in a row the member is _sick_, and gets
+	status from 200 to 399; with https://, the certificate is not verified. A _COMMAND_ for /bin/sh passes with exit code 0. After three failed checks in a row the member is _sick_, and gets
 	no keys. After one good check it has them back. If all members of a group are sick, all keep their keys. Default: _tcp_ for *run*,
 	_none_ for *register*.
 

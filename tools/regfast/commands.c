@@ -365,7 +365,8 @@ static const struct rf_option table[] = {
     {"port", "PORT", "The port of this machine at which the program listens.", RF_OPTION_NUMBER,
      .min = 1, .max = 65535, .scope = CLI_SCOPE_RUN, .number32 = &rf_cli_values.port},
     {"check", "CHECK",
-     "tcp, a URL such as http://127.0.0.1:8081/health, a shell command, or none. After three "
+     "tcp, an HTTP or HTTPS URL such as http://127.0.0.1:8081/health, a shell command, or none. "
+     "After three "
      "failed checks the member gets no keys, until one passes. tcp does not notice a service that "
      "hangs. Default: tcp for run, none for register.",
      RF_OPTION_TEXT, .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.check},

@@ -194,7 +194,7 @@ class Services(unittest.TestCase):
                 (["/"], [], 126, "Permission denied"),
                 (["true"], ["-port", str(self.registry.port)], 125, f"already answers at {self.registry.addr}"),
                 (self.service(), ["-encrypt", "x", "-restart"], 125, "encrypt"),
-                (["true"], ["-check", "https://a/"], 2, "expected tcp or http://"),
+                (["true"], ["-check", "ftp://a/"], 2, "expected tcp or http[s]://"),
                 ([], ["true"], 2, "write -- before the program 'true'")):
             with self.subTest(text):
                 run = self.start(program, *options)

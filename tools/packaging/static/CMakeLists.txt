@@ -6,5 +6,5 @@ set_source_files_properties(${mimalloc} PROPERTIES
                             INCLUDE_DIRECTORIES ${RF_MIMALLOC_SOURCE}/include
                             COMPILE_DEFINITIONS "MI_MALLOC_OVERRIDE;NDEBUG"
                             COMPILE_OPTIONS "-w;-std=gnu17;-fno-builtin-malloc;-ftls-model=initial-exec")
-target_link_libraries(rf_static PUBLIC PkgConfig::CRYPTO)
+target_link_libraries(rf_static PUBLIC PkgConfig::CRYPTO ${CRYPTO_STATIC_LIBRARIES})
 target_link_options(rf_static INTERFACE -static-pie)

@@ -14,11 +14,12 @@
 
 #define SHELL "/bin/sh"
 
-/* "https://..." and "tcp:8081" are mistakes to report, not commands that fail each second. */
+/* "ftp://..." and "tcp:8081" are mistakes to report, not commands that fail each second. */
 static bool is_command(const char *text)
 {
     const size_t word_size = strspn(text, "abcdefghijklmnopqrstuvwxyz0123456789.");
-    return text[word_size] != ':' && strcmp(text, "tcp") != 0 && strcmp(text, "http") != 0;
+    return text[word_size] != ':' && strcmp(text, "tcp") != 0 && strcmp(text, "http") != 0 &&
+           strcmp(text, "https") != 0;
 }
 
 static int init_network(struct cli_checker *checker, const struct cli_options *options,
@@ -30,7 +31,10 @@ static int init_network(struct cli_checker *checker, const struct cli_options *o
     if (code < 0) {
         return code;
     }
-    code = rf_cli_port_find(&target.place, options->registration.registries, &port, err);
+    code = target.kind == RF_CHECK_TCP ? 0 : rf_http_load(err);
+    if (code == 0) {
+        code = rf_cli_port_find(&target.place, options->registration.registries, &port, err);
+    }
     if (code < 0) {
         return rf_error_prefix(err, code, "check %s", RF_QUOTED(options->check));
     }

@@ -25,7 +25,7 @@ struct cli_checker {
 };
 
 /* Reads -check and -check-interval. `service` is where "tcp" goes. Resolving a name may block.
- * Errors: -EINVAL; -EHOSTUNREACH a name is unknown. */
+ * Errors: -EINVAL; -EHOSTUNREACH a name is unknown; -ELIBACC a URL, and no libcurl. */
 RF_NODISCARD int rf_cli_checker_init(struct cli_checker *checker, const struct cli_options *options,
                                      const struct rf_host_port *service, struct rf_error *err);
 

@@ -20,7 +20,7 @@ struct cli_plan {
     char addr[sizeof(":65535")];
 };
 
-/* Errors: -EINVAL wrong usage; -EHOSTUNREACH a name is unknown. */
+/* Errors: -EINVAL wrong usage; those of rf_cli_checker_init. */
 RF_NODISCARD int rf_cli_plan_init(struct cli_plan *plan, const struct cli_options *options,
                                   struct rf_error *err);
 

@@ -59,6 +59,9 @@ static void *run(void *context)
 int rf_clerk_new(const char *hosts, const char *advertise, struct rf_clerk **ret_clerk,
                  struct rf_error *err)
 {
+    if (rf_http_load(err) < 0) {
+        return rf_error_prefix(err, -ELIBACC, "-http-write");
+    }
     struct rf_clerk *clerk = calloc(1, sizeof(*clerk));
     if (clerk == NULL) {
         return rf_error_set(err, -ENOMEM, "-http-write: out of memory");

@@ -6,11 +6,12 @@
 #ifndef RF_TOOLS_REGISTRY_GUEST_CLERK_H
 #define RF_TOOLS_REGISTRY_GUEST_CLERK_H
 
+#include "core/check/check.h"
 #include "net/api/write/desk.h"
 #include "tools/registry/guest/checks.h"
 
 /* The wake-up, the checks, and for each lookup its own wake-up and a socket. */
-enum { RF_CLERK_FDS_MAX = 1 + RF_CHECKS_OPEN_MAX + 2 * RF_CHECKS_LOOKUPS_MAX };
+enum { RF_CLERK_FDS_MAX = 1 + RF_CHECKS_OPEN_MAX * RF_CHECK_FDS_MAX + 2 * RF_CHECKS_LOOKUPS_MAX };
 
 struct rf_clerk; /* private */
 

@@ -110,15 +110,19 @@ static void http_judges_answers_that_come_byte_by_byte(void **state)
         {"HTTP/1.1 200 OK\r\n\r\nfine", ""},
         {"HTTP/1.1 404 Not Found\r\n\r\n", "status 404"},
         {"HTTP/1.0 302\r\n\r\n", ""},
+        {"HTTP/1.1 103 Early Hints\r\n\r\nHTTP/1.1 204 No Content\r\n\r\n", ""},
         {"SSH-2.0- 200\r\n", "the answer is not HTTP"},
         {"HTTP/1.1 20", "closed without an answer"},
-        {"HTTP/1.1 2\x1b[m", "the answer is not HTTP"},
+        {"HTTP/1.1 2\x1b[m\r\n\r\n", "the answer is not HTTP"},
     };
     struct scene scene = scene_begin(RF_CHECK_HTTP);
     assert_int_equal(listen(scene.fd, 8), 0);
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         const int fd = take_request(&scene);
         for (const char *c = cases[i][0]; *c != '\0'; c++) {
+            if (rf_check_pollfd(&scene.check).fd < 0) {
+                break; /* it has seen enough */
+            }
             assert_int_equal(send(fd, c, 1, MSG_NOSIGNAL), 1);
             rf_check_step(&scene.check, 0);
         }
@@ -136,7 +140,7 @@ static void a_hang_just_after_a_good_try_makes_sick_within_three_intervals(void 
     struct scene scene = scene_begin(RF_CHECK_HTTP);
     assert_int_equal(listen(scene.fd, 8), 0);
     const int fd = take_request(&scene); /* at 1 s */
-    assert_int_equal(write(fd, "HTTP/1.1 200", 12), 12);
+    assert_int_equal(write(fd, "HTTP/1.1 200\r\n\r\n", 16), 16);
     close(fd);
     drive(&scene.check, POLLIN);
     for (uint64_t ms = 1000; ms <= 3500; ms += 100) {
@@ -184,6 +188,7 @@ static void targets_are_read_or_refused(void **state)
     const struct rf_host_port service = {"10.0.0.1", 81};
     const char *const good[][2] = {{"tcp", "10.0.0.1 81 "},
                                    {"http://web", "web 80 /"},
+                                   {"https://web", "web 443 /"},
                                    {"http://:82?a#b", "10.0.0.1 82 /?a"},
                                    {"http://[::1]:83/a/b", "::1 83 /a/b"}};
     char text[600];
@@ -196,7 +201,8 @@ static void targets_are_read_or_refused(void **state)
     snprintf(text, sizeof(text), "http://a/%0*d", RF_CHECK_PATH_SIZE_MAX, 0);
     const char *const bad[] = {"",
                                "true",
-                               "https://a/",
+                               "ftp://a/",
+                               "https://",
                                "http://",
                                "http://a:0/",
                                "http://a@b/",
@@ -219,5 +225,6 @@ int main(void)
         cmocka_unit_test(our_lack_of_descriptors_does_not_count),
         cmocka_unit_test(targets_are_read_or_refused),
     };
+    assert_int_equal(rf_http_load(NULL), 0);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
