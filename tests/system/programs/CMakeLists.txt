@@ -44,20 +44,11 @@ function(rf_program_tests script prefix)
     endforeach()
 endfunction()
 
-rf_program_tests(registry "registr(y|ies)_")
-rf_program_tests(restart "restart_")
-rf_program_tests(addresses "addresses_")
-rf_program_tests(keys "keys_")
-rf_program_tests(regfast "regfast_")
 rf_program_tests(bench "bench_")
 set_tests_properties(programs.bench_disturb_measures_quiet_and_disturbed_rounds
                      programs.bench_load_checks_answers_of_each_kind PROPERTIES COST 60)
 add_test(NAME bench.compare
          COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/bench ${PROJECT_BINARY_DIR} quick)
 set_tests_properties(bench.compare PROPERTIES TIMEOUT 300 LABELS programs)
-
-add_test(NAME programs.demo
-         COMMAND ${PROJECT_SOURCE_DIR}/tools/demo --build-dir ${PROJECT_BINARY_DIR})
-set_tests_properties(programs.demo PROPERTIES TIMEOUT 180 LABELS programs)
 
 rf_tests_wait_in_real_time()

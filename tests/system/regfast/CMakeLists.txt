@@ -4,14 +4,6 @@ add_executable(serve serve.c)
 target_link_libraries(serve PRIVATE rf_net rf_core)
 set_target_properties(serve PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
 
-file(STRINGS cases cases REGEX "^regfast_[a-z0-9_]*\\(\\)$")
-foreach(case ${cases})
-    string(REPLACE "()" "" case ${case})
-    add_test(NAME regfast.${case}
-             COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cases ${PROJECT_BINARY_DIR} ${case})
-    set_tests_properties(regfast.${case} PROPERTIES TIMEOUT 120 LABELS regfast)
-endforeach()
-
 file(STRINGS terminal cases REGEX "^def (top|completion|lists)_[a-z0-9_]*\\(addr\\):$")
 foreach(case ${cases})
     string(REGEX REPLACE "^def (.*)\\(addr\\):$" "\\1" case ${case})

@@ -1,0 +1,145 @@
+# SPDX-License-Identifier: MIT
+"""Which address the programs advertise if they were given none. Two hosts, each a network namespace."""
+import re
+import time
+
+import pytest
+from harness import until
+
+A, B = "10.0.0.1", "10.0.0.2"
+IPV6 = ("-bind", "[::]", "-addr", "[::]")
+
+
+@pytest.fixture
+def hosts(cluster):
+    return cluster.host(configured=False), cluster.host(configured=False)
+
+
+def plug(hosts, *addresses):
+    for host, ip in zip(hosts, addresses):
+        host.run("ip", "link", "set", "eth0", "up")
+        host.run("ip", "addr", "add", *((f"{ip}/64", "nodad") if ":" in ip else (f"{ip}/24",)), "dev", "eth0")
+
+
+def start(cluster, host, name, *options):
+    return cluster.registry("-profile", "local", "-insecure-gossip", *options, name=name, host=host, free_ports=False)
+
+
+def start_both(cluster, hosts, seed, *options):
+    return start(cluster, hosts[0], "a", *options), start(cluster, hosts[1], "b", *options, "-registries", seed)
+
+
+def register(cluster, host, name, seed):
+    return cluster.start(cluster.build.regfast, "register", "-group", "web", "-id", name, "-addr", ":80",
+                         "-profile", "local", "-registries", seed, host=host)
+
+
+def sees(registry, name, addr, group="web"):
+    member = registry.members(group).get(name, {})
+    return (member.get("addr"), member.get("state")) == (addr, "alive")
+
+
+def see_each_other(a, b, a_ip=A, b_ip=B):
+    return sees(a, "b", f"{b_ip}:9800", "registry-group") and sees(b, "a", f"{a_ip}:9800", "registry-group")
+
+
+def test_a_container_bridge_is_not_advertised(cluster, hosts):
+    for host in hosts:  # both have the same docker0
+        host.run("ip", "-batch", "-", input="link add name docker0 type veth peer name container\nlink set container up\n"
+                                            "link set docker0 up\naddr add 172.17.0.1/16 dev docker0\n")
+    plug(hosts, "198.18.0.1", "198.18.0.2")
+    hosts[0].run("ip", "route", "add", "default", "via", "198.18.0.2")
+    a, b = start_both(cluster, hosts, "198.18.0.1")
+    until(lambda: see_each_other(a, b, "198.18.0.1", "198.18.0.2"))
+    assert "address_chosen for=gossip address=198.18.0.1:7370 source=route" in a.log()
+
+
+def test_ipv6_only(cluster, hosts):
+    plug(hosts, "fd00::1", "fd00::2")
+    a, b = start_both(cluster, hosts, "[fd00::1]", *IPV6)
+    until(lambda: see_each_other(a, b, "[fd00::1]", "[fd00::2]"))
+
+
+def test_a_service_stays_on_loopback_as_long_as_the_cluster_does(cluster, hosts):
+    plug(hosts, A, B)
+    register(cluster, hosts[0], "early", "127.0.0.1:9800")
+    closed = start(cluster, hosts[0], "closed", "-bind", "127.0.0.1", "-addr", "127.0.0.1")
+    until(lambda: sees(closed, "early", f"{A}:80"))
+    assert hosts[0].run("ss", "-Hltun", "not", "src", "127.0.0.1").stdout == ""
+    closed.stop()
+
+    a, b = start_both(cluster, hosts, A)
+    register(cluster, hosts[0], "late", "127.0.0.1:9800")
+    for name in ("early", "late"):
+        b.wait_for(f"'{name}' address={A}:", 90)
+        until(lambda: sees(b, name, f"{A}:80"))
+    assert "'late' address=127" not in a.log()
+
+
+def test_a_host_name_on_loopback_stands_for_the_machine(cluster, hosts):
+    plug(hosts, A, B)
+    (cluster.dir / "hosts").write_text("127.0.0.1 localhost\n127.0.1.1 myhost\n")  # as on Debian
+    for host in hosts:
+        if host.run("mount", "--bind", cluster.dir / "hosts", "/etc/hosts", code=None).returncode != 0:
+            pytest.skip("this user cannot mount over /etc/hosts")
+    a, b = start_both(cluster, hosts, A, "-bind", "myhost")
+    until(lambda: see_each_other(a, b))
+    assert "bind_all host=myhost" in a.log()
+    assert b.started["bind_advertise"] == f"{B}:7370"
+
+
+@pytest.mark.realtime
+def test_a_serf_agent_that_advertises_a_wildcard_is_reached_at_its_source_address(cluster, hosts):
+    plug(hosts, "fd00::1", "fd00::2")
+    a = start(cluster, hosts[0], "a", *IPV6)
+    c = start(cluster, hosts[0], "c", "-bind", "[::]:7371", "-addr", "[::]:9801", "-registries", "[fd00::1]:7370")
+    c.wait_for(" joined ")  # it learns of the agent by gossip first
+    cluster.serf("s", "-profile", "local", "-bind", "[::]:7946", "-join", "[fd00::1]:7370", "-tag", "group=web",
+                 "-tag", "addr=[fd00::2]:80", host=hosts[1])
+    until(lambda: sees(a, "s", "[fd00::2]:80"))
+    time.sleep(8)  # an unreachable member would have failed by then
+    assert sees(a, "s", "[fd00::2]:80")
+    for registry in (a, c):
+        assert "member_failed name='s'" not in registry.log()
+        assert registry.log().count("address_is_wildcard") == 1
+
+
+@pytest.mark.realtime
+def test_an_address_that_comes_after_the_start_is_taken(cluster, hosts):
+    a, b = start_both(cluster, hosts, A)
+    assert "address_is_loopback for=gossip address=127.0.0.1:7370" in b.log()
+    plug(hosts, A, B)
+    until(lambda: see_each_other(a, b), seconds=10)
+    assert " member_failed " not in a.log()
+
+
+@pytest.mark.realtime
+def test_a_changed_address_is_followed(cluster, hosts):
+    new = "10.0.0.3"
+    plug(hosts, A, B)
+    a, b = start_both(cluster, hosts, A)
+    until(lambda: see_each_other(a, b))
+    register(cluster, hosts[1], "web-1", A)
+    until(lambda: sees(a, "web-1", f"{B}:80"))
+    hosts[1].run("ip", "-batch", "-", input=f"addr del {B}/24 dev eth0\naddr add {new}/24 dev eth0\n")  # a new DHCP lease
+    until(lambda: see_each_other(a, b, A, new), seconds=10)
+    until(lambda: sees(a, "web-1", f"{new}:80"), seconds=5)
+    assert f"{new}:80" in a.regfast("match", "web", "alice").stdout
+    until(lambda: b.info()["gossip"] == f"{new}:7370", seconds=3)
+    time.sleep(8)  # an unreachable member would have failed by then
+    assert see_each_other(a, b, A, new) and sees(a, "web-1", f"{new}:80")
+    assert not re.search("name_(lost|contested)", a.log() + b.log())
+
+
+def test_a_lost_address_is_warned_of_and_kept(cluster, hosts):
+    plug(hosts, A, B)
+    a, b = start_both(cluster, hosts, A)
+    until(lambda: see_each_other(a, b))
+    assert "address_lost" not in b.log()
+    hosts[1].run("ip", "link", "set", "eth0", "down")
+    b.wait_for(f"address_lost address={B}:7370")
+    time.sleep(2)  # it checks again
+    assert b.log().count("address_lost") == 1
+    hosts[1].run("ip", "link", "set", "eth0", "up")
+    until(lambda: see_each_other(a, b))
+    assert "address=127.0.0.1" not in b.log()

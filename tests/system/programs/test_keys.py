@@ -1,0 +1,239 @@
+# SPDX-License-Identifier: MIT
+"""Encrypted clusters: regfast keys, SIGHUP, options, regfast register."""
+import json
+import re
+import signal
+import stat
+from pathlib import Path
+
+import pytest
+from harness import refuses, until
+
+A = "b2xkIGtleSBvZiAzMiBieXRlcyBmb3IgdGhlIHRlc3Q="  # 32 bytes
+B = "bmV3IGtleSBvZiAyNCBieXRlcyBsb25n"  # 24
+C = "dGhpcmQga2V5IG9mIDE2IQ=="  # 16
+
+
+@pytest.fixture(autouse=True)
+def no_log_has_a_key(cluster, monkeypatch):
+    monkeypatch.chdir(cluster.dir)  # messages shorten long paths
+    yield
+    for log in cluster.dir.glob("*.log"):
+        assert not any(key in log.read_text(errors="replace") for key in (A, B, C)), log
+
+
+def write(path, content, mode=0o600):
+    """A keyring file from a text, or from a list of keys with the primary key first."""
+    path.write_text(content if isinstance(content, str) else json.dumps(content))
+    path.chmod(mode)
+    return path
+
+
+def encrypted(cluster, name, initial, *options, **keywords):
+    """A registry with a keyring file and an admin socket."""
+    keyring = write(Path(f"{name}.keys"), initial)
+    registry = cluster.registry("-keyring-file", keyring, "-admin", f"{name}.sock", *options, name=name, **keywords)
+    registry.keyring = keyring
+    return registry
+
+
+def keys(registry, *arguments, code=0):
+    result = registry.cluster.regfast("-admin", f"{registry.id}.sock", "keys", *arguments, code=code)
+    assert not any(key in result.stderr for key in (A, B, C))
+    assert code != 0 or result.stderr == ""
+    return result
+
+
+def listed(registry):
+    """[(key, nodes that have it, nodes that use it)], in the printed order."""
+    rows = (line.split("\t") for line in keys(registry, "list").stdout.splitlines())
+    return [(key, int(nodes), int(primary)) for key, nodes, primary in rows]
+
+
+def stored(registry):
+    assert stat.S_IMODE(registry.keyring.stat().st_mode) == 0o600
+    return json.loads(registry.keyring.read_text())
+
+
+def reload(registry, outcome="signal=SIGHUP: keyring file read"):
+    registry.send_signal(signal.SIGHUP)
+    registry.wait_for(re.escape(outcome))
+
+
+@pytest.fixture
+def pair(cluster):
+    a = encrypted(cluster, "a", [A])
+    b = encrypted(cluster, "b", [A], join=a)
+    a.await_alive("a", "b")
+    b.await_alive("a", "b")
+    return a, b
+
+
+@pytest.mark.threads
+def test_rotation_reaches_every_registry_and_outlives_a_restart(cluster, pair):
+    a, b, c = registries = *pair, encrypted(cluster, "c", [A], join=pair[0])
+    for registry in registries:
+        registry.await_alive("a", "b", "c")
+    assert listed(a) == [(A, 3, 3)]
+    assert keys(b, "install", B).stdout == ""
+    assert listed(c) == [(A, 3, 3), (B, 3, 0)]
+    assert keys(c, "use", B).stdout == ""
+    assert listed(a) == [(A, 3, 0), (B, 3, 3)]
+    assert [stored(registry) for registry in registries] == [[B, A]] * 3
+    assert keys(a, "remove", A).stdout == ""
+    [line] = keys(b, "list", "--json").stdout.splitlines()
+    result = json.loads(line)
+    assert (result["nodes_count"], result["answers_count"], result["errors_count"]) == (3, 3, 0)
+    assert {"name": "c", "state": "done", "message": ""} in result["nodes"]
+    assert result["keys"] == [{"key": B, "nodes": 3, "primary": 3}]
+    assert [stored(registry) for registry in registries] == [[B]] * 3
+
+    c.stop()
+    c = c.again("-addr", "127.0.0.1:0")
+    c.await_alive("a", "b", "c")
+    assert listed(c) == [(B, 3, 3)]
+
+
+def test_a_failure_on_one_node_is_reported_and_can_be_retried(cluster, pair):
+    a, b = pair
+    obstacle = Path("b.keys.tmp")
+    obstacle.mkdir()
+    result = keys(a, "install", B, code=1)
+    assert f"node 'b': failed: keyring file '{b.keyring}': not written" in result.stderr
+    assert "keys install: of 2 nodes 2 have answered, 1 of them that it failed" in result.stderr
+    assert result.stdout == ""
+    result = json.loads(keys(a, "install", B, "--json", code=1).stdout)
+    assert (result["nodes_count"], result["answers_count"], result["errors_count"]) == (2, 2, 1)
+    assert listed(a) == [(A, 2, 2), (B, 1, 0)]
+    assert stored(b) == [A]
+    obstacle.rmdir()
+    assert keys(a, "install", B).stdout == ""
+    assert listed(b) == [(A, 2, 2), (B, 2, 0)]
+
+    assert "node 'a': failed: the key is the primary one, use another first" in keys(b, "remove", A, code=1).stderr
+    assert "node 'a': failed: the key is not in the ring of 2, install it first" in keys(b, "use", C, code=1).stderr
+
+    with b.paused():
+        result = keys(a, "list", code=1)
+    assert "node 'b': no-answer" in result.stderr
+    assert "keys list: of 2 nodes 1 have answered, 0 of them that it failed" in result.stderr
+    assert result.stdout == f"{A}\t1\t1\n{B}\t1\t0\n"
+
+
+def test_wrong_usage_ends_with_2_and_a_missing_socket_with_4(build, cluster):
+    a = encrypted(cluster, "a", [A])
+    command = (build.regfast, "-admin", "a.sock", "keys")
+    for arguments, text in (("", "keys"),
+                            ("install", "install, use or remove and a KEY"),
+                            (f"list {A}", "install, use or remove and a KEY"),
+                            (f"burn {A}", "allowed list, install, use, remove"),
+                            ("install short", "base64 of 16, 24 or 32 bytes"),
+                            ("use Zm9vYmFy", "base64 of 16, 24 or 32 bytes"),
+                            ("list -relay 6", "0..5")):
+        refuses(2, text, *command, *arguments.split())
+    refuses(2, "REGFAST_ADMIN", build.regfast, "keys", "list")
+    refuses(4, "none.sock", build.regfast, "-admin", "none.sock", "keys", "list")
+    cluster.regfast("keys", "list", env={"REGFAST_ADMIN": "a.sock"})
+    a.kill()
+    refuses(4, "no registry serves it", *command, "list")
+
+
+def test_a_registry_without_keys_lists_and_reloads_none(cluster):
+    plain = cluster.registry("-admin", "plain.sock", name="plain")
+    assert "node 'plain': failed" in keys(plain, "list", code=1).stderr
+    reload(plain, "nothing to reload")
+
+
+@pytest.mark.threads
+def test_sighup_reloads_the_file(pair):
+    a, b = pair
+    write(a.keyring, [A, B])
+    write(b.keyring, [B, A])
+    assert listed(a) == [(A, 2, 2)]
+    reload(a)
+    reload(b)
+    assert listed(a) == [(A, 2, 1), (B, 2, 1)]
+    assert a.alive() == {"a", "b"}
+
+
+def test_the_keys_stay_if_sighup_finds_a_bad_file(cluster):
+    a = encrypted(cluster, "a", [B, A])
+    for spoil, reason in ((lambda: write(a.keyring, f'["{C}"'), "line 1: entry 1: the file ends behind it"),
+                          (lambda: write(a.keyring, f'["{C}",\n "not a key"]'), "line 2: entry 2: key of 9 characters"),
+                          (lambda: write(a.keyring, []), "line 1: no key in it"),
+                          (lambda: write(a.keyring, [C], 0o644), "mode 0644"),
+                          (a.keyring.unlink, "No such file")):
+        spoil()
+        reload(a, f"the keys stay as they are: keyring file '{a.keyring}': {reason}")
+        assert listed(a) == [(A, 1, 0), (B, 1, 1)]
+    write(a.keyring, [C])
+    reload(a)
+    assert listed(a) == [(C, 1, 1)]
+
+
+def test_unencrypted_gossip_on_an_open_address_is_warned_of(cluster):
+    log = cluster.registry("-bind", "0.0.0.0:0").log()
+    assert "insecure_gossip" in log and "Set -encrypt or -keyring-file on every node, or -insecure-gossip" in log
+    for options in (["-insecure-gossip"], ["-encrypt", A], ["-keyring-file", write(Path("keys"), [A])],
+                    ["-bind", "127.0.0.1:0"]):
+        assert "insecure_gossip" not in cluster.registry("-bind", "0.0.0.0:0", *options).log()
+
+
+def test_bad_keys_and_labels_are_refused_at_the_start(cluster):
+    keyring = write(Path("a.keys"), [A])
+    for code, text, *options in (
+            (2, "option -encrypt: key of 16 characters that is not base64", "-encrypt", "!not base64 !!!!"),
+            (2, "option -encrypt: key of 8 characters, expected base64 of 16, 24 or 32 bytes", "-encrypt", "Zm9vYmFy"),
+            (2, "-encrypt", "-encrypt", ""),
+            (2, "only one of them", "-encrypt", A, "-keyring-file", keyring),
+            (1, "label of 256 bytes, allowed 0..255", "-label", "l" * 256)):
+        refuses(code, text, *cluster.registry_command(*options))
+    for spoil, text in ((lambda: keyring.chmod(0o640), "mode 0640 lets other users read it, expected 0600"),
+                        (lambda: write(keyring, ["Zm9vYmFy"]), "line 1: entry 1: key of 8 characters"),
+                        (lambda: write(keyring, {"keys": []}), "expected a JSON array of keys"),
+                        (lambda: write(keyring, ""), "it is empty"),
+                        (keyring.unlink, "create it, mode 0600"),
+                        (keyring.mkdir, "not an ordinary file")):
+        spoil()
+        assert f"keyring file '{keyring}'" in refuses(1, text, *cluster.registry_command("-keyring-file", keyring))
+
+
+def test_key_and_label_admit_a_service_or_keep_it_out(build, cluster):
+    def register(registry, name, *options):
+        return cluster.service(registry.gossip, "web", name, "10.0.0.1:80", *options)
+
+    a, plain = encrypted(cluster, "a", [A, B], "-label", "blue"), cluster.registry()
+    keyring = write(Path("service.keys"), [A, C])
+    admitted = {"by-key": register(a, "by-key", "-encrypt", A, "-label", "blue"),
+                "by-file": register(a, "by-file", "-keyring-file", keyring, "-label", "blue")}
+    silent = ("the peer closed without an answer: is its label another one?"
+              " (is the port right? by default a registry has 7370 for gossip and 9800 for clients)")
+    kept_out = [(register(registry, name, *options), f"register '{name}': not joined yet: {registry.gossip}: {why}; still trying")
+                for registry, name, options, why in (
+        (a, "wrong-key", ("-encrypt", C, "-label", "blue"), "the peer encrypts with another key: give both the cluster's key"),
+        (a, "no-key", ("-label", "blue"), "the peer encrypts, and this node has no key: give it the cluster's key"),
+        (a, "wrong-label", ("-encrypt", A, "-label", "red"), silent),
+        (a, "no-label", ("-encrypt", A), silent),
+        (plain, "needless-key", ("-encrypt", A),
+         "the peer does not encrypt, and this node has keys: give the peer the cluster's key"))]
+    for name, service in admitted.items():
+        service.wait_for(f"(?m)^joined group 'web' as '{name}'")
+    for service, message in kept_out:
+        service.wait_for(re.escape(message))
+        assert service.output() == ""
+    a.await_alive(*admitted, group="web")
+    admitted["by-key"].stop()
+    kept_out[0][0].stop()
+
+    command = (build.regfast, "register", "-group", "web", "-id", "web-1", "-addr", "10.0.0.1:80", "-registries", a.gossip,
+               "-bind", "127.0.0.1:0")
+    refuses(2, "a key and a keyring file", *command, "-encrypt", A, "-keyring-file", keyring)
+    refuses(2, "encrypt: key of 5 characters", *command, "-encrypt", "short")
+
+
+def test_a_stuck_disk_delays_neither_sighup_nor_the_end(build, cluster):
+    a = encrypted(cluster, "a", [A], "-profile", "local", wrapper=cluster.stuck_disk())
+    cluster.start(build.regfast, "-admin", "a.sock", "keys", "install", B)
+    until(Path("a.keys.tmp").exists)
+    reload(a, "signal=SIGHUP: the keys stay as they are until their file can be read")
+    a.stop()
