@@ -285,14 +285,12 @@ enum regfast_member_state {
     REGFAST_MEMBER_LEAVING = 1,  /* is about to leave; still has keys */
     REGFAST_MEMBER_LEFT = 2,     /* has left the group in an orderly way; has no keys */
     REGFAST_MEMBER_FAILED = 3,   /* does not answer any more; has no keys */
-    REGFAST_MEMBER_UNSTABLE = 5, /* running; has keys; but it has failed three times within ten
-                                    minutes: look for the reason */
     REGFAST_MEMBER_DRAINING = 6, /* running, with weight 0: finishes its work, gets no new keys */
     REGFAST_MEMBER_SICK = 7,     /* running, but its check fails; has no keys */
     REGFAST_MEMBER_ALL_SICK = 8, /* its check fails; has keys, as its group has no healthy member */
 };
 
-/* The state as a word: "alive", "leaving", "left", "failed", "unstable", "draining", "sick",
+/* The state as a word: "alive", "leaving", "left", "failed", "draining", "sick",
  * "all-sick", or "unknown" for any other number. */
 REGFAST_API const char *regfast_member_state_name(enum regfast_member_state state);
 

@@ -286,15 +286,6 @@ struct rf_gossip_forgotten {
 RF_NODISCARD int rf_gossip_forget(struct rf_gossip *gossip, const char *name, bool prune,
                                   struct rf_gossip_forgotten *ret_forgotten, struct rf_error *err);
 
-/*
- * The round-trip time between two members as their network coordinates tell it (vivaldi.h), in ns;
- * `b` NULL: between `a` and this node. The two need never have met.
- * Errors: RF_ENOTFOUND no member of that name; -ENODATA it has not answered a probe of this node
- *         with a coordinate yet; -ETIMEDOUT; -ENOMEM. Threads: any.
- */
-RF_NODISCARD int rf_gossip_rtt(struct rf_gossip *gossip, const char *a, const char *b,
-                               uint64_t *ret_rtt_ns, struct rf_error *err);
-
 /* ---- guests: serf/guest/README.md. Lists and events have them like other members. ---- */
 
 /*

@@ -60,17 +60,11 @@ void rf_client_watches_lost(struct regfast_client *client)
     }
 }
 
-/* Whether clients can be sent to a member of the registries' group. */
-static bool answers(enum regfast_member_state state)
-{
-    return state == REGFAST_MEMBER_ALIVE || state == REGFAST_MEMBER_UNSTABLE;
-}
-
 static void tell_registries(struct regfast_client *client, const struct regfast_member_list *list)
 {
     rf_registries_told_begin(&client->registries);
     for (size_t i = 0; i < list->count; i++) {
-        if (answers(list->members[i].state)) {
+        if (list->members[i].state == REGFAST_MEMBER_ALIVE) {
             rf_registries_told_add(&client->registries, list->members[i].addr);
         }
     }

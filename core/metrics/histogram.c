@@ -96,7 +96,7 @@ uint64_t rf_histogram_mean_ns(const struct rf_histogram *histogram)
 }
 
 /* ceil(count * ppm / 10^6), in two parts that cannot overflow. */
-uint64_t rf_histogram_rank(uint64_t count, uint32_t ppm)
+static uint64_t rank_of(uint64_t count, uint32_t ppm)
 {
     uint64_t rank = count / RF_HISTOGRAM_PPM * ppm +
                     (count % RF_HISTOGRAM_PPM * ppm + RF_HISTOGRAM_PPM - 1) / RF_HISTOGRAM_PPM;
@@ -110,7 +110,7 @@ uint64_t rf_histogram_quantile_ns(const struct rf_histogram *histogram, uint32_t
     if (ppm == RF_HISTOGRAM_PPM) {
         return max_ns;
     }
-    const uint64_t rank = rf_histogram_rank(rf_histogram_count(histogram), ppm);
+    const uint64_t rank = rank_of(rf_histogram_count(histogram), ppm);
     uint64_t seen = 0;
     for (uint32_t i = 0; i < RF_HISTOGRAM_BUCKETS_COUNT; i++) {
         seen += rf_counter_get(&histogram->buckets[i]);

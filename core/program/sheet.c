@@ -147,8 +147,8 @@ static const char *colour_of(enum rf_column_kind kind, const char *cell)
         const char *colour;
     } states[] = {{"alive", "\x1b[32m"}, {"agrees", "\x1b[32m"}, {"left", "\x1b[2m"},
                   {"failed", red},       {"differs", red},       {"no answer", red},
-                  {"leaving", yellow},   {"unstable", yellow},   {"draining", yellow},
-                  {"sick", red},         {"all-sick", red}};
+                  {"leaving", yellow},   {"draining", yellow},   {"sick", red},
+                  {"all-sick", red}};
     if (kind == RF_FAULTS) {
         return strcmp(cell, "0") != 0 ? red : NULL;
     }
@@ -270,7 +270,6 @@ static void print_for_people(struct rf_sheet *table, const struct rf_terminal *t
 {
     bool is_prose = table->columns[table->columns_count - 1].kind == RF_PROSE;
     size_t available = terminal->is_there || is_prose ? terminal->columns : SIZE_MAX;
-    available = table->width > 0 ? table->width : available;
     measure(table);
     fit(table, available);
     size_t begin = 1;

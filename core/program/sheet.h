@@ -39,7 +39,6 @@ struct rf_sheet {
     size_t columns_count;
     bool is_list;                  /* tabs and no header where it is not printed on a terminal */
     bool is_plain;                 /* as wide as it is, and without colours, also on a terminal */
-    size_t width;                  /* to keep to; 0: that of the terminal it is printed on */
     char **cells;                  /* private: row by row */
     size_t count;                  /* of cells; read only */
     size_t capacity;               /* private */

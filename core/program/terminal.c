@@ -6,7 +6,7 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
-enum { COLUMNS_DEFAULT = 80, LINES_DEFAULT = 24 };
+enum { COLUMNS_DEFAULT = 80 };
 
 static bool wants_colours(void)
 {
@@ -17,7 +17,7 @@ static bool wants_colours(void)
 
 struct rf_terminal rf_terminal(FILE *stream)
 {
-    struct rf_terminal terminal = {.columns = COLUMNS_DEFAULT, .lines = LINES_DEFAULT};
+    struct rf_terminal terminal = {.columns = COLUMNS_DEFAULT};
     struct winsize size = {0};
     int fd = fileno(stream); /* -1 for memory */
     if (fd < 0 || isatty(fd) != 1) {
@@ -27,7 +27,6 @@ struct rf_terminal rf_terminal(FILE *stream)
     terminal.has_colours = wants_colours();
     (void)ioctl(fd, TIOCGWINSZ, &size); /* left 0 if unknown */
     terminal.columns = size.ws_col > 0 ? size.ws_col : terminal.columns;
-    terminal.lines = size.ws_row > 0 ? size.ws_row : terminal.lines;
     return terminal;
 }
 

@@ -12,8 +12,7 @@
 struct rf_terminal {
     bool is_there;    /* false: a file, a pipe or memory; there are no colours then */
     bool has_colours; /* no for TERM=dumb, and if NO_COLOR is set: https://no-color.org */
-    size_t columns;   /* 80 if it is not known, as `lines` is 24 */
-    size_t lines;
+    size_t columns;   /* 80 if it is not known */
 };
 
 struct rf_terminal rf_terminal(FILE *stream);

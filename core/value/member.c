@@ -17,8 +17,6 @@ const char *rf_member_state_name(enum rf_member_state state)
         return "left";
     case RF_MEMBER_FAILED:
         return "failed";
-    case RF_MEMBER_UNSTABLE:
-        return "unstable";
     case RF_MEMBER_DRAINING:
         return "draining";
     case RF_MEMBER_SICK:

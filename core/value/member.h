@@ -31,11 +31,9 @@ enum rf_member_state {
     RF_MEMBER_LEAVING, /* has announced that it leaves, and still answers: in the ring */
     RF_MEMBER_LEFT,    /* left gracefully: remembered, not in the ring */
     RF_MEMBER_FAILED,  /* declared dead by gossip: remembered, not in the ring */
-    /* Alive, and in the ring as any other; but it has failed again and again lately. The registry
-     * counts that, gossip does not say it. (4 is not used any more.) */
-    RF_MEMBER_UNSTABLE = 5,
+    /* The values are those of the binary protocol, in which 4 and 5 are unused. */
     /* What its tags say of a member that is alive or leaving: it has no weight any more. */
-    RF_MEMBER_DRAINING, /* answers what it has been given, and is given nothing new */
+    RF_MEMBER_DRAINING = 6, /* answers what it has been given, and is given nothing new */
     /* Alive or leaving, with a weight, and its check fails: see rf_roster_settle_sick. */
     RF_MEMBER_SICK,     /* not in the ring */
     RF_MEMBER_ALL_SICK, /* in the ring, because its group has no healthy member for the keys */
@@ -56,14 +54,13 @@ struct rf_member {
     const char *placement; /* the one that the member wants for its group */
 };
 
-/* "alive", "leaving", "left", "failed", "unstable", "draining", "sick", "all-sick". */
+/* "alive", "leaving", "left", "failed", "draining", "sick", "all-sick". */
 const char *rf_member_state_name(enum rf_member_state state);
 
 /* Whether keys may be given to a member in this state. */
 static inline bool rf_member_is_in_ring(enum rf_member_state state)
 {
-    return state == RF_MEMBER_ALIVE || state == RF_MEMBER_LEAVING || state == RF_MEMBER_UNSTABLE ||
-           state == RF_MEMBER_ALL_SICK;
+    return state == RF_MEMBER_ALIVE || state == RF_MEMBER_LEAVING || state == RF_MEMBER_ALL_SICK;
 }
 
 /* Whether this state says that the member's check fails. */

@@ -141,9 +141,6 @@ struct rf_swim_stats {
     X(guests_expired, "members", "members by HTTP that were not renewed here in time")    \
     X(guests_taken_over, "members", "members by HTTP taken over from another registry")   \
     X(guest_orders_passed, "requests", "writes by HTTP passed on to another registry")    \
-    X(coordinate_updates, "acks", "round trips that moved our network coordinate")        \
-    X(coordinate_resets, "events", "times that our network coordinate started again")     \
-    X(coordinates_refused, "acks", "acks whose network coordinate cannot be one")         \
     X(members, "members", "now: members remembered, this one included")                   \
     X(members_failed, "members", "now: of these failed")                                  \
     X(members_left, "members", "now: of these left")                                      \

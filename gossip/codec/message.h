@@ -84,7 +84,7 @@ struct rf_indirect_ping {
 
 struct rf_ack {
     uint32_t seq_no;
-    struct rf_slice payload; /* absent, or serf's coordinate (coordinate.h) */
+    struct rf_slice payload; /* absent, or Serf's network coordinate, which is ignored */
 };
 
 struct rf_nack {

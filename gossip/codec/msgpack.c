@@ -71,14 +71,6 @@ void rf_pack_uint(struct rf_packer *packer, uint64_t value)
     }
 }
 
-void rf_pack_double(struct rf_packer *packer, double value)
-{
-    uint64_t bits;
-    static_assert(sizeof(bits) == sizeof(value), "IEEE 754 double");
-    memcpy(&bits, &value, sizeof(bits));
-    pack_form(packer, 0xcb, bits, 8);
-}
-
 void rf_pack_raw_header(struct rf_packer *packer, uint32_t size)
 {
     if (size < 32) {
@@ -266,25 +258,6 @@ int rf_unpack_bool(struct rf_unpacker *unpacker, bool *ret_value)
     }
     unpacker->offset += form.size;
     *ret_value = form.value != 0;
-    return 0;
-}
-
-int rf_unpack_double(struct rf_unpacker *unpacker, double *ret_value)
-{
-    struct form form = form_at(unpacker->data, unpacker->size, unpacker->offset);
-    if (form.kind != FORM_FLOAT && form.kind != FORM_NIL) {
-        return form_error(form);
-    }
-    unpacker->offset += form.size;
-    union {
-        uint32_t bits;
-        float value;
-    } narrow = {(uint32_t)form.value};
-    union {
-        uint64_t bits;
-        double value;
-    } wide = {form.value};
-    *ret_value = form.size == 1 + sizeof(float) ? (double)narrow.value : wide.value;
     return 0;
 }
 

@@ -2,11 +2,10 @@
  *
  * msgpack.h - the msgpack profile of memberlist and serf: read without copying, write canonically.
  *
- * By hand, since no library at hand writes what peers expect or reads as we need it. Strings and
- * byte strings have one common "raw" form of the msgpack of 2012: no str8 (d9), no bin (c4..c6).
- * Debian's libmsgpack-c writes str8 for strings of 32..255 bytes and cannot be told not to, and its
- * unpacker builds a tree of heap objects, where the codec wants slices borrowed from the packet, a
- * cap on depth and counts checked before anything is reserved.
+ * Strings and byte strings share the "raw" form of the msgpack of 2012: no str8 (d9), no bin
+ * (c4..c6). msgpack-c can write that form, but its reader builds a tree of heap objects. This codec
+ * exists for its zero-copy reader: slices are borrowed from the packet, depth is limited, and
+ * counts are checked before anything is allocated.
  *
  * Messages are described by tables of fields, from which one reader and one writer work.
  */
@@ -56,7 +55,6 @@ static inline struct rf_slice rf_packer_slice(const struct rf_packer *packer)
 void rf_pack_nil(struct rf_packer *packer);
 void rf_pack_bool(struct rf_packer *packer, bool value);
 void rf_pack_uint(struct rf_packer *packer, uint64_t value);
-void rf_pack_double(struct rf_packer *packer, double value);
 void rf_pack_raw(struct rf_packer *packer, struct rf_slice value); /* absent is written as empty */
 void rf_pack_raw_header(struct rf_packer *packer, uint32_t size);  /* `size` bytes must follow */
 void rf_pack_array(struct rf_packer *packer, uint32_t count);      /* `count` values must follow */
@@ -98,7 +96,6 @@ static inline size_t rf_unpacker_left(const struct rf_unpacker *unpacker)
 /* Every legal form of an integer from 0 to `limit`, signed forms included. */
 RF_NODISCARD int rf_unpack_uint(struct rf_unpacker *unpacker, uint64_t limit, uint64_t *ret_value);
 RF_NODISCARD int rf_unpack_bool(struct rf_unpacker *unpacker, bool *ret_value);
-RF_NODISCARD int rf_unpack_double(struct rf_unpacker *unpacker, double *ret_value);
 /* raw, str8 or bin of at most `size_max` bytes; borrowed from the input. */
 RF_NODISCARD int rf_unpack_raw(struct rf_unpacker *unpacker, size_t size_max,
                                struct rf_slice *ret_value);
@@ -119,7 +116,6 @@ enum rf_field_kind {
     RF_FIELD_U64,    /* uint64_t */
     RF_FIELD_I64,    /* uint64_t, at most INT64_MAX: a signed field of the peers, never negative */
     RF_FIELD_BOOL,   /* bool */
-    RF_FIELD_DOUBLE, /* double */
     RF_FIELD_STRING, /* struct rf_slice of at most `limit` bytes; absent is written as empty */
     RF_FIELD_BYTES,  /* the same; absent is written as nil */
     RF_FIELD_IP,     /* struct rf_address: its ip, of 4 or 16 bytes, or 0 (written as nil) */

@@ -94,9 +94,6 @@ static void pack_field(struct rf_packer *packer, const struct rf_field *field, c
     case RF_FIELD_BOOL:
         rf_pack_bool(packer, *(const bool *)at);
         break;
-    case RF_FIELD_DOUBLE:
-        rf_pack_double(packer, *(const double *)at);
-        break;
     case RF_FIELD_STRING:
         rf_pack_raw(packer, *slice);
         break;
@@ -220,8 +217,6 @@ static int unpack_field(struct rf_unpacker *unpacker, const struct rf_field *fie
         return unpack_uint(unpacker, field, at);
     case RF_FIELD_BOOL:
         return rf_unpack_bool(unpacker, at);
-    case RF_FIELD_DOUBLE:
-        return rf_unpack_double(unpacker, at);
     case RF_FIELD_STRING:
     case RF_FIELD_BYTES:
         return rf_unpack_raw(unpacker, field->limit == 0 ? SIZE_MAX : field->limit, at);

@@ -109,40 +109,6 @@ int rf_gossip_forget(struct rf_gossip *gossip, const char *name, bool prune,
     return code;
 }
 
-/* ---- round-trip times ---- */
-
-struct rtt_argument {
-    char names[2][RF_GOSSIP_NAME_SIZE_MAX + 1];
-    bool has_second;
-    uint64_t rtt_ns;
-};
-
-static int rtt_look(struct rf_gossip *gossip, uint64_t now_ns, void *argument, struct rf_error *err)
-{
-    struct rtt_argument *rtt = argument;
-    (void)now_ns; /* nothing is changed */
-    return rf_serf_rtt(gossip->serf, rtt->names[0], rtt->has_second ? rtt->names[1] : NULL,
-                       &rtt->rtt_ns, err);
-}
-
-int rf_gossip_rtt(struct rf_gossip *gossip, const char *a, const char *b, uint64_t *ret_rtt_ns,
-                  struct rf_error *err)
-{
-    struct rtt_argument rtt = {.has_second = b != NULL};
-    const char *const names[2] = {a, b};
-    for (int i = 0; i < 2 && names[i] != NULL; i++) {
-        int code = copy_name(names[i], rtt.names[i], err);
-        if (code < 0) {
-            return code;
-        }
-    }
-    int code = rf_driver_call(gossip, rtt_look, &rtt, sizeof(rtt), err);
-    if (code == 0) {
-        *ret_rtt_ns = rtt.rtt_ns;
-    }
-    return code;
-}
-
 /* ---- guests ---- */
 
 static int order_guest(struct rf_gossip *gossip, uint64_t now_ns, void *argument,

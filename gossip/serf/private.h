@@ -10,7 +10,6 @@
 #include "core/value/member.h"
 #include "gossip/codec/serf_message.h"
 #include "gossip/codec/tags.h"
-#include "gossip/serf/member/vivaldi.h"
 #include "gossip/serf/serf.h"
 
 /*
@@ -33,11 +32,10 @@ struct rf_member_entry {
     uint8_t vsn[RF_VSN_SIZE];
     enum rf_serf_status status;
     uint64_t status_ltime;
-    uint64_t leave_ns;            /* when it left or failed; 0: neither */
-    uint64_t leaving_ns;          /* when it last became leaving */
-    bool is_returning;            /* has left, and announced a join since: about to be back */
-    uint64_t prune_at_ns;         /* forget it then, unless it is alive again; UINT64_MAX: not */
-    struct rf_vivaldi_peer *peer; /* its network coordinate; NULL: not heard of yet */
+    uint64_t leave_ns;    /* when it left or failed; 0: neither */
+    uint64_t leaving_ns;  /* when it last became leaving */
+    bool is_returning;    /* has left, and announced a join since: about to be back */
+    uint64_t prune_at_ns; /* forget it then, unless it is alive again; UINT64_MAX: not */
     char name[];
 };
 
@@ -188,9 +186,7 @@ struct rf_serf {
     uint64_t leave_at_ns;     /* end of the step; UINT64_MAX: none */
     uint64_t forget_until_ns; /* the intent is being spread; UINT64_MAX: none is */
     bool is_forget_late;      /* the last one was not spread in time */
-    struct rf_vivaldi vivaldi;
-    struct rf_random vivaldi_random; /* of its own: it does not move what else is drawn */
-    uint64_t intent_at_ns; /* our own is queued then, for want of memory; UINT64_MAX: it is */
+    uint64_t intent_at_ns;    /* our own is queued then, for want of memory; UINT64_MAX: it is */
     uint64_t resync_at_ns; /* members are compared with nodes then; UINT64_MAX: nothing is amiss */
     uint64_t reap_at_ns;
     uint64_t reconnect_at_ns;
@@ -295,10 +291,6 @@ int rf_serf_restore(struct rf_serf *serf, const struct rf_snapshot *snapshot);
 void rf_serf_reconnect(struct rf_serf *serf);
 void rf_serf_contacts_tick(struct rf_serf *serf);
 void rf_serf_contacts_check(const struct rf_serf *serf);
-
-/* member/coordinate.c: 25 */
-void rf_serf_coordinates_init(struct rf_serf *serf);
-void rf_serf_on_ack(struct rf_serf *serf, const struct rf_swim_event *ack);
 
 /* member/events.c; both return whether the message is new and to be handled. */
 bool rf_serf_event_new(struct rf_serf *serf, uint64_t ltime, struct rf_slice name,

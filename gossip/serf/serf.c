@@ -86,7 +86,6 @@ static void start(struct rf_serf *serf, const struct rf_serf_config *config, uin
     serf->guests_at_ns = UINT64_MAX;
     serf->reap_at_ns = now_ns + config->reap_interval_ns;
     serf->reconnect_at_ns = now_ns + config->reconnect_interval_ns;
-    rf_serf_coordinates_init(serf);
     rf_name_table_init(&serf->members, rf_random_next(rf_swim_random(serf->swim)));
     rf_name_table_init(&serf->intents, rf_random_next(rf_swim_random(serf->swim)));
     rf_contacts_init(&serf->contacts, serf->intents.seed);
@@ -322,9 +321,6 @@ void rf_serf_drain(struct rf_serf *serf)
         case RF_SWIM_EVENT_CONFLICT:
             rf_serf_on_conflict(serf, event.name, &event.address);
             break;
-        case RF_SWIM_EVENT_ACK:
-            rf_serf_on_ack(serf, &event);
-            break;
         case RF_SWIM_EVENT_USER:
             rf_serf_on_user(serf, event.bytes);
             break;
@@ -468,8 +464,6 @@ void rf_serf_get_stats(const struct rf_serf *serf, struct rf_serf_stats *ret_sta
     *ret_stats = serf->stats;
     rf_swim_get_stats(serf->swim, &ret_stats->swim);
     ret_stats->members = serf->members.table.count;
-    ret_stats->coordinate_updates = serf->vivaldi.updates_count;
-    ret_stats->coordinate_resets = serf->vivaldi.resets_count;
     ret_stats->members_failed = serf->status_counts[RF_SERF_FAILED];
     ret_stats->members_left = serf->status_counts[RF_SERF_LEFT];
     ret_stats->contacts = serf->contacts.count;

@@ -191,16 +191,6 @@ RF_NODISCARD int rf_serf_move(struct rf_serf *serf, uint64_t now_ns,
                               const struct rf_address *address, const uint8_t *meta,
                               size_t meta_size, struct rf_error *err);
 
-/* ---- network coordinates: vivaldi.h ---- */
-
-/*
- * The round-trip time between two members as their coordinates tell it, in ns; `b` NULL: to this
- * node. They need never have met: each must have answered a probe of this node once.
- * Errors: RF_ENOTFOUND no such member; -ENODATA nothing was heard of its coordinate.
- */
-RF_NODISCARD int rf_serf_rtt(const struct rf_serf *serf, const char *a, const char *b,
-                             uint64_t *ret_rtt_ns, struct rf_error *err);
-
 /* ---- over restarts: snapshot.h ---- */
 
 /*

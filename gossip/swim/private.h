@@ -46,9 +46,8 @@ struct rf_swim_probe {
     struct rf_node *node; /* stays in the table while the probe lasts */
     uint32_t seq_no;
     uint32_t incarnation; /* of the node at the start */
-    uint64_t start_ns;
-    uint64_t call_ns;    /* the moment of the TCP ping */
-    uint64_t timeout_ns; /* the moment when the direct ack is late, and helpers are asked */
+    uint64_t call_ns;     /* the moment of the TCP ping */
+    uint64_t timeout_ns;  /* the moment when the direct ack is late, and helpers are asked */
     uint64_t refused_ns;
     uint64_t expiry_ns; /* start + P, or earlier after a refusal */
     uint32_t nacks_expected;
@@ -184,8 +183,6 @@ struct rf_swim {
     struct rf_swim_relay *relays; /* a ring by seq_no and deadline; NULL before the first */
     size_t relays_first;
     size_t relays_count;
-    uint8_t ack_payload[RF_SWIM_ACK_PAYLOAD_MAX]; /* what acks to members carry */
-    size_t ack_payload_size;
     uint64_t named_ns; /* when a node pinged us by our name last; 0: never */
 
     /* claim.c */
@@ -420,7 +417,7 @@ void rf_swim_probe_tick(struct rf_swim *swim, uint64_t now_ns);
 uint64_t rf_swim_probe_deadline_ns(const struct rf_swim *swim);
 /* Whose turn it is to be probed; NULL: nobody's. Forgets nodes when a round of turns is over. */
 struct rf_node *rf_swim_probe_target(struct rf_swim *swim, uint64_t now_ns);
-bool rf_swim_probe_acked(struct rf_swim *swim, uint64_t now_ns, const struct rf_ack *ack);
+bool rf_swim_probe_acked(struct rf_swim *swim, const struct rf_ack *ack);
 void rf_swim_on_nack(struct rf_swim *swim, uint64_t now_ns, const struct rf_nack *nack);
 /* The TCP ping of the exchange was answered. */
 void rf_swim_ping_acked(struct rf_swim *swim, uint64_t exchange_id, uint32_t seq_no);

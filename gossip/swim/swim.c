@@ -217,9 +217,9 @@ static bool is_named(struct rf_swim *swim, struct rf_slice node)
 }
 
 /* Only one of them has sent a ping with that number. */
-static void on_ack(struct rf_swim *swim, uint64_t now_ns, const struct rf_ack *ack)
+static void on_ack(struct rf_swim *swim, const struct rf_ack *ack)
 {
-    if (!rf_swim_probe_acked(swim, now_ns, ack) && !rf_swim_relay_acked(swim, ack->seq_no)) {
+    if (!rf_swim_probe_acked(swim, ack) && !rf_swim_relay_acked(swim, ack->seq_no)) {
         rf_swim_claims_acked(swim, ack->seq_no);
         rf_swim_cutoff_acked(swim, ack->seq_no);
         rf_swim_farewell_acked(swim, ack->seq_no);
@@ -247,7 +247,7 @@ static void handle(struct rf_swim *swim, uint64_t now_ns, const struct rf_addres
         break;
     case RF_MESSAGE_ACK:
         swim->stats.acks_received++;
-        on_ack(swim, now_ns, &message->ack);
+        on_ack(swim, &message->ack);
         break;
     case RF_MESSAGE_NACK:
         swim->stats.nacks_received++;

@@ -43,7 +43,6 @@ enum {
     RF_SWIM_OWN_NAME_SIZE_MAX = 128, /* what Go peers that validate names accept */
     RF_SWIM_USER_QUEUES = 3,         /* intents, queries, events of the machine above */
     RF_SWIM_USER_QUEUE_MAX = 4096,   /* serf's MaxQueueDepth */
-    RF_SWIM_ACK_PAYLOAD_MAX = 192,   /* serf's coordinate has 129 bytes */
     RF_SWIM_FAREWELL_SIZE_MAX = 512, /* a name of 255 bytes and three fields */
 };
 
@@ -103,7 +102,6 @@ enum rf_swim_event_type {
     RF_SWIM_EVENT_LEAVE,     /* it has left or died */
     RF_SWIM_EVENT_UPDATE,    /* its address or metadata is another one */
     RF_SWIM_EVENT_CONFLICT,  /* somebody says that `name` is at `address` */
-    RF_SWIM_EVENT_ACK,       /* `name` has answered a probe itself and in time: `rtt_ns`, `bytes` */
     RF_SWIM_EVENT_USER,      /* `bytes`: the body of a user message, without its type byte */
     RF_SWIM_EVENT_GUEST,     /* `bytes`: an alive, suspect or dead message about the guest `name` */
     RF_SWIM_EVENT_LEFT,      /* the others were told that we leave, or time is up */
@@ -119,7 +117,6 @@ struct rf_swim_event {
     struct rf_slice bytes;
     const char *text; /* for people; NULL: none */
     union {
-        uint64_t rtt_ns;       /* RF_SWIM_EVENT_ACK */
         bool is_heard;         /* RF_SWIM_EVENT_LEFT: false: no other member was heard */
         enum rf_notice notice; /* RF_SWIM_EVENT_NOTICE */
         struct {               /* RF_SWIM_EVENT_PUSH_PULL */
@@ -169,9 +166,6 @@ uint64_t rf_swim_deadline_ns(const struct rf_swim *swim);
 /* The next event; false: there is none. Lifetime: its strings are valid until the next input. */
 bool rf_swim_next(struct rf_swim *swim, struct rf_swim_event *ret_event);
 bool rf_swim_has_events(const struct rf_swim *swim);
-
-/* What acks to members carry from now on: at most RF_SWIM_ACK_PAYLOAD_MAX bytes; none at first. */
-void rf_swim_set_ack_payload(struct rf_swim *swim, struct rf_slice payload);
 
 /* Whether a node is at that address, which came in a message: nothing else is sent there. A refusal
  * is counted. */

@@ -6,21 +6,13 @@
 #include <string.h>
 
 #include "core/base/assert.h"
-#include "core/metrics/octaves.h"
 #include "core/ring/ring.h"
 
-enum { WORKER_TEXT_SIZE = 288 /* eight numbers of 20 digits, with their names */ };
-
-/* 13 texts, 21 numbers and the octaves, with names of at most 32 bytes, besides the counters. */
+/* 13 texts and 21 numbers, with names of at most 32 bytes, besides the counters. */
 static_assert(RF_WIRE_HEADER_SIZE + 2 + 13 * (36 + RF_INFO_TEXT_SIZE_MAX) +
-                      RF_OCTAVES_COUNT * (36 + RF_OCTAVE_TEXT_SIZE) +
                       (21 + RF_SERVER_COUNTERS_COUNT + RF_INFO_OTHERS_MAX) * (36 + 8) <=
                   RF_INFO_REPLY_SIZE_MAX,
               "every row fits");
-static_assert(1 + 10 + 3 + WORKER_TEXT_SIZE <= RF_INFO_WORKER_SIZE_MAX, "worker_255");
-static_assert(RF_INFO_REPLY_SIZE_MAX + RF_WORKERS_MAX * RF_INFO_WORKER_SIZE_MAX <=
-                  RF_WIRE_REPLY_SIZE_MAX,
-              "all workers fit a reply");
 
 /* A reply being written: after the first row that does not fit nothing is added. */
 struct rows {
@@ -92,53 +84,6 @@ static void add_latency(struct rows *rows, const struct rf_info_source *source)
     add_u64(rows, "latency_p99_ns", rf_histogram_quantile_ns(&sum, 990000));
     add_u64(rows, "latency_p999_ns", rf_histogram_quantile_ns(&sum, 999000));
     add_u64(rows, "latency_max_ns", rf_histogram_max_ns(&sum));
-    struct rf_octaves octaves = {0};
-    rf_octaves_add(&octaves, &sum);
-    for (unsigned octave = 0; octave < RF_OCTAVES_COUNT; octave++) {
-        char name[40];
-        char text[RF_OCTAVE_TEXT_SIZE];
-        (void)snprintf(name, sizeof(name), "latency_from_%" PRIu64 "_ns",
-                       rf_octave_low_ns(octave)); /* 11 digits at most */
-        if (rf_octave_format(&octaves, octave, text) > 0) {
-            add_text(rows, name, text);
-        }
-    }
-}
-
-static uint64_t count_requests(const struct rf_server_counters *counters)
-{
-    return rf_counter_get(&counters->requests_match) +
-           rf_counter_get(&counters->requests_match_many) +
-           rf_counter_get(&counters->requests_owners) +
-           rf_counter_get(&counters->requests_members) +
-           rf_counter_get(&counters->requests_groups) + rf_counter_get(&counters->requests_info) +
-           rf_counter_get(&counters->requests_ping) + rf_counter_get(&counters->requests_watch);
-}
-
-/* One line for each, as there may be many. */
-static void add_workers(struct rows *rows, const struct rf_info_source *source)
-{
-    for (unsigned i = 0; i < source->workers_count; i++) {
-        const struct rf_server_counters *counters = source->counters[i];
-        char name[16];
-        char text[WORKER_TEXT_SIZE];
-        (void)snprintf(name, sizeof(name), "worker_%u", i);
-        int size = snprintf(
-            text, sizeof(text),
-            "requests=%" PRIu64 " keys=%" PRIu64 " batches=%" PRIu64 " connections=%" PRIu64
-            " watches=%" PRIu64 " received=%" PRIu64 " sent=%" PRIu64 " blocked=%" PRIu64,
-            count_requests(counters), rf_counter_get(&counters->keys_matched),
-            rf_counter_get(&counters->batches), rf_counter_get(&counters->connections_open),
-            rf_counter_get(&counters->watches_open), rf_counter_get(&counters->bytes_received),
-            rf_counter_get(&counters->bytes_sent), rf_counter_get(&counters->waits_blocked));
-        RF_ASSERT(size > 0 && (size_t)size < sizeof(text));
-        add_text(rows, name, text);
-    }
-}
-
-size_t rf_info_reply_size_max(const struct rf_info_source *source)
-{
-    return RF_INFO_REPLY_SIZE_MAX + (size_t)source->workers_count * RF_INFO_WORKER_SIZE_MAX;
 }
 
 size_t rf_info_reply_encode(uint8_t *out, size_t out_size, uint32_t request_id,
@@ -173,6 +118,5 @@ size_t rf_info_reply_encode(uint8_t *out, size_t out_size, uint32_t request_id,
     add_u64(&rows, "uptime_ms", (now_ns - source->started_ns) / 1000000);
     add_counters(&rows, source);
     add_latency(&rows, source);
-    add_workers(&rows, source);
     return rows.code == 0 ? rf_wire_list_end(&rows.list, false) : 0;
 }

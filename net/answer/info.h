@@ -18,10 +18,9 @@ enum {
 
     /* A frame with every row at its longest: texts are cut at RF_INFO_TEXT_SIZE_MAX. */
     RF_INFO_REPLY_SIZE_MAX = 32 * 1024,
-    RF_INFO_WORKER_SIZE_MAX = 320, /* and this for each worker */
-    RF_INFO_TEXT_SIZE_MAX = 512,   /* a reason or a node's id; both are shorter in practice */
-    RF_INFO_OTHERS_MAX = 256,      /* counters of others: room for twice what there is */
-    RF_INFO_VIEWS_MAX = 4,         /* tables of such counters */
+    RF_INFO_TEXT_SIZE_MAX = 512, /* a reason or a node's id; both are shorter in practice */
+    RF_INFO_OTHERS_MAX = 256,    /* counters of others: room for twice what there is */
+    RF_INFO_VIEWS_MAX = 4,       /* tables of such counters */
 };
 
 /* Facts that do not change while a server runs, but for the atomic ones. Borrowed strings. */
@@ -54,12 +53,9 @@ struct rf_info_counters {
 void rf_info_counters(const struct rf_info_source *source, struct rf_info_counters *ret_counters);
 void rf_info_latency(const struct rf_info_source *source, struct rf_histogram *ret_latency);
 
-/* The most bytes that a reply may need. */
-size_t rf_info_reply_size_max(const struct rf_info_source *source);
-
 /*
  * Writes the reply. Returns the size of the frame, or 0 if it does not fit `out_size`, which
- * rf_info_reply_size_max always does.
+ * RF_INFO_REPLY_SIZE_MAX always does.
  * Threads: any; counters are read while their workers count.
  * Cost:    a read of all counters, 30 KiB for each worker: some microseconds each.
  */

@@ -142,8 +142,8 @@ static void write_latency(struct rf_writer *out, const struct rf_info_source *in
 static void write_groups(struct rf_writer *out, const struct rf_catalog *catalog)
 {
     static const enum rf_member_state states[] = {
-        RF_MEMBER_ALIVE, RF_MEMBER_LEAVING,  RF_MEMBER_UNSTABLE, RF_MEMBER_DRAINING,
-        RF_MEMBER_SICK,  RF_MEMBER_ALL_SICK, RF_MEMBER_LEFT,     RF_MEMBER_FAILED};
+        RF_MEMBER_ALIVE,    RF_MEMBER_LEAVING, RF_MEMBER_DRAINING, RF_MEMBER_SICK,
+        RF_MEMBER_ALL_SICK, RF_MEMBER_LEFT,    RF_MEMBER_FAILED};
     const size_t count = catalog->groups_count < RF_METRICS_GROUPS_MAX ? catalog->groups_count
                                                                        : RF_METRICS_GROUPS_MAX;
     write_metric(out, "groups_omitted", "gauge", "groups that have no metrics of their own",

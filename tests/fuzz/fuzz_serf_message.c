@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: MIT
  *
- * fuzz_serf_message.c - the input as a serf message, a Meta, a filter and a coordinate: walked to
+ * fuzz_serf_message.c - the input as a serf message, a Meta and a filter: walked to
  * the end, and encoded again to what decodes to the same.
  */
 #include <stdlib.h>
 #include <string.h>
 
 #include "core/base/assert.h"
-#include "gossip/codec/coordinate.h"
 #include "gossip/codec/serf_message.h"
 #include "gossip/codec/tags.h"
 
@@ -86,8 +85,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct rf_slice bytes = rf_slice(data, size);
     walk_tags(bytes);
-    struct rf_coordinate coordinate;
-    (void)!rf_coordinate_decode(bytes, &coordinate);
     struct rf_serf_filter filter;
     if (rf_serf_filter_decode(bytes, &filter) == 0) {
         walk_raws(filter.nodes);

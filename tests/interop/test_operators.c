@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * What operators do to a cluster of our nodes and of serf agents: members that failed are
- * forgotten, round-trip times told, names contested. Arguments: the programs registry and regfast.
+ * forgotten, names contested. Arguments: the programs registry and regfast.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -165,7 +165,7 @@ SCENARIO(what_cannot_be_forgotten_is_said)
     node_kill(&node);
 }
 
-/* ---- round-trip times ---- */
+/* ---- network coordinates ---- */
 
 static bool agent_tells_rtt(const struct agent *agent, const char *a, const char *b)
 {
@@ -183,35 +183,26 @@ static bool agent_tells_rtt(const struct agent *agent, const char *a, const char
     return is_told;
 }
 
-static bool node_tells_rtt(const struct node *node, const char *a, const char *b)
+static struct rf_swim_stats swim_stats(const struct node *node)
 {
-    uint64_t rtt_ns = 0;
-    if (rf_gossip_rtt(node->gossip, a, b, &rtt_ns, NULL) < 0) {
-        return false;
-    }
-    assert_in_range(rtt_ns, 1, 1000000000);
-    return true;
+    struct rf_serf_stats stats;
+    assert_int_equal(rf_gossip_get_serf_stats(node->gossip, &stats), 0);
+    return stats.swim;
 }
 
-SCENARIO(agents_tell_round_trips_to_our_node_and_it_tells_theirs)
+/* Agents send coordinates in their acks, and our node sends none. */
+SCENARIO(agents_with_coordinates_accept_our_acks_and_we_accept_theirs)
 {
     struct node node = node_at("node", NULL);
     struct agent one = agent_at("one", node.address);
     struct agent two = agent_at("two", node.address);
-    assert_eventually(agent_tells_rtt(&one, "one", "node"));
-    assert_eventually(agent_tells_rtt(&one, "two", "node"));
-    assert_eventually(agent_tells_rtt(&two, "node", "two"));
-    assert_eventually(node_tells_rtt(&node, "one", NULL));
-    assert_eventually(node_tells_rtt(&node, "two", "one"));
-    assert_true(node_tells_rtt(&node, "node", "one"));
-    struct rf_error err = {0};
-    uint64_t rtt_ns;
-    assert_int_equal(rf_gossip_rtt(node.gossip, "one", "nobody", &rtt_ns, &err), RF_ENOTFOUND);
-    assert_string_equal(err.text, "no member 'nobody'");
-    struct rf_serf_stats stats;
-    assert_int_equal(rf_gossip_get_serf_stats(node.gossip, &stats), 0);
-    assert_true(stats.coordinate_updates > 0);
-    assert_int_equal(stats.coordinates_refused + stats.coordinate_resets, 0);
+    assert_eventually(agent_tells_rtt(&one, "one", "two"));
+    assert_eventually(agent_tells_rtt(&two, "one", "two"));
+    /* Probes go round robin, once a second: meanwhile everybody has probed everybody. */
+    assert_eventually(swim_stats(&node).probes >= 8);
+    assert_int_equal(swim_stats(&node).probes_failed, 0);
+    assert_false(agent_tells_rtt(&one, "one", "node"));
+    assert_true(agent_sees(&one, "node", "alive") && agent_sees(&two, "node", "alive"));
     assert_int_equal(agent_warnings_count(&one) + agent_warnings_count(&two), 0);
     node_kill(&node);
 }
@@ -326,7 +317,7 @@ static void assert_regfast(const char *admin, int status, const char *text,
     free(output);
 }
 
-SCENARIO(regfast_forgets_and_tells_round_trips_through_the_admin_socket)
+SCENARIO(regfast_forgets_through_the_admin_socket)
 {
     char admin[FIXTURE_TEXT_SIZE];
     char bind[64];
@@ -334,7 +325,7 @@ SCENARIO(regfast_forgets_and_tells_round_trips_through_the_admin_socket)
     snprintf(admin, sizeof(admin), "%s", fixture_path("admin.sock"));
     snprintf(bind, sizeof(bind), "%s:%u", fixture_host(), fixture_port());
     snprintf(addr, sizeof(addr), "%s:0", fixture_host());
-    assert_regfast(admin, 4, "no registry serves it", ARGUMENTS("rtt", "agent"));
+    assert_regfast(admin, 4, "no registry serves it", ARGUMENTS("forget", "agent"));
     struct process *registry =
         process_start("registry", ARGUMENTS(registry_program, "-id", "registry", "-bind", bind,
                                             "-addr", addr, "-workers", "1", "-admin", admin));
@@ -347,12 +338,6 @@ SCENARIO(regfast_forgets_and_tells_round_trips_through_the_admin_socket)
     assert_regfast(admin, 2, "member 'agent' is alive", ARGUMENTS("forget", "--prune", "agent"));
     assert_regfast(admin, 3, "no member 'nobody'", ARGUMENTS("forget", "nobody"));
     assert_regfast(admin, 0, "nobody\tforgotten\n", ARGUMENTS("forget", "-prune", "nobody"));
-    assert_regfast(admin, 3, "no member 'nobody'", ARGUMENTS("rtt", "nobody", "agent"));
-    assert_eventually(agent_tells_rtt(&agent, "agent", "registry"));
-    const char *const rtt[] = {regfast_program, "-admin", admin, "rtt", "agent", "witness", NULL};
-    assert_eventually(run(30000, NULL, rtt) == 0); /* both have been probed */
-    assert_regfast(admin, 0, " us\n", ARGUMENTS("rtt", "agent"));
-    assert_regfast(admin, 0, "\"rtt_ns\":", ARGUMENTS("--json", "rtt", "agent", "witness"));
 
     agent_kill(&agent);
     assert_within_ms(FAILURE_MS, log_count("registry", "member_failed name='agent'") == 1);
@@ -376,12 +361,12 @@ int main(int argc, char **argv)
         scenario_test(what_cannot_be_forgotten_is_said),
     };
     const struct CMUnitTest rest[] = {
-        scenario_test(agents_tell_round_trips_to_our_node_and_it_tells_theirs),
+        scenario_test(agents_with_coordinates_accept_our_acks_and_we_accept_theirs),
         scenario_test(an_agent_that_takes_our_nodes_name_gives_up),
         scenario_test(an_agent_and_nobody_else_with_our_nodes_name_gives_up),
         scenario_test(of_two_nodes_of_ours_with_one_name_the_newcomer_gives_up),
         scenario_test(answers_are_relayed_by_agents_through_us_and_by_us_through_agents),
-        scenario_test(regfast_forgets_and_tells_round_trips_through_the_admin_socket),
+        scenario_test(regfast_forgets_through_the_admin_socket),
     };
     fixture_need_serf();
     if (argc != 4) {

@@ -610,9 +610,8 @@ SCENARIO(a_service_that_crashes_again_and_again_has_keys_exactly_while_it_runs)
         assert_soon(keys_of(&registry, "web", "crashing") == share);
         printf(", keys again %llu ms after it has joined\n",
                (unsigned long long)(now_ms() - joined_ms));
-        assert_true(lists(&registry, "web", "crashing",
-                          i < 3 ? REGFAST_MEMBER_ALIVE : REGFAST_MEMBER_UNSTABLE, 0));
-        assert_int_equal(log_count("registry", "member_unstable id='crashing'"), i < 3 ? 0 : 1);
+        assert_true(lists(&registry, "web", "crashing", REGFAST_MEMBER_ALIVE, 0));
+        assert_int_equal(log_count("registry", "member_failed name='crashing'"), i);
     }
     process_kill(crashing);
     process_kill(other);

@@ -58,8 +58,7 @@ static struct truth_counts counts; /* the checker's */
 
 static bool is_in_ring(enum regfast_member_state state)
 {
-    return state == REGFAST_MEMBER_ALIVE || state == REGFAST_MEMBER_LEAVING ||
-           state == REGFAST_MEMBER_UNSTABLE;
+    return state == REGFAST_MEMBER_ALIVE || state == REGFAST_MEMBER_LEAVING;
 }
 
 static void keep(int index, int run, const struct regfast_member_list *list)

@@ -5,7 +5,6 @@
 #include <stdlib.h>
 
 #include "core/base/error.h"
-#include "gossip/codec/coordinate.h"
 #include "gossip/codec/message.h"
 #include "gossip/codec/msgpack.h"
 #include "gossip/codec/serf_message.h"
@@ -163,18 +162,6 @@ static const char *dies_of_accusation(const struct record *record)
     return dies_of_incarnation(record);
 }
 
-/* Coordinates with a NaN spread from node to node, and stay. */
-static const char *dies_of_ack(const struct record *record)
-{
-    struct rf_slice payload = {0};
-    struct rf_coordinate coordinate;
-    if (field_raw(record, "Payload", &payload) && payload.size > 0 &&
-        rf_coordinate_decode(payload, &coordinate) < 0) {
-        return "a coordinate that is none: peers fold it into their own";
-    }
-    return NULL;
-}
-
 /* ---- serf ---- */
 
 static const char *dies_of_query(const struct rf_serf_query *query)
@@ -265,10 +252,9 @@ static const char *dies_of_part(struct go_peer_view *view, struct rf_slice messa
     switch (type) {
     case RF_MESSAGE_PING:
     case RF_MESSAGE_INDIRECT_PING:
+    case RF_MESSAGE_ACK:
     case RF_MESSAGE_NACK:
         return NULL;
-    case RF_MESSAGE_ACK:
-        return dies_of_ack(&record);
     case RF_MESSAGE_SUSPECT:
     case RF_MESSAGE_DEAD:
         return dies_of_accusation(&record);

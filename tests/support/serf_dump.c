@@ -5,7 +5,6 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "gossip/codec/coordinate.h"
 #include "gossip/codec/tags.h"
 #include "gossip/envelope/compress.h"
 
@@ -68,11 +67,6 @@ static void put_uint(FILE *out, const char *path, const char *field, uint64_t va
 static void put_bool(FILE *out, const char *path, const char *field, bool value)
 {
     fprintf(out, "%s.%s=%s\n", path, field, value ? "true" : "false");
-}
-
-static void put_double(FILE *out, const char *path, const char *field, double value)
-{
-    fprintf(out, "%s.%s=f:%.17g\n", path, field, value);
 }
 
 /* ---- lists ---- */
@@ -144,26 +138,6 @@ static int put_meta(FILE *out, const char *path, struct rf_slice meta)
     char full[PATH_SIZE];
     snprintf(full, sizeof(full), "%s.Meta.tags", path);
     return serf_dump_tags(out, full, meta);
-}
-
-int serf_dump_ack_payload(FILE *out, const char *path, struct rf_slice payload)
-{
-    put_bytes(out, path, "Payload", payload);
-    struct rf_coordinate coordinate;
-    if (rf_coordinate_decode(payload, &coordinate) < 0) {
-        return 0;
-    }
-    char coord[PATH_SIZE];
-    snprintf(coord, sizeof(coord), "%s.Payload.coord", path);
-    fprintf(out, "%s.Payload.pingVersion=%d\n", path, payload.data[0]);
-    put_double(out, coord, "Adjustment", coordinate.adjustment);
-    put_double(out, coord, "Error", coordinate.error);
-    put_double(out, coord, "Height", coordinate.height);
-    fprintf(out, "%s.Vec.len=%d\n", coord, RF_COORDINATE_DIMENSION);
-    for (int i = 0; i < RF_COORDINATE_DIMENSION; i++) {
-        fprintf(out, "%s.Vec[%d]=f:%.17g\n", coord, i, coordinate.vec[i]);
-    }
-    return 0;
 }
 
 static void put_source(FILE *out, const char *path, const struct rf_address *source,
@@ -289,7 +263,7 @@ int serf_dump_message(FILE *out, const char *path, struct rf_slice bytes)
         put_indirect_ping(out, path, &message.indirect_ping);
         break;
     case RF_MESSAGE_ACK:
-        rc = serf_dump_ack_payload(out, path, message.ack.payload);
+        put_bytes(out, path, "Payload", message.ack.payload);
         put_uint(out, path, "SeqNo", message.ack.seq_no);
         break;
     case RF_MESSAGE_SUSPECT:

@@ -17,7 +17,6 @@
 int serf_dump_message(FILE *out, const char *path, struct rf_slice bytes);
 int serf_dump_serf(FILE *out, const char *path, struct rf_slice bytes);
 int serf_dump_tags(FILE *out, const char *path, struct rf_slice meta);
-int serf_dump_ack_payload(FILE *out, const char *path, struct rf_slice payload);
 int serf_dump_filters(FILE *out, const char *path, const struct rf_slice *filters, size_t count);
 int serf_dump_packet(FILE *out, const struct rf_envelope *envelope, struct rf_packet *packet,
                      struct rf_slice bytes);

@@ -60,7 +60,7 @@ $ regfast register -group web -id web-4 -addr 10.0.0.10:80 -registries 10.0.0.1
 On a terminal, lists have a header and colours, and long names are cut to fit the width. Set *NO_COLOR* to any value for no colours.
 
 In a pipe or a file, each line has all its values in full, with tabs between and without a header. Use that form in scripts, or *-json*. *explain*,
-*what-if*, *verify* and *top* print the same tables everywhere: scripts use their JSON.
+*what-if* and *verify* print the same tables everywhere: scripts use their JSON.
 
 Other members choose their names. If a name has bytes that a terminal would obey, as control characters, each is printed as
 \\xNN.
@@ -88,7 +88,7 @@ and shows at most 20 members of a group. If no registry answers, it prints the l
 *members* _GROUP_
 	Prints ID, ADDR, WEIGHT and STATE of each member. A member with twice the weight gets twice as many keys. The states:
 
-	_alive_ gets keys. _unstable_ gets keys too, but has failed three times within ten minutes: look for the reason. _leaving_ has said that it leaves,
+	_alive_ gets keys. _leaving_ has said that it leaves,
 	and still gets keys. _draining_ finishes its work, and gets no keys. _sick_ fails its check, and gets no keys. _all-sick_ fails its
 	check, but gets keys, because no member of its group is healthy. _failed_ does not answer, and gets no keys. _left_ has left, and gets no keys.
 
@@ -161,13 +161,6 @@ These commands use the admin socket of a registry. Run them on its machine, as i
 *ping*
 	Prints which registry answers, and how long one request takes.
 
-*rtt* _A_ [_B_]
-	Prints the estimated round-trip time between two members, or between _A_ and the registry that is asked. This uses the admin socket too.
-
-*top* [*-interval* _SECONDS_] [*-once*]
-	Shows for each registry of *-s* its lookups and requests a second, how long requests take inside it, and its groups, members and connections; for
-	a single registry also its threads. *q* or Ctrl-C ends it. In a pipe it is shown once. With *-json* one object is printed each interval.
-
 *bench* [_BENCHMARK_ [_OPTION_]...]
 	Measures a registry, or what this machine can do. Without a benchmark, it lists them. See *regfast-bench*(1).
 
@@ -187,8 +180,7 @@ Write options with one dash or two, before or after the command, and their value
 	Registries to ask, in this order, by their client addresses. Default: _127.0.0.1:9800_. The port may be left out if it is 9800.
 
 *-timeout* _MS_
-	Longest wait for an answer, in milliseconds. Default: 3000; 1000 for *top*; 600 without a command; 60000 for *forget*, *keys* and
-	*rtt*.
+	Longest wait for an answer, in milliseconds. Default: 3000; 600 without a command; 60000 for *forget* and *keys*.
 
 *-json*
 	Print JSON.
@@ -202,7 +194,7 @@ Write options with one dash or two, before or after the command, and their value
 ## Of one command
 
 *-admin* _PATH_
-	For *forget*, *keys* and *rtt*: the admin socket of a registry: _admin.sock_ in its *-data-dir*, or the *-admin* _PATH_ that it was started with. Default: the environment variable
+	For *forget* and *keys*: the admin socket of a registry: _admin.sock_ in its *-data-dir*, or the *-admin* _PATH_ that it was started with. Default: the environment variable
 	*REGFAST_ADMIN*.
 
 *-all*
@@ -218,12 +210,6 @@ Write options with one dash or two, before or after the command, and their value
 
 *-wait* _SECONDS_
 	For *verify*: retry for up to this many seconds while registries differ or do not answer. Default: 5.
-
-*-interval* _SECONDS_
-	For *top*: time between two looks. Default: 1.
-
-*-once*
-	For *top*: show one interval and end.
 
 *-prune*
 	For *forget*: forget the member at once, instead of in 24 hours.

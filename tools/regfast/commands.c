@@ -53,7 +53,6 @@ static const struct cli_command commands[] = {
         .help = "Prints the members of a group. A member with twice the WEIGHT gets twice as\n"
                 "many keys. STATE is one of:\n"
                 "  alive     gets keys\n"
-                "  unstable  gets keys, but has failed three times within ten minutes\n"
                 "  leaving   has said that it leaves, and still gets keys\n"
                 "  draining  finishes its work, and gets no keys\n"
                 "  sick      fails its check, and gets no keys\n"
@@ -270,33 +269,6 @@ static const struct cli_command commands[] = {
         .scope = CLI_SCOPE_ASK,
     },
     {
-        .name = "rtt",
-        .arguments = "A [B]",
-        .summary = "network time between two members",
-        .help = "Prints the estimated round-trip time between members A and B, or between A and\n"
-                "the registry that is asked.",
-        .example = "$ regfast rtt web-1 web-2\n"
-                   "412.250 us",
-        .run = rf_cli_rtt,
-        .arguments_min = 1,
-        .arguments_max = 2,
-        .section = CLI_SECTION_MEASURE,
-        .scope = CLI_SCOPE_ADMIN,
-    },
-    {
-        .name = "top",
-        .arguments = "",
-        .summary = "load of the registries, live",
-        .help = "Shows for each registry of -s its lookups and requests a second, how long\n"
-                "requests take inside it, and its groups, members and connections. q or Ctrl-C\n"
-                "ends it. In a pipe it is shown once. With -json one object is printed each\n"
-                "interval.",
-        .example = "$ regfast -s 10.0.0.1,10.0.0.2 top",
-        .run = rf_cli_top,
-        .section = CLI_SECTION_MEASURE,
-        .scope = CLI_SCOPE_ASK | CLI_SCOPE_TOP,
-    },
-    {
         .name = "bench",
         .arguments = "[BENCHMARK [OPTION]...]",
         .summary = "speed of a registry, and of this machine",
@@ -446,10 +418,6 @@ static const struct rf_option table[] = {
      "Retry for up to this many seconds while registries differ or do not answer.",
      RF_OPTION_NUMBER, .max = 3600, .scope = CLI_SCOPE_VERIFY, .default_value = "5",
      .number = &rf_cli_values.wait_s},
-    {"interval", "SECONDS", "Time between two looks.", RF_OPTION_NUMBER, .min = 1, .max = 3600,
-     .scope = CLI_SCOPE_TOP, .default_value = "1", .number = &rf_cli_values.interval_s},
-    {"once", NULL, "Show one interval and end.", RF_OPTION_FLAG, .scope = CLI_SCOPE_TOP,
-     .flag = &rf_cli_values.once},
     {"remove", "ID", "A member that goes. May be repeated.", RF_OPTION_TEXT_LIST,
      .scope = CLI_SCOPE_WHAT_IF, .list = &rf_cli_values.remove},
     {"add", "ID[:WEIGHT][@POINT]",

@@ -20,7 +20,6 @@ enum {
     CLI_SCOPE_KEYS = 16,
     CLI_SCOPE_WHAT_IF = 32,
     CLI_SCOPE_VERIFY = 64,
-    CLI_SCOPE_TOP = 128,
     CLI_SCOPE_GROUPS = 256,
     CLI_SCOPE_EXPLAIN = 512,
     CLI_SCOPE_COMMON = 1024, /* no command's: options that the list of commands shows */

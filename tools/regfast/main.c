@@ -15,7 +15,6 @@
 enum {
     ASK_TIMEOUT_MS = 3000,
     OVERVIEW_TIMEOUT_MS = 600, /* perhaps there is no registry yet: that is said within a second */
-    TOP_TIMEOUT_MS = 1000,     /* keys wait meanwhile */
     ADMIN_TIMEOUT_MS = 60000,  /* the registry asks all other nodes meanwhile */
 };
 
@@ -45,9 +44,6 @@ static uint64_t default_timeout_ms(const struct cli_command *command)
 {
     if (command->run == rf_cli_overview) {
         return OVERVIEW_TIMEOUT_MS;
-    }
-    if ((command->scope & CLI_SCOPE_TOP) != 0) {
-        return TOP_TIMEOUT_MS;
     }
     return (command->scope & CLI_SCOPE_ASK) != 0 ? ASK_TIMEOUT_MS : ADMIN_TIMEOUT_MS;
 }

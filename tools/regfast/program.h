@@ -64,9 +64,6 @@ struct cli_options {
     bool prune;
     /* Of verify. */
     uint64_t wait_s;
-    /* Of top. */
-    uint64_t interval_s;
-    bool once;
     /* Of what-if. */
     struct rf_option_list remove;
     struct rf_option_list add;
@@ -77,9 +74,9 @@ struct cli_options {
 typedef int cli_run(const struct cli_options *options);
 
 cli_run rf_cli_match, rf_cli_owners, rf_cli_members, rf_cli_groups, rf_cli_info, rf_cli_ping,
-    rf_cli_explain, rf_cli_what_if, rf_cli_verify, rf_cli_top, rf_cli_complete, rf_cli_watch,
-    rf_cli_register, rf_cli_forget, rf_cli_rtt, rf_cli_keys, rf_cli_help, rf_cli_overview,
-    rf_cli_import, rf_cli_run, rf_cli_bench;
+    rf_cli_explain, rf_cli_what_if, rf_cli_verify, rf_cli_complete, rf_cli_watch, rf_cli_register,
+    rf_cli_forget, rf_cli_keys, rf_cli_help, rf_cli_overview, rf_cli_import, rf_cli_run,
+    rf_cli_bench;
 
 /*
  * Sends a request to the admin socket and waits for its result. Takes `request` (NULL: there was no

@@ -266,7 +266,7 @@ static int open_admin(struct registry *registry, struct rf_error *err)
     int code = rf_admin_new(&admin_config, &registry->admin, &why);
     if (code < 0 && registry->config.admin_text != NULL) {
         rf_log(&registry->log, RF_LOG_WARN,
-               "no_admin_socket error=\"%s\" text=\"regfast forget, keys and rtt cannot reach this "
+               "no_admin_socket error=\"%s\" text=\"regfast forget and keys cannot reach this "
                "registry\"",
                why.text);
         return 0;

@@ -11,13 +11,12 @@ from ._library import key_of, lib, text_of
 
 
 class MemberState(enum.IntEnum):
-    """Members that are ALIVE, LEAVING, UNSTABLE or ALL_SICK have keys."""
+    """Members that are ALIVE, LEAVING or ALL_SICK have keys."""
 
     ALIVE = 0
     LEAVING = 1  # is about to leave
     LEFT = 2
     FAILED = 3
-    UNSTABLE = 5  # running, but it has failed three times within ten minutes
     DRAINING = 6  # finishes its work and gets no new keys
     SICK = 7  # its check fails
     ALL_SICK = 8  # its check fails, but its group has no healthy member for the keys

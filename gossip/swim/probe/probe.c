@@ -20,15 +20,13 @@ enum {
 };
 
 /* Sends the ping. The caller has set the moments of what follows. */
-static void probe_start(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_probe *probe,
-                        struct rf_node *node)
+static void probe_start(struct rf_swim *swim, struct rf_swim_probe *probe, struct rf_node *node)
 {
     RF_ASSERT(!probe->is_active && node != swim->self && rf_node_is_there(node));
     probe->is_active = true;
     probe->node = node;
     probe->seq_no = ++swim->seq_no;
     probe->incarnation = node->incarnation;
-    probe->start_ns = now_ns;
     struct rf_message ping = {.type = RF_MESSAGE_PING,
                               .ping = rf_swim_make_ping(swim, probe->seq_no, node->link.name)};
     if (probe->is_extra && node->state == RF_NODE_ALIVE) {
@@ -54,7 +52,7 @@ static void start_regular(struct rf_swim *swim, uint64_t now_ns, struct rf_node 
                                          .expiry_ns = now_ns + config->probe_interval_ns *
                                                                    (swim->awareness + 1)};
     swim->stats.probes++;
-    probe_start(swim, now_ns, &swim->probe, node);
+    probe_start(swim, &swim->probe, node);
 }
 
 /*
@@ -71,7 +69,7 @@ static void start_second_look(struct rf_swim *swim, uint64_t now_ns, struct rf_s
     *look = (struct rf_swim_probe){
         .is_second = true, .call_ns = call_ns > now_ns ? call_ns : now_ns, .timeout_ns = now_ns};
     look->expiry_ns = look->call_ns + config->probe_timeout_ns;
-    probe_start(swim, now_ns, look, refused->node);
+    probe_start(swim, look, refused->node);
 }
 
 /* Asks other members to ping the node. */
@@ -117,7 +115,6 @@ static void probe_call(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_pro
 
 void rf_swim_probe_shift(struct rf_swim *swim, uint64_t late_ns)
 {
-    swim->probe.start_ns += late_ns;
     swim->probe.call_ns += late_ns;
     swim->probe.timeout_ns += late_ns;
     swim->probe.refused_ns += late_ns;
@@ -217,7 +214,7 @@ static void start_extra(struct rf_swim *swim, uint64_t now_ns, size_t count)
                                         .timeout_ns = now_ns + config->probe_timeout_ns,
                                         .expiry_ns = now_ns + 5 * config->probe_timeout_ns / 2};
         swim->stats.probes++;
-        probe_start(swim, now_ns, probe, node);
+        probe_start(swim, probe, node);
     }
 }
 
@@ -400,29 +397,13 @@ uint64_t rf_swim_probe_deadline_ns(const struct rf_swim *swim)
 
 /* ---- messages ---- */
 
-/* Until others are asked the ack took the way of the ping. */
-static void up_ack(struct rf_swim *swim, uint64_t now_ns, const struct rf_swim_probe *probe,
-                   struct rf_slice payload)
-{
-    uint64_t rtt_ns = now_ns - probe->start_ns;
-    if (probe->is_indirect || rtt_ns > swim->config.probe_timeout_ns || payload.size == 0) {
-        return;
-    }
-    const struct rf_swim_event event = {.type = RF_SWIM_EVENT_ACK,
-                                        .name = probe->node->link.name,
-                                        .bytes = payload,
-                                        .rtt_ns = rtt_ns};
-    (void)rf_swim_tell(swim, &event); /* one sample less */
-}
-
-bool rf_swim_probe_acked(struct rf_swim *swim, uint64_t now_ns, const struct rf_ack *ack)
+bool rf_swim_probe_acked(struct rf_swim *swim, const struct rf_ack *ack)
 {
     struct rf_swim_probe *probe = rf_swim_probe_find(swim, ack->seq_no);
     if (probe == NULL) {
         return false;
     }
     swim->stats.probes_indirect += probe->is_indirect;
-    up_ack(swim, now_ns, probe, ack->payload);
     probe_succeed(swim, probe);
     return true;
 }

@@ -77,10 +77,7 @@ void rf_swim_on_ping(struct rf_swim *swim, uint64_t now_ns, const struct rf_addr
     if (!rf_swim_answers_to(swim, ping->node)) {
         return; /* for whoever had this address before us */
     }
-    struct rf_message ack = {
-        .type = RF_MESSAGE_ACK,
-        .ack = {.seq_no = ping->seq_no,
-                .payload = rf_slice(swim->ack_payload, swim->ack_payload_size)}};
+    struct rf_message ack = {.type = RF_MESSAGE_ACK, .ack = {.seq_no = ping->seq_no}};
     rf_swim_answer(swim, from, &ping->source, &ack);
     rf_swim_wildcard_pinged(swim, from, ping->source_node);
     if (ping->node.size > 0) {
@@ -127,11 +124,4 @@ void rf_swim_on_indirect_ping(struct rf_swim *swim, uint64_t now_ns, const struc
     const struct rf_node *node = rf_node_table_find(&swim->nodes, indirect_ping->node);
     bool is_wildcard = rf_address_is_wildcard(&target) && node != NULL;
     rf_swim_send(swim, is_wildcard ? rf_node_place(node) : &target, &ping);
-}
-
-void rf_swim_set_ack_payload(struct rf_swim *swim, struct rf_slice payload)
-{
-    RF_ASSERT(payload.size <= RF_SWIM_ACK_PAYLOAD_MAX);
-    memcpy(swim->ack_payload, payload.data, payload.size);
-    swim->ack_payload_size = payload.size;
 }

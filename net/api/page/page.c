@@ -4,7 +4,6 @@
 #include <inttypes.h>
 
 #include "core/base/clock.h"
-#include "core/metrics/octaves.h"
 #include "net/api/find.h"
 #include "net/api/page/board.h"
 
@@ -35,20 +34,25 @@ void rf_page_html(const struct rf_query *query)
 
 static void write_traffic(struct rf_writer *out, const struct rf_info_source *info)
 {
+    enum { MERGED = 16 }; /* buckets in one pair: eight pairs for each power of two */
     uint64_t lookups = 0;
-    struct rf_octaves latency = {0};
     for (unsigned i = 0; i < info->workers_count; i++) {
         lookups += rf_counter_get(&info->counters[i]->keys_matched);
-        rf_octaves_add(&latency, info->latencies[i]);
     }
+    struct rf_histogram latency;
+    rf_info_latency(info, &latency);
     rf_write_format(out, ",\"lookups\":%" PRIu64 ",\"latency_ns\":[", lookups);
-    for (unsigned octave = 0; octave < RF_OCTAVES_COUNT; octave++) {
-        for (unsigned part = 0; part < RF_OCTAVE_PARTS; part++) {
-            if (latency.counts[octave][part] > 0) {
-                rf_write_comma(out);
-                rf_write_format(out, "[%" PRIu64 ",%" PRIu64 "]",
-                                rf_octave_part_high_ns(octave, part), latency.counts[octave][part]);
-            }
+    for (uint32_t end = MERGED; end <= RF_HISTOGRAM_BUCKETS_COUNT; end += MERGED) {
+        const bool is_last = end == RF_HISTOGRAM_BUCKETS_COUNT;
+        uint64_t count = is_last ? rf_counter_get(&latency.over_range) : 0;
+        for (uint32_t i = end - MERGED; i < end; i++) {
+            count += rf_counter_get(&latency.buckets[i]);
+        }
+        if (count > 0) {
+            rf_write_comma(out);
+            rf_write_format(out, "[%" PRIu64 ",%" PRIu64 "]",
+                            is_last ? RF_HISTOGRAM_VALUE_MAX : rf_histogram_bucket_low_ns(end) - 1,
+                            count);
         }
     }
     rf_write(out, "]");

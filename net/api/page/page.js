@@ -17,7 +17,6 @@ const SAMPLE_KEYS = Array.from({ length: KEYS_MAX }, (_, i) => `user-${i + 1}`);
 
 const STATES = {
   alive: { tone: "good", hasKeys: true, change: "is alive again" },
-  unstable: { tone: "warn", hasKeys: true, change: "is unstable", hint: "has keys, but failed often" },
   leaving: { tone: "warn", hasKeys: true, change: "is leaving", hint: "still has keys" },
   draining: { tone: "warn", change: "is draining", hint: "runs, and has no keys" },
   "all-sick": { tone: "bad", hasKeys: true, change: "is sick, and has keys", hint: "all checks fail, so all keep their keys" },

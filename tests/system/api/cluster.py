@@ -92,7 +92,7 @@ class Registry(Process):
         """Starts a member, and waits until this registry lists it."""
         service = Process(self.cleanup, BUILD / "bin/regfast", "register", "-group", group, "-id", name,
                           "-addr", addr, "-bind", "127.0.0.1:0", "-registries", self.gossip, *options)
-        until(lambda: self.states(group).get(name) in ("alive", "unstable", "draining"), f"{name} is listed")
+        until(lambda: self.states(group).get(name) in ("alive", "draining"), f"{name} is listed")
         return service
 
 

@@ -213,8 +213,8 @@ class Cluster(unittest.TestCase):
                          {"group": "web", "addr": "10.0.0.1:80", "replicas": "7", "weight": "7", "via": "registry-1",
                           "ttl": "600", "registered-by": "http"})
         until(lambda: "[5/5]" in serf("keys", "-list"), "each member answers", 60)
-        # The agent has a coordinate only of a member that has answered its probe.
-        until(lambda: time.sleep(0.5) or "Estimated" in serf("rtt", "seen"), "a probe is answered")
+        time.sleep(8)  # two rounds of probes: the agent probes one of its four peers each second
+        self.assertNotIn("Suspect seen", agent.log())
         curl(self.second, "DELETE", "seen")
         until(lambda: "EventMemberLeave" in agent.log(), "the member has left", 90)
 

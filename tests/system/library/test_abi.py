@@ -35,7 +35,7 @@ class Compare(unittest.TestCase):
 
     def test_allows_what_is_added(self) -> None:
         self.assertEqual(self.faults("^version .*", r"\g<0>"), [])
-        self.assertEqual(self.faults(r"^constant REGFAST_MEMBER_UNSTABLE .*\n", ""), [])
+        self.assertEqual(self.faults(r"^constant REGFAST_MEMBER_DRAINING .*\n", ""), [])
         self.assertEqual(self.faults(r"^(struct|member) regfast_info_list\b.*\n", ""), [])
         # Options that have grown.
         self.assertEqual(

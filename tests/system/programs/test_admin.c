@@ -83,10 +83,8 @@ static int wait_a_little(void *context, json_t *request, json_t **ret_result, st
     return 0;
 }
 
-static const struct rf_admin_command commands[] = {{"echo", echo, false},
-                                                   {"large", large, false},
-                                                   {"fail", fail_as_told, true},
-                                                   {"wait", wait_a_little, false}};
+static const struct rf_admin_command commands[] = {
+    {"echo", echo}, {"large", large}, {"fail", fail_as_told}, {"wait", wait_a_little}};
 
 static struct rf_admin *start_with(uint32_t idle_ms, uint32_t write_ms)
 {

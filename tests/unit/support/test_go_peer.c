@@ -165,11 +165,6 @@ static void packets_that_no_peer_takes_are_seen(void **state)
     assert_non_null(go_peer_dies_of_packet(NULL, rf_slice(part_cut, sizeof(part_cut))));
     assert_non_null(go_peer_dies_of_packet(NULL, rf_slice(parts_many, sizeof(parts_many))));
     assert_non_null(go_peer_dies_of_packet(NULL, rf_slice_text("\x06\x80")));
-    struct rf_message ack = {.type = RF_MESSAGE_ACK,
-                             .ack = {.payload = rf_slice_text("\x01\x81\xa6Height\xcb\x7f\xf8")}};
-    assert_non_null(verdict(NULL, &ack));
-    ack.ack.payload = rf_slice(NULL, 0);
-    assert_null(verdict(NULL, &ack));
 }
 
 int main(void)

@@ -8,14 +8,17 @@
  */
 #include <errno.h>
 #include <inttypes.h>
+#include <poll.h>
+#include <signal.h>
 #include <string.h>
+#include <sys/signalfd.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "core/base/clock.h"
 #include "core/base/text.h"
 #include "core/program/sheet.h"
 #include "core/program/terminal.h"
-#include "tools/regfast/print/screen.h"
 #include "tools/regfast/program.h"
 
 enum {
@@ -36,7 +39,7 @@ struct watcher {
     uint64_t refused_seen;
     bool is_refusing; /* said, and no update since */
     uint32_t state;   /* enum regfast_watch_state: what was said last */
-    struct cli_screen screen;
+    int signals_fd;
     struct rf_sheet table; /* the changes that have not been printed yet */
 };
 
@@ -196,6 +199,29 @@ static int take_state(struct watcher *watcher, const struct regfast_watch_status
 
 /* ---- the command ---- */
 
+/* Blocks the signals that end the command, and returns a signalfd for them or a negative errno.
+ * Call it before threads are started, so that they inherit the mask. */
+static int open_signals(void)
+{
+    sigset_t signals;
+    (void)sigemptyset(&signals); /* cannot fail, nor can the next ones */
+    (void)sigaddset(&signals, SIGINT);
+    (void)sigaddset(&signals, SIGTERM);
+    (void)sigaddset(&signals, SIGHUP);
+    (void)sigprocmask(SIG_BLOCK, &signals, NULL);
+    int fd = signalfd(-1, &signals, SFD_CLOEXEC);
+    return fd < 0 ? -errno : fd;
+}
+
+/* Returns false after a signal, or if the reader of standard output has gone. */
+static bool wait_for_input(const struct watcher *watcher, int timeout_ms)
+{
+    struct pollfd fds[] = {{.fd = watcher->signals_fd, .events = POLLIN},
+                           {.fd = STDOUT_FILENO}, /* POLLERR and POLLHUP need no request */
+                           {.fd = regfast_fd(watcher->client), .events = POLLIN}};
+    return poll(fds, 3, timeout_ms) <= 0 || (fds[0].revents == 0 && fds[1].revents == 0);
+}
+
 /* Until a signal or Ctrl-C. */
 static int run(struct watcher *watcher)
 {
@@ -218,9 +244,7 @@ static int run(struct watcher *watcher)
         (void)fflush(stdout); /* the reader of a pipe waits for it; main looks at the error flag */
         /* Looks at the age now and then, whatever the library has to do. */
         int timeout_ms = regfast_timeout_ms(watcher->client);
-        uint64_t wait_ms = timeout_ms < 0 || timeout_ms > 500 ? 500 : (uint64_t)timeout_ms;
-        if (rf_cli_screen_wait(&watcher->screen, now_ns + wait_ms * RF_MS,
-                               regfast_fd(watcher->client)) == CLI_SCREEN_END) {
+        if (!wait_for_input(watcher, timeout_ms < 0 || timeout_ms > 500 ? 500 : timeout_ms)) {
             return status;
         }
     }
@@ -233,8 +257,9 @@ int rf_cli_watch(const struct cli_options *options)
     struct watcher watcher = {.options = options,
                               .group = options->arguments[0],
                               .client = options->client,
+                              .signals_fd = open_signals(),
                               .table = {RF_SHEET(columns), .is_list = true}};
-    int code = rf_cli_screen_open(&watcher.screen, false);
+    int code = watcher.signals_fd;
     if (code < 0) {
         return rf_cli_fail(code, "cannot wait for signals: %s", strerror(-code));
     }
@@ -242,6 +267,6 @@ int rf_cli_watch(const struct cli_options *options)
     int status = code < 0 ? rf_cli_fail(code, "watch: %s", error) : run(&watcher);
     regfast_watch_close(watcher.watch);
     regfast_member_list_free(watcher.known);
-    rf_cli_screen_close(&watcher.screen);
+    (void)close(watcher.signals_fd); /* it was only polled */
     return status;
 }

@@ -16,7 +16,6 @@
 #include "core/base/thread.h"
 #include "core/program/sheet.h"
 #include "tools/regfast/print/failure.h"
-#include "tools/regfast/print/screen.h"
 #include "tools/regfast/program.h"
 
 enum { ASK_AGAIN_MS = 200 };

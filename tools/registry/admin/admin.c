@@ -120,10 +120,9 @@ static int run_command(const struct rf_admin *admin, const struct connection *co
     struct ucred peer = {0};
     socklen_t peer_size = sizeof(peer);
     (void)getsockopt(connection->fd, SOL_SOCKET, SO_PEERCRED, &peer, &peer_size); /* or zeroes */
-    rf_log(&config->log, command->is_change ? RF_LOG_INFO : RF_LOG_DEBUG,
-           "admin command=%s uid=%ld pid=%ld result=%s%s%s%s", command->name, (long)peer.uid,
-           (long)peer.pid, code < 0 ? code_name(code) : "ok", code < 0 ? " error=\"" : "",
-           code < 0 ? err->text : "", code < 0 ? "\"" : "");
+    rf_log(&config->log, RF_LOG_INFO, "admin command=%s uid=%ld pid=%ld result=%s%s%s%s",
+           command->name, (long)peer.uid, (long)peer.pid, code < 0 ? code_name(code) : "ok",
+           code < 0 ? " error=\"" : "", code < 0 ? err->text : "", code < 0 ? "\"" : "");
     return code;
 }
 

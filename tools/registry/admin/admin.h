@@ -37,7 +37,6 @@ typedef int rf_admin_run(void *context, json_t *request, json_t **ret_result, st
 struct rf_admin_command {
     const char *name;
     rf_admin_run *run;
-    bool is_change; /* of the cluster: logged at level info, the others at level debug */
 };
 
 struct rf_admin_config {

@@ -110,21 +110,8 @@ static void note_placement(struct rf_intake *intake, const struct rf_member *reg
     }
 }
 
-/* It has failed once more. Only the third time within ten minutes is worth a line. */
-static void note_failure(struct rf_intake *intake, uint64_t now_ns, const char *id)
-{
-    if (rf_failures_add(intake->failures, now_ns, id) && may_log(intake)) {
-        char quoted[RF_QUOTE_SIZE];
-        intake->lines_count++;
-        rf_log(
-            &intake->log, RF_LOG_WARN,
-            "member_unstable id=%s text=\"it has failed %d times within ten minutes: look at its "
-            "log, its machine and its network\"",
-            rf_text_quote(id, quoted), RF_FAILURES_MANY);
-    }
-}
-
-/* Makes a member sick whose tag says so. rf_intake_tick decides whether it keeps its keys. */
+/* Makes a member sick whose tag says so. rf_intake_settle_sick decides whether it keeps its keys.
+ */
 static void apply_check(struct rf_intake *intake, const char *tag, struct rf_member *member)
 {
     struct rf_member before;
@@ -215,7 +202,7 @@ static void read_placement_tags(struct rf_intake *intake, const struct rf_gossip
 }
 
 /* Returns false if memory was short. */
-static bool put(struct rf_intake *intake, uint64_t now_ns, const struct rf_gossip_member *node)
+static bool put(struct rf_intake *intake, const struct rf_gossip_member *node)
 {
     struct rf_error err = {0};
     struct rf_member member;
@@ -232,10 +219,6 @@ static bool put(struct rf_intake *intake, uint64_t now_ns, const struct rf_gossi
     const bool has_failed = ret == 0 && member.state == RF_MEMBER_FAILED &&
                             rf_roster_find(intake->roster, member.id, &before) &&
                             before.state != RF_MEMBER_FAILED;
-    if (ret == 0 && member.state == RF_MEMBER_ALIVE &&
-        rf_failures_is_unstable(intake->failures, member.id)) {
-        member.state = RF_MEMBER_UNSTABLE;
-    }
     if (ret == 0) {
         read_placement_tags(intake, node, &member);
         apply_check(intake, rf_gossip_member_tag(node, RF_CHECK_TAG), &member);
@@ -255,39 +238,27 @@ static bool put(struct rf_intake *intake, uint64_t now_ns, const struct rf_gossi
         note_placement(intake, &member, rf_gossip_member_tag(node, RF_PLACEMENT_TAG));
     }
     if (has_failed) {
-        note_failure(intake, now_ns, node->name);
+        rf_counter_add(&intake->counters.member_failures, 1);
     }
     return true;
 }
 
-bool rf_intake_tick(struct rf_intake *intake, uint64_t now_ns)
+void rf_intake_settle_sick(struct rf_intake *intake)
 {
-    bool is_changed = false;
-    const char *id;
-    while ((id = rf_failures_next_stable(intake->failures, now_ns)) != NULL) {
-        struct rf_member member;
-        if (rf_roster_find(intake->roster, id, &member) && member.state == RF_MEMBER_UNSTABLE) {
-            int ret = rf_roster_set_state(intake->roster, id, RF_MEMBER_ALIVE, NULL);
-            RF_ASSERT(ret == 1); /* it stays in its ring, with the same weight */
-            is_changed = true;
-        }
-    }
     rf_roster_settle_sick(intake->roster, note_all_sick, intake);
-    return is_changed;
 }
 
 /* Returns false if memory was short. */
-static bool put_all(struct rf_intake *intake, uint64_t now_ns,
-                    const struct rf_gossip_members *members)
+static bool put_all(struct rf_intake *intake, const struct rf_gossip_members *members)
 {
     bool complete = true;
     for (size_t i = 0; i < members->count; i++) {
-        complete = put(intake, now_ns, &members->items[i]) && complete;
+        complete = put(intake, &members->items[i]) && complete;
     }
     return complete;
 }
 
-bool rf_intake_apply(struct rf_intake *intake, uint64_t now_ns, enum rf_gossip_event_kind kind,
+bool rf_intake_apply(struct rf_intake *intake, enum rf_gossip_event_kind kind,
                      const struct rf_gossip_members *members)
 {
     bool is_resync = kind == RF_GOSSIP_EVENT_RESYNC;
@@ -302,14 +273,14 @@ bool rf_intake_apply(struct rf_intake *intake, uint64_t now_ns, enum rf_gossip_e
     if (is_resync) {
         rf_roster_mark(intake->roster);
     }
-    bool complete = put_all(intake, now_ns, members);
+    bool complete = put_all(intake, members);
     /* A member that memory was short for keeps its old place until the next resync. */
     if (is_resync && complete) {
         (void)rf_roster_sweep(intake->roster);
     }
     if (is_resync && intake->has_no_room) { /* for whom there was none until others had gone */
         intake->has_no_room = false;
-        complete = put_all(intake, now_ns, members) && complete;
+        complete = put_all(intake, members) && complete;
     }
     return complete;
 }

@@ -17,7 +17,6 @@
 #include "core/catalog/catalog.h"
 #include "core/metrics/counters.h"
 #include "gossip/gossip.h"
-#include "tools/registry/publish/failures.h"
 
 enum {
     /* Remembered (member, reason) pairs that have been logged: 32 KiB. Where two fall on the same
@@ -35,7 +34,8 @@ enum {
     X(TOTAL, members_refused, "announcements",                             \
       "members left out: their tags make no sense, or a limit is reached") \
     X(TOTAL, members_capped, "announcements",                              \
-      "members whose weight was lowered to the largest allowed")
+      "members whose weight was lowered to the largest allowed")           \
+    X(TOTAL, member_failures, "failures", "times that a member of a group was declared failed")
 
 RF_COUNTERS_STRUCT(rf_intake_counters, RF_INTAKE_COUNTERS);
 
@@ -43,11 +43,10 @@ enum { RF_INTAKE_COUNTERS_COUNT = RF_COUNTERS_COUNT(RF_INTAKE_COUNTERS) };
 
 extern const struct rf_counter_info rf_intake_counters_info[RF_INTAKE_COUNTERS_COUNT];
 
-/* Caller's storage, cache-line aligned, zeroed but for the first four. Threads: the publisher's;
+/* Caller's storage, cache-line aligned, zeroed but for the first three. Threads: the publisher's;
  * the counters may be read by any. */
 struct rf_intake {
-    struct rf_roster *roster;     /* borrowed */
-    struct rf_failures *failures; /* borrowed */
+    struct rf_roster *roster; /* borrowed */
     struct rf_log log;
     struct rf_rule default_rule; /* of this registry */
     struct rf_intake_counters counters;
@@ -61,20 +60,17 @@ struct rf_intake {
 };
 
 /*
- * Brings the roster up to what the event says; nothing is committed. `now_ns` is of a monotonic
- * clock.
+ * Brings the roster up to what the event says; nothing is committed.
  *
  * Returns false if memory was short: the roster may lack a change, and an event of kind
  * RF_GOSSIP_EVENT_RESYNC with the whole list, applied later, mends it. So it does if `wants_list`
  * is set: members that there was no room for are not announced again when there is.
  */
-bool rf_intake_apply(struct rf_intake *intake, uint64_t now_ns, enum rf_gossip_event_kind kind,
+bool rf_intake_apply(struct rf_intake *intake, enum rf_gossip_event_kind kind,
                      const struct rf_gossip_members *members);
 
-/* Ends the marks of members whose third last failure is ten minutes ago, and decides which sick
- * members have keys. Call it before each commit, and about once a second. Returns whether time
- * alone has changed the roster. */
-bool rf_intake_tick(struct rf_intake *intake, uint64_t now_ns);
+/* Decides which sick members have keys. Call it before each commit. */
+void rf_intake_settle_sick(struct rf_intake *intake);
 
 /* Logs the groups of a new catalog whose members begin to disagree on the placement, and those
  * whose placement has changed. Warns of a placement that a Go registry does not follow, and of a

@@ -77,8 +77,7 @@ static void take_whole_list(struct rf_publisher_thread *thread)
     if (rf_gossip_members(thread->gossip, &members) < 0) {
         return; /* it is tried again */
     }
-    thread->is_incomplete =
-        !rf_intake_apply(&thread->intake, rf_clock_ns(), RF_GOSSIP_EVENT_RESYNC, members);
+    thread->is_incomplete = !rf_intake_apply(&thread->intake, RF_GOSSIP_EVENT_RESYNC, members);
     thread->is_commit_wanted = true;
     rf_gossip_members_free(members);
 }
@@ -117,7 +116,7 @@ static void take_events(struct rf_publisher_thread *thread)
         if (event == NULL) {
             return;
         }
-        if (!rf_intake_apply(&thread->intake, rf_clock_ns(), event->kind, &event->members)) {
+        if (!rf_intake_apply(&thread->intake, event->kind, &event->members)) {
             thread->is_incomplete = true;
         } else if (event->kind == RF_GOSSIP_EVENT_RESYNC) {
             thread->is_incomplete = false;
@@ -267,9 +266,7 @@ static void *run(void *context)
         if (thread->is_incomplete || thread->intake.wants_list) {
             take_whole_list(thread);
         }
-        if (rf_intake_tick(&thread->intake, rf_clock_ns())) {
-            thread->is_commit_wanted = true;
-        }
+        rf_intake_settle_sick(&thread->intake);
         if (thread->is_commit_wanted && rf_clock_ns() >= thread->commit_at_ns) {
             publish_catalog(thread);
         }
@@ -314,9 +311,8 @@ int rf_publisher_thread_new(struct rf_rule default_rule, bool is_to_join, const 
         goto fail;
     }
     rf_roster_set_large(thread->intake.roster, LARGE_POINTS);
-    thread->intake.failures = rf_failures_new();
     thread->board = rf_board_new();
-    if (thread->intake.failures == NULL || thread->board == NULL) {
+    if (thread->board == NULL) {
         ret = rf_error_set(err, -ENOMEM, "publisher: out of memory");
         goto fail;
     }
@@ -334,7 +330,6 @@ int rf_publisher_thread_new(struct rf_rule default_rule, bool is_to_join, const 
 fail:
     rf_board_free(thread->board);
     rf_roster_free(thread->intake.roster);
-    rf_failures_free(thread->intake.failures);
     if (thread->stop_fd >= 0) {
         (void)close(thread->stop_fd); /* an eventfd has nothing to lose */
     }
@@ -431,7 +426,6 @@ void rf_publisher_thread_free(struct rf_publisher_thread *thread)
     rf_board_free(thread->board);
     rf_roster_free(thread->intake.roster);
     (void)pthread_mutex_destroy(&thread->notify_lock);
-    rf_failures_free(thread->intake.failures);
     (void)close(thread->stop_fd); /* an eventfd has nothing to lose */
     (void)close(thread->large_fd);
     free(thread);

@@ -12,7 +12,6 @@
 
 #include <cmocka.h>
 
-#include "gossip/codec/coordinate.h"
 #include "gossip/codec/serf_message.h"
 #include "gossip/codec/tags.h"
 #include "gossip/envelope/compress.h"
@@ -20,7 +19,7 @@
 #include "tests/support/vectors.h"
 
 /* Of the folder, plaintexts and replies included; a file that is missing or new shows here. */
-enum { VECTORS_COUNT = 221 };
+enum { VECTORS_COUNT = 219 };
 
 enum { OUTPUT_SIZE = 1 << 20 };
 
@@ -391,13 +390,6 @@ static int rewrite_filter(struct rf_slice bytes, struct rf_packer *packer)
     return rc < 0 ? rc : rf_serf_filter_encode(&filter, packer);
 }
 
-static int rewrite_coordinate(struct rf_slice bytes, struct rf_packer *packer)
-{
-    struct rf_coordinate coordinate;
-    int rc = rf_coordinate_decode(bytes, &coordinate);
-    return rc < 0 ? rc : rf_coordinate_encode(&coordinate, packer);
-}
-
 static void serf_vectors_decode_to_their_dumps_and_back(void **state)
 {
     (void)state;
@@ -410,10 +402,7 @@ static void serf_vectors_decode_to_their_dumps_and_back(void **state)
         FILE *out = open_memstream(&text, &size);
         int dump_rc;
         int rc;
-        if (vector_has(at, "-coordinate")) {
-            dump_rc = serf_dump_ack_payload(out, "ack", bytes);
-            rc = rewrite_coordinate(bytes, &packer);
-        } else if (vector_has(at, "-filter-")) {
+        if (vector_has(at, "-filter-")) {
             dump_rc = serf_dump_filters(out, "q", &bytes, 1);
             rc = rewrite_filter(bytes, &packer);
         } else if (vector_has(at, "-tags-")) {
@@ -433,7 +422,7 @@ static void serf_vectors_decode_to_their_dumps_and_back(void **state)
             assert_bytes(at, output, rc);
         }
     }
-    assert_int_equal(count, 33);
+    assert_int_equal(count, 31);
 }
 
 /* codec 1 and codec 2 write the same content: the dumps agree, but for a nil tag map. */

@@ -12,7 +12,6 @@
 
 #include <cmocka.h>
 
-#include "gossip/codec/coordinate.h"
 #include "gossip/codec/serf_message.h"
 #include "gossip/codec/tags.h"
 #include "gossip/envelope/lzw.h"
@@ -58,14 +57,11 @@ static void walk_message(struct rf_slice bytes)
         return;
     }
     struct rf_tag tag;
-    struct rf_coordinate coordinate;
     if (message.type == RF_MESSAGE_ALIVE) {
         struct rf_tags_cursor tags = rf_tags_begin(message.alive.meta);
         while (rf_tags_next(&tags, &tag)) {
             assert_true(tag.name.size <= RF_META_SIZE_MAX);
         }
-    } else if (message.type == RF_MESSAGE_ACK) {
-        (void)!rf_coordinate_decode(message.ack.payload, &coordinate);
     } else if (message.type == RF_MESSAGE_USER) {
         walk_serf(message.user);
     }
@@ -112,8 +108,6 @@ static void take_bare(const struct rf_envelope *envelope, enum rf_stream_role ro
     while (rf_tags_next(&tags, &tag)) {
         assert_true(tag.value.size <= bytes.size);
     }
-    struct rf_coordinate coordinate;
-    (void)!rf_coordinate_decode(bytes, &coordinate);
     struct rf_serf_filter filter;
     (void)!rf_serf_filter_decode(bytes, &filter);
     walk_serf(bytes);

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * test_operators.c - what operators ask of the Serf machine: members forgotten, and round-trip
- * times.
+ * test_operators.c - what operators ask of the Serf machine: members forgotten. And what acks
+ * carry.
  */
 #include <errno.h>
-#include <math.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -213,7 +212,7 @@ static void what_cannot_be_forgotten_is_named_and_changes_nothing(void **state)
     assert_int_equal(rf_serf_forget(serf, now_ns, "a", false, &err), -ESHUTDOWN);
 }
 
-/* ---- coordinates ---- */
+/* ---- acks ---- */
 
 /* The first part of the next packet to NAME (NULL: anybody); false: there is none. Sets `packet`.
  */
@@ -249,10 +248,8 @@ static void hear_ping(const char *from)
     hear(from, &ping);
 }
 
-/* Waits for our next probe and answers it after `rtt_ns`; of "a" with one payload, of "b" with the
- * other. */
-static void answer_probe(struct rf_slice payload_a, struct rf_slice payload_b, uint64_t rtt_a_ns,
-                         uint64_t rtt_b_ns)
+/* Waits for our next probe, which is of "a", and answers it. */
+static void answer_probe(struct rf_slice payload)
 {
     struct rf_message message;
     size_t size;
@@ -261,12 +258,9 @@ static void answer_probe(struct rf_slice payload_a, struct rf_slice payload_b, u
             if (message.type != RF_MESSAGE_PING) {
                 continue;
             }
-            bool is_a = rf_slice_equal_text(message.ping.node, "a");
-            struct rf_message ack = {.type = RF_MESSAGE_ACK,
-                                     .ack = {message.ping.seq_no, is_a ? payload_a : payload_b}};
+            struct rf_message ack = {.type = RF_MESSAGE_ACK, .ack = {message.ping.seq_no, payload}};
             drain();
-            now_ns += is_a ? rtt_a_ns : rtt_b_ns;
-            hear(is_a ? "a" : "b", &ack);
+            hear("a", &ack);
             drain();
             return;
         }
@@ -277,27 +271,17 @@ static void answer_probe(struct rf_slice payload_a, struct rf_slice payload_b, u
     fail_msg("no probe");
 }
 
-static struct rf_slice payload_of(const struct rf_coordinate *coordinate)
-{
-    static uint8_t bytes[256];
-    struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
-    assert_true(rf_coordinate_encode(coordinate, &packer) > 0);
-    return rf_packer_slice(&packer);
-}
-
-static void acks_to_members_carry_our_coordinate_and_those_to_strangers_none(void **state)
+static void acks_have_no_payload(void **state)
 {
     (void)state;
     struct rf_message message;
-    struct rf_coordinate coordinate;
     size_t size;
     hear_alive("a", 1);
     hear_ping("a");
     assert_true(next_packet("a", &message, &size));
     assert_int_equal(message.type, RF_MESSAGE_ACK);
     assert_int_equal(message.ack.seq_no, 7);
-    assert_int_equal(rf_coordinate_decode(message.ack.payload, &coordinate), 0);
-    assert_memory_equal(&coordinate, &serf->vivaldi.self, sizeof(coordinate));
+    assert_int_equal(message.ack.payload.size, 0);
     drain();
     hear_ping("s");
     assert_true(next_packet("s", &message, &size));
@@ -305,7 +289,7 @@ static void acks_to_members_carry_our_coordinate_and_those_to_strangers_none(voi
     assert_int_equal(message.ack.payload.size, 0);
 }
 
-static void an_ack_with_a_coordinate_and_all_that_rides_on_it_keeps_the_packets_size(void **state)
+static void an_ack_with_all_that_rides_on_it_keeps_the_packets_size(void **state)
 {
     (void)state;
     struct rf_message message;
@@ -320,63 +304,17 @@ static void an_ack_with_a_coordinate_and_all_that_rides_on_it_keeps_the_packets_
     hear_ping("a");
     assert_true(next_packet("a", &message, &size));
     assert_int_equal(message.type, RF_MESSAGE_ACK);
-    assert_true(message.ack.payload.size > 0);
     /* Full, but for less than the shortest broadcast; the reference counts two bytes less. */
-    print_message("packet of %zu bytes, allowed %zu; payload %zu\n", size,
-                  serf->swim->config.packet_size, message.ack.payload.size);
     assert_in_range(size, serf->swim->config.packet_size - 100, serf->swim->config.packet_size + 7);
 }
 
-static void a_round_trip_to_a_member_is_told_from_its_acks(void **state)
+static void the_payload_of_an_ack_is_ignored(void **state)
 {
     (void)state;
-    struct rf_error err = {0};
-    uint64_t rtt_ns = 0;
     hear_alive("a", 1);
-    hear_alive("b", 1);
-    assert_int_equal(rf_serf_rtt(serf, "a", NULL, &rtt_ns, &err), -ENODATA);
-    struct rf_coordinate there[2] = {rf_coordinate_new(), rf_coordinate_new()};
-    for (int i = 0; i < 2; i++) {
-        there[i].vec[0] = i == 0 ? 0.030 : -0.030;
-        there[i].error = 0.1;
+    for (int i = 0; i < 5; i++) {
+        answer_probe(rf_slice_text(i % 2 == 0 ? "whatever" : NULL));
     }
-    uint8_t bytes[256];
-    struct rf_slice payload = payload_of(&there[0]);
-    memcpy(bytes, payload.data, payload.size);
-    payload.data = bytes;
-    for (int i = 0; i < 200; i++) {
-        answer_probe(payload, payload_of(&there[1]), 20 * MS, 40 * MS);
-    }
-    assert_int_equal(rf_serf_rtt(serf, "a", "b", &rtt_ns, &err), 0);
-    assert_in_range(rtt_ns, 59 * MS, 61 * MS); /* as they say: 60 ms and two heights */
-    assert_int_equal(rf_serf_rtt(serf, "me", "a", &rtt_ns, &err), 0);
-    assert_in_range(rtt_ns, 16 * MS, 24 * MS);
-    assert_int_equal(rf_serf_rtt(serf, "b", NULL, &rtt_ns, &err), 0);
-    assert_in_range(rtt_ns, 32 * MS, 48 * MS);
-    assert_int_equal(rf_serf_rtt(serf, "a", "c", &rtt_ns, &err), RF_ENOTFOUND);
-    hear_dead("a", "b");
-    assert_int_equal(rf_serf_forget(serf, now_ns, "a", true, &err), 0);
-    assert_int_equal(rf_serf_rtt(serf, "a", NULL, &rtt_ns, &err), RF_ENOTFOUND);
-}
-
-static void payloads_that_are_no_coordinate_are_acks_all_the_same(void **state)
-{
-    (void)state;
-    uint64_t rtt_ns;
-    struct rf_coordinate bad = rf_coordinate_new();
-    bad.vec[3] = (double)NAN;
-    struct rf_coordinate far_away = rf_coordinate_new();
-    far_away.height = 1e9;
-    const struct rf_coordinate before = serf->vivaldi.self;
-    hear_alive("a", 1);
-    answer_probe(rf_slice(NULL, 0), rf_slice(NULL, 0), MS, MS);
-    answer_probe(rf_slice_text("\x01"), rf_slice(NULL, 0), MS, MS);
-    answer_probe(rf_slice_text("\x02whatever"), rf_slice(NULL, 0), MS, MS);
-    answer_probe(payload_of(&bad), rf_slice(NULL, 0), MS, MS);
-    answer_probe(payload_of(&far_away), rf_slice(NULL, 0), MS, MS);
-    assert_int_equal(serf->stats.coordinates_refused, 4); /* none at all is no fault */
-    assert_int_equal(rf_serf_rtt(serf, "a", NULL, &rtt_ns, NULL), -ENODATA);
-    assert_memory_equal(&serf->vivaldi.self, &before, sizeof(before));
     assert_status("a", RF_SERF_ALIVE);
     struct rf_serf_stats stats;
     rf_serf_get_stats(serf, &stats);
@@ -397,15 +335,10 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(what_cannot_be_forgotten_is_named_and_changes_nothing,
                                         setup, teardown),
-        cmocka_unit_test_setup_teardown(
-            acks_to_members_carry_our_coordinate_and_those_to_strangers_none, setup, teardown),
-        cmocka_unit_test_setup_teardown(
-            an_ack_with_a_coordinate_and_all_that_rides_on_it_keeps_the_packets_size, setup,
-            teardown),
-        cmocka_unit_test_setup_teardown(a_round_trip_to_a_member_is_told_from_its_acks, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(payloads_that_are_no_coordinate_are_acks_all_the_same,
+        cmocka_unit_test_setup_teardown(acks_have_no_payload, setup, teardown),
+        cmocka_unit_test_setup_teardown(an_ack_with_all_that_rides_on_it_keeps_the_packets_size,
                                         setup, teardown),
+        cmocka_unit_test_setup_teardown(the_payload_of_an_ack_is_ignored, setup, teardown),
     };
     return cmocka_run_group_tests_name("serf operators", tests, NULL, NULL);
 }

@@ -318,6 +318,7 @@ static void metrics_have_a_histogram_and_at_most_1000_groups(void **state)
     assert_has(heard, "{le=\"1e-06\"} 0\n");
     assert_has(heard, "{le=\"2.5e-06\"} 3\n");
     assert_has(heard, "{le=\"+Inf\"} 4\nregfast_request_duration_seconds_sum 0.000010240\n");
+    assert_has(get("/v1/status"), "\"latency_ns\":[[2303,3],[4607,1]]");
 }
 
 static void shares_are_what_keys_find_also_in_a_large_group(void **state)

@@ -36,8 +36,6 @@ static int setup(void **state)
     fixture->intake.log =
         (struct rf_log){.level_max = RF_LOG_DEBUG, .write = keep_line, .context = fixture};
     assert_int_equal(rf_roster_new(RF_RULE(RF_PLACEMENT_V1), &fixture->intake.roster, NULL), 0);
-    fixture->intake.failures = rf_failures_new();
-    assert_non_null(fixture->intake.failures);
     *state = fixture;
     return 0;
 }
@@ -55,7 +53,6 @@ static int teardown(void **state)
     struct fixture *fixture = *state;
     drop_catalog(fixture);
     rf_roster_free(fixture->intake.roster);
-    rf_failures_free(fixture->intake.failures);
     free(fixture);
     return 0;
 }
@@ -89,7 +86,7 @@ static void apply(struct fixture *fixture, enum rf_gossip_event_kind kind, const
         }
     }
     const struct rf_gossip_members members = {.count = count, .items = items};
-    assert_true(rf_intake_apply(&fixture->intake, 1, kind, &members));
+    assert_true(rf_intake_apply(&fixture->intake, kind, &members));
     free(items);
     free(tags);
 }
@@ -145,7 +142,7 @@ static void bad_tags_of_a_placement_count_as_absent_and_are_logged_once(void **s
         const struct rf_gossip_members members = {.count = 1, .items = &node};
         char wanted[64];
         fixture->log[0] = '\0';
-        assert_true(rf_intake_apply(&fixture->intake, 1, RF_GOSSIP_EVENT_MEMBER, &members));
+        assert_true(rf_intake_apply(&fixture->intake, RF_GOSSIP_EVENT_MEMBER, &members));
         (void)snprintf(wanted, sizeof(wanted), "web: a h:1 %s alive; ", row[3]);
         assert_string_equal(roster_text(fixture), wanted);
         assert_int_equal(strstr(fixture->log, row[4]) != NULL, i % 2 == 0);
@@ -163,7 +160,7 @@ static char *notes_after(struct fixture *fixture, struct node node, const char *
     const struct rf_gossip_members members = {.count = 1, .items = &item};
     roster_text(fixture);
     struct rf_catalog *before = fixture->catalog;
-    assert_true(rf_intake_apply(&fixture->intake, 1, RF_GOSSIP_EVENT_MEMBER, &members));
+    assert_true(rf_intake_apply(&fixture->intake, RF_GOSSIP_EVENT_MEMBER, &members));
     assert_int_equal(rf_roster_commit(fixture->intake.roster, &fixture->catalog, NULL), 0);
     fixture->log[0] = '\0';
     rf_intake_note_placements(&fixture->intake, before, fixture->catalog);
@@ -229,8 +226,8 @@ static void see_checked(struct fixture *fixture, const char *id, char kind)
     node.state = strchr("lL", kind) != NULL ? RF_MEMBER_LEAVING : node.state;
     node.state = strchr("fF", kind) != NULL ? RF_MEMBER_FAILED : node.state;
     const struct rf_gossip_members members = {.count = 1, .items = &node};
-    assert_true(rf_intake_apply(&fixture->intake, 1, RF_GOSSIP_EVENT_MEMBER, &members));
-    (void)rf_intake_tick(&fixture->intake, 1);
+    assert_true(rf_intake_apply(&fixture->intake, RF_GOSSIP_EVENT_MEMBER, &members));
+    rf_intake_settle_sick(&fixture->intake);
 }
 
 static void sick_members_have_keys_only_without_a_healthy_one_whatever_was_before(void **state)
@@ -305,7 +302,7 @@ static void a_member_without_weight_drains_until_it_has_left(void **state)
     assert_int_equal(fixture->lines_count, 0);
 }
 
-static void a_member_that_fails_three_times_is_logged_once_marked_and_keeps_its_place(void **state)
+static void each_failure_of_a_member_is_counted_once_and_it_keeps_its_place(void **state)
 {
     struct fixture *fixture = *state;
     struct node a = {"a", "web", "10.0.0.1:80", "10", RF_MEMBER_ALIVE};
@@ -319,19 +316,11 @@ static void a_member_that_fails_three_times_is_logged_once_marked_and_keeps_its_
         assert_string_equal(roster_text(fixture), "web: a 10.0.0.1:80 10 failed; ");
         a.state = RF_MEMBER_ALIVE;
         apply(fixture, RF_GOSSIP_EVENT_RESYNC, &a, 1);
-        assert_string_equal(roster_text(fixture), i < 3 ? "web: a 10.0.0.1:80 10 alive; "
-                                                        : "web: a 10.0.0.1:80 10 unstable; ");
+        assert_string_equal(roster_text(fixture), "web: a 10.0.0.1:80 10 alive; ");
         assert_true(fixture->catalog->digest == digest);
-        assert_int_equal(fixture->lines_count, i < 3 ? 0 : 1);
+        assert_int_equal(rf_counter_get(&fixture->intake.counters.member_failures), i);
     }
-    assert_non_null(strstr(fixture->log, "member_unstable id='a'"));
-
-    const struct rf_ring *ring = fixture->catalog->groups[0]->ring;
-    assert_false(rf_intake_tick(&fixture->intake, RF_FAILURES_WINDOW_NS));
-    assert_true(rf_intake_tick(&fixture->intake, 1 + RF_FAILURES_WINDOW_NS)); /* they came at 1 */
-    assert_string_equal(roster_text(fixture), "web: a 10.0.0.1:80 10 alive; ");
-    assert_ptr_equal(fixture->catalog->groups[0]->ring, ring); /* it was not built again */
-    assert_int_equal(fixture->lines_count, 1);
+    assert_int_equal(fixture->lines_count, 0);
 }
 
 /* A registry that starts is told of members that failed long ago. */
@@ -346,7 +335,7 @@ static void a_member_that_has_failed_before_it_was_known_has_not_failed_now(void
     a.state = RF_MEMBER_ALIVE;
     see(fixture, a);
     assert_string_equal(roster_text(fixture), "web: a 10.0.0.1:80 10 alive; ");
-    assert_string_equal(fixture->log, "");
+    assert_int_equal(rf_counter_get(&fixture->intake.counters.member_failures), 0);
 }
 
 static void intake_follows_a_member_through_its_states(void **state)
@@ -541,8 +530,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_member_without_weight_drains_until_it_has_left, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(
-            a_member_that_fails_three_times_is_logged_once_marked_and_keeps_its_place, setup,
-            teardown),
+            each_failure_of_a_member_is_counted_once_and_it_keeps_its_place, setup, teardown),
         cmocka_unit_test_setup_teardown(
             a_member_that_has_failed_before_it_was_known_has_not_failed_now, setup, teardown),
         cmocka_unit_test_setup_teardown(intake_follows_a_member_through_its_states, setup,
