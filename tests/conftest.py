@@ -18,6 +18,7 @@ ENGINES = ("uring", "epoll")
 os.environ["REGFAST_CONFIG"] = "none"
 for variable in ("NOTIFY_SOCKET", "WATCHDOG_USEC", "REGFAST_ADMIN", "REGFAST_ENCRYPT"):
     os.environ.pop(variable, None)
+os.environ["PATH"] += ":/usr/sbin:/sbin"  # nft, nginx, haproxy
 
 
 def pytest_addoption(parser):
@@ -75,5 +76,6 @@ def module_cluster(build, engine, tmp_path_factory):
 def regfast(build):
     """The Python module, with this build's library. Python has no sanitizer runtime: mark the test `unsanitized`."""
     os.environ["REGFAST_LIBRARY"] = str(build.dir / "client/libregfast.so.0")
-    sys.path.insert(0, str(TOP / "client/python"))
+    os.environ["PYTHONPATH"] = str(TOP / "client/python")
+    sys.path.insert(0, os.environ["PYTHONPATH"])
     return importlib.import_module("regfast")

@@ -38,10 +38,10 @@ class Registry(Process):
 
     def await_start(self, cluster, name, host, options):
         self.cluster, self.id, self.host, self._options = cluster, name, host, options
-        until(lambda: " started " in self.log() or not self.running(), f"{self.name} starts")
+        until(lambda: re.search(r"\bstarted ", self.log()) or not self.running(), f"{self.name} starts")
         if not self.running() and "io_uring is not available" in self.log():
             pytest.skip(self.log())
-        self.started = dict(re.findall(r"(\w+)=(\S*)", self.wait_for(r" started (.*)\n")[1]))
+        self.started = dict(re.findall(r"(\w+)=(\S*)", self.wait_for(r"\bstarted (.*)\n")[1]))
         self.ip = cluster.ip if self.started["addr"].startswith(cluster.ip + ":") else host and host.ip or "127.0.0.1"
         self.port = int(self.started["port"])
         self.addr = f"{self.ip}:{self.port}"
@@ -149,6 +149,10 @@ class Cluster:
         """Calls the function at the end, before the cleanup of what was started earlier."""
         self._cleanup.callback(function, *arguments)
 
+    def enter(self, context):
+        """Enters a context manager, such as a socket, and leaves it at the end."""
+        return self._cleanup.enter_context(context)
+
     def start(self, *command, name=None, host=None, kind=Process, **options):
         """Starts any program in the background. `name` is for its log files; `options` go to Process."""
         prefix = self.dir / f"{next(self._numbers)}-{name or Path(command[0]).name}"
@@ -206,7 +210,7 @@ class Cluster:
 
     def reserve_port(self, ip="127.0.0.1", reuse=socket.SO_REUSEADDR):
         """A TCP port for a server that starts later, or twice. The kernel gives it to no other test."""
-        reservation = self._cleanup.enter_context(socket.socket())
+        reservation = self.enter(socket.socket())
         reservation.setsockopt(socket.SOL_SOCKET, reuse, 1)
         reservation.bind((ip, 0))
         return reservation.getsockname()[1]

@@ -113,6 +113,9 @@ class Process:
     def send_signal(self, number):
         self.popen.send_signal(number)
 
+    def terminate(self):
+        self.popen.terminate()
+
     def wait(self, seconds=TIMEOUT_S):
         """Waits for the end. Returns the exit code, or the negated number of the signal."""
         return self.popen.wait(seconds)

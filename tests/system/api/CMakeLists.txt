@@ -15,39 +15,13 @@ endfunction()
 rf_api_test(go_client interop auto)
 rf_api_test(grpc_clients interop auto)
 rf_api_test(rolling_restart interop uring epoll)
-rf_api_test(prometheus interop auto)
 rf_api_test(routes threads uring epoll)
-rf_api_test(moving interop auto)
-rf_api_test(import interop auto)
-rf_api_test(placements interop auto)
 rf_api_test(hostile interop uring epoll)
-rf_api_test(guests interop auto)
 
-rf_api_test(dns threads auto)
 
-rf_api_test(bench interop auto)
 
-# The registry as a service of the system.
-rf_api_test(configuration interop auto)
-rf_api_test(systemd interop uring epoll)
 
-# The shard examples. Python lacks the sanitizers' runtime, so under them all workers are in C.
-if(RF_SANITIZE)
-    set(shard_case test_c)
-    set(shard_label interop)
-else()
-    set(shard_case test_c_beside_python)
-    set(shard_label library)
-endif()
-add_test(NAME library.shard COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/test_shard.py
-                                    ${PROJECT_BINARY_DIR} auto Shard.${shard_case})
-set_tests_properties(library.shard PROPERTIES TIMEOUT 600 LABELS ${shard_label})
 
-# regfast run, and checks.
-rf_api_test(run interop auto)
 
-# The web page.
-rf_api_test(page interop auto)
-rf_api_test(page_routes threads auto)
 
 rf_tests_wait_in_real_time()

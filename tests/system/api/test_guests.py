@@ -5,14 +5,11 @@ import http.server
 import json
 import re
 import socket
-import subprocess
-import tempfile
 import threading
 import time
-import unittest
 
-import cluster
-from cluster import until
+import pytest
+from harness import TOP, need, run, until
 
 CURL = ["curl", "-qsSgN", "--noproxy", "*"]
 VERSIONS = ["--http1.1", "--http2-prior-knowledge"]
@@ -23,9 +20,9 @@ WRITE = ["-http-write", "-workers", "1", "-leave-propagate-ms", "1"]
 
 def curl(registry, method, name, *arguments, group="web"):
     """Status and JSON."""
-    run = subprocess.run([*CURL, "-m", "60", "-w", "%{stderr}%{http_code}", "-X", method, *arguments,
-                          f"{registry.addr}/v1/groups/{group}/members/{name}"], capture_output=True, text=True, check=True)
-    return int(run.stderr), json.loads(run.stdout)
+    need("curl")
+    done = run(*CURL, "-w", "%{stderr}%{http_code}", "-X", method, *arguments, f"{registry.addr}/v1/groups/{group}/members/{name}")
+    return int(done.stderr), json.loads(done.stdout)
 
 
 def put(registry, name, *arguments, group="web", **fields):
@@ -38,7 +35,7 @@ def free_port():
 
 
 def await_state(registries, name, state):
-    until(lambda: all(registry.states("web").get(name) == state for registry in registries), f"{name} is {state}", 60)
+    until(lambda: all(registry.states("web").get(name) == state for registry in registries), f"{name} is {state}")
 
 
 class Health(http.server.BaseHTTPRequestHandler):
@@ -50,114 +47,121 @@ class Health(http.server.BaseHTTPRequestHandler):
         pass
 
 
-class OneRegistry(unittest.TestCase):
-    @classmethod
-    def setUpClass(cls):
-        cls.registry = cluster.Registry(cls.addClassCleanup, *WRITE, "-http-hosts", "one.example,two.example")
-
-    def refused(self, answer, status, words):
-        self.assertEqual(answer[0], status, answer)
-        self.assertIn(words, answer[1]["message"])
-
-    def test_put_drain_delete_and_the_end_of_the_time_to_live(self):
-        registry = self.registry
-        self.assertEqual(put(registry, "a%2F1", ttl=None), (200, {"id": "a/1", "group": "web", "via": "registry-1", "ttl": 30}))
-        await_state([registry], "a/1", "alive")
-        self.refused(put(registry, "a%2F1", group="db"), 409, "is in the group 'web'")
-        put(registry, "a%2F1", weight=0)
-        await_state([registry], "a/1", "draining")
-        self.assertEqual(curl(registry, "DELETE", "a%2F1")[0], 200)
-        await_state([registry], "a/1", "left")
-        self.refused(curl(registry, "DELETE", "a%2F1"), 404, "not registered")
-        put(registry, "short", ttl=1)
-        await_state([registry], "short", "left")
-
-    def test_the_script_of_the_page_joins_drains_and_leaves(self):
-        page = (cluster.TOP / "net/api/write/REGISTER.md").read_text(encoding="utf-8")
-        script = re.search(r"```sh\n(.*?)```", page, re.S)[1].replace("-m 5", "-m 60 --noproxy '*'")
-        script = script.replace("10.0.0.1:9800 10.0.0.2:9800", f"127.0.0.1:1 {self.registry.addr}")
-        shell = cluster.Process(self.addCleanup, "sh", "-c", script.replace("sleep 10", "sleep 1"))
-        await_state([self.registry], "web-1", "alive")
-        shell.stop()
-        await_state([self.registry], "web-1", "left")
-        weights = {member["id"]: member["weight"] for member in self.registry.get("/v1/groups/web")["members"]}
-        self.assertEqual(weights["web-1"], 0)
-
-    def test_wrong_requests(self):
-        for fields, words in [
-            ({"addr": None}, "addr is missing"), ({"addr": ":80"}, "names no machine"), ({"addr": "x\0y:1"}, "printable"),
-            ({"ttl": 0}, "1..3600"), ({"ttl": "9s"}, "no number"), ({"weight": 1.5}, "0..65535"), ({"tll": 1}, "unknown field 'tll'"),
-            ({"check": "http://169.254.169.254/"}, "only to the host of addr"), ({"check": "touch x"}, "'touch x'"),
-            ({"check": "http://10.0.0.1@example.com/"}, "example.com"), ({"placement": "best"}, "'best'"),
-            ({"point": "p" * 250, "group": "g" * 160}, "512 bytes"), ({"group": "registry-group"}, "for registries"),
-        ]:
-            self.refused(put(self.registry, "wrong", **fields), 400, words)
-        self.refused(put(self.registry, "n" * 129), 400, "129 bytes")
-        self.refused(put(self.registry, "registry-1"), 409, "gossips itself")
-        self.refused(curl(self.registry, "POST", "wrong"), 405, "PUT, DELETE")
-
-    def test_a_member_that_the_catalog_refuses_is_told(self):
-        answers = [put(self.registry, f"voter-{tag}", group="vote", placement=f"ketama:fnv1a_64:tag={tag}{tag}") for tag in "abcdefghi"]
-        self.assertEqual({status for status, _ in answers[:-1]}, {200})
-        self.refused(answers[-1], 503, "member_refused")
-        until(lambda: "member_refused id='voter-i'" in self.registry.log(), "the log has the reason")
-
-    def test_a_registry_that_has_not_joined_sends_the_client_to_the_others(self):
-        registry = cluster.Registry(self.addCleanup, *WRITE, "-registries", "127.0.0.1:1")
-        self.refused(curl(registry, "DELETE", "elsewhere"), 503, "joined")
-        self.refused(put(registry, "here"), 503, "joined")
-        await_state([registry], "here", "alive")
-
-    def test_a_web_page_cannot_write(self):
-        for version in VERSIONS:
-            for host in ("localhost:1", "[::1]:1", "TWO.example"):
-                self.assertEqual(put(self.registry, "guarded", version, "-H", f"Host: {host}")[0], 200)
-            self.refused(put(self.registry, "guarded", version, "-H", "Origin: null"), 403, "Origin")
-            for host in ("127.0.0.1.evil.example:9800", "localhost" + ".x" * 99):
-                self.refused(curl(self.registry, "DELETE", "guarded", version, "-H", f"Host: {host}"), 403, "-http-hosts")
-
-    def test_an_open_connection_renews_until_it_closes_or_the_member_is_deleted(self):
-        registry = self.registry
-        streams = [cluster.Process(self.addCleanup, *CURL, version, "-X", "PUT", "-H", "Accept: text/event-stream", "-d",
-                                   '{"addr":"10.0.0.1:80","ttl":6}', f"{registry.addr}/v1/groups/web/members/open-{i}")
-                   for i, version in enumerate(VERSIONS)]
-        until(lambda: all("event: registered" in stream.log() for stream in streams), "both are registered")
-        put(registry, "open-1", weight=0, ttl=6)
-        until(lambda: all(stream.log().count(":\n\n") > 3 for stream in streams), "more than a time to live has passed")
-        await_state([registry], "open-0", "alive")
-        await_state([registry], "open-1", "draining")
-        streams[0].kill()
-        curl(registry, "DELETE", "open-1")
-        self.assertEqual(streams[1].process.wait(30), 0)
-        self.assertIn("event: ended", streams[1].log())
-        await_state([registry], "open-0", "left")
-
-    def test_the_only_registry_restarts(self):
-        folder = self.enterContext(tempfile.TemporaryDirectory())
-        registry = cluster.Registry(self.addCleanup, *WRITE, "-data-dir", folder)
-        for name in ("kept", "deleted"):
-            put(registry, name)
-        curl(registry, "DELETE", "deleted")
-        registry.stop()
-        registry = cluster.Registry(self.addCleanup, *WRITE, "-data-dir", folder)
-        until(lambda: registry.states("web") == {"kept": "alive"}, "the member is back")
+@pytest.fixture(scope="module")
+def registry(module_cluster):
+    return module_cluster.registry(*WRITE, "-http-hosts", "one.example,two.example")
 
 
-class Agent(unittest.TestCase):
-    def test_an_order_that_reaches_a_serf_agent_does_no_harm(self):
-        port = free_port()
-        agent = cluster.Process(self.addCleanup, "serf", "agent", f"-bind={OWN_HOST}:{port}", "-rpc-addr=127.0.0.1:0")
-        udp = self.enterContext(socket.socket(type=socket.SOCK_DGRAM))
-        until(lambda: udp.sendto(b"\x08\x67\0\0\1\xa1a\xa1b\xa0", (OWN_HOST, port))
-              and agent.log().count("unknown type: 103") > 1, "the agent goes on")
+def refused(answer, status, words):
+    assert answer[0] == status, answer
+    assert words in answer[1]["message"]
 
 
-class Cluster(unittest.TestCase):
-    def setUp(self):
-        self.first = cluster.Registry(self.addCleanup, *WRITE, "-encrypt", KEY)
+def test_put_drain_delete_and_the_end_of_the_time_to_live(registry):
+    assert put(registry, "a%2F1", ttl=None) == (200, {"id": "a/1", "group": "web", "via": "registry-1", "ttl": 30})
+    await_state([registry], "a/1", "alive")
+    refused(put(registry, "a%2F1", group="db"), 409, "is in the group 'web'")
+    put(registry, "a%2F1", weight=0)
+    await_state([registry], "a/1", "draining")
+    assert curl(registry, "DELETE", "a%2F1")[0] == 200
+    await_state([registry], "a/1", "left")
+    refused(curl(registry, "DELETE", "a%2F1"), 404, "not registered")
+    put(registry, "short", ttl=1)
+    await_state([registry], "short", "left")
+
+
+def test_the_script_of_the_page_joins_drains_and_leaves(cluster, registry):
+    page = (TOP / "net/api/write/REGISTER.md").read_text(encoding="utf-8")
+    script = re.search(r"```sh\n(.*?)```", page, re.S)[1].replace("-m 5", "-m 60 --noproxy '*'")
+    script = script.replace("10.0.0.1:9800 10.0.0.2:9800", f"127.0.0.1:1 {registry.addr}")
+    shell = cluster.start("sh", "-c", script.replace("sleep 10", "sleep 1"))
+    await_state([registry], "web-1", "alive")
+    shell.stop()
+    await_state([registry], "web-1", "left")
+    weights = {member["id"]: member["weight"] for member in registry.get("/v1/groups/web")["members"]}
+    assert weights["web-1"] == 0
+
+
+def test_wrong_requests(registry):
+    for fields, words in [
+        ({"addr": None}, "addr is missing"), ({"addr": ":80"}, "names no machine"), ({"addr": "x\0y:1"}, "printable"),
+        ({"ttl": 0}, "1..3600"), ({"ttl": "9s"}, "no number"), ({"weight": 1.5}, "0..65535"), ({"tll": 1}, "unknown field 'tll'"),
+        ({"check": "http://169.254.169.254/"}, "only to the host of addr"), ({"check": "touch x"}, "'touch x'"),
+        ({"check": "http://10.0.0.1@example.com/"}, "example.com"), ({"placement": "best"}, "'best'"),
+        ({"point": "p" * 250, "group": "g" * 160}, "512 bytes"), ({"group": "registry-group"}, "for registries"),
+    ]:
+        refused(put(registry, "wrong", **fields), 400, words)
+    refused(put(registry, "n" * 129), 400, "129 bytes")
+    refused(put(registry, "registry-1"), 409, "gossips itself")
+    refused(curl(registry, "POST", "wrong"), 405, "PUT, DELETE")
+
+
+def test_a_member_that_the_catalog_refuses_is_told(registry):
+    answers = [put(registry, f"voter-{tag}", group="vote", placement=f"ketama:fnv1a_64:tag={tag}{tag}") for tag in "abcdefghi"]
+    assert {status for status, _ in answers[:-1]} == {200}
+    refused(answers[-1], 503, "member_refused")
+    until(lambda: "member_refused id='voter-i'" in registry.log(), "the log has the reason")
+
+
+def test_a_registry_that_has_not_joined_sends_the_client_to_the_others(cluster):
+    registry = cluster.registry(*WRITE, "-registries", "127.0.0.1:1")
+    refused(curl(registry, "DELETE", "elsewhere"), 503, "joined")
+    refused(put(registry, "here"), 503, "joined")
+    await_state([registry], "here", "alive")
+
+
+def test_a_web_page_cannot_write(registry):
+    for version in VERSIONS:
+        for host in ("localhost:1", "[::1]:1", "TWO.example"):
+            assert put(registry, "guarded", version, "-H", f"Host: {host}")[0] == 200
+        refused(put(registry, "guarded", version, "-H", "Origin: null"), 403, "Origin")
+        for host in ("127.0.0.1.evil.example:9800", "localhost" + ".x" * 99):
+            refused(curl(registry, "DELETE", "guarded", version, "-H", f"Host: {host}"), 403, "-http-hosts")
+
+
+@pytest.mark.realtime
+def test_an_open_connection_renews_until_it_closes_or_the_member_is_deleted(cluster, registry):
+    streams = [cluster.start(*CURL, version, "-X", "PUT", "-H", "Accept: text/event-stream", "-d",
+                             '{"addr":"10.0.0.1:80","ttl":6}', f"{registry.addr}/v1/groups/web/members/open-{i}")
+               for i, version in enumerate(VERSIONS)]
+    until(lambda: all("event: registered" in stream.output() for stream in streams), "both are registered")
+    put(registry, "open-1", weight=0, ttl=6)
+    until(lambda: all(stream.output().count(":\n\n") > 3 for stream in streams), "more than a time to live has passed")
+    await_state([registry], "open-0", "alive")
+    await_state([registry], "open-1", "draining")
+    streams[0].kill()
+    curl(registry, "DELETE", "open-1")
+    assert streams[1].wait() == 0
+    assert "event: ended" in streams[1].output()
+    await_state([registry], "open-0", "left")
+
+
+def test_the_only_registry_restarts(cluster):
+    registry = cluster.registry(*WRITE, "-data-dir", cluster.dir)
+    for name in ("kept", "deleted"):
+        put(registry, name)
+    curl(registry, "DELETE", "deleted")
+    registry.stop()
+    registry = registry.again()
+    until(lambda: registry.states("web") == {"kept": "alive"}, "the member is back")
+
+
+def test_an_order_that_reaches_a_serf_agent_does_no_harm(cluster):
+    port = free_port()
+    agent = cluster.serf("agent", f"-bind={OWN_HOST}:{port}")
+    udp = cluster.enter(socket.socket(type=socket.SOCK_DGRAM))
+    until(lambda: udp.sendto(b"\x08\x67\0\0\1\xa1a\xa1b\xa0", (OWN_HOST, port))
+          and agent.output().count("unknown type: 103") > 1, "the agent goes on")
+
+
+class TestCluster:
+    @pytest.fixture(autouse=True)
+    def start_up(self, cluster):
+        self.cluster = cluster
+        self.first = self.cluster.registry(*WRITE, "-encrypt", KEY)
         options = ["-encrypt", KEY, "-registries", self.first.gossip]
-        self.second = cluster.Registry(self.addCleanup, *WRITE, *options, name="registry-2")
-        self.reader = cluster.Registry(self.addCleanup, *WRITE[1:], *options, name="registry-3")
+        self.second = self.cluster.registry(*WRITE, *options)
+        self.reader = self.cluster.registry(*WRITE[1:], *options)
         self.others = [self.second, self.reader]
         until(lambda: all(len(registry.states("registry-group")) == 3 for registry in [self.first, *self.others]), "all have met")
         until(lambda: curl(self.second, "DELETE", "none")[0] == 404, "the second knows that it has joined")
@@ -168,8 +172,9 @@ class Cluster(unittest.TestCase):
         put(self.first, name, group="passed")
         return put(self.second, name, group="passed", weight=5)[1]["via"] == "registry-1"
 
+    @pytest.mark.realtime
     def test_no_key_moves_when_the_host_is_killed(self):
-        self.assertEqual(put(self.reader, "early")[0], 403)
+        assert put(self.reader, "early")[0] == 403
         for name in ("early", "late"):
             put(self.first, name)
             await_state(self.others, name, "alive")
@@ -177,46 +182,43 @@ class Cluster(unittest.TestCase):
         until(self.is_put_passed_on, "a PUT is passed on")
         put(self.first, "orphan", group="db", ttl=6)
         self.first.kill()
-        self.assertEqual(put(self.second, "early")[1]["via"], "registry-2")
-        until(lambda: all(registry.states("db") == {"orphan": "failed"} for registry in self.others), "the orphan fails", 60)
-        self.assertEqual(put(self.second, "late")[1]["via"], "registry-2")
+        assert put(self.second, "early")[1]["via"] == "registry-2"
+        until(lambda: all(registry.states("db") == {"orphan": "failed"} for registry in self.others), "the orphan fails")
+        assert put(self.second, "late")[1]["via"] == "registry-2"
         # The version is a part of the answer, so nothing has changed in between either.
-        self.assertEqual([registry.get("/v1/groups/web") for registry in self.others], before)
+        assert [registry.get("/v1/groups/web") for registry in self.others] == before
 
     def test_a_check_follows_the_member(self):
-        service = self.enterContext(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Health))
+        service = self.cluster.enter(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Health))
         service.status = 500
         threading.Thread(target=service.serve_forever).start()
-        self.addCleanup(service.shutdown)
+        self.cluster.defer(service.shutdown)
         port = service.server_port
         fields = {"addr": f"localhost:{port}", "check": f"http://localhost:{port}/health"}
         put(self.second, "good", addr=f"127.0.0.1:{port}", check="tcp")
         put(self.first, "checked", **fields)
         await_state(self.others, "checked", "sick")
         self.first.stop()
-        self.assertEqual(put(self.second, "checked", **fields)[1]["via"], "registry-2")
-        self.assertEqual(self.second.states("web"), {"good": "alive", "checked": "sick"})
+        assert put(self.second, "checked", **fields)[1]["via"] == "registry-2"
+        assert self.second.states("web") == {"good": "alive", "checked": "sick"}
         service.status = 200
         await_state(self.others, "checked", "alive")
 
+    @pytest.mark.realtime
     def test_a_serf_agent_sees_it_and_can_list_keys(self):
         rpc = f"-rpc-addr={OWN_HOST}:{free_port()}"
         put(self.first, "seen", weight=7)
-        agent = cluster.Process(self.addCleanup, "serf", "agent", "-node=agent", "-bind=127.0.0.1:0", rpc,
-                                f"-encrypt={KEY}", f"-join={self.first.gossip}")
+        agent = self.cluster.serf("agent", rpc, f"-encrypt={KEY}", f"-join={self.first.gossip}")
 
         def serf(command, *arguments):
-            return subprocess.run(["serf", command, rpc, *arguments], capture_output=True, text=True, check=False).stdout
+            return run("serf", command, rpc, *arguments, code=None).stdout
 
-        until(lambda: "EventMemberJoin: seen" in agent.log(), "the agent has joined")
-        self.assertEqual(json.loads(serf("members", "-format=json", "-name=seen"))["members"][0]["tags"],
-                         {"group": "web", "addr": "10.0.0.1:80", "replicas": "7", "weight": "7", "via": "registry-1",
-                          "ttl": "600", "registered-by": "http"})
-        until(lambda: "[5/5]" in serf("keys", "-list"), "each member answers", 60)
+        until(lambda: "EventMemberJoin: seen" in agent.output(), "the agent has joined")
+        assert json.loads(serf("members", "-format=json", "-name=seen"))["members"][0]["tags"] == \
+            {"group": "web", "addr": "10.0.0.1:80", "replicas": "7", "weight": "7", "via": "registry-1",
+             "ttl": "600", "registered-by": "http"}
+        until(lambda: "[5/5]" in serf("keys", "-list"), "each member answers")
         time.sleep(8)  # two rounds of probes: the agent probes one of its four peers each second
-        self.assertNotIn("Suspect seen", agent.log())
+        assert "Suspect seen" not in agent.output()
         curl(self.second, "DELETE", "seen")
-        until(lambda: "EventMemberLeave" in agent.log(), "the member has left", 90)
-
-
-cluster.main()
+        until(lambda: "EventMemberLeave" in agent.output(), "the member has left", 90)

@@ -4,29 +4,25 @@ import json
 import os
 import random
 import re
-import shutil
 import socket
 import socketserver
-import subprocess
-import tempfile
 import threading
-import unittest
-from pathlib import Path
 
-import cluster
+import pytest
+from harness import TOP, need, until
 
-SAMPLES = cluster.TOP / "tests/fuzz/corpus/import"
+SAMPLES = TOP / "tests/fuzz/corpus/import"
 CHANCE = random.Random(1)
 KEYS = ["".join(CHANCE.choices("abcdefgh0123:/{}é€", k=1 + i % 40)) for i in range(int(os.getenv("RF_KEYS", "200")))]
 
 
-def regfast(*arguments, text=""):
-    return subprocess.run([cluster.BUILD / "bin/regfast", *arguments], input=text, capture_output=True, encoding="utf-8")
+class Case:
+    @pytest.fixture(autouse=True)
+    def start_up(self, cluster):
+        self.cluster, self.folder = cluster, cluster.dir
 
-
-class Case(unittest.TestCase):
-    def setUp(self):
-        self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+    def regfast(self, *arguments, text=""):
+        return self.cluster.regfast(*arguments, input=text, code=None)
 
     def write(self, name, text):
         path = self.folder / name
@@ -35,23 +31,23 @@ class Case(unittest.TestCase):
         return path
 
     def differences(self, rule, servers, keys, owners):
-        run = regfast("match", "-placement", rule, "-servers", ",".join(servers), "-", text="\n".join(keys))
-        self.assertEqual((run.returncode, run.stderr), (0, ""))
+        run = self.regfast("match", "-placement", rule, "-servers", ",".join(servers), "-", text="\n".join(keys))
+        assert (run.returncode, run.stderr) == (0, "")
         return sum(line != f"{key}\t{owner}" for line, key, owner in zip(run.stdout.splitlines(), keys, owners, strict=True))
 
     def read(self, path, problems=()):
         """The pools of a file. `problems` has the line of each problem, and a part of its text."""
-        run = regfast("import", "-json", path)
+        run = self.regfast("import", "-json", path)
         answer = json.loads(run.stdout)
-        self.assertEqual(run.stderr.splitlines(), ["regfast: {file}:{line}: {text}".format(**p) for p in answer["problems"]])
-        self.assertEqual([problem["line"] for problem in answer["problems"]], [line for line, _ in problems], run.stderr)
+        assert run.stderr.splitlines() == ["regfast: {file}:{line}: {text}".format(**p) for p in answer["problems"]]
+        assert [problem["line"] for problem in answer["problems"]] == [line for line, _ in problems], run.stderr
         for problem, (_, text) in zip(answer["problems"], problems):
-            self.assertIn(text, problem["text"])
-        self.assertEqual(run.returncode, 1 if problems else 0)
+            assert text in problem["text"]
+        assert run.returncode == (1 if problems else 0)
         return answer["pools"]
 
 
-class Lists(Case):
+class TestLists(Case):
     RULES = {
         "hash $http_x_key consistent": "nginx", "ring_hash {}": "ring_hash", "hash-type consistent": "haproxy",
         "hashring": "ketama:npm", "memcached": "ketama:npm", "hash md5": "ketama", "hash fnv1a_64": "ketama:fnv1a_64",
@@ -67,19 +63,18 @@ class Lists(Case):
 
     def test_every_recorded_configuration_has_the_recorded_owners(self):
         sizes = []
-        for path in sorted((cluster.TOP / "tests/vectors/placements").glob("*.txt")):
+        for path in sorted((TOP / "tests/vectors/placements").glob("*.txt")):
             for config in path.read_text(encoding="utf-8").split("\nconfig\t")[1:]:
                 (name, setting), *rows = [line.split("\t") for line in config.splitlines() if line]
                 servers = [self.entry(setting, *row[1:]) for row in rows if len(row) > 2]
                 keys, owners = zip(*(row for row in rows if len(row) == 2))
                 sizes.append(len(keys))
-                with self.subTest(f"{path.stem} {name}"):
-                    self.assertEqual(self.differences(self.RULES[setting], servers, keys, owners), 0)
-        self.assertEqual((len(sizes), sum(sizes)), (16, 4804))
+                assert self.differences(self.RULES[setting], servers, keys, owners) == 0, f"{path.stem} {name}"
+        assert (len(sizes), sum(sizes)) == (16, 4804)
 
     def test_json_names_the_rule_and_the_server(self):
-        run = regfast("match", "-json", "-placement", "ketama:md5", "-servers", "a=0, b,", "key")
-        self.assertEqual(json.loads(run.stdout), {"placement": "ketama", "matches": [{"key": "key", "server": "b"}]})
+        run = self.regfast("match", "-json", "-placement", "ketama:md5", "-servers", "a=0, b,", "key")
+        assert json.loads(run.stdout) == {"placement": "ketama", "matches": [{"key": "key", "server": "b"}]}
 
     def test_mistakes_are_named(self):
         for arguments, text in [
@@ -90,18 +85,18 @@ class Lists(Case):
             ("-placement nginx -servers =2", "1..255"), ("-placement haproxy -servers a@1,b@1", "has the point '1'"),
             ("-placement ketama -servers a@b=2", "=WEIGHT before @POINT"), ("-placement nginx -servers ,", "-servers"),
         ]:
-            run = regfast("match", *arguments.split(), "key")
-            self.assertEqual((run.returncode, run.stdout), (2, ""), arguments)
-            self.assertIn(text, run.stderr)
+            run = self.regfast("match", *arguments.split(), "key")
+            assert (run.returncode, run.stdout) == (2, ""), arguments
+            assert text in run.stderr
 
 
-class Files(Case):
+class TestFiles(Case):
     def check_sample(self, name, rule, servers, problems):
         pools = self.read(SAMPLES / name, problems)
-        self.assertEqual([(pool["name"], pool["moves_share"]) for pool in pools],
-                         [("cache", 0), ("broken", None), ("modulo", 0.375), ("turns", None)])
-        self.assertEqual(pools[0]["placement"], rule)
-        self.assertEqual(["{addr} {point} {weight} {state}".format(**server) for server in pools[0]["servers"]], servers)
+        assert [(pool["name"], pool["moves_share"]) for pool in pools] == \
+            [("cache", 0), ("broken", None), ("modulo", 0.375), ("turns", None)]
+        assert pools[0]["placement"] == rule
+        assert ["{addr} {point} {weight} {state}".format(**server) for server in pools[0]["servers"]] == servers
 
     def test_nginx_is_read_past_its_mistakes(self):
         self.check_sample(
@@ -129,32 +124,32 @@ class Files(Case):
         os.mkfifo(self.folder / "pipe")
         path = self.write("main", "include sites/*.conf; include sites/*.none;\n\ninclude gone;\ninclude pipe;\ninclude no/*;")
         [pool] = self.read(path, [(2, "includes itself"), (3, "No such file"), (4, "no regular file"), (5, "folder")])
-        self.assertEqual((pool["file"], len(pool["servers"])), (f"{self.folder}/sites/a.conf", 2))
+        assert (pool["file"], len(pool["servers"])) == (f"{self.folder}/sites/a.conf", 2)
 
     def test_shared_points_move_only_if_ids_sort_otherwise_than_lines(self):
         path = self.write("ties", """upstream a { hash $uri consistent; server a; server unix:a; }
                                      upstream b { hash $uri consistent; server unix:a; server a; }""")
-        self.assertEqual([pool["moves_share"] for pool in self.read(path)], [0, 1])
+        assert [pool["moves_share"] for pool in self.read(path)] == [0, 1]
 
     def test_weights_too_great_for_a_member_are_scaled_down(self):
         path = self.write("heavy", "a:\n  servers: ['a:1:100000', 'b:1:1']\nb:\n  servers: ['a:1:1000001', 'b:1:1000000']")
         pool, _ = self.read(path, [(3, "65535")])
-        self.assertEqual(([server["weight"] for server in pool["servers"]], pool["moves_share"]), ([50000, 1], 0))
+        assert ([server["weight"] for server in pool["servers"]], pool["moves_share"]) == ([50000, 1], 0)
 
     def test_the_example_of_the_help_is_true(self):
         path = self.write("nginx.conf", "\n" * 11 + """upstream cache {
             hash $request_uri consistent; server 10.0.0.7; server 10.0.0.8:81 weight=2; }""")
-        printed = regfast("import", path).stdout.replace(str(path), path.name)
-        self.assertIn(f"$ regfast import nginx.conf\n{printed}\n", regfast("help", "import").stdout)
+        printed = self.regfast("import", path).stdout.replace(str(path), path.name)
+        assert f"$ regfast import nginx.conf\n{printed}\n" in self.regfast("help", "import").stdout
 
     def test_what_is_no_configuration_is_refused(self):
         for arguments, code, text in [
             ([self.folder / "gone"], 1, "No such file"), ([self.folder], 1, "Is a directory"), (["/dev/zero"], 1, "16 MiB"),
             (["/dev/null"], 3, "no upstream"), (["-format", "haproxy", SAMPLES / "nginx.conf"], 3, "no backend"),
         ]:
-            run = regfast("import", *arguments)
-            self.assertEqual((run.returncode, run.stdout), (code, ""), arguments)
-            self.assertIn(text, run.stderr)
+            run = self.regfast("import", *arguments)
+            assert (run.returncode, run.stdout) == (code, ""), arguments
+            assert text in run.stderr
 
 
 class Cache(socketserver.StreamRequestHandler):
@@ -165,18 +160,20 @@ class Cache(socketserver.StreamRequestHandler):
             self.wfile.write(b"VALUE %s 0 %d\r\n%s\r\nEND\r\n" % (line.split()[1], len(self.server.addr), self.server.addr))
 
 
-class Programs(Case):
+@pytest.mark.full
+class TestPrograms(Case):
     """Each program runs with a file. What import makes of that file must give the program's owners."""
 
     def start(self, program, *arguments):
-        self.program = cluster.Process(self.addCleanup, shutil.which(program) or f"/usr/sbin/{program}", *arguments)
+        need(program)
+        self.program = self.cluster.start(program, *arguments)
 
     def ask(self, pool, request, end, pattern):
         """Sends a request for each key to the pool's socket, and returns what `pattern` finds in the replies."""
         with socket.socket(socket.AF_UNIX) as peer, peer.makefile("rb") as replies:
-            cluster.until(lambda: peer.connect_ex(f"{self.folder}/{pool['name']}") == 0 or self.program.process.poll(),
-                          "the program listens")
-            self.assertIsNone(self.program.process.poll(), self.program.log())
+            until(lambda: peer.connect_ex(f"{self.folder}/{pool['name']}") == 0 or not self.program.running(),
+                  "the program listens")
+            assert self.program.running(), self.program.log()
             peer.settimeout(60)
             lines = []
             for key in KEYS:
@@ -190,9 +187,8 @@ class Programs(Case):
 
     def check(self, pool, field, owners):
         servers = [f"{s[field]}={s['weight']}@{s['point']}" for s in pool["servers"] if s["state"] == "up"]
-        with self.subTest(pool["placement"]):
-            self.assertEqual(pool["moves_share"], 0)
-            self.assertEqual(self.differences(pool["placement"], servers, KEYS, owners), 0)
+        assert pool["moves_share"] == 0
+        assert self.differences(pool["placement"], servers, KEYS, owners) == 0, pool["placement"]
 
     def test_nginx(self):
         paths = " ".join(f"{kind}_temp_path {self.folder};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
@@ -250,8 +246,8 @@ class Programs(Case):
         server = (socketserver.ThreadingUnixStreamServer(path, Cache) if path else
                   socketserver.ThreadingTCPServer(("127.0.0.1", 0), Cache))
         server.addr = (path or "%s:%d" % server.server_address).encode()
-        threading.Thread(target=self.enterContext(server).serve_forever, args=[0.05]).start()
-        self.addCleanup(server.shutdown)
+        threading.Thread(target=self.cluster.enter(server).serve_forever, args=[0.05]).start()
+        self.cluster.defer(server.shutdown)
         return server.addr.decode()
 
     def test_twemproxy_with_each_hash(self):
@@ -265,6 +261,3 @@ class Programs(Case):
         self.start("nutcracker", "-c", path, "-a", "127.0.9.9", "-s", servers[0].split(":")[1])
         for pool, _ in zip(self.read(path), settings, strict=True):
             self.check(pool, "addr", self.ask(pool, "get %s\r\n", b"END\r\n", "^VALUE .*\n(.*)"))
-
-
-cluster.main()

@@ -1,28 +1,32 @@
 # SPDX-License-Identifier: MIT
 """The page at / in a real browser. With RF_SCREENSHOTS=DIR it leaves pictures of all that it checks."""
 import os
-import subprocess
-import unittest
 from pathlib import Path
 
-import cluster
-import scenes
+import pytest
 from browser import Browser
-from cluster import BUILD, Process, Registry, until
+from harness import need, until
+
+pytestmark = pytest.mark.full
 
 FLAWS = Path(__file__).with_name("flaws.js").read_text(encoding="utf-8")
 
 
 def regfast(registry, *arguments):
     """The rows that the command prints. It asks by the binary protocol."""
-    output = subprocess.check_output([BUILD / "bin/regfast", "-s", registry.addr, *arguments], encoding="utf-8")
-    return [line.split("\t") for line in output.splitlines()]
+    return [line.split("\t") for line in registry.regfast(*arguments).stdout.splitlines()]
 
 
-class Page(unittest.TestCase):
-    @classmethod
-    def setUpClass(cls):
-        cls.browser = Browser(cls.addClassCleanup)
+@pytest.fixture(scope="module")
+def browser(module_cluster):
+    need("chromium")
+    return Browser(module_cluster.defer)
+
+
+class TestPage:
+    @pytest.fixture(autouse=True)
+    def start_up(self, cluster, browser):
+        self.cluster, self.browser = cluster, browser
 
     def open(self, registry):
         self.url = f"http://{registry.addr}/"
@@ -32,12 +36,12 @@ class Page(unittest.TestCase):
 
     def see(self, selector, *texts):
         try:
-            until(lambda: self.browser.texts(selector) == list(texts), selector, 60)
+            until(lambda: self.browser.texts(selector) == list(texts), selector)
         except TimeoutError:
-            self.assertEqual(self.browser.texts(selector), list(texts))
+            assert self.browser.texts(selector) == list(texts)
 
     def see_part(self, selector, part):
-        until(lambda: part in " ".join(self.browser.texts(selector)), f"{selector} says '{part}'", 60)
+        until(lambda: part in " ".join(self.browser.texts(selector)), f"{selector} says '{part}'")
 
     def focused(self):
         return self.browser.evaluate("(({ id, tagName }) => id || tagName)(document.activeElement)")
@@ -60,16 +64,16 @@ class Page(unittest.TestCase):
                 self.browser.look(width, scheme)
                 if folder := os.environ.get("RF_SCREENSHOTS"):
                     self.browser.screenshot(f"{folder}/{scene}-{width}-{scheme}.png")
-                self.assertEqual(self.browser.evaluate(FLAWS), [], f"{scene}, {width} pixels, {scheme}")
+                assert self.browser.evaluate(FLAWS) == [], f"{scene}, {width} pixels, {scheme}"
                 backgrounds.add(self.browser.evaluate("getComputedStyle(document.body).backgroundColor"))
-        self.assertEqual(len(backgrounds), 2)
-        self.assertEqual(self.browser.reported("Runtime.exceptionThrown"), [])
-        self.assertEqual([log for log in self.browser.reported("Log.entryAdded") if log["entry"]["source"] == "security"], [])
-        self.assertIn(f"{self.url}v1/status", self.requests())
-        self.assertEqual([url for url in self.requests() if not url.startswith((self.url, "data:"))], [])
+        assert len(backgrounds) == 2
+        assert self.browser.reported("Runtime.exceptionThrown") == []
+        assert [log for log in self.browser.reported("Log.entryAdded") if log["entry"]["source"] == "security"] == []
+        assert f"{self.url}v1/status" in self.requests()
+        assert [url for url in self.requests() if not url.startswith((self.url, "data:"))] == []
 
     def test_the_preview_counts_keys_that_move_between_other_members(self):
-        registry = Registry(self.addCleanup)
+        registry = self.cluster.registry()
         services = [registry.service("web", f"web-{i}", f"10.0.0.{i}:80", "-placement", "ring_hash") for i in range(3)]
         self.open(registry)
         self.see("#groups b", "web", "registry-group")
@@ -80,15 +84,15 @@ class Page(unittest.TestCase):
         foretold = self.browser.texts("#moved h3")
         keys = [f"user-{i + 1}" for i in range(1000)]
         before = regfast(registry, "match", "web", *keys)
-        services[0].process.terminate()
+        services[0].terminate()
         until(lambda: registry.states("web")["web-0"] in ("left", "failed"), "web-0 is gone")
         givers = [old[1] for old, new in zip(before, regfast(registry, "match", "web", *keys)) if old != new]
-        self.assertEqual(len(set(givers)), 3)
-        self.assertEqual(foretold, [f"{len(givers)} of 1000 sample keys would move"])
+        assert len(set(givers)) == 3
+        assert foretold == [f"{len(givers)} of 1000 sample keys would move"]
 
     def test_keys_move_as_the_preview_says_when_a_service_is_killed(self):
-        registry = Registry(self.addCleanup)
-        self.addCleanup(Registry(self.addCleanup, "-registries", registry.gossip, name="registry-2").kill)
+        registry = self.cluster.registry()
+        self.cluster.registry(join=registry)
         registry.service("db", "db-1", "10.0.1.1:5432")
         services = {f"web-{i}": registry.service("web", f"web-{i}", f"10.0.0.{i}:80") for i in (1, 2, 3)}
         self.open(registry)
@@ -102,10 +106,10 @@ class Page(unittest.TestCase):
         explained = registry.get("/v1/explain/web/alice")
         owner, heir = regfast(registry, "match", "web", "alice")[0][1], explained["next"]["id"]
         self.see("#answer b", owner, heir, f"{explained['position']:.1%}")
-        self.assertAlmostEqual(explained["position"], places=3, second=self.browser.evaluate("""
+        assert explained["position"] == pytest.approx(self.browser.evaluate("""
             (({ cx, cy }) => (Math.atan2(cx.baseVal.value, -cy.baseVal.value) / 2 / Math.PI + 1) % 1)
-            (document.querySelector(".pin"))"""))
-        self.assertEqual(len(self.browser.texts("#ring .place")), 180)
+            (document.querySelector(".pin"))"""), abs=5e-4)
+        assert len(self.browser.texts("#ring .place")) == 180
         self.see("#ring .share", *(f"{m['id']}: {m['share']:.1%}" for m in registry.get("/v1/groups/web")["members"]))
         self.check("key")
 
@@ -114,7 +118,7 @@ class Page(unittest.TestCase):
         self.choose(f"take-out:{owner}")
         self.see("#moved h3", f"{len(moving)} of 1000 sample keys would move")
         self.see("#preview-summary b", f"{explained['owner']['share']:.1%}")
-        self.assertEqual(self.focused(), f"take-out:{owner}")
+        assert self.focused() == f"take-out:{owner}"
         foretold = self.browser.texts("#moved li:has(div)")
         self.check("preview")
         self.choose("SUMMARY")
@@ -122,20 +126,20 @@ class Page(unittest.TestCase):
         self.see("#moved :is(h3, li)", "1 of your 1 key would move", f"alice to {heir}")
         self.browser.press("Escape")
         self.see("#preview")
-        self.assertEqual(self.focused(), f"take-out:{owner}")
-        self.assertEqual(registry.states("web")[owner], "alive")
+        assert self.focused() == f"take-out:{owner}"
+        assert registry.states("web")[owner] == "alive"
 
         services.pop(owner).kill()
         self.see("#failed b", owner)
         self.see("#alive b", *services)
         self.see("#owner", heir)
         self.see_part("#changes", f"{owner} failed in web")
-        self.assertEqual(foretold, [f"{key} to {member}" for key, member, _ in regfast(registry, "match", "web", *moving[:8])])
+        assert foretold == [f"{key} to {member}" for key, member, _ in regfast(registry, "match", "web", *moving[:8])]
         self.check("killed")
 
     def test_a_sick_member_has_keys_only_without_a_healthy_one(self):
-        registry = Registry(self.addCleanup)
-        scenes.sick_service(registry, "web", "web-1")
+        registry = self.cluster.registry()
+        registry.service("web", "web-1", "127.0.0.1:1", "-check", "tcp")
         self.open(registry)
         self.see("#all-sick b", "web-1")
         self.see("#ring .share", "web-1: 100.0%")
@@ -149,7 +153,7 @@ class Page(unittest.TestCase):
         self.see_part("#preview", "sick members would get")
 
     def test_an_empty_registry_that_stops_and_starts_again(self):
-        registry = Registry(self.addCleanup)
+        registry = self.cluster.registry()
         self.open(registry)
         self.see_part("#welcome", f"-registries {registry.gossip}")
         self.see("#agreement", "only one")
@@ -163,7 +167,7 @@ class Page(unittest.TestCase):
         self.see("#contact", "no answer")
         self.see("#agreement", "unknown")
         self.check("stopped")
-        registry = Registry(self.addCleanup, "-registries", "127.0.0.1:1", port=registry.port)
+        registry = self.cluster.registry("-registries", "127.0.0.1:1", "-addr", registry.addr, name=registry.id)
         self.see("#contact", "not joined")
         self.see("#welcome")
         registry.service("web", "web-1", "10.0.0.1:80")
@@ -175,11 +179,11 @@ class Page(unittest.TestCase):
     def test_long_and_hostile_names_are_only_text(self):
         group = "<img src=//example.invalid/x>?#%2F&+".ljust(200, "W")
         names = ["\"'></script><script>alert(1)</script>&x=+", "W" * 128, "__proto__", "\u202eevil-\u05d0\u05d1"]
-        registry = Registry(self.addCleanup)
-        other = Registry(self.addCleanup, "-registries", registry.gossip, "-placement", "crc32", name="R" * 128)
+        registry = self.cluster.registry()
+        other = self.cluster.registry("-registries", registry.gossip, "-placement", "crc32", name="R" * 128)
         for name in names:
-            Process(self.addCleanup, "serf", "agent", "-node", name, "-tag", f"group={group}", "-tag", f"addr=<img>{'m' * 200}",
-                    "-bind", "127.0.0.1:0", "-rpc-addr", "127.0.0.1:0", "-retry-join", registry.gossip)
+            self.cluster.serf(name, "-tag", f"group={group}", "-tag", f"addr=<img>{'m' * 200}",
+                              "-retry-join", registry.gossip)
         self.open(registry)
         self.see("#alive b", *names)
         self.see("#agreement", "they differ")
@@ -191,7 +195,7 @@ class Page(unittest.TestCase):
         self.see_part("#answer", registry.get("/v1/explain/registry-group/..%2F%3Cb%3E%3F%C3%A9%23%25")["hash"])
         self.choose(f"take-out:{names[0]}")
         until(lambda: sorted(self.browser.texts("#heirs bdi")) == names[1:], "the others get the keys")
-        self.assertEqual(self.browser.evaluate("document.querySelectorAll('img, script').length"), 1)
+        assert self.browser.evaluate("document.querySelectorAll('img, script').length") == 1
         self.check("hostile")
         other.kill()
         self.see("#agreement", "1 of 2 answered")
@@ -200,9 +204,9 @@ class Page(unittest.TestCase):
         self.check("unknown")
 
     def test_a_thousand_members(self):
-        registry = Registry(self.addCleanup)
-        Process(self.addCleanup, BUILD / "bin/regfast", "bench", "members", "-members", "1000", "-weight", "100",
-                "-gossip", registry.gossip)
+        registry = self.cluster.registry()
+        self.cluster.start(self.cluster.build.regfast, "bench", "members", "-members", "1000", "-weight", "100",
+                           "-gossip", registry.gossip)
         self.open(registry)
         self.see("#alive h3", "1000 alive")
         self.see_part("#caption", "Gray: 1000 small shares")
@@ -214,20 +218,17 @@ class Page(unittest.TestCase):
         self.see("#alive b", names[-1])
 
     def test_the_policy_stops_foreign_scripts_and_requests(self):
-        registry, elsewhere = Registry(self.addCleanup), Registry(self.addCleanup)
+        registry, elsewhere = self.cluster.registry(), self.cluster.registry()
         self.open(registry)
-        with self.assertRaisesRegex(RuntimeError, "Failed to fetch"):
+        with pytest.raises(RuntimeError, match="Failed to fetch"):
             self.browser.evaluate(f"fetch('http://{elsewhere.addr}/livez', {{ mode: 'no-cors' }})")
-        with self.assertRaisesRegex(RuntimeError, "TrustedHTML"):
+        with pytest.raises(RuntimeError, match="TrustedHTML"):
             self.browser.evaluate("document.body.innerHTML = '<p>'")
 
     def test_the_check_finds_flaws(self):
-        self.open(Registry(self.addCleanup))
+        self.open(self.cluster.registry())
         for style, flaw in [("width: 1rem; overflow: hidden; white-space: nowrap", "outside its box: Traffic"),
                             ("margin-bottom: -1.75rem", "overlap: Traffic, Lookups a second"),
                             ("color: silver", "too pale: Traffic")]:
             self.browser.evaluate(f"document.getElementById('traffic-title').style.cssText = '{style}'")
-            self.assertIn(flaw, self.browser.evaluate(FLAWS))
-
-
-cluster.main()
+            assert flaw in self.browser.evaluate(FLAWS)

@@ -2,21 +2,20 @@
 """client/examples/shard.c and shard.py lose no update while workers join, drain, die and hang."""
 import os
 import random
+import re
 import signal
 import socket
 import subprocess
 import sys
 import threading
 import time
-import unittest
 from concurrent.futures import ThreadPoolExecutor
 
-import cluster
-from cluster import BUILD, TOP, Process, Registry, until
+import pytest
+from harness import TOP, until
 
-os.environ["PYTHONPATH"] = str(TOP / "client/python")
-os.environ["REGFAST_LIBRARY"] = str(BUILD / "client/libregfast.so.0")
-C = [BUILD / "examples/shard"]
+pytestmark = [pytest.mark.full, pytest.mark.realtime]
+
 PYTHON = [sys.executable, "-B", TOP / "client/examples/shard.py"]
 PAUSE_S = float(os.environ.get("SHARD_PAUSE_S", 0.05))  # of a router after each answer; 0: full load
 HOT = [f"hot-{i}" for i in range(12)]
@@ -59,23 +58,28 @@ class Load:
         return sum(len(answers) - 1 for answers in self.answers.values())
 
 
-class Shard(unittest.TestCase):
+class TestShard:
+    @pytest.fixture(autouse=True)
+    def start_up(self, cluster):
+        self.cluster, self.c = cluster, [cluster.build.dir / "examples/shard"]
+
     def command(self, number):
         return [*self.programs[number % len(self.programs)], self.registries[number // 2 % 2].addr]
 
     def start(self, number):
-        self.workers[number] = Process(self.addCleanup, *self.command(number), f"w{number}", "127.0.0.1")
+        self.workers[number] = self.cluster.start(*self.command(number), f"w{number}", "127.0.0.1",
+                                                  stderr=subprocess.STDOUT)
 
     def router(self, number):
         pipe = subprocess.PIPE
-        return self.enterContext(subprocess.Popen(self.command(number), stdin=pipe, stdout=pipe, text=True))
+        return self.cluster.start(*self.command(number), stdin=pipe, stdout=pipe, text=True).popen
 
     def is_settled(self):
         """The registry lists just our workers, and all have handed over."""
         group = self.registries[0].get("/v1/groups/shard")
         running = {m["id"] for m in group.get("members", []) if m["state"] not in ("left", "failed")}
         return running == {f"w{number}" for number in self.workers} and all(
-            worker.log().endswith(f"digest {group['digest']}\n") for worker in self.workers.values())
+            worker.output().endswith(f"digest {group['digest']}\n") for worker in self.workers.values())
 
     def settle(self, what):
         until(lambda: time.sleep(0.2) or self.is_settled(), what, WAIT_S)
@@ -96,34 +100,31 @@ class Shard(unittest.TestCase):
                 with socket.create_connection(member["addr"].split(":"), WAIT_S) as connection:
                     connection.sendall(line.encode())
                     connection.shutdown(socket.SHUT_WR)
-                    self.assertEqual(connection.recv(256)[:1], answer, line)
+                    assert connection.recv(256)[:1] == answer, line
 
     def join_while_views_differ(self):
         """Workers and routers that watch the second registry do not hear of the new workers."""
-        self.registries[1].process.send_signal(signal.SIGSTOP)
-        try:
+        with self.registries[1].paused():
             self.start(8)
             self.start(9)
             until(lambda: {"w8", "w9"} <= self.registries[0].states("shard").keys(), "joined", WAIT_S)
             time.sleep(1.5)
-        finally:
-            self.registries[1].process.send_signal(signal.SIGCONT)
         self.settle("two join")
 
     def drain_half(self):
         leaving = [self.workers.pop(number) for number in (0, 1, 2, 3)]
         for worker in leaving:
-            worker.process.terminate()
+            worker.terminate()
         for worker in leaving:
-            self.assertEqual(worker.process.wait(WAIT_S), 0, worker.log())
-            self.assertRegex(worker.log(), "leaves with 0 copies\n$")
+            assert worker.wait(WAIT_S) == 0, worker.output()
+            assert re.search("leaves with 0 copies\n$", worker.output())
         self.settle("four drain")
 
     def hang(self):
         worker = self.workers.pop(8)
-        worker.process.send_signal(signal.SIGSTOP)
+        worker.send_signal(signal.SIGSTOP)
         self.settle("one hangs")
-        worker.process.send_signal(signal.SIGCONT)
+        worker.send_signal(signal.SIGCONT)
         self.workers[8] = worker
         self.settle("it comes back with old copies")
 
@@ -133,13 +134,13 @@ class Shard(unittest.TestCase):
             self.settle("one dies")
 
     def check(self, *programs, placement="v1"):
-        first = Registry(self.addCleanup, "-placement", placement)
-        second = Registry(self.addCleanup, "-placement", placement, "-registries", first.gossip, name="registry-2")
+        first = self.cluster.registry("-placement", placement)
+        second = self.cluster.registry("-placement", placement, join=first)
         self.registries = [first, second]
         self.programs, self.workers, self.load, self.runs = programs, {}, Load(), []
         routers = [self.router(number) for number in range(4)]
         for router in routers:
-            self.assertEqual(self.load.ask(router, "alice", 1), "unavailable")
+            assert self.load.ask(router, "alice", 1) == "unavailable"
         for number in range(6):
             self.start(number)
         self.settle("six start")
@@ -158,19 +159,17 @@ class Shard(unittest.TestCase):
                 self.load.ended.set()
         for run in self.runs:
             run.result()
-        self.assertEqual(self.load.lost, 0)
-        self.assertGreater(sum(max(self.load.answers[key]) for key in COLD), 0)
+        assert self.load.lost == 0
+        assert sum(max(self.load.answers[key]) for key in COLD) > 0
         for key, answers in self.load.answers.items():
             most = len(answers) - 1 + self.load.unknown.count(key)
-            self.assertIn(int(self.load.ask(routers[0], key, 0)), range(max(answers), most + 1), key)
+            assert int(self.load.ask(routers[0], key, 0)) in range(max(answers), most + 1), key
         for worker in self.workers.values():
             worker.stop()
 
     def test_c(self):
-        self.check(C)
+        self.check(self.c)
 
-    def test_c_beside_python(self):
-        self.check(C, PYTHON, placement="haproxy")  # the backup often does not take over
-
-
-cluster.main()
+    @pytest.mark.unsanitized
+    def test_c_beside_python(self, regfast):
+        self.check(self.c, PYTHON, placement="haproxy")  # the backup often does not take over

@@ -7,15 +7,15 @@ import os
 import re
 import signal
 import socket
-import subprocess
-import tempfile
 import threading
 import time
-import unittest
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-import cluster
+import pytest
+from harness import TOP, need, run, until
+
+pytestmark = pytest.mark.both_engines
 
 PTRACE_DETACH, PTRACE_SEIZE, PTRACE_INTERRUPT = 17, 0x4206, 0x4207
 WAIT_FOR_THREAD = 0x40000000  # __WALL
@@ -50,57 +50,44 @@ class Manager:
         for fd in self.store.values():
             os.close(fd)
 
-    def start(self, command, log):
+    def start(self, cluster, *options):
+        """Starts a registry with the stored descriptors, and waits until it is ready."""
         self.messages = []
         store = dict(reversed(self.store.items()))
         moves = " ".join(f"{3 + index}<&{fd}-" for index, fd in enumerate(store.values()))
-        stream = os.fstat(log.fileno())
-        variables = {"NOTIFY_SOCKET": self.path, "LISTEN_FDS": str(len(store)), "LISTEN_FDNAMES": ":".join(store),
-                     "WATCHDOG_USEC": "5000000", "JOURNAL_STREAM": f"{stream.st_dev}:{stream.st_ino}"}
-        return subprocess.Popen(["bash", "-c", f'LISTEN_PID=$$ WATCHDOG_PID=$$ exec "$@" {moves}', "-", *command],
-                                pass_fds=list(store.values()), stdin=subprocess.DEVNULL, stderr=log,
-                                env={**os.environ, **variables})
+        script = f'JOURNAL_STREAM=$(stat -Lc %d:%i /proc/$$/fd/2) LISTEN_PID=$$ WATCHDOG_PID=$$ exec "$@" {moves}'
+        variables = {"NOTIFY_SOCKET": self.path, "LISTEN_FDS": len(store), "LISTEN_FDNAMES": ":".join(store),
+                     "WATCHDOG_USEC": 5000000}
+        registry = cluster.registry("-busy-poll", "0", "-leave-propagate-ms", "200", *options, name="registry-1",
+                                    wrapper=["bash", "-c", script, "-"], pass_fds=list(store.values()), env=variables)
+        self.wait_for("READY=1")
+        registry.dns_port = int(registry.wait_for(r"dns addr=\S+:(\d+)")[1])
+        return registry
 
     def wait_for(self, message, count=1):
-        cluster.until(lambda: self.messages.count(message) >= count, message)
+        until(lambda: self.messages.count(message) >= count, message)
 
 
-class Service(cluster.Registry):
-    """A registry that `manager` starts."""
-
-    def __init__(self, cleanup, manager, *options):
-        self.cleanup = cleanup
-        self.file = tempfile.NamedTemporaryFile()
-        self.process = manager.start([cluster.BUILD / "bin/registry", "-id", "registry-1", "-io", cluster.ENGINE,
-                                      "-busy-poll", "0", "-leave-propagate-ms", "200", *options], self.file)
-        cleanup(self.file.close)
-        cleanup(self.kill)
-        started = cluster.until(self.started, "the registry starts")
-        cleanup(self.stop)
-        manager.wait_for("READY=1")
-        self.port, self.addr, self.gossip = int(started[1]), f"127.0.0.1:{started[1]}", started[2]
-        self.dns_port = int(re.search(r"dns addr=\S+:(\d+)", self.log())[1])
-
-
-class Systemd(unittest.TestCase):
-    def setUp(self):
-        self.folder = self.enterContext(tempfile.TemporaryDirectory())
-        self.manager = Manager(self.addCleanup, ("@" if cluster.ENGINE == "epoll" else "") + self.folder + "/notify")
+class TestSystemd:
+    @pytest.fixture(autouse=True)
+    def start_up(self, cluster):
+        self.cluster = cluster
+        self.folder = self.cluster.dir
+        self.manager = Manager(self.cluster.defer, ("@" if self.cluster.engine == "epoll" else "") + f"{self.folder}/notify")
 
     def start(self, *options, workers=2):
-        return Service(self.addCleanup, self.manager, "-addr", "127.0.0.1:0", "-bind", "127.0.0.1:0",
-                       "-dns", "127.0.0.1:0", "-data-dir", self.folder, "-workers", str(workers), *options)
+        return self.manager.start(self.cluster, "-dns", "127.0.0.1:0", "-data-dir", self.folder, "-workers", str(workers), *options)
 
     def connect(self, addr):
         connection = http.client.HTTPConnection(addr, timeout=60)
-        self.addCleanup(connection.close)
+        self.cluster.defer(connection.close)
         return connection
 
     def check_answer(self, connection):
-        self.assertIn('"web-1"', connection.getresponse().read().decode())
+        assert '"web-1"' in connection.getresponse().read().decode()
 
     def ask_dns(self, port, kind):
-        client = self.enterContext(socket.socket(type=kind))
+        client = self.cluster.enter(socket.socket(type=kind))
         client.settimeout(60)
         client.connect(("127.0.0.1", port))
         client.send(QUERY if kind == socket.SOCK_DGRAM else len(QUERY).to_bytes(2, "big") + QUERY)
@@ -118,15 +105,16 @@ class Systemd(unittest.TestCase):
             connection.close()
         return count
 
+    @pytest.mark.realtime
     def test_the_only_registry_restarts_and_loses_no_lookup(self):
         registry = self.start()
         addr = registry.addr
         registry.service("web", "web-1", "10.0.0.1:80")
         done = threading.Event()
-        pool = self.enterContext(ThreadPoolExecutor())
-        self.addCleanup(done.set)
+        pool = self.cluster.enter(ThreadPoolExecutor())
+        self.cluster.defer(done.set)
         loads = [pool.submit(self.load, addr, done) for _ in range(2)]
-        for workers, engine in (4, cluster.ENGINE), (1, "epoll"), (2, cluster.ENGINE):
+        for workers, engine in (4, self.cluster.engine), (1, "epoll"), (2, self.cluster.engine):
             registry.stop()
             self.manager.wait_for("STOPPING=1")
             waiting = [self.connect(addr) for _ in range(20)]
@@ -135,18 +123,18 @@ class Systemd(unittest.TestCase):
             queries = [self.ask_dns(registry.dns_port, kind) for kind in (socket.SOCK_DGRAM, socket.SOCK_STREAM)]
             registry = self.start("-io", engine, workers=workers)
             for query in queries:
-                self.assertIn(bytes([10, 0, 0, 1]), query.recv(512))
+                assert bytes([10, 0, 0, 1]) in query.recv(512)
             for connection in waiting:
                 self.check_answer(connection)
-            self.assertEqual(sorted(self.manager.store), [f"clients-{i}" for i in range(workers)] + ["dns-0", "dns-1"])
+            assert sorted(self.manager.store) == [f"clients-{i}" for i in range(workers)] + ["dns-0", "dns-1"]
         done.set()
-        self.assertTrue(all(load.result() for load in loads))
+        assert all(load.result() for load in loads)
 
     def test_silent_members_are_unavailable_before_they_are_unknown(self):
         registry = self.start()
         member = registry.service("web", "web-1", "10.0.0.1:80")
         registry.stop()
-        member.process.send_signal(signal.SIGSTOP)
+        member.send_signal(signal.SIGSTOP)
         waiting = self.connect(registry.addr)
         waiting.request("GET", LOOKUP)
         began = time.monotonic()
@@ -156,38 +144,39 @@ class Systemd(unittest.TestCase):
             time.sleep(0.1)
             waiting.request("GET", LOOKUP)
         waiting.close()
-        self.assertEqual(response.status, 404)
-        self.assertGreaterEqual(time.monotonic() - began, 3)
+        assert response.status == 404
+        assert time.monotonic() - began >= 3
 
     def test_another_address_replaces_the_stored_sockets(self):
         first = self.start()
         first.kill()
         wider = self.start("-addr", f":{first.port}", "-dns", f":{first.dns_port}")
-        self.assertIn("registry-1", wider.states("registry-group"))
+        assert "registry-1" in wider.states("registry-group")
         wider.stop()
         self.start("-addr", "127.0.0.2:0", workers=1)
-        self.assertEqual(sorted(self.manager.store), ["clients-0", "dns-0", "dns-1"])
+        assert sorted(self.manager.store) == ["clients-0", "dns-0", "dns-1"]
         with socket.socket(fileno=os.dup(self.manager.store["clients-0"])) as stored:
-            self.assertEqual(stored.getsockname()[0], "127.0.0.2")
+            assert stored.getsockname()[0] == "127.0.0.2"
 
     def ptrace(self, request, thread):
-        self.assertEqual(ctypes.CDLL(None).ptrace(request, thread, None, None), 0)
+        assert ctypes.CDLL(None).ptrace(request, thread, None, None) == 0
 
+    @pytest.mark.realtime
     def test_one_stuck_thread_starves_the_watchdog(self):
         registry = self.start("-http-write")
         threads = {(task / "comm").read_text().strip(): int(task.name)
-                   for task in Path(f"/proc/{registry.process.pid}/task").iterdir()}
-        for name in ("worker", "publisher", "clerk") if cluster.ENGINE == "uring" else ("dns", "gossip"):
+                   for task in Path(f"/proc/{registry.pid}/task").iterdir()}
+        for name in ("worker", "publisher", "clerk") if self.cluster.engine == "uring" else ("dns", "gossip"):
             self.manager.wait_for("WATCHDOG=1", self.manager.messages.count("WATCHDOG=1") + 1)
             thread, earlier = threads[f"rf-{name}"], len(registry.log())
             self.ptrace(PTRACE_SEIZE, thread)
             self.ptrace(PTRACE_INTERRUPT, thread)
             os.waitpid(thread, WAIT_FOR_THREAD)
             try:
-                cluster.until(lambda: f"<3>thread_stuck thread={name} " in registry.log()[earlier:], f"{name} is missed")
+                until(lambda: f"<3>thread_stuck thread={name} " in registry.log()[earlier:], f"{name} is missed")
                 self.manager.messages = []
                 time.sleep(1.2)
-                self.assertEqual(self.manager.messages, [])
+                assert self.manager.messages == []
             finally:
                 self.ptrace(PTRACE_DETACH, thread)
 
@@ -195,20 +184,17 @@ class Systemd(unittest.TestCase):
         file = Path(self.folder, "r.conf")
         file.touch()
         registry = self.start("-config", file)
-        self.assertIn("\n<6>started ", registry.log())
+        assert "\n<6>started " in registry.log()
         file.write_text("label = new")
-        registry.process.send_signal(signal.SIGHUP)
+        registry.send_signal(signal.SIGHUP)
         self.manager.wait_for("READY=1", 2)
-        self.assertRegex(" ".join(self.manager.messages), "RELOADING=1 .* STATUS=Nothing was reloaded: .*r.conf:1")
+        assert re.search("RELOADING=1 .* STATUS=Nothing was reloaded: .*r.conf:1", " ".join(self.manager.messages))
 
     def test_the_unit(self):
+        need("systemd-analyze")
         unit = Path(self.folder, "regfast.service")
-        text = (cluster.TOP / "tools/packaging/systemd/regfast.service").read_text()
-        unit.write_text(text.replace("/usr/bin/registry", f'"{cluster.BUILD}/bin/registry"'))
+        text = (TOP / "tools/packaging/systemd/regfast.service").read_text()
+        unit.write_text(text.replace("/usr/bin/registry", f'"{self.cluster.build.registry}"'))
         for check in ["verify", "--man=no", "--recursive-errors=no"], ["security", "--offline=true", "--threshold=15"]:
-            done = subprocess.run(["systemd-analyze", *check, unit], capture_output=True, text=True)
-            self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
-            self.assertNotIn("regfast.service", done.stderr)
-
-
-cluster.main()
+            done = run("systemd-analyze", *check, unit)
+            assert "regfast.service" not in done.stderr

@@ -1,0 +1,39 @@
+# SPDX-License-Identifier: MIT
+"""Members without processes, for tests that need thousands."""
+import socket
+import struct
+
+from .process import until
+
+# Options of a registry that keeps the members of announce() alive, although they never answer.
+NO_PROBES = ("-probe-interval-ms", "3600000", "-push-pull-interval-ms", "3600000",
+             "-broadcast-timeout-ms", "100", "-leave-propagate-ms", "1")
+
+
+def pack(value):
+    """The part of MessagePack that announce() needs."""
+    if isinstance(value, dict):
+        return bytes([0x80 | len(value)]) + b"".join(pack(key) + pack(item) for key, item in value.items())
+    if isinstance(value, int):
+        return struct.pack(">BI", 0xCE, value)
+    data = value.encode() if isinstance(value, str) else value
+    return struct.pack(">BH", 0xDA, len(data)) + data
+
+
+def announce(registry, members):
+    """Tells a registry of `members`, each (group, id, addr), in one push/pull of gossip. They need no processes."""
+    def count():
+        return sum(group["members"] for group in registry.get("/v1/groups").get("groups", []))
+
+    expected = until(count, "the registry lists itself") + len(members)
+    sink = registry.cluster.enter(socket.socket(type=socket.SOCK_DGRAM))
+    sink.bind((registry.cluster.ip, 0))
+    host, port = sink.getsockname()
+    nodes = [{"Name": name, "Addr": socket.inet_aton(host), "Port": port,
+              "Meta": b"\xff" + pack({"group": group, "addr": addr, "replicas": "100"}),
+              "Incarnation": 1, "State": 0, "Vsn": bytes([1, 5, 2, 2, 5, 4])} for group, name, addr in members]
+    with socket.create_connection(registry.gossip.split(":")) as stream:
+        stream.sendall(b"\x06" + pack({"Nodes": len(nodes), "UserStateLen": 0}) + b"".join(map(pack, nodes)))
+        while stream.recv(65536):
+            pass
+    until(lambda: count() == expected, f"{expected} members are listed")

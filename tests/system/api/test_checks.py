@@ -1,0 +1,82 @@
+# SPDX-License-Identifier: MIT
+"""HTTP and HTTPS health checks, by `regfast register` and by a registry, against a real web server."""
+import http.server
+import ssl
+import threading
+
+import pytest
+from harness import need, run
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.server.requests.append((self.path, self.headers["Host"]))
+        self.send_response(self.server.status)
+        self.send_header("Location", "/elsewhere")
+        self.end_headers()
+
+    def log_message(self, *_):
+        pass
+
+
+def web_server(cluster, scheme):
+    server = cluster.enter(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler))
+    server.status, server.requests, server.addr = 200, [], f"localhost:{server.server_port}"
+    if scheme == "https":
+        need("openssl")
+        pem = cluster.dir / "server.pem"
+        run("openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=other.example", "-keyout", pem, "-out", pem)
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.load_cert_chain(pem)
+        server.socket = context.wrap_socket(server.socket, server_side=True)
+    threading.Thread(target=server.serve_forever, args=[0.05]).start()
+    cluster.defer(server.shutdown)
+    return server
+
+
+@pytest.mark.parametrize("scheme", ["http", "https"])
+@pytest.mark.parametrize("checker", ["register", "registry"])
+def test_health_follows_the_status_and_ignores_redirects_and_proxies(cluster, monkeypatch, scheme, checker):
+    server = web_server(cluster, scheme)
+    for variable in ("http_proxy", "https_proxy", "all_proxy"):
+        monkeypatch.setenv(variable, "http://127.0.0.1:1")
+    url = f"{scheme}://{server.addr}/a/../health?deep=1"
+    registry = cluster.registry("-http-write")
+    registry.service("web", "other", "127.0.0.1:1")
+    if checker == "register":
+        checking = registry.service("web", "it", server.addr, "-check", url)
+    else:
+        checking = registry
+        assert registry.request("PUT", "/v1/groups/web/members/it", {"addr": server.addr, "check": url, "ttl": 600}).status == 200
+    registry.await_state("web", "it", "alive")
+    server.status = 503
+    registry.await_state("web", "it", "sick")
+    checking.wait_for("status 503|within")  # the latter on a busy machine
+    server.status = 302
+    registry.await_state("web", "it", "alive")
+    assert set(server.requests) == {("/a/../health?deep=1", server.addr)}
+
+
+@pytest.mark.realtime
+def test_https_to_a_plain_port_names_the_mistake(cluster):
+    server = web_server(cluster, "http")
+    service = cluster.registry().service("web", "it", server.addr, "-check", f"https://{server.addr}/")
+    service.wait_for("sick after 3 failed checks: the TLS handshake failed; does the port speak HTTPS")
+
+
+def test_only_http_checks_load_libcurl(cluster, build):
+    for program in build.regfast, build.registry, build.dir / "client/libregfast.so":
+        assert "libcurl" not in run("ldd", program).stdout
+    registry, server = cluster.registry(), web_server(cluster, "http")
+    for name, check, is_loaded in ("tcp", "tcp", False), ("url", f"http://{server.addr}/", True):
+        service = registry.service("web", name, server.addr, "-check", check)
+        with open(f"/proc/{service.pid}/maps") as maps:
+            assert ("libcurl" in maps.read()) == is_loaded
+
+
+def test_a_missing_libcurl_is_named_at_the_start(cluster, build):
+    (cluster.dir / "libcurl.so.4").touch()
+    for command in ([build.regfast, "run", "-group", "web", "-port", "1", "-check", "http://:1/", "--", "true"],
+                    cluster.registry_command("-http-write")):
+        done = run(*command, code=None, env={"LD_LIBRARY_PATH": cluster.dir})
+        assert done.returncode != 0 and "HTTP checks need libcurl: " in done.stderr and "install libcurl" in done.stderr
