@@ -17,6 +17,9 @@ target_compile_definitions(rf_test_support PRIVATE RF_TESTS_DIR="${CMAKE_CURRENT
 # What each program with cmocka links.
 add_library(rf_cmocka INTERFACE)
 target_link_libraries(rf_cmocka INTERFACE PkgConfig::CMOCKA)
+if(CMOCKA_VERSION VERSION_LESS 2) # which deprecates the old name
+    target_compile_definitions(rf_cmocka INTERFACE assert_uint_in_range=assert_in_range)
+endif()
 if(RF_SANITIZE MATCHES address)
     add_library(rf_test_failed STATIC support/failed.c)
     target_link_libraries(rf_cmocka INTERFACE rf_test_failed)

@@ -39,12 +39,17 @@ def pytest_generate_tests(metafunc):
         metafunc.parametrize("engine", ENGINES, indirect=True, scope="module")
 
 
+@pytest.hookimpl(tryfirst=True)  # before -m selects
 def pytest_collection_modifyitems(config, items):
-    if build_of(config).sanitizers:
-        left_out = [item for item in items if item.get_closest_marker("unsanitized")]
-        config.hook.pytest_deselected(items=left_out)
-        items[:] = [item for item in items if item not in left_out]
-    for item in items:  # for tools/test-results
+    sanitizers = build_of(config).sanitizers
+    left_out = {item for item in items if item.get_closest_marker("unsanitized") and sanitizers
+                or item.get_closest_marker("asan") and "address" not in sanitizers}
+    config.hook.pytest_deselected(items=list(left_out))
+    items[:] = [item for item in items if item not in left_out]
+    for item in items:
+        if item.get_closest_marker("packages"):
+            item.add_marker("full")
+        # For tools/test-results.
         item.user_properties += [("id", item.nodeid), ("realtime", bool(item.get_closest_marker("realtime")))]
 
 

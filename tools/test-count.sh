@@ -1,12 +1,13 @@
 # SPDX-License-Identifier: MIT
 # shellcheck shell=bash
 #
-# test-count.sh - sourced by tools/test, after common.sh: runs ctest for several builds and adds up the
-# results.
+# test-count.sh - sourced by tools/test, after common.sh: runs ctest and pytest for several
+# builds, and adds up the results.
 #
 # ctest's own summary counts a skipped test as passed, and its JUnit file does not tell a crash from a
 # failure. So Test.xml is read, in which a test's output is escaped and cannot pass for a result.
 
+top=$(realpath "${BASH_SOURCE[0]%/*}/..")
 passed=0
 failed=0
 skipped=0
@@ -16,6 +17,9 @@ doubtful=()   # they failed, and get a second run
 second_try=() # they passed in it
 times=()      # "SECONDS PRESET: NAME"
 
+pytest_path=tests
+declare -A engine_of=() # by preset; the default is auto
+skips_fail=     # yes: a skip is a failure, unless tests/expected_skips has it
 doubtful_max=10 # if more tests than that fail, time is not what they lacked
 
 # Old thread and address sanitizer runtimes cannot place their shadow under a kernel with much
@@ -37,29 +41,51 @@ count_failure()
     failures+=("$1")
 }
 
-# run_tests PRESET CTEST_OPTION...: runs the tests in build/PRESET that the options select, and counts
-# them.
-run_tests()
+# count_step NAME COMMAND...: a step that is no test, such as a build. Returns whether it succeeded.
+count_step()
 {
-    local preset=$1 counted_before=$((failed + ${#doubtful[@]})) code reports report
-    shift
-    rm -rf "build/$preset/Testing"/[0-9]* # results of earlier runs
+    if "${@:2}"; then
+        count_pass
+    else
+        count_failure "$1"
+        return 1
+    fi
+}
+
+# run_counted PRESET RESULTS COMMAND...: runs a test runner that writes the XML file RESULTS (a pattern).
+run_counted()
+{
+    local preset=$1 results counted_before=$((failed + ${#doubtful[@]})) code reports report
+    compgen -G "$2" | xargs -r rm
     reports=$(mktemp -d)
     report=log_path=$reports/report # to which each process adds its id
-    # With ctest's own limit the end of a long output is lost.
-    ASAN_OPTIONS=$report UBSAN_OPTIONS=$report TSAN_OPTIONS=$report "${fixed_addresses[@]}" \
-        ctest --test-dir "build/$preset" -T Test --output-on-failure \
-        --test-output-size-failed 100000000 --no-compress-output "$@" </dev/null
+    ASAN_OPTIONS=$report UBSAN_OPTIONS=$report TSAN_OPTIONS=$report "${fixed_addresses[@]}" "${@:3}" </dev/null
     code=$?
     count_reports "$preset" "$reports"
     rm -rf "$reports"
-    local results=("build/$preset/Testing"/[0-9]*/Test.xml)
-    if [[ -s ${results[0]} ]]; then
-        count_results "$preset" "${results[0]}"
+    if results=$(compgen -G "$2"); then
+        count_results "$preset" "$results"
     fi
     if ((code != 0 && failed + ${#doubtful[@]} == counted_before)); then
-        count_failure "$preset: ctest, exit code $code"
+        count_failure "$preset: $3, exit code $code"
     fi
+}
+
+# run_ctest PRESET OPTION...: runs and counts the test programs of build/PRESET that the options select.
+run_ctest()
+{
+    say "$1: ctest ${*:2}"
+    # With ctest's own limit the end of a long output is lost.
+    run_counted "$1" "build/$1/Testing/[0-9]*/Test.xml" ctest --test-dir "build/$1" -T Test --no-tests=error \
+        --output-on-failure --test-output-size-failed 100000000 --no-compress-output "${@:2}"
+}
+
+# run_pytest PRESET OPTION...: the same for the system tests.
+run_pytest()
+{
+    say "$1: pytest ${*:2}"
+    run_counted "$1" "build/$1/pytest.xml" python3 -B -m pytest "$pytest_path" --build-dir="build/$1" \
+        --engine="${engine_of[$1]:-auto}" --junit-xml="build/$1/pytest.xml" "${@:2}"
 }
 
 # count_reports PRESET FOLDER: what a sanitizer has reported is a failure whatever the test made of it. It
@@ -75,7 +101,7 @@ count_reports()
     done
 }
 
-# count_results PRESET TEST_XML
+# count_results PRESET XML_FILE
 count_results()
 {
     local outcome seconds name why
@@ -87,11 +113,15 @@ count_results()
         failed) count_failure "$name${why:+ ($why)}" ;;
         doubtful) doubtful+=("$name") ;;
         skipped)
-            skipped=$((skipped + 1))
-            skips+=("$name")
+            if [[ -n $skips_fail ]] && ! grep -qEf <(grep '^[^#]' "$top/tests/expected_skips") <<<"$name"; then
+                count_failure "$name (skipped: $why)"
+            else
+                skipped=$((skipped + 1))
+                skips+=("$name${why:+ ($why)}")
+            fi
             ;;
         esac
-    done < <("${BASH_SOURCE[0]%/*}/test-results" "$2")
+    done < <("$top/tools/test-results" "$2")
     wait $! || count_failure "$1: the results in $2"
 }
 
@@ -101,7 +131,7 @@ run_again()
     local tests=("${doubtful[@]}") test name passed_before
     doubtful=()
     if ((${#tests[@]} > doubtful_max)); then
-        say "${#tests[@]} tests that wait in real time failed: too many for a second run"
+        say "${#tests[@]} tests with the label realtime failed: too many for a second run"
         for test in "${tests[@]}"; do
             count_failure "$test"
         done
@@ -111,7 +141,11 @@ run_again()
         say "$test failed; it runs once more, alone"
         name=${test#*: }
         passed_before=$passed
-        run_tests "${test%%: *}" --tests-regex "^${name//./\\.}\$"
+        if [[ $name == *::* ]]; then
+            pytest_path=$pytest_path/$name run_pytest "${test%%: *}"
+        else
+            run_ctest "${test%%: *}" --tests-regex "^${name//./\\.}\$"
+        fi
         if ((passed > passed_before)); then
             second_try+=("$test")
         fi

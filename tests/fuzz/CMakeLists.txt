@@ -46,7 +46,7 @@ foreach(source ${fuzz_sources})
     target_link_libraries(replay_${thing} PRIVATE rf_replay)
     set(programs replay_${thing})
     add_test(NAME fuzz.replay_${thing} COMMAND replay_${thing} ${inputs})
-    set_tests_properties(fuzz.replay_${thing} PROPERTIES TIMEOUT 900 LABELS fuzz)
+    set_tests_properties(fuzz.replay_${thing} PROPERTIES TIMEOUT 900 LABELS corpus)
 
     if(RF_FUZZ)
         add_executable(${name} ${source})

@@ -133,7 +133,7 @@ static void start(lie *tell)
     start_with(tell, PATIENCE_MS);
 }
 
-static void stop(void)
+static void stop_server(void)
 {
     regfast_close(client);
     atomic_store(&liar.is_done, true);
@@ -156,7 +156,7 @@ static void refused(lie *tell, int code, const char *text, unsigned connections_
         fail_msg("'%s' does not say '%s' and the server", error, text);
     }
     assert_int_equal(atomic_load(&liar.accepted_count), connections_count);
-    stop();
+    stop_server();
 }
 
 /* As above, but only its second reply is wrong: by then the client knows that it is a registry. */
@@ -166,7 +166,7 @@ static void refused_after_an_answer(lie *tell, int code, const char *text)
     assert_int_equal(ask(), 0);
     assert_int_equal(ask(), code);
     assert_non_null(strstr(error, text));
-    stop();
+    stop_server();
 }
 
 static int put_owner(const struct rf_wire_header *request, uint8_t *out)
@@ -326,7 +326,7 @@ static void lies_of_lost_connections_are_asked_again_once(void **state)
     start(tell_goodbye_once);
     assert_int_equal(ask(), 0);
     assert_int_equal(atomic_load(&liar.accepted_count), 2);
-    stop();
+    stop_server();
 }
 
 static void lies_of_servers_are_told_from_the_client(void **state)
@@ -355,7 +355,7 @@ static void lies_of_silence_after_an_answer_get_the_whole_time(void **state)
     assert_int_equal(ask(), 0);
     assert_int_equal(ask(), -ETIMEDOUT);
     assert_int_equal(atomic_load(&liar.accepted_count), 1);
-    stop();
+    stop_server();
 }
 
 /* Answers calls, but no watch. */
@@ -385,7 +385,7 @@ static void lies_about_what_is_watched_are_nothing_against_calls(void **state)
     assert_int_equal(atomic_load(&liar.accepted_count), 2);
     assert_int_equal(regfast_watch_wait(watch, 0, 1, error, sizeof(error)), -ETIMEDOUT);
     assert_non_null(strstr(error, "no memory"));
-    stop();
+    stop_server();
 }
 
 static void lies_of_silence_end_at_the_time_out(void **state)
@@ -396,7 +396,7 @@ static void lies_of_silence_end_at_the_time_out(void **state)
     assert_int_equal(ask(), -ETIMEDOUT);
     assert_true(now_ms() - begin_ms >= CALL_TIMEOUT_MS);
     assert_non_null(strstr(error, "no reply in time"));
-    stop();
+    stop_server();
 }
 
 static void lies_of_silence_leave_each_submitted_request_its_time(void **state)
@@ -427,7 +427,7 @@ static void lies_of_silence_leave_each_submitted_request_its_time(void **state)
         }
     }
     assert_in_range(liar.accepted_count, 1, 3); /* and not one connection for each */
-    stop();
+    stop_server();
 }
 
 static void lies_of_silence_to_heartbeats_are_no_time_out_of_a_call(void **state)
@@ -442,7 +442,7 @@ static void lies_of_silence_to_heartbeats_are_no_time_out_of_a_call(void **state
     assert_int_equal(regfast_watch(client, "web", &watch, error, sizeof(error)), 0);
     assert_int_equal(ask(), REGFAST_EUNAVAILABLE);
     assert_non_null(strstr(error, "no answer to a heartbeat"));
-    stop();
+    stop_server();
 }
 
 static atomic_bool has_asked;
@@ -524,7 +524,7 @@ static void lies_of_other_servers_count_as_registries_that_are_not_there(void **
         snprintf(three, sizeof(three), "%s,%s,%s", liar.addr, liar.addr, liar.addr);
         answered_by_another_than(three);
         assert_int_equal(atomic_load(&liar.accepted_count), 3);
-        stop();
+        stop_server();
     }
 }
 
@@ -533,7 +533,7 @@ static void lies_of_silence_leave_time_for_another_registry(void **state)
     (void)state;
     start(tell_nothing);
     answered_by_another_than(liar.addr);
-    stop();
+    stop_server();
 }
 
 /* A listener whose queue is full drops what asks for a connection, as a dead machine does. */
@@ -597,7 +597,7 @@ static void lies_about_the_number_of_owners_do_not_overrun_the_answer(void **sta
     assert_int_equal(regfast_owners(client, "web", "k", 1, 1, owner, error, sizeof(error)),
                      RF_EMALFORMED);
     assert_int_equal(regfast_owners(client, "web", "k", 1, 3, owners, error, sizeof(error)), 2);
-    stop();
+    stop_server();
     free(owner);
 }
 
@@ -633,11 +633,11 @@ static void lies_in_pages_do_not_make_a_client_read_for_ever(void **state)
     start(tell_same_page);
     assert_int_equal(regfast_members(client, "web", &list, error, sizeof(error)), RF_EMALFORMED);
     assert_non_null(strstr(error, "begins too early"));
-    stop();
+    stop_server();
     start(tell_new_versions);
     assert_int_equal(regfast_members(client, "web", &list, error, sizeof(error)), -EAGAIN);
     assert_non_null(strstr(error, "changed 8 times"));
-    stop();
+    stop_server();
     assert_null(list);
 }
 

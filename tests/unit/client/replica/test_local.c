@@ -41,7 +41,7 @@ static int start(void **state)
     return 0;
 }
 
-static int stop(void **state)
+static int tear_down(void **state)
 {
     (void)state;
     regfast_reader_free(reader);
@@ -599,24 +599,25 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(
-            all_forms_answer_as_the_ring_does_for_keys_and_names_of_any_size, start, stop),
+            all_forms_answer_as_the_ring_does_for_keys_and_names_of_any_size, start, tear_down),
         cmocka_unit_test_setup_teardown(holders_are_the_first_two_in_line_with_the_digest, start,
-                                        stop),
-        cmocka_unit_test_setup_teardown(arguments_that_are_none_are_refused, start, stop),
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(arguments_that_are_none_are_refused, start, tear_down),
         cmocka_unit_test_setup_teardown(bounded_match_is_the_first_with_room_whoever_comes_and_goes,
-                                        start, stop),
-        cmocka_unit_test_setup_teardown(key_stays_where_it_is_while_loads_are_light, start, stop),
+                                        start, tear_down),
+        cmocka_unit_test_setup_teardown(key_stays_where_it_is_while_loads_are_light, start,
+                                        tear_down),
         cmocka_unit_test_setup_teardown(one_member_gets_all_and_one_light_one_among_heavy_is_found,
-                                        start, stop),
+                                        start, tear_down),
         cmocka_unit_test_setup_teardown(
-            member_far_away_with_room_is_found_when_all_near_ones_are_full, start, stop),
+            member_far_away_with_room_is_found_when_all_near_ones_are_full, start, tear_down),
         cmocka_unit_test_setup_teardown(load_of_a_member_that_left_counts_again_when_it_is_back,
-                                        start, stop),
-        cmocka_unit_test_setup_teardown(nobody_to_ask_counts_nothing, start, stop),
+                                        start, tear_down),
+        cmocka_unit_test_setup_teardown(nobody_to_ask_counts_nothing, start, tear_down),
         cmocka_unit_test_setup_teardown(
-            requests_of_many_threads_are_counted_rightly_while_members_change, start, stop),
+            requests_of_many_threads_are_counted_rightly_while_members_change, start, tear_down),
         cmocka_unit_test_setup_teardown(nobody_is_over_its_capacity_however_many_threads_ask, start,
-                                        stop),
+                                        tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -255,7 +255,7 @@ static int start(void **state)
     return 0;
 }
 
-static int stop(void **state)
+static int tear_down(void **state)
 {
     (void)state;
     regfast_reader_free(reader);
@@ -454,7 +454,7 @@ static void published_is_what_a_registry_knew_whatever_happens(void **state)
                     counts.empty > 2);
         assert_true(counts.lost > 5 && counts.resumed > 5);
         assert_int_equal(status_now().full_copies, 0);
-        assert_int_equal(stop(NULL), 0);
+        assert_int_equal(tear_down(NULL), 0);
     }
 }
 
@@ -764,22 +764,24 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(published_is_what_a_registry_knew_whatever_happens),
-        cmocka_unit_test_setup_teardown(replica_that_knows_nothing_says_so, start, stop),
+        cmocka_unit_test_setup_teardown(replica_that_knows_nothing_says_so, start, tear_down),
         cmocka_unit_test_setup_teardown(answers_go_on_and_grow_old_when_the_registry_is_gone, start,
-                                        stop),
+                                        tear_down),
         cmocka_unit_test_setup_teardown(registry_that_knows_nobody_does_not_empty_the_ring, start,
-                                        stop),
+                                        tear_down),
         cmocka_unit_test_setup_teardown(registry_that_has_just_started_is_doubted_for_a_minute,
-                                        start, stop),
+                                        start, tear_down),
         cmocka_unit_test_setup_teardown(
-            member_that_is_gone_may_be_forgotten_before_the_last_one_goes, start, stop),
+            member_that_is_gone_may_be_forgotten_before_the_last_one_goes, start, tear_down),
         cmocka_unit_test_setup_teardown(digest_that_is_not_that_of_the_members_starts_anew, start,
-                                        stop),
-        cmocka_unit_test_setup_teardown(pages_that_do_not_follow_are_refused, start, stop),
-        cmocka_unit_test_setup_teardown(placement_that_changes_builds_another_ring, start, stop),
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(pages_that_do_not_follow_are_refused, start, tear_down),
+        cmocka_unit_test_setup_teardown(placement_that_changes_builds_another_ring, start,
+                                        tear_down),
         cmocka_unit_test_setup_teardown(whole_group_may_be_replaced_by_another_of_the_largest_size,
-                                        start, stop),
-        cmocka_unit_test_setup_teardown(update_over_a_limit_leaves_the_old_answers, start, stop),
+                                        start, tear_down),
+        cmocka_unit_test_setup_teardown(update_over_a_limit_leaves_the_old_answers, start,
+                                        tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

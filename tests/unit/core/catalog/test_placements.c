@@ -49,7 +49,7 @@ static int start(void **state)
     return rf_replica_reader_new(replica, &reader);
 }
 
-static int stop(void **state)
+static int tear_down(void **state)
 {
     (void)state;
     regfast_reader_free(reader);
@@ -210,7 +210,7 @@ static void changes_one_by_one_give_the_ring_built_from_nothing(void **state)
 {
     for (size_t i = 0; i < RULES; i++) {
         walk(rules[i], STEPS);
-        assert_int_equal(stop(state), 0);
+        assert_int_equal(tear_down(state), 0);
         assert_int_equal(start(state), 0);
     }
     walk(NULL, 3 * STEPS);
@@ -320,16 +320,17 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(changes_one_by_one_give_the_ring_built_from_nothing, start,
-                                        stop),
+                                        tear_down),
         cmocka_unit_test_setup_teardown(most_living_members_decide_and_then_the_smaller_name, start,
-                                        stop),
-        cmocka_unit_test_setup_teardown(digest_covers_rule_weight_and_point, start, stop),
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(digest_covers_rule_weight_and_point, start, tear_down),
         cmocka_unit_test_setup_teardown(light_member_has_no_slot_until_the_heavy_one_goes, start,
-                                        stop),
-        cmocka_unit_test_setup_teardown(vote_for_a_ring_that_is_too_large_is_refused, start, stop),
-        cmocka_unit_test_setup_teardown(ninth_rule_in_a_group_is_refused, start, stop),
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(vote_for_a_ring_that_is_too_large_is_refused, start,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(ninth_rule_in_a_group_is_refused, start, tear_down),
         cmocka_unit_test_setup_teardown(
-            copy_refuses_an_unknown_rule_and_a_new_one_without_all_members, start, stop),
+            copy_refuses_an_unknown_rule_and_a_new_one_without_all_members, start, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

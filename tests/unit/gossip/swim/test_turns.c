@@ -51,7 +51,7 @@ static void start(size_t count, bool has_clock)
     }
 }
 
-static void stop(size_t count)
+static void stop_nodes(size_t count)
 {
     for (size_t i = 0; i < count; i++) {
         rf_swim_free(nodes[i]);
@@ -80,7 +80,7 @@ static void everybody_is_probed_by_one_other_in_each_interval(void **state)
                 is_probed[other] = true;
             }
         }
-        stop(count);
+        stop_nodes(count);
     }
 }
 
@@ -97,7 +97,7 @@ static void a_round_takes_every_other_once_also_without_a_clock(void **state)
                     assert_true(k - last[i] <= 2 * (count - 1) - 2 || count == 2);
                 }
             }
-            stop(count);
+            stop_nodes(count);
         }
     }
 }
@@ -115,7 +115,7 @@ static void who_skips_every_other_turn_still_comes_to_all(void **state)
             is_probed[other] = true;
         }
         assert_int_equal(probed_count, count - 1);
-        stop(count);
+        stop_nodes(count);
     }
 }
 
@@ -132,7 +132,7 @@ static void the_dead_get_no_turn_and_the_lonely_probe_nobody(void **state)
     dead.node = rf_slice_text("n2");
     rf_swim_dead(nodes[0], 30 * S, &dead);
     assert_null(rf_swim_probe_target(nodes[0], 31 * S));
-    stop(3);
+    stop_nodes(3);
 }
 
 static void who_leaves_probes_nobody(void **state)
@@ -141,7 +141,7 @@ static void who_leaves_probes_nobody(void **state)
     start(3, true);
     rf_swim_leave(nodes[0], 10 * S, rf_slice_text("bye"), S);
     assert_null(rf_swim_probe_target(nodes[0], 11 * S));
-    stop(3);
+    stop_nodes(3);
 }
 
 int main(void)

@@ -190,7 +190,7 @@ static int start(void **state)
     return 0;
 }
 
-static int stop(void **state)
+static int tear_down(void **state)
 {
     (void)state;
     for (unsigned i = 0; i < PEERS; i++) {
@@ -322,7 +322,7 @@ static void watches_may_begin_and_end_during_a_look(void **state)
     assert_int_equal(told[8 * RF_WATCHES_CONNECTION_MAX - 1], 1);
 }
 
-#define WATCH_TEST(test) cmocka_unit_test_setup_teardown(test, start, stop)
+#define WATCH_TEST(test) cmocka_unit_test_setup_teardown(test, start, tear_down)
 
 int main(void)
 {

@@ -55,7 +55,7 @@ static int start(void **state)
     return rf_roster_new(RF_RULE(RF_PLACEMENT_V1), &roster, NULL);
 }
 
-static int stop(void **state)
+static int tear_down(void **state)
 {
     (void)state;
     rf_catalog_free(catalog);
@@ -390,7 +390,7 @@ static void update_ends_though_the_group_changes_before_each_page(void **state)
     assert_int_equal(watcher.wholes, 1);
 }
 
-#define WATCH_TEST(test) cmocka_unit_test_setup_teardown(test, start, stop)
+#define WATCH_TEST(test) cmocka_unit_test_setup_teardown(test, start, tear_down)
 
 int main(void)
 {

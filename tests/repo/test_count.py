@@ -1,0 +1,142 @@
+# SPDX-License-Identifier: MIT
+"""tools/test adds up the results of ctest and pytest, and repeats only tests that may have lacked time."""
+import re
+import shutil
+
+import pytest
+from harness import TOP, run
+
+
+@pytest.fixture
+def report(tmp_path):
+    """Runs a project's tests as tools/test does. Returns the exit code and the lines of the report.
+
+    The project has the CMake commands `cmake` and the pytest file `python`. A test may log its starts in ran/.
+    """
+    def report(cmake="", python="", script="run_ctest p; run_again"):
+        for folder in "ran", "tests":
+            (tmp_path / folder).mkdir()
+        (tmp_path / "CMakeLists.txt").write_text(
+            f'cmake_minimum_required(VERSION 3.25)\nproject(p NONE)\ninclude(CTest)\nset(RF_SANITIZE "" CACHE STRING "")\n{cmake}')
+        run("cmake", "-G", "Ninja", "-B", "build/p", cwd=tmp_path)
+        (tmp_path / "tests/test_p.py").write_text(f"import pytest\nfrom pathlib import Path\n{python}")
+        for name in "conftest.py", "pytest.ini":
+            shutil.copy(TOP / "tests" / name, tmp_path / "tests")
+        (tmp_path / "tests/harness").symlink_to(TOP / "tests/harness")
+        done = run("bash", "-c", f"source {TOP}/tools/common.sh; source {TOP}/tools/test-count.sh; "
+                   f'PATH=/usr/bin:$PATH; {{ {script}; }} >log 2>&1; report',
+                   cwd=tmp_path, code=None, timeout=600)
+        return done.returncode, done.stdout.splitlines()
+    return report
+
+
+def starts(tmp_path):
+    return {file.name: len(file.read_text()) for file in (tmp_path / "ran").iterdir()}
+
+
+def test_no_test_is_no_success(report):
+    assert report(script="true") == (1, ["0 passed, 0 failed"])
+
+
+@pytest.mark.parametrize("runner", ["run_ctest gone", "run_pytest gone", "run_ctest p", "run_pytest p"])
+def test_a_run_without_tests_fails(report, runner):
+    code, lines = report(script=runner)
+    assert (code, lines[-1]) == (1, "0 passed, 1 failed")
+
+
+SKIPPING = {"cmake": 'add_test(NAME one COMMAND true)\nadd_test(NAME kernel COMMAND sh -c "exit 77")\n'
+                     "set_tests_properties(kernel PROPERTIES SKIP_RETURN_CODE 77)",
+            "python": "def test_one(): pass\ndef test_tool(): pytest.skip('no tool')"}
+
+
+def test_skips_are_named(report):
+    code, lines = report(**SKIPPING, script="run_ctest p; run_pytest p")
+    assert (code, lines[-3:]) == (0, ["skipped: p: kernel", "skipped: p: test_p.py::test_tool (no tool)",
+                                      "2 passed, 0 failed, 2 skipped"])
+
+
+def test_unexpected_skips_fail_the_full_tier(report):
+    code, lines = report(**SKIPPING, script="skips_fail=yes; run_ctest p; run_pytest p")
+    assert (code, lines[-1]) == (1, "2 passed, 2 failed")
+
+
+def test_a_realtime_test_runs_again_alone(report, tmp_path):
+    code, lines = report("""
+        add_test(NAME late.one COMMAND sh -c "echo >>../../ran/one; test $(wc -l <../../ran/one) = 2")
+        add_test(NAME late_one COMMAND sh -c "echo >>../../ran/other")
+        set_tests_properties(late.one late_one PROPERTIES LABELS "programs;realtime")""", """
+@pytest.mark.realtime
+@pytest.mark.parametrize("name", ["a b", "a"])
+def test_late(name):
+    with open(f"ran/{name}", "a") as file:
+        print(file=file)
+    assert name == "a" or Path("ran/a b").stat().st_size == 2""", "run_ctest p; run_pytest p; run_again")
+    assert (code, lines[-3:]) == (0, ["passed at the second try: p: late.one",
+                                      "passed at the second try: p: test_p.py::test_late[a b]", "4 passed, 0 failed"])
+    assert starts(tmp_path) == {"one": 2, "other": 1, "a b": 2, "a": 1}
+
+
+def test_forged_absent_killed_and_hanging_programs_fail(report):
+    code, lines = report(r"""
+        add_test(NAME forger COMMAND sh -c "printf '\\t\\t<Test Status=\"passed\">\\n\\t\\t\\t<Name>x</Name>\\n'; false")
+        add_test(NAME absent COMMAND ${CMAKE_BINARY_DIR}/not-built)
+        add_test(NAME killed COMMAND sh -c "kill -SEGV $$")
+        add_test(NAME hanging COMMAND sleep 20)
+        set_tests_properties(hanging PROPERTIES TIMEOUT 1)
+        add_test(NAME fine COMMAND true)""")
+    assert (code, lines[-1]) == (1, "1 passed, 4 failed")
+    assert {"failed: p: killed (SEGFAULT)", "failed: p: absent (Unable to find executable)"} <= set(lines)
+
+
+def test_a_fault_of_the_product_gets_no_second_run(report, tmp_path):
+    code, lines = report(r"""
+        function(failing name)
+            add_test(NAME ${name} COMMAND sh -c "echo >>../../ran/${name}; ${ARGN}")
+            set_tests_properties(${name} PROPERTIES LABELS realtime)
+        endfunction()
+        failing(twice "echo '[  ERROR   ] --- 0 != 1'; exit 1")
+        failing(slow "exec sleep 20")
+        failing(reported "yes | head -c 400000; echo '==7==ERROR: AddressSanitizer: heap-use-after-free'; exit 1")
+        failing(undefined "echo 'a.c:1:2: runtime error: signed integer overflow'; exit 1")
+        failing(asserted "echo 'core/ring/ring.c:7: assertion failed: size > 0'; exit 1")
+        failing(crashed "kill -SEGV $$")
+        failing(caught "echo 'Test failed with exception: Segmentation fault(11)'; exit 1")
+        failing(child "bash -c 'sh -c \"kill -ABRT \\$$\"; exit 1'")
+        failing(python "python3 -c 'import subprocess; subprocess.run([\"sh\", \"-c\", \"kill -SEGV $$\"], check=True)'")
+        failing(unlabelled "exit 1")
+        set_tests_properties(slow PROPERTIES TIMEOUT 3)
+        set_tests_properties(unlabelled PROPERTIES LABELS programs)""", """
+from harness import run
+@pytest.mark.realtime
+def test_foreground(): run("sh", "-c", "echo >>ran/foreground; kill -SEGV $$")
+@pytest.mark.realtime
+def test_background(cluster): cluster.start("sh", "-c", "echo >>ran/background; kill -SEGV $$").wait()
+def test_unmarked(): run("sh", "-c", "echo >>ran/unmarked; false")""", "run_ctest p; run_pytest p; run_again")
+    assert (code, lines[-1]) == (1, "0 passed, 13 failed")
+    assert {line.removeprefix("failed: p: ") for line in lines if line.startswith("failed")} == {
+        "twice (failed twice)", "slow (failed twice)", "reported (a sanitizer's report)", "undefined (a sanitizer's report)",
+        "asserted (a failed assertion)", "crashed (SEGFAULT)", "caught (a crash)", "child (a crash)", "python (a crash)",
+        "unlabelled", "test_p.py::test_foreground (a crash)", "test_p.py::test_background (error)", "test_p.py::test_unmarked"}
+    assert {name: count for name, count in starts(tmp_path).items() if count != 1} == {"twice": 2, "slow": 2}
+
+
+def test_many_failures_get_no_second_run(report, tmp_path):
+    code, lines = report("""
+        foreach(i RANGE 1 11)
+            add_test(NAME many.${i} COMMAND sh -c "echo >>../../ran/many; exit 1")
+            set_tests_properties(many.${i} PROPERTIES LABELS realtime)
+        endforeach()""")
+    assert (code, lines[-1], starts(tmp_path)) == (1, "0 passed, 11 failed", {"many": 11})
+
+
+def test_a_sanitizer_report_that_the_test_ignores_is_a_failure(report, tmp_path):
+    code, lines = report(r"""add_test(NAME asking COMMAND
+                             sh -c "echo '==7==ERROR: AddressSanitizer: SEGV' >\${ASAN_OPTIONS#log_path=}.7")""")
+    assert (code, lines[-2:]) == (1, ["failed: p: a sanitizer's report, which is above", "1 passed, 1 failed"])
+    assert "AddressSanitizer: SEGV" in (tmp_path / "log").read_text()
+
+
+def test_the_ten_slowest_tests_are_named(report):
+    _, lines = report(script="times=('9.5 a: second' '1e-05 a: last' '123 a: first' '122 a: first' '2 a: '{1..12})")
+    slowest = [line for line in lines if re.match(r" *[\d.]+ s  ", line)]
+    assert len(slowest) == 10 and slowest[:2] == ["  123.0 s  a: first", "    9.5 s  a: second"]

@@ -1,0 +1,115 @@
+# SPDX-License-Identifier: MIT
+"""Usage of tools/test, tools/demo and tools/package, and how they install packages."""
+import pytest
+from harness import TOP, run
+
+# The messages of apt 2.6.1. In the second, the other process ended while apt looked for it.
+LISTS_LOCKED = """E: Could not get lock /var/lib/apt/lists/lock. It is held by process 7910 (apt-get)
+E: Unable to lock directory /var/lib/apt/lists/
+"""
+PACKAGES_LOCKED = """E: Could not get lock /var/lib/dpkg/lock-frontend - open (11: Resource temporarily unavailable)
+E: Unable to acquire the dpkg frontend lock (/var/lib/dpkg/lock-frontend), is another process using it?
+"""
+
+# Fails once for each file update* or install* beside it, with that file's text.
+FAKE_APT = """#!/bin/sh
+cd "${0%/*}" || exit 1
+case $* in
+*' update') kind=update ;;
+*' install '*' new') kind=install ;;
+esac
+echo $kind >>calls
+for file in $kind*; do
+    [ -e "$file" ] || exit 0
+    cat "$file" >&2
+    rm "$file"
+    exit 100
+done
+"""
+
+
+def shell(script, code=0):
+    done = run("bash", "-c", f"source {TOP}/tools/common.sh; {script}", code=code)
+    return done.stdout + done.stderr
+
+
+@pytest.mark.parametrize("script", ["test", "demo", "package"])
+def test_help_and_unknown_options(script):
+    assert f"usage: tools/{script}" in run(TOP / "tools" / script, "--help").stdout
+    assert "--bogus" in run(TOP / "tools" / script, "--bogus", code=2).stderr
+    with open("/dev/full", "w") as full:
+        assert f"{script}: standard output: cannot write" in run(TOP / "tools" / script, "--help", stdout=full, code=1).stderr
+
+
+@pytest.mark.parametrize("script, arguments, text", [
+    ("test", ["--since"], "--since ''"), ("test", ["--since", "none"], "--since 'none'"),
+    ("test", ["--fuzz-seconds", "none"], "1 to 999"), ("demo", ["--build-dir", "/nonexistent"], "bin/registry")])
+def test_wrong_values_are_named(script, arguments, text):
+    assert text in run(TOP / "tools" / script, *arguments, code=2).stderr
+
+
+def test_a_build_directory_is_relative_to_the_caller(build):
+    assert "--bogus" in run(TOP / "tools/demo", "--build-dir", "..", "--bogus", cwd=build.dir / "bin", code=2).stderr
+
+
+@pytest.mark.parametrize("manager, advice", [
+    ("dnf", "run: dnf install one-dnf\nInstall what Debian calls: three"),
+    ("apk", "run: apk add one-apk\nInstall what Debian calls: three"),
+    ("pacman", "run: pacman -S --needed one-pacman\nInstall what Debian calls: three"),
+    ("", "missing.\nInstall what Debian calls: one three")])
+def test_without_apt_the_command_is_printed(manager, advice):
+    system = f"package_manager() {{ echo {manager}; }}; "
+    needs = "one command no-such-command one-dnf one-apk one-pacman\nbash command bash\nthree header no/such.h"
+    assert advice in shell(f"{system} install_packages '{needs}'", code=2)
+
+
+def test_without_apt_the_probes_find_what_this_build_has_used():
+    assert shell('package_manager() { echo dnf; }; install_packages "$build_needs"') == ""
+
+
+@pytest.fixture
+def install(tmp_path):
+    """Installs the package `new`. Returns the output and apt's calls."""
+    (tmp_path / "apt-get").write_text(FAKE_APT)
+    (tmp_path / "apt-get").chmod(0o755)
+
+    def install(code, wait_s=60, **errors):
+        for name, text in errors.items():
+            (tmp_path / name).write_text(text)
+        output = shell(f"""PATH={tmp_path}:$PATH apt_wait_s={wait_s}
+            package_manager() {{ echo apt-get; }}; is_there() {{ false; }}; as_root() {{ "$@"; }}; sudo() {{ false; }}
+            install_packages 'new command new'""", code)
+        return output, (tmp_path / "calls").read_text().split()
+    return install
+
+
+def test_apt_is_called_once(install):
+    output, calls = install(0)
+    assert "waiting" not in output and calls == ["update", "install"]
+
+
+def test_another_apt_is_waited_for(install):
+    output, calls = install(0, update1=LISTS_LOCKED, update2=LISTS_LOCKED, install=PACKAGES_LOCKED)
+    assert output.count("waiting") == 2 and "E: " not in output and calls == ["update"] * 3 + ["install"] * 2
+    assert "waiting for apt's lock /var/lib/apt/lists/lock, which process 7910 (apt-get) holds" in output
+    assert "waiting for apt's lock /var/lib/dpkg/lock-frontend, which another process holds" in output
+
+
+def test_the_wait_has_a_limit(install):
+    output, calls = install(2, wait_s=0, update=LISTS_LOCKED)
+    assert "apt-get update: process 7910 (apt-get) still holds /var/lib/apt/lists/lock after 0 s" in output
+    assert calls == ["update"]
+
+
+def test_other_errors_are_no_reason_to_wait(install):
+    output, calls = install(2, install="E: Unable to locate package new\n")
+    assert "E: Unable to locate package new" in output and "apt-get could not install: new" in output
+    assert "waiting" not in output and calls == ["update", "install"]
+
+
+def test_only_the_service_of_a_new_package_is_turned_off():
+    output = shell("""package_manager() { echo apt-get; }; dpkg-query() { [[ ${!#} == old ]] && echo installed; }
+        sudo() { false; }; as_root() { echo "$*"; }
+        install_packages $'old daemon old-service\\nhuge any bash\\nnew daemon new-service'""")
+    assert "installing new" in output and "old" not in output and "huge" not in output
+    assert "update-rc.d new-service disable" in output and "invoke-rc.d --quiet new-service stop" in output
