@@ -11,7 +11,6 @@
 int rf_bench_command_load(struct rf_bench_context *context);
 int rf_bench_command_ceiling(struct rf_bench_context *context);
 int rf_bench_command_compare(struct rf_bench_context *context);
-int rf_bench_command_disturb(struct rf_bench_context *context);
 int rf_bench_command_members(struct rf_bench_context *context);
 int rf_bench_command_respond(struct rf_bench_context *context);
 

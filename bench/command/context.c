@@ -4,10 +4,12 @@
 #include <errno.h>
 #include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 #include "bench/report/plot.h"
 #include "bench/report/report.h"
+#include "bench/scene/gnuplot.h"
 #include "core/program/neighbour.h"
 
 int rf_bench_find_registry(struct rf_bench_options *options, struct rf_error *err)
@@ -41,34 +43,15 @@ int rf_bench_fail(const struct rf_error *err)
     }
 }
 
-static void describe_pinning(struct rf_bench_context *context, char *out, size_t size)
-{
-    const struct rf_bench_options *given = &context->options;
-    size_t used = 0;
-    if (given->server_cpu_number != RF_BENCH_NO_CPU) {
-        used = (size_t)snprintf(out, size, "server CPU %d", given->server_cpu_number);
-    }
-    for (uint32_t i = 0; i < given->load.cpus_count && used < size; i++) {
-        used += (size_t)snprintf(out + used, size - used, "%s%u",
-                                 i > 0      ? ","
-                                 : used > 0 ? ", client CPU "
-                                            : "client CPU ",
-                                 given->load.cpus[i]);
-    }
-}
-
 static int print_plot(const struct rf_bench_context *context, const struct rf_bench_report *report,
                       struct rf_error *err)
 {
-    const char *path = context->options.plot;
-    FILE *file = fopen(path, "we");
-    if (file == NULL) {
-        return rf_error_set(err, -errno, "%s: %s", path, rf_strerror(-errno));
+    char *script = NULL;
+    int code = rf_bench_plot_script(report, &script, err);
+    if (code == 0) {
+        code = rf_bench_gnuplot_draw(script, context->options.plot, err);
     }
-    int code = rf_bench_plot_svg(report, file, err);
-    if (fclose(file) != 0 && code == 0) {
-        code = rf_error_set(err, -errno, "%s: %s", path, rf_strerror(-errno));
-    }
+    free(script);
     return code;
 }
 
@@ -76,15 +59,10 @@ int rf_bench_print(struct rf_bench_context *context, const struct bench_result *
                    size_t count, const struct rf_error *first_error)
 {
     struct rf_error err = {0};
-    rf_bench_environment_end(&context->environment, "");
-    describe_pinning(context, context->environment.pinning, sizeof(context->environment.pinning));
     const struct rf_bench_report report = {context->command, &context->environment, results, count};
     int code = context->options.json  ? rf_bench_report_json(&report, stdout, &err)
                : context->options.csv ? rf_bench_report_csv(&report, stdout, &err)
                                       : rf_bench_report_table(&report, stdout, &err);
-    if (code == 0 && context->options.plot != NULL) {
-        code = print_plot(context, &report, &err);
-    }
     if (code < 0) {
         return rf_bench_fail(&err);
     }
@@ -98,6 +76,9 @@ int rf_bench_print(struct rf_bench_context *context, const struct bench_result *
         (void)rf_error_set(&err, -EIO,
                            "no request was answered while it was measured: a longer -duration may "
                            "help, or a machine with less to do");
+        return rf_bench_fail(&err);
+    }
+    if (requests > 0 && context->options.plot != NULL && print_plot(context, &report, &err) < 0) {
         return rf_bench_fail(&err);
     }
     if (errors > 0) {

@@ -29,8 +29,8 @@ struct rf_bench_options {
     struct rf_bench_registry_config registry; /* program NULL: the one beside regfast */
     const char *listen, *distribution, *cpu, *server_cpu, *grid, *gossip, *plot, *protocols,
         *baseline;
-    uint32_t rounds, request_size, churn_ms, idle, deaf, trickle, watchers;
-    bool check, peers, json, csv, help, version;
+    uint32_t rounds, request_size, churn_ms, idle;
+    bool check, peers, quick, json, csv, help, version;
     int server_cpu_number; /* RF_BENCH_NO_CPU: none */
 };
 

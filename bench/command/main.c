@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * main.c - the program behind regfast bench load, ceiling, compare, disturb, members and respond.
- * tools/regfast/bench.c starts it with the name of the command as its first argument.
+ * main.c - the program behind regfast bench. tools/regfast/bench.c starts it with the name of the
+ * benchmark as its first argument.
  */
 #include "bench/command/command.h"
 
@@ -14,8 +14,11 @@
 #include <unistd.h>
 
 #include "bench/load/schedule.h"
+#include "bench/local/local.h"
+#include "bench/ring/ring.h"
 #include "bench/scene/fake_members.h"
-#include "bench/scene/idle_clients.h"
+#include "bench/scene/gnuplot.h"
+#include "bench/scene/idle_memory.h"
 #include "bench/scene/process.h"
 #include "core/base/text.h"
 #include "core/program/options.h"
@@ -30,8 +33,8 @@ enum {
     COMPARE = 4,
     RESPOND = 8,
     MEMBERS = 16,
-    DISTURB = 32,
-    RUNS = LOAD | CEILING | COMPARE | DISTURB
+    LOOKUPS = 32,
+    RUNS = LOAD | CEILING | COMPARE
 };
 
 enum { REGISTRY_PORT = 9800, GOSSIP_PORT = 7370 };
@@ -43,36 +46,41 @@ static const struct command {
     const char *help;
     run_command *run;
     uint32_t scope;
+    const struct rf_bench_quick *lookups; /* in place of `run` */
 } commands[] = {
     {"load",
      "Sends match requests to a registry. Shows how many it answers a second and how long an "
      "answer "
      "takes. Each answer is compared with a ring that is built here from the group's members.",
-     rf_bench_command_load, LOAD},
+     rf_bench_command_load, LOAD, NULL},
     {"ceiling",
      "Shows what this machine can do: puts the same load on a program that answers every request "
      "with the same bytes and looks at none. No registry can be faster here.",
-     rf_bench_command_ceiling, CEILING},
+     rf_bench_command_ceiling, CEILING, NULL},
     {"compare",
      "Starts a registry with each engine, the program of ceiling and, if they are installed, "
      "the peers of each protocol. Measures all of them in turn at each point of a grid, and shows "
      "the median of the rounds. They listen on free ports of 127.0.0.1 and are stopped at the end.",
-     rf_bench_command_compare, COMPARE},
-    {"disturb",
-     "Starts a registry and measures it in turn quiet and disturbed. Choose what disturbs it: idle "
-     "connections, connections that never read, connections that send one byte a second, "
-     "connections that watch the group, or members that come and go.",
-     rf_bench_command_disturb, DISTURB},
+     rf_bench_command_compare, COMPARE, NULL},
     {"members",
      "Adds a group of many fake members to a running registry, and answers the registry's probes "
      "for "
      "them until it is stopped. Use it to measure a registry of your own with a group of any size.",
-     rf_bench_command_members, MEMBERS},
+     rf_bench_command_members, MEMBERS, NULL},
     {"respond",
      "Runs the program that ceiling measures by itself, for load from another machine. Send it "
      "with "
      "regfast bench load -protocol ceiling.",
-     rf_bench_command_respond, RESPOND},
+     rf_bench_command_respond, RESPOND, NULL},
+    {"ring",
+     "Measures how long it takes to find the owner of a key in a consistent-hash ring, without a "
+     "network, and what it costs to build and to change a ring.",
+     NULL, LOOKUPS, &rf_bench_ring},
+    {"local",
+     "Measures regfast_local_match, which finds the owner of a key in the caller's own process: "
+     "while the group stays as it is, and while it changes. Also counts its system calls and "
+     "allocations.",
+     NULL, LOOKUPS, &rf_bench_local},
 };
 
 enum { COMMANDS_COUNT = sizeof(commands) / sizeof(commands[0]) };
@@ -96,10 +104,10 @@ static const struct rf_option table[] = {
     {"listen", "HOST:PORT", "Address to listen on. Port 0 takes any free port and prints it.",
      RF_OPTION_BIND, .scope = RESPOND, .default_value = "127.0.0.1:0", .text = &values.listen},
     {"connections", "N", "Number of connections, of all threads together.", RF_OPTION_NUMBER,
-     .min = 1, .max = RF_BENCH_CONNECTIONS_MAX, .scope = LOAD | CEILING | DISTURB | RESPOND,
+     .min = 1, .max = RF_BENCH_CONNECTIONS_MAX, .scope = LOAD | CEILING | RESPOND,
      .default_value = "8", .number32 = &values.load.connections},
     {"depth", "N", "Requests in flight on each connection. With -rate: at most.", RF_OPTION_NUMBER,
-     .min = 1, .max = RF_BENCH_DEPTH_MAX, .scope = LOAD | CEILING | DISTURB, .default_value = "64",
+     .min = 1, .max = RF_BENCH_DEPTH_MAX, .scope = LOAD | CEILING, .default_value = "64",
      .number32 = &values.load.depth},
     {"threads", "N", "Threads that send requests. They share the connections.", RF_OPTION_NUMBER,
      .min = 1, .max = RF_BENCH_THREADS_MAX, .scope = RUNS, .default_value = "1",
@@ -129,26 +137,26 @@ static const struct rf_option table[] = {
      .default_value = "2", .text = &texts.duration},
     {"io", "ENGINE",
      "Engine that sends the requests, and that answers them for ceiling: uring or epoll.",
-     RF_OPTION_CHOICE, .choices = io_choices, .scope = LOAD | CEILING | DISTURB | RESPOND,
+     RF_OPTION_CHOICE, .choices = io_choices, .scope = LOAD | CEILING | RESPOND,
      .default_value = "uring", .number32 = &values.load.engine},
     {"busy-poll", NULL, "Spin instead of waiting for the kernel.", RF_OPTION_FLAG,
-     .flag = &values.load.busy_poll},
+     .scope = RUNS | RESPOND, .flag = &values.load.busy_poll},
     {"cpu", "LIST",
      "CPUs for the threads that send, in turn, as 1 or 1,3. none: any CPU. (default: any; if a "
      "server is started here, the CPUs that it leaves free)",
      RF_OPTION_TEXT, .scope = RUNS, .text = &values.cpu},
     {"server-cpu", "CPU",
      "CPU for the server that is started here. none: any CPU. (default: 0, if there are two)",
-     RF_OPTION_TEXT, .scope = CEILING | COMPARE | DISTURB | RESPOND, .text = &values.server_cpu},
+     RF_OPTION_TEXT, .scope = CEILING | COMPARE | RESPOND, .text = &values.server_cpu},
     {"grid", "CxD,...", "Points to measure, each CONNECTIONSxDEPTH.", RF_OPTION_TEXT,
      .scope = COMPARE, .default_value = "1x1,8x1,8x16,8x64,64x64,8x256", .text = &values.grid},
     {"rounds", "N", "Rounds at each point. The median counts, so choose an odd number.",
-     RF_OPTION_NUMBER, .min = 1, .max = 101, .scope = COMPARE | DISTURB, .default_value = "5",
+     RF_OPTION_NUMBER, .min = 1, .max = 101, .scope = COMPARE, .default_value = "5",
      .number32 = &values.rounds},
     {"registry", "PATH", "Path of the registry program. (default: the one beside regfast)",
-     RF_OPTION_TEXT, .scope = COMPARE | DISTURB, .text = &values.registry.program},
+     RF_OPTION_TEXT, .scope = COMPARE, .text = &values.registry.program},
     {"registry-args", "ARGUMENTS", "More arguments for the registry, with spaces between them.",
-     RF_OPTION_TEXT, .scope = COMPARE | DISTURB, .text = &values.registry.arguments},
+     RF_OPTION_TEXT, .scope = COMPARE, .text = &values.registry.arguments},
     {"baseline", "PATH",
      "Another registry program, such as an older one. It is measured in the same rounds, by the "
      "binary protocol.",
@@ -160,34 +168,24 @@ static const struct rf_option table[] = {
     {"peers", NULL, "Measure the peers too. -peers=false leaves them out.", RF_OPTION_FLAG,
      .scope = COMPARE, .default_value = "true", .flag = &values.peers},
     {"members", "N", "Number of members in the group.", RF_OPTION_NUMBER, .min = 1,
-     .max = RF_BENCH_MEMBERS_MAX, .scope = COMPARE | MEMBERS | DISTURB, .default_value = "100",
+     .max = RF_BENCH_MEMBERS_MAX, .scope = COMPARE | MEMBERS, .default_value = "100",
      .number32 = &values.registry.members_count},
     {"weight", "N", "Weight of each member: its points in the ring.", RF_OPTION_NUMBER, .min = 1,
-     .max = RF_REPLICAS_MAX, .scope = COMPARE | MEMBERS | DISTURB, .default_value = "1000",
+     .max = RF_REPLICAS_MAX, .scope = COMPARE | MEMBERS, .default_value = "1000",
      .number32 = &values.registry.replicas},
     {"gossip", "HOST:PORT", "The registry's gossip address.", RF_OPTION_HOST_PORT,
      .port_default = GOSSIP_PORT, .scope = MEMBERS, .default_value = "127.0.0.1:7370",
      .text = &values.gossip},
     {"churn", "MS",
      "Every so many milliseconds one member fails, or comes back. 0: the group does not change.",
-     RF_OPTION_NUMBER, .max = 3600000, .scope = MEMBERS | DISTURB, .default_value = "0",
+     RF_OPTION_NUMBER, .max = 3600000, .scope = MEMBERS, .default_value = "0",
      .number32 = &values.churn_ms},
     {"idle", "N",
-     "Connections that are open and send nothing. For compare: measure each server's memory with "
-     "so many, after one request on each.",
-     RF_OPTION_NUMBER, .max = RF_BENCH_IDLE_CLIENTS_MAX, .scope = COMPARE | DISTURB,
-     .default_value = "0", .number32 = &values.idle},
-    {"deaf", "N", "Connections that send requests and never read an answer.", RF_OPTION_NUMBER,
-     .max = RF_BENCH_IDLE_CLIENTS_MAX, .scope = DISTURB, .default_value = "0",
-     .number32 = &values.deaf},
-    {"watchers", "N",
-     "Connections that watch the group. With -churn the report also shows how long a change takes "
-     "until the last of them has it.",
-     RF_OPTION_NUMBER, .max = RF_BENCH_IDLE_CLIENTS_MAX, .scope = DISTURB, .default_value = "0",
-     .number32 = &values.watchers},
-    {"trickle", "N", "Connections that send one byte of a request each second.", RF_OPTION_NUMBER,
-     .max = RF_BENCH_IDLE_CLIENTS_MAX, .scope = DISTURB, .default_value = "0",
-     .number32 = &values.trickle},
+     "Measure each server's memory with so many open connections, after one request on each.",
+     RF_OPTION_NUMBER, .max = RF_BENCH_IDLE_MAX, .scope = COMPARE, .default_value = "0",
+     .number32 = &values.idle},
+    {"quick", NULL, "Smaller groups and few rounds: a check, not a measurement.", RF_OPTION_FLAG,
+     .scope = LOOKUPS, .flag = &values.quick},
     {"request-size", "BYTES", "Size of each request.", RF_OPTION_NUMBER, .min = 1,
      .max = RF_WIRE_REQUEST_SIZE_MAX, .scope = RESPOND, .default_value = "32",
      .number32 = &values.request_size},
@@ -196,10 +194,10 @@ static const struct rf_option table[] = {
      RF_OPTION_FLAG, .scope = RUNS, .default_value = "true", .flag = &values.check},
     {"seed", "N", "Seed for the order of the keys.", RF_OPTION_NUMBER, .max = UINT64_MAX,
      .scope = RUNS, .default_value = "1", .number = &values.workload.seed},
-    {"json", NULL, "Print JSON.", RF_OPTION_FLAG, .scope = RUNS, .flag = &values.json},
+    {"json", NULL, "Print JSON.", RF_OPTION_FLAG, .scope = RUNS | LOOKUPS, .flag = &values.json},
     {"csv", NULL, "Print comma-separated values.", RF_OPTION_FLAG, .scope = RUNS,
      .flag = &values.csv},
-    {"plot", "FILE", "Draw a picture too, as SVG.", RF_OPTION_TEXT, .scope = RUNS,
+    {"plot", "FILE", "Draw a picture too, as SVG. Needs gnuplot.", RF_OPTION_TEXT, .scope = RUNS,
      .text = &values.plot},
     {"help", NULL, "Print this text.", RF_OPTION_FLAG, .flag = &values.help},
     {"h", NULL, "Short for -help.", RF_OPTION_FLAG, .flag = &values.help},
@@ -279,7 +277,7 @@ static int set_cpus(uint32_t scope, struct rf_error *err)
     cpu_set_t usable;
     bool has_two = sched_getaffinity(0, sizeof(usable), &usable) == 0 && CPU_ISSET(0, &usable) &&
                    CPU_ISSET(1, &usable);
-    bool is_placed = (scope & (CEILING | COMPARE | DISTURB)) != 0 && has_two;
+    bool is_placed = (scope & (CEILING | COMPARE)) != 0 && has_two;
     values.server_cpu_number = is_placed ? 0 : RF_BENCH_NO_CPU;
     if (values.server_cpu != NULL && strcmp(values.server_cpu, "none") == 0) {
         values.server_cpu_number = RF_BENCH_NO_CPU;
@@ -355,6 +353,9 @@ static void print_help(const struct command *command)
 {
     (void)printf("usage: regfast bench %s [OPTION]...\n\n", command->name);
     rf_options_print_text(command->help, 0, stdout);
+    if (command->lookups != NULL) {
+        (void)printf("\nRows:\n%s", command->lookups->rows);
+    }
     (void)printf("\nOptions:\n");
     rf_options_print(&options, command->scope, stdout);
     (void)printf("\n");
@@ -388,17 +389,6 @@ static void note_command(char *out, size_t size, int argc, char **argv)
     }
 }
 
-/* Before the run: that may take minutes, and the picture is made after it. */
-static int check_plot(const char *path, struct rf_error *err)
-{
-    FILE *file = fopen(path, "ae");
-    if (file == NULL) {
-        return rf_error_set(err, -errno, "%s: %s", path, rf_strerror(-errno));
-    }
-    (void)fclose(file); /* nothing was written */
-    return 0;
-}
-
 static int end_printing(void)
 {
     if (fflush(stdout) == 0 && ferror(stdout) == 0) {
@@ -414,7 +404,7 @@ static int run(const struct command *command, struct rf_bench_context *context)
     if (check_values(command->scope, &err) < 0) {
         return fail_usage(err.text);
     }
-    if (values.plot != NULL && check_plot(values.plot, &err) < 0) {
+    if (values.plot != NULL && rf_bench_gnuplot_check(values.plot, &err) < 0) {
         return rf_bench_fail(&err);
     }
     values.registry.cpu = values.server_cpu_number;
@@ -422,10 +412,13 @@ static int run(const struct command *command, struct rf_bench_context *context)
     values.load.progress = isatty(STDERR_FILENO) ? stderr : NULL;
     context->options = values;
     raise_descriptors();
-    if ((command->scope & RUNS) != 0) {
-        rf_bench_environment_begin(&context->environment, "", RF_BENCH_WATCH_USUAL_MS);
+    rf_bench_environment_read(&context->environment);
+    if (command->lookups == NULL) {
+        return command->run(context);
     }
-    return command->run(context);
+    int code = rf_bench_quick_run(command->lookups, &context->environment, values.quick,
+                                  values.json, &err);
+    return code < 0 ? rf_bench_fail(&err) : end_printing();
 }
 
 int main(int argc, char **argv)

@@ -13,31 +13,10 @@
 
 enum { RF_BENCH_SETTING_SIZE = 16 };
 
-/* What a server's process cost in a round. All 0: not looked at. */
-struct bench_usage {
-    uint64_t resident_size;  /* of the process, at the end */
-    uint64_t sockets_size;   /* in buffers of TCP sockets, of all processes, at the end */
-    uint64_t objects_size;   /* kernel's own, as sockets and tables, of all processes, at the end */
-    uint64_t cpu_ns;         /* of all threads, in the round */
-    uint64_t publisher_ns;   /* of the one that makes new rings */
-    uint64_t switches_count; /* times that a thread went to sleep */
-    uint64_t changes_count;  /* versions of the group */
-    uint64_t pages_count;    /* of updates for watchers, in the round */
-    uint64_t pages_size;     /* their bytes */
-};
-
 /* The resident memory of a server's process before and with idle connections. */
 struct bench_idle {
     uint32_t connections; /* 0: not measured */
     uint64_t before_size, with_size;
-};
-
-/* How long watchers waited to hear of changes, in all rounds. */
-struct bench_watch_delay {
-    uint32_t watchers_count;         /* 0: nobody watched */
-    uint64_t changes_count;          /* told to all of them */
-    uint64_t merged_count;           /* not told to all before the next one was */
-    uint64_t p50_ns, p99_ns, max_ns; /* from the change to the last watcher that had it */
 };
 
 /*
@@ -72,10 +51,6 @@ struct bench_result {
     double server_cpus;             /* how many it kept busy */
     char server_busy_poll[RF_BENCH_SETTING_SIZE]; /* a registry's -busy-poll */
     struct bench_idle idle;
-
-    const char *disturbance; /* beside the load, as "10000 idle"; NULL: nothing; borrowed */
-    struct bench_usage usage;
-    struct bench_watch_delay watch_delay;
 
     /* Nanoseconds from the send of a request, in an open loop from when it should have been sent,
      * to its reply. Owned by whoever made the result; never NULL. */

@@ -15,7 +15,7 @@
 
 #include "core/base/assert.h"
 
-#if BENCH_IS_SANITIZED
+#if defined(BENCH_IS_SANITIZED) || !defined(__GLIBC__)
 
 struct local_counts local_count(void (*run)(void *user), void *user)
 {

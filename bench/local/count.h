@@ -13,7 +13,7 @@
 #include <stdint.h>
 
 struct local_counts {
-    bool is_counted; /* not where there is no seccomp, nor in a sanitizer's build */
+    bool is_counted; /* needs seccomp, glibc, and a build without sanitizers */
     uint64_t system_calls;
     uint64_t allocations;
 };

@@ -49,8 +49,10 @@ static int send_page(struct local_feed *feed, struct rf_wire_list *list, bool mo
                      struct rf_error *err)
 {
     const size_t size = rf_wire_list_end(list, more);
-    return local_driver_page(feed->driver, feed->frame + RF_WIRE_HEADER_SIZE,
-                             size - RF_WIRE_HEADER_SIZE, err);
+    struct rf_wire_watch_reply page;
+    int code = rf_wire_watch_reply_decode(feed->frame + RF_WIRE_HEADER_SIZE,
+                                          size - RF_WIRE_HEADER_SIZE, &page, err);
+    return code < 0 ? code : rf_replica_page(feed->replica, &page, 0, err);
 }
 
 static int tell_all(struct local_feed *feed, struct rf_error *err)
@@ -103,11 +105,11 @@ int local_feed_init(struct local_feed *feed, uint32_t members_count, uint32_t re
         .interval_ms = interval_ms,
         .version = 1,
         .frame = malloc(RF_WIRE_PAGE_SIZE_MAX),
-        .driver = local_driver_new(group),
     };
-    if (feed->frame == NULL || feed->driver == NULL) {
+    if (feed->frame == NULL || rf_replica_new(group, &feed->replica, NULL) < 0) {
         return rf_error_set(err, -ENOMEM, "%u members: out of memory", members_count);
     }
+    rf_replica_connected(feed->replica, "bench");
     int code = build(feed, err);
     if (code == 0) {
         code = tell_all(feed, err);
@@ -117,7 +119,7 @@ int local_feed_init(struct local_feed *feed, uint32_t members_count, uint32_t re
 
 void local_feed_fini(struct local_feed *feed)
 {
-    local_driver_free(feed->driver);
+    rf_replica_free(feed->replica);
     rf_ring_free(feed->ring);
     free(feed->frame);
 }

@@ -10,11 +10,11 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "bench/local/driver.h"
+#include "client/replica/replica.h"
 #include "core/ring/ring.h"
 
 struct local_feed {
-    struct local_driver *driver;
+    struct rf_replica *replica; /* what a watch of libregfast keeps; it gets the pages directly */
     uint32_t members_count;
     uint32_t replicas;
     uint32_t interval_ms; /* of updates */
@@ -31,7 +31,7 @@ struct local_feed {
     struct rf_error err;
 };
 
-/* Makes the members, and tells the driver all of them. Ended by local_feed_fini, also after a
+/* Makes the members, and tells the replica all of them. Ended by local_feed_fini, also after a
  * failure. */
 RF_NODISCARD int local_feed_init(struct local_feed *feed, uint32_t members_count, uint32_t replicas,
                                  uint32_t interval_ms, struct rf_error *err);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * plot.h - a picture of a report: an SVG that needs nothing but a browser.
+ * plot.h - a report as a chart.
  */
 #ifndef RF_BENCH_REPORT_PLOT_H
 #define RF_BENCH_REPORT_PLOT_H
@@ -8,14 +8,13 @@
 #include "bench/report/report.h"
 
 /*
- * Draws small panels that share colours and one legend: for each load the latency at each
- * percentile, on a log scale of 1 / (1 - p) where 99, 99.9 and 99.99 are as far apart; and for each
- * number of connections, closed loops only, the throughput against the depth. A curve ends where
- * the number of requests does not support the next percentile.
- *
- * Errors: -EIO; -EINVAL there is no result to draw.
+ * Makes the gnuplot script (chart.h) of these panels: for each number of connections, closed loops
+ * only, the throughput against the depth; for each load the latency at each percentile. A curve
+ * ends where the number of requests does not support the next percentile.
+ * Ownership: the caller frees *ret_script.
+ * Errors:    -EINVAL no request was answered; -ENOMEM.
  */
-RF_NODISCARD int rf_bench_plot_svg(const struct rf_bench_report *report, FILE *out,
-                                   struct rf_error *err);
+RF_NODISCARD int rf_bench_plot_script(const struct rf_bench_report *report, char **ret_script,
+                                      struct rf_error *err);
 
 #endif

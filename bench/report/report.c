@@ -6,7 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/base/clock.h"
 #include "core/metrics/histogram.h"
 #include "core/program/sheet.h"
 
@@ -53,10 +52,10 @@ static const char *only_peer_of(const struct bench_result *result)
                                                : NULL;
 }
 
-/* A registry with what is not one, or a disturbed one with itself in quiet. */
+/* A registry with what is not one. */
 static bool is_pair(const struct bench_result *result, const struct bench_result *other)
 {
-    if (!is_same_load(result, other) || other->disturbance != NULL || only_peer_of(other) != NULL) {
+    if (!is_same_load(result, other) || only_peer_of(other) != NULL) {
         return false;
     }
     if (!is_registry(result)) {
@@ -64,14 +63,9 @@ static bool is_pair(const struct bench_result *result, const struct bench_result
         return peer != NULL && is_named(other, peer);
     }
     if (is_registry(other)) {
-        return result->disturbance != NULL && is_same_engine(result, other);
+        return false;
     }
     return !is_ceiling(other) || is_same_engine(result, other);
-}
-
-static const char *name_of_other(const struct rf_bench_ratio *ratio)
-{
-    return is_registry(ratio->other) ? "quiet" : ratio->other->name;
 }
 
 static double quotient(double value, double other)
@@ -128,18 +122,14 @@ const char *rf_bench_report_load_text(const struct bench_result *result,
 {
     char keys[24] = "";
     char rate[24] = "";
-    char disturbance[RF_BENCH_LOAD_TEXT_SIZE] = "";
     if (result->keys_per_request > 1) {
         (void)snprintf(keys, sizeof(keys), " x %u keys", result->keys_per_request);
     }
     if (result->rate > 0) {
         (void)snprintf(rate, sizeof(rate), " at %.0f/s", result->rate);
     }
-    if (result->disturbance != NULL) {
-        (void)snprintf(disturbance, sizeof(disturbance), ", %s", result->disturbance);
-    }
-    int size = snprintf(text, RF_BENCH_LOAD_TEXT_SIZE, "%u x %u%s%s%s%s", result->connections,
-                        result->depth, keys, rate, result->busy_poll ? " spin" : "", disturbance);
+    int size = snprintf(text, RF_BENCH_LOAD_TEXT_SIZE, "%u x %u%s%s%s", result->connections,
+                        result->depth, keys, rate, result->busy_poll ? " spin" : "");
     (void)size; /* a text is cut where it is too long */
     return text;
 }
@@ -268,7 +258,7 @@ static void add_pair(struct rf_sheet *table, const struct rf_bench_ratio *ratio)
 {
     add_name(table, ratio->result->name);
     add_name(table, ratio->result->engine);
-    add_name(table, name_of_other(ratio));
+    add_name(table, ratio->other->name);
     add_load(table, ratio->result);
 }
 
@@ -339,64 +329,6 @@ static int print_cost_ratios(const struct rf_bench_report *report, FILE *out)
     return print_below(&table, out);
 }
 
-static double change_us(const struct bench_usage *usage)
-{
-    return quotient((double)usage->publisher_ns / 1e3, (double)usage->changes_count);
-}
-
-/* What the server's process took. */
-static int print_usage(const struct rf_bench_report *report, FILE *out)
-{
-    static const struct rf_column columns[] = {
-        {"engine", RF_TEXT},     {"load", RF_TEXT},         {"server MiB", RF_NUMBER},
-        {"TCP MiB", RF_NUMBER},  {"kernel MiB", RF_NUMBER}, {"CPU s", RF_NUMBER},
-        {"switches", RF_NUMBER}, {"changes", RF_NUMBER},    {"publisher us/change", RF_NUMBER}};
-    struct rf_sheet table = {RF_SHEET(columns), .is_plain = true};
-    for (size_t i = 0; i < report->results_count; i++) {
-        const struct bench_usage *usage = &report->results[i].usage;
-        if (usage->resident_size == 0) {
-            continue;
-        }
-        add_name(&table, report->results[i].engine);
-        add_load(&table, &report->results[i]);
-        add_scaled(&table, usage->resident_size, MIB);
-        add_scaled(&table, usage->sockets_size, MIB);
-        add_scaled(&table, usage->objects_size, MIB);
-        rf_sheet_add(&table, "%.3f", (double)usage->cpu_ns / 1e9);
-        add_grouped(&table, (double)usage->switches_count);
-        add_grouped(&table, (double)usage->changes_count);
-        add_grouped(&table, change_us(usage));
-    }
-    return print_below(&table, out);
-}
-
-/* How soon watchers were told. */
-static int print_watch_delay(const struct rf_bench_report *report, FILE *out)
-{
-    static const struct rf_column columns[] = {
-        {"engine", RF_TEXT},   {"watchers", RF_NUMBER}, {"told to all", RF_NUMBER},
-        {"merged", RF_NUMBER}, {"p50 ms", RF_NUMBER},   {"p99 ms", RF_NUMBER},
-        {"max ms", RF_NUMBER}, {"pages", RF_NUMBER},    {"bytes", RF_NUMBER}};
-    struct rf_sheet table = {RF_SHEET(columns), .is_plain = true};
-    for (size_t i = 0; i < report->results_count; i++) {
-        const struct bench_result *result = &report->results[i];
-        const struct bench_watch_delay *delay = &result->watch_delay;
-        if (delay->watchers_count == 0) {
-            continue;
-        }
-        add_name(&table, result->engine);
-        add_grouped(&table, delay->watchers_count);
-        add_grouped(&table, (double)delay->changes_count);
-        add_grouped(&table, (double)delay->merged_count);
-        add_scaled(&table, delay->p50_ns, RF_MS);
-        add_scaled(&table, delay->p99_ns, RF_MS);
-        add_scaled(&table, delay->max_ns, RF_MS);
-        add_grouped(&table, (double)result->usage.pages_count);
-        add_grouped(&table, (double)result->usage.pages_size);
-    }
-    return print_below(&table, out);
-}
-
 /* ---- output ---- */
 
 static int finish(FILE *out, int code, struct rf_error *err)
@@ -417,9 +349,8 @@ int rf_bench_report_table(const struct rf_bench_report *report, FILE *out, struc
                   rf_bench_plain_text(report->command, command, sizeof(command)));
     rf_bench_environment_print(report->environment, out);
     (void)fputc('\n', out);
-    static int (*const tables[])(const struct rf_bench_report *,
-                                 FILE *) = {print_results,     print_ratios, print_usage,
-                                            print_watch_delay, print_costs,  print_cost_ratios};
+    static int (*const tables[])(const struct rf_bench_report *, FILE *) = {
+        print_results, print_ratios, print_costs, print_cost_ratios};
     int code = 0;
     for (size_t i = 0; code == 0 && i < sizeof(tables) / sizeof(tables[0]); i++) {
         code = tables[i](report, out);
@@ -459,12 +390,11 @@ static int add_all(json_t *object, json_t *values)
 /* What was done, in the order in which CSV has its columns. */
 static json_t *load_json(const struct bench_result *result)
 {
-    return json_pack("{s:s, s:s?, s:i, s:i, s:i, s:i, s:s, s:b, s:o, s:s?}", "name", result->name,
+    return json_pack("{s:s, s:s?, s:i, s:i, s:i, s:i, s:s, s:b, s:o}", "name", result->name,
                      "engine", result->engine, "connections", (int)result->connections, "depth",
                      (int)result->depth, "threads", (int)result->threads, "keys_per_request",
                      (int)result->keys_per_request, "client_engine", result->client_engine,
-                     "busy_poll", (int)result->busy_poll, "rate", positive_or_null(result->rate),
-                     "disturbance", result->disturbance);
+                     "busy_poll", (int)result->busy_poll, "rate", positive_or_null(result->rate));
 }
 
 static json_t *counts_json(const struct bench_result *result)
@@ -494,35 +424,6 @@ static json_t *latencies_json(const struct rf_histogram *latencies)
                      us(rf_histogram_max_ns(latencies)));
 }
 
-static json_t *usage_json(const struct bench_usage *usage)
-{
-    bool is_known = usage->resident_size > 0;
-    return json_pack("{s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "server_kib",
-                     count_or_null(is_known, usage->resident_size / 1024), "tcp_kib",
-                     count_or_null(is_known, usage->sockets_size / 1024), "kernel_kib",
-                     count_or_null(is_known, usage->objects_size / 1024), "server_cpu_s",
-                     is_known ? json_real((double)usage->cpu_ns / 1e9) : json_null(),
-                     "server_switches", count_or_null(is_known, usage->switches_count), "changes",
-                     count_or_null(is_known, usage->changes_count), "publisher_us_per_change",
-                     positive_or_null(change_us(usage)));
-}
-
-static json_t *watch_delay_json(const struct bench_result *result)
-{
-    const struct bench_watch_delay *delay = &result->watch_delay;
-    const bool is_known = delay->watchers_count > 0;
-    const bool was_told = delay->changes_count > 0;
-    return json_pack("{s:i, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "watchers",
-                     (int)delay->watchers_count, "told_to_all",
-                     count_or_null(is_known, delay->changes_count), "merged",
-                     count_or_null(is_known, delay->merged_count), "told_p50_us",
-                     was_told ? us(delay->p50_ns) : json_null(), "told_p99_us",
-                     was_told ? us(delay->p99_ns) : json_null(), "told_max_us",
-                     was_told ? us(delay->max_ns) : json_null(), "watch_pages",
-                     count_or_null(is_known, result->usage.pages_count), "watch_bytes",
-                     count_or_null(is_known, result->usage.pages_size));
-}
-
 static json_t *costs_json(const struct bench_result *result)
 {
     const struct bench_idle *idle = &result->idle;
@@ -541,8 +442,6 @@ static json_t *result_json(const struct bench_result *result)
     json_t *object = json_object();
     if (add_all(object, load_json(result)) != 0 || add_all(object, counts_json(result)) != 0 ||
         add_all(object, latencies_json(result->latencies)) != 0 ||
-        add_all(object, usage_json(&result->usage)) != 0 ||
-        add_all(object, watch_delay_json(result)) != 0 ||
         add_all(object, costs_json(result)) != 0) {
         json_decref(object);
         return NULL;
@@ -554,7 +453,7 @@ static json_t *ratio_json(const struct rf_bench_ratio *ratio)
 {
     json_t *object = json_object();
     if (add_all(object, load_json(ratio->result)) != 0 ||
-        add_all(object, json_pack("{s:s, s:s?, s:o, s:o, s:o, s:o}", "over", name_of_other(ratio),
+        add_all(object, json_pack("{s:s, s:s?, s:o, s:o, s:o, s:o}", "over", ratio->other->name,
                                   "over_engine", ratio->other->engine, "requests_per_second",
                                   positive_or_null(ratio->requests_per_second), "p50",
                                   positive_or_null(ratio->p50), "p99", positive_or_null(ratio->p99),

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * quick.h - what regfast bench ring and regfast bench local share: the command line, the order of
- * things, and the JSON around the results. Both measure fixed sets of members.
+ * quick.h - what regfast bench ring and regfast bench local share: the loop over fixed sets of
+ * members, and the JSON around the results.
  */
 #ifndef RF_BENCH_RING_QUICK_H
 #define RF_BENCH_RING_QUICK_H
@@ -14,13 +14,9 @@
 #include "core/base/error.h"
 
 struct rf_bench_quick {
-    const char *program;     /* as its user calls it: "regfast bench ring" */
-    const char *help;        /* what it measures: some sentences without a line break */
-    const char *rows;        /* lines that explain the rows of its table */
-    size_t sets_count;       /* of a full run */
-    size_t quick_sets_count; /* with --quick */
-    const char *about;       /* a name in the JSON, of what is measured */
-    const char *(*about_value)(void);
+    const char *rows;            /* lines that explain the rows of its table */
+    size_t sets_count;           /* of a full run */
+    size_t quick_sets_count;     /* with --quick */
     void (*print_heading)(void); /* below the environment */
     /* Measures set number `set`, and prints it, or appends to `array`, unless that is NULL.
      * Errors: -ENOMEM; of the measurement. */
@@ -28,12 +24,14 @@ struct rf_bench_quick {
 };
 
 /*
- * The main of such a benchmark: reads its options, measures, prints.
+ * Measures all sets, and prints them to standard output, whose error state the caller checks.
  * Lets malloc give out memory of 1 MiB and more anew each time: it learns from what was freed, and
  * whether a ring's copy is new memory would depend on what came before.
- * Returns the program's exit code: 0 done, 1 failed, 2 wrong usage.
+ * Errors: those of `measure`.
  */
-int rf_bench_quick_main(const struct rf_bench_quick *bench, int argc, char **argv);
+RF_NODISCARD int rf_bench_quick_run(const struct rf_bench_quick *bench,
+                                    const struct rf_bench_environment *env, bool is_quick,
+                                    bool is_json, struct rf_error *err);
 
 /* null for NAN. */
 json_t *rf_bench_quick_number(double value);

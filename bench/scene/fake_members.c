@@ -4,7 +4,6 @@
 #include <errno.h>
 #include <poll.h>
 #include <pthread.h>
-#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -38,13 +37,11 @@ struct rf_bench_fake_members {
     uint32_t count;
     uint32_t replicas;
     char group[RF_NAME_SIZE_MAX + 1];
-    _Atomic(uint64_t) churn_ns;
-    _Atomic(uint64_t) changed_ns;
-    _Atomic(bool) is_stopping;
+    uint64_t churn_ns;
     uint32_t churn_next; /* who leaves next */
     bool is_one_away;    /* the one before has left, and joins first */
     int fd;              /* UDP: the address of all members */
-    int wake_fd;         /* to look at the two above */
+    int stop_fd;         /* an eventfd that stops the thread */
     struct rf_address address, registry;
     pthread_t thread;
     bool has_thread;
@@ -198,7 +195,6 @@ static void change(struct rf_bench_fake_members *fakes)
 {
     struct fake_member *member = &fakes->members[fakes->churn_next];
     struct rf_slice name = rf_slice_text(member->id);
-    atomic_store(&fakes->changed_ns, rf_clock_ns());
     if (!fakes->is_one_away) {
         const struct rf_message dead = {
             .type = RF_MESSAGE_DEAD,
@@ -222,48 +218,24 @@ static void change(struct rf_bench_fake_members *fakes)
     fakes->is_one_away = !fakes->is_one_away;
 }
 
-/* Changes what is due. Returns when the next change is, UINT64_MAX: none. */
-static uint64_t change_if_due(struct rf_bench_fake_members *fakes, uint64_t change_ns)
-{
-    uint64_t churn_ns = atomic_load(&fakes->churn_ns);
-    uint64_t now_ns = rf_clock_ns();
-    if (churn_ns == 0) {
-        if (fakes->is_one_away) {
-            change(fakes);
-        }
-        return UINT64_MAX;
-    }
-    if (change_ns == UINT64_MAX) {
-        return now_ns + churn_ns;
-    }
-    if (now_ns < change_ns) {
-        return change_ns;
-    }
-    change(fakes);
-    return change_ns + churn_ns;
-}
-
 static void *run(void *argument)
 {
     struct rf_bench_fake_members *fakes = argument;
     struct pollfd fds[] = {{.fd = fakes->fd, .events = POLLIN},
-                           {.fd = fakes->wake_fd, .events = POLLIN}};
-    uint64_t change_ns = UINT64_MAX;
-    while (!atomic_load(&fakes->is_stopping)) {
-        change_ns = change_if_due(fakes, change_ns);
-        uint64_t now_ns = rf_clock_ns();
-        uint64_t left_ns = change_ns > now_ns ? change_ns - now_ns : 0;
-        const struct timespec timeout = rf_clock_timespec(left_ns);
-        if (ppoll(fds, 2, change_ns != UINT64_MAX ? &timeout : NULL, NULL) <= 0) {
-            continue;
+                           {.fd = fakes->stop_fd, .events = POLLIN}};
+    const bool has_churn = fakes->churn_ns > 0;
+    uint64_t change_ns = rf_clock_ns() + fakes->churn_ns;
+    while (fds[1].revents == 0) {
+        const uint64_t now_ns = rf_clock_ns();
+        if (has_churn && now_ns >= change_ns) {
+            change(fakes);
+            change_ns += fakes->churn_ns;
         }
-        if ((fds[0].revents & POLLIN) != 0) {
+        const struct timespec timeout =
+            rf_clock_timespec(change_ns > now_ns ? change_ns - now_ns : 0);
+        if (ppoll(fds, 2, has_churn ? &timeout : NULL, NULL) > 0 &&
+            (fds[0].revents & POLLIN) != 0) {
             answer(fakes);
-        }
-        if ((fds[1].revents & POLLIN) != 0) {
-            uint64_t count;
-            ssize_t size = read(fakes->wake_fd, &count, sizeof(count));
-            (void)size; /* there is something, and nobody else reads it */
         }
     }
     return NULL;
@@ -284,8 +256,8 @@ static int open_sockets(struct rf_bench_fake_members *fakes, const char *registr
     const struct sockaddr *any = (const struct sockaddr *)&sockaddr;
     int probe = socket(sockaddr.ss_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     fakes->fd = socket(sockaddr.ss_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    fakes->wake_fd = eventfd(0, EFD_CLOEXEC);
-    bool is_open = probe >= 0 && fakes->fd >= 0 && fakes->wake_fd >= 0 &&
+    fakes->stop_fd = eventfd(0, EFD_CLOEXEC);
+    bool is_open = probe >= 0 && fakes->fd >= 0 && fakes->stop_fd >= 0 &&
                    connect(probe, any, size) == 0 &&
                    getsockname(probe, (struct sockaddr *)&sockaddr, &size) == 0;
     if (is_open) {
@@ -341,10 +313,10 @@ int rf_bench_fake_members_new(const struct rf_bench_fake_members_config *config,
     if (fakes == NULL) {
         return rf_error_set(err, -ENOMEM, "members: out of memory");
     }
-    fakes->fd = fakes->wake_fd = -1;
+    fakes->fd = fakes->stop_fd = -1;
     fakes->count = config->members_count;
     fakes->replicas = config->replicas;
-    atomic_init(&fakes->churn_ns, config->churn_ns);
+    fakes->churn_ns = config->churn_ns;
     (void)snprintf(fakes->group, sizeof(fakes->group), "%s", config->group);
     code = make_members(fakes, err);
     if (code == 0) {
@@ -368,39 +340,20 @@ int rf_bench_fake_members_new(const struct rf_bench_fake_members_config *config,
     return 0;
 }
 
-static void wake(const struct rf_bench_fake_members *fakes)
-{
-    const uint64_t one = 1;
-    ssize_t written = write(fakes->wake_fd, &one, sizeof(one));
-    (void)written; /* an eventfd that few count up takes it */
-}
-
-void rf_bench_fake_members_churn(struct rf_bench_fake_members *fakes, uint64_t churn_ns)
-{
-    atomic_store(&fakes->churn_ns, churn_ns);
-    wake(fakes);
-}
-
-uint64_t rf_bench_fake_members_changed_ns(const struct rf_bench_fake_members *fakes)
-{
-    return atomic_load(&fakes->changed_ns);
-}
-
 void rf_bench_fake_members_free(struct rf_bench_fake_members *fakes)
 {
     if (fakes == NULL) {
         return;
     }
     if (fakes->has_thread) {
-        atomic_store(&fakes->is_stopping, true);
-        wake(fakes);
+        (void)eventfd_write(fakes->stop_fd, 1); /* cannot overflow */
         (void)pthread_join(fakes->thread, NULL);
     }
     if (fakes->fd >= 0) {
         (void)close(fakes->fd);
     }
-    if (fakes->wake_fd >= 0) {
-        (void)close(fakes->wake_fd);
+    if (fakes->stop_fd >= 0) {
+        (void)close(fakes->stop_fd);
     }
     free(fakes->members);
     free(fakes);

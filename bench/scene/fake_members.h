@@ -38,12 +38,6 @@ RF_NODISCARD int rf_bench_fake_members_new(const struct rf_bench_fake_members_co
                                            struct rf_bench_fake_members **ret_fakes,
                                            struct rf_error *err);
 
-/* From now on so often one leaves or joins; 0: never, and whoever is away comes back. */
-void rf_bench_fake_members_churn(struct rf_bench_fake_members *fakes, uint64_t churn_ns);
-
-/* When the last change was sent, by rf_clock_ns; 0: there was none. Threads: any. */
-uint64_t rf_bench_fake_members_changed_ns(const struct rf_bench_fake_members *fakes);
-
 /* The members vanish; a registry that goes on finds them failed. NULL is allowed. */
 void rf_bench_fake_members_free(struct rf_bench_fake_members *fakes);
 

@@ -12,6 +12,8 @@
 #include "bench/scene/targets.h"
 #include "core/base/error.h"
 
+enum { RF_BENCH_IDLE_MAX = 60 * 1000 };
+
 /*
  * Opens `count` connections one after the other, and checks one answer on each. Reads the server's
  * memory before that and a second after it, then resets the connections. The server should be new:

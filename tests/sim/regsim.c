@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "bench/report/environment.h"
+#include "bench/scene/gnuplot.h"
 #include "core/program/options.h"
 #include "core/program/standard_fds.h"
 #include "tests/sim/scenario/scenario.h"
@@ -73,7 +74,7 @@ static const struct rf_option table[] = {
      .flag = &arguments.is_json},
     {.name = "plot",
      .value_name = "FILE.svg",
-     .help = "Draws the figures into this file too.",
+     .help = "Draws the figures into this file too. Needs gnuplot.",
      .type = RF_OPTION_TEXT,
      .text = &arguments.plot},
     {.name = "quiet",
@@ -182,34 +183,10 @@ static double processor_s(void)
     return (double)now.tv_sec + (double)now.tv_nsec / 1e9;
 }
 
-static int plot(const struct rf_run *run, const struct rf_report_head *head, struct rf_error *err)
-{
-    FILE *file = fopen(arguments.plot, "w");
-    if (file == NULL) {
-        return rf_error_set(err, -errno, "--plot %s: %s", arguments.plot, rf_strerror(-errno));
-    }
-    int code = rf_report_svg(&run->report, head, file, err);
-    if (fclose(file) != 0 && code == 0) {
-        code = rf_error_set(err, -EIO, "--plot %s: cannot write", arguments.plot);
-    }
-    return code;
-}
-
-/* Before the run: that may take minutes, and the picture is made after it. */
-static int check_plot(struct rf_error *err)
-{
-    FILE *file = fopen(arguments.plot, "a");
-    if (file == NULL) {
-        return rf_error_set(err, -errno, "--plot %s: %s", arguments.plot, rf_strerror(-errno));
-    }
-    (void)fclose(file); /* nothing was written */
-    return 0;
-}
-
 static int run_scenario(const struct rf_scenario *scenario, const char *command)
 {
     struct rf_error err = {0};
-    if (arguments.plot != NULL && check_plot(&err) < 0) {
+    if (arguments.plot != NULL && rf_bench_gnuplot_check(arguments.plot, &err) < 0) {
         (void)fprintf(stderr, "regsim: %s\n", err.text);
         return EXIT_FAILED;
     }
@@ -241,7 +218,7 @@ static int run_scenario(const struct rf_scenario *scenario, const char *command)
     int code = arguments.is_json ? rf_report_json(&run.report, &head, stdout, &err)
                                  : rf_report_print(&run.report, &head, stdout, &err);
     if (code == 0 && arguments.plot != NULL) {
-        code = plot(&run, &head, &err);
+        code = rf_report_plot(&run.report, &head, arguments.plot, &err);
     }
     if (code < 0) {
         (void)fprintf(stderr, "regsim: %s\n", err.text);

@@ -37,14 +37,8 @@ static inline bool bench_samples_init(struct bench_samples *samples)
                                                          .compiler = "gcc 12.2.0",
                                                          .flags = "Release -O2",
                                                          .cpus_online = 2,
-                                                         .cpus_usable = 2,
-                                                         .cores_usable = 2,
-                                                         .is_virtual = true,
                                                          .is_optimized = true,
-                                                         .load_average = 0.04,
-                                                         .cpus_busy = 0.01,
-                                                         .steal = 0.001,
-                                                         .pinning = "server CPU 0, client CPU 1"};
+                                                         .load_average = 0.04};
     samples->report =
         (struct rf_bench_report){.command = "regfast bench compare --rounds 5 > 'a & b'",
                                  .environment = &samples->environment,

@@ -21,20 +21,6 @@ A registry:
 *load*
 	Sends match requests to a registry. Compares each answer with a ring that it builds from the group's members.
 
-*disturb*
-	Starts a registry and measures it in turn quiet and disturbed. Choose what disturbs it:
-
-	- *-idle* _N_ connections that send nothing,
-	- *-deaf* _N_ connections that send requests and never read an answer,
-	- *-trickle* _N_ connections that send one byte a second,
-	- *-watchers* _N_ connections that watch the group,
-	- *-churn* _MS_: every so many milliseconds one member fails or comes back.
-
-	The report divides the disturbed figures by the quiet ones. It also shows the memory and the processor time of the
-	registry, and the kernel's memory for TCP buffers and sockets, which includes the clients' side. With *-watchers* and
-	*-churn* it shows how long a change takes from the member that changes to the last watcher. The limit of open files
-	(*ulimit -n*) must be above the number of connections.
-
 *members*
 	Adds a group of many fake members to a running registry and answers the registry's probes for all of them. Stop it
 	with a signal. With *-churn* _MS_ members fail and come back.
@@ -85,8 +71,7 @@ for a second, every request of that second counts as slow. Use it to measure lat
 *-json*
 	Prints an object with _version_, _command_, _environment_ (the machine, the build, _warnings_), _results_ and _ratios_.
 	A result has _name_ (such as ceiling, registry, registry-grpc, nginx), _engine_ (uring, epoll or null), _connections_, _depth_, _threads_,
-	_requests_per_second_, _p50_us_, _p99_us_, _p999_us_, _max_us_, _errors_ and more, as _disturbance_ and, of *disturb*,
-	_server_kib_, _tcp_kib_, _kernel_kib_, _server_cpu_s_, _changes_, _publisher_us_per_change_.
+	_requests_per_second_, _p50_us_, _p99_us_, _p999_us_, _max_us_, _errors_ and more.
 	Results of *compare* have _requests_per_cpu_second_, _server_cpus_, _server_busy_poll_, _idle_kib_ and _idle_bytes_each_.
 
 	A result of *ring* has _members_, _replicas_, _method_, _ns_single_, _ns_batch_, _bytes_per_point_, _build_ms_, _add_ms_,
@@ -96,15 +81,16 @@ for a second, every request of that second counts as slow. Use it to measure lat
 	Prints one result a line, with the names in the first line. Not for *ring* and *local*.
 
 *-plot* _FILE_
-	Draws a picture too, as SVG: throughput against depth, and latency at each percentile. Not for *ring* and *local*.
+	Draws a picture too, as SVG: throughput against depth, and latency at each percentile. Needs *gnuplot*(1).
+	Not for *ring* and *local*.
 
 *-quick*
 	For *ring* and *local*: smaller groups and few rounds. This checks that they work; the figures mean little.
 
 # FILES
 
-Each benchmark is a program of its own in _libexec/regfast_, beside the _bin_ that has *regfast*. A system may have them in a
-package of their own. *regfast bench* says if one is not installed.
+The benchmarks are one program, _libexec/regfast/bench_, beside the _bin_ that has *regfast*. A system may have it in a
+package of its own. *regfast bench* says if it is not installed.
 
 # EXIT STATUS
 
@@ -137,10 +123,6 @@ Compare the binary protocol with its peers, and draw a picture:
 Compare gRPC with grpc-go and HTTP with nginx, in speed and in memory:
 
 	regfast bench compare -protocols grpc,http -grid 64x1,8x32 -idle 10000
-
-See what ten thousand idle connections cost:
-
-	regfast bench disturb -idle 10000
 
 # SEE ALSO
 

@@ -276,7 +276,6 @@ static const struct cli_command commands[] = {
                 "  load     requests a second and latency of a running registry\n"
                 "  ceiling  what this machine can do: no registry can be faster\n"
                 "  compare  a registry beside the ceiling, redis, nginx and others\n"
-                "  disturb  a registry beside thousands of idle or bad clients\n"
                 "  members  adds a group of fake members to a running registry\n"
                 "  respond  the server of ceiling, for load from another machine\n"
                 "  ring     one lookup in the ring, without a network\n"

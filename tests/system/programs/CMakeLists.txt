@@ -32,23 +32,4 @@ target_link_libraries(test_admin PRIVATE rf_registry rf_cmocka Threads::Threads)
 add_test(NAME programs.admin COMMAND test_admin)
 set_tests_properties(programs.admin PROPERTIES TIMEOUT 300 LABELS "programs;threads")
 
-# One test for each case of a script: a function whose name is at the beginning of a line.
-function(rf_program_tests script prefix)
-    file(STRINGS ${script} cases REGEX "^${prefix}[a-z0-9_]*\\(\\)$")
-    foreach(case ${cases})
-        string(REPLACE "()" "" case ${case})
-        add_test(NAME programs.${case}
-                 COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/${script} ${PROJECT_BINARY_DIR} ${case})
-        set_tests_properties(programs.${case} PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 120
-                             LABELS programs)
-    endforeach()
-endfunction()
-
-rf_program_tests(bench "bench_")
-set_tests_properties(programs.bench_disturb_measures_quiet_and_disturbed_rounds
-                     programs.bench_load_checks_answers_of_each_kind PROPERTIES COST 60)
-add_test(NAME bench.compare
-         COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/bench ${PROJECT_BINARY_DIR} quick)
-set_tests_properties(bench.compare PROPERTIES TIMEOUT 300 LABELS programs)
-
 rf_tests_wait_in_real_time()

@@ -16,14 +16,6 @@ NO_GROUP = "{addr} has no group 'nowhere'; its groups are 'gone' and 'web'"
 NOBODY_ALIVE = "group 'gone' has no living member; regfast members gone shows who was in it"
 
 
-@pytest.fixture(scope="module")
-def addr(build, module_cluster):
-    server = module_cluster.start(build.dir / "tests/serve", "auto", stdin=subprocess.PIPE)
-    yield server.wait_for(r"(\S+:\d+)\n")[1]
-    server.popen.stdin.close()
-    assert server.wait() == 0
-
-
 @pytest.fixture
 def say(build):
     """The output of a command that succeeds and reports no error."""

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: MIT
  *
- * main.c - regfast bench local: what regfast_local_match costs, beside the bare lookup in a ring,
+ * local.c - regfast bench local: what regfast_local_match costs, beside the bare lookup in a ring,
  * and while the group changes.
  *
- * Every lookup has a new key of 16 bytes, hashing included. The library is called as a shared
- * object. Cases take turns in rounds, so that a busy moment hits them alike, and the median counts.
+ * Every lookup has a new key of 16 bytes, hashing included. Cases take turns in rounds, so that a
+ * busy moment hits them alike, and the median counts.
  */
-#include <dlfcn.h>
+#include "bench/local/local.h"
+
 #include <errno.h>
 #include <jansson.h>
 #include <math.h>
@@ -18,7 +19,6 @@
 
 #include "bench/local/count.h"
 #include "bench/local/feed.h"
-#include "bench/ring/quick.h"
 #include "client/regfast.h"
 #include "core/ring/inline.h"
 
@@ -39,13 +39,12 @@ static const struct set quick_sets[] = {{100, 100, 20}};
 
 struct plan {
     const struct set *sets;
-    size_t sets_count;
     size_t rounds;      /* odd, for the median */
     uint32_t intervals; /* of updates, that a case takes in each round */
 };
 
-static const struct plan full_plan = {full_sets, 2, 5, 4};
-static const struct plan quick_plan = {quick_sets, 1, 3, 3};
+static const struct plan full_plan = {full_sets, 5, 4};
+static const struct plan quick_plan = {quick_sets, 3, 3};
 
 /* ---- what is measured ---- */
 
@@ -345,7 +344,7 @@ static int measure_set(const struct set *set, const struct plan *plan, struct re
     rf_bench_quick_progress(results->set, "build", 1, 1);
     int code = local_feed_init(&feed, set->members, set->replicas, set->interval_ms, err);
     for (size_t i = 0; i < THREADS_MAX && code == 0; i++) {
-        code = local_driver_reader(feed.driver, &readers[i]);
+        code = rf_replica_reader_new(feed.replica, &readers[i]);
     }
     if (code == 0) {
         code = check_agreement(&feed, readers[0], err);
@@ -369,19 +368,8 @@ static int measure_set(const struct set *set, const struct plan *plan, struct re
 
 /* ---- output ---- */
 
-/* Where the measured code is: not in this program. */
-static const char *library_name(void)
-{
-    Dl_info info;
-    const char *name =
-        dladdr((const void *)(uintptr_t)&regfast_local_match, &info) != 0 ? info.dli_fname : NULL;
-    const char *slash = name == NULL ? NULL : strrchr(name, '/');
-    return slash != NULL ? slash + 1 : "unknown";
-}
-
 static void print_heading(void)
 {
-    (void)printf("library  %s\n\n", library_name());
     (void)printf("%-13s %-11s %7s %9s %9s %9s %9s\n", "members x", "case", "threads", "updates",
                  "ns/lookup", "ratio to", "million");
     (void)printf("%-13s %-11s %7s %9s %9s %9s %9s\n", "replicas", "", "", "every ms", "", "bare",
@@ -461,28 +449,16 @@ static int measure(bool is_quick, size_t number, json_t *array, struct rf_error 
     return code;
 }
 
-static const char help[] =
-    "Measures regfast_local_match, which finds the owner of a key in the caller's own process: "
-    "while "
-    "the group stays as it is, and while it changes. Also counts its system calls and allocations.";
 static const char rows[] = "  call        a call that is refused at once\n"
                            "  bare        the lookup in the ring alone, inlined in the loop\n"
                            "  local       regfast_local_match\n"
                            "  bare batch  the lookup in the ring alone, 64 keys at a time\n"
                            "  local many  regfast_local_match_many, 64 keys at a time\n";
 
-int main(int argc, char **argv)
-{
-    const struct rf_bench_quick bench = {
-        .program = "regfast bench local",
-        .help = help,
-        .rows = rows,
-        .sets_count = full_plan.sets_count,
-        .quick_sets_count = quick_plan.sets_count,
-        .about = "library",
-        .about_value = library_name,
-        .print_heading = print_heading,
-        .measure = measure,
-    };
-    return rf_bench_quick_main(&bench, argc, argv);
-}
+const struct rf_bench_quick rf_bench_local = {
+    .rows = rows,
+    .sets_count = sizeof(full_sets) / sizeof(full_sets[0]),
+    .quick_sets_count = sizeof(quick_sets) / sizeof(quick_sets[0]),
+    .print_heading = print_heading,
+    .measure = measure,
+};

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: MIT
  *
- * main.c - regfast bench ring: what a lookup costs in the ring and by the usual methods, and what a
+ * ring.c - regfast bench ring: what a lookup costs in the ring and by the usual methods, and what a
  * ring costs.
  *
  * Every lookup has a new key of 16 bytes, hashing included, and does not depend on the one before.
  * Methods take turns in rounds, so that a busy moment hits them alike, and the median counts.
  */
+#include "bench/ring/ring.h"
+
 #include <errno.h>
 #include <jansson.h>
 #include <math.h>
@@ -14,7 +16,6 @@
 #include <string.h>
 
 #include "bench/ring/baseline.h"
-#include "bench/ring/quick.h"
 #include "core/base/clock.h"
 #include "core/ring/inline.h"
 
@@ -28,15 +29,14 @@ enum {
 };
 
 struct plan {
-    size_t sets_count;
     size_t rounds;
     size_t lookups; /* of each method in each round */
     size_t updates; /* rounds of adding a member and of memcpy */
 };
 
 /* Rounds are odd, for the median. A round of 2^20 lookups is 5 to 500 ms. */
-static const struct plan full_plan = {3, 15, (size_t)1 << 20, 7};
-static const struct plan quick_plan = {2, 3, (size_t)1 << 16, 3};
+static const struct plan full_plan = {15, (size_t)1 << 20, 7};
+static const struct plan quick_plan = {3, (size_t)1 << 16, 3};
 
 static const struct {
     uint32_t members, replicas;
@@ -362,7 +362,6 @@ static void print_number(double value, int decimals)
 
 static void print_heading(void)
 {
-    (void)printf("search   of lines by %s\n\n", rf_ring_form_name(rf_ring_form_best()));
     (void)printf("%-13s %-7s %9s %9s %9s %9s %9s %9s %9s %9s\n", "members x", "method", "ns/lookup",
                  "ns/batch", "ns at", "bytes per", "build", "add one", "memcpy", "share max");
     (void)printf("%-13s %-7s %9s %9s %9s %9s %9s %9s %9s %9s\n", "replicas", "", "", "", "99.99 %",
@@ -425,14 +424,6 @@ static int measure(bool is_quick, size_t set, json_t *array, struct rf_error *er
     return code;
 }
 
-static const char *form_name(void)
-{
-    return rf_ring_form_name(rf_ring_form_best());
-}
-
-static const char help[] =
-    "Measures how long it takes to find the owner of a key in a consistent-hash ring, without a "
-    "network, and what it costs to build and to change a ring.";
 static const char rows[] =
     "  hash    XXH3 of the key alone; all other rows include it\n"
     "  binary  binary search in the sorted points\n"
@@ -440,18 +431,10 @@ static const char rows[] =
     "  line    the ring of regfast: one cache line; ns/batch is for 64 keys at a time;\n"
     "          99.99 % is of lookups timed one by one, and includes the clock\n";
 
-int main(int argc, char **argv)
-{
-    const struct rf_bench_quick bench = {
-        .program = "regfast bench ring",
-        .help = help,
-        .rows = rows,
-        .sets_count = full_plan.sets_count,
-        .quick_sets_count = quick_plan.sets_count,
-        .about = "form",
-        .about_value = form_name,
-        .print_heading = print_heading,
-        .measure = measure,
-    };
-    return rf_bench_quick_main(&bench, argc, argv);
-}
+const struct rf_bench_quick rf_bench_ring = {
+    .rows = rows,
+    .sets_count = sizeof(sets) / sizeof(sets[0]),
+    .quick_sets_count = 2,
+    .print_heading = print_heading,
+    .measure = measure,
+};

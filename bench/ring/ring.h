@@ -1,0 +1,12 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * ring.h - regfast bench ring: lookups in the ring beside two usual methods.
+ */
+#ifndef RF_BENCH_RING_RING_H
+#define RF_BENCH_RING_RING_H
+
+#include "bench/ring/quick.h"
+
+extern const struct rf_bench_quick rf_bench_ring;
+
+#endif

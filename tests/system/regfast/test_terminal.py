@@ -1,0 +1,196 @@
+# SPDX-License-Identifier: MIT
+"""regfast in interactive use: lists on a terminal, and completion in shells."""
+import fcntl
+import os
+import re
+import select
+import struct
+import termios
+
+import pytest
+from harness import TOP, need, run, until
+
+COMPLETION = TOP / "tools/regfast/completion"
+
+
+class Terminal:
+    """A program on a pseudo terminal of its own."""
+
+    def __init__(self, cluster, *command, columns=200, env=None):
+        self.master, slave = os.openpty()
+        cluster.defer(os.close, self.master)
+        cluster.defer(os.close, slave)
+        fcntl.ioctl(self.master, termios.TIOCSWINSZ, struct.pack("HHHH", 24, columns, 0, 0))
+        self.output = b""
+        self.process = cluster.start(*command, stdin=slave, stdout=slave, stderr=slave,
+                                     env={"TERM": "xterm", "NO_COLOR": None, **(env or {})},
+                                     preexec_fn=lambda: fcntl.ioctl(0, termios.TIOCSCTTY, 0))
+
+    def type(self, text):
+        os.write(self.master, text.encode())
+
+    def read(self):
+        """All output so far."""
+        while select.select([self.master], [], [], 0)[0]:
+            self.output += os.read(self.master, 65536)
+        return self.output.decode(errors="replace").replace("\r\n", "\n")
+
+    def wait_for(self, text):
+        until(lambda: text in re.sub("[\r\b]", "", plain(self.read())), f"the terminal shows {text!r}")
+
+    def finish(self):
+        """Waits until the program has exited with 0, and returns all output."""
+        def has_ended():
+            self.read()  # a full terminal would block the program
+            return not self.process.running()
+        until(has_ended, "the program ends")
+        assert self.process.wait() == 0, self.read()
+        return self.read()
+
+
+@pytest.fixture
+def shown(cluster, addr):
+    """What a command prints on a terminal."""
+    return lambda *arguments, columns=80, env=None: \
+        Terminal(cluster, cluster.build.regfast, "-s", addr, *arguments, columns=columns, env=env).finish()
+
+
+def plain(text):
+    return re.sub(r"\x1b\[[0-9;?]*[a-zA-Z]", "", text)
+
+
+def test_lists_have_a_header_and_colours(shown):
+    lines = shown("members", "web").split("\n")
+    assert plain(lines[0]) == "MEMBER  ADDR         WEIGHT  STATE"
+    assert lines[1] == "\x1b[0mweb-1   10.0.0.1:80     100  \x1b[32malive\x1b[0m"
+    assert lines[4] == "web-4   10.0.0.4:80     100  \x1b[31mfailed\x1b[0m"
+    for env in ({"NO_COLOR": "1"}, {"TERM": "dumb"}):
+        assert shown("members", "web", env=env) == plain("\n".join(lines)), env
+    assert "\x1b[32m" in shown("members", "web", env={"NO_COLOR": ""})
+
+
+def test_lists_fit_the_terminal(shown):
+    key = "k" * 100 + "-the-end"
+    lists = (["match", "web", key], ["members", "web"], ["owners", "web", key, "3"], ["groups"], [],
+             ["explain", "web", "alice"], ["what-if", "web", "-remove", "web-1"], ["ping"], ["info"])
+    for columns in (50, 80, 200):
+        for arguments in lists if columns >= 80 else lists[:-1]:  # names of counters are not cut
+            lines = plain(shown(*arguments, columns=columns)).split("\n")
+            assert len(max(lines, key=len)) <= columns
+    match = [plain(shown("match", "web", key, columns=columns)).split("\n")[1]
+             for columns in (80, 200)]
+    assert re.fullmatch(r"k{20,}…k*-the-end  web-[1-3]   10\.0\.0\.[1-3]:80", match[0])
+    assert len(match[0]) == 80 and match[1].startswith(key + "  web-")
+
+
+def test_lists_show_no_byte_that_a_terminal_obeys(shown):
+    lines = shown("match", "web", "a\x1b[2Jb\x07").split("\n")
+    assert lines[1].startswith("\x1b[0ma\\x1b[2Jb\\x07  web-")
+
+
+def test_lists_of_groups_leave_out_those_without_living_members(shown):
+    assert plain(shown("groups")).split("\n") == [
+        "GROUP  IN RING  SICK  FAILED  PLACEMENT", "web          3     0       1  v1", "",
+        "-all shows 1 more without living members.", ""]
+    assert plain(shown("groups", "-all")).split("\n") == [
+        "GROUP  IN RING  SICK  FAILED  PLACEMENT", "gone         0     0       0  v1", "web          3     0       1  v1", ""]
+
+
+def test_lists_of_all_groups_name_their_members(shown):
+    assert plain(shown()).split("\n") == [
+        "GROUP  MEMBER  ADDR         STATE",
+        "web    web-1   10.0.0.1:80  alive",
+        "       web-2   10.0.0.2:80  alive",
+        "       web-3   10.0.0.3:80  leaving",
+        "       web-4   10.0.0.4:80  failed", ""]
+
+
+def test_lists_of_changes_have_one_header(cluster, addr):
+    terminal = Terminal(cluster, cluster.build.regfast, "-s", addr, "watch", "web", columns=80)
+    terminal.wait_for("failed")
+    terminal.type("\x03")
+    lines = plain(terminal.finish()).split("\n")
+    assert lines[0] == "TIME      CHANGE   MEMBER  ADDR         WEIGHT  STATE"
+    assert re.fullmatch(r"\d\d:\d\d:\d\d  present  web-4   10\.0\.0\.4:80     100  failed", lines[4])
+
+
+# Typed, and what the line then is, or a choice that is shown.
+CASES = (
+    ("regfast memb", "regfast members "),
+    ("regfast -s ADDR members we", "regfast -s ADDR members web"),
+    ("regfast -s ADDR explain go", "regfast -s ADDR explain gone"),
+    ("regfast register --prof", "regfast register --profile "),
+    ("regfast register --profile wa", "regfast register --profile wan "),
+    ("regfast -s ADDR what-if web --remove web-4", "regfast -s ADDR what-if web --remove web-4 "),
+)
+
+
+@pytest.fixture
+def cases(addr):
+    return [[text.replace("ADDR", addr) for text in case] for case in CASES]
+
+
+@pytest.fixture
+def shell_env(build, tmp_path):
+    return {"PATH": f"{build.regfast.parent}:{os.environ['PATH']}", "HOME": tmp_path, "ZDOTDIR": tmp_path, "PS1": "ready$ "}
+
+
+@pytest.mark.parametrize("shell, setup", [
+    pytest.param(["bash", "--norc", "--noprofile", "-i"], f". {COMPLETION}/regfast.bash", id="bash"),
+    pytest.param(["zsh", "-f", "-i"], f"fpath=({COMPLETION} $fpath); autoload -Uz compinit; compinit -u -D", id="zsh",
+                 marks=pytest.mark.full),
+])
+def test_completion_in_a_shell(cluster, cases, shell_env, shell, setup):
+    need(shell[0])
+    terminal = Terminal(cluster, *shell, env=shell_env)
+    terminal.wait_for("ready$ ")
+    terminal.type(f"{setup}\recho set''up=$?\r")
+    terminal.wait_for("setup=0\n")
+    for typed, expected in cases:
+        terminal.output = b""
+        terminal.type(f"\x15{typed}\t")
+        terminal.wait_for(expected)
+    terminal.type("\x15exit\r")
+    terminal.finish()
+
+
+@pytest.mark.full
+def test_completion_in_fish(cases, shell_env):
+    need("fish")
+    for typed, expected in cases:
+        output = run("fish", "--no-config", "-c", f"source {COMPLETION}/regfast.fish; complete -C '{typed}'", env=shell_env).stdout
+        assert expected.split()[-1] in [line.split("\t")[0] for line in output.splitlines()], typed
+
+
+def test_completion_knows_what_help_says(build, addr):
+    """Each command and option of --help is offered, and nothing else."""
+    def output(*arguments):
+        return run(build.regfast, *arguments).stdout
+
+    def offered(*words):
+        return sorted(line.split("\t")[0] for line in output("complete", "--", *words).splitlines())
+
+    help_text = output("--help")
+    commands = re.findall(r"^  ([a-z][a-z-]*)", help_text.split("Options:")[0], re.M)
+    assert len(commands) > 10
+    assert offered("") == sorted(commands)
+    for command in commands:
+        options = re.findall(r"^  -([a-z-]+)", output(command, "--help").partition("Options:")[2], re.M)
+        assert offered(command, "--") == sorted("--" + name for name in options), command
+        assert offered(command, "-") == offered(command, "--"), command
+        assert offered(command, "x", "-je") == [], command
+    assert offered("help", "me") == ["members"]
+    assert offered("-s", addr, "members", "") == ["gone", "web"]
+    assert offered("-s=" + addr, "match", "w") == ["web"]
+    assert offered("run", "-check", "t") == ["tcp"]
+    assert output("complete", "--", "run", "--", "./s") == "\tfiles\n"
+    assert offered("register", "-profile=w") == ["-profile=wan"]
+    assert offered("match", "web", "-s") == ["-s", "-servers"]
+    assert offered("match", "-placement", "k") == ["ketama", "ketama_plain"]
+    assert offered("-s", addr, "match", "web", "") == []
+    assert offered("-s", "127.0.0.1:1", "members", "") == []  # nobody is there
+    assert offered("nonsense", "") == []
+    assert offered("bench", "l") == ["load", "local"]
+    assert offered("keys", "") == ["install", "list", "remove", "use"]
+    assert output("complete", "--", "register", "-keyring-file", "") == "\tfiles\n"
+    assert offered("-s", addr, "what-if", "web", "-add", "web-1") == ["web-1"]
