@@ -51,6 +51,13 @@ foreach(library regfast regfast_static)
                                $<BUILD_INTERFACE:${CMAKE_CURRENT_BINARY_DIR}/include>)
 endforeach()
 
+# Rewrites the baseline that tests/system/library/test_abi.py compares with.
+add_custom_target(abi_baseline
+    COMMAND abidw --no-architecture --no-corpus-path --no-comp-dir-path --no-elf-needed --no-show-locs
+            --short-locs --type-id-style hash --exported-interfaces-only --drop-undefined-syms
+            --drop-private-types --headers-dir ${CMAKE_CURRENT_BINARY_DIR}/include
+            --out-file ${CMAKE_CURRENT_SOURCE_DIR}/regfast.abi $<TARGET_FILE:regfast> VERBATIM)
+
 # The prefix is told from where the file is found, so that a tree can be installed and moved anywhere.
 file(RELATIVE_PATH pc_to_prefix /prefix/${CMAKE_INSTALL_LIBDIR}/pkgconfig /prefix)
 list(JOIN static_needs " " pc_libs_private)

@@ -113,7 +113,7 @@ count_results()
         failed) count_failure "$name${why:+ ($why)}" ;;
         doubtful) doubtful+=("$name") ;;
         skipped)
-            if [[ -n $skips_fail ]] && ! grep -qEf <(grep '^[^#]' "$top/tests/expected_skips") <<<"$name"; then
+            if [[ -n $skips_fail ]] && ! grep -qxEf "$top/tests/expected_skips" <<<"$name"; then
                 count_failure "$name (skipped: $why)"
             else
                 skipped=$((skipped + 1))

@@ -2,8 +2,8 @@
 """header.py - reads client/regfast.h, whose comments are the documentation of libregfast.
 
 The header is regular C of our own, laid out by clang-format: no macros in declarations but
-REGFAST_API, no typedefs. What does not fit is refused with its line, so that neither the manual nor
-the list of the ABI ever lacks something in silence.
+REGFAST_API, no typedefs. What does not fit is refused with its line, so that the manual
+never silently lacks something.
 """
 
 import re

@@ -41,15 +41,6 @@ if(PYTHON3)
     set_tests_properties(library.manual PROPERTIES TIMEOUT 120 LABELS library)
 endif()
 
-# What programs that are linked with it depend on is as the last release had it.
-if(PYTHON3)
-    add_test(NAME library.abi COMMAND ${PROJECT_SOURCE_DIR}/tools/api/abi check ${PROJECT_BINARY_DIR})
-    add_test(NAME library.abi_can_fail
-             COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/test_abi.py ${PROJECT_BINARY_DIR})
-    set_tests_properties(library.abi library.abi_can_fail PROPERTIES TIMEOUT 120 LABELS library
-                         ENVIRONMENT "CC=${CMAKE_C_COMPILER}")
-endif()
-
 # One test for each function examples_... of the script.
 file(STRINGS examples cases REGEX "^examples_[a-z0-9_]*\\(\\)$")
 foreach(case ${cases})

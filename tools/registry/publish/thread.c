@@ -226,11 +226,18 @@ static void copy_metrics(struct rf_publisher_thread *thread)
     }
 }
 
+/* mimalloc returns freed memory to the kernel only during later allocations, which an idle registry
+ * does not make. Weak: builds with a sanitizer, and the tests, have another allocator. */
+__attribute__((weak, visibility("default"))) void mi_collect(bool force);
+
 static void trim(struct rf_publisher_thread *thread)
 {
     if (thread->trim_at_ns != 0 && !thread->is_retired && rf_clock_ns() >= thread->trim_at_ns) {
         thread->trim_at_ns = 0;
         rf_roster_trim(thread->intake.roster);
+        if (mi_collect != NULL) {
+            mi_collect(true);
+        }
     }
 }
 

@@ -1,0 +1,28 @@
+# SPDX-License-Identifier: MIT
+"""Freed rings return their memory to the kernel. Versions of mimalloc differ in this, so each system runs it."""
+import re
+from pathlib import Path
+
+import pytest
+from harness import until
+
+pytestmark = [pytest.mark.quick, pytest.mark.unsanitized]
+
+
+def resident_mib(process):
+    return int(re.search(r"RssAnon:\s+(\d+)", Path(f"/proc/{process.pid}/status").read_text())[1]) / 1024
+
+
+# A member has 0.7 MiB of ring. Rings of four members and more are built on another thread.
+@pytest.mark.parametrize("groups, members", [(1, 200), (25, 8), (100, 2), (200, 1)])
+def test_the_memory_of_departed_groups_is_returned(cluster, groups, members):
+    registry = cluster.registry("-http-write", "-workers", "1")
+    paths = [f"/v1/groups/g{group}/members/m{group}-{member}" for group in range(groups) for member in range(members)]
+    registry.await_alive(registry.id)
+    idle = resident_mib(registry)
+    for path in paths:
+        assert registry.request("PUT", path, {"addr": "a:1", "weight": 65535, "ttl": 600}).status == 200
+    until(lambda: resident_mib(registry) > idle + 100, "the rings are built")
+    for path in paths:
+        assert registry.request("DELETE", path).status == 200
+    until(lambda: resident_mib(registry) < idle + 25, "the memory is returned")
