@@ -20,7 +20,7 @@
 
 enum {
     RF_GOSSIP_NAME_SIZE_MAX = 255, /* of a node name we take; peers that validate take 128 */
-    RF_META_SIZE_MAX = 512, /* memberlist's MetaMaxSize: a peer aborts rather than send more */
+    RF_META_SIZE_MAX = 512,        /* memberlist's MetaMaxSize */
     RF_VSN_SIZE = 6,
     RF_COMPOUND_PARTS_MAX = 127, /* written; below memberlist 0.2.4 peers misread 128 and more */
     RF_PUSH_PULL_NODES_MAX = 1048576,          /* memberlist 0.6.0 refuses more */

@@ -179,8 +179,7 @@ struct rf_serf_filter {
 
 /*
  * Decodes one raw of a query's filters. Errors: RF_EMALFORMED, RF_EUNSUPPORTED: such a filter does
- * not match, and the query is passed on all the same. An empty raw kills a Go peer, and is
- * RF_EMALFORMED here.
+ * not match, and the query is passed on all the same. A filter must have a type byte.
  */
 RF_NODISCARD int rf_serf_filter_decode(struct rf_slice bytes, struct rf_serf_filter *ret_filter);
 

@@ -24,7 +24,7 @@ RF_NODISCARD int rf_compress_encode(struct rf_lzw_workspace *workspace, struct r
 
 /*
  * The message inside. As rf_lzw_decode, NULL measures; besides its errors RF_EUNSUPPORTED another
- * algorithm, and RF_EMALFORMED an empty message, which would kill a Go peer.
+ * algorithm, and RF_EMALFORMED unless the message has at least its type byte.
  */
 RF_NODISCARD int rf_compress_inflate(const struct rf_compress *compress, uint8_t *ret_output,
                                      size_t ret_size_max);

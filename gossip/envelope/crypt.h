@@ -3,9 +3,8 @@
  * crypt.h - one encrypted blob of memberlist: version, nonce, AES-GCM ciphertext, tag.
  *
  * Version 1 holds the plaintext as it is. Version 0, of memberlist protocol 1, pads it to a
- * multiple of 16 bytes as PKCS#7 does. We send 1 and take both. The padding is inside what the tag
- * authenticates, but a peer with the key may still be broken, or hostile: taken at its word, its
- * last byte could cut more bytes than there are, so it is checked, which the Go reference omits.
+ * multiple of 16 bytes as PKCS#7 does. We send 1 and take both. Padding must have 1 to 16 bytes,
+ * each of which holds that number.
  */
 #ifndef RF_GOSSIP_ENVELOPE_CRYPT_H
 #define RF_GOSSIP_ENVELOPE_CRYPT_H

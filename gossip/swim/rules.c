@@ -53,7 +53,7 @@ static bool is_guest(const struct rf_swim *swim, const struct rf_node *node, str
 
 /* ---- alive ---- */
 
-/* Both ways: such a node would fail check_versions for ever, and with it every push/pull. */
+/* Each side's current versions must lie within the other's ranges, as check_versions requires. */
 static bool vsn_suits(const uint8_t ours[RF_VSN_SIZE], const uint8_t theirs[RF_VSN_SIZE])
 {
     return rf_vsn_is_valid(theirs) && theirs[RF_VSN_PMIN] <= ours[RF_VSN_PCUR] &&

@@ -11,7 +11,7 @@
 #include "core/base/assert.h"
 #include "gossip/envelope/packet.h"
 #include "gossip/serf/private.h"
-#include "tests/support/go_peer.h"
+#include "tests/support/message_rules.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -26,7 +26,7 @@ struct fuzz {
     uint64_t now_ns;
     uint64_t exchange_id;    /* last one that was asked for */
     uint64_t key_request_id; /* likewise; 0: none, or it is done */
-    struct go_peer_view view;
+    struct message_rules_view view;
     struct rf_guest_order order;
     int order_code;
 };
@@ -195,7 +195,7 @@ static void stream(struct fuzz *fuzz, struct rf_slice bytes, bool is_reply)
         RF_ASSERT(sizes[0] == sizes[1]);
         RF_ASSERT(sizes[0] == 0 || memcmp(replies[0], replies[1], sizes[0]) == 0);
         if (sizes[0] > 0) {
-            go_peer_must_survive_stream(&fuzz->view, replies[0], sizes[0]);
+            message_rules_assert_stream(&fuzz->view, replies[0], sizes[0]);
         }
     }
     rf_stream_parser_fini(&parser);
@@ -357,10 +357,10 @@ static void drain(struct fuzz *fuzz)
         RF_ASSERT(rf_slice_equal(rf_slice(outputs[0].bytes, outputs[0].bytes_size),
                                  rf_slice(outputs[1].bytes, outputs[1].bytes_size)));
         if (outputs[0].type == RF_OUTPUT_PACKET) {
-            go_peer_must_survive_packet(&fuzz->view, outputs[0].bytes, outputs[0].bytes_size);
+            message_rules_assert_packet(&fuzz->view, outputs[0].bytes, outputs[0].bytes_size);
         }
         if (outputs[0].type == RF_OUTPUT_EXCHANGE) {
-            go_peer_must_survive_stream(&fuzz->view, outputs[0].bytes, outputs[0].bytes_size);
+            message_rules_assert_stream(&fuzz->view, outputs[0].bytes, outputs[0].bytes_size);
             fuzz->exchange_id = outputs[0].exchange_id;
         } else if (outputs[0].type == RF_OUTPUT_KEY_REQUEST) {
             fuzz->key_request_id = outputs[0].request_id;

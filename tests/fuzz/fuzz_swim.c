@@ -10,7 +10,7 @@
 #include "core/base/assert.h"
 #include "gossip/codec/serf_message.h"
 #include "gossip/swim/private.h"
-#include "tests/support/go_peer.h"
+#include "tests/support/message_rules.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -105,14 +105,14 @@ static struct rf_message take_message(struct input *input)
     return message;
 }
 
-static void drain(struct rf_swim *swim, struct go_peer_view *view)
+static void drain(struct rf_swim *swim, struct message_rules_view *view)
 {
     struct rf_output output;
     while (rf_output_next(swim->out, &output)) {
         if (output.type == RF_OUTPUT_PACKET) {
-            go_peer_must_survive_packet(view, output.bytes, output.bytes_size);
+            message_rules_assert_packet(view, output.bytes, output.bytes_size);
         } else if (output.type == RF_OUTPUT_EXCHANGE) {
-            go_peer_must_survive_stream(view, output.bytes, output.bytes_size);
+            message_rules_assert_stream(view, output.bytes, output.bytes_size);
         }
         RF_ASSERT(output.type != RF_OUTPUT_PACKET || output.bytes_size > 0);
         RF_ASSERT(output.bytes_size <= swim->config.packet_size + 7);
@@ -169,7 +169,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     uint64_t now_ns = 1;
     struct rf_swim *swim = NULL;
     struct rf_records out = {0};
-    struct go_peer_view view = {0};
+    struct message_rules_view view = {0};
     int code = rf_swim_new(&config, &out, take(&input, 2), now_ns, &swim, NULL);
     RF_ASSERT(code == 0);
     while (input.size > 0) {

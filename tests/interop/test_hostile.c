@@ -238,7 +238,7 @@ SCENARIO(a_stream_that_is_sent_again_is_closed)
     node_kill(&a);
 }
 
-/* ---- the end of 32 and of 64 bits ---- */
+/* ---- incarnations and Lamport times out of range ---- */
 
 static void forge(const struct node *node, const struct rf_message *message)
 {
@@ -261,34 +261,36 @@ static void forge_serf(const struct node *node, const struct rf_serf_message *me
     close(fd);
 }
 
-/* Everything that could be said of "b" with a number that nothing is above. */
-static void forge_ends(const struct node *node, const struct rf_address *address_of_b)
+/* Each kind of message about "b", with a number just above what we accept in one step. */
+static void forge_out_of_range(const struct node *node, const struct rf_address *address_of_b)
 {
+    const uint32_t incarnation = UINT32_C(1) << 31;
+    const uint64_t ltime = UINT64_C(1) << 63;
     struct rf_slice b = rf_slice_text("b");
     struct rf_message alive = {
         .type = RF_MESSAGE_ALIVE,
-        .alive = {.incarnation = UINT32_MAX, .node = b, .address = *address_of_b}};
+        .alive = {.incarnation = incarnation, .node = b, .address = *address_of_b}};
     memcpy(alive.alive.vsn, rf_vsn_ours, RF_VSN_SIZE);
     forge(node, &alive);
     struct rf_message suspect = {.type = RF_MESSAGE_SUSPECT,
-                                 .suspect = {UINT32_MAX, b, rf_slice_text("x")}};
+                                 .suspect = {incarnation, b, rf_slice_text("x")}};
     forge(node, &suspect);
-    struct rf_message dead = {.type = RF_MESSAGE_DEAD, .dead = {UINT32_MAX, b, rf_slice_text("x")}};
+    struct rf_message dead = {.type = RF_MESSAGE_DEAD,
+                              .dead = {incarnation, b, rf_slice_text("x")}};
     forge(node, &dead);
     dead.dead.from = b; /* as if it had left */
     forge(node, &dead);
-    struct rf_serf_message leave = {.type = RF_SERF_LEAVE,
-                                    .leave = {.ltime = UINT64_MAX, .node = b}};
+    struct rf_serf_message leave = {.type = RF_SERF_LEAVE, .leave = {.ltime = ltime, .node = b}};
     forge_serf(node, &leave);
-    struct rf_serf_message join = {.type = RF_SERF_JOIN, .join = {.ltime = UINT64_MAX, .node = b}};
+    struct rf_serf_message join = {.type = RF_SERF_JOIN, .join = {.ltime = ltime, .node = b}};
     forge_serf(node, &join);
     struct rf_serf_message event = {
         .type = RF_SERF_USER_EVENT,
-        .user_event = {.ltime = UINT64_MAX, .name = rf_slice_text("deploy")}};
+        .user_event = {.ltime = ltime, .name = rf_slice_text("deploy")}};
     forge_serf(node, &event);
 }
 
-SCENARIO(numbers_at_their_end_freeze_nobody_out_at_a_real_agent)
+SCENARIO(numbers_out_of_range_are_not_passed_on_to_a_real_agent)
 {
     struct rf_gossip_config *config = node_config("a");
     config->profile = RF_GOSSIP_LAN;
@@ -304,9 +306,9 @@ SCENARIO(numbers_at_their_end_freeze_nobody_out_at_a_real_agent)
     struct agent agent = agent_start("agent", ARGUMENTS(join));
     assert_soon(agent_members_count(&agent, "alive") == 3);
     assert_soon(node_status(&a).alive_count == 3 && node_status(&b).alive_count == 3);
-    forge_ends(&a, rf_gossip_bound(b.gossip));
-    forge_ends(&b, rf_gossip_bound(b.gossip)); /* and to itself */
-    sleep_ms(3000);                            /* what was taken would have been gossiped */
+    forge_out_of_range(&a, rf_gossip_bound(b.gossip));
+    forge_out_of_range(&b, rf_gossip_bound(b.gossip)); /* and to itself */
+    sleep_ms(3000);                                    /* what was taken would have been gossiped */
     assert_int_equal(agent_members_count(&agent, "alive"), 3);
     assert_true(node_sees(&a, "b", RF_MEMBER_ALIVE));
     assert_int_equal(log_count("agent", "EventMemberFailed"), 0);
@@ -426,7 +428,7 @@ SCENARIO(a_packet_that_opens_many_streams_takes_no_place_of_others)
 int main(int argc, char **argv)
 {
     const struct CMUnitTest among_agents[] = {
-        scenario_test(numbers_at_their_end_freeze_nobody_out_at_a_real_agent),
+        scenario_test(numbers_out_of_range_are_not_passed_on_to_a_real_agent),
     };
     const struct CMUnitTest tests[] = {
         scenario_test(one_address_cannot_take_every_place_for_streams),

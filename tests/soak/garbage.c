@@ -56,7 +56,7 @@ struct sender {
 };
 
 /* Zeros, as compressed as they can be. Returns the size. */
-static size_t bomb_make(uint8_t bytes[SIZE_MAX_BYTES])
+static size_t compress_zeros(uint8_t bytes[SIZE_MAX_BYTES])
 {
     static struct rf_lzw_workspace workspace;
     static const uint8_t zeros[24 << 10];
@@ -67,7 +67,7 @@ static size_t bomb_make(uint8_t bytes[SIZE_MAX_BYTES])
 }
 
 /* Random bytes; half of them begin as a message of some type, so that decoders have to look, and
- * one in 64 is a bomb. */
+ * one in 64 is compressed. */
 static void pool_fill(struct sender *sender, uint64_t seed)
 {
     struct rf_random random = {.state = seed};
@@ -80,7 +80,7 @@ static void pool_fill(struct sender *sender, uint64_t seed)
             sender->bytes[i][0] = (uint8_t)rf_random_below(&random, 14);
         }
         if (i % 64 == 1) {
-            size = bomb_make(sender->bytes[i]);
+            size = compress_zeros(sender->bytes[i]);
         }
         sender->parts[i] = (struct iovec){sender->bytes[i], size};
         sender->headers[i] =

@@ -3,12 +3,11 @@
  * filter.c - whether a query is meant for us.
  *
  * Tag filters are regular expressions in RE2 syntax; what we have is POSIX. Only expressions that
- * mean the same in both are tried: ASCII, no backslash, no (?...), no counted repetition (which
- * regcomp may expand without bound). Everything else does not match, as the answer to a doubt.
+ * mean the same in both are tried: ASCII, no backslash, no (?...), no counted repetition.
+ * Everything else does not match.
  *
- * Anyone may send a query, and nothing else is done until its filters are, so they have a budget:
- * regcomp writes (X)+ as (X)(X)*, hence 30 of them inside each other a billion times, and takes
- * time that grows with the cube of what may be left out.
+ * Filters come from the network and are evaluated on the gossip thread, so their size and their
+ * number of repetition operators are limited too.
  */
 #include <ctype.h>
 #include <regex.h>
@@ -16,8 +15,8 @@
 #include "gossip/serf/private.h"
 
 enum {
-    REPEATS_MAX = 16,      /* of * + ? in an expression: some microseconds */
-    GROUP_REPEATS_MAX = 2, /* of these, + behind a group: each may double what is compiled */
+    REPEATS_MAX = 16,      /* of * + ? in an expression */
+    GROUP_REPEATS_MAX = 2, /* of these, + behind a group */
 };
 
 static bool is_plain_text(struct rf_slice text)
@@ -136,7 +135,7 @@ static bool filter_matches(struct rf_slice bytes, struct rf_slice name, struct r
 bool rf_serf_filters_match(struct rf_slice filters, struct rf_slice name, struct rf_slice meta)
 {
     if (filters.size > RF_QUERY_SIZE_MAX) {
-        return false; /* no peer sends such a query, so this one is to keep us busy */
+        return false; /* more than a whole query may have */
     }
     struct rf_cursor cursor = rf_cursor_array(filters);
     struct rf_slice filter;

@@ -60,8 +60,8 @@ static void answer_conflict(struct rf_serf *serf, const struct rf_serf_query *qu
     respond(serf, query, 0, rf_packer_slice(&packer));
 }
 
-/* Queries that end a Go peer, which looks at the first byte of what is empty. */
-static bool is_deadly(const struct rf_serf_query *query)
+/* Each filter must have a type, and a change of keys a payload. */
+static bool is_malformed(const struct rf_serf_query *query)
 {
     struct rf_cursor cursor = rf_cursor_array(query->filters);
     struct rf_slice filter;
@@ -90,7 +90,7 @@ static void deliver(struct rf_serf *serf, const struct rf_serf_query *query)
 bool rf_serf_on_query(struct rf_serf *serf, const struct rf_serf_query *query,
                       struct rf_slice bytes)
 {
-    if (is_deadly(query)) { /* so we must not pass it on */
+    if (is_malformed(query)) {
         serf->stats.serf_dropped_malformed++;
         return false;
     }

@@ -13,7 +13,7 @@
 #include "gossip/codec/tags.h"
 #include "gossip/envelope/keyring.h"
 #include "tests/sim/cluster/private.h"
-#include "tests/support/go_peer.h"
+#include "tests/support/message_rules.h"
 
 enum {
     NODES_MIN = 16,
@@ -69,11 +69,11 @@ static void on_output(struct rf_sim *sim, uint32_t index, const struct rf_output
     trace_bytes(sim, (const uint8_t *)output->name, output->name_size);
     switch (output->type) {
     case RF_OUTPUT_PACKET:
-        RF_DEBUG_CHECK(go_peer_must_survive_packet(NULL, output->bytes, output->bytes_size));
+        RF_DEBUG_CHECK(message_rules_assert_packet(NULL, output->bytes, output->bytes_size));
         rf_sim_send_packet(sim, index, output);
         break;
     case RF_OUTPUT_EXCHANGE:
-        RF_DEBUG_CHECK(go_peer_must_survive_stream(NULL, output->bytes, output->bytes_size));
+        RF_DEBUG_CHECK(message_rules_assert_stream(NULL, output->bytes, output->bytes_size));
         rf_sim_open_exchange(sim, index, output);
         break;
     case RF_OUTPUT_MEMBER:
@@ -537,7 +537,7 @@ static void on_connect(struct rf_sim *sim, uint32_t index, const struct rf_sim_p
         rf_serf_accept(node->serf, rf_sim_local_ns(sim, node), &sim->nodes[packet->from].address,
                        message, &reply, &reply_size);
     if (has_reply) {
-        RF_DEBUG_CHECK(go_peer_must_survive_stream(NULL, reply, reply_size));
+        RF_DEBUG_CHECK(message_rules_assert_stream(NULL, reply, reply_size));
     }
     bool is_merge = message->type == RF_MESSAGE_PUSH_PULL;
     rf_stream_parser_fini(&parser);

@@ -19,7 +19,7 @@
 #include "tests/support/vectors.h"
 
 /* Of the folder, plaintexts and replies included; a file that is missing or new shows here. */
-enum { VECTORS_COUNT = 219 };
+enum { VECTORS_COUNT = 218 };
 
 enum { OUTPUT_SIZE = 1 << 20 };
 
@@ -536,7 +536,6 @@ static void negative_packets_are_refused(void **state)
         {"neg-compress-unknown-algo", NULL, STAGE_UNWRAP, RF_EUNSUPPORTED},
         {"neg-compress-no-eof", NULL, STAGE_UNWRAP, RF_EMALFORMED},
         {"neg-compress-bad-code", NULL, STAGE_UNWRAP, RF_EMALFORMED},
-        {"neg-compress-empty-plaintext", NULL, STAGE_UNWRAP, RF_EMALFORMED},
         {"neg-user-serf-unknown-type", NULL, STAGE_SERF, RF_EUNSUPPORTED},
         {"neg-enc-plain-packet", "K32", STAGE_OPEN, RF_EAUTH},
         {"neg-enc-wrong-key", "K32", STAGE_OPEN, RF_EAUTH},

@@ -466,33 +466,18 @@ static void tag_filters_match_by_regular_expression_and_doubts_do_not(void **sta
     }
 }
 
-/* Of an expression of groups inside each other, each repeated; NUL-terminated. */
-static void nest(char ret_expr[RF_SERF_FILTER_EXPR_SIZE_MAX + 1], size_t depth, const char *end)
-{
-    ret_expr[0] = '\0';
-    for (size_t i = 0; i < depth; i++) {
-        strcat(ret_expr, "(");
-    }
-    strcat(ret_expr, "w");
-    for (size_t i = 0; i < depth; i++) {
-        strcat(ret_expr, end);
-    }
-}
-
-/* Each level doubles what regcomp makes of it: a third of these would already take all memory. */
-static void tag_filters_that_would_take_for_ever_do_not_match(void **state)
+/* Each of these expressions would match "web". */
+static void tag_filters_have_a_limit_of_repetitions(void **state)
 {
     (void)state;
-    char expr[RF_SERF_FILTER_EXPR_SIZE_MAX + 1];
-    nest(expr, 18, ")+");
-    assert_false(tag_filter_matches("group", expr)); /* a moment, but a match without a budget */
-    nest(expr, 80, ")+");
-    assert_false(tag_filter_matches("group", expr));
-    nest(expr, 80, ")*");
-    assert_false(tag_filter_matches("group", expr));
+#define SIXTEEN "a?b?c?d?e?f?g?h?i?j?k?l?m?n?o?p?"
+    assert_true(tag_filter_matches("group", SIXTEEN "web"));
+    assert_false(tag_filter_matches("group", SIXTEEN "q?web"));
+    assert_true(tag_filter_matches("group", "(w)+(e)+b"));
+    assert_false(tag_filter_matches("group", "(w)+(e)+(b)+"));
 }
 
-static void a_query_with_endless_filters_is_not_for_us(void **state)
+static void filters_have_a_size_limit(void **state)
 {
     (void)state;
     uint8_t bytes[4096];
@@ -529,10 +514,12 @@ static void a_query_for_others_is_only_passed_on(void **state)
     assert_int_equal(serf->stats.queries_matched, 0);
 }
 
-static void queries_that_end_go_peers_are_not_passed_on(void **state)
+/* The first filter of each query selects no node, so that no receiver would act on it. */
+static void malformed_queries_are_not_passed_on(void **state)
 {
     (void)state;
-    static const uint8_t empty_raw[] = {0x91, 0xa0};
+    static const uint8_t nobody[] = {0x91, 0xa2, 0, 0x90};
+    static const uint8_t empty_raw[] = {0x92, 0xa2, 0, 0x90, 0xa0};
     static const uint8_t nil[] = {0x92, 0xa2, 0, 0x90, 0xc0};
     struct rf_serf_query_response response;
     struct rf_serf_query query = query_of("deploy", 1);
@@ -543,6 +530,7 @@ static void queries_that_end_go_peers_are_not_passed_on(void **state)
     static const char *const names[] = {"_serf_install-key", "_serf_use-key", "_serf_remove-key"};
     for (uint32_t i = 0; i < 3; i++) {
         query = query_of(names[i], 2 + i);
+        query.filters = rf_slice(nobody, sizeof(nobody));
         assert_int_equal(ask(&query, &response), 0);
     }
     assert_int_equal(queued(RF_QUEUE_QUERIES), 0);
@@ -1053,10 +1041,10 @@ int main(void)
         CASE(user_events_forgotten_for_want_of_room_are_not_new_again),
         CASE(queries_are_acked_on_request_and_passed_on_once),
         CASE(tag_filters_match_by_regular_expression_and_doubts_do_not),
-        CASE(tag_filters_that_would_take_for_ever_do_not_match),
-        CASE(a_query_with_endless_filters_is_not_for_us),
+        CASE(tag_filters_have_a_limit_of_repetitions),
+        CASE(filters_have_a_size_limit),
         CASE(a_query_for_others_is_only_passed_on),
-        CASE(queries_that_end_go_peers_are_not_passed_on),
+        CASE(malformed_queries_are_not_passed_on),
         CASE(only_answers_are_relayed),
         CASE(key_queries_are_answered_that_there_is_no_keyring),
         CASE(conflict_queries_are_answered_with_the_member),

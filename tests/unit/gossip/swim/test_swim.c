@@ -18,7 +18,7 @@ static void alive_of_an_unknown_node_is_a_join_and_is_gossiped(void **state)
     assert_null(node("b"));
 }
 
-static void alive_with_a_version_that_would_block_the_cluster_is_dropped(void **state)
+static void alive_with_incompatible_versions_is_dropped(void **state)
 {
     (void)state;
     static const uint8_t bad[][RF_VSN_SIZE] = {
@@ -675,7 +675,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         CASE(alive_of_an_unknown_node_is_a_join_and_is_gossiped),
-        CASE(alive_with_a_version_that_would_block_the_cluster_is_dropped),
+        CASE(alive_with_incompatible_versions_is_dropped),
         CASE(alive_without_a_port_has_ours),
         CASE(alive_from_another_address_is_a_conflict_unless_the_node_left),
         CASE(alive_in_the_mapped_form_of_the_address_is_a_conflict),

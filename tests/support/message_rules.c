@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "tests/support/go_peer.h"
+#include "tests/support/message_rules.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,8 +12,7 @@
 
 enum { META_MAX = 512, PARTS_MAX = 127, NEST_MAX = 4, FIELDS_MAX = 16 };
 
-/* Near the end of 32 bits a Go node wraps when it refutes, and is gone for good. */
-#define INCARNATION_NEAR_THE_END (UINT32_MAX - (1u << 20))
+#define INCARNATION_MAX (UINT32_MAX - (1u << 20))
 
 /* ---- one struct: a map of named values, which is how we write each ---- */
 
@@ -70,37 +69,36 @@ static bool field_uint(const struct record *record, const char *name, uint64_t *
 
 /* ---- memberlist ---- */
 
-static const char *dies_of_vsn(const struct record *record)
+static const char *check_vsn(const struct record *record)
 {
     struct rf_slice vsn;
     if (!field_raw(record, "Vsn", &vsn) || vsn.size == 0) {
-        return "no version vector: stored as zeros, after which no push/pull is merged";
+        return "a node has a version vector";
     }
     if (vsn.size != RF_VSN_SIZE) {
-        return "a version vector that is not of 6 bytes: index out of range";
+        return "the version vector has six bytes";
     }
     const uint8_t *v = vsn.data;
     if (v[0] == 0 || v[0] > v[2] || v[2] > v[1] || v[3] > v[5] || v[5] > v[4]) {
-        return "a version vector out of order: no push/pull is merged any more";
+        return "versions are in order: minimum, current, maximum";
     }
     const uint8_t *ours = rf_vsn_ours;
     if (v[0] > ours[2] || ours[2] > v[1] || v[3] > ours[5] || ours[5] > v[4]) {
-        return "versions that ours do not agree with: no push/pull is merged any more";
+        return "versions are compatible with ours";
     }
     return NULL;
 }
 
-static const char *dies_of_incarnation(const struct record *record)
+static const char *check_incarnation(const struct record *record)
 {
     uint64_t incarnation;
     if (!field_uint(record, "Incarnation", &incarnation) || incarnation > UINT32_MAX) {
-        return "no incarnation";
+        return "the incarnation has 32 bits";
     }
-    return incarnation > INCARNATION_NEAR_THE_END ? "an incarnation that cannot be refuted" : NULL;
+    return incarnation > INCARNATION_MAX ? "the incarnation is within its limit" : NULL;
 }
 
-/* The same place in another form is a name conflict to peers, which compare bytes. */
-static const char *dies_of_address(struct go_peer_view *view, struct rf_slice name,
+static const char *check_address(struct message_rules_view *view, struct rf_slice name,
                                    const struct rf_address *address)
 {
     if (view == NULL) {
@@ -115,9 +113,9 @@ static const char *dies_of_address(struct go_peer_view *view, struct rf_slice na
         struct rf_address before = rf_address_unmapped(&view->addresses[i]);
         struct rf_address now = rf_address_unmapped(address);
         if (rf_address_equal(&before, &now) && view->addresses[i].ip_size != address->ip_size) {
-            return "a known address in another form: a name conflict for ever";
+            return "an address keeps its form, IPv4 or IPv6";
         }
-    } else if (view->count < GO_PEER_NAMES_MAX) {
+    } else if (view->count < MESSAGE_RULES_NAMES_MAX) {
         view->names[view->count++] = hash;
     } else {
         return NULL;
@@ -127,7 +125,7 @@ static const char *dies_of_address(struct go_peer_view *view, struct rf_slice na
 }
 
 /* An alive message, or a node of a push/pull: `name_field` is what it calls the name. */
-static const char *dies_of_node(struct go_peer_view *view, const struct record *record,
+static const char *check_node(struct message_rules_view *view, const struct record *record,
                                 const char *name_field)
 {
     struct rf_slice name;
@@ -135,61 +133,61 @@ static const char *dies_of_node(struct go_peer_view *view, const struct record *
     struct rf_slice meta = {0};
     uint64_t port;
     if (!field_raw(record, name_field, &name) || name.size == 0) {
-        return "a node without a name";
+        return "a node has a name";
     }
     if (!field_raw(record, "Addr", &ip) || (ip.size != 4 && ip.size != 16) ||
         !field_uint(record, "Port", &port) || port > UINT16_MAX) {
-        return "a node without an address";
+        return "a node has an address";
     }
     if (!field_raw(record, "Meta", &meta) || meta.size > META_MAX) {
-        return "metadata above 512 bytes: peers that pass it on abort";
+        return "metadata has at most 512 bytes";
     }
     struct rf_address address = {.ip_size = (uint8_t)ip.size, .port = (uint16_t)port};
     for (size_t i = 0; i < ip.size; i++) {
         address.ip[i] = ip.data[i];
     }
-    const char *reason = dies_of_vsn(record);
-    reason = reason == NULL ? dies_of_incarnation(record) : reason;
-    return reason == NULL ? dies_of_address(view, name, &address) : reason;
+    const char *reason = check_vsn(record);
+    reason = reason == NULL ? check_incarnation(record) : reason;
+    return reason == NULL ? check_address(view, name, &address) : reason;
 }
 
-static const char *dies_of_accusation(const struct record *record)
+static const char *check_accusation(const struct record *record)
 {
     struct rf_slice name;
     if (!field_raw(record, "Node", &name) || name.size == 0 || !field_raw(record, "From", &name)) {
-        return "an accusation without names";
+        return "suspect and dead messages name both nodes";
     }
-    return dies_of_incarnation(record);
+    return check_incarnation(record);
 }
 
 /* ---- serf ---- */
 
-static const char *dies_of_query(const struct rf_serf_query *query)
+static const char *check_query(const struct rf_serf_query *query)
 {
     static const char *const changes[] = {"_serf_install-key", "_serf_use-key", "_serf_remove-key"};
     struct rf_cursor cursor = rf_cursor_array(query->filters);
     struct rf_slice filter;
     while (rf_cursor_next_raw(&cursor, &filter)) {
         if (filter.size == 0) {
-            return "an empty filter of a query: index out of range";
+            return "each filter of a query has a type";
         }
     }
     for (size_t i = 0; i < sizeof(changes) / sizeof(changes[0]); i++) {
         if (rf_slice_equal_text(query->name, changes[i]) && query->payload.size == 0) {
-            return "a change of keys without payload: index out of range";
+            return "a change of keys has a payload";
         }
     }
     return NULL;
 }
 
-static const char *dies_of_serf(struct rf_slice bytes)
+static const char *check_serf(struct rf_slice bytes)
 {
     if (bytes.size > 0 && bytes.data[0] == RF_SERF_GUEST_NOTE) {
         return NULL; /* an agent only logs the unknown type: tests/system/api/test_guests.py */
     }
     struct rf_serf_message message;
     if (rf_serf_message_decode(bytes, &message) < 0) {
-        return "a serf message that cannot be read";
+        return "a Serf message can be decoded";
     }
     switch (message.type) {
     case RF_SERF_LEAVE:
@@ -198,23 +196,22 @@ static const char *dies_of_serf(struct rf_slice bytes)
     case RF_SERF_QUERY_RESPONSE:
         return NULL;
     case RF_SERF_QUERY:
-        return dies_of_query(&message.query);
+        return check_query(&message.query);
     case RF_SERF_RELAY:
-        return dies_of_serf(message.relay.message);
+        return check_serf(message.relay.message);
     default:
-        return "a serf message that is none of its own";
+        return "a Serf message has a type for gossip";
     }
 }
 
 /* ---- packets ---- */
 
-static const char *dies_of_part(struct go_peer_view *view, struct rf_slice message, int depth);
+static const char *check_part(struct message_rules_view *view, struct rf_slice message, int depth);
 
-/* Peers before memberlist 0.2.4 misread more than 127 parts. */
-static const char *dies_of_compound(struct go_peer_view *view, struct rf_slice message, int depth)
+static const char *check_compound(struct message_rules_view *view, struct rf_slice message, int depth)
 {
     if (message.size < 2 || message.data[1] == 0 || message.data[1] > PARTS_MAX) {
-        return "a compound of no parts, or of more than 127";
+        return "a compound has 1 to 127 parts";
     }
     size_t count = message.data[1];
     size_t at = 2 + 2 * count;
@@ -222,32 +219,32 @@ static const char *dies_of_compound(struct go_peer_view *view, struct rf_slice m
         size_t size =
             at <= message.size ? (size_t)message.data[2 + 2 * i] << 8 | message.data[3 + 2 * i] : 0;
         if (size == 0 || size > message.size - at) {
-            return "a compound that is cut, or has an empty part";
+            return "each part of a compound is present";
         }
-        const char *reason = dies_of_part(view, rf_slice(message.data + at, size), depth + 1);
+        const char *reason = check_part(view, rf_slice(message.data + at, size), depth + 1);
         if (reason != NULL) {
             return reason;
         }
         at += size;
     }
-    return at == message.size ? NULL : "a compound with bytes behind its parts";
+    return at == message.size ? NULL : "a compound ends with its last part";
 }
 
-static const char *dies_of_part(struct go_peer_view *view, struct rf_slice message, int depth)
+static const char *check_part(struct message_rules_view *view, struct rf_slice message, int depth)
 {
     struct record record;
     if (message.size == 0 || depth > NEST_MAX) {
-        return "an empty message";
+        return "a message has a type, and at most four levels";
     }
     uint8_t type = message.data[0];
     if (type == RF_MESSAGE_COMPOUND) {
-        return dies_of_compound(view, message, depth);
+        return check_compound(view, message, depth);
     }
     if (type == RF_MESSAGE_USER) {
-        return dies_of_serf(rf_slice_after(message, 1));
+        return check_serf(rf_slice_after(message, 1));
     }
     if (!record_open(rf_slice_after(message, 1), &record)) {
-        return "a message that is no map";
+        return "a message is a map";
     }
     switch (type) {
     case RF_MESSAGE_PING:
@@ -257,22 +254,22 @@ static const char *dies_of_part(struct go_peer_view *view, struct rf_slice messa
         return NULL;
     case RF_MESSAGE_SUSPECT:
     case RF_MESSAGE_DEAD:
-        return dies_of_accusation(&record);
+        return check_accusation(&record);
     case RF_MESSAGE_ALIVE:
-        return dies_of_node(view, &record, "Node");
+        return check_node(view, &record, "Node");
     default:
-        return "a type that packets do not carry";
+        return "a packet has a type for packets";
     }
 }
 
-const char *go_peer_dies_of_packet(struct go_peer_view *view, struct rf_slice message)
+const char *message_rules_check_packet(struct message_rules_view *view, struct rf_slice message)
 {
-    return dies_of_part(view, message, 0);
+    return check_part(view, message, 0);
 }
 
 /* ---- streams ---- */
 
-static const char *dies_of_user_state(struct rf_slice state)
+static const char *check_user_state(struct rf_slice state)
 {
     struct record record;
     if (state.size == 0) {
@@ -280,12 +277,12 @@ static const char *dies_of_user_state(struct rf_slice state)
     }
     if (state.data[0] != RF_SERF_PUSH_PULL || !record_open(rf_slice_after(state, 1), &record) ||
         1 + record.end != state.size) {
-        return "a user state that is none of serf's";
+        return "the user state is Serf's";
     }
     return NULL;
 }
 
-static const char *dies_of_push_pull(struct go_peer_view *view, struct rf_slice message)
+static const char *check_push_pull(struct message_rules_view *view, struct rf_slice message)
 {
     struct record header;
     uint64_t nodes_count;
@@ -293,54 +290,54 @@ static const char *dies_of_push_pull(struct go_peer_view *view, struct rf_slice 
     struct rf_slice rest = rf_slice_after(message, 1);
     if (!record_open(rest, &header) || !field_uint(&header, "Nodes", &nodes_count) ||
         !field_uint(&header, "UserStateLen", &state_size)) {
-        return "a push/pull header without counts, or with negative ones: makeslice panics";
+        return "a push/pull header has both counts";
     }
     rest = rf_slice_after(rest, header.end);
     for (uint64_t i = 0; i < nodes_count; i++) {
         struct record node;
         uint64_t state;
         if (!record_open(rest, &node)) {
-            return "a push/pull that has fewer nodes than it says: memory for all is reserved";
+            return "a push/pull has as many nodes as its header says";
         }
-        const char *reason = dies_of_node(view, &node, "Name");
+        const char *reason = check_node(view, &node, "Name");
         if (reason != NULL) {
             return reason;
         }
         if (!field_uint(&node, "State", &state) || state > RF_NODE_LEFT) {
-            return "a node in no state";
+            return "a node has a known state";
         }
         rest = rf_slice_after(rest, node.end);
     }
-    return rest.size == state_size ? dies_of_user_state(rest)
-                                   : "a user state of another size than the header says";
+    return rest.size == state_size ? check_user_state(rest)
+                                   : "the user state has the size that the header says";
 }
 
-const char *go_peer_dies_of_stream(struct go_peer_view *view, struct rf_slice message)
+const char *message_rules_check_stream(struct message_rules_view *view, struct rf_slice message)
 {
     struct record record;
     if (message.size == 0) {
-        return "an empty message in a stream: index out of range once it was decompressed";
+        return "a message has a type";
     }
     switch (message.data[0]) {
     case RF_MESSAGE_PUSH_PULL:
-        return dies_of_push_pull(view, message);
+        return check_push_pull(view, message);
     case RF_MESSAGE_PING:
     case RF_MESSAGE_ACK:
     case RF_MESSAGE_ERR:
-        return record_open(rf_slice_after(message, 1), &record) ? NULL : "a message that is no map";
+        return record_open(rf_slice_after(message, 1), &record) ? NULL : "a message is a map";
     default:
-        return "a type that our streams do not carry";
+        return "a stream has a type for streams";
     }
 }
 
 /* ---- for fuzzers and simulations ---- */
 
-static void must_survive(const char *reason, const uint8_t *bytes, size_t size)
+static void abort_if_broken(const char *reason, const uint8_t *bytes, size_t size)
 {
     if (reason == NULL) {
         return;
     }
-    (void)fprintf(stderr, "a Go peer would die of %s:", reason);
+    (void)fprintf(stderr, "a message breaks the rule \"%s\":", reason);
     for (size_t i = 0; i < size; i++) {
         (void)fprintf(stderr, " %02x", bytes[i]);
     }
@@ -348,12 +345,12 @@ static void must_survive(const char *reason, const uint8_t *bytes, size_t size)
     abort();
 }
 
-void go_peer_must_survive_packet(struct go_peer_view *view, const uint8_t *bytes, size_t size)
+void message_rules_assert_packet(struct message_rules_view *view, const uint8_t *bytes, size_t size)
 {
-    must_survive(go_peer_dies_of_packet(view, rf_slice(bytes, size)), bytes, size);
+    abort_if_broken(message_rules_check_packet(view, rf_slice(bytes, size)), bytes, size);
 }
 
-void go_peer_must_survive_stream(struct go_peer_view *view, const uint8_t *bytes, size_t size)
+void message_rules_assert_stream(struct message_rules_view *view, const uint8_t *bytes, size_t size)
 {
-    must_survive(go_peer_dies_of_stream(view, rf_slice(bytes, size)), bytes, size);
+    abort_if_broken(message_rules_check_stream(view, rf_slice(bytes, size)), bytes, size);
 }

@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * message_rules.h - the rules that every gossip message we send must meet, for simulations and
+ * fuzzers. The check parses the bytes again, independently of the code that wrote them.
+ */
+#ifndef RF_TESTS_SUPPORT_MESSAGE_RULES_H
+#define RF_TESTS_SUPPORT_MESSAGE_RULES_H
+
+#include <stdint.h>
+
+#include "core/value/address.h"
+#include "gossip/base/slice.h"
+
+enum { MESSAGE_RULES_NAMES_MAX = 256 };
+
+/* The addresses that a peer was told of, by name. Zeroed: none. */
+struct message_rules_view {
+    uint64_t names[MESSAGE_RULES_NAMES_MAX]; /* hashes */
+    struct rf_address addresses[MESSAGE_RULES_NAMES_MAX];
+    size_t count;
+};
+
+/*
+ * A message as it goes into a packet (RF_OUTPUT_PACKET), compounds included, or the whole of one as
+ * it goes into a stream (RF_OUTPUT_EXCHANGE, replies). `view` may be NULL.
+ * Returns NULL if it meets all rules, otherwise the first rule that it breaks.
+ */
+const char *message_rules_check_packet(struct message_rules_view *view, struct rf_slice message);
+const char *message_rules_check_stream(struct message_rules_view *view, struct rf_slice message);
+
+/* If a rule is broken: prints it with the bytes, and aborts. */
+void message_rules_assert_packet(struct message_rules_view *view, const uint8_t *bytes,
+                                 size_t size);
+void message_rules_assert_stream(struct message_rules_view *view, const uint8_t *bytes,
+                                 size_t size);
+
+#endif
