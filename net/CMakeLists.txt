@@ -46,4 +46,13 @@ file(GLOB_RECURSE sources CONFIGURE_DEPENDS *.c)
 add_library(rf_net STATIC ${sources})
 target_link_libraries(rf_net PUBLIC rf_core PRIVATE rf_generated PkgConfig::URING PkgConfig::JANSSON
                       PkgConfig::NGHTTP2 Threads::Threads)
+
+# libnghttp2 has this since 1.67, but distributions backport such limits.
+include(CheckSymbolExists)
+set(CMAKE_REQUIRED_LIBRARIES PkgConfig::NGHTTP2)
+check_symbol_exists(nghttp2_option_set_glitch_rate_limit nghttp2/nghttp2.h RF_HAVE_NGHTTP2_GLITCH_LIMIT)
+if(RF_HAVE_NGHTTP2_GLITCH_LIMIT)
+    set_property(SOURCE protocol/http2/session.c PROPERTY COMPILE_DEFINITIONS RF_HAVE_NGHTTP2_GLITCH_LIMIT)
+endif()
+
 install(FILES api/grpc/regfast.proto api/json/openapi.json DESTINATION ${CMAKE_INSTALL_DATADIR}/regfast)

@@ -1,23 +1,18 @@
 /* SPDX-License-Identifier: MIT
  *
- * block.h - the headers of a request: decodes them, checks them (8.2, 8.3), and gives them to the
- * call.
+ * block.h - validates the decoded fields of a request (RFC 9113, 8.2 and 8.3), and copies them into
+ * its call. README.md says why libnghttp2's own validation is turned off.
  */
 #ifndef RF_NET_PROTOCOL_HTTP2_BLOCK_H
 #define RF_NET_PROTOCOL_HTTP2_BLOCK_H
 
 #include "net/protocol/http2/session.h"
 
-enum {
-    /* Above RF_RPC_HEAD_SIZE_MAX the call fails. Above this size the connection fails, since one
-     * byte can stand for 4 KiB of HPACK's table. */
-    RF_HTTP2_BLOCK_SIZE_MAX = 4 * RF_RPC_HEAD_SIZE_MAX,
-    RF_HTTP2_BLOCK_FRAMES_MAX = RF_HTTP2_BLOCK_SIZE_MAX / RF_HTTP2_PAYLOAD_SIZE_MAX + 1,
-};
+/* Takes the next field. After a malformed one, the others are ignored. */
+void rf_http2_block_add(struct rf_http2_block *block, struct rf_http2_stream *stream,
+                        struct rf_wire_bytes name, struct rf_wire_bytes value);
 
-/* Takes the next fragment of `session->block`. `stream` is NULL if it is closed: its headers change
- * HPACK's table all the same. It may mark the block as malformed, or fail the session. */
-void rf_http2_block_take(struct rf_http2_session *session, struct rf_http2_stream *stream,
-                         struct rf_wire_bytes fragment, bool is_last);
+/* Call it after the last field. `ends_stream` is the flag END_STREAM of its HEADERS frame. */
+bool rf_http2_block_is_valid(const struct rf_http2_block *block, bool ends_stream);
 
 #endif

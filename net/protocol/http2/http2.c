@@ -20,33 +20,30 @@ struct pass {
     uint64_t deadline_ns; /* 0: another pass is needed at once */
 };
 
-static bool can_go_on(const struct rf_http2_session *session)
-{
-    return !session->has_failed && rf_http2_has_room(session);
-}
-
 /* Ends a stream whose client is late. Returns when to look again. */
 static uint64_t expire(struct rf_http2_session *session, struct rf_http2_stream *stream)
 {
     const struct rf_answer_context *context = session->context;
     struct rf_rpc *call = &stream->call;
-    if (stream->has_sent_end || stream->unsent_size > 0) {
+    /* Also without unsent bytes: libnghttp2 ends no reply while its window is 0. */
+    if (call->reply.is_whole || stream->unsent_size > 0) {
+        nghttp2_session *nghttp2 = session->nghttp2;
+        const bool is_sent = nghttp2_session_get_stream_local_close(nghttp2, stream->id) == 1;
         /* With an open window of its own it only waits for its turn. */
-        const bool is_in_line = !stream->has_sent_end &&
-                                session->initial_window + stream->credit > 0 &&
-                                session->moved_ns > stream->moved_ns;
+        const bool is_in_line =
+            !is_sent && session->moved_ns > stream->moved_ns &&
+            nghttp2_session_get_stream_remote_window_size(nghttp2, stream->id) > 0;
         const uint64_t end_ns =
             (is_in_line ? session->moved_ns : stream->moved_ns) + context->patience_ns;
         if (context->now_ns < end_ns) {
             return end_ns;
         }
-        rf_http2_reset(session, stream->id,
-                       stream->has_sent_end ? NGHTTP2_NO_ERROR : NGHTTP2_CANCEL);
+        rf_http2_reset(session, stream, is_sent ? NGHTTP2_NO_ERROR : NGHTTP2_CANCEL);
         return UINT64_MAX;
     }
     if (!call->request.is_whole && call->reply.status == 0) {
         /* Only whole headers tell which form the error must have. */
-        return session->block.id == stream->id ? UINT64_MAX : rf_rpc_await_request(call, context);
+        return session->block_id == stream->id ? UINT64_MAX : rf_rpc_await_request(call, context);
     }
     return call->wake_ns > context->now_ns ? call->wake_ns
                                            : UINT64_MAX; /* other replies go first */
@@ -60,13 +57,10 @@ static void limit(struct rf_http2_session *session, struct rf_http2_stream *stre
     /* Watches do not count: none begins while buffers are scarce. */
     const bool is_one_too_many = stream->call.watch == NULL && ++pass->count > STREAMS_SHORT_MAX &&
                                  rf_buffer_pool_is_short(session->context->pool);
-    if (session->initial_window + stream->credit > INT32_MAX) {
-        rf_http2_fail(session, NGHTTP2_FLOW_CONTROL_ERROR,
-                      "SETTINGS has raised a window above 2^31-1");
-    } else if (is_one_too_many || pass->requests_size + size > REQUESTS_SIZE_MAX) {
+    if (is_one_too_many || pass->requests_size + size > REQUESTS_SIZE_MAX) {
         rf_rpc_count_failure(&stream->call, 429);
-        rf_http2_reset(session, stream->id,
-                       stream->has_sent_head ? NGHTTP2_ENHANCE_YOUR_CALM : NGHTTP2_REFUSED_STREAM);
+        rf_http2_reset(session, stream,
+                       stream->is_submitted ? NGHTTP2_ENHANCE_YOUR_CALM : NGHTTP2_REFUSED_STREAM);
     } else {
         pass->requests_size += size;
         pass->deadline_ns = rf_earlier(pass->deadline_ns, expire(session, stream));
@@ -78,18 +72,17 @@ static void limit(struct rf_http2_session *session, struct rf_http2_stream *stre
 static uint64_t tend_streams(struct rf_http2_session *session)
 {
     struct pass pass = {.deadline_ns = UINT64_MAX};
-    for (size_t i = 0; i < session->streams_count && can_go_on(session);) {
-        const size_t count = session->streams_count;
+    session->next = RF_LIST_FIRST(&session->streams, struct rf_http2_stream, link);
+    while (session->next != NULL && rf_http2_can_go_on(session)) {
+        struct rf_http2_stream *stream = session->next;
+        session->next = RF_LIST_NEXT(stream, struct rf_http2_stream, link);
         const size_t unsent_size = session->unsent_size;
-        rf_http2_serve(session, session->streams[i]);
-        if (session->streams_count == count && can_go_on(session)) {
-            limit(session, session->streams[i], &pass);
+        if (rf_http2_serve(session, stream) && rf_http2_can_go_on(session)) {
+            limit(session, stream, &pass);
         }
         if (session->unsent_size < unsent_size) { /* an older call may have waited for that */
             pass.deadline_ns = 0;
         }
-        i += session->streams_count ==
-             count; /* otherwise it has closed, and the next is in its place */
     }
     return pass.deadline_ns;
 }
@@ -99,12 +92,16 @@ static uint64_t tend_streams(struct rf_http2_session *session)
 static uint64_t say_goodbye(struct rf_http2_session *session)
 {
     const struct rf_answer_context *context = session->context;
-    if (session->goaways_count == 0) {
-        rf_http2_put_goaway(session, INT32_MAX, NGHTTP2_NO_ERROR, "");
+    nghttp2_session *nghttp2 = session->nghttp2;
+    if (session->goaways_count == 0 && rf_http2_can_go_on(session)) {
+        rf_http2_flush(session, nghttp2_submit_shutdown_notice(nghttp2));
         session->goaways_count++;
     }
-    if (session->goaways_count == 1 && context->now_ns >= context->goodbye_ns) {
-        rf_http2_put_goaway(session, session->taken_id, NGHTTP2_NO_ERROR, "");
+    if (session->goaways_count == 1 && context->now_ns >= context->goodbye_ns &&
+        rf_http2_can_go_on(session)) {
+        const int32_t last_id = nghttp2_session_get_last_proc_stream_id(nghttp2);
+        rf_http2_flush(session, nghttp2_submit_goaway(nghttp2, NGHTTP2_FLAG_NONE, last_id,
+                                                      NGHTTP2_NO_ERROR, NULL, 0));
         session->goaways_count++;
     }
     return session->goaways_count == 1 ? context->goodbye_ns : UINT64_MAX;
@@ -131,19 +128,20 @@ static uint64_t await_rest(struct rf_http2_session *session)
 static uint64_t take_frames(struct rf_http2_session *session, const uint8_t *in, size_t in_size,
                             struct rf_protocol_result *result)
 {
-    while (can_go_on(session) && !rf_http2_is_turn_over(session)) {
+    while (rf_http2_can_go_on(session) && !rf_http2_is_turn_over(session)) {
         const size_t left = in_size - result->consumed;
         result->need = rf_http2_need(session, in + result->consumed, left);
         if (result->need > left) {
-            return left > 0 || session->block.id != 0 ? await_rest(session) : UINT64_MAX;
+            return left > 0 || session->block_id != 0 ? await_rest(session) : UINT64_MAX;
         }
-        struct rf_http2_stream *stream = rf_http2_receive(session, in + result->consumed);
+        struct rf_http2_stream *stream =
+            rf_http2_receive(session, in + result->consumed, result->need);
         result->consumed += result->need;
-        if (session->block.id == 0) {
+        if (session->block_id == 0) {
             session->cut_ns = 0;
         }
         if (stream != NULL) {
-            rf_http2_serve(session, stream);
+            (void)rf_http2_serve(session, stream);
         }
     }
     return UINT64_MAX;
@@ -152,6 +150,7 @@ static uint64_t take_frames(struct rf_http2_session *session, const uint8_t *in,
 static enum rf_protocol_status converse(struct rf_http2_session *session, const uint8_t *in,
                                         size_t in_size, struct rf_protocol_result *result)
 {
+    rf_http2_flush(session, 0); /* our SETTINGS, or what did not fit before */
     /* Before streams end, so that their clients start the next ones elsewhere. */
     const uint64_t goodbye_ns = session->context->is_stopping ? say_goodbye(session) : UINT64_MAX;
     session->work_size = 0;
@@ -162,7 +161,15 @@ static enum rf_protocol_status converse(struct rf_http2_session *session, const 
     do {
         deadline_ns = tend_streams(session);
     } while (deadline_ns == 0);
-    if (session->has_failed || (session->goaways_count == 2 && session->streams_count == 0)) {
+    /* libnghttp2 stops reading when no stream is left after a final GOAWAY of either side. */
+    if (rf_http2_can_go_on(session) && !nghttp2_session_want_read(session->nghttp2)) {
+        if (session->goaways_count < 2) {
+            rf_http2_flush(session,
+                           nghttp2_session_terminate_session(session->nghttp2, NGHTTP2_NO_ERROR));
+        }
+        return RF_PROTOCOL_CLOSE;
+    }
+    if (session->has_failed) {
         return RF_PROTOCOL_CLOSE;
     }
     result->is_turn_over = has_read_enough || rf_http2_is_turn_over(session);
@@ -185,6 +192,20 @@ static bool waits_for_join(const struct rf_answer_context *context, size_t in_si
            in_size < RF_HTTP2_PAYLOAD_SIZE_MAX;
 }
 
+/* NULL: out of memory. */
+static struct rf_http2_session *begin(void)
+{
+    nghttp2_session_callbacks *callbacks;
+    if (nghttp2_session_callbacks_new(&callbacks) != 0) {
+        return NULL;
+    }
+    rf_http2_set_receive_callbacks(callbacks);
+    rf_http2_set_send_callbacks(callbacks);
+    struct rf_http2_session *session = rf_http2_session_new(callbacks);
+    nghttp2_session_callbacks_del(callbacks);
+    return session;
+}
+
 static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_answer_context *context,
                                     const uint8_t *in, size_t in_size, uint8_t *out,
                                     size_t out_size, struct rf_protocol_result *ret_result)
@@ -198,20 +219,16 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_answer
     if (out_size < RF_HTTP2_STEP_ROOM) {
         return RF_PROTOCOL_ROOM;
     }
-    struct rf_http2_session *session = peer->state != NULL ? peer->state : rf_http2_session_new();
-    if (session == NULL) {
+    if (peer->state == NULL && (peer->state = begin()) == NULL) {
         rf_counter_add(&context->counters->connections_closed_memory, 1);
         return RF_PROTOCOL_CLOSE;
     }
+    struct rf_http2_session *session = peer->state;
     session->context = context;
     session->watcher = &peer->watcher;
     session->out = out;
     session->out_end = out + out_size;
     session->answered = 0;
-    if (peer->state == NULL) {
-        peer->state = session;
-        rf_http2_greet(session);
-    }
     const enum rf_protocol_status status = converse(session, in, in_size, ret_result);
     ret_result->written = (size_t)(session->out - out);
     ret_result->answered = session->answered;

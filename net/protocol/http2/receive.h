@@ -1,20 +1,20 @@
 /* SPDX-License-Identifier: MIT
  *
- * receive.h - the frames that a client sends (section 6).
+ * receive.h - passes a client's frames to libnghttp2, whose callbacks fill in the calls.
  */
 #ifndef RF_NET_PROTOCOL_HTTP2_RECEIVE_H
 #define RF_NET_PROTOCOL_HTTP2_RECEIVE_H
 
 #include "net/protocol/http2/session.h"
 
-/* Writes our SETTINGS. Most gRPC clients send no call before they have them. */
-void rf_http2_greet(struct rf_http2_session *session);
+void rf_http2_set_receive_callbacks(nghttp2_session_callbacks *callbacks);
 
-/* How many bytes rf_http2_receive needs, as far as the first `size` of them tell. */
+/* The size of the preface or of the next frame, as far as the first `size` bytes tell. */
 size_t rf_http2_need(const struct rf_http2_session *session, const uint8_t *in, size_t size);
 
-/* Takes the preface or one frame. There must be room. Returns the stream that it was for, if that
- * is still open. */
-struct rf_http2_stream *rf_http2_receive(struct rf_http2_session *session, const uint8_t *in);
+/* Takes the preface or one frame, of the size that rf_http2_need gave. There must be room. Returns
+ * the stream that it was for, if that is still open. */
+struct rf_http2_stream *rf_http2_receive(struct rf_http2_session *session, const uint8_t *in,
+                                         size_t size);
 
 #endif

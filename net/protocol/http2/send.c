@@ -4,165 +4,162 @@
 #include "core/base/assert.h"
 #include "net/api/api.h"
 
-/* First bytes of fields in HPACK (RFC 7541, section 6 and appendix A). */
-enum { LITERAL = 0x00, STATUS = 0x08, TABLE_SIZE_0 = 0x20, STATUS_200 = 0x88, LONG_STRING = 0x7f };
+struct headers {
+    nghttp2_nv list[RF_RPC_FIELDS_MAX + 3];
+    size_t count;
+    char status[RF_DECIMAL_SIZE];
+    char grpc_status[RF_DECIMAL_SIZE];
+};
 
-/* What nearly every gRPC reply has: status 200 and content-type, then grpc-status 0. */
-static const char grpc_head[] = "\x88\x0f\x10\020application/grpc";
-static const char grpc_ok[] = "\0\013grpc-status\0010";
-
-static uint8_t *encode_string(uint8_t *at, const void *data, size_t size)
+/* On submission libnghttp2 copies both, and converts the name to lower case. */
+static void add_header(struct headers *headers, const char *name, const void *value, size_t size)
 {
-    RF_ASSERT(size <= RF_RPC_FIELDS_SIZE_MAX);
-    size_t rest = size;
-    if (size >= LONG_STRING) {
-        *at++ = LONG_STRING;
-        for (rest -= LONG_STRING; rest >= 0x80; rest >>= 7) {
-            *at++ = (uint8_t)(rest | 0x80);
+    headers->list[headers->count++] = (nghttp2_nv){.name = (uint8_t *)name,
+                                                   .namelen = strlen(name),
+                                                   .value = (uint8_t *)value,
+                                                   .valuelen = size};
+}
+
+static void add_grpc_status(struct headers *headers, const struct rf_rpc_reply *reply)
+{
+    (void)rf_decimal(headers->grpc_status, reply->grpc_code);
+    add_header(headers, "grpc-status", headers->grpc_status, strlen(headers->grpc_status));
+    if (rf_writer_size(&reply->grpc_message) > 0) {
+        add_header(headers, "grpc-message", rf_writer_data(&reply->grpc_message),
+                   rf_writer_size(&reply->grpc_message));
+    }
+}
+
+/* Call it when the reply has grown or was sent. */
+static void note_progress(struct rf_http2_session *session, struct rf_http2_stream *stream)
+{
+    RF_ASSERT(session->unsent_size >= stream->unsent_size);
+    session->unsent_size -= stream->unsent_size;
+    stream->unsent_size = rf_writer_size(&stream->call.reply.body);
+    session->unsent_size += stream->unsent_size;
+    stream->moved_ns = session->context->now_ns;
+}
+
+/* Chooses the size of the next DATA frame, which on_send_data then writes. libnghttp2's own buffer
+ * is bypassed, so that its pages do not become resident in each connection. */
+static ssize_t on_read_body(nghttp2_session *nghttp2, int32_t id, uint8_t *buffer, size_t window,
+                            uint32_t *flags, nghttp2_data_source *source, void *user)
+{
+    (void)buffer;
+    const struct rf_http2_session *session = user;
+    struct rf_http2_stream *stream = source->ptr;
+    const struct rf_rpc_reply *reply = &stream->call.reply;
+    const size_t size = rf_writer_size(&reply->body);
+    if (size == 0 && !reply->is_whole) {
+        stream->is_deferred = true;
+        return NGHTTP2_ERR_DEFERRED;
+    }
+    if (!rf_http2_can_go_on(session)) {
+        return NGHTTP2_ERR_PAUSE;
+    }
+    const size_t room = (size_t)(session->out_end - session->out) - RF_HTTP2_HEAD_SIZE;
+    const size_t size_max = room < window ? room : window;
+    *flags |= NGHTTP2_DATA_FLAG_NO_COPY;
+    if (size > size_max) {
+        return (ssize_t)size_max;
+    }
+    *flags |= reply->is_whole ? NGHTTP2_DATA_FLAG_EOF : 0;
+    if (reply->is_whole && rf_rpc_is_grpc(&stream->call)) {
+        /* Trailers that are submitted any earlier overtake the DATA. */
+        struct headers trailers;
+        trailers.count = 0;
+        add_grpc_status(&trailers, reply);
+        *flags |= NGHTTP2_DATA_FLAG_NO_END_STREAM;
+        if (nghttp2_submit_trailer(nghttp2, id, trailers.list, trailers.count) != 0) {
+            return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE; /* resets the stream */
         }
     }
-    *at++ = (uint8_t)rest;
-    return mempcpy(at, data, size);
+    return (ssize_t)size;
 }
 
-static uint8_t *encode_number(uint8_t *at, unsigned number)
+static int on_send_data(nghttp2_session *nghttp2, nghttp2_frame *frame, const uint8_t *head,
+                        size_t size, nghttp2_data_source *source, void *user)
 {
-    char text[RF_DECIMAL_SIZE];
-    return encode_string(at, text, (size_t)(rf_decimal(text, number) - text));
+    (void)nghttp2;
+    (void)frame;
+    struct rf_http2_session *session = user;
+    struct rf_http2_stream *stream = source->ptr;
+    struct rf_writer *body = &stream->call.reply.body;
+    RF_ASSERT(RF_HTTP2_HEAD_SIZE + size <= (size_t)(session->out_end - session->out));
+    session->out = mempcpy(session->out, head, RF_HTTP2_HEAD_SIZE);
+    session->out = mempcpy(session->out, rf_writer_data(body), size);
+    rf_writer_consume(body, size);
+    note_progress(session, stream);
+    session->moved_ns = session->context->now_ns;
+    return 0;
 }
 
-/* A short name of letters and '-', in lower case. */
-static uint8_t *encode_name(uint8_t *at, const char *name)
+void rf_http2_set_send_callbacks(nghttp2_session_callbacks *callbacks)
 {
-    *at++ = LITERAL;
-    *at++ = (uint8_t)strlen(name);
-    while (*name != '\0') {
-        *at++ = (uint8_t)(*name++ | 0x20);
-    }
-    return at;
+    nghttp2_session_callbacks_set_send_data_callback(callbacks, on_send_data);
 }
 
-static uint8_t *encode_head(uint8_t *at, const struct rf_rpc *call)
-{
-    if (rf_rpc_is_grpc(call) && !call->reply.is_stale && call->reply.field.name == NULL) {
-        return mempcpy(at, grpc_head, sizeof(grpc_head) - 1);
-    }
-    if (call->reply.status == 200) {
-        *at++ = STATUS_200;
-    } else {
-        *at++ = STATUS;
-        at = encode_number(at, call->reply.status);
-    }
-    struct rf_rpc_fields fields;
-    rf_rpc_fields(call, &fields);
-    for (size_t i = 0; i < fields.count; i++) {
-        at = encode_string(encode_name(at, fields.list[i].name), fields.list[i].value,
-                           strlen(fields.list[i].value));
-    }
-    return at;
-}
-
-static uint8_t *encode_grpc_status(uint8_t *at, const struct rf_rpc_reply *reply)
-{
-    const struct rf_writer *message = &reply->grpc_message;
-    if (reply->grpc_code == RF_GRPC_OK) {
-        return mempcpy(at, grpc_ok, sizeof(grpc_ok) - 1);
-    }
-    at = encode_number(encode_name(at, "grpc-status"), reply->grpc_code);
-    return rf_writer_size(message) == 0
-               ? at
-               : encode_string(encode_name(at, "grpc-message"), rf_writer_data(message),
-                               rf_writer_size(message));
-}
-
-/* The head of a reply, gRPC's trailers, or both in one. */
-static void send_headers(struct rf_http2_session *session, struct rf_http2_stream *stream)
+/* A gRPC reply without a message is one HEADERS frame, called trailers-only. Returns 0, or an error
+ * of libnghttp2. */
+static int submit_reply(struct rf_http2_session *session, struct rf_http2_stream *stream)
 {
     struct rf_rpc *call = &stream->call;
-    uint8_t *const block = session->out + RF_HTTP2_HEAD_SIZE;
-    uint8_t *at = block;
-    if (session->owes_table_size) {
-        session->owes_table_size = false;
-        *at++ = TABLE_SIZE_0;
-    }
-    if (!stream->has_sent_head) {
-        stream->has_sent_head = true;
-        session->answered++;
-        at = encode_head(at, call);
+    struct rf_rpc_fields fields;
+    struct headers headers;
+    headers.count = 0;
+    (void)rf_decimal(headers.status, call->reply.status);
+    add_header(&headers, ":status", headers.status, strlen(headers.status));
+    rf_rpc_fields(call, &fields);
+    for (size_t i = 0; i < fields.count; i++) {
+        add_header(&headers, fields.list[i].name, fields.list[i].value,
+                   strlen(fields.list[i].value));
     }
     if (call->request.method == RF_METHOD_HEAD) {
         rf_writer_clear(&call->reply.body);
     }
-    stream->has_sent_end = call->reply.is_whole && rf_writer_size(&call->reply.body) == 0;
-    if (stream->has_sent_end && rf_rpc_is_grpc(call)) {
-        at = encode_grpc_status(at, &call->reply);
+    const bool has_body = !call->reply.is_whole || rf_writer_size(&call->reply.body) > 0;
+    if (!has_body && rf_rpc_is_grpc(call)) {
+        add_grpc_status(&headers, &call->reply);
     }
-    const uint8_t flags =
-        NGHTTP2_FLAG_END_HEADERS | (stream->has_sent_end ? NGHTTP2_FLAG_END_STREAM : 0);
-    (void)rf_http2_put(session, NGHTTP2_HEADERS, flags, stream->id, (size_t)(at - block));
+    stream->is_submitted = true;
+    session->answered++;
+    const nghttp2_data_provider body = {.source.ptr = stream, .read_callback = on_read_body};
+    return nghttp2_submit_response(session->nghttp2, stream->id, headers.list, headers.count,
+                                   has_body ? &body : NULL);
 }
 
-static size_t at_most(size_t size, int64_t limit)
+static int resume_reply(struct rf_http2_session *session, struct rf_http2_stream *stream)
 {
-    return limit < 0 ? 0 : (size_t)limit < size ? (size_t)limit : size;
+    stream->is_deferred = false;
+    const int result = nghttp2_session_resume_data(session->nghttp2, stream->id);
+    return result == NGHTTP2_ERR_INVALID_ARGUMENT ? 0 : result; /* it is queued already */
 }
 
-/* False: there is nothing to send, or a window is shut. */
-static bool send_data(struct rf_http2_session *session, struct rf_http2_stream *stream)
+static bool may_answer(const struct rf_http2_session *session)
 {
-    struct rf_rpc_reply *reply = &stream->call.reply;
-    size_t size = at_most(rf_writer_size(&reply->body), RF_HTTP2_PAYLOAD_SIZE_MAX);
-    size = at_most(size, session->out_end - session->out - RF_HTTP2_HEAD_SIZE);
-    size = at_most(size, session->window);
-    size = at_most(size, session->initial_window + stream->credit);
-    stream->has_sent_end =
-        reply->is_whole && size == rf_writer_size(&reply->body) && !rf_rpc_is_grpc(&stream->call);
-    if (size == 0 && !stream->has_sent_end) {
-        return false;
-    }
-    const uint8_t flags = stream->has_sent_end ? NGHTTP2_FLAG_END_STREAM : 0;
-    memcpy(rf_http2_put(session, NGHTTP2_DATA, flags, stream->id, size),
-           rf_writer_data(&reply->body), size);
-    rf_writer_consume(&reply->body, size);
-    session->window -= (int64_t)size;
-    stream->credit -= (int64_t)size;
-    session->moved_ns = session->context->now_ns;
-    return true;
+    const bool is_scarce = rf_buffer_pool_is_scarce(session->context->pool);
+    return !rf_http2_is_turn_over(session) &&
+           session->unsent_size < (is_scarce ? 1 : RF_HTTP2_UNSENT_SIZE_MAX);
 }
 
-/* Returns whether there was something to do. */
-static bool step(struct rf_http2_session *session, struct rf_http2_stream *stream)
+bool rf_http2_serve(struct rf_http2_session *session, struct rf_http2_stream *stream)
 {
-    const struct rf_answer_context *context = session->context;
-    struct rf_rpc *call = &stream->call;
-    if (rf_rpc_is_due(call, context)) {
-        if (rf_http2_is_turn_over(session) ||
-            session->unsent_size >=
-                (rf_buffer_pool_is_scarce(context->pool) ? 1 : RF_HTTP2_UNSENT_SIZE_MAX)) {
-            return false;
+    const int32_t id = stream->id;
+    while (stream != NULL && rf_http2_can_go_on(session)) {
+        const struct rf_rpc_reply *reply = &stream->call.reply;
+        const bool has_more = reply->is_whole || rf_writer_size(&reply->body) > 0;
+        if (stream->is_submitted ? stream->is_deferred && has_more : reply->status != 0) {
+            const int result =
+                (stream->is_submitted ? resume_reply : submit_reply)(session, stream);
+            note_progress(session, stream);
+            rf_http2_flush(session, result);
+            stream = session->has_failed ? NULL : rf_http2_find(session, id);
+        } else if (rf_rpc_is_due(&stream->call, session->context) && may_answer(session)) {
+            session->work_size += rf_api_answer(&stream->call, session->context);
+            note_progress(session, stream);
+        } else {
+            break;
         }
-        session->work_size += rf_api_answer(call, context);
-    } else if (call->reply.status == 0) {
-        return false;
-    } else if (!stream->has_sent_head || (rf_rpc_is_grpc(call) && call->reply.is_whole &&
-                                          rf_writer_size(&call->reply.body) == 0)) {
-        send_headers(session, stream);
-    } else {
-        return send_data(session, stream);
     }
-    return true;
-}
-
-void rf_http2_serve(struct rf_http2_session *session, struct rf_http2_stream *stream)
-{
-    RF_ASSERT(session->unsent_size >= stream->unsent_size);
-    session->unsent_size -= stream->unsent_size;
-    while (!stream->has_sent_end && rf_http2_has_room(session) && step(session, stream)) {
-        stream->moved_ns = session->context->now_ns;
-    }
-    stream->unsent_size = rf_writer_size(&stream->call.reply.body);
-    session->unsent_size += stream->unsent_size;
-    if (stream->has_sent_end && stream->call.request.is_whole) {
-        rf_http2_close(session, stream->id);
-    }
+    return stream != NULL;
 }

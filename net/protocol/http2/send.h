@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * send.h - answers the call of a stream, and writes its reply as frames.
+ * send.h - answers the call of a stream, and submits its reply to libnghttp2.
  */
 #ifndef RF_NET_PROTOCOL_HTTP2_SEND_H
 #define RF_NET_PROTOCOL_HTTP2_SEND_H
@@ -10,8 +10,10 @@
 /* Unsent replies of a client that opens no window. From this size on, its other calls wait. */
 enum { RF_HTTP2_UNSENT_SIZE_MAX = 1024 * 1024 };
 
-/* Goes as far as the request, the room, the turn and the windows allow. A stream that has ended on
- * both sides is freed. */
-void rf_http2_serve(struct rf_http2_session *session, struct rf_http2_stream *stream);
+void rf_http2_set_send_callbacks(nghttp2_session_callbacks *callbacks);
+
+/* Goes as far as the request, the room, the turn and the windows allow. Returns false if the stream
+ * was freed or the session has failed. */
+bool rf_http2_serve(struct rf_http2_session *session, struct rf_http2_stream *stream);
 
 #endif

@@ -3,20 +3,183 @@
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
-#include "core/base/grow.h"
 #include "core/value/bytes.h"
 
-enum { WORK_PER_RESET = RF_HTTP2_TURN_SIZE / 16 }; /* calls that are given up get short turns */
+enum {
+    /* Our windows never hold a client back: each frame is taken at once, and bodies have limits. */
+    WINDOW_SIZE = 1 << 30,
+    DEFLATE_TABLE_SIZE = 512, /* enough for the headers that replies repeat */
+    /* libnghttp2 counts frames that it ignores, in some versions also DATA in flight to a stream
+     * that we have reset. Allow a whole message on each stream. */
+    GLITCHES_BURST = RF_HTTP2_STREAMS_MAX * (RF_GRPC_MESSAGE_SIZE_MAX / RF_HTTP2_PAYLOAD_SIZE_MAX),
+    GLITCHES_PER_S = 10000,
+    WORK_PER_RESET = RF_HTTP2_TURN_SIZE / 16, /* calls that are given up get short turns */
+};
 
-struct rf_http2_session *rf_http2_session_new(void)
+/* ---- streams ---- */
+
+bool rf_http2_open(struct rf_http2_session *session, int32_t id)
+{
+    struct rf_http2_stream *stream = calloc(1, sizeof(*stream));
+    if (stream == NULL || nghttp2_session_set_stream_user_data(session->nghttp2, id, stream) != 0) {
+        free(stream);
+        return false;
+    }
+    stream->id = id;
+    rf_rpc_init(&stream->call, session->watcher, session->context);
+    rf_list_append(&session->streams, &stream->link);
+    return true;
+}
+
+static void stream_free(struct rf_http2_session *session, struct rf_http2_stream *stream)
+{
+    RF_ASSERT(session->unsent_size >= stream->unsent_size);
+    session->unsent_size -= stream->unsent_size;
+    if (session->next == stream) {
+        session->next = RF_LIST_NEXT(stream, struct rf_http2_stream, link);
+    }
+    rf_list_remove(&session->streams, &stream->link);
+    rf_rpc_fini(&stream->call);
+    free(stream);
+}
+
+static int on_stream_close(nghttp2_session *nghttp2, int32_t id, uint32_t code, void *user)
+{
+    (void)nghttp2;
+    (void)code;
+    struct rf_http2_stream *stream = rf_http2_find(user, id);
+    if (stream != NULL) {
+        stream_free(user, stream);
+    }
+    return 0;
+}
+
+/* ---- errors ---- */
+
+static void set_failed(struct rf_http2_session *session)
+{
+    session->has_failed = true;
+    rf_counter_add(&session->context->counters->connections_closed_malformed, 1);
+}
+
+/* libnghttp2 sends nothing after a fatal error, so this one frame is encoded here. */
+void rf_http2_fail(struct rf_http2_session *session, uint32_t code, const char *text)
+{
+    if (session->has_failed) {
+        return;
+    }
+    set_failed(session);
+    const size_t size = 8 + strlen(text);
+    uint8_t *frame = session->out;
+    if (RF_HTTP2_HEAD_SIZE + size <= (size_t)(session->out_end - frame)) {
+        memset(frame, 0, RF_HTTP2_HEAD_SIZE);
+        rf_store_be32(frame, (uint32_t)size << 8 | NGHTTP2_GOAWAY);
+        uint8_t *payload = frame + RF_HTTP2_HEAD_SIZE;
+        rf_store_be32(payload, (uint32_t)nghttp2_session_get_last_proc_stream_id(session->nghttp2));
+        rf_store_be32(payload + 4, code);
+        session->out = mempcpy(payload + 8, text, strlen(text));
+    }
+}
+
+int rf_http2_count_reset(struct rf_http2_session *session)
+{
+    const uint64_t now_ns = session->context->now_ns;
+    const uint64_t each_ns = RF_S / RF_HTTP2_RESETS_PER_S;
+    session->work_size += WORK_PER_RESET;
+    session->resets_ns = (session->resets_ns > now_ns ? session->resets_ns : now_ns) + each_ns;
+    if (session->resets_ns - now_ns <= RF_HTTP2_RESETS_BURST * each_ns) {
+        return 0;
+    }
+    rf_http2_fail(session, NGHTTP2_ENHANCE_YOUR_CALM, "too many streams were reset");
+    return NGHTTP2_ERR_CALLBACK_FAILURE;
+}
+
+void rf_http2_reset(struct rf_http2_session *session, struct rf_http2_stream *stream, uint32_t code)
+{
+    rf_http2_flush(
+        session, nghttp2_submit_rst_stream(session->nghttp2, NGHTTP2_FLAG_NONE, stream->id, code));
+}
+
+/* ---- output ---- */
+
+static ssize_t on_send(nghttp2_session *nghttp2, const uint8_t *frame, size_t size, int flags,
+                       void *user)
+{
+    (void)nghttp2;
+    (void)flags;
+    struct rf_http2_session *session = user;
+    if (!rf_http2_can_go_on(session)) {
+        return NGHTTP2_ERR_WOULDBLOCK;
+    }
+    RF_ASSERT(size <= RF_HTTP2_STEP_ROOM);
+    session->out = mempcpy(session->out, frame, size);
+    return (ssize_t)size;
+}
+
+/* Also sees the errors that libnghttp2 answers by itself. */
+static int on_frame_send(nghttp2_session *nghttp2, const nghttp2_frame *frame, void *user)
+{
+    (void)nghttp2;
+    if (frame->hd.type == NGHTTP2_GOAWAY && frame->goaway.error_code != NGHTTP2_NO_ERROR) {
+        set_failed(user);
+    }
+    return frame->hd.type == NGHTTP2_RST_STREAM ? rf_http2_count_reset(user) : 0;
+}
+
+void rf_http2_flush(struct rf_http2_session *session, ssize_t result)
+{
+    if (result >= 0 && !session->has_failed) {
+        result = nghttp2_session_send(session->nghttp2);
+    }
+    if (result < 0) { /* the others are floods, such as too many CONTINUATION frames */
+        const uint32_t code = result == NGHTTP2_ERR_BAD_CLIENT_MAGIC ? NGHTTP2_PROTOCOL_ERROR
+                              : result == NGHTTP2_ERR_NOMEM          ? NGHTTP2_INTERNAL_ERROR
+                                                                     : NGHTTP2_ENHANCE_YOUR_CALM;
+        rf_http2_fail(session, code, nghttp2_strerror((int)result));
+    }
+}
+
+/* ---- the session ---- */
+
+static bool start(struct rf_http2_session *session, nghttp2_session_callbacks *callbacks,
+                  nghttp2_option *option)
+{
+    static const nghttp2_settings_entry settings[] = {
+        {NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, RF_HTTP2_STREAMS_MAX},
+        {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, WINDOW_SIZE},
+        {NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1}, /* no dependency tree to keep */
+    };
+    nghttp2_session_callbacks_set_send_callback(callbacks, on_send);
+    nghttp2_session_callbacks_set_on_frame_send_callback(callbacks, on_frame_send);
+    nghttp2_session_callbacks_set_on_stream_close_callback(callbacks, on_stream_close);
+    nghttp2_option_set_no_closed_streams(option, 1);
+    nghttp2_option_set_max_deflate_dynamic_table_size(option, DEFLATE_TABLE_SIZE);
+    nghttp2_option_set_no_http_messaging(option, 1); /* see block.h */
+    /* At its own limit libnghttp2 keeps the connection and ignores new calls. rf_http2_count_reset
+     * closes it instead. */
+    nghttp2_option_set_stream_reset_rate_limit(option, UINT32_MAX, UINT32_MAX);
+#ifdef RF_HAVE_NGHTTP2_GLITCH_LIMIT
+    nghttp2_option_set_glitch_rate_limit(option, GLITCHES_BURST, GLITCHES_PER_S);
+#endif
+    nghttp2_session *nghttp2;
+    if (nghttp2_session_server_new2(&nghttp2, callbacks, session, option) != 0) {
+        return false;
+    }
+    session->nghttp2 = nghttp2;
+    return nghttp2_submit_settings(nghttp2, NGHTTP2_FLAG_NONE, settings,
+                                   sizeof(settings) / sizeof(settings[0])) == 0 &&
+           nghttp2_session_set_local_window_size(nghttp2, NGHTTP2_FLAG_NONE, 0, WINDOW_SIZE) == 0;
+}
+
+struct rf_http2_session *rf_http2_session_new(nghttp2_session_callbacks *callbacks)
 {
     struct rf_http2_session *session = calloc(1, sizeof(*session));
-    if (session == NULL || nghttp2_hd_inflate_new(&session->inflater) != 0) {
-        free(session);
-        return NULL;
+    nghttp2_option *option = NULL;
+    if (session == NULL || nghttp2_option_new(&option) != 0 || !start(session, callbacks, option)) {
+        rf_http2_session_free(session);
+        session = NULL;
     }
-    session->window = NGHTTP2_INITIAL_CONNECTION_WINDOW_SIZE;
-    session->initial_window = NGHTTP2_INITIAL_WINDOW_SIZE;
+    nghttp2_option_del(option);
     return session;
 }
 
@@ -25,112 +188,10 @@ void rf_http2_session_free(struct rf_http2_session *session)
     if (session == NULL) {
         return;
     }
-    while (session->streams_count > 0) {
-        rf_http2_close(session, session->streams[session->streams_count - 1]->id);
+    nghttp2_session_del(session->nghttp2); /* does not call on_stream_close */
+    while (session->streams.first != NULL) {
+        stream_free(session, RF_CONTAINER(session->streams.first, struct rf_http2_stream, link));
     }
     RF_ASSERT(session->unsent_size == 0);
-    nghttp2_hd_inflate_del(session->inflater);
-    free(session->streams);
     free(session);
-}
-
-/* ---- streams ---- */
-
-void rf_http2_open(struct rf_http2_session *session)
-{
-    RF_ASSERT(session->last_id > session->taken_id);
-    if (session->streams_count == RF_HTTP2_STREAMS_MAX || session->goaways_count == 2 ||
-        !RF_GROW(session->streams, session->streams_count, session->streams_capacity)) {
-        return;
-    }
-    struct rf_http2_stream *stream = calloc(1, sizeof(*stream));
-    if (stream != NULL) {
-        stream->id = session->taken_id = session->last_id;
-        rf_rpc_init(&stream->call, session->watcher, session->context);
-        session->streams[session->streams_count++] = stream;
-    }
-}
-
-static int compare_id(const void *id, const void *place)
-{
-    return (int)*(const uint32_t *)id - (int)(*(struct rf_http2_stream *const *)place)->id;
-}
-
-static struct rf_http2_stream **find_place(const struct rf_http2_session *session, uint32_t id)
-{
-    return session->streams_count == 0 ? NULL
-                                       : bsearch(&id, session->streams, session->streams_count,
-                                                 sizeof(session->streams[0]), compare_id);
-}
-
-struct rf_http2_stream *rf_http2_find(const struct rf_http2_session *session, uint32_t id)
-{
-    struct rf_http2_stream **place = find_place(session, id);
-    return place == NULL ? NULL : *place;
-}
-
-void rf_http2_close(struct rf_http2_session *session, uint32_t id)
-{
-    struct rf_http2_stream **place = find_place(session, id);
-    if (place == NULL) {
-        return;
-    }
-    RF_ASSERT(session->unsent_size >= (*place)->unsent_size);
-    session->unsent_size -= (*place)->unsent_size;
-    rf_rpc_fini(&(*place)->call);
-    free(*place);
-    session->streams_count--;
-    memmove(place, place + 1,
-            (size_t)(session->streams + session->streams_count - place) * sizeof(*place));
-}
-
-/* ---- frames ---- */
-
-uint8_t *rf_http2_put(struct rf_http2_session *session, uint8_t type, uint8_t flags, uint32_t id,
-                      size_t size)
-{
-    uint8_t *head = session->out;
-    RF_ASSERT(RF_HTTP2_HEAD_SIZE + size <= (size_t)(session->out_end - head));
-    rf_store_be32(head, (uint32_t)size << 8 | type);
-    head[4] = flags;
-    rf_store_be32(head + 5, id);
-    session->out += RF_HTTP2_HEAD_SIZE + size;
-    return head + RF_HTTP2_HEAD_SIZE;
-}
-
-void rf_http2_put_goaway(struct rf_http2_session *session, uint32_t last_id, uint32_t code,
-                         const char *text)
-{
-    uint8_t *payload = rf_http2_put(session, NGHTTP2_GOAWAY, 0, 0, 8 + strlen(text));
-    rf_store_be32(payload, last_id);
-    rf_store_be32(payload + 4, code);
-    memcpy(payload + 8, text, strlen(text));
-}
-
-void rf_http2_count_reset(struct rf_http2_session *session)
-{
-    const uint64_t now_ns = session->context->now_ns;
-    const uint64_t each_ns = RF_S / RF_HTTP2_RESETS_PER_S;
-    session->work_size += WORK_PER_RESET;
-    session->resets_ns = (session->resets_ns > now_ns ? session->resets_ns : now_ns) + each_ns;
-    if (session->resets_ns - now_ns > RF_HTTP2_RESETS_BURST * each_ns) {
-        rf_http2_fail(session, NGHTTP2_ENHANCE_YOUR_CALM, "too many streams were reset");
-    }
-}
-
-void rf_http2_reset(struct rf_http2_session *session, uint32_t id, uint32_t code)
-{
-    RF_ASSERT(id != 0 && id <= session->last_id);
-    rf_store_be32(rf_http2_put(session, NGHTTP2_RST_STREAM, 0, id, 4), code);
-    session->reset_id = id > session->reset_id ? id : session->reset_id;
-    rf_http2_close(session, id);
-    rf_http2_count_reset(session);
-}
-
-void rf_http2_fail(struct rf_http2_session *session, uint32_t code, const char *text)
-{
-    RF_ASSERT(!session->has_failed);
-    session->has_failed = true;
-    rf_counter_add(&session->context->counters->connections_closed_malformed, 1);
-    rf_http2_put_goaway(session, session->taken_id, code, text);
 }
