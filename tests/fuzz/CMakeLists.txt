@@ -34,6 +34,25 @@ target_link_libraries(rf_replay PUBLIC rf_test_support rf_import rf_client rf_ne
                       Threads::Threads m)
 
 file(GLOB fuzz_sources CONFIGURE_DEPENDS fuzz_*.c)
+
+# The differential fuzzer needs llhttp: the library, or the generated source of Debian's node-llhttp.
+pkg_check_modules(LLHTTP QUIET IMPORTED_TARGET libllhttp)
+find_path(LLHTTP_SOURCE_DIR llhttp.c PATHS /usr/share/llhttp)
+find_path(LLHTTP_HEADER_DIR llhttp.h PATHS /usr/share/include/llhttp)
+if(LLHTTP_FOUND)
+    set(http_llhttp_libraries PkgConfig::LLHTTP)
+elseif(LLHTTP_SOURCE_DIR AND LLHTTP_HEADER_DIR)
+    add_library(rf_llhttp STATIC ${LLHTTP_SOURCE_DIR}/api.c ${LLHTTP_SOURCE_DIR}/http.c ${LLHTTP_SOURCE_DIR}/llhttp.c)
+    set_target_properties(rf_llhttp PROPERTIES EXPORT_COMPILE_COMMANDS OFF)
+    target_include_directories(rf_llhttp SYSTEM PUBLIC ${LLHTTP_HEADER_DIR})
+    # Only our code is under test, but llhttp's branches guide the fuzzer.
+    target_compile_options(rf_llhttp PRIVATE -w -fno-sanitize=undefined $<$<BOOL:${RF_FUZZ}>:-fsanitize=fuzzer-no-link>)
+    set(http_llhttp_libraries rf_llhttp)
+else()
+    message(STATUS "No fuzzer http_llhttp: it needs llhttp (libllhttp-dev or node-llhttp)")
+    list(FILTER fuzz_sources EXCLUDE REGEX "_llhttp\\.c$")
+endif()
+
 foreach(source ${fuzz_sources})
     get_filename_component(name ${source} NAME_WE)
     string(REGEX REPLACE "^fuzz_" "" thing ${name})
@@ -43,14 +62,14 @@ foreach(source ${fuzz_sources})
     endif()
 
     add_executable(replay_${thing} ${source})
-    target_link_libraries(replay_${thing} PRIVATE rf_replay)
+    target_link_libraries(replay_${thing} PRIVATE rf_replay ${${thing}_libraries})
     set(programs replay_${thing})
     add_test(NAME fuzz.replay_${thing} COMMAND replay_${thing} ${inputs})
     set_tests_properties(fuzz.replay_${thing} PROPERTIES TIMEOUT 900 LABELS corpus)
 
     if(RF_FUZZ)
         add_executable(${name} ${source})
-        target_link_libraries(${name} PRIVATE rf_counting)
+        target_link_libraries(${name} PRIVATE rf_counting ${${thing}_libraries})
         target_link_options(${name} PRIVATE -fsanitize=fuzzer)
         list(APPEND programs ${name})
         set(corpus ${CMAKE_CURRENT_BINARY_DIR}/corpus/${thing})

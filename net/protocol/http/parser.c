@@ -6,16 +6,51 @@
 
 enum step { REQUEST_LINE, HEADER, DATA, CHUNK_SIZE, CHUNK_END, TRAILER };
 
-static bool is_token(struct rf_wire_bytes text)
+/* Removes a token from the beginning of `text`. False: there is none. */
+static bool skip_token(struct rf_wire_bytes *text)
 {
-    for (size_t i = 0; i < text.size; i++) {
-        const char c = ((const char *)text.data)[i];
+    const char *chars = text->data;
+    size_t size = 0;
+    for (; size < text->size; size++) {
+        const char c = chars[size];
         const bool is_letter = (c | 0x20) >= 'a' && (c | 0x20) <= 'z';
         if (!is_letter && strchr("-0123456789!#$%&'*+.^_`|~", c) == NULL) {
+            break;
+        }
+    }
+    *text = (struct rf_wire_bytes){chars + size, text->size - size};
+    return size > 0;
+}
+
+static bool is_token(struct rf_wire_bytes text)
+{
+    return skip_token(&text) && text.size == 0;
+}
+
+/* Removes the rest of a quoted string, with the closing quote. False: that is missing. */
+static bool skip_quoted(struct rf_wire_bytes *text)
+{
+    const char *chars = text->data;
+    for (size_t i = 0; i < text->size; i += chars[i] == '\\' ? 2 : 1) {
+        if (chars[i] == '"') {
+            *text = (struct rf_wire_bytes){chars + i + 1, text->size - i - 1};
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Any number of ;NAME or ;NAME=VALUE (7.1.1), without whitespace. */
+static bool are_extensions(struct rf_wire_bytes text)
+{
+    while (rf_scan_skip(&text, ";")) {
+        if (!skip_token(&text) ||
+            (rf_scan_skip(&text, "=") &&
+             !(rf_scan_skip(&text, "\"") ? skip_quoted(&text) : skip_token(&text)))) {
             return false;
         }
     }
-    return text.size > 0;
+    return text.size == 0;
 }
 
 /* "/path" also of "http://host/path", which clients send to a proxy. */
@@ -83,8 +118,9 @@ static void take_header(struct rf_http_parser *parser, struct rf_rpc *call,
     } else if (rf_scan_is_like(name, "transfer-encoding")) {
         take_length(parser, call, value, true);
     } else if (rf_scan_is_like(name, "connection")) {
-        parser->wants_close &= !(parser->is_old && rf_scan_has_item(value, "keep-alive"));
-        parser->wants_close |= rf_scan_has_item(value, "close");
+        parser->has_close |= rf_scan_has_item(value, "close");
+        parser->wants_close =
+            parser->has_close || (parser->wants_close && !rf_scan_has_item(value, "keep-alive"));
     } else if (rf_scan_is_like(name, "expect")) {
         if (!rf_scan_is_like(value, "100-continue")) {
             rf_rpc_fail(call, 417, "Expect %s: allowed is 100-continue", RF_SCAN_QUOTED(value));
@@ -127,9 +163,9 @@ static void take_chunk_size(struct rf_http_parser *parser, struct rf_rpc *call,
                             struct rf_wire_bytes line)
 {
     struct rf_wire_bytes rest = line;
-    if (!rf_scan_number(&rest, 16, &parser->left) ||
-        rf_scan_trim(rf_scan_until(&rest, ';')).size > 0) {
-        rf_rpc_fail(call, 400, "the size of a chunk, %s, is no hexadecimal number",
+    if (!rf_scan_number(&rest, 16, &parser->left) || !are_extensions(rest)) {
+        rf_rpc_fail(call, 400,
+                    "the chunk header %s is not a hexadecimal size with optional ;NAME=VALUE",
                     RF_SCAN_QUOTED(line));
     } else if (rf_rpc_admit_body(call, parser->left)) {
         parser->head_size += rest.size; /* extensions */

@@ -3,7 +3,8 @@
  * parser.h - reads one request of HTTP/1.1 or 1.0 into a call (RFC 9112).
  *
  * It is strict wherever a proxy before us might find another end of the request: lines end with
- * CRLF, headers are not folded, and a body has one length or is chunked.
+ * CRLF, headers are not folded, a body has one length or is chunked, and chunk extensions are well
+ * formed.
  */
 #ifndef RF_NET_PROTOCOL_HTTP_PARSER_H
 #define RF_NET_PROTOCOL_HTTP_PARSER_H
@@ -22,7 +23,7 @@ struct rf_http_parser {
 
     /* private */
     uint8_t step;
-    bool has_host, has_length, has_expect, is_chunked;
+    bool has_host, has_length, has_expect, has_close, is_chunked;
     size_t head_size; /* of all lines so far, but the sizes of chunks */
     uint64_t left;    /* of the body or the chunk */
 };
