@@ -70,6 +70,6 @@ if(NOT RF_SANITIZE STREQUAL thread) # these have no threads
         add_subdirectory(${area})
     endforeach()
 endif()
-foreach(area system/server system/library system/regfast system/api interop system/programs soak)
+foreach(area system/server system/library system/regfast interop system/programs soak)
     add_subdirectory(${area})
 endforeach()

@@ -21,7 +21,7 @@ def post_body(body):
     return post(b"Content-Length: %d" % len(body)) + body
 
 
-# The end of the request is in doubt. The server closes, and must not answer a request behind it.
+# The end of the request is in doubt, or it is the last. The server closes, and must not answer a request behind it.
 HTTP1_FATAL = {
     "no_protocol": (b"\xfe" * 64, "closed"),
     "tls_hello": (b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03" + bytes(506), "400"),
@@ -66,6 +66,12 @@ HTTP1_FATAL = {
     "negative_chunk": (post(CHUNKED) + b"-1\r\n", "400"),
     "chunk_longer_than_said": (post(CHUNKED) + b"1\r\nab\r\n0\r\n\r\n", "400"),
     "lf_in_chunk_extension": (post(CHUNKED) + b"1;\na\r\n0\r\n\r\n", "400"),
+    "space_after_chunk_size": (post(CHUNKED) + b"0 \r\n\r\n", "400"),
+    "chunk_extension_without_name": (post(CHUNKED) + b"0;=a\r\n\r\n", "400"),
+    "chunk_extension_that_is_no_token": (post(CHUNKED) + b"0;a=(b)\r\n\r\n", "400"),
+    "chunk_extension_with_open_quote": (post(CHUNKED) + b'0;a="b\\"\r\n\r\n', "400"),
+    "close_before_keep_alive":
+        (request(b"Connection: close", b"Connection: keep-alive").replace(b"1.1", b"1.0"), "200"),
     "endless_chunk_extensions": (post(CHUNKED) + (b"1;" + b"x" * KIB + b"\r\na\r\n") * 40, "431"),
     "endless_chunks": (post(CHUNKED) + b"1\r\na\r\n" * 129 * KIB, "413"),
     "endless_trailers": (post(CHUNKED) + b"0\r\n" + b"X: a\r\n" * 10000, "431"),
@@ -87,6 +93,7 @@ HTTP1 = {
     "wait_overflow": (request(target=LOOKUP + b"?wait=%dm" % 2**63), "400"),
     "stream_of_huge_name": (request(b"Accept: text/event-stream", target=b"/v1/groups/" + b"a" * 30000), "400"),
     "request_inside_body": (request(b"Content-Length: 29") + b"GET /no HTTP/1.1\r\nHost: a\r\n\r\n", "200"),
+    "chunk_extensions": (request(CHUNKED) + b'0;a;b=c;d="e;\\" f"\r\n\r\n', "200"),
     "length_in_trailer": (request(CHUNKED) + b"0\r\nContent-Length: 5\r\n\r\n", "200"),
     "largest_body": (post_body(KEYS.ljust(128 * KIB)), "200"),
     "deep_json": (post_body(b"[" * 128 * KIB), "413"),

@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: MIT
-"""measure_hostile.py BUILD_DIR ENGINE [KIND]... - how long a good client waits beside hostile ones.
+"""How long a good client waits beside hostile ones. It is run only by name:
+
+    python3 -m pytest -qs tests/system/api/measure_hostile.py
 
 Run it on a quiet machine, with a release build. The registry has one worker on a CPU of its own. The good client asks by
 HTTP/1.1 and checks each answer. It pauses 1 ms between lookups, and a slow answer also counts for the lookups that it has
-delayed. The hostile clients share its CPU, and run only while it is idle. Exit code 1: a p99 has more than doubled.
+delayed. The hostile clients share its CPU, and run only while it is idle. A case fails if its p99 has more than doubled.
 """
 import contextlib
 import itertools
@@ -12,14 +14,13 @@ import os
 import resource
 import select
 import socket
-import sys
 import time
 
-import cluster
 import hostile_inputs as inputs
+import pytest
 import raw
+from hostile import LARGE, OWNER, memory_mib
 from raw import block, frame, headers, request, streams, u32
-from test_hostile import LARGE, OWNER, memory_mib
 
 SECONDS, PAUSE, CROWD = 2, 0.001, 5000
 
@@ -113,39 +114,27 @@ def latency_us(client):
     return times[len(times) // 2] * 1e6, times[len(times) * 99 // 100] * 1e6
 
 
-def measure(name, cleanup, cpus):
+@pytest.mark.parametrize("kind", KINDS)
+def test_latency(cluster, kind):
+    resource.setrlimit(resource.RLIMIT_NOFILE, resource.getrlimit(resource.RLIMIT_NOFILE)[1:] * 2)
+    cpus = sorted(os.sched_getaffinity(0))
+    cluster.defer(os.sched_setaffinity, 0, cpus)
     os.sched_setaffinity(0, cpus[:1])
-    registry = cluster.Registry(cleanup, "-workers", "1", "-stall-timeout-ms", "60000")
+    registry = cluster.registry("-workers", "1", "-stall-timeout-ms", "60000")
     os.sched_setaffinity(0, cpus[-1:])
     registry.service("web", "web-1", "10.0.0.1:80")
     client = raw.Http1(registry.port)
-    cleanup(client.close)
+    cluster.defer(client.close)
     alone = latency_us(client)
     ready = multiprocessing.Event()
-    hostile = multiprocessing.get_context("fork").Process(target=KINDS[name], args=(registry.port, ready))
+    hostile = multiprocessing.get_context("fork").Process(target=KINDS[kind], args=(registry.port, ready))
     hostile.start()
-    cleanup(hostile.kill)
-    cleanup(registry.kill)
+    cluster.defer(hostile.kill)
     assert ready.wait(60)
     os.sched_setscheduler(hostile.pid, os.SCHED_IDLE, os.sched_param(0))
     beside = latency_us(client)
     assert hostile.is_alive()
-    print(f"{name:28}{alone[0]:10.0f}{alone[1]:8.0f}{beside[0]:12.0f}{beside[1]:9.0f}{beside[1] / alone[1]:11.1f}"
-          f"{memory_mib(registry, 'VmHWM'):10.0f}", flush=True)
-    return beside[1] / alone[1]
-
-
-def main():
-    if unknown := set(sys.argv[3:]) - set(KINDS):
-        sys.exit(f"no kind {unknown.pop()}; allowed are {', '.join(KINDS)}")
-    resource.setrlimit(resource.RLIMIT_NOFILE, resource.getrlimit(resource.RLIMIT_NOFILE)[1:] * 2)
-    cpus = sorted(os.sched_getaffinity(0))
-    print(f"{'microseconds':28} alone p50     p99  beside p50      p99  p99 ratio  peak MiB")
-    ratios = []
-    for name in sys.argv[3:] or KINDS:
-        with contextlib.ExitStack() as stack:
-            ratios.append(measure(name, stack.callback, cpus))
-    sys.exit(max(ratios) > 2)
-
-
-main()
+    print(f"\n{kind}: p50 and p99 alone {alone[0]:.0f} and {alone[1]:.0f} us, beside {beside[0]:.0f} and {beside[1]:.0f} us,"
+          f" peak {memory_mib(registry, 'VmHWM'):.0f} MiB")
+    registry.kill()
+    assert beside[1] <= 2 * alone[1]

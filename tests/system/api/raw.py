@@ -154,6 +154,7 @@ class Http2(Connection):
         self.decoder = Decoder()
         self.replies = {}  # stream: its fields and its body so far
         self.ended = set()
+        self.resets = {}  # stream: the code of the server's RST_STREAM, also after a complete reply
         self.events = []
         self.initial_window = WINDOW_FIRST
         self.credit = {}  # stream: how its window differs from the first one
@@ -171,9 +172,11 @@ class Http2(Connection):
         assert len(payload) == size <= FRAME_MAX
         if kind in (HEADERS, DATA):
             self.take_part(kind, flags, stream, payload)
-        elif kind == RST_STREAM and stream not in self.ended:
-            self.ended.add(stream)
-            self.events.append("reset " + CODES[payload[3]])
+        elif kind == RST_STREAM:
+            self.resets[stream] = CODES[payload[3]]
+            if stream not in self.ended:
+                self.ended.add(stream)
+                self.events.append("reset " + self.resets[stream])
         elif kind == GOAWAY:
             self.events.append("goaway " + CODES[payload[7]])
         elif kind == WINDOW_UPDATE:
@@ -204,13 +207,25 @@ class Http2(Connection):
             self.read_frame()
         return self.events.pop(0)
 
-    def settle(self):
-        """Waits for the answer to a PING, and acknowledges the server's settings. Call it first, or never."""
+    def read_until(self, condition):
+        while not condition():
+            assert self.read_frame(), self.events
+
+    def ping(self):
+        """Waits for the answer to a PING. The server has then read all earlier frames."""
+        count = self.acks[PING]
         self.send(frame(PING, 0, 0, bytes(8)))
-        while not self.acks[PING]:
-            assert self.read_frame()
+        self.read_until(lambda: self.acks[PING] > count)
+
+    def settle(self):
+        """Waits for the server's settings, and acknowledges them. Call it first, or never."""
+        self.ping()
         self.send(frame(SETTINGS, ACK, 0))
         return self
+
+    def received(self, stream):
+        """The body so far of a reply that has not ended."""
+        return self.replies.get(stream, ({}, b""))[1]
 
     def upload(self, stream, data, flags=END_STREAM):
         """Sends a body as the windows allow, until the stream ends."""

@@ -2,13 +2,11 @@
 """A client of the Go registry gets the owners that it got before, and the binary protocol agrees."""
 import bisect
 import functools
-import subprocess
-import unittest
 import zlib
 from concurrent.futures import ThreadPoolExecutor
 
-import cluster
-from channels import PATIENCE_S, TIMEOUT_MS, Channel
+from channels import TIMEOUT_MS
+from harness import TIMEOUT_S
 
 WEIGHT = 10_000
 ADDRS = {f"webserver{i}": f"10.0.0.{i}:80" for i in range(1, 5)}
@@ -27,47 +25,48 @@ def owners_by_rule(names):
     return [{"id": name, "group": "web", "addr": ADDRS[name]} for name in owners]
 
 
-class GoClient(unittest.TestCase):
-    def setUp(self):
-        self.registry = cluster.Registry(self.addCleanup, "-placement", "crc32")
-        self.channel = Channel(self.addCleanup, "grpc-go", self.registry.addr)
+class Group:
+    """The group "web" in a registry, and a grpc-go channel to it."""
+
+    def __init__(self, clients, cluster):
+        self.registry = cluster.registry("-placement", "crc32")
+        self.channel = clients.channel(cluster, "grpc-go", self.registry.addr)
         self.services = {}
 
     def join(self, name):
         self.services[name] = self.registry.service("web", name, ADDRS[name], "-weight", str(WEIGHT))
 
     def leave(self, name):
-        self.services.pop(name).process.terminate()
-        cluster.until(lambda: self.registry.states("web")[name] == "left", f"{name} has left")
+        self.services.pop(name).popen.terminate()
+        self.registry.await_state("web", name, "left")
 
     def crash(self, name):
         self.services.pop(name).kill()
-        cluster.until(lambda: self.registry.states("web")[name] == "failed", f"{name} has failed", 60)
+        self.registry.await_state("web", name, "failed")
 
     def owners_by_go(self):
         size = len(KEYS) // GOROUTINES
         queues = [self.channel.send(group="web", keys=KEYS[i:i + size], timeout_ms=TIMEOUT_MS)
                   for i in range(0, len(KEYS), size)]
-        lines = [queue.get(timeout=PATIENCE_S) for queue in queues]
-        self.assertEqual([line for line in lines if "owners" not in line], [])
+        lines = [queue.get(timeout=TIMEOUT_S) for queue in queues]
+        assert [line for line in lines if "owners" not in line] == []
         return [owner for line in lines for owner in line["owners"]]
 
     def owners_by_binary_protocol(self):
-        table = subprocess.check_output([cluster.BUILD / "bin/regfast", "-s", self.registry.addr, "-timeout", "30000",
-                                         "match", "web", *KEYS], encoding="utf-8")
+        table = self.registry.regfast("-timeout", "30000", "match", "web", *KEYS).stdout
         rows = [line.split("\t") for line in table.splitlines()]
         return [{"id": name, "group": "web", "addr": addr} for _, name, addr in rows]
 
     def check(self, owners, *memberships):
         """Each owner is right for one of the memberships."""
         rows = zip(KEYS, owners, *map(owners_by_rule, memberships), strict=True)
-        self.assertEqual([(key, owner, right) for key, owner, *right in rows if owner not in right][:3], [])
+        assert [(key, owner, right) for key, owner, *right in rows if owner not in right][:3] == []
 
     def check_at_rest(self):
         self.check(self.owners_by_go(), frozenset(self.services))
         self.check(self.owners_by_binary_protocol(), frozenset(self.services))
         listed = self.channel.ask("/R/Members", {"group": "web"})["services"]
-        self.assertCountEqual([service["id"] for service in listed], self.services)
+        assert sorted([service["id"] for service in listed]) == sorted(self.services)
 
     def check_during(self, change, name):
         before = frozenset(self.services)
@@ -78,14 +77,13 @@ class GoClient(unittest.TestCase):
             changing.result()
         self.check_at_rest()
 
-    def test_owners_follow_the_rule_while_members_come_and_go(self):
-        for name in "webserver1", "webserver2", "webserver3":
-            self.join(name)
-        self.check_at_rest()
-        self.check_during(self.join, "webserver4")
-        self.check_during(self.leave, "webserver1")
-        self.check_during(self.crash, "webserver2")
-        self.check_during(self.join, "webserver1")
 
-
-cluster.main()
+def test_owners_follow_the_rule_while_members_come_and_go(clients, cluster):
+    group = Group(clients, cluster)
+    for name in "webserver1", "webserver2", "webserver3":
+        group.join(name)
+    group.check_at_rest()
+    group.check_during(group.join, "webserver4")
+    group.check_during(group.leave, "webserver1")
+    group.check_during(group.crash, "webserver2")
+    group.check_during(group.join, "webserver1")

@@ -2,14 +2,13 @@
 """Every route by curl, over HTTP/1.1 and HTTP/2, with good and bad input. Answers are compared literally."""
 import json
 import re
-import shutil
-import subprocess
-import tempfile
 import time
-import unittest
 from urllib.parse import quote
 
-import cluster
+import pytest
+from harness import TOP, need, run, until
+
+pytestmark = [pytest.mark.threads, pytest.mark.both_engines]
 
 VERSIONS = ["--http1.1", "--http2-prior-knowledge"]
 JSON = "application/json"
@@ -93,7 +92,7 @@ CASES = {
     "/readyz -X PUT": error(405, "unimplemented", "'/readyz' takes only GET, HEAD, OPTIONS; see /openapi.json"),
     "/metrics -X OPTIONS": error(405, "unimplemented", "'/metrics' takes only GET, HEAD; see /openapi.json"),
     "/readyz": ok('{"status":"ok"}'),
-    "/openapi.json": (200, JSON, (cluster.TOP / "net/api/json/openapi.json").read_text(encoding="utf-8")),
+    "/openapi.json": (200, JSON, (TOP / "net/api/json/openapi.json").read_text(encoding="utf-8")),
     "/match?group=web&key=alice": GO_ALICE,
     "/match/?group=web&key=alice": GO_ALICE,
     "/match?key=%zz&key=alice&key=bob&group=web": GO_ALICE,
@@ -113,104 +112,112 @@ CASES = {
 
 def curl(registry, target, *arguments):
     """Status, content type and body."""
-    run = subprocess.run(["curl", "-qsSg", "--noproxy", "*", "-m", "60", "-w", "%{stderr}%{http_code} %{content_type}",
-                          *arguments, registry.addr + target], capture_output=True, text=True, check=True)
-    status, kind = run.stderr.split(" ", 1)
-    return int(status), kind, run.stdout
+    need("curl")
+    result = run("curl", "-qsSg", "--noproxy", "*", "-w", "%{stderr}%{http_code} %{content_type}", *arguments,
+                 registry.addr + target)
+    status, kind = result.stderr.split(" ", 1)
+    return int(status), kind, result.stdout
 
 
-class Answers(unittest.TestCase):
-    maxDiff = None
-
-    @classmethod
-    def setUpClass(cls):
-        cls.registry = cluster.Registry(cls.addClassCleanup, "-leave-propagate-ms", "1")
-        for i in (1, 2):
-            cls.registry.service("web", f"web-{i}", f"10.0.0.{i}:80")
-        cls.registry.service("idle", "idle-1", "10.0.0.9:80", "-drain", "600000").process.terminate()
-        cluster.until(lambda: cls.registry.states("idle") == {"idle-1": "draining"}, "idle-1 drains")
-
-    @classmethod
-    def tearDownClass(cls):
-        cls.registry.stop()  # while its members still answer
-
-    def test_each_route_answers_literally(self):
-        for version in VERSIONS:
-            for request, expected in CASES.items():
-                with self.subTest(version=version, request=request[:80]):
-                    status, kind, body = curl(self.registry, *request.split(), version)
-                    body = re.sub(r'"version":"[0-9a-f]{16}-\d+","digest":"[0-9a-f]{16}"', "V", body)
-                    self.assertEqual((status, kind, body), expected)
-
-    def test_curl_may_speak_as_it_likes(self):
-        for manner in (["--http1.0"], ["--http2"], ["-H", "Transfer-Encoding: chunked"]):
-            self.assertEqual(curl(self.registry, "/R/Match", "-d", '{"group":"web","key":"bob"}', *manner)[2], GO_TWO)
-
-    def test_head_and_etag(self):
-        for version in VERSIONS:
-            head = curl(self.registry, "/v1/match/web/alice", "-I", version)[2].lower()
-            self.assertIn(f"content-length: {len(ONE) + 1}\n", head)
-            etag = re.search('etag: (".*")', head)[1]
-            self.assertEqual(curl(self.registry, "/v1/groups/web", "-H", f"If-None-Match: {etag}", version), (304, "", ""))
-
-    def test_all_routes_agree_with_the_binary_protocol(self):
-        keys = [f"a/b c+{i}%?é" for i in range(100)]
-        lines = subprocess.check_output([cluster.BUILD / "bin/regfast", "match", "-s", self.registry.addr, "web", *keys], text=True)
-        owners = re.findall(r"web-\d", lines)
-        many = json.loads(curl(self.registry, "/v1/match/web", "--json", json.dumps({"keys": keys}))[2])
-        self.assertEqual([owner["id"] for owner in many["owners"]], owners)
-        self.assertEqual([self.registry.get("/v1/match/web/" + quote(key, "/+"))["id"] for key in keys], owners)
-        searches = ["/match?group=web&key=" + quote(key).replace("%20", "+") for key in keys]
-        self.assertEqual([self.registry.get(search)["data"]["service"]["id"] for search in searches], owners)
-
-    def test_openapi_has_every_route(self):
-        rests = {"NOTHING": "", "GROUP": "{group}", "GROUP_AND_KEY": "{group}/{key}", "GROUP_AND_MEMBER": "{group}/members/{id}"}
-        table = re.findall(r'\{"(/[^"]*)", (\w+), (GET|POST|PUT_DELETE)', (cluster.TOP / "net/api/routes.c").read_text(encoding="utf-8"))
-        self.assertEqual({path: list(methods) for path, methods in self.registry.get("/openapi.json")["paths"].items()},
-                         {path + rests[rest]: method.lower().split("_") for path, rest, method in table})
+@pytest.fixture(scope="module")
+def registry(module_cluster):
+    registry = module_cluster.registry("-leave-propagate-ms", "1")
+    for i in (1, 2):
+        registry.service("web", f"web-{i}", f"10.0.0.{i}:80")
+    registry.service("idle", "idle-1", "10.0.0.9:80", "-drain", "600000").popen.terminate()
+    registry.await_state("idle", "idle-1", "draining")
+    return registry
 
 
-class Waiting(unittest.TestCase):
-    def start_curl(self, target, *arguments):
-        return [cluster.Process(self.addCleanup, "curl", "-qsSN", "--noproxy", "*", version, *arguments, target) for version in VERSIONS]
-
-    def test_polls_and_streams_outlast_time_limits_hear_of_a_member_and_end_with_the_registry(self):
-        registry = cluster.Registry(self.addCleanup, "-idle-timeout-ms", "1000", "-stall-timeout-ms", "1000")
-        absent = registry.get("/v1/groups")["version"][:17] + "0"
-        polls = self.start_curl(f"{registry.addr}/v1/match/web/k?since={absent}&wait=5m")
-        streams = self.start_curl(f"{registry.addr}/v1/groups/web", "-H", "Accept: text/event-stream")
-        cluster.until(lambda: "\nregfast_watches_open 4\n" in curl(registry, "/metrics")[2], "all wait")
-        begun = time.monotonic()
-        self.assertEqual(curl(registry, f"/v1/groups/wbe?since={absent}&wait=1500ms"), NO_GROUP)
-        self.assertGreaterEqual(time.monotonic() - begun, 1.4)
-        registry.service("web", "web-1", "10.0.0.1:80")
-        self.assertEqual([(poll.process.wait(30), poll.log()) for poll in polls], [(0, ONE + "\n")] * 2)
-        cluster.until(lambda: all(ONE[:-1] in stream.log() for stream in streams), "the streams tell of web-1")
-        registry.stop()
-        self.assertEqual([stream.process.wait(30) for stream in streams], [0, 0])
-
-    def test_the_default_checks_of_haproxy_pass_and_are_no_errors(self):
-        registry = cluster.Registry(self.addCleanup)
-        folder = self.enterContext(tempfile.TemporaryDirectory())
-        with open(f"{folder}/config", "w", encoding="utf-8") as config:
-            config.write(f"global\n maxconn 50\nlisten all\n mode http\n bind {folder}/socket\n"
-                         " option httpchk /readyz\n option log-health-checks\n timeout check 30s\n"
-                         f" server one {registry.addr} check inter 100\n"
-                         f" server two {registry.addr} check inter 100 proto h2\n")
-        haproxy = cluster.Process(self.addCleanup, shutil.which("haproxy") or "/usr/sbin/haproxy", "-db", "-f", config.name)
-        cluster.until(lambda: all(f"all/{name} succeeded" in haproxy.log() for name in ("one", "two")), "the checks pass")
-        haproxy.kill()
-        cluster.until(lambda: "\nregfast_connections_open 1\n" in curl(registry, "/metrics")[2], "their connections end")
-        self.assertIn("\nregfast_io_errors_total 0\n", curl(registry, "/metrics")[2])
-
-    def test_a_registry_that_leaves_is_not_ready_and_still_answers(self):
-        registry = cluster.Registry(self.addCleanup, "-leave-propagate-ms", "10000")
-        registry.service("web", "web-1", "10.0.0.1:80")
-        registry.process.terminate()
-        cluster.until(lambda: curl(registry, "/readyz") == error(503, "unavailable", "this registry is leaving"), "not ready")
-        self.assertEqual(curl(registry, "/readyz", "-X", "OPTIONS")[0], 503)
-        self.assertEqual(curl(registry, "/v1/match/web/k"), ok(ONE))
-        registry.kill()
+@pytest.mark.parametrize("version", VERSIONS)
+@pytest.mark.parametrize("arguments", CASES, ids=lambda arguments: arguments[:60])
+def test_each_route_answers_literally(registry, arguments, version):
+    status, kind, body = curl(registry, *arguments.split(), version)
+    body = re.sub(r'"version":"[0-9a-f]{16}-\d+","digest":"[0-9a-f]{16}"', "V", body)
+    assert (status, kind, body) == CASES[arguments]
 
 
-cluster.main()
+@pytest.mark.parametrize("version", VERSIONS)
+def test_curl_gets_the_refusal_of_a_body_that_it_is_still_sending(registry, tmp_path, version):
+    (tmp_path / "body").write_bytes(b" " * 20_000_000)
+    assert curl(registry, "/v1/match/web", "--data-binary", f"@{tmp_path}/body", version)[0] == 413
+
+
+def test_curl_may_speak_as_it_likes(registry):
+    for manner in (["--http1.0"], ["--http2"], ["-H", "Transfer-Encoding: chunked"]):
+        assert curl(registry, "/R/Match", "-d", '{"group":"web","key":"bob"}', *manner)[2] == GO_TWO
+
+
+def test_head_and_etag(registry):
+    for version in VERSIONS:
+        head = curl(registry, "/v1/match/web/alice", "-I", version)[2].lower()
+        assert f"content-length: {len(ONE) + 1}\n" in head
+        etag = re.search('etag: (".*")', head)[1]
+        assert curl(registry, "/v1/groups/web", "-H", f"If-None-Match: {etag}", version) == (304, "", "")
+
+
+def test_all_routes_agree_with_the_binary_protocol(registry):
+    keys = [f"a/b c+{i}%?é" for i in range(100)]
+    lines = registry.regfast("match", "web", *keys).stdout
+    owners = re.findall(r"web-\d", lines)
+    many = json.loads(curl(registry, "/v1/match/web", "--json", json.dumps({"keys": keys}))[2])
+    assert [owner["id"] for owner in many["owners"]] == owners
+    assert [registry.get("/v1/match/web/" + quote(key, "/+"))["id"] for key in keys] == owners
+    searches = ["/match?group=web&key=" + quote(key).replace("%20", "+") for key in keys]
+    assert [registry.get(search)["data"]["service"]["id"] for search in searches] == owners
+
+
+def test_openapi_has_every_route(registry):
+    rests = {"NOTHING": "", "GROUP": "{group}", "GROUP_AND_KEY": "{group}/{key}", "GROUP_AND_MEMBER": "{group}/members/{id}"}
+    table = re.findall(r'\{"(/[^"]*)", (\w+), (GET|POST|PUT_DELETE)', (TOP / "net/api/routes.c").read_text(encoding="utf-8"))
+    assert {path: list(methods) for path, methods in registry.get("/openapi.json")["paths"].items()} == \
+        {path + rests[rest]: method.lower().split("_") for path, rest, method in table}
+
+
+def start_curl(cluster, target, *arguments):
+    need("curl")
+    return [cluster.start("curl", "-qsSN", "--noproxy", "*", version, *arguments, target) for version in VERSIONS]
+
+
+def test_polls_and_streams_outlast_time_limits_hear_of_a_member_and_end_with_the_registry(cluster):
+    registry = cluster.registry("-idle-timeout-ms", "1000", "-stall-timeout-ms", "1000")
+    absent = registry.get("/v1/groups")["version"][:17] + "0"
+    polls = start_curl(cluster, f"{registry.addr}/v1/match/web/k?since={absent}&wait=5m")
+    streams = start_curl(cluster, f"{registry.addr}/v1/groups/web", "-H", "Accept: text/event-stream")
+    until(lambda: "\nregfast_watches_open 4\n" in curl(registry, "/metrics")[2], "all wait")
+    begun = time.monotonic()
+    assert curl(registry, f"/v1/groups/wbe?since={absent}&wait=1500ms") == NO_GROUP
+    assert time.monotonic() - begun >= 1.4
+    registry.service("web", "web-1", "10.0.0.1:80")
+    assert [(poll.wait(), poll.output()) for poll in polls] == [(0, ONE + "\n")] * 2
+    until(lambda: all(ONE[:-1] in stream.output() for stream in streams), "the streams tell of web-1")
+    registry.stop()
+    assert [stream.wait() for stream in streams] == [0, 0]
+
+
+@pytest.mark.full
+def test_the_default_checks_of_haproxy_pass_and_are_no_errors(cluster):
+    need("haproxy")
+    registry = cluster.registry()
+    config = cluster.dir / "haproxy.cfg"
+    config.write_text("global\n maxconn 50\nlisten all\n mode http\n"
+                      f" bind 127.0.0.1:{cluster.reserve_port()}\n"
+                      " option httpchk /readyz\n option log-health-checks\n timeout check 30s\n"
+                      f" server one {registry.addr} check inter 100\n"
+                      f" server two {registry.addr} check inter 100 proto h2\n")
+    haproxy = cluster.start("haproxy", "-db", "-f", config)
+    for name in "one", "two":
+        haproxy.wait_for(f"all/{name} succeeded")
+    haproxy.kill()
+    until(lambda: "\nregfast_connections_open 1\n" in curl(registry, "/metrics")[2], "their connections end")
+    assert "\nregfast_io_errors_total 0\n" in curl(registry, "/metrics")[2]
+
+
+def test_a_registry_that_leaves_is_not_ready_and_still_answers(cluster):
+    registry = cluster.registry("-leave-propagate-ms", "10000")
+    registry.service("web", "web-1", "10.0.0.1:80")
+    registry.popen.terminate()
+    until(lambda: curl(registry, "/readyz") == error(503, "unavailable", "this registry is leaving"), "not ready")
+    assert curl(registry, "/readyz", "-X", "OPTIONS")[0] == 503
+    assert curl(registry, "/v1/match/web/k") == ok(ONE)
+    registry.kill()
