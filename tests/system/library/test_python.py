@@ -1,757 +1,597 @@
 # SPDX-License-Identifier: MIT
-"""test_python.py BUILD_DIR - the Python module against a registry with services that come and go."""
-
+"""The Python module, against a registry with services that come and go."""
 import asyncio
 import contextlib
 import ctypes
-import importlib.util
+import functools
 import os
 import pickle
 import re
 import shutil
 import signal
-import subprocess
 import sys
-import tempfile
 import threading
 import time
-import unittest
-from collections.abc import Callable
+import traceback
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import Any
 
-SOURCE = Path(__file__).resolve().parents[3]
-BUILD = Path(sys.argv.pop(1)).resolve()
-os.environ["REGFAST_LIBRARY"] = str(BUILD / "client" / "libregfast.so.0")
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(SOURCE / "client" / "python"))
+import pytest
+from harness import TIMEOUT_S, TOP, run, until
 
-import regfast  # noqa: E402
-from regfast import _library  # noqa: E402
+pytestmark = [pytest.mark.unsanitized, pytest.mark.filterwarnings("ignore:.*use of fork:DeprecationWarning")]
+quick = pytest.mark.quick
 
-WAIT_S = 60  # for what takes a moment, on a machine that does other things
+MODULE = TOP / "client/python"
+WHEEL = TOP / "tools/packaging/python/wheel"
+NOBODY = "127.0.0.1:1"
+KEYS = [f"user-{number}" for number in range(3000)]
 
 
-class Process:
-    """A program whose lines on standard error and output can be waited for."""
+@pytest.fixture
+def registry(cluster):
+    registry = cluster.registry("-addr", cluster.ip, "-leave-propagate-ms", 1)
+    registry.await_alive(registry.id)
+    return registry
 
-    def __init__(self, *command: str) -> None:
-        self.process = subprocess.Popen(
-            [str(BUILD / "bin" / command[0]), *command[1:]],
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
-        )
-        self.lines: list[str] = []
-        self.changed = threading.Condition()
-        self.reader = threading.Thread(target=self.read)
-        self.reader.start()
 
-    def read(self) -> None:
-        assert self.process.stdout is not None
-        for line in self.process.stdout:
-            with self.changed:
-                self.lines.append(line)
-                self.changed.notify_all()
+@pytest.fixture
+def services(registry):
+    return {f"web-{n}": registry.service("web", f"web-{n}", f"10.0.0.{n}:80") for n in (1, 2, 3)}
 
-    def wait_for(self, pattern: str) -> re.Match[str]:
-        def find() -> re.Match[str] | None:
-            return next(filter(None, (re.search(pattern, line) for line in self.lines)), None)
 
-        with self.changed:
-            found = self.changed.wait_for(find, WAIT_S)
-        assert found, f"no '{pattern}' in: {self.lines}"
-        return found
+@pytest.fixture
+def client(regfast, registry):
+    with regfast.Client(registry.addr, call_timeout=20) as client:
+        yield client
 
-    def stop(self, signal_number: int = signal.SIGTERM) -> None:
-        if self.process.poll() is None:
-            self.process.send_signal(signal_number)
-        try:
-            self.process.wait(WAIT_S)
-        except subprocess.TimeoutExpired:
-            self.process.kill()
-            self.process.wait()
-        self.reader.join()
-        assert self.process.stdout is not None
-        self.process.stdout.close()
-        code = self.process.returncode
-        assert code in (0, -signal_number, -signal.SIGKILL), f"exit code {code}: {self.lines}"
 
+def ids(owners):
+    return {owner.id for owner in owners}
 
-class Registry(Process):
-    def __init__(self, name: str, *options: str) -> None:
-        super().__init__(
-            "registry", "-id", name, "-addr", "127.0.0.1:0", "-bind", "127.0.0.1:0", *options
-        )
-        started = self.wait_for(r" started .*\bport=(\d+) .*\bbind=(\S+)")
-        self.addr = f"127.0.0.1:{started.group(1)}"
-        self.bind = started.group(2)
 
+def in_threads(function):
+    with ThreadPoolExecutor(4) as pool:
+        return [future.result() for future in [pool.submit(function) for _ in range(4)]]
 
-def service(registry: Registry, group: str, name: str, addr: str) -> Process:
-    """A member that has joined."""
-    process = Process(
-        "regfast", "register", "-group", group, "-id", name, "-addr", addr,
-        "-bind", "127.0.0.1:0", "-registries", registry.bind,
-    )  # fmt: skip
-    process.wait_for("joined")
-    return process
 
-
-def eventually(condition: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + WAIT_S
-    while not condition():
-        assert time.monotonic() < deadline, "does not come true"
-        time.sleep(0.02)
-
-
-def states(client: regfast.Client, group: str) -> dict[str, regfast.MemberState]:
-    try:
-        return {member.id: member.state for member in client.members(group)}
-    except regfast.NotFoundError:
-        return {}
-
-
-class WithRegistry(unittest.TestCase):
-    """A registry with web-1, web-2 and web-3 in the group web."""
-
-    def setUp(self) -> None:
-        self.registry = Registry("r")
-        self.addCleanup(self.registry.stop, signal.SIGKILL)
-        self.services = {}
-        for i in (1, 2, 3):
-            self.services[f"web-{i}"] = service(self.registry, "web", f"web-{i}", f"10.0.0.{i}:80")
-            self.addCleanup(self.services[f"web-{i}"].stop, signal.SIGKILL)
-        self.client = regfast.Client(self.registry.addr, call_timeout=20)
-        self.addCleanup(self.client.close)
-        eventually(lambda: len(states(self.client, "web")) == 3)
-
-
-class Asking(WithRegistry):
-    def test_all_calls(self) -> None:
-        """One test, as it is the cluster that takes the time."""
-        client = self.client
-        with self.subTest("match"):
-            owner = client.match("web", "alice")
-            self.assertRegex(owner.id, "^web-[123]$")
-            self.assertEqual(owner.addr, f"10.0.0.{owner.id[-1]}:80")
-            self.assertEqual(client.server, self.registry.addr)
-            self.assertEqual(client.match("web", b"alice"), owner)
-            self.assertIn(client.match("web", b"\0\xff").id, self.services)
-            self.assertIn(client.match("web", b"").id, self.services)
-        with self.subTest("match_many"):
-            keys = [f"user-{i}" for i in range(3000)]
-            owners = client.match_many("web", keys)
-            self.assertEqual(len(owners), len(keys))
-            self.assertEqual({o.id for o in owners}, set(self.services))
-            self.assertEqual(owners[7], client.match("web", "user-7"))
-            self.assertEqual(client.match_many("web", []), [])
-        with self.subTest("owners"):
-            two = client.owners("web", "alice", 2)
-            self.assertEqual(two[0], owner)
-            self.assertEqual(len({o.id for o in two}), 2)
-            self.assertEqual(len(client.owners("web", "alice", 10)), 3)
-        with self.subTest("members"):
-            members = client.members("web")
-            self.assertEqual([m.id for m in members], ["web-1", "web-2", "web-3"])
-            self.assertEqual(members.members[1].addr, "10.0.0.2:80")
-            self.assertEqual(members.members[1].weight, 1000)
-            self.assertIs(members.members[1].state, regfast.MemberState.ALIVE)
-            self.assertEqual(members.version, owner.version)
-        with self.subTest("groups"):
-            groups = {g.name: g for g in client.groups()}
-            self.assertEqual(set(groups), {"web", "registry-group"})
-            self.assertEqual(groups["web"].members_count, 3)
-            self.assertEqual(groups["web"].alive_count, 3)
-            self.assertEqual(groups["web"].digest, members.digest)
-        with self.subTest("info"):
-            info = client.info()
-            self.assertEqual(info["placement"], "v1")
-            self.assertIsInstance(info["connections_open"], int)
-        with self.subTest("ping"):
-            self.assertGreater(client.ping(), 0)
-        with self.subTest("who leaves has left"):
-            self.services["web-2"].stop()
-            eventually(lambda: states(client, "web").get("web-2") is regfast.MemberState.LEFT)
-            self.assertNotIn("web-2", {o.id for o in client.match_many("web", keys)})
-        with self.subTest("threads take turns"):
-            wrong: list[object] = []
-
-            def ask() -> None:
-                for key in keys[:50]:
-                    if client.match("web", key).id not in ("web-1", "web-3"):
-                        wrong.append(key)
-
-            threads = [threading.Thread(target=ask) for _ in range(4)]
-            for thread in threads:
-                thread.start()
-            for thread in threads:
-                thread.join()
-            self.assertEqual(wrong, [])
-
-
-class Watching(WithRegistry):
-    def test_background(self) -> None:
-        keys = [f"user-{i}" for i in range(1000)]
-        with (
-            regfast.Client(
-                self.registry.addr, call_timeout=20, background=True, heartbeat=1
-            ) as client,
-            client.watch("web") as watch,
-        ):
-            status = watch.wait(timeout=WAIT_S)
-            eventually(lambda: watch.status.state is regfast.WatchState.LIVE)
-            self.assertEqual((status.members_count, status.alive_count), (3, 3))
-            self.assertEqual(status.server, self.registry.addr)
-            self.assertEqual(watch.members(), client.members("web"))
-            self.assertEqual(status.digest, watch.members().digest)
-            for key in (*keys, b"", b"\0\xff"):
-                self.assertEqual(watch.match(key), client.match("web", key), key)
-            self.assertEqual(watch.match_many(keys), client.match_many("web", keys))
-            self.assertEqual(watch.owners("alice", 5), client.owners("web", "alice", 5))
-            with self.assertRaises(regfast.UnavailableError):
-                watch.wait(status.updates, timeout=0.1)
-
-            self.services["web-2"].stop()
-            while "web-2" in {owner.id for owner in watch.match_many(keys)}:
-                status = watch.wait(status.updates, timeout=WAIT_S)
-            self.assertEqual(watch.status.alive_count, 2)
-
-            self.registry.stop()
-            eventually(lambda: watch.status.state is regfast.WatchState.STALE)
-            self.assertIn(watch.match("alice").id, ("web-1", "web-3"))
-
-            wrong: list[object] = []
-
-            def ask() -> None:
-                wrong.extend(o for o in watch.match_many(keys) if o.id not in ("web-1", "web-3"))
-
-            threads = [threading.Thread(target=ask) for _ in range(4)]
-            for thread in threads:
-                thread.start()
-            for thread in threads:
-                thread.join()
-            self.assertEqual(wrong, [])
-        for use in (lambda: watch.match("alice"), lambda: watch.status, watch.members):
-            with self.assertRaisesRegex(ValueError, "closed"):
-                use()
-        watch.close()
-
-    def test_ends_while_threads_wait(self) -> None:
-        client = regfast.Client(self.registry.addr, call_timeout=20, background=True)
-        watches = [client.watch("web"), client.watch("web")]
-        updates = [watch.wait(timeout=WAIT_S).updates for watch in watches]
-        ended = []
-
-        def wait(i: int) -> None:
-            try:
-                while True:
-                    updates[i] = watches[i].wait(updates[i], timeout=WAIT_S).updates
-            except ValueError as error:
-                ended.append(str(error))
-
-        threads = [threading.Thread(target=wait, args=(i,)) for i in (0, 0, 1, 1)]
-        for thread in threads:
-            thread.start()
-        watches[0].close()
-        client.close()
-        for thread in threads:
-            thread.join()
-        self.assertEqual(len(ended), 4)
-        self.assertIn("the watch is closed", ended)
-        self.assertIn("the client is closed", ended)
-
-    def test_driven_by_calls(self) -> None:
-        watch = self.client.watch("nobody")
-        with self.assertRaises(regfast.Error) as raised:
-            watch.match("alice")
-        self.assertEqual(raised.exception.name, "EAGAIN")
-        watch.wait(timeout=WAIT_S)
-        with self.assertRaises(regfast.NotFoundError):
-            watch.match("alice")
-        with self.assertRaises(regfast.Error):
-            self.client.watch("g" * 256)
-        self.client.close()
-        with self.assertRaisesRegex(ValueError, "closed"):
-            watch.match("alice")
-
-
-class Registering(unittest.TestCase):
-    def setUp(self) -> None:
-        self.registry = Registry("r")
-        self.addCleanup(self.registry.stop, signal.SIGKILL)
-        self.client = regfast.Client(self.registry.addr, call_timeout=20)
-        self.addCleanup(self.client.close)
-
-    def register(self, registries: str, name: str = "py-1") -> regfast.Registration:
-        return regfast.Registration(
-            id=name, group="web", addr="10.0.0.1:80", registries=registries, bind="127.0.0.1:0"
-        )
-
-    def test_is_a_member_until_it_leaves(self) -> None:
-        for name, registries in (("py-1", self.registry.addr), ("py-2", self.registry.bind)):
-            with self.register(registries, name) as registration:
-                registration.wait(WAIT_S)
-                self.assertEqual(registration.addr, "10.0.0.1:80")
-                self.assertIs(registration.state, regfast.RegistrationState.JOINED)
-                eventually(lambda: states(self.client, "web").get(name) is regfast.MemberState.ALIVE)
-                registration.set_weight(0)
-                eventually(
-                    lambda: states(self.client, "web").get(name) is regfast.MemberState.DRAINING
-                )
-            eventually(lambda: states(self.client, "web").get(name) is regfast.MemberState.LEFT)
-            with self.assertRaisesRegex(ValueError, "the registration is closed"):
-                registration.wait()
-
-    def test_drains(self) -> None:
-        registration = self.register(self.registry.addr)
-        registration.wait(WAIT_S)
-        began = time.monotonic()
-        registration.leave(drain=0.5)
-        self.assertGreaterEqual(time.monotonic() - began, 0.5)
-        eventually(lambda: states(self.client, "web").get("py-1") is regfast.MemberState.LEFT)
-
-    def test_says_why_it_has_not_joined(self) -> None:
-        with self.register("127.0.0.1:1") as registration:
-            with self.assertRaisesRegex(regfast.UnavailableError, "127.0.0.1:1: Connection refused"):
-                registration.wait(timeout=1)
-            self.assertIs(registration.state, regfast.RegistrationState.JOINING)
-        with self.assertRaisesRegex(regfast.Error, "only printable"):
-            self.register("127.0.0.1:1", "no\ttab")
-        with self.assertRaisesRegex(ValueError, "weight 65536"):
-            regfast.Registration(id="a", group="web", addr=":80", registries=":1", weight=65536)
-
-    def test_stays_with_the_parent(self) -> None:
-        with self.register(self.registry.addr) as registration:
-            registration.wait(WAIT_S)
-
-            def use() -> None:
-                with self.assertRaisesRegex(ValueError, "belongs to the parent"):
-                    registration.wait()
-                registration.leave()
-
-            self.assertEqual(in_child(use), 0)
-            registration.wait(WAIT_S)
-            self.assertIs(states(self.client, "web")["py-1"], regfast.MemberState.ALIVE)
-
-
-def has_threads() -> bool:
-    return any(thread.name.startswith("regfast.") for thread in threading.enumerate())
-
-
-class Blocks(unittest.IsolatedAsyncioTestCase):
-    """regfast.register and regfast.watch."""
-
-    def setUp(self) -> None:
-        self.registry = Registry("r")
-        self.addCleanup(self.registry.stop, signal.SIGKILL)
-
-    def tearDown(self) -> None:
-        eventually(lambda: not has_threads())
-
-    def register(self, name: str, **options: Any) -> regfast.Membership:
-        options = {"registries": self.registry.bind, "drain": 0, **options}
-        return regfast.register("web", id=name, addr=f"{name}:80", bind="127.0.0.1:0", **options)
-
-    def watch(self) -> regfast.Changes:
-        return regfast.watch("web", registries=self.registry.addr, heartbeat=0.5)
-
-    async def next(self, changes: regfast.Changes) -> regfast.Change:
-        """Skips changes of `is_stale` alone, which a busy machine causes."""
-        while True:
-            change = await asyncio.wait_for(anext(changes), WAIT_S)
-            if change.joined or change.changed or change.gone:
-                return change
-
-    async def test_cancelled_member_drains_while_the_loop_runs(self) -> None:
-        async def serve() -> None:
-            async with self.register("a", weight=7, drain=3):
-                has_joined.set()
-                await asyncio.Future()
-
-        async with self.watch() as web:
-            has_joined, task = asyncio.Event(), asyncio.create_task(serve())
-            member = regfast.Member("a", "a:80", 7, regfast.MemberState.ALIVE)
-            self.assertEqual((await self.next(web)).joined, (member,))
-            holders = regfast.Holders(web.members().digest, web.match("k"), None)
-            self.assertEqual(web.holders("k"), holders)
-            await has_joined.wait()
-            task.cancel()
-            self.assertIs((await self.next(web)).changed[0].state, regfast.MemberState.DRAINING)
-            task.cancel()
-            while not (await self.next(web)).gone:
-                pass
-            self.assertIs(web.members().members[0].state, regfast.MemberState.LEFT)
-
-    async def test_slow_consumer_gets_one_difference_after_a_cancelled_wait(self) -> None:
-        async with self.watch() as web:
-            with self.assertRaises(TimeoutError):
-                await asyncio.wait_for(self.next(web), 0.1)
-            with self.assertRaises(KeyError), self.register("a") as registration:
-                for weight in (1, 2, 3):
-                    registration.set_weight(weight)
-                    eventually(lambda: [m.weight for m in web._follower.newest[0]] == [weight])
-                self.assertEqual([m.weight for m in (await self.next(web)).joined], [3])
-                for is_healthy, state in ((False, "ALL_SICK"), (True, "ALIVE")):
-                    registration.set_healthy(is_healthy)
-                    self.assertEqual((await self.next(web)).changed[0].state.name, state)
-                raise KeyError
-            eventually(lambda: web.members().members[0].state is regfast.MemberState.LEFT)
-
-    async def test_restart_of_the_registry_changes_no_member(self) -> None:
-        async with self.watch() as web, self.register("a"), asyncio.timeout(2 * WAIT_S):
-            await self.next(web)
-            self.registry.stop(signal.SIGKILL)
-            while not (await anext(web)).is_stale:
-                pass
-            self.assertEqual(web.match("alice").id, "a")
-            again = Process(
-                "registry", "-id", "r", "-addr", self.registry.addr, "-bind", self.registry.bind
-            )
-            self.addCleanup(again.stop, signal.SIGKILL)
-            change = await anext(web)
-            self.assertEqual(change, regfast.Change(change.members, (), (), (), is_stale=False))
-
-    async def test_watch_ends_by_break_and_by_close(self) -> None:
-        async for change in self.watch():
-            self.assertEqual(len(change.members), 0)
-            break
-        eventually(lambda: not has_threads())
-        web = self.watch()
-        asyncio.get_running_loop().call_later(0.1, web.close)
-        with self.assertRaises(StopAsyncIteration):
-            await self.next(web)
-
-    async def test_without_a_registry(self) -> None:
-        for make in (self.register, regfast.watch):
-            with self.assertRaisesRegex(regfast.UnavailableError, "127.0.0.1:1"):
-                async with make("a", registries="127.0.0.1:1", timeout=1):
-                    self.fail()
-            with self.assertRaises(TimeoutError):
-                async with asyncio.timeout(0.1), make("a", registries="127.0.0.1:1", timeout=None):
-                    self.fail()
-        with self.register("a", registries="127.0.0.1:1", timeout=0) as registration:
-            self.assertIs(registration.state, regfast.RegistrationState.JOINING)
-
-    def test_options_reach_the_library(self) -> None:
-        for name, value in (("placement", "nowhere"), ("point", "p" * 999)):
-            with self.assertRaisesRegex(regfast.Error, name), self.register("a", **{name: value}):
-                self.fail()
-
-    def test_programs_of_the_page(self) -> None:
-        def start(program: str) -> Process:
-            program = program.replace("127.0.0.1:9800", self.registry.addr)
-            process = Process(sys.executable, "-Buc", f"import sys; sys.path = {sys.path}\n{program}")
-            self.addCleanup(process.stop, signal.SIGKILL)
-            return process
-
-        page = (SOURCE / "client" / "python" / "README.md").read_text()
-        serve, ask, ask_copy, follow, ask_async = re.findall(r"```python\n(.*?)```", page, re.S)
-        member, follower = start(serve), start(follow)
-        member.wait_for("serving at")
-        follower.wait_for(r"joined web-1 \S+ 2000")
-        for program in (ask, ask_copy, ask_async):
-            start(program).wait_for("^web-1")
-        member.stop()
-        self.assertEqual(member.process.returncode, 0)
-        follower.wait_for("gone web-1")
-
-
-class Errors(unittest.TestCase):
-    def test_elsewhere(self) -> None:
-        registry = Registry("r")
-        self.addCleanup(registry.stop, signal.SIGKILL)
-        registries = f"127.0.0.1:1,{registry.addr}"
-        with regfast.Client(registries, call_timeout=20, in_order=True, discover=True) as client:
-            self.assertGreater(client.ping(), 0)
-            self.assertEqual(client.server, registry.addr)
-
-    def test_nobody_answers(self) -> None:
-        with regfast.Client("127.0.0.1:1", connect_timeout=1, call_timeout=1) as client:
-            with self.assertRaises(regfast.UnavailableError) as raised:
-                client.match("web", "alice")
-            self.assertIn("127.0.0.1:1", str(raised.exception))
-            self.assertEqual(raised.exception.name, "REGFAST_EUNAVAILABLE")
-            self.assertEqual(client.server, "")
-
-    def test_arguments(self) -> None:
-        with self.assertRaises(regfast.Error) as raised:
-            regfast.Client("127.0.0.1:99999")
-        self.assertEqual(raised.exception.name, "EINVAL")
-        self.assertIn("99999", str(raised.exception))
-        with self.assertRaises(ValueError):
-            regfast.Client("127.0.0.1:1", call_timeout=-1)
-        with regfast.Client("127.0.0.1:1") as client:
-            with self.assertRaises(ValueError):
-                client.match("we\0b", "alice")
-            for group in ("", "g" * 256):
-                with self.assertRaises(regfast.Error):
-                    client.match(group, "alice")
-            with self.assertRaises(regfast.Error):
-                client.match("web", b"k" * 100000)
-            with self.assertRaises(regfast.Error):
-                client.owners("web", "alice", 0)
-
-    def test_keys_are_bytes_or_text(self) -> None:
-        with regfast.Client("127.0.0.1:1") as client, client.watch("web") as watch:
-            for ask in (client.match, lambda _, key: watch.match(key)):
-                for key in (5, True, None, 1.5, [1, 2]):
-                    with self.assertRaises(TypeError):
-                        ask("web", key)  # type: ignore
-                for key in (bytearray(b"k"), memoryview(b"k")):
-                    with self.assertRaises(regfast.Error):
-                        ask("web", key)  # type: ignore
-            for ask_many in (lambda keys: client.match_many("web", keys), watch.match_many):
-                for keys in ("alice", b"alice", [5]):
-                    with self.assertRaises(TypeError):
-                        ask_many(keys)  # type: ignore
-
-    def test_too_many_owners(self) -> None:
-        with regfast.Client("127.0.0.1:1") as client, client.watch("web") as watch:
-            for ask in (lambda n: client.owners("web", "alice", n), lambda n: watch.owners("a", n)):
-                with self.assertRaises(regfast.Error) as raised:
-                    ask(10**12)
-                self.assertEqual(raised.exception.name, "EINVAL")
-
-    def test_pass_to_other_processes(self) -> None:
-        with regfast.Client("127.0.0.1:1", call_timeout=1) as client:
-            for call in (lambda: client.match("web", "alice"), lambda: client.match("", "alice")):
-                with self.assertRaises(regfast.Error) as raised:
-                    call()
-                error = raised.exception
-                copy = pickle.loads(pickle.dumps(error))
-                self.assertIs(type(copy), type(error))
-                self.assertEqual((copy.code, str(copy)), (error.code, str(error)))
-
-    def test_closed(self) -> None:
-        client = regfast.Client("127.0.0.1:1")
-        client.close()
-        client.close()
-        with self.assertRaisesRegex(ValueError, "closed"):
-            client.match("web", "alice")
-
-    def test_not_found(self) -> None:
-        registry = Registry("r")
-        self.addCleanup(registry.stop, signal.SIGKILL)
-        with regfast.Client(registry.addr, call_timeout=20) as client:
-            with self.assertRaises(regfast.NotFoundError) as raised:
-                client.match("nobody", "alice")
-            self.assertIn("nobody", str(raised.exception))
-            self.assertIsInstance(raised.exception, LookupError)
-
-    def test_without_the_library(self) -> None:
-        said = subprocess.run(
-            [sys.executable, "-B", "-c", "import regfast"],
-            env={"PYTHONPATH": sys.path[0], "REGFAST_LIBRARY": "/nowhere/libregfast.so.0"},
-            capture_output=True,
-            text=True,
-            check=False,
-        )
-        self.assertIn("ImportError: cannot load libregfast", said.stderr)
-
-
-def in_child(body: Callable[[], None]) -> int:
-    """How a child process that runs it ends: 0 well, 1 with an exception, -14 if it takes long."""
+def in_child(body):
+    """The exit code of a child process that runs `body`: 1 after an exception, -SIGALRM if it hangs."""
     child = os.fork()
     if child == 0:
-        code = 1
         try:
-            signal.alarm(WAIT_S)
+            signal.signal(signal.SIGALRM, signal.SIG_DFL)
+            signal.alarm(TIMEOUT_S)
             body()
-            code = 0
+            os._exit(0)
+        except BaseException:
+            traceback.print_exc()
         finally:
-            os._exit(code)
+            os._exit(1)
     return os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
 
 
-class Signals(unittest.TestCase):
-    """A handler runs in the main thread, in the middle of what that does."""
+# ---- Lookups ----
 
-    def in_handler(self, handler: Callable[[], None], body: Callable[[], None]) -> None:
-        failed: list[BaseException] = []
+@quick
+def test_all_calls(regfast, registry, services, client):
+    owner = client.match("web", "alice")
+    assert owner.id in services and owner.addr == f"10.0.0.{owner.id[-1]}:80"
+    assert client.server == registry.addr
+    assert client.match("web", b"alice") == owner
+    assert client.match("web", b"\0\xff").id in services and client.match("web", b"").id in services
 
-        def handle(*_: object) -> None:
-            try:
-                handler()
-            except BaseException as error:
-                failed.append(error)
+    owners = client.match_many("web", KEYS)
+    assert len(owners) == len(KEYS) and ids(owners) == set(services)
+    assert owners[7] == client.match("web", "user-7")
+    assert client.match_many("web", []) == []
 
-        before = signal.signal(signal.SIGUSR1, handle)
-        self.addCleanup(signal.signal, signal.SIGUSR1, before)
-        timer = threading.Timer(0.3, os.kill, (os.getpid(), signal.SIGUSR1))
-        timer.start()
+    two = client.owners("web", "alice", 2)
+    assert two[0] == owner and len(ids(two)) == 2
+    assert len(client.owners("web", "alice", 10)) == 3
+
+    members = client.members("web")
+    assert [member.id for member in members] == ["web-1", "web-2", "web-3"]
+    assert (members.members[1].addr, members.members[1].weight) == ("10.0.0.2:80", 1000)
+    assert members.members[1].state is regfast.MemberState.ALIVE
+    assert members.version == owner.version
+
+    groups = {group.name: group for group in client.groups()}
+    assert set(groups) == {"web", "registry-group"}
+    assert (groups["web"].members_count, groups["web"].alive_count, groups["web"].digest) == (3, 3, members.digest)
+
+    info = client.info()
+    assert info["placement"] == "v1" and isinstance(info["connections_open"], int)
+    assert client.ping() > 0
+
+    services["web-2"].send_signal(signal.SIGTERM)
+    until(lambda: client.members("web").members[1].state is regfast.MemberState.LEFT)
+    assert "web-2" not in ids(client.match_many("web", KEYS))
+    for found in in_threads(lambda: ids(client.match("web", key) for key in KEYS[:50])):
+        assert found <= {"web-1", "web-3"}
+
+
+@quick
+def test_tries_the_next_registry(regfast, registry):
+    with regfast.Client(f"{NOBODY},{registry.addr}", call_timeout=20, in_order=True, discover=True) as client:
+        assert client.ping() > 0 and client.server == registry.addr
+
+
+# ---- Watches ----
+
+def test_watch_in_the_background(regfast, registry, services):
+    keys = KEYS[:1000]
+    with regfast.Client(registry.addr, call_timeout=20, background=True, heartbeat=1) as client, client.watch("web") as watch:
+        status = watch.wait(timeout=TIMEOUT_S)
+        until(lambda: watch.status.state is regfast.WatchState.LIVE)
+        assert (status.members_count, status.alive_count, status.server) == (3, 3, registry.addr)
+        assert watch.members() == client.members("web") and status.digest == watch.members().digest
+        for key in (*keys, b"", b"\0\xff"):
+            assert watch.match(key) == client.match("web", key)
+        assert watch.match_many(keys) == client.match_many("web", keys)
+        assert watch.owners("alice", 5) == client.owners("web", "alice", 5)
+        with pytest.raises(regfast.UnavailableError):
+            watch.wait(status.updates, timeout=0.1)
+
+        services["web-2"].stop()
+        while "web-2" in ids(watch.match_many(keys)):
+            status = watch.wait(status.updates, timeout=TIMEOUT_S)
+        assert watch.status.alive_count == 2
+
+        registry.stop()
+        until(lambda: watch.status.state is regfast.WatchState.STALE)
+        assert watch.match("alice").id in ("web-1", "web-3")
+        assert in_threads(lambda: ids(watch.match_many(keys))) == [{"web-1", "web-3"}] * 4
+    for use in (lambda: watch.match("alice"), lambda: watch.status, watch.members):
+        with pytest.raises(ValueError, match="closed"):
+            use()
+    watch.close()
+
+
+@quick
+def test_closing_ends_the_threads_that_wait(regfast, registry, services):
+    def wait(watch, updates):
+        while True:
+            updates = watch.wait(updates, timeout=TIMEOUT_S).updates
+
+    client = regfast.Client(registry.addr, call_timeout=20, background=True)
+    watches = [client.watch("web"), client.watch("web")]
+    with ThreadPoolExecutor(4) as pool:
+        waits = [pool.submit(wait, watch, watch.wait(timeout=TIMEOUT_S).updates) for watch in watches * 2]
+        watches[0].close()
+        waits[0].exception()
+        client.close()
+    assert all(isinstance(wait.exception(), ValueError) for wait in waits)
+    assert {str(wait.exception()) for wait in waits} >= {"the watch is closed", "the client is closed"}
+
+
+@quick
+def test_watch_driven_by_calls(regfast, client):
+    watch = client.watch("nobody")
+    with pytest.raises(regfast.Error) as raised:
+        watch.match("alice")
+    assert raised.value.name == "EAGAIN"
+    watch.wait(timeout=TIMEOUT_S)
+    with pytest.raises(regfast.NotFoundError):
+        watch.match("alice")
+    with pytest.raises(regfast.Error):
+        client.watch("g" * 256)
+    client.close()
+    with pytest.raises(ValueError, match="closed"):
+        watch.match("alice")
+
+
+# ---- Registration ----
+
+@pytest.fixture
+def registration(regfast, cluster):
+    return lambda registries, name="py-1": regfast.Registration(
+        id=name, group="web", addr="10.0.0.1:80", registries=registries, bind=f"{cluster.ip}:0")
+
+
+@pytest.mark.parametrize("seed", ["addr", "gossip"])
+def test_is_a_member_until_it_leaves(regfast, registry, client, registration, seed):
+    def await_state(state):
+        registry.await_state("web", "py-1", state.name.lower())
+        assert client.members("web").members[0].state is state
+
+    with registration(getattr(registry, seed)) as member:
+        member.wait(TIMEOUT_S)
+        assert member.addr == "10.0.0.1:80" and member.state is regfast.RegistrationState.JOINED
+        await_state(regfast.MemberState.ALIVE)
+        member.set_weight(0)
+        await_state(regfast.MemberState.DRAINING)
+    await_state(regfast.MemberState.LEFT)
+    with pytest.raises(ValueError, match="the registration is closed"):
+        member.wait()
+
+
+@quick
+def test_drains(registry, registration):
+    member = registration(registry.addr)
+    member.wait(TIMEOUT_S)
+    began = time.monotonic()
+    member.leave(drain=0.5)
+    assert time.monotonic() - began >= 0.5
+    registry.await_state("web", "py-1", "left")
+
+
+@quick
+def test_says_why_it_has_not_joined(regfast, registration):
+    with registration(NOBODY) as member:
+        with pytest.raises(regfast.UnavailableError, match=f"{NOBODY}: Connection refused"):
+            member.wait(timeout=1)
+        assert member.state is regfast.RegistrationState.JOINING
+    with pytest.raises(regfast.Error, match="only printable"):
+        registration(NOBODY, "no\ttab")
+    with pytest.raises(ValueError, match="weight 65536"):
+        regfast.Registration(id="a", group="web", addr=":80", registries=":1", weight=65536)
+
+
+# ---- regfast.register and regfast.watch ----
+
+def has_threads():
+    return any(thread.name.startswith("regfast.") for thread in threading.enumerate())
+
+
+def in_event_loop(test):
+    @functools.wraps(test)
+    def run_test(**fixtures):
+        asyncio.run(asyncio.wait_for(test(**fixtures), 2 * TIMEOUT_S))
+        until(lambda: not has_threads())
+    return run_test
+
+
+@pytest.fixture
+def register(regfast, cluster, registry):
+    return lambda name, **options: regfast.register(
+        "web", id=name, addr=f"{name}:80", bind=f"{cluster.ip}:0", **{"registries": registry.gossip, "drain": 0} | options)
+
+
+@pytest.fixture
+def watch_web(regfast, registry):
+    return lambda: regfast.watch("web", registries=registry.addr, heartbeat=0.5)
+
+
+async def next_change(changes):
+    """Skips changes of `is_stale` alone, which a busy machine causes."""
+    while True:
+        change = await anext(changes)
+        if change.joined or change.changed or change.gone:
+            return change
+
+
+@in_event_loop
+async def test_a_cancelled_member_drains_while_the_loop_runs(regfast, register, watch_web):
+    async def serve():
+        async with register("a", weight=7, drain=3):
+            has_joined.set()
+            await asyncio.Future()
+
+    async with watch_web() as web:
+        has_joined, task = asyncio.Event(), asyncio.create_task(serve())
+        assert (await next_change(web)).joined == (regfast.Member("a", "a:80", 7, regfast.MemberState.ALIVE),)
+        assert web.holders("k") == regfast.Holders(web.members().digest, web.match("k"), None)
+        await has_joined.wait()
+        task.cancel()
+        assert (await next_change(web)).changed[0].state is regfast.MemberState.DRAINING
+        task.cancel()
+        while not (await next_change(web)).gone:
+            pass
+        assert web.members().members[0].state is regfast.MemberState.LEFT
+
+
+@in_event_loop
+async def test_a_slow_consumer_gets_one_difference_after_a_cancelled_wait(regfast, register, watch_web):
+    async with watch_web() as web:
+        with pytest.raises(TimeoutError):
+            await asyncio.wait_for(next_change(web), 0.1)
+        with pytest.raises(KeyError), register("a") as registration:
+            for weight in (1, 2, 3):
+                registration.set_weight(weight)
+                until(lambda: [member.weight for member in web._follower.newest[0]] == [weight])
+            assert [member.weight for member in (await next_change(web)).joined] == [3]
+            for is_healthy, state in ((False, "ALL_SICK"), (True, "ALIVE")):
+                registration.set_healthy(is_healthy)
+                assert (await next_change(web)).changed[0].state.name == state
+            raise KeyError
+        until(lambda: web.members().members[0].state is regfast.MemberState.LEFT)
+
+
+@in_event_loop
+async def test_a_restart_of_the_registry_changes_no_member(regfast, registry, register, watch_web):
+    async with watch_web() as web, register("a"):
+        await next_change(web)
+        registry.kill()
+        while not (await anext(web)).is_stale:
+            pass
+        assert web.match("alice").id == "a"
+        registry.again()
+        change = await anext(web)
+        assert change == regfast.Change(change.members, (), (), (), is_stale=False)
+
+
+@quick
+@in_event_loop
+async def test_a_watch_ends_by_break_and_by_close(watch_web):
+    async for change in watch_web():
+        assert len(change.members) == 0
+        break
+    until(lambda: not has_threads())
+    web = watch_web()
+    asyncio.get_running_loop().call_later(0.1, web.close)
+    with pytest.raises(StopAsyncIteration):
+        await next_change(web)
+
+
+@in_event_loop
+async def test_blocks_without_a_registry(regfast, register):
+    for make in (register, regfast.watch):
+        with pytest.raises(regfast.UnavailableError, match=NOBODY):
+            async with make("a", registries=NOBODY, timeout=1):
+                pytest.fail("entered")
+        with pytest.raises(TimeoutError):
+            async with asyncio.timeout(0.1), make("a", registries=NOBODY, timeout=None):
+                pytest.fail("entered")
+    with register("a", registries=NOBODY, timeout=0) as registration:
+        assert registration.state is regfast.RegistrationState.JOINING
+
+
+@quick
+@pytest.mark.parametrize("name, value", [("placement", "nowhere"), ("point", "p" * 999)], ids=["placement", "point"])
+def test_options_reach_the_library(regfast, register, name, value):
+    with pytest.raises(regfast.Error, match=name), register("a", **{name: value}):
+        pytest.fail("entered")
+    until(lambda: not has_threads())
+
+
+def test_the_programs_of_the_readme(regfast, cluster, registry):
+    def start(program):
+        return cluster.start(sys.executable, "-Buc", program.replace("127.0.0.1:9800", registry.addr), env={"PYTHONPATH": MODULE})
+
+    serve, ask, ask_copy, follow, ask_async = re.findall(r"(?s)```python\n(.*?)```", (MODULE / "README.md").read_text())
+    member, follower = start(serve), start(follow)
+    member.wait_for("serving at")
+    follower.wait_for(r"joined web-1 \S+ 2000")
+    for program in (ask, ask_copy, ask_async):
+        process = start(program)
+        process.wait_for("(?m)^web-1")
+        assert process.wait() == 0
+    member.stop()
+    follower.wait_for("gone web-1")
+
+
+# ---- Errors ----
+
+@quick
+def test_nobody_answers(regfast):
+    with regfast.Client(NOBODY, connect_timeout=1, call_timeout=1) as client:
+        with pytest.raises(regfast.UnavailableError, match=NOBODY) as raised:
+            client.match("web", "alice")
+        assert (raised.value.name, client.server) == ("REGFAST_EUNAVAILABLE", "")
+
+
+@quick
+def test_not_found(regfast, client):
+    with pytest.raises(regfast.NotFoundError, match="nobody") as raised:
+        client.match("nobody", "alice")
+    assert isinstance(raised.value, LookupError)
+
+
+@quick
+def test_invalid_arguments(regfast):
+    with pytest.raises(regfast.Error, match="99999") as raised:
+        regfast.Client("127.0.0.1:99999")
+    assert raised.value.name == "EINVAL"
+    with pytest.raises(ValueError):
+        regfast.Client(NOBODY, call_timeout=-1)
+    with regfast.Client(NOBODY) as client, client.watch("web") as watch:
+        with pytest.raises(ValueError):
+            client.match("we\0b", "alice")
+        for group, key in (("", "alice"), ("g" * 256, "alice"), ("web", b"k" * 100000)):
+            with pytest.raises(regfast.Error):
+                client.match(group, key)
+        with pytest.raises(regfast.Error):
+            client.owners("web", "alice", 0)
+        for owners in (functools.partial(client.owners, "web"), watch.owners):
+            with pytest.raises(regfast.Error) as raised:
+                owners("alice", 10**12)
+            assert raised.value.name == "EINVAL"
+
+
+@quick
+def test_keys_are_bytes_or_text(regfast):
+    with regfast.Client(NOBODY) as client, client.watch("web") as watch:
+        for match in (functools.partial(client.match, "web"), watch.match):
+            for key in (5, True, None, 1.5, [1, 2]):
+                with pytest.raises(TypeError):
+                    match(key)
+            for key in (bytearray(b"k"), memoryview(b"k")):
+                with pytest.raises(regfast.Error):
+                    match(key)
+        for match_many in (functools.partial(client.match_many, "web"), watch.match_many):
+            for keys in ("alice", b"alice", [5]):
+                with pytest.raises(TypeError):
+                    match_many(keys)
+
+
+@quick
+@pytest.mark.parametrize("group", ["web", ""])
+def test_errors_can_be_pickled(regfast, group):
+    with regfast.Client(NOBODY, call_timeout=1) as client, pytest.raises(regfast.Error) as raised:
+        client.match(group, "alice")
+    copy = pickle.loads(pickle.dumps(raised.value))
+    assert (type(copy), copy.code, str(copy)) == (raised.type, raised.value.code, str(raised.value))
+
+
+@quick
+def test_a_closed_client(regfast):
+    client = regfast.Client(NOBODY)
+    client.close()
+    client.close()
+    with pytest.raises(ValueError, match="closed"):
+        client.match("web", "alice")
+
+
+@quick
+def test_without_the_library():
+    result = run(sys.executable, "-Bc", "import regfast", code=1,
+                 env={"PYTHONPATH": MODULE, "REGFAST_LIBRARY": "/nowhere/libregfast.so.0"})
+    assert "ImportError: cannot load libregfast" in result.stderr
+
+
+# ---- Signals and fork ----
+
+@contextlib.contextmanager
+def interrupted_by(handler):
+    """Calls `handler` from a signal handler, so in the main thread and in the middle of the block. For in_child."""
+    failures = []
+
+    def handle(*_):
         try:
-            body()
+            handler()
+        except BaseException as error:
+            failures.append(error)
+
+    signal.signal(signal.SIGUSR1, handle)
+    timer = threading.Timer(0.3, os.kill, (os.getpid(), signal.SIGUSR1))
+    timer.start()
+    yield
+    timer.join()
+    if failures:
+        raise failures[0]
+
+
+@quick
+@pytest.mark.parametrize("background", [True, False])
+@pytest.mark.parametrize("closed", ["client", "watch"])
+def test_a_signal_handler_closes_what_is_waited_for(regfast, background, closed):
+    def body():
+        with regfast.Client(NOBODY, background=background) as client:
+            watch = client.watch("web")
+            with interrupted_by(client.close if closed == "client" else watch.close):
+                with pytest.raises(ValueError, match=f"the {closed} is closed"):
+                    watch.wait(timeout=TIMEOUT_S)
+
+    assert in_child(body) == 0
+
+
+def test_a_signal_handler_that_asks_is_refused(regfast):
+    def body():
+        with regfast.Client(NOBODY) as client, client.watch("web") as watch:
+            with pytest.raises(RuntimeError, match="the client is in use"), interrupted_by(client.ping):
+                with pytest.raises(regfast.UnavailableError):
+                    watch.wait(timeout=3)
+
+    assert in_child(body) == 0
+
+
+@pytest.mark.parametrize("background", [True, False])
+def test_fork_while_a_thread_waits(regfast, registry, background):
+    def wait():
+        while not ended.is_set():
+            with contextlib.suppress(regfast.UnavailableError):
+                watch.wait(updates, timeout=0.4)
+
+    def close():
+        with contextlib.suppress(regfast.Error, ValueError):
+            client.match("web", "alice")
+        watch.close()
+        client.close()
+
+    with regfast.Client(registry.addr, call_timeout=20, background=background) as client:
+        watch = client.watch("nobody")
+        updates = watch.wait(timeout=TIMEOUT_S).updates
+        ended = threading.Event()
+        thread = threading.Thread(target=wait)
+        thread.start()
+        try:
+            until(lambda: len(client._gate._inside) > 0)
+            assert [in_child(close) for _ in range(20)] == [0] * 20
         finally:
-            timer.join()
-        if failed:
-            raise failed[0]
-
-    def test_handler_closes_what_is_waited_for(self) -> None:
-        def body() -> None:
-            for background in (True, False):
-                for closed in ("client", "watch"):
-                    client = regfast.Client("127.0.0.1:1", background=background)
-                    watch = client.watch("web")
-                    close = client.close if closed == "client" else watch.close
-
-                    def wait() -> None:
-                        with self.assertRaisesRegex(ValueError, f"the {closed} is closed"):
-                            watch.wait(timeout=WAIT_S)
-
-                    self.in_handler(close, wait)
-                    client.close()
-
-        self.assertEqual(in_child(body), 0)
-
-    def test_handler_that_asks_is_refused(self) -> None:
-        def body() -> None:
-            with regfast.Client("127.0.0.1:1") as client, client.watch("web") as watch:
-
-                def wait() -> None:
-                    with self.assertRaises(regfast.UnavailableError):
-                        watch.wait(timeout=3)
-
-                with self.assertRaisesRegex(RuntimeError, "the client is in use"):
-                    self.in_handler(client.ping, wait)
-
-        self.assertEqual(in_child(body), 0)
+            ended.set()
+            thread.join()
+        assert client.ping() > 0
 
 
-class Fork(unittest.TestCase):
-    def test_while_a_thread_waits(self) -> None:
-        registry = Registry("r")
-        self.addCleanup(registry.stop, signal.SIGKILL)
-        for background in (True, False):
-            client = regfast.Client(registry.addr, call_timeout=20, background=background)
-            watch = client.watch("nobody")
-            updates = watch.wait(timeout=WAIT_S).updates
-            ended = threading.Event()
-
-            def wait() -> None:
-                with contextlib.suppress(ValueError):
-                    while not ended.is_set():
-                        with contextlib.suppress(regfast.UnavailableError):
-                            watch.wait(updates, timeout=0.4)
-
-            def close() -> None:
-                with contextlib.suppress(regfast.Error, ValueError):
-                    client.match("web", "alice")
-                watch.close()
-                client.close()
-
-            thread = threading.Thread(target=wait)
-            thread.start()
-            try:
-                eventually(lambda: len(client._gate._inside) > 0)
-                for _ in range(20):
-                    self.assertEqual(in_child(close), 0)
-            finally:
-                ended.set()
-                thread.join()
-            self.assertGreater(client.ping(), 0)
-            client.close()
-
-    def test_goes_on_in_a_child(self) -> None:
-        registry = Registry("r")
-        self.addCleanup(registry.stop, signal.SIGKILL)
-        with regfast.Client(registry.addr, call_timeout=20) as client:
-
-            def use() -> None:
-                client.ping()
-                client.close()
-
-            client.ping()
-            self.assertEqual(in_child(use), 0)
-            self.assertGreater(client.ping(), 0)
+@quick
+def test_a_client_works_in_a_child_and_afterwards_in_the_parent(client):
+    client.ping()
+    assert in_child(lambda: (client.ping(), client.close())) == 0
+    assert client.ping() > 0
 
 
-class Package(unittest.TestCase):
-    WHEEL = SOURCE / "tools" / "packaging" / "python" / "wheel"
+def test_a_registration_stays_with_the_parent(registry, registration):
+    def use():
+        with pytest.raises(ValueError, match="belongs to the parent"):
+            member.wait()
+        member.leave()
 
-    def test_wheel_needs_no_compiler_no_network_and_no_library(self) -> None:
-        registry = Registry("r", "-encrypt", key := "A" * 22 + "==")
-        self.addCleanup(registry.stop, signal.SIGKILL)
-        folder = self.enterContext(tempfile.TemporaryDirectory())
-        library = BUILD / "wheel" / "libregfast.so.0"
-        wheel = subprocess.check_output([self.WHEEL, library, folder], text=True).strip()
-        subprocess.run(["/usr/bin/python3", "-m", "venv", "--without-pip", folder], check=True)
-        pip = max(Path("/usr/share/python-wheels").glob("pip-*.whl")) / "pip"  # installing it is slow
-
-        def python(*arguments: str | Path) -> str:
-            return subprocess.check_output(
-                [f"{folder}/bin/python", *arguments], env={"PATH": "/nowhere"}, cwd="/", text=True
-            )
-
-        python(pip, "install", "--no-index", wheel)
-        # ssl brings the system's libcrypto into the process, beside the one in the wheel.
-        said = python("-c", f"""if True:
-            import importlib.metadata, ssl, regfast
-            assert regfast.version() == importlib.metadata.version("regfast")
-            regfast.Registration(id="a", group="web", addr="a:80", bind="127.0.0.1:0",
-                                 registries="{registry.bind}", encrypt="{key}").wait({WAIT_S})
-            print(open("/proc/self/maps").read())""")
-        self.assertIn("site-packages/regfast/libregfast.so.0", said)
-        self.assertNotRegex(said, "libck|libxxhash")
-
-    def test_wheel_refuses_a_library_that_needs_others(self) -> None:
-        command = [str(self.WHEEL), os.environ["REGFAST_LIBRARY"], "/nowhere"]
-        said = subprocess.run(command, capture_output=True, text=True, check=False)
-        self.assertIn("only glibc is allowed", said.stderr)
-
-    def test_installs_by_pip(self) -> None:
-        for module in ("pip", "setuptools", "wheel"):
-            if importlib.util.find_spec(module) is None:
-                self.skipTest(f"this Python has no {module}")
-        with tempfile.TemporaryDirectory() as folder:
-            source = Path(folder) / "source"  # since building leaves files beside it
-            target = Path(folder) / "target"
-            shutil.copytree(SOURCE / "client" / "python", source)
-            subprocess.run(
-                [sys.executable, "-m", "pip", "install", "--quiet", "--no-index", "--no-build-isolation"]
-                + ["--target", str(target), str(source)],
-                check=True,
-            )
-            said = subprocess.run(
-                [sys.executable, "-B", "-c", "import regfast; print(regfast.__file__)"],
-                env={"PYTHONPATH": str(target), "REGFAST_LIBRARY": os.environ["REGFAST_LIBRARY"]},
-                stdout=subprocess.PIPE,
-                text=True,
-                check=True,
-            ).stdout
-            self.assertEqual(said.strip(), str(target / "regfast" / "__init__.py"))
-            self.assertTrue((target / "regfast" / "py.typed").exists())
+    with registration(registry.addr) as member:
+        member.wait(TIMEOUT_S)
+        registry.await_state("web", "py-1", "alive")
+        assert in_child(use) == 0
+        member.wait(TIMEOUT_S)
+        assert registry.states("web") == {"py-1": "alive"}
 
 
-class Layout(unittest.TestCase):
-    """ctypes' structs and constants are those that a C compiler makes of regfast.h."""
+# ---- Packages ----
 
-    def test_is_that_of_the_header(self) -> None:
-        printed = subprocess.run(
-            [SOURCE / "tools" / "api" / "abi", "print", BUILD], stdout=subprocess.PIPE, text=True, check=True
-        ).stdout
-        sizes = dict(re.findall(r"^(?:struct|options) (\w+) (\d+)$", printed, re.M))
-        members = re.findall(r"^member (\w+)\.(\w+) (\d+) (\d+) ", printed, re.M)
-        for name, struct in _library.STRUCTS.items():
-            expected = [(m, int(o), int(s)) for of, m, o, s in members if of == name]
-            found = [
-                (field[0], getattr(struct, field[0]).offset, getattr(struct, field[0]).size)
-                for field in struct._fields_
-            ]
-            self.assertEqual(found, expected, name)
-            self.assertEqual(ctypes.sizeof(struct), int(sizes[name]), name)
-        constants = re.findall(r"^constant REGFAST_(\w+) (-?\d+)$", printed, re.M)
-        for name, value in constants:
-            if hasattr(_library, name):
-                self.assertEqual(getattr(_library, name), int(value), name)
-            elif name.startswith("MEMBER_"):
-                self.assertEqual(regfast.MemberState[name[7:]], int(value), name)
-        codes = {f"REGFAST_{name}" for name, value in constants if int(value) < 0}
-        self.assertEqual(set(_library.NAMES.values()), codes)
-        functions = re.findall(r"^function (\w+) ", printed, re.M)
-        self.assertLessEqual(set(_library.FUNCTIONS), set(functions))
+def test_the_wheel_needs_no_compiler_no_network_and_no_library(build, cluster):
+    def python(*arguments):
+        return run("env", "-i", "PATH=/nowhere", cluster.dir / "venv/bin/python", *arguments, cwd="/").stdout
+
+    key = "A" * 22 + "=="
+    registry = cluster.registry("-encrypt", key)
+    wheel = run(WHEEL, build.dir / "wheel/libregfast.so.0", cluster.dir).stdout.strip()
+    run(sys.executable, "-m", "venv", "--without-pip", cluster.dir / "venv")
+    pip = max(Path("/usr/share/python-wheels").glob("pip-*.whl")) / "pip"  # installing it is slow
+    python(pip, "install", "--no-index", wheel)
+    # ssl loads the system's libcrypto, beside the one in the wheel.
+    maps = python("-c", f"""if True:
+        import importlib.metadata, ssl, regfast
+        assert regfast.version() == importlib.metadata.version("regfast")
+        regfast.Registration(id="a", group="web", addr="a:80", bind="{cluster.ip}:0",
+                             registries="{registry.gossip}", encrypt="{key}").wait({TIMEOUT_S})
+        print(open("/proc/self/maps").read())""")
+    assert "site-packages/regfast/libregfast.so.0" in maps and not re.search("libck|libxxhash", maps)
 
 
-if __name__ == "__main__":
-    unittest.main()
+@quick
+def test_the_wheel_refuses_a_library_that_needs_others(build):
+    assert "only glibc is allowed" in run(WHEEL, build.dir / "client/libregfast.so.0", "/nowhere", code=1).stderr
+
+
+def test_pip_installs_the_sources(regfast, tmp_path):
+    for module in ("pip", "setuptools", "wheel"):
+        if run(sys.executable, "-c", f"import {module}", code=None).returncode != 0:
+            pytest.skip(f"this Python has no {module}")
+    source, target = shutil.copytree(MODULE, tmp_path / "source"), tmp_path / "target"  # a build leaves files in it
+    run(sys.executable, "-m", "pip", "install", "--quiet", "--no-index", "--no-build-isolation", "--target", target, source)
+    found = run(sys.executable, "-Bc", "import regfast; print(regfast.__file__)", env={"PYTHONPATH": target}).stdout
+    assert found == f"{target}/regfast/__init__.py\n"
+    assert (target / "regfast/py.typed").exists()
+
+
+@quick
+def test_ctypes_has_the_structs_and_constants_of_the_header(regfast, build):
+    library = regfast._library
+    header = re.sub(r"(?s)/\*.*?\*/", "", (TOP / "client/regfast.h").read_text())
+    facts = []
+    for name, struct in library.STRUCTS.items():
+        body = re.search(rf"struct {name} {{(.*?)}};", header, re.DOTALL)[1]
+        members = [re.search(r"\(\*(\w+)\)|(\w+)(?:\[.*\])?$", member) for member in body.split(";")[:-1]]
+        assert [field for field, _ in struct._fields_] == [member[1] or member[2] for member in members]
+        facts.append(f"sizeof(struct {name}) == {ctypes.sizeof(struct)}")
+        for field, _ in struct._fields_:
+            facts += [f"offsetof(struct {name}, {field}) == {getattr(struct, field).offset}",
+                      f"sizeof(((struct {name} *)0)->{field}) == {getattr(struct, field).size}"]
+    for name in re.findall(r"(?m)^ +REGFAST_(\w+)(?: = .*|,)", header):
+        if hasattr(library, name):
+            facts.append(f"REGFAST_{name} == {getattr(library, name)}")
+        elif name.startswith("MEMBER_"):
+            facts.append(f"REGFAST_{name} == {int(regfast.MemberState[name.removeprefix('MEMBER_')])}")
+    run(build.cache["CMAKE_C_COMPILER"], "-fsyntax-only", "-include", TOP / "client/regfast.h", "-xc", "-",
+        input="".join(f'_Static_assert({fact}, "{fact}");\n' for fact in facts))
+    assert set(library.NAMES.values()) == set(re.findall(r"(REGFAST_\w+) = -\d", header))
+    assert set(library.FUNCTIONS) <= set(re.findall(r"REGFAST_API [^(;]*\b(regfast_\w+)\(", header))
