@@ -25,6 +25,9 @@ def pytest_addoption(parser):
     parser.addoption("--build-dir", type=Path, default=TOP / "build/release", help="the build to test (build/release)")
     parser.addoption("--engine", choices=("auto", *ENGINES), default="auto",
                      help="of the registries in tests without the marker both_engines (auto)")
+    parser.addoption("--soak", default="", metavar="NAME=NUMBER,...", help="length, size and seed of a test in tests/soak")
+    parser.addoption("--figures", type=Path, metavar="DIR",
+                     help="run all simulations of tests/sim/README.md, and leave their reports in DIR")
 
 
 def build_of(config):
@@ -47,7 +50,7 @@ def pytest_collection_modifyitems(config, items):
     config.hook.pytest_deselected(items=list(left_out))
     items[:] = [item for item in items if item not in left_out]
     for item in items:
-        if item.get_closest_marker("packages"):
+        if item.get_closest_marker("packages") or item.get_closest_marker("full_if_sanitized") and sanitizers:
             item.add_marker("full")
         # For tools/test-results.
         item.user_properties += [("id", item.nodeid), ("realtime", bool(item.get_closest_marker("realtime")))]

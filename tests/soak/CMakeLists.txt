@@ -63,31 +63,4 @@ foreach(part local rolling killed)
     set_tests_properties(interop.soak_lookups_${part} PROPERTIES TIMEOUT 240 LABELS interop)
 endforeach()
 
-# Less than a minute each, for every run; by hand ten: cluster build/release --nice -10. Memory is
-# judged there only: the address sanitizer keeps what is freed.
-function(rf_soak_cluster name)
-    add_test(NAME interop.${name} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cluster ${PROJECT_BINARY_DIR}
-                                          --growth 0 --registries 3 --tries 3 ${ARGN})
-    set_tests_properties(interop.${name} PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 720 LABELS interop
-                         COST 60)
-endfunction()
-rf_soak_cluster(soak_cluster --seconds 25 --nodes 12 --agents 2)
-rf_soak_cluster(soak_cluster_labelled --seconds 12 --nodes 8 --agents 0 --label)
-rf_soak_cluster(soak_cluster_notices_a_false_death --seconds 25 --nodes 6 --agents 0 --fault)
-set_tests_properties(interop.soak_cluster_notices_a_false_death PROPERTIES
-                     PASS_REGULAR_EXPRESSION "FAULT: [0-9]+ false deaths")
-
-# How soon answers are true is a matter of seconds, which a sanitizer would stretch. By hand ten
-# minutes: ring build/release.
-if(NOT RF_SANITIZE)
-    add_test(NAME soak.ring COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/ring ${PROJECT_BINARY_DIR} --seconds 60
-                                    --tries 3)
-    add_test(NAME soak.ring_notices_an_end_that_is_not_told
-             COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/ring ${PROJECT_BINARY_DIR} --seconds 15 --tries 3 --fault)
-    set_tests_properties(soak.ring soak.ring_notices_an_end_that_is_not_told
-                         PROPERTIES TIMEOUT 400 LABELS soak COST 60)
-    set_tests_properties(soak.ring_notices_an_end_that_is_not_told PROPERTIES
-                         PASS_REGULAR_EXPRESSION "FAULT: r-[0-9] gives no key to")
-endif()
-
 rf_tests_wait_in_real_time()
