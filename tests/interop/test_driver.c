@@ -28,8 +28,8 @@
 #include "gossip/codec/message.h"
 #include "nodes.h"
 
-static const uint8_t key_a[32] = "0123456789abcdef0123456789abcdef";
-static const uint8_t key_b[32] = "fedcba9876543210fedcba9876543210";
+static const uint8_t key_a[] = "0123456789abcdef0123456789abcdef";
+static const uint8_t key_b[] = "fedcba9876543210fedcba9876543210";
 
 /* ---- members ---- */
 
@@ -90,7 +90,7 @@ SCENARIO(a_node_alone_leaves_without_waiting_for_others)
     struct node a = node_start_at("a", NULL);
     uint64_t start_ms = now_ms();
     assert_int_equal(rf_gossip_leave(a.gossip, 15000), 0);
-    assert_in_range(now_ms() - start_ms, 0, 5000);
+    assert_uint_in_range(now_ms() - start_ms, 0, 5000);
     node_kill(&a);
 }
 
@@ -487,7 +487,7 @@ SCENARIO(garbage_packets_are_counted_and_change_nothing)
     assert_true(node_sees(&a, "b", RF_MEMBER_ALIVE));
     assert_true(node_sees(&b, "a", RF_MEMBER_ALIVE));
     assert_int_equal(node_members_count(&a), 2);
-    assert_in_range(log_count("a", "packet_rejected"), 0, 2);
+    assert_uint_in_range(log_count("a", "packet_rejected"), 0, 2);
     node_kill(&b);
     node_kill(&a);
 }
@@ -537,7 +537,7 @@ SCENARIO(malformed_streams_are_ended_and_counted)
     }
     assert_soon(COUNTER(&a, streams_rejected) >= 6);
     assert_soon(COUNTER(&a, streams) == 0 && COUNTER(&a, stream_bytes) == 0);
-    assert_in_range(log_count("a", "stream_rejected"), 1, 1);
+    assert_uint_in_range(log_count("a", "stream_rejected"), 1, 1);
     struct node b = node_start_at("b", a.address);
     assert_soon(node_sees(&a, "b", RF_MEMBER_ALIVE));
     node_kill(&b);
@@ -555,7 +555,7 @@ SCENARIO(a_stream_that_brings_nothing_is_closed_in_time)
         (void)!send(dripping, "\x06", 1, MSG_NOSIGNAL);
         sleep_ms(100);
     }
-    assert_in_range(now_ms() - start_ms, 500, FIXTURE_EVENTUALLY_MS / 3);
+    assert_uint_in_range(now_ms() - start_ms, 500, FIXTURE_EVENTUALLY_MS / 3);
     assert_true(COUNTER(&a, streams_timed_out) >= 1);
     close(silent);
     close(dripping);
@@ -641,7 +641,7 @@ SCENARIO(without_descriptors_it_waits_and_goes_on)
         sleep_ms(10);
     }
     assert_int_equal(setrlimit(RLIMIT_NOFILE, &limit), 0); /* first: checks need descriptors */
-    assert_in_range(COUNTER(&a, accept_errors), 2, 40);
+    assert_uint_in_range(COUNTER(&a, accept_errors), 2, 40);
     assert_soon(COUNTER(&a, streams_accepted) == 3);
     for (int i = 0; i < 3; i++) {
         close(waiting[i]);

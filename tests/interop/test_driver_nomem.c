@@ -118,7 +118,7 @@ SCENARIO(a_start_that_lacks_memory_anywhere_fails_and_leaves_nothing_behind)
             break;
         }
     }
-    assert_in_range(number, 8, 1000);
+    assert_uint_in_range(number, 8, 1000);
 }
 
 SCENARIO(a_registration_that_lacks_memory_anywhere_fails_and_leaves_nothing_behind)

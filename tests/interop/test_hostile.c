@@ -25,7 +25,7 @@
 #include "nodes.h"
 #include "tests/support/listener.h"
 
-static const uint8_t key_bytes[32] = "0123456789abcdef0123456789abcdef";
+static const uint8_t key_bytes[] = "0123456789abcdef0123456789abcdef";
 
 /* Connected to the node, from 127.`net`.0.1; 0: from wherever the system likes. */
 static int stranger_from(const struct node *node, int type, uint8_t net)
@@ -109,8 +109,8 @@ SCENARIO(one_address_cannot_hold_all_memory_for_streams)
         }
     }
     assert_soon(COUNTER(&a, streams_refused_address) >= 1);
-    assert_in_range(COUNTER(&a, stream_bytes), 8 << 20, RF_GOSSIP_ADDRESS_STREAM_BYTES_MAX);
-    assert_in_range(COUNTER(&a, stream_bytes_peak), 8 << 20, RF_GOSSIP_STREAM_BYTES_MAX);
+    assert_uint_in_range(COUNTER(&a, stream_bytes), 8 << 20, RF_GOSSIP_ADDRESS_STREAM_BYTES_MAX);
+    assert_uint_in_range(COUNTER(&a, stream_bytes_peak), 8 << 20, RF_GOSSIP_STREAM_BYTES_MAX);
     struct node b = node_start_at("b", a.address);
     assert_soon(node_sees(&a, "b", RF_MEMBER_ALIVE));
     for (int i = 0; i < STREAMS; i++) {
@@ -146,9 +146,9 @@ SCENARIO(a_stranger_gets_no_more_bytes_than_it_sent)
     struct pollfd poll_fd = {.fd = fd, .events = POLLIN};
     /* By then the first one was taken, too. */
     assert_int_equal(poll(&poll_fd, 1, FIXTURE_EVENTUALLY_MS), 1);
-    assert_in_range(answers(fd, answer, sizeof(answer), 300), 1, packer.size);
+    assert_uint_in_range(answers(fd, answer, sizeof(answer), 300), 1, packer.size);
     assert_int_equal(answer[0], RF_MESSAGE_ACK);
-    assert_in_range(answers(small_fd, answer, sizeof(answer), 300), 0, sizeof(small));
+    assert_uint_in_range(answers(small_fd, answer, sizeof(answer), 300), 0, sizeof(small));
     close(small_fd);
     close(fd);
     node_kill(&b);
@@ -167,13 +167,13 @@ struct sealed {
 
 static struct node node_with_key(struct sealed *sealed)
 {
-    const struct rf_gossip_key keys[] = {{key_bytes, sizeof(key_bytes)}};
+    const struct rf_gossip_key keys[] = {{key_bytes, sizeof(key_bytes) - 1}};
     struct rf_gossip_config *config = node_config("a");
     config->keys = keys;
     config->keys_count = 1;
     assert_int_equal(rf_keyring_new(&sealed->keyring, NULL), 0);
-    assert_int_equal(rf_keyring_add(sealed->keyring, rf_slice(key_bytes, sizeof(key_bytes)), NULL),
-                     0);
+    assert_int_equal(
+        rf_keyring_add(sealed->keyring, rf_slice(key_bytes, sizeof(key_bytes) - 1), NULL), 0);
     sealed->envelope = (struct rf_envelope){.keyring = sealed->keyring};
     return node_start(config);
 }

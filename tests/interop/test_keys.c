@@ -346,7 +346,7 @@ SCENARIO(a_node_that_does_not_answer_is_named)
     node_kill(&nodes[2]);
     uint64_t start_ms = now_ms();
     struct rf_gossip_keys_report *report = ask(&nodes[0], RF_GOSSIP_KEYS_LIST, NULL);
-    assert_in_range(now_ms() - start_ms, 3000, 20000); /* serf's time for 3 nodes: 3.2 s */
+    assert_uint_in_range(now_ms() - start_ms, 3000, 20000); /* serf's time for 3 nodes: 3.2 s */
     assert_int_equal(report->nodes_count, 3);
     assert_int_equal(report->answers_count, 2);
     assert_int_equal(report->errors_count, 0);

@@ -217,7 +217,7 @@ SCENARIO(an_agent_becomes_a_matchable_service_and_sees_registry_and_library_memb
 
     struct regfast_registration *library = library_service_start("library", registry.bind);
     assert_soon(lists(&registry, "web", "library", REGFAST_MEMBER_ALIVE, 10000));
-    assert_in_range(keys_of(&registry, "web", "library"), 400, 600);
+    assert_uint_in_range(keys_of(&registry, "web", "library"), 400, 600);
 
     assert_soon(agent_members_count(&agent, "alive") == 3);
     assert_int_equal(agent_members_count(&agent, NULL), 3);
@@ -317,12 +317,12 @@ SCENARIO(a_weight_is_followed_and_who_drains_gets_no_keys_and_never_looks_failed
     for (int i = 0; i < 2; i++) {
         assert_soon(lists(registries[i], "web", "agent", REGFAST_MEMBER_ALIVE, 10000));
         assert_soon(lists(registries[i], "web", "library", REGFAST_MEMBER_ALIVE, 10000));
-        assert_in_range(keys_of(registries[i], "web", "library"), 400, 600);
+        assert_uint_in_range(keys_of(registries[i], "web", "library"), 400, 600);
     }
     assert_int_equal(regfast_set_weight(library, 2500, NULL, 0), 0);
     for (int i = 0; i < 2; i++) {
         assert_soon(lists(registries[i], "web", "library", REGFAST_MEMBER_ALIVE, 2500));
-        assert_in_range(keys_of(registries[i], "web", "library"), 120, 280);
+        assert_uint_in_range(keys_of(registries[i], "web", "library"), 120, 280);
     }
     assert_eventually(have_equal_digests(&first, &second));
     struct registry third = registry_start("third", first.bind); /* it was not there then */
@@ -500,7 +500,7 @@ static void assert_same_answers(const struct registry *a, const struct registry 
         assert_string_equal(owners_a[i].addr, owners_b[i].addr);
         of_library += strcmp(owners_a[i].id, "library") == 0;
     }
-    assert_in_range(of_library, KEYS / 10, KEYS / 2); /* three of equal weight */
+    assert_uint_in_range(of_library, KEYS / 10, KEYS / 2); /* three of equal weight */
 }
 
 SCENARIO(a_registry_that_knows_only_an_agent_learns_everything_and_agrees)

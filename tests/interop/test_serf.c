@@ -18,7 +18,7 @@
 #include "nodes.h"
 
 /* Where `-encrypt` wants base64. */
-static const uint8_t key[32] = "regfast interop key of 32 bytes!";
+static const uint8_t key[] = "regfast interop key of 32 bytes!";
 #define KEY_TEXT "cmVnZmFzdCBpbnRlcm9wIGtleSBvZiAzMiBieXRlcyE="
 
 static struct node lan_node(const char *name, const char *seed)
@@ -251,7 +251,7 @@ SCENARIO(events_pass_and_queries_are_acknowledged)
 SCENARIO(an_encrypted_cluster_of_agents_takes_us_in)
 {
     struct rf_gossip_config *config = node_config("node");
-    const struct rf_gossip_key keys[] = {{key, sizeof(key)}};
+    const struct rf_gossip_key keys[] = {{key, sizeof(key) - 1}};
     config->profile = RF_GOSSIP_LAN;
     config->keys = keys;
     config->keys_count = 1;

@@ -654,7 +654,7 @@ static void replaced_while_silent(struct rf_sim *sim)
     }
     for (size_t i = 0; i < REGISTRIES; i++) {
         assert_true(back_ns[i] != 0);
-        assert_in_range(back_ns[i] - dead_ns[i], 0, 3 * RF_SIM_S);
+        assert_uint_in_range(back_ns[i] - dead_ns[i], 0, 3 * RF_SIM_S);
     }
     assert_true(is_node_2_at(sim, 19)); /* for everybody, at last */
     assert_false(rf_serf_is_waiting(sim->nodes[19].serf));

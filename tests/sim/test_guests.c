@@ -135,11 +135,11 @@ static void renewals_at_any_registry_keep_it_though_packets_are_lost(void **stat
     sim.network.loss_ppm = 20 * RF_SIM_PERCENT;
     sim.network.duplicate_ppm = 20 * RF_SIM_PERCENT;
     for (size_t i = 0; i < 100; i++) {
-        assert_in_range(ask(i % REGISTRIES, RF_GUEST_PUT, 0), 0, REGISTRIES - 1);
+        assert_uint_in_range(ask(i % REGISTRIES, RF_GUEST_PUT, 0), 0, REGISTRIES - 1);
         run_s(3);
     }
     assert_int_equal(ends_count, 0);
-    assert_in_range(RF_SIM_SUM(&sim, guests_taken_over), 0, 10);
+    assert_uint_in_range(RF_SIM_SUM(&sim, guests_taken_over), 0, 10);
 }
 
 static void hundreds_are_taken_over_and_disturb_no_probe(void **state)
@@ -160,7 +160,7 @@ static void hundreds_are_taken_over_and_disturb_no_probe(void **state)
     run_s(TTL_S - 1);
     assert_int_equal(seen_as(RF_SERF_ALIVE), 2 * MANY);
     assert_int_equal(ends_count, 0);
-    assert_in_range(RF_SIM_SUM(&sim, swim.suspicions), 1, NODES - 1);
+    assert_uint_in_range(RF_SIM_SUM(&sim, swim.suspicions), 1, NODES - 1);
     assert_int_equal(rf_serf_cut_off_ns(sim.nodes[2].serf), 0);
     assert_int_equal(rf_serf_rejoin_count(sim.nodes[2].serf), 1);
 }
@@ -324,7 +324,7 @@ static void a_takeover_behind_a_cut_does_not_end_it_later(void **state)
     rf_sim_partition(&sim, 1, true, true);
     assert_int_equal(ask(0, RF_GUEST_PUT, 0), 0);
     for (int second = 0; second < 100; second++) {
-        assert_in_range(ask(1, RF_GUEST_RENEW, 0), 0, 1);
+        assert_uint_in_range(ask(1, RF_GUEST_RENEW, 0), 0, 1);
         run_s(1);
         if (second == 2 * TTL_S) {
             rf_sim_heal(&sim);

@@ -42,7 +42,7 @@ static unsigned seconds = 3;
 static unsigned packets_per_second = 20000;
 static bool is_keyed;
 
-static const uint8_t key_bytes[32] = "regfast interop key of 32 bytes!";
+static const uint8_t key_bytes[] = "regfast interop key of 32 bytes!";
 #define KEY_TEXT "cmVnZmFzdCBpbnRlcm9wIGtleSBvZiAzMiBieXRlcyE="
 
 struct sender {
@@ -122,7 +122,7 @@ static void *send_garbage(void *context)
 
 static struct node node_of_ours(const char *name, const char *seed)
 {
-    static const struct rf_gossip_key keys[] = {{key_bytes, sizeof(key_bytes)}};
+    static const struct rf_gossip_key keys[] = {{key_bytes, sizeof(key_bytes) - 1}};
     struct rf_gossip_config *config = node_config(name);
     config->profile = RF_GOSSIP_LAN;
     config->keys = is_keyed ? keys : NULL;

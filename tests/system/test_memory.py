@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Freed rings return their memory to the kernel. Versions of mimalloc differ in this, so each system runs it."""
 import re
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -18,11 +19,14 @@ def resident_mib(process):
 def test_the_memory_of_departed_groups_is_returned(cluster, groups, members):
     registry = cluster.registry("-http-write", "-workers", "1")
     paths = [f"/v1/groups/g{group}/members/m{group}-{member}" for group in range(groups) for member in range(members)]
+
+    def for_all(method, body=None):
+        with ThreadPoolExecutor(25) as pool:  # a write waits for its ring
+            assert set(pool.map(lambda path: registry.request(method, path, body).status, paths)) == {200}
+
     registry.await_alive(registry.id)
     idle = resident_mib(registry)
-    for path in paths:
-        assert registry.request("PUT", path, {"addr": "a:1", "weight": 65535, "ttl": 600}).status == 200
+    for_all("PUT", {"addr": "a:1", "weight": 65535, "ttl": 600})
     until(lambda: resident_mib(registry) > idle + 100, "the rings are built")
-    for path in paths:
-        assert registry.request("DELETE", path).status == 200
+    for_all("DELETE")
     until(lambda: resident_mib(registry) < idle + 25, "the memory is returned")

@@ -166,7 +166,7 @@ void rf_sim_fini(struct rf_sim *sim)
 
 void rf_sim_use_codec(struct rf_sim *sim, bool is_encrypted)
 {
-    static const uint8_t key[32] = "a key of 32 bytes for simulation";
+    static const uint8_t key[] = "a key of 32 bytes for simulation";
     RF_ASSERT(sim->nodes_count == 0);
     sim->uses_codec = true;
     sim->workspace = malloc(sizeof(*sim->workspace));
@@ -175,7 +175,7 @@ void rf_sim_use_codec(struct rf_sim *sim, bool is_encrypted)
         struct rf_error err = {0};
         int code = rf_keyring_new(&sim->envelope.keyring, &err);
         RF_ASSERT(code == 0);
-        code = rf_keyring_add(sim->envelope.keyring, rf_slice(key, sizeof(key)), &err);
+        code = rf_keyring_add(sim->envelope.keyring, rf_slice(key, sizeof(key) - 1), &err);
         RF_ASSERT(code == 0);
         sim->envelope.label = rf_slice_text("simulated");
         sim->config.is_encrypted = true;

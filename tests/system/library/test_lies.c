@@ -426,7 +426,7 @@ static void lies_of_silence_leave_each_submitted_request_its_time(void **state)
             assert_true(now_ms() - *(uint64_t *)done.user >= CALL_TIMEOUT_MS);
         }
     }
-    assert_in_range(liar.accepted_count, 1, 3); /* and not one connection for each */
+    assert_uint_in_range(liar.accepted_count, 1, 3); /* and not one connection for each */
     stop_server();
 }
 

@@ -291,7 +291,7 @@ static void admin_lets_a_client_in_between_the_commands_of_another(void **state)
     int other = client_open();
     const int before = atomic_load(&waits_count);
     assert_asked(other, "{\"command\":\"echo\",\"text\":\"a\"}\n", "{\"result\":{\"text\":\"a\"}}");
-    assert_in_range(atomic_load(&waits_count) - before, 0, 4);
+    assert_uint_in_range(atomic_load(&waits_count) - before, 0, 4);
     for (int i = 1; i < MANY; i++) {
         client_receive(busy, line);
         assert_string_equal(line, "{\"result\":{}}");

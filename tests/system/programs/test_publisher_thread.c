@@ -322,7 +322,7 @@ static void publisher_thread_without_memory_tries_again_when_it_says(void **stat
         (void)usleep(1000); /* the thread may not have had its turn yet */
     }
     atomic_store(&is_memory_short, false);
-    assert_in_range(atomic_load(&complaints), 1, EVENTS_COUNT / 4); /* one a second */
+    assert_uint_in_range(atomic_load(&complaints), 1, EVENTS_COUNT / 4); /* one a second */
     wait_for_alive(reader, EVENTS_COUNT);
     free_reader(reader);
     rf_publisher_thread_free(fixture.thread);
@@ -345,7 +345,7 @@ publisher_thread_without_memory_for_a_member_asks_for_the_list_once_a_second(voi
         (void)usleep(1000);
     }
     atomic_store(&are_texts_short, false);
-    assert_in_range(fake_gossip_lists_asked(fixture->gossip), 1, EVENTS_COUNT / 4);
+    assert_uint_in_range(fake_gossip_lists_asked(fixture->gossip), 1, EVENTS_COUNT / 4);
     for (int ms = 0; ms < WAIT_MS && fake_gossip_lists_asked(fixture->gossip) < 3; ms++) {
         (void)usleep(1000); /* it is not given up */
     }
@@ -370,7 +370,7 @@ static void publisher_thread_asks_for_the_list_when_there_may_be_room_but_seldom
         fake_gossip_push(fixture->gossip, RF_GOSSIP_EVENT_MEMBER, 0, RF_MEMBER_LEFT);
         (void)usleep(EVENT_INTERVAL_US);
     }
-    assert_in_range(fake_gossip_lists_asked(fixture->gossip), 1, 2); /* one in ten seconds */
+    assert_uint_in_range(fake_gossip_lists_asked(fixture->gossip), 1, 2); /* one in ten seconds */
 }
 
 int main(void)

@@ -252,7 +252,7 @@ static void server_that_cannot_start_whole_leaves_nothing_open(void **state)
     }
     server.config.workers = 1;
     assert_int_equal(code, 0);
-    assert_in_range(failed_count, 4, 64); /* each worker was one that failed */
+    assert_uint_in_range(failed_count, 4, 64); /* each worker was one that failed */
 }
 
 /* The first listener starts alone; it must share like the others all the same. */

@@ -277,7 +277,7 @@ static void watches_and_requests_share_a_connection(void **state)
             }
             struct rf_wire_watch_reply reply;
             assert_int_equal(header.op, RF_WIRE_WATCH);
-            assert_in_range(header.request_id, 1000000, 1000003);
+            assert_uint_in_range(header.request_id, 1000000, 1000003);
             assert_int_equal(rf_wire_watch_reply_decode(payload, header.payload_size, &reply, NULL),
                              0);
             is_told[header.request_id - 1000000] = true;
@@ -375,7 +375,7 @@ static void slow_reader_is_told_the_latest_and_costs_little(void **state)
         struct rf_wire_header header;
         struct rf_wire_watch_reply reply;
         assert_true(test_receive_reply(fd, &header, payload, sizeof(payload)));
-        assert_in_range(header.request_id, 0, WATCHES - 1);
+        assert_uint_in_range(header.request_id, 0, WATCHES - 1);
         assert_int_equal(rf_wire_watch_reply_decode(payload, header.payload_size, &reply, NULL), 0);
         if (!reply.more && reply.head.version == version) {
             assert_false(is_latest[header.request_id]);

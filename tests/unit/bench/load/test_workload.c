@@ -34,7 +34,7 @@ static void uniform_draws_are_whole_orders_of_all_keys(void **state)
         unsigned seen[KEYS] = {0};
         size_t end = first + KEYS < count ? first + KEYS : count;
         for (size_t i = first; i < end; i++) {
-            assert_in_range(draws[i], 0, KEYS - 1);
+            assert_uint_in_range(draws[i], 0, KEYS - 1);
             assert_int_equal(++seen[draws[i]], 1);
         }
     }
@@ -65,7 +65,7 @@ static void zipf_draws_follow_the_law(void **state)
         double sum = 0;
         assert_int_equal(rf_bench_draw_zipf(draws, DRAWS, KEYS, exponents[e], 11, NULL), 0);
         for (size_t i = 0; i < DRAWS; i++) {
-            assert_in_range(draws[i], 0, KEYS - 1);
+            assert_uint_in_range(draws[i], 0, KEYS - 1);
             counts[draws[i]]++;
         }
         for (int i = 0; i < KEYS; i++) {
@@ -217,7 +217,7 @@ static void the_schedule_does_not_drift(void **state)
         for (uint64_t number = 0; number < 1000; number++) {
             uint64_t step =
                 rf_bench_due_ns(&schedule, number + 1) - rf_bench_due_ns(&schedule, number);
-            assert_in_range(step, 1000000000 / rates[i], 1000000000 / rates[i] + 1);
+            assert_uint_in_range(step, 1000000000 / rates[i], 1000000000 / rates[i] + 1);
         }
     }
 }

@@ -135,7 +135,7 @@ static void dial_passes_silent_addresses_and_begins_with_the_good_one_next_time(
     make_addresses(addresses);
     start(&dial, addresses, &(struct rf_address){0});
     assert_int_equal(dial_for(&dial, TIMEOUT_MS, &first_ms), 1);
-    assert_in_range(first_ms, 3 * RF_DIAL_DELAY_MS - 1, TIMEOUT_MS / 2);
+    assert_uint_in_range(first_ms, 3 * RF_DIAL_DELAY_MS - 1, TIMEOUT_MS / 2);
     const struct rf_address first = *rf_dial_resume(&dial);
     start(&dial, addresses, &first);
     assert_int_equal(dial_for(&dial, TIMEOUT_MS, &second_ms), 1);

@@ -62,7 +62,8 @@ static void registries_by_chance_are_first_equally_often(void **state)
         }
     }
     for (size_t i = 0; i < 3; i++) {
-        assert_in_range(first[i], CLIENTS_COUNT / 3 - 150, CLIENTS_COUNT / 3 + 150); /* 6 sigma */
+        assert_uint_in_range(first[i], CLIENTS_COUNT / 3 - 150,
+                             CLIENTS_COUNT / 3 + 150); /* 6 sigma */
     }
 }
 
@@ -75,7 +76,7 @@ static void registry_rests_longer_each_time_and_never_too_long(void **state)
     for (uint64_t i = 0; i < 100; i++) {
         uint64_t mean_ns = i < 6 ? (50 * ns_per_ms) << i : 2000 * ns_per_ms;
         rf_registries_failed(&registries, registry, 0, now_ns);
-        assert_in_range(registry->rest_ns - now_ns, mean_ns / 2, mean_ns + mean_ns / 2);
+        assert_uint_in_range(registry->rest_ns - now_ns, mean_ns / 2, mean_ns + mean_ns / 2);
         now_ns = registry->rest_ns;
     }
     /* Being up for a moment is not being of use. */
@@ -83,7 +84,7 @@ static void registry_rests_longer_each_time_and_never_too_long(void **state)
     assert_true(registry->rest_ns - now_ns > 1999 * ns_per_ms + 500 * ns_per_ms);
     now_ns += 10000 * ns_per_ms;
     rf_registries_failed(&registries, registry, now_ns - 2000 * ns_per_ms, now_ns);
-    assert_in_range(registry->rest_ns - now_ns, 25 * ns_per_ms, 75 * ns_per_ms);
+    assert_uint_in_range(registry->rest_ns - now_ns, 25 * ns_per_ms, 75 * ns_per_ms);
 }
 
 static void registries_that_are_told_come_and_go_and_given_ones_stay(void **state)

@@ -27,7 +27,7 @@ static void the_time_of_day_is_that_of_the_system(void **state)
     (void)state;
     time_t before_s = time(NULL);
     uint64_t now_ns = rf_clock_wall_ns();
-    assert_in_range(now_ns / RF_S, (uint64_t)before_s, (uint64_t)before_s + 60);
+    assert_uint_in_range(now_ns / RF_S, (uint64_t)before_s, (uint64_t)before_s + 60);
 }
 
 static void times_become_seconds_and_nanoseconds(void **state)

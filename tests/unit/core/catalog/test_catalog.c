@@ -296,7 +296,7 @@ static void group_names_cannot_be_picked_for_one_place(void **state)
         row = catalog->index->slots[i].position != 0 ? row + 1 : 0;
         longest = row > longest ? row : longest;
     }
-    assert_in_range(longest, 1, COUNT / 4);
+    assert_uint_in_range(longest, 1, COUNT / 4);
     rf_catalog_free(catalog);
 }
 

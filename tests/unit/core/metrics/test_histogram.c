@@ -193,7 +193,7 @@ static void counts_near_2_to_the_64_do_not_overflow_a_rank(void **state)
     rf_histogram_add(&histogram, 20, UINT64_MAX / 4);
     assert_int_equal(rf_histogram_quantile_ns(&histogram, 740000), 10);
     assert_int_equal(rf_histogram_quantile_ns(&histogram, 760000), 20);
-    assert_in_range(rf_histogram_mean_ns(&histogram), 12, 13);
+    assert_uint_in_range(rf_histogram_mean_ns(&histogram), 12, 13);
 }
 
 static void values_over_the_range_are_counted_and_read_as_the_maximum(void **state)
@@ -209,8 +209,8 @@ static void values_over_the_range_are_counted_and_read_as_the_maximum(void **sta
     assert_int_equal(rf_histogram_quantile_ns(&histogram, 333333), RF_HISTOGRAM_VALUE_MAX);
     assert_true(rf_histogram_quantile_ns(&histogram, 500000) == UINT64_MAX);
     assert_true(rf_histogram_max_ns(&histogram) == UINT64_MAX);
-    assert_in_range(rf_histogram_mean_ns(&histogram), RF_HISTOGRAM_VALUE_MAX / 256 * 255,
-                    RF_HISTOGRAM_VALUE_MAX);
+    assert_uint_in_range(rf_histogram_mean_ns(&histogram), RF_HISTOGRAM_VALUE_MAX / 256 * 255,
+                         RF_HISTOGRAM_VALUE_MAX);
 }
 
 static void a_batch_counts_as_so_many_single_ones(void **state)

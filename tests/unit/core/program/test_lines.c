@@ -95,7 +95,7 @@ static void lines_that_nobody_reads_are_left_out_counted_and_reported(void **sta
         assert_non_null(report);
         next += (unsigned)strtoul(strchr(report, '=') + 1, NULL, 10);
     }
-    assert_in_range(read_count, 1000, LINES_COUNT - 1000);
+    assert_uint_in_range(read_count, 1000, LINES_COUNT - 1000);
 
     assert_true(rf_lines_flush(opened.lines, PATIENCE_MS));
     rf_lines_put(opened.lines, "7 goes on");

@@ -43,7 +43,7 @@ static size_t parse_key(const char *word, char ret_key[KEY_SIZE])
     size_t size = (size_t)(end - word) - 1;
     if (end[1] == '*') {
         size = strtoul(end + 2, NULL, 10);
-        assert_in_range(size, 1, KEY_SIZE);
+        assert_uint_in_range(size, 1, KEY_SIZE);
         memset(ret_key, word[1], size);
     } else {
         memcpy(ret_key, word + 1, size);

@@ -71,7 +71,7 @@ static void what_is_no_base64_is_refused(void **state)
 static void what_does_not_fit_is_not_written(void **state)
 {
     (void)state;
-    char data[3] = "xyz";
+    char data[3] = {'x', 'y', 'z'};
     assert_int_equal(rf_base64_decode("Zm9vYmFy", 8, data, 3), -ENOBUFS);
     assert_memory_equal(data, "xyz", 3);
     assert_int_equal(rf_base64_decode("Zm9v", 4, data, 3), 3);

@@ -33,9 +33,9 @@ static void records_come_out_as_they_were_put(void **state)
         assert_int_equal(records.count, 1000 - i);
         assert_true(rf_records_next(&records, &number, sizeof(number), strings));
         assert_int_equal(number, i);
-        assert_string_equal(strings[0].data, "a name");
-        assert_string_equal(strings[1].data, "");
-        assert_string_equal(strings[2].data, "a ");
+        assert_string_equal((const char *)strings[0].data, "a name");
+        assert_string_equal((const char *)strings[1].data, "");
+        assert_string_equal((const char *)strings[2].data, "a ");
     }
     assert_false(rf_records_next(&records, &number, sizeof(number), strings));
     assert_false(rf_records_take_lost(&records));

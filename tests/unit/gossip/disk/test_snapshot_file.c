@@ -121,8 +121,8 @@ static void a_file_that_has_doubled_is_written_anew(void **state)
         assert_true(reaches(&counters.snapshot_writes, ++writes));
         assert_true(writes < 100);
     }
-    assert_in_range(rf_counter_get(&counters.snapshot_size), RF_SNAPSHOT_COMPACT_SIZE,
-                    RF_SNAPSHOT_COMPACT_SIZE + RF_SNAPSHOT_BATCH_SIZE);
+    assert_uint_in_range(rf_counter_get(&counters.snapshot_size), RF_SNAPSHOT_COMPACT_SIZE,
+                         RF_SNAPSHOT_COMPACT_SIZE + RF_SNAPSHOT_BATCH_SIZE);
     rf_snapshot_file_give(file, members(0, 10, true));
     assert_true(reaches(&counters.snapshot_wholes, 2));
     close_file(NULL);
@@ -175,7 +175,7 @@ static void what_is_behind_the_largest_size_is_not_read(void **state)
     close(fd);
     open_file();
     assert_int_equal(loaded.contacts.count, 3);
-    assert_in_range(loaded.skipped_size, 1, RF_SNAPSHOT_SIZE_MAX);
+    assert_uint_in_range(loaded.skipped_size, 1, RF_SNAPSHOT_SIZE_MAX);
 }
 
 static void a_folder_is_of_one_holder_and_names_its_process(void **state)

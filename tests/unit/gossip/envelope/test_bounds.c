@@ -47,7 +47,7 @@ static void counts_above_their_limits_are_refused_and_reserve_nothing(void **sta
         rf_pack_uint(&packer, headers[i].max + 1);
         int code = stream_verdict(&plain, data, packer.size, &memory_peak);
         assert_int_equal(code, RF_ELIMIT);
-        assert_in_range(memory_peak, 1, 512);
+        assert_uint_in_range(memory_peak, 1, 512);
     }
 }
 

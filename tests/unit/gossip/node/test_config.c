@@ -79,7 +79,7 @@ static void every_setting_goes_to_one_place_and_has_a_range(void **state)
         struct rf_error err = {0};
         assert_true(info->least <= info->most);
         for (int profile = 0; profile < RF_GOSSIP_PROFILES_COUNT; profile++) {
-            assert_in_range(info->defaults[profile], info->least, info->most);
+            assert_uint_in_range(info->defaults[profile], info->least, info->most);
         }
         if (info->least > 0) {
             rf_gossip_set(&settings, (enum rf_gossip_setting)i, info->least - 1);

@@ -178,7 +178,7 @@ static void a_join_whose_result_was_lost_is_tried_again(void **state)
     rf_joiner_lost(&joiner, S);
     assert_int_equal(joiner.seeds[0].state, RF_SEED_IDLE);
     assert_string_equal(joiner.error, "10.0.1.1:7946: out of memory");
-    assert_in_range(wait_for_try(0), S + 1, 3 * S);
+    assert_uint_in_range(wait_for_try(0), S + 1, 3 * S);
 }
 
 static void a_silent_seed_keeps_no_other_from_being_tried_again(void **state)
@@ -231,7 +231,7 @@ static void a_seed_that_went_is_found_soon_after_its_return(void **state)
     uint64_t before_ns = S;
     while (before_ns < 30 * S) {
         uint64_t now_ns = wait_for_try(0);
-        assert_in_range(now_ns - before_ns, S * 3 / 4, 5 * S);
+        assert_uint_in_range(now_ns - before_ns, S * 3 / 4, 5 * S);
         assert_int_equal(joiner.seeds[1].state, RF_SEED_IDLE);
         answer(now_ns, 0, 1, -ECONNREFUSED);
         before_ns = now_ns;
@@ -242,7 +242,7 @@ static void a_seed_that_went_is_found_soon_after_its_return(void **state)
         before_ns = wait_for_try(0);
         answer(before_ns, 0, 1, -ECONNREFUSED);
     }
-    assert_in_range(joiner.tries_count - tries_count, 100, 200);
+    assert_uint_in_range(joiner.tries_count - tries_count, 100, 200);
     hear_alive(before_ns, "n1", 1, 2); /* another node has found it */
     assert_true(is_quiet(before_ns));
 }
@@ -285,7 +285,7 @@ static void a_seed_that_was_leaving_when_we_joined_is_tried_until_it_is_back(voi
     uint64_t before_ns = S;
     while (before_ns < 30 * S) {
         uint64_t now_ns = wait_for_try(0);
-        assert_in_range(now_ns - before_ns, S * 3 / 4, 5 * S);
+        assert_uint_in_range(now_ns - before_ns, S * 3 / 4, 5 * S);
         answer(now_ns, 0, 1, 0);
         before_ns = now_ns;
     }
@@ -308,16 +308,16 @@ a_seed_that_answers_elsewhere_is_called_seldom_and_soon_when_it_may_have_gone(vo
         now_ns = wait_for_try(0);
     }
     answer(now_ns, 0, 1, 0);
-    assert_in_range(joiner.seeds[0].next_ns - now_ns, 22 * S, 38 * S);
+    assert_uint_in_range(joiner.seeds[0].next_ns - now_ns, 22 * S, 38 * S);
 
     struct rf_address address = address_of(77);
     hear_dead(now_ns, "registry");
     address.port = 1234; /* surely another one */
     rf_joiner_gone(&joiner, now_ns, &address);
-    assert_in_range(joiner.seeds[0].next_ns - now_ns, 22 * S, 38 * S);
+    assert_uint_in_range(joiner.seeds[0].next_ns - now_ns, 22 * S, 38 * S);
     address.port = 7946;
     rf_joiner_gone(&joiner, now_ns, &address);
-    assert_in_range(wait_for_try(0) - now_ns, 1, 2 * S);
+    assert_uint_in_range(wait_for_try(0) - now_ns, 1, 2 * S);
 }
 
 static void a_seed_whose_end_was_lost_is_tried_again(void **state)
@@ -334,7 +334,7 @@ static void a_seed_whose_end_was_lost_is_tried_again(void **state)
     assert_true(is_quiet(S)); /* all have worked, and are there */
     hear_dead(700 * S, "n2");
     rf_joiner_lost(&joiner, 700 * S);
-    assert_in_range(wait_for_try(1), 700 * S, 702 * S);
+    assert_uint_in_range(wait_for_try(1), 700 * S, 702 * S);
     assert_int_equal(joiner.seeds[0].state, RF_SEED_IDLE);
     assert_int_equal(joiner.seeds[2].state, RF_SEED_IDLE); /* it is this node */
 }
@@ -358,16 +358,16 @@ static void the_nodes_of_a_large_cluster_take_turns(void **state)
     for (unsigned i = 0; i < 100; i++) {
         joiner.seeds[0].next_ns = UINT64_MAX;
         rf_joiner_gone(&joiner, S, &address);
-        assert_in_range(joiner.seeds[0].next_ns, S * 7 / 4, 22 * S);
+        assert_uint_in_range(joiner.seeds[0].next_ns, S * 7 / 4, 22 * S);
         sum_ns += joiner.seeds[0].next_ns - S;
     }
-    assert_in_range(sum_ns / 100, 8 * S, 14 * S); /* at any time between 1 and 21 s */
+    assert_uint_in_range(sum_ns / 100, 8 * S, 14 * S); /* at any time between 1 and 21 s */
     uint64_t now_ns = wait_for_try(0);
     answer(now_ns, 0, 1, -ECONNREFUSED);
-    assert_in_range(joiner.seeds[0].next_ns - now_ns, 14 * S, 26 * S);
+    assert_uint_in_range(joiner.seeds[0].next_ns - now_ns, 14 * S, 26 * S);
     now_ns = wait_for_try(0) + 3600 * S;
     answer(now_ns, 0, 1, -ECONNREFUSED);
-    assert_in_range(joiner.seeds[0].next_ns - now_ns, 149 * S, 251 * S);
+    assert_uint_in_range(joiner.seeds[0].next_ns - now_ns, 149 * S, 251 * S);
 }
 
 /* ---- a name that leads to several addresses ---- */
@@ -484,7 +484,7 @@ static void the_known_are_called_without_any_seed_more_of_them_each_time(void **
         rf_joiner_tick(&joiner, now_ns);
         assert_int_equal(refuse_all(now_ns, called), expected[i]);
         uint64_t pause_ns = rf_joiner_deadline_ns(&joiner) - now_ns;
-        assert_in_range(pause_ns, S * 3 / 4, S * 5 / 4); /* until each was tried once */
+        assert_uint_in_range(pause_ns, S * 3 / 4, S * 5 / 4); /* until each was tried once */
         now_ns += pause_ns;
     }
     for (unsigned i = 0; i < 40; i++) {
@@ -497,7 +497,7 @@ static void the_known_are_called_without_any_seed_more_of_them_each_time(void **
     }
     rf_joiner_tick(&joiner, now_ns);
     (void)refuse_all(now_ns, called);
-    assert_in_range(rf_joiner_deadline_ns(&joiner) - now_ns, 22 * S, 38 * S);
+    assert_uint_in_range(rf_joiner_deadline_ns(&joiner) - now_ns, 22 * S, 38 * S);
     assert_non_null(strstr(joiner.error, "10.0.1."));
 }
 

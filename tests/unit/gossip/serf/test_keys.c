@@ -149,7 +149,7 @@ static void hear_alive(const char *name)
     look();
 }
 
-static const uint8_t key_16[16] = "0123456789abcdef";
+static const uint8_t key_16[] = "0123456789abcdef";
 
 /* Only members are answered. */
 static void meet_the_asker(void)

@@ -305,7 +305,8 @@ static void an_ack_with_all_that_rides_on_it_keeps_the_packets_size(void **state
     assert_true(next_packet("a", &message, &size));
     assert_int_equal(message.type, RF_MESSAGE_ACK);
     /* Full, but for less than the shortest broadcast; the reference counts two bytes less. */
-    assert_in_range(size, serf->swim->config.packet_size - 100, serf->swim->config.packet_size + 7);
+    assert_uint_in_range(size, serf->swim->config.packet_size - 100,
+                         serf->swim->config.packet_size + 7);
 }
 
 static void the_payload_of_an_ack_is_ignored(void **state)

@@ -176,7 +176,7 @@ static void further_pings_of_a_packet_get_no_more_bytes_than_it_had(void **state
         rf_serf_receive(serf, now_ns, &member, bytes, packer.size);
         sum += drain().to_members;
     }
-    assert_in_range(sum, first / 2, first + PACKET_SIZE);
+    assert_uint_in_range(sum, first / 2, first + PACKET_SIZE);
 }
 
 static void a_name_at_many_addresses_is_reported_once_for_each_input(void **state)
@@ -249,7 +249,7 @@ static void a_stranger_gets_no_more_bytes_than_its_packet_had(void **state)
             rf_serf_receive(serf, now_ns, &stranger, message.data, message.size);
         }
         struct sent sent = drain();
-        assert_in_range(sent.to_stranger, 0, size);
+        assert_uint_in_range(sent.to_stranger, 0, size);
         assert_int_equal(sent.to_victim, 0);
     }
     struct rf_serf_stats stats;

@@ -134,9 +134,9 @@ static size_t note_push_pulls(uint64_t start_ns, uint64_t until_ns, uint64_t ret
 
 static void assert_series(const uint64_t *at_ms)
 {
-    assert_in_range(at_ms[0], 800, 1200);
-    assert_in_range(at_ms[1], 2400, 3600);
-    assert_in_range(at_ms[2], 5600, 8400);
+    assert_uint_in_range(at_ms[0], 800, 1200);
+    assert_uint_in_range(at_ms[1], 2400, 3600);
+    assert_uint_in_range(at_ms[2], 5600, 8400);
 }
 
 static void who_was_alone_catches_up_after_1_3_and_7_s(void **state)
@@ -162,7 +162,7 @@ static void who_still_learns_of_others_goes_on_catching_up(void **state)
     assert_int_equal(note_push_pulls(start_ns, start_ns + 8500 * MS, at_ms), 3);
     hear_alive("b", 1);
     assert_int_equal(note_push_pulls(start_ns, start_ns + 29000 * MS, at_ms), 1);
-    assert_in_range(at_ms[0], 8800, 13200); /* and no fifth, for nothing was new by then */
+    assert_uint_in_range(at_ms[0], 8800, 13200); /* and no fifth, for nothing was new by then */
 }
 
 static void who_meets_another_number_of_nodes_goes_on_catching_up(void **state)
@@ -175,8 +175,8 @@ static void who_meets_another_number_of_nodes_goes_on_catching_up(void **state)
     struct rf_push_node_state state_of_a = state_of("a", 1, RF_NODE_ALIVE);
     assert_int_equal(merge(&state_of_a, 1), 0); /* nothing new, but it does not know us */
     assert_int_equal(note_push_pulls(start_ns, start_ns + 29000 * MS, at_ms), 2);
-    assert_in_range(at_ms[0], 8800, 13200);
-    assert_in_range(at_ms[1], 12000, 18000);
+    assert_uint_in_range(at_ms[0], 8800, 13200);
+    assert_uint_in_range(at_ms[1], 12000, 18000);
 }
 
 /* As in a large cluster that starts all at once. */

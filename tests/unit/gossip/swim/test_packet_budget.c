@@ -114,7 +114,7 @@ static void send_all(struct seen *seen)
                            rf_slice(output.bytes, output.bytes_size), datagram, sizeof(datagram));
         size_t crc_size = output.with_crc ? CRC_SIZE : 0;
         assert_int_equal(size, output.bytes_size + swim->config.packet_overhead + crc_size);
-        assert_in_range(size, 1, RF_PACKET_BUDGET + crc_size);
+        assert_uint_in_range(size, 1, RF_PACKET_BUDGET + crc_size);
         assert_int_equal(rf_packet_open(&packet, &envelope, datagram, (size_t)size), 0);
         seen->count++;
         if ((size_t)size - crc_size > seen->size_max) {
@@ -164,7 +164,7 @@ static void packets_fill_their_budget_and_stay_within_it(void **state)
             struct seen seen = run(keys[j], label_sizes[i]);
             assert_true(seen.count > 400);
             /* Small messages fill what the large ones leave. */
-            assert_in_range(seen.size_max, RF_PACKET_BUDGET - 16, RF_PACKET_BUDGET);
+            assert_uint_in_range(seen.size_max, RF_PACKET_BUDGET - 16, RF_PACKET_BUDGET);
         }
     }
 }

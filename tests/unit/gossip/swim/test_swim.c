@@ -581,7 +581,7 @@ static void the_dead_are_told_of_it_until_they_are_forgotten(void **state)
         assert_true(!is_told || now_ns - dead_ns <= 60000 * MS);
         told_count += is_told;
     }
-    assert_in_range(told_count, 29, 60); /* until it is forgotten */
+    assert_uint_in_range(told_count, 29, 60); /* until it is forgotten */
 }
 
 /* ---- gossip and leaving ---- */

@@ -54,13 +54,15 @@ static void table_of_watched_groups_is_as_large_as_they_are_many(void **state)
         watch(&peers[i / RF_WATCHES_CONNECTION_MAX], i);
     }
     assert_int_equal(watches.groups.count, PEERS * RF_WATCHES_CONNECTION_MAX);
-    assert_in_range(watches.groups.buckets_count, watches.groups.count, 2 * watches.groups.count);
+    assert_uint_in_range(watches.groups.buckets_count, watches.groups.count,
+                         2 * watches.groups.count);
     for (unsigned i = 1; i < PEERS; i++) {
         rf_watches_end(&watches, &peers[i].watcher);
     }
     assert_int_equal(watches.groups.count, RF_WATCHES_CONNECTION_MAX);
     /* A look passes each place of it, whoever watches or does not any more. */
-    assert_in_range(watches.groups.buckets_count, watches.groups.count, 8 * watches.groups.count);
+    assert_uint_in_range(watches.groups.buckets_count, watches.groups.count,
+                         8 * watches.groups.count);
     watch(&peers[1], 0); /* it is there: the first connection's */
     assert_int_equal(watches.groups.count, RF_WATCHES_CONNECTION_MAX);
     rf_watches_end(&watches, &peers[0].watcher);
@@ -94,7 +96,7 @@ static void names_cannot_be_picked_for_one_bucket(void **state)
             watch(&peers[0], i);
         }
     }
-    assert_in_range(longest_bucket(&watches.groups), 1, 16);
+    assert_uint_in_range(longest_bucket(&watches.groups), 1, 16);
     rf_watches_end(&watches, &peers[0].watcher);
     rf_watches_fini(&watches);
 }
@@ -209,8 +211,8 @@ static void look_over_many_groups_takes_as_many_rounds(void **state)
     assert_false(run_round());
     change_group(7, true, "a");
     publish();
-    assert_in_range(run_rounds(), GROUPS / RF_WATCH_LOOK_ROUND_MAX,
-                    2 * (GROUPS / RF_WATCH_LOOK_ROUND_MAX));
+    assert_uint_in_range(run_rounds(), GROUPS / RF_WATCH_LOOK_ROUND_MAX,
+                         2 * (GROUPS / RF_WATCH_LOOK_ROUND_MAX));
     for (unsigned i = 0; i < GROUPS; i++) {
         assert_int_equal(told[i], i == 7 ? 1 : 0);
     }

@@ -425,7 +425,7 @@ static void intake_does_not_let_others_fill_the_log(void **state)
         snprintf(replicas, sizeof(replicas), "x%d", i);
         see(fixture, (struct node){"a", "web", "10.0.0.1:80", replicas, RF_MEMBER_ALIVE});
     }
-    assert_in_range(fixture->lines_count, 1, 2 * RF_INTAKE_LINES_MAX); /* a minute may pass */
+    assert_uint_in_range(fixture->lines_count, 1, 2 * RF_INTAKE_LINES_MAX); /* a minute may pass */
     assert_int_equal(rf_counter_get(&fixture->intake.counters.members_refused), 1000);
 }
 

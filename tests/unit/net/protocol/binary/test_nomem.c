@@ -69,7 +69,7 @@ static void binary_watch_without_memory_is_refused_and_the_connection_goes_on(vo
     while (watch_with_failing(catalog, failed_count + 1)) {
         failed_count++;
     }
-    assert_in_range(failed_count, 3, 10); /* the watch, its group, the table of groups */
+    assert_uint_in_range(failed_count, 3, 10); /* the watch, its group, the table of groups */
     sample_catalog_free(catalog);
 }
 
