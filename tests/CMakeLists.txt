@@ -52,19 +52,17 @@ foreach(source ${unit_sources})
     else()
         set_property(TEST unit.${module} PROPERTY LABELS unit)
     endif()
-    # The label `realtime`: the test waits in real time, so that it can fail on a busy machine, and
-    # tools/test then runs it once more.
-    file(STRINGS unit/${source} waits REGEX "[^a-z_](nanosleep|poll)\\(")
-    if(waits)
-        set_property(TEST unit.${module} APPEND PROPERTY LABELS realtime)
-    endif()
 endforeach()
 
-# Gives the label `realtime` to all tests of the calling folder.
-function(rf_tests_wait_in_real_time)
+# rf_label(LABEL REGEX): adds the label to the matching tests of the calling directory. README.md
+# explains `full` and `realtime`.
+function(rf_label label regex)
     get_property(tests DIRECTORY PROPERTY TESTS)
-    set_property(TEST ${tests} APPEND PROPERTY LABELS realtime)
+    list(FILTER tests INCLUDE REGEX ${regex})
+    set_property(TEST ${tests} APPEND PROPERTY LABELS ${label})
 endfunction()
+rf_label(realtime "connection.dial$|snapshot_file$")
+
 if(NOT RF_SANITIZE STREQUAL thread) # these have no threads
     foreach(area repo sim fuzz packaging)
         add_subdirectory(${area})

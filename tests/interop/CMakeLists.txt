@@ -82,4 +82,6 @@ rf_registry_test(registry_quiet quiet auto)
 rf_registry_test(registry_behave behave auto)
 set_tests_properties(interop.registry_quiet interop.serf_quiet PROPERTIES COST 60)
 
-rf_tests_wait_in_real_time()
+# These assert that no healthy member is suspected, or that something happens within a bound.
+rf_label(realtime "^interop|^driver.(sockets|hostile|nomem|register|keys|restart)")
+rf_label(full "quiet")

@@ -63,4 +63,5 @@ foreach(part local rolling killed)
     set_tests_properties(interop.soak_lookups_${part} PROPERTIES TIMEOUT 240 LABELS interop)
 endforeach()
 
-rf_tests_wait_in_real_time()
+rf_label(realtime "^interop")
+rf_label(full "^interop")

@@ -31,5 +31,3 @@ set_target_properties(test_admin PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_B
 target_link_libraries(test_admin PRIVATE rf_registry rf_cmocka Threads::Threads)
 add_test(NAME programs.admin COMMAND test_admin)
 set_tests_properties(programs.admin PROPERTIES TIMEOUT 300 LABELS "programs;threads")
-
-rf_tests_wait_in_real_time()

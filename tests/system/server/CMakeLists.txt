@@ -22,4 +22,4 @@ foreach(source ${server_sources})
     endforeach()
 endforeach()
 
-rf_tests_wait_in_real_time()
+rf_label(realtime "test_(engine|faults|limits|start_stop|watch)") # they measure timeouts
