@@ -136,5 +136,6 @@ def test_latency(cluster, kind):
     assert hostile.is_alive()
     print(f"\n{kind}: p50 and p99 alone {alone[0]:.0f} and {alone[1]:.0f} us, beside {beside[0]:.0f} and {beside[1]:.0f} us,"
           f" peak {memory_mib(registry, 'VmHWM'):.0f} MiB")
+    hostile.kill()
     registry.kill()
     assert beside[1] <= 2 * alone[1]

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """What a server must add to libnghttp2's sessions. net/protocol/http2/README.md lists the rules."""
+import ctypes
 import resource
 
 import hostile_inputs as inputs
@@ -12,6 +13,7 @@ from raw import DATA, END_STREAM, RST_STREAM, WINDOW_UPDATE, block, field, frame
 
 NO_ERROR, CANCEL = u32(0), u32(8)
 STREAMS_MAX = 512
+PR_SET_THP_DISABLE = 41
 
 
 def start_watch(client, group=b"web"):
@@ -155,10 +157,12 @@ def test_a_registry_stops_although_a_zero_window_holds_back_trailers(cluster, st
 @pytest.mark.unsanitized
 @pytest.mark.parametrize("target", [raw.LOOKUP, LARGE], ids=["small_reply", "large_reply"])
 def test_an_idle_connection_takes_at_most_16_kib(cluster, target):
-    """So many that huge pages and the worker's buffers do not count."""
-    count = 3500
+    """Without transparent huge pages, which make untouched memory resident too."""
+    count = 3500  # so that the worker's buffers do not count
+    prctl = ctypes.CDLL(None).prctl
+    arguments = [ctypes.c_ulong(number) for number in (PR_SET_THP_DISABLE, 1, 0, 0, 0)]
     resource.setrlimit(resource.RLIMIT_NOFILE, resource.getrlimit(resource.RLIMIT_NOFILE)[1:] * 2)
-    registry = start_registry(cluster)
+    registry = start_registry(cluster, preexec_fn=lambda: prctl(*arguments))
     before_mib = memory_mib(registry, "VmRSS")
     clients = []
     for _ in range(count):
