@@ -150,12 +150,16 @@ static uint64_t take_frames(struct rf_http2_session *session, const uint8_t *in,
 static enum rf_protocol_status converse(struct rf_http2_session *session, const uint8_t *in,
                                         size_t in_size, struct rf_protocol_result *result)
 {
+    /* A backlog of DATA would fill the output, and keep resets, PINGs and our GOAWAY waiting. */
+    session->is_data_paused = session->unsent_size > 0;
     rf_http2_flush(session, 0); /* our SETTINGS, or what did not fit before */
     /* Before streams end, so that their clients start the next ones elsewhere. */
     const uint64_t goodbye_ns = session->context->is_stopping ? say_goodbye(session) : UINT64_MAX;
     session->work_size = 0;
     const uint64_t rest_ns = take_frames(session, in, in_size, result);
     const bool has_read_enough = rf_http2_is_turn_over(session);
+    session->is_data_paused = false;
+    rf_http2_flush(session, 0);
     session->work_size = 0; /* new calls must not starve the streams that wait */
     uint64_t deadline_ns;
     do {

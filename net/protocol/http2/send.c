@@ -54,7 +54,7 @@ static ssize_t on_read_body(nghttp2_session *nghttp2, int32_t id, uint8_t *buffe
         stream->is_deferred = true;
         return NGHTTP2_ERR_DEFERRED;
     }
-    if (!rf_http2_can_go_on(session)) {
+    if (session->is_data_paused || !rf_http2_can_go_on(session)) {
         return NGHTTP2_ERR_PAUSE;
     }
     const size_t room = (size_t)(session->out_end - session->out) - RF_HTTP2_HEAD_SIZE;

@@ -56,10 +56,13 @@ static int on_stream_close(nghttp2_session *nghttp2, int32_t id, uint32_t code, 
 
 /* ---- errors ---- */
 
-static void set_failed(struct rf_http2_session *session)
+static void set_failed(struct rf_http2_session *session, uint32_t code)
 {
     session->has_failed = true;
-    rf_counter_add(&session->context->counters->connections_closed_malformed, 1);
+    rf_counter_add(code == NGHTTP2_INTERNAL_ERROR
+                       ? &session->context->counters->connections_closed_memory
+                       : &session->context->counters->connections_closed_malformed,
+                   1);
 }
 
 /* libnghttp2 sends nothing after a fatal error, so this one frame is encoded here. */
@@ -68,7 +71,7 @@ void rf_http2_fail(struct rf_http2_session *session, uint32_t code, const char *
     if (session->has_failed) {
         return;
     }
-    set_failed(session);
+    set_failed(session, code);
     const size_t size = 8 + strlen(text);
     uint8_t *frame = session->out;
     if (RF_HTTP2_HEAD_SIZE + size <= (size_t)(session->out_end - frame)) {
@@ -121,7 +124,7 @@ static int on_frame_send(nghttp2_session *nghttp2, const nghttp2_frame *frame, v
 {
     (void)nghttp2;
     if (frame->hd.type == NGHTTP2_GOAWAY && frame->goaway.error_code != NGHTTP2_NO_ERROR) {
-        set_failed(user);
+        set_failed(user, frame->goaway.error_code);
     }
     return frame->hd.type == NGHTTP2_RST_STREAM ? rf_http2_count_reset(user) : 0;
 }

@@ -66,6 +66,7 @@ struct rf_http2_session {
     uint8_t *out, *out_end;
     size_t answered;
     size_t work_size; /* of this turn */
+    bool is_data_paused;
 };
 
 /* Adds the callbacks for output and for closed streams to `callbacks`, which is only borrowed. Each
@@ -88,7 +89,8 @@ static inline bool rf_http2_has_room(const struct rf_http2_session *session)
     return session->out_end - session->out >= RF_HTTP2_STEP_ROOM;
 }
 
-/* If this is true after rf_http2_flush, libnghttp2 holds only DATA that waits for a window. */
+/* If this is true after rf_http2_flush, libnghttp2 holds only DATA that is paused or waits for
+ * a window. */
 static inline bool rf_http2_can_go_on(const struct rf_http2_session *session)
 {
     return !session->has_failed && rf_http2_has_room(session);

@@ -85,6 +85,14 @@ class TestPatient(Hostile):
         self.expect(client, "413")
         assert b"resource_exhausted" in client.body
 
+    def test_input_is_read_before_queued_data_is_sent(self):
+        ids = streams(8)
+        client = self.http2(NO_WINDOW + b"".join(headers(block(LARGE), stream) for stream in ids))
+        client.read_until(lambda: len(client.replies) == len(ids))
+        client.send(raw.setting(raw.INITIAL_WINDOW, MIB) + b"".join(frame(RST_STREAM, 0, stream, CANCEL) for stream in ids))
+        client.ping()
+        assert (client.events, {bytes(client.received(stream)) for stream in ids}) == ([], {b""})
+
     def test_trailers_follow_the_last_byte(self):
         client = self.http2(NO_WINDOW + headers(grpc_block(), flags=0) + frame(DATA, END_STREAM, 1, message(WEB)))
         expected = message(b"\x0a\x05web-1\x12\x03web\x1a\x0b10.0.0.1:80")
