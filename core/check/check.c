@@ -141,7 +141,7 @@ static void step_request(struct rf_check *check)
 static void start_request(struct rf_check *check)
 {
     check->request = rf_http_request_new(&check->target, check->fd);
-    if (check->request == NULL) {
+    if (check->request == NULL) { /* our own shortage: the try does not count */
         hang_up(check);
         return;
     }

@@ -20,7 +20,7 @@ enum { RESPONSE_SIZE_MAX = 256 * 1024 };
 
 /* clang-format off */
 #define FUNCTIONS(X) \
-    X(global_init) X(easy_init) X(easy_setopt) X(easy_getinfo) X(easy_strerror) X(easy_cleanup) \
+    X(global_init) X(easy_init) X(easy_setopt) X(easy_strerror) X(easy_cleanup) \
     X(multi_init) X(multi_setopt) X(multi_add_handle) X(multi_socket_action) X(multi_timeout) \
     X(multi_info_read) X(multi_remove_handle) X(multi_cleanup)
 /* clang-format on */
@@ -75,6 +75,7 @@ struct rf_http_request {
     int fd;
     short events;
     size_t received_size;
+    int status; /* of the response that is being read; 0: its status line comes next */
 };
 
 static curl_socket_t lend_socket(void *context, curlsocktype purpose, struct curl_sockaddr *address)
@@ -111,23 +112,44 @@ static size_t discard(const char *bytes, size_t item_size, size_t count, void *c
     return request->received_size <= RESPONSE_SIZE_MAX ? count : 0;
 }
 
+/* The status is not asked of libcurl: 7.88.1 reports 200 for a status line that it cannot parse. */
+static size_t read_header(const char *line, size_t item_size, size_t count, void *context)
+{
+    struct rf_http_request *request = context;
+    if (request->status == 0) {
+        char start[sizeof("HTTP/1.1 200 ")] = "";
+        memcpy(start, line, count < sizeof(start) ? count : sizeof(start) - 1);
+        const char *digits = start + strlen("HTTP/1.1 ");
+        if (strncmp(start, "HTTP/1.", strlen("HTTP/1.")) != 0 ||
+            strspn(digits, "0123456789") != 3 || digits[0] == '0') {
+            return 0;
+        }
+        request->status = (int)strtol(digits, NULL, 10);
+    } else if (request->status < 200 && (line[0] == '\r' || line[0] == '\n')) {
+        request->status = 0; /* the end of an interim response */
+    }
+    return discard(line, item_size, count, context);
+}
+
 static bool configure(struct rf_http_request *request, const struct rf_check_target *target)
 {
     /* The socket is connected. A numeric address keeps libcurl from resolving the URL's host. */
     static char any_address[] = "::127.0.0.1:";
     static const struct curl_slist connect_to = {.data = any_address};
+    static char close_header[] = "Connection: close"; /* so that the server keeps TIME_WAIT */
+    static const struct curl_slist headers = {.data = close_header};
     char place[RF_HOST_PORT_TEXT_SIZE];
     char url[sizeof("https://") + sizeof(place) + sizeof(target->path)];
     (void)snprintf(url, sizeof(url), "%s://%s%s", target->kind == RF_CHECK_HTTPS ? "https" : "http",
                    rf_host_port_format(&target->place, place), target->path);
 #define SET(option, value) (curl.easy_setopt(request->easy, CURLOPT_##option, value) == CURLE_OK)
     return SET(URL, url) && SET(PATH_AS_IS, 1L) && SET(USERAGENT, "regfast-check") &&
-           SET(HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1) && SET(FORBID_REUSE, 1L) &&
+           SET(HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1) && SET(HTTPHEADER, &headers) &&
            SET(PROXY, "") && SET(NOSIGNAL, 1L) && SET(CONNECT_TO, &connect_to) &&
            SET(SSL_VERIFYPEER, 0L) && SET(SSL_VERIFYHOST, 0L) &&
            SET(OPENSOCKETFUNCTION, lend_socket) && SET(OPENSOCKETDATA, request) &&
            SET(SOCKOPTFUNCTION, skip_connect) && SET(CLOSESOCKETFUNCTION, skip_close) &&
-           SET(HEADERFUNCTION, discard) && SET(HEADERDATA, request) &&
+           SET(HEADERFUNCTION, read_header) && SET(HEADERDATA, request) &&
            SET(WRITEFUNCTION, discard) && SET(WRITEDATA, request) &&
            curl.multi_setopt(request->multi, CURLMOPT_SOCKETFUNCTION, set_events) == CURLM_OK &&
            curl.multi_setopt(request->multi, CURLMOPT_SOCKETDATA, request) == CURLM_OK &&
@@ -160,6 +182,7 @@ static const char *describe(CURLcode code)
         return "closed without an answer";
     case CURLE_UNSUPPORTED_PROTOCOL:
     case CURLE_WEIRD_SERVER_REPLY:
+    case CURLE_WRITE_ERROR: /* read_header has refused it */
         return "the answer is not HTTP";
     case CURLE_SSL_CONNECT_ERROR:
         return "the TLS handshake failed; does the port speak HTTPS?";
@@ -177,9 +200,7 @@ struct rf_http_progress rf_http_request_step(struct rf_http_request *request)
            curl.multi_timeout(request->multi, &timeout_ms) == CURLM_OK && timeout_ms == 0) {
         code = curl.multi_socket_action(request->multi, CURL_SOCKET_TIMEOUT, 0, &count);
     }
-    long status = 0;
-    (void)curl.easy_getinfo(request->easy, CURLINFO_RESPONSE_CODE, &status); /* else it stays 0 */
-    struct rf_http_progress progress = {.status = status >= 200 ? (int)status : 0};
+    struct rf_http_progress progress = {.status = request->status >= 200 ? request->status : 0};
     const CURLMsg *end = curl.multi_info_read(request->multi, &count);
     if (end != NULL || code != CURLM_OK) {
         progress.error = describe(end != NULL ? end->data.result : CURLE_OUT_OF_MEMORY);
