@@ -66,7 +66,9 @@ run_counted()
     if results=$(compgen -G "$2"); then
         count_results "$preset" "$results"
     fi
-    if ((code != 0 && failed + ${#doubtful[@]} == counted_before)); then
+    # A failed test explains one exit code only. Any other means that the run was cut short.
+    local -A failed_code=([ctest]=8 [python3]=1)
+    if ((code != 0 && (code != ${failed_code[$3]} || failed + ${#doubtful[@]} == counted_before))); then
         count_failure "$preset: $3, exit code $code"
     fi
 }
@@ -128,7 +130,7 @@ count_results()
 # run_again: gives each doubtful test its second run, alone. That run decides.
 run_again()
 {
-    local tests=("${doubtful[@]}") test name passed_before
+    local tests=("${doubtful[@]}") test name passed_before failed_before
     doubtful=()
     if ((${#tests[@]} > doubtful_max)); then
         say "${#tests[@]} tests with the label realtime failed: too many for a second run"
@@ -140,7 +142,7 @@ run_again()
     for test in "${tests[@]}"; do
         say "$test failed; it runs once more, alone"
         name=${test#*: }
-        passed_before=$passed
+        passed_before=$passed failed_before=$((failed + ${#doubtful[@]}))
         if [[ $name == *::* ]]; then
             pytest_path=$pytest_path/$name run_pytest "${test%%: *}"
         else
@@ -148,6 +150,8 @@ run_again()
         fi
         if ((passed > passed_before)); then
             second_try+=("$test")
+        elif ((failed + ${#doubtful[@]} == failed_before)); then
+            count_failure "$test (failed, then skipped)"
         fi
     done
     for test in "${doubtful[@]}"; do

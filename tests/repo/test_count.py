@@ -120,6 +120,23 @@ def test_unmarked(): run("sh", "-c", "echo >>ran/unmarked; false")""", "run_ctes
     assert {name: count for name, count in starts(tmp_path).items() if count != 1} == {"twice": 2, "slow": 2}
 
 
+FAILS_AT_FIRST = """
+@pytest.mark.realtime
+def test_late():
+    if not Path("ran/late").exists():
+        Path("ran/late").touch()
+        assert False
+"""
+
+
+@pytest.mark.parametrize("rest, failure", [("    pytest.skip()", "failed: p: test_p.py::test_late (failed, then skipped)"),
+                                           ("def test_next(): raise KeyboardInterrupt", "failed: p: python3, exit code 2")],
+                         ids=["skipped", "interrupted"])
+def test_a_second_run_hides_nothing(report, rest, failure):
+    code, lines = report(python=FAILS_AT_FIRST + rest, script="run_pytest p; run_again")
+    assert code == 1 and failure in lines
+
+
 def test_many_failures_get_no_second_run(report, tmp_path):
     code, lines = report("""
         foreach(i RANGE 1 11)
