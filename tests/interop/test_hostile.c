@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * What a stranger with sockets can do to a node: the attacks listed in gossip/, from outside.
+ * The validation rules of gossip/, tested from outside over real sockets.
  */
 #include <setjmp.h>
 #include <stdarg.h>
