@@ -37,6 +37,12 @@ protobuf-c-compiler  command protoc-gen-c  protobuf-c-compiler protobuf-c-compil
 python3              command python3       python3             python3             python
 scdoc                command scdoc         scdoc               scdoc               scdoc
 '
+fuzz_needs='
+clang           command clang
+libclang-rt-dev fuzzer clang
+llvm            command llvm-symbolizer
+node-llhttp     file /usr/share/include/llhttp/llhttp.h
+'
 
 # Our registries must not take the options of an installed one, nor talk to systemd.
 export REGFAST_CONFIG=none

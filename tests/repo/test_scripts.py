@@ -33,19 +33,20 @@ def shell(script, code=0):
     return done.stdout + done.stderr
 
 
-@pytest.mark.parametrize("script", ["test", "demo", "package"])
+@pytest.mark.parametrize("script", ["tools/test", "tools/demo", "tools/package", "tests/soak/fuzz"])
 def test_help_and_unknown_options(script):
-    assert f"usage: tools/{script}" in run(TOP / "tools" / script, "--help").stdout
-    assert "--bogus" in run(TOP / "tools" / script, "--bogus", code=2).stderr
+    assert f"usage: {script}" in run(TOP / script, "--help").stdout
+    assert "--bogus" in run(TOP / script, "--bogus", code=2).stderr
     with open("/dev/full", "w") as full:
-        assert f"{script}: standard output: cannot write" in run(TOP / "tools" / script, "--help", stdout=full, code=1).stderr
+        assert ": standard output: cannot write" in run(TOP / script, "--help", stdout=full, code=1).stderr
 
 
 @pytest.mark.parametrize("script, arguments, text", [
-    ("test", ["--since"], "--since ''"), ("test", ["--since", "none"], "--since 'none'"),
-    ("test", ["--fuzz-seconds", "none"], "1 to 999"), ("demo", ["--build-dir", "/nonexistent"], "bin/registry")])
+    ("tools/test", ["--since"], "--since ''"), ("tools/test", ["--since", "none"], "--since 'none'"),
+    ("tools/test", ["--fuzz-seconds", "none"], "1 to 999"), ("tools/demo", ["--build-dir", "/nonexistent"], "bin/registry"),
+    ("tests/soak/fuzz", ["none"], "no fuzzer 'none'")])
 def test_wrong_values_are_named(script, arguments, text):
-    assert text in run(TOP / "tools" / script, *arguments, code=2).stderr
+    assert text in run(TOP / script, *arguments, code=2).stderr
 
 
 def test_a_build_directory_is_relative_to_the_caller(build):
