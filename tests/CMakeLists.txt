@@ -64,7 +64,7 @@ endfunction()
 rf_label(realtime "connection.dial$|snapshot_file$")
 
 if(NOT RF_SANITIZE STREQUAL thread) # these have no threads
-    foreach(area repo sim fuzz packaging)
+    foreach(area repo sim fuzz)
         add_subdirectory(${area})
     endforeach()
 endif()

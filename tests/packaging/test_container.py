@@ -1,0 +1,44 @@
+# SPDX-License-Identifier: MIT
+"""The image and the seccomp profile, in Podman."""
+import json
+import re
+from pathlib import Path
+
+import pytest
+from harness import until
+
+pytestmark = pytest.mark.packages
+
+KEY = "MDEyMzQ1Njc4OWFiY2RlZg=="
+
+
+def old_kernel_profile(path):
+    """Linux 4.18 has no system call with a number from 424 on. This profile answers ENOSYS to them."""
+    calls = re.findall(r"(?m)^#define __NR_(\w+)\s+(\d+)$", Path("/usr/include/asm-generic/unistd.h").read_text())
+    rule = {"names": [name for name, number in calls if int(number) >= 424], "action": "SCMP_ACT_ERRNO", "errnoRet": 38}
+    path.write_text(json.dumps({"defaultAction": "SCMP_ACT_ALLOW", "syscalls": [rule]}))
+    return path
+
+
+@pytest.mark.parametrize("profile, expected_engine", [("default", "epoll"), ("ours", "uring"), ("linux-4.18", "epoll")])
+def test_a_registry_and_a_service_from_start_to_stop(sandbox, archive, tmp_path, profile, expected_engine):
+    def start(name, *image_and_arguments):
+        sandbox.podman("run", "-d", "--name", name, "--security-opt", f"seccomp={paths[profile]}", "--network", "host",
+                       "--cap-drop", "all", "--read-only", "--ulimit", "nofile=4096", "--ulimit", "nproc=4096",
+                       "--log-driver", "k8s-file", *image_and_arguments)
+
+    def ask(*arguments):
+        return sandbox.run(archive / "bin/regfast", *arguments, code=None).stdout
+
+    paths = {"default": "/usr/share/containers/seccomp.json", "ours": archive / "seccomp.json",
+             "linux-4.18": old_kernel_profile(tmp_path / "old.json")}
+    start("registry", "regfast", "-advertise", "127.0.0.1", "-bind-advertise", "127.0.0.1", "-encrypt", KEY)
+    start("web", "web", "-group", "web", "-port", 8081, "-registries", "localhost", "-encrypt", KEY, "--", "/service")
+    until(lambda: ":8081" in ask("match", "web", "alice"))
+    assert json.loads(sandbox.podman("exec", "registry", "regfast", "info", "-json"))["engine"] == expected_engine
+    sandbox.podman("exec", "registry", "regfast", "-admin", "/var/lib/regfast/admin.sock", "keys", "list")
+    sandbox.podman("stop", "-t", 30, "web")
+    until(lambda: "left" in ask("members", "web"))
+    sandbox.podman("stop", "-t", 30, "registry")
+    assert sandbox.podman("wait", "registry") == "0\n"
+    sandbox.podman("rm", "-v", "registry", "web")

@@ -1,0 +1,152 @@
+# SPDX-License-Identifier: MIT
+"""The Debian packages in a fresh root of this release, booted with systemd: install, upgrade, purge."""
+import json
+import platform
+import re
+import shutil
+import time
+from pathlib import Path
+
+import pytest
+from harness import TOP, need, run, until
+
+pytestmark = pytest.mark.packages
+
+COMPILER = "tcc libc6-dev pkgconf"
+APT = "apt-get -y --no-install-recommends"
+# All paths and accounts. apt, dpkg and the journal may keep their own records.
+STATE = """find / -xdev -regextype egrep -regex '/srv|/var/(log|cache|lib/apt)|/var/lib/dpkg/[a-z]*-old' -prune -o -print
+cat /etc/passwd /etc/group"""
+
+
+@pytest.fixture
+def root(cluster, sandbox, packages):
+    """In its /srv are the packages in first/, the same with a higher version in next/, and the static archives."""
+    need("mmdebstrap", "systemd-nspawn")
+    debs, archives, root = packages("*.deb"), packages("*.tar.gz"), cluster.dir / "root"
+    cluster.defer(run, "rm", "-rf", "--one-file-system", root)
+    run("mmdebstrap", "--variant=minbase", "--include=systemd,systemd-sysv,dbus,python3,curl",
+        '--aptopt=Acquire::Check-Valid-Until "false"', platform.freedesktop_os_release()["VERSION_CODENAME"], root, timeout=1200)
+    for name in ("first", "next"):
+        (root / "srv" / name).mkdir()
+    for file in (*archives, Path(__file__).with_name("lookups.py")):
+        shutil.copy(file, root / "srv")
+    for deb in debs:
+        shutil.copy(deb, root / "srv/first")
+        version, unpacked = run("dpkg-deb", "--field", deb, "Version").stdout.strip(), cluster.dir / deb.stem
+        run("dpkg-deb", "--raw-extract", deb, unpacked)
+        control = unpacked / "DEBIAN/control"
+        control.write_text(control.read_text().replace(version, version + "+next"))
+        run("dpkg-deb", "-Znone", "--build", unpacked, root / "srv/next")
+    for name in ("hosts", "resolv.conf"):
+        shutil.copy(f"/etc/{name}", root / "etc")
+    run("chroot", root, "sh", "-c", f"apt-get update && {APT} install --download-only /srv/first/*.deb {COMPILER}", timeout=1200)
+    return root
+
+
+@pytest.fixture
+def sh(cluster, sandbox, root):
+    """Boots the root without a network. sh(SCRIPT) runs in its /srv, and returns the output; it must succeed unless code=None."""
+    def sh(script, **options):
+        __tracebackhide__ = True
+        return run("nsenter", "--all", f"--target={init}", "env", "-i", "-C", "/srv", "PATH=/usr/sbin:/usr/bin",
+                   "DEBIAN_FRONTEND=noninteractive", "bash", "-eo", "pipefail", "-c", script, timeout=600, **options).stdout
+
+    boot = cluster.start("systemd-nspawn", "--directory", root, "--boot", "--private-network", "--register=no", "--keep-unit",
+                         "--console=read-only", host=sandbox)
+    init = sandbox.child_of(sandbox.child_of(boot.pid, "systemd-nspawn"), "systemd")
+    until(lambda: sh("systemctl is-active multi-user.target", code=None) == "active\n", seconds=180)
+    yield sh
+    run("kill", "-s", "RTMIN+4", init)  # power off
+    assert boot.wait(180) == 0
+
+
+def background(sh, command):
+    return int(sh(f"{command} &>>background.log & echo $!"))
+
+
+def main_pid(sh):
+    return int(sh("systemctl show --value -p MainPID regfast"))
+
+
+def end(sh, pid):
+    sh(f"kill {pid}; tail --pid={pid} -s 0.1 -f /dev/null")
+
+
+def await_owner(sh, text):
+    until(lambda: text in sh("regfast match web alice", code=None))
+
+
+def first_commands(sh):
+    began = time.monotonic()
+    sh(f"{APT} install ./first/regfast_*.deb ./first/regfast-registry_*.deb; systemctl is-active regfast")
+    service = background(sh, "regfast run -group web -port 8081 -- python3 -m http.server -b 127.0.0.1 8081")
+    await_owner(sh, "127.0.0.1:8081")
+    end(sh, service)
+    until(lambda: sh("regfast match web alice", code=None) == "")
+    sh("regfast info")
+    print(f"installed, and a service registered, looked up and gone: {time.monotonic() - began:.1f} s")
+
+
+def safe_defaults(sh):
+    local = re.findall(r"(?m)^ *\d+: (\w+):", sh("cat /proc/net/{tcp,udp}{,6}"))
+    assert set(local) == {"0100007F"}  # 127.0.0.1; the registry's sockets are the only ones
+    assert json.loads(sh("regfast info -json"))["engine"] == "uring"
+    sh("systemctl is-enabled regfast")
+    sh("systemd-analyze verify --man=no regfast.service")
+    sh("systemd-analyze security --threshold=15 regfast")
+
+
+def libraries(sh):
+    program = re.search(r"(?s)```c\n(.*?)```", sh("cat /usr/share/doc/regfast/README.md"))[1]
+    assert "web-1" in sh("cat >ask.c; tcc ask.c -o ask $(pkgconf --cflags --libs regfast); ./ask", input=program)
+    assert sh("python3", input='import regfast; print(regfast.Client("127.0.0.1").match("web", "alice").id)') == "web-1\n"
+
+
+def upgrade_under_load(sh):
+    old_pid = main_pid(sh)
+    sh("echo 'connections = 1234' >>/etc/regfast/registry.conf")
+    until(lambda: sh("grep -l web-1 /var/lib/regfast/members.snapshot", code=None))
+    print(sh("python3 lookups.py sh -c 'apt -y install ./next/*.deb >&2'"))
+    assert "+next" in sh("dpkg-query -W regfast-registry")
+    assert main_pid(sh) != old_pid
+    assert re.search("connections.*1234", sh("registry -print-config"))
+
+
+def remove_and_install(sh):
+    sh(f"{APT} remove regfast-registry")
+    sh("regfast info", code=4)
+    sh("ls /etc/regfast/registry.conf /var/lib/regfast/members.snapshot")
+    sh(f"{APT} install ./next/regfast-registry_*.deb")
+    await_owner(sh, "web-1")
+
+
+def purge(sh):
+    sh(f"{APT} purge --autoremove -oAPT::AutoRemove::{{Suggests,Recommends}}Important=false "
+       f"regfast regfast-registry libregfast0 libregfast-dev python3-regfast {COMPILER}")
+    assert "registry" not in sh("cat /proc/[0-9]*/comm", code=None).splitlines()
+    assert sh("systemctl list-units --all --no-legend 'regfast*'") == ""
+
+
+def static_archive(sh):
+    commands = re.search(r"(?ms)^tar -xf.*?enable --now.*?$", (TOP / "tools/packaging/INSTALL.md").read_text())[0]
+    sh(commands.replace("sudo ", ""))
+    assert sh(f"readlink /proc/{main_pid(sh)}/exe") == "/usr/local/bin/registry\n"
+    assert json.loads(sh("/usr/local/bin/regfast info -json"))["engine"] == "uring"
+    sh("systemctl reload regfast")
+
+
+def test_from_install_to_purge(sh):
+    before = set(sh(STATE).splitlines())
+    first_commands(sh)
+    safe_defaults(sh)
+    sh(f"{APT} install ./first/*.deb {COMPILER}")
+    service = background(sh, "regfast register -group web -id web-1 -addr 127.0.0.1:80 -registries 127.0.0.1")
+    await_owner(sh, "web-1")
+    libraries(sh)
+    upgrade_under_load(sh)
+    remove_and_install(sh)
+    end(sh, service)
+    purge(sh)
+    assert set(sh(STATE).splitlines()) == before
+    static_archive(sh)

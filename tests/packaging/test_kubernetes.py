@@ -1,0 +1,146 @@
+# SPDX-License-Identifier: MIT
+"""The manifests, in a real Kubernetes of one node.
+
+There is no kube-proxy, so the address of a service leads nowhere. dnsmasq stands in for CoreDNS.
+"""
+import json
+import time
+from pathlib import Path
+
+import pytest
+from harness import need, until
+
+pytestmark = pytest.mark.packages
+
+KEY = "MDEyMzQ1Njc4OWFiY2RlZg=="
+NODE_IP = "10.200.0.1"
+SEEDS = "regfast-gossip.default.svc.cluster.local"
+CNI = {"cniVersion": "0.4.0", "name": "pods", "plugins": [
+    {"type": "ptp", "ipam": {"type": "host-local", "subnet": "10.201.0.0/24", "routes": [{"dst": "0.0.0.0/0"}]}}]}
+CONTAINERD = """version = 2
+disabled_plugins = ["io.containerd.internal.v1.opt"]
+[plugins."io.containerd.grpc.v1.cri"]
+sandbox_image = "localhost/pause:latest"
+restrict_oom_score_adj = true
+disable_apparmor = true
+containerd = {snapshotter = "native"}
+cni = {bin_dir = "/usr/lib/cni", conf_dir = "/run/cni"}
+"""
+KUBELET = {"apiVersion": "kubelet.config.k8s.io/v1beta1", "kind": "KubeletConfiguration", "clusterDNS": [NODE_IP],
+           "clusterDomain": "cluster.local", "resolvConf": "/dev/null", "volumePluginDir": "/run/volumes", "failSwapOn": False,
+           "cgroupsPerQOS": False, "enforceNodeAllocatable": [], "makeIPTablesUtilChains": False}
+KERNEL_SETTINGS = ("vm/overcommit_memory", "vm/panic_on_oom", "kernel/panic", "kernel/panic_on_oops",
+                   "kernel/keys/root_maxkeys", "kernel/keys/root_maxbytes")
+KUBECTL = "kubectl --kubeconfig=kubeconfig --cache-dir=cache"
+# Serves the addresses that Kubernetes has published for the service regfast-gossip.
+SERVE_NAMES = f"""
+dnsmasq --conf-file=/dev/null --pid-file=/run/dnsmasq.pid --no-resolv --no-hosts --local=/#/ --addn-hosts=/run/names
+while sleep 2; do
+    {KUBECTL} get endpointslices -l kubernetes.io/service-name=regfast-gossip -o "jsonpath=$1" >/run/names &&
+        kill -HUP $(cat /run/dnsmasq.pid)
+done"""
+READY_ENDPOINTS = ("{range .items[*].endpoints[?(@.conditions.ready==true)]}"
+                   "{.addresses[0]} " + SEEDS + " {.hostname}." + SEEDS + "{'\\n'}{end}")
+
+
+def eventually(condition):
+    until(lambda: condition() or time.sleep(1), seconds=180)
+
+
+class Node:
+    def __init__(self, cluster, sandbox):
+        self.cluster, self.sandbox = cluster, sandbox
+        sandbox.run("ip", "address", "add", f"{NODE_IP}/32", "dev", "lo")
+        self.start_control_plane()
+        self.start_containerd()
+        self.start_kubelet()
+        cluster.start("sh", "-c", SERVE_NAMES, "sh", READY_ENDPOINTS, name="names", host=sandbox)
+        eventually(lambda: " Ready" in self.kubectl("get nodes"))
+
+    def kubectl(self, words, **options):
+        __tracebackhide__ = True
+        return self.sandbox.run(*f"{KUBECTL} {words}".split(), **options).stdout
+
+    def start(self, words):
+        self.cluster.start(*words.split(), host=self.sandbox)
+
+    def write(self, path, text):
+        self.sandbox.run("install", "-D", "-m", "644", "/dev/stdin", path, input=text)
+
+    def start_control_plane(self):
+        self.sandbox.run("openssl", "genrsa", "-out", "accounts.key", 2048)
+        self.write("tokens", "test-token,admin,admin,system:masters\n")
+        for words in ("set-cluster test --server=https://127.0.0.1:6443 --insecure-skip-tls-verify",
+                      "set-credentials admin --token=test-token", "set-context test --cluster=test --user=admin", "use-context test"):
+            self.kubectl(f"config {words}")
+        self.start("etcd --data-dir /run/etcd")
+        self.start("kube-apiserver --etcd-servers=http://127.0.0.1:2379 --cert-dir=certificates --token-auth-file=tokens "
+                   f"--advertise-address={NODE_IP} --service-cluster-ip-range=10.202.0.0/24 --service-account-issuer=test "
+                   "--service-account-key-file=accounts.key --service-account-signing-key-file=accounts.key")
+        eventually(lambda: self.kubectl("get --raw /readyz", code=None) == "ok")
+        self.start("kube-controller-manager --kubeconfig=kubeconfig --leader-elect=false --flex-volume-plugin-dir=/run/volumes "
+                   "--root-ca-file=certificates/apiserver.crt")
+        self.start("kube-scheduler --kubeconfig=kubeconfig --leader-elect=false")
+
+    def start_containerd(self):
+        self.write("/run/cni/pods.conflist", json.dumps(CNI))
+        self.write("containerd.toml", CONTAINERD)
+        self.start("containerd --config containerd.toml")
+        self.sandbox.podman("build", "-t", "pause", "-f", "-", "web", input='FROM web\nENTRYPOINT ["/busybox", "sleep", "1000000"]\n')
+        eventually(lambda: self.sandbox.run("ctr", "version", code=None).returncode == 0)
+        for image in ("regfast", "web", "pause"):
+            self.sandbox.podman("save", "-o", f"{image}.tar", image)
+            self.sandbox.run("ctr", "-n", "k8s.io", "images", "import", "--snapshotter", "native", f"{image}.tar")
+
+    def start_kubelet(self):
+        for setting in KERNEL_SETTINGS:  # kubelet would change them for the whole machine: it gets ordinary files
+            self.write(f"/run/{setting}", "0\n")
+            self.sandbox.run("mount", "--bind", f"/run/{setting}", f"/proc/sys/{setting}")
+        (self.cluster.dir / "logs").mkdir()
+        self.sandbox.run("mount", "--bind", "logs", "/var/log")
+        self.write("kubelet.json", json.dumps(KUBELET))
+        self.start(f"kubelet --config=kubelet.json --kubeconfig=kubeconfig --node-ip={NODE_IP}")
+
+
+@pytest.fixture(autouse=True)
+def programs():
+    need("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet", "kubectl", "containerd", "dnsmasq")
+    if not Path("/usr/lib/cni/ptp").exists():
+        pytest.skip("containernetworking-plugins is not installed")
+
+
+def test_start_rolling_update_and_loss_of_all_registries(cluster, sandbox, archive):
+    def ask(*arguments, code=None):
+        ip = node.kubectl("get pod regfast-0 -o jsonpath={.status.podIP}", code=code)
+        return sandbox.run(archive / "bin/regfast", "-s", ip, *arguments, code=code)
+
+    def await_all_healthy():
+        node.kubectl("rollout status --timeout=5m statefulset/regfast deployment/web")
+        eventually(lambda: ask("members", "registry-group").stdout.count("\talive\n") == 3)
+        eventually(lambda: ask("members", "web").stdout.count("\talive\n") == 2)
+        eventually(lambda: ask("verify").returncode == 0)
+        assert node.kubectl("get pods -o jsonpath={..restartCount}") == "0 0 0 0 0"
+
+    def owners():
+        return ask("match", "web", *(f"key-{number}" for number in range(1000)), code=0).stdout
+
+    node = Node(cluster, sandbox)
+    node.kubectl("label namespace default pod-security.kubernetes.io/enforce=restricted pod-security.kubernetes.io/warn=restricted")
+    node.kubectl(f"create secret generic regfast-gossip --from-literal=key={KEY}")
+    node.kubectl(f"apply --validate=strict --warnings-as-errors -f {archive.name}/kubernetes")
+    await_all_healthy()
+
+    before = owners()
+    node.write("/var/lib/kubelet/seccomp/regfast.json", (archive / "seccomp.json").read_text())
+    node.kubectl("apply -f -", input=(archive / "kubernetes/registry.yaml").read_text().replace(
+        "{type: RuntimeDefault}", "{type: Localhost, localhostProfile: regfast.json}"))
+    await_all_healthy()
+    assert json.loads(ask("info", "-json").stdout)["engine"] == "uring"
+    assert any("member_left name='regfast-0'" in log.read_text()
+               for log in cluster.dir.glob("logs/pods/default_regfast-2_*/registry/0.log"))
+    assert owners() == before
+
+    node.kubectl("delete pod regfast-0 regfast-1 regfast-2")
+    await_all_healthy()
+    node.kubectl("scale deployment/web --replicas=1")
+    eventually(lambda: "left" in ask("members", "web").stdout)

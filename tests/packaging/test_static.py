@@ -1,0 +1,71 @@
+# SPDX-License-Identifier: MIT
+"""The static programs, emulated in roots without any library, and the wheel."""
+import platform
+import shutil
+import sys
+
+import pytest
+from harness import need, run, until
+
+pytestmark = pytest.mark.packages
+
+KEY = "MDEyMzQ1Njc4OWFiY2RlZg=="
+CPUS = {"x86_64": "core2duo", "aarch64": "cortex-a53"}  # without AVX2 and AES-NI; without the atomics of ARMv8.1
+ADDRESSES = {"in-hosts": "127.0.0.2", "in-dns": "127.0.0.3"}
+
+
+def make_root(host, root):
+    """Returns the command that runs a program in it."""
+    need(f"qemu-{root.name}-static")
+    shutil.copy(shutil.which(f"qemu-{root.name}-static"), root / "qemu")
+    (root / "proc").mkdir()
+    host.run("mount", "--rbind", "/proc", root / "proc")
+    (root / "etc").mkdir()
+    (root / "etc/hosts").write_text(f"{ADDRESSES['in-hosts']} in-hosts\n")
+    (root / "etc/resolv.conf").write_text("nameserver 127.0.0.1\nsearch test\n")
+    (root / "etc/nsswitch.conf").write_text("hosts: resolve\n")  # only a module, as with systemd-resolved
+    return "chroot", root, "/qemu", "-cpu", CPUS[root.name]
+
+
+def test_both_processors_form_one_cluster_by_name(cluster, unpack):
+    def await_alive(count, group, *regfast):
+        until(lambda: host.run(*regfast, "members", group, code=None).stdout.count("\talive\n") == count, seconds=180)
+
+    need("dnsmasq", "curl")
+    host = cluster.host(configured=False)
+    cluster.start("dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--no-resolv", "--no-hosts",
+                  f"--host-record=in-dns.test,{ADDRESSES['in-dns']}", host=host).wait_for("started")
+    roots = {processor: unpack(processor) for processor in CPUS}
+    x86, arm = (make_root(host, root) for root in roots.values())
+    nodes = (x86, "in-hosts", "in-dns"), (arm, "in-dns", "in-hosts")
+    registries = [cluster.start(*emulated, "/bin/registry", "-id", name, "-addr", ADDRESSES[name], "-bind", ADDRESSES[name],
+                                "-registries", seed, "-encrypt", KEY, name=name, host=host) for emulated, name, seed in nodes]
+    for emulated, name, _ in nodes:
+        await_alive(2, "registry-group", *emulated, "/bin/regfast", "-s", name)
+
+    for root in roots.values():
+        (root / "etc/nsswitch.conf").unlink()
+    for seed in ADDRESSES:
+        for emulated, name in ((x86, "x86"), (arm, "ärm")):
+            cluster.start(*emulated, "/bin/regfast", "register", "-group", "web", "-id", f"{name}-{seed}", "-addr", "127.0.0.1:80",
+                          "-registries", seed, "-encrypt", KEY, name="service", host=host)
+    regfast, owners = roots[platform.machine()] / "bin/regfast", set()
+    for ip in ADDRESSES.values():
+        await_alive(4, "web", regfast, "-s", ip)
+        owners.add(host.run(regfast, "-s", ip, "match", "web", *(f"schlüssel-{n}" for n in range(20000))).stdout)
+        assert '"id"' in host.run("curl", "-fsS", "--noproxy", "*", f"{ip}:9800/v1/match/web/alice").stdout
+    assert len(owners) == 1
+    host.run(regfast, "-s", ADDRESSES["in-hosts"], "verify")
+    for registry in registries:
+        registry.stop()
+
+
+def test_the_wheel_installs_without_a_compiler_and_asks_a_registry(cluster, packages, tmp_path):
+    wheels = packages(f"regfast-*{platform.machine()}.whl")[0].parent
+    registry = cluster.registry()
+    registry.service("web", "web-1", "127.0.0.1:80")
+    clean = {"PATH": "", "PYTHONPATH": None, "REGFAST_LIBRARY": None}
+    run(sys.executable, "-m", "venv", tmp_path / "venv")
+    run(tmp_path / "venv/bin/pip", "install", "-q", "--no-index", "--find-links", wheels, "regfast", env=clean)
+    program = f"import regfast; print(regfast.Client('{registry.addr}').match('web', 'alice').id)"
+    assert run(tmp_path / "venv/bin/python", "-c", program, env=clean, cwd=tmp_path).stdout == "web-1\n"
