@@ -108,7 +108,7 @@ foreach(page README.md CHANGELOG.md client/README.md core/README.md core/catalog
              tools/packaging/INSTALL.md net/api/write/REGISTER.md
              net/README.md net/engine/ENGINE.md net/server/SERVER.md net/protocol/binary/SPEED.md net/protocol/dns/DNS.md
              net/api/HTTP.md net/api/grpc/regfast.proto net/api/grpc/r.proto net/api/page/screenshot.png
-             bench/README.md bench/compare.svg bench/open.svg tests/sim/README.md tools/regfast/service/RUN.md
+             bench/README.md bench/compare.svg bench/open.svg tests/README.md tests/packaging/README.md tests/sim/README.md tools/regfast/service/RUN.md
              tools/packaging/systemd/README.md tools/registry/admin/ADMIN.md)
     get_filename_component(folder ${page} DIRECTORY)
     install(FILES ${page} DESTINATION ${CMAKE_INSTALL_DOCDIR}/${folder} COMPONENT development)

@@ -62,6 +62,9 @@ function(rf_label label regex)
     set_property(TEST ${tests} APPEND PROPERTY LABELS ${label})
 endfunction()
 rf_label(realtime "connection.dial$|snapshot_file$")
+if(RF_SANITIZE)
+    rf_label(full "vectors_broken$|replica.replica$|ring.property$")
+endif()
 
 if(NOT RF_SANITIZE STREQUAL thread) # these have no threads
     foreach(area repo sim fuzz)
