@@ -16,8 +16,8 @@ static const char *const axes_commands[] = {
     [RF_BENCH_AXES_LINEAR] = "unset logscale; set autoscale; set xtics autofreq",
     [RF_BENCH_AXES_LOG] = "set logscale xy; set autoscale; set xtics autofreq",
     [RF_BENCH_AXES_PERCENTILES] =
-        "set logscale xy; set autoscale; set xrange [1:1e5]; set xtics ('0' 1, '50' 2, '90' 10, "
-        "'99' 100, '99.9' 1e3, '99.99' 1e4, '99.999' 1e5)",
+        ("set logscale xy; set autoscale; set xrange [1:1e5]; set xtics ('0' 1, '50' 2, '90' 10, "
+         "'99' 100, '99.9' 1e3, '99.99' 1e4, '99.999' 1e5)"),
 };
 
 /* Writes `command` and `text` as a string literal. gnuplot expands nothing in single quotes, where

@@ -99,7 +99,7 @@ static const char *check_incarnation(const struct record *record)
 }
 
 static const char *check_address(struct message_rules_view *view, struct rf_slice name,
-                                   const struct rf_address *address)
+                                 const struct rf_address *address)
 {
     if (view == NULL) {
         return NULL;
@@ -126,7 +126,7 @@ static const char *check_address(struct message_rules_view *view, struct rf_slic
 
 /* An alive message, or a node of a push/pull: `name_field` is what it calls the name. */
 static const char *check_node(struct message_rules_view *view, const struct record *record,
-                                const char *name_field)
+                              const char *name_field)
 {
     struct rf_slice name;
     struct rf_slice ip;
@@ -208,7 +208,8 @@ static const char *check_serf(struct rf_slice bytes)
 
 static const char *check_part(struct message_rules_view *view, struct rf_slice message, int depth);
 
-static const char *check_compound(struct message_rules_view *view, struct rf_slice message, int depth)
+static const char *check_compound(struct message_rules_view *view, struct rf_slice message,
+                                  int depth)
 {
     if (message.size < 2 || message.data[1] == 0 || message.data[1] > PARTS_MAX) {
         return "a compound has 1 to 127 parts";
