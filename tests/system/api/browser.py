@@ -18,11 +18,11 @@ KEY_CODES = {"Tab": 9, "Enter": 13, "Escape": 27}
 
 
 class Browser:
-    """One tab. `events` collects what the tab reports. `cleanup` is a test's addCleanup or addClassCleanup."""
+    """One tab. `events` collects what the tab reports. `cleanup` is Cluster.defer."""
 
     def __init__(self, cleanup):
         self.home = Path(tempfile.mkdtemp())
-        cleanup(shutil.rmtree, self.home, ignore_errors=True)
+        cleanup(lambda: shutil.rmtree(self.home, ignore_errors=True))
         options = [*OPTIONS, f"--user-data-dir={self.home}", *(["--no-sandbox"] if os.geteuid() == 0 else [])]
         with open(self.home / "log", "wb") as log:
             # Chromium reads descriptor 3 and writes descriptor 4.
