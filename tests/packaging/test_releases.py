@@ -20,8 +20,9 @@ done
 
 
 @pytest.mark.parametrize("release, user, commands", [
+    ("bookworm", "root", ["tools/demo", "tools/test"]),
     ("trixie", "tester", ["tools/demo", "tools/test", "tools/package debian"]),
-    ("testing", "root", ["tools/test", "cmake --build build/release --target wheel"])], ids=["13", "testing"])
+    ("testing", "root", ["tools/test", "cmake --build build/release --target wheel"])], ids=["12", "13", "testing"])
 def test_a_bare_system_builds_and_passes(tmp_path, capsys, release, user, commands):
     need("mmdebstrap", "git")
     if os.geteuid() != 0:
