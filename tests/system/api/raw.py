@@ -212,10 +212,14 @@ class Http2(Connection):
             assert self.read_frame(), self.events
 
     def ping(self):
-        """Waits for the answer to a PING. The server has then read all earlier frames."""
-        count = self.acks[PING]
-        self.send(frame(PING, 0, 0, bytes(8)))
-        self.read_until(lambda: self.acks[PING] > count)
+        """Waits until the server has read all earlier frames, and the DATA that they released has arrived.
+
+        An acknowledgement may overtake that DATA, so this takes two round trips.
+        """
+        for _ in range(2):
+            count = self.acks[PING]
+            self.send(frame(PING, 0, 0, bytes(8)))
+            self.read_until(lambda: self.acks[PING] > count)
 
     def settle(self):
         """Waits for the server's settings, and acknowledges them. Call it first, or never."""
