@@ -82,9 +82,10 @@ class TestFloods(Hostile):
     @cases("kind, payload", {"ping_flood": (raw.PING, bytes(8)), "settings_flood": (raw.SETTINGS, b"")})
     def test_http2_acknowledged(self, kind, payload):
         client = self.http2()
+        before = client.acks[kind]
         self.threads.submit(client.send, frame(kind, 0, 0, payload) * 20000 + inputs.GET)
         self.expect(client, "200")
-        assert client.acks[kind] == 1 + 20000
+        assert client.acks[kind] == before + 20000
 
     def test_http2_flood_beside_own_long_poll(self):
         client = self.http2(headers(block(self.long_poll(b"late"))))
