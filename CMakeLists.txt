@@ -47,7 +47,7 @@ if(RF_STATIC)
     target_compile_definitions(rf_curl INTERFACE RF_STATIC)
 else()
     find_package(mimalloc REQUIRED) # 2 or later; asking for 2 would refuse 3
-    pkg_check_modules(CURL REQUIRED libcurl) # loaded on first use: core/check/http.h
+    pkg_check_modules(CURL REQUIRED libcurl) # loaded on first use: tools/common/check/http.h
     target_include_directories(rf_curl SYSTEM INTERFACE ${CURL_INCLUDE_DIRS})
     target_link_libraries(rf_curl INTERFACE ${CMAKE_DL_LIBS})
 endif()
@@ -96,23 +96,8 @@ add_subdirectory(client)
 add_subdirectory(bench)
 add_subdirectory(tools)
 
-# Each folder's page, in that folder again, so that what they say of paths holds.
-foreach(page README.md CHANGELOG.md client/README.md core/README.md core/catalog/CATALOG.md core/ring/RING.md
-             core/ring/PLACEMENTS.md
-             core/ring/ring.svg core/wire/WIRE.md gossip/README.md
-             client/python/README.md
-             gossip/base/README.md gossip/codec/README.md gossip/disk/README.md gossip/envelope/README.md
-             gossip/io/README.md gossip/node/README.md gossip/serf/README.md gossip/serf/member/README.md
-             gossip/serf/query/README.md gossip/swim/README.md gossip/swim/send/README.md
-             gossip/swim/probe/README.md gossip/table/README.md gossip/serf/guest/README.md
-             tools/packaging/INSTALL.md net/api/write/REGISTER.md
-             net/README.md net/engine/ENGINE.md net/server/SERVER.md net/protocol/binary/SPEED.md net/protocol/dns/DNS.md
-             net/api/HTTP.md net/api/grpc/regfast.proto net/api/grpc/r.proto net/api/page/screenshot.png
-             bench/README.md bench/compare.svg bench/open.svg tests/README.md tests/packaging/README.md tests/sim/README.md tools/regfast/service/RUN.md
-             tools/packaging/systemd/README.md tools/registry/admin/ADMIN.md)
-    get_filename_component(folder ${page} DIRECTORY)
-    install(FILES ${page} DESTINATION ${CMAKE_INSTALL_DOCDIR}/${folder} COMPONENT development)
-endforeach()
+install(FILES README.md CHANGELOG.md DESTINATION ${CMAKE_INSTALL_DOCDIR} COMPONENT development)
+install(DIRECTORY docs DESTINATION ${CMAKE_INSTALL_DOCDIR} COMPONENT development)
 if(BUILD_TESTING)
     add_subdirectory(tests)
 endif()

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: MIT
 # All but the program's own files, so that tests can link it.
-file(GLOB_RECURSE sources CONFIGURE_DEPENDS io/*.c load/*.c report/*.c scene/*.c)
+file(GLOB_RECURSE sources CONFIGURE_DEPENDS io/*.c load/*.c report/*.c fixture/*.c)
 add_library(rf_bench STATIC ${sources} ring/baseline.c ring/quick.c)
-target_link_libraries(rf_bench PUBLIC rf_client rf_gossip rf_core PkgConfig::JANSSON Threads::Threads m
+target_link_libraries(rf_bench PUBLIC rf_common rf_client rf_gossip rf_core PkgConfig::JANSSON Threads::Threads m
                       PRIVATE PkgConfig::URING PkgConfig::NGHTTP2)
 
 # What a report says of the build: how it was compiled, hardening and sanitizers included, and whether
@@ -44,5 +44,5 @@ set_target_properties(bench PROPERTIES
                       RUNTIME_OUTPUT_DIRECTORY ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}/${helpers_from_bin})
 install(TARGETS bench RUNTIME DESTINATION ${helpers} COMPONENT bench)
 # compare builds its grpc-go server when it runs, so this build needs no Go.
-configure_file(scene/grpc_peer.go ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}/${helpers_from_bin}/grpc_peer.go COPYONLY)
-install(FILES scene/grpc_peer.go DESTINATION ${helpers} COMPONENT bench)
+configure_file(fixture/grpc_peer.go ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}/${helpers_from_bin}/grpc_peer.go COPYONLY)
+install(FILES fixture/grpc_peer.go DESTINATION ${helpers} COMPONENT bench)

@@ -16,13 +16,13 @@ function(rf_embed name file)
     target_sources(rf_generated PRIVATE ${generated}/${name}.c)
 endfunction()
 
-rf_embed(rf_openapi api/json/openapi.json)
+rf_embed(rf_openapi api/v1/openapi.json)
 
-add_custom_command(OUTPUT ${generated}/page.html ${generated}/page_policy.c
-    DEPENDS api/page/bundle.py api/page/page.html api/page/page.css api/page/page.js
-    COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/api/page/bundle.py ${generated})
-target_sources(rf_generated PRIVATE ${generated}/page_policy.c)
-rf_embed(rf_page_file ${generated}/page.html)
+add_custom_command(OUTPUT ${generated}/ui.html ${generated}/ui_policy.c
+    DEPENDS api/ui/bundle.py api/ui/ui.html api/ui/ui.css api/ui/ui.js
+    COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/api/ui/bundle.py ${generated})
+target_sources(rf_generated PRIVATE ${generated}/ui_policy.c)
+rf_embed(rf_ui_file ${generated}/ui.html)
 
 foreach(name r regfast health reflection)
     # protobuf-c cuts a string at a NUL, and a key may have one. Bytes are the same on the wire, so
@@ -55,4 +55,4 @@ if(RF_HAVE_NGHTTP2_GLITCH_LIMIT)
     set_property(SOURCE protocol/http2/session.c PROPERTY COMPILE_DEFINITIONS RF_HAVE_NGHTTP2_GLITCH_LIMIT)
 endif()
 
-install(FILES api/grpc/regfast.proto api/json/openapi.json DESTINATION ${CMAKE_INSTALL_DATADIR}/regfast)
+install(FILES api/grpc/regfast.proto api/v1/openapi.json DESTINATION ${CMAKE_INSTALL_DATADIR}/regfast)

@@ -13,11 +13,11 @@
 #include <unistd.h>
 
 #include "bench/command/command.h"
+#include "bench/fixture/fake_members.h"
+#include "bench/fixture/idle_memory.h"
+#include "bench/fixture/peers.h"
+#include "bench/fixture/targets.h"
 #include "bench/report/rounds.h"
-#include "bench/scene/fake_members.h"
-#include "bench/scene/idle_memory.h"
-#include "bench/scene/peers.h"
-#include "bench/scene/targets.h"
 #include "core/base/assert.h"
 
 enum {

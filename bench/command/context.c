@@ -7,10 +7,10 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "bench/fixture/gnuplot.h"
 #include "bench/report/plot.h"
 #include "bench/report/report.h"
-#include "bench/scene/gnuplot.h"
-#include "core/program/neighbour.h"
+#include "tools/common/install_path.h"
 
 int rf_bench_find_registry(struct rf_bench_options *options, struct rf_error *err)
 {

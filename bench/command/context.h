@@ -8,10 +8,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "bench/fixture/peers.h"
 #include "bench/load/load.h"
 #include "bench/load/result.h"
 #include "bench/report/environment.h"
-#include "bench/scene/peers.h"
 #include "core/base/error.h"
 
 /* Exit codes. */

@@ -9,11 +9,11 @@
 #include <unistd.h>
 
 #include "bench/command/command.h"
+#include "bench/fixture/fake_members.h"
+#include "bench/fixture/process.h"
+#include "bench/fixture/respond.h"
+#include "bench/fixture/targets.h"
 #include "bench/load/thread.h"
-#include "bench/scene/fake_members.h"
-#include "bench/scene/process.h"
-#include "bench/scene/respond.h"
-#include "bench/scene/targets.h"
 #include "core/base/clock.h"
 
 /* Measures one point of `server` and prints it. */

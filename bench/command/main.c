@@ -13,18 +13,18 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include "bench/fixture/fake_members.h"
+#include "bench/fixture/gnuplot.h"
+#include "bench/fixture/idle_memory.h"
+#include "bench/fixture/process.h"
 #include "bench/load/schedule.h"
 #include "bench/local/local.h"
 #include "bench/ring/ring.h"
-#include "bench/scene/fake_members.h"
-#include "bench/scene/gnuplot.h"
-#include "bench/scene/idle_memory.h"
-#include "bench/scene/process.h"
 #include "core/base/text.h"
-#include "core/program/options.h"
-#include "core/program/standard_fds.h"
 #include "core/value/address.h"
 #include "core/wire/wire.h"
+#include "tools/common/options.h"
+#include "tools/common/standard_fds.h"
 
 /* Scopes of options. */
 enum {

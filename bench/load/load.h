@@ -18,8 +18,8 @@
 #include <sys/types.h>
 
 #include "bench/io/io.h"
+#include "bench/load/oracle.h"
 #include "bench/load/result.h"
-#include "bench/load/truth.h"
 #include "bench/load/workload.h"
 #include "core/base/error.h"
 #include "core/value/address.h"

@@ -14,7 +14,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "bench/load/truth.h"
+#include "bench/load/oracle.h"
 #include "bench/load/workload.h"
 #include "core/base/error.h"
 

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "core/metrics/histogram.h"
-#include "core/program/sheet.h"
+#include "tools/common/table.h"
 
 /* Digits of a number in JSON and CSV: 40 million a second to a hundredth, 68 s in us to 10 ns. */
 #define REAL_DIGITS JSON_REAL_PRECISION(10)

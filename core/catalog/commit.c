@@ -6,7 +6,7 @@
 #include "core/base/assert.h"
 #include "core/base/text.h"
 #include "core/catalog/digest.h"
-#include "core/catalog/roster_private.h"
+#include "core/catalog/member_table_private.h"
 #include "core/ring/arcs.h"
 
 /*

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "core/base/assert.h"
-#include "core/catalog/roster_private.h"
+#include "core/catalog/member_table_private.h"
 
 struct rf_large_group {
     struct rf_roster settings; /* what rf_roster_group_prepare reads of the roster */

@@ -2,7 +2,7 @@
  *
  * sick.c - whether the sick members of a group have keys.
  */
-#include "core/catalog/roster_private.h"
+#include "core/catalog/member_table_private.h"
 
 /* What a walk over the members of a group finds. */
 struct ward {

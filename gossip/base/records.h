@@ -14,7 +14,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "gossip/base/slice.h"
+#include "core/base/slice.h"
 
 enum {
     RF_RECORD_STRINGS = 3,            /* of each struct */

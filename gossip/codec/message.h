@@ -14,8 +14,8 @@
 #include <stdint.h>
 
 #include "core/base/error.h"
+#include "core/base/slice.h"
 #include "core/value/address.h"
-#include "gossip/base/slice.h"
 #include "gossip/codec/msgpack.h"
 
 enum {

@@ -17,7 +17,7 @@
 #include <stdint.h>
 
 #include "core/base/error.h"
-#include "gossip/base/slice.h"
+#include "core/base/slice.h"
 
 enum {
     RF_MSGPACK_DEPTH_MAX = 16,  /* nesting; the deepest message (serf's Events) has 5 levels */

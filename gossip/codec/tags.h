@@ -13,7 +13,7 @@
 #include <stddef.h>
 
 #include "core/base/error.h"
-#include "gossip/base/slice.h"
+#include "core/base/slice.h"
 #include "gossip/codec/msgpack.h"
 
 struct rf_tag {

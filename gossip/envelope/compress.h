@@ -6,7 +6,7 @@
 #define RF_GOSSIP_ENVELOPE_COMPRESS_H
 
 #include "core/base/error.h"
-#include "gossip/base/slice.h"
+#include "core/base/slice.h"
 #include "gossip/codec/message.h"
 #include "gossip/envelope/lzw.h"
 

@@ -13,7 +13,7 @@
 #include <stdint.h>
 
 #include "core/base/error.h"
-#include "gossip/base/slice.h"
+#include "core/base/slice.h"
 #include "gossip/envelope/keyring.h"
 
 enum {

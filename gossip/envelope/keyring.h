@@ -13,8 +13,8 @@
 #include <stdint.h>
 
 #include "core/base/error.h"
+#include "core/base/slice.h"
 #include "gossip/base/key.h"
-#include "gossip/base/slice.h"
 
 enum { RF_KEYS_MAX = 16 /* every key is tried on what opens with none: bounds that work */ };
 

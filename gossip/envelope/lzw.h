@@ -13,7 +13,7 @@
 #include <stdint.h>
 
 #include "core/base/error.h"
-#include "gossip/base/slice.h"
+#include "core/base/slice.h"
 
 enum { RF_LZW_TABLE_SIZE = 8192 /* a power of two, over twice the 3837 entries it can hold */ };
 

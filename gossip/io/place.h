@@ -15,9 +15,9 @@
 
 #include "core/base/error.h"
 #include "core/base/log.h"
+#include "core/base/slice.h"
 #include "core/value/address.h"
 #include "core/value/own_address.h"
-#include "gossip/base/slice.h"
 #include "gossip/codec/message.h"
 
 /* An address that was given without a host. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * address_index.h - which nodes are at an address: a table (core/base/table.h) whose links are
+ * address_index.h - which nodes are at an address: a table (core/base/hash_table.h) whose links are
  * embedded in the nodes. An IPv4 address and its mapped form are one place here.
  *
  * Addresses come from the network, so the hash is seeded. Several nodes may claim one address.
@@ -12,7 +12,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "core/base/table.h"
+#include "core/base/hash_table.h"
 #include "core/value/address.h"
 
 /* Part of the thing that is found; what is in it is the index's while the thing is there. */

@@ -13,7 +13,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "gossip/base/slice.h"
+#include "core/base/slice.h"
 #include "gossip/table/names.h"
 
 /* Whom to tell that a message is finished: sent often enough, replaced or dropped. */

@@ -13,7 +13,7 @@
 #include <stddef.h>
 
 #include "core/base/error.h"
-#include "gossip/base/slice.h"
+#include "core/base/slice.h"
 
 /* It borrows all names and tags that it is given. */
 struct rf_census {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * names.h - finds things by name: a table (core/base/table.h) whose links are embedded in the
+ * names.h - finds things by name: a table (core/base/hash_table.h) whose links are embedded in the
  * things.
  *
  * Names come from the network, so the hash is seeded: a stranger cannot aim for one bucket. The
@@ -13,8 +13,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "core/base/table.h"
-#include "gossip/base/slice.h"
+#include "core/base/hash_table.h"
+#include "core/base/slice.h"
 
 /* First in the thing it belongs to. */
 struct rf_name_link {

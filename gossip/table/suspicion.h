@@ -12,7 +12,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "gossip/base/slice.h"
+#include "core/base/slice.h"
 
 enum { RF_SUSPICION_CONFIRMATIONS_MAX = 8 }; /* k = SuspicionMult - 2, at most this */
 

@@ -7,7 +7,7 @@
 #ifndef RF_NET_API_FIND_H
 #define RF_NET_API_FIND_H
 
-#include "net/api/rpc.h"
+#include "net/rpc/call.h"
 
 enum { RF_OWNERS_DEFAULT = 2 }; /* the owner and the next in line */
 

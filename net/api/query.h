@@ -7,7 +7,7 @@
 
 #include <jansson.h>
 
-#include "net/api/rpc.h"
+#include "net/rpc/call.h"
 
 /* Parameters are decoded. One that is missing is empty; of two the first counts. */
 struct rf_query {

@@ -2,11 +2,11 @@
 #include "net/api/routes.h"
 
 #include "core/base/clock.h"
-#include "net/api/json/original.h"
-#include "net/api/json/v1.h"
+#include "net/api/legacy/http.h"
 #include "net/api/monitor.h"
-#include "net/api/page/page.h"
 #include "net/api/scan.h"
+#include "net/api/ui/ui.h"
+#include "net/api/v1/v1.h"
 #include "net/api/wait.h"
 #include "net/api/write/member.h"
 

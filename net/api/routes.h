@@ -5,7 +5,7 @@
 #ifndef RF_NET_API_ROUTES_H
 #define RF_NET_API_ROUTES_H
 
-#include "net/api/rpc.h"
+#include "net/rpc/call.h"
 
 enum { RF_WAIT_MS_MAX = 10 * 60 * 1000 }; /* of a long poll; few proxies wait longer */
 

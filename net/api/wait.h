@@ -5,7 +5,7 @@
 #ifndef RF_NET_API_WAIT_H
 #define RF_NET_API_WAIT_H
 
-#include "net/api/rpc.h"
+#include "net/rpc/call.h"
 
 /* A stream looks this often whether the registry still hears the others. Far below the 60 s after
  * which proxies close a silent connection. */

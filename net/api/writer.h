@@ -15,7 +15,7 @@
 
 #include "core/base/error.h"
 #include "core/wire/wire.h"
-#include "net/answer/buffer.h"
+#include "net/service/buffer.h"
 
 /* What a writer can hold while the pool is short. */
 enum { RF_WRITER_SHORT_SIZE_MAX = RF_BUFFER_SMALL_SIZE - sizeof(struct rf_buffer) };

@@ -22,7 +22,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "net/answer/context.h"
+#include "net/service/context.h"
 
 /* The client of one connection, as its protocol knows it. Zeroed: nothing has come yet. */
 struct rf_peer {

@@ -17,8 +17,8 @@
 #include "core/base/log.h"
 #include "core/metrics/counters.h"
 #include "core/sync/publish.h"
-#include "net/answer/counters.h"
-#include "net/answer/info.h"
+#include "net/service/counters.h"
+#include "net/service/info.h"
 
 enum {
     /* Connections of one server, all workers together: 65536 idle ones are some 16 MiB, and one

@@ -15,12 +15,12 @@
 #include "core/base/log.h"
 #include "core/metrics/histogram.h"
 #include "core/sync/publish.h"
-#include "net/answer/buffer.h"
-#include "net/answer/counters.h"
-#include "net/answer/info.h"
 #include "net/engine/engine.h"
 #include "net/server/connection.h"
 #include "net/server/spin.h"
+#include "net/service/buffer.h"
+#include "net/service/counters.h"
+#include "net/service/info.h"
 
 enum {
     /* Accepting again after there were no descriptors or memory: soon enough for a client that

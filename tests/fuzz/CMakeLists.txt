@@ -13,19 +13,19 @@ set(lzw_inputs ${vectors_dir})
 set(serf_message_inputs ${vectors_dir})
 
 # libFuzzer sees new branches because the code counts them, and that makes it two to three times slower.
-# So the fuzzers have a library of their own, of the rooms that they reach, and no other test counts.
+# So the fuzzers have a library of their own, of the directories that they reach, and no other test counts.
 if(RF_FUZZ)
-    foreach(folder core gossip net client tools/regfast/import tests/support)
+    foreach(folder core gossip net client tools/common tools/regfast/import tests/support)
         file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/${folder}/*.c)
         list(APPEND counting_sources ${sources})
     endforeach()
     list(FILTER counting_sources EXCLUDE REGEX
-         "/(gossip/node|net/engine|net/server|client/examples)/|/(failed|import)\\.c$")
+         "/(gossip/node|net/engine|net/server|client/examples|common/check)/|/(failed|import)\\.c$")
     add_library(rf_counting STATIC ${counting_sources})
     set_target_properties(rf_counting PROPERTIES EXPORT_COMPILE_COMMANDS OFF) # clang-tidy reads each source once
     target_compile_options(rf_counting PUBLIC -fsanitize=fuzzer-no-link)
     target_compile_definitions(rf_counting PRIVATE RF_TESTS_DIR="${PROJECT_SOURCE_DIR}/tests")
-    target_link_libraries(rf_counting PUBLIC PkgConfig::CK PkgConfig::XXHASH PkgConfig::CRYPTO PkgConfig::ZLIB rf_curl
+    target_link_libraries(rf_counting PUBLIC PkgConfig::CK PkgConfig::XXHASH PkgConfig::CRYPTO PkgConfig::ZLIB
                           PkgConfig::URING PkgConfig::JANSSON PkgConfig::NGHTTP2 PkgConfig::YAML rf_generated Threads::Threads m resolv)
 endif()
 

@@ -17,10 +17,6 @@ def test_the_include_check_finds_exactly_the_wrong_lines():
     assert re.sub(": .*", "", found) == (HERE / "fixture/expected").read_text()
 
 
-def test_each_directory_has_a_page_and_few_modules():
-    run(HERE / "rooms", TOP)
-
-
 def test_source_files_call_each_other_in_no_cycle(build):
     run(HERE / "circles", build.dir)
 

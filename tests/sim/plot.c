@@ -5,7 +5,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "bench/scene/gnuplot.h"
+#include "bench/fixture/gnuplot.h"
 #include "tests/sim/report.h"
 
 int rf_report_plot(const struct rf_report *report, const struct rf_report_head *head,

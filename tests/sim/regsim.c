@@ -10,11 +10,11 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "bench/fixture/gnuplot.h"
 #include "bench/report/environment.h"
-#include "bench/scene/gnuplot.h"
-#include "core/program/options.h"
-#include "core/program/standard_fds.h"
 #include "tests/sim/scenario/scenario.h"
+#include "tools/common/options.h"
+#include "tools/common/standard_fds.h"
 
 enum {
     EXIT_FAILED = 1, /* an aim was missed, or the report could not be written */

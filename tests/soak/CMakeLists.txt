@@ -55,7 +55,7 @@ foreach(kind plain keyed)
 endforeach()
 
 # By default short enough for every run; by hand: lookups rolling 600 build/release/bin/registry.
-add_executable(lookups lookups.c lookups_cluster.c lookups_truth.c)
+add_executable(lookups lookups.c lookups_cluster.c lookups_oracle.c)
 set_target_properties(lookups PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
 target_link_libraries(lookups PRIVATE rf_fixture rf_client)
 foreach(part local rolling killed)

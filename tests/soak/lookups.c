@@ -31,7 +31,7 @@
 #include "core/base/random.h"
 #include "core/metrics/histogram.h"
 #include "lookups_cluster.h"
-#include "lookups_truth.h"
+#include "lookups_oracle.h"
 #include "tests/interop/fixture.h"
 
 enum { CALL_TIMEOUT_MS = 3000, UNDER_WAY_MAX = 4000, ERRORS_SHOWN = 10 };

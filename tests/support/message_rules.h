@@ -8,8 +8,8 @@
 
 #include <stdint.h>
 
+#include "core/base/slice.h"
 #include "core/value/address.h"
-#include "gossip/base/slice.h"
 
 enum { MESSAGE_RULES_NAMES_MAX = 256 };
 

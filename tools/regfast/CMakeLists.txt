@@ -3,7 +3,7 @@
 file(GLOB import_sources CONFIGURE_DEPENDS import/*.c)
 list(FILTER import_sources EXCLUDE REGEX "/import\\.c$")
 add_library(rf_import STATIC ${import_sources})
-target_link_libraries(rf_import PUBLIC rf_core PkgConfig::YAML)
+target_link_libraries(rf_import PUBLIC rf_common rf_core PkgConfig::YAML)
 
 # The program is called as the library is, so its target has another name.
 file(GLOB_RECURSE sources CONFIGURE_DEPENDS *.c)

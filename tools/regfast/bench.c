@@ -11,8 +11,8 @@
 #include <unistd.h>
 
 #include "core/base/text.h"
-#include "core/program/closest.h"
-#include "core/program/neighbour.h"
+#include "tools/common/install_path.h"
+#include "tools/common/suggest.h"
 #include "tools/regfast/commands.h"
 
 /* The command's help (commands.c) says what each does. */

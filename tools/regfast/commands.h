@@ -8,7 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "core/program/options.h"
+#include "tools/common/options.h"
 #include "tools/regfast/program.h"
 
 /* Scopes of options. */

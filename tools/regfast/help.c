@@ -6,8 +6,8 @@
 #include <string.h>
 
 #include "core/base/text.h"
-#include "core/program/closest.h"
-#include "core/program/sheet.h"
+#include "tools/common/suggest.h"
+#include "tools/common/table.h"
 #include "tools/regfast/commands.h"
 
 static const struct rf_column columns[] = {{NULL, RF_WHOLE}, {NULL, RF_PROSE}};

@@ -7,9 +7,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/program/options.h"
-#include "core/program/standard_fds.h"
 #include "core/value/member.h"
+#include "tools/common/options.h"
+#include "tools/common/standard_fds.h"
 #include "tools/regfast/commands.h"
 
 enum {

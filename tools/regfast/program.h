@@ -12,8 +12,8 @@
 
 #include "client/regfast.h"
 #include "core/base/error.h"
-#include "core/program/options.h"
-#include "core/program/sheet.h"
+#include "tools/common/options.h"
+#include "tools/common/table.h"
 
 /* Exit codes. */
 enum {

@@ -10,11 +10,11 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
-#include "core/program/options.h"
 #include "core/value/entries.h"
 #include "core/value/member.h"
 #include "gossip/base/key.h"
 #include "net/server/dns/sockets.h"
+#include "tools/common/options.h"
 
 enum {
     CLIENT_PORT = 9800,

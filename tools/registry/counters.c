@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT */
 #include "tools/registry/counters.h"
 
-#include "net/answer/counters.h"
 #include "net/protocol/dns/counters.h"
-#include "tools/registry/publish/gossip_metrics.h"
-#include "tools/registry/publish/intake.h"
+#include "net/service/counters.h"
+#include "tools/registry/reconcile/gossip_metrics.h"
+#include "tools/registry/reconcile/reconciler.h"
 
 /* The caller looks at the stream's error flag. */
 static void print_rows(FILE *stream, const struct rf_counter_info *rows, size_t count)

@@ -8,7 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "core/program/closest.h"
+#include "tools/common/suggest.h"
 
 #define PREFIX "REGFAST_"
 #define NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyz0123456789-_"

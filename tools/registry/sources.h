@@ -8,7 +8,7 @@
 #ifndef RF_TOOLS_REGISTRY_SOURCES_H
 #define RF_TOOLS_REGISTRY_SOURCES_H
 
-#include "core/program/options.h"
+#include "tools/common/options.h"
 
 #define RF_SOURCES_PATH_DEFAULT "/etc/regfast/registry.conf"
 

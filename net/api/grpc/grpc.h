@@ -6,7 +6,7 @@
 #ifndef RF_NET_API_GRPC_GRPC_H
 #define RF_NET_API_GRPC_GRPC_H
 
-#include "net/api/rpc.h"
+#include "net/rpc/call.h"
 
 /* Answers as far as the request has come. */
 void rf_grpc_answer(struct rf_rpc *call, const struct rf_answer_context *context);

@@ -10,7 +10,7 @@
 
 #include <protobuf-c/protobuf-c.h>
 
-#include "net/api/rpc.h"
+#include "net/rpc/call.h"
 
 /* Answers one message of a request, which has the type that the method takes. */
 typedef void rf_grpc_method(struct rf_rpc *call, const struct rf_answer_context *context,

@@ -8,8 +8,8 @@
 #ifndef RF_NET_API_WRITE_GUARD_H
 #define RF_NET_API_WRITE_GUARD_H
 
-#include "net/api/rpc.h"
 #include "net/api/write/desk.h"
+#include "net/rpc/call.h"
 
 /* Whether the call may write. If not, it has failed. `desk` is NULL without -http-write. */
 bool rf_guard_admit(struct rf_rpc *call, const struct rf_desk *desk);

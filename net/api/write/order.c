@@ -3,8 +3,8 @@
 
 #include <errno.h>
 
-#include "core/check/target.h"
 #include "core/ring/placement.h"
+#include "core/value/check_target.h"
 #include "net/api/scan.h"
 
 #define EXAMPLE "{\"addr\":\"10.0.0.5:8081\",\"ttl\":30}"

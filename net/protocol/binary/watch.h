@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * watch.h - the watches of a client of the binary protocol, and the pages that it is told. When it
- * is due, net/answer/watches.h decides.
+ * is due, net/service/watches.h decides.
  */
 #ifndef RF_NET_PROTOCOL_BINARY_WATCH_H
 #define RF_NET_PROTOCOL_BINARY_WATCH_H

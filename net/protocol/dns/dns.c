@@ -3,9 +3,9 @@
 
 #include <string.h>
 
-#include "net/answer/context.h"
 #include "net/protocol/dns/names.h"
 #include "net/protocol/dns/records.h"
+#include "net/service/context.h"
 
 struct outcome {
     enum rf_dns_code code;

@@ -9,7 +9,7 @@
 #ifndef RF_NET_PROTOCOL_HTTP_PARSER_H
 #define RF_NET_PROTOCOL_HTTP_PARSER_H
 
-#include "net/api/rpc.h"
+#include "net/rpc/call.h"
 
 enum { RF_TLS_HANDSHAKE = 0x16 }; /* the first byte of a client that wants TLS */
 

@@ -8,7 +8,7 @@
 #include <nghttp2/nghttp2.h>
 
 #include "core/base/list.h"
-#include "net/api/rpc.h"
+#include "net/rpc/call.h"
 
 enum {
     /* A connection that has all the watches that it may have can make as many other calls. */

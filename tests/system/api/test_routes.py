@@ -92,7 +92,7 @@ CASES = {
     "/readyz -X PUT": error(405, "unimplemented", "'/readyz' takes only GET, HEAD, OPTIONS; see /openapi.json"),
     "/metrics -X OPTIONS": error(405, "unimplemented", "'/metrics' takes only GET, HEAD; see /openapi.json"),
     "/readyz": ok('{"status":"ok"}'),
-    "/openapi.json": (200, JSON, (TOP / "net/api/json/openapi.json").read_text(encoding="utf-8")),
+    "/openapi.json": (200, JSON, (TOP / "net/api/v1/openapi.json").read_text(encoding="utf-8")),
     "/match?group=web&key=alice": GO_ALICE,
     "/match/?group=web&key=alice": GO_ALICE,
     "/match?key=%zz&key=alice&key=bob&group=web": GO_ALICE,

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "tools/registry/publish/thread.h"
+#include "tools/registry/reconcile/thread.h"
 
 #include <pthread.h>
 #include <setjmp.h>

@@ -10,7 +10,7 @@
 #include <sys/resource.h>
 
 #include "core/catalog/digest.h"
-#include "net/answer/watches.h"
+#include "net/service/watches.h"
 #include "tests/support/test_server.h"
 
 static struct rf_roster *roster;

@@ -4,7 +4,7 @@
  */
 #include <string.h>
 
-#include "core/program/sheet.h"
+#include "tools/common/table.h"
 #include "tools/regfast/program.h"
 
 int rf_cli_forget(const struct cli_options *options)

@@ -6,7 +6,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "core/program/sheet.h"
+#include "tools/common/table.h"
 #include "tools/regfast/program.h"
 
 static int64_t number_of(const json_t *object, const char *name)

@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/program/options.h"
-#include "core/program/sheet.h"
+#include "tools/common/options.h"
+#include "tools/common/table.h"
 #include "tools/regfast/print/failure.h"
 #include "tools/regfast/program.h"
 

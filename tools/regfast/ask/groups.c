@@ -7,8 +7,8 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "core/program/sheet.h"
-#include "core/program/terminal.h"
+#include "tools/common/table.h"
+#include "tools/common/terminal.h"
 #include "tools/regfast/commands.h"
 #include "tools/regfast/print/failure.h"
 

@@ -9,8 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/program/sheet.h"
-#include "core/program/terminal.h"
+#include "tools/common/table.h"
+#include "tools/common/terminal.h"
 #include "tools/regfast/import/list.h"
 #include "tools/regfast/print/failure.h"
 #include "tools/regfast/program.h"

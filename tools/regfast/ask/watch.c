@@ -17,8 +17,8 @@
 
 #include "core/base/clock.h"
 #include "core/base/text.h"
-#include "core/program/sheet.h"
-#include "core/program/terminal.h"
+#include "tools/common/table.h"
+#include "tools/common/terminal.h"
 #include "tools/regfast/program.h"
 
 enum {

@@ -14,7 +14,7 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/thread.h"
-#include "core/program/sheet.h"
+#include "tools/common/table.h"
 #include "tools/regfast/print/failure.h"
 #include "tools/regfast/program.h"
 

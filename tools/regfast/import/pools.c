@@ -9,8 +9,8 @@
 
 #include "core/base/assert.h"
 #include "core/base/text.h"
-#include "core/program/options.h"
 #include "core/value/member.h"
+#include "tools/common/options.h"
 
 enum { FILE_SIZE_MAX = 16 << 20 };
 

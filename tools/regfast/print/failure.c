@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "core/base/text.h"
-#include "core/program/closest.h"
 #include "core/value/entries.h"
+#include "tools/common/suggest.h"
 #include "tools/regfast/print/gossip_port.h"
 
 enum {

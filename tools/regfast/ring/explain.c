@@ -9,8 +9,8 @@
 #include <string.h>
 
 #include "core/base/text.h"
-#include "core/program/sheet.h"
 #include "core/ring/arcs.h"
+#include "tools/common/table.h"
 #include "tools/regfast/print/failure.h"
 #include "tools/regfast/ring/group.h"
 

@@ -7,9 +7,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/program/sheet.h"
 #include "core/ring/arcs.h"
 #include "core/value/member.h"
+#include "tools/common/table.h"
 #include "tools/regfast/ring/group.h"
 
 enum { MOVES_SHOWN_MAX = 50 /* in the table; JSON has all */ };

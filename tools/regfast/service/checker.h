@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: MIT
  *
- * checker.h - the option -check: a check of core/check, or a command for the shell.
+ * checker.h - the option -check: a check of tools/common/check, or a command for the shell.
  */
 #ifndef RF_TOOLS_REGFAST_SERVICE_CHECKER_H
 #define RF_TOOLS_REGFAST_SERVICE_CHECKER_H
 
-#include "core/check/check.h"
+#include "tools/common/check/check.h"
 #include "tools/regfast/program.h"
 #include "tools/regfast/service/family.h"
 

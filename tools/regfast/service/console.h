@@ -9,7 +9,7 @@
 #include <poll.h>
 #include <signal.h>
 
-#include "core/program/lines.h"
+#include "tools/common/async_log.h"
 
 enum {
     CLI_WAIT_FDS_MAX = 2,

@@ -5,7 +5,7 @@
 #ifndef RF_TOOLS_REGFAST_SERVICE_PORT_H
 #define RF_TOOLS_REGFAST_SERVICE_PORT_H
 
-#include "core/check/check.h"
+#include "tools/common/check/check.h"
 
 struct cli_port {
     struct rf_host_port place;

@@ -8,8 +8,8 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
-#include "core/check/check.h"
 #include "gossip/io/resolver.h"
+#include "tools/common/check/check.h"
 
 enum {
     LIST_INTERVAL_MS = 500,

@@ -6,8 +6,8 @@
 #ifndef RF_TOOLS_REGISTRY_GUEST_CLERK_H
 #define RF_TOOLS_REGISTRY_GUEST_CLERK_H
 
-#include "core/check/check.h"
 #include "net/api/write/desk.h"
+#include "tools/common/check/check.h"
 #include "tools/registry/guest/checks.h"
 
 /* The wake-up, the checks, and for each lookup its own wake-up and a socket. */

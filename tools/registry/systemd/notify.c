@@ -10,7 +10,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "core/program/options.h"
+#include "tools/common/options.h"
 
 enum { MESSAGE_SIZE = 512 };
 

@@ -16,7 +16,7 @@
 #include "core/catalog/digest.h"
 #include "core/catalog/private.h"
 #include "core/ring/ring.h"
-#include "tests/support/one_roster.h"
+#include "tests/support/one_member_table.h"
 
 static int put(const char *group, const char *id, const char *addr, uint32_t replicas,
                enum rf_member_state state)

@@ -15,7 +15,7 @@
 #include <cmocka.h>
 
 #include "core/base/random.h"
-#include "tests/support/one_roster.h"
+#include "tests/support/one_member_table.h"
 
 enum { IDS = 12, VIEWS = 200, STEPS = 3000 };
 

@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "net/answer/counters.h"
+#include "net/service/counters.h"
 
 #define FRUIT_COUNTERS(X)                         \
     X(TOTAL, eaten, "bananas", "bananas eaten")   \

@@ -10,10 +10,10 @@
 
 #include <cmocka.h>
 
-#include "net/answer/counters.h"
-#include "net/answer/info.h"
-#include "tools/registry/publish/gossip_metrics.h"
-#include "tools/registry/publish/intake.h"
+#include "net/service/counters.h"
+#include "net/service/info.h"
+#include "tools/registry/reconcile/gossip_metrics.h"
+#include "tools/registry/reconcile/reconciler.h"
 
 static struct rf_gossip_metrics metrics;
 

@@ -1,0 +1,167 @@
+/* SPDX-License-Identifier: MIT */
+#include "net/api/ui/ui.h"
+
+#include <inttypes.h>
+
+#include "core/base/clock.h"
+#include "net/api/find.h"
+#include "net/api/ui/status.h"
+
+enum { PLACES_COUNT = 180 }; /* as many marks as a telephone can show around a ring */
+
+/* Made by bundle.py. */
+extern const struct rf_wire_bytes rf_ui_file;
+extern const char rf_ui_policy[];
+
+static struct rf_writer *reply(const struct rf_query *query)
+{
+    return rf_rpc_reply(query->call, 200, "application/json");
+}
+
+/* Another thread may have read the clock after this worker. */
+static uint64_t age_ms(const struct rf_query *query, uint64_t at_ns)
+{
+    const uint64_t now_ns = query->context->now_ns;
+    return (now_ns - rf_earlier(at_ns, now_ns)) / RF_MS;
+}
+
+void rf_page_html(const struct rf_query *query)
+{
+    query->call->reply.field = (struct rf_rpc_field){"Content-Security-Policy", rf_ui_policy};
+    rf_write_bytes(rf_rpc_reply(query->call, 200, "text/html; charset=utf-8"), rf_ui_file.data,
+                   rf_ui_file.size);
+}
+
+static void write_traffic(struct rf_writer *out, const struct rf_info_source *info)
+{
+    enum { MERGED = 16 }; /* buckets in one pair: eight pairs for each power of two */
+    uint64_t lookups = 0;
+    for (unsigned i = 0; i < info->workers_count; i++) {
+        lookups += rf_counter_get(&info->counters[i]->keys_matched);
+    }
+    struct rf_histogram latency;
+    rf_info_latency(info, &latency);
+    rf_write_format(out, ",\"lookups\":%" PRIu64 ",\"latency_ns\":[", lookups);
+    for (uint32_t end = MERGED; end <= RF_HISTOGRAM_BUCKETS_COUNT; end += MERGED) {
+        const bool is_last = end == RF_HISTOGRAM_BUCKETS_COUNT;
+        uint64_t count = is_last ? rf_counter_get(&latency.over_range) : 0;
+        for (uint32_t i = end - MERGED; i < end; i++) {
+            count += rf_counter_get(&latency.buckets[i]);
+        }
+        if (count > 0) {
+            rf_write_comma(out);
+            rf_write_format(out, "[%" PRIu64 ",%" PRIu64 "]",
+                            is_last ? RF_HISTOGRAM_VALUE_MAX : rf_histogram_bucket_low_ns(end) - 1,
+                            count);
+        }
+    }
+    rf_write(out, "]");
+}
+
+void rf_page_status(const struct rf_query *query)
+{
+    const struct rf_info_source *info = query->context->info;
+    const struct rf_catalog *catalog = query->context->catalog;
+    const char *gossip = atomic_load_explicit(&info->gossip, memory_order_acquire);
+    const struct rf_version version = {info->instance, catalog->version};
+    char text[RF_VERSION_TEXT_SIZE];
+    struct rf_writer *out = reply(query);
+    rf_write_json(out, "{\"id\":", info->node_id);
+    rf_write_json(out, ",\"program_version\":", info->program_version);
+    rf_write_json(out, ",\"gossip\":", gossip != NULL ? gossip : "");
+    rf_write_json(out, ",\"contact\":", rf_contact_name(catalog->contact));
+    rf_write_json(out, ",\"placement\":", RF_RULE_TEXT(catalog->default_rule));
+    rf_write_json(out, ",\"version\":", rf_version_format(version, text));
+    rf_write_format(out, ",\"instance\":\"%016" PRIx64 "\",\"uptime_ms\":%" PRIu64, info->instance,
+                    age_ms(query, info->started_ns));
+    write_traffic(out, info);
+    rf_write(out, "}\n");
+}
+
+void rf_page_ring(const struct rf_query *query)
+{
+    const struct rf_group *group =
+        rf_find_or_fail(query->call, query->context, query->group, RF_WANT_OWNER);
+    if (group == NULL) {
+        return;
+    }
+    struct rf_writer *out = reply(query);
+    rf_write(out, "{\"places\":[");
+    for (uint64_t i = 0; i < PLACES_COUNT; i++) {
+        uint16_t slots[2];
+        const size_t count = rf_ring_owners(group->ring, UINT64_MAX / PLACES_COUNT * i, 2, slots);
+        rf_write_comma(out);
+        rf_write_json(out, "[", group->by_slot[slots[0]]->id);
+        if (count == 2) {
+            rf_write_json(out, ",", group->by_slot[slots[1]]->id);
+        }
+        rf_write(out, "]");
+    }
+    rf_write(out, "]}\n");
+}
+
+static void write_standing(struct rf_writer *out, const char *before, struct rf_standing standing)
+{
+    rf_write(out, before);
+    if (standing.is_listed) {
+        rf_write_format(out, "{\"state\":\"%s\",\"weight\":%u}",
+                        rf_member_state_name(standing.state), standing.weight);
+    } else {
+        rf_write(out, "null");
+    }
+}
+
+void rf_page_changes(const struct rf_query *query)
+{
+    struct rf_history history; /* 55 KiB; a worker's stack has megabytes */
+    if (rf_board_read_history(query->context->info->board, &history) < 0) {
+        rf_rpc_lack_memory(query->call);
+        return;
+    }
+    struct rf_writer *out = reply(query);
+    rf_write(out, "{\"changes\":[");
+    const struct rf_change *change;
+    for (size_t i = 0; (change = rf_history_change(&history, i)) != NULL; i++) {
+        rf_write_comma(out);
+        rf_write_format(out, "{\"age_ms\":%" PRIu64, age_ms(query, change->at_ns));
+        rf_write_json(out, ",\"group\":", change->group);
+        rf_write_json(out, ",\"id\":", change->id);
+        write_standing(out, ",\"before\":", change->before);
+        write_standing(out, ",\"after\":", change->after);
+        rf_write_format(out, ",\"more\":%u}", change->more_count);
+    }
+    rf_write(out, "]}\n");
+}
+
+static void write_answer(struct rf_writer *out, const struct rf_survey_answer *answer)
+{
+    rf_write_comma(out);
+    rf_write_json(out, "{\"id\":", answer->id);
+    rf_write_json(out, ",\"addr\":", answer->addr);
+    if (answer->error.text[0] != '\0') {
+        rf_write_json(out, ",\"error\":", answer->error.text);
+    } else {
+        rf_write_format(out, ",\"digest\":\"%016" PRIx64 "\"", answer->digest);
+    }
+    rf_write(out, "}");
+}
+
+void rf_page_registries(const struct rf_query *query)
+{
+    struct rf_survey survey;
+    if (rf_board_read_survey(query->context->info->board, &survey) < 0) {
+        rf_rpc_lack_memory(query->call);
+        return;
+    }
+    struct rf_writer *out = reply(query);
+    if (survey.count == 0) {
+        rf_write(out, "{\"age_ms\":null");
+    } else {
+        rf_write_format(out, "{\"age_ms\":%" PRIu64, age_ms(query, survey.at_ns));
+    }
+    rf_write(out, ",\"registries\":[");
+    for (size_t i = 0; i < survey.count; i++) {
+        write_answer(out, &survey.answers[i]);
+    }
+    rf_write_format(out, "],\"omitted\":%zu}\n", survey.omitted_count);
+}

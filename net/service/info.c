@@ -1,0 +1,122 @@
+/* SPDX-License-Identifier: MIT */
+#include "net/service/info.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "core/base/assert.h"
+#include "core/ring/ring.h"
+
+/* 13 texts and 21 numbers, with names of at most 32 bytes, besides the counters. */
+static_assert(RF_WIRE_HEADER_SIZE + 2 + 13 * (36 + RF_INFO_TEXT_SIZE_MAX) +
+                      (21 + RF_SERVER_COUNTERS_COUNT + RF_INFO_OTHERS_MAX) * (36 + 8) <=
+                  RF_INFO_REPLY_SIZE_MAX,
+              "every row fits");
+
+/* A reply being written: after the first row that does not fit nothing is added. */
+struct rows {
+    struct rf_wire_list list;
+    int code;
+};
+
+static void add_text(struct rows *rows, const char *name, const char *text)
+{
+    if (rows->code == 0) {
+        char cut[RF_INFO_TEXT_SIZE_MAX + 1];
+        size_t size = strnlen(text, RF_INFO_TEXT_SIZE_MAX);
+        memcpy(cut, text, size);
+        cut[size] = '\0';
+        rows->code = rf_wire_info_reply_add_text(&rows->list, name, cut);
+    }
+}
+
+static void add_u64(struct rows *rows, const char *name, uint64_t value)
+{
+    if (rows->code == 0) {
+        rows->code = rf_wire_info_reply_add_u64(&rows->list, name, value);
+    }
+}
+
+void rf_info_counters(const struct rf_info_source *source, struct rf_info_counters *ret_counters)
+{
+    *ret_counters = (struct rf_info_counters){0};
+    for (int i = 0; i < RF_INFO_VIEWS_MAX; i++) {
+        const struct rf_counters_view *view = &source->others[i];
+        rf_counters_add_to(view->counters, view->count, ret_counters->values + ret_counters->count);
+        for (size_t row = 0; row < view->count; row++) {
+            ret_counters->rows[ret_counters->count++] = &view->info[row];
+        }
+    }
+    for (unsigned i = 0; i < source->workers_count; i++) {
+        rf_counters_add_to(source->counters[i], RF_SERVER_COUNTERS_COUNT,
+                           ret_counters->values + ret_counters->count);
+    }
+    for (size_t row = 0; row < RF_SERVER_COUNTERS_COUNT; row++) {
+        ret_counters->rows[ret_counters->count++] = &rf_server_counters_info[row];
+    }
+}
+
+void rf_info_latency(const struct rf_info_source *source, struct rf_histogram *ret_latency)
+{
+    *ret_latency = (struct rf_histogram){0};
+    for (unsigned i = 0; i < source->workers_count; i++) {
+        rf_histogram_merge(ret_latency, source->latencies[i]);
+    }
+}
+
+static void add_counters(struct rows *rows, const struct rf_info_source *source)
+{
+    struct rf_info_counters counters;
+    rf_info_counters(source, &counters);
+    for (size_t i = 0; i < counters.count; i++) {
+        add_u64(rows, counters.rows[i]->name, counters.values[i]);
+    }
+}
+
+/* 30 KiB of stack; a worker's thread has megabytes. */
+static void add_latency(struct rows *rows, const struct rf_info_source *source)
+{
+    struct rf_histogram sum;
+    rf_info_latency(source, &sum);
+    add_u64(rows, "latency_count", rf_histogram_count(&sum));
+    add_u64(rows, "latency_p50_ns", rf_histogram_quantile_ns(&sum, 500000));
+    add_u64(rows, "latency_p99_ns", rf_histogram_quantile_ns(&sum, 990000));
+    add_u64(rows, "latency_p999_ns", rf_histogram_quantile_ns(&sum, 999000));
+    add_u64(rows, "latency_max_ns", rf_histogram_max_ns(&sum));
+}
+
+size_t rf_info_reply_encode(uint8_t *out, size_t out_size, uint32_t request_id,
+                            const struct rf_info_source *source, const struct rf_catalog *catalog,
+                            uint64_t now_ns)
+{
+    struct rows rows;
+    rows.code = rf_wire_info_reply_begin(&rows.list, out, out_size, request_id);
+    char digest[17];
+    (void)snprintf(digest, sizeof(digest), "%016" PRIx64, catalog->digest);
+    add_text(&rows, "program_version", source->program_version);
+    add_text(&rows, "node", source->node_id);
+    char instance[17];
+    (void)snprintf(instance, sizeof(instance), "%016" PRIx64, source->instance);
+    add_text(&rows, "instance", instance);
+    const char *gossip = atomic_load_explicit(&source->gossip, memory_order_acquire);
+    if (gossip != NULL) {
+        add_text(&rows, "gossip", gossip);
+    }
+    add_u64(&rows, "joined", catalog->contact == RF_CONTACT_GOOD);
+    add_text(&rows, "contact", rf_contact_name(catalog->contact));
+    add_u64(&rows, "version", catalog->version);
+    add_text(&rows, "digest", digest);
+    add_text(&rows, "placement", RF_RULE_TEXT(catalog->default_rule));
+    add_u64(&rows, "groups", catalog->groups_count);
+    add_u64(&rows, "members", catalog->members_count);
+    add_u64(&rows, "alive", catalog->alive_count);
+    add_text(&rows, "engine", source->engine);
+    add_text(&rows, "engine_reason", source->engine_reason);
+    add_u64(&rows, "workers", source->workers_count);
+    add_u64(&rows, "connections_max", source->connections_max);
+    add_u64(&rows, "uptime_ms", (now_ns - source->started_ns) / 1000000);
+    add_counters(&rows, source);
+    add_latency(&rows, source);
+    return rows.code == 0 ? rf_wire_list_end(&rows.list, false) : 0;
+}

@@ -1,0 +1,261 @@
+/* SPDX-License-Identifier: MIT */
+#include "tools/common/async_log.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <pthread.h>
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "core/base/assert.h"
+#include "core/base/sanitizer.h"
+#include "core/base/text.h"
+#include "core/base/thread.h"
+
+enum {
+    BUFFER_SIZE = 256 * 1024,
+    LOG_LINE_SIZE = 1024 + 64, /* the longest line of rf_log, and what stands before it */
+    CRASH_PATIENCE_MS = 200,
+};
+
+struct buffer {
+    size_t used; /* bytes */
+    char text[BUFFER_SIZE];
+};
+
+struct rf_lines {
+    int fd;
+    bool is_journal;
+    pthread_mutex_t mutex; /* guards `filling`, what it points to, and `left_out_count` */
+    pthread_cond_t filled;
+    struct buffer buffers[2];
+    struct buffer *filling;  /* takes new lines, while the thread writes the other one */
+    uint64_t left_out_count; /* lines that came after `filling` was full */
+    /* These are read by signal handlers, too. */
+    atomic_uint_least64_t put_count;   /* lines, with those left out */
+    atomic_uint_least64_t done_count;  /* of these, written or reported as left out */
+    atomic_uint_least64_t write_count; /* grows while the reader reads */
+};
+
+/* ---- the journal ---- */
+
+static const char *const priorities[] = {
+    [RF_LOG_ERROR] = "<3>", [RF_LOG_WARN] = "<4>", [RF_LOG_INFO] = "<6>", [RF_LOG_DEBUG] = "<7>"};
+
+/* The variable alone is no proof: a child whose output goes elsewhere inherits it, too. */
+static bool is_journal(int fd)
+{
+    const char *stream = getenv("JOURNAL_STREAM");
+    struct stat status;
+    char own[48];
+    if (stream == NULL || fstat(fd, &status) < 0) {
+        return false;
+    }
+    (void)snprintf(own, sizeof(own), "%ju:%ju", (uintmax_t)status.st_dev, (uintmax_t)status.st_ino);
+    return strcmp(own, stream) == 0;
+}
+
+const char *rf_lines_priority(int fd, enum rf_log_level level)
+{
+    return is_journal(fd) ? priorities[level] : "";
+}
+
+/* ---- the thread ---- */
+
+/* False: it cannot be written, for example because the disk is full. Waits for the reader. */
+static bool write_fully(struct rf_lines *lines, const char *text, size_t size)
+{
+    while (size > 0) {
+        ssize_t written = write(lines->fd, text, size);
+        if (written >= 0) {
+            text += written;
+            size -= (size_t)written;
+        } else if (errno == EAGAIN) { /* another program has made the shared file non-blocking */
+            struct pollfd ready = {.fd = lines->fd, .events = POLLOUT};
+            (void)poll(&ready, 1, -1); /* if it fails, the next write tells why */
+        } else if (errno != EINTR) {
+            return false;
+        }
+    }
+    atomic_fetch_add(&lines->write_count, 1);
+    return true;
+}
+
+/* "<time> <level> <line>"; returns its size. */
+static size_t format(const struct rf_lines *lines, enum rf_log_level level, const char *line,
+                     char text[LOG_LINE_SIZE])
+{
+    if (lines->is_journal) {
+        return (size_t)snprintf(text, LOG_LINE_SIZE, "%s%s", priorities[level], line);
+    }
+    struct timespec now;
+    struct tm parts;
+    (void)clock_gettime(CLOCK_REALTIME, &now); /* cannot fail for this clock */
+    (void)gmtime_r(&now.tv_sec, &parts);
+    size_t used = strftime(text, LOG_LINE_SIZE, "%Y-%m-%dT%H:%M:%S", &parts);
+    return used + (size_t)snprintf(text + used, LOG_LINE_SIZE - used, ".%03ldZ %s %s",
+                                   now.tv_nsec / 1000000, rf_log_level_name(level), line);
+}
+
+static bool report_left_out(struct rf_lines *lines, uint64_t count)
+{
+    char line[200];
+    char text[LOG_LINE_SIZE];
+    (void)snprintf(line, sizeof(line),
+                   "log_lines_left_out count=%llu text=\"the program that reads this log did not "
+                   "read for a while, or the log could not be written\"",
+                   (unsigned long long)count);
+    size_t size = format(lines, RF_LOG_WARN, line, text);
+    text[size] = '\n';
+    return write_fully(lines, text, size + 1);
+}
+
+/* Waits for lines, and gives new ones the other buffer. */
+static struct buffer *take(struct rf_lines *lines, uint64_t *left_out_count, uint64_t *ret_count)
+{
+    pthread_mutex_lock(&lines->mutex);
+    while (lines->filling->used == 0) {
+        pthread_cond_wait(&lines->filled, &lines->mutex);
+    }
+    struct buffer *taken = lines->filling;
+    lines->filling = &lines->buffers[taken == &lines->buffers[0]];
+    RF_ASSERT(lines->filling->used == 0); /* all of it was written */
+    *left_out_count += lines->left_out_count;
+    lines->left_out_count = 0;
+    *ret_count = atomic_load(&lines->put_count);
+    pthread_mutex_unlock(&lines->mutex);
+    return taken;
+}
+
+static void *run(void *context)
+{
+    struct rf_lines *lines = context;
+    uint64_t left_out_count = 0;
+    for (;;) {
+        uint64_t count;
+        struct buffer *taken = take(lines, &left_out_count, &count);
+        RF_ASSERT(taken->text[taken->used - 1] == '\n');
+        /* One write for each line: others may write to the same file. */
+        for (size_t at = 0; at < taken->used;) {
+            const char *line = taken->text + at;
+            size_t size = (size_t)((char *)memchr(line, '\n', taken->used - at) - line) + 1;
+            left_out_count += write_fully(lines, line, size) ? 0 : 1;
+            at += size;
+        }
+        taken->used = 0;
+        if (left_out_count > 0 && report_left_out(lines, left_out_count)) {
+            left_out_count = 0;
+        }
+        atomic_store(&lines->done_count, count);
+    }
+    return NULL;
+}
+
+int rf_lines_start(int fd, struct rf_lines **ret_lines, struct rf_error *err)
+{
+    struct rf_lines *lines = calloc(1, sizeof(*lines));
+    if (lines == NULL) {
+        return rf_error_set(err, -ENOMEM, "no memory for the log");
+    }
+    lines->fd = fd;
+    lines->is_journal = is_journal(fd);
+    lines->filling = &lines->buffers[0];
+    pthread_mutex_init(&lines->mutex, NULL);
+    pthread_cond_init(&lines->filled, NULL);
+    pthread_t thread;
+    int code = rf_thread_start(&thread, run, lines);
+    if (code < 0) {
+        free(lines);
+        return rf_error_set(err, code, "cannot start the thread for the log: %s",
+                            rf_strerror(code));
+    }
+    (void)pthread_setname_np(thread, "rf-log"); /* for people */
+    (void)pthread_detach(thread);
+    *ret_lines = lines;
+    return 0;
+}
+
+/* ---- other threads ---- */
+
+static void put(struct rf_lines *lines, const char *text, size_t size)
+{
+    pthread_mutex_lock(&lines->mutex);
+    struct buffer *buffer = lines->filling;
+    atomic_fetch_add(&lines->put_count, 1);
+    /* After the first line that did not fit no shorter one may overtake it. */
+    if (lines->left_out_count > 0 || size >= BUFFER_SIZE - buffer->used) {
+        lines->left_out_count++;
+    } else {
+        memcpy(buffer->text + buffer->used, text, size);
+        buffer->text[buffer->used + size] = '\n';
+        buffer->used += size + 1;
+        pthread_cond_signal(&lines->filled);
+    }
+    pthread_mutex_unlock(&lines->mutex);
+}
+
+void rf_lines_put(struct rf_lines *lines, const char *text)
+{
+    char *escaped = rf_text_escape(text, "");
+    const char *line = escaped != NULL ? escaped : "(out of memory)";
+    put(lines, line, strlen(line));
+    free(escaped);
+}
+
+static void put_log(void *context, enum rf_log_level level, const char *line)
+{
+    char text[LOG_LINE_SIZE];
+    put(context, text, format(context, level, line, text));
+}
+
+struct rf_log rf_lines_log(struct rf_lines *lines, enum rf_log_level level_max)
+{
+    return (struct rf_log){.level_max = level_max, .write = put_log, .context = lines};
+}
+
+bool rf_lines_flush(struct rf_lines *lines, uint32_t patience_ms)
+{
+    const uint64_t wanted = atomic_load(&lines->put_count);
+    uint64_t seen = atomic_load(&lines->write_count);
+    uint32_t waited_ms = 0;
+    while (atomic_load(&lines->done_count) < wanted) {
+        if (waited_ms >= patience_ms) {
+            return false;
+        }
+        (void)poll(NULL, 0, 1); /* may be called in a signal handler, unlike a condition's wait */
+        waited_ms++;
+        uint64_t now = atomic_load(&lines->write_count);
+        if (now != seen) {
+            seen = now;
+            waited_ms = 0;
+        }
+    }
+    return true;
+}
+
+static struct rf_lines *crash_lines; /* set before the handler is */
+
+static void flush_and_crash(int signal_number)
+{
+    (void)rf_lines_flush(crash_lines, CRASH_PATIENCE_MS); /* a crash must not wait for a reader */
+    (void)raise(signal_number); /* the handler is reset: this one has the usual effect */
+}
+
+void rf_lines_flush_at_crash(struct rf_lines *lines)
+{
+    static const int signals[] = {SIGABRT, SIGSEGV, SIGBUS, SIGFPE, SIGILL};
+    if (RF_HAS_ASAN || RF_HAS_TSAN) {
+        return; /* sanitizers have handlers of their own, which tell more */
+    }
+    crash_lines = lines;
+    const struct sigaction action = {.sa_handler = flush_and_crash, .sa_flags = (int)SA_RESETHAND};
+    for (size_t i = 0; i < sizeof(signals) / sizeof(signals[0]); i++) {
+        (void)sigaction(signals[i], &action, NULL); /* cannot fail for a valid signal */
+    }
+}

@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: MIT */
+#include "tools/common/install_path.h"
+
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+/* Ends `path` before its last slash. */
+static void cut_last(char *path)
+{
+    char *slash = strrchr(path, '/');
+    if (slash != NULL) {
+        *slash = '\0';
+    }
+}
+
+void rf_neighbour_path(const char *relative, char *ret_path, size_t size)
+{
+    char folder[PATH_MAX];
+    ssize_t length = readlink("/proc/self/exe", folder, sizeof(folder) - 1);
+    if (length < 0) {
+        (void)snprintf(ret_path, size, "%s", relative);
+        return;
+    }
+    folder[length] = '\0';
+    cut_last(folder);
+    /* The kernel's path has no links in it, so that .. is what stands before. */
+    for (; strncmp(relative, "../", 3) == 0; relative += 3) {
+        cut_last(folder);
+    }
+    (void)snprintf(ret_path, size, "%s/%s", folder, relative);
+}

@@ -1,0 +1,315 @@
+/* SPDX-License-Identifier: MIT */
+#include "tools/common/table.h"
+
+#include <errno.h>
+#include <stdarg.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/base/assert.h"
+#include "core/base/text.h"
+#include "tools/common/terminal.h"
+
+enum {
+    CELLS_MIN = 64,
+    GAP = 2,            /* spaces between columns */
+    TEXT_WIDTH_MIN = 9, /* a text is not cut to less: what is left could be anything */
+    PROSE_WIDTH_MIN = 20,
+};
+
+static const char ellipsis[] = "\xe2\x80\xa6"; /* U+2026 */
+
+/* ---- filling ---- */
+
+static bool reserve(struct rf_sheet *table)
+{
+    if (table->count < table->capacity) {
+        return true;
+    }
+    size_t capacity = table->capacity == 0 ? (size_t)CELLS_MIN : 2 * table->capacity;
+    char **cells = reallocarray(table->cells, capacity, sizeof(cells[0]));
+    if (cells == NULL) {
+        return false;
+    }
+    table->cells = cells;
+    table->capacity = capacity;
+    return true;
+}
+
+void rf_sheet_add(struct rf_sheet *table, const char *format, ...)
+{
+    va_list args;
+    char *text = NULL;
+    va_start(args, format);
+    /* Others choose names, and a key may have any bytes: a terminal must not obey them. */
+    char *cell =
+        reserve(table) && vasprintf(&text, format, args) >= 0 ? rf_text_escape(text, "") : NULL;
+    va_end(args);
+    free(text);
+    if (cell != NULL) {
+        table->cells[table->count++] = cell;
+    } else {
+        table->has_failed = true;
+    }
+}
+
+static void empty(struct rf_sheet *table)
+{
+    for (size_t i = 0; i < table->count; i++) {
+        free(table->cells[i]);
+    }
+    free(table->cells);
+    table->cells = NULL;
+    table->count = 0;
+    table->capacity = 0;
+    table->has_failed = false;
+}
+
+/* ---- widths ---- */
+
+/* In characters. Right but for wide and combining ones. */
+static size_t width_of(const char *text)
+{
+    size_t width = 0;
+    for (; *text != '\0'; text++) {
+        width += ((unsigned char)*text & 0xc0) != 0x80 ? 1 : 0;
+    }
+    return width;
+}
+
+static void widen(size_t *width, const char *cell)
+{
+    size_t needed = width_of(cell);
+    *width = needed > *width ? needed : *width;
+}
+
+/* As wide as the widest cell, and as what was printed above. */
+static void measure(struct rf_sheet *table)
+{
+    for (size_t i = 0; i < table->columns_count && table->columns[0].title != NULL; i++) {
+        widen(&table->widths[i], table->columns[i].title);
+    }
+    for (size_t i = 0; i < table->count; i++) {
+        widen(&table->widths[i % table->columns_count], table->cells[i]);
+    }
+}
+
+/* The widest text that can be cut, or NULL. */
+static size_t *find_widest(struct rf_sheet *table)
+{
+    size_t *widest = NULL;
+    for (size_t i = 0; i < table->columns_count; i++) {
+        if (table->columns[i].kind == RF_TEXT && table->widths[i] > TEXT_WIDTH_MIN &&
+            (widest == NULL || table->widths[i] > *widest)) {
+            widest = &table->widths[i];
+        }
+    }
+    return widest;
+}
+
+/* Cuts the widest texts until the table fits, or none if it cannot. Prose takes what is left, on as
+ * many lines as it needs. */
+static void fit(struct rf_sheet *table, size_t available)
+{
+    size_t last = table->columns_count - 1;
+    size_t total = GAP * last;
+    size_t spare = 0;
+    for (size_t i = 0; i <= last; i++) {
+        size_t width = table->widths[i];
+        total += width;
+        spare += table->columns[i].kind == RF_TEXT && width > TEXT_WIDTH_MIN
+                     ? width - TEXT_WIDTH_MIN
+                     : 0;
+    }
+    if (table->columns[last].kind == RF_PROSE) {
+        size_t others = total - table->widths[last];
+        table->widths[last] =
+            available > others + PROSE_WIDTH_MIN ? available - others : (size_t)PROSE_WIDTH_MIN;
+        return;
+    }
+    size_t excess = total > available ? total - available : 0;
+    size_t *widest = excess <= spare ? find_widest(table) : NULL;
+    for (; excess > 0 && widest != NULL; excess--) {
+        --*widest;
+        widest = find_widest(table);
+    }
+}
+
+/* ---- printing ---- */
+
+static const char *colour_of(enum rf_column_kind kind, const char *cell)
+{
+    static const char red[] = "\x1b[31m";
+    static const char yellow[] = "\x1b[33m";
+    static const struct {
+        const char *state;
+        const char *colour;
+    } states[] = {{"alive", "\x1b[32m"}, {"agrees", "\x1b[32m"}, {"left", "\x1b[2m"},
+                  {"failed", red},       {"differs", red},       {"no answer", red},
+                  {"leaving", yellow},   {"draining", yellow},   {"sick", red},
+                  {"all-sick", red}};
+    if (kind == RF_FAULTS) {
+        return strcmp(cell, "0") != 0 ? red : NULL;
+    }
+    for (size_t i = 0; kind == RF_STATE && i < sizeof(states) / sizeof(states[0]); i++) {
+        if (strcmp(states[i].state, cell) == 0) {
+            return states[i].colour;
+        }
+    }
+    return NULL;
+}
+
+static void print_spaces(size_t count, FILE *stream)
+{
+    while (count-- > 0) {
+        (void)fputc(' ', stream); /* the stream's error flag tells, as for all below */
+    }
+}
+
+/* Names often differ in their end only, and addresses have their port there: it is kept. */
+static void print_cut(const char *text, size_t width, FILE *stream)
+{
+    size_t all = width_of(text);
+    if (all <= width) {
+        (void)fputs(text, stream);
+        return;
+    }
+    size_t tail = (width - 1) / 2;
+    (void)fprintf(stream, "%.*s%s%s", (int)rf_terminal_bytes(text, width - 1 - tail), text,
+                  ellipsis, text + rf_terminal_bytes(text, all - tail));
+}
+
+void rf_sheet_print_prose(const char *text, size_t width, size_t indent, FILE *stream)
+{
+    size_t column = 0;
+    while (*text != '\0') {
+        size_t size = strcspn(text, " ");
+        if (column != 0 && column + 1 + size > width) {
+            (void)fputc('\n', stream);
+            print_spaces(indent, stream);
+            column = 0;
+        }
+        (void)fprintf(stream, "%s%.*s", column != 0 ? " " : "", (int)size, text);
+        column += size + (column != 0 ? 1 : 0);
+        text += size;
+        text += strspn(text, " ");
+    }
+}
+
+static void print_cell(const struct rf_sheet *table, size_t column, const char *cell, size_t indent,
+                       bool has_colours, FILE *stream)
+{
+    enum rf_column_kind kind = table->columns[column].kind;
+    const char *colour = has_colours ? colour_of(kind, cell) : NULL;
+    (void)fputs(colour != NULL ? colour : "", stream);
+    if (kind == RF_PROSE) {
+        rf_sheet_print_prose(cell, table->widths[column], indent, stream);
+    } else {
+        print_cut(cell, table->widths[column], stream);
+    }
+    (void)fputs(colour != NULL ? "\x1b[0m" : "", stream);
+}
+
+static bool is_right(enum rf_column_kind kind)
+{
+    return kind == RF_NUMBER || kind == RF_FAULTS;
+}
+
+/* The first column, and those from `begin` to before `end`. */
+static void print_row(const struct rf_sheet *table, size_t begin, size_t end, char *const *cells,
+                      bool has_colours, FILE *stream)
+{
+    size_t owed = 0; /* spaces before the next thing that is printed: no line ends with them */
+    size_t indent = 0;
+    for (size_t i = 0; i < end; i = i == 0 ? begin : i + 1) {
+        size_t width = width_of(cells[i]);
+        size_t gap = table->widths[i] > width ? table->widths[i] - width : 0;
+        owed += is_right(table->columns[i].kind) ? gap : 0;
+        if (cells[i][0] != '\0') {
+            print_spaces(owed, stream);
+            print_cell(table, i, cells[i], indent, has_colours, stream);
+            owed = 0;
+        }
+        owed += is_right(table->columns[i].kind) ? (size_t)GAP : gap + GAP;
+        indent += table->widths[i] + GAP;
+    }
+    (void)fputc('\n', stream);
+}
+
+static void print_header(const struct rf_sheet *table, size_t begin, size_t end, bool has_colours,
+                         FILE *stream)
+{
+    char *titles[RF_COLUMNS_MAX];
+    for (size_t i = 0; i < table->columns_count; i++) {
+        titles[i] = (char *)table->columns[i].title; /* is only read */
+    }
+    (void)fputs(has_colours ? "\x1b[1m" : "", stream);
+    print_row(table, begin, end, titles, false, stream);
+    (void)fputs(has_colours ? "\x1b[0m" : "", stream);
+}
+
+/* The end of the columns that fit beside the first one, when `begin` comes next. */
+static size_t find_end(const struct rf_sheet *table, size_t begin, size_t available)
+{
+    size_t width = table->widths[0];
+    size_t end = begin;
+    while (end < table->columns_count) {
+        width += GAP + table->widths[end];
+        if (width > available && end > begin) {
+            break;
+        }
+        end++;
+    }
+    return end;
+}
+
+/* Columns that do not fit stand below the others, each time behind the first one. */
+static void print_for_people(struct rf_sheet *table, const struct rf_terminal *terminal,
+                             FILE *stream)
+{
+    bool is_prose = table->columns[table->columns_count - 1].kind == RF_PROSE;
+    size_t available = terminal->is_there || is_prose ? terminal->columns : SIZE_MAX;
+    measure(table);
+    fit(table, available);
+    size_t begin = 1;
+    do {
+        size_t end = find_end(table, begin, available);
+        bool is_whole = begin == 1 && end == table->columns_count;
+        if (begin > 1) {
+            (void)fputc('\n', stream);
+        }
+        if (table->columns[0].title != NULL && !(is_whole && table->has_header)) {
+            print_header(table, begin, end, terminal->has_colours, stream);
+        }
+        table->has_header = is_whole;
+        for (size_t i = 0; i < table->count; i += table->columns_count) {
+            print_row(table, begin, end, table->cells + i, terminal->has_colours, stream);
+        }
+        begin = end;
+    } while (begin < table->columns_count);
+}
+
+static void print_for_scripts(const struct rf_sheet *table, FILE *stream)
+{
+    for (size_t i = 0; i < table->count; i++) {
+        bool is_last = (i + 1) % table->columns_count == 0;
+        (void)fprintf(stream, "%s%c", table->cells[i], is_last ? '\n' : '\t');
+    }
+}
+
+bool rf_sheet_print(struct rf_sheet *table, FILE *stream)
+{
+    RF_ASSERT(table->columns_count >= 1 && table->columns_count <= RF_COLUMNS_MAX);
+    RF_ASSERT(table->has_failed || table->count % table->columns_count == 0);
+    const struct rf_terminal terminal =
+        table->is_plain ? (struct rf_terminal){0} : rf_terminal(stream);
+    bool has_memory = !table->has_failed;
+    if (has_memory && table->is_list && !terminal.is_there) {
+        print_for_scripts(table, stream);
+    } else if (has_memory) {
+        print_for_people(table, &terminal, stream);
+    }
+    empty(table);
+    return has_memory;
+}
