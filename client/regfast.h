@@ -324,7 +324,7 @@ REGFAST_API void regfast_member_list_free(struct regfast_member_list *list);
 struct regfast_group {
     const char *name;
     uint32_t members_count; /* with those that have left or failed */
-    uint32_t alive_count;   /* members that have keys */
+    uint32_t in_ring_count; /* members that have keys */
     uint64_t version;
     uint64_t digest;
     const char *placement; /* as in struct regfast_member_list */
@@ -435,7 +435,7 @@ struct regfast_watch_status {
        members that it does not know yet */
     uint64_t refused;
     uint64_t members_count;              /* with those that have left or failed */
-    uint64_t alive_count;                /* members that have keys */
+    uint64_t in_ring_count;              /* members that have keys */
     char server[REGFAST_NAME_SIZE + 16]; /* the registry that sent the copy; "" if there is none */
 };
 

@@ -7,7 +7,7 @@ target_include_directories(rf_generated SYSTEM PUBLIC ${generated})
 target_link_libraries(rf_generated PUBLIC PkgConfig::PROTOBUF_C)
 target_compile_options(rf_generated PRIVATE -w)
 
-# The bytes of `file` become `const struct rf_wire_bytes NAME`.
+# The bytes of `file` become `const struct rf_slice NAME`.
 function(rf_embed name file)
     get_filename_component(file ${file} ABSOLUTE)
     add_custom_command(OUTPUT ${generated}/${name}.c DEPENDS ${file} api/embed.cmake

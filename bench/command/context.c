@@ -17,7 +17,7 @@ int rf_bench_find_registry(struct rf_bench_options *options, struct rf_error *er
     static char beside[PATH_MAX];
     const char **program = &options->registry.program;
     if (*program == NULL) {
-        rf_neighbour_path(BENCH_REGISTRY, beside, sizeof(beside));
+        rf_install_path(BENCH_REGISTRY, beside, sizeof(beside));
         *program = beside;
     }
     if (access(*program, X_OK) < 0) {

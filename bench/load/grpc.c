@@ -20,8 +20,8 @@ struct call {
 struct rf_bench_grpc {
     nghttp2_session *session;
     const struct rf_bench_workload *workload;
-    const struct rf_bench_truth *truth; /* during a read */
-    struct rf_bench_tally *tally;       /* during a read; otherwise NULL */
+    const struct rf_bench_oracle *oracle; /* during a read */
+    struct rf_bench_tally *tally;         /* during a read; otherwise NULL */
     uint8_t *output;
     size_t output_size, output_max;
     struct call *first_free;
@@ -81,12 +81,12 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t stream, cons
                    size_t size, void *user)
 {
     (void)flags;
-    const struct rf_bench_truth *truth = ((struct rf_bench_grpc *)user)->truth;
-    if (truth == NULL) {
+    const struct rf_bench_oracle *oracle = ((struct rf_bench_grpc *)user)->oracle;
+    if (oracle == NULL) {
         return 0;
     }
     struct call *call = nghttp2_session_get_stream_user_data(session, stream);
-    const struct rf_bench_answer *answer = rf_bench_truth_answer(truth, call->position);
+    const struct rf_bench_answer *answer = rf_bench_oracle_answer(oracle, call->position);
     if (call->right_size + size <= answer->size &&
         memcmp(data, answer->bytes + call->right_size, size) == 0) {
         call->right_size += size;
@@ -103,10 +103,10 @@ static void judge(const struct rf_bench_grpc *grpc, const struct call *call)
         const char *status = call->status[0] != '\0' ? call->status : "none";
         rf_bench_tally_note(tally, &tally->refused, call->position, "refused: gRPC status ", status,
                             strlen(status));
-    } else if (grpc->truth == NULL) {
+    } else if (grpc->oracle == NULL) {
         return;
     } else if (call->is_wrong ||
-               call->right_size != rf_bench_truth_answer(grpc->truth, call->position)->size) {
+               call->right_size != rf_bench_oracle_answer(grpc->oracle, call->position)->size) {
         rf_bench_tally_note(tally, &tally->wrong, call->position,
                             "not the member that the local ring gives", "", 0);
     } else {
@@ -219,11 +219,11 @@ ptrdiff_t rf_bench_grpc_write(struct rf_bench_grpc *grpc, uint32_t position, uin
     return (ptrdiff_t)grpc->output_size;
 }
 
-ptrdiff_t rf_bench_grpc_read(struct rf_bench_grpc *grpc, const struct rf_bench_truth *truth,
+ptrdiff_t rf_bench_grpc_read(struct rf_bench_grpc *grpc, const struct rf_bench_oracle *oracle,
                              const uint8_t *data, size_t size, struct rf_bench_tally *tally,
                              struct rf_error *err)
 {
-    grpc->truth = truth;
+    grpc->oracle = oracle;
     grpc->tally = tally;
     const ssize_t used = nghttp2_session_mem_recv(grpc->session, data, size);
     grpc->tally = NULL;

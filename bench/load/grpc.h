@@ -4,7 +4,7 @@
  * Pure: bytes in, bytes and counts out.
  *
  * The other protocols need no such state: their requests are slices of the workload, and their
- * replies come in order. Here the workload and the truth hold only the messages.
+ * replies come in order. Here the workload and the oracle hold only the messages.
  */
 #ifndef RF_BENCH_LOAD_GRPC_H
 #define RF_BENCH_LOAD_GRPC_H
@@ -36,11 +36,11 @@ RF_NODISCARD ptrdiff_t rf_bench_grpc_write(struct rf_bench_grpc *grpc, uint32_t 
 
 /*
  * Reads all of `data` and returns `size`. Counts the calls that end, in any order. A call is right
- * if it has the message of the truth, and status 0. `truth` NULL: any message is right.
+ * if it has the message of the oracle, and status 0. `oracle` NULL: any message is right.
  * Errors: RF_EMALFORMED these bytes are no HTTP/2, or the server ends the connection.
  */
 RF_NODISCARD ptrdiff_t rf_bench_grpc_read(struct rf_bench_grpc *grpc,
-                                          const struct rf_bench_truth *truth, const uint8_t *data,
+                                          const struct rf_bench_oracle *oracle, const uint8_t *data,
                                           size_t size, struct rf_bench_tally *tally,
                                           struct rf_error *err);
 

@@ -86,7 +86,7 @@ struct run {
     struct rf_bench_shared shared;
     struct rf_bench_thread *threads;
     uint32_t started;
-    struct rf_bench_truth *truths[TRUTHS_MAX]; /* fetched while running */
+    struct rf_bench_oracle *oracles[TRUTHS_MAX]; /* fetched while running */
     uint32_t retry_ticks;
     struct sample first, last; /* around the measurement */
 };
@@ -185,56 +185,56 @@ static bool open_gate(struct run *run)
 
 /* ---- while they run ---- */
 
-static void free_old_truths(struct run *run)
+static void free_old_oracles(struct run *run)
 {
     for (size_t i = 0; i < TRUTHS_MAX; i++) {
-        if (run->truths[i] != atomic_load(&run->shared.truth)) {
-            rf_bench_truth_free(run->truths[i]);
-            run->truths[i] = NULL;
+        if (run->oracles[i] != atomic_load(&run->shared.oracle)) {
+            rf_bench_oracle_free(run->oracles[i]);
+            run->oracles[i] = NULL;
         }
     }
 }
 
-static void replace_truth(struct run *run)
+static void replace_oracle(struct run *run)
 {
-    struct rf_bench_truth **place = NULL;
+    struct rf_bench_oracle **place = NULL;
     bool all_have_it = true;
-    const struct rf_bench_truth *current = atomic_load(&run->shared.truth);
+    const struct rf_bench_oracle *current = atomic_load(&run->shared.oracle);
     for (uint32_t i = 0; i < run->started; i++) {
-        all_have_it = all_have_it && atomic_load(&run->threads[i].truth_in_use) == current;
+        all_have_it = all_have_it && atomic_load(&run->threads[i].oracle_in_use) == current;
     }
     if (!all_have_it) {
         return; /* so whoever reads, reads the current one, and all others can be freed */
     }
-    free_old_truths(run);
+    free_old_oracles(run);
     for (size_t i = 0; i < TRUTHS_MAX && place == NULL; i++) {
-        place = run->truths[i] == NULL ? &run->truths[i] : NULL;
+        place = run->oracles[i] == NULL ? &run->oracles[i] : NULL;
     }
     RF_ASSERT(place != NULL);
-    struct rf_bench_truth *truth;
-    int code = rf_bench_truth_fetch(run->config->workload, run->config->client, &truth, NULL);
+    struct rf_bench_oracle *oracle;
+    int code = rf_bench_oracle_fetch(run->config->workload, run->config->client, &oracle, NULL);
     if (code < 0) {
         run->retry_ticks = RETRY_TICKS; /* answers are skipped, and counted so, until then */
         return;
     }
-    *place = truth;
-    atomic_store_explicit(&run->shared.truth, truth, memory_order_release);
+    *place = oracle;
+    atomic_store_explicit(&run->shared.oracle, oracle, memory_order_release);
 }
 
 static void look_for_change(struct run *run)
 {
-    if (run->config->truth == NULL || run->config->client == NULL) {
+    if (run->config->oracle == NULL || run->config->client == NULL) {
         return;
     }
     if (run->retry_ticks > 0) {
         run->retry_ticks--;
         return;
     }
-    const struct rf_bench_truth *current = atomic_load(&run->shared.truth);
+    const struct rf_bench_oracle *current = atomic_load(&run->shared.oracle);
     for (uint32_t i = 0; i < run->started; i++) {
         if (atomic_load_explicit(&run->threads[i].newest_version, memory_order_relaxed) >
             current->version) {
-            replace_truth(run);
+            replace_oracle(run);
             return;
         }
     }
@@ -385,7 +385,7 @@ static void free_run(struct run *run)
     }
     free(run->threads);
     for (size_t i = 0; i < TRUTHS_MAX; i++) {
-        rf_bench_truth_free(run->truths[i]);
+        rf_bench_oracle_free(run->oracles[i]);
     }
 }
 
@@ -413,7 +413,7 @@ int rf_bench_load_run(const struct rf_bench_load_config *config, struct bench_re
     if (code < 0) {
         return code;
     }
-    atomic_init(&run.shared.truth, config->truth);
+    atomic_init(&run.shared.oracle, config->oracle);
     size_t size = config->threads * sizeof(*run.threads);
     run.threads = aligned_alloc(_Alignof(struct rf_bench_thread), size);
     if (run.threads == NULL) {

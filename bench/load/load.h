@@ -47,7 +47,7 @@ struct rf_bench_load_config {
     uint32_t cpus_count;              /* 0: wherever the kernel likes */
     /* What is right. For the registry it is fetched again when the group changes, if there is a
      * client to do so; NULL: answers are not checked. Borrowed. */
-    struct rf_bench_truth *truth;
+    struct rf_bench_oracle *oracle;
     struct regfast_client *client;
     FILE *progress; /* NULL: none */
 };

@@ -17,8 +17,8 @@ const struct rf_bench_member rf_bench_ceiling_member = {"instance-000", "10.20.3
 
 static struct rf_wire_owner owner_of(const struct rf_bench_member *member)
 {
-    return (struct rf_wire_owner){.id = {member->id, strlen(member->id)},
-                                  .addr = {member->addr, strlen(member->addr)}};
+    return (struct rf_wire_owner){.id = rf_slice_text(member->id),
+                                  .addr = rf_slice_text(member->addr)};
 }
 
 /* As MATCH_MANY has it. */
@@ -74,21 +74,21 @@ static size_t encode_answer(uint8_t out[ANSWER_SIZE_MAX],
 }
 
 /* One piece of memory: answers, slots, bytes. */
-static struct rf_bench_truth *allocate(size_t members_count, size_t draws_count)
+static struct rf_bench_oracle *allocate(size_t members_count, size_t draws_count)
 {
-    struct rf_bench_truth *truth = calloc(1, sizeof(*truth));
+    struct rf_bench_oracle *oracle = calloc(1, sizeof(*oracle));
     size_t answers_size = members_count * sizeof(struct rf_bench_answer);
     size_t slots_size = draws_count * sizeof(uint16_t);
     char *memory = malloc(answers_size + slots_size + members_count * ANSWER_SIZE_MAX);
-    if (truth == NULL || memory == NULL) {
-        free(truth);
+    if (oracle == NULL || memory == NULL) {
+        free(oracle);
         free(memory);
         return NULL;
     }
-    truth->memory = memory;
-    truth->answers = (void *)memory;
-    truth->slots = (void *)(memory + answers_size);
-    return truth;
+    oracle->memory = memory;
+    oracle->answers = (void *)memory;
+    oracle->slots = (void *)(memory + answers_size);
+    return oracle;
 }
 
 static int find_slots(const struct rf_bench_workload *workload, struct rf_rule rule,
@@ -124,50 +124,50 @@ static int find_slots(const struct rf_bench_workload *workload, struct rf_rule r
     return 0;
 }
 
-static void fill_answers(struct rf_bench_truth *truth, const struct rf_bench_workload *workload,
+static void fill_answers(struct rf_bench_oracle *oracle, const struct rf_bench_workload *workload,
                          const struct rf_bench_member *members, size_t members_count,
                          uint8_t *bytes)
 {
     for (size_t i = 0; i < members_count; i++) {
-        size_t size = encode_answer(bytes, &workload->config, truth->version, &members[i]);
+        size_t size = encode_answer(bytes, &workload->config, oracle->version, &members[i]);
         RF_ASSERT(size > 0 && size <= ANSWER_SIZE_MAX);
-        truth->answers[i] = (struct rf_bench_answer){bytes, (uint32_t)size};
+        oracle->answers[i] = (struct rf_bench_answer){bytes, (uint32_t)size};
         bytes += size;
     }
 }
 
-int rf_bench_truth_build(const struct rf_bench_workload *workload, struct rf_rule rule,
-                         uint64_t version, const struct rf_bench_member *members,
-                         size_t members_count, struct rf_bench_truth **ret_truth,
-                         struct rf_error *err)
+int rf_bench_oracle_build(const struct rf_bench_workload *workload, struct rf_rule rule,
+                          uint64_t version, const struct rf_bench_member *members,
+                          size_t members_count, struct rf_bench_oracle **ret_oracle,
+                          struct rf_error *err)
 {
     const struct rf_bench_workload_config *config = &workload->config;
     size_t draws_count = (size_t)workload->requests_count * config->keys_per_request;
-    struct rf_bench_truth *truth = allocate(members_count, draws_count);
-    if (truth == NULL) {
+    struct rf_bench_oracle *oracle = allocate(members_count, draws_count);
+    if (oracle == NULL) {
         return rf_error_set(err, -ENOMEM, "answers of %zu members: out of memory", members_count);
     }
-    truth->version = version;
-    truth->keys_per_request = config->keys_per_request;
-    truth->answers_count = (uint32_t)members_count;
-    truth->id_mask = config->protocol == RF_BENCH_REGISTRY ? UINT32_MAX : 0;
-    uint16_t *slots = (uint16_t *)(void *)((char *)truth->memory +
+    oracle->version = version;
+    oracle->keys_per_request = config->keys_per_request;
+    oracle->answers_count = (uint32_t)members_count;
+    oracle->id_mask = config->protocol == RF_BENCH_REGISTRY ? UINT32_MAX : 0;
+    uint16_t *slots = (uint16_t *)(void *)((char *)oracle->memory +
                                            members_count * sizeof(struct rf_bench_answer));
     int code = find_slots(workload, rule, members, members_count, slots, err);
     if (code < 0) {
-        rf_bench_truth_free(truth);
+        rf_bench_oracle_free(oracle);
         return code;
     }
-    fill_answers(truth, workload, members, members_count, (uint8_t *)(slots + draws_count));
-    *ret_truth = truth;
+    fill_answers(oracle, workload, members, members_count, (uint8_t *)(slots + draws_count));
+    *ret_oracle = oracle;
     return 0;
 }
 
-void rf_bench_truth_free(struct rf_bench_truth *truth)
+void rf_bench_oracle_free(struct rf_bench_oracle *oracle)
 {
-    if (truth != NULL) {
-        free(truth->memory);
-        free(truth);
+    if (oracle != NULL) {
+        free(oracle->memory);
+        free(oracle);
     }
 }
 
@@ -175,7 +175,7 @@ void rf_bench_truth_free(struct rf_bench_truth *truth)
 
 static int build_from_list(const struct rf_bench_workload *workload, struct rf_rule rule,
                            const struct regfast_member_list *list,
-                           struct rf_bench_truth **ret_truth, struct rf_error *err)
+                           struct rf_bench_oracle **ret_oracle, struct rf_error *err)
 {
     struct rf_bench_member *members = calloc(list->count + 1, sizeof(*members));
     if (members == NULL) {
@@ -191,14 +191,14 @@ static int build_from_list(const struct rf_bench_workload *workload, struct rf_r
     }
     int code = count == 0 ? rf_error_set(err, RF_ENOTFOUND, "group '%s' has no member in its ring",
                                          workload->config.group)
-                          : rf_bench_truth_build(workload, rule, list->version, members, count,
-                                                 ret_truth, err);
+                          : rf_bench_oracle_build(workload, rule, list->version, members, count,
+                                                  ret_oracle, err);
     free(members);
     return code;
 }
 
-int rf_bench_truth_fetch(const struct rf_bench_workload *workload, struct regfast_client *client,
-                         struct rf_bench_truth **ret_truth, struct rf_error *err)
+int rf_bench_oracle_fetch(const struct rf_bench_workload *workload, struct regfast_client *client,
+                          struct rf_bench_oracle **ret_oracle, struct rf_error *err)
 {
     char text[REGFAST_ERROR_SIZE];
     struct regfast_member_list *list;
@@ -208,7 +208,7 @@ int rf_bench_truth_fetch(const struct rf_bench_workload *workload, struct regfas
     }
     struct rf_rule rule;
     code = rf_rule_parse(list->placement, &rule, err);
-    code = code < 0 ? code : build_from_list(workload, rule, list, ret_truth, err);
+    code = code < 0 ? code : build_from_list(workload, rule, list, ret_oracle, err);
     regfast_member_list_free(list);
     return code;
 }

@@ -3,7 +3,7 @@
  * oracle.h - which answer is right: for each request of a workload the bytes of its reply, made
  * from the ring of the group's members that this process has built itself.
  *
- * A truth is of one version of the group and never changes; a group that changes gets a new one.
+ * A oracle is of one version of the group and never changes; a group that changes gets a new one.
  */
 #ifndef RF_BENCH_LOAD_ORACLE_H
 #define RF_BENCH_LOAD_ORACLE_H
@@ -28,7 +28,7 @@ struct rf_bench_answer {
     uint32_t size;
 };
 
-struct rf_bench_truth {
+struct rf_bench_oracle {
     uint64_t version;                /* of the group; 0: replies have none */
     const uint16_t *slots;           /* by draw */
     struct rf_bench_answer *answers; /* by slot */
@@ -40,9 +40,9 @@ struct rf_bench_truth {
 
 /* The answer to the request at `position`, which has one key. */
 static inline const struct rf_bench_answer *
-rf_bench_truth_answer(const struct rf_bench_truth *truth, uint32_t position)
+rf_bench_oracle_answer(const struct rf_bench_oracle *oracle, uint32_t position)
 {
-    return &truth->answers[truth->slots[position]];
+    return &oracle->answers[oracle->slots[position]];
 }
 
 /* Who might answer. Not a copy: the ids and addrs are the caller's. */
@@ -54,24 +54,24 @@ struct rf_bench_member {
 };
 
 /*
- * Makes the truth of `members`, all of which are in the ring. For RF_BENCH_CEILING the first
+ * Makes the oracle of `members`, all of which are in the ring. For RF_BENCH_CEILING the first
  * member has all keys: its replies do not depend on the request.
- * Ownership: nothing is borrowed; ended by rf_bench_truth_free.
+ * Ownership: nothing is borrowed; ended by rf_bench_oracle_free.
  * Errors:    of rf_ring_build; -ENOMEM.
  */
-RF_NODISCARD int rf_bench_truth_build(const struct rf_bench_workload *workload, struct rf_rule rule,
-                                      uint64_t version, const struct rf_bench_member *members,
-                                      size_t members_count, struct rf_bench_truth **ret_truth,
-                                      struct rf_error *err);
+RF_NODISCARD int rf_bench_oracle_build(const struct rf_bench_workload *workload,
+                                       struct rf_rule rule, uint64_t version,
+                                       const struct rf_bench_member *members, size_t members_count,
+                                       struct rf_bench_oracle **ret_oracle, struct rf_error *err);
 
 /* Asks the registry for the workload's group and its placement. Errors: those of regfast_members;
  * RF_ENOTFOUND the group has nobody in its ring. */
-RF_NODISCARD int rf_bench_truth_fetch(const struct rf_bench_workload *workload,
-                                      struct regfast_client *client,
-                                      struct rf_bench_truth **ret_truth, struct rf_error *err);
+RF_NODISCARD int rf_bench_oracle_fetch(const struct rf_bench_workload *workload,
+                                       struct regfast_client *client,
+                                       struct rf_bench_oracle **ret_oracle, struct rf_error *err);
 
 /* NULL is allowed. */
-void rf_bench_truth_free(struct rf_bench_truth *truth);
+void rf_bench_oracle_free(struct rf_bench_oracle *oracle);
 
 /* ---- the ceiling ---- */
 

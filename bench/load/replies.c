@@ -16,7 +16,7 @@ enum {
 /* A reader's place. */
 struct reader {
     const struct rf_bench_workload *workload;
-    const struct rf_bench_truth *truth;
+    const struct rf_bench_oracle *oracle;
     uint32_t position;
     uint64_t in_flight;
     struct rf_bench_tally *tally;
@@ -69,7 +69,7 @@ static void note(struct reader *reader, uint64_t *counter, const char *what, con
 
 static const uint16_t *slots_of(const struct reader *reader)
 {
-    return reader->truth->slots + (size_t)reader->position * reader->truth->keys_per_request;
+    return reader->oracle->slots + (size_t)reader->position * reader->oracle->keys_per_request;
 }
 
 /* ---- the registry ---- */
@@ -85,8 +85,8 @@ static inline bool is_entry(const uint8_t *at, const struct rf_bench_answer *ans
 static bool are_entries_right(const struct reader *reader, const uint8_t *at, const uint8_t *end)
 {
     const uint16_t *slots = slots_of(reader);
-    for (uint32_t i = 0; i < reader->truth->keys_per_request; i++) {
-        const struct rf_bench_answer *answer = &reader->truth->answers[slots[i]];
+    for (uint32_t i = 0; i < reader->oracle->keys_per_request; i++) {
+        const struct rf_bench_answer *answer = &reader->oracle->answers[slots[i]];
         if ((size_t)(end - at) < answer->size || !is_entry(at, answer)) {
             return false;
         }
@@ -97,18 +97,18 @@ static bool are_entries_right(const struct reader *reader, const uint8_t *at, co
 
 static bool is_many_right(const struct reader *reader, const uint8_t *payload, size_t size)
 {
-    return size >= 10 && rf_load_le64(payload) == reader->truth->version &&
-           rf_load_le16(payload + 8) == reader->truth->keys_per_request &&
+    return size >= 10 && rf_load_le64(payload) == reader->oracle->version &&
+           rf_load_le16(payload + 8) == reader->oracle->keys_per_request &&
            are_entries_right(reader, payload + 10, payload + size);
 }
 
-/* Not as the truth has it, or there is none: why? */
+/* Not as the oracle has it, or there is none: why? */
 static void judge(struct reader *reader, const struct rf_wire_header *header,
                   const uint8_t *payload)
 {
     struct rf_bench_tally *tally = reader->tally;
     uint32_t keys_count = reader->workload->config.keys_per_request;
-    const struct rf_bench_truth *truth = reader->truth;
+    const struct rf_bench_oracle *oracle = reader->oracle;
     bool has_ids = reader->workload->config.protocol == RF_BENCH_REGISTRY;
     uint8_t op = keys_count == 1 ? RF_WIRE_MATCH : RF_WIRE_MATCH_MANY;
     if (has_ids && header->request_id != reader->position) {
@@ -117,9 +117,9 @@ static void judge(struct reader *reader, const struct rf_wire_header *header,
         note(reader, &tally->refused, "refused: ", payload, header->payload_size);
     } else if (header->op != op || header->payload_size < 8) {
         note(reader, &tally->wrong, "answered is another operation", "", 0);
-    } else if (truth == NULL) {
+    } else if (oracle == NULL) {
         return;
-    } else if (rf_load_le64(payload) != truth->version) {
+    } else if (rf_load_le64(payload) != oracle->version) {
         tally->skipped += keys_count;
         tally->newest_version = rf_load_le64(payload);
     } else if (keys_count > 1 && is_many_right(reader, payload, header->payload_size)) {
@@ -163,22 +163,22 @@ static ptrdiff_t read_frame(struct reader *reader, const uint8_t *at, size_t siz
 static size_t skip_right_matches(struct reader *reader, const uint8_t *data, size_t size)
 {
     enum { VERSION_OFFSET = RF_WIRE_HEADER_SIZE, ENTRY_OFFSET = VERSION_OFFSET + 8 };
-    const struct rf_bench_truth *truth = reader->truth;
+    const struct rf_bench_oracle *oracle = reader->oracle;
     uint32_t requests_count = reader->workload->requests_count;
     uint32_t position = reader->position;
     uint64_t left = reader->in_flight;
     uint64_t skipped = 0;
     size_t at = 0;
     while (left > 0) {
-        const struct rf_bench_answer *answer = rf_bench_truth_answer(truth, position);
+        const struct rf_bench_answer *answer = rf_bench_oracle_answer(oracle, position);
         if (size - at < answer->size || load64(data + at) != load64(answer->bytes) ||
-            rf_load_le32(data + at + ID_OFFSET) != (position & truth->id_mask) ||
+            rf_load_le32(data + at + ID_OFFSET) != (position & oracle->id_mask) ||
             !is_equal(data + at + ENTRY_OFFSET, answer->bytes + ENTRY_OFFSET,
                       answer->size - ENTRY_OFFSET)) {
             break;
         }
         const uint64_t version = rf_load_le64(data + at + VERSION_OFFSET);
-        if (RF_UNLIKELY(version != truth->version)) {
+        if (RF_UNLIKELY(version != oracle->version)) {
             skipped++;
             reader->tally->newest_version = version;
         }
@@ -251,7 +251,7 @@ static ptrdiff_t read_text(struct reader *reader, const uint8_t *at, size_t size
     }
     if (rest < 0) {
         note(reader, &reader->tally->refused, "refused: ", line, strcspn(line, "\r\n"));
-    } else if (reader->truth != NULL) {
+    } else if (reader->oracle != NULL) {
         note(reader, &reader->tally->wrong, "not the value that was stored: ", at + head_size,
              (size_t)rest - 2);
     }
@@ -264,7 +264,7 @@ static size_t skip_right_values(struct reader *reader, const uint8_t *data, size
     size_t at = 0;
     while (reader->in_flight > 0) {
         const struct rf_bench_answer *answer =
-            rf_bench_truth_answer(reader->truth, reader->position);
+            rf_bench_oracle_answer(reader->oracle, reader->position);
         if (size - at < answer->size || !is_equal(data + at, answer->bytes, answer->size)) {
             break;
         }
@@ -281,9 +281,9 @@ static void judge_http(struct reader *reader, const char *head, const uint8_t *b
 {
     if (strncmp(head, "HTTP/1.1 200 ", 13) != 0) {
         note(reader, &reader->tally->refused, "refused: ", head, strcspn(head, "\r"));
-    } else if (reader->truth != NULL) {
+    } else if (reader->oracle != NULL) {
         const struct rf_bench_answer *answer =
-            rf_bench_truth_answer(reader->truth, reader->position);
+            rf_bench_oracle_answer(reader->oracle, reader->position);
         if (size == answer->size && memcmp(body, answer->bytes, size) == 0) {
             reader->tally->checked++;
         } else {
@@ -331,17 +331,17 @@ static ptrdiff_t read_http(struct reader *reader, const uint8_t *at, size_t size
 }
 
 ptrdiff_t rf_bench_replies_read(const struct rf_bench_workload *workload,
-                                const struct rf_bench_truth *truth, uint32_t *position,
+                                const struct rf_bench_oracle *oracle, uint32_t *position,
                                 uint64_t in_flight, const uint8_t *data, size_t size,
                                 struct rf_bench_tally *tally, struct rf_error *err)
 {
-    struct reader reader = {workload, truth, *position, in_flight, tally, err};
+    struct reader reader = {workload, oracle, *position, in_flight, tally, err};
     enum rf_bench_protocol protocol = workload->config.protocol;
     bool is_wire = protocol == RF_BENCH_REGISTRY || protocol == RF_BENCH_CEILING;
     bool is_http = protocol == RF_BENCH_REGISTRY_HTTP || protocol == RF_BENCH_NGINX;
     size_t at = 0;
     while (at < size) {
-        if (truth != NULL && !is_http && workload->config.keys_per_request == 1) {
+        if (oracle != NULL && !is_http && workload->config.keys_per_request == 1) {
             at += is_wire ? skip_right_matches(&reader, data + at, size - at)
                           : skip_right_values(&reader, data + at, size - at);
         }

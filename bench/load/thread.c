@@ -13,7 +13,7 @@
 #include "core/wire/wire.h"
 
 enum {
-    WAIT_MAX_NS = 100 * 1000 * 1000, /* to look at the clock and the truth now and then */
+    WAIT_MAX_NS = 100 * 1000 * 1000, /* to look at the clock and the oracle now and then */
     SPIN_BELOW_NS = 200 * 1000,      /* the next send is so near that sleeping might miss it */
     INPUT_MAX = 2 * RF_WIRE_REPLY_SIZE_MAX, /* of a cut reply and what follows it */
 };
@@ -43,13 +43,13 @@ struct loop {
     struct rf_bench_thread *thread;
     const struct rf_bench_load_config *config;
     const struct rf_bench_workload *workload;
-    const struct rf_bench_truth *truth;
+    const struct rf_bench_oracle *oracle;
     struct rf_bench_io *io;
     struct connection *connections;
     struct batch *batches;
     uint32_t *dirty; /* connections to look at when the round's events are done */
     uint32_t dirty_count;
-    uint32_t alive_count;
+    uint32_t in_ring_count;
     struct rf_bench_schedule schedule;
     uint64_t scheduled; /* requests of the schedule that have become due */
     uint64_t round_ns;  /* when this round's events were there */
@@ -68,7 +68,7 @@ static void lose(struct loop *loop, uint32_t index, const char *why)
     }
     connection->is_lost = true;
     thread->lost_connections++;
-    loop->alive_count--;
+    loop->in_ring_count--;
     if (thread->lost_error.code == 0) {
         (void)rf_error_set(&thread->lost_error, -ECONNRESET, "connection lost: %s", why);
     }
@@ -225,8 +225,8 @@ static size_t read_replies(struct loop *loop, uint32_t index, const uint8_t *dat
     uint64_t before = tally->answered;
     ptrdiff_t used =
         connection->grpc != NULL
-            ? rf_bench_grpc_read(connection->grpc, loop->truth, data, size, tally, &err)
-            : rf_bench_replies_read(loop->workload, loop->truth, &connection->position,
+            ? rf_bench_grpc_read(connection->grpc, loop->oracle, data, size, tally, &err)
+            : rf_bench_replies_read(loop->workload, loop->oracle, &connection->position,
                                     connection->sent - connection->answered, data, size, tally,
                                     &err);
     if (used < 0) {
@@ -317,15 +317,15 @@ static void begin_measuring(struct loop *loop)
     loop->before = loop->counts;
 }
 
-/* The truth may be replaced by another at any time; the one in use is not freed. */
-static void look_at_truth(struct loop *loop)
+/* The oracle may be replaced by another at any time; the one in use is not freed. */
+static void look_at_oracle(struct loop *loop)
 {
     struct rf_bench_thread *thread = loop->thread;
-    const struct rf_bench_truth *truth =
-        atomic_load_explicit(&thread->shared->truth, memory_order_acquire);
-    if (truth != loop->truth) {
-        loop->truth = truth;
-        atomic_store_explicit(&thread->truth_in_use, truth, memory_order_release);
+    const struct rf_bench_oracle *oracle =
+        atomic_load_explicit(&thread->shared->oracle, memory_order_acquire);
+    if (oracle != loop->oracle) {
+        loop->oracle = oracle;
+        atomic_store_explicit(&thread->oracle_in_use, oracle, memory_order_release);
     }
     atomic_store_explicit(&thread->answered, thread->tally.answered, memory_order_relaxed);
     if (thread->tally.newest_version != 0) {
@@ -355,7 +355,7 @@ static uint64_t wait_ns(const struct loop *loop, uint64_t now_ns, uint64_t until
 static int run_until(struct loop *loop, uint64_t until_ns)
 {
     uint64_t now_ns = rf_clock_ns();
-    while (now_ns < until_ns && loop->alive_count > 0) {
+    while (now_ns < until_ns && loop->in_ring_count > 0) {
         if (loop->is_stopping && loop->thread->lost == 0) {
             break;
         }
@@ -364,7 +364,7 @@ static int run_until(struct loop *loop, uint64_t until_ns)
             return rf_error_set(&loop->thread->err, code, "waiting: %s", rf_strerror(code));
         }
         now_ns = loop->round_ns = rf_clock_ns();
-        look_at_truth(loop);
+        look_at_oracle(loop);
         handle_events(loop);
         flush(loop);
         if (loop->is_stopping) {
@@ -471,7 +471,7 @@ static int set_up(struct loop *loop)
         int fd = thread->fds[i];
         thread->fds[i] = -1;
         code = rf_bench_io_add(loop->io, i, fd, &thread->err);
-        loop->alive_count++;
+        loop->in_ring_count++;
     }
     return code == 0 && rf_bench_is_grpc(loop->workload->config.protocol) ? set_up_grpc(loop)
                                                                           : code;
@@ -522,12 +522,12 @@ void *rf_bench_thread_run(void *argument)
     struct rf_bench_shared *shared = thread->shared;
     struct loop loop = {
         .thread = thread, .config = shared->config, .workload = shared->config->workload};
-    loop.truth = atomic_load_explicit(&shared->truth, memory_order_acquire);
-    atomic_store_explicit(&thread->truth_in_use, loop.truth, memory_order_release);
+    loop.oracle = atomic_load_explicit(&shared->oracle, memory_order_acquire);
+    atomic_store_explicit(&thread->oracle_in_use, loop.oracle, memory_order_release);
     thread->code = set_up(&loop);
     if (pass_gate(shared) && thread->code == 0) {
         thread->code = run(&loop);
-        look_at_truth(&loop);
+        look_at_oracle(&loop);
     }
     atomic_fetch_add(&shared->ended_count, 1);
     tear_down(&loop);

@@ -27,7 +27,7 @@ struct rf_bench_shared {
     uint32_t ready_count;   /* threads that have set up, or could not */
     enum rf_bench_gate gate;
     uint64_t start_ns, measure_ns, stop_ns;
-    _Atomic(const struct rf_bench_truth *) truth;
+    _Atomic(const struct rf_bench_oracle *) oracle;
     _Atomic(uint32_t) ended_count; /* threads that have: all, if the server is gone */
 };
 
@@ -46,7 +46,7 @@ struct rf_bench_thread {
 
     /* Read by the others while it runs. */
     _Alignas(64) _Atomic(uint64_t) answered;
-    _Atomic(const struct rf_bench_truth *) truth_in_use;
+    _Atomic(const struct rf_bench_oracle *) oracle_in_use;
     _Atomic(uint64_t) newest_version; /* seen in replies that could not be checked */
 
     /* Valid after the thread has ended. */

@@ -156,11 +156,11 @@ static size_t encode_match(uint8_t *out, size_t out_size, uint32_t position, con
 {
     static const size_t key_size = RF_BENCH_KEY_SIZE;
     char texts[RF_WIRE_KEYS_MAX][RF_BENCH_KEY_SIZE];
-    struct rf_wire_bytes keys[RF_WIRE_KEYS_MAX];
-    struct rf_wire_bytes name = {group, strlen(group)};
+    struct rf_slice keys[RF_WIRE_KEYS_MAX];
+    struct rf_slice name = rf_slice_text(group);
     for (uint32_t i = 0; i < keys_count; i++) {
         rf_bench_key(draws[i], texts[i]);
-        keys[i] = (struct rf_wire_bytes){texts[i], key_size};
+        keys[i] = rf_slice(texts[i], key_size);
     }
     return keys_count == 1
                ? rf_wire_match_request_encode(out, out_size, position, name, keys[0])

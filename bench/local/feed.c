@@ -32,14 +32,14 @@ static int begin_page(struct local_feed *feed, bool is_whole, struct rf_wire_lis
                                             .version = feed->version,
                                             .digest = feed->digest,
                                             .is_whole = is_whole,
-                                            .placement = {"v1", 2}};
+                                            .placement = RF_SLICE("v1")};
     return rf_wire_watch_reply_begin(list, feed->frame, RF_WIRE_PAGE_SIZE_MAX, 1, &head);
 }
 
 static int add_member(struct rf_wire_list *list, const struct rf_member *member)
 {
     const struct rf_wire_member entry = {
-        .owner = {{member->id, strlen(member->id)}, {member->addr, strlen(member->addr)}},
+        .owner = {rf_slice_text(member->id), rf_slice_text(member->addr)},
         .replicas = (uint16_t)member->replicas,
         .state = member->state};
     return rf_wire_watch_reply_add_member(list, &entry);

@@ -137,7 +137,7 @@ const char *rf_bench_report_load_text(const struct bench_result *result,
 /* ---- cells ---- */
 
 /* 13900123 as "13 900 123". */
-static void add_grouped(struct rf_sheet *table, double value)
+static void add_grouped(struct rf_table *table, double value)
 {
     char digits[64];
     char grouped[2 * sizeof(digits)];
@@ -149,38 +149,38 @@ static void add_grouped(struct rf_sheet *table, double value)
         }
         grouped[at++] = digits[i];
     }
-    rf_sheet_add(table, "%.*s", (int)at, grouped);
+    rf_table_add(table, "%.*s", (int)at, grouped);
 }
 
-static void add_quotient(struct rf_sheet *table, double ratio)
+static void add_quotient(struct rf_table *table, double ratio)
 {
-    rf_sheet_add(table, ratio > 0 ? "%.2f" : "-", ratio);
+    rf_table_add(table, ratio > 0 ? "%.2f" : "-", ratio);
 }
 
-static void add_scaled(struct rf_sheet *table, uint64_t value, double unit)
+static void add_scaled(struct rf_table *table, uint64_t value, double unit)
 {
-    rf_sheet_add(table, "%.1f", (double)value / unit);
+    rf_table_add(table, "%.1f", (double)value / unit);
 }
 
-static void add_name(struct rf_sheet *table, const char *name)
+static void add_name(struct rf_table *table, const char *name)
 {
-    rf_sheet_add(table, "%s", name == NULL ? "-" : name);
+    rf_table_add(table, "%s", name == NULL ? "-" : name);
 }
 
-static void add_load(struct rf_sheet *table, const struct bench_result *result)
+static void add_load(struct rf_table *table, const struct bench_result *result)
 {
     char text[RF_BENCH_LOAD_TEXT_SIZE];
-    rf_sheet_add(table, "%s", rf_bench_report_load_text(result, text));
+    rf_table_add(table, "%s", rf_bench_report_load_text(result, text));
 }
 
 /* Below what is printed, unless it has no rows. */
-static int print_below(struct rf_sheet *table, FILE *out)
+static int print_below(struct rf_table *table, FILE *out)
 {
     if (table->count == 0) {
         return 0;
     }
     (void)fputc('\n', out);
-    return rf_sheet_print(table, out) ? 0 : -ENOMEM;
+    return rf_table_print(table, out) ? 0 : -ENOMEM;
 }
 
 /* ---- tables ---- */
@@ -211,16 +211,16 @@ static void print_unsteady(const struct rf_bench_report *report, FILE *out)
     }
 }
 
-static void add_result(struct rf_sheet *table, const struct bench_result *result)
+static void add_result(struct rf_table *table, const struct bench_result *result)
 {
     add_name(table, result->name);
     add_name(table, result->engine);
     add_name(table, result->client_engine);
     add_load(table, result);
-    rf_sheet_add(table, "%u", result->threads);
+    rf_table_add(table, "%u", result->threads);
     add_grouped(table, result->requests_per_second);
     /* One round alone tells nothing. */
-    rf_sheet_add(table, result->rounds > 1 ? "%.1f" : "-", 100 * range_of(result));
+    rf_table_add(table, result->rounds > 1 ? "%.1f" : "-", 100 * range_of(result));
     add_scaled(table, rf_histogram_quantile_ns(result->latencies, 500000), NS_PER_US);
     add_scaled(table, rf_histogram_quantile_ns(result->latencies, 990000), NS_PER_US);
     add_scaled(table, rf_histogram_quantile_ns(result->latencies, 999000), NS_PER_US);
@@ -237,7 +237,7 @@ static int print_results(const struct rf_bench_report *report, FILE *out)
         {"range %", RF_NUMBER},   {"p50 us", RF_NUMBER},  {"p99 us", RF_NUMBER},
         {"p99.9 us", RF_NUMBER},  {"max us", RF_NUMBER},  {"errors", RF_NUMBER},
         {"of ceiling", RF_NUMBER}};
-    struct rf_sheet table = {RF_SHEET(columns), .is_plain = true};
+    struct rf_table table = {RF_TABLE(columns), .is_plain = true};
     uint64_t checked = 0;
     uint64_t skipped = 0;
     for (size_t i = 0; i < report->results_count; i++) {
@@ -245,7 +245,7 @@ static int print_results(const struct rf_bench_report *report, FILE *out)
         checked += report->results[i].checked;
         skipped += report->results[i].skipped;
     }
-    if (!rf_sheet_print(&table, out)) {
+    if (!rf_table_print(&table, out)) {
         return -ENOMEM;
     }
     (void)fprintf(out, "checked  %llu answers; %llu more could not be\n",
@@ -254,7 +254,7 @@ static int print_results(const struct rf_bench_report *report, FILE *out)
     return 0;
 }
 
-static void add_pair(struct rf_sheet *table, const struct rf_bench_ratio *ratio)
+static void add_pair(struct rf_table *table, const struct rf_bench_ratio *ratio)
 {
     add_name(table, ratio->result->name);
     add_name(table, ratio->result->engine);
@@ -267,7 +267,7 @@ static int print_ratios(const struct rf_bench_report *report, FILE *out)
     static const struct rf_column columns[] = {
         {"server", RF_TEXT},       {"engine", RF_TEXT}, {"over", RF_TEXT},  {"load", RF_TEXT},
         {"requests/s", RF_NUMBER}, {"p50", RF_NUMBER},  {"p99", RF_NUMBER}, {"p99.9", RF_NUMBER}};
-    struct rf_sheet table = {RF_SHEET(columns), .is_plain = true};
+    struct rf_table table = {RF_TABLE(columns), .is_plain = true};
     struct rf_bench_ratio ratio;
     for (size_t position = 0; rf_bench_report_next_ratio(report, &position, &ratio);) {
         add_pair(&table, &ratio);
@@ -291,7 +291,7 @@ static int print_costs(const struct rf_bench_report *report, FILE *out)
         {"server", RF_TEXT},     {"engine", RF_TEXT},           {"busy-poll", RF_TEXT},
         {"load", RF_TEXT},       {"requests/CPU s", RF_NUMBER}, {"CPUs busy", RF_NUMBER},
         {"idle MiB", RF_NUMBER}, {"bytes each", RF_NUMBER}};
-    struct rf_sheet table = {RF_SHEET(columns), .is_plain = true};
+    struct rf_table table = {RF_TABLE(columns), .is_plain = true};
     for (size_t i = 0; i < report->results_count; i++) {
         const struct bench_result *result = &report->results[i];
         const bool has_idle = result->idle.connections > 0;
@@ -304,8 +304,8 @@ static int print_costs(const struct rf_bench_report *report, FILE *out)
         add_load(&table, result);
         add_grouped(&table, result->requests_per_cpu_second);
         add_quotient(&table, result->server_cpus);
-        rf_sheet_add(&table, has_idle ? "%.1f" : "-", (double)result->idle.with_size / MIB);
-        rf_sheet_add(&table, has_idle ? "%.0f" : "-", growth_of(&result->idle));
+        rf_table_add(&table, has_idle ? "%.1f" : "-", (double)result->idle.with_size / MIB);
+        rf_table_add(&table, has_idle ? "%.0f" : "-", growth_of(&result->idle));
     }
     return print_below(&table, out);
 }
@@ -316,7 +316,7 @@ static int print_cost_ratios(const struct rf_bench_report *report, FILE *out)
         {"server", RF_TEXT},      {"engine", RF_TEXT},           {"over", RF_TEXT},
         {"load", RF_TEXT},        {"requests/CPU s", RF_NUMBER}, {"idle MiB", RF_NUMBER},
         {"bytes each", RF_NUMBER}};
-    struct rf_sheet table = {RF_SHEET(columns), .is_plain = true};
+    struct rf_table table = {RF_TABLE(columns), .is_plain = true};
     struct rf_bench_ratio ratio;
     for (size_t position = 0; rf_bench_report_next_ratio(report, &position, &ratio);) {
         if (ratio.requests_per_cpu_second > 0) {

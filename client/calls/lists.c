@@ -33,14 +33,14 @@ struct page {
     bool more;
     uint16_t count;
     struct rf_wire_cursor entries;
-    struct rf_wire_bytes first; /* name in the first entry */
-    struct rf_wire_bytes last;
-    struct rf_wire_bytes placement; /* empty in a page of groups */
+    struct rf_slice first; /* name in the first entry */
+    struct rf_slice last;
+    struct rf_slice placement; /* empty in a page of groups */
 };
 
 /* How to read one kind of list. */
 struct kind {
-    int (*decode)(struct rf_wire_bytes payload, struct page *ret_page, struct rf_error *err);
+    int (*decode)(struct rf_slice payload, struct page *ret_page, struct rf_error *err);
     uint32_t count_max; /* no registry holds more: bounds what a lying one makes us hold */
 };
 
@@ -82,7 +82,7 @@ static int take_page(struct rf_call *call, const uint8_t *payload, size_t size,
     struct page_call *asked = (struct page_call *)call;
     struct pages *pages = asked->pages;
     struct page page;
-    int code = asked->kind->decode((struct rf_wire_bytes){payload, size}, &page, err);
+    int code = asked->kind->decode(rf_slice(payload, size), &page, err);
     if (code < 0) {
         return code;
     }
@@ -94,8 +94,7 @@ static int take_page(struct rf_call *call, const uint8_t *payload, size_t size,
     }
     asked->serial = asked->client->serial;
     if (page.count > 0 &&
-        rf_wire_bytes_compare(page.first, (struct rf_wire_bytes){asked->last, asked->last_size}) <=
-            0) {
+        rf_slice_compare(page.first, rf_slice(asked->last, asked->last_size)) <= 0) {
         return rf_error_set(err, RF_EMALFORMED, "a page of the list begins too early");
     }
     if (page.count > asked->kind->count_max - pages->count) {
@@ -128,7 +127,7 @@ static int read_once(struct rf_request *request, const struct kind *kind, struct
     pages->count = 0;
     while (asked.more) {
         asked.call = (struct rf_call){.take = take_page};
-        request->key = (struct rf_wire_bytes){asked.last, asked.last_size};
+        request->key = rf_slice(asked.last, asked.last_size);
         int code = rf_request_send(request, &asked.call, err);
         if (code < 0 || asked.is_changed) {
             return code < 0 ? code : 1;
@@ -163,7 +162,7 @@ static void *allocate(size_t head_size, size_t entry_size, size_t count, size_t 
     return malloc(head_size + entry_size * count + strings_size);
 }
 
-static const char *put_string(char **at, struct rf_wire_bytes bytes)
+static const char *put_string(char **at, struct rf_slice bytes)
 {
     char *string = *at;
     if (bytes.size > 0) {
@@ -176,7 +175,7 @@ static const char *put_string(char **at, struct rf_wire_bytes bytes)
 
 /* ---- members ---- */
 
-static int decode_members(struct rf_wire_bytes payload, struct page *ret_page, struct rf_error *err)
+static int decode_members(struct rf_slice payload, struct page *ret_page, struct rf_error *err)
 {
     struct rf_wire_members_reply reply;
     int code = rf_wire_members_reply_decode(payload.data, payload.size, &reply, err);
@@ -246,7 +245,7 @@ int regfast_members(struct regfast_client *client, const char *group,
 
 /* ---- groups ---- */
 
-static int decode_groups(struct rf_wire_bytes payload, struct page *ret_page, struct rf_error *err)
+static int decode_groups(struct rf_slice payload, struct page *ret_page, struct rf_error *err)
 {
     struct rf_wire_groups_reply reply;
     int code = rf_wire_groups_reply_decode(payload.data, payload.size, &reply, err);
@@ -254,7 +253,7 @@ static int decode_groups(struct rf_wire_bytes payload, struct page *ret_page, st
         return code;
     }
     *ret_page = (struct page){reply.version, reply.digest, reply.more, reply.count,
-                              reply.groups,  {NULL, 0},    {NULL, 0},  {"", 0}};
+                              reply.groups,  {NULL, 0},    {NULL, 0},  RF_SLICE("")};
     struct rf_wire_group group;
     for (struct rf_wire_cursor left = reply.groups; rf_wire_groups_next(&left, &group);) {
         if (ret_page->first.size == 0) {
@@ -279,7 +278,7 @@ static struct regfast_group_list *make_groups(const struct pages *pages)
     for (size_t i = 0; rf_wire_groups_next(&left, &group); i++) {
         groups[i].name = put_string(&strings, group.name);
         groups[i].members_count = group.members_count;
-        groups[i].alive_count = group.alive_count;
+        groups[i].in_ring_count = group.in_ring_count;
         groups[i].version = group.version;
         groups[i].digest = group.digest;
         groups[i].placement = put_string(&strings, group.placement);

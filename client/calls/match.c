@@ -8,7 +8,7 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 
-static void copy_name(char name[REGFAST_NAME_SIZE], struct rf_wire_bytes bytes)
+static void copy_name(char name[REGFAST_NAME_SIZE], struct rf_slice bytes)
 {
     RF_ASSERT(bytes.size < REGFAST_NAME_SIZE);
     memcpy(name, bytes.data, bytes.size);

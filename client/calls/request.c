@@ -93,12 +93,12 @@ size_t rf_request_fit(const struct rf_request *request)
     return count;
 }
 
-static size_t encode_keys(const struct rf_request *request, struct rf_wire_bytes group)
+static size_t encode_keys(const struct rf_request *request, struct rf_slice group)
 {
-    struct rf_wire_bytes keys[RF_WIRE_KEYS_MAX];
+    struct rf_slice keys[RF_WIRE_KEYS_MAX];
     RF_ASSERT(request->count <= RF_WIRE_KEYS_MAX);
     for (size_t i = 0; i < request->count; i++) {
-        keys[i] = (struct rf_wire_bytes){request->keys[i].data, request->keys[i].size};
+        keys[i] = rf_slice(request->keys[i].data, request->keys[i].size);
     }
     return rf_wire_match_many_request_encode(request->client->out, sizeof(request->client->out), 0,
                                              group, keys, request->count);
@@ -108,8 +108,8 @@ size_t rf_request_encode(const struct rf_request *request)
 {
     uint8_t *out = request->client->out;
     const size_t out_size = sizeof(request->client->out);
-    const struct rf_wire_bytes group = {request->group,
-                                        request->group == NULL ? 0 : strlen(request->group)};
+    const struct rf_slice group =
+        rf_slice(request->group, request->group == NULL ? 0 : strlen(request->group));
     switch (request->op) {
     case RF_WIRE_MATCH:
         return rf_wire_match_request_encode(out, out_size, 0, group, request->key);

@@ -14,7 +14,7 @@ struct rf_request {
     struct regfast_client *client;
     const void *ret; /* where the result goes */
     const char *group;
-    struct rf_wire_bytes key;       /* of lists: the name that the page comes after */
+    struct rf_slice key;            /* of lists: the name that the page comes after */
     const struct regfast_key *keys; /* [count], of MATCH_MANY */
     size_t count;                   /* of keys, or of the owners that are asked for */
     uint64_t deadline_ns;           /* set by rf_request_begin */

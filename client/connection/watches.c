@@ -28,7 +28,7 @@ static int begin(struct regfast_watch *watch, uint64_t now_ns, struct rf_error *
 {
     struct regfast_client *client = watch->client;
     RF_ASSERT(client->up_ns != 0 && !watch->is_begun);
-    struct rf_wire_watch_request request = {.group = {watch->group, strlen(watch->group)}};
+    struct rf_wire_watch_request request = {.group = rf_slice_text(watch->group)};
     rf_replica_resume(watch->replica, &request.instance, &request.version);
     int code = rf_session_watch(&client->session, now_ns, &request, watch, err);
     if (code < 0) {

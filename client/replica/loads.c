@@ -65,7 +65,7 @@ static int merge_cells(const struct rf_loads *loads, const struct rf_group *grou
     while (at < loads->count) {
         next->cells[next->count++] = loads->cells[at++];
     }
-    RF_ASSERT(next->count <= loads->count + group->alive_count);
+    RF_ASSERT(next->count <= loads->count + group->in_ring_count);
     return 0;
 }
 
@@ -86,7 +86,7 @@ int rf_loads_prepare(struct rf_loads *loads, const struct rf_group *group,
     const struct rf_group nobody = {0};
     group = group != NULL ? group : &nobody;
     struct rf_loads_next next = {
-        .cells = calloc(loads->count + group->alive_count + 1, sizeof(next.cells[0]))};
+        .cells = calloc(loads->count + group->in_ring_count + 1, sizeof(next.cells[0]))};
     struct rf_load_cell ***places = calloc(group->members_count + 1, sizeof(places[0]));
     const size_t slots_count = group->ring == NULL ? 0 : rf_ring_slots_count(group->ring);
     for (size_t slot = 0; places != NULL && slot < slots_count; slot++) {

@@ -20,10 +20,10 @@ struct rf_replica {
     /* The writer's. */
     char group[RF_NAME_SIZE_MAX + 1];
     char server[sizeof(((struct regfast_watch_status *)NULL)->server)]; /* of the connection */
-    struct rf_rule rule;                                                /* of `roster` */
-    struct rf_roster *roster; /* what was told; NULL: to be begun anew */
-    uint64_t trim_at_ns;      /* 0: it was trimmed since the last change */
-    uint64_t instance;        /* of the last complete update; 0: the next one is whole */
+    struct rf_rule rule;                                                /* of `table` */
+    struct rf_member_table *table; /* what was told; NULL: to be begun anew */
+    uint64_t trim_at_ns;           /* 0: it was trimmed since the last change */
+    uint64_t instance;             /* of the last complete update; 0: the next one is whole */
     uint64_t version;
     bool is_void;      /* no connection, or one that is of no use: pages are refused */
     bool is_under_way; /* an update has begun */

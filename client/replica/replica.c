@@ -40,7 +40,7 @@ void rf_replica_free(struct rf_replica *replica)
     }
     rf_hazard_fini(&replica->hazard);
     rf_loads_fini(&replica->loads);
-    rf_roster_free(replica->roster);
+    rf_member_table_free(replica->table);
     rf_catalog_free(replica->committed);
     (void)pthread_mutex_destroy(&replica->mutex);
     free(replica);
@@ -51,8 +51,8 @@ void rf_replica_free(struct rf_replica *replica)
 static void forget_told(struct rf_replica *replica)
 {
     RF_ASSERT(!replica->is_under_way);
-    rf_roster_free(replica->roster);
-    replica->roster = NULL;
+    rf_member_table_free(replica->table);
+    replica->table = NULL;
     replica->instance = 0;
     replica->version = 0;
 }
@@ -95,7 +95,7 @@ void rf_replica_resume(const struct rf_replica *replica, uint64_t *ret_instance,
 
 /* ---- what is told ---- */
 
-static const char *copy_name(char name[RF_NAME_SIZE_MAX + 1], struct rf_wire_bytes bytes)
+static const char *copy_name(char name[RF_NAME_SIZE_MAX + 1], struct rf_slice bytes)
 {
     RF_ASSERT(bytes.size <= RF_NAME_SIZE_MAX);
     memcpy(name, bytes.data, bytes.size);
@@ -126,13 +126,13 @@ static int begin_update(struct rf_replica *replica, const struct rf_wire_watch_h
 {
     RF_ASSERT(!replica->is_void);
     if (head->is_whole) {
-        if (replica->roster == NULL) {
-            int code = rf_roster_new(replica->rule, &replica->roster, err);
+        if (replica->table == NULL) {
+            int code = rf_member_table_new(replica->rule, &replica->table, err);
             if (code < 0) {
                 return code;
             }
         }
-        rf_roster_mark(replica->roster);
+        rf_member_table_mark(replica->table);
     } else if (replica->instance == 0 || head->instance != replica->instance) {
         return rf_error_set(err, RF_EMALFORMED, "changes to what instance %llx knew: it was %llx",
                             (unsigned long long)head->instance,
@@ -142,7 +142,7 @@ static int begin_update(struct rf_replica *replica, const struct rf_wire_watch_h
                             (unsigned long long)head->version,
                             (unsigned long long)replica->version);
     }
-    RF_ASSERT(replica->roster != NULL); /* it is there as long as there is an instance */
+    RF_ASSERT(replica->table != NULL); /* it is there as long as there is an instance */
     replica->is_under_way = true;
     replica->is_whole = head->is_whole;
     replica->instance_under_way = head->instance;
@@ -158,7 +158,7 @@ static int apply_change(struct rf_replica *replica, const struct rf_wire_change 
     char point[RF_NAME_SIZE_MAX + 1];
     (void)copy_name(id, change->member.owner.id);
     if (change->is_forgotten) {
-        (void)rf_roster_remove(replica->roster, id); /* it may be unknown */
+        (void)rf_member_table_remove(replica->table, id); /* it may be unknown */
         return 0;
     }
     const struct rf_member member = {
@@ -170,11 +170,11 @@ static int apply_change(struct rf_replica *replica, const struct rf_wire_change 
         .weight = change->member.replicas,
         .point = change->member.point.size > 0 ? copy_name(point, change->member.point) : NULL,
     };
-    int code = rf_roster_put(replica->roster, &member, err);
-    if (code == RF_ELIMIT && replica->is_whole && rf_roster_sweep(replica->roster) > 0) {
+    int code = rf_member_table_put(replica->table, &member, err);
+    if (code == RF_ELIMIT && replica->is_whole && rf_member_table_sweep(replica->table) > 0) {
         /* Those known before may have stood in its way, and are void. Usually they are kept until
          * the end, so that who is told again keeps its slot. */
-        code = rf_roster_put(replica->roster, &member, err);
+        code = rf_member_table_put(replica->table, &member, err);
     }
     return code == -EINVAL ? RF_EMALFORMED : code;
 }
@@ -192,7 +192,7 @@ static bool are_all_gone(struct rf_replica *replica, const struct rf_view *view)
         struct rf_member told;
         if (view->group->by_slot[slot] != NULL) {
             view->is_gone[slot] |=
-                rf_roster_find(replica->roster, view->group->by_slot[slot]->id, &told);
+                rf_member_table_find(replica->table, view->group->by_slot[slot]->id, &told);
             are_all &= view->is_gone[slot] != 0;
         }
     }
@@ -213,20 +213,20 @@ static void swap_view(struct rf_replica *replica, struct rf_view *view, uint64_t
     replica->status.version = view->version;
     replica->status.digest = view->group == NULL ? 0 : view->group->digest;
     replica->status.members_count = view->group == NULL ? 0 : view->group->members_count;
-    replica->status.alive_count = view->group == NULL ? 0 : view->group->alive_count;
+    replica->status.in_ring_count = view->group == NULL ? 0 : view->group->in_ring_count;
     replica->status.updates++;
     note_proof(replica, now_ns);
     (void)pthread_mutex_unlock(&replica->mutex);
 }
 
 /* The next catalog to show, or NULL: the one that is shown. One that could not be shown for want of
- * memory waits in the replica, as the roster does not make it again. */
+ * memory waits in the replica, as the member table does not make it again. */
 static int commit(struct rf_replica *replica, struct rf_error *err)
 {
     RF_ASSERT(!replica->is_under_way); /* readers never see half an update */
     struct rf_catalog *catalog = NULL;
     (void)rf_hazard_reclaim(&replica->hazard); /* the next ring takes the memory of an old one */
-    int code = rf_roster_commit(replica->roster, &catalog, err);
+    int code = rf_member_table_commit(replica->table, &catalog, err);
     if (code == 0 && catalog != NULL) {
         rf_catalog_free(replica->committed);
         replica->committed = catalog;
@@ -263,7 +263,7 @@ static int publish(struct rf_replica *replica, uint64_t now_ns, struct rf_error 
     rf_loads_enter(&replica->loads, view->group, view->cells, &next);
     swap_view(replica, view, now_ns);
     rf_loads_leave(&replica->loads);
-    replica->trim_at_ns = now_ns + RF_ROSTER_TRIM_AFTER_MS * RF_MS;
+    replica->trim_at_ns = now_ns + RF_MEMBER_TABLE_TRIM_AFTER_MS * RF_MS;
     if (replica->hazard.retired_count == 0) {
         rf_loads_sweep(&replica->loads);
     }
@@ -291,7 +291,8 @@ static bool knows_few(const struct rf_replica *replica, const struct rf_view *vi
     for (size_t slot = 0; slot < rf_ring_slots_count(view->ring); slot++) {
         struct rf_member told;
         if (view->group->by_slot[slot] != NULL) {
-            bool is_known = rf_roster_find(replica->roster, view->group->by_slot[slot]->id, &told);
+            bool is_known =
+                rf_member_table_find(replica->table, view->group->by_slot[slot]->id, &told);
             known_count += is_known;
             unknown_count += !is_known;
         }
@@ -305,7 +306,8 @@ static int judge(struct rf_replica *replica, uint64_t now_ns, struct rf_error *e
 {
     RF_ASSERT(!replica->is_void && !replica->is_under_way);
     const struct rf_view *view = rf_replica_view(replica);
-    if (view->ring != NULL && rf_roster_sums(replica->roster, replica->group).alive_count == 0 &&
+    if (view->ring != NULL &&
+        rf_member_table_sums(replica->table, replica->group).in_ring_count == 0 &&
         !are_all_gone(replica, view)) {
         return refuse(replica,
                       "has no member with keys there, and what became of them is not known", err);
@@ -330,9 +332,9 @@ static int judge(struct rf_replica *replica, uint64_t now_ns, struct rf_error *e
 
 static void trim(struct rf_replica *replica, uint64_t now_ns)
 {
-    if (replica->trim_at_ns != 0 && now_ns >= replica->trim_at_ns && replica->roster != NULL) {
+    if (replica->trim_at_ns != 0 && now_ns >= replica->trim_at_ns && replica->table != NULL) {
         replica->trim_at_ns = 0;
-        rf_roster_trim(replica->roster);
+        rf_member_table_trim(replica->table);
     }
 }
 
@@ -373,9 +375,9 @@ static int end_update(struct rf_replica *replica, const struct rf_wire_watch_hea
 {
     RF_ASSERT(replica->is_under_way && !replica->is_void);
     if (replica->is_whole) {
-        (void)rf_roster_sweep(replica->roster); /* those that were not told again */
+        (void)rf_member_table_sweep(replica->table); /* those that were not told again */
     }
-    const struct rf_roster_sums sums = rf_roster_sums(replica->roster, replica->group);
+    const struct rf_member_table_sums sums = rf_member_table_sums(replica->table, replica->group);
     replica->is_under_way = false;
     if (sums.digest != head->digest) {
         return refuse_digest(replica, head->digest, sums.digest, err);

@@ -10,7 +10,8 @@
  *
  * Threads: one thread at a time writes: rf_replica_connected and the functions for pages. Status,
  *          members and readers: any.
- * Memory:  the limits of a roster (core/catalog/catalog.h), twice while an update is published.
+ * Memory:  the limits of a member table (core/catalog/catalog.h), twice while an update is
+ * published.
  */
 #ifndef RF_CLIENT_REPLICA_REPLICA_H
 #define RF_CLIENT_REPLICA_REPLICA_H
@@ -49,8 +50,8 @@ void rf_replica_resume(const struct rf_replica *replica, uint64_t *ret_instance,
  *         members in the ring, or for a minute hardly any. The connection is good, but another
  *         registry may know more. After all other errors the connection is of no use, and its pages
  *         are refused: RF_EMALFORMED, also for an unknown placement; RF_EDIGEST the members give
- *         another digest, and all are asked for again; RF_ELIMIT more than a roster holds; -ENOMEM.
- *         What is published stays.
+ *         another digest, and all are asked for again; RF_ELIMIT more than a member table holds;
+ * -ENOMEM. What is published stays.
  */
 RF_NODISCARD int rf_replica_page(struct rf_replica *replica, const struct rf_wire_watch_reply *page,
                                  uint64_t now_ns, struct rf_error *err);

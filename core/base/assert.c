@@ -6,13 +6,13 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-enum { PATIENCE_MS = 200 };
+enum { TIMEOUT_MS = 200 };
 
 _Noreturn void rf_assert_failed(const char *condition, const char *file, int line)
 {
     /* A program that has to end must not wait for the reader of standard error. */
     struct pollfd ready = {.fd = STDERR_FILENO, .events = POLLOUT};
-    if (poll(&ready, 1, PATIENCE_MS) > 0) {
+    if (poll(&ready, 1, TIMEOUT_MS) > 0) {
         (void)fprintf(stderr, "%s:%d: assertion failed: %s\n", file, line, condition);
     }
     abort();

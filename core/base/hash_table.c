@@ -7,31 +7,31 @@
 
 enum { BUCKETS_MIN = 16 };
 
-static struct rf_table_link **bucket_of(const struct rf_table *table, uint64_t hash)
+static struct rf_hash_table_link **bucket_of(const struct rf_hash_table *table, uint64_t hash)
 {
     return &table->buckets[hash & (table->buckets_count - 1)];
 }
 
-static void push(struct rf_table *table, struct rf_table_link *link)
+static void push(struct rf_hash_table *table, struct rf_hash_table_link *link)
 {
-    struct rf_table_link **bucket = bucket_of(table, link->hash);
+    struct rf_hash_table_link **bucket = bucket_of(table, link->hash);
     link->next = *bucket;
     *bucket = link;
 }
 
 /* Without memory the table stays as it is. */
-static void resize(struct rf_table *table, size_t buckets_count)
+static void resize(struct rf_hash_table *table, size_t buckets_count)
 {
     RF_ASSERT(buckets_count >= BUCKETS_MIN && (buckets_count & (buckets_count - 1)) == 0);
-    struct rf_table resized = {.buckets = calloc(buckets_count, sizeof(resized.buckets[0])),
-                               .buckets_count = buckets_count,
-                               .count = table->count};
+    struct rf_hash_table resized = {.buckets = calloc(buckets_count, sizeof(resized.buckets[0])),
+                                    .buckets_count = buckets_count,
+                                    .count = table->count};
     if (resized.buckets == NULL) {
         return;
     }
     for (size_t i = 0; i < table->buckets_count; i++) {
-        struct rf_table_link *next = NULL;
-        for (struct rf_table_link *link = table->buckets[i]; link != NULL; link = next) {
+        struct rf_hash_table_link *next = NULL;
+        for (struct rf_hash_table_link *link = table->buckets[i]; link != NULL; link = next) {
             next = link->next;
             push(&resized, link);
         }
@@ -40,13 +40,13 @@ static void resize(struct rf_table *table, size_t buckets_count)
     *table = resized;
 }
 
-void rf_table_fini(struct rf_table *table)
+void rf_hash_table_fini(struct rf_hash_table *table)
 {
     free(table->buckets);
-    *table = (struct rf_table){0};
+    *table = (struct rf_hash_table){0};
 }
 
-bool rf_table_reserve(struct rf_table *table)
+bool rf_hash_table_reserve(struct rf_hash_table *table)
 {
     if (table->count >= table->buckets_count) {
         resize(table, table->buckets_count == 0 ? BUCKETS_MIN : 2 * table->buckets_count);
@@ -54,7 +54,8 @@ bool rf_table_reserve(struct rf_table *table)
     return table->buckets != NULL;
 }
 
-void rf_table_insert(struct rf_table *table, struct rf_table_link *link, uint64_t hash)
+void rf_hash_table_insert(struct rf_hash_table *table, struct rf_hash_table_link *link,
+                          uint64_t hash)
 {
     RF_ASSERT(table->buckets != NULL);
     link->hash = hash;
@@ -62,28 +63,28 @@ void rf_table_insert(struct rf_table *table, struct rf_table_link *link, uint64_
     table->count++;
 }
 
-void rf_table_remove(struct rf_table *table, struct rf_table_link *link)
+void rf_hash_table_remove(struct rf_hash_table *table, struct rf_hash_table_link *link)
 {
     RF_ASSERT(table->count > 0);
-    struct rf_table_link **at = bucket_of(table, link->hash);
+    struct rf_hash_table_link **at = bucket_of(table, link->hash);
     while (*at != link) {
         RF_ASSERT(*at != NULL);
         at = &(*at)->next;
     }
     *at = link->next;
-    *link = (struct rf_table_link){0};
+    *link = (struct rf_hash_table_link){0};
     table->count--;
 }
 
 /* Well below half full, so that a table does not grow and shrink in turn. */
-void rf_table_shrink(struct rf_table *table)
+void rf_hash_table_shrink(struct rf_hash_table *table)
 {
     if (table->buckets_count > BUCKETS_MIN && table->count < table->buckets_count / 8) {
         resize(table, table->buckets_count / 2);
     }
 }
 
-static struct rf_table_link *first_of_hash(struct rf_table_link *link, uint64_t hash)
+static struct rf_hash_table_link *first_of_hash(struct rf_hash_table_link *link, uint64_t hash)
 {
     while (link != NULL && link->hash != hash) {
         link = link->next;
@@ -91,22 +92,23 @@ static struct rf_table_link *first_of_hash(struct rf_table_link *link, uint64_t 
     return link;
 }
 
-struct rf_table_link *rf_table_find(const struct rf_table *table, uint64_t hash)
+struct rf_hash_table_link *rf_hash_table_find(const struct rf_hash_table *table, uint64_t hash)
 {
     return table->count == 0 ? NULL : first_of_hash(*bucket_of(table, hash), hash);
 }
 
-struct rf_table_link *rf_table_next(const struct rf_table_link *link)
+struct rf_hash_table_link *rf_hash_table_next(const struct rf_hash_table_link *link)
 {
     return first_of_hash(link->next, link->hash);
 }
 
-void rf_table_visit(struct rf_table *table,
-                    void (*visit)(struct rf_table_link *link, void *context), void *context)
+void rf_hash_table_visit(struct rf_hash_table *table,
+                         void (*visit)(struct rf_hash_table_link *link, void *context),
+                         void *context)
 {
     for (size_t i = 0; i < table->buckets_count; i++) {
-        struct rf_table_link *next = NULL;
-        for (struct rf_table_link *link = table->buckets[i]; link != NULL; link = next) {
+        struct rf_hash_table_link *next = NULL;
+        for (struct rf_hash_table_link *link = table->buckets[i]; link != NULL; link = next) {
             next = link->next;
             visit(link, context);
         }

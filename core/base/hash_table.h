@@ -4,9 +4,9 @@
  * and the caller, who knows the keys, picks the right one of those that share it. A table of zeroes
  * is empty.
  *
- *   struct rf_table_link *link = rf_table_find(&table, hash);
+ *   struct rf_hash_table_link *link = rf_hash_table_find(&table, hash);
  *   while (link != NULL && !is_the_one(RF_CONTAINER(link, struct thing, link), key)) {
- *       link = rf_table_next(link);
+ *       link = rf_hash_table_next(link);
  *   }
  *
  * Whoever takes keys from the network hashes them with a secret seed, so that strangers cannot aim
@@ -24,40 +24,42 @@
 
 #include "core/base/container.h"
 
-struct rf_table_link {
-    struct rf_table_link *next; /* in the bucket */
+struct rf_hash_table_link {
+    struct rf_hash_table_link *next; /* in the bucket */
     uint64_t hash;
 };
 
-struct rf_table {
-    struct rf_table_link **buckets; /* a power of two of them; NULL before the first reserve */
+struct rf_hash_table {
+    struct rf_hash_table_link **buckets; /* a power of two of them; NULL before the first reserve */
     size_t buckets_count;
     size_t count; /* of things */
 };
 
 /* Frees the table's own memory and leaves it empty; the things stay. */
-void rf_table_fini(struct rf_table *table);
+void rf_hash_table_fini(struct rf_hash_table *table);
 
 /* Makes room for one more thing. False: out of memory. (A table that has buckets always has room:
  * if it cannot grow, it becomes slower.) */
-bool rf_table_reserve(struct rf_table *table);
+bool rf_hash_table_reserve(struct rf_hash_table *table);
 
 /* Puts in a thing, for which there is room, under `hash`. Things may share a hash. */
-void rf_table_insert(struct rf_table *table, struct rf_table_link *link, uint64_t hash);
+void rf_hash_table_insert(struct rf_hash_table *table, struct rf_hash_table_link *link,
+                          uint64_t hash);
 
 /* Takes out a thing that is in the table. Allocates nothing. */
-void rf_table_remove(struct rf_table *table, struct rf_table_link *link);
+void rf_hash_table_remove(struct rf_hash_table *table, struct rf_hash_table_link *link);
 
 /* Gives memory back after many removals. */
-void rf_table_shrink(struct rf_table *table);
+void rf_hash_table_shrink(struct rf_hash_table *table);
 
 /* The first thing of that hash, and the next one of the same hash; NULL: there is none. */
-struct rf_table_link *rf_table_find(const struct rf_table *table, uint64_t hash);
-struct rf_table_link *rf_table_next(const struct rf_table_link *link);
+struct rf_hash_table_link *rf_hash_table_find(const struct rf_hash_table *table, uint64_t hash);
+struct rf_hash_table_link *rf_hash_table_next(const struct rf_hash_table_link *link);
 
 /* Calls `visit` for each thing, in no order to rely on. It may remove the thing that it is given,
  * and changes nothing else in the table. */
-void rf_table_visit(struct rf_table *table,
-                    void (*visit)(struct rf_table_link *link, void *context), void *context);
+void rf_hash_table_visit(struct rf_hash_table *table,
+                         void (*visit)(struct rf_hash_table_link *link, void *context),
+                         void *context);
 
 #endif

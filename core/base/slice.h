@@ -17,6 +17,12 @@ struct rf_slice {
     size_t size;
 };
 
+/* Initializer for the slice of a string literal, without its NUL. */
+#define RF_SLICE(literal)                                  \
+    {                                                      \
+        (const uint8_t *)("" literal), sizeof(literal) - 1 \
+    }
+
 static inline struct rf_slice rf_slice(const void *data, size_t size)
 {
     return (struct rf_slice){.data = data, .size = size};
@@ -37,6 +43,14 @@ static inline bool rf_slice_equal(struct rf_slice a, struct rf_slice b)
 static inline bool rf_slice_equal_text(struct rf_slice a, const char *text)
 {
     return rf_slice_equal(a, rf_slice_text(text));
+}
+
+/* Lexicographic order by bytes; a prefix sorts first. Returns <0, 0 or >0, like memcmp. */
+static inline int rf_slice_compare(struct rf_slice a, struct rf_slice b)
+{
+    const size_t shorter = a.size < b.size ? a.size : b.size;
+    const int order = shorter > 0 ? memcmp(a.data, b.data, shorter) : 0;
+    return order != 0 ? order : (a.size > b.size) - (a.size < b.size);
 }
 
 /* What follows the first `size` bytes; `size` is at most a.size. */

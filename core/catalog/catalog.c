@@ -81,13 +81,13 @@ void rf_catalog_index_unref(struct rf_catalog_index *index)
     }
 }
 
-const char *rf_contact_name(enum rf_contact contact)
+const char *rf_cluster_state_name(enum rf_cluster_state cluster_state)
 {
-    static const char *const names[] = {"good", "unjoined", "cut-off", "lost"};
-    return names[contact];
+    static const char *const names[] = {"connected", "joining", "isolated", "unavailable"};
+    return names[cluster_state];
 }
 
-const struct rf_group *rf_catalog_group(const struct rf_catalog *catalog, const char *name,
+const struct rf_group *rf_catalog_group(const struct rf_catalog *catalog, const void *name,
                                         size_t name_size)
 {
     const struct rf_catalog_index *index = catalog->index;
@@ -149,7 +149,7 @@ static void check_slots(const struct rf_group *group)
         RF_ASSERT(memcmp(&owner, &group->owners[slot], sizeof(owner)) == 0);
         RF_ASSERT(memcmp(&entry, &group->entries[slot], sizeof(entry)) == 0);
     }
-    RF_ASSERT(used_count == group->alive_count ||
+    RF_ASSERT(used_count == group->in_ring_count ||
               rf_placement_counts_by_group(group->rule.placement));
     RF_ASSERT(rf_ring_members_count(group->ring) == used_count);
 }
@@ -174,7 +174,7 @@ void rf_group_check(const struct rf_group *group)
 {
     check_changes(group);
     uint64_t digest = 0;
-    size_t alive_count = 0;
+    size_t in_ring_count = 0;
     RF_ASSERT(group->members_count >= 1);
     RF_ASSERT(strlen(group->name) == group->name_size);
     for (size_t i = 0; i < group->members_count; i++) {
@@ -185,12 +185,12 @@ void rf_group_check(const struct rf_group *group)
         RF_ASSERT(i == 0 || strcmp(member[-1].id, member->id) < 0);
         if (rf_member_is_in_ring(member->state)) {
             digest += rf_digest_member(member);
-            alive_count++;
+            in_ring_count++;
         }
     }
     RF_ASSERT(rf_digest_group(group->rule, digest) == group->digest);
-    RF_ASSERT(alive_count == group->alive_count);
-    RF_ASSERT((group->ring == NULL) == (alive_count == 0));
+    RF_ASSERT(in_ring_count == group->in_ring_count);
+    RF_ASSERT((group->ring == NULL) == (in_ring_count == 0));
     if (group->ring != NULL) {
         RF_ASSERT(rf_ring_placement(group->ring) == group->rule.placement);
         check_slots(group);
@@ -201,7 +201,7 @@ void rf_catalog_check(const struct rf_catalog *catalog)
 {
     uint64_t groups_sum = 0;
     size_t members_count = 0;
-    size_t alive_count = 0;
+    size_t in_ring_count = 0;
     RF_ASSERT(catalog->version >= 1);
     for (size_t i = 0; i < catalog->groups_count; i++) {
         const struct rf_group *group = catalog->groups[i];
@@ -211,9 +211,9 @@ void rf_catalog_check(const struct rf_catalog *catalog)
         rf_group_check(group);
         groups_sum += group->digest;
         members_count += group->members_count;
-        alive_count += group->alive_count;
+        in_ring_count += group->in_ring_count;
     }
     RF_ASSERT(rf_digest_catalog(catalog->default_rule, groups_sum) == catalog->digest);
     RF_ASSERT(members_count == catalog->members_count);
-    RF_ASSERT(alive_count == catalog->alive_count);
+    RF_ASSERT(in_ring_count == catalog->in_ring_count);
 }

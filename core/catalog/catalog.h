@@ -3,9 +3,9 @@
  * catalog.h - all groups and their members at one moment: what the publisher publishes and the
  * workers read. Immutable; groups that did not change are shared with the catalog before.
  *
- * The roster is the writer's side: a mutable table of members from which the next catalog is
- * committed. One thread (the publisher) owns the roster and frees retired catalogs: what catalogs
- * share is counted without atomics. Versions, digests and lifetimes are explained in
+ * The member table is the writer's side: a mutable table of members from which the next catalog is
+ * committed. One thread (the publisher) owns the member table and frees retired catalogs: what
+ * catalogs share is counted without atomics. Versions, digests and lifetimes are explained in
  * core/catalog/CATALOG.md.
  */
 #ifndef RF_CORE_CATALOG_CATALOG_H
@@ -51,7 +51,7 @@ struct rf_group {
      * or NULL for the id, and `placement` is NULL. */
     const struct rf_member *members;
     size_t members_count;
-    size_t alive_count; /* in the ring; one that the rule gives no points has no slot there */
+    size_t in_ring_count; /* in the ring; one that the rule gives no points has no slot there */
     const struct rf_member *const *by_slot; /* slot of the ring -> member; NULL for free slots */
     /* slot -> its member, encoded for replies to MATCH, and for the lists of the others; size 0 for
      * free slots and for members too long */
@@ -72,31 +72,31 @@ struct rf_group {
 };
 
 /* Whether a registry hears the cluster whose members it lists. */
-enum rf_contact {
-    RF_CONTACT_GOOD = 0,
-    RF_CONTACT_UNJOINED, /* it has joined none of the registries that it was told: may know few */
-    RF_CONTACT_CUT_OFF,  /* hardly any member answers it: this is what was so before */
-    RF_CONTACT_LOST,     /* the same, for so long that it is of no use any more */
+enum rf_cluster_state {
+    RF_CLUSTER_CONNECTED = 0,
+    RF_CLUSTER_JOINING,  /* it has joined none of the registries that it was told: may know few */
+    RF_CLUSTER_ISOLATED, /* hardly any member answers it: this is what was so before */
+    RF_CLUSTER_UNAVAILABLE, /* the same, for so long that it is of no use any more */
 };
 
-/* "good", "unjoined", "cut-off", "lost". */
-const char *rf_contact_name(enum rf_contact contact);
+/* "connected", "joining", "isolated", "unavailable". */
+const char *rf_cluster_state_name(enum rf_cluster_state cluster_state);
 
 struct rf_catalog {
     struct rf_published published; /* first: a catalog is what is published */
     uint64_t version;              /* counts up on this node, from 1 */
     uint64_t digest; /* of placement and all members in rings: equal digests mean equal answers */
     struct rf_rule default_rule; /* for members without the tag; keys need their group's */
-    enum rf_contact contact;
+    enum rf_cluster_state cluster_state;
     const struct rf_group *const *groups; /* sorted by name */
     size_t groups_count;
     size_t members_count; /* all groups, remembered ones included */
-    size_t alive_count;
+    size_t in_ring_count;
     struct rf_catalog_index *index; /* private: name -> group */
 };
 
 /* The group of that name, or NULL. Lifetime: the epoch section's. Never allocates or blocks. */
-const struct rf_group *rf_catalog_group(const struct rf_catalog *catalog, const char *name,
+const struct rf_group *rf_catalog_group(const struct rf_catalog *catalog, const void *name,
                                         size_t name_size);
 
 /* The member that owns `hash`, or NULL if the group has none in its ring. */
@@ -125,29 +125,31 @@ void rf_catalog_free(struct rf_catalog *catalog);
 void rf_catalog_check(const struct rf_catalog *catalog);
 void rf_group_check(const struct rf_group *group);
 
-struct rf_roster; /* private to roster.c */
+struct rf_member_table; /* private to table.c */
 
 /* A member without a `placement` wants `default_rule`. */
-RF_NODISCARD int rf_roster_new(struct rf_rule default_rule, struct rf_roster **ret_roster,
-                               struct rf_error *err);
-void rf_roster_free(struct rf_roster *roster); /* catalogs live on */
+RF_NODISCARD int rf_member_table_new(struct rf_rule default_rule,
+                                     struct rf_member_table **ret_member_table,
+                                     struct rf_error *err);
+void rf_member_table_free(struct rf_member_table *table); /* catalogs live on */
 
 /*
  * Inserts or replaces the member of that id, in whatever group it was. Strings are copied.
  * Returns 1 if something changed, 0 if it was so already.
  * Errors: RF_ELIMIT a limit above, or the ring's; -EINVAL a member that rf_member_check refuses, or
- *         whose placement is unknown; -ENOMEM. The roster is as before: a member that was known
- *         stays what it was.
+ *         whose placement is unknown; -ENOMEM. The member table is as before: a member that was
+ * known stays what it was.
  */
-RF_NODISCARD int rf_roster_put(struct rf_roster *roster, const struct rf_member *member,
-                               struct rf_error *err);
+RF_NODISCARD int rf_member_table_put(struct rf_member_table *table, const struct rf_member *member,
+                                     struct rf_error *err);
 
 /*
  * Gives the member of that id another state. Returns 1 if something changed, 0 if it was so already
- * or there is no such member. Errors: RF_ELIMIT as rf_roster_put; the roster is as before.
+ * or there is no such member. Errors: RF_ELIMIT as rf_member_table_put; the member table is as
+ * before.
  */
-RF_NODISCARD int rf_roster_set_state(struct rf_roster *roster, const char *id,
-                                     enum rf_member_state state, struct rf_error *err);
+RF_NODISCARD int rf_member_table_set_state(struct rf_member_table *table, const char *id,
+                                           enum rf_member_state state, struct rf_error *err);
 
 /*
  * Decides in each touched group whether its sick members have keys. If a healthy member is in the
@@ -157,39 +159,42 @@ RF_NODISCARD int rf_roster_set_state(struct rf_roster *roster, const char *id,
  * A registry calls this after its changes, before it commits or takes a large group. A client's
  * copy does not: it is told the states. Cost: O(groups), plus O(members) for each touched group.
  */
-typedef void rf_roster_on_all_sick(void *context, const char *group, bool is_all_sick);
-void rf_roster_settle_sick(struct rf_roster *roster, rf_roster_on_all_sick *on_change,
-                           void *context);
+typedef void rf_member_table_on_all_sick(void *context, const char *group, bool is_all_sick);
+void rf_member_table_settle_sick(struct rf_member_table *table,
+                                 rf_member_table_on_all_sick *on_change, void *context);
 
-/* What the next catalogs say; RF_CONTACT_GOOD at first. Returns whether it was another. */
-bool rf_roster_set_contact(struct rf_roster *roster, enum rf_contact contact);
+/* What the next catalogs say; RF_CLUSTER_CONNECTED at first. Returns whether it was another. */
+bool rf_member_table_set_cluster_state(struct rf_member_table *table,
+                                       enum rf_cluster_state cluster_state);
 
 /* Forgets the member of that id. Returns 1 if there was one, else 0. */
-int rf_roster_remove(struct rf_roster *roster, const char *id);
+int rf_member_table_remove(struct rf_member_table *table, const char *id);
 
 /* Members in it, remembered ones included. */
-size_t rf_roster_members_count(const struct rf_roster *roster);
+size_t rf_member_table_members_count(const struct rf_member_table *table);
 
-/* The member of that id, in whatever state. False if there is none. Lifetime: until the roster
- * changes. */
-bool rf_roster_find(const struct rf_roster *roster, const char *id, struct rf_member *ret_member);
+/* The member of that id, in whatever state. False if there is none. Lifetime: until the member
+ * table changes. */
+bool rf_member_table_find(const struct rf_member_table *table, const char *id,
+                          struct rf_member *ret_member);
 
 /* What the next commit will say of a group; zeros if nobody is in it. */
-struct rf_roster_sums {
+struct rf_member_table_sums {
     uint64_t digest;
     size_t members_count;
-    size_t alive_count; /* in the ring */
+    size_t in_ring_count; /* in the ring */
 };
 
-struct rf_roster_sums rf_roster_sums(const struct rf_roster *roster, const char *group);
+struct rf_member_table_sums rf_member_table_sums(const struct rf_member_table *table,
+                                                 const char *group);
 
 /*
- * For resync: forgets every member that no rf_roster_put has named since rf_roster_mark; one that
- * was refused for a limit or for want of memory has named it too. rf_roster_sweep returns how many
- * were forgotten.
+ * For resync: forgets every member that no rf_member_table_put has named since
+ * rf_member_table_mark; one that was refused for a limit or for want of memory has named it too.
+ * rf_member_table_sweep returns how many were forgotten.
  */
-void rf_roster_mark(struct rf_roster *roster);
-size_t rf_roster_sweep(struct rf_roster *roster);
+void rf_member_table_mark(struct rf_member_table *table);
+size_t rf_member_table_sweep(struct rf_member_table *table);
 
 /*
  * Makes the next catalog: groups touched since the last commit are rebuilt, the others shared. The
@@ -199,38 +204,40 @@ size_t rf_roster_sweep(struct rf_roster *roster);
  * the last of which `err` names: they are in the catalog as they were before, and their changes
  * stay pending.
  *
- * Ownership: the caller owns it and hands it to rf_publish. It may outlive the roster.
+ * Ownership: the caller owns it and hands it to rf_publish. It may outlive the member table.
  * Errors:    -ENOMEM no catalog; all changes stay pending, a later commit may succeed.
  * Cost:      O(groups), plus O(members) and a copy of the ring for each touched group.
  */
-RF_NODISCARD int rf_roster_commit(struct rf_roster *roster, struct rf_catalog **ret_catalog,
-                                  struct rf_error *err);
+RF_NODISCARD int rf_member_table_commit(struct rf_member_table *table,
+                                        struct rf_catalog **ret_catalog, struct rf_error *err);
 
 /*
  * Large groups. The ring of 65 million points takes seconds to make, and the other groups shall not
- * wait for it. After rf_roster_set_large a commit leaves a touched group with so many points or
- * more as it was, if its ring has to change. Then another thread may make it:
+ * wait for it. After rf_member_table_set_large a commit leaves a touched group with so many points
+ * or more as it was, if its ring has to change. Then another thread may make it:
  *
- *   struct rf_large_group *large = rf_large_group_take(roster);
- *   rf_large_group_make(large);                     on any thread; the roster may change meanwhile
- *   code = rf_large_group_end(roster, large, err);  the next commit has the group as it was taken
+ *   struct rf_large_group *large = rf_large_group_take(member table);
+ *   rf_large_group_make(large);                     on any thread; the member table may change
+ * meanwhile code = rf_large_group_end(member table, large, err);  the next commit has the group as
+ * it was taken
  *
  * take: the one whose turn it is; NULL: none waits, or there is no memory. One group at a time.
  *       A group is passed over until the catalogs with its older rings are freed. So it never has
  *       more than two rings.
- * end:  frees `large`. Errors: those of rf_roster_commit; the group stays as it was, and waits.
+ * end:  frees `large`. Errors: those of rf_member_table_commit; the group stays as it was, and
+ * waits.
  */
 struct rf_large_group;
 
-void rf_roster_set_large(struct rf_roster *roster, uint64_t points_count);
-struct rf_large_group *rf_large_group_take(struct rf_roster *roster);
+void rf_member_table_set_large(struct rf_member_table *table, uint64_t points_count);
+struct rf_large_group *rf_large_group_take(struct rf_member_table *table);
 void rf_large_group_make(struct rf_large_group *large);
-RF_NODISCARD int rf_large_group_end(struct rf_roster *roster, struct rf_large_group *large,
+RF_NODISCARD int rf_large_group_end(struct rf_member_table *table, struct rf_large_group *large,
                                     struct rf_error *err);
 
 /* Gives back the memory that freed rings have left for the next ones: see rf_ring_free. To be
- * called when there has been no change for RF_ROSTER_TRIM_AFTER_MS, so that none wants it. */
-enum { RF_ROSTER_TRIM_AFTER_MS = 1000 };
-void rf_roster_trim(struct rf_roster *roster);
+ * called when there has been no change for RF_MEMBER_TABLE_TRIM_AFTER_MS, so that none wants it. */
+enum { RF_MEMBER_TABLE_TRIM_AFTER_MS = 1000 };
+void rf_member_table_trim(struct rf_member_table *table);
 
 #endif

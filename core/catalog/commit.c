@@ -11,31 +11,31 @@
 
 /*
  * A commit first makes everything that can fail, beside what is there: for each touched group the
- * sorted entries, the ring and the block, then the catalog. Only then does it change the roster,
- * and nothing of that can fail. A group that there was no memory for stays as it was, so that one
- * large group does not keep all others from changing; a failure of the rest throws the new parts
- * away.
+ * sorted entries, the ring and the block, then the catalog. Only then does it change the member
+ * table, and nothing of that can fail. A group that there was no memory for stays as it was, so
+ * that one large group does not keep all others from changing; a failure of the rest throws the new
+ * parts away.
  */
 
 static int compare_entries(const void *a, const void *b)
 {
-    const struct rf_roster_entry *const *entry_a = a;
-    const struct rf_roster_entry *const *entry_b = b;
+    const struct rf_member_table_entry *const *entry_a = a;
+    const struct rf_member_table_entry *const *entry_b = b;
     return strcmp((*entry_a)->id, (*entry_b)->id);
 }
 
 /* The members of a group now, sorted by id: what is left of those before, merged with the fresh. */
-static struct rf_roster_entry **collect_entries(const struct rf_roster_group *group)
+static struct rf_member_table_entry **collect_entries(const struct rf_member_table_group *group)
 {
-    struct rf_roster_entry **entries = calloc(group->members_count, sizeof(entries[0]));
-    struct rf_roster_entry **fresh = calloc(group->fresh_count + 1, sizeof(fresh[0]));
+    struct rf_member_table_entry **entries = calloc(group->members_count, sizeof(entries[0]));
+    struct rf_member_table_entry **fresh = calloc(group->fresh_count + 1, sizeof(fresh[0]));
     if (entries == NULL || fresh == NULL) {
         free(entries);
         free(fresh);
         return NULL;
     }
     size_t fresh_count = 0;
-    RF_LIST_EACH(entry, &group->fresh, struct rf_roster_entry, fresh) {
+    RF_LIST_EACH(entry, &group->fresh, struct rf_member_table_entry, fresh) {
         fresh[fresh_count++] = entry;
     }
     RF_ASSERT(fresh_count == group->fresh_count);
@@ -43,7 +43,7 @@ static struct rf_roster_entry **collect_entries(const struct rf_roster_group *gr
     size_t count = 0;
     size_t fresh_at = 0;
     for (size_t i = 0; i < group->entries_count; i++) {
-        struct rf_roster_entry *kept = group->entries[i];
+        struct rf_member_table_entry *kept = group->entries[i];
         if (!kept->is_gone) {
             while (fresh_at < fresh_count && strcmp(fresh[fresh_at]->id, kept->id) < 0) {
                 entries[count++] = fresh[fresh_at++];
@@ -72,8 +72,8 @@ struct ring_change {
 };
 
 /* A member as the next catalog lists it. */
-static struct rf_member listed(const struct rf_roster_group *group,
-                               const struct rf_roster_entry *entry)
+static struct rf_member listed(const struct rf_member_table_group *group,
+                               const struct rf_member_table_entry *entry)
 {
     return rf_member_under(group->tally.rule, entry->member);
 }
@@ -85,7 +85,7 @@ static uint32_t ring_weight(const struct rf_member *member)
 }
 
 /* Sets `points` of all next entries: in some placements one member changes those of all. */
-static int count_points(const struct rf_roster_group *group)
+static int count_points(const struct rf_member_table_group *group)
 {
     const size_t count = group->members_count;
     struct rf_rule_member *members = calloc(count, sizeof(members[0]));
@@ -107,7 +107,8 @@ static int count_points(const struct rf_roster_group *group)
 }
 
 /* Whether a member has the same points in the next ring as in the last one. */
-static bool stays_in_ring(const struct rf_roster_group *group, const struct rf_roster_entry *entry)
+static bool stays_in_ring(const struct rf_member_table_group *group,
+                          const struct rf_member_table_entry *entry)
 {
     if (!entry->in_ring || entry->is_gone) {
         return false;
@@ -125,7 +126,7 @@ static void ring_change_fini(struct ring_change *change)
     free(change->added_slots);
 }
 
-static int ring_change_init(struct ring_change *change, const struct rf_roster_group *group)
+static int ring_change_init(struct ring_change *change, const struct rf_member_table_group *group)
 {
     *change = (struct ring_change){
         .removed_slots = calloc(group->entries_count + 1, sizeof(change->removed_slots[0])),
@@ -143,7 +144,7 @@ static int ring_change_init(struct ring_change *change, const struct rf_roster_g
         }
     }
     for (size_t i = 0; i < group->members_count; i++) {
-        const struct rf_roster_entry *entry = group->next_entries[i];
+        const struct rf_member_table_entry *entry = group->next_entries[i];
         change->points_count += entry->points;
         if (entry->points > 0 && !stays_in_ring(group, entry)) {
             change->added[change->added_count++] =
@@ -154,11 +155,11 @@ static int ring_change_init(struct ring_change *change, const struct rf_roster_g
 }
 
 /* *ret_shared is NULL if nobody is in the ring, else referred to once more. */
-static int make_ring(const struct rf_roster_group *group, struct ring_change *change,
+static int make_ring(const struct rf_member_table_group *group, struct ring_change *change,
                      struct rf_shared_ring **ret_shared, struct rf_error *err)
 {
     struct rf_shared_ring *before = group->committed == NULL ? NULL : group->committed->shared;
-    if (group->alive_count == 0) {
+    if (group->in_ring_count == 0) {
         *ret_shared = NULL;
         return 0;
     }
@@ -168,7 +169,7 @@ static int make_ring(const struct rf_roster_group *group, struct ring_change *ch
     }
     struct rf_shared_ring *shared = calloc(1, sizeof(*shared));
     if (shared == NULL) {
-        return rf_error_set(err, -ENOMEM, "ring of %zu members", group->alive_count);
+        return rf_error_set(err, -ENOMEM, "ring of %zu members", group->in_ring_count);
     }
     int code;
     if (before == NULL || rf_ring_placement(before->ring) != group->tally.rule.placement) {
@@ -211,17 +212,18 @@ static void forget(struct forgotten *forgotten, const char *id, uint64_t version
     forgotten->list[forgotten->count++] = (struct rf_forgotten){.id = id, .version = version};
 }
 
-static bool has_new_rule(const struct rf_roster_group *group)
+static bool has_new_rule(const struct rf_member_table_group *group)
 {
     return group->committed != NULL &&
            rf_rule_compare(group->committed->group.rule, group->tally.rule) != 0;
 }
 
 /* What the next commit will say was forgotten. */
-static void collect_forgotten(const struct rf_roster *roster, const struct rf_roster_group *group,
+static void collect_forgotten(const struct rf_member_table *table,
+                              const struct rf_member_table_group *group,
                               struct forgotten *forgotten)
 {
-    const uint64_t version = roster->version + 1;
+    const uint64_t version = table->version + 1;
     *forgotten = (struct forgotten){.since = version};
     /* A new rule may change the weight and the point of every member. */
     if (group->committed == NULL || has_new_rule(group)) {
@@ -241,7 +243,8 @@ static void collect_forgotten(const struct rf_roster *roster, const struct rf_ro
 
 /* ---- groups ---- */
 
-static size_t strings_size(const struct rf_roster_group *group, const struct forgotten *forgotten)
+static size_t strings_size(const struct rf_member_table_group *group,
+                           const struct forgotten *forgotten)
 {
     size_t size = group->name_size + 1;
     for (size_t i = 0; i < group->members_count; i++) {
@@ -270,7 +273,7 @@ static void fill_shares(struct rf_group_block *block, float *shares, size_t slot
     group->shares = shares;
 }
 
-static void fill_block(struct rf_group_block *block, const struct rf_roster_group *group,
+static void fill_block(struct rf_group_block *block, const struct rf_member_table_group *group,
                        const struct ring_change *change, const struct forgotten *forgotten,
                        size_t slots_count)
 {
@@ -287,7 +290,7 @@ static void fill_block(struct rf_group_block *block, const struct rf_roster_grou
     memset(by_slot, 0, slots_count * sizeof(by_slot[0]));
     block->group.name = rf_text_put(&strings, group->name);
     for (size_t i = 0; i < group->members_count; i++) {
-        const struct rf_roster_entry *entry = group->next_entries[i];
+        const struct rf_member_table_entry *entry = group->next_entries[i];
         members[i] = listed(group, entry);
         members[i].id = rf_text_put(&strings, members[i].id);
         members[i].group = block->group.name;
@@ -319,15 +322,15 @@ static void fill_block(struct rf_group_block *block, const struct rf_roster_grou
 }
 
 /* Takes `shared` if it succeeds. */
-static struct rf_group_block *make_block(const struct rf_roster *roster,
-                                         const struct rf_roster_group *group,
+static struct rf_group_block *make_block(const struct rf_member_table *table,
+                                         const struct rf_member_table_group *group,
                                          const struct ring_change *change,
                                          struct rf_shared_ring *shared)
 {
     const size_t line_size = _Alignof(struct rf_group_block);
     const size_t slots_count = shared == NULL ? 0 : rf_ring_slots_count(shared->ring);
     struct forgotten forgotten;
-    collect_forgotten(roster, group, &forgotten);
+    collect_forgotten(table, group, &forgotten);
     size_t size =
         sizeof(struct rf_group_block) +
         group->members_count * (sizeof(struct rf_member) + sizeof(uint64_t) + sizeof(float)) +
@@ -345,13 +348,13 @@ static struct rf_group_block *make_block(const struct rf_roster *roster,
         .group =
             {
                 .name_size = group->name_size,
-                .version = roster->version + 1,
+                .version = table->version + 1,
                 .digest = rf_tally_digest(&group->tally),
                 .rule = group->tally.rule,
                 .outvoted_count = group->tally.outvoted_count,
                 .ring = shared == NULL ? NULL : shared->ring,
                 .members_count = group->members_count,
-                .alive_count = group->alive_count,
+                .in_ring_count = group->in_ring_count,
                 .since = forgotten.since,
                 .forgotten_count = forgotten.count,
             },
@@ -362,7 +365,7 @@ static struct rf_group_block *make_block(const struct rf_roster *roster,
     return block;
 }
 
-static void discard_group(struct rf_roster_group *group)
+static void discard_group(struct rf_member_table_group *group)
 {
     rf_group_block_unref(group->next);
     free(group->next_entries);
@@ -370,8 +373,8 @@ static void discard_group(struct rf_roster_group *group)
     group->next_entries = NULL;
 }
 
-int rf_roster_group_prepare(const struct rf_roster *roster, struct rf_roster_group *group,
-                            struct rf_error *err)
+int rf_member_table_group_prepare(const struct rf_member_table *table,
+                                  struct rf_member_table_group *group, struct rf_error *err)
 {
     RF_ASSERT(group->members_count > 0);
     RF_ASSERT(group->next == NULL && group->next_entries == NULL);
@@ -392,7 +395,7 @@ int rf_roster_group_prepare(const struct rf_roster *roster, struct rf_roster_gro
     if (code != 0) {
         code = rf_error_prefix(err, code, "group '%s'", group->name);
     } else {
-        group->next = make_block(roster, group, &change, shared);
+        group->next = make_block(table, group, &change, shared);
         if (group->next == NULL) {
             rf_shared_ring_unref(shared);
             code = rf_error_set(err, -ENOMEM, "group '%s' of %zu members", group->name,
@@ -406,13 +409,14 @@ int rf_roster_group_prepare(const struct rf_roster *roster, struct rf_roster_gro
     return code;
 }
 
-void rf_roster_entries_place(struct rf_roster_entry **entries, const struct rf_group *group)
+void rf_member_table_entries_place(struct rf_member_table_entry **entries,
+                                   const struct rf_group *group)
 {
     const size_t slots_count = group->ring == NULL ? 0 : rf_ring_slots_count(group->ring);
     for (size_t slot = 0; slot < slots_count; slot++) {
         const struct rf_member *member = group->by_slot[slot];
         if (member != NULL) {
-            struct rf_roster_entry *entry = entries[member - group->members];
+            struct rf_member_table_entry *entry = entries[member - group->members];
             RF_ASSERT(!entry->in_ring); /* a member has one slot */
             entry->in_ring = true;
             entry->slot = (uint16_t)slot;
@@ -420,24 +424,24 @@ void rf_roster_entries_place(struct rf_roster_entry **entries, const struct rf_g
     }
 }
 
-/* The roster takes over what was made for a group with members. Cannot fail. */
-static void accept_group(struct rf_roster_group *group)
+/* The member table takes over what was made for a group with members. Cannot fail. */
+static void accept_group(struct rf_member_table_group *group)
 {
     const struct rf_group *next = &group->next->group;
     RF_ASSERT(group->is_dirty && !group->is_taken);
     RF_ASSERT(next->members_count == group->members_count);
     for (size_t i = 0; i < group->entries_count; i++) {
         if (group->entries[i]->is_gone) {
-            rf_roster_entry_free(group->entries[i]);
+            rf_member_table_entry_free(group->entries[i]);
         }
     }
     for (size_t i = 0; i < group->members_count; i++) {
-        struct rf_roster_entry *entry = group->next_entries[i];
+        struct rf_member_table_entry *entry = group->next_entries[i];
         entry->is_fresh = false;
         entry->fresh = (struct rf_list_link){0};
         entry->in_ring = false;
     }
-    rf_roster_entries_place(group->next_entries, next);
+    rf_member_table_entries_place(group->next_entries, next);
     rf_group_block_unref(group->committed);
     free(group->entries);
     group->committed = group->next;
@@ -452,7 +456,7 @@ static void accept_group(struct rf_roster_group *group)
 
 /* ---- large groups ---- */
 
-uint64_t rf_roster_group_points(const struct rf_roster_group *group)
+uint64_t rf_member_table_group_points(const struct rf_member_table_group *group)
 {
     const struct rf_ring *ring = group->committed == NULL ? NULL : group->committed->group.ring;
     const uint64_t before = ring == NULL ? 0 : rf_ring_points_count(ring);
@@ -461,7 +465,7 @@ uint64_t rf_roster_group_points(const struct rf_roster_group *group)
 }
 
 /* Whether something has changed that the ring is made of. */
-static bool changes_ring(const struct rf_roster_group *group)
+static bool changes_ring(const struct rf_member_table_group *group)
 {
     for (size_t i = 0; i < group->entries_count; i++) {
         const struct rf_member *before = &group->committed->group.members[i];
@@ -472,7 +476,7 @@ static bool changes_ring(const struct rf_roster_group *group)
             return true;
         }
     }
-    RF_LIST_EACH(entry, &group->fresh, struct rf_roster_entry, fresh) {
+    RF_LIST_EACH(entry, &group->fresh, struct rf_member_table_entry, fresh) {
         if (rf_member_is_in_ring(entry->member.state)) {
             return true;
         }
@@ -480,18 +484,19 @@ static bool changes_ring(const struct rf_roster_group *group)
     return has_new_rule(group);
 }
 
-bool rf_roster_group_is_left(const struct rf_roster *roster, const struct rf_roster_group *group)
+bool rf_member_table_group_is_left(const struct rf_member_table *table,
+                                   const struct rf_member_table_group *group)
 {
     return group->is_taken ||
-           (roster->large_points > 0 && group->is_dirty && group->alive_count > 0 &&
-            rf_roster_group_points(group) >= roster->large_points && changes_ring(group));
+           (table->large_points > 0 && group->is_dirty && group->in_ring_count > 0 &&
+            rf_member_table_group_points(group) >= table->large_points && changes_ring(group));
 }
 
 /* ---- catalogs ---- */
 
 /* What the next catalog has of a group; NULL: nothing. A touched group that memory was short for,
  * or that is left out, is as it was. */
-static const struct rf_group_block *next_block(const struct rf_roster_group *group)
+static const struct rf_group_block *next_block(const struct rf_member_table_group *group)
 {
     if (group->is_left) {
         return group->committed;
@@ -503,11 +508,10 @@ static const struct rf_group_block *next_block(const struct rf_roster_group *gro
 }
 
 /* Refers to nothing yet, so that it can be thrown away by free. */
-static struct rf_catalog *make_catalog(const struct rf_roster *roster)
+static struct rf_catalog *make_catalog(const struct rf_member_table *table)
 {
     const struct rf_group **groups = NULL;
-    struct rf_catalog *catalog =
-        malloc(sizeof(*catalog) + roster->groups_count * sizeof(groups[0]));
+    struct rf_catalog *catalog = malloc(sizeof(*catalog) + table->groups_count * sizeof(groups[0]));
     if (catalog == NULL) {
         return NULL;
     }
@@ -515,30 +519,29 @@ static struct rf_catalog *make_catalog(const struct rf_roster *roster)
     uint64_t groups_sum = 0;
     size_t count = 0;
     size_t members_count = 0;
-    size_t alive_count = 0;
-    bool is_renamed = roster->index == NULL;
-    for (size_t i = 0; i < roster->groups_count; i++) {
-        const struct rf_group_block *block = next_block(roster->groups[i]);
-        is_renamed |= (block == NULL) != (roster->groups[i]->committed == NULL);
+    size_t in_ring_count = 0;
+    bool is_renamed = table->index == NULL;
+    for (size_t i = 0; i < table->groups_count; i++) {
+        const struct rf_group_block *block = next_block(table->groups[i]);
+        is_renamed |= (block == NULL) != (table->groups[i]->committed == NULL);
         if (block != NULL) {
             groups[count++] = &block->group;
             groups_sum += block->group.digest;
             members_count += block->group.members_count;
-            alive_count += block->group.alive_count;
+            in_ring_count += block->group.in_ring_count;
         }
     }
     *catalog = (struct rf_catalog){
         .published = {.free = rf_catalog_free_published},
-        .version = roster->version + 1,
-        .digest = rf_digest_catalog(roster->default_rule, groups_sum),
-        .default_rule = roster->default_rule,
-        .contact = roster->contact,
+        .version = table->version + 1,
+        .digest = rf_digest_catalog(table->default_rule, groups_sum),
+        .default_rule = table->default_rule,
+        .cluster_state = table->cluster_state,
         .groups = groups,
         .groups_count = count,
         .members_count = members_count,
-        .alive_count = alive_count,
-        .index =
-            is_renamed ? rf_catalog_index_new(groups, count, roster->hash_seed) : roster->index,
+        .in_ring_count = in_ring_count,
+        .index = is_renamed ? rf_catalog_index_new(groups, count, table->hash_seed) : table->index,
     };
     if (catalog->index == NULL) {
         free(catalog);
@@ -547,22 +550,22 @@ static struct rf_catalog *make_catalog(const struct rf_roster *roster)
     return catalog;
 }
 
-/* The roster takes over all that was made; groups that were not stay touched. Cannot fail. */
-static void accept_catalog(struct rf_roster *roster, struct rf_catalog *catalog)
+/* The member table takes over all that was made; groups that were not stay touched. Cannot fail. */
+static void accept_catalog(struct rf_member_table *table, struct rf_catalog *catalog)
 {
-    RF_ASSERT(catalog->version == roster->version + 1);
-    if (catalog->index != roster->index) {
-        rf_catalog_index_unref(roster->index);
-        roster->index = catalog->index; /* made with one reference: the roster's */
+    RF_ASSERT(catalog->version == table->version + 1);
+    if (catalog->index != table->index) {
+        rf_catalog_index_unref(table->index);
+        table->index = catalog->index; /* made with one reference: the member table's */
     }
     catalog->index->refs++;
     size_t kept_count = 0;
-    roster->is_dirty = false;
-    roster->has_left = false;
-    for (size_t i = 0; i < roster->groups_count; i++) {
-        struct rf_roster_group *group = roster->groups[i];
+    table->is_dirty = false;
+    table->has_left = false;
+    for (size_t i = 0; i < table->groups_count; i++) {
+        struct rf_member_table_group *group = table->groups[i];
         if (group->members_count == 0 && !group->is_left) {
-            rf_roster_group_free(group);
+            rf_member_table_group_free(group);
             continue;
         }
         if (group->next != NULL) {
@@ -571,26 +574,27 @@ static void accept_catalog(struct rf_roster *roster, struct rf_catalog *catalog)
         if (group->committed != NULL) {
             group->committed->refs++;
         }
-        roster->is_dirty |= group->is_dirty && !group->is_left;
-        roster->has_left |= group->is_left;
-        roster->groups[kept_count++] = group;
+        table->is_dirty |= group->is_dirty && !group->is_left;
+        table->has_left |= group->is_left;
+        table->groups[kept_count++] = group;
     }
-    RF_ASSERT(kept_count >= roster->groups_used);
-    roster->groups_count = kept_count;
-    roster->version = catalog->version;
+    RF_ASSERT(kept_count >= table->groups_used);
+    table->groups_count = kept_count;
+    table->version = catalog->version;
 }
 
 /* Prepares every touched group, as far as there is memory. Returns 0, 1 if some of what has changed
  * is not prepared, or the code if nothing is. */
-static int prepare_groups(const struct rf_roster *roster, struct rf_error *err)
+static int prepare_groups(const struct rf_member_table *table, struct rf_error *err)
 {
     bool is_any_ready = false;
     int code = 0;
-    for (size_t i = 0; i < roster->groups_count; i++) {
-        struct rf_roster_group *group = roster->groups[i];
-        group->is_left = rf_roster_group_is_left(roster, group);
+    for (size_t i = 0; i < table->groups_count; i++) {
+        struct rf_member_table_group *group = table->groups[i];
+        group->is_left = rf_member_table_group_is_left(table, group);
         if (group->is_dirty && !group->is_left) {
-            int ret = group->members_count > 0 ? rf_roster_group_prepare(roster, group, err) : 0;
+            int ret =
+                group->members_count > 0 ? rf_member_table_group_prepare(table, group, err) : 0;
             is_any_ready |= ret == 0;
             code = ret != 0 ? ret : code;
         }
@@ -598,36 +602,36 @@ static int prepare_groups(const struct rf_roster *roster, struct rf_error *err)
     return code != 0 && is_any_ready ? 1 : code;
 }
 
-int rf_roster_commit(struct rf_roster *roster, struct rf_catalog **ret_catalog,
-                     struct rf_error *err)
+int rf_member_table_commit(struct rf_member_table *table, struct rf_catalog **ret_catalog,
+                           struct rf_error *err)
 {
     struct rf_catalog *catalog = NULL;
-    if (!roster->is_dirty) {
+    if (!table->is_dirty) {
         *ret_catalog = NULL;
         return 0;
     }
-    int code = prepare_groups(roster, err);
+    int code = prepare_groups(table, err);
     if (code >= 0) {
-        catalog = make_catalog(roster);
+        catalog = make_catalog(table);
         if (catalog == NULL) {
-            code = rf_error_set(err, -ENOMEM, "catalog of %zu groups", roster->groups_used);
+            code = rf_error_set(err, -ENOMEM, "catalog of %zu groups", table->groups_used);
         }
     }
     if (code < 0) {
-        for (size_t i = 0; i < roster->groups_count; i++) {
-            discard_group(roster->groups[i]);
+        for (size_t i = 0; i < table->groups_count; i++) {
+            discard_group(table->groups[i]);
         }
         return code;
     }
-    accept_catalog(roster, catalog);
+    accept_catalog(table, catalog);
     *ret_catalog = catalog;
     return code;
 }
 
-void rf_roster_trim(struct rf_roster *roster)
+void rf_member_table_trim(struct rf_member_table *table)
 {
-    for (size_t i = 0; i < roster->groups_count; i++) {
-        const struct rf_group_block *committed = roster->groups[i]->committed;
+    for (size_t i = 0; i < table->groups_count; i++) {
+        const struct rf_group_block *committed = table->groups[i]->committed;
         if (committed != NULL && committed->shared != NULL) {
             rf_ring_trim(committed->shared->ring);
         }

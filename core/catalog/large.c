@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * large.c - groups whose rings take long to make. Another thread works on a copy of the group and
- * its entries, so the roster can change meanwhile. The entries that were copied are marked as
+ * its entries, so the member table can change meanwhile. The entries that were copied are marked as
  * taken: one that goes meanwhile is kept, because the ring that is being made has it.
  */
 #include <stdlib.h>
@@ -11,29 +11,30 @@
 #include "core/catalog/member_table_private.h"
 
 struct rf_large_group {
-    struct rf_roster settings; /* what rf_roster_group_prepare reads of the roster */
-    struct rf_roster_group *group;
-    struct rf_roster_group *copy;
+    struct rf_member_table
+        settings; /* what rf_member_table_group_prepare reads of the member table */
+    struct rf_member_table_group *group;
+    struct rf_member_table_group *copy;
     int code;
     struct rf_error err;
 };
 
-void rf_roster_set_large(struct rf_roster *roster, uint64_t points_count)
+void rf_member_table_set_large(struct rf_member_table *table, uint64_t points_count)
 {
-    roster->large_points = points_count;
+    table->large_points = points_count;
 }
 
 /* ---- copies ---- */
 
-static struct rf_roster_entry *copy_entry(struct rf_roster_entry *entry)
+static struct rf_member_table_entry *copy_entry(struct rf_member_table_entry *entry)
 {
     const size_t size = sizeof(*entry) + strlen(entry->id) + 1;
-    struct rf_roster_entry *copy = malloc(size);
+    struct rf_member_table_entry *copy = malloc(size);
     if (copy == NULL) {
         return NULL;
     }
     memcpy(copy, entry, size);
-    if (!rf_roster_entry_set(copy, &entry->member)) {
+    if (!rf_member_table_entry_set(copy, &entry->member)) {
         free(copy);
         return NULL;
     }
@@ -42,18 +43,18 @@ static struct rf_roster_entry *copy_entry(struct rf_roster_entry *entry)
     return copy;
 }
 
-static void free_copy(struct rf_roster_group *copy)
+static void free_copy(struct rf_member_table_group *copy)
 {
     copy->committed = NULL; /* is the group's */
-    rf_roster_group_free(copy);
+    rf_member_table_group_free(copy);
 }
 
-static struct rf_roster_group *copy_group(const struct rf_roster_group *group)
+static struct rf_member_table_group *copy_group(const struct rf_member_table_group *group)
 {
     RF_ASSERT(group->next == NULL); /* no commit is under way */
     const size_t size = sizeof(*group) + group->name_size + 1;
-    struct rf_roster_group *copy = malloc(size);
-    struct rf_roster_entry **entries = calloc(group->entries_count + 1, sizeof(entries[0]));
+    struct rf_member_table_group *copy = malloc(size);
+    struct rf_member_table_entry **entries = calloc(group->entries_count + 1, sizeof(entries[0]));
     if (copy == NULL || entries == NULL) {
         free(copy);
         free(entries);
@@ -71,8 +72,8 @@ static struct rf_roster_group *copy_group(const struct rf_roster_group *group)
         }
         copy->entries_count++;
     }
-    RF_LIST_EACH(entry, &group->fresh, struct rf_roster_entry, fresh) {
-        struct rf_roster_entry *fresh = copy_entry(entry);
+    RF_LIST_EACH(entry, &group->fresh, struct rf_member_table_entry, fresh) {
+        struct rf_member_table_entry *fresh = copy_entry(entry);
         if (fresh == NULL) {
             free_copy(copy);
             return NULL;
@@ -84,25 +85,25 @@ static struct rf_roster_group *copy_group(const struct rf_roster_group *group)
 
 /* Large groups take turns, so that one that changes all the time does not keep the others. Of new
  * ones the smallest is first. */
-static bool is_before(const struct rf_roster_group *a, const struct rf_roster_group *b)
+static bool is_before(const struct rf_member_table_group *a, const struct rf_member_table_group *b)
 {
     return a->turn != b->turn ? a->turn < b->turn
-                              : rf_roster_group_points(a) < rf_roster_group_points(b);
+                              : rf_member_table_group_points(a) < rf_member_table_group_points(b);
 }
 
-static bool has_older_ring(const struct rf_roster_group *group)
+static bool has_older_ring(const struct rf_member_table_group *group)
 {
     const struct rf_ring *ring = group->committed != NULL ? group->committed->group.ring : NULL;
     return ring != NULL && rf_ring_has_kin(ring);
 }
 
-static struct rf_roster_group *find_next(const struct rf_roster *roster)
+static struct rf_member_table_group *find_next(const struct rf_member_table *table)
 {
-    struct rf_roster_group *next = NULL;
-    for (size_t i = 0; i < roster->groups_count; i++) {
-        struct rf_roster_group *group = roster->groups[i];
-        if (!group->is_taken && rf_roster_group_is_left(roster, group) && !has_older_ring(group) &&
-            (next == NULL || is_before(group, next))) {
+    struct rf_member_table_group *next = NULL;
+    for (size_t i = 0; i < table->groups_count; i++) {
+        struct rf_member_table_group *group = table->groups[i];
+        if (!group->is_taken && rf_member_table_group_is_left(table, group) &&
+            !has_older_ring(group) && (next == NULL || is_before(group, next))) {
             next = group;
         }
     }
@@ -110,22 +111,22 @@ static struct rf_roster_group *find_next(const struct rf_roster *roster)
 }
 
 /* Marks the members of the group, or undoes it. */
-static void mark_taken(const struct rf_roster_group *copy, bool is_taken)
+static void mark_taken(const struct rf_member_table_group *copy, bool is_taken)
 {
     for (size_t i = 0; i < copy->entries_count; i++) {
         copy->entries[i]->origin->is_taken = is_taken && !copy->entries[i]->is_gone;
     }
-    RF_LIST_EACH(entry, &copy->fresh, struct rf_roster_entry, fresh) {
+    RF_LIST_EACH(entry, &copy->fresh, struct rf_member_table_entry, fresh) {
         RF_ASSERT(entry->origin->is_taken != is_taken);
         entry->origin->is_taken = is_taken;
     }
 }
 
-struct rf_large_group *rf_large_group_take(struct rf_roster *roster)
+struct rf_large_group *rf_large_group_take(struct rf_member_table *table)
 {
-    struct rf_roster_group *group = roster->has_left ? find_next(roster) : NULL;
+    struct rf_member_table_group *group = table->has_left ? find_next(table) : NULL;
     struct rf_large_group *large = group == NULL ? NULL : calloc(1, sizeof(*large));
-    struct rf_roster_group *copy = large == NULL ? NULL : copy_group(group);
+    struct rf_member_table_group *copy = large == NULL ? NULL : copy_group(group);
     if (copy == NULL) {
         free(large);
         return NULL;
@@ -134,9 +135,9 @@ struct rf_large_group *rf_large_group_take(struct rf_roster *roster)
     mark_taken(copy, true);
     group->is_taken = true;
     group->is_dirty = false;
-    group->turn = ++roster->takes_count;
-    large->settings = (struct rf_roster){
-        .version = roster->version,
+    group->turn = ++table->takes_count;
+    large->settings = (struct rf_member_table){
+        .version = table->version,
     };
     large->group = group;
     large->copy = copy;
@@ -145,12 +146,13 @@ struct rf_large_group *rf_large_group_take(struct rf_roster *roster)
 
 void rf_large_group_make(struct rf_large_group *large)
 {
-    large->code = rf_roster_group_prepare(&large->settings, large->copy, &large->err);
+    large->code = rf_member_table_group_prepare(&large->settings, large->copy, &large->err);
 }
 
 /* ---- the end ---- */
 
-static void stop_being_fresh(struct rf_roster_group *group, struct rf_roster_entry *entry)
+static void stop_being_fresh(struct rf_member_table_group *group,
+                             struct rf_member_table_entry *entry)
 {
     if (entry->is_fresh) {
         RF_ASSERT(group->fresh_count > 0);
@@ -161,56 +163,56 @@ static void stop_being_fresh(struct rf_roster_group *group, struct rf_roster_ent
 }
 
 /* The group is as if it had not been taken. */
-static void give_back(struct rf_roster *roster, struct rf_roster_group *group,
-                      const struct rf_roster_group *copy)
+static void give_back(struct rf_member_table *table, struct rf_member_table_group *group,
+                      const struct rf_member_table_group *copy)
 {
     mark_taken(copy, false);
-    RF_LIST_EACH(entry, &copy->fresh, struct rf_roster_entry, fresh) {
+    RF_LIST_EACH(entry, &copy->fresh, struct rf_member_table_entry, fresh) {
         if (entry->origin->is_gone) { /* no commit has seen it */
             stop_being_fresh(group, entry->origin);
-            rf_roster_entry_free(entry->origin);
+            rf_member_table_entry_free(entry->origin);
         }
     }
     group->is_dirty = true;
     group->is_taken = false;
-    rf_roster_group_drop_if_unused(roster, group);
+    rf_member_table_group_drop_if_unused(table, group);
 }
 
 /*
  * The group takes over what was made, as a commit does. This has a version of its own, before that
  * of the next catalog: what has changed meanwhile is newer.
  */
-static void accept(struct rf_roster *roster, struct rf_roster_group *group,
-                   struct rf_roster_group *copy)
+static void accept(struct rf_member_table *table, struct rf_member_table_group *group,
+                   struct rf_member_table_group *copy)
 {
     RF_ASSERT(copy->entries_count == group->entries_count);
     struct rf_group_block *block = copy->next;
-    struct rf_roster_entry **entries = copy->next_entries;
+    struct rf_member_table_entry **entries = copy->next_entries;
     const size_t count = copy->members_count;
-    block->group.version = ++roster->version;
+    block->group.version = ++table->version;
     mark_taken(copy, false);
     for (size_t i = 0; i < group->entries_count; i++) {
         if (copy->entries[i]->is_gone) { /* it was gone before */
-            rf_roster_entry_free(group->entries[i]);
+            rf_member_table_entry_free(group->entries[i]);
         }
     }
     for (size_t i = 0; i < count; i++) {
-        struct rf_roster_entry *entry = entries[i]->origin;
+        struct rf_member_table_entry *entry = entries[i]->origin;
         stop_being_fresh(group, entry);
         entry->in_ring = false;
         if (!rf_member_is_equal(&entry->member, &entries[i]->member)) {
-            entry->changed = roster->version + 1;
+            entry->changed = table->version + 1;
         }
         entries[i] = entry;
     }
-    RF_LIST_EACH(entry, &group->fresh, struct rf_roster_entry, fresh) {
-        entry->changed = roster->version + 1;
+    RF_LIST_EACH(entry, &group->fresh, struct rf_member_table_entry, fresh) {
+        entry->changed = table->version + 1;
     }
-    rf_roster_entries_place(entries, &block->group);
+    rf_member_table_entries_place(entries, &block->group);
     if (group->committed == NULL) { /* the index of names lacks it */
-        block->group.since = roster->version;
-        rf_catalog_index_unref(roster->index);
-        roster->index = NULL;
+        block->group.since = table->version;
+        rf_catalog_index_unref(table->index);
+        table->index = NULL;
     }
     rf_group_block_unref(group->committed);
     free(group->entries);
@@ -222,18 +224,19 @@ static void accept(struct rf_roster *roster, struct rf_roster_group *group,
     copy->next_entries = NULL;
 }
 
-int rf_large_group_end(struct rf_roster *roster, struct rf_large_group *large, struct rf_error *err)
+int rf_large_group_end(struct rf_member_table *table, struct rf_large_group *large,
+                       struct rf_error *err)
 {
     RF_ASSERT(large->group->is_taken);
     RF_ASSERT(large->group->committed == large->copy->committed); /* commits left it out */
     const int code = large->code;
     if (code < 0) {
         (void)rf_error_set(err, code, "%s", large->err.text);
-        give_back(roster, large->group, large->copy);
+        give_back(table, large->group, large->copy);
     } else {
-        accept(roster, large->group, large->copy);
+        accept(table, large->group, large->copy);
     }
-    roster->is_dirty = true;
+    table->is_dirty = true;
     free_copy(large->copy);
     free(large);
     return code;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * member_table_private.h - the writer's table of members, shared by roster.c (what is so now) and
+ * member_table_private.h - the writer's table of members, shared by table.c (what is so now) and
  * commit.c (the next catalog).
  */
 #ifndef RF_CORE_CATALOG_MEMBER_TABLE_PRIVATE_H
@@ -19,21 +19,21 @@
  * commit holds of it, which is what the next ring is made from. An entry that was in the last
  * commit and is gone since stays in its group's `entries` until the next one, for its slot.
  */
-struct rf_roster_entry {
-    struct rf_table_link by_id;
-    struct rf_roster_group *group;
+struct rf_member_table_entry {
+    struct rf_hash_table_link by_id;
+    struct rf_member_table_group *group;
     struct rf_member member; /* as it was put */
     char *texts;             /* its addr, point and placement */
     struct rf_rule vote;     /* its placement, or the default */
     uint64_t changed;        /* the version of the commit that shows its last change first */
-    uint64_t generation;     /* of the last rf_roster_mark before it was put last */
+    uint64_t generation;     /* of the last rf_member_table_mark before it was put last */
 
     bool is_gone;
     bool is_fresh; /* came after the last commit: in `fresh`, not in `entries` */
     struct rf_list_link fresh;
 
-    bool is_taken;                  /* by the copy of a large group that is being made */
-    struct rf_roster_entry *origin; /* of an entry of such a copy */
+    bool is_taken;                        /* by the copy of a large group that is being made */
+    struct rf_member_table_entry *origin; /* of an entry of such a copy */
 
     bool in_ring; /* of the last commit */
     uint16_t slot;
@@ -43,46 +43,46 @@ struct rf_roster_entry {
     char id[];
 };
 
-struct rf_roster_group {
+struct rf_member_table_group {
     /* Now. */
     size_t members_count;
-    size_t alive_count;
+    size_t in_ring_count;
     struct rf_tally tally;
     bool is_dirty;        /* touched since the last commit, or since it was taken */
     bool is_taken;        /* a copy of it is being made */
     uint64_t turn;        /* when it was taken last, in takes; 0: never */
-    bool is_all_sick;     /* at the last rf_roster_settle_sick */
+    bool is_all_sick;     /* at the last rf_member_table_settle_sick */
     bool is_left;         /* the commit under way leaves it as it was */
     struct rf_list fresh; /* entries that came after the last commit */
     size_t fresh_count;
 
     /* In the last commit. */
-    struct rf_group_block *committed; /* NULL: it was not in it */
-    struct rf_roster_entry **entries; /* [i] is committed->group.members[i], or gone */
+    struct rf_group_block *committed;       /* NULL: it was not in it */
+    struct rf_member_table_entry **entries; /* [i] is committed->group.members[i], or gone */
     size_t entries_count;
 
     /* While a commit is made, else NULL. */
     struct rf_group_block *next;
-    struct rf_roster_entry **next_entries;
+    struct rf_member_table_entry **next_entries;
 
     size_t name_size;
     char name[];
 };
 
-struct rf_roster {
+struct rf_member_table {
     struct rf_rule default_rule;
-    enum rf_contact contact;
-    struct rf_table entries; /* by id */
+    enum rf_cluster_state cluster_state;
+    struct rf_hash_table entries; /* by id */
     uint64_t hash_seed;
 
     /* Sorted by name; those without members are kept while they were in the last commit. */
-    struct rf_roster_group **groups;
+    struct rf_member_table_group **groups;
     size_t groups_count;
     size_t groups_capacity;
     size_t groups_used; /* with members */
 
     size_t members_count;
-    size_t alive_count;
+    size_t in_ring_count;
     uint64_t points_count; /* the sum of rf_tally_points */
     uint64_t generation;
 
@@ -97,32 +97,36 @@ struct rf_roster {
 /* ---- commit.c ---- */
 
 /* Makes group->next and group->next_entries; on failure neither. */
-RF_NODISCARD int rf_roster_group_prepare(const struct rf_roster *roster,
-                                         struct rf_roster_group *group, struct rf_error *err);
+RF_NODISCARD int rf_member_table_group_prepare(const struct rf_member_table *table,
+                                               struct rf_member_table_group *group,
+                                               struct rf_error *err);
 
 /* Tells the members of a committed group, entries[i] for members[i], their slots in its ring. */
-void rf_roster_entries_place(struct rf_roster_entry **entries, const struct rf_group *group);
+void rf_member_table_entries_place(struct rf_member_table_entry **entries,
+                                   const struct rf_group *group);
 
 /* What the next ring of a group costs: it is copied from the last one. */
-uint64_t rf_roster_group_points(const struct rf_roster_group *group);
+uint64_t rf_member_table_group_points(const struct rf_member_table_group *group);
 
 /* Whether a touched group is left to rf_large_group_take. */
-bool rf_roster_group_is_left(const struct rf_roster *roster, const struct rf_roster_group *group);
+bool rf_member_table_group_is_left(const struct rf_member_table *table,
+                                   const struct rf_member_table_group *group);
 
-/* ---- roster.c ---- */
+/* ---- table.c ---- */
 
 /* Drops a group without members that no commit has seen: it need not wait for the next commit. */
-void rf_roster_group_drop_if_unused(struct rf_roster *roster, struct rf_roster_group *group);
+void rf_member_table_group_drop_if_unused(struct rf_member_table *table,
+                                          struct rf_member_table_group *group);
 
 /* Makes entry->member a copy of `member`, which has the entry's id and group. It does not free the
  * texts before. False: no memory, and nothing has changed. */
-RF_NODISCARD bool rf_roster_entry_set(struct rf_roster_entry *entry,
-                                      const struct rf_member *member);
+RF_NODISCARD bool rf_member_table_entry_set(struct rf_member_table_entry *entry,
+                                            const struct rf_member *member);
 
 /* Frees an entry that nothing refers to any more. */
-void rf_roster_entry_free(struct rf_roster_entry *entry);
+void rf_member_table_entry_free(struct rf_member_table_entry *entry);
 
 /* Frees a group that is not in `groups` any more, with all its entries. */
-void rf_roster_group_free(struct rf_roster_group *group);
+void rf_member_table_group_free(struct rf_member_table_group *group);
 
 #endif

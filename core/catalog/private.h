@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * private.h - what catalog.c and roster.c share: the parts of a catalog that several
+ * private.h - what catalog.c and table.c share: the parts of a catalog that several
  * catalogs refer to. The counts are plain numbers: only the writer's thread refers and frees.
  */
 #ifndef RF_CORE_CATALOG_PRIVATE_H

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * weighted.h - the ring that a list of members would have as a group, without a roster.
+ * weighted.h - the ring that a list of members would have as a group, without a member table.
  */
 #ifndef RF_CORE_CATALOG_WEIGHTED_H
 #define RF_CORE_CATALOG_WEIGHTED_H

@@ -34,7 +34,7 @@ enum rf_member_state {
     /* The values are those of the binary protocol, in which 4 and 5 are unused. */
     /* What its tags say of a member that is alive or leaving: it has no weight any more. */
     RF_MEMBER_DRAINING = 6, /* answers what it has been given, and is given nothing new */
-    /* Alive or leaving, with a weight, and its check fails: see rf_roster_settle_sick. */
+    /* Alive or leaving, with a weight, and its check fails: see rf_member_table_settle_sick. */
     RF_MEMBER_SICK,     /* not in the ring */
     RF_MEMBER_ALL_SICK, /* in the ring, because its group has no healthy member for the keys */
 };

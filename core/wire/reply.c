@@ -19,13 +19,6 @@ enum {
 /* The first byte of a change. */
 enum { CHANGE_MEMBER = 0, CHANGE_FORGOTTEN = 1 };
 
-int rf_wire_bytes_compare(struct rf_wire_bytes a, struct rf_wire_bytes b)
-{
-    size_t shorter = a.size < b.size ? a.size : b.size;
-    int order = shorter > 0 ? memcmp(a.data, b.data, shorter) : 0;
-    return order != 0 ? order : (a.size > b.size) - (a.size < b.size);
-}
-
 int rf_wire_reply_header_check(const struct rf_wire_header *header, struct rf_error *err)
 {
     if (header->reserved != 0) {
@@ -71,7 +64,7 @@ void rf_wire_entry_short_init(struct rf_wire_owner_short *entry, const char *id,
 
 /* ---- writing lists ---- */
 
-static uint8_t *put_name(uint8_t *at, struct rf_wire_bytes name)
+static uint8_t *put_name(uint8_t *at, struct rf_slice name)
 {
     RF_ASSERT(name.size - 1 < RF_NAME_SIZE_MAX);
     at[0] = (uint8_t)name.size;
@@ -80,7 +73,7 @@ static uint8_t *put_name(uint8_t *at, struct rf_wire_bytes name)
 }
 
 /* It stands between the head and the first member. */
-static int add_placement(struct rf_wire_list *list, struct rf_wire_bytes placement)
+static int add_placement(struct rf_wire_list *list, struct rf_slice placement)
 {
     if (1 + placement.size > list->size_max - list->size) {
         return -ENOBUFS;
@@ -136,7 +129,7 @@ static int begin_page(struct rf_wire_list *list, uint8_t *out, size_t out_size, 
 
 int rf_wire_members_reply_begin(struct rf_wire_list *list, uint8_t *out, size_t out_size,
                                 uint32_t request_id, uint64_t version, uint64_t digest,
-                                struct rf_wire_bytes placement)
+                                struct rf_slice placement)
 {
     int code = begin_page(list, out, out_size, RF_WIRE_MEMBERS, request_id, version, digest);
     return code < 0 ? code : add_placement(list, placement);
@@ -195,10 +188,10 @@ int rf_wire_owners_reply_add(struct rf_wire_list *list, const struct rf_wire_own
 struct rf_wire_member rf_wire_member_of(const struct rf_member *member)
 {
     return (struct rf_wire_member){
-        .owner = {{member->id, strlen(member->id)}, {member->addr, strlen(member->addr)}},
+        .owner = {rf_slice_text(member->id), rf_slice_text(member->addr)},
         .replicas = (uint16_t)member->replicas,
         .state = member->state,
-        .point = {member->point, member->point != NULL ? strlen(member->point) : 0},
+        .point = rf_slice(member->point, member->point != NULL ? strlen(member->point) : 0),
     };
 }
 
@@ -241,7 +234,7 @@ int rf_wire_watch_reply_add_member(struct rf_wire_list *list, const struct rf_wi
     return 0;
 }
 
-int rf_wire_watch_reply_add_forgotten(struct rf_wire_list *list, struct rf_wire_bytes id)
+int rf_wire_watch_reply_add_forgotten(struct rf_wire_list *list, struct rf_slice id)
 {
     uint8_t *at = grow(list, 2 + id.size);
     if (at == NULL) {
@@ -260,7 +253,7 @@ int rf_wire_groups_reply_add(struct rf_wire_list *list, const struct rf_wire_gro
     }
     at = put_name(at, group->name);
     rf_store_le32(at, group->members_count);
-    rf_store_le32(at + 4, group->alive_count);
+    rf_store_le32(at + 4, group->in_ring_count);
     rf_store_le64(at + 8, group->version);
     rf_store_le64(at + 16, group->digest);
     (void)put_name(at + GROUP_TAIL_SIZE, group->placement);
@@ -275,7 +268,7 @@ static int add_info(struct rf_wire_list *list, const char *name, enum rf_wire_in
     if (at == NULL) {
         return -ENOBUFS;
     }
-    at = put_name(at, (struct rf_wire_bytes){name, name_size});
+    at = put_name(at, rf_slice(name, name_size));
     at[0] = (uint8_t)type;
     rf_store_le16(at + 1, (uint16_t)value_size);
     memcpy(at + INFO_VALUE_HEAD_SIZE, value, value_size);
@@ -326,21 +319,21 @@ static bool is_clean(const uint8_t *text, size_t size)
 }
 
 /* Takes a name of 1..255 clean bytes. */
-static bool take_name(struct input *input, struct rf_wire_bytes *ret_name)
+static bool take_name(struct input *input, struct rf_slice *ret_name)
 {
     if (input->at == input->end || *input->at == 0 || input->end - input->at - 1 < *input->at ||
         !is_clean(input->at + 1, *input->at)) {
         return false;
     }
-    *ret_name = (struct rf_wire_bytes){input->at + 1, *input->at};
+    *ret_name = rf_slice(input->at + 1, *input->at);
     input->at += 1 + ret_name->size;
     return true;
 }
 
-static bool take_name_or_none(struct input *input, struct rf_wire_bytes *ret_name)
+static bool take_name_or_none(struct input *input, struct rf_slice *ret_name)
 {
     if (input->at < input->end && *input->at == 0) {
-        *ret_name = (struct rf_wire_bytes){++input->at, 0};
+        *ret_name = rf_slice(++input->at, 0);
         return true;
     }
     return take_name(input, ret_name);
@@ -384,11 +377,11 @@ static bool take_group(struct input *input, void *ret_group)
         return false;
     }
     ret->members_count = rf_load_le32(input->at);
-    ret->alive_count = rf_load_le32(input->at + 4);
+    ret->in_ring_count = rf_load_le32(input->at + 4);
     ret->version = rf_load_le64(input->at + 8);
     ret->digest = rf_load_le64(input->at + 16);
     input->at += GROUP_TAIL_SIZE;
-    return ret->alive_count <= ret->members_count && take_name(input, &ret->placement);
+    return ret->in_ring_count <= ret->members_count && take_name(input, &ret->placement);
 }
 
 static bool take_info(struct input *input, void *ret_info)
@@ -453,11 +446,11 @@ static const struct list lists[] = {
 
 /* Checks all of a list, head and entries. `ret_placement` is NULL if the list has none. */
 static int decode_list(const struct list *list, const uint8_t *payload, size_t size,
-                       struct rf_wire_bytes *ret_placement, struct rf_wire_cursor *ret_entries,
+                       struct rf_slice *ret_placement, struct rf_wire_cursor *ret_entries,
                        struct rf_error *err)
 {
     union {
-        struct rf_wire_bytes name; /* of a member or group, too */
+        struct rf_slice name; /* of a member or group, too */
         struct rf_wire_owner owner;
         struct rf_wire_member member;
         struct rf_wire_group group;
@@ -479,14 +472,14 @@ static int decode_list(const struct list *list, const uint8_t *payload, size_t s
                             "the placement is cut, empty or has control characters");
     }
     const uint8_t *first = input.at;
-    struct rf_wire_bytes before = {NULL, 0};
+    struct rf_slice before = {NULL, 0};
     for (unsigned i = 0; code == 0 && i < count; i++) {
         if (!list->take(&input, &entry)) {
             return rf_error_set(err, RF_EMALFORMED, "%s %u of %u is cut or out of range",
                                 list->entry_name, i, count);
         }
         if (list->is_page) {
-            if (rf_wire_bytes_compare(before, entry.name) >= 0) {
+            if (rf_slice_compare(before, entry.name) >= 0) {
                 return rf_error_set(err, RF_EMALFORMED, "%s %u of %u is out of order",
                                     list->entry_name, i, count);
             }
@@ -514,7 +507,7 @@ int rf_wire_match_reply_decode(const uint8_t *payload, size_t size, struct rf_wi
     if (!take_name(&input, &owner.id)) {
         return rf_error_set(err, RF_EMALFORMED, "the id is cut, empty or has control characters");
     }
-    owner.addr = (struct rf_wire_bytes){input.at, (size_t)(input.end - input.at)};
+    owner.addr = rf_slice(input.at, (size_t)(input.end - input.at));
     if (owner.addr.size < 1 || owner.addr.size > RF_NAME_SIZE_MAX ||
         !is_clean(owner.addr.data, owner.addr.size)) {
         return rf_error_set(err, RF_EMALFORMED, "address of %zu bytes: 1..%d clean ones expected",
@@ -580,7 +573,7 @@ int rf_wire_watch_reply_decode(const uint8_t *payload, size_t size, struct rf_wi
         return rf_error_set(err, RF_EMALFORMED, "flags 'whole' and 'more' are %u and %u: 0 or 1",
                             payload[24], payload[25]);
     }
-    struct rf_wire_bytes placement;
+    struct rf_slice placement;
     struct rf_wire_cursor changes;
     int code = decode_list(&lists[RF_WIRE_WATCH], payload, size, &placement, &changes, err);
     if (code == 0) {
@@ -602,9 +595,9 @@ int rf_wire_watch_reply_decode(const uint8_t *payload, size_t size, struct rf_wi
  *
  * The decoders have checked the sizes, so these only walk. */
 
-static struct rf_wire_bytes next_name(struct rf_wire_cursor *cursor)
+static struct rf_slice next_name(struct rf_wire_cursor *cursor)
 {
-    struct rf_wire_bytes name = {cursor->at + 1, cursor->at[0]};
+    struct rf_slice name = {cursor->at + 1, cursor->at[0]};
     cursor->at += 1 + name.size;
     return name;
 }
@@ -639,7 +632,7 @@ bool rf_wire_groups_next(struct rf_wire_cursor *groups, struct rf_wire_group *re
     }
     ret_group->name = next_name(groups);
     ret_group->members_count = rf_load_le32(groups->at);
-    ret_group->alive_count = rf_load_le32(groups->at + 4);
+    ret_group->in_ring_count = rf_load_le32(groups->at + 4);
     ret_group->version = rf_load_le64(groups->at + 8);
     ret_group->digest = rf_load_le64(groups->at + 16);
     groups->at += GROUP_TAIL_SIZE;

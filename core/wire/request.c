@@ -155,7 +155,7 @@ int rf_wire_match_many_request_decode(const uint8_t *payload, size_t size,
                                       struct rf_wire_match_many_request *ret, struct rf_error *err)
 {
     struct rf_wire_match_many_request many;
-    struct rf_wire_bytes key;
+    struct rf_slice key;
     int code = rf_wire_match_many_head_decode(payload, size, &many, err);
     if (code < 0) {
         return code;
@@ -193,13 +193,13 @@ int rf_wire_owners_request_decode(const uint8_t *payload, size_t size,
         return code;
     }
     ret->group = head.group;
-    ret->key = (struct rf_wire_bytes){at + OWNERS_HEAD_SIZE, head.key.size - OWNERS_HEAD_SIZE};
+    ret->key = rf_slice(at + OWNERS_HEAD_SIZE, head.key.size - OWNERS_HEAD_SIZE);
     ret->count = count;
     return 0;
 }
 
 /* A cursor, which is all that is left of a payload. */
-static int decode_after(const uint8_t *payload, size_t size, struct rf_wire_bytes *ret_after,
+static int decode_after(const uint8_t *payload, size_t size, struct rf_slice *ret_after,
                         struct rf_error *err)
 {
     if (size == 0) {
@@ -209,7 +209,7 @@ static int decode_after(const uint8_t *payload, size_t size, struct rf_wire_byte
         return rf_error_set(err, RF_EMALFORMED, "cursor of %u bytes, %zu are there", payload[0],
                             size - 1);
     }
-    *ret_after = (struct rf_wire_bytes){payload + 1, payload[0]};
+    *ret_after = rf_slice(payload + 1, payload[0]);
     return 0;
 }
 
@@ -217,7 +217,7 @@ int rf_wire_members_request_decode(const uint8_t *payload, size_t size,
                                    struct rf_wire_members_request *ret, struct rf_error *err)
 {
     struct rf_wire_match_request head;
-    struct rf_wire_bytes after;
+    struct rf_slice after;
     int code = rf_wire_match_request_decode(payload, size, &head, err);
     if (code == 0) {
         code = decode_after(head.key.data, head.key.size, &after, err);
@@ -229,8 +229,8 @@ int rf_wire_members_request_decode(const uint8_t *payload, size_t size,
     return code;
 }
 
-int rf_wire_groups_request_decode(const uint8_t *payload, size_t size,
-                                  struct rf_wire_bytes *ret_after, struct rf_error *err)
+int rf_wire_groups_request_decode(const uint8_t *payload, size_t size, struct rf_slice *ret_after,
+                                  struct rf_error *err)
 {
     return decode_after(payload, size, ret_after, err);
 }
@@ -284,7 +284,7 @@ static uint8_t *begin(uint8_t *out, size_t out_size, size_t frame_size_max, enum
     return out + RF_WIRE_HEADER_SIZE;
 }
 
-static uint8_t *put(uint8_t *at, struct rf_wire_bytes bytes)
+static uint8_t *put(uint8_t *at, struct rf_slice bytes)
 {
     if (bytes.size > 0) { /* data may be NULL then */
         memcpy(at, bytes.data, bytes.size);
@@ -292,19 +292,19 @@ static uint8_t *put(uint8_t *at, struct rf_wire_bytes bytes)
     return at + bytes.size;
 }
 
-static uint8_t *put_name(uint8_t *at, struct rf_wire_bytes name)
+static uint8_t *put_name(uint8_t *at, struct rf_slice name)
 {
     *at = (uint8_t)name.size;
     return put(at + 1, name);
 }
 
-static void assert_group(struct rf_wire_bytes group)
+static void assert_group(struct rf_slice group)
 {
     RF_ASSERT(group.size >= 1 && group.size <= RF_NAME_SIZE_MAX);
 }
 
 size_t rf_wire_match_request_encode(uint8_t *out, size_t out_size, uint32_t request_id,
-                                    struct rf_wire_bytes group, struct rf_wire_bytes key)
+                                    struct rf_slice group, struct rf_slice key)
 {
     assert_group(group);
     if (key.size > RF_WIRE_REQUEST_SIZE_MAX) {
@@ -320,8 +320,8 @@ size_t rf_wire_match_request_encode(uint8_t *out, size_t out_size, uint32_t requ
 }
 
 size_t rf_wire_match_many_request_encode(uint8_t *out, size_t out_size, uint32_t request_id,
-                                         struct rf_wire_bytes group,
-                                         const struct rf_wire_bytes *keys, size_t keys_count)
+                                         struct rf_slice group, const struct rf_slice *keys,
+                                         size_t keys_count)
 {
     assert_group(group);
     RF_ASSERT(keys_count >= 1 && keys_count <= RF_WIRE_KEYS_MAX);
@@ -348,8 +348,7 @@ size_t rf_wire_match_many_request_encode(uint8_t *out, size_t out_size, uint32_t
 }
 
 size_t rf_wire_owners_request_encode(uint8_t *out, size_t out_size, uint32_t request_id,
-                                     struct rf_wire_bytes group, struct rf_wire_bytes key,
-                                     size_t count)
+                                     struct rf_slice group, struct rf_slice key, size_t count)
 {
     assert_group(group);
     RF_ASSERT(count >= 1 && count <= RF_WIRE_OWNERS_MAX);
@@ -368,7 +367,7 @@ size_t rf_wire_owners_request_encode(uint8_t *out, size_t out_size, uint32_t req
 }
 
 size_t rf_wire_members_request_encode(uint8_t *out, size_t out_size, uint32_t request_id,
-                                      struct rf_wire_bytes group, struct rf_wire_bytes after)
+                                      struct rf_slice group, struct rf_slice after)
 {
     assert_group(group);
     RF_ASSERT(after.size <= RF_NAME_SIZE_MAX);
@@ -382,7 +381,7 @@ size_t rf_wire_members_request_encode(uint8_t *out, size_t out_size, uint32_t re
 }
 
 size_t rf_wire_groups_request_encode(uint8_t *out, size_t out_size, uint32_t request_id,
-                                     struct rf_wire_bytes after)
+                                     struct rf_slice after)
 {
     RF_ASSERT(after.size <= RF_NAME_SIZE_MAX);
     uint8_t *at =
@@ -417,7 +416,7 @@ size_t rf_wire_watch_request_encode(uint8_t *out, size_t out_size, uint32_t requ
 
 size_t rf_wire_frame_encode(uint8_t *out, size_t out_size, enum rf_wire_op op,
                             enum rf_wire_status status, uint32_t request_id,
-                            struct rf_wire_bytes payload)
+                            struct rf_slice payload)
 {
     uint8_t *at = begin(out, out_size, RF_WIRE_REPLY_SIZE_MAX, op, request_id, payload.size);
     if (at == NULL) {
@@ -432,6 +431,6 @@ size_t rf_wire_error_encode(uint8_t *out, size_t out_size, uint8_t op, enum rf_w
                             uint32_t request_id, const char *text)
 {
     RF_ASSERT(status != RF_WIRE_OK);
-    struct rf_wire_bytes payload = {text, strnlen(text, RF_WIRE_ERROR_TEXT_SIZE_MAX)};
+    struct rf_slice payload = rf_slice(text, strnlen(text, RF_WIRE_ERROR_TEXT_SIZE_MAX));
     return rf_wire_frame_encode(out, out_size, (enum rf_wire_op)op, status, request_id, payload);
 }

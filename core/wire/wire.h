@@ -24,6 +24,7 @@
 
 #include "core/base/assert.h"
 #include "core/base/error.h"
+#include "core/base/slice.h"
 #include "core/value/bytes.h"
 #include "core/value/member.h"
 
@@ -93,12 +94,6 @@ struct rf_wire_header {
     uint8_t status;    /* enum rf_wire_status; 0 in requests */
     uint16_t reserved; /* 0 */
     uint32_t request_id;
-};
-
-/* Borrowed bytes, not NUL-terminated. */
-struct rf_wire_bytes {
-    const void *data;
-    size_t size;
 };
 
 /* What is left of a list that a decoder has checked. */
@@ -193,8 +188,8 @@ RF_NODISCARD int rf_wire_reply_header_check(const struct rf_wire_header *header,
  * the connection goes on). `err` may be NULL; its text is what the error reply says. */
 
 struct rf_wire_match_request {
-    struct rf_wire_bytes group; /* 1..RF_NAME_SIZE_MAX bytes of any value */
-    struct rf_wire_bytes key;   /* may be empty */
+    struct rf_slice group; /* 1..RF_NAME_SIZE_MAX bytes of any value */
+    struct rf_slice key;   /* may be empty */
 };
 
 RF_NODISCARD static inline int rf_wire_match_request_decode(const uint8_t *payload, size_t size,
@@ -205,13 +200,13 @@ RF_NODISCARD static inline int rf_wire_match_request_decode(const uint8_t *paylo
         return rf_wire_refuse_group(payload, size, err);
     }
     size_t group_size = payload[0];
-    ret->group = (struct rf_wire_bytes){payload + 1, group_size};
-    ret->key = (struct rf_wire_bytes){payload + 1 + group_size, size - 1 - group_size};
+    ret->group = rf_slice(payload + 1, group_size);
+    ret->key = rf_slice(payload + 1 + group_size, size - 1 - group_size);
     return 0;
 }
 
 struct rf_wire_match_many_request {
-    struct rf_wire_bytes group;
+    struct rf_slice group;
     uint16_t count; /* 1..RF_WIRE_KEYS_MAX */
     struct rf_wire_cursor keys;
     const uint8_t *keys_end; /* of the payload: where the last key must end */
@@ -228,13 +223,13 @@ RF_NODISCARD int rf_wire_match_many_request_decode(const uint8_t *payload, size_
                                                    struct rf_error *err);
 
 /* The next key, false after the last. */
-static inline bool rf_wire_keys_next(struct rf_wire_cursor *keys, struct rf_wire_bytes *ret_key)
+static inline bool rf_wire_keys_next(struct rf_wire_cursor *keys, struct rf_slice *ret_key)
 {
     if (keys->left == 0) {
         return false;
     }
     size_t size = rf_load_le16(keys->at);
-    *ret_key = (struct rf_wire_bytes){keys->at + 2, size};
+    *ret_key = rf_slice(keys->at + 2, size);
     keys->at += 2 + size;
     keys->left--;
     return true;
@@ -242,7 +237,7 @@ static inline bool rf_wire_keys_next(struct rf_wire_cursor *keys, struct rf_wire
 
 /* The next key, checked; false if it is cut. There is one left. */
 static inline bool rf_wire_keys_take(struct rf_wire_cursor *keys, const uint8_t *end,
-                                     struct rf_wire_bytes *ret_key)
+                                     struct rf_slice *ret_key)
 {
     if (RF_UNLIKELY(end - keys->at < 2 || end - keys->at - 2 < rf_load_le16(keys->at))) {
         return false;
@@ -251,8 +246,8 @@ static inline bool rf_wire_keys_take(struct rf_wire_cursor *keys, const uint8_t 
 }
 
 struct rf_wire_owners_request {
-    struct rf_wire_bytes group;
-    struct rf_wire_bytes key;
+    struct rf_slice group;
+    struct rf_slice key;
     uint16_t count; /* how many owners: 1..RF_WIRE_OWNERS_MAX */
 };
 
@@ -261,8 +256,8 @@ RF_NODISCARD int rf_wire_owners_request_decode(const uint8_t *payload, size_t si
                                                struct rf_error *err);
 
 struct rf_wire_members_request {
-    struct rf_wire_bytes group;
-    struct rf_wire_bytes after; /* members whose id is greater; empty: from the start */
+    struct rf_slice group;
+    struct rf_slice after; /* members whose id is greater; empty: from the start */
 };
 
 RF_NODISCARD int rf_wire_members_request_decode(const uint8_t *payload, size_t size,
@@ -271,8 +266,7 @@ RF_NODISCARD int rf_wire_members_request_decode(const uint8_t *payload, size_t s
 
 /* GROUPS: *ret_after is the name after which to go on, empty: from the start. */
 RF_NODISCARD int rf_wire_groups_request_decode(const uint8_t *payload, size_t size,
-                                               struct rf_wire_bytes *ret_after,
-                                               struct rf_error *err);
+                                               struct rf_slice *ret_after, struct rf_error *err);
 
 /* INFO has no payload. */
 RF_NODISCARD int rf_wire_info_request_decode(size_t size, struct rf_error *err);
@@ -281,7 +275,7 @@ RF_NODISCARD int rf_wire_info_request_decode(size_t size, struct rf_error *err);
 RF_NODISCARD int rf_wire_ping_request_decode(size_t size, struct rf_error *err);
 
 struct rf_wire_watch_request {
-    struct rf_wire_bytes group;
+    struct rf_slice group;
     uint64_t instance; /* of the server that the version is of; 0: nothing is known */
     uint64_t version;  /* of the group, as last told by that server */
 };
@@ -297,17 +291,16 @@ RF_NODISCARD int rf_wire_watch_request_decode(const uint8_t *payload, size_t siz
  * 0..RF_NAME_SIZE_MAX) and counts out of range are the caller's mistake. */
 
 size_t rf_wire_match_request_encode(uint8_t *out, size_t out_size, uint32_t request_id,
-                                    struct rf_wire_bytes group, struct rf_wire_bytes key);
+                                    struct rf_slice group, struct rf_slice key);
 size_t rf_wire_match_many_request_encode(uint8_t *out, size_t out_size, uint32_t request_id,
-                                         struct rf_wire_bytes group,
-                                         const struct rf_wire_bytes *keys, size_t keys_count);
+                                         struct rf_slice group, const struct rf_slice *keys,
+                                         size_t keys_count);
 size_t rf_wire_owners_request_encode(uint8_t *out, size_t out_size, uint32_t request_id,
-                                     struct rf_wire_bytes group, struct rf_wire_bytes key,
-                                     size_t count);
+                                     struct rf_slice group, struct rf_slice key, size_t count);
 size_t rf_wire_members_request_encode(uint8_t *out, size_t out_size, uint32_t request_id,
-                                      struct rf_wire_bytes group, struct rf_wire_bytes after);
+                                      struct rf_slice group, struct rf_slice after);
 size_t rf_wire_groups_request_encode(uint8_t *out, size_t out_size, uint32_t request_id,
-                                     struct rf_wire_bytes after);
+                                     struct rf_slice after);
 size_t rf_wire_info_request_encode(uint8_t *out, size_t out_size, uint32_t request_id);
 size_t rf_wire_watch_request_encode(uint8_t *out, size_t out_size, uint32_t request_id,
                                     const struct rf_wire_watch_request *request);
@@ -317,7 +310,7 @@ size_t rf_wire_watch_request_encode(uint8_t *out, size_t out_size, uint32_t requ
 /* A frame of a payload as it is: PING both ways. Returns its size, or 0 if it does not fit. */
 size_t rf_wire_frame_encode(uint8_t *out, size_t out_size, enum rf_wire_op op,
                             enum rf_wire_status status, uint32_t request_id,
-                            struct rf_wire_bytes payload);
+                            struct rf_slice payload);
 
 /* An error reply of at most RF_WIRE_HEADER_SIZE + RF_WIRE_ERROR_TEXT_SIZE_MAX bytes. `op` is the
  * request's, known or not; `text` is cut at the limit. Returns its size, or 0 if it does not fit.
@@ -328,27 +321,27 @@ size_t rf_wire_error_encode(uint8_t *out, size_t out_size, uint8_t op, enum rf_w
 /* ---- replies: encoders ---- */
 
 struct rf_wire_owner {
-    struct rf_wire_bytes id;   /* 1..RF_NAME_SIZE_MAX bytes */
-    struct rf_wire_bytes addr; /* 1..RF_NAME_SIZE_MAX bytes */
+    struct rf_slice id;   /* 1..RF_NAME_SIZE_MAX bytes */
+    struct rf_slice addr; /* 1..RF_NAME_SIZE_MAX bytes */
 };
 
 struct rf_wire_member {
     struct rf_wire_owner owner;
     uint16_t replicas; /* the weight: 1..RF_REPLICAS_MAX; out of the ring also 0 */
     enum rf_member_state state;
-    struct rf_wire_bytes point; /* the text of its points; empty: the id */
+    struct rf_slice point; /* the text of its points; empty: the id */
 };
 
 /* A member of a catalog as an entry. Borrows its strings. */
 struct rf_wire_member rf_wire_member_of(const struct rf_member *member);
 
 struct rf_wire_group {
-    struct rf_wire_bytes name;
+    struct rf_slice name;
     uint32_t members_count; /* remembered ones included */
-    uint32_t alive_count;   /* in the ring */
+    uint32_t in_ring_count; /* in the ring */
     uint64_t version;
     uint64_t digest;
-    struct rf_wire_bytes placement;
+    struct rf_slice placement;
 };
 
 enum rf_wire_info_type {
@@ -357,9 +350,9 @@ enum rf_wire_info_type {
 };
 
 struct rf_wire_info {
-    struct rf_wire_bytes name;  /* lower case, digits, '_' */
-    uint8_t type;               /* enum rf_wire_info_type; clients skip the ones they do not know */
-    struct rf_wire_bytes value; /* as on the wire: a text, or 8 bytes little-endian */
+    struct rf_slice name;  /* lower case, digits, '_' */
+    uint8_t type;          /* enum rf_wire_info_type; clients skip the ones they do not know */
+    struct rf_slice value; /* as on the wire: a text, or 8 bytes little-endian */
 };
 
 /* Returns the size of the frame, or 0 if it does not fit `out_size`: at most
@@ -434,7 +427,7 @@ RF_NODISCARD int rf_wire_owners_reply_begin(struct rf_wire_list *list, uint8_t *
                                             uint32_t request_id, uint64_t version);
 RF_NODISCARD int rf_wire_members_reply_begin(struct rf_wire_list *list, uint8_t *out,
                                              size_t out_size, uint32_t request_id, uint64_t version,
-                                             uint64_t digest, struct rf_wire_bytes placement);
+                                             uint64_t digest, struct rf_slice placement);
 RF_NODISCARD int rf_wire_groups_reply_begin(struct rf_wire_list *list, uint8_t *out,
                                             size_t out_size, uint32_t request_id, uint64_t version,
                                             uint64_t digest);
@@ -446,8 +439,8 @@ struct rf_wire_watch_head {
     uint64_t instance; /* of the server: another one counts versions anew */
     uint64_t version;  /* of the group; those of the last page hold for what all pages make */
     uint64_t digest;
-    bool is_whole;                  /* what was known before is void: all members follow */
-    struct rf_wire_bytes placement; /* of the group; a new one comes with `is_whole` */
+    bool is_whole;             /* what was known before is void: all members follow */
+    struct rf_slice placement; /* of the group; a new one comes with `is_whole` */
 };
 
 RF_NODISCARD int rf_wire_watch_reply_begin(struct rf_wire_list *list, uint8_t *out, size_t out_size,
@@ -467,8 +460,7 @@ RF_NODISCARD int rf_wire_info_reply_add_u64(struct rf_wire_list *list, const cha
                                             uint64_t value);
 RF_NODISCARD int rf_wire_watch_reply_add_member(struct rf_wire_list *list,
                                                 const struct rf_wire_member *member);
-RF_NODISCARD int rf_wire_watch_reply_add_forgotten(struct rf_wire_list *list,
-                                                   struct rf_wire_bytes id);
+RF_NODISCARD int rf_wire_watch_reply_add_forgotten(struct rf_wire_list *list, struct rf_slice id);
 
 /*
  * Appends entries[slots[0]], entries[slots[1]], ... of rf_wire_entry_short_init to an owners reply.
@@ -531,8 +523,8 @@ struct rf_wire_members_reply {
     uint64_t digest;  /* of the group */
     bool more;        /* ask again after the last id; never set on an empty page */
     uint16_t count;
-    struct rf_wire_cursor members;  /* ids strictly ascending: memcmp, then size */
-    struct rf_wire_bytes placement; /* of the group */
+    struct rf_wire_cursor members; /* ids strictly ascending: memcmp, then size */
+    struct rf_slice placement;     /* of the group */
 };
 
 RF_NODISCARD int rf_wire_members_reply_decode(const uint8_t *payload, size_t size,
@@ -579,8 +571,5 @@ struct rf_wire_change {
 RF_NODISCARD int rf_wire_watch_reply_decode(const uint8_t *payload, size_t size,
                                             struct rf_wire_watch_reply *ret, struct rf_error *err);
 bool rf_wire_watch_next(struct rf_wire_cursor *changes, struct rf_wire_change *ret_change);
-
-/* Orders names as pages do: memcmp, then size. */
-int rf_wire_bytes_compare(struct rf_wire_bytes a, struct rf_wire_bytes b);
 
 #endif

@@ -4,7 +4,7 @@
  * not wait: a disk may take seconds, and so long a silence is a false death.
  *
  * One job at a time. Threads: all functions are the gossip thread's, new and free also others' when
- * it does not run; none of them blocks, but free waits for the disk, RF_DISK_PATIENCE_MS at most.
+ * it does not run; none of them blocks, but free waits for the disk, RF_DISK_TIMEOUT_MS at most.
  */
 #ifndef RF_GOSSIP_DISK_KEYRING_THREAD_H
 #define RF_GOSSIP_DISK_KEYRING_THREAD_H

@@ -400,6 +400,6 @@ void rf_snapshot_file_close(struct rf_snapshot_file *file, struct rf_snapshot_ba
             log, RF_LOG_WARN,
             "snapshot_abandoned file=%s error=\"the disk has not answered for %d s: what was not "
             "written is lost\"",
-            FILE_NAME, RF_DISK_PATIENCE_MS / 1000);
+            FILE_NAME, RF_DISK_TIMEOUT_MS / 1000);
     }
 }

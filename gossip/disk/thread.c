@@ -25,7 +25,7 @@ int rf_disk_thread_start(struct rf_disk_thread *thread, const char *name, void *
 
 bool rf_disk_thread_end(struct rf_disk_thread *thread)
 {
-    const struct timespec until = rf_clock_timespec(rf_clock_ns() + RF_DISK_PATIENCE_MS * RF_MS);
+    const struct timespec until = rf_clock_timespec(rf_clock_ns() + RF_DISK_TIMEOUT_MS * RF_MS);
     while (sem_clockwait(&thread->ended, CLOCK_MONOTONIC, &until) < 0 && errno == EINTR) {
     }
     pthread_mutex_lock(&thread->mutex);

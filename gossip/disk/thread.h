@@ -3,7 +3,7 @@
  * thread.h - a thread that may be stuck in a file system when its owner wants to go on.
  *
  * A disk that does not answer keeps a thread for as long as it likes, and nothing ends it but the
- * end of the process. So its owner waits for it RF_DISK_PATIENCE_MS, and then abandons it: what the
+ * end of the process. So its owner waits for it RF_DISK_TIMEOUT_MS, and then abandons it: what the
  * thread has is its own from then on, and it frees that if it ever goes on.
  */
 #ifndef RF_GOSSIP_DISK_THREAD_H
@@ -15,7 +15,7 @@
 
 #include "core/base/error.h"
 
-enum { RF_DISK_PATIENCE_MS = 5000 }; /* an fsync on a busy disk takes a second or two */
+enum { RF_DISK_TIMEOUT_MS = 5000 }; /* an fsync on a busy disk takes a second or two */
 
 /* Embedded in what the thread has; private. */
 struct rf_disk_thread {

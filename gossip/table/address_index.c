@@ -11,7 +11,7 @@ void rf_address_index_init(struct rf_address_index *index, uint64_t seed)
 
 void rf_address_index_fini(struct rf_address_index *index)
 {
-    rf_table_fini(&index->table);
+    rf_hash_table_fini(&index->table);
 }
 
 static uint64_t hash_of(const struct rf_address_index *index, const struct rf_address *place)
@@ -21,13 +21,13 @@ static uint64_t hash_of(const struct rf_address_index *index, const struct rf_ad
 
 bool rf_address_index_reserve(struct rf_address_index *index)
 {
-    return rf_table_reserve(&index->table);
+    return rf_hash_table_reserve(&index->table);
 }
 
 void rf_address_index_remove(struct rf_address_index *index, struct rf_address_link *link)
 {
     if (link->place.ip_size > 0) {
-        rf_table_remove(&index->table, &link->link);
+        rf_hash_table_remove(&index->table, &link->link);
         link->place = (struct rf_address){0};
     }
 }
@@ -38,7 +38,7 @@ void rf_address_index_move(struct rf_address_index *index, struct rf_address_lin
     rf_address_index_remove(index, link);
     RF_ASSERT(address->ip_size > 0);
     link->place = rf_address_unmapped(address);
-    rf_table_insert(&index->table, &link->link, hash_of(index, &link->place));
+    rf_hash_table_insert(&index->table, &link->link, hash_of(index, &link->place));
 }
 
 struct rf_address_link *rf_address_index_find(const struct rf_address_index *index,
@@ -46,12 +46,12 @@ struct rf_address_link *rf_address_index_find(const struct rf_address_index *ind
                                               const struct rf_address_link *after)
 {
     struct rf_address place = rf_address_unmapped(address);
-    struct rf_table_link *link = after == NULL
-                                     ? rf_table_find(&index->table, hash_of(index, &place))
-                                     : rf_table_next(&after->link);
+    struct rf_hash_table_link *link =
+        after == NULL ? rf_hash_table_find(&index->table, hash_of(index, &place))
+                      : rf_hash_table_next(&after->link);
     while (link != NULL &&
            !rf_address_equal(&RF_CONTAINER(link, struct rf_address_link, link)->place, &place)) {
-        link = rf_table_next(link);
+        link = rf_hash_table_next(link);
     }
     return link == NULL ? NULL : RF_CONTAINER(link, struct rf_address_link, link);
 }

@@ -20,13 +20,14 @@ void rf_name_table_init(struct rf_name_table *table, uint64_t seed)
 
 void rf_name_table_fini(struct rf_name_table *table)
 {
-    rf_table_fini(&table->table);
+    rf_hash_table_fini(&table->table);
 }
 
 struct rf_name_link *rf_name_table_find(const struct rf_name_table *table, struct rf_slice name)
 {
-    struct rf_table_link *link = rf_table_find(&table->table, rf_name_hash(table->seed, name));
-    for (; link != NULL; link = rf_table_next(link)) {
+    struct rf_hash_table_link *link =
+        rf_hash_table_find(&table->table, rf_name_hash(table->seed, name));
+    for (; link != NULL; link = rf_hash_table_next(link)) {
         struct rf_name_link *found = RF_CONTAINER(link, struct rf_name_link, link);
         if (rf_slice_equal(found->name, name)) {
             return found;
@@ -38,14 +39,14 @@ struct rf_name_link *rf_name_table_find(const struct rf_name_table *table, struc
 bool rf_name_table_insert(struct rf_name_table *table, struct rf_name_link *link)
 {
     RF_ASSERT(rf_name_table_find(table, link->name) == NULL);
-    if (!rf_table_reserve(&table->table)) {
+    if (!rf_hash_table_reserve(&table->table)) {
         return false;
     }
-    rf_table_insert(&table->table, &link->link, rf_name_hash(table->seed, link->name));
+    rf_hash_table_insert(&table->table, &link->link, rf_name_hash(table->seed, link->name));
     return true;
 }
 
 void rf_name_table_remove(struct rf_name_table *table, struct rf_name_link *link)
 {
-    rf_table_remove(&table->table, &link->link);
+    rf_hash_table_remove(&table->table, &link->link);
 }

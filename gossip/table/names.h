@@ -18,12 +18,12 @@
 
 /* First in the thing it belongs to. */
 struct rf_name_link {
-    struct rf_table_link link;
+    struct rf_hash_table_link link;
     struct rf_slice name; /* borrowed from the thing */
 };
 
 struct rf_name_table {
-    struct rf_table table;
+    struct rf_hash_table table;
     uint64_t seed;
 };
 

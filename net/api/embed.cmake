@@ -4,5 +4,5 @@ file(READ ${FROM} hex HEX)
 string(REGEX REPLACE ".." "0x\\0," bytes "${hex}")
 file(WRITE ${TO} "#include \"core/wire/wire.h\"
 static const unsigned char bytes[] = {${bytes}};
-const struct rf_wire_bytes ${NAME} = {bytes, sizeof(bytes)};
+const struct rf_slice ${NAME} = {bytes, sizeof(bytes)};
 ")

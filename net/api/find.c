@@ -5,11 +5,10 @@
 #include "net/api/scan.h"
 
 enum rf_found rf_find(struct rf_rpc *call, const struct rf_answer_context *context,
-                      struct rf_wire_bytes name, enum rf_want want,
-                      const struct rf_group **ret_group)
+                      struct rf_slice name, enum rf_want want, const struct rf_group **ret_group)
 {
     const struct rf_catalog *catalog = context->catalog;
-    const struct rf_group *group = catalog->contact == RF_CONTACT_LOST
+    const struct rf_group *group = catalog->cluster_state == RF_CLUSTER_UNAVAILABLE
                                        ? NULL
                                        : rf_catalog_group(catalog, name.data, name.size);
     const bool is_found = group != NULL && (want == RF_WANT_LIST || group->ring != NULL);
@@ -18,14 +17,14 @@ enum rf_found rf_find(struct rf_rpc *call, const struct rf_answer_context *conte
         *ret_group = group;
         return RF_FOUND_IT;
     }
-    if (catalog->contact != RF_CONTACT_GOOD) {
+    if (catalog->cluster_state != RF_CLUSTER_CONNECTED) {
         return RF_FOUND_UNAVAILABLE;
     }
     return group == NULL ? RF_FOUND_NO_GROUP : RF_FOUND_NO_OWNER;
 }
 
 void rf_find_fail(struct rf_rpc *call, const struct rf_answer_context *context,
-                  struct rf_wire_bytes name, enum rf_found found)
+                  struct rf_slice name, enum rf_found found)
 {
     RF_ASSERT(found != RF_FOUND_IT);
     if (name.size == 0) {
@@ -42,7 +41,7 @@ void rf_find_fail(struct rf_rpc *call, const struct rf_answer_context *context,
 }
 
 const struct rf_group *rf_find_or_fail(struct rf_rpc *call, const struct rf_answer_context *context,
-                                       struct rf_wire_bytes name, enum rf_want want)
+                                       struct rf_slice name, enum rf_want want)
 {
     const struct rf_group *group = NULL;
     const enum rf_found found = rf_find(call, context, name, want, &group);
@@ -61,7 +60,7 @@ const char *rf_find_original_text(const struct rf_answer_context *context, enum 
 
 const struct rf_group *rf_find_as_original(struct rf_rpc *call,
                                            const struct rf_answer_context *context,
-                                           struct rf_wire_bytes name, enum rf_want want)
+                                           struct rf_slice name, enum rf_want want)
 {
     const struct rf_group *group = NULL;
     const enum rf_found found = rf_find(call, context, name, want, &group);

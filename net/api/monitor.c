@@ -83,7 +83,7 @@ static void write_node(struct rf_writer *out, const struct rf_answer_context *co
     write_metric(out, "members", "gauge", "members of all groups, in any state",
                  catalog->members_count);
     write_metric(out, "members_in_ring", "gauge", "members of all groups that have keys",
-                 catalog->alive_count);
+                 catalog->in_ring_count);
 }
 
 static void write_counter(struct rf_writer *out, const struct rf_counter_info *row, uint64_t value)

@@ -6,10 +6,9 @@
 enum { VALUES_MAX = RF_WIRE_KEYS_MAX + 64 }; /* of a body: the keys, and fields that we ignore */
 
 /* Percent-decodes `text` to *room, and moves that on. A '+' becomes `plus`. */
-static bool decode(struct rf_wire_bytes text, char plus, uint8_t **room,
-                   struct rf_wire_bytes *ret_text)
+static bool decode(struct rf_slice text, char plus, uint8_t **room, struct rf_slice *ret_text)
 {
-    const char *in = text.data;
+    const char *in = (const char *)text.data;
     if (plus == '+' && memchr(in, '%', text.size) == NULL) { /* most paths */
         *ret_text = text;
         return true;
@@ -18,7 +17,7 @@ static bool decode(struct rf_wire_bytes text, char plus, uint8_t **room,
     for (size_t i = 0; i < text.size; i++) {
         uint64_t byte = (uint8_t)(in[i] == '+' ? plus : in[i]);
         if (byte == '%') {
-            struct rf_wire_bytes digits = {in + i + 1, 2};
+            struct rf_slice digits = rf_slice(in + i + 1, 2);
             i += 2;
             if (i >= text.size || !rf_scan_number(&digits, 16, &byte) || digits.size > 0) {
                 return false;
@@ -26,12 +25,12 @@ static bool decode(struct rf_wire_bytes text, char plus, uint8_t **room,
         }
         (*room)[size++] = (uint8_t)byte;
     }
-    *ret_text = (struct rf_wire_bytes){*room, size};
+    *ret_text = rf_slice(*room, size);
     *room += size;
     return true;
 }
 
-static struct rf_wire_bytes *find_parameter(struct rf_query *query, struct rf_wire_bytes name)
+static struct rf_slice *find_parameter(struct rf_query *query, struct rf_slice name)
 {
     return rf_scan_is(name, "group")     ? &query->group
            : rf_scan_is(name, "key")     ? &query->key
@@ -45,27 +44,27 @@ static struct rf_wire_bytes *find_parameter(struct rf_query *query, struct rf_wi
 static const char missing[] = "";
 
 /* As Go's net/url does it, which also leaves out a pair with a semicolon. */
-static void take_pair(struct rf_query *query, struct rf_wire_bytes pair, uint8_t **room)
+static void take_pair(struct rf_query *query, struct rf_slice pair, uint8_t **room)
 {
-    struct rf_wire_bytes name;
-    struct rf_wire_bytes value = pair;
+    struct rf_slice name;
+    struct rf_slice value = pair;
     if (memchr(pair.data, ';', pair.size) != NULL ||
         !decode(rf_scan_until(&value, '='), ' ', room, &name) ||
         !decode(value, ' ', room, &value)) {
         query->wrong = pair;
         return;
     }
-    struct rf_wire_bytes *parameter = find_parameter(query, name);
-    if (parameter != NULL && parameter->data == missing) {
+    struct rf_slice *parameter = find_parameter(query, name);
+    if (parameter != NULL && parameter->data == (const uint8_t *)missing) {
         *parameter = value;
     }
 }
 
 bool rf_query_init(struct rf_query *query, struct rf_rpc *call,
-                   const struct rf_answer_context *context, struct rf_wire_bytes path,
-                   struct rf_wire_bytes search)
+                   const struct rf_answer_context *context, struct rf_slice path,
+                   struct rf_slice search)
 {
-    const struct rf_wire_bytes none = {missing, 0};
+    const struct rf_slice none = rf_slice(missing, 0);
     *query =
         (struct rf_query){.call = call, .context = context, .decoded = {.pool = context->pool}};
     query->group = query->key = query->n = query->since = query->wait = query->without = none;
@@ -73,7 +72,7 @@ bool rf_query_init(struct rf_query *query, struct rf_rpc *call,
     if (room == NULL) {
         return false;
     }
-    struct rf_wire_bytes key = path;
+    struct rf_slice key = path;
     if (path.size > 0 && !(decode(rf_scan_until(&key, '/'), '+', &room, &query->group) &&
                            decode(key, '+', &room, &query->key))) {
         query->wrong = path;

@@ -13,16 +13,16 @@
 struct rf_query {
     struct rf_rpc *call;
     const struct rf_answer_context *context;
-    struct rf_wire_bytes group, key, n, since, wait, without;
-    struct rf_wire_bytes wrong; /* a part that could not be decoded and is left out, as it came */
-    struct rf_writer decoded;   /* private */
+    struct rf_slice group, key, n, since, wait, without;
+    struct rf_slice wrong;    /* a part that could not be decoded and is left out, as it came */
+    struct rf_writer decoded; /* private */
 };
 
 /* `path` is "GROUP/KEY", "GROUP" or empty; `search` is what follows the '?'. False: out of memory.
  * rf_query_fini is needed either way. */
 RF_NODISCARD bool rf_query_init(struct rf_query *query, struct rf_rpc *call,
-                                const struct rf_answer_context *context, struct rf_wire_bytes path,
-                                struct rf_wire_bytes search);
+                                const struct rf_answer_context *context, struct rf_slice path,
+                                struct rf_slice search);
 void rf_query_fini(struct rf_query *query);
 
 /* The body as a JSON object, which the caller ends with json_decref. NULL: the call has failed, and

@@ -65,7 +65,7 @@ static const struct route {
     {"/v1/registries", NOTHING, GET, rf_page_registries},
 };
 
-static enum rest rest_of(struct rf_wire_bytes rest)
+static enum rest rest_of(struct rf_slice rest)
 {
     return rest.size == 0                              ? NOTHING
            : memchr(rest.data, '/', rest.size) == NULL ? GROUP
@@ -73,16 +73,16 @@ static enum rest rest_of(struct rf_wire_bytes rest)
 }
 
 /* "GROUP/members/ID" */
-static bool names_member(struct rf_wire_bytes rest)
+static bool names_member(struct rf_slice rest)
 {
     (void)rf_scan_until(&rest, '/');
     return rf_scan_skip(&rest, "members/") && memchr(rest.data, '/', rest.size) == NULL;
 }
 
-static const struct route *find_route(struct rf_wire_bytes path, struct rf_wire_bytes *ret_rest)
+static const struct route *find_route(struct rf_slice path, struct rf_slice *ret_rest)
 {
     for (size_t i = 0; i < sizeof(routes) / sizeof(routes[0]); i++) {
-        struct rf_wire_bytes rest = path;
+        struct rf_slice rest = path;
         if (!rf_scan_skip(&rest, routes[i].path)) {
             continue;
         }
@@ -98,9 +98,9 @@ static const struct route *find_route(struct rf_wire_bytes path, struct rf_wire_
     return NULL;
 }
 
-static void refuse_path(struct rf_rpc *call, struct rf_wire_bytes path)
+static void refuse_path(struct rf_rpc *call, struct rf_slice path)
 {
-    struct rf_wire_bytes rest = path;
+    struct rf_slice rest = path;
     if (rf_scan_skip(&rest, "/v1")) {
         rf_rpc_fail(call, 404, "no route %s; try /v1/match/GROUP/KEY, or see /openapi.json",
                     RF_SCAN_QUOTED(path));
@@ -114,7 +114,7 @@ static void refuse_path(struct rf_rpc *call, struct rf_wire_bytes path)
     }
 }
 
-static bool admit_method(struct rf_rpc *call, const struct route *route, struct rf_wire_bytes path)
+static bool admit_method(struct rf_rpc *call, const struct route *route, struct rf_slice path)
 {
     if ((methods[route->kind].bits & 1U << call->request.method) != 0) {
         return true;
@@ -132,7 +132,7 @@ static bool admit_method(struct rf_rpc *call, const struct route *route, struct 
 
 static bool parse_wait(const struct rf_query *query, uint64_t *ret_wait_ns)
 {
-    struct rf_wire_bytes unit = query->wait;
+    struct rf_slice unit = query->wait;
     uint64_t count = UINT64_MAX;
     (void)rf_scan_number(&unit, 10, &count); /* without a number it stays too large */
     const uint64_t unit_ms = rf_scan_is(unit, "ms")  ? 1
@@ -149,8 +149,7 @@ static bool parse_wait(const struct rf_query *query, uint64_t *ret_wait_ns)
 }
 
 /* Whether to answer now. If not, the call waits for a change of the group `name`, or has failed. */
-static bool is_time(const struct rf_query *query, struct rf_wire_bytes name,
-                    struct rf_version version)
+static bool is_time(const struct rf_query *query, struct rf_slice name, struct rf_version version)
 {
     struct rf_rpc *call = query->call;
     const struct rf_answer_context *context = query->context;
@@ -171,8 +170,8 @@ static bool is_time(const struct rf_query *query, struct rf_wire_bytes name,
 static void answer_versioned(const struct rf_query *query, const struct route *route)
 {
     struct rf_rpc_reply *reply = &query->call->reply;
-    const struct rf_wire_bytes name = {query->group.data,
-                                       route->rest == NOTHING ? 0 : query->group.size};
+    const struct rf_slice name = {query->group.data,
+                                  route->rest == NOTHING ? 0 : query->group.size};
     const struct rf_version version = {query->context->info->instance,
                                        rf_watched_version(query->context->catalog, name)};
     if (!is_time(query, name, version)) {
@@ -204,9 +203,9 @@ static void answer(const struct rf_query *query, const struct route *route)
 
 void rf_routes_answer(struct rf_rpc *call, const struct rf_answer_context *context)
 {
-    struct rf_wire_bytes search = rf_rpc_target(call);
-    const struct rf_wire_bytes path = rf_scan_until(&search, '?');
-    struct rf_wire_bytes rest;
+    struct rf_slice search = rf_rpc_target(call);
+    const struct rf_slice path = rf_scan_until(&search, '?');
+    struct rf_slice rest;
     const struct route *route = find_route(path, &rest);
     if (route == NULL || (route->kind == GET_ORIGINAL && call->request.method != RF_METHOD_GET)) {
         refuse_path(call, path);

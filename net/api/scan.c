@@ -3,19 +3,19 @@
 
 #include "core/value/bytes.h"
 
-struct rf_wire_bytes rf_scan_until(struct rf_wire_bytes *text, char separator)
+struct rf_slice rf_scan_until(struct rf_slice *text, char separator)
 {
-    const char *begin = text->data;
+    const char *begin = (const char *)text->data;
     const char *found = memchr(begin, separator, text->size);
     const size_t size = found == NULL ? text->size : (size_t)(found - begin);
     const size_t taken = size + (found != NULL);
-    *text = (struct rf_wire_bytes){begin + taken, text->size - taken};
-    return (struct rf_wire_bytes){begin, size};
+    *text = rf_slice(begin + taken, text->size - taken);
+    return rf_slice(begin, size);
 }
 
-struct rf_wire_bytes rf_scan_trim(struct rf_wire_bytes text)
+struct rf_slice rf_scan_trim(struct rf_slice text)
 {
-    const char *begin = text.data;
+    const char *begin = (const char *)text.data;
     const char *end = begin + text.size;
     while (begin < end && (*begin == ' ' || *begin == '\t')) {
         begin++;
@@ -23,7 +23,7 @@ struct rf_wire_bytes rf_scan_trim(struct rf_wire_bytes text)
     while (begin < end && (end[-1] == ' ' || end[-1] == '\t')) {
         end--;
     }
-    return (struct rf_wire_bytes){begin, (size_t)(end - begin)};
+    return rf_slice(begin, (size_t)(end - begin));
 }
 
 /* Whether 8 bytes are all in ' '..'~': only then neither sum sets the top bit of a byte. */
@@ -33,7 +33,7 @@ static bool are_printable(uint64_t bytes)
     return (((bytes - ones * ' ') | (bytes + ones)) & ones * 0x80) == 0;
 }
 
-bool rf_scan_has_control(struct rf_wire_bytes text)
+bool rf_scan_has_control(struct rf_slice text)
 {
     const uint8_t *bytes = text.data;
     size_t i = 0;
@@ -48,10 +48,10 @@ bool rf_scan_has_control(struct rf_wire_bytes text)
     return false;
 }
 
-bool rf_scan_has_item(struct rf_wire_bytes list, const char *word)
+bool rf_scan_has_item(struct rf_slice list, const char *word)
 {
     while (list.size > 0) {
-        struct rf_wire_bytes item = rf_scan_until(&list, ',');
+        struct rf_slice item = rf_scan_until(&list, ',');
         if (rf_scan_is_like(rf_scan_trim(rf_scan_until(&item, ';')), word)) {
             return true;
         }
@@ -66,9 +66,9 @@ static unsigned digit_of(char c)
     return c >= '0' && c <= '9' ? c - '0' : lower >= 'a' && lower <= 'f' ? lower - 'a' + 10 : 16;
 }
 
-bool rf_scan_number(struct rf_wire_bytes *text, unsigned base, uint64_t *ret_number)
+bool rf_scan_number(struct rf_slice *text, unsigned base, uint64_t *ret_number)
 {
-    const char *digits = text->data;
+    const char *digits = (const char *)text->data;
     uint64_t number = 0;
     size_t count = 0;
     for (; count < text->size && digit_of(digits[count]) < base; count++) {
@@ -80,12 +80,12 @@ bool rf_scan_number(struct rf_wire_bytes *text, unsigned base, uint64_t *ret_num
     if (count == 0) {
         return false;
     }
-    *text = (struct rf_wire_bytes){digits + count, text->size - count};
+    *text = rf_slice(digits + count, text->size - count);
     *ret_number = number;
     return true;
 }
 
-const char *rf_scan_quote(struct rf_wire_bytes text, char quoted[RF_QUOTE_SIZE])
+const char *rf_scan_quote(struct rf_slice text, char quoted[RF_QUOTE_SIZE])
 {
     char cut[RF_QUOTE_SIZE] = "";
     memcpy(cut, text.data, text.size < sizeof(cut) ? text.size : sizeof(cut) - 1);

@@ -13,7 +13,7 @@ const char *rf_version_format(struct rf_version version, char text[RF_VERSION_TE
     return text;
 }
 
-bool rf_version_parse(struct rf_wire_bytes text, struct rf_version *ret_version)
+bool rf_version_parse(struct rf_slice text, struct rf_version *ret_version)
 {
     struct rf_version version;
     const bool is_quoted = rf_scan_skip(&text, "\"") || rf_scan_skip(&text, "W/\"");

@@ -25,6 +25,6 @@ static inline bool rf_version_is(struct rf_version a, struct rf_version b)
 const char *rf_version_format(struct rf_version version, char text[RF_VERSION_TEXT_SIZE]);
 
 /* Also takes it as an ETag: in quotes, weak or not. False: it is no version. */
-bool rf_version_parse(struct rf_wire_bytes text, struct rf_version *ret_version);
+bool rf_version_parse(struct rf_slice text, struct rf_version *ret_version);
 
 #endif

@@ -36,7 +36,7 @@ void rf_rpc_sleep(struct rf_rpc *call, const struct rf_answer_context *context, 
 }
 
 static bool start_watch(struct rf_rpc *call, const struct rf_answer_context *context,
-                        struct rf_wire_bytes name)
+                        struct rf_slice name)
 {
     if (name.size > RF_NAME_SIZE_MAX) {
         rf_rpc_fail(call, 400, "the group's name has %zu bytes, allowed 1..%d", name.size,
@@ -63,7 +63,7 @@ static bool start_watch(struct rf_rpc *call, const struct rf_answer_context *con
 }
 
 void rf_rpc_watch(struct rf_rpc *call, const struct rf_answer_context *context,
-                  struct rf_wire_bytes name, uint64_t wake_ns)
+                  struct rf_slice name, uint64_t wake_ns)
 {
     if (call->watch != NULL || start_watch(call, context, name)) {
         rf_watch_knows(call->watch, rf_watch_group(call->watch, context->catalog));
@@ -71,8 +71,7 @@ void rf_rpc_watch(struct rf_rpc *call, const struct rf_answer_context *context,
     }
 }
 
-bool rf_rpc_parse_since(struct rf_rpc *call, struct rf_wire_bytes since,
-                        struct rf_version *ret_version)
+bool rf_rpc_parse_since(struct rf_rpc *call, struct rf_slice since, struct rf_version *ret_version)
 {
     if (rf_version_parse(since, ret_version)) {
         return true;
@@ -84,8 +83,7 @@ bool rf_rpc_parse_since(struct rf_rpc *call, struct rf_wire_bytes since,
 }
 
 bool rf_rpc_follow(struct rf_rpc *call, const struct rf_answer_context *context,
-                   struct rf_wire_bytes name, struct rf_wire_bytes since,
-                   struct rf_update *ret_update)
+                   struct rf_slice name, struct rf_slice since, struct rf_update *ret_update)
 {
     static const struct rf_group absent;
     struct rf_version *known = &call->request.since;

@@ -33,7 +33,7 @@ void rf_rpc_sleep(struct rf_rpc *call, const struct rf_answer_context *context, 
 /* As rf_rpc_sleep, but also when the group changes; with an empty name, when any group does. The
  * call fails if there are too many watches. */
 void rf_rpc_watch(struct rf_rpc *call, const struct rf_answer_context *context,
-                  struct rf_wire_bytes name, uint64_t wake_ns);
+                  struct rf_slice name, uint64_t wake_ns);
 
 /* What a stream has to tell: the members, and unless it is whole the forgotten ones, whose version
  * is above `base`. */
@@ -48,11 +48,9 @@ struct rf_update {
  * the request says that the client knows, or empty. Returns whether there is something to tell.
  */
 bool rf_rpc_follow(struct rf_rpc *call, const struct rf_answer_context *context,
-                   struct rf_wire_bytes name, struct rf_wire_bytes since,
-                   struct rf_update *ret_update);
+                   struct rf_slice name, struct rf_slice since, struct rf_update *ret_update);
 
 /* Parses the parameter `since`. If it is no version, the call fails. */
-bool rf_rpc_parse_since(struct rf_rpc *call, struct rf_wire_bytes since,
-                        struct rf_version *ret_version);
+bool rf_rpc_parse_since(struct rf_rpc *call, struct rf_slice since, struct rf_version *ret_version);
 
 #endif

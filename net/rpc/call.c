@@ -80,7 +80,7 @@ void rf_rpc_fini(struct rf_rpc *call)
 
 /* ---- the request ---- */
 
-void rf_rpc_set_method(struct rf_rpc *call, struct rf_wire_bytes method)
+void rf_rpc_set_method(struct rf_rpc *call, struct rf_slice method)
 {
     call->request.method = rf_scan_is(method, "GET")       ? RF_METHOD_GET
                            : rf_scan_is(method, "POST")    ? RF_METHOD_POST
@@ -91,22 +91,22 @@ void rf_rpc_set_method(struct rf_rpc *call, struct rf_wire_bytes method)
                                                            : RF_METHOD_OTHER;
 }
 
-void rf_rpc_set_target(struct rf_rpc *call, struct rf_wire_bytes target)
+void rf_rpc_set_target(struct rf_rpc *call, struct rf_slice target)
 {
     RF_ASSERT(rf_writer_size(&call->request.target) == 0);
     rf_write_bytes(&call->request.target, target.data, target.size);
 }
 
-void rf_rpc_set_host(struct rf_rpc *call, struct rf_wire_bytes host)
+void rf_rpc_set_host(struct rf_rpc *call, struct rf_slice host)
 {
     if (host.size > 0 && host.size < RF_RPC_HOST_SIZE && call->request.host[0] == '\0') {
         memcpy(call->request.host, host.data, host.size);
     }
 }
 
-static enum rf_content content_of(struct rf_wire_bytes value)
+static enum rf_content content_of(struct rf_slice value)
 {
-    const struct rf_wire_bytes type = rf_scan_trim(rf_scan_until(&value, ';'));
+    const struct rf_slice type = rf_scan_trim(rf_scan_until(&value, ';'));
     if (rf_scan_is_like(type, "application/grpc") ||
         rf_scan_is_like(type, "application/grpc+proto")) {
         return RF_CONTENT_GRPC;
@@ -115,7 +115,7 @@ static enum rf_content content_of(struct rf_wire_bytes value)
 }
 
 /* A version that is none of ours is no error: the client gets the whole answer. */
-void rf_rpc_add_header(struct rf_rpc *call, struct rf_wire_bytes name, struct rf_wire_bytes value)
+void rf_rpc_add_header(struct rf_rpc *call, struct rf_slice name, struct rf_slice value)
 {
     struct rf_rpc_request *request = &call->request;
     if (rf_scan_is_like(name, "content-type")) {
@@ -265,12 +265,12 @@ void rf_rpc_refuse_head(struct rf_rpc *call, unsigned status)
 
 uint64_t rf_rpc_await_request(struct rf_rpc *call, const struct rf_answer_context *context)
 {
-    const uint64_t deadline_ns = call->request.begun_ns + context->patience_ns;
+    const uint64_t deadline_ns = call->request.begun_ns + context->timeout_ns;
     if (context->now_ns < deadline_ns) {
         return deadline_ns;
     }
     rf_rpc_fail(call, 408, "the request did not come whole within %" PRIu64 " ms",
-                context->patience_ns / RF_MS);
+                context->timeout_ns / RF_MS);
     return 0;
 }
 

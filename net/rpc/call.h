@@ -108,10 +108,10 @@ void rf_rpc_fini(struct rf_rpc *call);
 
 /* The parts of the request, as they come; all are copied. A part that is refused makes the reply.
  */
-void rf_rpc_set_method(struct rf_rpc *call, struct rf_wire_bytes method);
-void rf_rpc_set_target(struct rf_rpc *call, struct rf_wire_bytes target);
-void rf_rpc_set_host(struct rf_rpc *call, struct rf_wire_bytes host);
-void rf_rpc_add_header(struct rf_rpc *call, struct rf_wire_bytes name, struct rf_wire_bytes value);
+void rf_rpc_set_method(struct rf_rpc *call, struct rf_slice method);
+void rf_rpc_set_target(struct rf_rpc *call, struct rf_slice target);
+void rf_rpc_set_host(struct rf_rpc *call, struct rf_slice host);
+void rf_rpc_add_header(struct rf_rpc *call, struct rf_slice name, struct rf_slice value);
 void rf_rpc_add_body(struct rf_rpc *call, const uint8_t *data, size_t size);
 void rf_rpc_end_request(struct rf_rpc *call);
 
@@ -146,10 +146,9 @@ static inline bool rf_rpc_is_grpc(const struct rf_rpc *call)
     return call->request.content == RF_CONTENT_GRPC;
 }
 
-static inline struct rf_wire_bytes rf_rpc_target(const struct rf_rpc *call)
+static inline struct rf_slice rf_rpc_target(const struct rf_rpc *call)
 {
-    return (struct rf_wire_bytes){rf_writer_data(&call->request.target),
-                                  rf_writer_size(&call->request.target)};
+    return rf_slice(rf_writer_data(&call->request.target), rf_writer_size(&call->request.target));
 }
 
 /* Begins the reply. Returns where to write its body. */

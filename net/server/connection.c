@@ -205,13 +205,13 @@ static bool is_waited_for(struct rf_worker *worker, struct rf_connection *connec
  * there are enough buffers, a client may take its time. */
 static void end_cut_requests(struct rf_worker *worker)
 {
-    const uint64_t patience_ns = (uint64_t)worker->config.stall_timeout_ms * RF_MS;
+    const uint64_t timeout_ns = (uint64_t)worker->config.stall_timeout_ms * RF_MS;
     worker->cut_look_ns = worker->now_ns + (uint64_t)RF_CUT_LOOK_MS * RF_MS;
     for (struct rf_connection *connection =
              RF_LIST_FIRST(&worker->all, struct rf_connection, in_all);
          connection != NULL && rf_buffer_pool_is_short(&worker->pool);
          connection = RF_LIST_NEXT(connection, struct rf_connection, in_all)) {
-        if (connection->cut_ns > 0 && worker->now_ns - connection->cut_ns >= patience_ns &&
+        if (connection->cut_ns > 0 && worker->now_ns - connection->cut_ns >= timeout_ns &&
             unseen_size(connection) == 0) {
             rf_connection_abandon(worker, connection, &worker->counters.connections_closed_memory);
         }

@@ -379,7 +379,7 @@ void rf_server_change(struct rf_server *server, const struct rf_server_config *c
     }
 }
 
-uint64_t rf_server_roll_call(struct rf_server *server)
+uint64_t rf_server_heartbeat(struct rf_server *server)
 {
     uint64_t oldest_ns = UINT64_MAX;
     for (unsigned i = 0; i < server->started_count; i++) {

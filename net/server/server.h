@@ -80,8 +80,8 @@ struct rf_server_config {
     /* What the rest of the program counts, for `info`: RF_INFO_OTHERS_MAX at most all told, with
      * names of at most 32 bytes. The counters and the tables outlive the server. */
     struct rf_counters_view counters[RF_INFO_VIEWS_MAX];
-    struct rf_board *board; /* for the page; may be NULL; outlives the server */
-    struct rf_desk *desk;   /* takes writes by HTTP; NULL: they are refused; outlives the server */
+    struct rf_status_snapshot *board; /* for the page; may be NULL; outlives the server */
+    struct rf_desk *desk; /* takes writes by HTTP; NULL: they are refused; outlives the server */
 
     /* A restart that keeps the port open. */
     const int
@@ -122,7 +122,7 @@ const int *rf_server_listeners(const struct rf_server *server);
 void rf_server_change(struct rf_server *server, const struct rf_server_config *config);
 
 /* Wakes all workers. Returns the time since which each of them has handled a wake. Never blocks. */
-uint64_t rf_server_roll_call(struct rf_server *server);
+uint64_t rf_server_heartbeat(struct rf_server *server);
 
 /* The port that it listens on, also where the configuration said 0. */
 uint16_t rf_server_port(const struct rf_server *server);

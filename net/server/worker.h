@@ -106,7 +106,7 @@ static inline struct rf_answer_context rf_worker_enter(struct rf_worker *worker)
         .watches = &worker->watches,
         .pool = &worker->pool,
         .now_ns = worker->now_ns,
-        .patience_ns = worker->config.stall_timeout_ms * RF_MS,
+        .timeout_ns = worker->config.stall_timeout_ms * RF_MS,
         .is_stopping = worker->is_stopping,
         .goodbye_ns = worker->goodbye_ns,
     };

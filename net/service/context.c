@@ -8,19 +8,19 @@
 
 bool rf_is_sound(const struct rf_catalog *catalog, const struct rf_group *group)
 {
-    return catalog->contact == RF_CONTACT_GOOD ||
-           (catalog->contact == RF_CONTACT_UNJOINED && group != NULL);
+    return catalog->cluster_state == RF_CLUSTER_CONNECTED ||
+           (catalog->cluster_state == RF_CLUSTER_JOINING && group != NULL);
 }
 
 const char *rf_unavailable_text(const struct rf_catalog *catalog)
 {
     static const char *const texts[] = {
-        [RF_CONTACT_UNJOINED] = "not known here: this registry has joined none of the others yet",
-        [RF_CONTACT_CUT_OFF] = "not known here: this registry is cut off from the others",
-        [RF_CONTACT_LOST] = "this registry has been cut off from the others for too long",
+        [RF_CLUSTER_JOINING] = "not known here: this registry has joined none of the others yet",
+        [RF_CLUSTER_ISOLATED] = "not known here: this registry is cut off from the others",
+        [RF_CLUSTER_UNAVAILABLE] = "this registry has been cut off from the others for too long",
     };
-    RF_ASSERT(catalog->contact != RF_CONTACT_GOOD);
-    return texts[catalog->contact];
+    RF_ASSERT(catalog->cluster_state != RF_CLUSTER_CONNECTED);
+    return texts[catalog->cluster_state];
 }
 
 const char *rf_unready_text(const struct rf_answer_context *context)
@@ -33,14 +33,15 @@ const char *rf_unready_text(const struct rf_answer_context *context)
     if (catalog->groups_count == 0) { /* its first list has at least the registry itself */
         return "this registry is starting";
     }
-    if (catalog->contact != RF_CONTACT_UNJOINED) {
-        return catalog->contact == RF_CONTACT_GOOD ? NULL
-                                                   : "this registry is cut off from the others";
+    if (catalog->cluster_state != RF_CLUSTER_JOINING) {
+        return catalog->cluster_state == RF_CLUSTER_CONNECTED
+                   ? NULL
+                   : "this registry is cut off from the others";
     }
     const struct rf_group *registries =
         rf_catalog_group(catalog, RF_REGISTRY_GROUP, strlen(RF_REGISTRY_GROUP));
     const bool has_services =
-        catalog->alive_count > (registries == NULL ? 0 : registries->alive_count);
+        catalog->in_ring_count > (registries == NULL ? 0 : registries->in_ring_count);
     const bool has_waited =
         context->now_ns >= context->info->started_ns + RF_READY_ALONE_MS * RF_MS;
     return has_services && has_waited

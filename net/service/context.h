@@ -26,7 +26,7 @@ struct rf_answer_context {
     struct rf_watches *watches;          /* the worker's own */
     struct rf_buffer_pool *pool;         /* the worker's own */
     uint64_t now_ns;
-    uint64_t patience_ns; /* with a client that neither ends its request nor takes its reply */
+    uint64_t timeout_ns; /* with a client that neither ends its request nor takes its reply */
     bool is_stopping;
     uint64_t goodbye_ns; /* while stopping: clients may ask until then */
 };

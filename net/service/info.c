@@ -103,14 +103,14 @@ size_t rf_info_reply_encode(uint8_t *out, size_t out_size, uint32_t request_id,
     if (gossip != NULL) {
         add_text(&rows, "gossip", gossip);
     }
-    add_u64(&rows, "joined", catalog->contact == RF_CONTACT_GOOD);
-    add_text(&rows, "contact", rf_contact_name(catalog->contact));
+    add_u64(&rows, "joined", catalog->cluster_state == RF_CLUSTER_CONNECTED);
+    add_text(&rows, "cluster_state", rf_cluster_state_name(catalog->cluster_state));
     add_u64(&rows, "version", catalog->version);
     add_text(&rows, "digest", digest);
     add_text(&rows, "placement", RF_RULE_TEXT(catalog->default_rule));
     add_u64(&rows, "groups", catalog->groups_count);
     add_u64(&rows, "members", catalog->members_count);
-    add_u64(&rows, "alive", catalog->alive_count);
+    add_u64(&rows, "alive", catalog->in_ring_count);
     add_text(&rows, "engine", source->engine);
     add_text(&rows, "engine_reason", source->engine_reason);
     add_u64(&rows, "workers", source->workers_count);

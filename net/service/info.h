@@ -38,7 +38,7 @@ struct rf_info_source {
     const struct rf_server_counters *const *counters;  /* one for each worker */
     const struct rf_histogram *const *latencies;       /* likewise: of requests, in the server */
     struct rf_counters_view others[RF_INFO_VIEWS_MAX]; /* of the rest of the program */
-    struct rf_board *board;                            /* net/api/ui/status.h; may be NULL */
+    struct rf_status_snapshot *board;                  /* net/api/ui/status.h; may be NULL */
     struct rf_desk *desk;                              /* net/api/write/desk.h; NULL: no writes */
 };
 

@@ -14,7 +14,7 @@
 
 /* A group that somebody watches, whether or not it exists. */
 struct rf_watched {
-    struct rf_table_link by_name;
+    struct rf_hash_table_link by_name;
     struct rf_list_link look; /* among all groups, in the order of a look */
     struct rf_list watches;   /* by `in_group` */
     uint64_t version;         /* of the last update that began; 0: absent; or VERSION_ANOTHER */
@@ -35,7 +35,7 @@ void rf_watches_fini(struct rf_watches *watches)
 {
     RF_ASSERT(watches->count == 0 && watches->groups.count == 0);
     RF_ASSERT(watches->queue.first == NULL);
-    rf_table_fini(&watches->groups);
+    rf_hash_table_fini(&watches->groups);
 }
 
 bool rf_watches_are_there(const struct rf_watches *watches)
@@ -49,15 +49,15 @@ bool rf_watches_are_there(const struct rf_watches *watches)
 /* ---- groups by name ---- */
 
 /* Clients choose the names, and do not know the seed. */
-static uint64_t hash_of(const struct rf_watches *watches, struct rf_wire_bytes name)
+static uint64_t hash_of(const struct rf_watches *watches, struct rf_slice name)
 {
     return XXH3_64bits_withSeed(name.data, name.size, watches->hash_seed);
 }
 
-static struct rf_watched *find_watched(const struct rf_watches *watches, struct rf_wire_bytes name)
+static struct rf_watched *find_watched(const struct rf_watches *watches, struct rf_slice name)
 {
-    struct rf_table_link *link = rf_table_find(&watches->groups, hash_of(watches, name));
-    for (; link != NULL; link = rf_table_next(link)) {
+    struct rf_hash_table_link *link = rf_hash_table_find(&watches->groups, hash_of(watches, name));
+    for (; link != NULL; link = rf_hash_table_next(link)) {
         struct rf_watched *watched = RF_CONTAINER(link, struct rf_watched, by_name);
         if (watched->name_size == name.size && memcmp(watched->name, name.data, name.size) == 0) {
             return watched;
@@ -66,20 +66,20 @@ static struct rf_watched *find_watched(const struct rf_watches *watches, struct 
     return NULL;
 }
 
-static struct rf_watched *make_watched(struct rf_watches *watches, struct rf_wire_bytes name)
+static struct rf_watched *make_watched(struct rf_watches *watches, struct rf_slice name)
 {
     struct rf_watched *watched = find_watched(watches, name);
     if (watched != NULL) {
         return watched;
     }
     watched = calloc(1, sizeof(*watched) + name.size);
-    if (watched == NULL || !rf_table_reserve(&watches->groups)) {
+    if (watched == NULL || !rf_hash_table_reserve(&watches->groups)) {
         free(watched);
         return NULL;
     }
     watched->name_size = name.size;
     memcpy(watched->name, name.data, name.size);
-    rf_table_insert(&watches->groups, &watched->by_name, hash_of(watches, name));
+    rf_hash_table_insert(&watches->groups, &watched->by_name, hash_of(watches, name));
     rf_list_append(&watches->look, &watched->look);
     return watched;
 }
@@ -90,8 +90,8 @@ static void drop_watched(struct rf_watches *watches, struct rf_watched *watched)
         watches->look_at = RF_LIST_NEXT(watched, struct rf_watched, look);
     }
     rf_list_remove(&watches->look, &watched->look);
-    rf_table_remove(&watches->groups, &watched->by_name);
-    rf_table_shrink(&watches->groups);
+    rf_hash_table_remove(&watches->groups, &watched->by_name);
+    rf_hash_table_shrink(&watches->groups);
     free(watched->kept);
     free(watched);
 }
@@ -143,7 +143,7 @@ static void set_count(struct rf_watches *watches, size_t count)
 }
 
 int rf_watch_start(struct rf_watches *watches, struct rf_watcher *watcher, struct rf_watch *watch,
-                   struct rf_wire_bytes group, struct rf_error *err)
+                   struct rf_slice group, struct rf_error *err)
 {
     if (watcher->count == RF_WATCHES_CONNECTION_MAX) {
         return rf_error_set(err, RF_ELIMIT, "%d watches on this connection, the most",
@@ -213,7 +213,7 @@ static void begin_window(struct rf_watched *watched, uint64_t now_ns)
     watched->told_ns = now_ns;
 }
 
-uint64_t rf_watched_version(const struct rf_catalog *catalog, struct rf_wire_bytes name)
+uint64_t rf_watched_version(const struct rf_catalog *catalog, struct rf_slice name)
 {
     if (name.size == 0) {
         return catalog->version;
@@ -227,7 +227,7 @@ static bool look_at_group(struct rf_watches *watches, const struct rf_catalog *c
                           struct rf_watched *watched, uint64_t now_ns)
 {
     const uint64_t version =
-        rf_watched_version(catalog, (struct rf_wire_bytes){watched->name, watched->name_size});
+        rf_watched_version(catalog, rf_slice(watched->name, watched->name_size));
     if (version == watched->version) {
         return false;
     }

@@ -64,7 +64,7 @@ struct rf_watcher {
 /* Of one worker. */
 struct rf_watches {
     struct rf_server_counters *counters;
-    struct rf_table groups; /* that are watched, by name */
+    struct rf_hash_table groups; /* that are watched, by name */
     uint64_t hash_seed;
     size_t count;         /* of watches */
     struct rf_list queue; /* watchers that are due, in order */
@@ -92,7 +92,7 @@ bool rf_watches_are_there(const struct rf_watches *watches);
  * Errors:    RF_ELIMIT a limit above; -ENOMEM.
  */
 RF_NODISCARD int rf_watch_start(struct rf_watches *watches, struct rf_watcher *watcher,
-                                struct rf_watch *watch, struct rf_wire_bytes group,
+                                struct rf_watch *watch, struct rf_slice group,
                                 struct rf_error *err);
 
 /* Ends one watch, and frees it. */
@@ -126,7 +126,7 @@ static inline struct rf_watch *rf_watcher_first(const struct rf_watcher *watcher
 }
 
 /* The version whose change makes a watch of that name due; 0: there is no such group. */
-uint64_t rf_watched_version(const struct rf_catalog *catalog, struct rf_wire_bytes name);
+uint64_t rf_watched_version(const struct rf_catalog *catalog, struct rf_slice name);
 
 /* The group of a watch; NULL: it does not exist. */
 const struct rf_group *rf_watch_group(const struct rf_watch *watch,

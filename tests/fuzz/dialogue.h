@@ -59,21 +59,21 @@ static const struct rf_catalog *dialogue_catalog(size_t index)
     if (catalogs[0] != NULL) {
         return catalogs[index];
     }
-    struct rf_roster *roster = sample_roster();
-    catalogs[0] = sample_commit(roster);
-    sample_put(roster, "web", "\"\\<\xc3\xa4", "10.0.0.4:80", 10, RF_MEMBER_ALIVE);
-    catalogs[1] = sample_commit(roster);
-    sample_put(roster, "new", "web-1", "10.0.0.1:80", 10, RF_MEMBER_ALIVE);
-    catalogs[2] = sample_commit(roster);
-    RF_ASSERT(rf_roster_remove(roster, "web-1") == 1);
-    catalogs[3] = sample_commit(roster);
-    const enum rf_contact contacts[] = {RF_CONTACT_UNJOINED, RF_CONTACT_CUT_OFF, RF_CONTACT_LOST,
-                                        RF_CONTACT_GOOD};
+    struct rf_member_table *table = sample_member_table();
+    catalogs[0] = sample_commit(table);
+    sample_put(table, "web", "\"\\<\xc3\xa4", "10.0.0.4:80", 10, RF_MEMBER_ALIVE);
+    catalogs[1] = sample_commit(table);
+    sample_put(table, "new", "web-1", "10.0.0.1:80", 10, RF_MEMBER_ALIVE);
+    catalogs[2] = sample_commit(table);
+    RF_ASSERT(rf_member_table_remove(table, "web-1") == 1);
+    catalogs[3] = sample_commit(table);
+    const enum rf_cluster_state cluster_states[] = {RF_CLUSTER_JOINING, RF_CLUSTER_ISOLATED,
+                                                    RF_CLUSTER_UNAVAILABLE, RF_CLUSTER_CONNECTED};
     for (size_t i = 4; i < DIALOGUE_CATALOGS_COUNT; i++) {
-        RF_ASSERT(rf_roster_set_contact(roster, contacts[i - 4]));
-        catalogs[i] = sample_commit(roster);
+        RF_ASSERT(rf_member_table_set_cluster_state(table, cluster_states[i - 4]));
+        catalogs[i] = sample_commit(table);
     }
-    rf_roster_free(roster);
+    rf_member_table_free(table);
     return catalogs[index];
 }
 
@@ -248,7 +248,7 @@ static struct dialogue dialogue_run(const struct rf_protocol *protocol, const ui
                     .watches = &watches,
                     .pool = &pool,
                     .now_ns = RF_S,
-                    .patience_ns = 10 * RF_S},
+                    .timeout_ns = 10 * RF_S},
         .in = data,
         .in_end = data,
         .room = 1 + (size_t)plan[1] * plan[1],

@@ -74,7 +74,7 @@ static void call_groups(struct regfast_client *client, char *error)
         return;
     }
     for (size_t i = 0; i < list->count; i++) {
-        require(list->groups[i].alive_count <= list->groups[i].members_count);
+        require(list->groups[i].in_ring_count <= list->groups[i].members_count);
         require(i == 0 || strcmp(list->groups[i - 1].name, list->groups[i].name) < 0);
     }
     regfast_group_list_free(list);
@@ -111,7 +111,7 @@ static void call_watch(struct regfast_client *client, char *error)
     require((status.state == REGFAST_WATCH_EMPTY) == (status.updates == 0));
     require(regfast_reader_new(watch, &reader) == 0);
     code = regfast_local_match(reader, "k", 1, &owner);
-    require((code == 0) == (status.alive_count > 0));
+    require((code == 0) == (status.in_ring_count > 0));
     if (code == 0) {
         check_owner(&owner);
     }

@@ -14,16 +14,16 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static struct rf_catalog *make_catalog(void)
 {
-    struct rf_roster *roster = sample_roster();
-    sample_put(roster, "web", "six", "[2001:db8::1]:80", 10, RF_MEMBER_ALIVE);
-    sample_put(roster, "Db.1", "named", "db.example:5432", 10, RF_MEMBER_ALIVE);
+    struct rf_member_table *table = sample_member_table();
+    sample_put(table, "web", "six", "[2001:db8::1]:80", 10, RF_MEMBER_ALIVE);
+    sample_put(table, "Db.1", "named", "db.example:5432", 10, RF_MEMBER_ALIVE);
     for (int i = 0; i < 200; i++) {
         char addr[32];
         snprintf(addr, sizeof(addr), "10.0.2.%d:%d", i / 2, 80 + i);
-        sample_put(roster, "many", addr, addr, 1, RF_MEMBER_ALIVE);
+        sample_put(table, "many", addr, addr, 1, RF_MEMBER_ALIVE);
     }
-    struct rf_catalog *catalog = sample_commit(roster);
-    rf_roster_free(roster);
+    struct rf_catalog *catalog = sample_commit(table);
+    rf_member_table_free(table);
     return catalog;
 }
 

@@ -16,25 +16,25 @@ struct head {
     bool has_length, is_chunked, is_json, is_last;
 };
 
-static struct rf_wire_bytes take_line(struct rf_wire_bytes *rest)
+static struct rf_slice take_line(struct rf_slice *rest)
 {
-    const struct rf_wire_bytes line = rf_scan_until(rest, '\r');
+    const struct rf_slice line = rf_scan_until(rest, '\r');
     RF_ASSERT(rf_scan_skip(rest, "\n") && memchr(line.data, '\n', line.size) == NULL);
     return line;
 }
 
-static const char *take_bytes(struct rf_wire_bytes *rest, size_t size)
+static const char *take_bytes(struct rf_slice *rest, size_t size)
 {
-    const char *data = rest->data;
+    const char *data = (const char *)rest->data;
     RF_ASSERT(size <= rest->size);
-    *rest = (struct rf_wire_bytes){data + size, rest->size - size};
+    *rest = rf_slice(data + size, rest->size - size);
     return data;
 }
 
-static struct head take_head(struct rf_wire_bytes *rest)
+static struct head take_head(struct rf_slice *rest)
 {
     struct head head = {0};
-    struct rf_wire_bytes line = take_line(rest);
+    struct rf_slice line = take_line(rest);
     RF_ASSERT(rf_scan_skip(&line, "HTTP/1.1 ") && rf_scan_number(&line, 10, &head.status));
     RF_ASSERT(head.status >= 100 && head.status <= 505 && rf_scan_skip(&line, " "));
     while ((line = take_line(rest)).size > 0) {
@@ -51,17 +51,17 @@ static struct head take_head(struct rf_wire_bytes *rest)
     return head;
 }
 
-static void take_chunks(struct rf_wire_bytes *rest)
+static void take_chunks(struct rf_slice *rest)
 {
     for (uint64_t size = 1; size > 0;) {
-        struct rf_wire_bytes line = take_line(rest);
+        struct rf_slice line = take_line(rest);
         RF_ASSERT(rf_scan_number(&line, 16, &size) && line.size == 0);
         (void)take_bytes(rest, size);
         RF_ASSERT(take_line(rest).size == 0);
     }
 }
 
-static void take_body(struct rf_wire_bytes *rest, struct head head)
+static void take_body(struct rf_slice *rest, struct head head)
 {
     if (head.is_chunked) {
         take_chunks(rest);
@@ -79,10 +79,10 @@ static void take_body(struct rf_wire_bytes *rest, struct head head)
 
 static void check_replies(struct dialogue dialogue, bool may_be_head)
 {
-    struct rf_wire_bytes rest = {dialogue.output, dialogue.output_size};
+    struct rf_slice rest = {dialogue.output, dialogue.output_size};
     while (rest.size > 0 && !dialogue.is_gone) {
         const struct head head = take_head(&rest);
-        struct rf_wire_bytes next = rest;
+        struct rf_slice next = rest;
         const bool is_head = may_be_head && (next.size == 0 || rf_scan_skip(&next, "HTTP/1.1 "));
         if (head.status != 100 && head.status != 304 && !is_head) {
             take_body(&rest, head);

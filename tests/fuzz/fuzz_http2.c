@@ -45,8 +45,8 @@ static struct reply *reply_of(uint32_t id)
 
 static void check_field(struct reply *reply, const nghttp2_nv *field)
 {
-    const struct rf_wire_bytes name = {field->name, field->namelen};
-    struct rf_wire_bytes value = {field->value, field->valuelen};
+    const struct rf_slice name = {field->name, field->namelen};
+    struct rf_slice value = {field->value, field->valuelen};
     RF_ASSERT(nghttp2_check_header_name(name.data, name.size));
     RF_ASSERT(nghttp2_check_header_value_rfc9113(value.data, value.size));
     RF_ASSERT(rf_scan_is(name, ":status") == !reply->has_status);

@@ -30,9 +30,9 @@ struct reference {
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static struct rf_wire_bytes bytes_of(const struct text *text)
+static struct rf_slice bytes_of(const struct text *text)
 {
-    return (struct rf_wire_bytes){text->data, text->size};
+    return rf_slice(text->data, text->size);
 }
 
 static int append(struct text *text, const char *data, size_t size)
@@ -56,7 +56,7 @@ static int on_body(llhttp_t *parser, const char *data, size_t size)
 static int on_header_field(llhttp_t *parser, const char *data, size_t size)
 {
     struct reference *reference = parser->data;
-    const struct rf_wire_bytes name = {data, size};
+    const struct rf_slice name = rf_slice(data, size);
     reference->has_special_field |=
         rf_scan_is_like(name, "proxy-connection") ||
         (reference->is_in_trailers &&
@@ -132,7 +132,7 @@ static enum rf_method method_of(const struct reference *reference)
     return methods[reference->parser.method];
 }
 
-static bool is_equal(const struct rf_writer *ours, struct rf_wire_bytes theirs)
+static bool is_equal(const struct rf_writer *ours, struct rf_slice theirs)
 {
     return rf_writer_size(ours) == theirs.size &&
            memcmp(rf_writer_data(ours), theirs.data, theirs.size) == 0;
@@ -141,7 +141,7 @@ static bool is_equal(const struct rf_writer *ours, struct rf_wire_bytes theirs)
 static void compare(const struct reference *reference, const struct rf_http_parser *parser,
                     const struct rf_rpc_request *request, size_t size)
 {
-    struct rf_wire_bytes target = bytes_of(&reference->target);
+    struct rf_slice target = bytes_of(&reference->target);
     if (reference->error != HPE_PAUSED) {
         fprintf(stderr, "llhttp: %s, %s\n", llhttp_errno_name(reference->error),
                 reference->error == HPE_OK ? "incomplete" : reference->parser.reason);

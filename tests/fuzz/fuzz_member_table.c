@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * fuzz_roster.c - any sequence of changes, resyncs and commits: every catalog is consistent, also
- * the older ones while they are held, and the last one equals that of a roster which was told the
- * same members at once.
+ * fuzz_member_table.c - any sequence of changes, resyncs and commits: every catalog is consistent,
+ * also the older ones while they are held, and the last one equals that of a member table which was
+ * told the same members at once.
  *
  * Input: one byte says what to do, up to five more say with whom; texts end with a NUL.
  */
@@ -38,7 +38,7 @@ static void next_text(struct input *input, char text[TEXT_SIZE])
 }
 
 /* A few names, so that members meet. */
-static void put_known(struct rf_roster *roster, struct input *input)
+static void put_known(struct rf_member_table *table, struct input *input)
 {
     const uint8_t who = next_byte(input);
     const char id[] = {'i', (char)('a' + who % 16), '\0'};
@@ -55,12 +55,12 @@ static void put_known(struct rf_roster *roster, struct input *input)
         member.state = RF_MEMBER_DRAINING;
         member.replicas = 0;
     }
-    const int code = rf_roster_put(roster, &member, NULL);
+    const int code = rf_member_table_put(table, &member, NULL);
     RF_ASSERT(code == 0 || code == 1);
 }
 
 /* Whatever a node may gossip. Absurd weights are as good as any and only slow. */
-static void put_gossiped(struct rf_roster *roster, struct input *input)
+static void put_gossiped(struct rf_member_table *table, struct input *input)
 {
     char texts[4][TEXT_SIZE];
     struct rf_member member;
@@ -73,15 +73,15 @@ static void put_gossiped(struct rf_roster *roster, struct input *input)
         if (member.replicas > REPLICAS_MAX) {
             member.replicas = REPLICAS_MAX;
         }
-        const int code = rf_roster_put(roster, &member, NULL);
+        const int code = rf_member_table_put(table, &member, NULL);
         RF_ASSERT(code == 0 || code == 1);
     }
 }
 
-static struct rf_catalog *commit(struct rf_roster *roster)
+static struct rf_catalog *commit(struct rf_member_table *table)
 {
     struct rf_catalog *catalog = NULL;
-    const int code = rf_roster_commit(roster, &catalog, NULL);
+    const int code = rf_member_table_commit(table, &catalog, NULL);
     RF_ASSERT(code == 0);
     if (catalog != NULL) {
         rf_catalog_check(catalog);
@@ -91,17 +91,17 @@ static struct rf_catalog *commit(struct rf_roster *roster)
 
 static void check_retold(const struct rf_catalog *told)
 {
-    struct rf_roster *roster = NULL;
-    const int code = rf_roster_new(told->default_rule, &roster, NULL);
+    struct rf_member_table *table = NULL;
+    const int code = rf_member_table_new(told->default_rule, &table, NULL);
     RF_ASSERT(code == 0);
     for (size_t i = 0; i < told->groups_count; i++) {
         const struct rf_group *group = told->groups[i];
         for (size_t j = group->members_count; j-- > 0;) {
-            const int put_code = rf_roster_put(roster, &group->members[j], NULL);
+            const int put_code = rf_member_table_put(table, &group->members[j], NULL);
             RF_ASSERT(put_code == 1);
         }
     }
-    struct rf_catalog *retold = commit(roster);
+    struct rf_catalog *retold = commit(table);
     RF_ASSERT(retold != NULL && retold->digest == told->digest);
     RF_ASSERT(retold->groups_count == told->groups_count);
     for (size_t i = 0; i < told->groups_count; i++) {
@@ -114,25 +114,25 @@ static void check_retold(const struct rf_catalog *told)
         }
     }
     rf_catalog_free(retold);
-    rf_roster_free(roster);
+    rf_member_table_free(table);
 }
 
-static void step(struct rf_roster *roster, struct input *input, struct rf_catalog **held)
+static void step(struct rf_member_table *table, struct input *input, struct rf_catalog **held)
 {
     char id[TEXT_SIZE];
     switch (next_byte(input) % 8) {
     case 0:
         next_text(input, id);
-        (void)rf_roster_remove(roster, id); /* whether it was there is the input's affair */
+        (void)rf_member_table_remove(table, id); /* whether it was there is the input's affair */
         break;
     case 1:
-        rf_roster_mark(roster);
+        rf_member_table_mark(table);
         break;
     case 2:
-        (void)rf_roster_sweep(roster);
+        (void)rf_member_table_sweep(table);
         break;
     case 3: {
-        struct rf_catalog *catalog = commit(roster);
+        struct rf_catalog *catalog = commit(table);
         struct rf_catalog **slot = &held[next_byte(input) % HELD_COUNT];
         if (catalog != NULL) {
             if (*slot != NULL) {
@@ -144,10 +144,10 @@ static void step(struct rf_roster *roster, struct input *input, struct rf_catalo
         break;
     }
     case 4:
-        put_gossiped(roster, input);
+        put_gossiped(table, input);
         break;
     default:
-        put_known(roster, input);
+        put_known(table, input);
         break;
     }
 }
@@ -156,20 +156,20 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct input input = {data, data + size};
     struct rf_catalog *held[HELD_COUNT] = {NULL};
-    struct rf_roster *roster = NULL;
+    struct rf_member_table *table = NULL;
     const enum rf_placement placement =
         next_byte(&input) % 2 == 0 ? RF_PLACEMENT_V1 : RF_PLACEMENT_CRC32;
-    const int code = rf_roster_new(RF_RULE(placement), &roster, NULL);
+    const int code = rf_member_table_new(RF_RULE(placement), &table, NULL);
     RF_ASSERT(code == 0);
     while (input.at < input.end) {
-        step(roster, &input, held);
+        step(table, &input, held);
     }
     const struct rf_member last = {
         .id = "last", .group = "last", .addr = "h:1", .replicas = 1, .state = RF_MEMBER_FAILED};
-    const int put_code = rf_roster_put(roster, &last, NULL);
+    const int put_code = rf_member_table_put(table, &last, NULL);
     RF_ASSERT(put_code >= 0);
-    struct rf_catalog *catalog = commit(roster);
-    rf_roster_free(roster);
+    struct rf_catalog *catalog = commit(table);
+    rf_member_table_free(table);
     if (catalog != NULL) {
         check_retold(catalog);
     }

@@ -34,7 +34,7 @@ static uint8_t next_byte(struct input *input)
 static uint64_t digest_with(const struct rf_replica *replica, struct rf_wire_cursor changes,
                             const struct rf_wire_watch_head *head)
 {
-    struct rf_roster *roster = NULL;
+    struct rf_member_table *table = NULL;
     struct rf_wire_change change;
     struct rf_rule rule;
     char placement[RF_NAME_SIZE_MAX + 1] = {0};
@@ -42,12 +42,12 @@ static uint64_t digest_with(const struct rf_replica *replica, struct rf_wire_cur
     if (rf_rule_parse(placement, &rule, NULL) < 0) {
         return 0;
     }
-    int code = rf_roster_new(rule, &roster, NULL);
+    int code = rf_member_table_new(rule, &table, NULL);
     RF_ASSERT(code == 0);
     const struct rf_view *view = rf_replica_view(replica);
     for (size_t i = 0; !head->is_whole && view->group != NULL && i < view->group->members_count;
          i++) {
-        code = rf_roster_put(roster, &view->group->members[i], NULL);
+        code = rf_member_table_put(table, &view->group->members[i], NULL);
         RF_ASSERT(code >= 0);
     }
     while (rf_wire_watch_next(&changes, &change)) {
@@ -55,7 +55,7 @@ static uint64_t digest_with(const struct rf_replica *replica, struct rf_wire_cur
         char addr[RF_NAME_SIZE_MAX + 1] = {0};
         memcpy(id, change.member.owner.id.data, change.member.owner.id.size);
         if (change.is_forgotten) {
-            (void)rf_roster_remove(roster, id);
+            (void)rf_member_table_remove(table, id);
             continue;
         }
         memcpy(addr, change.member.owner.addr.data, change.member.owner.addr.size);
@@ -68,11 +68,11 @@ static uint64_t digest_with(const struct rf_replica *replica, struct rf_wire_cur
                                          .state = change.member.state,
                                          .weight = change.member.replicas,
                                          .point = point[0] != '\0' ? point : NULL};
-        code = rf_roster_put(roster, &member, NULL);
+        code = rf_member_table_put(table, &member, NULL);
         RF_ASSERT(code >= 0 || code == -EINVAL || code == RF_ELIMIT);
     }
-    const uint64_t digest = rf_roster_sums(roster, "web").digest;
-    rf_roster_free(roster);
+    const uint64_t digest = rf_member_table_sums(table, "web").digest;
+    rf_member_table_free(table);
     return digest;
 }
 

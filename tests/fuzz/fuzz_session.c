@@ -52,15 +52,15 @@ static void ask(uint8_t step)
     if (asked == TOKENS_MAX) {
         return;
     }
-    size_t size = rf_wire_frame_encode(frame, sizeof(frame),
-                                       step % 2 == 0 ? RF_WIRE_MATCH : RF_WIRE_PING, RF_WIRE_OK, 0,
-                                       (struct rf_wire_bytes){payload, step % sizeof(payload)});
+    size_t size =
+        rf_wire_frame_encode(frame, sizeof(frame), step % 2 == 0 ? RF_WIRE_MATCH : RF_WIRE_PING,
+                             RF_WIRE_OK, 0, rf_slice(payload, step % sizeof(payload)));
     require(rf_session_request(&session, frame, size, &tokens[asked++], NULL) == 0);
 }
 
 static void watch(void)
 {
-    const struct rf_wire_watch_request request = {.group = {"web", 3}};
+    const struct rf_wire_watch_request request = {.group = RF_SLICE("web")};
     if (watched == RF_SESSION_WATCHES_MAX) {
         require(rf_session_watch(&session, now_ns, &request, tokens, NULL) == RF_ELIMIT);
         return;

@@ -424,7 +424,7 @@ SCENARIO(who_watches_sees_one_drain_after_the_other_and_believes_it)
     assert_soon(regfast_local_match(reader, "k", 1, &owner) == REGFAST_ENOTFOUND);
     assert_int_equal(pthread_join(thread, NULL), 0);
     assert_soon(watch_status(watch).state == REGFAST_WATCH_LIVE);
-    assert_int_equal(watch_status(watch).alive_count, 0);
+    assert_int_equal(watch_status(watch).in_ring_count, 0);
     assert_int_equal(watch_status(watch).refused, 0);
     assert_int_equal(watch_status(watch).full_copies, 0);
     regfast_reader_free(reader);

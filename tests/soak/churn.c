@@ -106,7 +106,7 @@ static void check_address(const struct rf_member *member)
 static uint64_t check_group(const struct rf_group *group)
 {
     uint64_t digest = 0;
-    size_t alive_count = 0;
+    size_t in_ring_count = 0;
     for (size_t i = 0; i < group->members_count; i++) {
         const struct rf_member *member = &group->members[i];
         if (strcmp(member->group, group->name) != 0) {
@@ -115,11 +115,11 @@ static uint64_t check_group(const struct rf_group *group)
         check_address(member);
         if (rf_member_is_in_ring(member->state)) {
             digest += rf_digest_member(member);
-            alive_count++;
+            in_ring_count++;
         }
     }
     digest = rf_digest_group(group->rule, digest);
-    if (digest != group->digest || alive_count != group->alive_count) {
+    if (digest != group->digest || in_ring_count != group->in_ring_count) {
         fail("group '%s' version %llu: digest %016llx, its members give %016llx", group->name,
              (unsigned long long)group->version, (unsigned long long)group->digest,
              (unsigned long long)digest);
@@ -149,7 +149,7 @@ static const struct rf_member *check_lookup(const struct rf_group *group, uint64
 {
     const struct rf_member *owner = rf_group_owner(group, hash);
     if (owner == NULL) {
-        if (group->alive_count != 0) {
+        if (group->in_ring_count != 0) {
             fail("group '%s' has members and no owner", group->name);
         }
         return NULL;
@@ -246,7 +246,7 @@ static void *run_reader(void *argument)
 
 /* ---- the writer ---- */
 
-static void change_one(struct rf_roster *roster, struct rf_random *random, uint64_t change)
+static void change_one(struct rf_member_table *table, struct rf_random *random, uint64_t change)
 {
     char id[16];
     char addr[64];
@@ -255,7 +255,7 @@ static void change_one(struct rf_roster *roster, struct rf_random *random, uint6
     const uint64_t id_index = rf_random_below(random, IDS_COUNT);
     (void)snprintf(id, sizeof(id), "%s-%llu", group_names[group_index],
                    (unsigned long long)id_index);
-    if (rf_random_below(random, 2) == 0 && rf_roster_remove(roster, id) == 1) {
+    if (rf_random_below(random, 2) == 0 && rf_member_table_remove(table, id) == 1) {
         return;
     }
     const uint64_t state = rf_random_below(random, 16); /* mostly alive */
@@ -268,7 +268,7 @@ static void change_one(struct rf_roster *roster, struct rf_random *random, uint6
         .replicas = replicas,
         .state = state <= RF_MEMBER_FAILED ? (enum rf_member_state)state : RF_MEMBER_ALIVE,
     };
-    expect_success(rf_roster_put(roster, &member, &err), &err);
+    expect_success(rf_member_table_put(table, &member, &err), &err);
 }
 
 static uint64_t now_ns(void)
@@ -293,11 +293,11 @@ static void overwrite_for_a_moment(struct rf_catalog *catalog)
     memcpy((char *)catalog + offset, (const char *)&kept + offset, sizeof(kept) - offset);
 }
 
-static void publish_changes(struct rf_roster *roster)
+static void publish_changes(struct rf_member_table *table)
 {
     struct rf_error err = {0};
     struct rf_catalog *next = NULL;
-    expect_success(rf_roster_commit(roster, &next, &err), &err);
+    expect_success(rf_member_table_commit(table, &next, &err), &err);
     if (next != NULL) {
         if (churn.is_fault) {
             overwrite_for_a_moment((struct rf_catalog *)rf_publisher_current(&churn.publisher));
@@ -308,13 +308,13 @@ static void publish_changes(struct rf_roster *roster)
     (void)rf_publisher_reclaim(&churn.publisher); /* what waits is counted and tried next time */
 }
 
-static void run_writer(struct rf_roster *roster, struct rf_random *random)
+static void run_writer(struct rf_member_table *table, struct rf_random *random)
 {
     const uint64_t end_ns = now_ns() + (uint64_t)churn.seconds * 1000000000;
     uint64_t tick_ns = now_ns();
     for (uint64_t change = 1; now_ns() < end_ns; change++) {
-        change_one(roster, random, change);
-        publish_changes(roster);
+        change_one(table, random, change);
+        publish_changes(table);
         tick_ns += INTERVAL_NS;
         if (tick_ns < now_ns()) {
             churn.late_count++;
@@ -330,10 +330,10 @@ static void run(void)
 {
     struct rf_random random = {churn.seed};
     struct rf_error err = {0};
-    struct rf_roster *roster = NULL;
+    struct rf_member_table *table = NULL;
     struct rf_catalog *first = NULL;
-    expect_success(rf_roster_new(RF_RULE(churn.placement), &roster, &err), &err);
-    expect_success(rf_roster_commit(roster, &first, &err), &err);
+    expect_success(rf_member_table_new(RF_RULE(churn.placement), &table, &err), &err);
+    expect_success(rf_member_table_commit(table, &first, &err), &err);
     rf_publisher_init(&churn.publisher, &first->published);
     for (unsigned i = 0; i < churn.readers_count; i++) {
         churn.readers[i].seed = rf_random_next(&random);
@@ -341,7 +341,7 @@ static void run(void)
             fail("cannot start reader %u of %u", i + 1, churn.readers_count);
         }
     }
-    run_writer(roster, &random);
+    run_writer(table, &random);
     atomic_store_explicit(&churn.is_over, true, memory_order_relaxed);
     for (unsigned i = 0; i < churn.readers_count; i++) {
         (void)pthread_join(churn.readers[i].thread, NULL); /* they only end by returning */
@@ -351,7 +351,7 @@ static void run(void)
              churn.publisher.retired_count);
     }
     rf_publisher_fini(&churn.publisher);
-    rf_roster_free(roster);
+    rf_member_table_free(table);
 }
 
 static void report(void)

@@ -126,7 +126,7 @@ static void read_answers(struct reader *reader, struct regfast_reader *local)
         answers.owners[i] = (uint8_t)member;
     }
     reader->strange += is_strange;
-    truth_check(&answers);
+    oracle_check(&answers);
     reader->first_key += ANSWERS_MAX;
 }
 
@@ -210,7 +210,7 @@ static bool have_equal_digests(struct regfast_watch *watch)
             return false;
         }
     }
-    return status_of(watch).alive_count == MEMBERS;
+    return status_of(watch).in_ring_count == MEMBERS;
 }
 
 static void print_ages(const char *name, const struct rf_histogram *ages, uint64_t all_count)
@@ -224,7 +224,7 @@ static void print_ages(const char *name, const struct rf_histogram *ages, uint64
 }
 
 static void print_local(const struct reader *reader, const struct regfast_watch_status *status,
-                        const struct truth_counts *counts)
+                        const struct oracle_counts *counts)
 {
     printf(
         "lookups: local: %llu answers, %llu equal, %llu wrong, %llu of versions that nobody saw, "
@@ -253,7 +253,7 @@ SCENARIO(every_local_answer_is_what_a_registry_answered)
     uint64_t disturbances = 0;
     printf("lookups: local: seed %llu\n", (unsigned long long)random.state);
     cluster_start(registry_program);
-    truth_begin();
+    oracle_begin();
     const struct regfast_options options = {.size = sizeof(options), .background = 1};
     assert_int_equal(regfast_open(cluster_servers(), &options, &client, NULL, 0), 0);
     assert_int_equal(regfast_watch(client, GROUP, &watch, NULL, 0), 0);
@@ -274,7 +274,7 @@ SCENARIO(every_local_answer_is_what_a_registry_answered)
     const uint64_t equal_ms = now_ms() - ended_ms;
     readers_end(readers);
     const struct regfast_watch_status status = status_of(watch);
-    const struct truth_counts counts = truth_end();
+    const struct oracle_counts counts = oracle_end();
     printf("lookups: local: %llu ms, %llu changes of members, %llu times registries went; all "
            "digests equal after %llu ms\n",
            (unsigned long long)(ended_ms - begun_ms), (unsigned long long)churn_count(),

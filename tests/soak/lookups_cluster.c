@@ -140,7 +140,7 @@ void registry_wait(int registry)
     for (int i = 0; i < MEMBERS; i++) {
         there += members[i].registration != NULL;
     }
-    assert_within_ms(KNOWN_MS, group_at(registry).alive_count == there);
+    assert_within_ms(KNOWN_MS, group_at(registry).in_ring_count == there);
 }
 
 /* ---- members ---- */

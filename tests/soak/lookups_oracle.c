@@ -23,7 +23,7 @@
 enum {
     KNOWN_MAX = 4096, /* of one registry; the oldest go */
     WAITING_MAX = 16384,
-    PATIENCE_MS = 1500, /* before answers are checked */
+    TIMEOUT_MS = 1500, /* before answers are checked */
     READ_PAUSE_MS = 3,
     READ_TIMEOUT_MS = 500,
     WRONG_SHOWN = 5,
@@ -36,14 +36,14 @@ struct known {
     uint32_t replicas[MEMBERS]; /* 0: not in the ring */
 };
 
-struct truth_registry {
+struct oracle_registry {
     pthread_t thread;
     pthread_mutex_t mutex;
     struct known known[KNOWN_MAX];
     uint64_t known_count; /* of all times; the last KNOWN_MAX are there */
 };
 
-static struct truth_registry registries[REGISTRIES];
+static struct oracle_registry registries[REGISTRIES];
 static struct {
     pthread_t thread;
     pthread_mutex_t mutex;
@@ -52,7 +52,7 @@ static struct {
     uint64_t put_count, taken_count;
 } waiting;
 static _Atomic(bool) is_ending;
-static struct truth_counts counts; /* the checker's */
+static struct oracle_counts counts; /* the checker's */
 
 /* ---- what registries say ---- */
 
@@ -63,7 +63,7 @@ static bool is_in_ring(enum regfast_member_state state)
 
 static void keep(int index, int run, const struct regfast_member_list *list)
 {
-    struct truth_registry *registry = &registries[index];
+    struct oracle_registry *registry = &registries[index];
     const uint64_t count = registry->known_count;
     const struct known *last = &registry->known[(count + KNOWN_MAX - 1) % KNOWN_MAX];
     if (count > 0 && last->run == run && last->version == list->version) {
@@ -112,15 +112,15 @@ static void *read_members(void *argument)
 static bool find_known(int registry, const struct answers *answers, uint64_t *position,
                        struct known *ret_known)
 {
-    struct truth_registry *truth = &registries[registry];
+    struct oracle_registry *oracle = &registries[registry];
     const int run_first = registry_run_at(registry, answers->said_after_ms);
     const int run_last = registry_run_at(registry, answers->said_before_ms);
     bool is_found = false;
-    (void)pthread_mutex_lock(&truth->mutex);
-    const uint64_t oldest = truth->known_count > KNOWN_MAX ? truth->known_count - KNOWN_MAX : 0;
-    *position = *position > truth->known_count ? truth->known_count : *position;
+    (void)pthread_mutex_lock(&oracle->mutex);
+    const uint64_t oldest = oracle->known_count > KNOWN_MAX ? oracle->known_count - KNOWN_MAX : 0;
+    *position = *position > oracle->known_count ? oracle->known_count : *position;
     while (!is_found && *position > oldest) {
-        const struct known *known = &truth->known[--*position % KNOWN_MAX];
+        const struct known *known = &oracle->known[--*position % KNOWN_MAX];
         if (known->run < run_first) {
             break;
         }
@@ -129,7 +129,7 @@ static bool find_known(int registry, const struct answers *answers, uint64_t *po
             *ret_known = *known;
         }
     }
-    (void)pthread_mutex_unlock(&truth->mutex);
+    (void)pthread_mutex_unlock(&oracle->mutex);
     return is_found;
 }
 
@@ -230,8 +230,8 @@ static void *check_waiting(void *argument)
         const bool is_last = atomic_load(&is_ending);
         while (take_waiting(&put_ms, &answers)) {
             const uint64_t age_ms = now_ms() - put_ms;
-            if (age_ms < PATIENCE_MS && !is_last) {
-                sleep_ms((unsigned)(PATIENCE_MS - age_ms));
+            if (age_ms < TIMEOUT_MS && !is_last) {
+                sleep_ms((unsigned)(TIMEOUT_MS - age_ms));
             }
             check(&answers);
         }
@@ -242,7 +242,7 @@ static void *check_waiting(void *argument)
     }
 }
 
-void truth_check(const struct answers *answers)
+void oracle_check(const struct answers *answers)
 {
     for (bool is_put = false; !is_put;) {
         (void)pthread_mutex_lock(&waiting.mutex);
@@ -261,7 +261,7 @@ void truth_check(const struct answers *answers)
 
 /* ---- begin and end ---- */
 
-void truth_begin(void)
+void oracle_begin(void)
 {
     assert_int_equal(pthread_mutex_init(&waiting.mutex, NULL), 0);
     for (int i = 0; i < REGISTRIES; i++) {
@@ -272,9 +272,9 @@ void truth_begin(void)
     assert_int_equal(pthread_create(&waiting.thread, NULL, check_waiting, NULL), 0);
 }
 
-struct truth_counts truth_end(void)
+struct oracle_counts oracle_end(void)
 {
-    sleep_ms(PATIENCE_MS);
+    sleep_ms(TIMEOUT_MS);
     atomic_store(&is_ending, true);
     assert_int_equal(pthread_join(waiting.thread, NULL), 0);
     for (int i = 0; i < REGISTRIES; i++) {

@@ -24,17 +24,17 @@ struct answers {
     uint8_t owners[ANSWERS_MAX];
 };
 
-struct truth_counts {
+struct oracle_counts {
     uint64_t versions; /* that registries were seen to have */
     uint64_t equal;    /* answers */
     uint64_t wrong;
     uint64_t unknown; /* nobody has seen that version */
 };
 
-void truth_begin(void);
+void oracle_begin(void);
 /* Copies. Waits while there are too many to be checked. Threads: any. */
-void truth_check(const struct answers *answers);
+void oracle_check(const struct answers *answers);
 /* Checks what is left. */
-struct truth_counts truth_end(void);
+struct oracle_counts oracle_end(void);
 
 #endif

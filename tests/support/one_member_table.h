@@ -1,36 +1,37 @@
 /* SPDX-License-Identifier: MIT
  *
- * one_member_table.h - a roster for each test of a program, included after cmocka.h.
+ * one_member_table.h - a member table for each test of a program, included after cmocka.h.
  */
 #ifndef RF_TESTS_SUPPORT_ONE_MEMBER_TABLE_H
 #define RF_TESTS_SUPPORT_ONE_MEMBER_TABLE_H
 
 #include "core/catalog/catalog.h"
 
-static struct rf_roster *roster;
+static struct rf_member_table *table;
 
-static inline int roster_set_up(void **state)
+static inline int member_table_set_up(void **state)
 {
     (void)state;
-    return rf_roster_new(RF_RULE(RF_PLACEMENT_V1), &roster, NULL);
+    return rf_member_table_new(RF_RULE(RF_PLACEMENT_V1), &table, NULL);
 }
 
-static inline int roster_tear_down(void **state)
+static inline int member_table_tear_down(void **state)
 {
     (void)state;
-    rf_roster_free(roster);
-    roster = NULL;
+    rf_member_table_free(table);
+    table = NULL;
     return 0;
 }
 
-#define ROSTER_TEST(test) cmocka_unit_test_setup_teardown(test, roster_set_up, roster_tear_down)
+#define MEMBER_TABLE_TEST(test) \
+    cmocka_unit_test_setup_teardown(test, member_table_set_up, member_table_tear_down)
 
 /* The next catalog: something must have changed. The caller frees it. */
 static inline struct rf_catalog *commit(void)
 {
     struct rf_catalog *catalog = NULL;
     struct rf_error err = {0};
-    if (rf_roster_commit(roster, &catalog, &err) != 0) {
+    if (rf_member_table_commit(table, &catalog, &err) != 0) {
         fail_msg("%s", err.text);
     }
     assert_non_null(catalog);

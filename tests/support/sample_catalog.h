@@ -18,23 +18,23 @@ enum {
     SAMPLE_BIG_NAME_SIZE = 200,
 };
 
-static inline void sample_put(struct rf_roster *roster, const char *group, const char *id,
+static inline void sample_put(struct rf_member_table *table, const char *group, const char *id,
                               const char *addr, uint32_t replicas, enum rf_member_state state)
 {
     struct rf_error err;
     const struct rf_member member = {
         .id = id, .group = group, .addr = addr, .replicas = replicas, .state = state};
-    if (rf_roster_put(roster, &member, &err) < 0) {
+    if (rf_member_table_put(table, &member, &err) < 0) {
         fprintf(stderr, "sample: %s\n", err.text);
         abort();
     }
 }
 
-static inline struct rf_roster *sample_roster(void)
+static inline struct rf_member_table *sample_member_table(void)
 {
     struct rf_error err;
-    struct rf_roster *roster;
-    if (rf_roster_new(RF_RULE(RF_PLACEMENT_V1), &roster, &err) < 0) {
+    struct rf_member_table *table;
+    if (rf_member_table_new(RF_RULE(RF_PLACEMENT_V1), &table, &err) < 0) {
         abort();
     }
     for (int i = 1; i <= SAMPLE_WEB_COUNT; i++) {
@@ -42,24 +42,24 @@ static inline struct rf_roster *sample_roster(void)
         char addr[32];
         snprintf(id, sizeof(id), "web-%d", i);
         snprintf(addr, sizeof(addr), "10.0.0.%d:80", i);
-        sample_put(roster, "web", id, addr, 100, RF_MEMBER_ALIVE);
+        sample_put(table, "web", id, addr, 100, RF_MEMBER_ALIVE);
     }
     for (int i = 0; i < SAMPLE_BIG_COUNT; i++) {
         char id[SAMPLE_BIG_NAME_SIZE + 1];
         char addr[SAMPLE_BIG_NAME_SIZE + 1];
         snprintf(id, sizeof(id), "big-%03d-%0*d", i, SAMPLE_BIG_NAME_SIZE - 8, i);
         snprintf(addr, sizeof(addr), "%0*d:80", SAMPLE_BIG_NAME_SIZE - 3, i);
-        sample_put(roster, "big", id, addr, 10, RF_MEMBER_ALIVE);
+        sample_put(table, "big", id, addr, 10, RF_MEMBER_ALIVE);
     }
-    sample_put(roster, "gone", "gone-1", "10.0.1.1:80", 10, RF_MEMBER_FAILED);
-    return roster;
+    sample_put(table, "gone", "gone-1", "10.0.1.1:80", 10, RF_MEMBER_FAILED);
+    return table;
 }
 
-static inline struct rf_catalog *sample_commit(struct rf_roster *roster)
+static inline struct rf_catalog *sample_commit(struct rf_member_table *table)
 {
     struct rf_error err;
     struct rf_catalog *catalog;
-    if (rf_roster_commit(roster, &catalog, &err) < 0 || catalog == NULL) {
+    if (rf_member_table_commit(table, &catalog, &err) < 0 || catalog == NULL) {
         fprintf(stderr, "sample: no catalog\n");
         abort();
     }
@@ -68,9 +68,9 @@ static inline struct rf_catalog *sample_commit(struct rf_roster *roster)
 
 static inline struct rf_catalog *sample_catalog(void)
 {
-    struct rf_roster *roster = sample_roster();
-    struct rf_catalog *catalog = sample_commit(roster);
-    rf_roster_free(roster);
+    struct rf_member_table *table = sample_member_table();
+    struct rf_catalog *catalog = sample_commit(table);
+    rf_member_table_free(table);
     return catalog;
 }
 

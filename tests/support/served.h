@@ -15,7 +15,7 @@
 #include "net/server/server.h"
 
 struct served {
-    struct rf_roster *roster;
+    struct rf_member_table *table;
     struct rf_publisher publisher;
     struct rf_server *server;
     char addr[32]; /* HOST:PORT */
@@ -35,7 +35,7 @@ static inline void served_put(struct served *served, const char *group, const ch
     struct rf_error err;
     struct rf_member member = {
         .id = id, .group = group, .addr = addr, .replicas = replicas, .state = state};
-    served_check(rf_roster_put(served->roster, &member, &err), &err);
+    served_check(rf_member_table_put(served->table, &member, &err), &err);
 }
 
 static inline void served_free_catalogs(struct served *served)
@@ -48,7 +48,7 @@ static inline void served_publish(struct served *served)
 {
     struct rf_error err;
     struct rf_catalog *catalog;
-    served_check(rf_roster_commit(served->roster, &catalog, &err), &err);
+    served_check(rf_member_table_commit(served->table, &catalog, &err), &err);
     if (catalog != NULL) {
         rf_publish(&served->publisher, &catalog->published);
         rf_server_notify(served->server);
@@ -79,8 +79,8 @@ static inline int served_start(struct served *served, const char *addr, enum rf_
     unsigned pid = (unsigned)getpid();
     (void)snprintf(own, sizeof(own), "127.2.%u.%u:0", pid >> 8 & 255, pid & 255);
     addr = addr == NULL ? own : addr;
-    served_check(rf_roster_new(RF_RULE(RF_PLACEMENT_V1), &served->roster, err), err);
-    served_check(rf_roster_commit(served->roster, &catalog, err), err);
+    served_check(rf_member_table_new(RF_RULE(RF_PLACEMENT_V1), &served->table, err), err);
+    served_check(rf_member_table_commit(served->table, &catalog, err), err);
     rf_publisher_init(&served->publisher, &catalog->published);
     const struct rf_server_config config = {
         .addr = addr,
@@ -93,7 +93,7 @@ static inline int served_start(struct served *served, const char *addr, enum rf_
     int code = rf_server_start(&config, &served->server, err);
     if (code < 0) {
         rf_publisher_fini(&served->publisher);
-        rf_roster_free(served->roster);
+        rf_member_table_free(served->table);
         return code;
     }
     char host[sizeof(served->addr)]; /* `addr` may be served->addr itself */
@@ -107,7 +107,7 @@ static inline void served_stop(struct served *served)
 {
     rf_server_free(served->server);
     rf_publisher_fini(&served->publisher);
-    rf_roster_free(served->roster);
+    rf_member_table_free(served->table);
 }
 
 #endif

@@ -11,7 +11,7 @@
 #include "tests/support/served.h"
 
 enum {
-    PATIENCE_MS = 60 * 1000, /* for what takes milliseconds: only a hang gets here */
+    TIMEOUT_MS = 60 * 1000, /* for what takes milliseconds: only a hang gets here */
 };
 
 static enum rf_io served_io;

@@ -230,9 +230,8 @@ static inline int test_match(int fd, const char *group, const char *key)
     uint8_t frame[1024];
     uint8_t payload[1024];
     struct rf_wire_header header;
-    size_t size = rf_wire_match_request_encode(frame, sizeof(frame), 7,
-                                               (struct rf_wire_bytes){group, strlen(group)},
-                                               (struct rf_wire_bytes){key, strlen(key)});
+    size_t size = rf_wire_match_request_encode(frame, sizeof(frame), 7, rf_slice_text(group),
+                                               rf_slice_text(key));
     if (send(fd, frame, size, MSG_NOSIGNAL) != (ssize_t)size ||
         !test_receive_reply(fd, &header, payload, sizeof(payload))) {
         return -1;

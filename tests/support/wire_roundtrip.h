@@ -23,7 +23,7 @@ static inline bool wire_same(const uint8_t *frame, size_t size, const uint8_t *a
 }
 
 /* Bytes that the decoder has let through must all be readable. */
-static inline unsigned wire_touch(struct rf_wire_bytes bytes)
+static inline unsigned wire_touch(struct rf_slice bytes)
 {
     unsigned sum = 0;
     for (size_t i = 0; i < bytes.size; i++) {
@@ -50,7 +50,7 @@ static inline long wire_request_again(const struct rf_wire_header *header, const
     }
     case RF_WIRE_MATCH_MANY: {
         struct rf_wire_match_many_request request;
-        struct rf_wire_bytes keys[RF_WIRE_KEYS_MAX];
+        struct rf_slice keys[RF_WIRE_KEYS_MAX];
         code = rf_wire_match_many_request_decode(payload, size, &request, &err);
         if (code < 0) {
             return code;
@@ -77,7 +77,7 @@ static inline long wire_request_again(const struct rf_wire_header *header, const
                                                                request.after);
     }
     case RF_WIRE_GROUPS: {
-        struct rf_wire_bytes after;
+        struct rf_slice after;
         code = rf_wire_groups_request_decode(payload, size, &after, &err);
         return code < 0 ? code : (long)rf_wire_groups_request_encode(out, out_size, id, after);
     }
@@ -88,7 +88,7 @@ static inline long wire_request_again(const struct rf_wire_header *header, const
         code = rf_wire_ping_request_decode(size, &err);
         return code < 0 ? code
                         : (long)rf_wire_frame_encode(out, out_size, RF_WIRE_PING, RF_WIRE_OK, id,
-                                                     (struct rf_wire_bytes){payload, size});
+                                                     rf_slice(payload, size));
     case RF_WIRE_WATCH: {
         struct rf_wire_watch_request request;
         code = rf_wire_watch_request_decode(payload, size, &request, &err);
@@ -151,7 +151,7 @@ static inline long wire_groups_again(const struct rf_wire_header *header, const 
 }
 
 /* The writer takes C strings, which the reader's views are not. */
-static inline const char *wire_text(struct rf_wire_bytes bytes, char *text)
+static inline const char *wire_text(struct rf_slice bytes, char *text)
 {
     if (bytes.size > 0) {
         memcpy(text, bytes.data, bytes.size);
@@ -208,7 +208,7 @@ static inline long wire_watch_again(const struct rf_wire_header *header, const u
 static inline long wire_reply_again(const struct rf_wire_header *header, const uint8_t *payload,
                                     uint8_t *out, size_t out_size)
 {
-    struct rf_wire_bytes bytes = {payload, header->payload_size};
+    struct rf_slice bytes = {payload, header->payload_size};
     if (header->status != RF_WIRE_OK || header->op == RF_WIRE_PING) {
         (void)wire_touch(bytes);
         return (long)rf_wire_frame_encode(out, out_size, (enum rf_wire_op)header->op,

@@ -21,7 +21,7 @@
 enum {
     BUFFER_SIZE = 256 * 1024,
     LOG_LINE_SIZE = 1024 + 64, /* the longest line of rf_log, and what stands before it */
-    CRASH_PATIENCE_MS = 200,
+    CRASH_TIMEOUT_MS = 200,
 };
 
 struct buffer {
@@ -29,7 +29,7 @@ struct buffer {
     char text[BUFFER_SIZE];
 };
 
-struct rf_lines {
+struct rf_async_log {
     int fd;
     bool is_journal;
     pthread_mutex_t mutex; /* guards `filling`, what it points to, and `left_out_count` */
@@ -61,7 +61,7 @@ static bool is_journal(int fd)
     return strcmp(own, stream) == 0;
 }
 
-const char *rf_lines_priority(int fd, enum rf_log_level level)
+const char *rf_async_log_priority(int fd, enum rf_log_level level)
 {
     return is_journal(fd) ? priorities[level] : "";
 }
@@ -69,7 +69,7 @@ const char *rf_lines_priority(int fd, enum rf_log_level level)
 /* ---- the thread ---- */
 
 /* False: it cannot be written, for example because the disk is full. Waits for the reader. */
-static bool write_fully(struct rf_lines *lines, const char *text, size_t size)
+static bool write_fully(struct rf_async_log *lines, const char *text, size_t size)
 {
     while (size > 0) {
         ssize_t written = write(lines->fd, text, size);
@@ -88,7 +88,7 @@ static bool write_fully(struct rf_lines *lines, const char *text, size_t size)
 }
 
 /* "<time> <level> <line>"; returns its size. */
-static size_t format(const struct rf_lines *lines, enum rf_log_level level, const char *line,
+static size_t format(const struct rf_async_log *lines, enum rf_log_level level, const char *line,
                      char text[LOG_LINE_SIZE])
 {
     if (lines->is_journal) {
@@ -103,7 +103,7 @@ static size_t format(const struct rf_lines *lines, enum rf_log_level level, cons
                                    now.tv_nsec / 1000000, rf_log_level_name(level), line);
 }
 
-static bool report_left_out(struct rf_lines *lines, uint64_t count)
+static bool report_left_out(struct rf_async_log *lines, uint64_t count)
 {
     char line[200];
     char text[LOG_LINE_SIZE];
@@ -117,7 +117,8 @@ static bool report_left_out(struct rf_lines *lines, uint64_t count)
 }
 
 /* Waits for lines, and gives new ones the other buffer. */
-static struct buffer *take(struct rf_lines *lines, uint64_t *left_out_count, uint64_t *ret_count)
+static struct buffer *take(struct rf_async_log *lines, uint64_t *left_out_count,
+                           uint64_t *ret_count)
 {
     pthread_mutex_lock(&lines->mutex);
     while (lines->filling->used == 0) {
@@ -135,7 +136,7 @@ static struct buffer *take(struct rf_lines *lines, uint64_t *left_out_count, uin
 
 static void *run(void *context)
 {
-    struct rf_lines *lines = context;
+    struct rf_async_log *lines = context;
     uint64_t left_out_count = 0;
     for (;;) {
         uint64_t count;
@@ -157,9 +158,9 @@ static void *run(void *context)
     return NULL;
 }
 
-int rf_lines_start(int fd, struct rf_lines **ret_lines, struct rf_error *err)
+int rf_async_log_start(int fd, struct rf_async_log **ret_lines, struct rf_error *err)
 {
-    struct rf_lines *lines = calloc(1, sizeof(*lines));
+    struct rf_async_log *lines = calloc(1, sizeof(*lines));
     if (lines == NULL) {
         return rf_error_set(err, -ENOMEM, "no memory for the log");
     }
@@ -183,7 +184,7 @@ int rf_lines_start(int fd, struct rf_lines **ret_lines, struct rf_error *err)
 
 /* ---- other threads ---- */
 
-static void put(struct rf_lines *lines, const char *text, size_t size)
+static void put(struct rf_async_log *lines, const char *text, size_t size)
 {
     pthread_mutex_lock(&lines->mutex);
     struct buffer *buffer = lines->filling;
@@ -200,7 +201,7 @@ static void put(struct rf_lines *lines, const char *text, size_t size)
     pthread_mutex_unlock(&lines->mutex);
 }
 
-void rf_lines_put(struct rf_lines *lines, const char *text)
+void rf_async_log_put(struct rf_async_log *lines, const char *text)
 {
     char *escaped = rf_text_escape(text, "");
     const char *line = escaped != NULL ? escaped : "(out of memory)";
@@ -214,18 +215,18 @@ static void put_log(void *context, enum rf_log_level level, const char *line)
     put(context, text, format(context, level, line, text));
 }
 
-struct rf_log rf_lines_log(struct rf_lines *lines, enum rf_log_level level_max)
+struct rf_log rf_async_log_sink(struct rf_async_log *lines, enum rf_log_level level_max)
 {
     return (struct rf_log){.level_max = level_max, .write = put_log, .context = lines};
 }
 
-bool rf_lines_flush(struct rf_lines *lines, uint32_t patience_ms)
+bool rf_async_log_flush(struct rf_async_log *lines, uint32_t timeout_ms)
 {
     const uint64_t wanted = atomic_load(&lines->put_count);
     uint64_t seen = atomic_load(&lines->write_count);
     uint32_t waited_ms = 0;
     while (atomic_load(&lines->done_count) < wanted) {
-        if (waited_ms >= patience_ms) {
+        if (waited_ms >= timeout_ms) {
             return false;
         }
         (void)poll(NULL, 0, 1); /* may be called in a signal handler, unlike a condition's wait */
@@ -239,15 +240,16 @@ bool rf_lines_flush(struct rf_lines *lines, uint32_t patience_ms)
     return true;
 }
 
-static struct rf_lines *crash_lines; /* set before the handler is */
+static struct rf_async_log *crash_lines; /* set before the handler is */
 
 static void flush_and_crash(int signal_number)
 {
-    (void)rf_lines_flush(crash_lines, CRASH_PATIENCE_MS); /* a crash must not wait for a reader */
+    (void)rf_async_log_flush(crash_lines,
+                             CRASH_TIMEOUT_MS); /* a crash must not wait for a reader */
     (void)raise(signal_number); /* the handler is reset: this one has the usual effect */
 }
 
-void rf_lines_flush_at_crash(struct rf_lines *lines)
+void rf_async_log_flush_at_crash(struct rf_async_log *lines)
 {
     static const int signals[] = {SIGABRT, SIGSEGV, SIGBUS, SIGFPE, SIGILL};
     if (RF_HAS_ASAN || RF_HAS_TSAN) {

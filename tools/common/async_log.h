@@ -15,37 +15,37 @@
 #include "core/base/error.h"
 #include "core/base/log.h"
 
-struct rf_lines; /* private to lines.c */
+struct rf_async_log; /* private to lines.c */
 
 /*
  * Starts the thread for `fd`, which stays the caller's. There is no way to stop it, since it may be
  * waiting for the reader: it ends with the process. Errors: -EAGAIN, -ENOMEM.
  */
-RF_NODISCARD int rf_lines_start(int fd, struct rf_lines **ret_lines, struct rf_error *err);
+RF_NODISCARD int rf_async_log_start(int fd, struct rf_async_log **ret_lines, struct rf_error *err);
 
 /* Writes `text` as one line, soon. Never waits for the reader. What a terminal would obey becomes
  * \xNN. */
-void rf_lines_put(struct rf_lines *lines, const char *text);
+void rf_async_log_put(struct rf_async_log *lines, const char *text);
 
 /* What a line that is written to `fd` begins with to have this level in the journal. "" if `fd` is
  * not the journal. */
-const char *rf_lines_priority(int fd, enum rf_log_level level);
+const char *rf_async_log_priority(int fd, enum rf_log_level level);
 
 /* A log that writes "<RFC 3339 time> <level> <line>" there. For systemd's journal, which has its
  * own clock, a line begins with its priority instead: "<4>" for a warning. */
-struct rf_log rf_lines_log(struct rf_lines *lines, enum rf_log_level level_max);
+struct rf_log rf_async_log_sink(struct rf_async_log *lines, enum rf_log_level level_max);
 
 /*
  * Waits until all lines so far are written, for as long as the reader takes one at least every
- * `patience_ms`. Returns whether they are. A program calls it before it ends. A signal handler may
+ * `timeout_ms`. Returns whether they are. A program calls it before it ends. A signal handler may
  * call it.
  */
-bool rf_lines_flush(struct rf_lines *lines, uint32_t patience_ms);
+bool rf_async_log_flush(struct rf_async_log *lines, uint32_t timeout_ms);
 
 /*
  * From now on a crash of any thread (an assertion, a segmentation fault) first gives the lines that
  * wait a moment to get out. For one `lines` of a program.
  */
-void rf_lines_flush_at_crash(struct rf_lines *lines);
+void rf_async_log_flush_at_crash(struct rf_async_log *lines);
 
 #endif

@@ -15,7 +15,7 @@ static void cut_last(char *path)
     }
 }
 
-void rf_neighbour_path(const char *relative, char *ret_path, size_t size)
+void rf_install_path(const char *relative, char *ret_path, size_t size)
 {
     char folder[PATH_MAX];
     ssize_t length = readlink("/proc/self/exe", folder, sizeof(folder) - 1);

@@ -14,6 +14,6 @@
  * Links to the program are followed. A path longer than `size` is cut. Where the kernel does not
  * tell (no /proc), the path is `relative` itself.
  */
-void rf_neighbour_path(const char *relative, char *ret_path, size_t size);
+void rf_install_path(const char *relative, char *ret_path, size_t size);
 
 #endif

@@ -281,7 +281,7 @@ static int refuse_unknown(const struct rf_options *options, const char *argument
     const char *name = argument + (argument[1] == '-' ? 2 : 1);
     (void)snprintf(wanted, sizeof(wanted), "%.*s", (int)strcspn(name, "="), name); /* it is cut */
     const char *meant =
-        rf_closest(wanted, options->table, options->count, sizeof(options->table[0]));
+        rf_suggest(wanted, options->table, options->count, sizeof(options->table[0]));
     const char *quoted = RF_QUOTED(argument);
     return meant == NULL
                ? rf_error_set(err, -EINVAL, "unknown option %s", quoted)
@@ -382,7 +382,7 @@ const struct rf_option *rf_options_out_of_scope(const struct rf_options *options
 void rf_options_print_text(const char *text, int indent, FILE *stream)
 {
     (void)fprintf(stream, "%*s", indent, ""); /* the stream's error flag tells */
-    rf_sheet_print_prose(text, PRINT_WIDTH - (size_t)indent, (size_t)indent, stream);
+    rf_table_print_prose(text, PRINT_WIDTH - (size_t)indent, (size_t)indent, stream);
     (void)fputc('\n', stream);
 }
 

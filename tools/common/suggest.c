@@ -36,7 +36,7 @@ static size_t distance(const char *a, const char *b)
     return rows[a_size % 3][b_size];
 }
 
-const char *rf_closest(const char *wanted, const void *items, size_t count, size_t size)
+const char *rf_suggest(const char *wanted, const void *items, size_t count, size_t size)
 {
     const char *found = NULL;
     size_t least = strlen(wanted) <= 4 ? 2 : 3; /* so many edits are too many */

@@ -12,6 +12,6 @@
  * const char *. Letters that are missing, added, wrong or swapped are counted.
  * Returns the name with the fewest of them; NULL: `wanted` can mean none.
  */
-const char *rf_closest(const char *wanted, const void *items, size_t count, size_t size);
+const char *rf_suggest(const char *wanted, const void *items, size_t count, size_t size);
 
 #endif

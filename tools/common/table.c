@@ -22,7 +22,7 @@ static const char ellipsis[] = "\xe2\x80\xa6"; /* U+2026 */
 
 /* ---- filling ---- */
 
-static bool reserve(struct rf_sheet *table)
+static bool reserve(struct rf_table *table)
 {
     if (table->count < table->capacity) {
         return true;
@@ -37,7 +37,7 @@ static bool reserve(struct rf_sheet *table)
     return true;
 }
 
-void rf_sheet_add(struct rf_sheet *table, const char *format, ...)
+void rf_table_add(struct rf_table *table, const char *format, ...)
 {
     va_list args;
     char *text = NULL;
@@ -54,7 +54,7 @@ void rf_sheet_add(struct rf_sheet *table, const char *format, ...)
     }
 }
 
-static void empty(struct rf_sheet *table)
+static void empty(struct rf_table *table)
 {
     for (size_t i = 0; i < table->count; i++) {
         free(table->cells[i]);
@@ -85,7 +85,7 @@ static void widen(size_t *width, const char *cell)
 }
 
 /* As wide as the widest cell, and as what was printed above. */
-static void measure(struct rf_sheet *table)
+static void measure(struct rf_table *table)
 {
     for (size_t i = 0; i < table->columns_count && table->columns[0].title != NULL; i++) {
         widen(&table->widths[i], table->columns[i].title);
@@ -96,7 +96,7 @@ static void measure(struct rf_sheet *table)
 }
 
 /* The widest text that can be cut, or NULL. */
-static size_t *find_widest(struct rf_sheet *table)
+static size_t *find_widest(struct rf_table *table)
 {
     size_t *widest = NULL;
     for (size_t i = 0; i < table->columns_count; i++) {
@@ -110,7 +110,7 @@ static size_t *find_widest(struct rf_sheet *table)
 
 /* Cuts the widest texts until the table fits, or none if it cannot. Prose takes what is left, on as
  * many lines as it needs. */
-static void fit(struct rf_sheet *table, size_t available)
+static void fit(struct rf_table *table, size_t available)
 {
     size_t last = table->columns_count - 1;
     size_t total = GAP * last;
@@ -180,7 +180,7 @@ static void print_cut(const char *text, size_t width, FILE *stream)
                   ellipsis, text + rf_terminal_bytes(text, all - tail));
 }
 
-void rf_sheet_print_prose(const char *text, size_t width, size_t indent, FILE *stream)
+void rf_table_print_prose(const char *text, size_t width, size_t indent, FILE *stream)
 {
     size_t column = 0;
     while (*text != '\0') {
@@ -197,14 +197,14 @@ void rf_sheet_print_prose(const char *text, size_t width, size_t indent, FILE *s
     }
 }
 
-static void print_cell(const struct rf_sheet *table, size_t column, const char *cell, size_t indent,
+static void print_cell(const struct rf_table *table, size_t column, const char *cell, size_t indent,
                        bool has_colours, FILE *stream)
 {
     enum rf_column_kind kind = table->columns[column].kind;
     const char *colour = has_colours ? colour_of(kind, cell) : NULL;
     (void)fputs(colour != NULL ? colour : "", stream);
     if (kind == RF_PROSE) {
-        rf_sheet_print_prose(cell, table->widths[column], indent, stream);
+        rf_table_print_prose(cell, table->widths[column], indent, stream);
     } else {
         print_cut(cell, table->widths[column], stream);
     }
@@ -217,7 +217,7 @@ static bool is_right(enum rf_column_kind kind)
 }
 
 /* The first column, and those from `begin` to before `end`. */
-static void print_row(const struct rf_sheet *table, size_t begin, size_t end, char *const *cells,
+static void print_row(const struct rf_table *table, size_t begin, size_t end, char *const *cells,
                       bool has_colours, FILE *stream)
 {
     size_t owed = 0; /* spaces before the next thing that is printed: no line ends with them */
@@ -237,7 +237,7 @@ static void print_row(const struct rf_sheet *table, size_t begin, size_t end, ch
     (void)fputc('\n', stream);
 }
 
-static void print_header(const struct rf_sheet *table, size_t begin, size_t end, bool has_colours,
+static void print_header(const struct rf_table *table, size_t begin, size_t end, bool has_colours,
                          FILE *stream)
 {
     char *titles[RF_COLUMNS_MAX];
@@ -250,7 +250,7 @@ static void print_header(const struct rf_sheet *table, size_t begin, size_t end,
 }
 
 /* The end of the columns that fit beside the first one, when `begin` comes next. */
-static size_t find_end(const struct rf_sheet *table, size_t begin, size_t available)
+static size_t find_end(const struct rf_table *table, size_t begin, size_t available)
 {
     size_t width = table->widths[0];
     size_t end = begin;
@@ -265,7 +265,7 @@ static size_t find_end(const struct rf_sheet *table, size_t begin, size_t availa
 }
 
 /* Columns that do not fit stand below the others, each time behind the first one. */
-static void print_for_people(struct rf_sheet *table, const struct rf_terminal *terminal,
+static void print_for_people(struct rf_table *table, const struct rf_terminal *terminal,
                              FILE *stream)
 {
     bool is_prose = table->columns[table->columns_count - 1].kind == RF_PROSE;
@@ -290,7 +290,7 @@ static void print_for_people(struct rf_sheet *table, const struct rf_terminal *t
     } while (begin < table->columns_count);
 }
 
-static void print_for_scripts(const struct rf_sheet *table, FILE *stream)
+static void print_for_scripts(const struct rf_table *table, FILE *stream)
 {
     for (size_t i = 0; i < table->count; i++) {
         bool is_last = (i + 1) % table->columns_count == 0;
@@ -298,7 +298,7 @@ static void print_for_scripts(const struct rf_sheet *table, FILE *stream)
     }
 }
 
-bool rf_sheet_print(struct rf_sheet *table, FILE *stream)
+bool rf_table_print(struct rf_table *table, FILE *stream)
 {
     RF_ASSERT(table->columns_count >= 1 && table->columns_count <= RF_COLUMNS_MAX);
     RF_ASSERT(table->has_failed || table->count % table->columns_count == 0);

@@ -33,8 +33,8 @@ struct rf_column {
     enum rf_column_kind kind;
 };
 
-/* Begins as {RF_SHEET(columns)}, where `columns` is an array. Ends by rf_sheet_print. */
-struct rf_sheet {
+/* Begins as {RF_TABLE(columns)}, where `columns` is an array. Ends by rf_table_print. */
+struct rf_table {
     const struct rf_column *columns;
     size_t columns_count;
     bool is_list;                  /* tabs and no header where it is not printed on a terminal */
@@ -47,17 +47,17 @@ struct rf_sheet {
     size_t widths[RF_COLUMNS_MAX]; /* private: of what has been printed */
 };
 
-#define RF_SHEET(array) .columns = (array), .columns_count = sizeof(array) / sizeof((array)[0])
+#define RF_TABLE(array) .columns = (array), .columns_count = sizeof(array) / sizeof((array)[0])
 
 /* Adds the next cell: those of the first row, then those of the second. A cell may be empty. */
-void rf_sheet_add(struct rf_sheet *table, const char *format, ...) RF_PRINTF(2, 3);
+void rf_table_add(struct rf_table *table, const char *format, ...) RF_PRINTF(2, 3);
 
 /* Prints whole rows and forgets them. Rows that are added and printed later stand below the same
  * header. Returns false if there was no memory; then nothing is printed. */
-RF_NODISCARD bool rf_sheet_print(struct rf_sheet *table, FILE *stream);
+RF_NODISCARD bool rf_table_print(struct rf_table *table, FILE *stream);
 
 /* Prints a text in lines of at most `width`, broken at spaces. Those after the first begin at
  * `indent`; the last one is not ended. */
-void rf_sheet_print_prose(const char *text, size_t width, size_t indent, FILE *stream);
+void rf_table_print_prose(const char *text, size_t width, size_t indent, FILE *stream);
 
 #endif

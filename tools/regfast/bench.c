@@ -23,7 +23,7 @@ enum { BENCHMARKS_COUNT = sizeof(benchmarks) / sizeof(benchmarks[0]) };
 
 static void find_program(char ret_path[PATH_MAX])
 {
-    rf_neighbour_path(RF_BENCH_FOLDER "/bench", ret_path, PATH_MAX);
+    rf_install_path(RF_BENCH_FOLDER "/bench", ret_path, PATH_MAX);
 }
 
 static int print_list(const struct cli_program *program)
@@ -56,7 +56,7 @@ static int start(char **arguments)
 
 static int fail_unknown(const char *name)
 {
-    const char *meant = rf_closest(name, benchmarks, BENCHMARKS_COUNT, sizeof(benchmarks[0]));
+    const char *meant = rf_suggest(name, benchmarks, BENCHMARKS_COUNT, sizeof(benchmarks[0]));
     const char *quoted = RF_QUOTED(name);
     return meant != NULL
                ? rf_cli_fail(-EINVAL, "unknown benchmark %s; did you mean '%s'?", quoted, meant)

@@ -14,19 +14,19 @@ static const struct rf_column columns[] = {{NULL, RF_WHOLE}, {NULL, RF_PROSE}};
 
 static void print_options(const struct cli_program *program, uint32_t scope)
 {
-    struct rf_sheet table = {RF_SHEET(columns)};
+    struct rf_table table = {RF_TABLE(columns)};
     for (size_t i = 0; i < program->options->count; i++) {
         const struct rf_option *option = &program->options->table[i];
         if (option->scope != 0 && (option->scope & scope) == 0) {
             continue;
         }
         bool has_value = option->value_name != NULL;
-        rf_sheet_add(&table, "  -%s%s%s", option->name, has_value ? " " : "",
+        rf_table_add(&table, "  -%s%s%s", option->name, has_value ? " " : "",
                      has_value ? option->value_name : "");
         if (option->default_value != NULL) {
-            rf_sheet_add(&table, "%s Default: %s.", option->help, option->default_value);
+            rf_table_add(&table, "%s Default: %s.", option->help, option->default_value);
         } else {
-            rf_sheet_add(&table, "%s", option->help);
+            rf_table_add(&table, "%s", option->help);
         }
     }
     printf("\nOptions:\n");           /* main looks at the stream's error flag */
@@ -36,11 +36,11 @@ static void print_options(const struct cli_program *program, uint32_t scope)
 static void print_section(const struct cli_program *program, enum cli_section section,
                           const char *title)
 {
-    struct rf_sheet table = {RF_SHEET(columns)};
+    struct rf_table table = {RF_TABLE(columns)};
     for (size_t i = 0; i < program->commands_count; i++) {
         if (program->commands[i].section == section) {
-            rf_sheet_add(&table, "  %-8s", program->commands[i].name);
-            rf_sheet_add(&table, "%s", program->commands[i].summary);
+            rf_table_add(&table, "  %-8s", program->commands[i].name);
+            rf_table_add(&table, "%s", program->commands[i].summary);
         }
     }
     printf("\n%s:\n", title);
@@ -87,7 +87,7 @@ const struct cli_command *rf_cli_find_command(const struct cli_program *program,
 int rf_cli_fail_command(const struct cli_program *program, const char *name)
 {
     const char *meant =
-        rf_closest(name, program->commands, program->commands_count, sizeof(program->commands[0]));
+        rf_suggest(name, program->commands, program->commands_count, sizeof(program->commands[0]));
     if (meant != NULL) {
         return rf_cli_fail(-EINVAL, "unknown command %s; did you mean '%s'?", RF_QUOTED(name),
                            meant);

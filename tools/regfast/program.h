@@ -94,7 +94,7 @@ void rf_cli_print(const char *format, ...) RF_PRINTF(1, 2);
 int rf_cli_fail(int code, const char *format, ...) RF_PRINTF(2, 3);
 
 /* Prints it to standard output. Returns an exit code, and has said why if it is not CLI_OK. */
-int rf_cli_print_table(struct rf_sheet *table);
+int rf_cli_print_table(struct rf_table *table);
 
 /* How JSON is printed: a terminal obeys some characters beyond ASCII. */
 #define CLI_JSON_FLAGS (JSON_COMPACT | JSON_ENSURE_ASCII)

@@ -20,7 +20,7 @@ void rf_registry_print_counters(FILE *stream)
 {
     static struct rf_gossip_metrics metrics; /* some 10 KiB, and has the names */
     rf_gossip_metrics_init(&metrics);
-    print_rows(stream, rf_intake_counters_info, RF_INTAKE_COUNTERS_COUNT);
+    print_rows(stream, rf_reconciler_counters_info, RF_RECONCILER_COUNTERS_COUNT);
     print_rows(stream, metrics.info, RF_GOSSIP_METRICS_COUNT);
     print_rows(stream, rf_dns_counters_info, RF_DNS_COUNTERS_COUNT);
     print_rows(stream, rf_server_counters_info, RF_SERVER_COUNTERS_COUNT);

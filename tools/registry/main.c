@@ -38,8 +38,8 @@ enum {
 
     SIGNALS_APART_MS = 100,     /* timeout(1), for one, signals a process and at once its group */
     STOP_TIMEOUT_MS = 5 * 1000, /* a reader that takes no reply for so long will not take it */
-    LOG_PATIENCE_MS = 1000,     /* a reader that takes no line for so long does not read */
-    FORCED_LOG_PATIENCE_MS = 200,
+    LOG_TIMEOUT_MS = 1000,      /* a reader that takes no line for so long does not read */
+    FORCED_LOG_TIMEOUT_MS = 200,
 
     /* During a restart new clients wait for these two, and a call of libregfast has 3 s. */
     HAND_OVER_TIMEOUT_MS = 1000, /* instead of STOP_TIMEOUT_MS */
@@ -63,7 +63,7 @@ struct registry {
     struct rf_watchdog watchdog;
     struct rf_stored listeners;
     struct rf_stored dns_stored; /* TCP, UDP */
-    struct rf_lines *lines;      /* standard error */
+    struct rf_async_log *lines;  /* standard error */
     struct rf_log log;           /* writes there */
     uint32_t connections_max;    /* as open files allow */
     struct rf_publisher_thread *publisher;
@@ -458,7 +458,7 @@ static void log_started(const struct registry *registry)
 
 /* Set before the handler is. */
 static uint64_t first_signal_ms;
-static struct rf_lines *lines_at_exit;
+static struct rf_async_log *lines_at_exit;
 
 static void exit_at_once(int signal_number)
 {
@@ -468,7 +468,7 @@ static void exit_at_once(int signal_number)
     }
     static const char text[] = "second signal: exit at once\n";
     struct pollfd ready = {.fd = STDERR_FILENO, .events = POLLOUT};
-    if (rf_lines_flush(lines_at_exit, FORCED_LOG_PATIENCE_MS) && poll(&ready, 1, 0) > 0) {
+    if (rf_async_log_flush(lines_at_exit, FORCED_LOG_TIMEOUT_MS) && poll(&ready, 1, 0) > 0) {
         ssize_t written = write(STDERR_FILENO, text, sizeof(text) - 1);
         (void)written; /* it ends anyway */
     }
@@ -476,7 +476,7 @@ static void exit_at_once(int signal_number)
 }
 
 /* From here on a signal is not waited for, since main is busy leaving. The others stay blocked. */
-static void let_second_signal_end(struct rf_lines *lines)
+static void let_second_signal_end(struct rf_async_log *lines)
 {
     sigset_t signals;
     (void)sigemptyset(&signals); /* these cannot fail for valid signals */
@@ -509,8 +509,8 @@ static void look_at_threads(struct registry *registry)
             {"gossip", gossip_answers ? rf_clock_ns() : 0},
             {"publisher", rf_publisher_thread_moved_ns(registry->publisher)},
             {"dns", registry->dns != NULL ? rf_dns_server_moved_ns(registry->dns) : UINT64_MAX},
-            {"clerk", registry->clerk != NULL ? rf_clerk_roll_call(registry->clerk) : UINT64_MAX},
-            {"worker", rf_server_roll_call(registry->server)},
+            {"clerk", registry->clerk != NULL ? rf_clerk_heartbeat(registry->clerk) : UINT64_MAX},
+            {"worker", rf_server_heartbeat(registry->server)},
         };
         rf_watchdog_tick(&registry->watchdog, threads, sizeof(threads) / sizeof(threads[0]));
     }
@@ -604,20 +604,20 @@ static int run(struct registry *registry)
 
     struct rf_error err = {0};
     rf_notify_init(&registry->notify, &registry->log);
-    if (rf_lines_start(STDERR_FILENO, &registry->lines, &err) < 0) {
+    if (rf_async_log_start(STDERR_FILENO, &registry->lines, &err) < 0) {
         fprintf(stderr, "registry: %s\n", err.text);
         return EXIT_START;
     }
-    rf_lines_flush_at_crash(registry->lines);
-    registry->log = rf_lines_log(registry->lines, registry->config.log_level);
+    rf_async_log_flush_at_crash(registry->lines);
+    registry->log = rf_async_log_sink(registry->lines, registry->config.log_level);
     atomic_init(&registry->log_level, registry->config.log_level);
     registry->log.level_now = &registry->log_level;
     raise_descriptor_limit(&registry->log);
     if (start(registry, &err) < 0 || begin_serving(registry, &err) < 0) {
         char text[sizeof(err.text) + 16];
         (void)snprintf(text, sizeof(text), "%sregistry: %s",
-                       rf_lines_priority(STDERR_FILENO, RF_LOG_ERROR), err.text);
-        rf_lines_put(registry->lines, text);
+                       rf_async_log_priority(STDERR_FILENO, RF_LOG_ERROR), err.text);
+        rf_async_log_put(registry->lines, text);
         return EXIT_START;
     }
     log_started(registry);
@@ -642,7 +642,7 @@ static int end_printing(void)
 static int refuse_config(const struct rf_error *err)
 {
     fprintf(stderr, "%sregistry: %s; see registry --help\n",
-            rf_lines_priority(STDERR_FILENO, RF_LOG_ERROR), err->text);
+            rf_async_log_priority(STDERR_FILENO, RF_LOG_ERROR), err->text);
     return EXIT_USAGE;
 }
 
@@ -697,7 +697,7 @@ int main(int argc, char **argv)
     int code = run(&registry);
     fini(&registry);
     if (registry.lines != NULL) {
-        (void)rf_lines_flush(registry.lines, LOG_PATIENCE_MS); /* what nobody reads is lost */
+        (void)rf_async_log_flush(registry.lines, LOG_TIMEOUT_MS); /* what nobody reads is lost */
     }
     return code;
 }

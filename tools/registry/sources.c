@@ -22,7 +22,7 @@ enum {
 
 static const char *closest(const struct rf_options *options, const char *name)
 {
-    return rf_closest(name, options->table, options->count, sizeof(options->table[0]));
+    return rf_suggest(name, options->table, options->count, sizeof(options->table[0]));
 }
 
 static const struct rf_option *find(const struct rf_options *options, const char *name)

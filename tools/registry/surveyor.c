@@ -112,18 +112,18 @@ static void start_threads(struct rf_surveyor *surveyor)
     }
 }
 
-void rf_surveyor_tick(struct rf_surveyor *surveyor, struct rf_board *board,
+void rf_surveyor_tick(struct rf_surveyor *surveyor, struct rf_status_snapshot *board,
                       struct rf_publisher *catalogs, const char *own_id)
 {
     if (atomic_load(&surveyor->threads_count) > 0) {
         return;
     }
     if (surveyor->survey.count > 0) {
-        rf_board_post_survey(board, &surveyor->survey);
+        rf_status_snapshot_post_survey(board, &surveyor->survey);
         surveyor->survey.count = 0;
     }
     struct rf_reader reader;
-    if (rf_board_take_interest(board) && rf_reader_init(&reader, catalogs) == 0) {
+    if (rf_status_snapshot_take_interest(board) && rf_reader_init(&reader, catalogs) == 0) {
         list_registries(&surveyor->survey, rf_catalog_of(rf_reader_enter(&reader)), own_id);
         rf_reader_leave(&reader);
         rf_reader_fini(&reader);

@@ -28,7 +28,7 @@ struct rf_surveyor {
  * Posts a finished survey on `board`, and begins the next one if clients want it. Call it about
  * once a second. It never waits. `own_id` names this registry in `catalogs`.
  */
-void rf_surveyor_tick(struct rf_surveyor *surveyor, struct rf_board *board,
+void rf_surveyor_tick(struct rf_surveyor *surveyor, struct rf_status_snapshot *board,
                       struct rf_publisher *catalogs, const char *own_id);
 
 #endif

@@ -154,7 +154,7 @@ class Client:
                 Group(
                     text_of(g.name),
                     g.members_count,
-                    g.alive_count,
+                    g.in_ring_count,
                     g.version,
                     g.digest,
                     text_of(g.placement),

@@ -71,7 +71,7 @@ class CGroup(Structure):
     _fields_ = [
         ("name", c_char_p),
         ("members_count", c_uint32),
-        ("alive_count", c_uint32),
+        ("in_ring_count", c_uint32),
         ("version", c_uint64),
         ("digest", c_uint64),
         ("placement", c_char_p),
@@ -106,7 +106,7 @@ class CWatchStatus(Structure):
         ("full_copies", c_uint64),
         ("refused", c_uint64),
         ("members_count", c_uint64),
-        ("alive_count", c_uint64),
+        ("in_ring_count", c_uint64),
         ("server", c_char * (NAME_SIZE + 16)),
     ]
 

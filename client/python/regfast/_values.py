@@ -79,7 +79,7 @@ class MemberList:
 class Group:
     name: str
     members_count: int  # with those that have left or failed
-    alive_count: int  # members that have keys
+    in_ring_count: int  # members that have keys
     version: int
     digest: int
     placement: str

@@ -42,7 +42,7 @@ class WatchStatus:
     full_copies: int  # how often the digests differed and the whole group was copied again
     refused: int  # updates that were not applied because they looked wrong: see regfast_watch(3)
     members_count: int  # with those that have left or failed
-    alive_count: int  # members that have keys
+    in_ring_count: int  # members that have keys
     server: str  # the registry that sent the copy; "" if there is none
 
 
@@ -127,7 +127,7 @@ class Watch:
             full_copies=read.full_copies,
             refused=read.refused,
             members_count=read.members_count,
-            alive_count=read.alive_count,
+            in_ring_count=read.in_ring_count,
             server=text_of(read.server),
         )
 

@@ -66,7 +66,7 @@ bool rf_serf_recent_take(struct rf_serf *serf, struct rf_slice name, bool *ret_i
     return true;
 }
 
-static void expire(struct rf_table_link *link, void *context)
+static void expire(struct rf_hash_table_link *link, void *context)
 {
     struct rf_serf *serf = context;
     struct rf_intent *intent = RF_CONTAINER(link, struct rf_intent, link.link);
@@ -79,10 +79,10 @@ static void expire(struct rf_table_link *link, void *context)
 
 void rf_serf_recent_expire(struct rf_serf *serf)
 {
-    rf_table_visit(&serf->intents.table, expire, serf);
+    rf_hash_table_visit(&serf->intents.table, expire, serf);
 }
 
-static void release(struct rf_table_link *link, void *context)
+static void release(struct rf_hash_table_link *link, void *context)
 {
     (void)context;
     free(RF_CONTAINER(link, struct rf_intent, link.link));
@@ -90,6 +90,6 @@ static void release(struct rf_table_link *link, void *context)
 
 void rf_serf_recent_fini(struct rf_serf *serf)
 {
-    rf_table_visit(&serf->intents.table, release, NULL);
+    rf_hash_table_visit(&serf->intents.table, release, NULL);
     rf_name_table_fini(&serf->intents);
 }

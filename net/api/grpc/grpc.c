@@ -48,9 +48,9 @@ static const struct method {
 /* NULL: the call has failed, in grpc-go's words. */
 static const struct method *find_method(struct rf_rpc *call)
 {
-    struct rf_wire_bytes name = rf_rpc_target(call);
+    struct rf_slice name = rf_rpc_target(call);
     (void)rf_scan_skip(&name, "/");
-    const struct rf_wire_bytes service = rf_scan_until(&name, '/');
+    const struct rf_slice service = rf_scan_until(&name, '/');
     const char *known = NULL;
     for (size_t i = 0; i < sizeof(methods) / sizeof(methods[0]); i++) {
         if (rf_scan_is(service, methods[i].service)) {
@@ -71,7 +71,7 @@ static const struct method *find_method(struct rf_rpc *call)
 }
 
 static void run(struct rf_rpc *call, const struct rf_answer_context *context,
-                const struct method *method, struct rf_wire_bytes bytes)
+                const struct method *method, struct rf_slice bytes)
 {
     struct rf_writer memory = {.pool = context->pool};
     const void *message = rf_protobuf_decode(call, method->request, bytes, &memory);
@@ -84,7 +84,7 @@ static void run(struct rf_rpc *call, const struct rf_answer_context *context,
 static void answer_only_message(struct rf_rpc *call, const struct rf_answer_context *context,
                                 const struct method *method)
 {
-    struct rf_wire_bytes bytes;
+    struct rf_slice bytes;
     if (!rf_protobuf_find(call, &bytes)) {
         return;
     }
@@ -100,7 +100,7 @@ static void answer_next_message(struct rf_rpc *call, const struct rf_answer_cont
                                 const struct method *method)
 {
     struct rf_writer *body = &call->request.body;
-    struct rf_wire_bytes bytes;
+    struct rf_slice bytes;
     (void)rf_rpc_reply(call, 200, "application/grpc");
     if (rf_writer_size(body) > 0 && rf_protobuf_find(call, &bytes)) {
         run(call, context, method, bytes);

@@ -16,12 +16,12 @@ static void refuse(struct rf_rpc *call, const char *reason)
     call->reply.grpc_code = RF_GRPC_INTERNAL;
 }
 
-bool rf_protobuf_find(struct rf_rpc *call, struct rf_wire_bytes *ret_bytes)
+bool rf_protobuf_find(struct rf_rpc *call, struct rf_slice *ret_bytes)
 {
     const uint8_t *body = rf_writer_data(&call->request.body);
     const size_t body_size = rf_writer_size(&call->request.body);
     if (!rf_rpc_is_grpc(call)) {
-        *ret_bytes = (struct rf_wire_bytes){body, body_size};
+        *ret_bytes = rf_slice(body, body_size);
         return true;
     }
     const size_t size = body_size < RF_GRPC_PREFIX_SIZE ? 0 : rf_load_be32(body + 1);
@@ -32,7 +32,7 @@ bool rf_protobuf_find(struct rf_rpc *call, struct rf_wire_bytes *ret_bytes)
         rf_rpc_fail(call, 413, "grpc: received message larger than max (%zu vs. %d)", size,
                     RF_GRPC_MESSAGE_SIZE_MAX);
     } else if (body_size >= RF_GRPC_PREFIX_SIZE + size) {
-        *ret_bytes = (struct rf_wire_bytes){body + RF_GRPC_PREFIX_SIZE, size};
+        *ret_bytes = rf_slice(body + RF_GRPC_PREFIX_SIZE, size);
         return true;
     } else if (call->request.is_whole) {
         refuse(call, "the message is missing or cut");
@@ -66,7 +66,7 @@ static void arena_keep(void *context, void *block)
 }
 
 const void *rf_protobuf_decode(struct rf_rpc *call, const ProtobufCMessageDescriptor *type,
-                               struct rf_wire_bytes bytes, struct rf_writer *memory)
+                               struct rf_slice bytes, struct rf_writer *memory)
 {
     const size_t fields_size = DECODED_SIZE_MIN + bytes.size * DECODED_PER_BYTE;
     struct arena arena = {.left = bytes.size + (fields_size < DECODED_FIELDS_SIZE_MAX

@@ -18,12 +18,12 @@ typedef void rf_grpc_method(struct rf_rpc *call, const struct rf_answer_context 
 
 /* Finds the first message of the request. False: it has not come whole yet, or the call has failed.
  */
-bool rf_protobuf_find(struct rf_rpc *call, struct rf_wire_bytes *ret_bytes);
+bool rf_protobuf_find(struct rf_rpc *call, struct rf_slice *ret_bytes);
 
 /* Decodes a message into `memory`, which the caller clears afterwards. NULL: the call has failed.
  */
 const void *rf_protobuf_decode(struct rf_rpc *call, const ProtobufCMessageDescriptor *type,
-                               struct rf_wire_bytes bytes, struct rf_writer *memory);
+                               struct rf_slice bytes, struct rf_writer *memory);
 
 /*
  * Adds to the one message that a method replies in one run. Parts of one type merge, and their
@@ -32,9 +32,9 @@ const void *rf_protobuf_decode(struct rf_rpc *call, const ProtobufCMessageDescri
 void rf_protobuf_add(struct rf_rpc *call, const ProtobufCMessage *part);
 
 /* A field of a request. */
-static inline struct rf_wire_bytes rf_protobuf_bytes(ProtobufCBinaryData field)
+static inline struct rf_slice rf_protobuf_bytes(ProtobufCBinaryData field)
 {
-    return (struct rf_wire_bytes){field.len == 0 ? (const uint8_t *)"" : field.data, field.len};
+    return rf_slice(field.len == 0 ? (const uint8_t *)"" : field.data, field.len);
 }
 
 /* A text of our own as a field, which borrows it. */

@@ -13,12 +13,12 @@
 #define HEALTH(name) GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__SERVING_STATUS__##name
 
 /* Embedded by the build. */
-extern const struct rf_wire_bytes rf_r_descriptors, rf_regfast_descriptors, rf_health_descriptors;
+extern const struct rf_slice rf_r_descriptors, rf_regfast_descriptors, rf_health_descriptors;
 
 static const struct file {
     const char *name;
     const ProtobufCServiceDescriptor *service;
-    const struct rf_wire_bytes *descriptors;
+    const struct rf_slice *descriptors;
 } files[] = {
     {"r.proto", &r__descriptor, &rf_r_descriptors},
     {"health.proto", &grpc__health__v1__health__descriptor, &rf_health_descriptors},
@@ -69,13 +69,13 @@ void rf_grpc_health_watch(struct rf_rpc *call, const struct rf_answer_context *c
 
 /* ---- reflection ---- */
 
-static bool is_part(struct rf_wire_bytes symbol, const char *whole, const char *part)
+static bool is_part(struct rf_slice symbol, const char *whole, const char *part)
 {
     return rf_scan_skip(&symbol, whole) && rf_scan_skip(&symbol, ".") && rf_scan_is(symbol, part);
 }
 
 /* None of our messages contains itself, so the recursion ends. */
-static bool message_has(const ProtobufCMessageDescriptor *message, struct rf_wire_bytes symbol)
+static bool message_has(const ProtobufCMessageDescriptor *message, struct rf_slice symbol)
 {
     bool has = rf_scan_is(symbol, message->name);
     for (unsigned i = 0; !has && i < message->n_fields; i++) {
@@ -88,7 +88,7 @@ static bool message_has(const ProtobufCMessageDescriptor *message, struct rf_wir
     return has;
 }
 
-static bool service_has(const ProtobufCServiceDescriptor *service, struct rf_wire_bytes symbol)
+static bool service_has(const ProtobufCServiceDescriptor *service, struct rf_slice symbol)
 {
     bool has = rf_scan_is(symbol, service->name);
     for (unsigned i = 0; !has && i < service->n_methods; i++) {
@@ -102,7 +102,7 @@ static bool service_has(const ProtobufCServiceDescriptor *service, struct rf_wir
 static const struct file *find_file(const Reflection__Request *request)
 {
     const bool is_by_name = request->question_case == REFLECTION__REQUEST__QUESTION_FILE;
-    const struct rf_wire_bytes name = rf_protobuf_bytes(request->symbol); /* a union of texts */
+    const struct rf_slice name = rf_protobuf_bytes(request->symbol); /* a union of texts */
     for (size_t i = 0; i < FILES_COUNT; i++) {
         if (is_by_name ? rf_scan_is(name, files[i].name) : service_has(files[i].service, name)) {
             return &files[i];

@@ -71,15 +71,15 @@ void rf_original_members(const struct rf_query *query)
 
 /* A field that is missing or null is empty, as in protobuf. False: the call has failed. */
 static bool get_string(struct rf_rpc *call, const json_t *body, const char *name,
-                       struct rf_wire_bytes *ret_text)
+                       struct rf_slice *ret_text)
 {
     const json_t *field = json_object_get(body, name);
     if (field != NULL && !json_is_null(field) && !json_is_string(field)) {
         rf_rpc_fail(call, 400, "'%s' is no string; put it in quotes", name);
         return false;
     }
-    *ret_text = (struct rf_wire_bytes){json_is_string(field) ? json_string_value(field) : "",
-                                       json_string_length(field)};
+    *ret_text =
+        rf_slice(json_is_string(field) ? json_string_value(field) : "", json_string_length(field));
     return true;
 }
 
@@ -87,8 +87,8 @@ static void answer_connect(const struct rf_query *query, enum rf_want want)
 {
     struct rf_rpc *call = query->call;
     json_t *body = rf_query_body(query, "{\"group\":\"web\",\"key\":\"alice\"}");
-    struct rf_wire_bytes name;
-    struct rf_wire_bytes key;
+    struct rf_slice name;
+    struct rf_slice key;
     if (body != NULL && get_string(call, body, "group", &name) &&
         get_string(call, body, "key", &key)) {
         const struct rf_group *group = rf_find_as_original(call, query->context, name, want);

@@ -8,7 +8,7 @@
 
 #include "core/sync/publish.h"
 
-struct rf_board {
+struct rf_status_snapshot {
     struct rf_publisher history;
     struct rf_publisher survey;
     atomic_bool has_interest;
@@ -58,9 +58,10 @@ static int read_note(struct rf_publisher *publisher, void *ret_value, size_t siz
     return 0;
 }
 
-struct rf_board *rf_board_new(void)
+struct rf_status_snapshot *rf_status_snapshot_new(void)
 {
-    struct rf_board *board = aligned_alloc(alignof(struct rf_board), sizeof(*board));
+    struct rf_status_snapshot *board =
+        aligned_alloc(alignof(struct rf_status_snapshot), sizeof(*board));
     struct note *history = note_new(sizeof(struct rf_history));
     struct note *survey = note_new(sizeof(struct rf_survey));
     if (board == NULL || history == NULL || survey == NULL) {
@@ -75,7 +76,7 @@ struct rf_board *rf_board_new(void)
     return board;
 }
 
-void rf_board_free(struct rf_board *board)
+void rf_status_snapshot_free(struct rf_status_snapshot *board)
 {
     if (board != NULL) {
         rf_publisher_fini(&board->history);
@@ -84,17 +85,20 @@ void rf_board_free(struct rf_board *board)
     }
 }
 
-void rf_board_post_history(struct rf_board *board, const struct rf_history *history)
+void rf_status_snapshot_post_history(struct rf_status_snapshot *board,
+                                     const struct rf_history *history)
 {
     post_note(&board->history, history, sizeof(*history));
 }
 
-void rf_board_post_survey(struct rf_board *board, const struct rf_survey *survey)
+void rf_status_snapshot_post_survey(struct rf_status_snapshot *board,
+                                    const struct rf_survey *survey)
 {
     post_note(&board->survey, survey, sizeof(*survey));
 }
 
-int rf_board_read_history(struct rf_board *board, struct rf_history *ret_history)
+int rf_status_snapshot_read_history(struct rf_status_snapshot *board,
+                                    struct rf_history *ret_history)
 {
     if (board == NULL) {
         *ret_history = (struct rf_history){0};
@@ -103,7 +107,7 @@ int rf_board_read_history(struct rf_board *board, struct rf_history *ret_history
     return read_note(&board->history, ret_history, sizeof(*ret_history));
 }
 
-int rf_board_read_survey(struct rf_board *board, struct rf_survey *ret_survey)
+int rf_status_snapshot_read_survey(struct rf_status_snapshot *board, struct rf_survey *ret_survey)
 {
     if (board == NULL) {
         *ret_survey = (struct rf_survey){0};
@@ -113,7 +117,7 @@ int rf_board_read_survey(struct rf_board *board, struct rf_survey *ret_survey)
     return read_note(&board->survey, ret_survey, sizeof(*ret_survey));
 }
 
-bool rf_board_take_interest(struct rf_board *board)
+bool rf_status_snapshot_take_interest(struct rf_status_snapshot *board)
 {
     return atomic_exchange(&board->has_interest, false);
 }

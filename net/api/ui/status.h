@@ -28,24 +28,28 @@ struct rf_survey {
     struct rf_survey_answer answers[RF_SURVEY_REGISTRIES_MAX]; /* this registry is the first */
 };
 
-struct rf_board; /* private to board.c */
+struct rf_status_snapshot; /* private to board.c */
 
 /* A board with an empty history and no survey. NULL: out of memory. */
-struct rf_board *rf_board_new(void);
+struct rf_status_snapshot *rf_status_snapshot_new(void);
 
 /* No other thread may use the board any more. NULL is allowed. */
-void rf_board_free(struct rf_board *board);
+void rf_status_snapshot_free(struct rf_status_snapshot *board);
 
 /* Post a copy. If memory is short, readers get the older value until the next post.
  * Threads: one for the history, and one for the survey. */
-void rf_board_post_history(struct rf_board *board, const struct rf_history *history);
-void rf_board_post_survey(struct rf_board *board, const struct rf_survey *survey);
+void rf_status_snapshot_post_history(struct rf_status_snapshot *board,
+                                     const struct rf_history *history);
+void rf_status_snapshot_post_survey(struct rf_status_snapshot *board,
+                                    const struct rf_survey *survey);
 
 /* Copy the last post. A `board` of NULL reads as empty. Threads: any. Errors: -ENOMEM. */
-RF_NODISCARD int rf_board_read_history(struct rf_board *board, struct rf_history *ret_history);
-RF_NODISCARD int rf_board_read_survey(struct rf_board *board, struct rf_survey *ret_survey);
+RF_NODISCARD int rf_status_snapshot_read_history(struct rf_status_snapshot *board,
+                                                 struct rf_history *ret_history);
+RF_NODISCARD int rf_status_snapshot_read_survey(struct rf_status_snapshot *board,
+                                                struct rf_survey *ret_survey);
 
 /* Whether the survey was read since the last call. Only then is a new survey of any use. */
-bool rf_board_take_interest(struct rf_board *board);
+bool rf_status_snapshot_take_interest(struct rf_status_snapshot *board);
 
 #endif

@@ -10,7 +10,7 @@
 enum { PLACES_COUNT = 180 }; /* as many marks as a telephone can show around a ring */
 
 /* Made by bundle.py. */
-extern const struct rf_wire_bytes rf_ui_file;
+extern const struct rf_slice rf_ui_file;
 extern const char rf_ui_policy[];
 
 static struct rf_writer *reply(const struct rf_query *query)
@@ -69,7 +69,7 @@ void rf_page_status(const struct rf_query *query)
     rf_write_json(out, "{\"id\":", info->node_id);
     rf_write_json(out, ",\"program_version\":", info->program_version);
     rf_write_json(out, ",\"gossip\":", gossip != NULL ? gossip : "");
-    rf_write_json(out, ",\"contact\":", rf_contact_name(catalog->contact));
+    rf_write_json(out, ",\"cluster_state\":", rf_cluster_state_name(catalog->cluster_state));
     rf_write_json(out, ",\"placement\":", RF_RULE_TEXT(catalog->default_rule));
     rf_write_json(out, ",\"version\":", rf_version_format(version, text));
     rf_write_format(out, ",\"instance\":\"%016" PRIx64 "\",\"uptime_ms\":%" PRIu64, info->instance,
@@ -114,7 +114,7 @@ static void write_standing(struct rf_writer *out, const char *before, struct rf_
 void rf_page_changes(const struct rf_query *query)
 {
     struct rf_history history; /* 55 KiB; a worker's stack has megabytes */
-    if (rf_board_read_history(query->context->info->board, &history) < 0) {
+    if (rf_status_snapshot_read_history(query->context->info->board, &history) < 0) {
         rf_rpc_lack_memory(query->call);
         return;
     }
@@ -149,7 +149,7 @@ static void write_answer(struct rf_writer *out, const struct rf_survey_answer *a
 void rf_page_registries(const struct rf_query *query)
 {
     struct rf_survey survey;
-    if (rf_board_read_survey(query->context->info->board, &survey) < 0) {
+    if (rf_status_snapshot_read_survey(query->context->info->board, &survey) < 0) {
         rf_rpc_lack_memory(query->call);
         return;
     }

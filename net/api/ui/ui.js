@@ -25,11 +25,11 @@ const STATES = {
   left: { tone: "", change: "left", hint: "no keys" },
 };
 
-const CONTACTS = {
-  good: ["good", "live", ""],
-  unjoined: ["warn", "not joined", "This registry has not joined the others yet. Groups and members may be missing."],
-  "cut-off": ["warn", "cut off", "This registry is cut off from the cluster. You see its last list."],
-  lost: ["bad", "cut off", "This registry has been cut off for too long, and answers no lookups. Open another one."],
+const CLUSTER_STATES = {
+  connected: ["good", "live", ""],
+  joining: ["warn", "not joined", "This registry has not joined the others yet. Groups and members may be missing."],
+  isolated: ["warn", "cut off", "This registry is cut off from the cluster. You see its last list."],
+  unavailable: ["bad", "cut off", "This registry has been cut off for too long, and answers no lookups. Open another one."],
 };
 
 const view = {
@@ -202,7 +202,7 @@ async function loadGroup() {
   view.group ||= groups().find((group) => group.name !== REGISTRY_GROUP)?.name ?? "";
   const { group: chosen, without } = view;
   const [key, ownKeys] = [$("key").value, $("own-keys").value];
-  const inputs = [chosen, data.status.contact, groups().find((group) => group.name === chosen)?.version];
+  const inputs = [chosen, data.status.cluster_state, groups().find((group) => group.name === chosen)?.version];
   const [group, ring, answer, preview] = await Promise.all(!chosen ? [] : [
     renew(data.group, inputs, async () => ({ ...await ask(["groups", chosen]), name: chosen })),
     renew(data.ring, inputs, () => ask(["ring", chosen])),
@@ -370,7 +370,7 @@ function drawPreview(out) {
 
 function drawGroup() {
   const out = owners().find((member) => member.id === data.preview?.id);
-  $("welcome").hidden = Boolean(data.group) || data.status.contact !== "good";
+  $("welcome").hidden = Boolean(data.group) || data.status.cluster_state !== "connected";
   $("group").hidden = !data.group;
   $("preview").hidden = !out;
   fill("first-command",
@@ -389,10 +389,10 @@ function drawGroup() {
 
 function drawContact() {
   const since = data.offlineSince?.toLocaleTimeString();
-  const [tone, text, warning] = !since ? CONTACTS[data.status.contact]
+  const [tone, text, warning] = !since ? CLUSTER_STATES[data.status.cluster_state]
     : ["bad", "no answer", `The registry has not answered since ${since}. You see its last state. The page keeps trying.`];
   document.body.classList.toggle("offline", Boolean(since));
-  fill("contact", badge(tone, text));
+  fill("cluster_state", badge(tone, text));
   fill("warning", warning);
 }
 

@@ -8,7 +8,7 @@
 #include "net/api/v1/without.h"
 #include "net/api/wait.h"
 
-extern const struct rf_wire_bytes rf_openapi; /* embedded by the build */
+extern const struct rf_slice rf_openapi; /* embedded by the build */
 
 static struct rf_writer *reply(const struct rf_query *query)
 {
@@ -109,9 +109,8 @@ void rf_v1_match_many(const struct rf_query *query)
         rf_write(out, "{\"owners\":[");
         for (size_t i = 0; i < json_array_size(keys); i++) {
             const json_t *key = json_array_get(keys, i);
-            write_owner(
-                out, rf_without_owner(&without, (struct rf_wire_bytes){json_string_value(key),
-                                                                       json_string_length(key)}));
+            write_owner(out, rf_without_owner(&without, rf_slice(json_string_value(key),
+                                                                 json_string_length(key))));
         }
         rf_write(out, "]}\n");
         rf_without_fini(&without);
@@ -123,7 +122,7 @@ void rf_v1_owners(const struct rf_query *query)
 {
     rf_counter_add(&query->context->counters->requests_owners, 1);
     uint64_t count = RF_OWNERS_DEFAULT;
-    struct rf_wire_bytes rest = query->n;
+    struct rf_slice rest = query->n;
     (void)rf_scan_number(&rest, 10, &count); /* what is no number stays in `rest` */
     if (rest.size > 0 || count < 1 || count > RF_WIRE_OWNERS_MAX) {
         rf_rpc_fail(query->call, 400, "n %s: allowed 1..%d", RF_SCAN_QUOTED(query->n),
@@ -179,11 +178,11 @@ void rf_v1_groups(const struct rf_query *query)
 {
     const struct rf_catalog *catalog = query->context->catalog;
     rf_counter_add(&query->context->counters->requests_groups, 1);
-    if (catalog->contact == RF_CONTACT_LOST) {
+    if (catalog->cluster_state == RF_CLUSTER_UNAVAILABLE) {
         rf_rpc_fail(query->call, 503, "%s", rf_unavailable_text(catalog));
         return;
     }
-    query->call->reply.is_stale = catalog->contact != RF_CONTACT_GOOD;
+    query->call->reply.is_stale = catalog->cluster_state != RF_CLUSTER_CONNECTED;
     struct rf_writer *out = reply(query);
     rf_write(out, "{");
     write_version(out, query, catalog->version, catalog->digest);
@@ -194,7 +193,7 @@ void rf_v1_groups(const struct rf_query *query)
         rf_write_json(out, "{\"name\":", group->name);
         rf_write_format(
             out, ",\"members\":%zu,\"in_ring\":%zu,\"failed\":%u,\"sick\":%u,",
-            group->members_count, group->alive_count, group->state_counts[RF_MEMBER_FAILED],
+            group->members_count, group->in_ring_count, group->state_counts[RF_MEMBER_FAILED],
             group->state_counts[RF_MEMBER_SICK] + group->state_counts[RF_MEMBER_ALL_SICK]);
         write_group_head(out, query, group);
         rf_write(out, "}");

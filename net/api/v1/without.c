@@ -35,7 +35,7 @@ static bool build_rest(struct rf_without *without)
     return is_built;
 }
 
-static bool is_in_ring(const struct rf_group *group, struct rf_wire_bytes id)
+static bool is_in_ring(const struct rf_group *group, struct rf_slice id)
 {
     for (size_t i = 0; i < group->members_count; i++) {
         if (rf_scan_is(id, group->members[i].id)) {
@@ -53,7 +53,7 @@ bool rf_without_init(struct rf_without *without, const struct rf_query *query)
     if (group == NULL || query->without.size == 0) {
         return group != NULL;
     }
-    if (group->alive_count == 1 &&
+    if (group->in_ring_count == 1 &&
         rf_scan_is(query->without, group->by_slot[rf_ring_owner(group->ring, 0)]->id)) {
         rf_rpc_fail(query->call, 404, "without %s no member of the group has keys",
                     RF_SCAN_QUOTED(query->without));
@@ -70,7 +70,7 @@ void rf_without_fini(struct rf_without *without)
     }
 }
 
-const struct rf_member *rf_without_owner(const struct rf_without *without, struct rf_wire_bytes key)
+const struct rf_member *rf_without_owner(const struct rf_without *without, struct rf_slice key)
 {
     const struct rf_group *group = without->group;
     const uint64_t hash = rf_find_hash(without->query->context, group, key);

@@ -25,7 +25,6 @@ struct rf_without {
 bool rf_without_init(struct rf_without *without, const struct rf_query *query);
 void rf_without_fini(struct rf_without *without);
 
-const struct rf_member *rf_without_owner(const struct rf_without *without,
-                                         struct rf_wire_bytes key);
+const struct rf_member *rf_without_owner(const struct rf_without *without, struct rf_slice key);
 
 #endif

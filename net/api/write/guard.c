@@ -6,9 +6,9 @@
 /* `list` has items HOST or HOST:PORT. */
 static bool is_listed(const char *list, const char *host)
 {
-    struct rf_wire_bytes rest = {list, list == NULL ? 0 : strlen(list)};
+    struct rf_slice rest = rf_slice(list, list == NULL ? 0 : strlen(list));
     while (rest.size > 0) {
-        struct rf_wire_bytes item = rf_scan_trim(rf_scan_until(&rest, ','));
+        struct rf_slice item = rf_scan_trim(rf_scan_until(&rest, ','));
         if (rf_scan_is_like(rf_scan_until(&item, ':'), host)) {
             return true;
         }

@@ -10,9 +10,9 @@
 #include "net/api/write/order.h"
 
 enum {
-    PATIENCE_MS = 10 * 1000, /* a silent host takes 1 s, and 5 s with -profile wan */
-    CATALOG_WAIT_MS = 500,   /* only the ring of a very large group takes longer */
-    REFUSAL_WAIT_MS = 5000,  /* a member that is not listed by then was refused */
+    TIMEOUT_MS = 10 * 1000, /* a silent host takes 1 s, and 5 s with -profile wan */
+    CATALOG_WAIT_MS = 500,  /* only the ring of a very large group takes longer */
+    REFUSAL_WAIT_MS = 5000, /* a member that is not listed by then was refused */
     RENEWALS_PER_TTL = 3,
 };
 
@@ -140,7 +140,8 @@ static bool confirm(const struct rf_query *query, uint64_t waited_ms)
  * members of the others, and they do not hear of its own. So the client has to ask them too. */
 static bool is_isolated(const struct rf_catalog *catalog)
 {
-    return catalog->contact == RF_CONTACT_UNJOINED || catalog->contact == RF_CONTACT_LOST;
+    return catalog->cluster_state == RF_CLUSTER_JOINING ||
+           catalog->cluster_state == RF_CLUSTER_UNAVAILABLE;
 }
 
 static void look_at_ticket(const struct rf_query *query)
@@ -154,7 +155,7 @@ static void look_at_ticket(const struct rf_query *query)
         fail(call, 503, rf_unavailable_text(context->catalog));
     } else if (is_done && ticket->result.code < 0) {
         fail(call, status_of(ticket->result.code), ticket->result.text);
-    } else if (!is_done && (context->is_stopping || waited_ms >= PATIENCE_MS)) {
+    } else if (!is_done && (context->is_stopping || waited_ms >= TIMEOUT_MS)) {
         fail(call, 503, "this registry stops, or is too busy; ask another one");
     } else if (!is_done || !confirm(query, waited_ms)) {
         rf_rpc_sleep(call, context, rf_ticket_next_look_ns(ticket, context->now_ns));

@@ -9,7 +9,7 @@
 
 #define EXAMPLE "{\"addr\":\"10.0.0.5:8081\",\"ttl\":30}"
 
-static int copy_text(const char *name, struct rf_wire_bytes value, char text[RF_NAME_SIZE_MAX + 1],
+static int copy_text(const char *name, struct rf_slice value, char text[RF_NAME_SIZE_MAX + 1],
                      struct rf_error *err)
 {
     if (value.size == 0 || value.size > RF_NAME_SIZE_MAX) {
@@ -65,7 +65,7 @@ static int read_field(const char *name, const json_t *value, struct rf_guest_ord
     if (!json_is_string(value)) {
         return rf_error_set(err, -EINVAL, "%s is no string; put it in quotes", name);
     }
-    const struct rf_wire_bytes bytes = {json_string_value(value), json_string_length(value)};
+    const struct rf_slice bytes = rf_slice(json_string_value(value), json_string_length(value));
     return copy_text(name, bytes, text, err);
 }
 
@@ -109,7 +109,7 @@ static int read_body(json_t *body, struct rf_guest_order *order, struct rf_error
 static int read_path(const struct rf_query *query, struct rf_guest_order *order,
                      struct rf_error *err)
 {
-    struct rf_wire_bytes id = query->key;
+    struct rf_slice id = query->key;
     (void)rf_scan_skip(&id, "members/"); /* the route has it */
     if (rf_scan_is(query->group, RF_REGISTRY_GROUP)) {
         return rf_error_set(err, -EINVAL,

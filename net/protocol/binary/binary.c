@@ -27,8 +27,8 @@ struct run {
     size_t written;
     size_t answered;
     size_t need;
-    struct rf_wire_bytes group_name; /* of the last request, into `in`; empty: none yet */
-    const struct rf_group *group;    /* its group, or NULL */
+    struct rf_slice group_name;   /* of the last request, into `in`; empty: none yet */
+    const struct rf_group *group; /* its group, or NULL */
 };
 
 enum answer {
@@ -92,7 +92,7 @@ static enum answer reply_unavailable(struct run *run, const struct rf_wire_heade
 static enum answer reply_not_found(struct run *run, const struct rf_wire_header *header,
                                    const struct rf_group *group)
 {
-    if (run->context->catalog->contact != RF_CONTACT_GOOD) {
+    if (run->context->catalog->cluster_state != RF_CLUSTER_CONNECTED) {
         return reply_unavailable(run, header);
     }
     const char *text = group == NULL ? "no such group" : "no member of the group is in its ring";
@@ -136,18 +136,18 @@ static inline bool is_same(const uint8_t *a, const uint8_t *b, size_t size)
     return differing == 0;
 }
 
-static inline bool is_group_of_last(const struct run *run, struct rf_wire_bytes name)
+static inline bool is_group_of_last(const struct run *run, struct rf_slice name)
 {
     return name.size == run->group_name.size && is_same(name.data, run->group_name.data, name.size);
 }
 
 /* The group of that name, looked up once for a run of equal names. */
-static const struct rf_group *find_group(struct run *run, struct rf_wire_bytes name)
+static const struct rf_group *find_group(struct run *run, struct rf_slice name)
 {
     if (!is_group_of_last(run, name)) {
         const struct rf_catalog *catalog = run->context->catalog;
         run->group_name = name;
-        run->group = catalog->contact == RF_CONTACT_LOST
+        run->group = catalog->cluster_state == RF_CLUSTER_UNAVAILABLE
                          ? NULL
                          : rf_catalog_group(catalog, name.data, name.size);
     }
@@ -159,14 +159,10 @@ static bool has_ring(const struct rf_group *group)
     return group != NULL && group->ring != NULL;
 }
 
-static struct rf_wire_bytes bytes_of(const char *text)
-{
-    return (struct rf_wire_bytes){text, strlen(text)};
-}
-
 static struct rf_wire_owner owner_of(const struct rf_member *member)
 {
-    return (struct rf_wire_owner){.id = bytes_of(member->id), .addr = bytes_of(member->addr)};
+    return (struct rf_wire_owner){.id = rf_slice_text(member->id),
+                                  .addr = rf_slice_text(member->addr)};
 }
 
 /* ---- match ---- */
@@ -311,7 +307,7 @@ static bool add_owners(struct rf_wire_list *list, const struct rf_group *group,
 static size_t hash_keys(struct rf_rule rule, struct rf_wire_cursor *keys, const uint8_t *end,
                         uint64_t hashes[KEYS_AT_ONCE])
 {
-    struct rf_wire_bytes key;
+    struct rf_slice key;
     size_t count = 0;
     while (count < KEYS_AT_ONCE && keys->left > 0 && rf_wire_keys_take(keys, end, &key)) {
         hashes[count++] = rf_rule_hash(rule, key.data, key.size);
@@ -422,13 +418,13 @@ static enum answer end_page(struct run *run, struct rf_wire_list *list, bool is_
 }
 
 /* The first of `count` sorted names that is greater than `after`. */
-static size_t first_after(const void *array, size_t count, struct rf_wire_bytes after,
+static size_t first_after(const void *array, size_t count, struct rf_slice after,
                           const char *(*name_at)(const void *array, size_t index))
 {
     size_t low = 0;
     while (low < count) {
         size_t middle = low + (count - low) / 2;
-        if (rf_wire_bytes_compare(bytes_of(name_at(array, middle)), after) <= 0) {
+        if (rf_slice_compare(rf_slice_text(name_at(array, middle)), after) <= 0) {
             low = middle + 1;
         } else {
             count = middle;
@@ -463,7 +459,7 @@ static enum answer answer_members(struct run *run, const struct request *request
     struct rf_wire_list list;
     if (rf_wire_members_reply_begin(&list, out_at(run), page_room(run), request->header.request_id,
                                     group->version, group->digest,
-                                    bytes_of(group->rule_text)) < 0) {
+                                    rf_slice_text(group->rule_text)) < 0) {
         return no_room(run, RF_WIRE_PAGE_SIZE_MAX);
     }
     size_t i = first_after(group->members, group->members_count, members.after, member_id_at);
@@ -477,14 +473,14 @@ static enum answer answer_members(struct run *run, const struct request *request
 static enum answer answer_groups(struct run *run, const struct request *request)
 {
     const struct rf_catalog *catalog = run->context->catalog;
-    struct rf_wire_bytes after;
+    struct rf_slice after;
     struct rf_error err = {0};
     int code =
         rf_wire_groups_request_decode(request->payload, request->header.payload_size, &after, &err);
     if (code < 0) {
         return reply_refused(run, &request->header, code, &err);
     }
-    if (catalog->contact == RF_CONTACT_LOST) {
+    if (catalog->cluster_state == RF_CLUSTER_UNAVAILABLE) {
         return reply_unavailable(run, &request->header);
     }
     struct rf_wire_list list;
@@ -495,12 +491,12 @@ static enum answer answer_groups(struct run *run, const struct request *request)
     size_t i = first_after(catalog->groups, catalog->groups_count, after, group_name_at);
     for (; code == 0 && i < catalog->groups_count; i++) {
         const struct rf_group *group = catalog->groups[i];
-        const struct rf_wire_group entry = {.name = bytes_of(group->name),
+        const struct rf_wire_group entry = {.name = rf_slice_text(group->name),
                                             .members_count = (uint32_t)group->members_count,
-                                            .alive_count = (uint32_t)group->alive_count,
+                                            .in_ring_count = (uint32_t)group->in_ring_count,
                                             .version = group->version,
                                             .digest = group->digest,
-                                            .placement = bytes_of(group->rule_text)};
+                                            .placement = rf_slice_text(group->rule_text)};
         code = rf_wire_groups_reply_add(&list, &entry);
     }
     return end_page(run, &list, code < 0);
@@ -530,10 +526,10 @@ static enum answer answer_ping(struct run *run, const struct request *request)
         return reply_refused(run, &request->header, code, &err);
     }
     enum rf_wire_status status =
-        run->context->catalog->contact == RF_CONTACT_GOOD ? RF_WIRE_OK : RF_WIRE_STALE;
-    size_t size = rf_wire_frame_encode(out_at(run), out_room(run), RF_WIRE_PING, status,
-                                       request->header.request_id,
-                                       (struct rf_wire_bytes){request->payload, payload_size});
+        run->context->catalog->cluster_state == RF_CLUSTER_CONNECTED ? RF_WIRE_OK : RF_WIRE_STALE;
+    size_t size =
+        rf_wire_frame_encode(out_at(run), out_room(run), RF_WIRE_PING, status,
+                             request->header.request_id, rf_slice(request->payload, payload_size));
     return wrote(run, size, RF_WIRE_HEADER_SIZE + payload_size);
 }
 
@@ -707,7 +703,7 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_answer
     if (peer->phase == REQUESTS || (peer->phase == PREFACE && take_preface(&run, &status))) {
         status = answer_all(&run);
     }
-    if (RF_UNLIKELY(context->catalog->contact == RF_CONTACT_CUT_OFF)) {
+    if (RF_UNLIKELY(context->catalog->cluster_state == RF_CLUSTER_ISOLATED)) {
         mark_stale(&run);
     }
     if (status == RF_PROTOCOL_CLOSE) {

@@ -12,11 +12,6 @@ static_assert(RF_WIRE_HEADER_SIZE + 28 + RF_RULE_TEXT_SIZE + FORGOTTEN_SIZE_MAX 
                   RF_WIRE_PAGE_SIZE_MAX,
               "a page gets beyond the forgotten ones");
 
-static struct rf_wire_bytes bytes_of(const char *text)
-{
-    return (struct rf_wire_bytes){text, strlen(text)};
-}
-
 /* Begins a list of what is new since `base`. */
 static void begin_list(struct rf_watch_cursor *cursor, const struct rf_group *group, uint64_t base)
 {
@@ -46,7 +41,7 @@ static int add_forgotten(struct rf_wire_list *list, const struct rf_group *group
     int code = 0;
     for (size_t i = 0; code == 0 && i < group->forgotten_count; i++) {
         if (group->forgotten[i].version > base) {
-            code = rf_wire_watch_reply_add_forgotten(list, bytes_of(group->forgotten[i].id));
+            code = rf_wire_watch_reply_add_forgotten(list, rf_slice_text(group->forgotten[i].id));
         }
     }
     return code;
@@ -55,12 +50,12 @@ static int add_forgotten(struct rf_wire_list *list, const struct rf_group *group
 /* The position of the first member that the list has not told yet. */
 static size_t next_member(const struct rf_watch_cursor *cursor, const struct rf_group *group)
 {
-    const struct rf_wire_bytes after = {cursor->after, cursor->after_size};
+    const struct rf_slice after = rf_slice(cursor->after, cursor->after_size);
     size_t low = 0;
     size_t high = cursor->after_size == 0 ? 0 : group->members_count;
     while (low < high) {
         size_t middle = low + (high - low) / 2;
-        if (rf_wire_bytes_compare(bytes_of(group->members[middle].id), after) <= 0) {
+        if (rf_slice_compare(rf_slice_text(group->members[middle].id), after) <= 0) {
             low = middle + 1;
         } else {
             high = middle;
@@ -121,7 +116,7 @@ static size_t encode_absent(struct rf_watch_cursor *cursor, const struct rf_cata
                                             .version = catalog->version,
                                             .is_whole = true,
                                             .placement =
-                                                bytes_of(RF_RULE_TEXT(catalog->default_rule))};
+                                                rf_slice_text(RF_RULE_TEXT(catalog->default_rule))};
     if (rf_wire_watch_reply_begin(&list, out, out_size, request_id, &head) < 0) {
         return 0;
     }
@@ -144,7 +139,7 @@ size_t rf_watch_page_encode(struct rf_watch_cursor *cursor, const struct rf_grou
                                             .version = group->version,
                                             .digest = group->digest,
                                             .is_whole = choose_list(cursor, group),
-                                            .placement = bytes_of(group->rule_text)};
+                                            .placement = rf_slice_text(group->rule_text)};
     struct rf_wire_list list;
     int code = rf_wire_watch_reply_begin(&list, out, room, request_id, &head);
     if (code == 0) {

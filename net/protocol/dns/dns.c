@@ -15,7 +15,7 @@ struct outcome {
 /* A resolver believes NXDOMAIN. After SERVFAIL it asks the next registry. */
 static struct outcome not_found(const struct rf_catalog *catalog, const char *why)
 {
-    if (catalog->contact != RF_CONTACT_GOOD) {
+    if (catalog->cluster_state != RF_CLUSTER_CONNECTED) {
         return (struct outcome){RF_DNS_SERVFAIL, rf_unavailable_text(catalog)};
     }
     if (catalog->groups_count == 0) { /* its first list has at least the registry itself */
@@ -27,7 +27,7 @@ static struct outcome not_found(const struct rf_catalog *catalog, const char *wh
 static struct rf_dns_members members_of(const struct rf_group *group, const char *key)
 {
     if (key[0] == '\0') {
-        return (struct rf_dns_members){group->members, group->members_count, group->alive_count};
+        return (struct rf_dns_members){group->members, group->members_count, group->in_ring_count};
     }
     const uint64_t hash = rf_rule_hash(group->rule, key, strlen(key));
     return (struct rf_dns_members){rf_group_owner(group, hash), 1, 1};
@@ -43,7 +43,7 @@ static struct outcome answer_group(const struct rf_dns_context *context,
 {
     const struct rf_catalog *catalog = context->catalog;
     const struct rf_group *group = NULL;
-    if (catalog->contact != RF_CONTACT_LOST &&
+    if (catalog->cluster_state != RF_CLUSTER_UNAVAILABLE &&
         rf_dns_find_group(catalog, name->group, &group) > 1) {
         return not_found(catalog, "several groups have this name in DNS: rename one of them");
     }

@@ -107,8 +107,8 @@ static void put_body(struct run *run, struct exchange *exchange)
 static enum next begin(struct run *run)
 {
     const struct rf_answer_context *context = run->context;
-    const struct rf_wire_bytes first = {
-        run->in, run->in_end - run->in < 2 ? (size_t)(run->in_end - run->in) : 2};
+    const struct rf_slice first = {run->in,
+                                   run->in_end - run->in < 2 ? (size_t)(run->in_end - run->in) : 2};
     if (rf_scan_is(first, "\r\n")) { /* old clients send it after a body; it begins no request */
         run->in += first.size;
         run->work_size += first.size;

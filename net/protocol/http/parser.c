@@ -7,9 +7,9 @@
 enum step { REQUEST_LINE, HEADER, DATA, CHUNK_SIZE, CHUNK_END, TRAILER };
 
 /* Removes a token from the beginning of `text`. False: there is none. */
-static bool skip_token(struct rf_wire_bytes *text)
+static bool skip_token(struct rf_slice *text)
 {
-    const char *chars = text->data;
+    const char *chars = (const char *)text->data;
     size_t size = 0;
     for (; size < text->size; size++) {
         const char c = chars[size];
@@ -18,22 +18,22 @@ static bool skip_token(struct rf_wire_bytes *text)
             break;
         }
     }
-    *text = (struct rf_wire_bytes){chars + size, text->size - size};
+    *text = rf_slice(chars + size, text->size - size);
     return size > 0;
 }
 
-static bool is_token(struct rf_wire_bytes text)
+static bool is_token(struct rf_slice text)
 {
     return skip_token(&text) && text.size == 0;
 }
 
 /* Removes the rest of a quoted string, with the closing quote. False: that is missing. */
-static bool skip_quoted(struct rf_wire_bytes *text)
+static bool skip_quoted(struct rf_slice *text)
 {
-    const char *chars = text->data;
+    const char *chars = (const char *)text->data;
     for (size_t i = 0; i < text->size; i += chars[i] == '\\' ? 2 : 1) {
         if (chars[i] == '"') {
-            *text = (struct rf_wire_bytes){chars + i + 1, text->size - i - 1};
+            *text = rf_slice(chars + i + 1, text->size - i - 1);
             return true;
         }
     }
@@ -41,7 +41,7 @@ static bool skip_quoted(struct rf_wire_bytes *text)
 }
 
 /* Any number of ;NAME or ;NAME=VALUE (7.1.1), without whitespace. */
-static bool are_extensions(struct rf_wire_bytes text)
+static bool are_extensions(struct rf_slice text)
 {
     while (rf_scan_skip(&text, ";")) {
         if (!skip_token(&text) ||
@@ -54,22 +54,21 @@ static bool are_extensions(struct rf_wire_bytes text)
 }
 
 /* "/path" also of "http://host/path", which clients send to a proxy. */
-static struct rf_wire_bytes without_host(struct rf_wire_bytes target)
+static struct rf_slice without_host(struct rf_slice target)
 {
     if (!rf_scan_skip(&target, "http://")) {
         return target;
     }
     (void)rf_scan_until(&target, '/');
-    return (struct rf_wire_bytes){target.size == 0 ? "/" : (const char *)target.data - 1,
-                                  target.size + 1};
+    return rf_slice(target.size == 0 ? "/" : (const char *)target.data - 1, target.size + 1);
 }
 
 static void take_request_line(struct rf_http_parser *parser, struct rf_rpc *call,
-                              struct rf_wire_bytes line)
+                              struct rf_slice line)
 {
-    struct rf_wire_bytes version = line;
-    const struct rf_wire_bytes method = rf_scan_until(&version, ' ');
-    const struct rf_wire_bytes target = rf_scan_until(&version, ' ');
+    struct rf_slice version = line;
+    const struct rf_slice method = rf_scan_until(&version, ' ');
+    const struct rf_slice target = rf_scan_until(&version, ' ');
     if (!is_token(method) || target.size == 0 || !rf_scan_skip(&version, "HTTP/") ||
         version.size > strlen("1.1")) {
         rf_rpc_fail(call, 400,
@@ -87,10 +86,10 @@ static void take_request_line(struct rf_http_parser *parser, struct rf_rpc *call
     parser->step = HEADER;
 }
 
-static void take_length(struct rf_http_parser *parser, struct rf_rpc *call,
-                        struct rf_wire_bytes value, bool is_coding)
+static void take_length(struct rf_http_parser *parser, struct rf_rpc *call, struct rf_slice value,
+                        bool is_coding)
 {
-    struct rf_wire_bytes rest = value;
+    struct rf_slice rest = value;
     if (parser->has_length) {
         rf_rpc_fail(call, 400,
                     "the body has two lengths; send one Content-Length or one Transfer-Encoding");
@@ -104,8 +103,8 @@ static void take_length(struct rf_http_parser *parser, struct rf_rpc *call,
     parser->is_chunked = is_coding;
 }
 
-static void take_header(struct rf_http_parser *parser, struct rf_rpc *call,
-                        struct rf_wire_bytes name, struct rf_wire_bytes value)
+static void take_header(struct rf_http_parser *parser, struct rf_rpc *call, struct rf_slice name,
+                        struct rf_slice value)
 {
     if (rf_scan_is_like(name, "host")) {
         if (parser->has_host) {
@@ -135,11 +134,10 @@ static void take_header(struct rf_http_parser *parser, struct rf_rpc *call,
     }
 }
 
-static void take_field(struct rf_http_parser *parser, struct rf_rpc *call,
-                       struct rf_wire_bytes line)
+static void take_field(struct rf_http_parser *parser, struct rf_rpc *call, struct rf_slice line)
 {
-    struct rf_wire_bytes value = line;
-    const struct rf_wire_bytes name = rf_scan_until(&value, ':');
+    struct rf_slice value = line;
+    const struct rf_slice name = rf_scan_until(&value, ':');
     if (name.size == line.size || !is_token(name)) {
         rf_rpc_fail(call, 400, "the header %s is not NAME: VALUE", RF_SCAN_QUOTED(line));
     } else if (parser->step == HEADER) { /* trailers mean nothing to us */
@@ -160,9 +158,9 @@ static void end_head(struct rf_http_parser *parser, struct rf_rpc *call)
 }
 
 static void take_chunk_size(struct rf_http_parser *parser, struct rf_rpc *call,
-                            struct rf_wire_bytes line)
+                            struct rf_slice line)
 {
-    struct rf_wire_bytes rest = line;
+    struct rf_slice rest = line;
     if (!rf_scan_number(&rest, 16, &parser->left) || !are_extensions(rest)) {
         rf_rpc_fail(call, 400,
                     "the chunk header %s is not a hexadecimal size with optional ;NAME=VALUE",
@@ -173,7 +171,7 @@ static void take_chunk_size(struct rf_http_parser *parser, struct rf_rpc *call,
     }
 }
 
-static void take_line(struct rf_http_parser *parser, struct rf_rpc *call, struct rf_wire_bytes line)
+static void take_line(struct rf_http_parser *parser, struct rf_rpc *call, struct rf_slice line)
 {
     if (parser->step == CHUNK_SIZE) {
         take_chunk_size(parser, call, line);
@@ -206,7 +204,7 @@ static size_t read_line(struct rf_http_parser *parser, struct rf_rpc *call, cons
         return 0;
     }
     const bool has_return = end > in && end[-1] == '\r';
-    const struct rf_wire_bytes line = {in, (size_t)(end - in) - has_return};
+    const struct rf_slice line = {in, (size_t)(end - in) - has_return};
     if (!has_return || rf_scan_has_control(line)) {
         rf_rpc_fail(call, 400, "the line %s %s", RF_SCAN_QUOTED(line),
                     has_return ? "has a control character" : "must end with CR and LF");

@@ -13,8 +13,8 @@ enum {
 };
 
 /* These two return whether the field is allowed. */
-static bool take_pseudo(struct rf_http2_block *block, struct rf_rpc *call,
-                        struct rf_wire_bytes name, struct rf_wire_bytes value)
+static bool take_pseudo(struct rf_http2_block *block, struct rf_rpc *call, struct rf_slice name,
+                        struct rf_slice value)
 {
     const unsigned kind = rf_scan_is(name, ":method")      ? METHOD
                           : rf_scan_is(name, ":path")      ? PATH
@@ -37,7 +37,7 @@ static bool take_pseudo(struct rf_http2_block *block, struct rf_rpc *call,
 }
 
 static bool take_regular(struct rf_http2_block *block, struct rf_http2_stream *stream,
-                         struct rf_wire_bytes name, struct rf_wire_bytes value)
+                         struct rf_slice name, struct rf_slice value)
 {
     block->seen |= REGULAR;
     if (!nghttp2_check_header_name(name.data, name.size) || rf_scan_is(name, "connection") ||
@@ -59,7 +59,7 @@ static bool take_regular(struct rf_http2_block *block, struct rf_http2_stream *s
 }
 
 void rf_http2_block_add(struct rf_http2_block *block, struct rf_http2_stream *stream,
-                        struct rf_wire_bytes name, struct rf_wire_bytes value)
+                        struct rf_slice name, struct rf_slice value)
 {
     block->is_malformed =
         block->is_malformed || name.size == 0 || rf_scan_has_control(value) ||

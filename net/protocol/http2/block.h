@@ -10,7 +10,7 @@
 
 /* Takes the next field. After a malformed one, the others are ignored. */
 void rf_http2_block_add(struct rf_http2_block *block, struct rf_http2_stream *stream,
-                        struct rf_wire_bytes name, struct rf_wire_bytes value);
+                        struct rf_slice name, struct rf_slice value);
 
 /* Call it after the last field. `ends_stream` is the flag END_STREAM of its HEADERS frame. */
 bool rf_http2_block_is_valid(const struct rf_http2_block *block, bool ends_stream);

@@ -34,7 +34,7 @@ static uint64_t expire(struct rf_http2_session *session, struct rf_http2_stream 
             !is_sent && session->moved_ns > stream->moved_ns &&
             nghttp2_session_get_stream_remote_window_size(nghttp2, stream->id) > 0;
         const uint64_t end_ns =
-            (is_in_line ? session->moved_ns : stream->moved_ns) + context->patience_ns;
+            (is_in_line ? session->moved_ns : stream->moved_ns) + context->timeout_ns;
         if (context->now_ns < end_ns) {
             return end_ns;
         }
@@ -115,7 +115,7 @@ static uint64_t await_rest(struct rf_http2_session *session)
     if (session->cut_ns == 0) {
         session->cut_ns = context->now_ns;
     }
-    const uint64_t end_ns = session->cut_ns + context->patience_ns;
+    const uint64_t end_ns = session->cut_ns + context->timeout_ns;
     if (context->now_ns >= end_ns) {
         rf_http2_fail(session, NGHTTP2_ENHANCE_YOUR_CALM,
                       "the rest of a frame or of the headers did not come");
@@ -191,7 +191,7 @@ static enum rf_protocol_status converse(struct rf_http2_session *session, const 
  * The input waits too, as long as it is small. */
 static bool waits_for_join(const struct rf_answer_context *context, size_t in_size)
 {
-    return context->catalog->contact == RF_CONTACT_UNJOINED && !context->is_stopping &&
+    return context->catalog->cluster_state == RF_CLUSTER_JOINING && !context->is_stopping &&
            context->now_ns < context->info->started_ns + JOIN_WAIT_MS * RF_MS &&
            in_size < RF_HTTP2_PAYLOAD_SIZE_MAX;
 }

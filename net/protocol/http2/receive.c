@@ -44,8 +44,8 @@ static int on_header(nghttp2_session *nghttp2, const nghttp2_frame *frame, const
     }
     struct rf_http2_stream *stream = rf_http2_find(session, frame->hd.stream_id);
     if (stream != NULL) {
-        rf_http2_block_add(&session->block, stream, (struct rf_wire_bytes){name, name_size},
-                           (struct rf_wire_bytes){value, value_size});
+        rf_http2_block_add(&session->block, stream, rf_slice(name, name_size),
+                           rf_slice(value, value_size));
     }
     return 0;
 }

@@ -185,11 +185,11 @@ static void client_lists_of_many_pages_are_whole_and_in_order(void **state)
     assert_int_equal(regfast_groups(client, &groups, error, sizeof(error)), 0);
     assert_int_equal(groups->count, MEMBERS_COUNT + 3); /* big, gone, solo-..., web */
     assert_string_equal(groups->groups[0].name, "big");
-    assert_int_equal(groups->groups[0].alive_count, MEMBERS_COUNT);
+    assert_int_equal(groups->groups[0].in_ring_count, MEMBERS_COUNT);
     assert_string_equal(groups->groups[2].name, "solo-00000");
     assert_string_equal(groups->groups[MEMBERS_COUNT + 2].name, "web");
     assert_int_equal(groups->groups[MEMBERS_COUNT + 2].members_count, 4);
-    assert_int_equal(groups->groups[MEMBERS_COUNT + 2].alive_count, 3);
+    assert_int_equal(groups->groups[MEMBERS_COUNT + 2].in_ring_count, 3);
     regfast_group_list_free(groups);
 }
 

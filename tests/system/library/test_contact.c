@@ -16,7 +16,7 @@
 
 enum {
     CALLS_COUNT = 100,
-    CALL_TIMEOUT_MS = 2 * PATIENCE_MS,
+    CALL_TIMEOUT_MS = 2 * TIMEOUT_MS,
     HEARTBEAT_MS = 100,
 };
 
@@ -24,9 +24,9 @@ static struct served first, second; /* both know web; only the second one knows 
 static struct regfast_client *client;
 static char error[REGFAST_ERROR_SIZE];
 
-static void set_contact(struct served *served, enum rf_contact contact)
+static void set_cluster_state(struct served *served, enum rf_cluster_state cluster_state)
 {
-    (void)rf_roster_set_contact(served->roster, contact);
+    (void)rf_member_table_set_cluster_state(served->table, cluster_state);
     served_publish(served);
 }
 
@@ -39,14 +39,14 @@ static void open_client(const char *registries)
     assert_int_equal(regfast_open(registries, &options, &client, error, sizeof(error)), 0);
 }
 
-static void begin(enum rf_contact contact, enum rf_contact other)
+static void begin(enum rf_cluster_state cluster_state, enum rf_cluster_state other)
 {
     char registries[80];
     served_begin(&first, NULL);
     served_begin(&second, NULL);
     served_put(&second, "db", "db-1", "10.0.2.1:80", 100, RF_MEMBER_ALIVE);
-    set_contact(&first, contact);
-    set_contact(&second, other);
+    set_cluster_state(&first, cluster_state);
+    set_cluster_state(&second, other);
     (void)snprintf(registries, sizeof(registries), "%s,%s", first.addr, second.addr);
     open_client(registries);
 }
@@ -80,13 +80,13 @@ static uint64_t connections_count(const struct served *served)
 static void registry_without_contact_is_left_for_a_better_one(void **state)
 {
     (void)state;
-    begin(RF_CONTACT_CUT_OFF, RF_CONTACT_GOOD);
+    begin(RF_CLUSTER_ISOLATED, RF_CLUSTER_CONNECTED);
     answered_by("web", &second);
     end();
-    begin(RF_CONTACT_LOST, RF_CONTACT_GOOD);
+    begin(RF_CLUSTER_UNAVAILABLE, RF_CLUSTER_CONNECTED);
     answered_by("web", &second);
     end();
-    begin(RF_CONTACT_UNJOINED, RF_CONTACT_GOOD);
+    begin(RF_CLUSTER_JOINING, RF_CLUSTER_CONNECTED);
     answered_by("web", &first); /* which knows it */
     answered_by("db", &second);
     end();
@@ -95,7 +95,7 @@ static void registry_without_contact_is_left_for_a_better_one(void **state)
 static void stale_answers_are_taken_if_nobody_has_better_ones(void **state)
 {
     (void)state;
-    begin(RF_CONTACT_CUT_OFF, RF_CONTACT_CUT_OFF);
+    begin(RF_CLUSTER_ISOLATED, RF_CLUSTER_ISOLATED);
     for (int i = 0; i < CALLS_COUNT; i++) {
         assert_int_equal(ask("web"), 0);
     }
@@ -113,7 +113,7 @@ static void list_of_a_registry_that_is_cut_off_is_whole(void **state)
 {
     (void)state;
     struct regfast_member_list *list;
-    begin(RF_CONTACT_CUT_OFF, RF_CONTACT_CUT_OFF);
+    begin(RF_CLUSTER_ISOLATED, RF_CLUSTER_ISOLATED);
     assert_int_equal(regfast_members(client, "web", &list, error, sizeof(error)), 0);
     assert_int_equal(list->count, 4);
     regfast_member_list_free(list);
@@ -123,15 +123,16 @@ static void list_of_a_registry_that_is_cut_off_is_whole(void **state)
 static void group_is_unavailable_where_it_cannot_be_known(void **state)
 {
     (void)state;
-    static const enum rf_contact contacts[] = {RF_CONTACT_UNJOINED, RF_CONTACT_CUT_OFF,
-                                               RF_CONTACT_LOST};
-    for (size_t i = 0; i < sizeof(contacts) / sizeof(contacts[0]); i++) {
-        begin(contacts[i], contacts[i]);
+    static const enum rf_cluster_state cluster_states[] = {RF_CLUSTER_JOINING, RF_CLUSTER_ISOLATED,
+                                                           RF_CLUSTER_UNAVAILABLE};
+    for (size_t i = 0; i < sizeof(cluster_states) / sizeof(cluster_states[0]); i++) {
+        begin(cluster_states[i], cluster_states[i]);
         assert_int_equal(ask("nobody"), REGFAST_EUNAVAILABLE);
         assert_int_equal(ask("nobody"), REGFAST_EUNAVAILABLE);
-        assert_int_equal(ask("web"), contacts[i] == RF_CONTACT_LOST ? REGFAST_EUNAVAILABLE : 0);
-        set_contact(&first, RF_CONTACT_GOOD);
-        set_contact(&second, RF_CONTACT_GOOD);
+        assert_int_equal(ask("web"),
+                         cluster_states[i] == RF_CLUSTER_UNAVAILABLE ? REGFAST_EUNAVAILABLE : 0);
+        set_cluster_state(&first, RF_CLUSTER_CONNECTED);
+        set_cluster_state(&second, RF_CLUSTER_CONNECTED);
         assert_int_equal(ask("nobody"), REGFAST_ENOTFOUND);
         end();
     }
@@ -143,7 +144,7 @@ static void eventually(struct regfast_watch *watch, enum regfast_watch_state sta
                        const char *server)
 {
     struct regfast_watch_status status = {.size = sizeof(status)};
-    for (uint64_t end_ms = served_now_ms() + PATIENCE_MS; served_now_ms() < end_ms;) {
+    for (uint64_t end_ms = served_now_ms() + TIMEOUT_MS; served_now_ms() < end_ms;) {
         assert_int_equal(regfast_watch_status(watch, &status), 0);
         if (status.state == (uint32_t)state && strcmp(status.server, server) == 0) {
             return;
@@ -158,16 +159,16 @@ static void copy_is_stale_while_its_registry_is_cut_off(void **state)
 {
     (void)state;
     struct regfast_watch *watch;
-    begin(RF_CONTACT_GOOD, RF_CONTACT_GOOD);
+    begin(RF_CLUSTER_CONNECTED, RF_CLUSTER_CONNECTED);
     assert_int_equal(regfast_watch(client, "web", &watch, error, sizeof(error)), 0);
     eventually(watch, REGFAST_WATCH_LIVE, first.addr);
-    set_contact(&first, RF_CONTACT_CUT_OFF);
+    set_cluster_state(&first, RF_CLUSTER_ISOLATED);
     eventually(watch, REGFAST_WATCH_LIVE, second.addr);
-    set_contact(&second, RF_CONTACT_CUT_OFF);
+    set_cluster_state(&second, RF_CLUSTER_ISOLATED);
     eventually(watch, REGFAST_WATCH_STALE, second.addr);
-    set_contact(&first, RF_CONTACT_GOOD);
-    set_contact(&second, RF_CONTACT_GOOD);
-    for (uint64_t end_ms = served_now_ms() + PATIENCE_MS;;) {
+    set_cluster_state(&first, RF_CLUSTER_CONNECTED);
+    set_cluster_state(&second, RF_CLUSTER_CONNECTED);
+    for (uint64_t end_ms = served_now_ms() + TIMEOUT_MS;;) {
         struct regfast_watch_status status = {.size = sizeof(status)};
         assert_int_equal(regfast_watch_status(watch, &status), 0);
         if (status.state == REGFAST_WATCH_LIVE) {
@@ -184,15 +185,15 @@ static void copy_of_a_group_that_cannot_be_known_stays_empty(void **state)
     (void)state;
     struct regfast_watch *watch;
     struct regfast_watch_status status = {.size = sizeof(status)};
-    begin(RF_CONTACT_UNJOINED, RF_CONTACT_UNJOINED);
+    begin(RF_CLUSTER_JOINING, RF_CLUSTER_JOINING);
     assert_int_equal(regfast_watch(client, "nobody", &watch, error, sizeof(error)), 0);
     assert_int_equal(regfast_watch_wait(watch, 0, 5 * HEARTBEAT_MS, error, sizeof(error)),
                      -ETIMEDOUT);
     assert_int_equal(regfast_watch_status(watch, &status), 0);
     assert_int_equal(status.state, REGFAST_WATCH_EMPTY);
-    set_contact(&first, RF_CONTACT_GOOD);
-    set_contact(&second, RF_CONTACT_GOOD);
-    if (regfast_watch_wait(watch, 0, PATIENCE_MS, error, sizeof(error)) < 0) {
+    set_cluster_state(&first, RF_CLUSTER_CONNECTED);
+    set_cluster_state(&second, RF_CLUSTER_CONNECTED);
+    if (regfast_watch_wait(watch, 0, TIMEOUT_MS, error, sizeof(error)) < 0) {
         fail_msg("%s", error);
     }
     assert_int_equal(regfast_watch_status(watch, &status), 0);

@@ -93,7 +93,7 @@ static void call_after_its_registry_ended_is_answered_by_another(void **state)
         served_stop(used);
         uint64_t begin_ms = served_now_ms();
         match_is_right(&i, sizeof(i));
-        assert_true(served_now_ms() - begin_ms < PATIENCE_MS);
+        assert_true(served_now_ms() - begin_ms < TIMEOUT_MS);
         served_begin(used, used->addr);
     }
     close_client();
@@ -228,7 +228,7 @@ static void submit_all(void)
 /* Drives the client from an event loop until that many are done, each once and rightly. */
 static void take(int count)
 {
-    uint64_t end_ms = served_now_ms() + PATIENCE_MS;
+    uint64_t end_ms = served_now_ms() + TIMEOUT_MS;
     while (count > 0) {
         struct regfast_completion done;
         struct pollfd entry = {.fd = regfast_fd(client), .events = POLLIN};
@@ -428,7 +428,7 @@ static void client_with_a_thread_is_called_from_several(void **state)
     struct regfast_watch *watch;
     struct regfast_watch_status status = {.size = sizeof(status)};
     const struct regfast_options options = {
-        .size = sizeof(options), .background = 1, .call_timeout_ms = PATIENCE_MS};
+        .size = sizeof(options), .background = 1, .call_timeout_ms = TIMEOUT_MS};
     open_client(&options);
     assert_int_equal(regfast_watch(client, "web", &watch, error, sizeof(error)), 0);
     for (int i = 0; i < THREADS_COUNT; i++) {
@@ -436,7 +436,7 @@ static void client_with_a_thread_is_called_from_several(void **state)
     }
     uint64_t updates = 0;
     for (int i = 0; i < 5; i++) {
-        assert_int_equal(regfast_watch_wait(watch, updates, PATIENCE_MS, error, sizeof(error)), 0);
+        assert_int_equal(regfast_watch_wait(watch, updates, TIMEOUT_MS, error, sizeof(error)), 0);
         assert_int_equal(regfast_watch_status(watch, &status), 0);
         updates = status.updates;
         for (int j = 0; j < REGISTRIES_COUNT; j++) {
@@ -474,7 +474,7 @@ static void *wait_for_reply(void *result)
 
 static void *wait_for_update(void *result)
 {
-    *(int *)result = regfast_watch_wait(unchanged, 0, PATIENCE_MS, NULL, 0);
+    *(int *)result = regfast_watch_wait(unchanged, 0, TIMEOUT_MS, NULL, 0);
     return NULL;
 }
 
@@ -483,7 +483,7 @@ static void calls_of_other_threads_end_when_the_client_is_closed(void **state)
 {
     (void)state;
     const struct regfast_options options = {
-        .size = sizeof(options), .background = 1, .call_timeout_ms = PATIENCE_MS};
+        .size = sizeof(options), .background = 1, .call_timeout_ms = TIMEOUT_MS};
     pthread_t threads[THREADS_COUNT];
     int results[THREADS_COUNT] = {0};
     uint16_t port;
@@ -499,7 +499,7 @@ static void calls_of_other_threads_end_when_the_client_is_closed(void **state)
     served_sleep_ms(200); /* they wait */
     uint64_t begin_ms = served_now_ms();
     regfast_close(client);
-    assert_true(served_now_ms() - begin_ms < PATIENCE_MS / 2);
+    assert_true(served_now_ms() - begin_ms < TIMEOUT_MS / 2);
     for (int i = 0; i < THREADS_COUNT; i++) {
         assert_int_equal(pthread_join(threads[i], NULL), 0);
         assert_int_equal(results[i], -ESHUTDOWN);
@@ -572,14 +572,14 @@ static void client_goes_on_in_parent_and_child(void **state)
     struct regfast_watch_status status = {.size = sizeof(status)};
     open_client(NULL);
     assert_int_equal(regfast_watch(client, "web", &inherited, error, sizeof(error)), 0);
-    assert_int_equal(regfast_watch_wait(inherited, 0, PATIENCE_MS, error, sizeof(error)), 0);
+    assert_int_equal(regfast_watch_wait(inherited, 0, TIMEOUT_MS, error, sizeof(error)), 0);
     assert_int_equal(in_child(use_in_child), 0);
     assert_int_equal(in_child(close_in_child), 0);
     assert_int_equal(in_child(close_unused_in_child), 0);
     match_is_right("k", 1);
     served_put(&registries[current()], "web", "web-9", "a:1", 1, RF_MEMBER_ALIVE);
     served_publish(&registries[current()]);
-    assert_int_equal(regfast_watch_wait(inherited, 1, PATIENCE_MS, error, sizeof(error)), 0);
+    assert_int_equal(regfast_watch_wait(inherited, 1, TIMEOUT_MS, error, sizeof(error)), 0);
     assert_int_equal(regfast_watch_status(inherited, &status), 0);
     assert_int_equal(status.updates, 2); /* on the same connection: nothing was told again */
     close_client();
@@ -628,7 +628,7 @@ static void client_leaves_the_files_of_a_daemon_alone(void **state)
     for (int i = 0; i < 2; i++) {
         open_client(both[i]);
         assert_int_equal(regfast_watch(client, "web", &inherited, error, sizeof(error)), 0);
-        assert_int_equal(regfast_watch_wait(inherited, 0, PATIENCE_MS, error, sizeof(error)), 0);
+        assert_int_equal(regfast_watch_wait(inherited, 0, TIMEOUT_MS, error, sizeof(error)), 0);
         if (both[i] == NULL) { /* a child cannot use one that has a thread */
             assert_int_equal(in_child(use_in_daemon), 0);
         }
@@ -713,7 +713,7 @@ static void registry_hears_of_the_end_of_a_connection_that_a_child_has_still(voi
     ssize_t size = 1;
     while (size > 0) { /* what was asked, and then the end */
         struct pollfd entry = {.fd = accepted, .events = POLLIN};
-        assert_int_equal(poll(&entry, 1, PATIENCE_MS), 1);
+        assert_int_equal(poll(&entry, 1, TIMEOUT_MS), 1);
         size = read(accepted, bytes, sizeof(bytes));
     }
     assert_int_equal(size, 0);
@@ -742,7 +742,7 @@ static void client_with_a_thread_stays_with_its_process(void **state)
     const struct regfast_options options = {.size = sizeof(options), .background = 1};
     open_client(&options);
     assert_int_equal(regfast_watch(client, "web", &inherited, error, sizeof(error)), 0);
-    assert_int_equal(regfast_watch_wait(inherited, 0, PATIENCE_MS, error, sizeof(error)), 0);
+    assert_int_equal(regfast_watch_wait(inherited, 0, TIMEOUT_MS, error, sizeof(error)), 0);
     assert_int_equal(in_child(refuse_in_child), 0);
     match_is_right("k", 1);
     close_client();

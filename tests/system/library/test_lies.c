@@ -28,7 +28,7 @@
 
 enum {
     OUT_SIZE = 4096,
-    PATIENCE_MS = 60 * 1000,  /* a call's where it is answered */
+    TIMEOUT_MS = 60 * 1000,   /* a call's where it is answered */
     CALL_TIMEOUT_MS = 1000,   /* where it is not */
     SHARED_TIMEOUT_MS = 6000, /* where half of it goes to another registry, which answers */
     POLL_MS = 20,
@@ -130,7 +130,7 @@ static void start_with(lie *tell, uint32_t call_timeout_ms)
 
 static void start(lie *tell)
 {
-    start_with(tell, PATIENCE_MS);
+    start_with(tell, TIMEOUT_MS);
 }
 
 static void stop_server(void)
@@ -171,7 +171,7 @@ static void refused_after_an_answer(lie *tell, int code, const char *text)
 
 static int put_owner(const struct rf_wire_header *request, uint8_t *out)
 {
-    struct rf_wire_owner owner = {{"web-1", 5}, {"10.0.0.1:80", 11}};
+    struct rf_wire_owner owner = {RF_SLICE("web-1"), RF_SLICE("10.0.0.1:80")};
     return (int)rf_wire_match_reply_encode(out, OUT_SIZE, request->request_id, 7, &owner);
 }
 
@@ -245,7 +245,7 @@ static int tell_control_characters(unsigned index, const struct rf_wire_header *
                                    uint8_t *out)
 {
     (void)index;
-    struct rf_wire_owner owner = {{"web\x1b[2J", 7}, {"a", 1}};
+    struct rf_wire_owner owner = {rf_slice("web\x1b[2J", 7), RF_SLICE("a")};
     return (int)rf_wire_match_reply_encode(out, OUT_SIZE, request->request_id, 7, &owner);
 }
 
@@ -571,7 +571,7 @@ static void lies_of_a_machine_that_is_gone_leave_time_for_another_registry(void 
 static int tell_two_owners(unsigned index, const struct rf_wire_header *request, uint8_t *out)
 {
     struct rf_wire_list list;
-    struct rf_wire_owner owner = {{"web-1", 5}, {"a", 1}};
+    struct rf_wire_owner owner = {RF_SLICE("web-1"), RF_SLICE("a")};
     (void)index;
     if (rf_wire_owners_reply_begin(&list, out, OUT_SIZE, (enum rf_wire_op)request->op,
                                    request->request_id, 1) < 0 ||
@@ -606,9 +606,9 @@ static int put_page(const struct rf_wire_header *request, uint64_t version, cons
                     uint8_t *out)
 {
     struct rf_wire_list list;
-    struct rf_wire_member member = {{{id, strlen(id)}, {"a", 1}}, 1, RF_MEMBER_ALIVE, {0}};
+    struct rf_wire_member member = {{rf_slice_text(id), RF_SLICE("a")}, 1, RF_MEMBER_ALIVE, {0}};
     if (rf_wire_members_reply_begin(&list, out, OUT_SIZE, request->request_id, version, 1,
-                                    (struct rf_wire_bytes){"v1", 2}) < 0 ||
+                                    rf_slice("v1", 2)) < 0 ||
         rf_wire_members_reply_add(&list, &member) < 0) {
         abort();
     }

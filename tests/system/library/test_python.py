@@ -98,7 +98,7 @@ def test_all_calls(regfast, registry, services, client):
 
     groups = {group.name: group for group in client.groups()}
     assert set(groups) == {"web", "registry-group"}
-    assert (groups["web"].members_count, groups["web"].alive_count, groups["web"].digest) == (3, 3, members.digest)
+    assert (groups["web"].members_count, groups["web"].in_ring_count, groups["web"].digest) == (3, 3, members.digest)
 
     info = client.info()
     assert info["placement"] == "v1" and isinstance(info["connections_open"], int)
@@ -124,7 +124,7 @@ def test_watch_in_the_background(regfast, registry, services):
     with regfast.Client(registry.addr, call_timeout=20, background=True, heartbeat=1) as client, client.watch("web") as watch:
         status = watch.wait(timeout=TIMEOUT_S)
         until(lambda: watch.status.state is regfast.WatchState.LIVE)
-        assert (status.members_count, status.alive_count, status.server) == (3, 3, registry.addr)
+        assert (status.members_count, status.in_ring_count, status.server) == (3, 3, registry.addr)
         assert watch.members() == client.members("web") and status.digest == watch.members().digest
         for key in (*keys, b"", b"\0\xff"):
             assert watch.match(key) == client.match("web", key)
@@ -136,7 +136,7 @@ def test_watch_in_the_background(regfast, registry, services):
         services["web-2"].stop()
         while "web-2" in ids(watch.match_many(keys)):
             status = watch.wait(status.updates, timeout=TIMEOUT_S)
-        assert watch.status.alive_count == 2
+        assert watch.status.in_ring_count == 2
 
         registry.stop()
         until(lambda: watch.status.state is regfast.WatchState.STALE)

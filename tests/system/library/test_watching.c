@@ -63,7 +63,7 @@ static struct regfast_watch_status status(void)
 /* Drives the client, or lets its thread do it, until the status is so. */
 static void eventually(bool (*is_so)(const struct regfast_watch_status *status))
 {
-    uint64_t end_ms = served_now_ms() + PATIENCE_MS;
+    uint64_t end_ms = served_now_ms() + TIMEOUT_MS;
     for (;;) {
         struct regfast_watch_status now = status();
         if (is_so(&now)) {
@@ -95,7 +95,7 @@ static bool is_live_at_second(const struct regfast_watch_status *now)
 
 static bool has_five_alive(const struct regfast_watch_status *now)
 {
-    return now->alive_count == 5;
+    return now->in_ring_count == 5;
 }
 
 static bool has_refused(const struct regfast_watch_status *now)
@@ -148,7 +148,7 @@ static void watch_knows_what_the_registry_knows_and_what_changes(void **state)
     open_client(first.addr, false, false);
     assert_int_equal(status().state, REGFAST_WATCH_EMPTY);
     assert_int_equal(regfast_watch_members(watch, &list, error, sizeof(error)), -EAGAIN);
-    assert_int_equal(regfast_watch_wait(watch, 0, PATIENCE_MS, error, sizeof(error)), 0);
+    assert_int_equal(regfast_watch_wait(watch, 0, TIMEOUT_MS, error, sizeof(error)), 0);
     answers_as(&first);
     assert_int_equal(regfast_watch_members(watch, &list, error, sizeof(error)), 0);
     assert_int_equal(regfast_members(client, "web", &asked, error, sizeof(error)), 0);
@@ -180,13 +180,13 @@ static void watch_is_kept_current_by_calls_and_by_an_event_loop(void **state)
     struct regfast_owner owner;
     served_begin(&first, NULL);
     open_client(first.addr, false, false);
-    uint64_t end_ms = served_now_ms() + PATIENCE_MS;
+    uint64_t end_ms = served_now_ms() + TIMEOUT_MS;
     while (status().state != REGFAST_WATCH_LIVE) {
         assert_int_equal(regfast_match(client, "web", "k", 1, &owner, error, sizeof(error)), 0);
         assert_true(served_now_ms() < end_ms);
     }
     put_two_more(&first);
-    while (status().alive_count != 5) {
+    while (status().in_ring_count != 5) {
         struct pollfd entry = {.fd = regfast_fd(client), .events = POLLIN};
         assert_true(poll(&entry, 1, regfast_timeout_ms(client)) >= 0);
         assert_int_equal(regfast_process(client, error, sizeof(error)), 0);
@@ -207,7 +207,7 @@ static void watch_outlives_a_program_that_looks_late(void **state)
     served_begin(&first, NULL);
     assert_int_equal(regfast_open(first.addr, &options, &client, error, sizeof(error)), 0);
     assert_int_equal(regfast_watch(client, "web", &watch, error, sizeof(error)), 0);
-    assert_int_equal(regfast_watch_wait(watch, 0, PATIENCE_MS, error, sizeof(error)), 0);
+    assert_int_equal(regfast_watch_wait(watch, 0, TIMEOUT_MS, error, sizeof(error)), 0);
     for (int i = 0; i < 2; i++) {
         served_sleep_ms(5 * SLOW_HEARTBEAT_MS);
         assert_int_equal(regfast_process(client, error, sizeof(error)), 0); /* sends a heartbeat */
@@ -223,7 +223,7 @@ static void watch_goes_on_with_another_registry_when_its_own_ends(void **state)
     served_begin(&first, NULL);
     served_begin(&second, NULL);
     open_client_of_both(true);
-    assert_int_equal(regfast_watch_wait(watch, 0, PATIENCE_MS, error, sizeof(error)), 0);
+    assert_int_equal(regfast_watch_wait(watch, 0, TIMEOUT_MS, error, sizeof(error)), 0);
     assert_string_equal(status().server, first.addr);
     put_two_more(&second);
     served_stop(&first);
@@ -309,7 +309,7 @@ static void watch_says_that_a_doubted_registry_is_believed(void **state)
     served_check(served_start(&first, first.addr, served_io, &err), &err);
     served_put(&first, "web", "web-9", "a:1", 1, RF_MEMBER_ALIVE);
     served_publish(&first);
-    uint64_t end_ms = served_now_ms() + PATIENCE_MS;
+    uint64_t end_ms = served_now_ms() + TIMEOUT_MS;
     do {
         assert_int_equal(regfast_watch_wait(watch, 1, 10, error, sizeof(error)), -ETIMEDOUT);
         assert_true(served_now_ms() < end_ms);
@@ -366,7 +366,7 @@ static void watch_of_a_group_that_is_not_there_knows_that_and_when_it_comes(void
     uint64_t updates = status().updates;
     served_put(&first, "later", "l-1", "10.1.0.1:80", 10, RF_MEMBER_ALIVE);
     served_publish(&first);
-    assert_int_equal(regfast_watch_wait(watch, updates, PATIENCE_MS, error, sizeof(error)), 0);
+    assert_int_equal(regfast_watch_wait(watch, updates, TIMEOUT_MS, error, sizeof(error)), 0);
     assert_int_equal(regfast_local_match(reader, "k", 1, &owner), 0);
     assert_string_equal(owner.id, "l-1");
     regfast_reader_free(reader);
@@ -387,10 +387,10 @@ static void watches_are_256_at_a_time_and_any_number_in_turn(void **state)
         regfast_watch_close(watch);
         assert_int_equal(regfast_watch(client, "web", &watch, error, sizeof(error)), 0);
         if (i % 64 == 0) {
-            assert_int_equal(regfast_watch_wait(watch, 0, PATIENCE_MS, error, sizeof(error)), 0);
+            assert_int_equal(regfast_watch_wait(watch, 0, TIMEOUT_MS, error, sizeof(error)), 0);
         }
     }
-    assert_int_equal(regfast_watch_wait(watch, 0, PATIENCE_MS, error, sizeof(error)), 0);
+    assert_int_equal(regfast_watch_wait(watch, 0, TIMEOUT_MS, error, sizeof(error)), 0);
     answers_as(&first);
     for (int i = 1; i < REGFAST_WATCHES_MAX; i++) {
         (void)snprintf(group, sizeof(group), "group-%d", i);
@@ -401,7 +401,7 @@ static void watches_are_256_at_a_time_and_any_number_in_turn(void **state)
     assert_string_equal(error, "a client can watch at most 256 groups");
     assert_null(one_more);
     for (int i = 1; i < REGFAST_WATCHES_MAX; i++) {
-        assert_int_equal(regfast_watch_wait(watches[i], 0, PATIENCE_MS, error, sizeof(error)), 0);
+        assert_int_equal(regfast_watch_wait(watches[i], 0, TIMEOUT_MS, error, sizeof(error)), 0);
     }
     regfast_close(client);
     served_stop(&first);
@@ -422,7 +422,7 @@ static void watch_discovers_registries_and_uses_them(void **state)
     /* The order in which two watches are told is the registry's. */
     struct regfast_watch *registries;
     assert_int_equal(regfast_watch(client, "registry-group", &registries, error, sizeof(error)), 0);
-    assert_int_equal(regfast_watch_wait(registries, 0, PATIENCE_MS, error, sizeof(error)), 0);
+    assert_int_equal(regfast_watch_wait(registries, 0, TIMEOUT_MS, error, sizeof(error)), 0);
     served_stop(&first);
     eventually(is_live_at_second);
     struct regfast_owner owner;
@@ -453,7 +453,7 @@ static void watch_discovers_registries_that_replace_as_many(void **state)
     served_publish(&first);
     open_client(first.addr, false, true);
     eventually(is_live);
-    uint64_t end_ms = served_now_ms() + PATIENCE_MS;
+    uint64_t end_ms = served_now_ms() + TIMEOUT_MS;
     while (client->registries.count < 1 + OTHERS_COUNT && served_now_ms() < end_ms) {
         (void)regfast_watch_wait(watch, 1, 10, error, sizeof(error));
     }
@@ -499,8 +499,9 @@ static void pretend_to_tell(int fd, enum manner manner)
     uint8_t out[1024];
     struct rf_wire_list list;
     const struct rf_wire_watch_head head = {
-        .instance = 7, .version = 1, .digest = 42, .is_whole = true, .placement = {"v1", 2}};
-    const struct rf_wire_member member = {{{"web-1", 5}, {"a:1", 3}}, 1, RF_MEMBER_ALIVE, {0}};
+        .instance = 7, .version = 1, .digest = 42, .is_whole = true, .placement = RF_SLICE("v1")};
+    const struct rf_wire_member member = {
+        {RF_SLICE("web-1"), RF_SLICE("a:1")}, 1, RF_MEMBER_ALIVE, {0}};
     struct rf_wire_watch_head empty = head;
     empty.digest = 0;
     if (rf_wire_watch_reply_begin(&list, out, sizeof(out), 0,
@@ -615,7 +616,7 @@ static void watch_leaves_a_registry_whose_digest_is_wrong_and_counts_it(void **s
     leaves_one_that(TELLS_WRONG);
     pretender_start(&pretender, TELLS_WRONG);
     open_client(pretender.addr, false, false);
-    uint64_t end_ms = served_now_ms() + PATIENCE_MS;
+    uint64_t end_ms = served_now_ms() + TIMEOUT_MS;
     do {
         assert_int_equal(regfast_watch_wait(watch, 0, 500, error, sizeof(error)), -ETIMEDOUT);
         assert_true(served_now_ms() < end_ms);

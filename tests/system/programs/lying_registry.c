@@ -16,8 +16,8 @@
 enum { VERSION = 3 };
 
 static const struct rf_wire_member members[] = {
-    {{{"one", 3}, {"10.0.0.1:80", 11}}, 100, RF_MEMBER_ALIVE, {0}},
-    {{{"two", 3}, {"10.0.0.2:80", 11}}, 100, RF_MEMBER_ALIVE, {0}},
+    {{RF_SLICE("one"), RF_SLICE("10.0.0.1:80")}, 100, RF_MEMBER_ALIVE, {0}},
+    {{RF_SLICE("two"), RF_SLICE("10.0.0.2:80")}, 100, RF_MEMBER_ALIVE, {0}},
 };
 
 static size_t answer(const struct rf_wire_header *header, uint8_t *out, size_t size)
@@ -41,7 +41,7 @@ static size_t answer(const struct rf_wire_header *header, uint8_t *out, size_t s
     } else {
         RF_ASSERT(header->op == RF_WIRE_MEMBERS);
         code = rf_wire_members_reply_begin(&list, out, size, header->request_id, VERSION, 1,
-                                           (struct rf_wire_bytes){"v1", 2});
+                                           rf_slice("v1", 2));
         for (size_t i = 0; code == 0 && i < 2; i++) {
             code = rf_wire_members_reply_add(&list, &members[i]);
         }

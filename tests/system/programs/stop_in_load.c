@@ -63,8 +63,7 @@ static size_t put_request(uint8_t *out, size_t size, uint32_t id)
 {
     char key[9];
     (void)snprintf(key, sizeof(key), "%08x", id);
-    return rf_wire_match_request_encode(out, size, id, (struct rf_wire_bytes){group, strlen(group)},
-                                        (struct rf_wire_bytes){key, 8});
+    return rf_wire_match_request_encode(out, size, id, rf_slice_text(group), rf_slice(key, 8));
 }
 
 static void open_connection(struct connection *connection, const char *server)

@@ -72,9 +72,9 @@ static void wait_for_alive(struct rf_reader *reader, size_t count)
     for (int ms = 0; ms < WAIT_MS; ms++) {
         const struct rf_catalog *catalog = rf_catalog_of(rf_reader_enter(reader));
         const struct rf_group *group = rf_catalog_group(catalog, "web", 3);
-        const size_t alive_count = group == NULL ? 0 : group->alive_count;
+        const size_t in_ring_count = group == NULL ? 0 : group->in_ring_count;
         rf_reader_leave(reader);
-        if (alive_count == count) {
+        if (in_ring_count == count) {
             return;
         }
         (void)usleep(1000);
@@ -112,19 +112,19 @@ static void publisher_thread_publishes_what_events_say(void **state)
     free_reader(reader);
 }
 
-static void wait_for_contact(struct rf_reader *reader, enum rf_contact contact)
+static void wait_for_cluster_state(struct rf_reader *reader, enum rf_cluster_state cluster_state)
 {
-    enum rf_contact now = RF_CONTACT_GOOD;
+    enum rf_cluster_state now = RF_CLUSTER_CONNECTED;
     for (int ms = 0; ms < WAIT_MS; ms++) {
-        now = rf_catalog_of(rf_reader_enter(reader))->contact;
+        now = rf_catalog_of(rf_reader_enter(reader))->cluster_state;
         rf_reader_leave(reader);
-        if (now == contact) {
+        if (now == cluster_state) {
             return;
         }
         (void)usleep(1000);
     }
-    fail_msg("contact is '%s', not '%s' within %d ms", rf_contact_name(now),
-             rf_contact_name(contact), WAIT_MS);
+    fail_msg("contact is '%s', not '%s' within %d ms", rf_cluster_state_name(now),
+             rf_cluster_state_name(cluster_state), WAIT_MS);
 }
 
 static void publisher_thread_says_how_well_the_registry_hears_the_others(void **state)
@@ -133,24 +133,24 @@ static void publisher_thread_says_how_well_the_registry_hears_the_others(void **
     struct rf_gossip *gossip = fixture->gossip;
     const uint64_t five_minutes_ns = 300 * RF_S;
     struct rf_reader *reader = new_reader(fixture);
-    wait_for_contact(reader, RF_CONTACT_UNJOINED); /* already the first catalog */
+    wait_for_cluster_state(reader, RF_CLUSTER_JOINING); /* already the first catalog */
     assert_int_equal(rf_publisher_thread_start(fixture->thread, gossip, NULL), 0);
     fake_gossip_push(gossip, RF_GOSSIP_EVENT_MEMBER, 0, RF_MEMBER_ALIVE);
     wait_for_alive(reader, 1);
-    wait_for_contact(reader, RF_CONTACT_UNJOINED);
+    wait_for_cluster_state(reader, RF_CLUSTER_JOINING);
     fake_gossip_push_bare(gossip, RF_GOSSIP_EVENT_JOINED, 0);
-    wait_for_contact(reader, RF_CONTACT_GOOD);
+    wait_for_cluster_state(reader, RF_CLUSTER_CONNECTED);
     fake_gossip_push_bare(gossip, RF_GOSSIP_EVENT_CUT_OFF, rf_clock_boot_ns());
-    wait_for_contact(reader, RF_CONTACT_CUT_OFF);
+    wait_for_cluster_state(reader, RF_CLUSTER_ISOLATED);
     fake_gossip_push_bare(gossip, RF_GOSSIP_EVENT_CUT_OFF, 0);
-    wait_for_contact(reader, RF_CONTACT_GOOD);
+    wait_for_cluster_state(reader, RF_CLUSTER_CONNECTED);
     /* Nothing more happens but that the time is over. */
     fake_gossip_push_bare(gossip, RF_GOSSIP_EVENT_CUT_OFF,
                           rf_clock_boot_ns() - five_minutes_ns + 2 * RF_S);
-    wait_for_contact(reader, RF_CONTACT_CUT_OFF);
-    wait_for_contact(reader, RF_CONTACT_LOST);
+    wait_for_cluster_state(reader, RF_CLUSTER_ISOLATED);
+    wait_for_cluster_state(reader, RF_CLUSTER_UNAVAILABLE);
     fake_gossip_push_bare(gossip, RF_GOSSIP_EVENT_CUT_OFF, 0);
-    wait_for_contact(reader, RF_CONTACT_GOOD);
+    wait_for_cluster_state(reader, RF_CLUSTER_CONNECTED);
     free_reader(reader);
 }
 
@@ -159,7 +159,7 @@ static size_t large_count(struct rf_reader *reader)
 {
     const struct rf_catalog *catalog = rf_catalog_of(rf_reader_enter(reader));
     const struct rf_group *group = rf_catalog_group(catalog, "large", 5);
-    const size_t count = group == NULL ? 0 : group->alive_count;
+    const size_t count = group == NULL ? 0 : group->in_ring_count;
     rf_reader_leave(reader);
     return count;
 }
@@ -211,7 +211,7 @@ static bool owner_is_whole(const struct rf_group *group, uint64_t hash)
 {
     const struct rf_member *owner = rf_group_owner(group, hash);
     return owner == NULL
-               ? group->alive_count == 0
+               ? group->in_ring_count == 0
                : owner >= group->members && owner < group->members + group->members_count &&
                      rf_member_is_in_ring(owner->state) && owner->id[0] == 'm' &&
                      strncmp(owner->id + 1, owner->addr + 1, strlen(owner->id) - 1) == 0;

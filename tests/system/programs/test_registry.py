@@ -306,7 +306,7 @@ def test_an_isolated_registry_keeps_its_answers_and_marks_them_stale(cluster):
     before = owners()
     registry.regfast("ping")
     with services[0].paused(), services[1].paused(), services[2].paused():
-        registry.wait_for("contact=cut-off")
+        registry.wait_for("cluster_state=isolated")
         assert "member_failed" not in registry.log()
         registry.regfast("ping", code=4)
         assert owners(code=None) == before

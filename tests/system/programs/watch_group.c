@@ -35,7 +35,7 @@ static void print_page(const struct rf_wire_watch_reply *page)
     struct rf_wire_cursor changes = page->changes;
     struct rf_wire_change change;
     while (rf_wire_watch_next(&changes, &change)) {
-        const struct rf_wire_bytes id = change.member.owner.id;
+        const struct rf_slice id = change.member.owner.id;
         if (change.is_forgotten) {
             printf("%.*s forgotten\n", (int)id.size, (const char *)id.data);
         } else {
@@ -64,7 +64,7 @@ int main(int argc, char **argv)
     }
     uint8_t frame[512];
     memcpy(frame, rf_wire_preface, RF_WIRE_PREFACE_SIZE);
-    const struct rf_wire_watch_request request = {.group = {argv[2], strlen(argv[2])}};
+    const struct rf_wire_watch_request request = {.group = rf_slice_text(argv[2])};
     size_t size = RF_WIRE_PREFACE_SIZE;
     size += rf_wire_watch_request_encode(frame + size, sizeof(frame) - size, 1, &request);
     if (send(fd, frame, size, MSG_NOSIGNAL) != (ssize_t)size) {

@@ -27,7 +27,7 @@ static void put_request(uint8_t *out, uint32_t id)
     uint8_t payload[8];
     rf_store_le64(payload, (uint64_t)id * 0x0101010101010101);
     (void)rf_wire_frame_encode(out, REQUEST_SIZE, RF_WIRE_PING, RF_WIRE_OK, id,
-                               (struct rf_wire_bytes){payload, sizeof(payload)});
+                               rf_slice(payload, sizeof(payload)));
 }
 
 /* Sends requests [first, first + count). False: the server has gone. */

@@ -11,7 +11,7 @@
 #include "tests/support/listener.h"
 #include "tests/support/test_server.h"
 
-enum { BACKLOG_MAX = 1000 * 1000, PATIENCE_MS = 10 * 1000 };
+enum { BACKLOG_MAX = 1000 * 1000, TIMEOUT_MS = 10 * 1000 };
 
 enum peer { PEER_STAYS, PEER_SENDS, PEER_CLOSES, PEER_RESETS, PEERS_COUNT };
 
@@ -57,7 +57,7 @@ static void run_round(uint64_t timeout_ns)
 
 static bool run_until(const bool *condition)
 {
-    for (uint64_t end_ms = test_now_ms() + PATIENCE_MS; !*condition && test_now_ms() < end_ms;) {
+    for (uint64_t end_ms = test_now_ms() + TIMEOUT_MS; !*condition && test_now_ms() < end_ms;) {
         run_round(100 * RF_MS);
     }
     return *condition;

@@ -55,9 +55,8 @@ struct client {
 static void put_frame(uint8_t *frame, size_t size, uint32_t id)
 {
     static const uint8_t filler[LARGE_SIZE] = {1, 2, 3};
-    (void)rf_wire_frame_encode(
-        frame, size, RF_WIRE_PING, RF_WIRE_OK, id,
-        (struct rf_wire_bytes){(const char *)filler, size - RF_WIRE_HEADER_SIZE});
+    (void)rf_wire_frame_encode(frame, size, RF_WIRE_PING, RF_WIRE_OK, id,
+                               rf_slice((const char *)filler, size - RF_WIRE_HEADER_SIZE));
     rf_store_le64(frame + RF_WIRE_HEADER_SIZE, (uint64_t)id * 0x0101010101010101);
 }
 

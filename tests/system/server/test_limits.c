@@ -18,8 +18,8 @@
 static size_t ask_without_reading(int fd)
 {
     uint8_t frame[1024];
-    size_t size = rf_wire_members_request_encode(
-        frame, sizeof(frame), 1, (struct rf_wire_bytes){"big", 3}, (struct rf_wire_bytes){"", 0});
+    size_t size = rf_wire_members_request_encode(frame, sizeof(frame), 1, rf_slice("big", 3),
+                                                 rf_slice("", 0));
     while (size * 2 <= sizeof(frame)) {
         memcpy(frame + size, frame, size);
         size *= 2;
@@ -68,8 +68,7 @@ static void ask_for_members(int fd, uint32_t count)
     size_t size = 0;
     for (uint32_t i = 0; i < count; i++) {
         size += rf_wire_members_request_encode(requests + size, sizeof(requests) - size, i,
-                                               (struct rf_wire_bytes){"big", 3},
-                                               (struct rf_wire_bytes){"", 0});
+                                               rf_slice("big", 3), rf_slice("", 0));
     }
     test_send(fd, requests, size);
 }
@@ -261,8 +260,8 @@ static void server_keeps_buffers_for_those_that_read(void **state)
     test_server_start(&server);
     int fds[COUNT];
     static uint8_t asked[ASKED_SIZE];
-    size_t size = rf_wire_members_request_encode(
-        asked, sizeof(asked), 1, (struct rf_wire_bytes){"big", 3}, (struct rf_wire_bytes){"", 0});
+    size_t size = rf_wire_members_request_encode(asked, sizeof(asked), 1, rf_slice("big", 3),
+                                                 rf_slice("", 0));
     while (size * 2 <= sizeof(asked)) {
         memcpy(asked + size, asked, size);
         size *= 2;
@@ -373,9 +372,8 @@ static void server_that_was_stopped_closes_nobody_who_asked_meanwhile(void **sta
         fds[i] = connect_port(port);
     }
     uint8_t frame[64];
-    size_t size =
-        rf_wire_match_request_encode(frame, sizeof(frame), 7, (struct rf_wire_bytes){"web", 3},
-                                     (struct rf_wire_bytes){"alice", 5});
+    size_t size = rf_wire_match_request_encode(frame, sizeof(frame), 7, rf_slice("web", 3),
+                                               rf_slice("alice", 5));
     send_to_all(fds, COUNT, frame, size);
     receive_of_all(fds, COUNT); /* all are served */
     int status = 0;

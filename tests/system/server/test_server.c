@@ -16,7 +16,7 @@ static size_t ping_frame(uint8_t *out, size_t out_size, uint32_t request_id, siz
 {
     static const uint8_t zeros[RF_WIRE_PING_SIZE_MAX];
     return rf_wire_frame_encode(out, out_size, RF_WIRE_PING, RF_WIRE_OK, request_id,
-                                (struct rf_wire_bytes){zeros, payload_size});
+                                rf_slice(zeros, payload_size));
 }
 
 static void server_answers_on_the_engine_that_was_asked_for(void **state)
@@ -66,11 +66,11 @@ static void server_answers_thousands_of_pipelined_requests_in_order(void **state
     for (uint32_t i = 0; i < COUNT; i++) {
         char key[32];
         snprintf(key, sizeof(key), "user-%u", i);
-        struct rf_wire_bytes key_bytes = {key, strlen(key)};
-        struct rf_wire_bytes group = {i % 100 == 0 ? "big" : "web", 3};
+        struct rf_slice key_bytes = rf_slice_text(key);
+        struct rf_slice group = rf_slice(i % 100 == 0 ? "big" : "web", 3);
         if (i % 1000 == 7) {
-            size += rf_wire_members_request_encode(data + size, SIZE - size, i, group,
-                                                   (struct rf_wire_bytes){"", 0});
+            size +=
+                rf_wire_members_request_encode(data + size, SIZE - size, i, group, rf_slice("", 0));
         } else if (i % 50 == 3) {
             size += rf_wire_owners_request_encode(data + size, SIZE - size, i, group, key_bytes, 3);
         } else {
@@ -103,8 +103,7 @@ static void server_waits_for_requests_that_come_byte_by_byte(void **state)
     size_t size = RF_WIRE_PREFACE_SIZE;
     for (uint32_t i = 0; i < 3; i++) {
         size += rf_wire_match_request_encode(frame + size, sizeof(frame) - size, i,
-                                             (struct rf_wire_bytes){"web", 3},
-                                             (struct rf_wire_bytes){"alice", 5});
+                                             rf_slice("web", 3), rf_slice("alice", 5));
     }
     int fd = test_try_connect(&server, 0);
     assert_true(fd >= 0);
@@ -127,16 +126,16 @@ static void server_sends_a_reply_larger_than_its_buffers(void **state)
     enum { SIZE = 64 * 1024 };
     uint8_t *frame = malloc(SIZE);
     uint8_t *payload = malloc(RF_WIRE_REPLY_SIZE_MAX);
-    struct rf_wire_bytes keys[RF_WIRE_KEYS_MAX];
+    struct rf_slice keys[RF_WIRE_KEYS_MAX];
     assert_non_null(frame);
     assert_non_null(payload);
     for (size_t i = 0; i < RF_WIRE_KEYS_MAX; i++) {
-        keys[i] = (struct rf_wire_bytes){"0123456789abcdef", i % 16 + 1};
+        keys[i] = rf_slice("0123456789abcdef", i % 16 + 1);
     }
     int fd = test_connect(&server);
     for (uint32_t i = 0; i < 5; i++) {
-        size_t size = rf_wire_match_many_request_encode(
-            frame, SIZE, i, (struct rf_wire_bytes){"big", 3}, keys, RF_WIRE_KEYS_MAX);
+        size_t size = rf_wire_match_many_request_encode(frame, SIZE, i, rf_slice("big", 3), keys,
+                                                        RF_WIRE_KEYS_MAX);
         test_send(fd, frame, size);
     }
     for (uint32_t i = 0; i < 5; i++) {
@@ -207,8 +206,8 @@ static void server_tells_what_is_malformed_then_closes(void **state)
     uint8_t frame[64];
     uint8_t payload[1024];
     struct rf_wire_header header;
-    size_t size = rf_wire_frame_encode(frame, sizeof(frame), RF_WIRE_INFO, RF_WIRE_OK, 5,
-                                       (struct rf_wire_bytes){"x", 1});
+    size_t size =
+        rf_wire_frame_encode(frame, sizeof(frame), RF_WIRE_INFO, RF_WIRE_OK, 5, rf_slice("x", 1));
     test_send(fd, frame, size);
     /* More, which the server must read and drop: closing with unread bytes would be a reset, and
      * could destroy the error reply. */
@@ -304,21 +303,21 @@ static void server_survives_peers_that_vanish(void **state)
 static void *publish_often(void *context)
 {
     struct test_server *of = context;
-    struct rf_roster *roster = sample_roster();
+    struct rf_member_table *table = sample_member_table();
     for (int i = 0; i < 300; i++) {
         char id[32];
         snprintf(id, sizeof(id), "web-%d", 4 + i % 5);
-        if (rf_roster_remove(roster, id) == 0) {
-            sample_put(roster, "web", id, "10.0.0.9:80", 50, RF_MEMBER_ALIVE);
+        if (rf_member_table_remove(table, id) == 0) {
+            sample_put(table, "web", id, "10.0.0.9:80", 50, RF_MEMBER_ALIVE);
         }
-        rf_publish(&of->publisher, &sample_commit(roster)->published);
+        rf_publish(&of->publisher, &sample_commit(table)->published);
         (void)rf_publisher_reclaim(&of->publisher);
         test_sleep_ms(1);
     }
     while (rf_publisher_reclaim(&of->publisher)) {
         test_sleep_ms(1);
     }
-    rf_roster_free(roster);
+    rf_member_table_free(table);
     return NULL;
 }
 

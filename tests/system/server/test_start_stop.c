@@ -38,7 +38,7 @@ static void server_stop_answers_all_that_had_been_received(void **state)
     }
     for (uint32_t j = 0; j < COUNT; j++) {
         size_t size = rf_wire_frame_encode(frame, sizeof(frame), RF_WIRE_PING, RF_WIRE_OK, j,
-                                           (struct rf_wire_bytes){payload, sizeof(payload)});
+                                           rf_slice(payload, sizeof(payload)));
         for (int i = 0; i < CONNECTIONS; i++) {
             test_send(fds[i], frame, size);
         }
@@ -120,9 +120,8 @@ static void server_stop_serves_who_waited_to_be_accepted(void **state)
     uint8_t frame[256];
     memcpy(frame, rf_wire_preface, RF_WIRE_PREFACE_SIZE);
     size_t size = RF_WIRE_PREFACE_SIZE;
-    size += rf_wire_match_request_encode(frame + size, sizeof(frame) - size, 1,
-                                         (struct rf_wire_bytes){"web", 3},
-                                         (struct rf_wire_bytes){"alice", 5});
+    size += rf_wire_match_request_encode(frame + size, sizeof(frame) - size, 1, rf_slice("web", 3),
+                                         rf_slice("alice", 5));
     for (int i = 0; i < COUNT; i++) {
         fds[i] = test_try_connect(&server, 0);
         assert_true(fds[i] >= 0);
@@ -149,8 +148,8 @@ static void server_stop_drops_who_does_not_read_at_the_time_limit(void **state)
     assert_true(fd >= 0);
     test_send(fd, rf_wire_preface, RF_WIRE_PREFACE_SIZE);
     uint8_t frame[64];
-    size_t size = rf_wire_members_request_encode(
-        frame, sizeof(frame), 1, (struct rf_wire_bytes){"big", 3}, (struct rf_wire_bytes){"", 0});
+    size_t size = rf_wire_members_request_encode(frame, sizeof(frame), 1, rf_slice("big", 3),
+                                                 rf_slice("", 0));
     for (int i = 0; i < 500; i++) {
         test_send(fd, frame, size);
     }

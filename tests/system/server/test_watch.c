@@ -13,12 +13,12 @@
 #include "net/service/watches.h"
 #include "tests/support/test_server.h"
 
-static struct rf_roster *roster;
+static struct rf_member_table *table;
 static uint8_t payload[RF_WIRE_PAGE_SIZE_MAX];
 
 static void publish(void)
 {
-    rf_publish(&server.publisher, &sample_commit(roster)->published);
+    rf_publish(&server.publisher, &sample_commit(table)->published);
     (void)rf_publisher_reclaim(&server.publisher);
     rf_server_notify(server.server);
 }
@@ -26,7 +26,7 @@ static void publish(void)
 static int start(void **state)
 {
     (void)test_server_set_up(state);
-    roster = sample_roster();
+    table = sample_member_table();
     publish();
     return 0;
 }
@@ -34,14 +34,14 @@ static int start(void **state)
 static int end(void **state)
 {
     (void)test_server_tear_down(state);
-    rf_roster_free(roster);
+    rf_member_table_free(table);
     return 0;
 }
 
 /* The version that a change makes. */
 static uint64_t change(const char *id, uint32_t replicas)
 {
-    sample_put(roster, "web", id, "10.0.0.9:80", replicas, RF_MEMBER_ALIVE);
+    sample_put(table, "web", id, "10.0.0.9:80", replicas, RF_MEMBER_ALIVE);
     publish();
     return rf_catalog_of(rf_publisher_current(&server.publisher))->version;
 }
@@ -55,7 +55,7 @@ static const struct rf_group *group_now(const char *name)
 static void send_watch(int fd, const char *group, uint32_t id, uint64_t instance, uint64_t version)
 {
     uint8_t frame[512];
-    const struct rf_wire_watch_request request = {{group, strlen(group)}, instance, version};
+    const struct rf_wire_watch_request request = {rf_slice_text(group), instance, version};
     test_send(fd, frame, rf_wire_watch_request_encode(frame, sizeof(frame), id, &request));
 }
 
@@ -130,7 +130,7 @@ static void watcher_is_told_at_once_and_then_what_changes(void **state)
         assert_int_equal(reply.head.version, version);
         assert_true(reply.head.digest == group_now("web")->digest);
     }
-    assert_int_equal(rf_roster_remove(roster, "web-9"), 1);
+    assert_int_equal(rf_member_table_remove(table, "web-9"), 1);
     publish();
     reply = take_page(fd, 1);
     struct rf_wire_change gone;
@@ -149,11 +149,11 @@ static void watcher_of_a_group_that_does_not_exist_is_told_when_it_does(void **s
     int fd = connect_watch("new", 0, 0);
     struct rf_wire_watch_reply reply = take_page(fd, 1);
     assert_true(reply.head.is_whole && reply.head.digest == 0 && reply.count == 0);
-    sample_put(roster, "new", "new-1", "10.0.2.1:80", 1, RF_MEMBER_ALIVE);
+    sample_put(table, "new", "new-1", "10.0.2.1:80", 1, RF_MEMBER_ALIVE);
     publish();
     reply = take_page(fd, 1);
     assert_true(reply.head.is_whole && reply.count == 1);
-    assert_int_equal(rf_roster_remove(roster, "new-1"), 1);
+    assert_int_equal(rf_member_table_remove(table, "new-1"), 1);
     publish();
     reply = take_page(fd, 1);
     assert_true(reply.head.is_whole && reply.head.digest == 0 && reply.count == 0);
@@ -169,20 +169,20 @@ static bool page_is_absent(const struct rf_wire_watch_reply *reply)
 static void group_that_ends_is_told_to_who_came_since_it_is_there(void **state)
 {
     (void)state;
-    sample_put(roster, "new", "new-1", "10.0.2.1:80", 1, RF_MEMBER_ALIVE);
+    sample_put(table, "new", "new-1", "10.0.2.1:80", 1, RF_MEMBER_ALIVE);
     publish();
     int fd = connect_watch("new", 0, 0);
     assert_int_equal(take_page(fd, 1).count, 1);
-    assert_int_equal(rf_roster_remove(roster, "new-1"), 1);
+    assert_int_equal(rf_member_table_remove(table, "new-1"), 1);
     publish();
     struct rf_wire_watch_reply reply = take_page(fd, 1);
     assert_true(page_is_absent(&reply));
     /* It comes and goes within a window, and one begins to watch in between. */
-    sample_put(roster, "new", "new-1", "10.0.2.1:80", 1, RF_MEMBER_ALIVE);
+    sample_put(table, "new", "new-1", "10.0.2.1:80", 1, RF_MEMBER_ALIVE);
     publish();
     int late_fd = connect_watch("new", 0, 0);
     assert_int_equal(take_page(late_fd, 1).count, 1);
-    assert_int_equal(rf_roster_remove(roster, "new-1"), 1);
+    assert_int_equal(rf_member_table_remove(table, "new-1"), 1);
     publish();
     reply = take_page(late_fd, 1);
     assert_true(page_is_absent(&reply));
@@ -260,8 +260,7 @@ static void watches_and_requests_share_a_connection(void **state)
         for (int i = 0; i < PIPELINED; i++) {
             test_send(fd, frame,
                       rf_wire_match_request_encode(frame, sizeof(frame), asked++,
-                                                   (struct rf_wire_bytes){"web", 3},
-                                                   (struct rf_wire_bytes){"alice", 5}));
+                                                   rf_slice("web", 3), rf_slice("alice", 5)));
         }
         if (round % 50 == 10) {
             version = change("web-9", 1 + (uint32_t)round);
@@ -302,10 +301,9 @@ static void watcher_that_asks_without_a_pause_is_told(void **state)
 {
     (void)state;
     enum { AHEAD = 200, CHANGES = 3, REPLIES_MAX = 20000 };
-    const struct rf_wire_bytes none = {"", 0};
+    const struct rf_slice none = RF_SLICE("");
     uint8_t ask[64];
-    size_t ask_size =
-        rf_wire_members_request_encode(ask, sizeof(ask), 7, (struct rf_wire_bytes){"big", 3}, none);
+    size_t ask_size = rf_wire_members_request_encode(ask, sizeof(ask), 7, rf_slice("big", 3), none);
     int fd = test_connect(&server);
     for (int i = 0; i < AHEAD; i++) {
         test_send(fd, ask, ask_size);
@@ -347,7 +345,7 @@ static void change_big(uint32_t replicas)
         (void)snprintf(names[i].addr, sizeof(names[i].addr), "%s", group->members[i].addr);
     }
     for (int i = 0; i < SAMPLE_BIG_COUNT; i++) {
-        sample_put(roster, "big", names[i].id, names[i].addr, replicas, RF_MEMBER_ALIVE);
+        sample_put(table, "big", names[i].id, names[i].addr, replicas, RF_MEMBER_ALIVE);
     }
     publish();
 }
@@ -511,7 +509,7 @@ static void server_stop_ends_watches_in_good_order(void **state)
         fds[i] = connect_watch(i % 2 == 0 ? "web" : "nobody", 0, 0);
         (void)take_page(fds[i], 1);
     }
-    sample_put(roster, "web", "web-9", "10.0.0.9:80", 7, RF_MEMBER_ALIVE);
+    sample_put(table, "web", "web-9", "10.0.0.9:80", 7, RF_MEMBER_ALIVE);
     publish();
     assert_int_equal(rf_server_stop(server.server, TEST_TIMEOUT_MS), 0);
     for (int i = 0; i < WATCHERS; i++) {

@@ -20,10 +20,10 @@ int rf_cli_forget(const struct cli_options *options)
         return rf_cli_print_json(result);
     }
     static const struct rf_column columns[] = {{"MEMBER", RF_TEXT}, {"STATE", RF_STATE}};
-    struct rf_sheet table = {RF_SHEET(columns), .is_list = true};
+    struct rf_table table = {RF_TABLE(columns), .is_list = true};
     const char *state = json_string_value(json_object_get(result, "state"));
-    rf_sheet_add(&table, "%s", options->arguments[0]);
-    rf_sheet_add(&table, "%s", state != NULL ? state : "?");
+    rf_table_add(&table, "%s", options->arguments[0]);
+    rf_table_add(&table, "%s", state != NULL ? state : "?");
     json_decref(result);
     return rf_cli_print_table(&table);
 }

@@ -25,14 +25,14 @@ static int print(const json_t *result)
 {
     static const struct rf_column columns[] = {
         {"KEY", RF_WHOLE}, {"NODES", RF_NUMBER}, {"IN USE", RF_NUMBER}};
-    struct rf_sheet table = {RF_SHEET(columns), .is_list = true};
+    struct rf_table table = {RF_TABLE(columns), .is_list = true};
     size_t i;
     json_t *item;
     json_array_foreach(json_object_get(result, "keys"), i, item)
     {
-        rf_sheet_add(&table, "%s", text_of(item, "key"));
-        rf_sheet_add(&table, "%" PRId64, number_of(item, "nodes"));
-        rf_sheet_add(&table, "%" PRId64, number_of(item, "primary"));
+        rf_table_add(&table, "%s", text_of(item, "key"));
+        rf_table_add(&table, "%" PRId64, number_of(item, "nodes"));
+        rf_table_add(&table, "%" PRId64, number_of(item, "primary"));
     }
     int status = table.count > 0 ? rf_cli_print_table(&table) : CLI_OK;
     json_array_foreach(json_object_get(result, "nodes"), i, item)

@@ -17,10 +17,10 @@
 static int print_owners(const struct regfast_owner *owners, int count)
 {
     static const struct rf_column columns[] = {{"MEMBER", RF_TEXT}, {"ADDR", RF_TEXT}};
-    struct rf_sheet table = {RF_SHEET(columns), .is_list = true};
+    struct rf_table table = {RF_TABLE(columns), .is_list = true};
     for (int i = 0; i < count; i++) {
-        rf_sheet_add(&table, "%s", owners[i].id);
-        rf_sheet_add(&table, "%s", owners[i].addr);
+        rf_table_add(&table, "%s", owners[i].id);
+        rf_table_add(&table, "%s", owners[i].addr);
     }
     return rf_cli_print_table(&table);
 }
@@ -69,13 +69,13 @@ static int print_members(const struct regfast_member_list *list)
 {
     static const struct rf_column columns[] = {
         {"MEMBER", RF_TEXT}, {"ADDR", RF_TEXT}, {"WEIGHT", RF_NUMBER}, {"STATE", RF_STATE}};
-    struct rf_sheet table = {RF_SHEET(columns), .is_list = true};
+    struct rf_table table = {RF_TABLE(columns), .is_list = true};
     for (size_t i = 0; i < list->count; i++) {
         const struct regfast_member *member = &list->members[i];
-        rf_sheet_add(&table, "%s", member->id);
-        rf_sheet_add(&table, "%s", member->addr);
-        rf_sheet_add(&table, "%" PRIu32, member->weight);
-        rf_sheet_add(&table, "%s", regfast_member_state_name(member->state));
+        rf_table_add(&table, "%s", member->id);
+        rf_table_add(&table, "%s", member->addr);
+        rf_table_add(&table, "%" PRIu32, member->weight);
+        rf_table_add(&table, "%s", regfast_member_state_name(member->state));
     }
     return rf_cli_print_table(&table);
 }
@@ -107,14 +107,14 @@ int rf_cli_members(const struct cli_options *options)
 static int print_info(const struct regfast_info_list *list)
 {
     static const struct rf_column columns[] = {{"NAME", RF_WHOLE}, {"VALUE", RF_PROSE}};
-    struct rf_sheet table = {RF_SHEET(columns), .is_list = true};
+    struct rf_table table = {RF_TABLE(columns), .is_list = true};
     for (size_t i = 0; i < list->count; i++) {
         const struct regfast_info *entry = &list->entries[i];
-        rf_sheet_add(&table, "%s", entry->name);
+        rf_table_add(&table, "%s", entry->name);
         if (entry->type == REGFAST_INFO_TEXT) {
-            rf_sheet_add(&table, "%s", entry->text);
+            rf_table_add(&table, "%s", entry->text);
         } else {
-            rf_sheet_add(&table, "%" PRIu64, entry->number);
+            rf_table_add(&table, "%" PRIu64, entry->number);
         }
     }
     return rf_cli_print_table(&table);
@@ -158,18 +158,18 @@ static bool hears_others(const struct cli_options *options, int *ret_status)
         *ret_status = rf_cli_fail_call(options, NULL, code, error);
         return false;
     }
-    const char *contact = "good"; /* a registry that does not tell was never in doubt */
+    const char *cluster_state = "connected"; /* a registry that does not tell was never in doubt */
     for (size_t i = 0; i < list->count; i++) {
-        if (strcmp(list->entries[i].name, "contact") == 0 &&
+        if (strcmp(list->entries[i].name, "cluster_state") == 0 &&
             list->entries[i].type == REGFAST_INFO_TEXT) {
-            contact = list->entries[i].text;
+            cluster_state = list->entries[i].text;
         }
     }
-    const bool is_good = strcmp(contact, "good") == 0;
+    const bool is_good = strcmp(cluster_state, "connected") == 0;
     if (!is_good) {
         *ret_status = rf_cli_fail(
             REGFAST_EUNAVAILABLE,
-            strcmp(contact, "unjoined") == 0
+            strcmp(cluster_state, "joining") == 0
                 ? "%s answers, but it has joined none of its -registries; its log says why"
                 : "%s answers, but it is cut off from the other registries",
             regfast_server(options->client));
@@ -195,8 +195,8 @@ int rf_cli_ping(const struct cli_options *options)
         return rf_cli_print_json(json_pack("{s:s, s:I}", "server", regfast_server(options->client),
                                            "time_ns", (json_int_t)time_ns));
     }
-    struct rf_sheet table = {RF_SHEET(columns), .is_list = true};
-    rf_sheet_add(&table, "%s", regfast_server(options->client));
-    rf_sheet_add(&table, "%" PRIu64 " us", time_ns / 1000);
+    struct rf_table table = {RF_TABLE(columns), .is_list = true};
+    rf_table_add(&table, "%s", regfast_server(options->client));
+    rf_table_add(&table, "%" PRIu64 " us", time_ns / 1000);
     return rf_cli_print_table(&table);
 }

@@ -25,7 +25,7 @@ static int print_groups_json(const struct regfast_group_list *list)
             groups,
             json_pack("{s:o, s:I, s:I, s:I, s:o, s:o}", "name", rf_cli_json_name(group->name),
                       "members", (json_int_t)group->members_count, "alive",
-                      (json_int_t)group->alive_count, "version", (json_int_t)group->version,
+                      (json_int_t)group->in_ring_count, "version", (json_int_t)group->version,
                       "digest", rf_cli_json_digest(group->digest), "placement",
                       rf_cli_json_name(group->placement)));
     }
@@ -39,15 +39,15 @@ static int print_groups_for_scripts(const struct regfast_group_list *list)
     static const struct rf_column columns[] = {{"NAME", RF_TEXT},    {"MEMBERS", RF_NUMBER},
                                                {"ALIVE", RF_NUMBER}, {"VERSION", RF_NUMBER},
                                                {"DIGEST", RF_WHOLE}, {"PLACEMENT", RF_WHOLE}};
-    struct rf_sheet table = {RF_SHEET(columns), .is_list = true};
+    struct rf_table table = {RF_TABLE(columns), .is_list = true};
     for (size_t i = 0; i < list->count; i++) {
         const struct regfast_group *group = &list->groups[i];
-        rf_sheet_add(&table, "%s", group->name);
-        rf_sheet_add(&table, "%" PRIu32, group->members_count);
-        rf_sheet_add(&table, "%" PRIu32, group->alive_count);
-        rf_sheet_add(&table, "%" PRIu64, group->version);
-        rf_sheet_add(&table, "%016" PRIx64, group->digest);
-        rf_sheet_add(&table, "%s", group->placement);
+        rf_table_add(&table, "%s", group->name);
+        rf_table_add(&table, "%" PRIu32, group->members_count);
+        rf_table_add(&table, "%" PRIu32, group->in_ring_count);
+        rf_table_add(&table, "%" PRIu64, group->version);
+        rf_table_add(&table, "%016" PRIx64, group->digest);
+        rf_table_add(&table, "%s", group->placement);
     }
     return rf_cli_print_table(&table);
 }
@@ -84,23 +84,23 @@ static int print_groups_for_people(const struct cli_options *options,
                                                {"SICK", RF_FAULTS},
                                                {"FAILED", RF_FAULTS},
                                                {"PLACEMENT", RF_TEXT}};
-    struct rf_sheet table = {RF_SHEET(columns)};
+    struct rf_table table = {RF_TABLE(columns)};
     char error[REGFAST_ERROR_SIZE];
     size_t hidden_count = 0;
     int code = 0;
     for (size_t i = 0; code == 0 && i < list->count; i++) {
         const struct regfast_group *group = &list->groups[i];
         struct faults faults;
-        if (group->alive_count == 0 && !options->all) {
+        if (group->in_ring_count == 0 && !options->all) {
             hidden_count++;
             continue;
         }
         code = count_faults(options->client, group->name, &faults, error);
-        rf_sheet_add(&table, "%s", group->name);
-        rf_sheet_add(&table, "%" PRIu32, group->alive_count);
-        rf_sheet_add(&table, "%zu", faults.sick_count);
-        rf_sheet_add(&table, "%zu", faults.failed_count);
-        rf_sheet_add(&table, "%s", group->placement);
+        rf_table_add(&table, "%s", group->name);
+        rf_table_add(&table, "%" PRIu32, group->in_ring_count);
+        rf_table_add(&table, "%zu", faults.sick_count);
+        rf_table_add(&table, "%zu", faults.failed_count);
+        rf_table_add(&table, "%s", group->placement);
     }
     int status = rf_cli_print_table(&table);
     if (hidden_count > 0) {
@@ -132,7 +132,7 @@ int rf_cli_groups(const struct cli_options *options)
 /* ---- groups with their members ---- */
 
 struct overview {
-    struct rf_sheet table;
+    struct rf_table table;
     json_t *groups;    /* NULL without -json */
     bool is_shortened; /* for people: a few of each group, and none that left */
 };
@@ -140,7 +140,7 @@ struct overview {
 static void add_members(struct overview *overview, const char *group,
                         const struct regfast_member_list *list)
 {
-    struct rf_sheet *table = &overview->table;
+    struct rf_table *table = &overview->table;
     size_t shown_count = 0;
     size_t more_count = 0;
     for (size_t i = 0; i < list->count; i++) {
@@ -153,17 +153,17 @@ static void add_members(struct overview *overview, const char *group,
             continue;
         }
         bool is_named = overview->is_shortened && shown_count > 0;
-        rf_sheet_add(table, "%s", is_named ? "" : group);
-        rf_sheet_add(table, "%s", member->id);
-        rf_sheet_add(table, "%s", member->addr);
-        rf_sheet_add(table, "%s", regfast_member_state_name(member->state));
+        rf_table_add(table, "%s", is_named ? "" : group);
+        rf_table_add(table, "%s", member->id);
+        rf_table_add(table, "%s", member->addr);
+        rf_table_add(table, "%s", regfast_member_state_name(member->state));
         shown_count++;
     }
     if (more_count > 0) {
-        rf_sheet_add(table, "%s", "");
-        rf_sheet_add(table, "%zu more", more_count);
-        rf_sheet_add(table, "%s", "");
-        rf_sheet_add(table, "%s", "");
+        rf_table_add(table, "%s", "");
+        rf_table_add(table, "%zu more", more_count);
+        rf_table_add(table, "%s", "");
+        rf_table_add(table, "%s", "");
     }
 }
 
@@ -225,7 +225,7 @@ int rf_cli_overview(const struct cli_options *options)
         }
         return rf_cli_fail_call(options, NULL, code, error);
     }
-    struct overview overview = {.table = {RF_SHEET(columns), .is_list = true},
+    struct overview overview = {.table = {RF_TABLE(columns), .is_list = true},
                                 .groups = options->json ? json_array() : NULL,
                                 .is_shortened = rf_terminal(stdout).is_there};
     code = add_groups(&overview, options->client, groups, error);

@@ -28,7 +28,7 @@ struct batch {
     struct rf_rule rule;
     json_t *matches;       /* NULL without -json */
     bool is_for_people;    /* standard output is a terminal */
-    struct rf_sheet table; /* then */
+    struct rf_table table; /* then */
     size_t count;
     struct regfast_key keys[BATCH_MAX]; /* data is owned */
     struct regfast_owner owners[BATCH_MAX];
@@ -39,9 +39,9 @@ static void print_match(struct batch *batch, size_t index)
     const struct regfast_key *key = &batch->keys[index];
     const struct regfast_owner *owner = &batch->owners[index];
     if (batch->is_for_people) {
-        rf_sheet_add(&batch->table, "%.*s", (int)key->size, (const char *)key->data);
-        rf_sheet_add(&batch->table, "%s", owner->id);
-        rf_sheet_add(&batch->table, "%s", owner->addr);
+        rf_table_add(&batch->table, "%.*s", (int)key->size, (const char *)key->data);
+        rf_table_add(&batch->table, "%s", owner->id);
+        rf_table_add(&batch->table, "%s", owner->addr);
         return;
     }
     if (batch->matches == NULL) { /* not by a table: a key may have any bytes */
@@ -61,8 +61,8 @@ static void print_server(struct batch *batch, const struct regfast_key *key)
     uint16_t slot = rf_ring_owner(batch->ring, rf_rule_hash(batch->rule, key->data, key->size));
     const char *server = rf_ring_member(batch->ring, slot)->id;
     if (batch->is_for_people) {
-        rf_sheet_add(&batch->table, "%.*s", (int)key->size, (const char *)key->data);
-        rf_sheet_add(&batch->table, "%s", server);
+        rf_table_add(&batch->table, "%.*s", (int)key->size, (const char *)key->data);
+        rf_table_add(&batch->table, "%s", server);
     } else if (batch->matches == NULL) {
         (void)fwrite(key->data, 1, key->size, stdout); /* main looks at the stream's error flag */
         rf_cli_print("\t%s\n", server);
@@ -173,7 +173,7 @@ static int match_group(struct batch *batch)
         return rf_cli_fail(-EINVAL,
                            "match: 1 argument, expected GROUP KEY...; see regfast match --help");
     }
-    batch->table = (struct rf_sheet){RF_SHEET(columns)};
+    batch->table = (struct rf_table){RF_TABLE(columns)};
     batch->group = options->arguments[0];
     int status = match_all(batch, options->arguments_count - 1, options->arguments + 1);
     if (status == CLI_OK && options->json) {
@@ -196,7 +196,7 @@ static int match_servers(struct batch *batch)
     if (rf_server_list_build(batch->rule, options->servers, &batch->ring, &err) < 0) {
         return rf_cli_fail(err.code, "option -servers: %s", err.text);
     }
-    batch->table = (struct rf_sheet){RF_SHEET(server_columns)};
+    batch->table = (struct rf_table){RF_TABLE(server_columns)};
     int status = match_all(batch, options->arguments_count, options->arguments);
     if (status == CLI_OK && options->json) {
         status = rf_cli_print_json(json_pack("{s:s, s:O}", "placement", RF_RULE_TEXT(batch->rule),

@@ -40,7 +40,7 @@ struct watcher {
     bool is_refusing; /* said, and no update since */
     uint32_t state;   /* enum regfast_watch_state: what was said last */
     int signals_fd;
-    struct rf_sheet table; /* the changes that have not been printed yet */
+    struct rf_table table; /* the changes that have not been printed yet */
 };
 
 /* ---- saying ---- */
@@ -65,13 +65,13 @@ static int add_change(struct watcher *watcher, const char *change,
         time_t now = time(NULL);
         (void)strftime(text, sizeof(text), "%H:%M:%S", localtime_r(&now, &parts));
     }
-    struct rf_sheet *table = &watcher->table;
-    rf_sheet_add(table, "%s", text);
-    rf_sheet_add(table, "%s", change);
-    rf_sheet_add(table, "%s", member->id);
-    rf_sheet_add(table, "%s", member->addr);
-    rf_sheet_add(table, "%" PRIu32, member->weight);
-    rf_sheet_add(table, "%s", regfast_member_state_name(member->state));
+    struct rf_table *table = &watcher->table;
+    rf_table_add(table, "%s", text);
+    rf_table_add(table, "%s", change);
+    rf_table_add(table, "%s", member->id);
+    rf_table_add(table, "%s", member->addr);
+    rf_table_add(table, "%" PRIu32, member->weight);
+    rf_table_add(table, "%s", regfast_member_state_name(member->state));
     return CLI_OK;
 }
 
@@ -177,12 +177,12 @@ static int take_refusal(struct watcher *watcher, const struct regfast_watch_stat
 }
 
 static int take_state(struct watcher *watcher, const struct regfast_watch_status *status,
-                      bool is_patience_over)
+                      bool is_timeout_over)
 {
     char error[REGFAST_ERROR_SIZE] = "";
     bool was_told = watcher->state == REGFAST_WATCH_STALE;
     bool is_stale = status->state == REGFAST_WATCH_STALE ||
-                    (status->state == REGFAST_WATCH_EMPTY && is_patience_over);
+                    (status->state == REGFAST_WATCH_EMPTY && is_timeout_over);
     if (is_stale == was_told) {
         return CLI_OK;
     }
@@ -226,7 +226,7 @@ static bool wait_for_input(const struct watcher *watcher, int timeout_ms)
 static int run(struct watcher *watcher)
 {
     char error[REGFAST_ERROR_SIZE];
-    uint64_t patience_ns = rf_clock_ns() + watcher->options->timeout_ms * RF_MS;
+    uint64_t timeout_ns = rf_clock_ns() + watcher->options->timeout_ms * RF_MS;
     int status = CLI_OK;
     while (status == CLI_OK && ferror(stdout) == 0) {
         struct regfast_watch_status known = {.size = sizeof(known)};
@@ -240,7 +240,7 @@ static int run(struct watcher *watcher)
         }
         status = status == CLI_OK ? take_refusal(watcher, &known) : status;
         uint64_t now_ns = rf_clock_ns();
-        status = status == CLI_OK ? take_state(watcher, &known, now_ns >= patience_ns) : status;
+        status = status == CLI_OK ? take_state(watcher, &known, now_ns >= timeout_ns) : status;
         (void)fflush(stdout); /* the reader of a pipe waits for it; main looks at the error flag */
         /* Looks at the age now and then, whatever the library has to do. */
         int timeout_ms = regfast_timeout_ms(watcher->client);
@@ -258,7 +258,7 @@ int rf_cli_watch(const struct cli_options *options)
                               .group = options->arguments[0],
                               .client = options->client,
                               .signals_fd = open_signals(),
-                              .table = {RF_SHEET(columns), .is_list = true}};
+                              .table = {RF_TABLE(columns), .is_list = true}};
     int code = watcher.signals_fd;
     if (code < 0) {
         return rf_cli_fail(code, "cannot wait for signals: %s", strerror(-code));

@@ -180,11 +180,11 @@ static const char *verdict_of(const struct registry *registry)
 static void add_difference(void *context, const struct registry *registry, const char *what,
                            uint64_t digest, uint64_t others_digest)
 {
-    struct rf_sheet *table = context;
-    rf_sheet_add(table, "%s", registry->member->id);
-    rf_sheet_add(table, "%s", what);
-    rf_sheet_add(table, "%016" PRIx64, digest);
-    rf_sheet_add(table, "%016" PRIx64, others_digest);
+    struct rf_table *table = context;
+    rf_table_add(table, "%s", registry->member->id);
+    rf_table_add(table, "%s", what);
+    rf_table_add(table, "%016" PRIx64, digest);
+    rf_table_add(table, "%016" PRIx64, others_digest);
 }
 
 static int print_differences(const struct check *check)
@@ -193,7 +193,7 @@ static int print_differences(const struct check *check)
                                                {"GROUP", RF_TEXT},
                                                {"DIGEST", RF_WHOLE},
                                                {"OF THE MAJORITY", RF_WHOLE}};
-    struct rf_sheet table = {RF_SHEET(columns)};
+    struct rf_table table = {RF_TABLE(columns)};
     each_difference(check, add_difference, &table);
     if (table.count == 0) {
         return CLI_OK;
@@ -207,22 +207,22 @@ static int print_text(const struct check *check)
     static const struct rf_column columns[] = {
         {"REGISTRY", RF_TEXT},   {"ADDR", RF_WHOLE},  {"STATE", RF_STATE},  {"VERSION", RF_NUMBER},
         {"PLACEMENT", RF_WHOLE}, {"DIGEST", RF_TEXT}, {"VERDICT", RF_STATE}};
-    struct rf_sheet table = {RF_SHEET(columns)};
+    struct rf_table table = {RF_TABLE(columns)};
     for (size_t i = 0; i < check->count; i++) {
         const struct registry *registry = &check->registries[i];
-        rf_sheet_add(&table, "%s", registry->member->id);
-        rf_sheet_add(&table, "%s", registry->member->addr);
-        rf_sheet_add(&table, "%s", regfast_member_state_name(registry->member->state));
+        rf_table_add(&table, "%s", registry->member->id);
+        rf_table_add(&table, "%s", registry->member->addr);
+        rf_table_add(&table, "%s", regfast_member_state_name(registry->member->state));
         if (registry->groups != NULL) {
-            rf_sheet_add(&table, "%" PRIu64, registry->groups->version);
-            rf_sheet_add(&table, "%s", registry->placement);
-            rf_sheet_add(&table, "%016" PRIx64, registry->groups->digest);
+            rf_table_add(&table, "%" PRIu64, registry->groups->version);
+            rf_table_add(&table, "%s", registry->placement);
+            rf_table_add(&table, "%016" PRIx64, registry->groups->digest);
         } else {
-            rf_sheet_add(&table, "-");
-            rf_sheet_add(&table, "-");
-            rf_sheet_add(&table, "-");
+            rf_table_add(&table, "-");
+            rf_table_add(&table, "-");
+            rf_table_add(&table, "-");
         }
-        rf_sheet_add(&table, "%s", verdict_of(registry));
+        rf_table_add(&table, "%s", verdict_of(registry));
     }
     int status = rf_cli_print_table(&table);
     return status == CLI_OK ? print_differences(check) : status;

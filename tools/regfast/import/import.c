@@ -27,19 +27,19 @@ static const char *state_of(const struct pool_server *server)
 
 static void print_prose(const char *text)
 {
-    rf_sheet_print_prose(text, PROSE_WIDTH, 0, stdout);
+    rf_table_print_prose(text, PROSE_WIDTH, 0, stdout);
     printf("\n"); /* main looks at the stream's error flag */
 }
 
 static int print_servers(const struct pool *pool)
 {
-    struct rf_sheet table = {RF_SHEET(columns)};
+    struct rf_table table = {RF_TABLE(columns)};
     for (const struct pool_server *server = pool->servers; server != NULL; server = server->next) {
-        rf_sheet_add(&table, "%s", server->name);
-        rf_sheet_add(&table, "%s", server->addr);
-        rf_sheet_add(&table, "%s", server->point);
-        rf_sheet_add(&table, "%u", server->weight);
-        rf_sheet_add(&table, "%s", state_of(server));
+        rf_table_add(&table, "%s", server->name);
+        rf_table_add(&table, "%s", server->addr);
+        rf_table_add(&table, "%s", server->point);
+        rf_table_add(&table, "%u", server->weight);
+        rf_table_add(&table, "%s", state_of(server));
     }
     const char *quote = pool->rule.hash_tag[0] != '\0' ? "'" : "";
     rf_cli_print("Register with: -placement %s%s%s -point POINT -weight WEIGHT\n", quote,

@@ -36,7 +36,7 @@ static int fail_no_group(const char *server, const char *group,
                          const struct regfast_group_list *list)
 {
     char names[NAMES_SIZE] = "";
-    const char *meant = rf_closest(group, list->groups, list->count, sizeof(list->groups[0]));
+    const char *meant = rf_suggest(group, list->groups, list->count, sizeof(list->groups[0]));
     const char *quoted = RF_QUOTED(group);
     if (meant != NULL) {
         return rf_cli_fail(REGFAST_ENOTFOUND, "%s has no group %s; did you mean '%s'?", server,

@@ -116,10 +116,10 @@ int rf_cli_print_json(json_t *document)
     return CLI_OK;
 }
 
-int rf_cli_print_table(struct rf_sheet *table)
+int rf_cli_print_table(struct rf_table *table)
 {
     size_t rows = table->count / table->columns_count;
-    return rf_sheet_print(table, stdout)
+    return rf_table_print(table, stdout)
                ? CLI_OK
                : rf_cli_fail(-ENOMEM, "no memory for a table of %zu rows", rows);
 }

@@ -144,13 +144,13 @@ static int print_shares(const struct explanation *explanation)
 {
     static const struct rf_column columns[] = {
         {"MEMBER", RF_TEXT}, {"ADDR", RF_TEXT}, {"WEIGHT", RF_NUMBER}, {"SHARE", RF_NUMBER}};
-    struct rf_sheet table = {RF_SHEET(columns)};
+    struct rf_table table = {RF_TABLE(columns)};
     for (size_t i = 0; i < explanation->ring.members_count; i++) {
         const struct regfast_member *member = explanation->ring.in_ring[i];
-        rf_sheet_add(&table, "%s", member->id);
-        rf_sheet_add(&table, "%s", member->addr);
-        rf_sheet_add(&table, "%" PRIu32, member->weight);
-        rf_sheet_add(&table, "%.1f %%",
+        rf_table_add(&table, "%s", member->id);
+        rf_table_add(&table, "%s", member->addr);
+        rf_table_add(&table, "%" PRIu32, member->weight);
+        rf_table_add(&table, "%.1f %%",
                      100 * rf_cli_share(rf_weighted_ring_share(&explanation->ring.placed, i)));
     }
     (void)putchar('\n'); /* main looks at the stream's error flag */

@@ -358,14 +358,14 @@ static int print_moves(const struct plan *plan)
 {
     static const struct rf_column columns[] = {
         {"FROM", RF_TEXT}, {"TO", RF_TEXT}, {"KEYS", RF_NUMBER}};
-    struct rf_sheet table = {RF_SHEET(columns)};
+    struct rf_table table = {RF_TABLE(columns)};
     size_t shown = plan->moves_count < MOVES_SHOWN_MAX ? plan->moves_count : MOVES_SHOWN_MAX;
     unsigned __int128 rest = sum_of(plan);
     for (size_t i = 0; i < shown; i++) {
         const struct rf_ring_move *move = &plan->moves[i];
-        rf_sheet_add(&table, "%s", id_or_nobody(plan->ring.placed.ring, move->from));
-        rf_sheet_add(&table, "%s", id_or_nobody(plan->after.ring, move->to));
-        rf_sheet_add(&table, "%.1f %%", 100 * rf_cli_share(move->positions));
+        rf_table_add(&table, "%s", id_or_nobody(plan->ring.placed.ring, move->from));
+        rf_table_add(&table, "%s", id_or_nobody(plan->after.ring, move->to));
+        rf_table_add(&table, "%.1f %%", 100 * rf_cli_share(move->positions));
         rest -= move->positions;
     }
     (void)putchar('\n'); /* main looks at the stream's error flag */
@@ -377,16 +377,16 @@ static int print_moves(const struct plan *plan)
     return status;
 }
 
-static void add_weight_and_share(struct rf_sheet *table, uint32_t weight,
+static void add_weight_and_share(struct rf_table *table, uint32_t weight,
                                  unsigned __int128 positions)
 {
     if (weight == 0) {
-        rf_sheet_add(table, "-");
-        rf_sheet_add(table, "-");
+        rf_table_add(table, "-");
+        rf_table_add(table, "-");
         return;
     }
-    rf_sheet_add(table, "%" PRIu32, weight);
-    rf_sheet_add(table, "%.1f %%", 100 * rf_cli_share(positions));
+    rf_table_add(table, "%" PRIu32, weight);
+    rf_table_add(table, "%.1f %%", 100 * rf_cli_share(positions));
 }
 
 static int print_rows(const struct plan *plan)
@@ -396,10 +396,10 @@ static int print_rows(const struct plan *plan)
                                                {"SHARE", RF_NUMBER},
                                                {"WEIGHT AFTER", RF_NUMBER},
                                                {"SHARE AFTER", RF_NUMBER}};
-    struct rf_sheet table = {RF_SHEET(columns)};
+    struct rf_table table = {RF_TABLE(columns)};
     for (size_t i = 0; i < plan->rows_count; i++) {
         const struct row *row = &plan->rows[i];
-        rf_sheet_add(&table, "%s", row->id);
+        rf_table_add(&table, "%s", row->id);
         add_weight_and_share(&table, row->weight_before, row->before);
         add_weight_and_share(&table, row->weight_after, row->after);
     }

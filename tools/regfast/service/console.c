@@ -12,7 +12,7 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 
-enum { PRINT_PATIENCE_MS = 500, LINE_SIZE = 1024 };
+enum { PRINT_TIMEOUT_MS = 500, LINE_SIZE = 1024 };
 
 int rf_cli_console_open(struct cli_console *console, sigset_t signals, bool has_stdout,
                         struct rf_error *err)
@@ -24,9 +24,9 @@ int rf_cli_console_open(struct cli_console *console, sigset_t signals, bool has_
     if (console->signal_fd < 0) {
         return rf_error_set(err, -errno, "no descriptor for signals: %s", strerror(errno));
     }
-    int code = rf_lines_start(STDERR_FILENO, &console->err, err);
+    int code = rf_async_log_start(STDERR_FILENO, &console->err, err);
     console->out = console->err;
-    return code == 0 && has_stdout ? rf_lines_start(STDOUT_FILENO, &console->out, err) : code;
+    return code == 0 && has_stdout ? rf_async_log_start(STDOUT_FILENO, &console->out, err) : code;
 }
 
 void rf_cli_say(const struct cli_console *console, const char *format, ...)
@@ -38,7 +38,7 @@ void rf_cli_say(const struct cli_console *console, const char *format, ...)
     va_start(arguments, format);
     (void)vsnprintf(line + size, sizeof(line) - (size_t)size, format, arguments);
     va_end(arguments);
-    rf_lines_put(console->err, line);
+    rf_async_log_put(console->err, line);
 }
 
 int rf_cli_console_wait(const struct cli_console *console, const struct pollfd *fds, size_t count,
@@ -61,18 +61,18 @@ int rf_cli_console_wait(const struct cli_console *console, const struct pollfd *
 
 void rf_cli_console_flush(const struct cli_console *console)
 {
-    (void)rf_lines_flush(console->out, PRINT_PATIENCE_MS); /* lines that are not read are lost */
-    (void)rf_lines_flush(console->err, PRINT_PATIENCE_MS);
+    (void)rf_async_log_flush(console->out, PRINT_TIMEOUT_MS); /* lines that are not read are lost */
+    (void)rf_async_log_flush(console->err, PRINT_TIMEOUT_MS);
 }
 
-bool rf_cli_patience_ends(struct cli_patience *patience, uint64_t now_ns)
+bool rf_cli_timeout_ends(struct cli_timeout *timeout, uint64_t now_ns)
 {
-    if (patience->wait_ns == 0) {
-        *patience = (struct cli_patience){.since_ns = now_ns, .wait_ns = 2 * RF_S};
+    if (timeout->wait_ns == 0) {
+        *timeout = (struct cli_timeout){.since_ns = now_ns, .wait_ns = 2 * RF_S};
     }
-    if (now_ns - patience->since_ns < patience->wait_ns) {
+    if (now_ns - timeout->since_ns < timeout->wait_ns) {
         return false;
     }
-    patience->wait_ns *= 10;
+    timeout->wait_ns *= 10;
     return true;
 }

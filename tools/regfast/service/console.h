@@ -21,8 +21,8 @@ enum {
 struct cli_console {
     const char *command;
     const char *id; /* of the member */
-    struct rf_lines *out;
-    struct rf_lines *err;
+    struct rf_async_log *out;
+    struct rf_async_log *err;
     int signal_fd;
 };
 
@@ -44,12 +44,12 @@ int rf_cli_console_wait(const struct cli_console *console, const struct pollfd *
 void rf_cli_console_flush(const struct cli_console *console);
 
 /* When to say why something takes long: after 2 s, 20 s, 200 s and so on. Zeroed at first. */
-struct cli_patience {
+struct cli_timeout {
     uint64_t since_ns;
     uint64_t wait_ns;
 };
 
 /* The first call starts the time. */
-bool rf_cli_patience_ends(struct cli_patience *patience, uint64_t now_ns);
+bool rf_cli_timeout_ends(struct cli_timeout *timeout, uint64_t now_ns);
 
 #endif

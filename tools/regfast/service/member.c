@@ -24,7 +24,7 @@ static void print_joined(const struct cli_member *member)
                         addr) < 0) {
         text = NULL;
     }
-    rf_lines_put(member->console->out, text == NULL ? "joined" : text); /* out of memory */
+    rf_async_log_put(member->console->out, text == NULL ? "joined" : text); /* out of memory */
     free(text);
 }
 
@@ -37,12 +37,12 @@ static int follow_join(struct cli_member *member, uint64_t now_ns, char error[RE
     }
     if (code == -EEXIST && member->has_joined) {
         member->has_joined = false;
-        member->patience = (struct cli_patience){0};
+        member->timeout = (struct cli_timeout){0};
     }
     if (code == 0 && !member->has_joined) {
         member->has_joined = true;
         print_joined(member);
-    } else if (!member->has_joined && rf_cli_patience_ends(&member->patience, now_ns)) {
+    } else if (!member->has_joined && rf_cli_timeout_ends(&member->timeout, now_ns)) {
         rf_cli_say(member->console, "%s; still trying", error);
     }
     return 0;

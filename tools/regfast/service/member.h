@@ -22,7 +22,7 @@ struct cli_member {
     uint64_t deadline_ns; /* of the next step, unless the checker's descriptor is ready before */
     bool has_joined;
     bool is_told_sick; /* what the cluster was told last */
-    struct cli_patience patience;
+    struct cli_timeout timeout;
 };
 
 /* Does what can be done now. Errors: of libregfast, if this service cannot be a member. */

@@ -16,7 +16,7 @@ enum {
     EXIT_OWN_FAILURE = 125, /* as env and timeout have it: 1 would look like the program's */
     KNOCK_INTERVAL_MS = 100,
     DAEMON_MS = 1000, /* a daemon may open its port first, and go to the background then */
-    KILL_PATIENCE_MS = 5000,
+    KILL_TIMEOUT_MS = 5000,
     LEAVE_TIMEOUT_MS = 3000, /* the keys have moved before, and a container has 10 s to stop */
     PAUSE_FIRST_S = 1,
     PAUSE_MAX_S = 60, /* after a life of this length the pauses begin again */
@@ -169,10 +169,10 @@ static bool is_port_open(struct run *run)
 
 static void wait_for_port(struct run *run)
 {
-    struct cli_patience patience = {0};
+    struct cli_timeout timeout = {0};
     char text[RF_ADDRESS_TEXT_SIZE];
     while (is_running(run) && is_wanted(run) && !is_port_open(run)) {
-        if (rf_cli_patience_ends(&patience, rf_clock_ns())) {
+        if (rf_cli_timeout_ends(&timeout, rf_clock_ns())) {
             rf_cli_say(&run->console,
                        "waiting for the program to answer at %s; if it listens elsewhere, give "
                        "that as -addr instead",
@@ -262,7 +262,7 @@ static void end_processes(struct run *run)
     rf_cli_say(&run->console, "killing %s; -grace gives it more time to end",
                is_running(run) ? "the program" : "what the program has left behind");
     rf_cli_family_signal_all(&run->family, SIGKILL);
-    if (!wait_while(run, has_processes, after_ms(KILL_PATIENCE_MS))) {
+    if (!wait_while(run, has_processes, after_ms(KILL_TIMEOUT_MS))) {
         rf_cli_say(&run->console, "some of its processes are still there");
         rf_cli_family_abandon(&run->family);
     }

@@ -83,7 +83,7 @@ struct rf_desk *rf_clerk_desk(struct rf_clerk *clerk)
     return clerk == NULL ? NULL : &clerk->desk;
 }
 
-uint64_t rf_clerk_roll_call(struct rf_clerk *clerk)
+uint64_t rf_clerk_heartbeat(struct rf_clerk *clerk)
 {
     const uint64_t moved_ns = atomic_load(&clerk->moved_ns);
     (void)eventfd_write(clerk->desk.wake_fd, 1); /* if it is full, it is readable */

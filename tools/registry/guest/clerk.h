@@ -26,7 +26,7 @@ RF_NODISCARD int rf_clerk_new(const char *hosts, const char *advertise, struct r
 struct rf_desk *rf_clerk_desk(struct rf_clerk *clerk);
 
 /* Wakes the thread, and returns when it last began a round. Never blocks. */
-uint64_t rf_clerk_roll_call(struct rf_clerk *clerk);
+uint64_t rf_clerk_heartbeat(struct rf_clerk *clerk);
 
 /* `gossip` must outlive the clerk. Errors: -EAGAIN no more threads. */
 RF_NODISCARD int rf_clerk_start(struct rf_clerk *clerk, struct rf_gossip *gossip,

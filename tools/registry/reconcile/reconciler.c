@@ -9,56 +9,57 @@
 #include "core/base/clock.h"
 #include "core/base/text.h"
 
-RF_COUNTERS_INFO(rf_intake_counters_info, RF_INTAKE_COUNTERS);
+RF_COUNTERS_INFO(rf_reconciler_counters_info, RF_RECONCILER_COUNTERS);
 
 /* In v1 and crc32 a smaller weight was probably meant as a factor. */
 enum { POINTS_LIKELY_MIN = 10 };
 
-static bool may_log(struct rf_intake *intake)
+static bool may_log(struct rf_reconciler *reconciler)
 {
     uint64_t minute = rf_clock_ns() / (60 * RF_S);
-    if (minute != intake->minute) {
-        intake->minute = minute;
-        intake->lines_count = 0;
+    if (minute != reconciler->minute) {
+        reconciler->minute = minute;
+        reconciler->lines_count = 0;
     }
-    return intake->lines_count < RF_INTAKE_LINES_MAX;
+    return reconciler->lines_count < RF_RECONCILER_LINES_MAX;
 }
 
 /* Whether this reason is new for this member, and a line about it is not too much. */
-static bool is_news(struct rf_intake *intake, const char *id, const char *reason)
+static bool is_news(struct rf_reconciler *reconciler, const char *id, const char *reason)
 {
     uint64_t hash = XXH3_64bits_withSeed(reason, strlen(reason), XXH3_64bits(id, strlen(id)));
-    uint64_t *told = &intake->told[hash % RF_INTAKE_TOLD_COUNT];
-    if (*told == hash || !may_log(intake)) {
+    uint64_t *told = &reconciler->told[hash % RF_RECONCILER_TOLD_COUNT];
+    if (*told == hash || !may_log(reconciler)) {
         return false;
     }
     *told = hash;
-    intake->lines_count++;
+    reconciler->lines_count++;
     return true;
 }
 
-static void refuse(struct rf_intake *intake, const char *id, const struct rf_error *err)
+static void refuse(struct rf_reconciler *reconciler, const char *id, const struct rf_error *err)
 {
-    rf_counter_add(&intake->counters.members_refused, 1);
-    intake->has_no_room |= err->code == RF_ELIMIT;
-    (void)rf_roster_remove(intake->roster, id); /* it may not have been there */
-    if (is_news(intake, id, err->text)) {
+    rf_counter_add(&reconciler->counters.members_refused, 1);
+    reconciler->has_no_room |= err->code == RF_ELIMIT;
+    (void)rf_member_table_remove(reconciler->table, id); /* it may not have been there */
+    if (is_news(reconciler, id, err->text)) {
         char quoted[RF_QUOTE_SIZE];
-        rf_log(&intake->log, RF_LOG_WARN,
+        rf_log(&reconciler->log, RF_LOG_WARN,
                "member_refused id=%s refused_count=%llu reason=\"%s\" text=\"it gets no keys until "
                "this is mended\"",
                rf_text_quote(id, quoted),
-               (unsigned long long)rf_counter_get(&intake->counters.members_refused), err->text);
+               (unsigned long long)rf_counter_get(&reconciler->counters.members_refused),
+               err->text);
     }
 }
 
-static void note_capped(struct rf_intake *intake, const char *id, const char *replicas)
+static void note_capped(struct rf_reconciler *reconciler, const char *id, const char *replicas)
 {
-    rf_counter_add(&intake->counters.members_capped, 1);
-    if (is_news(intake, id, replicas)) {
+    rf_counter_add(&reconciler->counters.members_capped, 1);
+    if (is_news(reconciler, id, replicas)) {
         char id_quoted[RF_QUOTE_SIZE];
         char replicas_quoted[RF_QUOTE_SIZE];
-        rf_log(&intake->log, RF_LOG_WARN,
+        rf_log(&reconciler->log, RF_LOG_WARN,
                "member_capped id=%s replicas=%s used=%d text=\"its tag replicas is above the most "
                "that counts\"",
                rf_text_quote(id, id_quoted), rf_text_quote(replicas, replicas_quoted),
@@ -66,17 +67,17 @@ static void note_capped(struct rf_intake *intake, const char *id, const char *re
     }
 }
 
-static void remember_kind(struct rf_intake *intake, const char *id, bool is_go)
+static void remember_kind(struct rf_reconciler *reconciler, const char *id, bool is_go)
 {
     const uint64_t hash = XXH3_64bits(id, strlen(id));
-    uint64_t *place = &intake->go_registries[hash % RF_INTAKE_GO_COUNT];
+    uint64_t *place = &reconciler->go_registries[hash % RF_RECONCILER_GO_COUNT];
     if (is_go || *place == hash) {
         *place = is_go ? hash : 0;
     }
 }
 
 /* The id of a living Go registry, or NULL. */
-static const char *find_go_registry(const struct rf_intake *intake,
+static const char *find_go_registry(const struct rf_reconciler *reconciler,
                                     const struct rf_catalog *catalog)
 {
     const struct rf_group *group =
@@ -85,7 +86,7 @@ static const char *find_go_registry(const struct rf_intake *intake,
         const struct rf_member *member = &group->members[i];
         const uint64_t hash = XXH3_64bits(member->id, strlen(member->id));
         if (rf_member_is_in_ring(member->state) &&
-            intake->go_registries[hash % RF_INTAKE_GO_COUNT] == hash) {
+            reconciler->go_registries[hash % RF_RECONCILER_GO_COUNT] == hash) {
             return member->id;
         }
     }
@@ -93,15 +94,15 @@ static const char *find_go_registry(const struct rf_intake *intake,
 }
 
 /* Warns of a registry that gives keys to other members than this one does. */
-static void note_placement(struct rf_intake *intake, const struct rf_member *registry,
+static void note_placement(struct rf_reconciler *reconciler, const struct rf_member *registry,
                            const char *announced)
 {
     const bool is_go = announced == NULL && registry->replicas == RF_REPLICAS_GO;
     const char *theirs = is_go ? rf_placement_name(RF_PLACEMENT_CRC32) : announced;
-    const char *ours = RF_RULE_TEXT(intake->default_rule);
-    remember_kind(intake, registry->id, is_go);
-    if (theirs != NULL && strcmp(theirs, ours) != 0 && is_news(intake, registry->id, theirs)) {
-        rf_log(&intake->log, RF_LOG_WARN,
+    const char *ours = RF_RULE_TEXT(reconciler->default_rule);
+    remember_kind(reconciler, registry->id, is_go);
+    if (theirs != NULL && strcmp(theirs, ours) != 0 && is_news(reconciler, registry->id, theirs)) {
+        rf_log(&reconciler->log, RF_LOG_WARN,
                "placement_differs id=%s theirs=%s ours=%s text=\"clients get different owners for "
                "the same key: %s\"",
                RF_QUOTED(registry->id), RF_QUOTED(theirs), ours,
@@ -110,45 +111,47 @@ static void note_placement(struct rf_intake *intake, const struct rf_member *reg
     }
 }
 
-/* Makes a member sick whose tag says so. rf_intake_settle_sick decides whether it keeps its keys.
+/* Makes a member sick whose tag says so. rf_reconciler_settle_sick decides whether it keeps its
+ * keys.
  */
-static void apply_check(struct rf_intake *intake, const char *tag, struct rf_member *member)
+static void apply_check(struct rf_reconciler *reconciler, const char *tag, struct rf_member *member)
 {
     struct rf_member before;
     if (!rf_member_is_in_ring(member->state)) {
         return;
     }
     const bool is_sick = tag != NULL && strcmp(tag, RF_CHECK_FAILED) == 0;
-    const bool was_sick =
-        rf_roster_find(intake->roster, member->id, &before) && rf_member_is_sick(before.state);
+    const bool was_sick = rf_member_table_find(reconciler->table, member->id, &before) &&
+                          rf_member_is_sick(before.state);
     if (is_sick) {
         member->state = was_sick ? before.state : RF_MEMBER_SICK;
     }
-    if (is_sick != was_sick && may_log(intake)) {
-        intake->lines_count++;
-        rf_log(&intake->log, RF_LOG_INFO, "member_%s id=%s group=%s", is_sick ? "sick" : "healthy",
-               RF_QUOTED(member->id), RF_QUOTED(member->group));
+    if (is_sick != was_sick && may_log(reconciler)) {
+        reconciler->lines_count++;
+        rf_log(&reconciler->log, RF_LOG_INFO, "member_%s id=%s group=%s",
+               is_sick ? "sick" : "healthy", RF_QUOTED(member->id), RF_QUOTED(member->group));
     }
 }
 
 /* Not limited by may_log: the lines of the group's members may just have reached that limit. */
 static void note_all_sick(void *context, const char *group, bool is_all_sick)
 {
-    const struct rf_intake *intake = context;
+    const struct rf_reconciler *reconciler = context;
     if (is_all_sick) {
-        rf_log(&intake->log, RF_LOG_WARN,
+        rf_log(&reconciler->log, RF_LOG_WARN,
                "group_all_sick group=%s text=\"the checks of all its members fail, so all keep "
                "their keys: look at the check, and at what the members depend on\"",
                RF_QUOTED(group));
     } else {
-        rf_log(&intake->log, RF_LOG_INFO, "group_all_sick_ended group=%s", RF_QUOTED(group));
+        rf_log(&reconciler->log, RF_LOG_INFO, "group_all_sick_ended group=%s", RF_QUOTED(group));
     }
 }
 
-static void note_ignored(struct rf_intake *intake, const char *id, const struct rf_error *err)
+static void note_ignored(struct rf_reconciler *reconciler, const char *id,
+                         const struct rf_error *err)
 {
-    if (is_news(intake, id, err->text)) {
-        rf_log(&intake->log, RF_LOG_WARN,
+    if (is_news(reconciler, id, err->text)) {
+        rf_log(&reconciler->log, RF_LOG_WARN,
                "tag_ignored id=%s reason=\"%s\" text=\"the member counts as if it did not have "
                "this tag\"",
                RF_QUOTED(id), err->text);
@@ -156,7 +159,7 @@ static void note_ignored(struct rf_intake *intake, const char *id, const struct 
 }
 
 /* Warns of a weight that gives no more points than the next smaller one. */
-static void note_heavy(struct rf_intake *intake, const struct rf_member *member,
+static void note_heavy(struct rf_reconciler *reconciler, const struct rf_member *member,
                        struct rf_rule rule)
 {
     if (member->weight < 2 || rf_placement_counts_by_group(rule.placement)) {
@@ -166,8 +169,8 @@ static void note_heavy(struct rf_intake *intake, const struct rf_member *member,
                                           {.weight = member->weight - 1}};
     uint32_t points[2];
     if (rf_rule_count_points(rule, pair, 2, points, NULL) == 0 && points[0] == points[1] &&
-        is_news(intake, member->id, "heavy")) {
-        rf_log(&intake->log, RF_LOG_WARN,
+        is_news(reconciler, member->id, "heavy")) {
+        rf_log(&reconciler->log, RF_LOG_WARN,
                "member_capped id=%s weight=%u points=%u text=\"placement %s gives no member more "
                "points: use smaller weights\"",
                RF_QUOTED(member->id), member->weight, points[0], rf_placement_name(rule.placement));
@@ -176,33 +179,33 @@ static void note_heavy(struct rf_intake *intake, const struct rf_member *member,
 
 /* A bad value does not cost a member its keys: older services may use these names for other things.
  */
-static void read_placement_tags(struct rf_intake *intake, const struct rf_gossip_member *node,
-                                struct rf_member *member)
+static void read_placement_tags(struct rf_reconciler *reconciler,
+                                const struct rf_gossip_member *node, struct rf_member *member)
 {
     struct rf_error err;
-    struct rf_rule rule = intake->default_rule;
+    struct rf_rule rule = reconciler->default_rule;
     member->placement = rf_gossip_member_tag(node, "placement");
     if (member->placement != NULL && rf_rule_parse(member->placement, &rule, &err) < 0) {
         member->placement = NULL;
-        note_ignored(intake, member->id, &err);
+        note_ignored(reconciler, member->id, &err);
     }
     member->point = rf_gossip_member_tag(node, "point");
     if (member->point != NULL && rf_member_check(member, &err) < 0) {
         member->point = NULL;
-        note_ignored(intake, member->id, &err);
+        note_ignored(reconciler, member->id, &err);
     }
     const char *weight = rf_gossip_member_tag(node, "weight");
     if (weight != NULL && member->replicas > 0 &&
         (!rf_member_parse_weight(weight, &member->weight) || member->weight == 0)) {
         (void)rf_error_set(&err, -EINVAL, "weight %s: allowed 1..%d; replicas=0 drains",
                            RF_QUOTED(weight), RF_REPLICAS_MAX);
-        note_ignored(intake, member->id, &err);
+        note_ignored(reconciler, member->id, &err);
     }
-    note_heavy(intake, member, rule);
+    note_heavy(reconciler, member, rule);
 }
 
 /* Returns false if memory was short. */
-static bool put(struct rf_intake *intake, const struct rf_gossip_member *node)
+static bool put(struct rf_reconciler *reconciler, const struct rf_gossip_member *node)
 {
     struct rf_error err = {0};
     struct rf_member member;
@@ -212,104 +215,105 @@ static bool put(struct rf_intake *intake, const struct rf_gossip_member *node)
                                   rf_gossip_member_tag(node, "addr"), replicas, node->state,
                                   &member, &capped, &err);
     if (ret == -ENOENT) {
-        (void)rf_roster_remove(intake->roster, node->name); /* it may have had a group before */
+        (void)rf_member_table_remove(reconciler->table,
+                                     node->name); /* it may have had a group before */
         return true;
     }
     struct rf_member before;
     const bool has_failed = ret == 0 && member.state == RF_MEMBER_FAILED &&
-                            rf_roster_find(intake->roster, member.id, &before) &&
+                            rf_member_table_find(reconciler->table, member.id, &before) &&
                             before.state != RF_MEMBER_FAILED;
     if (ret == 0) {
-        read_placement_tags(intake, node, &member);
-        apply_check(intake, rf_gossip_member_tag(node, RF_CHECK_TAG), &member);
-        ret = rf_roster_put(intake->roster, &member, &err);
+        read_placement_tags(reconciler, node, &member);
+        apply_check(reconciler, rf_gossip_member_tag(node, RF_CHECK_TAG), &member);
+        ret = rf_member_table_put(reconciler->table, &member, &err);
     }
     if (ret == -ENOMEM) {
         return false;
     }
     if (ret < 0) {
-        refuse(intake, node->name, &err);
+        refuse(reconciler, node->name, &err);
         return true;
     }
     if (capped) {
-        note_capped(intake, node->name, replicas);
+        note_capped(reconciler, node->name, replicas);
     }
     if (rf_member_is_in_ring(member.state) && strcmp(member.group, RF_REGISTRY_GROUP) == 0) {
-        note_placement(intake, &member, rf_gossip_member_tag(node, RF_PLACEMENT_TAG));
+        note_placement(reconciler, &member, rf_gossip_member_tag(node, RF_PLACEMENT_TAG));
     }
     if (has_failed) {
-        rf_counter_add(&intake->counters.member_failures, 1);
+        rf_counter_add(&reconciler->counters.member_failures, 1);
     }
     return true;
 }
 
-void rf_intake_settle_sick(struct rf_intake *intake)
+void rf_reconciler_settle_sick(struct rf_reconciler *reconciler)
 {
-    rf_roster_settle_sick(intake->roster, note_all_sick, intake);
+    rf_member_table_settle_sick(reconciler->table, note_all_sick, reconciler);
 }
 
 /* Returns false if memory was short. */
-static bool put_all(struct rf_intake *intake, const struct rf_gossip_members *members)
+static bool put_all(struct rf_reconciler *reconciler, const struct rf_gossip_members *members)
 {
     bool complete = true;
     for (size_t i = 0; i < members->count; i++) {
-        complete = put(intake, &members->items[i]) && complete;
+        complete = put(reconciler, &members->items[i]) && complete;
     }
     return complete;
 }
 
-bool rf_intake_apply(struct rf_intake *intake, enum rf_gossip_event_kind kind,
-                     const struct rf_gossip_members *members)
+bool rf_reconciler_apply(struct rf_reconciler *reconciler, enum rf_gossip_event_kind kind,
+                         const struct rf_gossip_members *members)
 {
     bool is_resync = kind == RF_GOSSIP_EVENT_RESYNC;
-    intake->wants_list = !is_resync && (intake->wants_list || intake->has_no_room);
-    intake->has_no_room &= !is_resync;
+    reconciler->wants_list = !is_resync && (reconciler->wants_list || reconciler->has_no_room);
+    reconciler->has_no_room &= !is_resync;
     if (kind == RF_GOSSIP_EVENT_FORGOT) {
         for (size_t i = 0; i < members->count; i++) {
-            (void)rf_roster_remove(intake->roster, members->items[i].name);
+            (void)rf_member_table_remove(reconciler->table, members->items[i].name);
         }
         return true;
     }
     if (is_resync) {
-        rf_roster_mark(intake->roster);
+        rf_member_table_mark(reconciler->table);
     }
-    bool complete = put_all(intake, members);
+    bool complete = put_all(reconciler, members);
     /* A member that memory was short for keeps its old place until the next resync. */
     if (is_resync && complete) {
-        (void)rf_roster_sweep(intake->roster);
+        (void)rf_member_table_sweep(reconciler->table);
     }
-    if (is_resync && intake->has_no_room) { /* for whom there was none until others had gone */
-        intake->has_no_room = false;
-        complete = put_all(intake, members) && complete;
+    if (is_resync && reconciler->has_no_room) { /* for whom there was none until others had gone */
+        reconciler->has_no_room = false;
+        complete = put_all(reconciler, members) && complete;
     }
     return complete;
 }
 
 /* `before` is NULL for a new group. Not limited by may_log: these lines are not repeated later. */
-static void note_vote(const struct rf_intake *intake, const struct rf_group *before,
+static void note_vote(const struct rf_reconciler *reconciler, const struct rf_group *before,
                       const struct rf_group *group)
 {
     if (group->outvoted_count > 0 && (before == NULL || before->outvoted_count == 0)) {
-        rf_log(&intake->log, RF_LOG_WARN,
+        rf_log(&reconciler->log, RF_LOG_WARN,
                "placement_disputed group=%s used=%s outvoted_count=%zu text=\"its members want "
                "different placements, and the majority decides: give all the same -placement\"",
                RF_QUOTED(group->name), group->rule_text, group->outvoted_count);
     }
     if (before != NULL && before->ring != NULL && rf_rule_compare(before->rule, group->rule) != 0) {
-        rf_log(&intake->log, RF_LOG_INFO,
+        rf_log(&reconciler->log, RF_LOG_INFO,
                "placement_changed group=%s from=%s to=%s text=\"its keys get new owners\"",
                RF_QUOTED(group->name), before->rule_text, group->rule_text);
     }
 }
 
 /* note_placement has warned of the groups that follow this registry's default. */
-static void note_beside_go(struct rf_intake *intake, const struct rf_group *group,
+static void note_beside_go(struct rf_reconciler *reconciler, const struct rf_group *group,
                            const char *go_id)
 {
     if (group->ring != NULL && group->rule.placement != RF_PLACEMENT_CRC32 &&
-        rf_rule_compare(group->rule, intake->default_rule) != 0 &&
-        is_news(intake, group->name, group->rule_text)) {
-        rf_log(&intake->log, RF_LOG_WARN,
+        rf_rule_compare(group->rule, reconciler->default_rule) != 0 &&
+        is_news(reconciler, group->name, group->rule_text)) {
+        rf_log(&reconciler->log, RF_LOG_WARN,
                "placement_differs id=%s group=%s theirs='crc32' ours=%s text=\"clients get "
                "different owners for the same key: a Go registry ignores the tag placement, so do "
                "not ask it for this group\"",
@@ -318,17 +322,17 @@ static void note_beside_go(struct rf_intake *intake, const struct rf_group *grou
 }
 
 /* Names only the first such member: one mistake is often made for a whole group. */
-static void note_light(struct rf_intake *intake, const struct rf_group *group)
+static void note_light(struct rf_reconciler *reconciler, const struct rf_group *group)
 {
     const bool is_by_id = rf_placement_is_by_id(group->rule.placement);
-    for (size_t i = 0; group->alive_count > 1 && i < group->members_count; i++) {
+    for (size_t i = 0; group->in_ring_count > 1 && i < group->members_count; i++) {
         const struct rf_member *member = &group->members[i];
         const bool is_light = is_by_id ? member->weight < POINTS_LIKELY_MIN : group->shares[i] == 0;
         if (!is_light || !rf_member_is_in_ring(member->state)) {
             continue;
         }
-        if (is_news(intake, member->id, is_by_id ? "few points" : "no keys")) {
-            rf_log(&intake->log, RF_LOG_WARN,
+        if (is_news(reconciler, member->id, is_by_id ? "few points" : "no keys")) {
+            rf_log(&reconciler->log, RF_LOG_WARN,
                    "member_light id=%s group=%s placement=%s weight=%u text=\"%s\"",
                    RF_QUOTED(member->id), RF_QUOTED(group->name), group->rule_text, member->weight,
                    is_by_id ? "this weight is a number of points, too few for a fair share: the "
@@ -340,20 +344,20 @@ static void note_light(struct rf_intake *intake, const struct rf_group *group)
     }
 }
 
-void rf_intake_note_placements(struct rf_intake *intake, const struct rf_catalog *before,
-                               const struct rf_catalog *after)
+void rf_reconciler_note_placements(struct rf_reconciler *reconciler,
+                                   const struct rf_catalog *before, const struct rf_catalog *after)
 {
-    const char *go_id = find_go_registry(intake, after);
-    const bool is_go_new = go_id != NULL && find_go_registry(intake, before) == NULL;
+    const char *go_id = find_go_registry(reconciler, after);
+    const bool is_go_new = go_id != NULL && find_go_registry(reconciler, before) == NULL;
     for (size_t i = 0; i < after->groups_count; i++) {
         const struct rf_group *group = after->groups[i];
         const bool is_changed = group->version > before->version;
         if (is_changed) {
-            note_vote(intake, rf_catalog_group(before, group->name, group->name_size), group);
-            note_light(intake, group);
+            note_vote(reconciler, rf_catalog_group(before, group->name, group->name_size), group);
+            note_light(reconciler, group);
         }
         if (go_id != NULL && (is_changed || is_go_new)) {
-            note_beside_go(intake, group, go_id);
+            note_beside_go(reconciler, group, go_id);
         }
     }
 }

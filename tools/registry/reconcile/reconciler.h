@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: MIT
  *
- * reconciler.h - from what gossip says about members to the roster of the next catalog.
+ * reconciler.h - from what gossip says about members to the member table of the next catalog.
  *
- * Whatever a node gossips, only its own place in the roster depends on it: a member whose tags make
- * no sense is left out (also if it was in before, so that the catalog depends on what is gossiped
- * now and not on history), counted, and logged once for each reason. A member without a `group` is
- * an ordinary node of the cluster that offers no service.
+ * Whatever a node gossips, only its own place in the member table depends on it: a member whose
+ * tags make no sense is left out (also if it was in before, so that the catalog depends on what is
+ * gossiped now and not on history), counted, and logged once for each reason. A member without a
+ * `group` is an ordinary node of the cluster that offers no service.
  */
 #ifndef RF_TOOLS_REGISTRY_RECONCILE_RECONCILER_H
 #define RF_TOOLS_REGISTRY_RECONCILE_RECONCILER_H
@@ -21,37 +21,37 @@
 enum {
     /* Remembered (member, reason) pairs that have been logged: 32 KiB. Where two fall on the same
      * place the later one wins, so at worst a line is logged again. */
-    RF_INTAKE_TOLD_COUNT = 4096,
+    RF_RECONCILER_TOLD_COUNT = 4096,
     /* Lines a minute: reasons hold what others write, so they could be new every time. What is left
      * out is told the next time that its member is announced. */
-    RF_INTAKE_LINES_MAX = 60,
+    RF_RECONCILER_LINES_MAX = 60,
     /* Places for Go registries. Of two on the same place the later one is remembered. */
-    RF_INTAKE_GO_COUNT = 64,
+    RF_RECONCILER_GO_COUNT = 64,
 };
 
 /* X(kind, name, unit, meaning) */
-#define RF_INTAKE_COUNTERS(X)                                              \
+#define RF_RECONCILER_COUNTERS(X)                                          \
     X(TOTAL, members_refused, "announcements",                             \
       "members left out: their tags make no sense, or a limit is reached") \
     X(TOTAL, members_capped, "announcements",                              \
       "members whose weight was lowered to the largest allowed")           \
     X(TOTAL, member_failures, "failures", "times that a member of a group was declared failed")
 
-RF_COUNTERS_STRUCT(rf_intake_counters, RF_INTAKE_COUNTERS);
+RF_COUNTERS_STRUCT(rf_reconciler_counters, RF_RECONCILER_COUNTERS);
 
-enum { RF_INTAKE_COUNTERS_COUNT = RF_COUNTERS_COUNT(RF_INTAKE_COUNTERS) };
+enum { RF_RECONCILER_COUNTERS_COUNT = RF_COUNTERS_COUNT(RF_RECONCILER_COUNTERS) };
 
-extern const struct rf_counter_info rf_intake_counters_info[RF_INTAKE_COUNTERS_COUNT];
+extern const struct rf_counter_info rf_reconciler_counters_info[RF_RECONCILER_COUNTERS_COUNT];
 
 /* Caller's storage, cache-line aligned, zeroed but for the first three. Threads: the publisher's;
  * the counters may be read by any. */
-struct rf_intake {
-    struct rf_roster *roster; /* borrowed */
+struct rf_reconciler {
+    struct rf_member_table *table; /* borrowed */
     struct rf_log log;
     struct rf_rule default_rule; /* of this registry */
-    struct rf_intake_counters counters;
-    uint64_t told[RF_INTAKE_TOLD_COUNT];
-    uint64_t go_registries[RF_INTAKE_GO_COUNT]; /* hashes of their ids */
+    struct rf_reconciler_counters counters;
+    uint64_t told[RF_RECONCILER_TOLD_COUNT];
+    uint64_t go_registries[RF_RECONCILER_GO_COUNT]; /* hashes of their ids */
 
     uint64_t minute;      /* of the monotonic clock */
     uint32_t lines_count; /* in it */
@@ -60,22 +60,22 @@ struct rf_intake {
 };
 
 /*
- * Brings the roster up to what the event says; nothing is committed.
+ * Brings the member table up to what the event says; nothing is committed.
  *
- * Returns false if memory was short: the roster may lack a change, and an event of kind
+ * Returns false if memory was short: the member table may lack a change, and an event of kind
  * RF_GOSSIP_EVENT_RESYNC with the whole list, applied later, mends it. So it does if `wants_list`
  * is set: members that there was no room for are not announced again when there is.
  */
-bool rf_intake_apply(struct rf_intake *intake, enum rf_gossip_event_kind kind,
-                     const struct rf_gossip_members *members);
+bool rf_reconciler_apply(struct rf_reconciler *reconciler, enum rf_gossip_event_kind kind,
+                         const struct rf_gossip_members *members);
 
 /* Decides which sick members have keys. Call it before each commit. */
-void rf_intake_settle_sick(struct rf_intake *intake);
+void rf_reconciler_settle_sick(struct rf_reconciler *reconciler);
 
 /* Logs the groups of a new catalog whose members begin to disagree on the placement, and those
  * whose placement has changed. Warns of a placement that a Go registry does not follow, and of a
  * member that gets next to no keys. */
-void rf_intake_note_placements(struct rf_intake *intake, const struct rf_catalog *before,
-                               const struct rf_catalog *after);
+void rf_reconciler_note_placements(struct rf_reconciler *reconciler,
+                                   const struct rf_catalog *before, const struct rf_catalog *after);
 
 #endif

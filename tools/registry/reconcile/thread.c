@@ -36,9 +36,9 @@ enum {
 
 struct rf_publisher_thread {
     struct rf_publisher publisher;
-    struct rf_intake intake;
+    struct rf_reconciler reconciler;
     struct rf_history history;
-    struct rf_board *board;
+    struct rf_status_snapshot *board;
     struct rf_gossip_metrics metrics;
     uint64_t metrics_at_ns;   /* when they are copied again */
     struct rf_gossip *gossip; /* borrowed; NULL: not running */
@@ -54,7 +54,7 @@ struct rf_publisher_thread {
     bool is_incomplete;           /* memory was short: the whole list is wanted */
     uint64_t list_at_ns;          /* it is not taken before */
     uint64_t room_at_ns;          /* nor is it to look whether there is room now */
-    bool is_commit_wanted;        /* the roster may have changes that are not in a catalog */
+    bool is_commit_wanted;        /* the member table may have changes that are not in a catalog */
     uint64_t commit_at_ns;        /* memory was short: no catalog is tried before */
     bool is_retired;              /* a retired catalog waits for its readers */
     struct rf_large_group *large; /* is being made; NULL: none is */
@@ -77,34 +77,39 @@ static void take_whole_list(struct rf_publisher_thread *thread)
     if (rf_gossip_members(thread->gossip, &members) < 0) {
         return; /* it is tried again */
     }
-    thread->is_incomplete = !rf_intake_apply(&thread->intake, RF_GOSSIP_EVENT_RESYNC, members);
+    thread->is_incomplete =
+        !rf_reconciler_apply(&thread->reconciler, RF_GOSSIP_EVENT_RESYNC, members);
     thread->is_commit_wanted = true;
     rf_gossip_members_free(members);
 }
 
-static enum rf_contact contact_now(const struct rf_publisher_thread *thread)
+static enum rf_cluster_state current_cluster_state(const struct rf_publisher_thread *thread)
 {
     if (thread->cut_off_ns != 0) {
-        return rf_clock_boot_ns() - thread->cut_off_ns < CUT_OFF_MS_MAX * RF_MS ? RF_CONTACT_CUT_OFF
-                                                                                : RF_CONTACT_LOST;
+        return rf_clock_boot_ns() - thread->cut_off_ns < CUT_OFF_MS_MAX * RF_MS
+                   ? RF_CLUSTER_ISOLATED
+                   : RF_CLUSTER_UNAVAILABLE;
     }
-    return thread->has_joined ? RF_CONTACT_GOOD : RF_CONTACT_UNJOINED;
+    return thread->has_joined ? RF_CLUSTER_CONNECTED : RF_CLUSTER_JOINING;
 }
 
-static void look_at_contact(struct rf_publisher_thread *thread)
+static void look_at_cluster_state(struct rf_publisher_thread *thread)
 {
     static const char *const texts[] = {
-        [RF_CONTACT_GOOD] = "clients get current answers",
-        [RF_CONTACT_UNJOINED] = "groups that are not known here are unavailable",
-        [RF_CONTACT_CUT_OFF] =
+        [RF_CLUSTER_CONNECTED] = "clients get current answers",
+        [RF_CLUSTER_JOINING] = "groups that are not known here are unavailable",
+        [RF_CLUSTER_ISOLATED] =
             ("hardly any member answers this registry: for five minutes clients get "
              "what was so before, marked as stale"),
-        [RF_CONTACT_LOST] = "still hardly any member answers: clients get no answers here any more",
+        [RF_CLUSTER_UNAVAILABLE] =
+            "still hardly any member answers: clients get no answers here any more",
     };
-    const enum rf_contact contact = contact_now(thread);
-    if (rf_roster_set_contact(thread->intake.roster, contact)) {
-        rf_log(&thread->intake.log, contact == RF_CONTACT_GOOD ? RF_LOG_INFO : RF_LOG_WARN,
-               "contact=%s text=\"%s\"", rf_contact_name(contact), texts[contact]);
+    const enum rf_cluster_state cluster_state = current_cluster_state(thread);
+    if (rf_member_table_set_cluster_state(thread->reconciler.table, cluster_state)) {
+        rf_log(&thread->reconciler.log,
+               cluster_state == RF_CLUSTER_CONNECTED ? RF_LOG_INFO : RF_LOG_WARN,
+               "cluster_state=%s text=\"%s\"", rf_cluster_state_name(cluster_state),
+               texts[cluster_state]);
         thread->is_commit_wanted = true;
     }
 }
@@ -116,7 +121,7 @@ static void take_events(struct rf_publisher_thread *thread)
         if (event == NULL) {
             return;
         }
-        if (!rf_intake_apply(&thread->intake, event->kind, &event->members)) {
+        if (!rf_reconciler_apply(&thread->reconciler, event->kind, &event->members)) {
             thread->is_incomplete = true;
         } else if (event->kind == RF_GOSSIP_EVENT_RESYNC) {
             thread->is_incomplete = false;
@@ -134,7 +139,7 @@ static void take_events(struct rf_publisher_thread *thread)
 static void log_failure(const struct rf_publisher_thread *thread, const char *what,
                         const struct rf_error *err)
 {
-    rf_log(&thread->intake.log, RF_LOG_ERROR,
+    rf_log(&thread->reconciler.log, RF_LOG_ERROR,
            "catalog_%s error=\"%s\" text=\"clients get older answers; the next try is in %d ms\"",
            what, err->text, RETRY_INTERVAL_MS);
 }
@@ -143,8 +148,8 @@ static void publish_catalog(struct rf_publisher_thread *thread)
 {
     struct rf_error err = {0};
     struct rf_catalog *catalog = NULL;
-    const struct rf_log *log = &thread->intake.log;
-    int ret = rf_roster_commit(thread->intake.roster, &catalog, &err);
+    const struct rf_log *log = &thread->reconciler.log;
+    int ret = rf_member_table_commit(thread->reconciler.table, &catalog, &err);
     if (ret != 0) {
         log_failure(thread, ret < 0 ? "failed" : "incomplete", &err);
         thread->commit_at_ns = rf_clock_ns() + RETRY_INTERVAL_MS * RF_MS;
@@ -156,14 +161,14 @@ static void publish_catalog(struct rf_publisher_thread *thread)
     rf_log(log, RF_LOG_DEBUG,
            "catalog version=%llu digest=%016llx groups=%zu members=%zu alive=%zu",
            (unsigned long long)catalog->version, (unsigned long long)catalog->digest,
-           catalog->groups_count, catalog->members_count, catalog->alive_count);
+           catalog->groups_count, catalog->members_count, catalog->in_ring_count);
     const struct rf_catalog *before = rf_catalog_of(rf_publisher_current(&thread->publisher));
-    rf_intake_note_placements(&thread->intake, before, catalog);
+    rf_reconciler_note_placements(&thread->reconciler, before, catalog);
     rf_history_add(&thread->history, before, catalog, rf_clock_ns());
-    rf_board_post_history(thread->board, &thread->history);
+    rf_status_snapshot_post_history(thread->board, &thread->history);
     rf_publish(&thread->publisher, &catalog->published);
     thread->is_retired = true;
-    thread->trim_at_ns = rf_clock_ns() + RF_ROSTER_TRIM_AFTER_MS * RF_MS;
+    thread->trim_at_ns = rf_clock_ns() + RF_MEMBER_TABLE_TRIM_AFTER_MS * RF_MS;
     (void)pthread_mutex_lock(&thread->notify_lock); /* cannot fail: it is not held here */
     if (thread->notify != NULL) {
         thread->notify(thread->notify_context);
@@ -187,7 +192,7 @@ static void begin_large(struct rf_publisher_thread *thread)
     if (thread->large != NULL || rf_clock_ns() < thread->large_at_ns) {
         return;
     }
-    thread->large = rf_large_group_take(thread->intake.roster);
+    thread->large = rf_large_group_take(thread->reconciler.table);
     if (thread->large == NULL) {
         return;
     }
@@ -209,7 +214,7 @@ static void end_large(struct rf_publisher_thread *thread)
         RF_ASSERT(ret == 0);
     }
     (void)eventfd_read(thread->large_fd, &made); /* it is readable: the thread has ended */
-    if (rf_large_group_end(thread->intake.roster, thread->large, &err) < 0) {
+    if (rf_large_group_end(thread->reconciler.table, thread->large, &err) < 0) {
         log_failure(thread, "incomplete", &err);
         thread->large_at_ns = rf_clock_ns() + RETRY_INTERVAL_MS * RF_MS;
     }
@@ -234,7 +239,7 @@ static void trim(struct rf_publisher_thread *thread)
 {
     if (thread->trim_at_ns != 0 && !thread->is_retired && rf_clock_ns() >= thread->trim_at_ns) {
         thread->trim_at_ns = 0;
-        rf_roster_trim(thread->intake.roster);
+        rf_member_table_trim(thread->reconciler.table);
         if (mi_collect != NULL) {
             mi_collect(true);
         }
@@ -268,12 +273,12 @@ static void *run(void *context)
             end_large(thread);
         }
         take_events(thread);
-        look_at_contact(thread);
+        look_at_cluster_state(thread);
         copy_metrics(thread);
-        if (thread->is_incomplete || thread->intake.wants_list) {
+        if (thread->is_incomplete || thread->reconciler.wants_list) {
             take_whole_list(thread);
         }
-        rf_intake_settle_sick(&thread->intake);
+        rf_reconciler_settle_sick(&thread->reconciler);
         if (thread->is_commit_wanted && rf_clock_ns() >= thread->commit_at_ns) {
             publish_catalog(thread);
         }
@@ -296,8 +301,8 @@ int rf_publisher_thread_new(struct rf_rule default_rule, bool is_to_join, const 
         return rf_error_set(err, -ENOMEM, "publisher: out of memory");
     }
     memset(thread, 0, sizeof(*thread));
-    thread->intake.log = *log;
-    thread->intake.default_rule = default_rule;
+    thread->reconciler.log = *log;
+    thread->reconciler.default_rule = default_rule;
     rf_gossip_metrics_init(&thread->metrics);
     (void)pthread_mutex_init(&thread->notify_lock, NULL); /* cannot fail with default attributes */
     struct rf_catalog *first = NULL;
@@ -313,19 +318,20 @@ int rf_publisher_thread_new(struct rf_rule default_rule, bool is_to_join, const 
         ret = rf_error_set(err, -errno, "publisher: eventfd: %s", strerror(errno));
         goto fail;
     }
-    ret = rf_roster_new(default_rule, &thread->intake.roster, err);
+    ret = rf_member_table_new(default_rule, &thread->reconciler.table, err);
     if (ret < 0) {
         goto fail;
     }
-    rf_roster_set_large(thread->intake.roster, LARGE_POINTS);
-    thread->board = rf_board_new();
+    rf_member_table_set_large(thread->reconciler.table, LARGE_POINTS);
+    thread->board = rf_status_snapshot_new();
     if (thread->board == NULL) {
         ret = rf_error_set(err, -ENOMEM, "publisher: out of memory");
         goto fail;
     }
     thread->has_joined = !is_to_join;
-    (void)rf_roster_set_contact(thread->intake.roster, contact_now(thread));
-    ret = rf_roster_commit(thread->intake.roster, &first, err);
+    (void)rf_member_table_set_cluster_state(thread->reconciler.table,
+                                            current_cluster_state(thread));
+    ret = rf_member_table_commit(thread->reconciler.table, &first, err);
     if (ret < 0) {
         goto fail;
     }
@@ -335,8 +341,8 @@ int rf_publisher_thread_new(struct rf_rule default_rule, bool is_to_join, const 
     return 0;
 
 fail:
-    rf_board_free(thread->board);
-    rf_roster_free(thread->intake.roster);
+    rf_status_snapshot_free(thread->board);
+    rf_member_table_free(thread->reconciler.table);
     if (thread->stop_fd >= 0) {
         (void)close(thread->stop_fd); /* an eventfd has nothing to lose */
     }
@@ -349,9 +355,9 @@ fail:
 
 struct rf_counters_view rf_publisher_thread_counters(const struct rf_publisher_thread *thread)
 {
-    return (struct rf_counters_view){.info = rf_intake_counters_info,
-                                     .counters = &thread->intake.counters,
-                                     .count = RF_INTAKE_COUNTERS_COUNT};
+    return (struct rf_counters_view){.info = rf_reconciler_counters_info,
+                                     .counters = &thread->reconciler.counters,
+                                     .count = RF_RECONCILER_COUNTERS_COUNT};
 }
 
 struct rf_counters_view
@@ -365,7 +371,7 @@ struct rf_publisher *rf_publisher_thread_publisher(struct rf_publisher_thread *t
     return &thread->publisher;
 }
 
-struct rf_board *rf_publisher_thread_board(struct rf_publisher_thread *thread)
+struct rf_status_snapshot *rf_publisher_thread_board(struct rf_publisher_thread *thread)
 {
     return thread->board;
 }
@@ -430,8 +436,8 @@ void rf_publisher_thread_free(struct rf_publisher_thread *thread)
         return;
     }
     rf_publisher_fini(&thread->publisher);
-    rf_board_free(thread->board);
-    rf_roster_free(thread->intake.roster);
+    rf_status_snapshot_free(thread->board);
+    rf_member_table_free(thread->reconciler.table);
     (void)pthread_mutex_destroy(&thread->notify_lock);
     (void)close(thread->stop_fd); /* an eventfd has nothing to lose */
     (void)close(thread->large_fd);

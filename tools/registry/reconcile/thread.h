@@ -42,7 +42,7 @@ RF_NODISCARD int rf_publisher_thread_new(struct rf_rule default_rule, bool is_to
 struct rf_publisher *rf_publisher_thread_publisher(struct rf_publisher_thread *thread);
 
 /* Where the thread posts the history of changes. Lifetime: the thread's. */
-struct rf_board *rf_publisher_thread_board(struct rf_publisher_thread *thread);
+struct rf_status_snapshot *rf_publisher_thread_board(struct rf_publisher_thread *thread);
 
 /* What it counts of members. Threads: any. Lifetime: the thread's. */
 struct rf_counters_view rf_publisher_thread_counters(const struct rf_publisher_thread *thread);

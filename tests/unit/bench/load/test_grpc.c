@@ -16,7 +16,7 @@ static const char *const messages[] = {"\0\0\0\0\15\12\1a\22\3web\32\3h:1",
                                        "\0\0\0\0\15\12\1b\22\3web\32\3h:2"};
 
 static struct rf_bench_workload workload;
-static struct rf_bench_truth *truth;
+static struct rf_bench_oracle *oracle;
 static struct rf_bench_grpc *grpc;
 static struct rf_bench_tally tally;
 static const uint8_t *written;
@@ -27,7 +27,7 @@ static bool receive(uint8_t type, uint8_t flags, uint32_t stream, const char *pa
     uint8_t frame[64] = {0, 0, size, type, flags, 0, 0, 0, (uint8_t)stream};
     memcpy(frame + 9, payload, size);
     for (size_t i = 0; i < 9U + size; i++) {
-        if (rf_bench_grpc_read(grpc, truth, frame + i, 1, &tally, NULL) != 1) {
+        if (rf_bench_grpc_read(grpc, oracle, frame + i, 1, &tally, NULL) != 1) {
             return false;
         }
     }
@@ -46,7 +46,7 @@ static void reply(uint32_t position, const char *message, uint8_t size, char sta
 
 static const char *right(uint32_t position)
 {
-    return messages[truth->slots[position]];
+    return messages[oracle->slots[position]];
 }
 
 /* A connection with DEPTH calls under way. */
@@ -59,7 +59,8 @@ static int begin(void **state)
                                                     .keys_per_request = 1};
     assert_int_equal(rf_bench_workload_init(&workload, &config, NULL), 0);
     assert_int_equal(
-        rf_bench_truth_build(&workload, RF_RULE(RF_PLACEMENT_V1), 0, members, 2, &truth, NULL), 0);
+        rf_bench_oracle_build(&workload, RF_RULE(RF_PLACEMENT_V1), 0, members, 2, &oracle, NULL),
+        0);
     tally = (struct rf_bench_tally){0};
     grpc = rf_bench_grpc_new(&workload, DEPTH);
     assert_true(receive(SETTINGS, 0, 0, "", 0));
@@ -71,7 +72,7 @@ static int end(void **state)
 {
     (void)state;
     rf_bench_grpc_free(grpc);
-    rf_bench_truth_free(truth);
+    rf_bench_oracle_free(oracle);
     rf_bench_workload_fini(&workload);
     return 0;
 }
@@ -91,7 +92,7 @@ static void replies_in_any_order_are_checked_and_make_room(void **state)
 static void any_other_message_is_wrong(void **state)
 {
     (void)state;
-    reply(0, messages[1 - truth->slots[0]], MESSAGE_SIZE, '0');
+    reply(0, messages[1 - oracle->slots[0]], MESSAGE_SIZE, '0');
     reply(1, right(1), MESSAGE_SIZE - 1, '0');
     reply(2, right(2), MESSAGE_SIZE + 1, '0');
     reply(3, "", 0, '0');

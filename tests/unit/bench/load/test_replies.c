@@ -22,10 +22,10 @@ static const struct rf_bench_member members[] = {
 
 enum { MEMBERS = sizeof(members) / sizeof(members[0]) };
 
-/* A workload with its truth, and right replies to its first requests as one stream. */
+/* A workload with its oracle, and right replies to its first requests as one stream. */
 struct fixture {
     struct rf_bench_workload workload;
-    struct rf_bench_truth *truth;
+    struct rf_bench_oracle *oracle;
     uint8_t stream[STREAM_MAX];
     size_t size;
     size_t ends[REPLIES]; /* of each reply */
@@ -52,8 +52,8 @@ static const struct rf_bench_member *owner_of(uint32_t draw)
 
 static struct rf_wire_owner wire_owner(const struct rf_bench_member *member)
 {
-    return (struct rf_wire_owner){.id = {member->id, strlen(member->id)},
-                                  .addr = {member->addr, strlen(member->addr)}};
+    return (struct rf_wire_owner){.id = rf_slice_text(member->id),
+                                  .addr = rf_slice_text(member->addr)};
 }
 
 static void append_reply(struct fixture *fixture, uint32_t position, uint64_t version)
@@ -97,8 +97,8 @@ static struct fixture *fixture_new(enum rf_bench_protocol protocol, uint32_t key
                                                     .keys_count = 500,
                                                     .keys_per_request = keys_per_request};
     assert_int_equal(rf_bench_workload_init(&fixture->workload, &config, NULL), 0);
-    assert_int_equal(rf_bench_truth_build(&fixture->workload, RF_RULE(RF_PLACEMENT_V1), VERSION,
-                                          members, MEMBERS, &fixture->truth, NULL),
+    assert_int_equal(rf_bench_oracle_build(&fixture->workload, RF_RULE(RF_PLACEMENT_V1), VERSION,
+                                           members, MEMBERS, &fixture->oracle, NULL),
                      0);
     for (uint32_t i = 0; i < REPLIES; i++) {
         append_reply(fixture, i, VERSION);
@@ -109,7 +109,7 @@ static struct fixture *fixture_new(enum rf_bench_protocol protocol, uint32_t key
 
 static void fixture_free(struct fixture *fixture)
 {
-    rf_bench_truth_free(fixture->truth);
+    rf_bench_oracle_free(fixture->oracle);
     rf_bench_workload_fini(&fixture->workload);
     free(fixture);
 }
@@ -122,7 +122,7 @@ static ptrdiff_t read_stream(struct fixture *fixture, const uint8_t *data, size_
     assert_non_null(copy);
     memcpy(copy + 1, data, size);
     ptrdiff_t used =
-        rf_bench_replies_read(&fixture->workload, fixture->truth, &fixture->position, in_flight,
+        rf_bench_replies_read(&fixture->workload, fixture->oracle, &fixture->position, in_flight,
                               copy + 1, size, &fixture->tally, &fixture->err);
     free(copy);
     return used;
@@ -237,7 +237,7 @@ static void moved_keys_of_another_version_are_skipped(void **state)
 {
     (void)state;
     struct fixture *fixture = fixture_new(RF_BENCH_REGISTRY, 1);
-    const struct rf_wire_owner owner = {.id = {"new", 3}, .addr = {"[::1]:9", 7}};
+    const struct rf_wire_owner owner = {.id = RF_SLICE("new"), .addr = RF_SLICE("[::1]:9")};
     fixture->size = 0;
     append_reply(fixture, 0, VERSION);
     append_reply(fixture, 1, VERSION + 1);
@@ -338,8 +338,8 @@ static void unchecked_replies_are_counted_and_their_ids_compared(void **state)
 {
     (void)state;
     struct fixture *fixture = fixture_new(RF_BENCH_REGISTRY, 1);
-    rf_bench_truth_free(fixture->truth);
-    fixture->truth = NULL;
+    rf_bench_oracle_free(fixture->oracle);
+    fixture->oracle = NULL;
     rf_store_le32(fixture->stream + fixture->ends[0] + 8, 77); /* the second's request id */
     assert_int_equal(read_stream(fixture, fixture->stream, fixture->size, REPLIES), fixture->size);
     assert_int_equal(fixture->tally.answered, REPLIES);
@@ -369,10 +369,10 @@ static void the_ceiling_gives_everybody_the_same_bytes(void **state)
     for (uint32_t keys = 1; keys <= 64; keys += 63) {
         struct fixture *fixture = fixture_new(RF_BENCH_CEILING, keys);
         uint8_t *reply = fixture->stream;
-        rf_bench_truth_free(fixture->truth);
-        assert_int_equal(rf_bench_truth_build(&fixture->workload, RF_RULE(RF_PLACEMENT_V1),
-                                              RF_BENCH_CEILING_VERSION, &rf_bench_ceiling_member, 1,
-                                              &fixture->truth, NULL),
+        rf_bench_oracle_free(fixture->oracle);
+        assert_int_equal(rf_bench_oracle_build(&fixture->workload, RF_RULE(RF_PLACEMENT_V1),
+                                               RF_BENCH_CEILING_VERSION, &rf_bench_ceiling_member,
+                                               1, &fixture->oracle, NULL),
                          0);
         size_t size = rf_bench_ceiling_reply(reply, STREAM_MAX, keys);
         if (keys == 1) {

@@ -133,7 +133,7 @@ static void requests_of_many_keys_have_the_next_draws(void **state)
     for (uint32_t i = 0; i < workload.requests_count; i++) {
         const uint8_t *frame = workload.requests + (size_t)i * workload.request_size;
         struct rf_wire_match_many_request request;
-        struct rf_wire_bytes key;
+        struct rf_slice key;
         char expected[RF_BENCH_KEY_SIZE];
         assert_int_equal(rf_wire_match_many_request_decode(
                              frame + RF_WIRE_HEADER_SIZE,

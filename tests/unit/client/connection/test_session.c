@@ -47,7 +47,7 @@ static int teardown(void **state)
 
 static void put_match(uint32_t id)
 {
-    const struct rf_wire_owner owner = {{"web-1", 5}, {"10.0.0.1:80", 11}};
+    const struct rf_wire_owner owner = {RF_SLICE("web-1"), RF_SLICE("10.0.0.1:80")};
     stream_size +=
         rf_wire_match_reply_encode(stream + stream_size, STREAM_SIZE - stream_size, id, 7, &owner);
 }
@@ -55,7 +55,7 @@ static void put_match(uint32_t id)
 static void put_frame(enum rf_wire_op op, uint32_t id, const void *payload, size_t size)
 {
     stream_size += rf_wire_frame_encode(stream + stream_size, STREAM_SIZE - stream_size, op,
-                                        RF_WIRE_OK, id, (struct rf_wire_bytes){payload, size});
+                                        RF_WIRE_OK, id, rf_slice(payload, size));
 }
 
 static void put_error(enum rf_wire_op op, enum rf_wire_status status, uint32_t id, const char *text)
@@ -67,7 +67,7 @@ static void put_error(enum rf_wire_op op, enum rf_wire_status status, uint32_t i
 static void put_told(uint32_t id)
 {
     const struct rf_wire_watch_head head = {
-        .instance = 1, .version = 1, .is_whole = true, .placement = {"v1", 2}};
+        .instance = 1, .version = 1, .is_whole = true, .placement = RF_SLICE("v1")};
     struct rf_wire_list list;
     assert_int_equal(rf_wire_watch_reply_begin(&list, stream + stream_size,
                                                STREAM_SIZE - stream_size, id, &head),
@@ -100,17 +100,18 @@ static void receive_all(void)
 static void ask(enum rf_wire_op op, void *token)
 {
     uint8_t frame[64];
-    size_t size = op == RF_WIRE_MATCH ? rf_wire_match_request_encode(frame, sizeof(frame), 99,
-                                                                     (struct rf_wire_bytes){"w", 1},
-                                                                     (struct rf_wire_bytes){"k", 1})
-                                      : rf_wire_frame_encode(frame, sizeof(frame), op, RF_WIRE_OK,
-                                                             99, (struct rf_wire_bytes){NULL, 0});
+    size_t size =
+        op == RF_WIRE_MATCH
+            ? rf_wire_match_request_encode(frame, sizeof(frame), 99, rf_slice("w", 1),
+                                           rf_slice("k", 1))
+            : rf_wire_frame_encode(frame, sizeof(frame), op, RF_WIRE_OK, 99, rf_slice(NULL, 0));
     assert_int_equal(rf_session_request(&session, frame, size, token, &err), 0);
 }
 
 static int watch(void *token)
 {
-    const struct rf_wire_watch_request request = {.group = {"web", 3}, .instance = 5, .version = 6};
+    const struct rf_wire_watch_request request = {
+        .group = RF_SLICE("web"), .instance = 5, .version = 6};
     return rf_session_watch(&session, now_ns, &request, token, &err);
 }
 

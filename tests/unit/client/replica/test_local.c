@@ -23,7 +23,7 @@
 
 enum { IDS = 24, LOADS_MAX = 3000, THREADS = 4 };
 
-static struct rf_roster *roster;
+static struct rf_member_table *table;
 static struct rf_catalog *catalog;
 static struct rf_watch_cursor cursor;
 static struct rf_replica *replica;
@@ -34,7 +34,7 @@ static int start(void **state)
     (void)state;
     catalog = NULL;
     cursor = (struct rf_watch_cursor){0};
-    assert_int_equal(rf_roster_new(RF_RULE(RF_PLACEMENT_V1), &roster, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_RULE(RF_PLACEMENT_V1), &table, NULL), 0);
     assert_int_equal(rf_replica_new("web", &replica, NULL), 0);
     assert_int_equal(rf_replica_reader_new(replica, &reader), 0);
     rf_replica_connected(replica, "r");
@@ -47,7 +47,7 @@ static int tear_down(void **state)
     regfast_reader_free(reader);
     rf_replica_free(replica);
     rf_catalog_free(catalog);
-    rf_roster_free(roster);
+    rf_member_table_free(table);
     return 0;
 }
 
@@ -55,7 +55,7 @@ static void put(const char *id, const char *addr, uint32_t replicas, enum rf_mem
 {
     const struct rf_member member = {
         .id = id, .group = "web", .addr = addr, .replicas = replicas, .state = state};
-    assert_true(rf_roster_put(roster, &member, NULL) >= 0);
+    assert_true(rf_member_table_put(table, &member, NULL) >= 0);
 }
 
 static void put_number(int number, uint32_t replicas, enum rf_member_state state)
@@ -70,13 +70,13 @@ static const struct rf_group *group_now(void)
     return rf_catalog_group(catalog, "web", 3);
 }
 
-/* Tells the replica what the roster is now. */
+/* Tells the replica what the member table is now. */
 static int tell(void)
 {
     static uint8_t frame[RF_WIRE_PAGE_SIZE_MAX];
     struct rf_catalog *next = NULL;
     int code = 0;
-    assert_int_equal(rf_roster_commit(roster, &next, NULL), 0);
+    assert_int_equal(rf_member_table_commit(table, &next, NULL), 0);
     if (next != NULL) {
         rf_catalog_free(catalog);
         catalog = next;
@@ -266,7 +266,7 @@ static void begin(uint64_t key, double factor)
     loads[wanted]++;
     const struct rf_group *group = group_now();
     struct rf_member member = {0};
-    assert_true(rf_roster_find(roster, owner.id, &member));
+    assert_true(rf_member_table_find(table, owner.id, &member));
     const double share = (double)member.replicas / (double)rf_ring_points_count(group->ring);
     assert_true((double)loads[wanted] <=
                 ceil(factor * (double)sum_of_loads() * share * (1 + 1e-12)));
@@ -299,7 +299,7 @@ static void change_members(struct rf_random *random)
     case 1: {
         char id[16];
         (void)snprintf(id, sizeof(id), "m%d", number);
-        (void)rf_roster_remove(roster, id);
+        (void)rf_member_table_remove(table, id);
         break;
     }
     default:

@@ -55,12 +55,12 @@ static int tell(const struct truth *truth)
                                                 .version = truth->version,
                                                 .digest = digest,
                                                 .is_whole = part == 0,
-                                                .placement = {"v1", 2}};
+                                                .placement = RF_SLICE("v1")};
         assert_int_equal(rf_wire_watch_reply_begin(&list, frame, sizeof(frame), 1, &head), 0);
         for (int i = part; i < truth->count; i += 2) {
             describe(i, id, &member);
             const struct rf_wire_member entry = {
-                .owner = {{id, strlen(id)}, {member.addr, strlen(member.addr)}}, .replicas = 5};
+                .owner = {rf_slice_text(id), rf_slice_text(member.addr)}, .replicas = 5};
             if (i != truth->without) {
                 assert_int_equal(rf_wire_watch_reply_add_member(&list, &entry), 0);
             }
@@ -86,7 +86,7 @@ static void assert_published(const struct truth *truth)
     } else {
         assert_int_equal(code, 0);
         assert_int_equal(owner.version, truth->version);
-        assert_int_equal(status.alive_count, truth->count - (truth->without >= 0));
+        assert_int_equal(status.in_ring_count, truth->count - (truth->without >= 0));
     }
 }
 

@@ -32,7 +32,7 @@ static const uint64_t ms = 1000000;
 
 /* A registry, as far as its watchers see it. */
 struct server {
-    struct rf_roster *roster;
+    struct rf_member_table *table;
     struct rf_catalog *catalog;
     uint64_t instance;
 };
@@ -58,7 +58,7 @@ static const struct rf_group *group_of(const struct server *server)
 static void commit(struct server *server)
 {
     struct rf_catalog *next = NULL;
-    assert_int_equal(rf_roster_commit(server->roster, &next, NULL), 0);
+    assert_int_equal(rf_member_table_commit(server->table, &next, NULL), 0);
     if (next != NULL) {
         rf_catalog_free(server->catalog);
         server->catalog = next;
@@ -69,14 +69,14 @@ static void start_server(struct server *server)
 {
     server->instance = ++instances;
     server->catalog = NULL;
-    assert_int_equal(rf_roster_new(RF_RULE(placement), &server->roster, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_RULE(placement), &server->table, NULL), 0);
     commit(server);
 }
 
 static void stop_server(struct server *server)
 {
     rf_catalog_free(server->catalog);
-    rf_roster_free(server->roster);
+    rf_member_table_free(server->table);
 }
 
 static void id_of(int number, char id[RF_NAME_SIZE_MAX + 1])
@@ -95,14 +95,14 @@ static void put(struct server *server, int number, uint32_t replicas, enum rf_me
                    number % 5 == 0 ? ".and.so.on.and.so.on.and.so.on" : "");
     const struct rf_member member = {
         .id = id, .group = "web", .addr = addr, .replicas = replicas, .state = state};
-    assert_true(rf_roster_put(server->roster, &member, NULL) >= 0);
+    assert_true(rf_member_table_put(server->table, &member, NULL) >= 0);
 }
 
 static void forget(struct server *server, int number)
 {
     char id[RF_NAME_SIZE_MAX + 1];
     id_of(number, id);
-    (void)rf_roster_remove(server->roster, id);
+    (void)rf_member_table_remove(server->table, id);
 }
 
 /* ---- the connection ---- */
@@ -215,7 +215,7 @@ static void assert_published(const struct server *server)
     assert_int_equal(status.version, version);
     assert_true(status.digest == (group == NULL ? 0 : group->digest));
     assert_int_equal(status.members_count, group == NULL ? 0 : group->members_count);
-    assert_int_equal(status.alive_count, group == NULL ? 0 : group->alive_count);
+    assert_int_equal(status.in_ring_count, group == NULL ? 0 : group->in_ring_count);
     assert_int_equal(status.state, REGFAST_WATCH_LIVE);
     assert_int_equal(status.age_ms, 0);
     assert_int_equal(status.server[7] - '0', server - servers);
@@ -297,7 +297,7 @@ static void change_something(struct rf_random *random, struct server *server)
                                          : all_states < 4                  ? RF_MEMBER_FAILED
                                          : rf_random_below(random, 2) == 0 ? RF_MEMBER_LEFT
                                                                            : RF_MEMBER_FAILED;
-            const int code = rf_roster_set_state(server->roster, id, state, NULL);
+            const int code = rf_member_table_set_state(server->table, id, state, NULL);
             assert_true(code >= 0 || code == -EINVAL); /* who drains has no weight to fail with */
         }
         break;
@@ -401,19 +401,19 @@ static void step(struct rf_random *random, struct in_ring *ring, struct counts *
                                                               : rf_random_below(random, 4);
     const int code = take_page((uint32_t)count_max);
     const struct rf_group *group = group_of(connected);
-    const size_t alive_count = group == NULL ? 0 : group->alive_count;
-    if (alive_count == 0 && (code == RF_EUNAVAILABLE || code == 1)) {
+    const size_t in_ring_count = group == NULL ? 0 : group->in_ring_count;
+    if (in_ring_count == 0 && (code == RF_EUNAVAILABLE || code == 1)) {
         note_gone(ring, group);
     }
     if (code == RF_EUNAVAILABLE) {
         const bool knows_few = 2 * count_known(ring, group) < ring->count;
         counts->refused++;
-        counts->young += alive_count > 0;
-        assert_true(alive_count == 0 || knows_few);
+        counts->young += in_ring_count > 0;
+        assert_true(in_ring_count == 0 || knows_few);
         assert_true(ring->count > 0);
         assert_int_equal(status_now().state, REGFAST_WATCH_STALE);
         assert_int_equal(status_now().refused, refused + 1);
-        assert_int_equal(status_now().alive_count, ring->count);
+        assert_int_equal(status_now().in_ring_count, ring->count);
         struct regfast_owner owner;
         assert_int_equal(regfast_local_match(reader, "k", 1, &owner), 0);
         assert_true(ring->is_in[number_of(owner.id)]);
@@ -421,7 +421,7 @@ static void step(struct rf_random *random, struct in_ring *ring, struct counts *
         counts->updates++;
         assert_false(rf_watch_is_behind(&cursor, group));
         assert_published(connected);
-        if (alive_count == 0 && ring->count > 0) {
+        if (in_ring_count == 0 && ring->count > 0) {
             counts->empty++;
             assert_int_equal(count_not_gone(ring), 0);
         }
@@ -618,7 +618,7 @@ static void digest_that_is_not_that_of_the_members_starts_anew(void **state)
     assert_int_equal(rf_replica_page(replica, &page, now_ns, &err), RF_EDIGEST);
     assert_true(strstr(err.text, "digest") != NULL && strstr(err.text, "web") != NULL);
     assert_int_equal(status_now().full_copies, 1);
-    assert_int_equal(status_now().alive_count, 1);
+    assert_int_equal(status_now().in_ring_count, 1);
     page.head.digest--;
     assert_int_equal(rf_replica_page(replica, &page, now_ns, &err), RF_EMALFORMED);
     rf_replica_resume(replica, &instance, &version);
@@ -648,7 +648,8 @@ static void pages_that_do_not_follow_are_refused(void **state)
     const uint64_t instance = servers[0].instance;
     connect_to(&servers[0]);
     assert_int_equal(
-        take_odd(&(struct rf_wire_watch_head){.instance = instance, .placement = {"v1", 2}}, false),
+        take_odd(&(struct rf_wire_watch_head){.instance = instance, .placement = RF_SLICE("v1")},
+                 false),
         RF_EMALFORMED); /* changes to nothing */
     put(&servers[0], 1, 1, RF_MEMBER_ALIVE);
     commit(&servers[0]);
@@ -657,7 +658,7 @@ static void pages_that_do_not_follow_are_refused(void **state)
     struct rf_wire_watch_head head = {.instance = instance,
                                       .version = 1,
                                       .digest = group_of(&servers[0])->digest,
-                                      .placement = {"v1", 2}};
+                                      .placement = RF_SLICE("v1")};
     assert_int_equal(take_odd(&head, false), RF_EMALFORMED); /* back in time */
     connect_to(&servers[0]);
     head.version = 5;
@@ -706,7 +707,7 @@ static void whole_group_may_be_replaced_by_another_of_the_largest_size(void **st
             (void)snprintf(id, sizeof(id), "m%d", round * MANY + i);
             const struct rf_member member = {
                 .id = id, .group = "web", .addr = "h:1", .replicas = 1, .state = RF_MEMBER_ALIVE};
-            assert_int_equal(rf_roster_put(servers[round].roster, &member, NULL), 1);
+            assert_int_equal(rf_member_table_put(servers[round].table, &member, NULL), 1);
         }
         commit(&servers[round]);
         connect_to(&servers[round]);
@@ -717,7 +718,7 @@ static void whole_group_may_be_replaced_by_another_of_the_largest_size(void **st
         } else {
             assert_int_equal(take_update(), 1);
         }
-        assert_int_equal(status_now().alive_count, MANY);
+        assert_int_equal(status_now().in_ring_count, MANY);
         assert_answers(group_of(&servers[round]), group_of(&servers[round])->version);
     }
 }
@@ -729,19 +730,19 @@ static void update_over_a_limit_leaves_the_old_answers(void **state)
     commit(&servers[0]);
     connect_to(&servers[0]);
     assert_int_equal(take_update(), 1);
-    /* No honest registry can say so: its own roster would not take them. */
+    /* No honest registry can say so: its own member table would not take them. */
     static uint8_t frame[RF_WIRE_PAGE_SIZE_MAX];
     int code = 0;
     for (int i = 0; code == 0; i++) {
         struct rf_wire_list list;
         struct rf_wire_watch_reply page;
         const struct rf_wire_watch_head head = {
-            .instance = 77, .version = 1, .is_whole = i == 0, .placement = {"v1", 2}};
+            .instance = 77, .version = 1, .is_whole = i == 0, .placement = RF_SLICE("v1")};
         assert_int_equal(rf_wire_watch_reply_begin(&list, frame, sizeof(frame), 1, &head), 0);
         for (int j = 0; j < 1000; j++) {
             char id[16];
             (void)snprintf(id, sizeof(id), "%d", i * 1000 + j);
-            const struct rf_wire_member member = {.owner = {{id, strlen(id)}, {"h:1", 3}},
+            const struct rf_wire_member member = {.owner = {rf_slice_text(id), RF_SLICE("h:1")},
                                                   .replicas = RF_REPLICAS_MAX};
             assert_int_equal(rf_wire_watch_reply_add_member(&list, &member), 0);
         }

@@ -14,7 +14,7 @@ enum { THINGS = 5000, STEPS = 100000 };
 struct thing {
     uint32_t key;
     bool is_in;
-    struct rf_table_link link;
+    struct rf_hash_table_link link;
 };
 
 static struct thing things[THINGS];
@@ -25,11 +25,11 @@ static uint64_t hash_of(uint32_t key)
     return (key % (THINGS / 10)) * UINT64_C(0x9e3779b97f4a7c15);
 }
 
-static struct thing *find(const struct rf_table *table, uint32_t key)
+static struct thing *find(const struct rf_hash_table *table, uint32_t key)
 {
-    struct rf_table_link *link = rf_table_find(table, hash_of(key));
+    struct rf_hash_table_link *link = rf_hash_table_find(table, hash_of(key));
     while (link != NULL && RF_CONTAINER(link, struct thing, link)->key != key) {
-        link = rf_table_next(link);
+        link = rf_hash_table_next(link);
     }
     return link == NULL ? NULL : RF_CONTAINER(link, struct thing, link);
 }
@@ -37,19 +37,19 @@ static struct thing *find(const struct rf_table *table, uint32_t key)
 static void an_empty_table_finds_nothing(void **state)
 {
     (void)state;
-    struct rf_table table = {0};
-    assert_null(rf_table_find(&table, 0));
-    rf_table_shrink(&table);
-    assert_true(rf_table_reserve(&table));
-    assert_null(rf_table_find(&table, 0));
-    rf_table_fini(&table);
-    assert_null(rf_table_find(&table, 0));
+    struct rf_hash_table table = {0};
+    assert_null(rf_hash_table_find(&table, 0));
+    rf_hash_table_shrink(&table);
+    assert_true(rf_hash_table_reserve(&table));
+    assert_null(rf_hash_table_find(&table, 0));
+    rf_hash_table_fini(&table);
+    assert_null(rf_hash_table_find(&table, 0));
 }
 
 static void finds_what_is_in_it_through_any_history(void **state)
 {
     (void)state;
-    struct rf_table table = {0};
+    struct rf_hash_table table = {0};
     struct rf_random random = {1};
     size_t count = 0;
     for (int step = 0; step < STEPS; step++) {
@@ -60,13 +60,13 @@ static void finds_what_is_in_it_through_any_history(void **state)
         assert_ptr_equal(find(&table, key), thing->is_in ? thing : NULL);
         if (wants_more && !thing->is_in) {
             thing->key = key;
-            assert_true(rf_table_reserve(&table));
-            rf_table_insert(&table, &thing->link, hash_of(key));
+            assert_true(rf_hash_table_reserve(&table));
+            rf_hash_table_insert(&table, &thing->link, hash_of(key));
             thing->is_in = true;
             count++;
         } else if (!wants_more && thing->is_in) {
-            rf_table_remove(&table, &thing->link);
-            rf_table_shrink(&table);
+            rf_hash_table_remove(&table, &thing->link);
+            rf_hash_table_shrink(&table);
             thing->is_in = false;
             count--;
         }
@@ -77,39 +77,39 @@ static void finds_what_is_in_it_through_any_history(void **state)
         assert_ptr_equal(find(&table, key), things[key].is_in ? &things[key] : NULL);
         things[key].is_in = false;
     }
-    rf_table_fini(&table);
+    rf_hash_table_fini(&table);
 }
 
 struct visit {
-    struct rf_table *table;
+    struct rf_hash_table *table;
     size_t seen_count;
 };
 
-static void remove_odd(struct rf_table_link *link, void *context)
+static void remove_odd(struct rf_hash_table_link *link, void *context)
 {
     struct visit *visit = context;
     visit->seen_count++;
     if (RF_CONTAINER(link, struct thing, link)->key % 2 == 1) {
-        rf_table_remove(visit->table, link);
+        rf_hash_table_remove(visit->table, link);
     }
 }
 
 static void a_visit_sees_each_thing_once_and_may_remove_it(void **state)
 {
     (void)state;
-    struct rf_table table = {0};
+    struct rf_hash_table table = {0};
     for (uint32_t key = 0; key < THINGS; key++) {
         things[key].key = key;
-        assert_true(rf_table_reserve(&table));
-        rf_table_insert(&table, &things[key].link, hash_of(key));
+        assert_true(rf_hash_table_reserve(&table));
+        rf_hash_table_insert(&table, &things[key].link, hash_of(key));
     }
     struct visit visit = {&table, 0};
-    rf_table_visit(&table, remove_odd, &visit);
+    rf_hash_table_visit(&table, remove_odd, &visit);
     assert_int_equal(visit.seen_count, THINGS);
     assert_int_equal(table.count, THINGS / 2);
     assert_non_null(find(&table, 2));
     assert_null(find(&table, 3));
-    rf_table_fini(&table);
+    rf_hash_table_fini(&table);
 }
 
 int main(void)

@@ -23,7 +23,7 @@ static int put(const char *group, const char *id, const char *addr, uint32_t rep
 {
     const struct rf_member member = {
         .id = id, .group = group, .addr = addr, .replicas = replicas, .state = state};
-    return rf_roster_put(roster, &member, NULL);
+    return rf_member_table_put(table, &member, NULL);
 }
 
 static int put_alive(const char *group, const char *id)
@@ -34,7 +34,7 @@ static int put_alive(const char *group, const char *id)
 static void assert_nothing_to_commit(void)
 {
     struct rf_catalog *catalog = NULL;
-    assert_int_equal(rf_roster_commit(roster, &catalog, NULL), 0);
+    assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
     assert_null(catalog);
 }
 
@@ -82,7 +82,7 @@ static void the_first_commit_makes_a_catalog_even_if_it_is_empty(void **state)
     assert_nothing_to_commit();
     rf_catalog_free(catalog);
     rf_catalog_free(NULL);
-    rf_roster_free(NULL);
+    rf_member_table_free(NULL);
 }
 
 static void members_come_sorted_in_sorted_groups(void **state)
@@ -97,16 +97,16 @@ static void members_come_sorted_in_sorted_groups(void **state)
     struct rf_catalog *first = commit();
     assert_string_equal(show(first, text, sizeof(text)), "db: y(leaving) z; web: a b c(left)");
     assert_int_equal(first->members_count, 5);
-    assert_int_equal(first->alive_count, 4);
+    assert_int_equal(first->in_ring_count, 4);
     assert_int_equal(put_alive("web", "bb"), 1);
     assert_int_equal(put_alive("web", "0"), 1);
-    assert_int_equal(rf_roster_remove(roster, "b"), 1);
-    assert_int_equal(rf_roster_remove(roster, "b"), 0);
+    assert_int_equal(rf_member_table_remove(table, "b"), 1);
+    assert_int_equal(rf_member_table_remove(table, "b"), 0);
     struct rf_catalog *second = commit();
     assert_string_equal(show(second, text, sizeof(text)), "db: y(leaving) z; web: 0 a bb c(left)");
     assert_string_equal(show(first, text, sizeof(text)), "db: y(leaving) z; web: a b c(left)");
     rf_catalog_free(first);
-    (void)roster_tear_down(state); /* catalogs live on */
+    (void)member_table_tear_down(state); /* catalogs live on */
     rf_catalog_check(second);
     rf_catalog_free(second);
 }
@@ -177,7 +177,7 @@ static void leaving_keeps_ring_and_digest_left_and_failed_do_not(void **state)
     }
     assert_ptr_equal(groups[1]->ring, groups[0]->ring);
     assert_int_equal(groups[1]->digest, groups[0]->digest);
-    assert_int_equal(groups[2]->alive_count, 1);
+    assert_int_equal(groups[2]->in_ring_count, 1);
     assert_true(groups[2]->digest != groups[0]->digest);
     for (uint64_t hash = 0; hash < 100; hash++) {
         assert_string_equal(owner_id(groups[2], hash << 57), "b");
@@ -205,7 +205,7 @@ static void nothing_changed_makes_no_catalog(void **state)
     assert_int_equal(put_alive("web", "a"), 1);
     struct rf_catalog *first = commit();
     assert_int_equal(put_alive("web", "a"), 0);
-    assert_int_equal(rf_roster_remove(roster, "nobody"), 0);
+    assert_int_equal(rf_member_table_remove(table, "nobody"), 0);
     assert_nothing_to_commit();
     rf_catalog_free(first);
 }
@@ -244,19 +244,19 @@ static void sweep_forgets_who_was_not_named_since_the_mark(void **state)
         assert_int_equal(put_alive(*ids < 'e' ? "web" : "db", id), 1);
     }
     struct rf_catalog *first = commit();
-    rf_roster_mark(roster);
+    rf_member_table_mark(table);
     assert_int_equal(put_alive("web", "b"), 0); /* as it was: named all the same */
     assert_int_equal(put_alive("web", "f"), 1); /* moved */
     assert_int_equal(put_alive("web", "x"), 1); /* new */
     /* Not fit to be a member: names nobody. */
     assert_int_equal(put("web", "c", "h:1", 0, RF_MEMBER_ALIVE), -EINVAL);
-    assert_int_equal(rf_roster_sweep(roster), 6);
-    assert_int_equal(rf_roster_members_count(roster), 3);
+    assert_int_equal(rf_member_table_sweep(table), 6);
+    assert_int_equal(rf_member_table_members_count(table), 3);
     struct rf_catalog *second = commit();
     assert_string_equal(show(second, text, sizeof(text)), "web: b f x");
-    assert_int_equal(rf_roster_sweep(roster), 0);
-    rf_roster_mark(roster);
-    assert_int_equal(rf_roster_sweep(roster), 3);
+    assert_int_equal(rf_member_table_sweep(table), 0);
+    rf_member_table_mark(table);
+    assert_int_equal(rf_member_table_sweep(table), 3);
     struct rf_catalog *third = commit();
     assert_int_equal(third->groups_count, 0);
     rf_catalog_free(first);
@@ -312,7 +312,7 @@ static void bad_members_are_refused_and_nobody_else_is(void **state)
     assert_int_equal(put("web", "b", "h:1", 0, RF_MEMBER_ALIVE), -EINVAL);
     const struct rf_member heavy = {
         .id = "b", .group = "web", .addr = "h:1", .replicas = RF_REPLICAS_MAX + 1};
-    assert_int_equal(rf_roster_put(roster, &heavy, &err), -EINVAL);
+    assert_int_equal(rf_member_table_put(table, &heavy, &err), -EINVAL);
     assert_string_equal(err.text, "member 'b': replicas 65536: allowed 1..65535");
     struct rf_catalog *catalog = commit();
     assert_string_equal(show(catalog, text, sizeof(text)), "web: a");
@@ -322,17 +322,17 @@ static void bad_members_are_refused_and_nobody_else_is(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        ROSTER_TEST(the_first_commit_makes_a_catalog_even_if_it_is_empty),
-        ROSTER_TEST(members_come_sorted_in_sorted_groups),
-        ROSTER_TEST(untouched_groups_are_shared_and_keep_their_version),
-        ROSTER_TEST(an_address_change_keeps_the_ring_but_not_version_and_digest),
-        ROSTER_TEST(leaving_keeps_ring_and_digest_left_and_failed_do_not),
-        ROSTER_TEST(nothing_changed_makes_no_catalog),
-        ROSTER_TEST(a_member_that_moves_is_in_one_group_only),
-        ROSTER_TEST(sweep_forgets_who_was_not_named_since_the_mark),
-        ROSTER_TEST(group_names_are_found_by_size_not_by_nul),
-        ROSTER_TEST(group_names_cannot_be_picked_for_one_place),
-        ROSTER_TEST(bad_members_are_refused_and_nobody_else_is),
+        MEMBER_TABLE_TEST(the_first_commit_makes_a_catalog_even_if_it_is_empty),
+        MEMBER_TABLE_TEST(members_come_sorted_in_sorted_groups),
+        MEMBER_TABLE_TEST(untouched_groups_are_shared_and_keep_their_version),
+        MEMBER_TABLE_TEST(an_address_change_keeps_the_ring_but_not_version_and_digest),
+        MEMBER_TABLE_TEST(leaving_keeps_ring_and_digest_left_and_failed_do_not),
+        MEMBER_TABLE_TEST(nothing_changed_makes_no_catalog),
+        MEMBER_TABLE_TEST(a_member_that_moves_is_in_one_group_only),
+        MEMBER_TABLE_TEST(sweep_forgets_who_was_not_named_since_the_mark),
+        MEMBER_TABLE_TEST(group_names_are_found_by_size_not_by_nul),
+        MEMBER_TABLE_TEST(group_names_cannot_be_picked_for_one_place),
+        MEMBER_TABLE_TEST(bad_members_are_refused_and_nobody_else_is),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

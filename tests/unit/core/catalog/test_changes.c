@@ -67,12 +67,12 @@ static void bring_up_to_date(struct view *view, const struct rf_group *group)
     view->version = group->version;
 }
 
-static void change_something(struct rf_roster *changed, struct rf_random *random)
+static void change_something(struct rf_member_table *changed, struct rf_random *random)
 {
     char id[16];
     (void)snprintf(id, sizeof(id), "m%u", (unsigned)rf_random_below(random, IDS));
     if (rf_random_below(random, 3) == 0) {
-        (void)rf_roster_remove(changed, id);
+        (void)rf_member_table_remove(changed, id);
         return;
     }
     /* Sometimes in another group, which is as good as gone for the one that is looked at. */
@@ -83,7 +83,7 @@ static void change_something(struct rf_roster *changed, struct rf_random *random
         .replicas = 1 + (uint32_t)rf_random_below(random, 3),
         .state = (enum rf_member_state)rf_random_below(random, 4),
     };
-    assert_true(rf_roster_put(changed, &member, NULL) >= 0);
+    assert_true(rf_member_table_put(changed, &member, NULL) >= 0);
 }
 
 /* Returns how many views were old enough to be brought up to date. */
@@ -113,10 +113,10 @@ static void what_has_changed_brings_any_earlier_view_up_to_date(void **state)
     size_t usable = 0;
     for (int step = 0; step < STEPS; step++) {
         for (uint64_t n = 1 + rf_random_below(&random, 4); n > 0; n--) {
-            change_something(roster, &random);
+            change_something(table, &random);
         }
         struct rf_catalog *catalog = NULL;
-        assert_int_equal(rf_roster_commit(roster, &catalog, NULL), 0);
+        assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
         const struct rf_group *group =
             catalog == NULL ? NULL : rf_catalog_group(catalog, "web", strlen("web"));
         if (group != NULL) {
@@ -135,18 +135,18 @@ static struct rf_large_group *end_and_take(struct rf_large_group *large)
 {
     if (large != NULL) {
         rf_large_group_make(large);
-        assert_int_equal(rf_large_group_end(roster, large, NULL), 0);
+        assert_int_equal(rf_large_group_end(table, large, NULL), 0);
     }
-    return rf_large_group_take(roster);
+    return rf_large_group_take(table);
 }
 
-static void assert_equal_catalogs(struct rf_roster *a, struct rf_roster *b)
+static void assert_equal_catalogs(struct rf_member_table *a, struct rf_member_table *b)
 {
     struct rf_catalog *catalogs[2] = {NULL, NULL};
-    (void)rf_roster_set_contact(a, RF_CONTACT_CUT_OFF); /* so that there is one */
-    (void)rf_roster_set_contact(b, RF_CONTACT_CUT_OFF);
-    assert_int_equal(rf_roster_commit(a, &catalogs[0], NULL), 0);
-    assert_int_equal(rf_roster_commit(b, &catalogs[1], NULL), 0);
+    (void)rf_member_table_set_cluster_state(a, RF_CLUSTER_ISOLATED); /* so that there is one */
+    (void)rf_member_table_set_cluster_state(b, RF_CLUSTER_ISOLATED);
+    assert_int_equal(rf_member_table_commit(a, &catalogs[0], NULL), 0);
+    assert_int_equal(rf_member_table_commit(b, &catalogs[1], NULL), 0);
     assert_int_equal(catalogs[0]->digest, catalogs[1]->digest);
     assert_int_equal(catalogs[0]->groups_count, catalogs[1]->groups_count);
     assert_int_equal(catalogs[0]->members_count, catalogs[1]->members_count);
@@ -165,9 +165,9 @@ static void groups_that_are_made_apart_change_as_others_do(void **state)
 {
     (void)state;
     struct rf_random random = {.state = 20261221};
-    struct rf_roster *plain = NULL;
-    assert_int_equal(rf_roster_new(RF_RULE(RF_PLACEMENT_V1), &plain, NULL), 0);
-    rf_roster_set_large(roster, 4);
+    struct rf_member_table *plain = NULL;
+    assert_int_equal(rf_member_table_new(RF_RULE(RF_PLACEMENT_V1), &plain, NULL), 0);
+    rf_member_table_set_large(table, 4);
     struct view *views = calloc(VIEWS, sizeof(views[0]));
     assert_non_null(views);
     size_t count = 0;
@@ -177,7 +177,7 @@ static void groups_that_are_made_apart_change_as_others_do(void **state)
     for (int step = 0; step < 4 * STEPS; step++) {
         for (uint64_t n = 1 + rf_random_below(&random, 4); n > 0; n--) {
             struct rf_random same = random;
-            change_something(roster, &random);
+            change_something(table, &random);
             change_something(plain, &same);
         }
         if (rf_random_below(&random, 3) == 0) {
@@ -185,7 +185,7 @@ static void groups_that_are_made_apart_change_as_others_do(void **state)
             taken_count += large != NULL;
         }
         struct rf_catalog *catalog = NULL;
-        assert_int_equal(rf_roster_commit(roster, &catalog, NULL), 0);
+        assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
         const struct rf_group *group =
             catalog == NULL ? NULL : rf_catalog_group(catalog, "web", strlen("web"));
         if (catalog != NULL) {
@@ -199,52 +199,52 @@ static void groups_that_are_made_apart_change_as_others_do(void **state)
         if (step % 100 == 0) {
             do {
                 large = end_and_take(large);
-                assert_int_equal(rf_roster_commit(roster, &catalog, NULL), 0);
+                assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
                 rf_catalog_free(catalog);
             } while (large != NULL);
-            assert_equal_catalogs(roster, plain);
-            (void)rf_roster_set_contact(roster, RF_CONTACT_GOOD);
-            (void)rf_roster_set_contact(plain, RF_CONTACT_GOOD);
+            assert_equal_catalogs(table, plain);
+            (void)rf_member_table_set_cluster_state(table, RF_CLUSTER_CONNECTED);
+            (void)rf_member_table_set_cluster_state(plain, RF_CLUSTER_CONNECTED);
         }
     }
     assert_true(usable > STEPS);
     assert_true(taken_count > STEPS / 4);
     if (large != NULL) {
         rf_large_group_make(large);
-        assert_int_equal(rf_large_group_end(roster, large, NULL), 0);
+        assert_int_equal(rf_large_group_end(table, large, NULL), 0);
     }
     free(views);
-    rf_roster_free(plain);
+    rf_member_table_free(plain);
 }
 
 static void put(const char *id)
 {
     const struct rf_member member = {
         .id = id, .group = "web", .addr = "10.0.0.1:80", .replicas = 1, .state = RF_MEMBER_ALIVE};
-    assert_int_equal(rf_roster_put(roster, &member, NULL), 1);
+    assert_int_equal(rf_member_table_put(table, &member, NULL), 1);
 }
 
 static void a_group_that_is_made_apart_does_not_keep_the_others(void **state)
 {
     (void)state;
-    rf_roster_set_large(roster, 2);
+    rf_member_table_set_large(table, 2);
     put("a");
     put("b");
     struct rf_catalog *catalog = commit();
     assert_int_equal(catalog->groups_count, 0);
     rf_catalog_free(catalog);
-    struct rf_large_group *large = rf_large_group_take(roster);
+    struct rf_large_group *large = rf_large_group_take(table);
     assert_non_null(large);
-    assert_null(rf_large_group_take(roster));
+    assert_null(rf_large_group_take(table));
     const struct rf_member other = {
         .id = "c", .group = "db", .addr = "x:1", .replicas = 1, .state = RF_MEMBER_ALIVE};
-    assert_int_equal(rf_roster_put(roster, &other, NULL), 1);
+    assert_int_equal(rf_member_table_put(table, &other, NULL), 1);
     catalog = commit();
     assert_int_equal(catalog->groups_count, 1);
     const uint64_t absent_version = catalog->version;
     rf_catalog_free(catalog);
     rf_large_group_make(large);
-    assert_int_equal(rf_large_group_end(roster, large, NULL), 0);
+    assert_int_equal(rf_large_group_end(table, large, NULL), 0);
     catalog = commit();
     assert_int_equal(catalog->groups_count, 2);
     /* Who was told that it is absent is told all of it. */
@@ -256,22 +256,22 @@ static void put_weight(const char *group, uint32_t replicas)
 {
     const struct rf_member member = {
         .id = group, .group = group, .addr = "x:1", .replicas = replicas, .state = RF_MEMBER_ALIVE};
-    assert_int_equal(rf_roster_put(roster, &member, NULL), 1);
+    assert_int_equal(rf_member_table_put(table, &member, NULL), 1);
 }
 
 static void groups_that_are_made_apart_take_turns(void **state)
 {
     (void)state;
-    rf_roster_set_large(roster, 2);
+    rf_member_table_set_large(table, 2);
     put_weight("larger", 100);
     static const size_t members[] = {1, 2, 2}; /* in the catalog */
     for (uint32_t i = 0; i < 3; i++) {
         put_weight("busy", 10 + i); /* changes before each turn */
         rf_catalog_free(commit());
-        struct rf_large_group *large = rf_large_group_take(roster);
+        struct rf_large_group *large = rf_large_group_take(table);
         assert_non_null(large);
         rf_large_group_make(large);
-        assert_int_equal(rf_large_group_end(roster, large, NULL), 0);
+        assert_int_equal(rf_large_group_end(table, large, NULL), 0);
         struct rf_catalog *catalog = commit();
         assert_int_equal(catalog->members_count, members[i]);
         rf_catalog_free(catalog);
@@ -281,19 +281,19 @@ static void groups_that_are_made_apart_take_turns(void **state)
 static void a_group_that_is_made_apart_never_has_three_rings(void **state)
 {
     (void)state;
-    rf_roster_set_large(roster, 2);
+    rf_member_table_set_large(table, 2);
     struct rf_catalog *held[2]; /* as by slow readers */
     for (uint32_t i = 0; i < 4; i++) {
         put_weight("busy", 10 + i);
         rf_catalog_free(commit());
         if (i >= 2) {
-            assert_null(rf_large_group_take(roster));
+            assert_null(rf_large_group_take(table));
             rf_catalog_free(held[i % 2]);
         }
-        struct rf_large_group *large = rf_large_group_take(roster);
+        struct rf_large_group *large = rf_large_group_take(table);
         assert_non_null(large);
         rf_large_group_make(large);
-        assert_int_equal(rf_large_group_end(roster, large, NULL), 0);
+        assert_int_equal(rf_large_group_end(table, large, NULL), 0);
         held[i % 2] = commit();
     }
     rf_catalog_free(held[0]);
@@ -310,7 +310,7 @@ static void a_group_remembers_so_many_forgotten_members_and_no_more(void **state
         rf_catalog_free(catalog);
         put("goes");
         rf_catalog_free(commit());
-        assert_int_equal(rf_roster_remove(roster, "goes"), 1);
+        assert_int_equal(rf_member_table_remove(table, "goes"), 1);
         catalog = commit();
         const struct rf_group *group = rf_catalog_group(catalog, "web", 3);
         bool is_full = i >= RF_FORGOTTEN_MAX;
@@ -332,7 +332,7 @@ static void more_forgotten_at_once_than_fit_leave_nothing_to_go_on_from(void **s
     rf_catalog_free(commit());
     for (int i = 0; i < RF_FORGOTTEN_MAX + 1; i++) {
         (void)snprintf(id, sizeof(id), "m%d", i);
-        assert_int_equal(rf_roster_remove(roster, id), 1);
+        assert_int_equal(rf_member_table_remove(table, id), 1);
     }
     struct rf_catalog *catalog = commit();
     assert_int_equal(rf_catalog_group(catalog, "web", 3)->since, 2);
@@ -344,7 +344,7 @@ static void a_group_that_came_back_has_no_past(void **state)
     (void)state;
     put("a");
     rf_catalog_free(commit());
-    assert_int_equal(rf_roster_remove(roster, "a"), 1);
+    assert_int_equal(rf_member_table_remove(table, "a"), 1);
     rf_catalog_free(commit());
     put("b");
     struct rf_catalog *catalog = commit();
@@ -356,14 +356,14 @@ static void a_group_that_came_back_has_no_past(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        ROSTER_TEST(what_has_changed_brings_any_earlier_view_up_to_date),
-        ROSTER_TEST(groups_that_are_made_apart_change_as_others_do),
-        ROSTER_TEST(a_group_that_is_made_apart_does_not_keep_the_others),
-        ROSTER_TEST(groups_that_are_made_apart_take_turns),
-        ROSTER_TEST(a_group_that_is_made_apart_never_has_three_rings),
-        ROSTER_TEST(a_group_remembers_so_many_forgotten_members_and_no_more),
-        ROSTER_TEST(more_forgotten_at_once_than_fit_leave_nothing_to_go_on_from),
-        ROSTER_TEST(a_group_that_came_back_has_no_past),
+        MEMBER_TABLE_TEST(what_has_changed_brings_any_earlier_view_up_to_date),
+        MEMBER_TABLE_TEST(groups_that_are_made_apart_change_as_others_do),
+        MEMBER_TABLE_TEST(a_group_that_is_made_apart_does_not_keep_the_others),
+        MEMBER_TABLE_TEST(groups_that_are_made_apart_take_turns),
+        MEMBER_TABLE_TEST(a_group_that_is_made_apart_never_has_three_rings),
+        MEMBER_TABLE_TEST(a_group_remembers_so_many_forgotten_members_and_no_more),
+        MEMBER_TABLE_TEST(more_forgotten_at_once_than_fit_leave_nothing_to_go_on_from),
+        MEMBER_TABLE_TEST(a_group_that_came_back_has_no_past),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

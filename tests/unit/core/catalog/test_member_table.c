@@ -20,7 +20,8 @@ enum { IDS_COUNT = 40, GROUPS_COUNT = 5, HELD_COUNT = 4 };
 
 static const char *const group_names[GROUPS_COUNT] = {"a", "aa", "b", "web", "z"};
 
-/* What a roster must be equal to: an array, and which groups were touched since the last commit. */
+/* What a member table must be equal to: an array, and which groups were touched since the last
+ * commit. */
 struct model {
     struct model_member {
         bool is_there;
@@ -58,7 +59,7 @@ static void touch(struct model *model, int group)
     model->is_changed = true;
 }
 
-static void model_put(struct model *model, struct rf_roster *roster, struct rf_random *random)
+static void model_put(struct model *model, struct rf_member_table *table, struct rf_random *random)
 {
     struct model_member *member = &model->members[rf_random_below(random, IDS_COUNT)];
     struct model_member next = *member;
@@ -78,7 +79,7 @@ static void model_put(struct model *model, struct rf_roster *roster, struct rf_r
                           next.replicas == member->replicas && next.state == member->state &&
                           strcmp(next.addr, member->addr) == 0;
     const struct rf_member wanted = member_of(&next);
-    assert_int_equal(rf_roster_put(roster, &wanted, NULL), !is_equal);
+    assert_int_equal(rf_member_table_put(table, &wanted, NULL), !is_equal);
     if (!is_equal) {
         if (member->is_there) {
             touch(model, member->group);
@@ -94,23 +95,25 @@ static void model_forget(struct model *model, struct model_member *member)
     member->is_there = false;
 }
 
-static void model_remove(struct model *model, struct rf_roster *roster, struct rf_random *random)
+static void model_remove(struct model *model, struct rf_member_table *table,
+                         struct rf_random *random)
 {
     struct model_member *member = &model->members[rf_random_below(random, IDS_COUNT)];
-    assert_int_equal(rf_roster_remove(roster, member->id), member->is_there);
+    assert_int_equal(rf_member_table_remove(table, member->id), member->is_there);
     if (member->is_there) {
         model_forget(model, member);
     }
 }
 
-static void model_resync(struct model *model, struct rf_roster *roster, struct rf_random *random)
+static void model_resync(struct model *model, struct rf_member_table *table,
+                         struct rf_random *random)
 {
-    rf_roster_mark(roster);
+    rf_member_table_mark(table);
     for (int i = 0; i < IDS_COUNT; i++) {
         model->members[i].is_named = false;
     }
     for (int i = 0; i < 2 * IDS_COUNT; i++) {
-        model_put(model, roster, random);
+        model_put(model, table, random);
     }
     size_t swept_count = 0;
     for (int i = 0; i < IDS_COUNT; i++) {
@@ -119,7 +122,7 @@ static void model_resync(struct model *model, struct rf_roster *roster, struct r
             swept_count++;
         }
     }
-    assert_int_equal(rf_roster_sweep(roster), swept_count);
+    assert_int_equal(rf_member_table_sweep(table), swept_count);
 }
 
 /* Members of a model are in the order of their ids. */
@@ -152,7 +155,7 @@ static void check_group(const struct model *model, int group_index, const struct
         return;
     }
     assert_int_equal(group->members_count, count);
-    assert_int_equal(group->alive_count, in_ring_count);
+    assert_int_equal(group->in_ring_count, in_ring_count);
     if (in_ring_count == 0) {
         assert_null(rf_group_owner(group, 1));
         return;
@@ -168,12 +171,12 @@ static void check_group(const struct model *model, int group_index, const struct
     reference_free(&reference);
 }
 
-static struct rf_catalog *model_commit(struct model *model, struct rf_roster *roster,
+static struct rf_catalog *model_commit(struct model *model, struct rf_member_table *table,
                                        enum rf_placement placement, struct rf_random *random)
 {
     struct rf_catalog *catalog = NULL;
     size_t groups_count = 0;
-    assert_int_equal(rf_roster_commit(roster, &catalog, NULL), 0);
+    assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
     if (!model->is_changed) {
         assert_null(catalog);
         return NULL;
@@ -204,22 +207,22 @@ static void run_model(enum rf_placement placement, uint64_t seed)
     struct rf_random random = {seed};
     struct model model = {.is_changed = true};
     struct held held[HELD_COUNT] = {{0}};
-    struct rf_roster *roster = NULL;
+    struct rf_member_table *table = NULL;
     print_message("seed %llu\n", (unsigned long long)seed);
     for (int i = 0; i < IDS_COUNT; i++) {
         (void)snprintf(model.members[i].id, sizeof(model.members[i].id), "m%02d", i);
     }
-    assert_int_equal(rf_roster_new(RF_RULE(placement), &roster, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_RULE(placement), &table, NULL), 0);
     for (int step = 0; step < 8000; step++) {
         const uint64_t what = rf_random_below(&random, 100);
         if (what < 40) {
-            model_put(&model, roster, &random);
+            model_put(&model, table, &random);
         } else if (what < 70) {
-            model_remove(&model, roster, &random);
+            model_remove(&model, table, &random);
         } else if (what < 71) {
-            model_resync(&model, roster, &random);
+            model_resync(&model, table, &random);
         } else {
-            struct rf_catalog *catalog = model_commit(&model, roster, placement, &random);
+            struct rf_catalog *catalog = model_commit(&model, table, placement, &random);
             struct held *slot = &held[rf_random_below(&random, HELD_COUNT)];
             if (catalog != NULL) { /* an older one ends, others stay as they were */
                 if (slot->catalog != NULL) {
@@ -235,9 +238,9 @@ static void run_model(enum rf_placement placement, uint64_t seed)
         for (int i = 0; i < IDS_COUNT; i++) {
             count += model.members[i].is_there;
         }
-        assert_int_equal(rf_roster_members_count(roster), count);
+        assert_int_equal(rf_member_table_members_count(table), count);
     }
-    rf_roster_free(roster);
+    rf_member_table_free(table);
     for (int i = 0; i < HELD_COUNT; i++) {
         rf_catalog_free(held[i].catalog);
     }
@@ -253,7 +256,7 @@ static void random_changes_agree_with_a_plain_array(void **state)
 
 /* ---- order ---- */
 
-static void put_number(struct rf_roster *roster, uint32_t number, const char *addr)
+static void put_number(struct rf_member_table *table, uint32_t number, const char *addr)
 {
     char id[16];
     const struct rf_member member = {.id = id,
@@ -262,7 +265,7 @@ static void put_number(struct rf_roster *roster, uint32_t number, const char *ad
                                      .replicas = number % 17 + 1,
                                      .state = RF_MEMBER_ALIVE};
     (void)snprintf(id, sizeof(id), "%u", number);
-    assert_true(rf_roster_put(roster, &member, NULL) >= 0);
+    assert_true(rf_member_table_put(table, &member, NULL) >= 0);
 }
 
 /* The same 200 members by another way: other order, detours, commits between. */
@@ -270,9 +273,9 @@ static struct rf_catalog *arrive(struct rf_random *random)
 {
     enum { COUNT = 200 };
     uint32_t order[COUNT];
-    struct rf_roster *roster = NULL;
+    struct rf_member_table *table = NULL;
     struct rf_catalog *catalog = NULL;
-    assert_int_equal(rf_roster_new(RF_RULE(RF_PLACEMENT_V1), &roster, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_RULE(RF_PLACEMENT_V1), &table, NULL), 0);
     for (uint32_t i = 0; i < COUNT; i++) {
         const uint32_t j = (uint32_t)rf_random_below(random, i + 1);
         order[i] = order[j];
@@ -281,22 +284,22 @@ static struct rf_catalog *arrive(struct rf_random *random)
     for (uint32_t i = 0; i < COUNT; i++) {
         char id[16];
         const uint32_t extra = COUNT + (uint32_t)rf_random_below(random, 50);
-        put_number(roster, extra, "10.9.9.9:1");
-        put_number(roster, order[i], i % 3 == 0 ? "10.0.0.7:7" : "10.0.0.1:80");
+        put_number(table, extra, "10.9.9.9:1");
+        put_number(table, order[i], i % 3 == 0 ? "10.0.0.7:7" : "10.0.0.1:80");
         if (rf_random_below(random, 4) == 0) {
-            assert_int_equal(rf_roster_commit(roster, &catalog, NULL), 0);
+            assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
             rf_catalog_free(catalog);
         }
         (void)snprintf(id, sizeof(id), "%u", extra);
-        assert_int_equal(rf_roster_remove(roster, id), 1);
+        assert_int_equal(rf_member_table_remove(table, id), 1);
     }
     for (uint32_t i = 0; i < COUNT; i++) {
-        put_number(roster, i, "10.0.0.1:80");
+        put_number(table, i, "10.0.0.1:80");
     }
-    assert_int_equal(rf_roster_commit(roster, &catalog, NULL), 0);
+    assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
     assert_non_null(catalog);
     rf_catalog_check(catalog);
-    rf_roster_free(roster);
+    rf_member_table_free(table);
     return catalog;
 }
 
@@ -325,132 +328,132 @@ static void any_order_of_arrival_gives_equal_digests_and_answers(void **state)
 
 /* ---- limits ---- */
 
-static int put(struct rf_roster *roster, const char *group, const char *id, uint32_t replicas,
+static int put(struct rf_member_table *table, const char *group, const char *id, uint32_t replicas,
                enum rf_member_state state, struct rf_error *err)
 {
     const struct rf_member member = {
         .id = id, .group = group, .addr = "h:1", .replicas = replicas, .state = state};
-    return rf_roster_put(roster, &member, err);
+    return rf_member_table_put(table, &member, err);
 }
 
 /* Members "<first>".."<first + count - 1>". */
-static void put_many(struct rf_roster *roster, const char *group, uint32_t first, uint32_t count,
-                     uint32_t replicas, enum rf_member_state state)
+static void put_many(struct rf_member_table *table, const char *group, uint32_t first,
+                     uint32_t count, uint32_t replicas, enum rf_member_state state)
 {
     for (uint32_t i = first; i < first + count; i++) {
         char id[16];
         (void)snprintf(id, sizeof(id), "%u", i);
-        assert_int_equal(put(roster, group, id, replicas, state, NULL), 1);
+        assert_int_equal(put(table, group, id, replicas, state, NULL), 1);
     }
 }
 
-static struct rf_roster *make_roster(void)
+static struct rf_member_table *make_member_table(void)
 {
-    struct rf_roster *roster = NULL;
-    assert_int_equal(rf_roster_new(RF_RULE(RF_PLACEMENT_V1), &roster, NULL), 0);
-    return roster;
+    struct rf_member_table *table = NULL;
+    assert_int_equal(rf_member_table_new(RF_RULE(RF_PLACEMENT_V1), &table, NULL), 0);
+    return table;
 }
 
 static void a_full_ring_refuses_one_member_more_and_stays_as_it_was(void **state)
 {
     (void)state;
-    struct rf_roster *roster = make_roster();
+    struct rf_member_table *table = make_member_table();
     struct rf_catalog *catalog = NULL;
     struct rf_error err = {0};
-    put_many(roster, "web", 0, RF_RING_SLOTS_MAX, 1, RF_MEMBER_ALIVE);
-    assert_int_equal(put(roster, "web", "more", 1, RF_MEMBER_ALIVE, &err), RF_ELIMIT);
+    put_many(table, "web", 0, RF_RING_SLOTS_MAX, 1, RF_MEMBER_ALIVE);
+    assert_int_equal(put(table, "web", "more", 1, RF_MEMBER_ALIVE, &err), RF_ELIMIT);
     assert_string_equal(err.text,
                         "member 'more': group 'web' has 65535 members in its ring, the most");
-    assert_int_equal(put(roster, "web", "more", 1, RF_MEMBER_LEFT, NULL), 1);
-    assert_int_equal(put(roster, "web", "more", 1, RF_MEMBER_ALIVE, NULL), RF_ELIMIT);
-    assert_int_equal(put(roster, "web", "7", 2, RF_MEMBER_ALIVE, NULL), 1); /* one of them may */
-    assert_int_equal(put(roster, "db", "another", 1, RF_MEMBER_ALIVE, NULL), 1);
-    assert_int_equal(rf_roster_commit(roster, &catalog, NULL), 0);
-    assert_int_equal(catalog->alive_count, RF_RING_SLOTS_MAX + 1);
+    assert_int_equal(put(table, "web", "more", 1, RF_MEMBER_LEFT, NULL), 1);
+    assert_int_equal(put(table, "web", "more", 1, RF_MEMBER_ALIVE, NULL), RF_ELIMIT);
+    assert_int_equal(put(table, "web", "7", 2, RF_MEMBER_ALIVE, NULL), 1); /* one of them may */
+    assert_int_equal(put(table, "db", "another", 1, RF_MEMBER_ALIVE, NULL), 1);
+    assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
+    assert_int_equal(catalog->in_ring_count, RF_RING_SLOTS_MAX + 1);
     rf_catalog_free(catalog);
     /* A slot that gets free is used again in the same commit. */
-    assert_int_equal(put(roster, "web", "9", 1, RF_MEMBER_FAILED, NULL), 1);
-    assert_int_equal(put(roster, "web", "more", 1, RF_MEMBER_ALIVE, NULL), 1);
-    assert_int_equal(rf_roster_commit(roster, &catalog, &err), 0);
+    assert_int_equal(put(table, "web", "9", 1, RF_MEMBER_FAILED, NULL), 1);
+    assert_int_equal(put(table, "web", "more", 1, RF_MEMBER_ALIVE, NULL), 1);
+    assert_int_equal(rf_member_table_commit(table, &catalog, &err), 0);
     rf_catalog_check(catalog);
     rf_catalog_free(catalog);
-    rf_roster_free(roster);
+    rf_member_table_free(table);
 }
 
 static void an_absurd_weight_is_refused_where_the_points_end(void **state)
 {
     (void)state;
-    struct rf_roster *roster = make_roster();
+    struct rf_member_table *table = make_member_table();
     struct rf_error err = {0};
-    put_many(roster, "web", 0, 1024, RF_REPLICAS_MAX, RF_MEMBER_ALIVE); /* no commit: 700 MB */
-    assert_int_equal(put(roster, "web", "x", 1025, RF_MEMBER_ALIVE, &err), RF_ELIMIT);
+    put_many(table, "web", 0, 1024, RF_REPLICAS_MAX, RF_MEMBER_ALIVE); /* no commit: 700 MB */
+    assert_int_equal(put(table, "web", "x", 1025, RF_MEMBER_ALIVE, &err), RF_ELIMIT);
     assert_string_equal(err.text, "member 'x': with its weight and placement group 'web' would "
                                   "have 67108865 points, allowed 67108864");
-    assert_int_equal(put(roster, "web", "x", 1023, RF_MEMBER_ALIVE, NULL), 1);
-    assert_int_equal(put(roster, "web", "x", 1025, RF_MEMBER_ALIVE, NULL), RF_ELIMIT);
-    assert_int_equal(put(roster, "web", "x", 1024, RF_MEMBER_ALIVE, NULL), 1);
-    assert_int_equal(put(roster, "web", "y", 1, RF_MEMBER_ALIVE, NULL), RF_ELIMIT);
-    assert_int_equal(put(roster, "web", "y", 1, RF_MEMBER_LEFT, NULL), 1);
+    assert_int_equal(put(table, "web", "x", 1023, RF_MEMBER_ALIVE, NULL), 1);
+    assert_int_equal(put(table, "web", "x", 1025, RF_MEMBER_ALIVE, NULL), RF_ELIMIT);
+    assert_int_equal(put(table, "web", "x", 1024, RF_MEMBER_ALIVE, NULL), 1);
+    assert_int_equal(put(table, "web", "y", 1, RF_MEMBER_ALIVE, NULL), RF_ELIMIT);
+    assert_int_equal(put(table, "web", "y", 1, RF_MEMBER_LEFT, NULL), 1);
     for (uint32_t i = 0; i < 3; i++) {
-        put_many(roster, group_names[i], (i + 1) * 10000, 1024, RF_REPLICAS_MAX, RF_MEMBER_ALIVE);
+        put_many(table, group_names[i], (i + 1) * 10000, 1024, RF_REPLICAS_MAX, RF_MEMBER_ALIVE);
     }
-    assert_int_equal(put(roster, "z", "rest", 3 * 1024, RF_MEMBER_ALIVE, NULL), 1);
-    assert_int_equal(put(roster, "z", "one", 1, RF_MEMBER_ALIVE, &err), RF_ELIMIT);
+    assert_int_equal(put(table, "z", "rest", 3 * 1024, RF_MEMBER_ALIVE, NULL), 1);
+    assert_int_equal(put(table, "z", "one", 1, RF_MEMBER_ALIVE, &err), RF_ELIMIT);
     assert_string_equal(err.text, "member 'one': with its weight and placement all groups would "
                                   "have 268435457 points, allowed 268435456");
-    assert_int_equal(put(roster, "z", "rest", 1, RF_MEMBER_ALIVE, NULL), 1);
-    assert_int_equal(put(roster, "z", "one", 1, RF_MEMBER_ALIVE, NULL), 1);
-    rf_roster_free(roster);
+    assert_int_equal(put(table, "z", "rest", 1, RF_MEMBER_ALIVE, NULL), 1);
+    assert_int_equal(put(table, "z", "one", 1, RF_MEMBER_ALIVE, NULL), 1);
+    rf_member_table_free(table);
 }
 
 static void the_member_after_the_last_is_refused(void **state)
 {
     (void)state;
-    struct rf_roster *roster = make_roster();
+    struct rf_member_table *table = make_member_table();
     struct rf_catalog *catalog = NULL;
     struct rf_error err = {0};
-    put_many(roster, "web", 0, RF_MEMBERS_MAX, 1, RF_MEMBER_LEFT);
-    assert_int_equal(put(roster, "web", "x", 1, RF_MEMBER_LEFT, &err), RF_ELIMIT);
+    put_many(table, "web", 0, RF_MEMBERS_MAX, 1, RF_MEMBER_LEFT);
+    assert_int_equal(put(table, "web", "x", 1, RF_MEMBER_LEFT, &err), RF_ELIMIT);
     assert_string_equal(err.text, "member 'x': there are 262144 members, the most");
-    assert_int_equal(put(roster, "db", "0", 1, RF_MEMBER_ALIVE, NULL), 1); /* known: may change */
-    assert_int_equal(rf_roster_commit(roster, &catalog, NULL), 0);
+    assert_int_equal(put(table, "db", "0", 1, RF_MEMBER_ALIVE, NULL), 1); /* known: may change */
+    assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
     assert_int_equal(catalog->members_count, RF_MEMBERS_MAX);
     rf_catalog_free(catalog);
-    assert_int_equal(rf_roster_remove(roster, "1"), 1);
-    assert_int_equal(put(roster, "web", "x", 1, RF_MEMBER_LEFT, NULL), 1);
-    rf_roster_free(roster);
+    assert_int_equal(rf_member_table_remove(table, "1"), 1);
+    assert_int_equal(put(table, "web", "x", 1, RF_MEMBER_LEFT, NULL), 1);
+    rf_member_table_free(table);
 }
 
 static void the_group_after_the_last_is_refused(void **state)
 {
     (void)state;
-    struct rf_roster *roster = make_roster();
+    struct rf_member_table *table = make_member_table();
     struct rf_catalog *catalog = NULL;
     struct rf_error err = {0};
     for (uint32_t i = 0; i < RF_GROUPS_MAX; i++) {
         char name[16];
         (void)snprintf(name, sizeof(name), "g%u", i);
-        put_many(roster, name, i, 1, 1, RF_MEMBER_LEFT);
+        put_many(table, name, i, 1, 1, RF_MEMBER_LEFT);
     }
-    assert_int_equal(put(roster, "more", "x", 1, RF_MEMBER_ALIVE, &err), RF_ELIMIT);
+    assert_int_equal(put(table, "more", "x", 1, RF_MEMBER_ALIVE, &err), RF_ELIMIT);
     assert_string_equal(err.text, "member 'x': group 'more': there are 65536 groups, the most");
-    assert_int_equal(put(roster, "g7", "x", 1, RF_MEMBER_ALIVE, NULL), 1);
-    assert_int_equal(rf_roster_commit(roster, &catalog, NULL), 0);
+    assert_int_equal(put(table, "g7", "x", 1, RF_MEMBER_ALIVE, NULL), 1);
+    assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
     assert_int_equal(catalog->groups_count, RF_GROUPS_MAX);
     rf_catalog_check(catalog);
     rf_catalog_free(catalog);
-    assert_int_equal(put(roster, "more", "9", 1, RF_MEMBER_ALIVE, NULL), 1); /* leaves g9 empty */
-    assert_int_equal(put(roster, "still", "x", 1, RF_MEMBER_ALIVE, NULL), RF_ELIMIT);
+    assert_int_equal(put(table, "more", "9", 1, RF_MEMBER_ALIVE, NULL), 1); /* leaves g9 empty */
+    assert_int_equal(put(table, "still", "x", 1, RF_MEMBER_ALIVE, NULL), RF_ELIMIT);
     for (uint32_t i = 0; i < RF_GROUPS_MAX; i += 2) { /* many groups end at once */
         char id[16];
         (void)snprintf(id, sizeof(id), "%u", i);
-        assert_int_equal(rf_roster_remove(roster, id), 1);
+        assert_int_equal(rf_member_table_remove(table, id), 1);
     }
-    assert_int_equal(rf_roster_commit(roster, &catalog, NULL), 0);
+    assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
     assert_int_equal(catalog->groups_count, RF_GROUPS_MAX / 2);
     rf_catalog_check(catalog);
     rf_catalog_free(catalog);
-    rf_roster_free(roster);
+    rf_member_table_free(table);
 }
 
 int main(void)

@@ -21,29 +21,29 @@ static void check_code(int code)
 }
 
 /* Does the same whatever fails: what did not work is tried once more. */
-static void put_again(struct rf_roster *roster, const char *group, uint32_t id_number,
+static void put_again(struct rf_member_table *table, const char *group, uint32_t id_number,
                       uint32_t replicas, const char *addr)
 {
     char id[16];
     (void)snprintf(id, sizeof(id), "%u", id_number);
     const struct rf_member member = {
         .id = id, .group = group, .addr = addr, .replicas = replicas, .state = RF_MEMBER_ALIVE};
-    const size_t count = rf_roster_members_count(roster);
-    int code = rf_roster_put(roster, &member, NULL);
+    const size_t count = rf_member_table_members_count(table);
+    int code = rf_member_table_put(table, &member, NULL);
     check_code(code);
     if (code < 0) {
-        assert_int_equal(rf_roster_members_count(roster), count);
-        code = rf_roster_put(roster, &member, NULL);
+        assert_int_equal(rf_member_table_members_count(table), count);
+        code = rf_member_table_put(table, &member, NULL);
     }
     assert_int_equal(code, 1);
 }
 
 /* *versions_count counts those of them that were made without what there was no memory for. */
-static struct rf_catalog *commit_again(struct rf_roster *roster, uint64_t *versions_count)
+static struct rf_catalog *commit_again(struct rf_member_table *table, uint64_t *versions_count)
 {
     struct rf_catalog *catalog = NULL;
     struct rf_error err = {0};
-    int code = rf_roster_commit(roster, &catalog, &err);
+    int code = rf_member_table_commit(table, &catalog, &err);
     check_code(code);
     if (code != 0) {
         assert_true((catalog == NULL) == (code < 0));
@@ -55,7 +55,7 @@ static struct rf_catalog *commit_again(struct rf_roster *roster, uint64_t *versi
             catalog = NULL;
             (*versions_count)++;
         }
-        code = rf_roster_commit(roster, &catalog, NULL);
+        code = rf_member_table_commit(table, &catalog, NULL);
     }
     (*versions_count)++;
     assert_int_equal(code, 0);
@@ -67,33 +67,33 @@ static struct rf_catalog *commit_again(struct rf_roster *roster, uint64_t *versi
 /* Grows every table, and has every kind of change in a commit. Returns the last digest. */
 static uint64_t run_scenario(void)
 {
-    struct rf_roster *roster = NULL;
-    int code = rf_roster_new(RF_RULE(RF_PLACEMENT_V1), &roster, NULL);
+    struct rf_member_table *table = NULL;
+    int code = rf_member_table_new(RF_RULE(RF_PLACEMENT_V1), &table, NULL);
     check_code(code);
     if (code < 0) {
-        assert_null(roster);
-        assert_int_equal(rf_roster_new(RF_RULE(RF_PLACEMENT_V1), &roster, NULL), 0);
+        assert_null(table);
+        assert_int_equal(rf_member_table_new(RF_RULE(RF_PLACEMENT_V1), &table, NULL), 0);
     }
     for (uint32_t i = 0; i < 150; i++) {
         char group[16];
         (void)snprintf(group, sizeof(group), "g%u", i % 20);
-        put_again(roster, group, i, 1 + i % 3, "h:1");
+        put_again(table, group, i, 1 + i % 3, "h:1");
     }
     uint64_t versions_count = 0;
-    struct rf_catalog *first = commit_again(roster, &versions_count);
-    put_again(roster, "g1", 1, 1 + 1 % 3, "h:2"); /* address only */
-    put_again(roster, "g2", 2, 9, "h:1");         /* weight */
-    put_again(roster, "g3", 4, 1, "h:1");         /* moves */
-    put_again(roster, "new", 1000, 5, "h:1");     /* new group */
-    assert_int_equal(rf_roster_remove(roster, "5"), 1);
-    struct rf_catalog *second = commit_again(roster, &versions_count);
+    struct rf_catalog *first = commit_again(table, &versions_count);
+    put_again(table, "g1", 1, 1 + 1 % 3, "h:2"); /* address only */
+    put_again(table, "g2", 2, 9, "h:1");         /* weight */
+    put_again(table, "g3", 4, 1, "h:1");         /* moves */
+    put_again(table, "new", 1000, 5, "h:1");     /* new group */
+    assert_int_equal(rf_member_table_remove(table, "5"), 1);
+    struct rf_catalog *second = commit_again(table, &versions_count);
     assert_true(second->digest != first->digest);
     assert_int_equal(second->version, versions_count);
     rf_catalog_check(first);
     const uint64_t digest = second->digest;
     rf_catalog_free(first);
     rf_catalog_free(second);
-    rf_roster_free(roster);
+    rf_member_table_free(table);
     return digest;
 }
 
@@ -114,11 +114,12 @@ static void any_allocation_may_fail_and_the_change_is_only_later(void **state)
     assert_true(count > 200);
 }
 
-static void put_alive(struct rf_roster *roster, const char *group, const char *id, const char *addr)
+static void put_alive(struct rf_member_table *table, const char *group, const char *id,
+                      const char *addr)
 {
     const struct rf_member member = {
         .id = id, .group = group, .addr = addr, .replicas = 10, .state = RF_MEMBER_ALIVE};
-    assert_int_equal(rf_roster_put(roster, &member, NULL), 1);
+    assert_int_equal(rf_member_table_put(table, &member, NULL), 1);
 }
 
 static const struct rf_group *group_in(const struct rf_catalog *catalog, const char *name)
@@ -129,21 +130,21 @@ static const struct rf_group *group_in(const struct rf_catalog *catalog, const c
 static void a_group_without_memory_does_not_keep_others_from_changing(void **state)
 {
     (void)state;
-    struct rf_roster *roster = NULL;
+    struct rf_member_table *table = NULL;
     struct rf_catalog *catalogs[4] = {NULL};
     struct rf_error err = {0};
-    assert_int_equal(rf_roster_new(RF_RULE(RF_PLACEMENT_V1), &roster, NULL), 0);
-    put_alive(roster, "a", "a-1", "h:1");
-    put_alive(roster, "b", "b-1", "h:1");
-    put_alive(roster, "c", "c-1", "h:1");
-    assert_int_equal(rf_roster_commit(roster, &catalogs[0], NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_RULE(RF_PLACEMENT_V1), &table, NULL), 0);
+    put_alive(table, "a", "a-1", "h:1");
+    put_alive(table, "b", "b-1", "h:1");
+    put_alive(table, "c", "c-1", "h:1");
+    assert_int_equal(rf_member_table_commit(table, &catalogs[0], NULL), 0);
 
-    put_alive(roster, "a", "a-2", "h:2");
-    put_alive(roster, "a", "b-1", "h:2"); /* moves to where there is no memory */
-    put_alive(roster, "c", "c-1", "h:2");
-    put_alive(roster, "a-new", "n", "h:2");
+    put_alive(table, "a", "a-2", "h:2");
+    put_alive(table, "a", "b-1", "h:2"); /* moves to where there is no memory */
+    put_alive(table, "c", "c-1", "h:2");
+    put_alive(table, "a-new", "n", "h:2");
     failing_alloc_in = 1; /* the first of the group that is the first by name */
-    assert_int_equal(rf_roster_commit(roster, &catalogs[1], &err), 1);
+    assert_int_equal(rf_member_table_commit(table, &catalogs[1], &err), 1);
     failing_alloc_in = 0;
     assert_int_equal(err.code, -ENOMEM);
     assert_non_null(strstr(err.text, "'a'"));
@@ -154,10 +155,10 @@ static void a_group_without_memory_does_not_keep_others_from_changing(void **sta
     assert_non_null(group_in(catalogs[1], "a-new"));
     assert_int_equal(catalogs[1]->members_count, 3);
 
-    assert_int_equal(rf_roster_commit(roster, &catalogs[2], NULL), 0);
+    assert_int_equal(rf_member_table_commit(table, &catalogs[2], NULL), 0);
     rf_catalog_check(catalogs[2]);
     assert_int_equal(group_in(catalogs[2], "a")->version, 3);
-    assert_int_equal(group_in(catalogs[2], "a")->alive_count, 3);
+    assert_int_equal(group_in(catalogs[2], "a")->in_ring_count, 3);
     assert_int_equal(group_in(catalogs[2], "a")->since,
                      1); /* who knows version 1 is told a delta */
     assert_int_equal(group_in(catalogs[2], "a")->changed[0], 1);
@@ -166,18 +167,18 @@ static void a_group_without_memory_does_not_keep_others_from_changing(void **sta
     assert_int_equal(catalogs[2]->members_count, 5);
 
     /* Alone it is an error, and a group that never was in a catalog may go before it is. */
-    put_alive(roster, "0", "z", "h:3");
+    put_alive(table, "0", "z", "h:3");
     failing_alloc_in = 1;
-    assert_int_equal(rf_roster_commit(roster, &catalogs[3], NULL), -ENOMEM);
-    put_alive(roster, "c", "c-2", "h:3");
+    assert_int_equal(rf_member_table_commit(table, &catalogs[3], NULL), -ENOMEM);
+    put_alive(table, "c", "c-2", "h:3");
     failing_alloc_in = 1;
-    assert_int_equal(rf_roster_commit(roster, &catalogs[3], NULL), 1);
+    assert_int_equal(rf_member_table_commit(table, &catalogs[3], NULL), 1);
     failing_alloc_in = 0;
     rf_catalog_check(catalogs[3]);
     assert_null(group_in(catalogs[3], "0"));
-    assert_int_equal(rf_roster_remove(roster, "z"), 1);
+    assert_int_equal(rf_member_table_remove(table, "z"), 1);
     struct rf_catalog *none = NULL;
-    assert_int_equal(rf_roster_commit(roster, &none, NULL), 0);
+    assert_int_equal(rf_member_table_commit(table, &none, NULL), 0);
     if (none != NULL) {
         rf_catalog_check(none);
         assert_true(none->digest == catalogs[3]->digest);
@@ -186,19 +187,19 @@ static void a_group_without_memory_does_not_keep_others_from_changing(void **sta
     for (size_t i = 0; i < 4; i++) {
         rf_catalog_free(catalogs[i]);
     }
-    rf_roster_free(roster);
+    rf_member_table_free(table);
 }
 
 /* One more commit, after a small change to a large ring; returns how many allocations it made. */
-static size_t count_allocations(struct rf_roster *roster, uint32_t replicas,
+static size_t count_allocations(struct rf_member_table *table, uint32_t replicas,
                                 struct rf_catalog **ret_catalog)
 {
     enum { MANY = 1000 };
     const struct rf_member small = {
         .id = "small", .group = "g", .addr = "h:1", .replicas = replicas};
-    assert_int_equal(rf_roster_put(roster, &small, NULL), 1);
+    assert_int_equal(rf_member_table_put(table, &small, NULL), 1);
     failing_alloc_in = MANY;
-    assert_int_equal(rf_roster_commit(roster, ret_catalog, NULL), 0);
+    assert_int_equal(rf_member_table_commit(table, ret_catalog, NULL), 0);
     const size_t count = MANY - failing_alloc_in;
     failing_alloc_in = 0;
     return count;
@@ -207,33 +208,33 @@ static size_t count_allocations(struct rf_roster *roster, uint32_t replicas,
 static void the_memory_of_a_ring_is_kept_for_the_next_until_it_is_trimmed(void **state)
 {
     (void)state;
-    struct rf_roster *roster = NULL;
+    struct rf_member_table *table = NULL;
     struct rf_catalog *catalogs[4] = {NULL};
-    assert_int_equal(rf_roster_new(RF_RULE(RF_PLACEMENT_V1), &roster, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_RULE(RF_PLACEMENT_V1), &table, NULL), 0);
     for (uint32_t i = 0; i < 4; i++) {
-        put_again(roster, "g", i, 60000, "h:1");
+        put_again(table, "g", i, 60000, "h:1");
     }
-    (void)count_allocations(roster, 10, &catalogs[0]);
-    const size_t all = count_allocations(roster, 11, &catalogs[1]);
+    (void)count_allocations(table, 10, &catalogs[0]);
+    const size_t all = count_allocations(table, 11, &catalogs[1]);
     rf_catalog_free(catalogs[0]);
-    assert_int_equal(count_allocations(roster, 12, &catalogs[2]), all - 1);
+    assert_int_equal(count_allocations(table, 12, &catalogs[2]), all - 1);
     rf_catalog_free(catalogs[1]);
-    rf_roster_trim(roster);
-    assert_int_equal(count_allocations(roster, 13, &catalogs[3]), all);
+    rf_member_table_trim(table);
+    assert_int_equal(count_allocations(table, 13, &catalogs[3]), all);
     rf_catalog_free(catalogs[2]);
-    rf_roster_free(roster);
+    rf_member_table_free(table);
     rf_catalog_free(catalogs[3]);
 }
 
 static void a_reader_without_memory_is_not_registered(void **state)
 {
     (void)state;
-    struct rf_roster *roster = NULL;
+    struct rf_member_table *table = NULL;
     struct rf_catalog *catalog = NULL;
     struct rf_publisher publisher;
     struct rf_reader reader = {0};
-    assert_int_equal(rf_roster_new(RF_RULE(RF_PLACEMENT_V1), &roster, NULL), 0);
-    assert_int_equal(rf_roster_commit(roster, &catalog, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_RULE(RF_PLACEMENT_V1), &table, NULL), 0);
+    assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
     rf_publisher_init(&publisher, &catalog->published);
     failing_alloc_in = 1;
     assert_int_equal(rf_reader_init(&reader, &publisher), -ENOMEM);
@@ -245,7 +246,7 @@ static void a_reader_without_memory_is_not_registered(void **state)
     failing_alloc_in = 0;
     rf_reader_fini(&reader);
     rf_publisher_fini(&publisher);
-    rf_roster_free(roster);
+    rf_member_table_free(table);
 }
 
 static void a_queue_without_memory_is_not_made(void **state)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * The placement of a group: from its members' tags, through the roster and WATCH, to a client's
- * copy.
+ * The placement of a group: from its members' tags, through the member table and WATCH, to a
+ * client's copy.
  */
 #include <errno.h>
 #include <setjmp.h>
@@ -29,7 +29,7 @@ static const char *const rules[] = {"v1",           "crc32",     "nginx",
 
 enum { RULES = sizeof(rules) / sizeof(rules[0]) };
 
-static struct rf_roster *roster;
+static struct rf_member_table *table;
 static struct rf_catalog *catalog;
 static struct rf_replica *replica;
 static struct regfast_reader *reader;
@@ -43,7 +43,7 @@ static int start(void **state)
     catalog = NULL;
     cursor = (struct rf_watch_cursor){0};
     memset(truth, 0, sizeof(truth));
-    assert_int_equal(rf_roster_new(RF_RULE(RF_PLACEMENT_V1), &roster, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_RULE(RF_PLACEMENT_V1), &table, NULL), 0);
     assert_int_equal(rf_replica_new("web", &replica, NULL), 0);
     rf_replica_connected(replica, "r");
     return rf_replica_reader_new(replica, &reader);
@@ -55,7 +55,7 @@ static int tear_down(void **state)
     regfast_reader_free(reader);
     rf_replica_free(replica);
     rf_catalog_free(catalog);
-    rf_roster_free(roster);
+    rf_member_table_free(table);
     return 0;
 }
 
@@ -67,13 +67,13 @@ static int put(const char *id, const char *placement, uint32_t weight)
                                      .replicas = 10,
                                      .weight = weight,
                                      .placement = placement};
-    return rf_roster_put(roster, &member, &err);
+    return rf_member_table_put(table, &member, &err);
 }
 
 static const struct rf_group *commit(void)
 {
     struct rf_catalog *next = NULL;
-    assert_int_equal(rf_roster_commit(roster, &next, NULL), 0);
+    assert_int_equal(rf_member_table_commit(table, &next, NULL), 0);
     if (next != NULL) {
         rf_catalog_free(catalog);
         catalog = next;
@@ -124,7 +124,7 @@ static void assert_copy_agrees(const struct rf_group *group)
 
 /* ---- one by one ---- */
 
-/* Over all positions. The tags are read here, without the roster. */
+/* Over all positions. The tags are read here, without the member table. */
 static void assert_ring_as_built(const struct rf_group *group)
 {
     struct rf_rule_member members[IDS] = {0};
@@ -148,13 +148,13 @@ static void assert_ring_as_built(const struct rf_group *group)
 
 static void assert_digest_as_built(const struct rf_group *group)
 {
-    struct rf_roster *fresh;
-    assert_int_equal(rf_roster_new(RF_RULE(RF_PLACEMENT_V1), &fresh, NULL), 0);
+    struct rf_member_table *fresh;
+    assert_int_equal(rf_member_table_new(RF_RULE(RF_PLACEMENT_V1), &fresh, NULL), 0);
     for (size_t i = IDS; i-- > 0;) {
-        assert_true(truth[i].id == NULL || rf_roster_put(fresh, &truth[i], NULL) == 1);
+        assert_true(truth[i].id == NULL || rf_member_table_put(fresh, &truth[i], NULL) == 1);
     }
-    assert_int_equal(rf_roster_sums(fresh, "web").digest, group->digest);
-    rf_roster_free(fresh);
+    assert_int_equal(rf_member_table_sums(fresh, "web").digest, group->digest);
+    rf_member_table_free(fresh);
 }
 
 /* Member 0 always has keys. Without a `rule` each member chooses one. */
@@ -165,7 +165,7 @@ static void change(struct rf_random *random, size_t i, const char *rule)
     const uint64_t what = i == 0 ? 3 : rf_random_below(random, 9);
     if (what == 0) {
         truth[i].id = NULL;
-        (void)rf_roster_remove(roster, ids[i]);
+        (void)rf_member_table_remove(table, ids[i]);
         return;
     }
     struct rf_member *member = &truth[i];
@@ -178,7 +178,7 @@ static void change(struct rf_random *random, size_t i, const char *rule)
     member->replicas = what == 2 ? 0 : 50 + (uint32_t)rf_random_below(random, 3);
     member->weight = (uint32_t)rf_random_below(random, 3);
     member->placement = rule != NULL ? rule : rules[rf_random_below(random, RULES)];
-    assert_true(rf_roster_put(roster, member, NULL) >= 0);
+    assert_true(rf_member_table_put(table, member, NULL) >= 0);
 }
 
 /* In the second half the group is a large one, and also changes while its ring is made. */
@@ -186,16 +186,16 @@ static void walk(const char *rule, int steps_count)
 {
     struct rf_random random = {rule != NULL ? strlen(rule) : 1};
     for (int step = 0; step < steps_count; step++) {
-        rf_roster_set_large(roster, step >= steps_count / 2);
+        rf_member_table_set_large(table, step >= steps_count / 2);
         change(&random, step == 0 ? 0 : rf_random_below(&random, IDS), rule);
         const struct rf_group *group = commit();
-        for (struct rf_large_group *large; (large = rf_large_group_take(roster)) != NULL;) {
+        for (struct rf_large_group *large; (large = rf_large_group_take(table)) != NULL;) {
             if (rf_random_below(&random, 3) == 0) {
                 change(&random, rf_random_below(&random, IDS), rule);
                 (void)commit();
             }
             rf_large_group_make(large);
-            assert_int_equal(rf_large_group_end(roster, large, NULL), 0);
+            assert_int_equal(rf_large_group_end(table, large, NULL), 0);
             group = commit();
             assert_copy_agrees(group);
         }
@@ -237,10 +237,10 @@ static void most_living_members_decide_and_then_the_smaller_name(void **state)
     assert_vote("v1", 1);
     assert_int_equal(put("d", "ketama:md5", 0), 1);
     assert_vote("ketama", 2);
-    assert_int_equal(rf_roster_set_state(roster, "b", RF_MEMBER_DRAINING, NULL), 1);
-    assert_int_equal(rf_roster_set_state(roster, "d", RF_MEMBER_SICK, NULL), 1);
+    assert_int_equal(rf_member_table_set_state(table, "b", RF_MEMBER_DRAINING, NULL), 1);
+    assert_int_equal(rf_member_table_set_state(table, "d", RF_MEMBER_SICK, NULL), 1);
     assert_vote("ketama", 2);
-    assert_int_equal(rf_roster_set_state(roster, "b", RF_MEMBER_FAILED, NULL), 1);
+    assert_int_equal(rf_member_table_set_state(table, "b", RF_MEMBER_FAILED, NULL), 1);
     assert_vote("v1", 1);
     assert_int_equal(put("a", "v9", 0), -EINVAL);
 }
@@ -255,10 +255,10 @@ static void digest_covers_rule_weight_and_point(void **state)
                                .weight = 2,
                                .point = "cache1:80",
                                .placement = "nginx"};
-    assert_int_equal(rf_roster_put(roster, &member, NULL), 1);
+    assert_int_equal(rf_member_table_put(table, &member, NULL), 1);
     assert_int_equal(commit()->digest, 0x25a17699ff0b46f1); /* both are in CATALOG.md */
     member.placement = NULL;
-    assert_int_equal(rf_roster_put(roster, &member, NULL), 1);
+    assert_int_equal(rf_member_table_put(table, &member, NULL), 1);
     assert_int_equal(commit()->digest, 0xc4244781227e1089);
 }
 
@@ -269,10 +269,10 @@ static void light_member_has_no_slot_until_the_heavy_one_goes(void **state)
     for (int i = 0; i < 2; i++) {
         assert_int_equal(put("b", "ketama", 1000), 1);
         assert_vote("ketama", 0);
-        assert_int_equal(commit()->alive_count, 2);
+        assert_int_equal(commit()->in_ring_count, 2);
         assert_int_equal(rf_ring_members_count(commit()->ring), 1);
         assert_true(commit()->shares[0] == 0);
-        assert_int_equal(rf_roster_remove(roster, "b"), 1);
+        assert_int_equal(rf_member_table_remove(table, "b"), 1);
         assert_vote("ketama", 0);
         assert_true(commit()->shares[0] == 1);
     }
@@ -308,11 +308,11 @@ static void copy_refuses_an_unknown_rule_and_a_new_one_without_all_members(void 
     assert_vote("nginx", 0);
     assert_int_equal(put("b", "nginx", 1), 1);
     struct rf_wire_watch_reply page = next_page(commit());
-    page.head.placement = (struct rf_wire_bytes){"v9", 2};
+    page.head.placement = rf_slice("v9", 2);
     assert_int_equal(rf_replica_page(replica, &page, 1, &err), RF_EMALFORMED);
     assert_string_equal(err.text, "placement 'v9' is unknown here: update libregfast");
     rf_replica_connected(replica, "r");
-    page.head.placement = (struct rf_wire_bytes){"v1", 2};
+    page.head.placement = rf_slice("v1", 2);
     assert_int_equal(rf_replica_page(replica, &page, 1, NULL), RF_EMALFORMED);
 }
 

@@ -28,12 +28,12 @@ struct vector {
 static struct vector vectors[VECTORS_MAX];
 static size_t vectors_count;
 
-static struct rf_wire_bytes text(const char *string)
+static struct rf_slice text(const char *string)
 {
-    return (struct rf_wire_bytes){string, strlen(string)};
+    return rf_slice_text(string);
 }
 
-static void assert_text(struct rf_wire_bytes bytes, const char *expected)
+static void assert_text(struct rf_slice bytes, const char *expected)
 {
     assert_int_equal(bytes.size, strlen(expected));
     assert_memory_equal(bytes.data, expected, bytes.size);
@@ -182,7 +182,7 @@ static void wire_document_match_is_read_and_written(void **state)
     assert_text(request.group, "w");
     assert_int_equal(request.key.size, 0);
     uint8_t out[VECTOR_SIZE_MAX];
-    struct rf_wire_bytes none = {NULL, 0};
+    struct rf_slice none = {NULL, 0};
     assert_frame(find("match.empty_key.request"), out,
                  rf_wire_match_request_encode(out, sizeof(out), UINT32_MAX, text("w"), none));
 
@@ -193,7 +193,7 @@ static void wire_document_match_is_read_and_written(void **state)
     assert_owner(&reply.owner, "web-1", "10.0.0.1:80");
 
     payload = open_frame("not_found.reply", RF_WIRE_MATCH, RF_WIRE_NOT_FOUND, 8, &size);
-    assert_text((struct rf_wire_bytes){payload, size}, "no group 'wbe'");
+    assert_text(rf_slice(payload, size), "no group 'wbe'");
     assert_frame(find("not_found.reply"), out,
                  rf_wire_error_encode(out, sizeof(out), RF_WIRE_MATCH,
                                       rf_wire_status_of(RF_ENOTFOUND), 8, "no group 'wbe'"));
@@ -203,17 +203,17 @@ static void wire_document_match_many_is_read_and_written(void **state)
 {
     (void)state;
     size_t size;
-    const struct rf_wire_bytes keys[] = {{"alice", 5}, {NULL, 0}, {"\0\xff", 2}};
+    const struct rf_slice keys[] = {RF_SLICE("alice"), {NULL, 0}, rf_slice("\0\xff", 2)};
     struct rf_wire_match_many_request request;
     const uint8_t *payload =
         open_frame("match_many.request", RF_WIRE_MATCH_MANY, RF_WIRE_OK, 2, &size);
     assert_int_equal(rf_wire_match_many_request_decode(payload, size, &request, NULL), 0);
     assert_text(request.group, "web");
     assert_int_equal(request.count, 3);
-    struct rf_wire_bytes key;
+    struct rf_slice key;
     for (size_t i = 0; i < 3; i++) {
         assert_true(rf_wire_keys_next(&request.keys, &key));
-        assert_int_equal(rf_wire_bytes_compare(key, keys[i]), 0);
+        assert_int_equal(rf_slice_compare(key, keys[i]), 0);
     }
     assert_false(rf_wire_keys_next(&request.keys, &key));
     uint8_t out[VECTOR_SIZE_MAX];
@@ -287,9 +287,8 @@ static void a_weight_of_nothing_is_taken_of_members_out_of_the_ring_only(void **
             {text("web-2"), text("10.0.0.2:80")}, 1, (enum rf_member_state)i, {0}};
         struct rf_wire_members_reply reply;
         struct rf_wire_list list;
-        assert_int_equal(rf_wire_members_reply_begin(&list, out, sizeof(out), 4, 42, 1,
-                                                     (struct rf_wire_bytes){"v1", 2}),
-                         0);
+        assert_int_equal(
+            rf_wire_members_reply_begin(&list, out, sizeof(out), 4, 42, 1, rf_slice("v1", 2)), 0);
         assert_int_equal(rf_wire_members_reply_add(&list, &member), 0);
         const size_t size = rf_wire_list_end(&list, false);
         rf_store_le16(&out[size - 4], 0); /* its weight, before its state and point */
@@ -333,7 +332,7 @@ static void wire_document_groups_is_read_and_written(void **state)
 {
     (void)state;
     size_t size;
-    struct rf_wire_bytes after;
+    struct rf_slice after;
     const uint8_t *payload = open_frame("groups.request", RF_WIRE_GROUPS, RF_WIRE_OK, 5, &size);
     assert_int_equal(rf_wire_groups_request_decode(payload, size, &after, NULL), 0);
     assert_int_equal(after.size, 0);
@@ -351,12 +350,12 @@ static void wire_document_groups_is_read_and_written(void **state)
     assert_false(reply.more);
     for (size_t i = 0; i < 2; i++) {
         assert_true(rf_wire_groups_next(&reply.groups, &entry));
-        assert_int_equal(rf_wire_bytes_compare(entry.name, groups[i].name), 0);
+        assert_int_equal(rf_slice_compare(entry.name, groups[i].name), 0);
         assert_int_equal(entry.members_count, groups[i].members_count);
-        assert_int_equal(entry.alive_count, groups[i].alive_count);
+        assert_int_equal(entry.in_ring_count, groups[i].in_ring_count);
         assert_int_equal(entry.version, groups[i].version);
         assert_int_equal(entry.digest, groups[i].digest);
-        assert_int_equal(rf_wire_bytes_compare(entry.placement, groups[i].placement), 0);
+        assert_int_equal(rf_slice_compare(entry.placement, groups[i].placement), 0);
     }
     assert_false(rf_wire_groups_next(&reply.groups, &entry));
 }
@@ -386,7 +385,7 @@ static void wire_document_info_and_ping_are_read_and_written(void **state)
     for (size_t i = 0; i < 2; i++) {
         payload = open_frame(pings[i], RF_WIRE_PING, RF_WIRE_OK, 7, &size);
         assert_int_equal(rf_wire_ping_request_decode(size, NULL), 0);
-        assert_text((struct rf_wire_bytes){payload, size}, "hello");
+        assert_text(rf_slice(payload, size), "hello");
     }
 }
 
@@ -534,9 +533,8 @@ static void wire_replies_that_could_mislead_a_client_are_refused(void **state)
     uint8_t out[256];
     static const char *const ids[][2] = {{"b", "a"}, {"a", "a"}, {"ab", "a"}};
     for (size_t i = 0; i < 3; i++) {
-        assert_int_equal(rf_wire_members_reply_begin(&list, out, sizeof(out), 1, 1, 1,
-                                                     (struct rf_wire_bytes){"v1", 2}),
-                         0);
+        assert_int_equal(
+            rf_wire_members_reply_begin(&list, out, sizeof(out), 1, 1, 1, rf_slice("v1", 2)), 0);
         for (size_t j = 0; j < 2; j++) {
             struct rf_wire_member member = {{text(ids[i][j]), text("x")}, 1, RF_MEMBER_LEFT, {0}};
             assert_int_equal(rf_wire_members_reply_add(&list, &member), 0);
@@ -546,9 +544,8 @@ static void wire_replies_that_could_mislead_a_client_are_refused(void **state)
                          RF_EMALFORMED);
         assert_string_equal(err.text, "member 1 of 2 is out of order");
     }
-    assert_int_equal(rf_wire_members_reply_begin(&list, out, sizeof(out), 1, 1, 1,
-                                                 (struct rf_wire_bytes){"v1", 2}),
-                     0);
+    assert_int_equal(
+        rf_wire_members_reply_begin(&list, out, sizeof(out), 1, 1, 1, rf_slice("v1", 2)), 0);
     size_t size = rf_wire_list_end(&list, true);
     assert_int_equal(rf_wire_members_reply_decode(out + 12, size - 12, &page, &err), RF_EMALFORMED);
     struct rf_wire_groups_reply groups;
@@ -676,7 +673,7 @@ static void wire_largest_messages_fit_their_frames(void **state)
     assert_non_null(out);
     char name[RF_NAME_SIZE_MAX];
     memset(name, 'n', sizeof(name));
-    struct rf_wire_bytes longest = {name, sizeof(name)};
+    struct rf_slice longest = rf_slice(name, sizeof(name));
     struct rf_wire_owner owner = {longest, longest};
     assert_int_equal(rf_wire_match_reply_encode(out, RF_WIRE_MATCH_REPLY_SIZE_MAX, 1, 1, &owner),
                      RF_WIRE_MATCH_REPLY_SIZE_MAX);
@@ -700,7 +697,7 @@ static void wire_largest_messages_fit_their_frames(void **state)
     size_t key_size_max = RF_WIRE_REQUEST_SIZE_MAX - RF_WIRE_HEADER_SIZE - 1 - sizeof(name);
     uint8_t *key = calloc(1, key_size_max + 1);
     assert_non_null(key);
-    struct rf_wire_bytes bytes = {key, key_size_max};
+    struct rf_slice bytes = {key, key_size_max};
     assert_int_equal(rf_wire_match_request_encode(out, RF_WIRE_REPLY_SIZE_MAX, 1, longest, bytes),
                      RF_WIRE_REQUEST_SIZE_MAX);
     bytes.size++;

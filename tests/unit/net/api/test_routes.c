@@ -21,7 +21,7 @@
 #define EVENTS "Accept: text/event-stream\r\n"
 #define assert_has(text, part) assert_string_equal(found_in(text, part), part)
 
-static struct rf_roster *roster;
+static struct rf_member_table *table;
 static struct rf_server_counters counters;
 static struct rf_histogram latency;
 static struct rf_watches watches;
@@ -89,26 +89,26 @@ static const char *after(uint64_t seconds)
 static void publish(void)
 {
     rf_catalog_free((struct rf_catalog *)context.catalog);
-    context.catalog = sample_commit(roster);
+    context.catalog = sample_commit(table);
     rf_watches_published(&watches);
 }
 
 static void join(const char *group, const char *id)
 {
-    sample_put(roster, group, id, "h:1", 10, RF_MEMBER_ALIVE);
+    sample_put(table, group, id, "h:1", 10, RF_MEMBER_ALIVE);
     publish();
 }
 
-static void set_contact(enum rf_contact contact)
+static void set_cluster_state(enum rf_cluster_state cluster_state)
 {
-    assert_true(rf_roster_set_contact(roster, contact));
+    assert_true(rf_member_table_set_cluster_state(table, cluster_state));
     publish();
 }
 
 static int set_up(void **state)
 {
     (void)state;
-    roster = sample_roster();
+    table = sample_member_table();
     rf_watches_init(&watches, &counters);
     pool = (struct rf_buffer_pool){.size_max = 8 << 20};
     context = (struct rf_answer_context){.info = &info,
@@ -116,7 +116,7 @@ static int set_up(void **state)
                                          .watches = &watches,
                                          .pool = &pool,
                                          .now_ns = RF_S,
-                                         .patience_ns = 10 * RF_S};
+                                         .timeout_ns = 10 * RF_S};
     info.is_leaving = false;
     publish();
     return 0;
@@ -129,7 +129,7 @@ static int tear_down(void **state)
     rf_watches_fini(&watches);
     rf_buffer_pool_fini(&pool);
     rf_catalog_free((struct rf_catalog *)context.catalog);
-    rf_roster_free(roster);
+    rf_member_table_free(table);
     return 0;
 }
 
@@ -166,7 +166,7 @@ static void a_control_character_is_found_beside_any_byte_at_any_place(void **sta
             uint8_t text[] = "ordinary text";
             const uint8_t a = text[at] = (uint8_t)pair;
             const uint8_t b = text[at + 1] = (uint8_t)(pair >> 8);
-            assert_int_equal(rf_scan_has_control((struct rf_wire_bytes){text, sizeof(text) - 1}),
+            assert_int_equal(rf_scan_has_control(rf_slice(text, sizeof(text) - 1)),
                              (iscntrl(a) && a != '\t') || (iscntrl(b) && b != '\t'));
         }
     }
@@ -184,16 +184,19 @@ static void each_route_says_how_far_the_registry_can_be_trusted(void **state)
         {"/members?group=web", "/members?group=new"},
         {"/v1/sd/prometheus?group=web", "/v1/sd/prometheus?group=new"},
     };
-    for (int contact = RF_CONTACT_UNJOINED; contact <= RF_CONTACT_LOST; contact++) {
-        set_contact(contact);
+    for (int cluster_state = RF_CLUSTER_JOINING; cluster_state <= RF_CLUSTER_UNAVAILABLE;
+         cluster_state++) {
+        set_cluster_state(cluster_state);
         for (size_t i = 0; i < sizeof(routes) / sizeof(routes[0]); i++) {
-            assert_has(get(routes[i][0]), contact == RF_CONTACT_LOST ? " 503 " : " 200 ");
+            assert_has(get(routes[i][0]),
+                       cluster_state == RF_CLUSTER_UNAVAILABLE ? " 503 " : " 200 ");
             assert_int_equal(strstr(heard, "\r\nregfast-stale: 1\r\n") != NULL,
-                             contact == RF_CONTACT_CUT_OFF);
+                             cluster_state == RF_CLUSTER_ISOLATED);
             assert_has(get(routes[i][1]), " 503 ");
             assert_null(strstr(heard, "ETag"));
         }
-        assert_has(get("/v1/groups"), contact == RF_CONTACT_LOST ? " 503 " : "regfast-stale");
+        assert_has(get("/v1/groups"),
+                   cluster_state == RF_CLUSTER_UNAVAILABLE ? " 503 " : "regfast-stale");
         assert_has(get("/readyz"), " 503 ");
         assert_has(get("/livez"), " 200 ");
     }
@@ -202,18 +205,18 @@ static void each_route_says_how_far_the_registry_can_be_trusted(void **state)
 static void a_registry_alone_is_ready_after_a_minute_if_services_have_joined(void **state)
 {
     (void)state;
-    set_contact(RF_CONTACT_UNJOINED);
+    set_cluster_state(RF_CLUSTER_JOINING);
     after(58);
     assert_has(get("/readyz"), "has joined none of the others");
     after(1);
     assert_has(get("/readyz"), " 200 ");
-    rf_roster_mark(roster);
-    rf_roster_sweep(roster);
+    rf_member_table_mark(table);
+    rf_member_table_sweep(table);
     publish();
     assert_has(get("/readyz"), "is starting");
     join(RF_REGISTRY_GROUP, "n");
     assert_has(get("/readyz"), "has joined none of the others");
-    set_contact(RF_CONTACT_GOOD);
+    set_cluster_state(RF_CLUSTER_CONNECTED);
     assert_has(get("/readyz"), " 200 ");
     info.is_leaving = true;
     assert_has(get("/readyz"), "is leaving");
@@ -272,9 +275,9 @@ static void a_stream_goes_on_after_a_break_and_tells_when_it_is_stale(void **sta
     assert_has(
         get_with("/v1/groups/web?since=" INSTANCE "-1", EVENTS "Last-Event-ID: " INSTANCE "-2\r\n"),
         "\"members\":[{\"id\":\"web-5\"");
-    set_contact(RF_CONTACT_CUT_OFF);
+    set_cluster_state(RF_CLUSTER_ISOLATED);
     assert_has(after(5), "\"whole\":false,\"stale\":true,\"removed\":[],\"members\":[]}");
-    set_contact(RF_CONTACT_LOST);
+    set_cluster_state(RF_CLUSTER_UNAVAILABLE);
     assert_string_equal(after(5), "0\r\n\r\n");
     assert_int_equal(status, RF_PROTOCOL_CLOSE);
 }
@@ -306,7 +309,7 @@ static void metrics_have_a_histogram_and_at_most_1000_groups(void **state)
     for (int i = 0; i < 1100; i++) {
         char name[16];
         snprintf(name, sizeof(name), "x%04d", i);
-        sample_put(roster, name, name, "h:1", 1, RF_MEMBER_ALIVE);
+        sample_put(table, name, name, "h:1", 1, RF_MEMBER_ALIVE);
     }
     publish();
     rf_histogram_add(&latency, 2048, 3);
@@ -324,12 +327,12 @@ static void metrics_have_a_histogram_and_at_most_1000_groups(void **state)
 static void shares_are_what_keys_find_also_in_a_large_group(void **state)
 {
     (void)state;
-    rf_roster_set_large(roster, 100);
-    assert_int_equal(rf_roster_set_state(roster, "web-1", RF_MEMBER_FAILED, NULL), 1);
+    rf_member_table_set_large(table, 100);
+    assert_int_equal(rf_member_table_set_state(table, "web-1", RF_MEMBER_FAILED, NULL), 1);
     join("web", "web-0");
-    struct rf_large_group *large = rf_large_group_take(roster);
+    struct rf_large_group *large = rf_large_group_take(table);
     rf_large_group_make(large);
-    assert_int_equal(rf_large_group_end(roster, large, NULL), 0);
+    assert_int_equal(rf_large_group_end(table, large, NULL), 0);
     publish();
     const struct rf_group *web = rf_catalog_group(context.catalog, "web", 3);
     float found[4] = {0};

@@ -27,7 +27,7 @@ static struct rf_peer peers[PEERS];
 static uint64_t now_ns;
 static struct rf_publisher publisher;
 static struct rf_reader reader;
-static struct rf_roster *roster;
+static struct rf_member_table *table;
 static unsigned told[GROUPS]; /* by request id: pages for `peers` since told_nothing */
 
 static struct rf_answer_context context_of(const struct rf_catalog *catalog)
@@ -41,7 +41,7 @@ static void watch(struct rf_peer *peer, unsigned number)
 {
     char name[32];
     int size = snprintf(name, sizeof(name), "group-%u", number);
-    const struct rf_wire_watch_request request = {.group = {name, (size_t)size}};
+    const struct rf_wire_watch_request request = {.group = rf_slice(name, (size_t)size)};
     const struct rf_answer_context context = context_of(NULL);
     assert_int_equal(rf_binary_watch_start(peer, &context, &request, number, NULL), 0);
 }
@@ -71,12 +71,13 @@ static void table_of_watched_groups_is_as_large_as_they_are_many(void **state)
     rf_watches_fini(&watches);
 }
 
-static unsigned longest_bucket(const struct rf_table *table)
+static unsigned longest_bucket(const struct rf_hash_table *buckets)
 {
     unsigned longest = 0;
-    for (size_t i = 0; i < table->buckets_count; i++) {
+    for (size_t i = 0; i < buckets->buckets_count; i++) {
         unsigned count = 0;
-        for (struct rf_table_link *link = table->buckets[i]; link != NULL; link = link->next) {
+        for (struct rf_hash_table_link *link = buckets->buckets[i]; link != NULL;
+             link = link->next) {
             count++;
         }
         longest = count > longest ? count : longest;
@@ -106,7 +107,7 @@ static void names_cannot_be_picked_for_one_bucket(void **state)
 static void publish(void)
 {
     struct rf_catalog *catalog = NULL;
-    assert_int_equal(rf_roster_commit(roster, &catalog, NULL), 0);
+    assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
     assert_non_null(catalog);
     rf_publish(&publisher, &catalog->published);
     (void)rf_publisher_reclaim(&publisher);
@@ -121,7 +122,8 @@ static void change_group(unsigned number, bool is_there, const char *addr)
     (void)snprintf(name, sizeof(name), "group-%u", number);
     const struct rf_member member = {
         .id = id, .group = name, .addr = addr, .replicas = 1, .state = RF_MEMBER_ALIVE};
-    int code = is_there ? rf_roster_put(roster, &member, NULL) : rf_roster_remove(roster, id);
+    int code =
+        is_there ? rf_member_table_put(table, &member, NULL) : rf_member_table_remove(table, id);
     assert_int_equal(code, 1);
 }
 
@@ -173,8 +175,8 @@ static int start(void **state)
     (void)state;
     struct rf_catalog *first = NULL;
     memset(peers, 0, sizeof(peers));
-    assert_int_equal(rf_roster_new(RF_RULE(RF_PLACEMENT_V1), &roster, NULL), 0);
-    assert_int_equal(rf_roster_commit(roster, &first, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_RULE(RF_PLACEMENT_V1), &table, NULL), 0);
+    assert_int_equal(rf_member_table_commit(table, &first, NULL), 0);
     rf_publisher_init(&publisher, &first->published);
     assert_int_equal(rf_reader_init(&reader, &publisher), 0);
     now_ns = 1000 * (uint64_t)RF_MS;
@@ -200,7 +202,7 @@ static int tear_down(void **state)
     }
     rf_watches_fini(&watches);
     rf_reader_fini(&reader);
-    rf_roster_free(roster);
+    rf_member_table_free(table);
     rf_publisher_fini(&publisher);
     return 0;
 }

@@ -22,11 +22,11 @@
 enum {
     PIPE_SIZE = 4096,
     LINES_COUNT = 20000, /* of 100 bytes: more than a pipe and the buffers hold */
-    PATIENCE_MS = 50,
+    TIMEOUT_MS = 50,
 };
 
 struct pipe_of_lines {
-    struct rf_lines *lines;
+    struct rf_async_log *lines;
     FILE *reader;
 };
 
@@ -36,18 +36,18 @@ static struct pipe_of_lines open_pipe(void)
     struct pipe_of_lines opened;
     assert_int_equal(pipe(fds), 0);
     assert_int_equal(fcntl(fds[1], F_SETPIPE_SZ, PIPE_SIZE), PIPE_SIZE);
-    assert_int_equal(rf_lines_start(fds[1], &opened.lines, NULL), 0);
+    assert_int_equal(rf_async_log_start(fds[1], &opened.lines, NULL), 0);
     opened.reader = fdopen(fds[0], "r");
     assert_non_null(opened.reader);
     return opened;
 }
 
-static void put_numbers(struct rf_lines *lines, unsigned first, unsigned count)
+static void put_numbers(struct rf_async_log *lines, unsigned first, unsigned count)
 {
     char text[128];
     for (unsigned i = first; i < first + count; i++) {
         (void)snprintf(text, sizeof(text), "%u %090d", i, 0);
-        rf_lines_put(lines, text);
+        rf_async_log_put(lines, text);
     }
 }
 
@@ -70,7 +70,7 @@ static void a_reader_gets_all_lines_in_order(void **state)
             assert_true(is_next(opened.reader, 100 * i + j, line));
         }
     }
-    assert_true(rf_lines_flush(opened.lines, PATIENCE_MS));
+    assert_true(rf_async_log_flush(opened.lines, TIMEOUT_MS));
     (void)fclose(opened.reader);
 }
 
@@ -81,7 +81,7 @@ static void lines_that_nobody_reads_are_left_out_counted_and_reported(void **sta
     const uint64_t before_ns = rf_clock_ns();
     put_numbers(opened.lines, 0, LINES_COUNT);
     assert_true(rf_clock_ns() - before_ns < 5000 * RF_MS); /* did not wait; for slow machines */
-    assert_false(rf_lines_flush(opened.lines, PATIENCE_MS));
+    assert_false(rf_async_log_flush(opened.lines, TIMEOUT_MS));
 
     char line[256];
     unsigned read_count = 0;
@@ -97,8 +97,8 @@ static void lines_that_nobody_reads_are_left_out_counted_and_reported(void **sta
     }
     assert_uint_in_range(read_count, 1000, LINES_COUNT - 1000);
 
-    assert_true(rf_lines_flush(opened.lines, PATIENCE_MS));
-    rf_lines_put(opened.lines, "7 goes on");
+    assert_true(rf_async_log_flush(opened.lines, TIMEOUT_MS));
+    rf_async_log_put(opened.lines, "7 goes on");
     assert_true(is_next(opened.reader, 7, line));
     (void)fclose(opened.reader);
 }
@@ -115,9 +115,9 @@ static void lines_before_a_crash_come_out(void **state)
     pid_t child = fork();
     assert_true(child >= 0);
     if (child == 0) {
-        struct rf_lines *lines;
-        if (rf_lines_start(fds[1], &lines, NULL) == 0) {
-            rf_lines_flush_at_crash(lines);
+        struct rf_async_log *lines;
+        if (rf_async_log_start(fds[1], &lines, NULL) == 0) {
+            rf_async_log_flush_at_crash(lines);
             put_numbers(lines, 0, BEFORE_CRASH);
             abort();
         }

@@ -25,7 +25,7 @@ static int find_program(void **state)
 static void a_name_is_looked_for_beside_the_program(void **state)
 {
     (void)state;
-    rf_neighbour_path(strrchr(program, '/') + 1, path, sizeof(path));
+    rf_install_path(strrchr(program, '/') + 1, path, sizeof(path));
     assert_string_equal(path, program);
 }
 
@@ -38,7 +38,7 @@ static void each_parent_folder_is_one_up(void **state)
     *strrchr(above, '/') = '\0';
     *strrchr(above, '/') = '\0';
     (void)snprintf(expected, sizeof(expected), "%s/other/x", above);
-    rf_neighbour_path("../other/x", path, sizeof(path));
+    rf_install_path("../other/x", path, sizeof(path));
     assert_string_equal(path, expected);
 }
 
@@ -50,7 +50,7 @@ static void nothing_is_above_the_root(void **state)
         memcpy(relative + 3 * i, "../", 4);
     }
     strcat(relative, "x");
-    rf_neighbour_path(relative, path, sizeof(path));
+    rf_install_path(relative, path, sizeof(path));
     assert_string_equal(path, "/x");
 }
 
@@ -58,7 +58,7 @@ static void a_path_that_does_not_fit_is_cut(void **state)
 {
     (void)state;
     char small[4];
-    rf_neighbour_path("x", small, sizeof(small));
+    rf_install_path("x", small, sizeof(small));
     assert_int_equal(strlen(small), sizeof(small) - 1);
     assert_memory_equal(small, program, sizeof(small) - 1);
 }

@@ -67,7 +67,7 @@ static void names_are_there_once_and_all_fit_into_an_info_reply(void **state)
             assert_string_not_equal(view.info[i].name, rf_server_counters_info[j].name);
         }
     }
-    assert_true(view.count + RF_INTAKE_COUNTERS_COUNT <= RF_INFO_OTHERS_MAX);
+    assert_true(view.count + RF_RECONCILER_COUNTERS_COUNT <= RF_INFO_OTHERS_MAX);
 }
 
 int main(void)

@@ -9,7 +9,7 @@
 
 #include "net/api/ui/history.h"
 
-static struct rf_roster *roster;
+static struct rf_member_table *table;
 static struct rf_catalog *catalog;
 static struct rf_history history;
 
@@ -17,22 +17,22 @@ static int set_up(void **state)
 {
     (void)state;
     history = (struct rf_history){0};
-    assert_int_equal(rf_roster_new(RF_RULE(RF_PLACEMENT_V1), &roster, NULL), 0);
-    return rf_roster_commit(roster, &catalog, NULL);
+    assert_int_equal(rf_member_table_new(RF_RULE(RF_PLACEMENT_V1), &table, NULL), 0);
+    return rf_member_table_commit(table, &catalog, NULL);
 }
 
 static int tear_down(void **state)
 {
     (void)state;
     rf_catalog_free(catalog);
-    rf_roster_free(roster);
+    rf_member_table_free(table);
     return 0;
 }
 
 static void put(const char *group, const char *id, const char *addr, uint32_t weight)
 {
     const struct rf_member member = {.id = id, .group = group, .addr = addr, .replicas = weight};
-    assert_int_equal(rf_roster_put(roster, &member, NULL), 1);
+    assert_int_equal(rf_member_table_put(table, &member, NULL), 1);
 }
 
 static const char *state_of(struct rf_standing standing)
@@ -45,7 +45,7 @@ static const char *commit(void)
 {
     static char text[1024];
     struct rf_catalog *next;
-    assert_int_equal(rf_roster_commit(roster, &next, NULL), 0);
+    assert_int_equal(rf_member_table_commit(table, &next, NULL), 0);
     rf_history_add(&history, catalog, next, next->version);
     rf_catalog_free(catalog);
     catalog = next;
@@ -75,11 +75,11 @@ static void each_kind_of_change_is_found(void **state)
     assert_string_equal(commit(), "web/b alive 1 > alive 2;");
     put("web", "b", "h:2", 2);
     assert_string_equal(commit(), "web/b alive 2 > alive 2;");
-    assert_int_equal(rf_roster_set_state(roster, "c", RF_MEMBER_FAILED, NULL), 1);
+    assert_int_equal(rf_member_table_set_state(table, "c", RF_MEMBER_FAILED, NULL), 1);
     assert_string_equal(commit(), "web/c alive 1 > failed 1;");
-    assert_int_equal(rf_roster_remove(roster, "a") + rf_roster_remove(roster, "c"), 2);
+    assert_int_equal(rf_member_table_remove(table, "a") + rf_member_table_remove(table, "c"), 2);
     assert_string_equal(commit(), "web/c failed 1 > - 0;web/a alive 1 > - 0;");
-    assert_true(rf_roster_set_contact(roster, RF_CONTACT_CUT_OFF));
+    assert_true(rf_member_table_set_cluster_state(table, RF_CLUSTER_ISOLATED));
     assert_string_equal(commit(), "");
 }
 

@@ -66,9 +66,9 @@ static struct rf_watches watches;
 static struct rf_peer peer;
 static uint32_t watch_id; /* of the last WATCH that was added */
 
-static struct rf_wire_bytes bytes(const char *text)
+static struct rf_slice bytes(const char *text)
 {
-    return (struct rf_wire_bytes){text, strlen(text)};
+    return rf_slice_text(text);
 }
 
 static void stream_start(void)
@@ -104,7 +104,7 @@ static void add_match(const char *group, const char *key)
 static void add_match_many(const char *group, size_t count)
 {
     static char texts[RF_WIRE_KEYS_MAX][16];
-    struct rf_wire_bytes keys[RF_WIRE_KEYS_MAX];
+    struct rf_slice keys[RF_WIRE_KEYS_MAX];
     for (size_t i = 0; i < count; i++) {
         snprintf(texts[i], sizeof(texts[i]), "key-%zu", i);
         keys[i] = bytes(texts[i]);
@@ -249,21 +249,20 @@ static void converse_whole(void)
 }
 
 /* The replies one by one: the payload of the next. */
-static struct rf_wire_bytes next_reply(struct rf_wire_header *ret_header)
+static struct rf_slice next_reply(struct rf_wire_header *ret_header)
 {
     assert_true(replies.size - replies.read >= RF_WIRE_HEADER_SIZE);
     *ret_header = rf_wire_header_load(replies.data + replies.read);
     const uint8_t *payload = replies.data + replies.read + RF_WIRE_HEADER_SIZE;
     replies.read += RF_WIRE_HEADER_SIZE + ret_header->payload_size;
     assert_true(replies.read <= replies.size);
-    return (struct rf_wire_bytes){payload, ret_header->payload_size};
+    return rf_slice(payload, ret_header->payload_size);
 }
 
-static struct rf_wire_bytes expect_reply(uint8_t op, enum rf_wire_status status,
-                                         uint32_t request_id)
+static struct rf_slice expect_reply(uint8_t op, enum rf_wire_status status, uint32_t request_id)
 {
     struct rf_wire_header header;
-    const struct rf_wire_bytes payload = next_reply(&header);
+    const struct rf_slice payload = next_reply(&header);
     assert_int_equal(header.op, op);
     assert_int_equal(header.status, status);
     assert_int_equal(header.request_id, request_id);
@@ -276,16 +275,16 @@ static void expect_no_more(void)
 }
 
 /* The only reply, of the given status. */
-static struct rf_wire_bytes only_reply(enum rf_wire_status status)
+static struct rf_slice only_reply(enum rf_wire_status status)
 {
     struct rf_wire_header header;
-    const struct rf_wire_bytes payload = next_reply(&header);
+    const struct rf_slice payload = next_reply(&header);
     expect_no_more();
     assert_int_equal(header.status, status);
     return payload;
 }
 
-static void assert_text(struct rf_wire_bytes text, const char *expected)
+static void assert_text(struct rf_slice text, const char *expected)
 {
     assert_int_equal(text.size, strlen(expected));
     assert_memory_equal(text.data, expected, text.size);
@@ -315,7 +314,7 @@ static void binary_match_names_the_owner_and_the_group_version(void **state)
     add_match("web", "alice");
     converse_whole();
     struct rf_wire_match_reply reply;
-    const struct rf_wire_bytes payload = only_reply(RF_WIRE_OK);
+    const struct rf_slice payload = only_reply(RF_WIRE_OK);
     assert_int_equal(rf_wire_match_reply_decode(payload.data, payload.size, &reply, NULL), 0);
     assert_int_equal(reply.version, group_named("web")->version);
     assert_owner(&reply.owner, owner_named("web", "alice"));
@@ -341,30 +340,30 @@ static void binary_match_without_an_owner_is_not_found(void **state)
 static void binary_answers_say_how_well_the_registry_hears_the_others(void **state)
 {
     (void)state;
-    static const enum rf_contact contacts[] = {RF_CONTACT_UNJOINED, RF_CONTACT_CUT_OFF,
-                                               RF_CONTACT_LOST};
+    static const enum rf_cluster_state cluster_states[] = {RF_CLUSTER_JOINING, RF_CLUSTER_ISOLATED,
+                                                           RF_CLUSTER_UNAVAILABLE};
     stream_start();
     add_everything();
     converse(&other_replies, stream.data, stream.size, stream.size, REPLIES_SIZE);
-    for (size_t i = 0; i < sizeof(contacts) / sizeof(contacts[0]); i++) {
-        const enum rf_contact contact = contacts[i];
-        catalog->contact = contact;
+    for (size_t i = 0; i < sizeof(cluster_states) / sizeof(cluster_states[0]); i++) {
+        const enum rf_cluster_state cluster_state = cluster_states[i];
+        catalog->cluster_state = cluster_state;
         converse_whole();
-        catalog->contact = RF_CONTACT_GOOD;
+        catalog->cluster_state = RF_CLUSTER_CONNECTED;
         for (size_t good_at = 0; good_at < other_replies.size;) {
             const struct rf_wire_header good = rf_wire_header_load(other_replies.data + good_at);
             uint8_t status = good.status;
             if (good.op == RF_WIRE_PING) {
                 status = RF_WIRE_STALE;
             } else if (good.status == RF_WIRE_NOT_FOUND ||
-                       (contact == RF_CONTACT_LOST && good.status == RF_WIRE_OK &&
+                       (cluster_state == RF_CLUSTER_UNAVAILABLE && good.status == RF_WIRE_OK &&
                         good.op != RF_WIRE_INFO)) {
                 status = RF_WIRE_UNAVAILABLE;
-            } else if (contact == RF_CONTACT_CUT_OFF && good.status == RF_WIRE_OK &&
+            } else if (cluster_state == RF_CLUSTER_ISOLATED && good.status == RF_WIRE_OK &&
                        good.op != RF_WIRE_INFO) {
                 status = RF_WIRE_STALE;
             }
-            const struct rf_wire_bytes payload = expect_reply(good.op, status, good.request_id);
+            const struct rf_slice payload = expect_reply(good.op, status, good.request_id);
             if (rf_wire_is_answer(status) && good.op != RF_WIRE_INFO) {
                 assert_int_equal(payload.size, good.payload_size);
                 assert_memory_equal(payload.data,
@@ -405,7 +404,7 @@ static void binary_runs_of_matches_answer_each_from_its_group(void **state)
             (void)expect_reply(RF_WIRE_MATCH, RF_WIRE_NOT_FOUND, i);
             continue;
         }
-        const struct rf_wire_bytes payload = expect_reply(RF_WIRE_MATCH, RF_WIRE_OK, i);
+        const struct rf_slice payload = expect_reply(RF_WIRE_MATCH, RF_WIRE_OK, i);
         assert_int_equal(rf_wire_match_reply_decode(payload.data, payload.size, &reply, NULL), 0);
         assert_owner(&reply.owner, owner_named(names[i], keys[i]));
     }
@@ -420,7 +419,7 @@ static void binary_match_many_answers_keys_in_their_order(void **state)
     add_match_many("web", RF_WIRE_KEYS_MAX);
     converse_whole();
     struct rf_wire_owners_reply reply;
-    const struct rf_wire_bytes payload = only_reply(RF_WIRE_OK);
+    const struct rf_slice payload = only_reply(RF_WIRE_OK);
     assert_int_equal(rf_wire_owners_reply_decode(payload.data, payload.size, &reply, NULL), 0);
     assert_int_equal(reply.count, RF_WIRE_KEYS_MAX);
     for (int i = 0; i < RF_WIRE_KEYS_MAX; i++) {
@@ -441,13 +440,13 @@ static void binary_owners_are_distinct_and_begin_with_the_owner(void **state)
     converse_whole();
     struct rf_wire_owners_reply reply;
     struct rf_wire_owner owners[SAMPLE_WEB_COUNT];
-    const struct rf_wire_bytes payload = only_reply(RF_WIRE_OK);
+    const struct rf_slice payload = only_reply(RF_WIRE_OK);
     assert_int_equal(rf_wire_owners_reply_decode(payload.data, payload.size, &reply, NULL), 0);
     assert_int_equal(reply.count, SAMPLE_WEB_COUNT); /* all there are */
     for (int i = 0; i < SAMPLE_WEB_COUNT; i++) {
         assert_true(rf_wire_owners_next(&reply.owners, &owners[i]));
         for (int j = 0; j < i; j++) {
-            assert_int_not_equal(rf_wire_bytes_compare(owners[i].id, owners[j].id), 0);
+            assert_int_not_equal(rf_slice_compare(owners[i].id, owners[j].id), 0);
         }
     }
     assert_owner(&owners[0], owner_named("web", "alice"));
@@ -467,7 +466,7 @@ static void binary_members_come_in_pages_and_all_of_them(void **state)
         converse_whole();
         struct rf_wire_members_reply reply;
         struct rf_wire_member member;
-        const struct rf_wire_bytes payload = only_reply(RF_WIRE_OK);
+        const struct rf_slice payload = only_reply(RF_WIRE_OK);
         assert_true(payload.size + RF_WIRE_HEADER_SIZE <= RF_WIRE_PAGE_SIZE_MAX);
         assert_int_equal(rf_wire_members_reply_decode(payload.data, payload.size, &reply, NULL), 0);
         assert_int_equal(reply.version, group->version);
@@ -495,7 +494,7 @@ static void binary_groups_say_what_each_holds(void **state)
     converse_whole();
     struct rf_wire_groups_reply reply;
     struct rf_wire_group group;
-    const struct rf_wire_bytes payload = only_reply(RF_WIRE_OK);
+    const struct rf_slice payload = only_reply(RF_WIRE_OK);
     assert_int_equal(rf_wire_groups_reply_decode(payload.data, payload.size, &reply, NULL), 0);
     assert_int_equal(reply.version, catalog->version);
     assert_int_equal(reply.digest, catalog->digest);
@@ -505,7 +504,7 @@ static void binary_groups_say_what_each_holds(void **state)
         assert_true(rf_wire_groups_next(&reply.groups, &group));
         assert_text(group.name, catalog->groups[i]->name);
         assert_int_equal(group.members_count, catalog->groups[i]->members_count);
-        assert_int_equal(group.alive_count, catalog->groups[i]->alive_count);
+        assert_int_equal(group.in_ring_count, catalog->groups[i]->in_ring_count);
         assert_int_equal(group.digest, catalog->groups[i]->digest);
     }
 }
@@ -529,7 +528,7 @@ static void binary_info_has_facts_and_counters(void **state)
     add_info();
     converse_whole();
     (void)expect_reply(RF_WIRE_MATCH, RF_WIRE_OK, 0);
-    const struct rf_wire_bytes payload = expect_reply(RF_WIRE_INFO, RF_WIRE_OK, 1);
+    const struct rf_slice payload = expect_reply(RF_WIRE_INFO, RF_WIRE_OK, 1);
     struct rf_wire_info_reply reply;
     struct rf_wire_info entry;
     char digest[17];

@@ -18,12 +18,12 @@ static const char why[] = "no memory for one more watch";
 
 static size_t make_requests(uint8_t *out, size_t room)
 {
-    const struct rf_wire_watch_request watch = {.group = {"web", 3}};
+    const struct rf_wire_watch_request watch = {.group = RF_SLICE("web")};
     memcpy(out, rf_wire_preface, RF_WIRE_PREFACE_SIZE);
     size_t size = RF_WIRE_PREFACE_SIZE;
     size += rf_wire_watch_request_encode(out + size, room - size, 1, &watch);
     return size + rf_wire_frame_encode(out + size, room - size, RF_WIRE_PING, RF_WIRE_OK, 2,
-                                       (struct rf_wire_bytes){"", 0});
+                                       rf_slice("", 0));
 }
 
 /* Returns whether the allocation with that number was asked for, and failed. */

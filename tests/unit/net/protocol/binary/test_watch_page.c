@@ -43,7 +43,7 @@ struct watcher {
     unsigned updates, wholes, restarts, pages;
 };
 
-static struct rf_roster *roster;
+static struct rf_member_table *table;
 static struct rf_catalog *catalog;
 static struct watcher watcher;
 
@@ -52,14 +52,14 @@ static int start(void **state)
     (void)state;
     catalog = NULL;
     memset(&watcher, 0, sizeof(watcher));
-    return rf_roster_new(RF_RULE(RF_PLACEMENT_V1), &roster, NULL);
+    return rf_member_table_new(RF_RULE(RF_PLACEMENT_V1), &table, NULL);
 }
 
 static int tear_down(void **state)
 {
     (void)state;
     rf_catalog_free(catalog);
-    rf_roster_free(roster);
+    rf_member_table_free(table);
     return 0;
 }
 
@@ -68,7 +68,7 @@ static void id_of(int number, char id[ID_SIZE + 1])
     (void)snprintf(id, ID_SIZE + 1, "m%0*d", ID_SIZE - 1, number);
 }
 
-static int number_of(struct rf_wire_bytes id)
+static int number_of(struct rf_slice id)
 {
     char text[ID_SIZE + 1] = {0};
     assert_int_equal(id.size, ID_SIZE);
@@ -82,20 +82,20 @@ static void put(int number, uint32_t replicas, enum rf_member_state state)
     id_of(number, id);
     const struct rf_member member = {
         .id = id, .group = "web", .addr = "10.0.0.1:80", .replicas = replicas, .state = state};
-    assert_true(rf_roster_put(roster, &member, NULL) >= 0);
+    assert_true(rf_member_table_put(table, &member, NULL) >= 0);
 }
 
 static void forget(int number)
 {
     char id[ID_SIZE + 1];
     id_of(number, id);
-    (void)rf_roster_remove(roster, id);
+    (void)rf_member_table_remove(table, id);
 }
 
 static void commit(void)
 {
     struct rf_catalog *next = NULL;
-    assert_int_equal(rf_roster_commit(roster, &next, NULL), 0);
+    assert_int_equal(rf_member_table_commit(table, &next, NULL), 0);
     if (next != NULL) {
         rf_catalog_free(catalog);
         catalog = next;
@@ -136,7 +136,7 @@ static void assert_told_everything(void)
     const struct rf_group *group = group_now();
     for (size_t i = 0; group != NULL && i < group->members_count; i++) {
         const struct rf_member *member = &group->members[i];
-        int number = number_of((struct rf_wire_bytes){member->id, strlen(member->id)});
+        int number = number_of(rf_slice_text(member->id));
         truth.is_known[number] = true;
         truth.replicas[number] = member->replicas;
         truth.state[number] = member->state;

@@ -19,7 +19,7 @@
 #define NAME_253 LABEL_60 "." LABEL_60 "." LABEL_60 "." LABEL_60 ".abcdefghi"
 #define EXPECT(name, type, text) assert_string_equal(ask(name, ns_t_##type), text)
 
-static struct rf_roster *roster;
+static struct rf_member_table *table;
 static struct rf_catalog *catalog;
 static struct rf_dns_counters counters;
 static struct rf_dns_context context;
@@ -35,14 +35,14 @@ static int set_up(void **state)
     memset(&counters, 0, sizeof(counters));
     context = (struct rf_dns_context){.counters = &counters};
     edns_size = 0;
-    return rf_roster_new(RF_RULE(RF_PLACEMENT_V1), &roster, NULL);
+    return rf_member_table_new(RF_RULE(RF_PLACEMENT_V1), &table, NULL);
 }
 
 static int tear_down(void **state)
 {
     (void)state;
     rf_catalog_free(catalog);
-    rf_roster_free(roster);
+    rf_member_table_free(table);
     return 0;
 }
 
@@ -50,8 +50,8 @@ static int tear_down(void **state)
 static void put(const char *group, const char *addr, uint32_t weight, enum rf_member_state state)
 {
     char id[32];
-    snprintf(id, sizeof(id), "%05zu", rf_roster_members_count(roster));
-    sample_put(roster, group, id, addr, weight, state);
+    snprintf(id, sizeof(id), "%05zu", rf_member_table_members_count(table));
+    sample_put(table, group, id, addr, weight, state);
 }
 
 static void add(const char *group, const char *addr)
@@ -98,7 +98,7 @@ static const char *answer(void)
     static uint8_t out[RF_DNS_REPLY_SIZE_MAX];
     static char line[1024];
     struct rf_catalog *next;
-    assert_int_equal(rf_roster_commit(roster, &next, NULL), 0);
+    assert_int_equal(rf_member_table_commit(table, &next, NULL), 0);
     if (next != NULL) {
         rf_catalog_free(catalog);
         context.catalog = catalog = next;
@@ -269,9 +269,11 @@ static void a_registry_that_cannot_know_denies_no_group(void **state)
     EXPECT("web.regfast", a, "SERVFAIL");
     add("web", "10.0.0.1:80");
     put("gone", "10.0.0.2:80", 10, RF_MEMBER_FAILED);
-    for (enum rf_contact contact = RF_CONTACT_UNJOINED; contact <= RF_CONTACT_LOST; contact++) {
-        rf_roster_set_contact(roster, contact);
-        EXPECT("web.regfast", a, contact == RF_CONTACT_LOST ? "SERVFAIL" : "OK; 10.0.0.1");
+    for (enum rf_cluster_state cluster_state = RF_CLUSTER_JOINING;
+         cluster_state <= RF_CLUSTER_UNAVAILABLE; cluster_state++) {
+        rf_member_table_set_cluster_state(table, cluster_state);
+        EXPECT("web.regfast", a,
+               cluster_state == RF_CLUSTER_UNAVAILABLE ? "SERVFAIL" : "OK; 10.0.0.1");
         EXPECT("db.regfast", a, "SERVFAIL");
         EXPECT("gone.regfast", a, "SERVFAIL");
     }

@@ -16,33 +16,33 @@
 
 #include "core/base/clock.h"
 
-enum { PATIENCE_MS = 60000 };
+enum { TIMEOUT_MS = 60000 };
 
-struct scene {
+struct fixture {
     int fd; /* bound; it refuses until the test lets it listen */
     struct rf_check check;
 };
 
 /* The service is at the second of two addresses. */
-static struct scene scene_begin(enum rf_check_kind kind)
+static struct fixture fixture_begin(enum rf_check_kind kind)
 {
     const struct rf_address addresses[] = {{{127, 0, 0, 2}, 4, 0}, {{127, 0, 0, 1}, 4, 0}};
-    struct scene scene = {.fd = socket(AF_INET, SOCK_STREAM, 0)};
+    struct fixture fixture = {.fd = socket(AF_INET, SOCK_STREAM, 0)};
     struct sockaddr_storage name;
     struct rf_address bound;
     socklen_t size = rf_address_to_sockaddr(&addresses[1], &name);
-    assert_int_equal(bind(scene.fd, (struct sockaddr *)&name, size), 0);
-    assert_int_equal(getsockname(scene.fd, (struct sockaddr *)&name, &size), 0);
+    assert_int_equal(bind(fixture.fd, (struct sockaddr *)&name, size), 0);
+    assert_int_equal(getsockname(fixture.fd, (struct sockaddr *)&name, &size), 0);
     rf_address_from_sockaddr((struct sockaddr *)&name, &bound);
     const struct rf_check_target target = {kind, {"web.example", bound.port}, "/health?a=1"};
-    rf_check_init(&scene.check, &target, addresses, 2, RF_S, RF_S);
-    return scene;
+    rf_check_init(&fixture.check, &target, addresses, 2, RF_S, RF_S);
+    return fixture;
 }
 
-static void scene_end(struct scene *scene)
+static void fixture_end(struct fixture *fixture)
 {
-    rf_check_fini(&scene->check);
-    close(scene->fd);
+    rf_check_fini(&fixture->check);
+    close(fixture->fd);
 }
 
 /* Steps as long as the check waits for `events`. No time passes. Returns whether health changed. */
@@ -50,7 +50,7 @@ static bool drive(struct rf_check *check, short events)
 {
     bool is_changed = false;
     for (struct pollfd fd; (fd = rf_check_pollfd(check)).fd >= 0 && fd.events == events;) {
-        assert_int_equal(poll(&fd, 1, PATIENCE_MS), 1);
+        assert_int_equal(poll(&fd, 1, TIMEOUT_MS), 1);
         is_changed |= rf_check_step(check, 0);
     }
     return is_changed;
@@ -65,12 +65,12 @@ static bool next_try(struct rf_check *check)
     return drive(check, POLLOUT) || is_changed;
 }
 
-static int take_request(struct scene *scene)
+static int take_request(struct fixture *fixture)
 {
     static const char start[] = "GET /health?a=1 HTTP/1.1\r\nHost: web.example:";
     char request[512];
-    next_try(&scene->check);
-    const int fd = accept(scene->fd, NULL, NULL);
+    next_try(&fixture->check);
+    const int fd = accept(fixture->fd, NULL, NULL);
     assert_true(read(fd, request, sizeof(request)) > 0);
     assert_memory_equal(request, start, strlen(start));
     return fd;
@@ -91,15 +91,15 @@ static void only_three_failures_in_a_row_make_sick(void **state)
 static void tcp_follows_the_port(void **state)
 {
     (void)state;
-    struct scene scene = scene_begin(RF_CHECK_TCP);
+    struct fixture fixture = fixture_begin(RF_CHECK_TCP);
     for (int i = 1; i <= 4; i++) {
-        assert_int_equal(next_try(&scene.check), i == 3);
+        assert_int_equal(next_try(&fixture.check), i == 3);
     }
-    assert_string_equal(scene.check.reason, rf_strerror(-ECONNREFUSED));
-    assert_int_equal(listen(scene.fd, 8), 0);
-    assert_true(next_try(&scene.check));
-    assert_false(scene.check.health.is_sick);
-    scene_end(&scene);
+    assert_string_equal(fixture.check.reason, rf_strerror(-ECONNREFUSED));
+    assert_int_equal(listen(fixture.fd, 8), 0);
+    assert_true(next_try(&fixture.check));
+    assert_false(fixture.check.health.is_sick);
+    fixture_end(&fixture);
 }
 
 static void http_judges_answers_that_come_byte_by_byte(void **state)
@@ -118,71 +118,71 @@ static void http_judges_answers_that_come_byte_by_byte(void **state)
         {"HTTP/1.1 20", "closed without an answer"},
         {"HTTP/1.1 2\x1b[m\r\n\r\n", "the answer is not HTTP"},
     };
-    struct scene scene = scene_begin(RF_CHECK_HTTP);
-    assert_int_equal(listen(scene.fd, 8), 0);
+    struct fixture fixture = fixture_begin(RF_CHECK_HTTP);
+    assert_int_equal(listen(fixture.fd, 8), 0);
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-        const int fd = take_request(&scene);
+        const int fd = take_request(&fixture);
         for (const char *c = cases[i][0]; *c != '\0'; c++) {
-            if (rf_check_pollfd(&scene.check).fd < 0) {
+            if (rf_check_pollfd(&fixture.check).fd < 0) {
                 break; /* it has seen enough */
             }
             assert_int_equal(send(fd, c, 1, MSG_NOSIGNAL), 1);
-            rf_check_step(&scene.check, 0);
+            rf_check_step(&fixture.check, 0);
         }
         close(fd);
-        drive(&scene.check, POLLIN);
-        assert_string_equal(scene.check.reason, cases[i][1]);
+        drive(&fixture.check, POLLIN);
+        assert_string_equal(fixture.check.reason, cases[i][1]);
     }
-    assert_true(scene.check.health.is_sick);
-    scene_end(&scene);
+    assert_true(fixture.check.health.is_sick);
+    fixture_end(&fixture);
 }
 
 static void a_hang_just_after_a_good_try_makes_sick_within_three_intervals(void **state)
 {
     (void)state;
-    struct scene scene = scene_begin(RF_CHECK_HTTP);
-    assert_int_equal(listen(scene.fd, 8), 0);
-    const int fd = take_request(&scene); /* at 1 s */
+    struct fixture fixture = fixture_begin(RF_CHECK_HTTP);
+    assert_int_equal(listen(fixture.fd, 8), 0);
+    const int fd = take_request(&fixture); /* at 1 s */
     assert_int_equal(write(fd, "HTTP/1.1 200\r\n\r\n", 16), 16);
     close(fd);
-    drive(&scene.check, POLLIN);
+    drive(&fixture.check, POLLIN);
     for (uint64_t ms = 1000; ms <= 3500; ms += 100) {
-        assert_int_equal(rf_check_step(&scene.check, ms * RF_MS), ms == 3500);
-        drive(&scene.check, POLLOUT);
+        assert_int_equal(rf_check_step(&fixture.check, ms * RF_MS), ms == 3500);
+        drive(&fixture.check, POLLOUT);
     }
-    assert_string_equal(scene.check.reason, "no answer within 500 ms");
-    scene_end(&scene);
+    assert_string_equal(fixture.check.reason, "no answer within 500 ms");
+    fixture_end(&fixture);
 }
 
 static void an_endless_answer_is_cut_off(void **state)
 {
     (void)state;
     static const char bytes[4096] = "HTTP/1.1 200 OK\r\n\r\n";
-    struct scene scene = scene_begin(RF_CHECK_HTTP);
-    assert_int_equal(listen(scene.fd, 8), 0);
-    const int fd = take_request(&scene);
-    for (int i = 0; rf_check_pollfd(&scene.check).fd >= 0; i++) {
-        struct pollfd ready = rf_check_pollfd(&scene.check);
+    struct fixture fixture = fixture_begin(RF_CHECK_HTTP);
+    assert_int_equal(listen(fixture.fd, 8), 0);
+    const int fd = take_request(&fixture);
+    for (int i = 0; rf_check_pollfd(&fixture.check).fd >= 0; i++) {
+        struct pollfd ready = rf_check_pollfd(&fixture.check);
         assert_true(i < 1000 && send(fd, bytes, sizeof(bytes), MSG_NOSIGNAL) > 0);
-        assert_int_equal(poll(&ready, 1, PATIENCE_MS), 1);
-        rf_check_step(&scene.check, 0);
+        assert_int_equal(poll(&ready, 1, TIMEOUT_MS), 1);
+        rf_check_step(&fixture.check, 0);
     }
-    assert_int_equal(scene.check.health.failures_count, 0);
+    assert_int_equal(fixture.check.health.failures_count, 0);
     close(fd);
-    scene_end(&scene);
+    fixture_end(&fixture);
 }
 
 static void our_lack_of_descriptors_does_not_count(void **state)
 {
     (void)state;
-    struct scene scene = scene_begin(RF_CHECK_TCP);
+    struct fixture fixture = fixture_begin(RF_CHECK_TCP);
     struct rlimit before;
     assert_int_equal(getrlimit(RLIMIT_NOFILE, &before), 0);
     assert_int_equal(setrlimit(RLIMIT_NOFILE, &(struct rlimit){0, before.rlim_max}), 0);
-    next_try(&scene.check);
+    next_try(&fixture.check);
     assert_int_equal(setrlimit(RLIMIT_NOFILE, &before), 0);
-    assert_int_equal(scene.check.health.failures_count, 0);
-    scene_end(&scene);
+    assert_int_equal(fixture.check.health.failures_count, 0);
+    fixture_end(&fixture);
 }
 
 static void targets_are_read_or_refused(void **state)

@@ -13,7 +13,7 @@
 enum { TRACE_SIZE = 4096, TAGS_MAX = 3 };
 
 struct fixture {
-    struct rf_intake intake;
+    struct rf_reconciler reconciler;
     struct rf_catalog *catalog; /* of the last look */
     char log[TRACE_SIZE];
     unsigned lines_count;
@@ -33,9 +33,10 @@ static int setup(void **state)
     struct fixture *fixture = aligned_alloc(_Alignof(struct fixture), sizeof(*fixture));
     assert_non_null(fixture);
     memset(fixture, 0, sizeof(*fixture));
-    fixture->intake.log =
+    fixture->reconciler.log =
         (struct rf_log){.level_max = RF_LOG_DEBUG, .write = keep_line, .context = fixture};
-    assert_int_equal(rf_roster_new(RF_RULE(RF_PLACEMENT_V1), &fixture->intake.roster, NULL), 0);
+    assert_int_equal(
+        rf_member_table_new(RF_RULE(RF_PLACEMENT_V1), &fixture->reconciler.table, NULL), 0);
     *state = fixture;
     return 0;
 }
@@ -52,7 +53,7 @@ static int teardown(void **state)
 {
     struct fixture *fixture = *state;
     drop_catalog(fixture);
-    rf_roster_free(fixture->intake.roster);
+    rf_member_table_free(fixture->reconciler.table);
     free(fixture);
     return 0;
 }
@@ -86,7 +87,7 @@ static void apply(struct fixture *fixture, enum rf_gossip_event_kind kind, const
         }
     }
     const struct rf_gossip_members members = {.count = count, .items = items};
-    assert_true(rf_intake_apply(&fixture->intake, kind, &members));
+    assert_true(rf_reconciler_apply(&fixture->reconciler, kind, &members));
     free(items);
     free(tags);
 }
@@ -97,12 +98,12 @@ static void see(struct fixture *fixture, struct node node)
 }
 
 /* "GROUP: ID ADDR REPLICAS STATE; ..." of all groups, as the next catalog has them. */
-static const char *roster_text(struct fixture *fixture)
+static const char *member_table_text(struct fixture *fixture)
 {
     static char text[TRACE_SIZE];
     struct rf_catalog *next = NULL;
     size_t used = 0;
-    assert_int_equal(rf_roster_commit(fixture->intake.roster, &next, NULL), 0);
+    assert_int_equal(rf_member_table_commit(fixture->reconciler.table, &next, NULL), 0);
     if (next != NULL) {
         drop_catalog(fixture);
         fixture->catalog = next;
@@ -142,9 +143,9 @@ static void bad_tags_of_a_placement_count_as_absent_and_are_logged_once(void **s
         const struct rf_gossip_members members = {.count = 1, .items = &node};
         char wanted[64];
         fixture->log[0] = '\0';
-        assert_true(rf_intake_apply(&fixture->intake, RF_GOSSIP_EVENT_MEMBER, &members));
+        assert_true(rf_reconciler_apply(&fixture->reconciler, RF_GOSSIP_EVENT_MEMBER, &members));
         (void)snprintf(wanted, sizeof(wanted), "web: a h:1 %s alive; ", row[3]);
-        assert_string_equal(roster_text(fixture), wanted);
+        assert_string_equal(member_table_text(fixture), wanted);
         assert_int_equal(strstr(fixture->log, row[4]) != NULL, i % 2 == 0);
     }
 }
@@ -158,12 +159,12 @@ static char *notes_after(struct fixture *fixture, struct node node, const char *
     struct rf_gossip_member item = {
         .name = node.name, .state = node.state, .tags = tags, .tags_count = 4};
     const struct rf_gossip_members members = {.count = 1, .items = &item};
-    roster_text(fixture);
+    member_table_text(fixture);
     struct rf_catalog *before = fixture->catalog;
-    assert_true(rf_intake_apply(&fixture->intake, RF_GOSSIP_EVENT_MEMBER, &members));
-    assert_int_equal(rf_roster_commit(fixture->intake.roster, &fixture->catalog, NULL), 0);
+    assert_true(rf_reconciler_apply(&fixture->reconciler, RF_GOSSIP_EVENT_MEMBER, &members));
+    assert_int_equal(rf_member_table_commit(fixture->reconciler.table, &fixture->catalog, NULL), 0);
     fixture->log[0] = '\0';
-    rf_intake_note_placements(&fixture->intake, before, fixture->catalog);
+    rf_reconciler_note_placements(&fixture->reconciler, before, fixture->catalog);
     rf_catalog_free(before);
     return fixture->log;
 }
@@ -226,8 +227,8 @@ static void see_checked(struct fixture *fixture, const char *id, char kind)
     node.state = strchr("lL", kind) != NULL ? RF_MEMBER_LEAVING : node.state;
     node.state = strchr("fF", kind) != NULL ? RF_MEMBER_FAILED : node.state;
     const struct rf_gossip_members members = {.count = 1, .items = &node};
-    assert_true(rf_intake_apply(&fixture->intake, RF_GOSSIP_EVENT_MEMBER, &members));
-    rf_intake_settle_sick(&fixture->intake);
+    assert_true(rf_reconciler_apply(&fixture->reconciler, RF_GOSSIP_EVENT_MEMBER, &members));
+    rf_reconciler_settle_sick(&fixture->reconciler);
 }
 
 static void sick_members_have_keys_only_without_a_healthy_one_whatever_was_before(void **state)
@@ -247,7 +248,7 @@ static void sick_members_have_keys_only_without_a_healthy_one_whatever_was_befor
             const char *const *now = cases[step == 0 ? pair / count : pair % count];
             see_checked(fixture, "a", now[0][0]);
             see_checked(fixture, "b", now[0][1]);
-            roster_text(fixture);
+            member_table_text(fixture);
             rf_catalog_check(fixture->catalog);
             const struct rf_member *members = fixture->catalog->groups[0]->members;
             assert_string_equal(rf_member_state_name(members[0].state), now[1]);
@@ -262,12 +263,12 @@ static void a_group_is_all_sick_once_when_its_healthy_member_is_forgotten(void *
     struct fixture *fixture = *state;
     see_checked(fixture, "a", 'a');
     see_checked(fixture, "b", 'A');
-    roster_text(fixture);
+    member_table_text(fixture);
     assert_string_equal(fixture->log, "member_sick id='b' group='web'\n");
     apply(fixture, RF_GOSSIP_EVENT_FORGOT, &(struct node){.name = "a"}, 1);
     for (int i = 0; i < 2; i++) {
         see_checked(fixture, "b", 'A');
-        assert_string_equal(roster_text(fixture), "web: b h:1 5 all-sick; ");
+        assert_string_equal(member_table_text(fixture), "web: b h:1 5 all-sick; ");
         assert_int_equal(fixture->catalog->version, 2);
         assert_int_equal(fixture->lines_count, 2);
     }
@@ -285,19 +286,19 @@ static void a_member_without_weight_drains_until_it_has_left(void **state)
     see(fixture, b);
     a.replicas = "0";
     see(fixture, a);
-    assert_string_equal(roster_text(fixture),
+    assert_string_equal(member_table_text(fixture),
                         "web: a 10.0.0.1:80 0 draining; web: b 10.0.0.2:80 10 alive; ");
-    assert_int_equal(fixture->catalog->alive_count, 1);
+    assert_int_equal(fixture->catalog->in_ring_count, 1);
     a.state = RF_MEMBER_LEAVING;
     see(fixture, a);
     a.state = RF_MEMBER_LEFT;
     see(fixture, a);
-    assert_string_equal(roster_text(fixture),
+    assert_string_equal(member_table_text(fixture),
                         "web: a 10.0.0.1:80 0 left; web: b 10.0.0.2:80 10 alive; ");
     a.state = RF_MEMBER_ALIVE;
     a.replicas = "7";
     see(fixture, a);
-    assert_string_equal(roster_text(fixture),
+    assert_string_equal(member_table_text(fixture),
                         "web: a 10.0.0.1:80 7 alive; web: b 10.0.0.2:80 10 alive; ");
     assert_int_equal(fixture->lines_count, 0);
 }
@@ -307,18 +308,18 @@ static void each_failure_of_a_member_is_counted_once_and_it_keeps_its_place(void
     struct fixture *fixture = *state;
     struct node a = {"a", "web", "10.0.0.1:80", "10", RF_MEMBER_ALIVE};
     see(fixture, a);
-    (void)roster_text(fixture);
+    (void)member_table_text(fixture);
     const uint64_t digest = fixture->catalog->digest;
     for (int i = 1; i <= 5; i++) {
         a.state = RF_MEMBER_FAILED;
         see(fixture, a);
         see(fixture, a); /* once more, it is no news */
-        assert_string_equal(roster_text(fixture), "web: a 10.0.0.1:80 10 failed; ");
+        assert_string_equal(member_table_text(fixture), "web: a 10.0.0.1:80 10 failed; ");
         a.state = RF_MEMBER_ALIVE;
         apply(fixture, RF_GOSSIP_EVENT_RESYNC, &a, 1);
-        assert_string_equal(roster_text(fixture), "web: a 10.0.0.1:80 10 alive; ");
+        assert_string_equal(member_table_text(fixture), "web: a 10.0.0.1:80 10 alive; ");
         assert_true(fixture->catalog->digest == digest);
-        assert_int_equal(rf_counter_get(&fixture->intake.counters.member_failures), i);
+        assert_int_equal(rf_counter_get(&fixture->reconciler.counters.member_failures), i);
     }
     assert_int_equal(fixture->lines_count, 0);
 }
@@ -334,46 +335,46 @@ static void a_member_that_has_failed_before_it_was_known_has_not_failed_now(void
     }
     a.state = RF_MEMBER_ALIVE;
     see(fixture, a);
-    assert_string_equal(roster_text(fixture), "web: a 10.0.0.1:80 10 alive; ");
-    assert_int_equal(rf_counter_get(&fixture->intake.counters.member_failures), 0);
+    assert_string_equal(member_table_text(fixture), "web: a 10.0.0.1:80 10 alive; ");
+    assert_int_equal(rf_counter_get(&fixture->reconciler.counters.member_failures), 0);
 }
 
-static void intake_follows_a_member_through_its_states(void **state)
+static void reconciler_follows_a_member_through_its_states(void **state)
 {
     struct fixture *fixture = *state;
     struct node a = {"a", "web", "10.0.0.1:80", "10", RF_MEMBER_ALIVE};
     see(fixture, a);
-    assert_string_equal(roster_text(fixture), "web: a 10.0.0.1:80 10 alive; ");
+    assert_string_equal(member_table_text(fixture), "web: a 10.0.0.1:80 10 alive; ");
     a.state = RF_MEMBER_FAILED;
     see(fixture, a);
-    assert_string_equal(roster_text(fixture), "web: a 10.0.0.1:80 10 failed; ");
+    assert_string_equal(member_table_text(fixture), "web: a 10.0.0.1:80 10 failed; ");
     a.state = RF_MEMBER_ALIVE;
     a.addr = "10.0.0.1:81";
     a.replicas = NULL;
     see(fixture, a);
-    assert_string_equal(roster_text(fixture), "web: a 10.0.0.1:81 1000 alive; ");
+    assert_string_equal(member_table_text(fixture), "web: a 10.0.0.1:81 1000 alive; ");
     a.group = "db";
     see(fixture, a);
-    assert_string_equal(roster_text(fixture), "db: a 10.0.0.1:81 1000 alive; ");
+    assert_string_equal(member_table_text(fixture), "db: a 10.0.0.1:81 1000 alive; ");
     apply(fixture, RF_GOSSIP_EVENT_FORGOT, &a, 1);
-    assert_string_equal(roster_text(fixture), "");
+    assert_string_equal(member_table_text(fixture), "");
     assert_string_equal(fixture->log, "");
 }
 
-static void intake_leaves_ordinary_nodes_alone(void **state)
+static void reconciler_leaves_ordinary_nodes_alone(void **state)
 {
     struct fixture *fixture = *state;
     see(fixture, (struct node){.name = "plain"});
-    assert_string_equal(roster_text(fixture), "");
-    assert_int_equal(rf_counter_get(&fixture->intake.counters.members_refused), 0);
+    assert_string_equal(member_table_text(fixture), "");
+    assert_int_equal(rf_counter_get(&fixture->reconciler.counters.members_refused), 0);
     /* One that had a group and has none now offers nothing any more. */
     see(fixture, (struct node){"a", "web", "10.0.0.1:80", NULL, RF_MEMBER_ALIVE});
     see(fixture, (struct node){.name = "a"});
-    assert_string_equal(roster_text(fixture), "");
+    assert_string_equal(member_table_text(fixture), "");
     assert_string_equal(fixture->log, "");
 }
 
-static void intake_refuses_absurd_members_and_keeps_the_others(void **state)
+static void reconciler_refuses_absurd_members_and_keeps_the_others(void **state)
 {
     struct fixture *fixture = *state;
     static char long_addr[500];
@@ -392,15 +393,15 @@ static void intake_refuses_absurd_members_and_keeps_the_others(void **state)
     const size_t count = sizeof(absurd) / sizeof(absurd[0]);
     see(fixture, (struct node){"good", "web", "10.0.0.1:80", "5", RF_MEMBER_ALIVE});
     apply(fixture, RF_GOSSIP_EVENT_MEMBER, absurd, count);
-    assert_string_equal(roster_text(fixture), "web: good 10.0.0.1:80 5 alive; ");
-    assert_int_equal(rf_counter_get(&fixture->intake.counters.members_refused), count);
+    assert_string_equal(member_table_text(fixture), "web: good 10.0.0.1:80 5 alive; ");
+    assert_int_equal(rf_counter_get(&fixture->reconciler.counters.members_refused), count);
     assert_int_equal(fixture->lines_count, count);
     assert_null(strchr(fixture->log, '\a'));
     assert_null(strstr(fixture->log, "\nforged"));
     assert_non_null(strstr(fixture->log, "abc"));
 }
 
-static void intake_tells_a_reason_once_and_a_new_one_again(void **state)
+static void reconciler_tells_a_reason_once_and_a_new_one_again(void **state)
 {
     struct fixture *fixture = *state;
     struct node a = {"a", "web", "10.0.0.1:80", "-1", RF_MEMBER_ALIVE};
@@ -408,7 +409,7 @@ static void intake_tells_a_reason_once_and_a_new_one_again(void **state)
         see(fixture, a);
     }
     assert_int_equal(fixture->lines_count, 1);
-    assert_int_equal(rf_counter_get(&fixture->intake.counters.members_refused), 100);
+    assert_int_equal(rf_counter_get(&fixture->reconciler.counters.members_refused), 100);
     a.replicas = "none";
     see(fixture, a);
     assert_int_equal(fixture->lines_count, 2);
@@ -417,7 +418,7 @@ static void intake_tells_a_reason_once_and_a_new_one_again(void **state)
     assert_int_equal(fixture->lines_count, 3);
 }
 
-static void intake_does_not_let_others_fill_the_log(void **state)
+static void reconciler_does_not_let_others_fill_the_log(void **state)
 {
     struct fixture *fixture = *state;
     char replicas[16];
@@ -425,37 +426,38 @@ static void intake_does_not_let_others_fill_the_log(void **state)
         snprintf(replicas, sizeof(replicas), "x%d", i);
         see(fixture, (struct node){"a", "web", "10.0.0.1:80", replicas, RF_MEMBER_ALIVE});
     }
-    assert_uint_in_range(fixture->lines_count, 1, 2 * RF_INTAKE_LINES_MAX); /* a minute may pass */
-    assert_int_equal(rf_counter_get(&fixture->intake.counters.members_refused), 1000);
+    assert_uint_in_range(fixture->lines_count, 1,
+                         2 * RF_RECONCILER_LINES_MAX); /* a minute may pass */
+    assert_int_equal(rf_counter_get(&fixture->reconciler.counters.members_refused), 1000);
 }
 
-static void intake_drops_a_member_whose_tags_turn_absurd(void **state)
+static void reconciler_drops_a_member_whose_tags_turn_absurd(void **state)
 {
     struct fixture *fixture = *state;
     struct node a = {"a", "web", "10.0.0.1:80", "7", RF_MEMBER_ALIVE};
     see(fixture, a);
     a.replicas = "seven";
     see(fixture, a);
-    assert_string_equal(roster_text(fixture), "");
+    assert_string_equal(member_table_text(fixture), "");
     a.replicas = "7";
     see(fixture, a);
-    assert_string_equal(roster_text(fixture), "web: a 10.0.0.1:80 7 alive; ");
+    assert_string_equal(member_table_text(fixture), "web: a 10.0.0.1:80 7 alive; ");
 }
 
-static void intake_caps_replicas_and_tells_it_once(void **state)
+static void reconciler_caps_replicas_and_tells_it_once(void **state)
 {
     struct fixture *fixture = *state;
     const struct node a = {"a", "web", "10.0.0.1:80", "99999999", RF_MEMBER_ALIVE};
     see(fixture, a);
     see(fixture, a);
-    assert_string_equal(roster_text(fixture), "web: a 10.0.0.1:80 65535 alive; ");
-    assert_int_equal(rf_counter_get(&fixture->intake.counters.members_capped), 2);
+    assert_string_equal(member_table_text(fixture), "web: a 10.0.0.1:80 65535 alive; ");
+    assert_int_equal(rf_counter_get(&fixture->reconciler.counters.members_capped), 2);
     assert_int_equal(fixture->lines_count, 1);
     assert_non_null(strstr(fixture->log, "99999999"));
     assert_non_null(strstr(fixture->log, "65535"));
 }
 
-static void intake_resync_forgets_who_is_not_on_the_list(void **state)
+static void reconciler_resync_forgets_who_is_not_on_the_list(void **state)
 {
     struct fixture *fixture = *state;
     const struct node before[] = {
@@ -470,10 +472,10 @@ static void intake_resync_forgets_who_is_not_on_the_list(void **state)
     };
     apply(fixture, RF_GOSSIP_EVENT_MEMBER, before, 3);
     apply(fixture, RF_GOSSIP_EVENT_RESYNC, now, 3);
-    assert_string_equal(roster_text(fixture), "db: d 10.0.0.4:80 1 alive; "
-                                              "web: b 10.0.0.2:80 1 left; ");
+    assert_string_equal(member_table_text(fixture), "db: d 10.0.0.4:80 1 alive; "
+                                                    "web: b 10.0.0.2:80 1 left; ");
     apply(fixture, RF_GOSSIP_EVENT_RESYNC, now, 0);
-    assert_string_equal(roster_text(fixture), "");
+    assert_string_equal(member_table_text(fixture), "");
 }
 
 /* The catalog depends on what is gossiped now, also if it came before there was room for it. */
@@ -487,20 +489,20 @@ static void who_was_refused_for_a_limit_is_asked_for_when_there_may_be_room(void
     for (int i = 0; i <= FULL; i++) {
         (void)snprintf(names[i], sizeof(names[i]), "n%d", i);
         nodes[i] = (struct node){names[i], "web", "10.0.0.1:80", "65535", RF_MEMBER_ALIVE};
-        assert_false(fixture->intake.wants_list);
+        assert_false(fixture->reconciler.wants_list);
         see(fixture, nodes[i]);
     }
-    assert_int_equal(rf_counter_get(&fixture->intake.counters.members_refused), 1);
-    assert_false(rf_roster_find(fixture->intake.roster, names[FULL], &unused));
-    assert_false(fixture->intake.wants_list);
+    assert_int_equal(rf_counter_get(&fixture->reconciler.counters.members_refused), 1);
+    assert_false(rf_member_table_find(fixture->reconciler.table, names[FULL], &unused));
+    assert_false(fixture->reconciler.wants_list);
     nodes[0].state = RF_MEMBER_LEFT;
     see(fixture, nodes[0]);
-    assert_true(fixture->intake.wants_list);
+    assert_true(fixture->reconciler.wants_list);
     apply(fixture, RF_GOSSIP_EVENT_RESYNC, nodes, FULL + 1);
-    assert_true(rf_roster_find(fixture->intake.roster, names[FULL], &unused));
-    assert_false(fixture->intake.wants_list);
+    assert_true(rf_member_table_find(fixture->reconciler.table, names[FULL], &unused));
+    assert_false(fixture->reconciler.wants_list);
     see(fixture, nodes[0]);
-    assert_false(fixture->intake.wants_list); /* all are in */
+    assert_false(fixture->reconciler.wants_list); /* all are in */
 
     struct node late = nodes[0];
     late.state = RF_MEMBER_ALIVE;
@@ -513,8 +515,8 @@ static void who_was_refused_for_a_limit_is_asked_for_when_there_may_be_room(void
         nodes[i - 1] = node;
     }
     apply(fixture, RF_GOSSIP_EVENT_RESYNC, nodes, FULL + 1);
-    assert_true(rf_roster_find(fixture->intake.roster, late.name, &unused));
-    assert_false(fixture->intake.wants_list);
+    assert_true(rf_member_table_find(fixture->reconciler.table, late.name, &unused));
+    assert_false(fixture->reconciler.wants_list);
 }
 
 int main(void)
@@ -533,20 +535,22 @@ int main(void)
             each_failure_of_a_member_is_counted_once_and_it_keeps_its_place, setup, teardown),
         cmocka_unit_test_setup_teardown(
             a_member_that_has_failed_before_it_was_known_has_not_failed_now, setup, teardown),
-        cmocka_unit_test_setup_teardown(intake_follows_a_member_through_its_states, setup,
+        cmocka_unit_test_setup_teardown(reconciler_follows_a_member_through_its_states, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(intake_leaves_ordinary_nodes_alone, setup, teardown),
-        cmocka_unit_test_setup_teardown(intake_refuses_absurd_members_and_keeps_the_others, setup,
+        cmocka_unit_test_setup_teardown(reconciler_leaves_ordinary_nodes_alone, setup, teardown),
+        cmocka_unit_test_setup_teardown(reconciler_refuses_absurd_members_and_keeps_the_others,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(reconciler_tells_a_reason_once_and_a_new_one_again, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(intake_tells_a_reason_once_and_a_new_one_again, setup,
+        cmocka_unit_test_setup_teardown(reconciler_does_not_let_others_fill_the_log, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(intake_does_not_let_others_fill_the_log, setup, teardown),
-        cmocka_unit_test_setup_teardown(intake_drops_a_member_whose_tags_turn_absurd, setup,
+        cmocka_unit_test_setup_teardown(reconciler_drops_a_member_whose_tags_turn_absurd, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(
             who_was_refused_for_a_limit_is_asked_for_when_there_may_be_room, setup, teardown),
-        cmocka_unit_test_setup_teardown(intake_caps_replicas_and_tells_it_once, setup, teardown),
-        cmocka_unit_test_setup_teardown(intake_resync_forgets_who_is_not_on_the_list, setup,
+        cmocka_unit_test_setup_teardown(reconciler_caps_replicas_and_tells_it_once, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(reconciler_resync_forgets_who_is_not_on_the_list, setup,
                                         teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
