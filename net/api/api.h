@@ -5,7 +5,7 @@
 #ifndef RF_NET_API_API_H
 #define RF_NET_API_API_H
 
-#include "net/api/wait.h"
+#include "net/rpc/wait.h"
 
 /*
  * Answers a call that is due (rf_rpc_is_due). Afterwards its reply is whole, or the call waits. A

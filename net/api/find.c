@@ -2,7 +2,7 @@
 #include "net/api/find.h"
 
 #include "core/base/assert.h"
-#include "net/api/scan.h"
+#include "net/base/scan.h"
 
 enum rf_found rf_find(struct rf_rpc *call, const struct rf_answer_context *context,
                       struct rf_slice name, enum rf_want want, const struct rf_group **ret_group)

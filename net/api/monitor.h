@@ -5,7 +5,7 @@
 #ifndef RF_NET_API_MONITOR_H
 #define RF_NET_API_MONITOR_H
 
-#include "net/api/query.h"
+#include "net/rpc/request.h"
 
 /* Groups that have metrics of their own: 7000 series, half a megabyte. */
 enum { RF_METRICS_GROUPS_MAX = 1000 };

@@ -4,11 +4,11 @@
 #include "core/base/clock.h"
 #include "net/api/legacy/http.h"
 #include "net/api/monitor.h"
-#include "net/api/scan.h"
 #include "net/api/ui/ui.h"
+#include "net/api/v1/registration.h"
 #include "net/api/v1/v1.h"
-#include "net/api/wait.h"
-#include "net/api/write/member.h"
+#include "net/base/scan.h"
+#include "net/rpc/wait.h"
 
 /* What follows the path of a route. */
 enum rest { NOTHING, GROUP, GROUP_AND_KEY, GROUP_AND_MEMBER };

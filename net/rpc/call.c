@@ -7,8 +7,8 @@
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
-#include "net/api/scan.h"
-#include "net/api/write/desk.h"
+#include "net/base/scan.h"
+#include "net/service/write_queue.h"
 
 /* The names are those of gRPC's codes, as Connect clients read them. */
 static const struct status {

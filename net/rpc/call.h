@@ -10,9 +10,9 @@
 #ifndef RF_NET_RPC_CALL_H
 #define RF_NET_RPC_CALL_H
 
-#include "net/api/version.h"
-#include "net/api/writer.h"
+#include "net/base/writer.h"
 #include "net/service/context.h"
+#include "net/service/version.h"
 
 enum {
     /* Target and headers. Browsers send the cookies of all programs on the same host. */

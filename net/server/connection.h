@@ -10,10 +10,10 @@
 #include <stdint.h>
 
 #include "core/base/list.h"
+#include "net/base/buffer.h"
 #include "net/engine/engine.h"
 #include "net/protocol/protocol.h"
 #include "net/server/alarms.h"
-#include "net/service/buffer.h"
 
 enum {
     /* After the server has closed its half, the peer has this long to close the other one. To close

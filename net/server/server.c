@@ -14,8 +14,8 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "net/engine/engine.h"
-#include "net/server/listener.h"
 #include "net/server/worker.h"
+#include "net/transport/tcp.h"
 
 enum { CACHE_LINE_SIZE = 64 };
 

@@ -15,10 +15,10 @@
 #include "core/base/log.h"
 #include "core/metrics/histogram.h"
 #include "core/sync/publish.h"
+#include "net/base/buffer.h"
 #include "net/engine/engine.h"
 #include "net/server/connection.h"
 #include "net/server/spin.h"
-#include "net/service/buffer.h"
 #include "net/service/counters.h"
 #include "net/service/info.h"
 

@@ -9,7 +9,7 @@
 #include <stdint.h>
 
 #include "core/catalog/catalog.h"
-#include "net/service/buffer.h"
+#include "net/base/buffer.h"
 #include "net/service/counters.h"
 #include "net/service/info.h"
 #include "net/service/watches.h"

@@ -20,7 +20,7 @@ if(RF_FUZZ)
         list(APPEND counting_sources ${sources})
     endforeach()
     list(FILTER counting_sources EXCLUDE REGEX
-         "/(gossip/node|net/engine|net/server|client/examples|common/check)/|/(failed|import)\\.c$")
+         "/(gossip/node|net/engine|net/server|client/examples|common/check)/|/(failed|import|common/http)\\.c$")
     add_library(rf_counting STATIC ${counting_sources})
     set_target_properties(rf_counting PROPERTIES EXPORT_COMPILE_COMMANDS OFF) # clang-tidy reads each source once
     target_compile_options(rf_counting PUBLIC -fsanitize=fuzzer-no-link)

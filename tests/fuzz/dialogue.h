@@ -11,8 +11,8 @@
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
-#include "net/api/write/desk.h"
 #include "net/protocol/protocol.h"
+#include "net/service/write_queue.h"
 #include "tests/support/sample_catalog.h"
 
 enum {

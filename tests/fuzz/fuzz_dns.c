@@ -6,8 +6,8 @@
 #include <arpa/nameser.h>
 
 #include "core/base/assert.h"
-#include "net/protocol/dns/dns.h"
-#include "net/protocol/dns/names.h"
+#include "net/api/dns/dns.h"
+#include "net/api/dns/names.h"
 #include "tests/support/sample_catalog.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

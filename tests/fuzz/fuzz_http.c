@@ -7,7 +7,7 @@
  */
 #include <jansson.h>
 
-#include "net/api/scan.h"
+#include "net/base/scan.h"
 #include "net/protocol/http/http.h"
 #include "tests/fuzz/dialogue.h"
 

@@ -8,7 +8,7 @@
 #include <nghttp2/nghttp2.h>
 
 #include "core/value/bytes.h"
-#include "net/api/scan.h"
+#include "net/base/scan.h"
 #include "net/protocol/http2/http2.h"
 #include "tests/fuzz/dialogue.h"
 

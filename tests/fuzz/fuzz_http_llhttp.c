@@ -9,7 +9,7 @@
 #include <stdio.h>
 
 #include "core/base/assert.h"
-#include "net/api/scan.h"
+#include "net/base/scan.h"
 #include "net/protocol/http/parser.h"
 
 enum { INPUT_SIZE_MAX = 4096 };

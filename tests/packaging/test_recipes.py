@@ -33,7 +33,7 @@ def test_no_program_calls_what_a_static_glibc_cannot_do(build):
     assert re.findall(r" (getpw\w+|getgr[nge]\w+|getservby\w+|initgroups|iconv_open)", symbols) == []
     # That file loads libcurl, which the static programs link instead.
     assert run("grep", "-rlw", "--include=*.[ch]", "dlopen", "core", "gossip", "net", "client", "bench", "tools",
-               cwd=TOP).stdout == "tools/common/check/http.c\n"
+               cwd=TOP).stdout == "tools/common/http.c\n"
 
 
 def test_the_registry_takes_the_options_of_the_manifest_and_the_image(build):

@@ -11,7 +11,7 @@
 #include <stdatomic.h>
 
 #include "core/sync/publish.h"
-#include "net/api/ui/status.h"
+#include "net/service/status.h"
 
 /*
  * All-zero: idle.

@@ -9,8 +9,8 @@
 #include "core/base/clock.h"
 #include "net/api/grpc/registry.h"
 #include "net/api/grpc/standard.h"
-#include "net/api/scan.h"
-#include "net/api/wait.h"
+#include "net/base/scan.h"
+#include "net/rpc/wait.h"
 
 /* A stream keeps its request for as long as it lasts, and decodes it whenever it wakes. */
 enum { STREAM_REQUEST_SIZE_MAX = 16 * 1024 };

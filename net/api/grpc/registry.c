@@ -7,7 +7,7 @@
 #include <stdio.h>
 
 #include "net/api/find.h"
-#include "net/api/wait.h"
+#include "net/rpc/wait.h"
 
 enum { DIGEST_TEXT_SIZE = 17 };
 

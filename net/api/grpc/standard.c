@@ -7,8 +7,8 @@
 #include <regfast.pb-c.h>
 
 #include "core/base/clock.h"
-#include "net/api/scan.h"
-#include "net/api/wait.h"
+#include "net/base/scan.h"
+#include "net/rpc/wait.h"
 
 #define HEALTH(name) GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__SERVING_STATUS__##name
 

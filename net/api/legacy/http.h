@@ -5,7 +5,7 @@
 #ifndef RF_NET_API_LEGACY_HTTP_H
 #define RF_NET_API_LEGACY_HTTP_H
 
-#include "net/api/query.h"
+#include "net/rpc/request.h"
 
 /* GET /match and /members, as that registry answers them. */
 void rf_original_match(const struct rf_query *query);

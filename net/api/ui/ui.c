@@ -5,7 +5,7 @@
 
 #include "core/base/clock.h"
 #include "net/api/find.h"
-#include "net/api/ui/status.h"
+#include "net/service/status.h"
 
 enum { PLACES_COUNT = 180 }; /* as many marks as a telephone can show around a ring */
 

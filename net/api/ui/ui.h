@@ -5,7 +5,7 @@
 #ifndef RF_NET_API_UI_UI_H
 #define RF_NET_API_UI_UI_H
 
-#include "net/api/query.h"
+#include "net/rpc/request.h"
 
 void rf_page_html(const struct rf_query *query);
 void rf_page_status(const struct rf_query *query);

@@ -4,9 +4,9 @@
 #include <inttypes.h>
 
 #include "net/api/find.h"
-#include "net/api/scan.h"
-#include "net/api/v1/without.h"
-#include "net/api/wait.h"
+#include "net/base/scan.h"
+#include "net/rpc/wait.h"
+#include "net/service/without.h"
 
 extern const struct rf_slice rf_openapi; /* embedded by the build */
 

@@ -5,7 +5,7 @@
 #ifndef RF_NET_API_V1_V1_H
 #define RF_NET_API_V1_V1_H
 
-#include "net/api/query.h"
+#include "net/rpc/request.h"
 
 void rf_v1_match(const struct rf_query *query);
 void rf_v1_match_many(const struct rf_query *query);

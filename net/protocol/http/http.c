@@ -7,7 +7,7 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "net/api/api.h"
-#include "net/api/scan.h"
+#include "net/base/scan.h"
 
 enum {
     /* Free output with which any step can be taken: a head, and a part of the body. */

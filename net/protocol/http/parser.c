@@ -2,7 +2,7 @@
 #include "net/protocol/http/parser.h"
 
 #include "core/base/assert.h"
-#include "net/api/scan.h"
+#include "net/base/scan.h"
 
 enum step { REQUEST_LINE, HEADER, DATA, CHUNK_SIZE, CHUNK_END, TRAILER };
 

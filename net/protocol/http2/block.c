@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "net/protocol/http2/block.h"
 
-#include "net/api/scan.h"
+#include "net/base/scan.h"
 
 enum {
     METHOD = 1,

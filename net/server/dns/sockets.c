@@ -8,7 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "net/server/listener.h"
+#include "net/transport/tcp.h"
 
 enum {
     /* A port that is free for TCP may be taken for UDP. Or systemd is about to close it. */

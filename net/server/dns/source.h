@@ -7,7 +7,7 @@
 
 #include "core/base/random.h"
 #include "core/sync/publish.h"
-#include "net/protocol/dns/dns.h"
+#include "net/api/dns/dns.h"
 
 struct rf_dns_source {
     struct rf_reader reader;

@@ -26,8 +26,8 @@
 
 #include <cmocka.h>
 
+#include "net/transport/unix.h"
 #include "tools/registry/admin/admin.h"
-#include "tools/registry/admin/socket.h"
 
 enum { REPLY_SIZE_MAX = 512, LARGE_SIZE = 4 << 20 };
 

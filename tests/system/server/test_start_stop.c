@@ -19,7 +19,7 @@
 #include <sys/syscall.h>
 #include <sys/wait.h>
 
-#include "net/server/listener.h"
+#include "net/transport/tcp.h"
 #include "tests/support/test_server.h"
 
 /* ---- stopping ---- */

@@ -19,7 +19,7 @@
 #include <poll.h>
 
 #include "tools/common/check/health.h"
-#include "tools/common/check/http.h"
+#include "tools/common/http.h"
 
 enum {
     RF_CHECK_INTERVAL_MS = 1000, /* the usual one */

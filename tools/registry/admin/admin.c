@@ -15,7 +15,7 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
-#include "tools/registry/admin/socket.h"
+#include "net/transport/unix.h"
 
 enum {
     ACCEPT_PAUSE_MS = 1000, /* without descriptors or memory: their owners need some time */

@@ -6,7 +6,7 @@
 #ifndef RF_TOOLS_REGISTRY_GUEST_CLERK_H
 #define RF_TOOLS_REGISTRY_GUEST_CLERK_H
 
-#include "net/api/write/desk.h"
+#include "net/service/write_queue.h"
 #include "tools/common/check/check.h"
 #include "tools/registry/guest/checks.h"
 

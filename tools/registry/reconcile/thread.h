@@ -19,7 +19,7 @@
 #include "core/ring/ring.h"
 #include "core/sync/publish.h"
 #include "gossip/gossip.h"
-#include "net/api/ui/status.h"
+#include "net/service/status.h"
 
 /* Sent to this process when gossip says that the node's name is lost: there will be no more news,
  * so the program should end. Blocked in every thread but the one that waits for it. */

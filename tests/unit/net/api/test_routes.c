@@ -11,7 +11,7 @@
 #include <cmocka.h>
 
 #include "core/base/clock.h"
-#include "net/api/scan.h"
+#include "net/base/scan.h"
 #include "net/protocol/detect.h"
 #include "net/protocol/http/http.h"
 #include "net/protocol/http2/http2.h"

@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * dns.h - answers one DNS query from a catalog. DNS.md has the names and their records.
+ */
+#ifndef RF_NET_API_DNS_DNS_H
+#define RF_NET_API_DNS_DNS_H
+
+#include "core/catalog/catalog.h"
+#include "net/protocol/dns/counters.h"
+#include "net/protocol/dns/message.h"
+
+struct rf_dns_context {
+    const struct rf_catalog *catalog;
+    struct rf_dns_counters *counters; /* the calling thread's own */
+    enum rf_dns_transport transport;
+    uint64_t random; /* chooses which address comes first */
+};
+
+/*
+ * Writes the reply to the message `in`, and returns its size; 0: the message gets no reply. Neither
+ * has the two bytes of size that TCP puts before a message.
+ * Cost: O(1) for a key, O(members) for a group, and that of rf_dns_find_group. No allocation, lock
+ *       or system call.
+ */
+size_t rf_dns_answer(const struct rf_dns_context *context, const uint8_t *in, size_t in_size,
+                     uint8_t out[RF_DNS_REPLY_SIZE_MAX]);
+
+#endif

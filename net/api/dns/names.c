@@ -1,0 +1,210 @@
+/* SPDX-License-Identifier: MIT */
+#include "net/api/dns/names.h"
+
+#include <arpa/inet.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "core/value/bytes.h"
+
+#define BY_IP "by-ip"
+
+enum { LABELS_MAX = 4 /* KEY._GROUP._tcp.regfast */ };
+
+static char to_lower(char c)
+{
+    return (char)(c >= 'A' && c <= 'Z' ? c - 'A' + 'a' : c);
+}
+
+/* Resolvers refuse names with other bytes before they send a query. */
+static bool is_label_byte(char c)
+{
+    c = to_lower(c);
+    return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '-' || c == '_';
+}
+
+/* `label` begins with its size. False if it has a byte that none of our names has. */
+static bool read_label(const uint8_t *label, char text[RF_DNS_LABEL_SIZE_MAX + 1])
+{
+    for (size_t i = 0; i < label[0]; i++) {
+        text[i] = to_lower((char)label[1 + i]);
+        if (!is_label_byte(text[i])) {
+            return false;
+        }
+    }
+    text[label[0]] = '\0';
+    return true;
+}
+
+static bool parse_ip(const char *text, struct rf_address *address)
+{
+    address->ip_size = inet_pton(AF_INET, text, address->ip) == 1    ? 4
+                       : inet_pton(AF_INET6, text, address->ip) == 1 ? 16
+                                                                     : 0;
+    return address->ip_size > 0;
+}
+
+static void replace(char *text, char from, char to)
+{
+    while ((text = strchr(text, from)) != NULL) {
+        *text = to;
+    }
+}
+
+/* Reads the label that format_address writes, and changes it. */
+static bool parse_address(char *label, struct rf_address *address)
+{
+    char *port = strrchr(label, '-');
+    if (port == NULL) {
+        return false;
+    }
+    *port = '\0';
+    replace(label, '-', '.');
+    if (parse_ip(label, address)) {
+        return true;
+    }
+    replace(label, '.', ':');
+    return parse_ip(label, address);
+}
+
+/* The port is in the name because HAProxy gives an address to only one server of each name. */
+static void format_address(const struct rf_address *address, char text[RF_DNS_NAME_SIZE_MAX])
+{
+    const uint8_t *ip = address->ip;
+    if (address->ip_size == 4) {
+        text += sprintf(text, "%u-%u-%u-%u-", ip[0], ip[1], ip[2], ip[3]);
+    } else {
+        for (size_t i = 0; i < address->ip_size; i += 2) {
+            text += sprintf(text, "%x-", rf_load_be16(ip + i));
+        }
+    }
+    (void)sprintf(text, "%u." BY_IP "." RF_DNS_ZONE, address->port); /* 60 bytes in all at most */
+}
+
+/* `labels` begin with the zone's, and are empty after the last one. */
+static enum rf_dns_name_kind classify(char labels[LABELS_MAX][RF_DNS_LABEL_SIZE_MAX + 1],
+                                      size_t count, struct rf_dns_name *name)
+{
+    const bool is_service = strcmp(labels[1], "_tcp") == 0 || strcmp(labels[1], "_udp") == 0;
+    const bool is_address = strcmp(labels[1], BY_IP) == 0;
+    if (count == 1) {
+        return RF_DNS_NAME_ZONE;
+    }
+    if (count == 2 && (is_service || is_address)) {
+        return RF_DNS_NAME_BRANCH;
+    }
+    if (is_service && labels[2][0] == '_') {
+        strcpy(name->group, labels[2] + 1);
+        strcpy(name->key, labels[3]);
+        return RF_DNS_NAME_SERVICE;
+    }
+    if (is_service || count == LABELS_MAX) {
+        return RF_DNS_NAME_UNKNOWN;
+    }
+    if (is_address) {
+        return parse_address(labels[2], &name->address) ? RF_DNS_NAME_ADDRESS : RF_DNS_NAME_UNKNOWN;
+    }
+    strcpy(name->group, labels[1]);
+    strcpy(name->key, labels[2]);
+    return RF_DNS_NAME_GROUP;
+}
+
+struct rf_dns_name rf_dns_name_of(const struct rf_dns_query *query)
+{
+    const uint8_t *starts[RF_DNS_NAME_SIZE_MAX / 2];
+    size_t count = 0;
+    for (const uint8_t *at = query->data + RF_DNS_HEADER_SIZE; *at != 0; at += 1 + *at) {
+        starts[count++] = at;
+    }
+    char labels[LABELS_MAX][RF_DNS_LABEL_SIZE_MAX + 1] = {0};
+    size_t good = 0;
+    while (good < count && good < LABELS_MAX &&
+           read_label(starts[count - 1 - good], labels[good])) {
+        good++;
+    }
+    struct rf_dns_name name = {.kind = RF_DNS_NAME_FOREIGN};
+    if (good > 0 && strcmp(labels[0], RF_DNS_ZONE) == 0) {
+        name.kind = good == count ? classify(labels, count, &name) : RF_DNS_NAME_UNKNOWN;
+    }
+    return name;
+}
+
+static bool becomes(const char *name, const char *label)
+{
+    size_t i = 0;
+    for (; i < RF_DNS_LABEL_SIZE_MAX && name[i] != '\0'; i++) {
+        if (label[i] != (is_label_byte(name[i]) ? to_lower(name[i]) : '-')) {
+            return false;
+        }
+    }
+    return label[i] == '\0';
+}
+
+size_t rf_dns_find_group(const struct rf_catalog *catalog, const char *label,
+                         const struct rf_group **ret_group)
+{
+    const struct rf_group *found = rf_catalog_group(catalog, label, strlen(label));
+    if (found != NULL) {
+        *ret_group = found;
+        return 1;
+    }
+    size_t count = 0;
+    for (size_t i = 0; i < catalog->groups_count; i++) {
+        if (becomes(catalog->groups[i]->name, label)) {
+            found = catalog->groups[i];
+            count++;
+        }
+    }
+    if (count == 1) {
+        *ret_group = found;
+    }
+    return count;
+}
+
+static bool is_host_name(const char *text)
+{
+    size_t label_size = 0;
+    for (const char *at = text; *at != '\0'; at++) {
+        if (*at == '.' && label_size > 0) {
+            label_size = 0;
+        } else if (!is_label_byte(*at) || ++label_size > RF_DNS_LABEL_SIZE_MAX) {
+            return false;
+        }
+    }
+    return text[0] != '\0' && strlen(text) + (label_size > 0 ? 2 : 1) <= RF_DNS_NAME_SIZE_MAX;
+}
+
+bool rf_dns_host_parse(const char *addr, struct rf_dns_host *ret_host)
+{
+    struct rf_host_port *text = &ret_host->text;
+    const bool has_port = rf_host_port_parse(addr, 0, text, NULL) == 0;
+    if (!has_port && rf_host_port_parse(addr, 1, text, NULL) < 0) {
+        return false;
+    }
+    ret_host->address = (struct rf_address){.port = has_port ? text->port : 0};
+    if (!parse_ip(text->host, &ret_host->address)) {
+        return is_host_name(text->host);
+    }
+    ret_host->address = rf_address_unmapped(&ret_host->address);
+    return !rf_address_is_wildcard(&ret_host->address);
+}
+
+size_t rf_dns_host_encode(const struct rf_dns_host *host, uint8_t out[RF_DNS_NAME_SIZE_MAX])
+{
+    char made[RF_DNS_NAME_SIZE_MAX];
+    const char *text = host->text.host;
+    if (host->address.ip_size > 0) {
+        format_address(&host->address, made);
+        text = made;
+    }
+    size_t size = 0;
+    while (*text != '\0') {
+        out[size++] = (uint8_t)strcspn(text, ".");
+        while (*text != '\0' && *text != '.') {
+            out[size++] = (uint8_t)to_lower(*text++);
+        }
+        text += *text == '.';
+    }
+    out[size] = 0;
+    return size + 1;
+}

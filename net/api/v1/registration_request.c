@@ -1,0 +1,139 @@
+/* SPDX-License-Identifier: MIT */
+#include "net/api/v1/registration_request.h"
+
+#include <errno.h>
+
+#include "core/ring/placement.h"
+#include "core/value/check_target.h"
+#include "net/base/scan.h"
+
+#define EXAMPLE "{\"addr\":\"10.0.0.5:8081\",\"ttl\":30}"
+
+static int copy_text(const char *name, struct rf_slice value, char text[RF_NAME_SIZE_MAX + 1],
+                     struct rf_error *err)
+{
+    if (value.size == 0 || value.size > RF_NAME_SIZE_MAX) {
+        return rf_error_set(err, -EINVAL, "%s has %zu bytes, allowed 1..%d", name, value.size,
+                            RF_NAME_SIZE_MAX);
+    }
+    memcpy(text, value.data, value.size);
+    text[value.size] = '\0';
+    if (strlen(text) != value.size || !rf_text_is_printable(text)) {
+        return rf_error_set(err, -EINVAL, "%s %s: only printable characters are allowed", name,
+                            RF_QUOTED(text));
+    }
+    return 0;
+}
+
+static int read_number(const char *name, const json_t *value, uint32_t min, uint32_t max,
+                       uint32_t *ret_number, struct rf_error *err)
+{
+    const double number = json_number_value(value);
+    if (!json_is_number(value)) {
+        return rf_error_set(err, -EINVAL, "%s is no number; write it without quotes and unit",
+                            name);
+    }
+    if (number < min || number > max || number > (uint32_t)number) {
+        return rf_error_set(err, -EINVAL, "%s %g: allowed are the whole numbers %u..%u", name,
+                            number, min, max);
+    }
+    *ret_number = (uint32_t)number;
+    return 0;
+}
+
+static int read_field(const char *name, const json_t *value, struct rf_guest_order *order,
+                      struct rf_error *err)
+{
+    if (strcmp(name, "ttl") == 0) {
+        return read_number(name, value, 1, RF_GUEST_TTL_S_MAX, &order->ttl_s, err);
+    }
+    if (strcmp(name, "weight") == 0) {
+        order->has_weight = true;
+        return read_number(name, value, 0, RF_REPLICAS_MAX, &order->weight, err);
+    }
+    char *text = strcmp(name, "addr") == 0        ? order->addr
+                 : strcmp(name, "check") == 0     ? order->check
+                 : strcmp(name, "placement") == 0 ? order->placement
+                 : strcmp(name, "point") == 0     ? order->point
+                                                  : NULL;
+    if (text == NULL) {
+        return rf_error_set(
+            err, -EINVAL,
+            "unknown field %s; allowed are addr, weight, ttl, check, placement and point",
+            RF_QUOTED(name));
+    }
+    if (!json_is_string(value)) {
+        return rf_error_set(err, -EINVAL, "%s is no string; put it in quotes", name);
+    }
+    const struct rf_slice bytes = rf_slice(json_string_value(value), json_string_length(value));
+    return copy_text(name, bytes, text, err);
+}
+
+static int check_places(const struct rf_guest_order *order, struct rf_error *err)
+{
+    struct rf_host_port service;
+    struct rf_check_target target;
+    if (order->addr[0] == '\0') {
+        return rf_error_set(err, -EINVAL, "addr is missing; send JSON such as " EXAMPLE);
+    }
+    if (rf_host_port_parse(order->addr, 0, &service, err) < 0) {
+        return rf_error_prefix(err, -EINVAL, "addr");
+    }
+    if (rf_host_is_any(service.host)) {
+        return rf_error_set(
+            err, -EINVAL,
+            "addr %s names no machine; give the host at which clients reach the service",
+            RF_QUOTED(order->addr));
+    }
+    return order->check[0] == '\0'
+               ? 0
+               : rf_check_target_parse_untrusted(order->check, &service, &target, err);
+}
+
+static int read_body(json_t *body, struct rf_guest_order *order, struct rf_error *err)
+{
+    order->ttl_s = RF_GUEST_TTL_S_DEFAULT;
+    for (void *at = json_object_iter(body); at != NULL; at = json_object_iter_next(body, at)) {
+        const json_t *value = json_object_iter_value(at);
+        if (!json_is_null(value) && read_field(json_object_iter_key(at), value, order, err) < 0) {
+            return -EINVAL;
+        }
+    }
+    struct rf_rule rule;
+    if (order->placement[0] != '\0' && rf_rule_parse(order->placement, &rule, err) < 0) {
+        return -EINVAL;
+    }
+    return check_places(order, err);
+}
+
+static int read_path(const struct rf_query *query, struct rf_guest_order *order,
+                     struct rf_error *err)
+{
+    struct rf_slice id = query->key;
+    (void)rf_scan_skip(&id, "members/"); /* the route has it */
+    if (rf_scan_is(query->group, RF_REGISTRY_GROUP)) {
+        return rf_error_set(err, -EINVAL,
+                            "the group '" RF_REGISTRY_GROUP "' is for registries; choose another");
+    }
+    const int code = copy_text("group", query->group, order->group, err);
+    return code < 0 ? code : copy_text("id", id, order->id, err);
+}
+
+bool rf_order_read(const struct rf_query *query, struct rf_guest_order *order)
+{
+    struct rf_error err = {0};
+    order->op = query->call->request.method == RF_METHOD_PUT ? RF_GUEST_PUT : RF_GUEST_DELETE;
+    int code = read_path(query, order, &err);
+    if (code == 0 && order->op == RF_GUEST_PUT) {
+        json_t *body = rf_query_body(query, EXAMPLE);
+        if (body == NULL) {
+            return false;
+        }
+        code = read_body(body, order, &err);
+        json_decref(body);
+    }
+    if (code < 0) {
+        rf_rpc_fail(query->call, 400, "%s", err.text);
+    }
+    return code == 0;
+}

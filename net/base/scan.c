@@ -1,0 +1,93 @@
+/* SPDX-License-Identifier: MIT */
+#include "net/base/scan.h"
+
+#include "core/value/bytes.h"
+
+struct rf_slice rf_scan_until(struct rf_slice *text, char separator)
+{
+    const char *begin = (const char *)text->data;
+    const char *found = memchr(begin, separator, text->size);
+    const size_t size = found == NULL ? text->size : (size_t)(found - begin);
+    const size_t taken = size + (found != NULL);
+    *text = rf_slice(begin + taken, text->size - taken);
+    return rf_slice(begin, size);
+}
+
+struct rf_slice rf_scan_trim(struct rf_slice text)
+{
+    const char *begin = (const char *)text.data;
+    const char *end = begin + text.size;
+    while (begin < end && (*begin == ' ' || *begin == '\t')) {
+        begin++;
+    }
+    while (begin < end && (end[-1] == ' ' || end[-1] == '\t')) {
+        end--;
+    }
+    return rf_slice(begin, (size_t)(end - begin));
+}
+
+/* Whether 8 bytes are all in ' '..'~': only then neither sum sets the top bit of a byte. */
+static bool are_printable(uint64_t bytes)
+{
+    const uint64_t ones = UINT64_MAX / 0xff;
+    return (((bytes - ones * ' ') | (bytes + ones)) & ones * 0x80) == 0;
+}
+
+bool rf_scan_has_control(struct rf_slice text)
+{
+    const uint8_t *bytes = text.data;
+    size_t i = 0;
+    while (i + 8 <= text.size && are_printable(rf_load_le64(bytes + i))) {
+        i += 8;
+    }
+    for (; i < text.size; i++) {
+        if (bytes[i] < ' ' ? bytes[i] != '\t' : bytes[i] == 0x7f) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool rf_scan_has_item(struct rf_slice list, const char *word)
+{
+    while (list.size > 0) {
+        struct rf_slice item = rf_scan_until(&list, ',');
+        if (rf_scan_is_like(rf_scan_trim(rf_scan_until(&item, ';')), word)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* 16 if it is no digit. */
+static unsigned digit_of(char c)
+{
+    const char lower = (char)(c | 0x20);
+    return c >= '0' && c <= '9' ? c - '0' : lower >= 'a' && lower <= 'f' ? lower - 'a' + 10 : 16;
+}
+
+bool rf_scan_number(struct rf_slice *text, unsigned base, uint64_t *ret_number)
+{
+    const char *digits = (const char *)text->data;
+    uint64_t number = 0;
+    size_t count = 0;
+    for (; count < text->size && digit_of(digits[count]) < base; count++) {
+        if (__builtin_mul_overflow(number, base, &number) ||
+            __builtin_add_overflow(number, digit_of(digits[count]), &number)) {
+            return false;
+        }
+    }
+    if (count == 0) {
+        return false;
+    }
+    *text = rf_slice(digits + count, text->size - count);
+    *ret_number = number;
+    return true;
+}
+
+const char *rf_scan_quote(struct rf_slice text, char quoted[RF_QUOTE_SIZE])
+{
+    char cut[RF_QUOTE_SIZE] = "";
+    memcpy(cut, text.data, text.size < sizeof(cut) ? text.size : sizeof(cut) - 1);
+    return rf_text_quote(cut, quoted);
+}

@@ -1,0 +1,102 @@
+/* SPDX-License-Identifier: MIT */
+#include "net/base/writer.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "core/base/assert.h"
+#include "core/base/text.h"
+
+enum {
+    FORMAT_SIZE = 512,
+    /* More than the longest list of one group, and far from what a buffer's 32 bits can count. */
+    WRITER_SIZE_MAX = 256 * 1024 * 1024,
+};
+
+bool rf_writer_grow(struct rf_writer *writer, size_t size)
+{
+    const size_t size_max =
+        rf_buffer_pool_is_short(writer->pool) ? RF_WRITER_SHORT_SIZE_MAX : WRITER_SIZE_MAX;
+    writer->has_failed = writer->has_failed || rf_writer_size(writer) + size > size_max ||
+                         !rf_buffer_reserve(writer->pool, &writer->buffer, size);
+    return !writer->has_failed;
+}
+
+void rf_writer_consume(struct rf_writer *writer, size_t size)
+{
+    RF_ASSERT(size <= rf_writer_size(writer));
+    if (size == rf_writer_size(writer)) {
+        rf_writer_clear(writer);
+    } else {
+        writer->buffer->begin += (uint32_t)size;
+    }
+}
+
+void rf_write_format(struct rf_writer *writer, const char *format, ...)
+{
+    char text[FORMAT_SIZE];
+    va_list arguments;
+    va_start(arguments, format);
+    const int size = vsnprintf(text, sizeof(text), format, arguments);
+    va_end(arguments);
+    RF_ASSERT(size >= 0 && size < FORMAT_SIZE);
+    rf_write_bytes(writer, text, (size_t)size);
+}
+
+static bool is_plain(unsigned char c)
+{
+    return c >= 0x20 && c < 0x80 && c != '"' && c != '\\' && c != '<' && c != '>' && c != '&';
+}
+
+/* Writes the first character of `text`, which is not plain. Returns its size in `text`. */
+static size_t write_special(struct rf_writer *writer, const char *text)
+{
+    uint32_t character;
+    const size_t size = rf_text_character(text, &character);
+    if (size == 0) {
+        rf_write(writer, "\xef\xbf\xbd");
+    } else if (character == '"' || character == '\\') {
+        rf_write_format(writer, "\\%c", *text);
+    } else if (size == 1 || character == 0x2028 || character == 0x2029) {
+        rf_write_format(writer, "\\u%04x", character);
+    } else {
+        rf_write_bytes(writer, text, size);
+    }
+    return size == 0 ? 1 : size;
+}
+
+void rf_write_json(struct rf_writer *writer, const char *before, const char *text)
+{
+    rf_write(writer, before);
+    rf_write(writer, "\"");
+    while (*text != '\0') {
+        size_t size = 0;
+        while (is_plain((unsigned char)text[size])) {
+            size++;
+        }
+        rf_write_bytes(writer, text, size);
+        text += size > 0 ? size : write_special(writer, text);
+    }
+    rf_write(writer, "\"");
+}
+
+void rf_write_comma(struct rf_writer *writer)
+{
+    const size_t size = rf_writer_size(writer);
+    if (size > 0 && rf_writer_data(writer)[size - 1] != '[') {
+        rf_write(writer, ",");
+    }
+}
+
+char *rf_decimal(char *text, uint64_t number)
+{
+    char *end = text + 1;
+    for (uint64_t rest = number; rest >= 10; rest /= 10) {
+        end++;
+    }
+    *end = '\0';
+    for (char *at = end; at > text; number /= 10) {
+        *--at = (char)('0' + number % 10);
+    }
+    return end;
+}

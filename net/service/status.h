@@ -1,0 +1,55 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * status.h - where other threads post what the page shows beside the catalog: the history of
+ * changes, and a survey of all registries.
+ *
+ * Both are published as catalogs are, so a worker never waits for a writer.
+ */
+#ifndef RF_NET_SERVICE_STATUS_H
+#define RF_NET_SERVICE_STATUS_H
+
+#include "core/base/error.h"
+#include "net/service/history.h"
+
+enum { RF_SURVEY_REGISTRIES_MAX = 64 }; /* clusters have three or five */
+
+struct rf_survey_answer {
+    char id[RF_NAME_SIZE_MAX + 1];
+    char addr[RF_NAME_SIZE_MAX + 1];
+    uint64_t digest;       /* of that registry's catalog */
+    struct rf_error error; /* its text is empty if the registry has answered */
+};
+
+/* All-zero: there was no survey yet. */
+struct rf_survey {
+    uint64_t at_ns; /* when it began */
+    size_t count;
+    size_t omitted_count;                                      /* registries above the limit */
+    struct rf_survey_answer answers[RF_SURVEY_REGISTRIES_MAX]; /* this registry is the first */
+};
+
+struct rf_status_snapshot; /* private to board.c */
+
+/* A board with an empty history and no survey. NULL: out of memory. */
+struct rf_status_snapshot *rf_status_snapshot_new(void);
+
+/* No other thread may use the board any more. NULL is allowed. */
+void rf_status_snapshot_free(struct rf_status_snapshot *board);
+
+/* Post a copy. If memory is short, readers get the older value until the next post.
+ * Threads: one for the history, and one for the survey. */
+void rf_status_snapshot_post_history(struct rf_status_snapshot *board,
+                                     const struct rf_history *history);
+void rf_status_snapshot_post_survey(struct rf_status_snapshot *board,
+                                    const struct rf_survey *survey);
+
+/* Copy the last post. A `board` of NULL reads as empty. Threads: any. Errors: -ENOMEM. */
+RF_NODISCARD int rf_status_snapshot_read_history(struct rf_status_snapshot *board,
+                                                 struct rf_history *ret_history);
+RF_NODISCARD int rf_status_snapshot_read_survey(struct rf_status_snapshot *board,
+                                                struct rf_survey *ret_survey);
+
+/* Whether the survey was read since the last call. Only then is a new survey of any use. */
+bool rf_status_snapshot_take_interest(struct rf_status_snapshot *board);
+
+#endif

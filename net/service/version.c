@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: MIT */
+#include "net/service/version.h"
+
+#include "net/base/scan.h"
+
+const char *rf_version_format(struct rf_version version, char text[RF_VERSION_TEXT_SIZE])
+{
+    for (int i = 0; i < 16; i++) {
+        text[i] = "0123456789abcdef"[version.instance >> (60 - 4 * i) & 0xf];
+    }
+    text[16] = '-';
+    (void)rf_decimal(text + 17, version.number);
+    return text;
+}
+
+bool rf_version_parse(struct rf_slice text, struct rf_version *ret_version)
+{
+    struct rf_version version;
+    const bool is_quoted = rf_scan_skip(&text, "\"") || rf_scan_skip(&text, "W/\"");
+    if (!rf_scan_number(&text, 16, &version.instance) || !rf_scan_skip(&text, "-") ||
+        !rf_scan_number(&text, 10, &version.number) || !rf_scan_is(text, is_quoted ? "\"" : "")) {
+        return false;
+    }
+    *ret_version = version;
+    return true;
+}

@@ -1,0 +1,221 @@
+/* SPDX-License-Identifier: MIT */
+#include "tools/common/http.h"
+
+#include <dlfcn.h>
+#include <errno.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <curl/curl.h>
+
+#include "core/base/assert.h"
+
+/* The body is read although it is not used: closing with unread bytes resets the connection, and
+ * many servers log that as an error. A longer response is cut off. */
+enum { RESPONSE_SIZE_MAX = 256 * 1024 };
+
+/* ---- loading libcurl ---- */
+
+/* clang-format off */
+#define FUNCTIONS(X) \
+    X(global_init) X(easy_init) X(easy_setopt) X(easy_strerror) X(easy_cleanup) \
+    X(multi_init) X(multi_setopt) X(multi_add_handle) X(multi_socket_action) X(multi_timeout) \
+    X(multi_info_read) X(multi_remove_handle) X(multi_cleanup)
+/* clang-format on */
+
+#define DECLARE(name) __typeof__(curl_##name) *(name);
+static struct {
+    FUNCTIONS(DECLARE)
+    bool is_loaded;
+} curl;
+
+#ifdef RF_STATIC
+#define FIND(name) curl.name = curl_##name;
+static const char *find_functions(void)
+{
+    FUNCTIONS(FIND)
+    return NULL;
+}
+#else
+#define FIND(name) &&(curl.name = dlsym(library, "curl_" #name)) != NULL
+/* Returns NULL, or the reason for a failure. */
+static const char *find_functions(void)
+{
+    void *library = dlopen("libcurl.so.4", RTLD_NOW);
+    return library != NULL FUNCTIONS(FIND) ? NULL : dlerror();
+}
+#endif
+
+int rf_http_load(struct rf_error *err)
+{
+    if (curl.is_loaded) {
+        return 0;
+    }
+    const char *reason = find_functions();
+    if (reason != NULL) {
+        return rf_error_set(err, -ELIBACC, "HTTP checks need libcurl: %s; install libcurl", reason);
+    }
+    const CURLcode code = curl.global_init(CURL_GLOBAL_DEFAULT);
+    if (code != CURLE_OK) {
+        return rf_error_set(err, -ELIBACC, "libcurl does not start: %s", curl.easy_strerror(code));
+    }
+    curl.is_loaded = true;
+    return 0;
+}
+
+/* ---- requests ---- */
+
+/* Each request has its own multi handle: a shared one may keep a socket for the TLS shutdown after
+ * the request has been freed. */
+struct rf_http_request {
+    CURLM *multi;
+    CURL *easy;
+    int fd;
+    short events;
+    size_t received_size;
+    int status; /* of the response that is being read; 0: its status line comes next */
+};
+
+static curl_socket_t lend_socket(void *context, curlsocktype purpose, struct curl_sockaddr *address)
+{
+    (void)purpose, (void)address;
+    return ((struct rf_http_request *)context)->fd;
+}
+
+static int skip_connect(void *context, curl_socket_t fd, curlsocktype purpose)
+{
+    (void)context, (void)fd, (void)purpose;
+    return CURL_SOCKOPT_ALREADY_CONNECTED;
+}
+
+static int skip_close(void *context, curl_socket_t fd)
+{
+    (void)context, (void)fd;
+    return 0;
+}
+
+static int set_events(CURL *easy, curl_socket_t fd, int what, void *context, void *socket_context)
+{
+    (void)easy, (void)fd, (void)socket_context;
+    ((struct rf_http_request *)context)->events =
+        (short)((what & CURL_POLL_IN ? POLLIN : 0) | (what & CURL_POLL_OUT ? POLLOUT : 0));
+    return 0;
+}
+
+static size_t discard(const char *bytes, size_t item_size, size_t count, void *context)
+{
+    (void)bytes;
+    struct rf_http_request *request = context;
+    request->received_size += item_size * count;
+    return request->received_size <= RESPONSE_SIZE_MAX ? count : 0;
+}
+
+/* The status is not asked of libcurl: 7.88.1 reports 200 for a status line that it cannot parse. */
+static size_t read_header(const char *line, size_t item_size, size_t count, void *context)
+{
+    struct rf_http_request *request = context;
+    if (request->status == 0) {
+        char start[sizeof("HTTP/1.1 200 ")] = "";
+        memcpy(start, line, count < sizeof(start) ? count : sizeof(start) - 1);
+        const char *digits = start + strlen("HTTP/1.1 ");
+        if (strncmp(start, "HTTP/1.", strlen("HTTP/1.")) != 0 ||
+            strspn(digits, "0123456789") != 3 || digits[0] == '0') {
+            return 0;
+        }
+        request->status = (int)strtol(digits, NULL, 10);
+    } else if (request->status < 200 && (line[0] == '\r' || line[0] == '\n')) {
+        request->status = 0; /* the end of an interim response */
+    }
+    return discard(line, item_size, count, context);
+}
+
+static bool configure(struct rf_http_request *request, const struct rf_check_target *target)
+{
+    /* The socket is connected. A numeric address keeps libcurl from resolving the URL's host. */
+    static char any_address[] = "::127.0.0.1:";
+    static const struct curl_slist connect_to = {.data = any_address};
+    static char close_header[] = "Connection: close"; /* so that the server keeps TIME_WAIT */
+    static const struct curl_slist headers = {.data = close_header};
+    char place[RF_HOST_PORT_TEXT_SIZE];
+    char url[sizeof("https://") + sizeof(place) + sizeof(target->path)];
+    (void)snprintf(url, sizeof(url), "%s://%s%s", target->kind == RF_CHECK_HTTPS ? "https" : "http",
+                   rf_host_port_format(&target->place, place), target->path);
+#define SET(option, value) (curl.easy_setopt(request->easy, CURLOPT_##option, value) == CURLE_OK)
+    return SET(URL, url) && SET(PATH_AS_IS, 1L) && SET(USERAGENT, "regfast-check") &&
+           SET(HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1) && SET(HTTPHEADER, &headers) &&
+           SET(PROXY, "") && SET(NOSIGNAL, 1L) && SET(CONNECT_TO, &connect_to) &&
+           SET(SSL_VERIFYPEER, 0L) && SET(SSL_VERIFYHOST, 0L) &&
+           SET(OPENSOCKETFUNCTION, lend_socket) && SET(OPENSOCKETDATA, request) &&
+           SET(SOCKOPTFUNCTION, skip_connect) && SET(CLOSESOCKETFUNCTION, skip_close) &&
+           SET(HEADERFUNCTION, read_header) && SET(HEADERDATA, request) &&
+           SET(WRITEFUNCTION, discard) && SET(WRITEDATA, request) &&
+           curl.multi_setopt(request->multi, CURLMOPT_SOCKETFUNCTION, set_events) == CURLM_OK &&
+           curl.multi_setopt(request->multi, CURLMOPT_SOCKETDATA, request) == CURLM_OK &&
+           curl.multi_add_handle(request->multi, request->easy) == CURLM_OK;
+}
+
+struct rf_http_request *rf_http_request_new(const struct rf_check_target *target, int fd)
+{
+    RF_ASSERT(curl.is_loaded);
+    struct rf_http_request *request = malloc(sizeof(*request));
+    if (request == NULL) {
+        return NULL;
+    }
+    *request =
+        (struct rf_http_request){.multi = curl.multi_init(), .easy = curl.easy_init(), .fd = fd};
+    if (request->multi == NULL || request->easy == NULL || !configure(request, target)) {
+        rf_http_request_free(request);
+        return NULL;
+    }
+    return request;
+}
+
+static const char *describe(CURLcode code)
+{
+    switch (code) {
+    case CURLE_OK:
+    case CURLE_GOT_NOTHING:
+    case CURLE_SEND_ERROR:
+    case CURLE_RECV_ERROR:
+        return "closed without an answer";
+    case CURLE_UNSUPPORTED_PROTOCOL:
+    case CURLE_WEIRD_SERVER_REPLY:
+    case CURLE_WRITE_ERROR: /* read_header has refused it */
+        return "the answer is not HTTP";
+    case CURLE_SSL_CONNECT_ERROR:
+        return "the TLS handshake failed; does the port speak HTTPS?";
+    default:
+        return curl.easy_strerror(code);
+    }
+}
+
+struct rf_http_progress rf_http_request_step(struct rf_http_request *request)
+{
+    int count;
+    long timeout_ms;
+    CURLMcode code = curl.multi_socket_action(request->multi, request->fd, 0, &count);
+    while (code == CURLM_OK && count > 0 &&
+           curl.multi_timeout(request->multi, &timeout_ms) == CURLM_OK && timeout_ms == 0) {
+        code = curl.multi_socket_action(request->multi, CURL_SOCKET_TIMEOUT, 0, &count);
+    }
+    struct rf_http_progress progress = {.status = request->status >= 200 ? request->status : 0};
+    const CURLMsg *end = curl.multi_info_read(request->multi, &count);
+    if (end != NULL || code != CURLM_OK) {
+        progress.error = describe(end != NULL ? end->data.result : CURLE_OUT_OF_MEMORY);
+    } else {
+        progress.events = request->events != 0 ? request->events : POLLIN;
+    }
+    return progress;
+}
+
+void rf_http_request_free(struct rf_http_request *request)
+{
+    if (request != NULL) { /* libcurl accepts NULL, and an easy handle that was not added */
+        (void)curl.multi_remove_handle(request->multi, request->easy);
+        curl.easy_cleanup(request->easy);
+        (void)curl.multi_cleanup(request->multi);
+        free(request);
+    }
+}

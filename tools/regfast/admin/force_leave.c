@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * force_leave.c - regfast forget: a member that failed counts as left, or is forgotten.
+ */
+#include <string.h>
+
+#include "tools/common/table.h"
+#include "tools/regfast/program.h"
+
+int rf_cli_forget(const struct cli_options *options)
+{
+    json_t *result = NULL;
+    json_t *request = json_pack("{s:s, s:o, s:b}", "command", "forget", "name",
+                                rf_cli_json_name(options->arguments[0]), "prune", options->prune);
+    int status = rf_cli_admin_ask(options, request, &result);
+    if (status != CLI_OK) {
+        return status;
+    }
+    if (options->json) {
+        return rf_cli_print_json(result);
+    }
+    static const struct rf_column columns[] = {{"MEMBER", RF_TEXT}, {"STATE", RF_STATE}};
+    struct rf_table table = {RF_TABLE(columns), .is_list = true};
+    const char *state = json_string_value(json_object_get(result, "state"));
+    rf_table_add(&table, "%s", options->arguments[0]);
+    rf_table_add(&table, "%s", state != NULL ? state : "?");
+    json_decref(result);
+    return rf_cli_print_table(&table);
+}
