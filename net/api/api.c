@@ -7,7 +7,7 @@
 
 enum { CALL_WORK_SIZE = 64 }; /* also a call that reads and makes nothing takes time */
 
-size_t rf_api_answer(struct rf_rpc *call, const struct rf_answer_context *context)
+size_t rf_api_answer(struct rf_rpc *call, const struct rf_service_context *context)
 {
     RF_ASSERT(rf_rpc_is_due(call, context));
     struct rf_rpc_request *request = &call->request;
@@ -25,20 +25,21 @@ size_t rf_api_answer(struct rf_rpc *call, const struct rf_answer_context *contex
     const size_t work_size =
         CALL_WORK_SIZE +
         (reply->body.has_failed ? RF_RPC_TURN_SIZE : rf_writer_size(&reply->body)) +
-        rf_writer_size(&request->target) + (request->is_whole ? rf_writer_size(&request->body) : 0);
+        rf_writer_size(&request->target) +
+        (request->is_complete ? rf_writer_size(&request->body) : 0);
     if (reply->status == 304) {
         rf_writer_clear(&reply->body);
     } else if (reply->body.has_failed) {
         rf_writer_clear(&reply->body);
         reply->status = status_before;
-        reply->is_whole = false;
+        reply->is_complete = false;
         rf_rpc_lack_memory(call);
     }
     if (reply->status == 503) { /* the client has learned nothing of this version */
         reply->version = (struct rf_version){0};
     }
-    reply->is_whole |= request->is_whole && call->wake_ns == 0;
-    if (reply->is_whole) {
+    reply->is_complete |= request->is_complete && call->wake_ns == 0;
+    if (reply->is_complete) {
         RF_ASSERT(reply->status != 0);
         rf_writer_clear(&request->target);
         rf_writer_clear(&request->body);

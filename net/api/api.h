@@ -13,6 +13,6 @@
  * Returns how much of the connection's turn it has used, in bytes (RF_RPC_TURN_SIZE).
  * Cost: no lock and no system call. A list takes O(members).
  */
-size_t rf_api_answer(struct rf_rpc *call, const struct rf_answer_context *context);
+size_t rf_api_answer(struct rf_rpc *call, const struct rf_service_context *context);
 
 #endif

@@ -4,7 +4,7 @@
 #include "core/base/assert.h"
 #include "net/base/scan.h"
 
-enum rf_found rf_find(struct rf_rpc *call, const struct rf_answer_context *context,
+enum rf_found rf_find(struct rf_rpc *call, const struct rf_service_context *context,
                       struct rf_slice name, enum rf_want want, const struct rf_group **ret_group)
 {
     const struct rf_catalog *catalog = context->catalog;
@@ -23,7 +23,7 @@ enum rf_found rf_find(struct rf_rpc *call, const struct rf_answer_context *conte
     return group == NULL ? RF_FOUND_NO_GROUP : RF_FOUND_NO_OWNER;
 }
 
-void rf_find_fail(struct rf_rpc *call, const struct rf_answer_context *context,
+void rf_find_fail(struct rf_rpc *call, const struct rf_service_context *context,
                   struct rf_slice name, enum rf_found found)
 {
     RF_ASSERT(found != RF_FOUND_IT);
@@ -40,7 +40,8 @@ void rf_find_fail(struct rf_rpc *call, const struct rf_answer_context *context,
     }
 }
 
-const struct rf_group *rf_find_or_fail(struct rf_rpc *call, const struct rf_answer_context *context,
+const struct rf_group *rf_find_or_fail(struct rf_rpc *call,
+                                       const struct rf_service_context *context,
                                        struct rf_slice name, enum rf_want want)
 {
     const struct rf_group *group = NULL;
@@ -51,7 +52,7 @@ const struct rf_group *rf_find_or_fail(struct rf_rpc *call, const struct rf_answ
     return group;
 }
 
-const char *rf_find_original_text(const struct rf_answer_context *context, enum rf_found found)
+const char *rf_find_original_text(const struct rf_service_context *context, enum rf_found found)
 {
     return found == RF_FOUND_NO_GROUP   ? "group not found"
            : found == RF_FOUND_NO_OWNER ? "no result matched"
@@ -59,7 +60,7 @@ const char *rf_find_original_text(const struct rf_answer_context *context, enum 
 }
 
 const struct rf_group *rf_find_as_original(struct rf_rpc *call,
-                                           const struct rf_answer_context *context,
+                                           const struct rf_service_context *context,
                                            struct rf_slice name, enum rf_want want)
 {
     const struct rf_group *group = NULL;

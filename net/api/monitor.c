@@ -58,7 +58,7 @@ static void write_metric(struct rf_writer *out, const char *name, const char *ty
     rf_write_format(out, "regfast_%s %" PRIu64 "\n", name, value);
 }
 
-static void write_node(struct rf_writer *out, const struct rf_answer_context *context)
+static void write_node(struct rf_writer *out, const struct rf_service_context *context)
 {
     const struct rf_info_source *info = context->info;
     const struct rf_catalog *catalog = context->catalog;
@@ -166,7 +166,7 @@ static void write_groups(struct rf_writer *out, const struct rf_catalog *catalog
 
 void rf_monitor_metrics(const struct rf_query *query)
 {
-    const struct rf_answer_context *context = query->context;
+    const struct rf_service_context *context = query->context;
     struct rf_writer *out =
         rf_rpc_reply(query->call, 200, "text/plain; version=0.0.4; charset=utf-8");
     rf_counter_add(&context->counters->requests_info, 1);

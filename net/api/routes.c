@@ -22,7 +22,7 @@ enum kind {
     PUT_DELETE,
 };
 
-enum { GET_OR_HEAD = 1U << RF_METHOD_GET | 1U << RF_METHOD_HEAD };
+enum { GET_OR_HEAD = 1U << RF_HTTP_GET | 1U << RF_HTTP_HEAD };
 
 static const struct {
     unsigned bits;
@@ -30,10 +30,10 @@ static const struct {
 } methods[] = {
     [GET] = {GET_OR_HEAD, "GET, HEAD"},
     [GET_VERSIONED] = {GET_OR_HEAD, "GET, HEAD"},
-    [GET_ORIGINAL] = {1U << RF_METHOD_GET, "GET"},
-    [GET_HEALTH] = {GET_OR_HEAD | 1U << RF_METHOD_OPTIONS, "GET, HEAD, OPTIONS"},
-    [POST] = {1U << RF_METHOD_POST, "POST"},
-    [PUT_DELETE] = {1U << RF_METHOD_PUT | 1U << RF_METHOD_DELETE, "PUT, DELETE"},
+    [GET_ORIGINAL] = {1U << RF_HTTP_GET, "GET"},
+    [GET_HEALTH] = {GET_OR_HEAD | 1U << RF_HTTP_OPTIONS, "GET, HEAD, OPTIONS"},
+    [POST] = {1U << RF_HTTP_POST, "POST"},
+    [PUT_DELETE] = {1U << RF_HTTP_PUT | 1U << RF_HTTP_DELETE, "PUT, DELETE"},
 };
 
 static const struct route {
@@ -43,8 +43,8 @@ static const struct route {
     void (*answer)(const struct rf_query *query);
 } routes[] = {
     {"/v1/match/", GROUP_AND_KEY, GET_VERSIONED, rf_v1_match},
-    {"/match", NOTHING, GET_ORIGINAL, rf_original_match},
-    {"/members", NOTHING, GET_ORIGINAL, rf_original_members},
+    {"/match", NOTHING, GET_ORIGINAL, rf_legacy_match},
+    {"/members", NOTHING, GET_ORIGINAL, rf_legacy_members},
     {"/v1/match/", GROUP, POST, rf_v1_match_many},
     {"/v1/owners/", GROUP_AND_KEY, GET_VERSIONED, rf_v1_owners},
     {"/v1/explain/", GROUP_AND_KEY, GET_VERSIONED, rf_v1_explain},
@@ -58,11 +58,11 @@ static const struct route {
     {"/livez", NOTHING, GET_HEALTH, rf_monitor_live},
     {"/readyz", NOTHING, GET_HEALTH, rf_monitor_ready},
     {"/openapi.json", NOTHING, GET, rf_v1_openapi},
-    {"/", NOTHING, GET, rf_page_html},
-    {"/v1/status", NOTHING, GET, rf_page_status},
-    {"/v1/ring/", GROUP, GET_VERSIONED, rf_page_ring},
-    {"/v1/changes", NOTHING, GET, rf_page_changes},
-    {"/v1/registries", NOTHING, GET, rf_page_registries},
+    {"/", NOTHING, GET, rf_ui_html},
+    {"/v1/status", NOTHING, GET, rf_ui_status},
+    {"/v1/ring/", GROUP, GET_VERSIONED, rf_ui_ring},
+    {"/v1/changes", NOTHING, GET, rf_ui_changes},
+    {"/v1/registries", NOTHING, GET, rf_ui_registries},
 };
 
 static enum rest rest_of(struct rf_slice rest)
@@ -152,7 +152,7 @@ static bool parse_wait(const struct rf_query *query, uint64_t *ret_wait_ns)
 static bool is_time(const struct rf_query *query, struct rf_slice name, struct rf_version version)
 {
     struct rf_rpc *call = query->call;
-    const struct rf_answer_context *context = query->context;
+    const struct rf_service_context *context = query->context;
     struct rf_version since = call->request.cached;
     uint64_t wait_ns = 0;
     if ((query->since.size > 0 && !rf_rpc_parse_since(call, query->since, &since)) ||
@@ -192,7 +192,7 @@ static void answer(const struct rf_query *query, const struct route *route)
         rf_rpc_fail(query->call, 400, "%s is not percent-encoded: write %% as %%25, and ; as %%3B",
                     RF_SCAN_QUOTED(query->wrong));
     } else if (route->answer == rf_v1_group && request->wants_events &&
-               request->method == RF_METHOD_GET) {
+               request->method == RF_HTTP_GET) {
         rf_v1_events(query);
     } else if (route->kind == GET_VERSIONED) {
         answer_versioned(query, route);
@@ -201,13 +201,13 @@ static void answer(const struct rf_query *query, const struct route *route)
     }
 }
 
-void rf_routes_answer(struct rf_rpc *call, const struct rf_answer_context *context)
+void rf_routes_answer(struct rf_rpc *call, const struct rf_service_context *context)
 {
     struct rf_slice search = rf_rpc_target(call);
     const struct rf_slice path = rf_scan_until(&search, '?');
     struct rf_slice rest;
     const struct route *route = find_route(path, &rest);
-    if (route == NULL || (route->kind == GET_ORIGINAL && call->request.method != RF_METHOD_GET)) {
+    if (route == NULL || (route->kind == GET_ORIGINAL && call->request.method != RF_HTTP_GET)) {
         refuse_path(call, path);
     } else if (admit_method(call, route, path)) {
         struct rf_query query;

@@ -10,6 +10,6 @@
 enum { RF_WAIT_MS_MAX = 10 * 60 * 1000 }; /* of a long poll; few proxies wait longer */
 
 /* For a call whose request is whole. */
-void rf_routes_answer(struct rf_rpc *call, const struct rf_answer_context *context);
+void rf_routes_answer(struct rf_rpc *call, const struct rf_service_context *context);
 
 #endif

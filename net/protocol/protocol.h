@@ -62,14 +62,14 @@ struct rf_protocol_result {
 struct rf_protocol {
     /* Answers the requests in `in`, in order. How input is cut into calls does not change the
      * answers. */
-    enum rf_protocol_status (*feed)(struct rf_peer *peer, const struct rf_answer_context *context,
+    enum rf_protocol_status (*feed)(struct rf_peer *peer, const struct rf_service_context *context,
                                     const uint8_t *in, size_t in_size, uint8_t *out,
                                     size_t out_size, struct rf_protocol_result *ret_result);
 
     /* Writes one page for a client that is due; nothing if it knows all already. Call it while
      * nothing is being sent: the page is made of what is so now, and none waits in a queue. A
      * protocol may also leave the writing to `feed`, by a deadline of now. */
-    enum rf_protocol_status (*tell)(struct rf_peer *peer, const struct rf_answer_context *context,
+    enum rf_protocol_status (*tell)(struct rf_peer *peer, const struct rf_service_context *context,
                                     uint8_t *out, size_t out_size,
                                     struct rf_protocol_result *ret_result);
 

@@ -52,7 +52,7 @@ const char *rf_status_reason(unsigned status)
 }
 
 void rf_rpc_init(struct rf_rpc *call, struct rf_watcher *watcher,
-                 const struct rf_answer_context *context)
+                 const struct rf_service_context *context)
 {
     const struct rf_writer empty = {.pool = context->pool};
     *call = (struct rf_rpc){
@@ -71,7 +71,7 @@ void rf_rpc_fini(struct rf_rpc *call)
     if (call->watch != NULL) {
         rf_watch_end(call->watches, call->watch);
     }
-    rf_ticket_release(call->ticket);
+    rf_pending_write_release(call->ticket);
     rf_writer_clear(&call->request.target);
     rf_writer_clear(&call->request.body);
     rf_writer_clear(&call->reply.body);
@@ -82,13 +82,13 @@ void rf_rpc_fini(struct rf_rpc *call)
 
 void rf_rpc_set_method(struct rf_rpc *call, struct rf_slice method)
 {
-    call->request.method = rf_scan_is(method, "GET")       ? RF_METHOD_GET
-                           : rf_scan_is(method, "POST")    ? RF_METHOD_POST
-                           : rf_scan_is(method, "HEAD")    ? RF_METHOD_HEAD
-                           : rf_scan_is(method, "PUT")     ? RF_METHOD_PUT
-                           : rf_scan_is(method, "DELETE")  ? RF_METHOD_DELETE
-                           : rf_scan_is(method, "OPTIONS") ? RF_METHOD_OPTIONS
-                                                           : RF_METHOD_OTHER;
+    call->request.method = rf_scan_is(method, "GET")       ? RF_HTTP_GET
+                           : rf_scan_is(method, "POST")    ? RF_HTTP_POST
+                           : rf_scan_is(method, "HEAD")    ? RF_HTTP_HEAD
+                           : rf_scan_is(method, "PUT")     ? RF_HTTP_PUT
+                           : rf_scan_is(method, "DELETE")  ? RF_HTTP_DELETE
+                           : rf_scan_is(method, "OPTIONS") ? RF_HTTP_OPTIONS
+                                                           : RF_HTTP_OTHER;
 }
 
 void rf_rpc_set_target(struct rf_rpc *call, struct rf_slice target)
@@ -141,12 +141,12 @@ bool rf_rpc_admit_body(struct rf_rpc *call, uint64_t size)
         rf_rpc_fail(call, 413, "the body has more than %zu bytes; send fewer keys at once",
                     size_max);
     }
-    return !call->reply.is_whole;
+    return !call->reply.is_complete;
 }
 
 void rf_rpc_add_body(struct rf_rpc *call, const uint8_t *data, size_t size)
 {
-    RF_ASSERT(!call->request.is_whole);
+    RF_ASSERT(!call->request.is_complete);
     if (!rf_rpc_admit_body(call, size)) {
         return;
     }
@@ -159,8 +159,8 @@ void rf_rpc_add_body(struct rf_rpc *call, const uint8_t *data, size_t size)
 
 void rf_rpc_end_request(struct rf_rpc *call)
 {
-    RF_ASSERT(!call->request.is_whole);
-    call->request.is_whole = true;
+    RF_ASSERT(!call->request.is_complete);
+    call->request.is_complete = true;
     call->is_woken = true;
 }
 
@@ -181,7 +181,7 @@ void rf_rpc_fields(const struct rf_rpc *call, struct rf_rpc_fields *ret_fields)
     if (reply->type != NULL) {
         *next++ = (struct rf_rpc_field){"Content-Type", reply->type};
     }
-    if (reply->type != NULL && reply->is_whole && !rf_rpc_is_grpc(call)) {
+    if (reply->type != NULL && reply->is_complete && !rf_rpc_is_grpc(call)) {
         (void)rf_decimal(ret_fields->length, rf_writer_size(&reply->body));
         *next++ = (struct rf_rpc_field){"Content-Length", ret_fields->length};
     }
@@ -233,7 +233,7 @@ static void write_percent_encoded(struct rf_writer *writer, const char *text)
 void rf_rpc_fail(struct rf_rpc *call, unsigned status, const char *format, ...)
 {
     struct rf_rpc_reply *reply = &call->reply;
-    if (reply->is_whole) { /* the first error counts */
+    if (reply->is_complete) { /* the first error counts */
         return;
     }
     char text[RF_ERROR_TEXT_SIZE];
@@ -243,7 +243,7 @@ void rf_rpc_fail(struct rf_rpc *call, unsigned status, const char *format, ...)
     va_end(arguments);
     rf_text_clean(text);
     rf_rpc_count_failure(call, status);
-    reply->is_whole = true;
+    reply->is_complete = true;
     if (rf_rpc_is_grpc(call)) {
         (void)rf_rpc_reply(call, 200, "application/grpc");
         reply->grpc_code = find_status(status)->code;
@@ -263,7 +263,7 @@ void rf_rpc_refuse_head(struct rf_rpc *call, unsigned status)
                 RF_RPC_HEAD_SIZE_MAX);
 }
 
-uint64_t rf_rpc_await_request(struct rf_rpc *call, const struct rf_answer_context *context)
+uint64_t rf_rpc_await_request(struct rf_rpc *call, const struct rf_service_context *context)
 {
     const uint64_t deadline_ns = call->request.begun_ns + context->timeout_ns;
     if (context->now_ns < deadline_ns) {

@@ -27,14 +27,14 @@ enum {
     RF_RPC_FIELDS_SIZE_MAX = 1024, /* all their names and values */
 };
 
-enum rf_method {
-    RF_METHOD_OTHER,
-    RF_METHOD_GET,
-    RF_METHOD_HEAD,
-    RF_METHOD_POST,
-    RF_METHOD_PUT,
-    RF_METHOD_DELETE,
-    RF_METHOD_OPTIONS,
+enum rf_http_method {
+    RF_HTTP_OTHER,
+    RF_HTTP_GET,
+    RF_HTTP_HEAD,
+    RF_HTTP_POST,
+    RF_HTTP_PUT,
+    RF_HTTP_DELETE,
+    RF_HTTP_OPTIONS,
 };
 
 /* Any other body is read as JSON: curl -d names another type. */
@@ -61,11 +61,11 @@ struct rf_rpc_field {
 
 struct rf_rpc_request {
     uint64_t begun_ns;
-    enum rf_method method;
+    enum rf_http_method method;
     enum rf_content content;
     bool wants_events; /* Accept: text/event-stream */
     bool has_origin;
-    bool is_whole;
+    bool is_complete;
     struct rf_version cached; /* If-None-Match */
     struct rf_version
         since; /* what the client knows: Last-Event-ID, or what a stream has told it */
@@ -80,7 +80,7 @@ struct rf_rpc_reply {
     struct rf_rpc_field field; /* one more header, static; no name: none */
     struct rf_version version; /* ETag */
     bool is_stale;
-    bool is_whole;         /* nothing will be added */
+    bool is_complete;      /* nothing will be added */
     struct rf_writer body; /* what is not sent yet */
     enum rf_grpc_code grpc_code;
     struct rf_writer grpc_message; /* percent-encoded */
@@ -89,11 +89,11 @@ struct rf_rpc_reply {
 struct rf_rpc {
     struct rf_rpc_request request;
     struct rf_rpc_reply reply;
-    bool is_woken;            /* its request has come, or its group has changed */
-    uint64_t wake_ns;         /* it is due then; 0: it waits for no time */
-    unsigned told;            /* a stream's own note of what it has told; 0 at first */
-    struct rf_watch *watch;   /* NULL: it waits for no group */
-    struct rf_ticket *ticket; /* of a write (write/desk.h), or NULL */
+    bool is_woken;                   /* its request has come, or its group has changed */
+    uint64_t wake_ns;                /* it is due then; 0: it waits for no time */
+    unsigned told;                   /* a stream's own note of what it has told; 0 at first */
+    struct rf_watch *watch;          /* NULL: it waits for no group */
+    struct rf_pending_write *ticket; /* of a write (write/desk.h), or NULL */
     struct rf_watcher *watcher;
     struct rf_watches *watches;
     struct rf_server_counters *counters;
@@ -103,7 +103,7 @@ struct rf_rpc {
 
 /* `watcher` is the connection's. The call must not move until rf_rpc_fini. */
 void rf_rpc_init(struct rf_rpc *call, struct rf_watcher *watcher,
-                 const struct rf_answer_context *context);
+                 const struct rf_service_context *context);
 void rf_rpc_fini(struct rf_rpc *call);
 
 /* The parts of the request, as they come; all are copied. A part that is refused makes the reply.
@@ -119,7 +119,7 @@ void rf_rpc_end_request(struct rf_rpc *call);
 bool rf_rpc_admit_body(struct rf_rpc *call, uint64_t size);
 
 /* Until when the rest of the request may come. 0: that time is over, and the call has failed. */
-uint64_t rf_rpc_await_request(struct rf_rpc *call, const struct rf_answer_context *context);
+uint64_t rf_rpc_await_request(struct rf_rpc *call, const struct rf_service_context *context);
 
 /* Fail the call: its head is above the limit, or memory is short. */
 void rf_rpc_refuse_head(struct rf_rpc *call, unsigned status);

@@ -61,7 +61,7 @@ static void take_pair(struct rf_query *query, struct rf_slice pair, uint8_t **ro
 }
 
 bool rf_query_init(struct rf_query *query, struct rf_rpc *call,
-                   const struct rf_answer_context *context, struct rf_slice path,
+                   const struct rf_service_context *context, struct rf_slice path,
                    struct rf_slice search)
 {
     const struct rf_slice none = rf_slice(missing, 0);

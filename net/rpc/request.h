@@ -12,7 +12,7 @@
 /* Parameters are decoded. One that is missing is empty; of two the first counts. */
 struct rf_query {
     struct rf_rpc *call;
-    const struct rf_answer_context *context;
+    const struct rf_service_context *context;
     struct rf_slice group, key, n, since, wait, without;
     struct rf_slice wrong;    /* a part that could not be decoded and is left out, as it came */
     struct rf_writer decoded; /* private */
@@ -21,7 +21,7 @@ struct rf_query {
 /* `path` is "GROUP/KEY", "GROUP" or empty; `search` is what follows the '?'. False: out of memory.
  * rf_query_fini is needed either way. */
 RF_NODISCARD bool rf_query_init(struct rf_query *query, struct rf_rpc *call,
-                                const struct rf_answer_context *context, struct rf_slice path,
+                                const struct rf_service_context *context, struct rf_slice path,
                                 struct rf_slice search);
 void rf_query_fini(struct rf_query *query);
 

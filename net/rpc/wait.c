@@ -26,7 +26,7 @@ void rf_rpcs_wake(struct rf_watcher *watcher, struct rf_watches *watches)
     }
 }
 
-void rf_rpc_sleep(struct rf_rpc *call, const struct rf_answer_context *context, uint64_t wake_ns)
+void rf_rpc_sleep(struct rf_rpc *call, const struct rf_service_context *context, uint64_t wake_ns)
 {
     RF_ASSERT(wake_ns > context->now_ns);
     if (context->is_stopping) {
@@ -35,7 +35,7 @@ void rf_rpc_sleep(struct rf_rpc *call, const struct rf_answer_context *context, 
     call->wake_ns = wake_ns;
 }
 
-static bool start_watch(struct rf_rpc *call, const struct rf_answer_context *context,
+static bool start_watch(struct rf_rpc *call, const struct rf_service_context *context,
                         struct rf_slice name)
 {
     if (name.size > RF_NAME_SIZE_MAX) {
@@ -62,7 +62,7 @@ static bool start_watch(struct rf_rpc *call, const struct rf_answer_context *con
     return true;
 }
 
-void rf_rpc_watch(struct rf_rpc *call, const struct rf_answer_context *context,
+void rf_rpc_watch(struct rf_rpc *call, const struct rf_service_context *context,
                   struct rf_slice name, uint64_t wake_ns)
 {
     if (call->watch != NULL || start_watch(call, context, name)) {
@@ -82,7 +82,7 @@ bool rf_rpc_parse_since(struct rf_rpc *call, struct rf_slice since, struct rf_ve
     return false;
 }
 
-bool rf_rpc_follow(struct rf_rpc *call, const struct rf_answer_context *context,
+bool rf_rpc_follow(struct rf_rpc *call, const struct rf_service_context *context,
                    struct rf_slice name, struct rf_slice since, struct rf_update *ret_update)
 {
     static const struct rf_group absent;
@@ -99,7 +99,7 @@ bool rf_rpc_follow(struct rf_rpc *call, const struct rf_answer_context *context,
     rf_rpc_watch(call, context, name, context->now_ns + RF_STREAM_LOOK_MS * RF_MS);
     const struct rf_version version = {context->info->instance, group->version};
     const unsigned told = call->reply.is_stale ? TOLD_STALE : TOLD_CURRENT;
-    if (call->reply.is_whole || (call->told == told && rf_version_is(*known, version))) {
+    if (call->reply.is_complete || (call->told == told && rf_version_is(*known, version))) {
         return false;
     }
     const bool has_base =

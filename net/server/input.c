@@ -40,7 +40,7 @@ static void limit_silence(struct rf_connection *connection)
  * blocks or ends.
  */
 static size_t feed(struct rf_worker *worker, struct rf_connection *connection,
-                   const struct rf_answer_context *context, const uint8_t *data, size_t size)
+                   const struct rf_service_context *context, const uint8_t *data, size_t size)
 {
     size_t consumed = 0;
     struct rf_protocol_result result = {.need = 1};
@@ -68,7 +68,7 @@ static size_t feed(struct rf_worker *worker, struct rf_connection *connection,
 
 /* Answers from `input`, as far as there are whole requests and room. */
 static void feed_held(struct rf_worker *worker, struct rf_connection *connection,
-                      const struct rf_answer_context *context)
+                      const struct rf_service_context *context)
 {
     struct rf_buffer *input = connection->input;
     if (input == NULL) {
@@ -113,7 +113,7 @@ static void hold(struct rf_worker *worker, struct rf_connection *connection, con
 /* Answers new bytes. The first ones complete the request that was cut, if there is one. The others
  * are answered from where they are. If the last request is cut, it is kept. */
 static void take(struct rf_worker *worker, struct rf_connection *connection,
-                 const struct rf_answer_context *context, const uint8_t *data, size_t size)
+                 const struct rf_service_context *context, const uint8_t *data, size_t size)
 {
     while (size > 0 && connection->input != NULL && connection->phase == RF_CONNECTION_SERVING) {
         size_t held = rf_buffer_used(connection->input);
@@ -168,7 +168,7 @@ static void note_cut(const struct rf_worker *worker, struct rf_connection *conne
 static void answer(struct rf_worker *worker, struct rf_connection *connection, const uint8_t *data,
                    size_t size)
 {
-    const struct rf_answer_context context = rf_worker_enter(worker);
+    const struct rf_service_context context = rf_worker_enter(worker);
     if (data == NULL) {
         feed_held(worker, connection, &context);
     } else {

@@ -132,7 +132,7 @@ static struct rf_buffer *room_to_tell(struct rf_worker *worker, struct rf_connec
 /* Lets the protocol write one page for a client that is due. While something is being sent, the
  * client waits. */
 static void tell(struct rf_worker *worker, struct rf_connection *connection,
-                 const struct rf_answer_context *context)
+                 const struct rf_service_context *context)
 {
     struct rf_protocol_result result = {.need = 1};
     enum rf_protocol_status status;
@@ -158,7 +158,7 @@ void rf_connections_tell(struct rf_worker *worker)
     if (rf_watches_deadline_ns(watches) > worker->now_ns) {
         return;
     }
-    const struct rf_answer_context context = rf_worker_enter(worker);
+    const struct rf_service_context context = rf_worker_enter(worker);
     rf_watches_look(watches, context.catalog, worker->now_ns);
     for (int i = 0; i < RF_TELL_ROUND_MAX; i++) {
         struct rf_watcher *watcher = rf_watches_take(watches);
@@ -176,7 +176,7 @@ void rf_connection_tell_overdue(struct rf_worker *worker, struct rf_connection *
     const bool is_overdue = is_due && connection->is_watch_late;
     connection->is_watch_late = is_due && !is_overdue;
     if (is_overdue) {
-        const struct rf_answer_context context = rf_worker_enter(worker);
+        const struct rf_service_context context = rf_worker_enter(worker);
         tell(worker, connection, &context);
         rf_reader_leave(&worker->reader);
     }

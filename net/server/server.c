@@ -208,8 +208,8 @@ static void set_info(struct rf_server *server, uint32_t connections_max,
         .workers_count = server->workers_count,
         .counters = server->counters,
         .latencies = server->latencies,
-        .board = config->board,
-        .desk = config->desk,
+        .status = config->status,
+        .writes = config->writes,
     };
     size_t count = 0;
     for (int i = 0; i < RF_INFO_VIEWS_MAX; i++) {

@@ -80,8 +80,9 @@ struct rf_server_config {
     /* What the rest of the program counts, for `info`: RF_INFO_OTHERS_MAX at most all told, with
      * names of at most 32 bytes. The counters and the tables outlive the server. */
     struct rf_counters_view counters[RF_INFO_VIEWS_MAX];
-    struct rf_status_snapshot *board; /* for the page; may be NULL; outlives the server */
-    struct rf_desk *desk; /* takes writes by HTTP; NULL: they are refused; outlives the server */
+    struct rf_status_snapshot *status; /* for the page; may be NULL; outlives the server */
+    struct rf_write_queue
+        *writes; /* takes writes by HTTP; NULL: they are refused; outlives the server */
 
     /* A restart that keeps the port open. */
     const int

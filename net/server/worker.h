@@ -97,9 +97,9 @@ struct rf_worker {
 
 /* What a worker's connections answer from now. Opens an epoch section, which rf_reader_leave
  * closes. */
-static inline struct rf_answer_context rf_worker_enter(struct rf_worker *worker)
+static inline struct rf_service_context rf_worker_enter(struct rf_worker *worker)
 {
-    return (struct rf_answer_context){
+    return (struct rf_service_context){
         .catalog = rf_catalog_of(rf_reader_enter(&worker->reader)),
         .info = worker->config.info,
         .counters = &worker->counters,

@@ -16,7 +16,7 @@ static bool is_listed(const char *list, const char *host)
     return false;
 }
 
-static bool is_own_host(const struct rf_desk *desk, const char *header)
+static bool is_own_host(const struct rf_write_queue *desk, const char *header)
 {
     struct rf_host_port place;
     return rf_host_port_parse(header, 80, &place, NULL) == 0 && place.host[0] != '\0' &&
@@ -24,7 +24,7 @@ static bool is_own_host(const struct rf_desk *desk, const char *header)
             is_listed(desk->advertise, place.host) || is_listed(desk->hosts, place.host));
 }
 
-bool rf_guard_admit(struct rf_rpc *call, const struct rf_desk *desk)
+bool rf_guard_admit(struct rf_rpc *call, const struct rf_write_queue *desk)
 {
     if (desk == NULL) {
         rf_rpc_fail(call, 403, "this registry takes no members by HTTP; start it with -http-write");
@@ -37,5 +37,5 @@ bool rf_guard_admit(struct rf_rpc *call, const struct rf_desk *desk)
                     "the name to its -http-hosts",
                     RF_QUOTED(call->request.host));
     }
-    return !call->reply.is_whole;
+    return !call->reply.is_complete;
 }

@@ -12,6 +12,6 @@
 #include "net/service/write_queue.h"
 
 /* Whether the call may write. If not, it has failed. `desk` is NULL without -http-write. */
-bool rf_guard_admit(struct rf_rpc *call, const struct rf_desk *desk);
+bool rf_guard_admit(struct rf_rpc *call, const struct rf_write_queue *desk);
 
 #endif

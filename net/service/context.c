@@ -23,7 +23,7 @@ const char *rf_unavailable_text(const struct rf_catalog *catalog)
     return texts[catalog->cluster_state];
 }
 
-const char *rf_unready_text(const struct rf_answer_context *context)
+const char *rf_unready_text(const struct rf_service_context *context)
 {
     const struct rf_catalog *catalog = context->catalog;
     if (context->is_stopping ||

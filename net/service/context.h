@@ -19,7 +19,7 @@
 enum { RF_READY_ALONE_MS = 60 * 1000 };
 
 /* Of one batch, inside one epoch section. The pointers but `catalog` outlive all connections. */
-struct rf_answer_context {
+struct rf_service_context {
     const struct rf_catalog *catalog;
     const struct rf_info_source *info;
     struct rf_server_counters *counters; /* the worker's own */
@@ -39,6 +39,6 @@ bool rf_is_sound(const struct rf_catalog *catalog, const struct rf_group *group)
 const char *rf_unavailable_text(const struct rf_catalog *catalog);
 
 /* Why new clients should go to another registry, as a static text. NULL: this one is ready. */
-const char *rf_unready_text(const struct rf_answer_context *context);
+const char *rf_unready_text(const struct rf_service_context *context);
 
 #endif

@@ -38,8 +38,8 @@ struct rf_info_source {
     const struct rf_server_counters *const *counters;  /* one for each worker */
     const struct rf_histogram *const *latencies;       /* likewise: of requests, in the server */
     struct rf_counters_view others[RF_INFO_VIEWS_MAX]; /* of the rest of the program */
-    struct rf_status_snapshot *board;                  /* net/service/status.h; may be NULL */
-    struct rf_desk *desk; /* net/service/write_queue.h; NULL: no writes */
+    struct rf_status_snapshot *status;                 /* net/service/status.h; may be NULL */
+    struct rf_write_queue *writes; /* net/service/write_queue.h; NULL: no writes */
 };
 
 struct rf_info_counters {

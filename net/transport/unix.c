@@ -21,7 +21,7 @@ enum {
 #define LOCK_SUFFIX ".lock"
 
 struct lock_path {
-    char text[RF_ADMIN_PATH_SIZE_MAX + sizeof(LOCK_SUFFIX)];
+    char text[RF_UNIX_PATH_SIZE_MAX + sizeof(LOCK_SUFFIX)];
 };
 
 static struct lock_path lock_path_of(const char *path)
@@ -124,7 +124,7 @@ static int remove_stale(const char *path, struct rf_error *err)
     return unlink(path) < 0 ? fail(err, path, "cannot remove the old one") : 0;
 }
 
-static int listen_at(struct rf_admin_socket *admin_socket, struct rf_error *err)
+static int listen_at(struct rf_unix_listener *admin_socket, struct rf_error *err)
 {
     const char *path = admin_socket->path;
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
@@ -147,19 +147,20 @@ static int listen_at(struct rf_admin_socket *admin_socket, struct rf_error *err)
     return 0;
 }
 
-int rf_admin_socket_open(const char *path, struct rf_admin_socket *ret_socket, struct rf_error *err)
+int rf_unix_listener_open(const char *path, struct rf_unix_listener *ret_socket,
+                          struct rf_error *err)
 {
     size_t size = strlen(path);
     if (size == 0) {
         return rf_error_set(err, -EINVAL, "admin socket: its path is empty");
     }
-    if (size > RF_ADMIN_PATH_SIZE_MAX) {
+    if (size > RF_UNIX_PATH_SIZE_MAX) {
         return rf_error_set(err, -ENAMETOOLONG,
                             "admin socket '%.64s...': path of %zu bytes, allowed are %d (what a "
                             "socket's address holds); choose a shorter one with -admin",
-                            path, size, (int)RF_ADMIN_PATH_SIZE_MAX);
+                            path, size, (int)RF_UNIX_PATH_SIZE_MAX);
     }
-    struct rf_admin_socket made = {.fd = -1};
+    struct rf_unix_listener made = {.fd = -1};
     memcpy(made.path, path, size + 1);
     made.lock_fd = lock(path, err);
     if (made.lock_fd < 0) {
@@ -177,7 +178,7 @@ int rf_admin_socket_open(const char *path, struct rf_admin_socket *ret_socket, s
     return 0;
 }
 
-void rf_admin_socket_close(struct rf_admin_socket *admin_socket)
+void rf_unix_listener_close(struct rf_unix_listener *admin_socket)
 {
     struct stat status;
     if (lstat(admin_socket->path, &status) == 0 && status.st_dev == admin_socket->device &&

@@ -38,7 +38,7 @@ enum dialogue_event {
 struct dialogue {
     const struct rf_protocol *protocol;
     struct rf_peer peer;
-    struct rf_answer_context context;
+    struct rf_service_context context;
     size_t catalog_index;
     uint64_t others_size;       /* of the pool */
     const uint8_t *in, *in_end; /* has come, and is not consumed */
@@ -122,16 +122,16 @@ static void dialogue_feed(struct dialogue *d)
     }
 }
 
-/* Plays the clerk. Orders for an id that begins with x fail. */
-static void dialogue_clear_desk(struct rf_desk *desk)
+/* Stands in for the control thread. Requests for an id that begins with x fail. */
+static void dialogue_run_writes(struct rf_write_queue *writes)
 {
-    struct rf_list tickets = {0};
-    rf_desk_take(desk, &tickets);
-    struct rf_ticket *ticket;
-    while ((ticket = RF_LIST_FIRST(&tickets, struct rf_ticket, link)) != NULL) {
-        rf_list_remove(&tickets, &ticket->link);
-        ticket->result.code = ticket->order.id[0] == 'x' ? RF_ENOTFOUND : 0;
-        rf_ticket_release(ticket);
+    struct rf_list queued = {0};
+    rf_write_queue_take(writes, &queued);
+    struct rf_pending_write *pending;
+    while ((pending = RF_LIST_FIRST(&queued, struct rf_pending_write, link)) != NULL) {
+        rf_list_remove(&queued, &pending->link);
+        pending->result.code = pending->order.id[0] == 'x' ? RF_ENOTFOUND : 0;
+        rf_pending_write_release(pending);
     }
 }
 
@@ -148,7 +148,7 @@ static void dialogue_round(struct dialogue *d)
         d->deadline_ns = result.deadline_ns;
     }
     if (d->deadline_ns != 0 && d->deadline_ns <= d->context.now_ns) {
-        dialogue_clear_desk(d->context.info->desk);
+        dialogue_run_writes(d->context.info->writes);
         dialogue_feed(d);
     }
 }
@@ -167,7 +167,7 @@ static void dialogue_squeeze(struct dialogue *d, size_t level)
 
 static void dialogue_event(struct dialogue *d, uint8_t event)
 {
-    struct rf_answer_context *context = &d->context;
+    struct rf_service_context *context = &d->context;
     if (event == EVENT_SECOND) {
         context->now_ns += RF_S;
     } else if (event == EVENT_DEADLINE && d->deadline_ns > context->now_ns) {
@@ -227,13 +227,13 @@ static struct dialogue dialogue_run(const struct rf_protocol *protocol, const ui
     static struct rf_histogram latency;
     static const struct rf_server_counters *const all_counters[] = {&shown};
     static const struct rf_histogram *const latencies[] = {&latency};
-    static struct rf_desk desk = {.wake_fd = -1, .hosts = "a"};
+    static struct rf_write_queue writes = {.wake_fd = -1, .hosts = "a"};
     static const struct rf_info_source info = {.program_version = "1",
                                                .node_id = "n",
                                                .engine = "epoll",
                                                .engine_reason = "asked for",
                                                .instance = 1,
-                                               .desk = &desk,
+                                               .writes = &writes,
                                                .workers_count = 1,
                                                .counters = all_counters,
                                                .latencies = latencies};
@@ -256,8 +256,8 @@ static struct dialogue dialogue_run(const struct rf_protocol *protocol, const ui
     };
     dialogue_play(&d, plan, data + size);
     protocol->end(&d.peer);
-    dialogue_clear_desk(&desk);
-    RF_ASSERT(atomic_load(&desk.tickets_count) == 0);
+    dialogue_run_writes(&writes);
+    RF_ASSERT(atomic_load(&writes.pending_count) == 0);
     pool.size -= d.others_size;
     RF_ASSERT(pool.size == 0 && watches.count == 0);
     rf_buffer_pool_fini(&pool);

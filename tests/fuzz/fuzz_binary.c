@@ -49,7 +49,7 @@ static struct replies at_once;
 static struct replies in_pieces;
 
 /* Tells a client all that its watches are due, in pages that are whole frames. */
-static void tell_all(struct rf_peer *peer, const struct rf_answer_context *context, size_t room)
+static void tell_all(struct rf_peer *peer, const struct rf_service_context *context, size_t room)
 {
     static uint8_t page[RF_WIRE_PAGE_SIZE_MAX];
     while (rf_watcher_first(&peer->watcher) != NULL) {
@@ -70,7 +70,7 @@ static void converse(struct replies *out, const uint8_t *data, size_t size, size
                      size_t room)
 {
     struct rf_peer peer = {0};
-    const struct rf_answer_context context = {
+    const struct rf_service_context context = {
         .catalog = catalog, .info = &info, .counters = &counters, .watches = &watches};
     memset(&counters, 0, sizeof(counters));
     out->size = 0;

@@ -122,12 +122,11 @@ static bool is_comparable(const struct reference *reference)
     return !reference->has_special_field;
 }
 
-static enum rf_method method_of(const struct reference *reference)
+static enum rf_http_method method_of(const struct reference *reference)
 {
-    static const enum rf_method methods[UINT8_MAX + 1] = {
-        [HTTP_GET] = RF_METHOD_GET,       [HTTP_HEAD] = RF_METHOD_HEAD,
-        [HTTP_POST] = RF_METHOD_POST,     [HTTP_PUT] = RF_METHOD_PUT,
-        [HTTP_DELETE] = RF_METHOD_DELETE, [HTTP_OPTIONS] = RF_METHOD_OPTIONS,
+    static const enum rf_http_method methods[UINT8_MAX + 1] = {
+        [HTTP_GET] = RF_HTTP_GET, [HTTP_HEAD] = RF_HTTP_HEAD,     [HTTP_POST] = RF_HTTP_POST,
+        [HTTP_PUT] = RF_HTTP_PUT, [HTTP_DELETE] = RF_HTTP_DELETE, [HTTP_OPTIONS] = RF_HTTP_OPTIONS,
     };
     return methods[reference->parser.method];
 }
@@ -163,21 +162,21 @@ static size_t check_request(const uint8_t *data, size_t size)
     static struct reference reference;
     struct rf_http_parser parser = {0};
     struct rf_rpc call;
-    rf_rpc_init(&call, NULL, &(struct rf_answer_context){.counters = &counters, .pool = &pool});
+    rf_rpc_init(&call, NULL, &(struct rf_service_context){.counters = &counters, .pool = &pool});
     size_t used = 0;
     for (size_t step = 1; step > 0; used += step) {
         step = rf_http_parse(&parser, &call, data + used, size - used);
     }
     parse_reference(&reference, data, size);
     /* For us a tab around a value is always whitespace. llhttp refuses it in some headers. */
-    if (!call.reply.is_whole && memchr(data, '\t', used) == NULL && is_comparable(&reference)) {
-        if (call.request.is_whole) {
+    if (!call.reply.is_complete && memchr(data, '\t', used) == NULL && is_comparable(&reference)) {
+        if (call.request.is_complete) {
             compare(&reference, &parser, &call.request, used);
         } else if (used == size) { /* we must not wait for more of a complete request */
             RF_ASSERT(reference.error != HPE_PAUSED);
         }
     }
-    const bool has_next = call.request.is_whole && !parser.wants_close;
+    const bool has_next = call.request.is_complete && !parser.wants_close;
     rf_rpc_fini(&call);
     return has_next ? used : 0;
 }

@@ -134,8 +134,8 @@ static int start_server(struct registry *registry, struct rf_error *err)
     server_config.connections_max = registry->connections_max;
     server_config.publisher = rf_publisher_thread_publisher(registry->publisher);
     server_config.log = registry->log;
-    server_config.desk = rf_clerk_desk(registry->clerk);
-    server_config.board = rf_publisher_thread_board(registry->publisher);
+    server_config.writes = rf_clerk_desk(registry->clerk);
+    server_config.status = rf_publisher_thread_board(registry->publisher);
     server_config.inherited_fds = registry->listeners.fds;
     server_config.inherited_count = registry->listeners.count;
     server_config.is_held = true;

@@ -24,8 +24,8 @@ static const struct method {
     rf_grpc_method *answer;
     const ProtobufCMessageDescriptor *request;
 } methods[] = {
-    {"R", "Match", UNARY, rf_grpc_original_match, &match_request__descriptor},
-    {"R", "Members", UNARY, rf_grpc_original_members, &members_request__descriptor},
+    {"R", "Match", UNARY, rf_grpc_legacy_match, &match_request__descriptor},
+    {"R", "Members", UNARY, rf_grpc_legacy_members, &members_request__descriptor},
     {"regfast.v1.Registry", "Match", UNARY, rf_grpc_match, &regfast__v1__match_request__descriptor},
     {"regfast.v1.Registry", "MatchMany", UNARY, rf_grpc_match_many,
      &regfast__v1__match_many_request__descriptor},
@@ -70,7 +70,7 @@ static const struct method *find_method(struct rf_rpc *call)
     return NULL;
 }
 
-static void run(struct rf_rpc *call, const struct rf_answer_context *context,
+static void run(struct rf_rpc *call, const struct rf_service_context *context,
                 const struct method *method, struct rf_slice bytes)
 {
     struct rf_writer memory = {.pool = context->pool};
@@ -81,7 +81,7 @@ static void run(struct rf_rpc *call, const struct rf_answer_context *context,
     rf_writer_clear(&memory);
 }
 
-static void answer_only_message(struct rf_rpc *call, const struct rf_answer_context *context,
+static void answer_only_message(struct rf_rpc *call, const struct rf_service_context *context,
                                 const struct method *method)
 {
     struct rf_slice bytes;
@@ -90,13 +90,13 @@ static void answer_only_message(struct rf_rpc *call, const struct rf_answer_cont
     }
     if (rf_writer_size(&call->request.body) > RF_GRPC_PREFIX_SIZE + bytes.size) {
         rf_rpc_fail(call, 501, "%s takes one message, and more have come", method->name);
-    } else if (call->request.is_whole) {
+    } else if (call->request.is_complete) {
         run(call, context, method, bytes);
     }
 }
 
 /* One message in each round of the worker, however many have come. */
-static void answer_next_message(struct rf_rpc *call, const struct rf_answer_context *context,
+static void answer_next_message(struct rf_rpc *call, const struct rf_service_context *context,
                                 const struct method *method)
 {
     struct rf_writer *body = &call->request.body;
@@ -106,13 +106,13 @@ static void answer_next_message(struct rf_rpc *call, const struct rf_answer_cont
         run(call, context, method, bytes);
         rf_writer_consume(body, RF_GRPC_PREFIX_SIZE + bytes.size);
         rf_rpc_sleep(call, context, context->now_ns + 1);
-    } else if (!call->request.is_whole) {
+    } else if (!call->request.is_complete) {
         rf_rpc_sleep(call, context, context->now_ns + RF_STREAM_LOOK_MS * RF_MS);
     }
 }
 
 /* Whether a stream may begin or go on. If not, the call has failed. */
-static bool admit_stream(struct rf_rpc *call, const struct rf_answer_context *context,
+static bool admit_stream(struct rf_rpc *call, const struct rf_service_context *context,
                          const struct method *method)
 {
     if (!rf_rpc_is_grpc(call)) {
@@ -123,16 +123,16 @@ static bool admit_stream(struct rf_rpc *call, const struct rf_answer_context *co
     } else if (call->reply.status == 0 && rf_buffer_pool_is_scarce(context->pool)) {
         rf_rpc_lack_memory(call);
     }
-    return !call->reply.is_whole;
+    return !call->reply.is_complete;
 }
 
-void rf_grpc_answer(struct rf_rpc *call, const struct rf_answer_context *context)
+void rf_grpc_answer(struct rf_rpc *call, const struct rf_service_context *context)
 {
     const struct method *method = find_method(call);
     if (method == NULL) {
         return;
     }
-    if (call->request.method != RF_METHOD_POST) {
+    if (call->request.method != RF_HTTP_POST) {
         call->reply.field = (struct rf_rpc_field){"Allow", "POST"};
         rf_rpc_fail(call, 405, "%s takes only POST", method->name);
     } else if (method->kind != UNARY && !admit_stream(call, context, method)) {

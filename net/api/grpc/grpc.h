@@ -9,6 +9,6 @@
 #include "net/rpc/call.h"
 
 /* Answers as far as the request has come. */
-void rf_grpc_answer(struct rf_rpc *call, const struct rf_answer_context *context);
+void rf_grpc_answer(struct rf_rpc *call, const struct rf_service_context *context);
 
 #endif

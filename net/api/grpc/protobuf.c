@@ -34,7 +34,7 @@ bool rf_protobuf_find(struct rf_rpc *call, struct rf_slice *ret_bytes)
     } else if (body_size >= RF_GRPC_PREFIX_SIZE + size) {
         *ret_bytes = rf_slice(body + RF_GRPC_PREFIX_SIZE, size);
         return true;
-    } else if (call->request.is_whole) {
+    } else if (call->request.is_complete) {
         refuse(call, "the message is missing or cut");
     }
     return false;

@@ -13,7 +13,7 @@
 #include "net/rpc/call.h"
 
 /* Answers one message of a request, which has the type that the method takes. */
-typedef void rf_grpc_method(struct rf_rpc *call, const struct rf_answer_context *context,
+typedef void rf_grpc_method(struct rf_rpc *call, const struct rf_service_context *context,
                             const void *message);
 
 /* Finds the first message of the request. False: it has not come whole yet, or the call has failed.

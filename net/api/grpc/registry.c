@@ -27,8 +27,8 @@ static MatchResponse service_of(const struct rf_member *member, struct names *na
     return service;
 }
 
-void rf_grpc_original_match(struct rf_rpc *call, const struct rf_answer_context *context,
-                            const void *message)
+void rf_grpc_legacy_match(struct rf_rpc *call, const struct rf_service_context *context,
+                          const void *message)
 {
     const MatchRequest *request = message;
     rf_counter_add(&context->counters->requests_match, 1);
@@ -42,8 +42,8 @@ void rf_grpc_original_match(struct rf_rpc *call, const struct rf_answer_context 
     }
 }
 
-void rf_grpc_original_members(struct rf_rpc *call, const struct rf_answer_context *context,
-                              const void *message)
+void rf_grpc_legacy_members(struct rf_rpc *call, const struct rf_service_context *context,
+                            const void *message)
 {
     const MembersRequest *request = message;
     rf_counter_add(&context->counters->requests_members, 1);
@@ -67,7 +67,7 @@ void rf_grpc_original_members(struct rf_rpc *call, const struct rf_answer_contex
 
 /* ---- regfast.proto ---- */
 
-void rf_grpc_match(struct rf_rpc *call, const struct rf_answer_context *context,
+void rf_grpc_match(struct rf_rpc *call, const struct rf_service_context *context,
                    const void *message)
 {
     const Regfast__V1__MatchRequest *request = message;
@@ -101,7 +101,7 @@ static void reply_owners(struct rf_rpc *call, const struct rf_group *group, cons
     }
 }
 
-void rf_grpc_match_many(struct rf_rpc *call, const struct rf_answer_context *context,
+void rf_grpc_match_many(struct rf_rpc *call, const struct rf_service_context *context,
                         const void *message)
 {
     const Regfast__V1__MatchManyRequest *request = message;
@@ -121,7 +121,7 @@ void rf_grpc_match_many(struct rf_rpc *call, const struct rf_answer_context *con
     }
 }
 
-void rf_grpc_owners(struct rf_rpc *call, const struct rf_answer_context *context,
+void rf_grpc_owners(struct rf_rpc *call, const struct rf_service_context *context,
                     const void *message)
 {
     const Regfast__V1__OwnersRequest *request = message;
@@ -141,7 +141,7 @@ void rf_grpc_owners(struct rf_rpc *call, const struct rf_answer_context *context
 }
 
 /* MembersResponse and WatchResponse have four fields in common, so these two write both. */
-static void add_version(struct rf_rpc *call, const struct rf_answer_context *context,
+static void add_version(struct rf_rpc *call, const struct rf_service_context *context,
                         const struct rf_group *group)
 {
     char version[RF_VERSION_TEXT_SIZE];
@@ -174,7 +174,7 @@ static void add_member(struct rf_rpc *call, const struct rf_member *member, floa
     rf_protobuf_add(call, &part.base);
 }
 
-void rf_grpc_members(struct rf_rpc *call, const struct rf_answer_context *context,
+void rf_grpc_members(struct rf_rpc *call, const struct rf_service_context *context,
                      const void *message)
 {
     const Regfast__V1__MembersRequest *request = message;
@@ -198,7 +198,7 @@ static void add_removed(struct rf_rpc *call, const char *id)
     rf_protobuf_add(call, &part.base);
 }
 
-void rf_grpc_watch(struct rf_rpc *call, const struct rf_answer_context *context,
+void rf_grpc_watch(struct rf_rpc *call, const struct rf_service_context *context,
                    const void *message)
 {
     const Regfast__V1__WatchRequest *request = message;

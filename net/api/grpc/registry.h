@@ -8,7 +8,7 @@
 #include "net/api/grpc/protobuf.h"
 
 /* r.proto */
-rf_grpc_method rf_grpc_original_match, rf_grpc_original_members;
+rf_grpc_method rf_grpc_legacy_match, rf_grpc_legacy_members;
 
 /* regfast.proto */
 rf_grpc_method rf_grpc_match, rf_grpc_match_many, rf_grpc_owners, rf_grpc_members, rf_grpc_watch;

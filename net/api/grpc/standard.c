@@ -30,7 +30,7 @@ enum { FILES_COUNT = sizeof(files) / sizeof(files[0]) };
 /* ---- health ---- */
 
 static Grpc__Health__V1__HealthCheckResponse
-check(const struct rf_answer_context *context, const Grpc__Health__V1__HealthCheckRequest *request)
+check(const struct rf_service_context *context, const Grpc__Health__V1__HealthCheckRequest *request)
 {
     bool is_known = request->service.len == 0;
     for (size_t i = 0; i < FILES_COUNT; i++) {
@@ -43,7 +43,7 @@ check(const struct rf_answer_context *context, const Grpc__Health__V1__HealthChe
     return response;
 }
 
-void rf_grpc_health_check(struct rf_rpc *call, const struct rf_answer_context *context,
+void rf_grpc_health_check(struct rf_rpc *call, const struct rf_service_context *context,
                           const void *message)
 {
     const Grpc__Health__V1__HealthCheckRequest *request = message;
@@ -56,7 +56,7 @@ void rf_grpc_health_check(struct rf_rpc *call, const struct rf_answer_context *c
     }
 }
 
-void rf_grpc_health_watch(struct rf_rpc *call, const struct rf_answer_context *context,
+void rf_grpc_health_watch(struct rf_rpc *call, const struct rf_service_context *context,
                           const void *message)
 {
     const Grpc__Health__V1__HealthCheckResponse response = check(context, message);
@@ -127,7 +127,7 @@ static void list_services(struct rf_rpc *call, Reflection__Response response)
     rf_protobuf_add(call, &response.base);
 }
 
-void rf_grpc_reflect(struct rf_rpc *call, const struct rf_answer_context *context,
+void rf_grpc_reflect(struct rf_rpc *call, const struct rf_service_context *context,
                      const void *message)
 {
     (void)context;

@@ -43,7 +43,7 @@ static const struct rf_group *find_group(const struct rf_query *query, enum rf_w
     return group;
 }
 
-void rf_original_match(const struct rf_query *query)
+void rf_legacy_match(const struct rf_query *query)
 {
     rf_counter_add(&query->context->counters->requests_match, 1);
     const struct rf_group *group = find_group(query, RF_WANT_OWNER);
@@ -55,7 +55,7 @@ void rf_original_match(const struct rf_query *query)
     }
 }
 
-void rf_original_members(const struct rf_query *query)
+void rf_legacy_members(const struct rf_query *query)
 {
     rf_counter_add(&query->context->counters->requests_members, 1);
     const struct rf_group *group = find_group(query, RF_WANT_LIST);

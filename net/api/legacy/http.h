@@ -8,8 +8,8 @@
 #include "net/rpc/request.h"
 
 /* GET /match and /members, as that registry answers them. */
-void rf_original_match(const struct rf_query *query);
-void rf_original_members(const struct rf_query *query);
+void rf_legacy_match(const struct rf_query *query);
+void rf_legacy_members(const struct rf_query *query);
 
 /* POST /R/Match and /R/Members, as clients of the Connect protocol send them. */
 void rf_connect_match(const struct rf_query *query);

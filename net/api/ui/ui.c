@@ -25,7 +25,7 @@ static uint64_t age_ms(const struct rf_query *query, uint64_t at_ns)
     return (now_ns - rf_earlier(at_ns, now_ns)) / RF_MS;
 }
 
-void rf_page_html(const struct rf_query *query)
+void rf_ui_html(const struct rf_query *query)
 {
     query->call->reply.field = (struct rf_rpc_field){"Content-Security-Policy", rf_ui_policy};
     rf_write_bytes(rf_rpc_reply(query->call, 200, "text/html; charset=utf-8"), rf_ui_file.data,
@@ -58,7 +58,7 @@ static void write_traffic(struct rf_writer *out, const struct rf_info_source *in
     rf_write(out, "]");
 }
 
-void rf_page_status(const struct rf_query *query)
+void rf_ui_status(const struct rf_query *query)
 {
     const struct rf_info_source *info = query->context->info;
     const struct rf_catalog *catalog = query->context->catalog;
@@ -78,7 +78,7 @@ void rf_page_status(const struct rf_query *query)
     rf_write(out, "}\n");
 }
 
-void rf_page_ring(const struct rf_query *query)
+void rf_ui_ring(const struct rf_query *query)
 {
     const struct rf_group *group =
         rf_find_or_fail(query->call, query->context, query->group, RF_WANT_OWNER);
@@ -111,10 +111,10 @@ static void write_standing(struct rf_writer *out, const char *before, struct rf_
     }
 }
 
-void rf_page_changes(const struct rf_query *query)
+void rf_ui_changes(const struct rf_query *query)
 {
     struct rf_history history; /* 55 KiB; a worker's stack has megabytes */
-    if (rf_status_snapshot_read_history(query->context->info->board, &history) < 0) {
+    if (rf_status_snapshot_read_history(query->context->info->status, &history) < 0) {
         rf_rpc_lack_memory(query->call);
         return;
     }
@@ -146,10 +146,10 @@ static void write_answer(struct rf_writer *out, const struct rf_survey_answer *a
     rf_write(out, "}");
 }
 
-void rf_page_registries(const struct rf_query *query)
+void rf_ui_registries(const struct rf_query *query)
 {
     struct rf_survey survey;
-    if (rf_status_snapshot_read_survey(query->context->info->board, &survey) < 0) {
+    if (rf_status_snapshot_read_survey(query->context->info->status, &survey) < 0) {
         rf_rpc_lack_memory(query->call);
         return;
     }

@@ -7,10 +7,10 @@
 
 #include "net/rpc/request.h"
 
-void rf_page_html(const struct rf_query *query);
-void rf_page_status(const struct rf_query *query);
-void rf_page_ring(const struct rf_query *query);
-void rf_page_changes(const struct rf_query *query);
-void rf_page_registries(const struct rf_query *query);
+void rf_ui_html(const struct rf_query *query);
+void rf_ui_status(const struct rf_query *query);
+void rf_ui_ring(const struct rf_query *query);
+void rf_ui_changes(const struct rf_query *query);
+void rf_ui_registries(const struct rf_query *query);
 
 #endif

@@ -40,7 +40,7 @@ static void fail(struct rf_rpc *call, unsigned status, const char *text)
 static bool begin(const struct rf_query *query)
 {
     struct rf_rpc *call = query->call;
-    struct rf_desk *desk = query->context->info->desk;
+    struct rf_write_queue *desk = query->context->info->writes;
     if (!rf_guard_admit(call, desk)) {
         return false;
     }
@@ -49,10 +49,10 @@ static bool begin(const struct rf_query *query)
         rf_rpc_lack_memory(call);
         return false;
     }
-    call->ticket = rf_ticket_new(desk);
+    call->ticket = rf_pending_write_new(desk);
     if (call->ticket == NULL) {
         rf_rpc_fail(call, 503, "no room for one more write, %d may be open; try again",
-                    RF_DESK_TICKETS_MAX);
+                    RF_PENDING_WRITES_MAX);
         return false;
     }
     return rf_order_read(query, &call->ticket->order);
@@ -147,10 +147,10 @@ static bool is_isolated(const struct rf_catalog *catalog)
 static void look_at_ticket(const struct rf_query *query)
 {
     struct rf_rpc *call = query->call;
-    const struct rf_ticket *ticket = call->ticket;
-    const struct rf_answer_context *context = query->context;
+    const struct rf_pending_write *ticket = call->ticket;
+    const struct rf_service_context *context = query->context;
     const uint64_t waited_ms = (context->now_ns - ticket->submitted_ns) / RF_MS;
-    const bool is_done = rf_ticket_is_done(ticket);
+    const bool is_done = rf_pending_write_is_done(ticket);
     if (is_done && is_isolated(context->catalog)) {
         fail(call, 503, rf_unavailable_text(context->catalog));
     } else if (is_done && ticket->result.code < 0) {
@@ -158,7 +158,7 @@ static void look_at_ticket(const struct rf_query *query)
     } else if (!is_done && (context->is_stopping || waited_ms >= TIMEOUT_MS)) {
         fail(call, 503, "this registry stops, or is too busy; ask another one");
     } else if (!is_done || !confirm(query, waited_ms)) {
-        rf_rpc_sleep(call, context, rf_ticket_next_look_ns(ticket, context->now_ns));
+        rf_rpc_sleep(call, context, rf_pending_write_next_poll_ns(ticket, context->now_ns));
     }
 }
 
@@ -170,7 +170,7 @@ void rf_v1_member(const struct rf_query *query)
     }
     if (call->told != ORDERED) {
         call->told = ORDERED;
-        rf_ticket_submit(call->ticket, query->context->now_ns);
+        rf_pending_write_submit(call->ticket, query->context->now_ns);
     }
     look_at_ticket(query);
 }

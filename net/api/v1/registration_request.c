@@ -122,7 +122,7 @@ static int read_path(const struct rf_query *query, struct rf_guest_order *order,
 bool rf_order_read(const struct rf_query *query, struct rf_guest_order *order)
 {
     struct rf_error err = {0};
-    order->op = query->call->request.method == RF_METHOD_PUT ? RF_GUEST_PUT : RF_GUEST_DELETE;
+    order->op = query->call->request.method == RF_HTTP_PUT ? RF_GUEST_PUT : RF_GUEST_DELETE;
     int code = read_path(query, order, &err);
     if (code == 0 && order->op == RF_GUEST_PUT) {
         json_t *body = rf_query_body(query, EXAMPLE);

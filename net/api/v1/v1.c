@@ -255,7 +255,7 @@ void rf_v1_events(const struct rf_query *query)
         call->reply.field =
             (struct rf_rpc_field){"X-Accel-Buffering", "no"}; /* nginx would hold events back */
         write_event(rf_rpc_reply(call, 200, "text/event-stream"), query, &update);
-    } else if (!call->reply.is_whole && !call->is_woken) { /* only time has passed */
+    } else if (!call->reply.is_complete && !call->is_woken) { /* only time has passed */
         rf_write(&call->reply.body, ":\n\n");
     }
 }

@@ -18,7 +18,7 @@ enum { PREFACE, REQUESTS, NOTHING };
 /* One call of feed. */
 struct run {
     struct rf_peer *peer;
-    const struct rf_answer_context *context;
+    const struct rf_service_context *context;
     const uint8_t *in;
     size_t in_size;
     size_t consumed;
@@ -689,7 +689,7 @@ static bool take_preface(struct run *run, enum rf_protocol_status *ret_status)
     return false;
 }
 
-static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_answer_context *context,
+static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_service_context *context,
                                     const uint8_t *in, size_t in_size, uint8_t *out,
                                     size_t out_size, struct rf_protocol_result *ret_result)
 {

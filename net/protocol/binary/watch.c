@@ -21,7 +21,7 @@ struct kept_page {
     uint8_t frame[];
 };
 
-int rf_binary_watch_start(struct rf_peer *peer, const struct rf_answer_context *context,
+int rf_binary_watch_start(struct rf_peer *peer, const struct rf_service_context *context,
                           const struct rf_wire_watch_request *request, uint32_t request_id,
                           struct rf_error *err)
 {
@@ -67,7 +67,7 @@ static void keep(void **kept, const struct rf_watch_cursor *before,
 
 /* Writes the next page of a watch, or the same one as for others. Returns its size, 0: no room. */
 static size_t write_page(struct binary_watch *binary, const struct rf_group *group,
-                         const struct rf_answer_context *context, uint8_t *out, size_t room)
+                         const struct rf_service_context *context, uint8_t *out, size_t room)
 {
     void **kept = rf_watch_kept(&binary->watch);
     const struct kept_page *page = kept == NULL ? NULL : *kept;
@@ -92,7 +92,7 @@ static size_t write_page(struct binary_watch *binary, const struct rf_group *gro
 }
 
 enum rf_protocol_status rf_binary_tell(struct rf_peer *peer,
-                                       const struct rf_answer_context *context, uint8_t *out,
+                                       const struct rf_service_context *context, uint8_t *out,
                                        size_t out_size, struct rf_protocol_result *ret_result)
 {
     struct binary_watch *binary = (struct binary_watch *)rf_watcher_first(&peer->watcher);

@@ -11,14 +11,14 @@
 
 /* Begins what a WATCH asks for. Errors: those of rf_watch_start. */
 RF_NODISCARD int rf_binary_watch_start(struct rf_peer *peer,
-                                       const struct rf_answer_context *context,
+                                       const struct rf_service_context *context,
                                        const struct rf_wire_watch_request *request,
                                        uint32_t request_id, struct rf_error *err);
 
 /* rf_protocol.tell: an update of one page that many need is encoded once, and copied.
  * RF_WIRE_PAGE_SIZE_MAX is always enough room. */
 enum rf_protocol_status rf_binary_tell(struct rf_peer *peer,
-                                       const struct rf_answer_context *context, uint8_t *out,
+                                       const struct rf_service_context *context, uint8_t *out,
                                        size_t out_size, struct rf_protocol_result *ret_result);
 
 /* rf_protocol.finish: the first update is the answer to a WATCH, and one that has begun is told to

@@ -28,7 +28,7 @@ struct exchange {
 /* One call of feed. */
 struct run {
     struct rf_peer *peer;
-    const struct rf_answer_context *context;
+    const struct rf_service_context *context;
     const uint8_t *in, *in_end;
     char *out, *out_end;
     size_t answered;
@@ -58,9 +58,9 @@ static void put_head(struct run *run, struct exchange *exchange)
     const struct rf_rpc *call = &exchange->call;
     const bool is_old = exchange->parser.is_old;
     exchange->has_sent_head = true;
-    exchange->is_chunked = !call->reply.is_whole && !is_old;
-    exchange->is_last = exchange->parser.wants_close || !call->request.is_whole ||
-                        !call->reply.is_whole || run->context->is_stopping;
+    exchange->is_chunked = !call->reply.is_complete && !is_old;
+    exchange->is_last = exchange->parser.wants_close || !call->request.is_complete ||
+                        !call->reply.is_complete || run->context->is_stopping;
     put(run, "HTTP/1.1 ");
     run->out = rf_decimal(run->out, call->reply.status);
     put(run, " ");
@@ -88,7 +88,7 @@ static void put_body(struct run *run, struct exchange *exchange)
     RF_ASSERT(run->out_end - run->out > CHUNK_FRAME_SIZE);
     const size_t room = (size_t)(run->out_end - run->out) - CHUNK_FRAME_SIZE;
     const size_t size = rf_writer_size(body) < room ? rf_writer_size(body) : room;
-    if (size == 0 || exchange->call.request.method == RF_METHOD_HEAD) {
+    if (size == 0 || exchange->call.request.method == RF_HTTP_HEAD) {
         rf_writer_clear(body);
         return;
     }
@@ -106,7 +106,7 @@ static void put_body(struct run *run, struct exchange *exchange)
  */
 static enum next begin(struct run *run)
 {
-    const struct rf_answer_context *context = run->context;
+    const struct rf_service_context *context = run->context;
     const struct rf_slice first = {run->in,
                                    run->in_end - run->in < 2 ? (size_t)(run->in_end - run->in) : 2};
     if (rf_scan_is(first, "\r\n")) { /* old clients send it after a body; it begins no request */
@@ -135,7 +135,8 @@ static enum next read_request(struct run *run, struct exchange *exchange)
     const size_t used =
         rf_http_parse(&exchange->parser, call, run->in, (size_t)(run->in_end - run->in));
     run->in += used;
-    if (!call->reply.is_whole) { /* a refusal goes out at once; a body counts when it is decoded */
+    if (!call->reply
+             .is_complete) { /* a refusal goes out at once; a body counts when it is decoded */
         run->work_size +=
             WORK_PER_BYTE * (used - (rf_writer_size(&call->request.body) - body_size));
     }
@@ -143,7 +144,7 @@ static enum next read_request(struct run *run, struct exchange *exchange)
         exchange->parser.wants_continue = false;
         put(run, "HTTP/1.1 100 Continue\r\n\r\n");
     }
-    if (call->request.is_whole) {
+    if (call->request.is_complete) {
         return GO_ON;
     }
     const bool is_cut = used < RF_HTTP_STEP_SIZE; /* the connection keeps the rest of the input */
@@ -152,8 +153,8 @@ static enum next read_request(struct run *run, struct exchange *exchange)
         rf_rpc_lack_memory(call);
     }
     run->deadline_ns = rf_rpc_await_request(call, run->context);
-    rf_counter_add(&run->context->counters->connections_closed_malformed, call->reply.is_whole);
-    return call->reply.is_whole || !is_cut ? GO_ON : WAIT;
+    rf_counter_add(&run->context->counters->connections_closed_malformed, call->reply.is_complete);
+    return call->reply.is_complete || !is_cut ? GO_ON : WAIT;
 }
 
 static enum next write_reply(struct run *run, struct exchange *exchange)
@@ -170,7 +171,7 @@ static enum next write_reply(struct run *run, struct exchange *exchange)
     if (rf_writer_size(&call->reply.body) > 0 || rf_rpc_is_due(call, run->context)) {
         return GO_ON;
     }
-    if (!call->reply.is_whole) { /* the connection keeps what comes meanwhile */
+    if (!call->reply.is_complete) { /* the connection keeps what comes meanwhile */
         const bool is_flooded = run->in_end - run->in > RF_RPC_HEAD_SIZE_MAX;
         rf_counter_add(&run->context->counters->connections_closed_malformed, is_flooded);
         run->deadline_ns = call->wake_ns;
@@ -184,7 +185,7 @@ static enum next write_reply(struct run *run, struct exchange *exchange)
     return is_last ? CLOSE : GO_ON;
 }
 
-static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_answer_context *context,
+static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_service_context *context,
                                     const uint8_t *in, size_t in_size, uint8_t *out,
                                     size_t out_size, struct rf_protocol_result *ret_result)
 {
@@ -200,7 +201,7 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_answer
         struct exchange *exchange = peer->state;
         if (exchange == NULL) {
             next = begin(&run);
-        } else if (exchange->call.request.is_whole || exchange->call.reply.is_whole) {
+        } else if (exchange->call.request.is_complete || exchange->call.reply.is_complete) {
             next = write_reply(&run, exchange);
         } else {
             next = read_request(&run, exchange);
@@ -217,7 +218,7 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_answer
     return next == GO_ON ? RF_PROTOCOL_ROOM : next == WAIT ? RF_PROTOCOL_MORE : RF_PROTOCOL_CLOSE;
 }
 
-enum rf_protocol_status rf_http_tell(struct rf_peer *peer, const struct rf_answer_context *context,
+enum rf_protocol_status rf_http_tell(struct rf_peer *peer, const struct rf_service_context *context,
                                      uint8_t *out, size_t out_size,
                                      struct rf_protocol_result *ret_result)
 {

@@ -12,7 +12,7 @@
 extern const struct rf_protocol rf_http_protocol;
 
 /* `tell` of both versions of HTTP: it wakes the calls, and leaves the writing to `feed`. */
-enum rf_protocol_status rf_http_tell(struct rf_peer *peer, const struct rf_answer_context *context,
+enum rf_protocol_status rf_http_tell(struct rf_peer *peer, const struct rf_service_context *context,
                                      uint8_t *out, size_t out_size,
                                      struct rf_protocol_result *ret_result);
 

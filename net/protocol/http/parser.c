@@ -234,7 +234,7 @@ size_t rf_http_parse(struct rf_http_parser *parser, struct rf_rpc *call, const u
 {
     size_t used = 0;
     for (size_t size = 1; size > 0 && used < in_size && used < RF_HTTP_STEP_SIZE &&
-                          !call->request.is_whole && !call->reply.is_whole;
+                          !call->request.is_complete && !call->reply.is_complete;
          used += size) {
         if (parser->step == REQUEST_LINE && in[used] == RF_TLS_HANDSHAKE) {
             rf_rpc_fail(call, 400, "this port has no TLS; use http://");

@@ -23,10 +23,10 @@ struct pass {
 /* Ends a stream whose client is late. Returns when to look again. */
 static uint64_t expire(struct rf_http2_session *session, struct rf_http2_stream *stream)
 {
-    const struct rf_answer_context *context = session->context;
+    const struct rf_service_context *context = session->context;
     struct rf_rpc *call = &stream->call;
     /* Also without unsent bytes: libnghttp2 ends no reply while its window is 0. */
-    if (call->reply.is_whole || stream->unsent_size > 0) {
+    if (call->reply.is_complete || stream->unsent_size > 0) {
         nghttp2_session *nghttp2 = session->nghttp2;
         const bool is_sent = nghttp2_session_get_stream_local_close(nghttp2, stream->id) == 1;
         /* With an open window of its own it only waits for its turn. */
@@ -41,7 +41,7 @@ static uint64_t expire(struct rf_http2_session *session, struct rf_http2_stream 
         rf_http2_reset(session, stream, is_sent ? NGHTTP2_NO_ERROR : NGHTTP2_CANCEL);
         return UINT64_MAX;
     }
-    if (!call->request.is_whole && call->reply.status == 0) {
+    if (!call->request.is_complete && call->reply.status == 0) {
         /* Only whole headers tell which form the error must have. */
         return session->block_id == stream->id ? UINT64_MAX : rf_rpc_await_request(call, context);
     }
@@ -91,7 +91,7 @@ static uint64_t tend_streams(struct rf_http2_session *session)
  * names the last call. Returns when to go on. */
 static uint64_t say_goodbye(struct rf_http2_session *session)
 {
-    const struct rf_answer_context *context = session->context;
+    const struct rf_service_context *context = session->context;
     nghttp2_session *nghttp2 = session->nghttp2;
     if (session->goaways_count == 0 && rf_http2_can_go_on(session)) {
         rf_http2_flush(session, nghttp2_submit_shutdown_notice(nghttp2));
@@ -111,7 +111,7 @@ static uint64_t say_goodbye(struct rf_http2_session *session)
  * on. Returns when to look again. */
 static uint64_t await_rest(struct rf_http2_session *session)
 {
-    const struct rf_answer_context *context = session->context;
+    const struct rf_service_context *context = session->context;
     if (session->cut_ns == 0) {
         session->cut_ns = context->now_ns;
     }
@@ -189,7 +189,7 @@ static enum rf_protocol_status converse(struct rf_http2_session *session, const 
 /* A gRPC client uses a connection as soon as it has our SETTINGS, and does not repeat a call that
  * got UNAVAILABLE. So the SETTINGS wait for the join, and the client stays with other registries.
  * The input waits too, as long as it is small. */
-static bool waits_for_join(const struct rf_answer_context *context, size_t in_size)
+static bool waits_for_join(const struct rf_service_context *context, size_t in_size)
 {
     return context->catalog->cluster_state == RF_CLUSTER_JOINING && !context->is_stopping &&
            context->now_ns < context->info->started_ns + JOIN_WAIT_MS * RF_MS &&
@@ -210,7 +210,7 @@ static struct rf_http2_session *begin(void)
     return session;
 }
 
-static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_answer_context *context,
+static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_service_context *context,
                                     const uint8_t *in, size_t in_size, uint8_t *out,
                                     size_t out_size, struct rf_protocol_result *ret_result)
 {

@@ -50,7 +50,7 @@ static ssize_t on_read_body(nghttp2_session *nghttp2, int32_t id, uint8_t *buffe
     struct rf_http2_stream *stream = source->ptr;
     const struct rf_rpc_reply *reply = &stream->call.reply;
     const size_t size = rf_writer_size(&reply->body);
-    if (size == 0 && !reply->is_whole) {
+    if (size == 0 && !reply->is_complete) {
         stream->is_deferred = true;
         return NGHTTP2_ERR_DEFERRED;
     }
@@ -63,8 +63,8 @@ static ssize_t on_read_body(nghttp2_session *nghttp2, int32_t id, uint8_t *buffe
     if (size > size_max) {
         return (ssize_t)size_max;
     }
-    *flags |= reply->is_whole ? NGHTTP2_DATA_FLAG_EOF : 0;
-    if (reply->is_whole && rf_rpc_is_grpc(&stream->call)) {
+    *flags |= reply->is_complete ? NGHTTP2_DATA_FLAG_EOF : 0;
+    if (reply->is_complete && rf_rpc_is_grpc(&stream->call)) {
         /* Trailers that are submitted any earlier overtake the DATA. */
         struct headers trailers;
         trailers.count = 0;
@@ -114,10 +114,10 @@ static int submit_reply(struct rf_http2_session *session, struct rf_http2_stream
         add_header(&headers, fields.list[i].name, fields.list[i].value,
                    strlen(fields.list[i].value));
     }
-    if (call->request.method == RF_METHOD_HEAD) {
+    if (call->request.method == RF_HTTP_HEAD) {
         rf_writer_clear(&call->reply.body);
     }
-    const bool has_body = !call->reply.is_whole || rf_writer_size(&call->reply.body) > 0;
+    const bool has_body = !call->reply.is_complete || rf_writer_size(&call->reply.body) > 0;
     if (!has_body && rf_rpc_is_grpc(call)) {
         add_grpc_status(&headers, &call->reply);
     }
@@ -147,7 +147,7 @@ bool rf_http2_serve(struct rf_http2_session *session, struct rf_http2_stream *st
     const int32_t id = stream->id;
     while (stream != NULL && rf_http2_can_go_on(session)) {
         const struct rf_rpc_reply *reply = &stream->call.reply;
-        const bool has_more = reply->is_whole || rf_writer_size(&reply->body) > 0;
+        const bool has_more = reply->is_complete || rf_writer_size(&reply->body) > 0;
         if (stream->is_submitted ? stream->is_deferred && has_more : reply->status != 0) {
             const int result =
                 (stream->is_submitted ? resume_reply : submit_reply)(session, stream);

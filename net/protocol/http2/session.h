@@ -61,7 +61,7 @@ struct rf_http2_session {
     bool has_failed; /* a GOAWAY with an error was written; `nghttp2` must not be used any more */
 
     /* Of one call of feed. */
-    const struct rf_answer_context *context;
+    const struct rf_service_context *context;
     struct rf_watcher *watcher;
     uint8_t *out, *out_end;
     size_t answered;

@@ -382,9 +382,9 @@ static void admin_socket_that_is_served_is_refused(void **state)
 {
     (void)state;
     struct rf_admin *admin = start();
-    struct rf_admin_socket second;
+    struct rf_unix_listener second;
     struct rf_error err = {0};
-    assert_int_equal(rf_admin_socket_open(socket_path, &second, &err), -EADDRINUSE);
+    assert_int_equal(rf_unix_listener_open(socket_path, &second, &err), -EADDRINUSE);
     assert_non_null(strstr(err.text, "another process serves it"));
     int fd = client_open();
     assert_asked(fd, "{\"command\":\"echo\",\"text\":\"a\"}\n", "{\"result\":{\"text\":\"a\"}}");
@@ -400,9 +400,9 @@ static void admin_socket_of_another_program_is_left_alone(void **state)
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
     assert_int_equal(bind(fd, (struct sockaddr *)&address, sizeof(address)), 0);
     assert_int_equal(listen(fd, 1), 0);
-    struct rf_admin_socket second;
+    struct rf_unix_listener second;
     struct rf_error err = {0};
-    assert_int_equal(rf_admin_socket_open(socket_path, &second, &err), -EADDRINUSE);
+    assert_int_equal(rf_unix_listener_open(socket_path, &second, &err), -EADDRINUSE);
     close(fd);
     assert_int_equal(unlink(socket_path), 0);
 }
@@ -415,8 +415,8 @@ static void admin_socket_of_a_killed_process_is_replaced(void **state)
     pid_t child = fork();
     if (child == 0) {
         (void)prctl(PR_SET_PDEATHSIG, SIGKILL); /* also if the test ends early */
-        struct rf_admin_socket killed;
-        char byte = rf_admin_socket_open(socket_path, &killed, NULL) == 0 ? 'y' : 'n';
+        struct rf_unix_listener killed;
+        char byte = rf_unix_listener_open(socket_path, &killed, NULL) == 0 ? 'y' : 'n';
         (void)!write(ready[1], &byte, 1);
         pause();
         _exit(1);
@@ -442,9 +442,9 @@ static void admin_socket_never_replaces_what_is_no_socket(void **state)
     FILE *file = fopen(socket_path, "w");
     assert_non_null(file);
     fclose(file);
-    struct rf_admin_socket admin_socket;
+    struct rf_unix_listener admin_socket;
     struct rf_error err = {0};
-    assert_int_equal(rf_admin_socket_open(socket_path, &admin_socket, &err), -EEXIST);
+    assert_int_equal(rf_unix_listener_open(socket_path, &admin_socket, &err), -EEXIST);
     assert_non_null(strstr(err.text, "no socket"));
     assert_int_equal(unlink(socket_path), 0);
 }
@@ -464,23 +464,23 @@ static void admin_socket_that_was_replaced_is_not_removed(void **state)
 static void admin_socket_names_the_limit_of_a_path(void **state)
 {
     (void)state;
-    char path[RF_ADMIN_PATH_SIZE_MAX + 2];
+    char path[RF_UNIX_PATH_SIZE_MAX + 2];
     memset(path, 'a', sizeof(path) - 1);
     path[sizeof(path) - 1] = '\0';
-    struct rf_admin_socket admin_socket;
+    struct rf_unix_listener admin_socket;
     struct rf_error err = {0};
-    assert_int_equal(rf_admin_socket_open(path, &admin_socket, &err), -ENAMETOOLONG);
+    assert_int_equal(rf_unix_listener_open(path, &admin_socket, &err), -ENAMETOOLONG);
     assert_non_null(strstr(err.text, "path of 108 bytes, allowed are 107"));
-    assert_int_equal(rf_admin_socket_open("", &admin_socket, &err), -EINVAL);
-    assert_int_equal(rf_admin_socket_open("/nonexistent/a.sock", &admin_socket, &err), -ENOENT);
+    assert_int_equal(rf_unix_listener_open("", &admin_socket, &err), -EINVAL);
+    assert_int_equal(rf_unix_listener_open("/nonexistent/a.sock", &admin_socket, &err), -ENOENT);
     assert_non_null(strstr(err.text, "/nonexistent/a.sock"));
 }
 
 /* Many at once, of which exactly one may win: the file is there already, left by a killed one. */
 static void *open_one(void *context)
 {
-    struct rf_admin_socket *admin_socket = context;
-    if (rf_admin_socket_open(socket_path, admin_socket, NULL) < 0) {
+    struct rf_unix_listener *admin_socket = context;
+    if (rf_unix_listener_open(socket_path, admin_socket, NULL) < 0) {
         admin_socket->fd = -1;
     }
     return NULL;
@@ -496,7 +496,7 @@ static void admin_socket_goes_to_one_of_many_that_start_at_once(void **state)
         int stale = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
         assert_int_equal(bind(stale, (struct sockaddr *)&address, sizeof(address)), 0);
         close(stale);
-        struct rf_admin_socket sockets[THREADS];
+        struct rf_unix_listener sockets[THREADS];
         pthread_t threads[THREADS];
         for (int i = 0; i < THREADS; i++) {
             assert_int_equal(pthread_create(&threads[i], NULL, open_one, &sockets[i]), 0);
@@ -509,7 +509,7 @@ static void admin_socket_goes_to_one_of_many_that_start_at_once(void **state)
         assert_int_equal(winners, 1);
         for (int i = 0; i < THREADS; i++) {
             if (sockets[i].fd >= 0) {
-                rf_admin_socket_close(&sockets[i]);
+                rf_unix_listener_close(&sockets[i]);
             }
         }
         assert_int_not_equal(access(socket_path, F_OK), 0);

@@ -37,7 +37,7 @@ struct connection {
 
 struct rf_admin {
     struct rf_admin_config config;
-    struct rf_admin_socket socket;
+    struct rf_unix_listener socket;
     void *context;
     int stop_fd;
     pthread_t thread;
@@ -413,7 +413,7 @@ int rf_admin_new(const struct rf_admin_config *config, struct rf_admin **ret_adm
     admin->stop_fd = eventfd(0, EFD_CLOEXEC);
     int code = admin->stop_fd < 0
                    ? rf_error_set(err, -errno, "admin socket: eventfd: %s", strerror(errno))
-                   : rf_admin_socket_open(config->path, &admin->socket, err);
+                   : rf_unix_listener_open(config->path, &admin->socket, err);
     if (code < 0) {
         if (admin->stop_fd >= 0) {
             (void)close(admin->stop_fd); /* an eventfd has nothing to lose */
@@ -448,7 +448,7 @@ void rf_admin_free(struct rf_admin *admin)
         code = pthread_join(admin->thread, NULL);
         RF_ASSERT(code == 0);
     }
-    rf_admin_socket_close(&admin->socket);
+    rf_unix_listener_close(&admin->socket);
     for (size_t i = 0; i < RF_ADMIN_CONNECTIONS_MAX; i++) {
         if (admin->connections[i].fd >= 0) {
             connection_close(&admin->connections[i]);

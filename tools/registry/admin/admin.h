@@ -53,7 +53,7 @@ struct rf_admin; /* private */
 /*
  * Opens the socket. Who connects waits until rf_admin_start.
  * Ownership: the caller ends *ret_admin with rf_admin_free; untouched on failure.
- * Errors:    as rf_admin_socket_open; -ENOMEM; -EMFILE.
+ * Errors:    as rf_unix_listener_open; -ENOMEM; -EMFILE.
  */
 RF_NODISCARD int rf_admin_new(const struct rf_admin_config *config, struct rf_admin **ret_admin,
                               struct rf_error *err);

@@ -11,7 +11,7 @@
 #include "core/base/clock.h"
 
 struct rf_clerk {
-    struct rf_desk desk;
+    struct rf_write_queue desk;
     struct rf_list tickets; /* taken from the desk, and not done */
     struct rf_checks checks;
     struct rf_gossip *gossip; /* NULL: the thread does not run */
@@ -24,20 +24,20 @@ struct rf_clerk {
 static uint64_t carry_out(struct rf_clerk *clerk)
 {
     uint64_t deadline_ns = UINT64_MAX;
-    struct rf_ticket *next = RF_LIST_FIRST(&clerk->tickets, struct rf_ticket, link);
+    struct rf_pending_write *next = RF_LIST_FIRST(&clerk->tickets, struct rf_pending_write, link);
     while (next != NULL && !atomic_load(&clerk->is_stopping)) {
-        struct rf_ticket *ticket = next;
-        next = RF_LIST_NEXT(ticket, struct rf_ticket, link);
+        struct rf_pending_write *ticket = next;
+        next = RF_LIST_NEXT(ticket, struct rf_pending_write, link);
         if (ticket->retry_ns <= rf_clock_ns()) {
             ticket->result.code =
                 rf_gossip_guest_order(clerk->gossip, &ticket->order, &ticket->result);
-            ticket->retry_ns = rf_ticket_next_look_ns(ticket, rf_clock_ns());
+            ticket->retry_ns = rf_pending_write_next_poll_ns(ticket, rf_clock_ns());
         }
         if (ticket->result.code == -EINPROGRESS) {
             deadline_ns = rf_earlier(deadline_ns, ticket->retry_ns);
         } else {
             rf_list_remove(&clerk->tickets, &ticket->link);
-            rf_ticket_release(ticket);
+            rf_pending_write_release(ticket);
         }
     }
     return deadline_ns;
@@ -48,7 +48,7 @@ static void *run(void *context)
     struct rf_clerk *clerk = context;
     while (!atomic_load(&clerk->is_stopping)) {
         atomic_store(&clerk->moved_ns, rf_clock_ns());
-        rf_desk_take(&clerk->desk, &clerk->tickets);
+        rf_write_queue_take(&clerk->desk, &clerk->tickets);
         rf_checks_run(&clerk->checks, carry_out(clerk));
         eventfd_t count;
         (void)eventfd_read(clerk->desk.wake_fd, &count); /* it need not be readable */
@@ -78,7 +78,7 @@ int rf_clerk_new(const char *hosts, const char *advertise, struct rf_clerk **ret
     return 0;
 }
 
-struct rf_desk *rf_clerk_desk(struct rf_clerk *clerk)
+struct rf_write_queue *rf_clerk_desk(struct rf_clerk *clerk)
 {
     return clerk == NULL ? NULL : &clerk->desk;
 }
@@ -117,11 +117,11 @@ void rf_clerk_free(struct rf_clerk *clerk)
         const int code = pthread_join(clerk->thread, NULL);
         RF_ASSERT(code == 0);
     }
-    rf_desk_take(&clerk->desk, &clerk->tickets);
-    struct rf_ticket *ticket;
-    while ((ticket = RF_LIST_FIRST(&clerk->tickets, struct rf_ticket, link)) != NULL) {
+    rf_write_queue_take(&clerk->desk, &clerk->tickets);
+    struct rf_pending_write *ticket;
+    while ((ticket = RF_LIST_FIRST(&clerk->tickets, struct rf_pending_write, link)) != NULL) {
         rf_list_remove(&clerk->tickets, &ticket->link);
-        rf_ticket_release(ticket);
+        rf_pending_write_release(ticket);
     }
     rf_checks_fini(&clerk->checks);
     (void)close(clerk->desk.wake_fd); /* an eventfd has nothing to lose */

@@ -23,7 +23,7 @@ RF_NODISCARD int rf_clerk_new(const char *hosts, const char *advertise, struct r
                               struct rf_error *err);
 
 /* For the server. NULL for no clerk. Lifetime: the clerk's. */
-struct rf_desk *rf_clerk_desk(struct rf_clerk *clerk);
+struct rf_write_queue *rf_clerk_desk(struct rf_clerk *clerk);
 
 /* Wakes the thread, and returns when it last began a round. Never blocks. */
 uint64_t rf_clerk_heartbeat(struct rf_clerk *clerk);

@@ -26,7 +26,7 @@ static struct rf_server_counters counters;
 static struct rf_histogram latency;
 static struct rf_watches watches;
 static struct rf_buffer_pool pool;
-static struct rf_answer_context context;
+static struct rf_service_context context;
 static struct rf_peer peer;
 static struct rf_protocol_result result;
 static enum rf_protocol_status status;
@@ -111,12 +111,12 @@ static int set_up(void **state)
     table = sample_member_table();
     rf_watches_init(&watches, &counters);
     pool = (struct rf_buffer_pool){.size_max = 8 << 20};
-    context = (struct rf_answer_context){.info = &info,
-                                         .counters = &counters,
-                                         .watches = &watches,
-                                         .pool = &pool,
-                                         .now_ns = RF_S,
-                                         .timeout_ns = 10 * RF_S};
+    context = (struct rf_service_context){.info = &info,
+                                          .counters = &counters,
+                                          .watches = &watches,
+                                          .pool = &pool,
+                                          .now_ns = RF_S,
+                                          .timeout_ns = 10 * RF_S};
     info.is_leaving = false;
     publish();
     return 0;

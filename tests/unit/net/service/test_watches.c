@@ -30,10 +30,10 @@ static struct rf_reader reader;
 static struct rf_member_table *table;
 static unsigned told[GROUPS]; /* by request id: pages for `peers` since told_nothing */
 
-static struct rf_answer_context context_of(const struct rf_catalog *catalog)
+static struct rf_service_context context_of(const struct rf_catalog *catalog)
 {
     static const struct rf_info_source info = {.instance = 1};
-    return (struct rf_answer_context){
+    return (struct rf_service_context){
         .catalog = catalog, .info = &info, .counters = &counters, .watches = &watches};
 }
 
@@ -42,7 +42,7 @@ static void watch(struct rf_peer *peer, unsigned number)
     char name[32];
     int size = snprintf(name, sizeof(name), "group-%u", number);
     const struct rf_wire_watch_request request = {.group = rf_slice(name, (size_t)size)};
-    const struct rf_answer_context context = context_of(NULL);
+    const struct rf_service_context context = context_of(NULL);
     assert_int_equal(rf_binary_watch_start(peer, &context, &request, number, NULL), 0);
 }
 
@@ -136,7 +136,7 @@ static void told_nothing(void)
 static bool run_round(void)
 {
     static uint8_t page[RF_WIRE_PAGE_SIZE_MAX];
-    const struct rf_answer_context context = context_of(rf_catalog_of(rf_reader_enter(&reader)));
+    const struct rf_service_context context = context_of(rf_catalog_of(rf_reader_enter(&reader)));
     rf_watches_look(&watches, context.catalog, now_ns);
     for (unsigned i = 0; i < PAGES_ROUND_MAX; i++) {
         struct rf_watcher *watcher = rf_watches_take(&watches);

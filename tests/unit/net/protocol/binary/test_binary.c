@@ -183,13 +183,13 @@ static void add_everything(void)
     }
 }
 
-static struct rf_answer_context context_now(void)
+static struct rf_service_context context_now(void)
 {
-    return (struct rf_answer_context){.catalog = catalog,
-                                      .info = &info,
-                                      .counters = &counters,
-                                      .watches = &watches,
-                                      .now_ns = 3500000000};
+    return (struct rf_service_context){.catalog = catalog,
+                                       .info = &info,
+                                       .counters = &counters,
+                                       .watches = &watches,
+                                       .now_ns = 3500000000};
 }
 
 static void hang_up(void)
@@ -205,7 +205,7 @@ static void hang_up(void)
 static void converse(struct replies *out, const uint8_t *data, size_t size, size_t piece,
                      size_t room)
 {
-    const struct rf_answer_context context = context_now();
+    const struct rf_service_context context = context_now();
     hang_up();
     memset(&counters, 0, sizeof(counters));
     out->size = 0;
@@ -575,7 +575,7 @@ static void binary_ping_comes_back(void **state)
 static struct rf_wire_watch_reply first_page(void)
 {
     static uint8_t page[RF_WIRE_PAGE_SIZE_MAX];
-    const struct rf_answer_context context = context_now();
+    const struct rf_service_context context = context_now();
     struct rf_protocol_result result;
     assert_int_equal(rf_binary_protocol.tell(&peer, &context, page, 1, &result), RF_PROTOCOL_ROOM);
     assert_int_equal(result.written, 0);

@@ -33,7 +33,7 @@ static bool watch_with_failing(const struct rf_catalog *catalog, size_t number)
     const struct rf_info_source info = {0};
     struct rf_watches watches;
     rf_watches_init(&watches, &counters);
-    const struct rf_answer_context context = {
+    const struct rf_service_context context = {
         .catalog = catalog, .info = &info, .counters = &counters, .watches = &watches};
     struct rf_peer peer = {0};
     struct rf_protocol_result result;
