@@ -17,8 +17,8 @@
 #include <sys/types.h>
 
 #include "client/connection/call.h"
-#include "client/connection/gate.h"
 #include "client/connection/link.h"
+#include "client/connection/lock.h"
 #include "client/connection/registries.h"
 #include "client/connection/session.h"
 #include "client/regfast.h"

@@ -12,7 +12,7 @@
 #include "core/base/list.h"
 #include "core/catalog/catalog.h"
 #include "core/catalog/private.h"
-#include "core/catalog/tally.h"
+#include "core/catalog/totals.h"
 
 /*
  * A member. What it is now stands in the upper half; the lower half says what the ring of the last

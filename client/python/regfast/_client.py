@@ -8,7 +8,7 @@ from types import TracebackType
 from typing import Self
 
 from . import _library
-from ._gate import Gate
+from ._guard import Gate
 from ._library import bytes_of, call, key_of, lib, text_of
 from ._values import Group, GroupList, MemberList, Owner
 from ._values import c_keys_of, member_list_of, owner_of, owners_of_count

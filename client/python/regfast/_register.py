@@ -11,7 +11,7 @@ from types import TracebackType
 from typing import Self
 
 from . import _library
-from ._gate import Gate, renew_in_children
+from ._guard import Gate, renew_in_children
 from ._library import bytes_of, call, error_of, lib, text_of
 
 SLICE_S = 0.5  # longest wait in the library: Python handles signals in between

@@ -13,7 +13,7 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Self
 
 from . import _library
-from ._gate import Gate, renew_in_children
+from ._guard import Gate, renew_in_children
 from ._library import bytes_of, call, error_of, key_of, lib, local, text_of
 from ._values import Holders, MemberList, Owner
 from ._values import c_keys_of, member_list_of, owner_of, owners_of_count

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * rule.c - a placement with its settings: its text, the hash of a key, the numbers of points.
+ * spec.c - a placement with its settings: its text, the hash of a key, the numbers of points.
  */
 #include <errno.h>
 #include <stdio.h>

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: MIT
  *
- * tally.h - the sums over the members of one group: the vote on its placement, its points and its
+ * totals.h - the sums over the members of one group: the vote on its placement, its points and its
  * digest. One member can turn the vote, so the sums are kept for every placement.
  *
  * A tally is a plain value: a copy can try a change. No function here allocates.
  */
-#ifndef RF_CORE_CATALOG_TALLY_H
-#define RF_CORE_CATALOG_TALLY_H
+#ifndef RF_CORE_CATALOG_TOTALS_H
+#define RF_CORE_CATALOG_TOTALS_H
 
 #include "core/catalog/catalog.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * sick.c - whether the sick members of a group have keys.
+ * panic.c - whether the sick members of a group have keys.
  */
 #include "core/catalog/member_table_private.h"
 

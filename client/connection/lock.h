@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: MIT
  *
- * gate.h - lets one thread at a time hold what several threads use. It knows no client.
+ * lock.h - lets one thread at a time hold what several threads use. It knows no client.
  *
  * Nobody waits for a registry while holding the gate: rf_gate_wait lets others in meanwhile.
  */
-#ifndef RF_CLIENT_CONNECTION_GATE_H
-#define RF_CLIENT_CONNECTION_GATE_H
+#ifndef RF_CLIENT_CONNECTION_LOCK_H
+#define RF_CLIENT_CONNECTION_LOCK_H
 
 #include <pthread.h>
 #include <stdint.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "core/catalog/tally.h"
+#include "core/catalog/totals.h"
 
 #include "core/base/assert.h"
 #include "core/catalog/digest.h"

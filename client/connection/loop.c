@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * drive.c - what drives a client: picks registries, connects, sends, receives, and goes elsewhere
+ * loop.c - what drives a client: picks registries, connects, sends, receives, and goes elsewhere
  * when one fails.
  *
  * When the connection is lost because of something that is watched, or of a heartbeat, the calls on

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "client/connection/gate.h"
+#include "client/connection/lock.h"
 
 #include <errno.h>
 #include <stdbool.h>
