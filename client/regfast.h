@@ -299,7 +299,7 @@ struct regfast_member {
     const char *addr;
     uint32_t weight;
     enum regfast_member_state state;
-    const char *point; /* the text that the group's placement hashes; NULL: the id */
+    const char *hash_key; /* the text that the group's placement hashes; NULL: the id */
 };
 
 struct regfast_member_list {
@@ -424,13 +424,13 @@ enum regfast_watch_state {
 
 /* How current the copy of a watch is. */
 struct regfast_watch_status {
-    size_t size;          /* sizeof(struct regfast_watch_status); set it before the call */
-    uint32_t state;       /* enum regfast_watch_state */
-    uint64_t version;     /* of the group on `server`, as in struct regfast_owner */
-    uint64_t digest;      /* of the copy; the registry had the same */
-    uint64_t age_ms;      /* time since a registry last confirmed the copy */
-    uint64_t updates;     /* how often the copy has changed */
-    uint64_t full_copies; /* how often the digests differed and the whole group was copied again */
+    size_t size;      /* sizeof(struct regfast_watch_status); set it before the call */
+    uint32_t state;   /* enum regfast_watch_state */
+    uint64_t version; /* of the group on `server`, as in struct regfast_owner */
+    uint64_t digest;  /* of the copy; the registry had the same */
+    uint64_t age_ms;  /* time since a registry last confirmed the copy */
+    uint64_t updates; /* how often the copy has changed */
+    uint64_t resyncs; /* how often the digests differed and the whole group was copied again */
     /* Updates that were not applied: a registry that has just started would have taken the keys of
        members that it does not know yet */
     uint64_t refused;
@@ -505,7 +505,7 @@ REGFAST_API int regfast_local_owners(struct regfast_reader *reader, const void *
                                      struct regfast_owner *ret_owners);
 
 /*
- * ---- regfast_local_holders: keep state in memory that follows its key ----
+ * ---- regfast_local_replica_set: keep state in memory that follows its key ----
  *
  * Two workers hold the state of a key: its owner, and as a backup the member that is next in
  * line. Workers learn of a change of the group at different times, so for a moment two of them may
@@ -553,18 +553,18 @@ REGFAST_API int regfast_local_owners(struct regfast_reader *reader, const void *
  */
 
 /* The members that hold the state of a key. */
-struct regfast_holders {
+struct regfast_replica_set {
     uint64_t digest; /* of the group: processes with equal digests find the same holders */
-    struct regfast_owner owner;  /* the member that has the key */
-    struct regfast_owner backup; /* the next in line; its id is "" if only one member has keys */
+    struct regfast_owner primary; /* the member that has the key */
+    struct regfast_owner backup;  /* the next in line; its id is "" if only one member has keys */
 };
 
 /* Finds the holders of a key in the copy of a watch. Owner, backup and digest are of the same
  * version of the group, also while the copy changes.
  * Errors: REGFAST_ENOTFOUND no member of the group can get keys; -EAGAIN there is no copy yet;
  *         -EINVAL an argument is NULL, or the key is longer than REGFAST_KEY_SIZE_MAX. */
-REGFAST_API int regfast_local_holders(struct regfast_reader *reader, const void *key,
-                                      size_t key_size, struct regfast_holders *ret_holders);
+REGFAST_API int regfast_local_replica_set(struct regfast_reader *reader, const void *key,
+                                          size_t key_size, struct regfast_replica_set *ret_set);
 
 /*
  * ---- regfast_match_bounded: find a member for a key that is not overloaded ----
@@ -640,7 +640,7 @@ struct regfast_register_options {
     const char *placement;
     /* This member as the program of the placement knows it, for example "cache1:80" from a server
        line of nginx. NULL: `addr`. The placements "v1" and "crc32" use the id instead */
-    const char *point;
+    const char *hash_key;
     const char *encrypt; /* key of an encrypted cluster: 16, 24 or 32 bytes in base64; NULL: the
                             cluster is not encrypted */
     /* File with the keys of an encrypted cluster, in Serf's format, mode 0600. When the cluster
@@ -654,8 +654,8 @@ struct regfast_register_options {
        NULL: none */
     void (*on_state)(void *context, int state);
     void *on_state_context; /* the `context` of `on_state` */
-    int starts_sick; /* not 0: it joins as after regfast_set_healthy with 0; for a service that is
-                        not ready yet */
+    int starts_unhealthy; /* not 0: it joins as after regfast_set_healthy with 0; for a service that
+                        is not ready yet */
 };
 
 /*

@@ -113,7 +113,7 @@ struct rf_gossip_config {
     /* With `checks_weight`: `replicas` is only a default, which that list may turn into 10000. A
      * weight from rf_gossip_set_tags is never changed. */
     bool chooses_weight;
-    bool starts_sick; /* see rf_gossip_set_sick */
+    bool starts_unhealthy; /* see rf_gossip_set_sick */
     /* Called on the gossip thread with each new state; it must not wait, nor call the node. NULL:
      * none. */
     void (*on_state)(void *context, enum rf_gossip_state state);

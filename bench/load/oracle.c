@@ -91,7 +91,7 @@ static struct rf_bench_oracle *allocate(size_t members_count, size_t draws_count
     return oracle;
 }
 
-static int find_slots(const struct rf_bench_workload *workload, struct rf_rule rule,
+static int find_slots(const struct rf_bench_workload *workload, struct rf_placement_spec spec,
                       const struct rf_bench_member *members, size_t members_count, uint16_t *slots,
                       struct rf_error *err)
 {
@@ -100,16 +100,16 @@ static int find_slots(const struct rf_bench_workload *workload, struct rf_rule r
         memset(slots, 0, draws_count * sizeof(*slots));
         return 0;
     }
-    struct rf_rule_member *ring_members = calloc(members_count, sizeof(*ring_members));
+    struct rf_weighted_member *ring_members = calloc(members_count, sizeof(*ring_members));
     if (ring_members == NULL) {
         return rf_error_set(err, -ENOMEM, "%zu members: out of memory", members_count);
     }
     for (size_t i = 0; i < members_count; i++) {
         ring_members[i] =
-            (struct rf_rule_member){members[i].id, members[i].point, members[i].replicas};
+            (struct rf_weighted_member){members[i].id, members[i].hash_key, members[i].replicas};
     }
     struct rf_weighted_ring ring;
-    int code = rf_weighted_ring_init(rule, ring_members, members_count, &ring, err);
+    int code = rf_weighted_ring_init(spec, ring_members, members_count, &ring, err);
     free(ring_members);
     if (code < 0) {
         return code;
@@ -117,7 +117,7 @@ static int find_slots(const struct rf_bench_workload *workload, struct rf_rule r
     for (size_t i = 0; i < draws_count; i++) {
         char key[RF_BENCH_KEY_SIZE];
         rf_bench_key(workload->draws[i], key);
-        const uint64_t hash = rf_rule_hash(rule, key, sizeof(key));
+        const uint64_t hash = rf_placement_spec_hash(spec, key, sizeof(key));
         slots[i] = (uint16_t)ring.indexes[rf_ring_owner(ring.ring, hash)];
     }
     rf_weighted_ring_fini(&ring);
@@ -136,7 +136,7 @@ static void fill_answers(struct rf_bench_oracle *oracle, const struct rf_bench_w
     }
 }
 
-int rf_bench_oracle_build(const struct rf_bench_workload *workload, struct rf_rule rule,
+int rf_bench_oracle_build(const struct rf_bench_workload *workload, struct rf_placement_spec spec,
                           uint64_t version, const struct rf_bench_member *members,
                           size_t members_count, struct rf_bench_oracle **ret_oracle,
                           struct rf_error *err)
@@ -153,7 +153,7 @@ int rf_bench_oracle_build(const struct rf_bench_workload *workload, struct rf_ru
     oracle->id_mask = config->protocol == RF_BENCH_REGISTRY ? UINT32_MAX : 0;
     uint16_t *slots = (uint16_t *)(void *)((char *)oracle->memory +
                                            members_count * sizeof(struct rf_bench_answer));
-    int code = find_slots(workload, rule, members, members_count, slots, err);
+    int code = find_slots(workload, spec, members, members_count, slots, err);
     if (code < 0) {
         rf_bench_oracle_free(oracle);
         return code;
@@ -173,7 +173,7 @@ void rf_bench_oracle_free(struct rf_bench_oracle *oracle)
 
 /* ---- from a registry ---- */
 
-static int build_from_list(const struct rf_bench_workload *workload, struct rf_rule rule,
+static int build_from_list(const struct rf_bench_workload *workload, struct rf_placement_spec spec,
                            const struct regfast_member_list *list,
                            struct rf_bench_oracle **ret_oracle, struct rf_error *err)
 {
@@ -185,13 +185,13 @@ static int build_from_list(const struct rf_bench_workload *workload, struct rf_r
     for (size_t i = 0; i < list->count; i++) {
         const struct regfast_member *member = &list->members[i];
         if (rf_member_is_in_ring((enum rf_member_state)member->state)) {
-            members[count++] =
-                (struct rf_bench_member){member->id, member->addr, member->weight, member->point};
+            members[count++] = (struct rf_bench_member){member->id, member->addr, member->weight,
+                                                        member->hash_key};
         }
     }
     int code = count == 0 ? rf_error_set(err, RF_ENOTFOUND, "group '%s' has no member in its ring",
                                          workload->config.group)
-                          : rf_bench_oracle_build(workload, rule, list->version, members, count,
+                          : rf_bench_oracle_build(workload, spec, list->version, members, count,
                                                   ret_oracle, err);
     free(members);
     return code;
@@ -206,9 +206,9 @@ int rf_bench_oracle_fetch(const struct rf_bench_workload *workload, struct regfa
     if (code < 0) {
         return rf_error_set(err, code, "%s", text);
     }
-    struct rf_rule rule;
-    code = rf_rule_parse(list->placement, &rule, err);
-    code = code < 0 ? code : build_from_list(workload, rule, list, ret_oracle, err);
+    struct rf_placement_spec spec;
+    code = rf_placement_spec_parse(list->placement, &spec, err);
+    code = code < 0 ? code : build_from_list(workload, spec, list, ret_oracle, err);
     regfast_member_list_free(list);
     return code;
 }

@@ -50,7 +50,7 @@ struct rf_bench_member {
     const char *id;
     const char *addr;
     uint32_t replicas;
-    const char *point; /* NULL: the id */
+    const char *hash_key; /* NULL: the id */
 };
 
 /*
@@ -60,7 +60,7 @@ struct rf_bench_member {
  * Errors:    of rf_ring_build; -ENOMEM.
  */
 RF_NODISCARD int rf_bench_oracle_build(const struct rf_bench_workload *workload,
-                                       struct rf_rule rule, uint64_t version,
+                                       struct rf_placement_spec spec, uint64_t version,
                                        const struct rf_bench_member *members, size_t members_count,
                                        struct rf_bench_oracle **ret_oracle, struct rf_error *err);
 

@@ -26,12 +26,12 @@ static void describe(const struct local_feed *feed, uint32_t number, char id[ID_
                                      .state = RF_MEMBER_ALIVE};
 }
 
-static int begin_page(struct local_feed *feed, bool is_whole, struct rf_wire_list *list)
+static int begin_page(struct local_feed *feed, bool is_snapshot, struct rf_wire_list *list)
 {
     const struct rf_wire_watch_head head = {.instance = INSTANCE,
                                             .version = feed->version,
                                             .digest = feed->digest,
-                                            .is_whole = is_whole,
+                                            .is_snapshot = is_snapshot,
                                             .placement = RF_SLICE("v1")};
     return rf_wire_watch_reply_begin(list, feed->frame, RF_WIRE_PAGE_SIZE_MAX, 1, &head);
 }

@@ -212,7 +212,8 @@ static struct regfast_member_list *make_members(const struct pages *pages)
         members[i].addr = put_string(&strings, member.owner.addr);
         members[i].weight = member.replicas;
         members[i].state = (enum regfast_member_state)member.state;
-        members[i].point = member.point.size > 0 ? put_string(&strings, member.point) : NULL;
+        members[i].hash_key =
+            member.hash_key.size > 0 ? put_string(&strings, member.hash_key) : NULL;
     }
     list->placement = rf_text_put(&strings, pages->placement);
     list->version = pages->version;

@@ -43,7 +43,7 @@ struct regfast_registration {
     char told_addr[NAME_SIZE]; /* as clients are told: with a host */
     char group[NAME_SIZE];
     char placement[NAME_SIZE]; /* "": not given, as in the next two */
-    char point[NAME_SIZE];
+    char hash_key[NAME_SIZE];
     char weight[WEIGHT_SIZE];
     struct rf_gossip_tag tags[TAGS_MAX]; /* what gossip is given: see tags_list */
 };
@@ -131,11 +131,11 @@ static int tags_set(struct regfast_registration *registration,
                                      .group = options->group,
                                      .addr = registration->addr,
                                      .replicas = RF_REPLICAS_DEFAULT,
-                                     .point = options->point};
+                                     .hash_key = options->hash_key};
     int code = rf_member_check(&member, err);
     if (code == 0 && options->placement != NULL) {
-        struct rf_rule rule;
-        code = rf_rule_parse(options->placement, &rule, err);
+        struct rf_placement_spec spec;
+        code = rf_placement_spec_parse(options->placement, &spec, err);
     }
     if (code < 0) {
         return code;
@@ -143,7 +143,7 @@ static int tags_set(struct regfast_registration *registration,
     strcpy(registration->group, options->group);
     snprintf(registration->placement, NAME_SIZE, "%s",
              options->placement != NULL ? options->placement : "");
-    strcpy(registration->point, options->point != NULL ? options->point : "");
+    strcpy(registration->hash_key, options->hash_key != NULL ? options->hash_key : "");
     if (options->weight > 0) {
         snprintf(registration->weight, WEIGHT_SIZE, "%u", options->weight);
     }
@@ -159,7 +159,7 @@ static size_t tags_list(struct regfast_registration *registration)
         {"addr", registration->addr},
         {"group", registration->group},
         {"placement", registration->placement},
-        {"point", registration->point},
+        {"hash-key", registration->hash_key},
         {"replicas", weight[0] != '\0' ? weight : RF_REPLICAS_DEFAULT_TEXT},
         {"weight", weight},
     };
@@ -208,7 +208,7 @@ static int configure(struct regfast_registration *registration,
         .waits_for_name = true,
         .checks_weight = true,
         .chooses_weight = options->weight == 0,
-        .starts_sick = options->starts_sick != 0,
+        .starts_unhealthy = options->starts_unhealthy != 0,
         .on_state = state_set,
         .on_state_context = registration,
     };

@@ -6,9 +6,9 @@
  *     echo alice 5 | shard 127.0.0.1:9800                                   # adds 5 to alice
  *
  * The number follows its key when a worker joins, drains (SIGTERM) or dies. The rules are those of
- * regfast_local_holders(3). They work for any state: nothing here merges two numbers.
+ * regfast_local_replica_set(3). They work for any state: nothing here merges two numbers.
  *
- * Shown in regfast_local_holders(3).
+ * Shown in regfast_local_replica_set(3).
  */
 #include <arpa/inet.h>
 #include <err.h>
@@ -124,16 +124,16 @@ static struct message ask(const char *addr, enum kind kind, struct message messa
 /* ---- the router ---- */
 
 /* Rule 5: sends ADD to the key's owner, and looks the owner up again after each refusal. */
-static struct message route(struct message request, struct regfast_holders *holders)
+static struct message route(struct message request, struct regfast_replica_set *replicas)
 {
     const time_t deadline = time(NULL) + RETRY_S;
     struct message answer = {.kind = REFUSED};
     for (unsigned pause_ms = 1; time(NULL) < deadline;) {
-        if (regfast_local_holders(reader, request.key, strlen(request.key), holders) < 0) {
+        if (regfast_local_replica_set(reader, request.key, strlen(request.key), replicas) < 0) {
             break; /* no worker is left */
         }
-        request.digest = holders->digest;
-        answer = ask(holders->owner.addr, ADD, request);
+        request.digest = replicas->digest;
+        answer = ask(replicas->primary.addr, ADD, request);
         if (answer.kind == DONE || (answer.kind == UNKNOWN && request.value != 0)) {
             break; /* only 0 may be added twice */
         }
@@ -150,16 +150,16 @@ static void run_router(void)
     char line[256];
     while (fgets(line, sizeof(line), stdin) != NULL) {
         struct message request = {0};
-        struct regfast_holders holders;
+        struct regfast_replica_set replicas;
         char amount[19], more;
         if (sscanf(line, "%63s%*[ ]%18[0-9] %c", request.key, amount, &more) != 2) {
             puts("expected KEY AMOUNT: at most 63 bytes and 18 digits");
             continue;
         }
         request.value = strtoull(amount, NULL, 10);
-        const struct message answer = route(request, &holders);
+        const struct message answer = route(request, &replicas);
         if (answer.kind == DONE) {
-            printf("%s %" PRIu64 " %s\n", request.key, answer.value, holders.owner.id);
+            printf("%s %" PRIu64 " %s\n", request.key, answer.value, replicas.primary.id);
         } else {
             printf("%s %s\n", request.key, answer.kind == UNKNOWN ? "unknown" : "unavailable");
         }
@@ -198,12 +198,13 @@ static struct entry *find(const char *key, bool may_create)
 }
 
 /* Rule 2: a change counts when the backup has it. */
-static char store(struct entry *entry, struct message copy, const struct regfast_holders *holders)
+static char store(struct entry *entry, struct message copy,
+                  const struct regfast_replica_set *replicas)
 {
     char result = DONE;
-    copy.digest = holders->digest;
-    if (holders->backup.id[0] != '\0') {
-        result = ask(holders->backup.addr, PUT, copy).kind;
+    copy.digest = replicas->digest;
+    if (replicas->backup.id[0] != '\0') {
+        result = ask(replicas->backup.addr, PUT, copy).kind;
     }
     if (result == DONE) {
         entry->copy = copy;
@@ -214,19 +215,19 @@ static char store(struct entry *entry, struct message copy, const struct regfast
 }
 
 /* Rule 3: asks every running worker, and goes on with the newest copy. */
-static bool take_over(struct entry *entry, const struct regfast_holders *holders)
+static bool take_over(struct entry *entry, const struct regfast_replica_set *replicas)
 {
     struct regfast_member_list *list;
     if (regfast_watch_members(watch, &list, NULL, 0) < 0) {
         return false;
     }
     struct message newest = entry->copy;
-    bool all_agree = list->digest == holders->digest;
+    bool all_agree = list->digest == replicas->digest;
     for (size_t i = 0; i < list->count && all_agree; i++) {
         const struct regfast_member *member = &list->members[i];
         if (member->state != REGFAST_MEMBER_LEFT && member->state != REGFAST_MEMBER_FAILED &&
             strcmp(member->addr, own_addr) != 0) {
-            newest.digest = holders->digest;
+            newest.digest = replicas->digest;
             const struct message answer = ask(member->addr, GET, newest);
             all_agree = answer.kind == DONE;
             newest = answer.revision > newest.revision ? answer : newest;
@@ -234,26 +235,26 @@ static bool take_over(struct entry *entry, const struct regfast_holders *holders
     }
     regfast_member_list_free(list);
     newest.revision += 2;
-    return all_agree && store(entry, newest, holders) == DONE;
+    return all_agree && store(entry, newest, replicas) == DONE;
 }
 
-static char add(struct entry *entry, uint64_t amount, const struct regfast_holders *holders)
+static char add(struct entry *entry, uint64_t amount, const struct regfast_replica_set *replicas)
 {
-    if (entry->copy.digest != holders->digest && !take_over(entry, holders)) {
+    if (entry->copy.digest != replicas->digest && !take_over(entry, replicas)) {
         return REFUSED;
     }
     struct message changed = entry->copy;
     changed.revision++;
     changed.value += amount; /* your own work goes here */
-    return store(entry, changed, holders);
+    return store(entry, changed, replicas);
 }
 
 /* Returns the kind of the answer, and puts this worker's copy into `message`. */
 static char handle(struct message *message)
 {
-    struct regfast_holders holders;
-    if (regfast_local_holders(reader, message->key, strlen(message->key), &holders) < 0 ||
-        holders.digest != message->digest || (is_stopping && message->kind != GET)) {
+    struct regfast_replica_set replicas;
+    if (regfast_local_replica_set(reader, message->key, strlen(message->key), &replicas) < 0 ||
+        replicas.digest != message->digest || (is_stopping && message->kind != GET)) {
         return REFUSED; /* rules 1 and 6 */
     }
     struct entry *entry = find(message->key, message->kind != GET);
@@ -265,9 +266,9 @@ static char handle(struct message *message)
         return REFUSED;
     }
     char result = DONE;
-    if (message->kind == ADD && strcmp(holders.owner.addr, own_addr) == 0) {
+    if (message->kind == ADD && strcmp(replicas.primary.addr, own_addr) == 0) {
         entry->is_busy = true;
-        result = add(entry, message->value, &holders);
+        result = add(entry, message->value, &replicas);
         entry->is_busy = false;
     } else if (message->kind == PUT && message->revision > entry->copy.revision) {
         entry->copy = *message;
@@ -286,10 +287,10 @@ static bool hand_over(void)
 {
     for (size_t i = 0; i < BUCKETS; i++) {
         for (struct entry **link = &table[i], *entry; (entry = *link) != NULL;) {
-            struct regfast_holders holders;
+            struct regfast_replica_set replicas;
             struct message before = entry->copy;
             before.value = 0;
-            if (route(before, &holders).kind != DONE) {
+            if (route(before, &replicas).kind != DONE) {
                 return false;
             }
             if (entry->copy.revision == before.revision && !entry->is_busy) {

@@ -6,7 +6,7 @@
     echo alice 5 | shard.py 127.0.0.1:9800                                   # adds 5 to alice
 
 The number follows its key when a worker joins, drains (SIGTERM) or dies. The rules are those of
-regfast_local_holders(3). They work for any state: nothing here merges two numbers. The messages are
+regfast_local_replica_set(3). They work for any state: nothing here merges two numbers. The messages are
 those of shard.c, so both kinds of workers can be in one group.
 """
 import asyncio
@@ -71,10 +71,10 @@ async def route(group, key, amount):
     pause = 0.001
     with suppress(regfast.NotFoundError):  # no worker is left
         while time.monotonic() < deadline:
-            holders = group.holders(key)
-            result, copy = await ask(holders.owner.addr, ADD, key, holders.digest, Copy(0, amount))
+            replicas = group.replica_set(key)
+            result, copy = await ask(replicas.primary.addr, ADD, key, replicas.digest, Copy(0, amount))
             if result == DONE or (result == UNKNOWN and amount != 0):  # only 0 may be added twice
-                return result, copy.value, holders.owner.id
+                return result, copy.value, replicas.primary.id
             await asyncio.sleep(pause)
             pause = min(2 * pause, PAUSE_S_MAX)
     return REFUSED, None, None
@@ -103,48 +103,48 @@ class Worker:
         self.busy = set()  # keys with an ADD under way
         self.stopping = asyncio.Event()
 
-    async def store(self, key, copy, holders):
+    async def store(self, key, copy, replicas):
         """Rule 2: a change counts when the backup has it."""
         result = DONE
         self.taken.pop(key, None)
-        if holders.backup:
-            result, _ = await ask(holders.backup.addr, PUT, key, holders.digest, copy)
+        if replicas.backup:
+            result, _ = await ask(replicas.backup.addr, PUT, key, replicas.digest, copy)
         if result == DONE:
-            self.copies[key], self.taken[key] = copy, holders.digest
+            self.copies[key], self.taken[key] = copy, replicas.digest
         return result
 
-    async def take_over(self, key, holders):
+    async def take_over(self, key, replicas):
         """Rule 3: asks every running worker, and goes on with the newest copy."""
         members = self.group.members()
-        if members.digest != holders.digest:
+        if members.digest != replicas.digest:
             return False
         newest = self.copies.setdefault(key, Copy())
         for member in members:
             if member.is_running and member.addr != self.addr:
-                result, copy = await ask(member.addr, GET, key, holders.digest)
+                result, copy = await ask(member.addr, GET, key, replicas.digest)
                 if result != DONE:
                     return False
                 newest = copy if copy.revision > newest.revision else newest
-        return await self.store(key, Copy(newest.revision + 2, newest.value), holders) == DONE
+        return await self.store(key, Copy(newest.revision + 2, newest.value), replicas) == DONE
 
-    async def add(self, key, amount, holders):
-        if self.taken.get(key) != holders.digest and not await self.take_over(key, holders):
+    async def add(self, key, amount, replicas):
+        if self.taken.get(key) != replicas.digest and not await self.take_over(key, replicas):
             return REFUSED
         revision, value = self.copies[key]
         value = (value + amount) % 2**64  # your own work goes here
-        return await self.store(key, Copy(revision + 1, value), holders)
+        return await self.store(key, Copy(revision + 1, value), replicas)
 
     async def handle(self, kind, key, digest, copy):
         try:
-            holders = self.group.holders(key)
+            replicas = self.group.replica_set(key)
         except regfast.NotFoundError:
             return REFUSED
-        if holders.digest != digest or key in self.busy or (self.stopping.is_set() and kind != GET):
+        if replicas.digest != digest or key in self.busy or (self.stopping.is_set() and kind != GET):
             return REFUSED  # rules 1 and 6
-        if kind == ADD and holders.owner.addr == self.addr:
+        if kind == ADD and replicas.primary.addr == self.addr:
             self.busy.add(key)
             try:
-                return await self.add(key, copy.value, holders)
+                return await self.add(key, copy.value, replicas)
             finally:
                 self.busy.remove(key)
         if kind == PUT and copy.revision > self.copies.get(key, Copy()).revision:

@@ -94,7 +94,7 @@ static inline void copy_owner(const struct rf_view *view, uint16_t slot,
 __attribute__((noinline)) static uint64_t hash_any(const struct rf_view *view, const void *key,
                                                    size_t key_size)
 {
-    return rf_rule_hash_inline(view->rule, key, key_size);
+    return rf_placement_spec_hash_inline(view->spec, key, key_size);
 }
 
 /* Whatever the view and the key. */
@@ -217,10 +217,10 @@ int regfast_local_owners(struct regfast_reader *reader, const void *key, size_t 
     return code;
 }
 
-int regfast_local_holders(struct regfast_reader *reader, const void *key, size_t key_size,
-                          struct regfast_holders *ret_holders)
+int regfast_local_replica_set(struct regfast_reader *reader, const void *key, size_t key_size,
+                              struct regfast_replica_set *ret_set)
 {
-    if (reader == NULL || ret_holders == NULL || is_bad_key(key, key_size)) {
+    if (reader == NULL || ret_set == NULL || is_bad_key(key, key_size)) {
         return -EINVAL;
     }
     const struct rf_view *view = enter(reader);
@@ -228,10 +228,10 @@ int regfast_local_holders(struct regfast_reader *reader, const void *key, size_t
     if (code == 0) {
         uint16_t slots[2];
         const size_t count = rf_ring_owners(view->ring, hash_any(view, key, key_size), 2, slots);
-        *ret_holders = (struct regfast_holders){.digest = view->group->digest};
-        copy_owner(view, slots[0], &ret_holders->owner);
+        *ret_set = (struct regfast_replica_set){.digest = view->group->digest};
+        copy_owner(view, slots[0], &ret_set->primary);
         if (count == 2) {
-            copy_owner(view, slots[1], &ret_holders->backup);
+            copy_owner(view, slots[1], &ret_set->backup);
         }
     }
     rf_hazard_leave(reader->line);

@@ -20,14 +20,14 @@ struct rf_replica {
     /* The writer's. */
     char group[RF_NAME_SIZE_MAX + 1];
     char server[sizeof(((struct regfast_watch_status *)NULL)->server)]; /* of the connection */
-    struct rf_rule rule;                                                /* of `table` */
+    struct rf_placement_spec spec;                                      /* of `table` */
     struct rf_member_table *table; /* what was told; NULL: to be begun anew */
     uint64_t trim_at_ns;           /* 0: it was trimmed since the last change */
     uint64_t instance;             /* of the last complete update; 0: the next one is whole */
     uint64_t version;
     bool is_void;      /* no connection, or one that is of no use: pages are refused */
     bool is_under_way; /* an update has begun */
-    bool is_whole;     /* that one is */
+    bool is_snapshot;  /* that one is */
     uint64_t instance_under_way;
     uint64_t doubt_until_ns;      /* updates of a registry that knows few are refused; 0: none is */
     bool is_current;              /* an update was complete on this connection, and not refused */

@@ -65,7 +65,7 @@ static void forget_told(struct rf_replica *replica)
  */
 static void drop_half(struct rf_replica *replica)
 {
-    if (replica->is_under_way && replica->is_whole) {
+    if (replica->is_under_way && replica->is_snapshot) {
         replica->instance = 0;
         replica->version = 0;
     }
@@ -108,15 +108,15 @@ static int take_placement(struct rf_replica *replica, const struct rf_wire_watch
                           struct rf_error *err)
 {
     char text[RF_NAME_SIZE_MAX + 1];
-    struct rf_rule rule;
-    if (rf_rule_parse(copy_name(text, head->placement), &rule, NULL) < 0) {
+    struct rf_placement_spec spec;
+    if (rf_placement_spec_parse(copy_name(text, head->placement), &spec, NULL) < 0) {
         return rf_error_set(err, RF_EMALFORMED, "placement %s is unknown here: update libregfast",
                             RF_QUOTED(text));
     }
-    if (rf_rule_compare(rule, replica->rule) != 0) {
+    if (rf_placement_spec_compare(spec, replica->spec) != 0) {
         replica->is_under_way = false;
         forget_told(replica); /* so only a whole update is taken now */
-        replica->rule = rule;
+        replica->spec = spec;
     }
     return 0;
 }
@@ -125,9 +125,9 @@ static int begin_update(struct rf_replica *replica, const struct rf_wire_watch_h
                         struct rf_error *err)
 {
     RF_ASSERT(!replica->is_void);
-    if (head->is_whole) {
+    if (head->is_snapshot) {
         if (replica->table == NULL) {
-            int code = rf_member_table_new(replica->rule, &replica->table, err);
+            int code = rf_member_table_new(replica->spec, &replica->table, err);
             if (code < 0) {
                 return code;
             }
@@ -144,7 +144,7 @@ static int begin_update(struct rf_replica *replica, const struct rf_wire_watch_h
     }
     RF_ASSERT(replica->table != NULL); /* it is there as long as there is an instance */
     replica->is_under_way = true;
-    replica->is_whole = head->is_whole;
+    replica->is_snapshot = head->is_snapshot;
     replica->instance_under_way = head->instance;
     return 0;
 }
@@ -155,9 +155,9 @@ static int apply_change(struct rf_replica *replica, const struct rf_wire_change 
     RF_ASSERT(replica->is_under_way);
     char id[RF_NAME_SIZE_MAX + 1];
     char addr[RF_NAME_SIZE_MAX + 1];
-    char point[RF_NAME_SIZE_MAX + 1];
+    char hash_key[RF_NAME_SIZE_MAX + 1];
     (void)copy_name(id, change->member.owner.id);
-    if (change->is_forgotten) {
+    if (change->is_removed) {
         (void)rf_member_table_remove(replica->table, id); /* it may be unknown */
         return 0;
     }
@@ -168,10 +168,11 @@ static int apply_change(struct rf_replica *replica, const struct rf_wire_change 
         .replicas = change->member.replicas,
         .state = change->member.state,
         .weight = change->member.replicas,
-        .point = change->member.point.size > 0 ? copy_name(point, change->member.point) : NULL,
+        .hash_key =
+            change->member.hash_key.size > 0 ? copy_name(hash_key, change->member.hash_key) : NULL,
     };
     int code = rf_member_table_put(replica->table, &member, err);
-    if (code == RF_ELIMIT && replica->is_whole && rf_member_table_sweep(replica->table) > 0) {
+    if (code == RF_ELIMIT && replica->is_snapshot && rf_member_table_sweep(replica->table) > 0) {
         /* Those known before may have stood in its way, and are void. Usually they are kept until
          * the end, so that who is told again keeps its slot. */
         code = rf_member_table_put(replica->table, &member, err);
@@ -363,7 +364,7 @@ static int refuse_digest(struct rf_replica *replica, uint64_t told, uint64_t mad
     char quoted[RF_QUOTE_SIZE];
     forget_told(replica);
     (void)pthread_mutex_lock(&replica->mutex);
-    replica->status.full_copies++;
+    replica->status.resyncs++;
     (void)pthread_mutex_unlock(&replica->mutex);
     return rf_error_set(err, RF_EDIGEST, "%s: group %s: digest %016llx, its members give %016llx",
                         replica->server, rf_text_quote(replica->group, quoted),
@@ -374,7 +375,7 @@ static int end_update(struct rf_replica *replica, const struct rf_wire_watch_hea
                       uint64_t now_ns, struct rf_error *err)
 {
     RF_ASSERT(replica->is_under_way && !replica->is_void);
-    if (replica->is_whole) {
+    if (replica->is_snapshot) {
         (void)rf_member_table_sweep(replica->table); /* those that were not told again */
     }
     const struct rf_member_table_sums sums = rf_member_table_sums(replica->table, replica->group);
@@ -400,7 +401,7 @@ static int take_page(struct rf_replica *replica, const struct rf_wire_watch_repl
     if (code < 0) {
         return code;
     }
-    if (!replica->is_under_way || page->head.is_whole) {
+    if (!replica->is_under_way || page->head.is_snapshot) {
         code = begin_update(replica, &page->head, err);
     } else if (page->head.instance != replica->instance_under_way) {
         code = rf_error_set(err, RF_EMALFORMED, "the registry restarted within an update");
@@ -476,10 +477,11 @@ void rf_replica_status(struct rf_replica *replica, uint64_t now_ns, uint64_t sta
 
 static size_t list_strings_size(const struct rf_group *group)
 {
-    size_t size = RF_RULE_TEXT_SIZE;
+    size_t size = RF_PLACEMENT_SPEC_TEXT_SIZE;
     for (size_t i = 0; group != NULL && i < group->members_count; i++) {
         const struct rf_member *member = &group->members[i];
-        size += rf_text_size(member->id) + rf_text_size(member->addr) + rf_text_size(member->point);
+        size +=
+            rf_text_size(member->id) + rf_text_size(member->addr) + rf_text_size(member->hash_key);
     }
     return size;
 }
@@ -500,9 +502,9 @@ static struct regfast_member_list *make_list(const struct rf_view *view)
         members[i].addr = rf_text_put(&strings, group->members[i].addr);
         members[i].weight = group->members[i].replicas;
         members[i].state = (enum regfast_member_state)group->members[i].state;
-        members[i].point = rf_text_put(&strings, group->members[i].point);
+        members[i].hash_key = rf_text_put(&strings, group->members[i].hash_key);
     }
-    list->placement = rf_rule_format(view->rule, strings);
+    list->placement = rf_placement_spec_format(view->spec, strings);
     list->version = view->version;
     list->digest = group == NULL ? 0 : group->digest;
     list->count = count;

@@ -137,7 +137,7 @@ int rf_view_new(const struct rf_view_source *source, struct rf_loads *loads,
         }
     }
     view->ring = ring;
-    view->rule = catalog->default_rule; /* in a copy it is the rule of the only group */
+    view->spec = catalog->default_spec; /* in a copy it is the rule of the only group */
     view->version = source->version;
     view->kind = ring == NULL                                 ? RF_VIEW_EMPTY
                  : rf_ring_placement(ring) == RF_PLACEMENT_V1 ? RF_VIEW_V1

@@ -43,7 +43,7 @@ struct rf_view {
     const struct rf_view_owner *owners; /* by slot */
     uint64_t version;                   /* of the group, on the registry that told it */
     enum rf_view_kind kind;
-    struct rf_rule rule;
+    struct rf_placement_spec spec;
 
     const struct rf_group *group;      /* NULL: nobody is known */
     struct rf_load_cell *const *cells; /* by slot */

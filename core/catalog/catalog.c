@@ -138,9 +138,9 @@ static void check_slots(const struct rf_group *group)
         if (member != NULL) {
             RF_ASSERT(member >= group->members && member < group->members + group->members_count);
             RF_ASSERT(strcmp(member->id, in_ring->id) == 0);
-            RF_ASSERT(member->point == NULL
+            RF_ASSERT(member->hash_key == NULL
                           ? member->replicas == in_ring->replicas
-                          : strcmp(member->point, rf_ring_member_point(in_ring)) == 0);
+                          : strcmp(member->hash_key, rf_ring_member_hash_key(in_ring)) == 0);
             RF_ASSERT(rf_member_is_in_ring(member->state));
             rf_wire_owner_short_init(&owner, member->id, member->addr);
             rf_wire_entry_short_init(&entry, member->id, member->addr);
@@ -150,7 +150,7 @@ static void check_slots(const struct rf_group *group)
         RF_ASSERT(memcmp(&entry, &group->entries[slot], sizeof(entry)) == 0);
     }
     RF_ASSERT(used_count == group->in_ring_count ||
-              rf_placement_counts_by_group(group->rule.placement));
+              rf_placement_counts_by_group(group->spec.placement));
     RF_ASSERT(rf_ring_members_count(group->ring) == used_count);
 }
 
@@ -159,13 +159,13 @@ static void check_changes(const struct rf_group *group)
 {
     uint64_t newest = 0;
     RF_ASSERT(group->since >= 1 && group->since <= group->version);
-    RF_ASSERT(group->forgotten_count <= RF_FORGOTTEN_MAX);
+    RF_ASSERT(group->tombstones_count <= RF_TOMBSTONES_MAX);
     for (size_t i = 0; i < group->members_count; i++) {
         newest = group->changed[i] > newest ? group->changed[i] : newest;
     }
-    for (size_t i = 0; i < group->forgotten_count; i++) {
-        RF_ASSERT(i == 0 || group->forgotten[i - 1].version <= group->forgotten[i].version);
-        newest = group->forgotten[i].version > newest ? group->forgotten[i].version : newest;
+    for (size_t i = 0; i < group->tombstones_count; i++) {
+        RF_ASSERT(i == 0 || group->tombstones[i - 1].version <= group->tombstones[i].version);
+        newest = group->tombstones[i].version > newest ? group->tombstones[i].version : newest;
     }
     RF_ASSERT(newest <= group->version); /* who came and went between commits left no trace */
 }
@@ -181,18 +181,18 @@ void rf_group_check(const struct rf_group *group)
         const struct rf_member *member = &group->members[i];
         RF_ASSERT(rf_member_check(member, NULL) == 0);
         RF_ASSERT(member->group == group->name);
-        RF_ASSERT((member->point == NULL) == rf_placement_is_by_id(group->rule.placement));
+        RF_ASSERT((member->hash_key == NULL) == rf_placement_is_by_id(group->spec.placement));
         RF_ASSERT(i == 0 || strcmp(member[-1].id, member->id) < 0);
         if (rf_member_is_in_ring(member->state)) {
             digest += rf_digest_member(member);
             in_ring_count++;
         }
     }
-    RF_ASSERT(rf_digest_group(group->rule, digest) == group->digest);
+    RF_ASSERT(rf_digest_group(group->spec, digest) == group->digest);
     RF_ASSERT(in_ring_count == group->in_ring_count);
     RF_ASSERT((group->ring == NULL) == (in_ring_count == 0));
     if (group->ring != NULL) {
-        RF_ASSERT(rf_ring_placement(group->ring) == group->rule.placement);
+        RF_ASSERT(rf_ring_placement(group->ring) == group->spec.placement);
         check_slots(group);
     }
 }
@@ -213,7 +213,7 @@ void rf_catalog_check(const struct rf_catalog *catalog)
         members_count += group->members_count;
         in_ring_count += group->in_ring_count;
     }
-    RF_ASSERT(rf_digest_catalog(catalog->default_rule, groups_sum) == catalog->digest);
+    RF_ASSERT(rf_digest_catalog(catalog->default_spec, groups_sum) == catalog->digest);
     RF_ASSERT(members_count == catalog->members_count);
     RF_ASSERT(in_ring_count == catalog->in_ring_count);
 }

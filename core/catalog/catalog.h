@@ -27,13 +27,13 @@ enum {
     RF_POINTS_MAX = 4 * RF_RING_POINTS_MAX, /* of all rings: four full ones, about 3 GB */
     /* Forgotten ids that a group remembers. All of them fit a page of the binary protocol; who
      * missed more is given the whole list. */
-    RF_FORGOTTEN_MAX = 128,
+    RF_TOMBSTONES_MAX = 128,
     /* Rules that the living members of one group want. A change of the placement needs two. */
-    RF_GROUP_RULES_MAX = 8,
+    RF_GROUP_SPECS_MAX = 8,
 };
 
 /* A member that is not remembered any more; it may have come back since. */
-struct rf_forgotten {
+struct rf_tombstone {
     const char *id;
     uint64_t version; /* in which it was gone */
 };
@@ -44,8 +44,8 @@ struct rf_group {
     size_t name_size; /* bytes, without the NUL */
     uint64_t version; /* of the catalog in which it last changed, on this node */
     uint64_t digest;  /* order-independent, of its members in the ring: equal on all nodes */
-    const struct rf_ring *ring; /* NULL: no member is in the ring */
-    struct rf_rule rule;        /* its placement: hash keys with it */
+    const struct rf_ring *ring;    /* NULL: no member is in the ring */
+    struct rf_placement_spec spec; /* its placement: hash keys with it */
     /* Sorted by id; those left or failed are among them. Their tags are resolved by the rule:
      * `replicas` and `weight` both have the weight that counts, `point` is the text that is hashed
      * or NULL for the id, and `placement` is NULL. */
@@ -60,15 +60,15 @@ struct rf_group {
     /* What has changed after version v, for v >= since: the members whose `changed` is greater
      * than v, and the forgotten ones whose `version` is. A new rule ends the past. */
     uint64_t since;
-    const uint64_t *changed;              /* [i]: the version in which members[i] last changed */
-    const struct rf_forgotten *forgotten; /* by version, ascending */
-    size_t forgotten_count;
+    const uint64_t *changed;               /* [i]: the version in which members[i] last changed */
+    const struct rf_tombstone *tombstones; /* by version, ascending */
+    size_t tombstones_count;
     uint32_t state_counts[RF_MEMBER_STATES_COUNT]; /* members in each state */
     /* [i]: the part of all keys that members[i] owns, 0..1. */
     const float *shares;
     float share_max;
-    char rule_text[RF_RULE_TEXT_SIZE];
-    size_t outvoted_count; /* living members that want another rule */
+    char spec_text[RF_PLACEMENT_SPEC_TEXT_SIZE];
+    size_t spec_conflicts_count; /* living members that want another rule */
 };
 
 /* Whether a registry hears the cluster whose members it lists. */
@@ -86,7 +86,8 @@ struct rf_catalog {
     struct rf_published published; /* first: a catalog is what is published */
     uint64_t version;              /* counts up on this node, from 1 */
     uint64_t digest; /* of placement and all members in rings: equal digests mean equal answers */
-    struct rf_rule default_rule; /* for members without the tag; keys need their group's */
+    struct rf_placement_spec
+        default_spec; /* for members without the tag; keys need their group's */
     enum rf_cluster_state cluster_state;
     const struct rf_group *const *groups; /* sorted by name */
     size_t groups_count;
@@ -106,7 +107,7 @@ static inline const struct rf_member *rf_group_owner(const struct rf_group *grou
 }
 
 /* Whether `changed` and `forgotten` tell all that has happened after `version`. */
-static inline bool rf_group_knows_since(const struct rf_group *group, uint64_t version)
+static inline bool rf_group_has_delta_since(const struct rf_group *group, uint64_t version)
 {
     return version >= group->since && version <= group->version;
 }
@@ -127,8 +128,8 @@ void rf_group_check(const struct rf_group *group);
 
 struct rf_member_table; /* private to table.c */
 
-/* A member without a `placement` wants `default_rule`. */
-RF_NODISCARD int rf_member_table_new(struct rf_rule default_rule,
+/* A member without a `placement` wants `default_spec`. */
+RF_NODISCARD int rf_member_table_new(struct rf_placement_spec default_spec,
                                      struct rf_member_table **ret_member_table,
                                      struct rf_error *err);
 void rf_member_table_free(struct rf_member_table *table); /* catalogs live on */
@@ -217,7 +218,7 @@ RF_NODISCARD int rf_member_table_commit(struct rf_member_table *table,
  * or more as it was, if its ring has to change. Then another thread may make it:
  *
  *   struct rf_large_group *large = rf_large_group_take(member table);
- *   rf_large_group_make(large);                     on any thread; the member table may change
+ *   rf_large_group_build(large);                     on any thread; the member table may change
  * meanwhile code = rf_large_group_end(member table, large, err);  the next commit has the group as
  * it was taken
  *
@@ -231,7 +232,7 @@ struct rf_large_group;
 
 void rf_member_table_set_large(struct rf_member_table *table, uint64_t points_count);
 struct rf_large_group *rf_large_group_take(struct rf_member_table *table);
-void rf_large_group_make(struct rf_large_group *large);
+void rf_large_group_build(struct rf_large_group *large);
 RF_NODISCARD int rf_large_group_end(struct rf_member_table *table, struct rf_large_group *large,
                                     struct rf_error *err);
 

@@ -75,7 +75,7 @@ struct ring_change {
 static struct rf_member listed(const struct rf_member_table_group *group,
                                const struct rf_member_table_entry *entry)
 {
-    return rf_member_under(group->tally.rule, entry->member);
+    return rf_member_under(group->totals.spec, entry->member);
 }
 
 /* The weight of a listed member for the ring. */
@@ -88,15 +88,16 @@ static uint32_t ring_weight(const struct rf_member *member)
 static int count_points(const struct rf_member_table_group *group)
 {
     const size_t count = group->members_count;
-    struct rf_rule_member *members = calloc(count, sizeof(members[0]));
+    struct rf_weighted_member *members = calloc(count, sizeof(members[0]));
     uint32_t *points = calloc(count, sizeof(points[0]));
     int code = -ENOMEM;
     if (members != NULL && points != NULL) {
         for (size_t i = 0; i < count; i++) {
             const struct rf_member member = listed(group, group->next_entries[i]);
-            members[i] = (struct rf_rule_member){member.id, member.point, ring_weight(&member)};
+            members[i] =
+                (struct rf_weighted_member){member.id, member.hash_key, ring_weight(&member)};
         }
-        code = rf_rule_count_points(group->tally.rule, members, count, points, NULL);
+        code = rf_placement_spec_count_points(group->totals.spec, members, count, points, NULL);
     }
     for (size_t i = 0; code == 0 && i < count; i++) {
         group->next_entries[i]->points = points[i];
@@ -114,9 +115,9 @@ static bool stays_in_ring(const struct rf_member_table_group *group,
         return false;
     }
     const struct rf_group *before = &group->committed->group;
-    return before->rule.placement == group->tally.rule.placement &&
+    return before->spec.placement == group->totals.spec.placement &&
            rf_ring_member(before->ring, entry->slot)->replicas == entry->points &&
-           rf_text_is_equal(before->by_slot[entry->slot]->point, listed(group, entry).point);
+           rf_text_is_equal(before->by_slot[entry->slot]->hash_key, listed(group, entry).hash_key);
 }
 
 static void ring_change_fini(struct ring_change *change)
@@ -148,7 +149,7 @@ static int ring_change_init(struct ring_change *change, const struct rf_member_t
         change->points_count += entry->points;
         if (entry->points > 0 && !stays_in_ring(group, entry)) {
             change->added[change->added_count++] =
-                (struct rf_ring_member){entry->id, entry->points, listed(group, entry).point};
+                (struct rf_ring_member){entry->id, entry->points, listed(group, entry).hash_key};
         }
     }
     return 0;
@@ -172,8 +173,8 @@ static int make_ring(const struct rf_member_table_group *group, struct ring_chan
         return rf_error_set(err, -ENOMEM, "ring of %zu members", group->in_ring_count);
     }
     int code;
-    if (before == NULL || rf_ring_placement(before->ring) != group->tally.rule.placement) {
-        code = rf_ring_build(group->tally.rule.placement, change->added, change->added_count,
+    if (before == NULL || rf_ring_placement(before->ring) != group->totals.spec.placement) {
+        code = rf_ring_build(group->totals.spec.placement, change->added, change->added_count,
                              &shared->ring, err);
         for (size_t i = 0; i < change->added_count; i++) {
             change->added_slots[i] = (uint16_t)i;
@@ -195,48 +196,48 @@ static int make_ring(const struct rf_member_table_group *group, struct ring_chan
 
 /* ---- what was forgotten ---- */
 
-struct forgotten {
-    struct rf_forgotten list[RF_FORGOTTEN_MAX]; /* the youngest; ids are borrowed */
+struct tombstones {
+    struct rf_tombstone list[RF_TOMBSTONES_MAX]; /* the youngest; ids are borrowed */
     size_t count;
     uint64_t since; /* as rf_group.since */
 };
 
-static void forget(struct forgotten *forgotten, const char *id, uint64_t version)
+static void add_tombstone(struct tombstones *tombstones, const char *id, uint64_t version)
 {
-    if (forgotten->count == RF_FORGOTTEN_MAX) {
-        forgotten->since = forgotten->list[0].version;
-        forgotten->count--;
-        memmove(&forgotten->list[0], &forgotten->list[1],
-                forgotten->count * sizeof(forgotten->list[0]));
+    if (tombstones->count == RF_TOMBSTONES_MAX) {
+        tombstones->since = tombstones->list[0].version;
+        tombstones->count--;
+        memmove(&tombstones->list[0], &tombstones->list[1],
+                tombstones->count * sizeof(tombstones->list[0]));
     }
-    forgotten->list[forgotten->count++] = (struct rf_forgotten){.id = id, .version = version};
+    tombstones->list[tombstones->count++] = (struct rf_tombstone){.id = id, .version = version};
 }
 
-static bool has_new_rule(const struct rf_member_table_group *group)
+static bool has_new_spec(const struct rf_member_table_group *group)
 {
     return group->committed != NULL &&
-           rf_rule_compare(group->committed->group.rule, group->tally.rule) != 0;
+           rf_placement_spec_compare(group->committed->group.spec, group->totals.spec) != 0;
 }
 
 /* What the next commit will say was forgotten. */
-static void collect_forgotten(const struct rf_member_table *table,
-                              const struct rf_member_table_group *group,
-                              struct forgotten *forgotten)
+static void collect_tombstones(const struct rf_member_table *table,
+                               const struct rf_member_table_group *group,
+                               struct tombstones *tombstones)
 {
     const uint64_t version = table->version + 1;
-    *forgotten = (struct forgotten){.since = version};
+    *tombstones = (struct tombstones){.since = version};
     /* A new rule may change the weight and the point of every member. */
-    if (group->committed == NULL || has_new_rule(group)) {
+    if (group->committed == NULL || has_new_spec(group)) {
         return;
     }
     const struct rf_group *before = &group->committed->group;
-    forgotten->since = before->since;
-    for (size_t i = 0; i < before->forgotten_count; i++) {
-        forget(forgotten, before->forgotten[i].id, before->forgotten[i].version);
+    tombstones->since = before->since;
+    for (size_t i = 0; i < before->tombstones_count; i++) {
+        add_tombstone(tombstones, before->tombstones[i].id, before->tombstones[i].version);
     }
     for (size_t i = 0; i < group->entries_count; i++) {
         if (group->entries[i]->is_gone) {
-            forget(forgotten, group->entries[i]->id, version);
+            add_tombstone(tombstones, group->entries[i]->id, version);
         }
     }
 }
@@ -244,15 +245,15 @@ static void collect_forgotten(const struct rf_member_table *table,
 /* ---- groups ---- */
 
 static size_t strings_size(const struct rf_member_table_group *group,
-                           const struct forgotten *forgotten)
+                           const struct tombstones *tombstones)
 {
     size_t size = group->name_size + 1;
     for (size_t i = 0; i < group->members_count; i++) {
         const struct rf_member member = listed(group, group->next_entries[i]);
-        size += rf_text_size(member.id) + rf_text_size(member.addr) + rf_text_size(member.point);
+        size += rf_text_size(member.id) + rf_text_size(member.addr) + rf_text_size(member.hash_key);
     }
-    for (size_t i = 0; i < forgotten->count; i++) {
-        size += strlen(forgotten->list[i].id) + 1;
+    for (size_t i = 0; i < tombstones->count; i++) {
+        size += strlen(tombstones->list[i].id) + 1;
     }
     return size;
 }
@@ -274,7 +275,7 @@ static void fill_shares(struct rf_group_block *block, float *shares, size_t slot
 }
 
 static void fill_block(struct rf_group_block *block, const struct rf_member_table_group *group,
-                       const struct ring_change *change, const struct forgotten *forgotten,
+                       const struct ring_change *change, const struct tombstones *tombstones,
                        size_t slots_count)
 {
     struct rf_wire_owner_short *owners = (struct rf_wire_owner_short *)(block + 1);
@@ -282,8 +283,8 @@ static void fill_block(struct rf_group_block *block, const struct rf_member_tabl
     struct rf_member *members = (struct rf_member *)(entries + slots_count);
     const struct rf_member **by_slot = (const struct rf_member **)(members + group->members_count);
     uint64_t *changed = (uint64_t *)(by_slot + slots_count);
-    struct rf_forgotten *list = (struct rf_forgotten *)(changed + group->members_count);
-    float *shares = (float *)(list + forgotten->count);
+    struct rf_tombstone *list = (struct rf_tombstone *)(changed + group->members_count);
+    float *shares = (float *)(list + tombstones->count);
     char *strings = (char *)(shares + group->members_count);
     size_t added_at = 0;
     memset(owners, 0, 2 * slots_count * sizeof(owners[0])); /* the entries too */
@@ -295,7 +296,7 @@ static void fill_block(struct rf_group_block *block, const struct rf_member_tabl
         members[i].id = rf_text_put(&strings, members[i].id);
         members[i].group = block->group.name;
         members[i].addr = rf_text_put(&strings, members[i].addr);
-        members[i].point = rf_text_put(&strings, members[i].point);
+        members[i].hash_key = rf_text_put(&strings, members[i].hash_key);
         changed[i] = entry->changed;
         block->group.state_counts[members[i].state]++;
         if (entry->points > 0) {
@@ -307,9 +308,9 @@ static void fill_block(struct rf_group_block *block, const struct rf_member_tabl
             rf_wire_entry_short_init(&entries[slot], members[i].id, members[i].addr);
         }
     }
-    for (size_t i = 0; i < forgotten->count; i++) {
-        list[i] = (struct rf_forgotten){.id = rf_text_put(&strings, forgotten->list[i].id),
-                                        .version = forgotten->list[i].version};
+    for (size_t i = 0; i < tombstones->count; i++) {
+        list[i] = (struct rf_tombstone){.id = rf_text_put(&strings, tombstones->list[i].id),
+                                        .version = tombstones->list[i].version};
     }
     RF_ASSERT(added_at == change->added_count && strings <= (char *)block + block->size);
     block->group.members = members;
@@ -317,7 +318,7 @@ static void fill_block(struct rf_group_block *block, const struct rf_member_tabl
     block->group.owners = owners;
     block->group.entries = entries;
     block->group.changed = changed;
-    block->group.forgotten = list;
+    block->group.tombstones = list;
     fill_shares(block, shares, slots_count);
 }
 
@@ -329,13 +330,13 @@ static struct rf_group_block *make_block(const struct rf_member_table *table,
 {
     const size_t line_size = _Alignof(struct rf_group_block);
     const size_t slots_count = shared == NULL ? 0 : rf_ring_slots_count(shared->ring);
-    struct forgotten forgotten;
-    collect_forgotten(table, group, &forgotten);
+    struct tombstones tombstones;
+    collect_tombstones(table, group, &tombstones);
     size_t size =
         sizeof(struct rf_group_block) +
         group->members_count * (sizeof(struct rf_member) + sizeof(uint64_t) + sizeof(float)) +
         slots_count * (2 * sizeof(struct rf_wire_owner_short) + sizeof(struct rf_member *)) +
-        forgotten.count * sizeof(struct rf_forgotten) + strings_size(group, &forgotten);
+        tombstones.count * sizeof(struct rf_tombstone) + strings_size(group, &tombstones);
     size = (size + line_size - 1) / line_size * line_size;
     struct rf_group_block *block = aligned_alloc(line_size, size);
     if (block == NULL) {
@@ -349,18 +350,18 @@ static struct rf_group_block *make_block(const struct rf_member_table *table,
             {
                 .name_size = group->name_size,
                 .version = table->version + 1,
-                .digest = rf_tally_digest(&group->tally),
-                .rule = group->tally.rule,
-                .outvoted_count = group->tally.outvoted_count,
+                .digest = rf_totals_digest(&group->totals),
+                .spec = group->totals.spec,
+                .spec_conflicts_count = group->totals.spec_conflicts_count,
                 .ring = shared == NULL ? NULL : shared->ring,
                 .members_count = group->members_count,
                 .in_ring_count = group->in_ring_count,
-                .since = forgotten.since,
-                .forgotten_count = forgotten.count,
+                .since = tombstones.since,
+                .tombstones_count = tombstones.count,
             },
     };
-    (void)rf_rule_format(block->group.rule, block->group.rule_text);
-    fill_block(block, group, change, &forgotten, slots_count);
+    (void)rf_placement_spec_format(block->group.spec, block->group.spec_text);
+    fill_block(block, group, change, &tombstones, slots_count);
     RF_DEBUG_CHECK(rf_group_check(&block->group));
     return block;
 }
@@ -460,7 +461,7 @@ uint64_t rf_member_table_group_points(const struct rf_member_table_group *group)
 {
     const struct rf_ring *ring = group->committed == NULL ? NULL : group->committed->group.ring;
     const uint64_t before = ring == NULL ? 0 : rf_ring_points_count(ring);
-    const uint64_t now = group->tally.points[group->tally.rule.placement];
+    const uint64_t now = group->totals.points[group->totals.spec.placement];
     return now > before ? now : before;
 }
 
@@ -472,7 +473,7 @@ static bool changes_ring(const struct rf_member_table_group *group)
         const struct rf_member now = listed(group, group->entries[i]);
         const uint32_t weight = group->entries[i]->is_gone ? 0 : ring_weight(&now);
         if (weight != ring_weight(before) ||
-            (weight > 0 && !rf_text_is_equal(before->point, now.point))) {
+            (weight > 0 && !rf_text_is_equal(before->hash_key, now.hash_key))) {
             return true;
         }
     }
@@ -481,7 +482,7 @@ static bool changes_ring(const struct rf_member_table_group *group)
             return true;
         }
     }
-    return has_new_rule(group);
+    return has_new_spec(group);
 }
 
 bool rf_member_table_group_is_left(const struct rf_member_table *table,
@@ -534,8 +535,8 @@ static struct rf_catalog *make_catalog(const struct rf_member_table *table)
     *catalog = (struct rf_catalog){
         .published = {.free = rf_catalog_free_published},
         .version = table->version + 1,
-        .digest = rf_digest_catalog(table->default_rule, groups_sum),
-        .default_rule = table->default_rule,
+        .digest = rf_digest_catalog(table->default_spec, groups_sum),
+        .default_spec = table->default_spec,
         .cluster_state = table->cluster_state,
         .groups = groups,
         .groups_count = count,

@@ -36,28 +36,28 @@ uint64_t rf_digest_member(const struct rf_member *member)
     at = put_text(at, member->id);
     at = put_text(at, member->addr);
     at = put_u(at, member->replicas, 4);
-    if (member->point != NULL) {
-        at = put_text(at, member->point);
+    if (member->hash_key != NULL) {
+        at = put_text(at, member->hash_key);
     }
     return XXH3_64bits(bytes, (size_t)(at - bytes));
 }
 
-static uint64_t hash_with_rule(struct rf_rule rule, uint64_t sum)
+static uint64_t hash_with_spec(struct rf_placement_spec spec, uint64_t sum)
 {
     uint8_t bytes[8 + FIELD_SIZE_MAX];
     uint8_t *at = put_u(bytes, sum, 8);
-    at = put_text(at, RF_RULE_TEXT(rule));
+    at = put_text(at, RF_PLACEMENT_SPEC_TEXT(spec));
     return XXH3_64bits(bytes, (size_t)(at - bytes));
 }
 
-uint64_t rf_digest_group(struct rf_rule rule, uint64_t members_sum)
+uint64_t rf_digest_group(struct rf_placement_spec spec, uint64_t members_sum)
 {
-    return rule.placement == RF_PLACEMENT_V1 || members_sum == 0
+    return spec.placement == RF_PLACEMENT_V1 || members_sum == 0
                ? members_sum
-               : hash_with_rule(rule, members_sum);
+               : hash_with_spec(spec, members_sum);
 }
 
-uint64_t rf_digest_catalog(struct rf_rule rule, uint64_t groups_sum)
+uint64_t rf_digest_catalog(struct rf_placement_spec spec, uint64_t groups_sum)
 {
-    return hash_with_rule(rule, groups_sum);
+    return hash_with_spec(spec, groups_sum);
 }

@@ -16,9 +16,9 @@
 uint64_t rf_digest_member(const struct rf_member *member);
 
 /* Of a group, from the sum of the digests of its members in the ring, modulo 2^64. */
-uint64_t rf_digest_group(struct rf_rule rule, uint64_t members_sum);
+uint64_t rf_digest_group(struct rf_placement_spec spec, uint64_t members_sum);
 
 /* Of a catalog, from its default rule and the sum of its groups' digests. */
-uint64_t rf_digest_catalog(struct rf_rule rule, uint64_t groups_sum);
+uint64_t rf_digest_catalog(struct rf_placement_spec spec, uint64_t groups_sum);
 
 #endif

@@ -144,7 +144,7 @@ struct rf_large_group *rf_large_group_take(struct rf_member_table *table)
     return large;
 }
 
-void rf_large_group_make(struct rf_large_group *large)
+void rf_large_group_build(struct rf_large_group *large)
 {
     large->code = rf_member_table_group_prepare(&large->settings, large->copy, &large->err);
 }

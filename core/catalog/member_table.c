@@ -10,14 +10,14 @@
 #include "core/base/text.h"
 #include "core/catalog/member_table_private.h"
 
-int rf_member_table_new(struct rf_rule default_rule, struct rf_member_table **ret_member_table,
-                        struct rf_error *err)
+int rf_member_table_new(struct rf_placement_spec default_spec,
+                        struct rf_member_table **ret_member_table, struct rf_error *err)
 {
     struct rf_member_table *table = calloc(1, sizeof(*table));
     if (table == NULL) {
         return rf_error_set(err, -ENOMEM, "member table");
     }
-    table->default_rule = default_rule;
+    table->default_spec = default_spec;
     /* Names come from others, who shall not know which of them share a bucket. Nothing that can be
      * seen depends on it. */
     table->hash_seed = rf_random_seed();
@@ -37,7 +37,7 @@ bool rf_member_table_set_cluster_state(struct rf_member_table *table,
 
 bool rf_member_table_entry_set(struct rf_member_table_entry *entry, const struct rf_member *member)
 {
-    char *at = malloc(rf_text_size(member->addr) + rf_text_size(member->point) +
+    char *at = malloc(rf_text_size(member->addr) + rf_text_size(member->hash_key) +
                       rf_text_size(member->placement));
     if (at == NULL) {
         return false;
@@ -47,7 +47,7 @@ bool rf_member_table_entry_set(struct rf_member_table_entry *entry, const struct
     entry->member.id = entry->id;
     entry->member.group = entry->group->name;
     entry->member.addr = rf_text_put(&at, member->addr);
-    entry->member.point = rf_text_put(&at, member->point);
+    entry->member.hash_key = rf_text_put(&at, member->hash_key);
     entry->member.placement = rf_text_put(&at, member->placement);
     return true;
 }
@@ -154,7 +154,7 @@ struct rf_member_table_sums rf_member_table_sums(const struct rf_member_table *t
 {
     const struct rf_member_table_group *found = find_group(table, group);
     return found == NULL ? (struct rf_member_table_sums){0}
-                         : (struct rf_member_table_sums){.digest = rf_tally_digest(&found->tally),
+                         : (struct rf_member_table_sums){.digest = rf_totals_digest(&found->totals),
                                                          .members_count = found->members_count,
                                                          .in_ring_count = found->in_ring_count};
 }
@@ -169,7 +169,7 @@ static struct rf_member_table_group *add_group(struct rf_member_table *table, co
     if (group == NULL) {
         return NULL;
     }
-    group->tally.rule = table->default_rule;
+    group->totals.spec = table->default_spec;
     group->name_size = name_size;
     memcpy(group->name, name, name_size);
     const size_t at = group_position(table, name);
@@ -216,10 +216,10 @@ static void sums_add(struct rf_member_table *table, struct rf_member_table_entry
         group->in_ring_count++;
         table->in_ring_count++;
     }
-    table->points_count -= rf_tally_points(&group->tally);
-    const bool is_added = rf_tally_add(&group->tally, &entry->member, entry->vote);
+    table->points_count -= rf_totals_points(&group->totals);
+    const bool is_added = rf_totals_add(&group->totals, &entry->member, entry->vote);
     RF_ASSERT(is_added); /* check_limits came first */
-    table->points_count += rf_tally_points(&group->tally);
+    table->points_count += rf_totals_points(&group->totals);
     touch(table, group);
 }
 
@@ -235,10 +235,10 @@ static void sums_subtract(struct rf_member_table *table, const struct rf_member_
         group->in_ring_count--;
         table->in_ring_count--;
     }
-    table->points_count -= rf_tally_points(&group->tally);
-    rf_tally_subtract(&group->tally, &entry->member, entry->vote);
-    table->points_count += rf_tally_points(&group->tally);
-    RF_ASSERT(group->in_ring_count > 0 || rf_tally_digest(&group->tally) == 0);
+    table->points_count -= rf_totals_points(&group->totals);
+    rf_totals_subtract(&group->totals, &entry->member, entry->vote);
+    table->points_count += rf_totals_points(&group->totals);
+    RF_ASSERT(group->in_ring_count > 0 || rf_totals_digest(&group->totals) == 0);
     touch(table, group);
 }
 
@@ -248,34 +248,34 @@ static void sums_subtract(struct rf_member_table *table, const struct rf_member_
  * `group`, and loses the member too. */
 static uint64_t points_without(const struct rf_member_table *table,
                                const struct rf_member_table_entry *before,
-                               const struct rf_member_table_group *group, struct rf_tally *tally)
+                               const struct rf_member_table_group *group, struct rf_totals *totals)
 {
     if (before == NULL) {
         return table->points_count;
     }
-    struct rf_tally rest = before->group->tally;
-    rf_tally_subtract(&rest, &before->member, before->vote);
+    struct rf_totals rest = before->group->totals;
+    rf_totals_subtract(&rest, &before->member, before->vote);
     if (before->group == group) {
-        *tally = rest;
+        *totals = rest;
     }
-    return table->points_count - rf_tally_points(&before->group->tally) + rf_tally_points(&rest);
+    return table->points_count - rf_totals_points(&before->group->totals) + rf_totals_points(&rest);
 }
 
 /* Tries the change on a copy of the group's tally. */
-static int check_tally(const struct rf_member_table *table,
-                       const struct rf_member_table_entry *before,
-                       const struct rf_member_table_group *group, const struct rf_member *member,
-                       struct rf_rule vote, struct rf_error *err)
+static int check_totals(const struct rf_member_table *table,
+                        const struct rf_member_table_entry *before,
+                        const struct rf_member_table_group *group, const struct rf_member *member,
+                        struct rf_placement_spec vote, struct rf_error *err)
 {
-    struct rf_tally tally = group != NULL ? group->tally : (struct rf_tally){0};
-    uint64_t other_groups = points_without(table, before, group, &tally);
-    other_groups -= rf_tally_points(&tally);
-    if (!rf_tally_add(&tally, member, vote)) {
+    struct rf_totals totals = group != NULL ? group->totals : (struct rf_totals){0};
+    uint64_t other_groups = points_without(table, before, group, &totals);
+    other_groups -= rf_totals_points(&totals);
+    if (!rf_totals_add(&totals, member, vote)) {
         return rf_error_set(err, RF_ELIMIT,
                             "member %s: the members of group %s want %d other placements, the most",
-                            RF_QUOTED(member->id), RF_QUOTED(member->group), RF_GROUP_RULES_MAX);
+                            RF_QUOTED(member->id), RF_QUOTED(member->group), RF_GROUP_SPECS_MAX);
     }
-    const unsigned long long points = rf_tally_points(&tally);
+    const unsigned long long points = rf_totals_points(&totals);
     if (points > RF_RING_POINTS_MAX) {
         return rf_error_set(
             err, RF_ELIMIT,
@@ -293,7 +293,7 @@ static int check_tally(const struct rf_member_table *table,
 
 static int check_limits(const struct rf_member_table *table,
                         const struct rf_member_table_entry *before, const struct rf_member *member,
-                        struct rf_rule vote, struct rf_error *err)
+                        struct rf_placement_spec vote, struct rf_error *err)
 {
     char id[RF_QUOTE_SIZE];
     char name[RF_QUOTE_SIZE];
@@ -317,7 +317,7 @@ static int check_limits(const struct rf_member_table *table,
             err, RF_ELIMIT, "member %s: group %s has %d members in its ring, the most",
             rf_text_quote(member->id, id), rf_text_quote(member->group, name), RF_RING_SLOTS_MAX);
     }
-    return check_tally(table, before, group, member, vote, err);
+    return check_totals(table, before, group, member, vote, err);
 }
 
 /* Allocates nothing, so that forgetting a member cannot fail. */
@@ -341,13 +341,14 @@ static void remove_entry(struct rf_member_table *table, struct rf_member_table_e
 static bool has_texts(const struct rf_member_table_entry *entry, const struct rf_member *member)
 {
     return strcmp(entry->member.addr, member->addr) == 0 &&
-           rf_text_is_equal(entry->member.point, member->point) &&
+           rf_text_is_equal(entry->member.hash_key, member->hash_key) &&
            rf_text_is_equal(entry->member.placement, member->placement);
 }
 
 /* Needs memory only for new texts. */
 static int change_entry(struct rf_member_table *table, struct rf_member_table_entry *entry,
-                        const struct rf_member *member, struct rf_rule vote, struct rf_error *err)
+                        const struct rf_member *member, struct rf_placement_spec vote,
+                        struct rf_error *err)
 {
     const struct rf_member_table_entry before = *entry;
     if (!has_texts(entry, member) && !rf_member_table_entry_set(entry, member)) {
@@ -384,7 +385,8 @@ static struct rf_member_table_entry *make_entry(struct rf_member_table_group *gr
 
 /* `before`, if any, is the member of that id in another group. */
 static int insert_entry(struct rf_member_table *table, struct rf_member_table_entry *before,
-                        const struct rf_member *member, struct rf_rule vote, struct rf_error *err)
+                        const struct rf_member *member, struct rf_placement_spec vote,
+                        struct rf_error *err)
 {
     struct rf_member_table_group *group = find_group(table, member->group);
     group = group != NULL ? group : add_group(table, member->group);
@@ -415,10 +417,10 @@ static int insert_entry(struct rf_member_table *table, struct rf_member_table_en
 int rf_member_table_put(struct rf_member_table *table, const struct rf_member *member,
                         struct rf_error *err)
 {
-    struct rf_rule vote = table->default_rule;
+    struct rf_placement_spec vote = table->default_spec;
     int code = rf_member_check(member, err);
     if (code == 0 && member->placement != NULL) {
-        code = rf_rule_parse(member->placement, &vote, err);
+        code = rf_placement_spec_parse(member->placement, &vote, err);
     }
     if (code != 0) {
         return code;

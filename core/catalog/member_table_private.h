@@ -22,11 +22,11 @@
 struct rf_member_table_entry {
     struct rf_hash_table_link by_id;
     struct rf_member_table_group *group;
-    struct rf_member member; /* as it was put */
-    char *texts;             /* its addr, point and placement */
-    struct rf_rule vote;     /* its placement, or the default */
-    uint64_t changed;        /* the version of the commit that shows its last change first */
-    uint64_t generation;     /* of the last rf_member_table_mark before it was put last */
+    struct rf_member member;       /* as it was put */
+    char *texts;                   /* its addr, point and placement */
+    struct rf_placement_spec vote; /* its placement, or the default */
+    uint64_t changed;              /* the version of the commit that shows its last change first */
+    uint64_t generation;           /* of the last rf_member_table_mark before it was put last */
 
     bool is_gone;
     bool is_fresh; /* came after the last commit: in `fresh`, not in `entries` */
@@ -47,7 +47,7 @@ struct rf_member_table_group {
     /* Now. */
     size_t members_count;
     size_t in_ring_count;
-    struct rf_tally tally;
+    struct rf_totals totals;
     bool is_dirty;        /* touched since the last commit, or since it was taken */
     bool is_taken;        /* a copy of it is being made */
     uint64_t turn;        /* when it was taken last, in takes; 0: never */
@@ -70,7 +70,7 @@ struct rf_member_table_group {
 };
 
 struct rf_member_table {
-    struct rf_rule default_rule;
+    struct rf_placement_spec default_spec;
     enum rf_cluster_state cluster_state;
     struct rf_hash_table entries; /* by id */
     uint64_t hash_seed;
@@ -83,7 +83,7 @@ struct rf_member_table {
 
     size_t members_count;
     size_t in_ring_count;
-    uint64_t points_count; /* the sum of rf_tally_points */
+    uint64_t points_count; /* the sum of rf_totals_points */
     uint64_t generation;
 
     uint64_t large_points; /* groups of so many are large; 0: none is */

@@ -6,12 +6,12 @@
 
 enum { RING_HASH_POINTS_ALONE = 1024 };
 
-struct rf_member rf_member_under(struct rf_rule rule, struct rf_member member)
+struct rf_member rf_member_under(struct rf_placement_spec spec, struct rf_member member)
 {
-    if (rf_placement_is_by_id(rule.placement)) {
-        member.point = NULL;
+    if (rf_placement_is_by_id(spec.placement)) {
+        member.hash_key = NULL;
     } else {
-        member.point = member.point != NULL ? member.point : member.addr;
+        member.hash_key = member.hash_key != NULL ? member.hash_key : member.addr;
         if (member.replicas > 0) { /* 0 drains under every rule */
             member.replicas = member.weight > 0 ? member.weight : 1;
         }
@@ -29,14 +29,14 @@ static bool is_living(const struct rf_member *member)
 }
 
 /* The ballot of a rule, otherwise a free one, otherwise NULL. */
-static struct rf_ballot *find_ballot(struct rf_tally *tally, struct rf_rule rule)
+static struct rf_ballot *find_ballot(struct rf_totals *totals, struct rf_placement_spec spec)
 {
     struct rf_ballot *unused = NULL;
-    for (size_t i = 0; i < RF_GROUP_RULES_MAX; i++) {
-        struct rf_ballot *ballot = &tally->ballots[i];
+    for (size_t i = 0; i < RF_GROUP_SPECS_MAX; i++) {
+        struct rf_ballot *ballot = &totals->ballots[i];
         if (ballot->count == 0) {
             unused = ballot;
-        } else if (rf_rule_compare(ballot->rule, rule) == 0) {
+        } else if (rf_placement_spec_compare(ballot->spec, spec) == 0) {
             return ballot;
         }
     }
@@ -45,21 +45,21 @@ static struct rf_ballot *find_ballot(struct rf_tally *tally, struct rf_rule rule
 
 static bool beats(struct rf_ballot a, struct rf_ballot b)
 {
-    return a.count != b.count ? a.count > b.count : rf_rule_compare(a.rule, b.rule) < 0;
+    return a.count != b.count ? a.count > b.count : rf_placement_spec_compare(a.spec, b.spec) < 0;
 }
 
-static void elect(struct rf_tally *tally)
+static void elect(struct rf_totals *totals)
 {
-    struct rf_ballot winner = {.rule = tally->rule};
+    struct rf_ballot winner = {.spec = totals->spec};
     size_t votes_count = 0;
-    for (size_t i = 0; i < RF_GROUP_RULES_MAX; i++) {
-        votes_count += tally->ballots[i].count;
-        if (tally->ballots[i].count > 0 && beats(tally->ballots[i], winner)) {
-            winner = tally->ballots[i];
+    for (size_t i = 0; i < RF_GROUP_SPECS_MAX; i++) {
+        votes_count += totals->ballots[i].count;
+        if (totals->ballots[i].count > 0 && beats(totals->ballots[i], winner)) {
+            winner = totals->ballots[i];
         }
     }
-    tally->rule = winner.rule;
-    tally->outvoted_count = votes_count - winner.count;
+    totals->spec = winner.spec;
+    totals->spec_conflicts_count = votes_count - winner.count;
 }
 
 /* ---- the sums ---- */
@@ -71,69 +71,72 @@ static uint32_t points_alone(enum rf_placement placement, const struct rf_member
     if (placement == RF_PLACEMENT_RING_HASH) { /* counting them would need memory */
         return RING_HASH_POINTS_ALONE;
     }
-    const struct rf_rule rule = {.placement = placement};
-    const struct rf_rule_member alone = {.id = member->id,
-                                         .weight = rf_member_under(rule, *member).weight};
+    const struct rf_placement_spec spec = {.placement = placement};
+    const struct rf_weighted_member alone = {.id = member->id,
+                                             .weight = rf_member_under(spec, *member).weight};
     uint32_t count = 0;
-    const int code = rf_rule_count_points(rule, &alone, 1, &count, NULL);
+    const int code = rf_placement_spec_count_points(spec, &alone, 1, &count, NULL);
     RF_ASSERT(code == 0);
     return count;
 }
 
 static uint64_t digest_under(enum rf_placement placement, const struct rf_member *member)
 {
-    const struct rf_member listed = rf_member_under(RF_RULE(placement), *member);
+    const struct rf_member listed = rf_member_under(RF_PLACEMENT_SPEC(placement), *member);
     return rf_digest_member(&listed);
 }
 
 /* `sign` is 1 or -1. All sums are unsigned, and wrap. */
-static bool count_member(struct rf_tally *tally, const struct rf_member *member,
-                         struct rf_rule vote, int sign)
+static bool count_member(struct rf_totals *totals, const struct rf_member *member,
+                         struct rf_placement_spec vote, int sign)
 {
     if (is_living(member)) {
-        struct rf_ballot *ballot = find_ballot(tally, vote);
+        struct rf_ballot *ballot = find_ballot(totals, vote);
         if (ballot == NULL) {
             return false;
         }
         RF_ASSERT(sign > 0 || ballot->count > 0);
         *ballot = (struct rf_ballot){vote, ballot->count + (uint32_t)sign};
-        elect(tally);
+        elect(totals);
     }
     if (rf_member_is_in_ring(member->state)) {
         for (int i = 0; i < RF_PLACEMENTS_COUNT; i++) {
-            tally->points[i] += (uint64_t)sign * points_alone((enum rf_placement)i, member);
+            totals->points[i] += (uint64_t)sign * points_alone((enum rf_placement)i, member);
         }
-        tally->digest_by_id += (uint64_t)sign * digest_under(RF_PLACEMENT_V1, member);
-        tally->digest_by_point += (uint64_t)sign * digest_under(RF_PLACEMENT_NGINX, member);
+        totals->digest_by_id += (uint64_t)sign * digest_under(RF_PLACEMENT_V1, member);
+        totals->digest_by_hash_key += (uint64_t)sign * digest_under(RF_PLACEMENT_NGINX, member);
     }
     return true;
 }
 
-bool rf_tally_add(struct rf_tally *tally, const struct rf_member *member, struct rf_rule vote)
+bool rf_totals_add(struct rf_totals *totals, const struct rf_member *member,
+                   struct rf_placement_spec vote)
 {
-    return count_member(tally, member, vote, 1);
+    return count_member(totals, member, vote, 1);
 }
 
-void rf_tally_subtract(struct rf_tally *tally, const struct rf_member *member, struct rf_rule vote)
+void rf_totals_subtract(struct rf_totals *totals, const struct rf_member *member,
+                        struct rf_placement_spec vote)
 {
-    const bool was_added = count_member(tally, member, vote, -1);
+    const bool was_added = count_member(totals, member, vote, -1);
     RF_ASSERT(was_added);
 }
 
-uint64_t rf_tally_points(const struct rf_tally *tally)
+uint64_t rf_totals_points(const struct rf_totals *totals)
 {
     uint64_t most = 0;
-    for (size_t i = 0; i < RF_GROUP_RULES_MAX; i++) {
-        const uint64_t points = tally->points[tally->ballots[i].rule.placement];
-        if (tally->ballots[i].count > 0 && points > most) {
+    for (size_t i = 0; i < RF_GROUP_SPECS_MAX; i++) {
+        const uint64_t points = totals->points[totals->ballots[i].spec.placement];
+        if (totals->ballots[i].count > 0 && points > most) {
             most = points;
         }
     }
     return most;
 }
 
-uint64_t rf_tally_digest(const struct rf_tally *tally)
+uint64_t rf_totals_digest(const struct rf_totals *totals)
 {
-    const bool is_by_id = rf_placement_is_by_id(tally->rule.placement);
-    return rf_digest_group(tally->rule, is_by_id ? tally->digest_by_id : tally->digest_by_point);
+    const bool is_by_id = rf_placement_is_by_id(totals->spec.placement);
+    return rf_digest_group(totals->spec,
+                           is_by_id ? totals->digest_by_id : totals->digest_by_hash_key);
 }

@@ -11,33 +11,34 @@
 #include "core/catalog/catalog.h"
 
 /* Starts as {.rule = the default}. */
-struct rf_tally {
-    struct rf_rule rule;   /* the winner; without a living member, the last one */
-    size_t outvoted_count; /* living members that want another rule */
+struct rf_totals {
+    struct rf_placement_spec spec; /* the winner; without a living member, the last one */
+    size_t spec_conflicts_count;   /* living members that want another rule */
     struct rf_ballot {
-        struct rf_rule rule;
+        struct rf_placement_spec spec;
         uint32_t count; /* 0: the ballot is free */
-    } ballots[RF_GROUP_RULES_MAX];
+    } ballots[RF_GROUP_SPECS_MAX];
     uint64_t points[RF_PLACEMENTS_COUNT];
     uint64_t digest_by_id;
-    uint64_t digest_by_point;
+    uint64_t digest_by_hash_key;
 };
 
 /* A member as a catalog lists it under this rule: see rf_group.members. Borrows its strings. */
-struct rf_member rf_member_under(struct rf_rule rule, struct rf_member member);
+struct rf_member rf_member_under(struct rf_placement_spec spec, struct rf_member member);
 
 /* Counts a member that wants the rule `vote`. False: no ballot is free, and nothing changes. */
-RF_NODISCARD bool rf_tally_add(struct rf_tally *tally, const struct rf_member *member,
-                               struct rf_rule vote);
+RF_NODISCARD bool rf_totals_add(struct rf_totals *totals, const struct rf_member *member,
+                                struct rf_placement_spec vote);
 
-/* Undoes rf_tally_add. */
-void rf_tally_subtract(struct rf_tally *tally, const struct rf_member *member, struct rf_rule vote);
+/* Undoes rf_totals_add. */
+void rf_totals_subtract(struct rf_totals *totals, const struct rf_member *member,
+                        struct rf_placement_spec vote);
 
 /* The points that count for the limits: those of the largest ring that a living member wants. So
  * the number never grows when a member goes, whichever rule wins then. */
-uint64_t rf_tally_points(const struct rf_tally *tally);
+uint64_t rf_totals_points(const struct rf_totals *totals);
 
 /* The digest of the group under the winner. */
-uint64_t rf_tally_digest(const struct rf_tally *tally);
+uint64_t rf_totals_digest(const struct rf_totals *totals);
 
 #endif

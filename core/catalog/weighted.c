@@ -6,7 +6,7 @@
 
 #include "core/ring/arcs.h"
 
-int rf_weighted_ring_init(struct rf_rule rule, const struct rf_rule_member *members,
+int rf_weighted_ring_init(struct rf_placement_spec spec, const struct rf_weighted_member *members,
                           size_t members_count, struct rf_weighted_ring *ret_ring,
                           struct rf_error *err)
 {
@@ -15,17 +15,17 @@ int rf_weighted_ring_init(struct rf_rule rule, const struct rf_rule_member *memb
     struct rf_weighted_ring made = {.indexes = calloc(members_count + 1, sizeof(size_t))};
     int code = counts == NULL || placed == NULL || made.indexes == NULL
                    ? rf_error_set(err, -ENOMEM, "no memory for %zu members", members_count)
-                   : rf_rule_count_points(rule, members, members_count, counts, err);
+                   : rf_placement_spec_count_points(spec, members, members_count, counts, err);
     size_t slots_count = 0;
     for (size_t i = 0; code == 0 && i < members_count; i++) {
         if (counts[i] > 0) {
             placed[slots_count] =
-                (struct rf_ring_member){members[i].id, counts[i], members[i].point};
+                (struct rf_ring_member){members[i].id, counts[i], members[i].hash_key};
             made.indexes[slots_count++] = i;
         }
     }
     if (slots_count > 0) {
-        code = rf_ring_build(rule.placement, placed, slots_count, &made.ring, err);
+        code = rf_ring_build(spec.placement, placed, slots_count, &made.ring, err);
     }
     free(counts);
     free(placed);

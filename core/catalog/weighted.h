@@ -19,7 +19,8 @@ struct rf_weighted_ring {
  * Ownership: texts are copied. End *ret_ring by rf_weighted_ring_fini; untouched on failure.
  * Errors:    those of rf_ring_build.
  */
-RF_NODISCARD int rf_weighted_ring_init(struct rf_rule rule, const struct rf_rule_member *members,
+RF_NODISCARD int rf_weighted_ring_init(struct rf_placement_spec spec,
+                                       const struct rf_weighted_member *members,
                                        size_t members_count, struct rf_weighted_ring *ret_ring,
                                        struct rf_error *err);
 

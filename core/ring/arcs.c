@@ -124,7 +124,7 @@ static const struct rf_ring_member **sort_members(const struct rf_ring *ring)
     return members;
 }
 
-/* Fills ret_slots[slot after] with that member's slot before, or RF_RING_NOBODY. */
+/* Fills ret_slots[slot after] with that member's slot before, or RF_RING_NO_SLOT. */
 static bool map_slots(const struct rf_ring *before, const struct rf_ring *after,
                       uint16_t *ret_slots)
 {
@@ -138,7 +138,7 @@ static bool map_slots(const struct rf_ring *before, const struct rf_ring *after,
         }
         bool is_same = old_at < before->members_count && strcmp(olds[old_at]->id, news[i]->id) == 0;
         ret_slots[news[i] - after->members] =
-            is_same ? (uint16_t)(olds[old_at] - before->members) : (uint16_t)RF_RING_NOBODY;
+            is_same ? (uint16_t)(olds[old_at] - before->members) : (uint16_t)RF_RING_NO_SLOT;
     }
     free((void *)olds);
     free((void *)news);
@@ -166,7 +166,7 @@ static void walk_to(struct walk *walk, struct rf_ring_cursor at, size_t left)
 
 static struct walk walk_begin(const struct rf_ring *ring)
 {
-    struct walk walk = {.ring = ring, .last = UINT64_MAX, .slot = RF_RING_NOBODY};
+    struct walk walk = {.ring = ring, .last = UINT64_MAX, .slot = RF_RING_NO_SLOT};
     if (ring != NULL) {
         walk_to(&walk, rf_ring_cursor_find(ring, 0), ring->points_count);
     }
@@ -236,7 +236,7 @@ int rf_ring_diff(const struct rf_ring *before, const struct rf_ring *after,
 
 /* Finds the owner's point that the ring stores at `stored`. It lies there, or it is the last one
  * before: see rf_ring_takes_nearest. */
-static void find_point(const struct rf_ring *ring, uint64_t stored, struct rf_ring_place *place)
+static void find_point(const struct rf_ring *ring, uint64_t stored, struct rf_ring_location *place)
 {
     const struct rf_ring_member *member = &ring->members[place->slot];
     place->point = stored + 1; /* the farthest */
@@ -245,7 +245,7 @@ static void find_point(const struct rf_ring *ring, uint64_t stored, struct rf_ri
         uint64_t chunk[CHUNK_POINTS];
         uint32_t left = member->replicas - first;
         uint32_t count = left < CHUNK_POINTS ? left : CHUNK_POINTS;
-        rf_placement_points(ring->placement, rf_ring_member_point(member), first, count, chunk);
+        rf_placement_points(ring->placement, rf_ring_member_hash_key(member), first, count, chunk);
         for (uint32_t i = 0; i < count; i++) {
             if (stored - chunk[i] < stored - place->point) {
                 place->point = chunk[i];
@@ -255,11 +255,11 @@ static void find_point(const struct rf_ring *ring, uint64_t stored, struct rf_ri
     }
 }
 
-void rf_ring_locate(const struct rf_ring *ring, uint64_t hash, struct rf_ring_place *ret_place)
+void rf_ring_locate(const struct rf_ring *ring, uint64_t hash, struct rf_ring_location *ret_place)
 {
     const struct rf_ring_cursor first = rf_ring_cursor_find(ring, hash);
-    struct rf_ring_place place = {.lines_count = ring->lines_count,
-                                  .slot = rf_ring_cursor_slot(ring, first)};
+    struct rf_ring_location place = {.lines_count = ring->lines_count,
+                                     .slot = rf_ring_cursor_slot(ring, first)};
     place.line = rf_ring_line_of(ring, hash, &place.residue);
     place.line_points = (uint32_t)rf_ring_line_count(ring, place.line);
     find_point(ring, rf_ring_cursor_hash(ring, first), &place);

@@ -17,7 +17,7 @@
 
 #define RF_RING_POSITIONS ((unsigned __int128)1 << 64) /* of the whole circle */
 
-enum { RF_RING_NOBODY = UINT16_MAX }; /* no slot of any ring */
+enum { RF_RING_NO_SLOT = UINT16_MAX }; /* no slot of any ring */
 
 /* How much a slot below rf_ring_slots_count owns; 0 if it is free. Cost: O(1). */
 unsigned __int128 rf_ring_share(const struct rf_ring *ring, uint16_t slot);
@@ -26,7 +26,7 @@ unsigned __int128 rf_ring_share(const struct rf_ring *ring, uint16_t slot);
  * after. */
 struct rf_ring_move {
     unsigned __int128 positions; /* at least 1 */
-    uint16_t from;               /* RF_RING_NOBODY if there was no ring before */
+    uint16_t from;               /* RF_RING_NO_SLOT if there was no ring before */
     uint16_t to;                 /* likewise */
 };
 
@@ -43,7 +43,7 @@ RF_NODISCARD int rf_ring_diff(const struct rf_ring *before, const struct rf_ring
                               struct rf_error *err);
 
 /* Where a hash lies. */
-struct rf_ring_place {
+struct rf_ring_location {
     uint64_t line; /* of lines_count: says how, and not who; it depends on the ring's past */
     uint64_t lines_count;
     uint64_t point;       /* the one that owns the hash */
@@ -54,6 +54,6 @@ struct rf_ring_place {
 };
 
 /* Cost: hashes the owner's points again. */
-void rf_ring_locate(const struct rf_ring *ring, uint64_t hash, struct rf_ring_place *ret_place);
+void rf_ring_locate(const struct rf_ring *ring, uint64_t hash, struct rf_ring_location *ret_place);
 
 #endif

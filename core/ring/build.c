@@ -57,8 +57,8 @@ static void visit_all(struct build *build, visitor *visit)
     for (size_t slot = 0; slot < plan->slots_count; slot++) {
         const struct rf_ring_member *member = &plan->members[slot];
         if (member->id != NULL) {
-            rf_placement_points(plan->placement, rf_ring_member_point(member), 0, member->replicas,
-                                build->hashes);
+            rf_placement_points(plan->placement, rf_ring_member_hash_key(member), 0,
+                                member->replicas, build->hashes);
             visit(build, (uint16_t)slot, build->hashes, member->replicas);
         }
     }

@@ -36,13 +36,14 @@ static inline uint64_t rf_placement_hash_inline(enum rf_placement placement, con
     return rf_placement_hash(placement, key, key_size);
 }
 
-/* rf_rule_hash. */
-static inline uint64_t rf_rule_hash_inline(struct rf_rule rule, const void *key, size_t key_size)
+/* rf_placement_spec_hash. */
+static inline uint64_t rf_placement_spec_hash_inline(struct rf_placement_spec spec, const void *key,
+                                                     size_t key_size)
 {
-    if (RF_LIKELY(rule.placement == RF_PLACEMENT_V1)) {
+    if (RF_LIKELY(spec.placement == RF_PLACEMENT_V1)) {
         return XXH3_64bits(key, key_size);
     }
-    return rf_rule_hash(rule, key, key_size);
+    return rf_placement_spec_hash(spec, key, key_size);
 }
 
 /* A point of placement v1 follows from its member's seed and its number. */

@@ -39,7 +39,7 @@ static inline uint64_t rf_ring_hash_of_number(const struct rf_ring *ring, uint16
         return rf_placement_v1_point(ring->seeds[slot], number);
     }
     uint64_t hash;
-    rf_placement_points(ring->placement, rf_ring_member_point(&ring->members[slot]), number, 1,
+    rf_placement_points(ring->placement, rf_ring_member_hash_key(&ring->members[slot]), number, 1,
                         &hash);
     return hash;
 }

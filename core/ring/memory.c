@@ -76,7 +76,7 @@ static struct layout layout_of(const struct rf_ring_plan *plan, uint64_t lines_c
     struct layout layout = {.size = (size_t)2 * RF_RING_LINE_SIZE};
     size_t texts_size = 0;
     for (size_t slot = 0; slot < plan->slots_count; slot++) {
-        texts_size += text_size(plan->members[slot].id) + text_size(plan->members[slot].point);
+        texts_size += text_size(plan->members[slot].id) + text_size(plan->members[slot].hash_key);
     }
     const bool has_kin_more = plan->kin != NULL && plan->kin->slots_count > plan->slots_count;
     const size_t shares_count = has_kin_more ? plan->kin->slots_count : plan->slots_count;
@@ -168,12 +168,12 @@ static void copy_members(struct rf_ring *ring, const struct rf_ring_member *memb
             continue;
         }
         ring->members_count++;
-        ring->seeds[slot] = rf_placement_v1_seed(rf_ring_member_point(copy));
+        ring->seeds[slot] = rf_placement_v1_seed(rf_ring_member_hash_key(copy));
         copy->id = texts;
         texts = stpcpy(texts, members[slot].id) + 1;
-        if (copy->point != NULL) {
-            copy->point = texts;
-            texts = stpcpy(texts, members[slot].point) + 1;
+        if (copy->hash_key != NULL) {
+            copy->hash_key = texts;
+            texts = stpcpy(texts, members[slot].hash_key) + 1;
         }
     }
 }

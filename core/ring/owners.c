@@ -78,7 +78,7 @@ static struct rf_ring_point first_point(const struct rf_ring *ring, uint64_t has
     for (uint32_t done = 0; done < member->replicas; done += CHUNK_POINTS) {
         uint32_t left = member->replicas - done;
         uint32_t count = left < CHUNK_POINTS ? left : CHUNK_POINTS;
-        rf_placement_points(ring->placement, rf_ring_member_point(member), done, count, points);
+        rf_placement_points(ring->placement, rf_ring_member_hash_key(member), done, count, points);
         for (uint32_t i = 0; i < count; i++) {
             uint64_t each = points[i] - hash; /* modulo 2^64, which is going round */
             distance = each < distance ? each : distance;

@@ -7,7 +7,7 @@
  * 32 bits stands in the upper half, and the lower half is zero.
  * Definitions: core/ring/RING.md for v1 and crc32, core/ring/PLACEMENTS.md for the others.
  *
- * Threads: any. Only rf_rule_count_points allocates.
+ * Threads: any. Only rf_placement_spec_count_points allocates.
  */
 #ifndef RF_CORE_RING_PLACEMENT_H
 #define RF_CORE_RING_PLACEMENT_H
@@ -33,7 +33,7 @@ enum rf_placement {
 enum {
     RF_PLACEMENTS_COUNT = RF_PLACEMENT_UHASHRING + 1,
     RF_POSITION_TEXT_SIZE = 17,
-    RF_RULE_TEXT_SIZE = 32, /* the longest is "ketama:one_at_a_time:npm:tag={}" */
+    RF_PLACEMENT_SPEC_TEXT_SIZE = 32, /* the longest is "ketama:one_at_a_time:npm:tag={}" */
 };
 
 /* "v1", "crc32", "nginx" ...; parse: -EINVAL names what is allowed. */
@@ -64,13 +64,15 @@ void rf_placement_format(enum rf_placement placement, uint64_t position,
 void rf_placement_points(enum rf_placement placement, const char *text, uint32_t first,
                          size_t count, uint64_t *ret_points);
 
-/* The position of a key under a placement without settings. A group's keys need rf_rule_hash. */
+/* The position of a key under a placement without settings. A group's keys need
+ * rf_placement_spec_hash. */
 uint64_t rf_placement_hash(enum rf_placement placement, const void *key, size_t key_size);
 
 /* ---- rules ---- */
 
-/* {.placement = P} is P without settings, so {0} is v1. Only rf_rule_parse sets other fields. */
-struct rf_rule {
+/* {.placement = P} is P without settings, so {0} is v1. Only rf_placement_spec_parse sets other
+ * fields. */
+struct rf_placement_spec {
     enum rf_placement placement;
     uint8_t function; /* that hashes keys: a row of rule.c; 0: the placement's own */
     bool is_npm;      /* ketama: points are counted in double precision */
@@ -78,30 +80,33 @@ struct rf_rule {
 };
 
 /* A placement without settings. */
-#define RF_RULE(kind) ((struct rf_rule){.placement = (kind)})
+#define RF_PLACEMENT_SPEC(kind) ((struct rf_placement_spec){.placement = (kind)})
 
 /*
  * Reads PLACEMENT, ketama[:FUNCTION][:npm][:tag=XY] or haproxy[:FUNCTION[:avalanche]].
  * Errors: -EINVAL names what is allowed. `text` need not be trusted.
  */
-RF_NODISCARD int rf_rule_parse(const char *text, struct rf_rule *ret_rule, struct rf_error *err);
+RF_NODISCARD int rf_placement_spec_parse(const char *text, struct rf_placement_spec *ret_spec,
+                                         struct rf_error *err);
 
 /* The one text of a rule, without defaults: "ketama:md5" gives "ketama". Returns `ret_text`. */
-const char *rf_rule_format(struct rf_rule rule, char ret_text[RF_RULE_TEXT_SIZE]);
+const char *rf_placement_spec_format(struct rf_placement_spec spec,
+                                     char ret_text[RF_PLACEMENT_SPEC_TEXT_SIZE]);
 
 /* That text in memory of its own, which lasts until the end of the block around it. */
-#define RF_RULE_TEXT(rule) rf_rule_format((rule), (char[RF_RULE_TEXT_SIZE]){""})
+#define RF_PLACEMENT_SPEC_TEXT(spec) \
+    rf_placement_spec_format((spec), (char[RF_PLACEMENT_SPEC_TEXT_SIZE]){""})
 
 /* Orders rules as strcmp orders their texts. Equal rules are compared fast. */
-int rf_rule_compare(struct rf_rule a, struct rf_rule b);
+int rf_placement_spec_compare(struct rf_placement_spec a, struct rf_placement_spec b);
 
 /* The position of a key. Cannot fail or block. core/ring/inline.h has it inline. */
-uint64_t rf_rule_hash(struct rf_rule rule, const void *key, size_t key_size);
+uint64_t rf_placement_spec_hash(struct rf_placement_spec spec, const void *key, size_t key_size);
 
-struct rf_rule_member {
+struct rf_weighted_member {
     const char *id;
-    const char *point; /* the text of its points; NULL: the id */
-    uint32_t weight;   /* any number; for a placement by id: the replicas */
+    const char *hash_key; /* the text of its points; NULL: the id */
+    uint32_t weight;      /* any number; for a placement by id: the replicas */
 };
 
 /* Whether a member's number of points depends on the other members: ketama and ring_hash. */
@@ -116,8 +121,9 @@ static inline bool rf_placement_counts_by_group(enum rf_placement placement)
  * heavy ones may get 0 points, but if any member has a weight, some member has points.
  * Errors: -ENOMEM, for ring_hash only.
  */
-RF_NODISCARD int rf_rule_count_points(struct rf_rule rule, const struct rf_rule_member *members,
-                                      size_t members_count, uint32_t *ret_counts,
-                                      struct rf_error *err);
+RF_NODISCARD int rf_placement_spec_count_points(struct rf_placement_spec spec,
+                                                const struct rf_weighted_member *members,
+                                                size_t members_count, uint32_t *ret_counts,
+                                                struct rf_error *err);
 
 #endif

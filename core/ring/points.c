@@ -95,7 +95,7 @@ int rf_ring_points_make(enum rf_placement placement, const struct rf_ring_member
     for (size_t i = 0, at = 0; i < slots_count; i++) {
         const struct rf_ring_member *member = &members[slot_at(slots, i)];
         if (member->id != NULL) {
-            rf_placement_points(placement, rf_ring_member_point(member), 0, member->replicas,
+            rf_placement_points(placement, rf_ring_member_hash_key(member), 0, member->replicas,
                                 &hashes[at]);
             at += member->replicas;
         }

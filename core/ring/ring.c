@@ -63,7 +63,7 @@ static void check_member(const struct rf_ring *ring, size_t slot, struct sums *s
         uint64_t hashes[CHUNK_POINTS];
         const uint32_t left = member->replicas - done;
         const uint32_t count = left < CHUNK_POINTS ? left : CHUNK_POINTS;
-        rf_placement_points(ring->placement, rf_ring_member_point(member), done, count, hashes);
+        rf_placement_points(ring->placement, rf_ring_member_hash_key(member), done, count, hashes);
         for (uint32_t i = 0; i < count; i++) {
             sums->points += hashes[i] * factor_of(slot);
         }

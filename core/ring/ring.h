@@ -30,14 +30,14 @@ enum {
 struct rf_ring; /* private to ring*.c */
 
 struct rf_ring_member {
-    const char *id;    /* unique in the ring, NUL-terminated, not empty */
-    uint32_t replicas; /* 1..RF_REPLICAS_MAX */
-    const char *point; /* the text of its points, which members may share; NULL: the id */
+    const char *id;       /* unique in the ring, NUL-terminated, not empty */
+    uint32_t replicas;    /* 1..RF_REPLICAS_MAX */
+    const char *hash_key; /* the text of its points, which members may share; NULL: the id */
 };
 
-static inline const char *rf_ring_member_point(const struct rf_ring_member *member)
+static inline const char *rf_ring_member_hash_key(const struct rf_ring_member *member)
 {
-    return member->point != NULL ? member->point : member->id;
+    return member->hash_key != NULL ? member->hash_key : member->id;
 }
 
 /*

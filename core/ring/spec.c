@@ -76,17 +76,17 @@ static bool is_visible(char character)
     return character > ' ' && character <= '~';
 }
 
-static bool parse_settings(const char *rest, struct rf_rule *rule)
+static bool parse_settings(const char *rest, struct rf_placement_spec *spec)
 {
-    rule->function = take_function(&rest, rule->placement);
-    if (rule->placement == RF_PLACEMENT_KETAMA) {
-        rule->is_npm = take(&rest, "npm");
+    spec->function = take_function(&rest, spec->placement);
+    if (spec->placement == RF_PLACEMENT_KETAMA) {
+        spec->is_npm = take(&rest, "npm");
         if (take(&rest, "tag=")) {
             if (!is_visible(rest[0]) || !is_visible(rest[1])) {
                 return false;
             }
-            rule->hash_tag[0] = *rest++;
-            rule->hash_tag[1] = *rest++;
+            spec->hash_tag[0] = *rest++;
+            spec->hash_tag[1] = *rest++;
         }
     }
     return *rest == '\0';
@@ -104,38 +104,43 @@ static const char *allowed_settings(enum rf_placement placement)
     return "only ketama and haproxy have settings";
 }
 
-int rf_rule_parse(const char *text, struct rf_rule *ret_rule, struct rf_error *err)
+int rf_placement_spec_parse(const char *text, struct rf_placement_spec *ret_spec,
+                            struct rf_error *err)
 {
     char name[RF_QUOTE_SIZE];
     (void)snprintf(name, sizeof(name), "%s", text);
     name[strcspn(name, ":")] = '\0';
-    struct rf_rule rule = {0};
-    int code = rf_placement_parse(name, &rule.placement, err);
+    struct rf_placement_spec spec = {0};
+    int code = rf_placement_parse(name, &spec.placement, err);
     if (code < 0) {
         return code;
     }
-    if (!parse_settings(text + strlen(name), &rule)) {
+    if (!parse_settings(text + strlen(name), &spec)) {
         return rf_error_set(err, -EINVAL, "placement %s: %s", RF_QUOTED(text),
-                            allowed_settings(rule.placement));
+                            allowed_settings(spec.placement));
     }
-    *ret_rule = rule;
+    *ret_spec = spec;
     return 0;
 }
 
-const char *rf_rule_format(struct rf_rule rule, char ret_text[RF_RULE_TEXT_SIZE])
+const char *rf_placement_spec_format(struct rf_placement_spec spec,
+                                     char ret_text[RF_PLACEMENT_SPEC_TEXT_SIZE])
 {
-    const bool has_function = rule.function != 0;
-    const char tag[] = {rule.hash_tag[0], rule.hash_tag[1], '\0'};
-    (void)snprintf(ret_text, RF_RULE_TEXT_SIZE, "%s%s%s%s%s%s", rf_placement_name(rule.placement),
-                   has_function ? ":" : "", has_function ? functions[rule.function].name : "",
-                   rule.is_npm ? ":npm" : "", tag[0] != '\0' ? ":tag=" : "", tag);
+    const bool has_function = spec.function != 0;
+    const char tag[] = {spec.hash_tag[0], spec.hash_tag[1], '\0'};
+    (void)snprintf(ret_text, RF_PLACEMENT_SPEC_TEXT_SIZE, "%s%s%s%s%s%s",
+                   rf_placement_name(spec.placement), has_function ? ":" : "",
+                   has_function ? functions[spec.function].name : "", spec.is_npm ? ":npm" : "",
+                   tag[0] != '\0' ? ":tag=" : "", tag);
     return ret_text;
 }
 
-int rf_rule_compare(struct rf_rule a, struct rf_rule b)
+int rf_placement_spec_compare(struct rf_placement_spec a, struct rf_placement_spec b)
 {
     static_assert(sizeof(a) == 8, "a rule has no padding, and fits in a register");
-    return memcmp(&a, &b, sizeof(a)) == 0 ? 0 : strcmp(RF_RULE_TEXT(a), RF_RULE_TEXT(b));
+    return memcmp(&a, &b, sizeof(a)) == 0
+               ? 0
+               : strcmp(RF_PLACEMENT_SPEC_TEXT(a), RF_PLACEMENT_SPEC_TEXT(b));
 }
 
 /* ---- keys ---- */
@@ -156,16 +161,16 @@ static void narrow_to_tag(const char tag[2], const char **key, size_t *size)
 }
 
 /* Not inlined, so that v1 does not pay for its stack frame. */
-__attribute__((noinline)) static uint64_t hash_by_settings(struct rf_rule rule, const char *key,
-                                                           size_t key_size)
+__attribute__((noinline)) static uint64_t hash_by_settings(struct rf_placement_spec spec,
+                                                           const char *key, size_t key_size)
 {
-    if (rule.hash_tag[0] != '\0' && key_size > 0) {
-        narrow_to_tag(rule.hash_tag, &key, &key_size);
+    if (spec.hash_tag[0] != '\0' && key_size > 0) {
+        narrow_to_tag(spec.hash_tag, &key, &key_size);
     }
-    if (rule.function == 0 || (rule.placement == RF_PLACEMENT_KETAMA && key_size == 0)) {
-        return rf_placement_hash(rule.placement, key, key_size);
+    if (spec.function == 0 || (spec.placement == RF_PLACEMENT_KETAMA && key_size == 0)) {
+        return rf_placement_hash(spec.placement, key, key_size);
     }
-    const struct function *function = &functions[rule.function];
+    const struct function *function = &functions[spec.function];
     uint32_t hash = function->hash(key, key_size);
     return (uint64_t)(function->has_avalanche ? rf_hash_avalanche(hash) : hash) << 32;
 }
@@ -176,16 +181,16 @@ __attribute__((noinline)) static uint64_t hash_long_v1(const void *key, size_t k
 }
 
 /* Only short keys are hashed in here, so that they pay for no saved register. */
-__attribute__((flatten)) uint64_t rf_rule_hash(struct rf_rule rule, const void *key,
-                                               size_t key_size)
+__attribute__((flatten)) uint64_t rf_placement_spec_hash(struct rf_placement_spec spec,
+                                                         const void *key, size_t key_size)
 {
-    if (RF_LIKELY(rule.placement == RF_PLACEMENT_V1)) {
+    if (RF_LIKELY(spec.placement == RF_PLACEMENT_V1)) {
         return key_size <= 16 ? XXH3_64bits(key, key_size) : hash_long_v1(key, key_size);
     }
-    if (rule.placement == RF_PLACEMENT_CRC32) { /* it has no settings */
-        return rf_placement_hash(rule.placement, key, key_size);
+    if (spec.placement == RF_PLACEMENT_CRC32) { /* it has no settings */
+        return rf_placement_hash(spec.placement, key, key_size);
     }
-    return hash_by_settings(rule, key, key_size);
+    return hash_by_settings(spec, key, key_size);
 }
 
 /* ---- numbers of points ---- */
@@ -197,7 +202,7 @@ struct weights {
     uint32_t min;
 };
 
-static struct weights weigh(const struct rf_rule_member *members, size_t members_count)
+static struct weights weigh(const struct rf_weighted_member *members, size_t members_count)
 {
     struct weights weights = {.min = UINT32_MAX};
     for (size_t i = 0; i < members_count; i++) {
@@ -219,9 +224,10 @@ static uint64_t count_ketama(bool is_npm, uint32_t weight, const struct weights 
     return 4 * (uint64_t)((float)weight / (float)all->sum * 40 * (float)all->count);
 }
 
-static uint64_t count_member(struct rf_rule rule, uint32_t weight, const struct weights *all)
+static uint64_t count_member(struct rf_placement_spec spec, uint32_t weight,
+                             const struct weights *all)
 {
-    switch (rule.placement) {
+    switch (spec.placement) {
     case RF_PLACEMENT_V1:
     case RF_PLACEMENT_CRC32:
         return weight;
@@ -229,7 +235,7 @@ static uint64_t count_member(struct rf_rule rule, uint32_t weight, const struct 
     case RF_PLACEMENT_UHASHRING:
         return 160 * (uint64_t)weight;
     case RF_PLACEMENT_KETAMA:
-        return count_ketama(rule.is_npm, weight, all);
+        return count_ketama(spec.is_npm, weight, all);
     case RF_PLACEMENT_KETAMA_PLAIN:
         return 100 * (uint64_t)weight;
     case RF_PLACEMENT_HAPROXY:
@@ -243,9 +249,10 @@ static uint64_t count_member(struct rf_rule rule, uint32_t weight, const struct 
 
 static int compare_points(const void *a, const void *b)
 {
-    const struct rf_rule_member *x = *(const struct rf_rule_member *const *)a;
-    const struct rf_rule_member *y = *(const struct rf_rule_member *const *)b;
-    int order = strcmp(x->point != NULL ? x->point : x->id, y->point != NULL ? y->point : y->id);
+    const struct rf_weighted_member *x = *(const struct rf_weighted_member *const *)a;
+    const struct rf_weighted_member *y = *(const struct rf_weighted_member *const *)b;
+    int order = strcmp(x->hash_key != NULL ? x->hash_key : x->id,
+                       y->hash_key != NULL ? y->hash_key : y->id);
     return order != 0 ? order : strcmp(x->id, y->id);
 }
 
@@ -257,10 +264,10 @@ static uint32_t round_up(double value)
 
 /* Fractions of points pass from each member to the next, so the order counts. A group has no
  * order; we sort by address, as gRPC for Go does. */
-static int count_ring_hash(const struct rf_rule_member *members, size_t members_count,
+static int count_ring_hash(const struct rf_weighted_member *members, size_t members_count,
                            const struct weights *all, uint32_t *ret_counts, struct rf_error *err)
 {
-    const struct rf_rule_member **sorted = calloc(members_count, sizeof(const void *));
+    const struct rf_weighted_member **sorted = calloc(members_count, sizeof(const void *));
     if (sorted == NULL) {
         return rf_error_set(err, -ENOMEM, "out of memory for the points of %zu members",
                             members_count);
@@ -284,15 +291,16 @@ static int count_ring_hash(const struct rf_rule_member *members, size_t members_
     return 0;
 }
 
-int rf_rule_count_points(struct rf_rule rule, const struct rf_rule_member *members,
-                         size_t members_count, uint32_t *ret_counts, struct rf_error *err)
+int rf_placement_spec_count_points(struct rf_placement_spec spec,
+                                   const struct rf_weighted_member *members, size_t members_count,
+                                   uint32_t *ret_counts, struct rf_error *err)
 {
     const struct weights all = weigh(members, members_count);
-    if (rule.placement == RF_PLACEMENT_RING_HASH && all.count > 0) {
+    if (spec.placement == RF_PLACEMENT_RING_HASH && all.count > 0) {
         return count_ring_hash(members, members_count, &all, ret_counts, err);
     }
     for (size_t i = 0; i < members_count; i++) {
-        uint64_t count = members[i].weight == 0 ? 0 : count_member(rule, members[i].weight, &all);
+        uint64_t count = members[i].weight == 0 ? 0 : count_member(spec, members[i].weight, &all);
         ret_counts[i] = count < RF_REPLICAS_MAX ? (uint32_t)count : RF_REPLICAS_MAX;
     }
     return 0;

@@ -44,7 +44,7 @@ struct rf_guest_order {
     char addr[RF_NAME_SIZE_MAX + 1];
     char check[RF_NAME_SIZE_MAX + 1];
     char placement[RF_NAME_SIZE_MAX + 1];
-    char point[RF_NAME_SIZE_MAX + 1];
+    char hash_key[RF_NAME_SIZE_MAX + 1];
     bool has_weight;
     uint32_t weight;
     uint32_t ttl_s; /* when any order is done: that of the guest */

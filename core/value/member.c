@@ -31,7 +31,7 @@ bool rf_member_is_equal(const struct rf_member *a, const struct rf_member *b)
 {
     return a->state == b->state && a->replicas == b->replicas && a->weight == b->weight &&
            strcmp(a->id, b->id) == 0 && strcmp(a->group, b->group) == 0 &&
-           strcmp(a->addr, b->addr) == 0 && rf_text_is_equal(a->point, b->point) &&
+           strcmp(a->addr, b->addr) == 0 && rf_text_is_equal(a->hash_key, b->hash_key) &&
            rf_text_is_equal(a->placement, b->placement);
 }
 
@@ -63,8 +63,8 @@ int rf_member_check(const struct rf_member *member, struct rf_error *err)
     if (code == 0) {
         code = check_name("addr", member->id, member->addr, err);
     }
-    if (code == 0 && member->point != NULL) {
-        code = check_name("point", member->id, member->point, err);
+    if (code == 0 && member->hash_key != NULL) {
+        code = check_name("hash_key", member->id, member->hash_key, err);
     }
     if (code != 0) {
         return code;

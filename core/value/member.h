@@ -50,7 +50,7 @@ struct rf_member {
     enum rf_member_state state;
     /* The tags for the placements of other programs. 0 and NULL: absent. */
     uint32_t weight;       /* counts there in place of `replicas`: up to RF_REPLICAS_MAX */
-    const char *point;     /* is hashed there in place of `addr` */
+    const char *hash_key;  /* is hashed there in place of `addr` */
     const char *placement; /* the one that the member wants for its group */
 };
 

@@ -17,7 +17,7 @@ enum {
 };
 
 /* The first byte of a change. */
-enum { CHANGE_MEMBER = 0, CHANGE_FORGOTTEN = 1 };
+enum { CHANGE_MEMBER = 0, CHANGE_REMOVED = 1 };
 
 int rf_wire_reply_header_check(const struct rf_wire_header *header, struct rf_error *err)
 {
@@ -157,7 +157,7 @@ int rf_wire_watch_reply_begin(struct rf_wire_list *list, uint8_t *out, size_t ou
         rf_store_le64(at, head->instance);
         rf_store_le64(at + 8, head->version);
         rf_store_le64(at + 16, head->digest);
-        at[24] = head->is_whole;
+        at[24] = head->is_snapshot;
         code = add_placement(list, head->placement);
     }
     return code;
@@ -191,14 +191,15 @@ struct rf_wire_member rf_wire_member_of(const struct rf_member *member)
         .owner = {rf_slice_text(member->id), rf_slice_text(member->addr)},
         .replicas = (uint16_t)member->replicas,
         .state = member->state,
-        .point = rf_slice(member->point, member->point != NULL ? strlen(member->point) : 0),
+        .hash_key =
+            rf_slice(member->hash_key, member->hash_key != NULL ? strlen(member->hash_key) : 0),
     };
 }
 
 static size_t member_size(const struct rf_wire_member *member)
 {
     return 2 + member->owner.id.size + member->owner.addr.size + MEMBER_TAIL_SIZE + 1 +
-           member->point.size;
+           member->hash_key.size;
 }
 
 static void put_member(uint8_t *at, const struct rf_wire_member *member)
@@ -208,8 +209,8 @@ static void put_member(uint8_t *at, const struct rf_wire_member *member)
     rf_store_le16(at, member->replicas);
     at[2] = (uint8_t)member->state;
     at[MEMBER_TAIL_SIZE] = 0;
-    if (member->point.size > 0) {
-        (void)put_name(at + MEMBER_TAIL_SIZE, member->point);
+    if (member->hash_key.size > 0) {
+        (void)put_name(at + MEMBER_TAIL_SIZE, member->hash_key);
     }
 }
 
@@ -234,13 +235,13 @@ int rf_wire_watch_reply_add_member(struct rf_wire_list *list, const struct rf_wi
     return 0;
 }
 
-int rf_wire_watch_reply_add_forgotten(struct rf_wire_list *list, struct rf_slice id)
+int rf_wire_watch_reply_add_removed(struct rf_wire_list *list, struct rf_slice id)
 {
     uint8_t *at = grow(list, 2 + id.size);
     if (at == NULL) {
         return -ENOBUFS;
     }
-    at[0] = CHANGE_FORGOTTEN;
+    at[0] = CHANGE_REMOVED;
     (void)put_name(at + 1, id);
     return 0;
 }
@@ -356,18 +357,18 @@ static bool take_member(struct input *input, void *ret_member)
     ret->state = (enum rf_member_state)input->at[2];
     input->at += MEMBER_TAIL_SIZE;
     return (ret->replicas >= 1 || !rf_member_is_in_ring(ret->state)) &&
-           take_name_or_none(input, &ret->point);
+           take_name_or_none(input, &ret->hash_key);
 }
 
 static bool take_change(struct input *input, void *ret_change)
 {
     struct rf_wire_change *ret = ret_change;
-    if (input->at == input->end || *input->at > CHANGE_FORGOTTEN) {
+    if (input->at == input->end || *input->at > CHANGE_REMOVED) {
         return false;
     }
-    *ret = (struct rf_wire_change){.is_forgotten = *input->at++ == CHANGE_FORGOTTEN};
-    return ret->is_forgotten ? take_name(input, &ret->member.owner.id)
-                             : take_member(input, &ret->member);
+    *ret = (struct rf_wire_change){.is_removed = *input->at++ == CHANGE_REMOVED};
+    return ret->is_removed ? take_name(input, &ret->member.owner.id)
+                           : take_member(input, &ret->member);
 }
 
 static bool take_group(struct input *input, void *ret_group)
@@ -581,7 +582,7 @@ int rf_wire_watch_reply_decode(const uint8_t *payload, size_t size, struct rf_wi
             .head = {.instance = rf_load_le64(payload),
                      .version = rf_load_le64(payload + 8),
                      .digest = rf_load_le64(payload + 16),
-                     .is_whole = payload[24] != 0,
+                     .is_snapshot = payload[24] != 0,
                      .placement = placement},
             .more = payload[25] != 0,
             .count = (uint16_t)changes.left,
@@ -621,7 +622,7 @@ bool rf_wire_members_next(struct rf_wire_cursor *members, struct rf_wire_member 
     ret_member->replicas = rf_load_le16(members->at);
     ret_member->state = (enum rf_member_state)members->at[2];
     members->at += MEMBER_TAIL_SIZE;
-    ret_member->point = next_name(members);
+    ret_member->hash_key = next_name(members);
     return true;
 }
 
@@ -660,8 +661,8 @@ bool rf_wire_watch_next(struct rf_wire_cursor *changes, struct rf_wire_change *r
     if (changes->left == 0) {
         return false;
     }
-    *ret_change = (struct rf_wire_change){.is_forgotten = *changes->at++ == CHANGE_FORGOTTEN};
-    if (ret_change->is_forgotten) {
+    *ret_change = (struct rf_wire_change){.is_removed = *changes->at++ == CHANGE_REMOVED};
+    if (ret_change->is_removed) {
         ret_change->member.owner.id = next_name(changes);
         changes->left--;
         return true;

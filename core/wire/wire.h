@@ -46,7 +46,7 @@ enum {
     RF_WIRE_MATCH_REPLY_SIZE_MAX = RF_WIRE_HEADER_SIZE + 9 + 2 * RF_NAME_SIZE_MAX, /* a frame */
     RF_WIRE_OWNER_SHORT_SIZE_MAX =
         62, /* of an encoded owner: with its size it fills a cache line */
-    RF_WIRE_MATCH_REPLY_SHORT_ROOM = RF_WIRE_HEADER_SIZE + 8 + RF_WIRE_OWNER_SHORT_SIZE_MAX,
+    RF_WIRE_MATCH_REPLY_SHORT_CAPACITY = RF_WIRE_HEADER_SIZE + 8 + RF_WIRE_OWNER_SHORT_SIZE_MAX,
 };
 
 /* Size of the largest frame of an owners reply with `count` entries: MATCH_MANY and OWNERS. */
@@ -329,7 +329,7 @@ struct rf_wire_member {
     struct rf_wire_owner owner;
     uint16_t replicas; /* the weight: 1..RF_REPLICAS_MAX; out of the ring also 0 */
     enum rf_member_state state;
-    struct rf_slice point; /* the text of its points; empty: the id */
+    struct rf_slice hash_key; /* the text of its points; empty: the id */
 };
 
 /* A member of a catalog as an entry. Borrows its strings. */
@@ -392,8 +392,8 @@ void rf_wire_owner_short_init(struct rf_wire_owner_short *owner, const char *id,
 void rf_wire_entry_short_init(struct rf_wire_owner_short *entry, const char *id, const char *addr);
 
 /* As rf_wire_match_reply_encode, of an owner that fits. There is room for
- * RF_WIRE_MATCH_REPLY_SHORT_ROOM bytes; those after the frame are overwritten too: copies of one
- * known size are a few moves, without a branch. */
+ * RF_WIRE_MATCH_REPLY_SHORT_CAPACITY bytes; those after the frame are overwritten too: copies of
+ * one known size are a few moves, without a branch. */
 static inline size_t rf_wire_match_reply_short(uint8_t *out, uint32_t request_id, uint64_t version,
                                                const struct rf_wire_owner_short *owner)
 {
@@ -439,7 +439,7 @@ struct rf_wire_watch_head {
     uint64_t instance; /* of the server: another one counts versions anew */
     uint64_t version;  /* of the group; those of the last page hold for what all pages make */
     uint64_t digest;
-    bool is_whole;             /* what was known before is void: all members follow */
+    bool is_snapshot;          /* what was known before is void: all members follow */
     struct rf_slice placement; /* of the group; a new one comes with `is_whole` */
 };
 
@@ -460,7 +460,7 @@ RF_NODISCARD int rf_wire_info_reply_add_u64(struct rf_wire_list *list, const cha
                                             uint64_t value);
 RF_NODISCARD int rf_wire_watch_reply_add_member(struct rf_wire_list *list,
                                                 const struct rf_wire_member *member);
-RF_NODISCARD int rf_wire_watch_reply_add_forgotten(struct rf_wire_list *list, struct rf_slice id);
+RF_NODISCARD int rf_wire_watch_reply_add_removed(struct rf_wire_list *list, struct rf_slice id);
 
 /*
  * Appends entries[slots[0]], entries[slots[1]], ... of rf_wire_entry_short_init to an owners reply.
@@ -564,7 +564,7 @@ struct rf_wire_watch_reply {
 
 /* One member that is new or has changed, or that is to be forgotten: then only its id is set. */
 struct rf_wire_change {
-    bool is_forgotten;
+    bool is_removed;
     struct rf_wire_member member;
 };
 

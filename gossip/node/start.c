@@ -237,7 +237,7 @@ static struct rf_gossip *gossip_new(const struct rf_gossip_config *config)
     gossip->checks_weight = config->checks_weight;
     gossip->chooses_weight = config->chooses_weight;
     gossip->widens_bind = config->widens_bind;
-    gossip->is_sick = config->starts_sick;
+    gossip->is_sick = config->starts_unhealthy;
     gossip->on_state = config->on_state;
     gossip->on_state_context = config->on_state_context;
     gossip->wake_fd = -1;
@@ -268,8 +268,8 @@ static int first_tags(const struct rf_gossip_config *config, uint8_t ret_tags[RF
 {
     uint8_t healthy[RF_META_SIZE_MAX];
     int size = rf_driver_tags_encode(config->tags, config->tags_count,
-                                     config->starts_sick ? healthy : ret_tags, err);
-    if (size < 0 || !config->starts_sick) {
+                                     config->starts_unhealthy ? healthy : ret_tags, err);
+    if (size < 0 || !config->starts_unhealthy) {
         return size;
     }
     return rf_driver_tags_with(rf_slice(healthy, (size_t)size),

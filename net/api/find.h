@@ -49,7 +49,7 @@ static inline uint64_t rf_find_hash(const struct rf_service_context *context,
                                     const struct rf_group *group, struct rf_slice key)
 {
     rf_counter_add(&context->counters->keys_matched, 1);
-    return rf_rule_hash(group->rule, key.data, key.size);
+    return rf_placement_spec_hash(group->spec, key.data, key.size);
 }
 
 /* The owner of a key, in a group that was found with RF_WANT_OWNER. */

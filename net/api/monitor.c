@@ -65,7 +65,7 @@ static void write_node(struct rf_writer *out, const struct rf_service_context *c
     write_family(out, "info", "gauge", "what this registry is; always 1");
     write_label(out, "regfast_info{version=", info->program_version);
     write_label(out, ",node=", info->node_id);
-    write_label(out, ",placement=", RF_RULE_TEXT(catalog->default_rule));
+    write_label(out, ",placement=", RF_PLACEMENT_SPEC_TEXT(catalog->default_spec));
     write_label(out, ",engine=", info->engine);
     write_label(out, ",engine_reason=", info->engine_reason);
     rf_write(out, "} 1\n");

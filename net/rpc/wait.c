@@ -103,7 +103,7 @@ bool rf_rpc_follow(struct rf_rpc *call, const struct rf_service_context *context
         return false;
     }
     const bool has_base =
-        known->instance == version.instance && rf_group_knows_since(group, known->number);
+        known->instance == version.instance && rf_group_has_delta_since(group, known->number);
     *ret_update = (struct rf_update){.group = group, .base = has_base ? known->number : 0};
     (void)rf_version_format(version, ret_update->version);
     *known = version;

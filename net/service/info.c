@@ -107,7 +107,7 @@ size_t rf_info_reply_encode(uint8_t *out, size_t out_size, uint32_t request_id,
     add_text(&rows, "cluster_state", rf_cluster_state_name(catalog->cluster_state));
     add_u64(&rows, "version", catalog->version);
     add_text(&rows, "digest", digest);
-    add_text(&rows, "placement", RF_RULE_TEXT(catalog->default_rule));
+    add_text(&rows, "placement", RF_PLACEMENT_SPEC_TEXT(catalog->default_spec));
     add_u64(&rows, "groups", catalog->groups_count);
     add_u64(&rows, "members", catalog->members_count);
     add_u64(&rows, "alive", catalog->in_ring_count);

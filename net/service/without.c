@@ -15,18 +15,19 @@ static bool build_rest(struct rf_without *without)
         rf_rpc_fail(
             query->call, 413,
             "without: the ring has %zu points, allowed %d with placement %s; use regfast what-if",
-            points_count, RF_WITHOUT_POINTS_MAX, group->rule_text);
+            points_count, RF_WITHOUT_POINTS_MAX, group->spec_text);
         return false;
     }
-    struct rf_rule_member *members = calloc(group->members_count, sizeof(members[0]));
+    struct rf_weighted_member *members = calloc(group->members_count, sizeof(members[0]));
     for (size_t i = 0; members != NULL && i < group->members_count; i++) {
         const struct rf_member *member = &group->members[i];
         const bool stays =
             rf_member_is_in_ring(member->state) && !rf_scan_is(query->without, member->id);
-        members[i] = (struct rf_rule_member){member->id, member->point, stays ? member->weight : 0};
+        members[i] =
+            (struct rf_weighted_member){member->id, member->hash_key, stays ? member->weight : 0};
     }
     const bool is_built =
-        members != NULL && rf_weighted_ring_init(group->rule, members, group->members_count,
+        members != NULL && rf_weighted_ring_init(group->spec, members, group->members_count,
                                                  &without->rest, NULL) == 0;
     free(members);
     if (!is_built) {
@@ -59,7 +60,7 @@ bool rf_without_init(struct rf_without *without, const struct rf_query *query)
                     RF_SCAN_QUOTED(query->without));
         return false;
     }
-    return rf_placement_passes_to_next(group->rule.placement) ||
+    return rf_placement_passes_to_next(group->spec.placement) ||
            !is_in_ring(group, query->without) || build_rest(without);
 }
 

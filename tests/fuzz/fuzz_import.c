@@ -16,22 +16,22 @@ enum { ROOM = 32 << 10 /* so little that it is often used up */, LIST_SIZE_MAX =
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static void check_rule(struct rf_rule rule)
+static void check_rule(struct rf_placement_spec spec)
 {
-    struct rf_rule again = {0};
-    int code = rf_rule_parse(RF_RULE_TEXT(rule), &again, NULL);
-    RF_ASSERT(code == 0 && memcmp(&rule, &again, sizeof(rule)) == 0);
+    struct rf_placement_spec again = {0};
+    int code = rf_placement_spec_parse(RF_PLACEMENT_SPEC_TEXT(spec), &again, NULL);
+    RF_ASSERT(code == 0 && memcmp(&spec, &again, sizeof(spec)) == 0);
 }
 
 static void check_pool(struct pools *pools, const struct pool *pool)
 {
     size_t count = 0;
     for (const struct pool_server *server = pool->servers; server != NULL; server = server->next) {
-        RF_ASSERT(server->point[0] != '\0' && rf_text_is_clean(server->point));
+        RF_ASSERT(server->hash_key[0] != '\0' && rf_text_is_clean(server->hash_key));
         count++;
     }
     RF_ASSERT(count == pool->servers_count);
-    check_rule(pool->rule);
+    check_rule(pool->spec);
     const double share = rf_pool_moves(pools, pool).share;
     RF_ASSERT(pool->has_problems ? share < 0 : share <= 1);
 }
@@ -49,14 +49,14 @@ static void read_file(const char *format, const char *text)
 
 static void read_list(char *text)
 {
-    struct rf_rule rule;
-    if (rf_rule_parse(strsep(&text, "\n"), &rule, NULL) < 0 || text == NULL) {
+    struct rf_placement_spec spec;
+    if (rf_placement_spec_parse(strsep(&text, "\n"), &spec, NULL) < 0 || text == NULL) {
         return;
     }
-    check_rule(rule);
-    const uint64_t hash = rf_rule_hash(rule, text, strlen(text));
+    check_rule(spec);
+    const uint64_t hash = rf_placement_spec_hash(spec, text, strlen(text));
     struct rf_ring *ring;
-    if (strlen(text) <= LIST_SIZE_MAX && rf_server_list_build(rule, text, &ring, NULL) == 0) {
+    if (strlen(text) <= LIST_SIZE_MAX && rf_server_list_build(spec, text, &ring, NULL) == 0) {
         RF_ASSERT(strstr(text, rf_ring_member(ring, rf_ring_owner(ring, hash))->id) != NULL);
         rf_ring_free(ring);
     }

@@ -92,7 +92,7 @@ static struct rf_catalog *commit(struct rf_member_table *table)
 static void check_retold(const struct rf_catalog *told)
 {
     struct rf_member_table *table = NULL;
-    const int code = rf_member_table_new(told->default_rule, &table, NULL);
+    const int code = rf_member_table_new(told->default_spec, &table, NULL);
     RF_ASSERT(code == 0);
     for (size_t i = 0; i < told->groups_count; i++) {
         const struct rf_group *group = told->groups[i];
@@ -159,7 +159,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct rf_member_table *table = NULL;
     const enum rf_placement placement =
         next_byte(&input) % 2 == 0 ? RF_PLACEMENT_V1 : RF_PLACEMENT_CRC32;
-    const int code = rf_member_table_new(RF_RULE(placement), &table, NULL);
+    const int code = rf_member_table_new(RF_PLACEMENT_SPEC(placement), &table, NULL);
     RF_ASSERT(code == 0);
     while (input.at < input.end) {
         step(table, &input, held);

@@ -36,16 +36,16 @@ static uint64_t digest_with(const struct rf_replica *replica, struct rf_wire_cur
 {
     struct rf_member_table *table = NULL;
     struct rf_wire_change change;
-    struct rf_rule rule;
+    struct rf_placement_spec spec;
     char placement[RF_NAME_SIZE_MAX + 1] = {0};
     memcpy(placement, head->placement.data, head->placement.size);
-    if (rf_rule_parse(placement, &rule, NULL) < 0) {
+    if (rf_placement_spec_parse(placement, &spec, NULL) < 0) {
         return 0;
     }
-    int code = rf_member_table_new(rule, &table, NULL);
+    int code = rf_member_table_new(spec, &table, NULL);
     RF_ASSERT(code == 0);
     const struct rf_view *view = rf_replica_view(replica);
-    for (size_t i = 0; !head->is_whole && view->group != NULL && i < view->group->members_count;
+    for (size_t i = 0; !head->is_snapshot && view->group != NULL && i < view->group->members_count;
          i++) {
         code = rf_member_table_put(table, &view->group->members[i], NULL);
         RF_ASSERT(code >= 0);
@@ -54,20 +54,20 @@ static uint64_t digest_with(const struct rf_replica *replica, struct rf_wire_cur
         char id[RF_NAME_SIZE_MAX + 1] = {0};
         char addr[RF_NAME_SIZE_MAX + 1] = {0};
         memcpy(id, change.member.owner.id.data, change.member.owner.id.size);
-        if (change.is_forgotten) {
+        if (change.is_removed) {
             (void)rf_member_table_remove(table, id);
             continue;
         }
         memcpy(addr, change.member.owner.addr.data, change.member.owner.addr.size);
-        char point[RF_NAME_SIZE_MAX + 1] = {0};
-        memcpy(point, change.member.point.data, change.member.point.size);
+        char hash_key[RF_NAME_SIZE_MAX + 1] = {0};
+        memcpy(hash_key, change.member.hash_key.data, change.member.hash_key.size);
         const struct rf_member member = {.id = id,
                                          .group = "web",
                                          .addr = addr,
                                          .replicas = change.member.replicas,
                                          .state = change.member.state,
                                          .weight = change.member.replicas,
-                                         .point = point[0] != '\0' ? point : NULL};
+                                         .hash_key = hash_key[0] != '\0' ? hash_key : NULL};
         code = rf_member_table_put(table, &member, NULL);
         RF_ASSERT(code >= 0 || code == -EINVAL || code == RF_ELIMIT);
     }
@@ -93,7 +93,7 @@ static void check_view(struct rf_replica *replica, struct regfast_reader *reader
         int code = regfast_local_match(reader, &key, sizeof(key), &owner);
         RF_ASSERT((code == 0) == (view->ring != NULL));
         if (code == 0 && view->group != NULL) { /* it is: a ring is a group's */
-            const uint64_t hash = rf_rule_hash(view->group->rule, &key, sizeof(key));
+            const uint64_t hash = rf_placement_spec_hash(view->group->spec, &key, sizeof(key));
             const struct rf_member *wanted = rf_group_owner(view->group, hash);
             RF_ASSERT(wanted != NULL && strcmp(owner.id, wanted->id) == 0);
             RF_ASSERT(strcmp(owner.addr, wanted->addr) == 0);
@@ -109,7 +109,7 @@ static bool is_light(struct rf_wire_cursor changes)
 {
     struct rf_wire_change change;
     while (rf_wire_watch_next(&changes, &change)) {
-        if (!change.is_forgotten && change.member.replicas > REPLICAS_MAX) {
+        if (!change.is_removed && change.member.replicas > REPLICAS_MAX) {
             return false;
         }
     }
@@ -131,7 +131,7 @@ static void take_page(struct rf_replica *replica, struct input *input, bool is_m
     if (rf_wire_watch_reply_decode(payload, size, &page, NULL) == 0 && is_light(page.changes)) {
         if (is_made_right) {
             page.head.digest = digest_with(replica, page.changes, &page.head);
-            page.head.instance = page.head.is_whole || replica->instance == 0
+            page.head.instance = page.head.is_snapshot || replica->instance == 0
                                      ? page.head.instance | 1
                                      : replica->instance;
             page.head.version |= replica->version;

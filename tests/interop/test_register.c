@@ -63,7 +63,7 @@ SCENARIO(a_registered_service_is_a_member_with_its_tags_until_it_leaves)
     struct regfast_register_options options = options_for(registry.address);
     options.weight = 17;
     options.placement = "crc32";
-    options.point = "cache1:80";
+    options.hash_key = "cache1:80";
     struct regfast_registration *registration = registered(&options);
     assert_int_equal(regfast_registration_wait(registration, FIXTURE_EVENTUALLY_MS, NULL, 0), 0);
     assert_soon(node_sees(&registry, "web-1", RF_MEMBER_ALIVE));
@@ -72,7 +72,7 @@ SCENARIO(a_registered_service_is_a_member_with_its_tags_until_it_leaves)
     assert_true(node_sees_tag(&registry, "web-1", "replicas", "17"));
     assert_true(node_sees_tag(&registry, "web-1", "weight", "17"));
     assert_true(node_sees_tag(&registry, "web-1", "placement", "crc32"));
-    assert_true(node_sees_tag(&registry, "web-1", "point", "cache1:80"));
+    assert_true(node_sees_tag(&registry, "web-1", "hash-key", "cache1:80"));
     assert_int_equal(regfast_leave(registration, 15000), 0);
     assert_soon(node_sees(&registry, "web-1", RF_MEMBER_LEFT));
     assert_int_equal(regfast_leave(registration, 0), 0);
@@ -317,9 +317,9 @@ SCENARIO(wrong_options_are_refused_by_name)
     options.weight = 65536;
     assert_refused(&options, -EINVAL, "weight 65536, allowed 1..65535");
     options.weight = 0;
-    options.point = "";
-    assert_refused(&options, -EINVAL, "point of 0 bytes, allowed 1..255");
-    options.point = NULL;
+    options.hash_key = "";
+    assert_refused(&options, -EINVAL, "hash_key of 0 bytes, allowed 1..255");
+    options.hash_key = NULL;
     options.placement = "ngnix";
     assert_refused(&options, -EINVAL, "placement 'ngnix'");
     options = good;
@@ -626,7 +626,7 @@ SCENARIO(health_and_weight_do_not_change_each_other)
 {
     struct node first = weighted_node("first", "web", "10000", NULL);
     struct regfast_register_options options = options_for(first.address);
-    options.starts_sick = 1;
+    options.starts_unhealthy = 1;
     struct regfast_registration *registration = registered(&options);
     assert_eventually(node_sees_tag(&first, "web-1", "check", "failed"));
     assert_true(node_sees_tag(&first, "web-1", "replicas", "10000"));

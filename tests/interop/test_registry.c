@@ -426,7 +426,7 @@ SCENARIO(who_watches_sees_one_drain_after_the_other_and_believes_it)
     assert_soon(watch_status(watch).state == REGFAST_WATCH_LIVE);
     assert_int_equal(watch_status(watch).in_ring_count, 0);
     assert_int_equal(watch_status(watch).refused, 0);
-    assert_int_equal(watch_status(watch).full_copies, 0);
+    assert_int_equal(watch_status(watch).resyncs, 0);
     regfast_reader_free(reader);
     regfast_close(client);
     regfast_registration_free(first);

@@ -118,7 +118,7 @@ static uint64_t check_group(const struct rf_group *group)
             in_ring_count++;
         }
     }
-    digest = rf_digest_group(group->rule, digest);
+    digest = rf_digest_group(group->spec, digest);
     if (digest != group->digest || in_ring_count != group->in_ring_count) {
         fail("group '%s' version %llu: digest %016llx, its members give %016llx", group->name,
              (unsigned long long)group->version, (unsigned long long)group->digest,
@@ -139,7 +139,7 @@ static void check_catalog(const struct rf_catalog *catalog)
         }
         groups_sum += check_group(catalog->groups[i]);
     }
-    if (rf_digest_catalog(catalog->default_rule, groups_sum) != catalog->digest) {
+    if (rf_digest_catalog(catalog->default_spec, groups_sum) != catalog->digest) {
         fail("catalog version %llu: its digest is not that of its groups",
              (unsigned long long)catalog->version);
     }
@@ -174,7 +174,7 @@ static const struct rf_member *slow_owner(const struct rf_catalog *catalog,
         if (!rf_member_is_in_ring(member->state)) {
             continue;
         }
-        rf_placement_points(catalog->default_rule.placement, member->id, 0, member->replicas,
+        rf_placement_points(catalog->default_spec.placement, member->id, 0, member->replicas,
                             points);
         for (uint32_t j = 0; j < member->replicas; j++) {
             if (owner == NULL || points[j] - hash < owner_distance) {
@@ -206,7 +206,7 @@ static void run_section(struct reader *self, struct rf_reader *reader, struct rf
             continue; /* nobody is in it just now */
         }
         const uint64_t key = rf_random_next(random);
-        const uint64_t hash = rf_rule_hash(catalog->default_rule, &key, sizeof(key));
+        const uint64_t hash = rf_placement_spec_hash(catalog->default_spec, &key, sizeof(key));
         const struct rf_member *owner = check_lookup(group, hash);
         if (owner != NULL) {
             check_address(owner);
@@ -332,7 +332,7 @@ static void run(void)
     struct rf_error err = {0};
     struct rf_member_table *table = NULL;
     struct rf_catalog *first = NULL;
-    expect_success(rf_member_table_new(RF_RULE(churn.placement), &table, &err), &err);
+    expect_success(rf_member_table_new(RF_PLACEMENT_SPEC(churn.placement), &table, &err), &err);
     expect_success(rf_member_table_commit(table, &first, &err), &err);
     rf_publisher_init(&churn.publisher, &first->published);
     for (unsigned i = 0; i < churn.readers_count; i++) {

@@ -233,7 +233,7 @@ static void print_local(const struct reader *reader, const struct regfast_watch_
         (unsigned long long)reader->answers, (unsigned long long)counts->equal,
         (unsigned long long)counts->wrong, (unsigned long long)counts->unknown,
         (unsigned long long)reader->empty, (unsigned long long)status->updates,
-        (unsigned long long)status->full_copies, (unsigned long long)status->refused,
+        (unsigned long long)status->resyncs, (unsigned long long)status->refused,
         (unsigned long long)counts->versions);
     uint64_t count = 0;
     for (int state = 0; state < 3; state++) {
@@ -283,7 +283,7 @@ SCENARIO(every_local_answer_is_what_a_registry_answered)
     assert_int_equal(counts.wrong, 0);
     assert_int_equal(readers[0].empty, 0);
     assert_int_equal(readers[0].strange, 0);
-    assert_int_equal(status.full_copies, 0);
+    assert_int_equal(status.resyncs, 0);
     assert_true(counts.equal > 9 * counts.unknown && status.updates > 2);
     assert_true(seconds < LONG_SECONDS || equal_ms <= EQUAL_MS);
     for (int state = 0; state < 3; state++) {

@@ -60,8 +60,9 @@ static inline const char *served_owner(struct served *served, const char *group,
     const struct rf_catalog *catalog = rf_catalog_of(rf_publisher_current(&served->publisher));
     const struct rf_group *found = rf_catalog_group(catalog, group, strlen(group));
     const struct rf_member *owner =
-        found == NULL ? NULL
-                      : rf_group_owner(found, rf_rule_hash(catalog->default_rule, key, key_size));
+        found == NULL
+            ? NULL
+            : rf_group_owner(found, rf_placement_spec_hash(catalog->default_spec, key, key_size));
     return owner != NULL ? owner->id : "nobody";
 }
 

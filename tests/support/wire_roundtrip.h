@@ -198,9 +198,8 @@ static inline long wire_watch_again(const struct rf_wire_header *header, const u
         code = rf_wire_watch_reply_begin(&list, out, out_size, header->request_id, &reply.head);
     }
     while (code == 0 && rf_wire_watch_next(&reply.changes, &change)) {
-        code = change.is_forgotten
-                   ? rf_wire_watch_reply_add_forgotten(&list, change.member.owner.id)
-                   : rf_wire_watch_reply_add_member(&list, &change.member);
+        code = change.is_removed ? rf_wire_watch_reply_add_removed(&list, change.member.owner.id)
+                                 : rf_wire_watch_reply_add_member(&list, &change.member);
     }
     return code < 0 ? code : (long)rf_wire_list_end(&list, reply.more);
 }

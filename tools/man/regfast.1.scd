@@ -75,11 +75,11 @@ and shows at most 20 members of a group. If no registry answers, it prints the l
 *match* _GROUP_ _KEY_...
 	Prints KEY, ID and ADDR: the member that has each key. The _KEY_ - stands for standard input, where each line is a key, also an empty one.
 
-*match* *-placement* _RULE_ *-servers* _SERVER_[=_WEIGHT_][@_POINT_],... _KEY_...
+*match* *-placement* _RULE_ *-servers* _SERVER_[=_WEIGHT_][@_HASH\_KEY_],... _KEY_...
 	Prints KEY and SERVER: the server that another program chooses. No registry is asked. PLACEMENTS lists the rules.
 
 	Write each _SERVER_ as the program's file does. _WEIGHT_ is 1 by default, 1000 for _v1_ and _crc32_; give 0 for a server that is down.
-	_POINT_ is the server's name in twemproxy, or its _id_ in HAProxy. For _haproxy_ a _SERVER_ that is a number is that id, and the others are
+	_HASH\_KEY_ is the server's name in twemproxy, or its _id_ in HAProxy. For _haproxy_ a _SERVER_ that is a number is that id, and the others are
 	numbered in the order of the list.
 
 *owners* _GROUP_ _KEY_ _N_
@@ -125,13 +125,13 @@ and shows at most 20 members of a group. If no registry answers, it prints the l
 	Prints the member that has the key, who takes over if that one goes, and everybody's share of all keys. *-verbose* adds the key's hash and its
 	place on the ring. The answer is computed from the list of members and compared with the registry's: if they differ, the command fails.
 
-*what-if* _GROUP_ [*-remove* _ID_]... [*-add* _ID_[:_WEIGHT_][@_POINT_]]... [*-weight* _ID_=_N_]...
+*what-if* _GROUP_ [*-remove* _ID_]... [*-add* _ID_[:_WEIGHT_][@_HASH\_KEY_]]... [*-weight* _ID_=_N_]...
 	Prints how many keys a change of the group would move, from whom to whom, and everybody's share before and after. Nothing is changed. The table has
 	the 50 largest moves, *-json* all of them.
 
 *import* _FILE_ [*-format* _PROGRAM_]
 	Reads a configuration of _nginx_, _haproxy_ or _twemproxy_; *-format* says which, if the guess is wrong. Prints each upstream, backend or pool,
-	the *-placement*, *-point* and *-weight* with which its servers should register, and which keys would then move, and why. Nothing is changed.
+	the *-placement*, *-hash-key* and *-weight* with which its servers should register, and which keys would then move, and why. Nothing is changed.
 
 	Includes of nginx are followed, from the folder of _FILE_. Variables, templates and conditions are not evaluated. Lines that were not understood are
 	named on standard error, and the rest is read. Join several files of HAProxy first: *regfast import <(cat \*.cfg)*. Exits with 1 if a line was not
@@ -203,10 +203,10 @@ Write options with one dash or two, before or after the command, and their value
 *-verbose*
 	For *explain*: show the key's hash and its place on the ring too.
 
-*-remove* _ID_, *-add* _ID_[:_WEIGHT_][@_POINT_], *-weight* _ID_=_N_
+*-remove* _ID_, *-add* _ID_[:_WEIGHT_][@_HASH\_KEY_], *-weight* _ID_=_N_
 	For *what-if*: a member that goes, one that joins, and one whose weight changes to _N_. All may be repeated. Without _WEIGHT_ a member joins with what
 	it had before, or 1000, or 10000 if most members have that. An _ID_ with a colon needs its _WEIGHT_, and one with an @ needs a last @.
-	With the placement of another program the default weight is 1, and a new member needs _POINT_: its address, or its *-point*.
+	With the placement of another program the default weight is 1, and a new member needs _HASH\_KEY_: its address, or its *-hash-key*.
 
 *-wait* _SECONDS_
 	For *verify*: retry for up to this many seconds while registries differ or do not answer. Default: 5.
@@ -263,7 +263,7 @@ For *run*, *-id* is _HOSTNAME_-_PORT_ by default, *-addr* is this machine with *
 	The rule that gives the group's keys to its members: _v1_, _crc32_, _nginx_, _ketama_, _ring\_hash_ or _haproxy_. Give all
 	members of a group the same one. Default: the *-placement* of the registries.
 
-*-point* _TEXT_
+*-hash-key* _TEXT_
 	The member as the placement's program knows it: the address in a _server_ line of nginx, the name of a server in twemproxy,
 	or its number in HAProxy. Default: *-addr*. The placements _v1_ and _crc32_ use the id instead.
 

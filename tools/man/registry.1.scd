@@ -71,11 +71,11 @@ its tags:
 	The rule that gives the group's keys to its members; see *-placement*, which is the default. If living members disagree,
 	most votes win, then the smaller name, and the registry warns once (_placement\_disputed_).
 
-*weight*, *point*
+*weight*, *hash-key*
 	For all placements but _v1_ and _crc32_: the weight (default: 1), and the text that is hashed (default: *addr*).
 
 If *group*, *addr* or *replicas* make no sense, the registry logs the reason and leaves the member out. A bad *placement*,
-*weight* or *point* is logged (_tag\_ignored_) and counts as absent.
+*weight* or *hash-key* is logged (_tag\_ignored_) and counts as absent.
 
 A registry has two addresses. Clients connect to *-addr*, port 9800. Members and other registries gossip with *-bind*, port
 7370. Every registry is a member of the group _registry-group_, with the weight 10000. Its tag *default-placement* names its

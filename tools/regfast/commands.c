@@ -183,8 +183,8 @@ static const struct cli_command commands[] = {
         .example = "$ regfast import nginx.conf\n"
                    "upstream cache (nginx.conf:12): hash $request_uri consistent\n"
                    "No key moves. With another placement about 44 % would.\n"
-                   "Register with: -placement nginx -point POINT -weight WEIGHT\n"
-                   "SERVER       ADDR         POINT        WEIGHT  STATE\n"
+                   "Register with: -placement nginx -hash-key HASH_KEY -weight WEIGHT\n"
+                   "SERVER       ADDR         HASH_KEY     WEIGHT  STATE\n"
                    "10.0.0.7     10.0.0.7:80  10.0.0.7          1  up\n"
                    "10.0.0.8:81  10.0.0.8:81  10.0.0.8:81       2  up",
         .run = rf_cli_import,
@@ -395,16 +395,17 @@ static const struct rf_option table[] = {
      "The rule that gives keys to members: v1, crc32, nginx, ketama, ring_hash or haproxy. "
      "Default: the registries' own.",
      RF_OPTION_TEXT, .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.registration.placement},
-    {"point", "TEXT",
+    {"hash-key", "TEXT",
      "The member as the placement's program knows it, for example cache1:80 from a server line "
      "of nginx. Default: the address.",
-     RF_OPTION_TEXT, .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.registration.point},
+     RF_OPTION_TEXT, .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.registration.hash_key},
     {"placement", "RULE",
      "The rule for -servers: nginx, ketama, ring_hash, haproxy, v1 and more; see man regfast.",
      RF_OPTION_TEXT, .scope = CLI_SCOPE_MATCH, .text = &rf_cli_values.registration.placement},
     {"servers", "LIST",
-     "Servers to choose from: SERVER[=WEIGHT][@POINT],... Write each as the program's file does. "
-     "POINT is its name in twemproxy, or its id in HAProxy.",
+     "Servers to choose from: SERVER[=WEIGHT][@HASH_KEY],... Write each as the program's file "
+     "does. "
+     "HASH_KEY is its name in twemproxy, or its id in HAProxy.",
      RF_OPTION_TEXT, .scope = CLI_SCOPE_MATCH, .text = &rf_cli_values.servers},
     {"format", "PROGRAM",
      "Whose file it is: nginx, haproxy or twemproxy. Default: what it looks like.",
@@ -419,9 +420,9 @@ static const struct rf_option table[] = {
      .number = &rf_cli_values.wait_s},
     {"remove", "ID", "A member that goes. May be repeated.", RF_OPTION_TEXT_LIST,
      .scope = CLI_SCOPE_WHAT_IF, .list = &rf_cli_values.remove},
-    {"add", "ID[:WEIGHT][@POINT]",
+    {"add", "ID[:WEIGHT][@HASH_KEY]",
      "A member that joins. Default for WEIGHT: what it had before, or what register would take. "
-     "POINT is its address, for the placements of other programs. May be repeated.",
+     "HASH_KEY is its address, for the placements of other programs. May be repeated.",
      RF_OPTION_TEXT_LIST, .scope = CLI_SCOPE_WHAT_IF, .list = &rf_cli_values.add},
     {"weight", "ID=N", "A member whose weight changes to N. May be repeated.", RF_OPTION_TEXT_LIST,
      .scope = CLI_SCOPE_WHAT_IF, .list = &rf_cli_values.weight},

@@ -532,7 +532,7 @@ int rf_registry_config_init(struct rf_registry_config *config, int argc, char **
     }
     const struct rf_gossip_config *gossip = &config->gossip;
     if ((ret = set_addr(config, err)) < 0 || (ret = check_ports(config, err)) < 0 ||
-        (ret = rf_rule_parse(config->placement, &config->rule, err)) < 0 ||
+        (ret = rf_placement_spec_parse(config->placement, &config->spec, err)) < 0 ||
         (ret = set_limits(config, err)) < 0 ||
         (ret = rf_gossip_settings_check(&gossip->settings, gossip->profile, err)) < 0 ||
         (ret = set_admin(config, err)) < 0 || (ret = set_id(config, err)) < 0 ||

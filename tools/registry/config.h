@@ -42,7 +42,7 @@ struct rf_registry_config {
     const char *admin;     /* path of the admin socket; NULL: none */
     bool insecure_gossip;  /* no warning that gossip is not encrypted */
     const char *placement;
-    struct rf_rule rule; /* of `placement` */
+    struct rf_placement_spec spec; /* of `placement` */
     enum rf_log_level log_level;
     bool http_write;
     const char *http_hosts; /* with commas; NULL: none */

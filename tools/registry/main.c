@@ -214,7 +214,7 @@ static int start_gossip(struct registry *registry, struct rf_error *err)
         {"group", RF_REGISTRY_GROUP},
         {"addr", registry->advertised},
         {"replicas", RF_REPLICAS_GO_TEXT}, /* a Go registry lists no member without it */
-        {RF_PLACEMENT_TAG, RF_RULE_TEXT(config->rule)},
+        {RF_PLACEMENT_TAG, RF_PLACEMENT_SPEC_TEXT(config->spec)},
     };
     struct rf_gossip_config gossip_config = config->gossip;
     gossip_config.tags = tags;
@@ -306,7 +306,7 @@ static int start(struct registry *registry, struct rf_error *err)
                   &registry->dns_stored);
     int ret = open_data_dir(registry, err);
     if (ret == 0) {
-        ret = rf_publisher_thread_new(registry->config.rule,
+        ret = rf_publisher_thread_new(registry->config.spec,
                                       registry->config.gossip.seeds_count > 0 ||
                                           registry->config.data_dir != NULL,
                                       &registry->log, &registry->publisher, err);
@@ -452,7 +452,7 @@ static void log_started(const struct registry *registry)
            RF_VERSION, config->gossip.name, config->server.addr, rf_server_port(registry->server),
            registry->advertised, rf_address_format(rf_gossip_bound(registry->gossip), bound),
            registry->gossip_addresses[registry->gossip_address_index], config->gossip.seeds_count,
-           RF_RULE_TEXT(config->rule), rf_server_engine_name(registry->server),
+           RF_PLACEMENT_SPEC_TEXT(config->spec), rf_server_engine_name(registry->server),
            rf_server_engine_reason(registry->server), rf_server_workers_count(registry->server));
 }
 

@@ -29,7 +29,7 @@ from ._client import Client
 from ._library import Error, NotFoundError, UnavailableError, version
 from ._membership import Membership, register
 from ._register import Registration, RegistrationState
-from ._values import Group, GroupList, Holders, Member, MemberList, MemberState, Owner
+from ._values import Group, GroupList, ReplicaSet, Member, MemberList, MemberState, Owner
 from ._watch import Watch, WatchState, WatchStatus
 
 __all__ = [
@@ -39,7 +39,7 @@ __all__ = [
     "Error",
     "Group",
     "GroupList",
-    "Holders",
+    "ReplicaSet",
     "Member",
     "MemberList",
     "MemberState",

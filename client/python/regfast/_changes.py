@@ -100,7 +100,7 @@ class Follower(threading.Thread):
 class Changes:
     """What regfast.watch returns: an asynchronous iterator of Change, for one consumer.
 
-    It also has the lookups of Watch: match, match_many, owners, holders and members. They never
+    It also has the lookups of Watch: match, match_many, owners, replicas and members. They never
     wait, and use the newest copy of the group, which may be ahead of the last Change.
     """
 
@@ -111,7 +111,7 @@ class Changes:
         self.match = follower.copy.match
         self.match_many = follower.copy.match_many
         self.owners = follower.copy.owners
-        self.holders = follower.copy.holders
+        self.replica_set = follower.copy.replica_set
         self.members = follower.copy.members
         follower.start()
 

@@ -43,8 +43,8 @@ class COwner(Structure):
     _fields_ = [("version", c_uint64), ("id", c_char * NAME_SIZE), ("addr", c_char * NAME_SIZE)]
 
 
-class CHolders(Structure):
-    _fields_ = [("digest", c_uint64), ("owner", COwner), ("backup", COwner)]
+class CReplicaSet(Structure):
+    _fields_ = [("digest", c_uint64), ("primary", COwner), ("backup", COwner)]
 
 
 class CMember(Structure):
@@ -53,7 +53,7 @@ class CMember(Structure):
         ("addr", c_char_p),
         ("weight", c_uint32),
         ("state", c_int),
-        ("point", c_char_p),
+        ("hash_key", c_char_p),
     ]
 
 
@@ -103,7 +103,7 @@ class CWatchStatus(Structure):
         ("digest", c_uint64),
         ("age_ms", c_uint64),
         ("updates", c_uint64),
-        ("full_copies", c_uint64),
+        ("resyncs", c_uint64),
         ("refused", c_uint64),
         ("members_count", c_uint64),
         ("in_ring_count", c_uint64),
@@ -122,14 +122,14 @@ class RegisterOptions(Structure):
         ("bind_advertise", c_char_p),
         ("weight", c_uint32),
         ("placement", c_char_p),
-        ("point", c_char_p),
+        ("hash_key", c_char_p),
         ("encrypt", c_char_p),
         ("keyring_file", c_char_p),
         ("label", c_char_p),
         ("profile", c_char_p),
         ("on_state", c_void_p),
         ("on_state_context", c_void_p),
-        ("starts_sick", c_int),
+        ("starts_unhealthy", c_int),
     ]
 
 
@@ -138,7 +138,7 @@ STRUCTS: dict[str, type[Structure]] = {
     "regfast_options": Options,
     "regfast_key": CKey,
     "regfast_owner": COwner,
-    "regfast_holders": CHolders,
+    "regfast_replica_set": CReplicaSet,
     "regfast_member": CMember,
     "regfast_member_list": CMemberList,
     "regfast_group": CGroup,
@@ -184,7 +184,7 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "regfast_local_match": (c_int, [c_void_p, c_char_p, c_size_t, POINTER(COwner)]),
     "regfast_local_match_many": (c_int, [c_void_p, POINTER(CKey), c_size_t, POINTER(COwner)]),
     "regfast_local_owners": (c_int, [c_void_p, c_char_p, c_size_t, c_size_t, POINTER(COwner)]),
-    "regfast_local_holders": (c_int, [c_void_p, c_char_p, c_size_t, POINTER(CHolders)]),
+    "regfast_local_replica_set": (c_int, [c_void_p, c_char_p, c_size_t, POINTER(CReplicaSet)]),
     "regfast_register": (c_int, [POINTER(RegisterOptions), POINTER(c_void_p), *ERRBUF]),
     "regfast_registration_addr": (c_char_p, [c_void_p]),
     "regfast_registration_state": (c_int, [c_void_p]),

@@ -37,11 +37,11 @@ class Owner:
 
 
 @dataclass(frozen=True, slots=True)
-class Holders:
-    """The members that hold the state of a key: see regfast_local_holders(3)."""
+class ReplicaSet:
+    """The members that hold the state of a key: see regfast_local_replica_set(3)."""
 
-    digest: int  # of the group: processes with equal digests find the same holders
-    owner: Owner
+    digest: int  # of the group: processes with equal digests find the same replicas
+    primary: Owner
     backup: Owner | None  # the next in line; None if only one member has keys
 
 
@@ -51,7 +51,7 @@ class Member:
     addr: str
     weight: int
     state: MemberState
-    point: str | None = None  # the text that the group's placement hashes; None: the id
+    hash_key: str | None = None  # the text that the group's placement hashes; None: the id
 
     @property
     def is_running(self) -> bool:
@@ -114,7 +114,7 @@ def member_list_of(c_list: "ctypes._Pointer[_library.CMemberList]") -> MemberLis
                 text_of(m.addr),
                 m.weight,
                 MemberState(m.state),
-                text_of(m.point) if m.point else None,
+                text_of(m.hash_key) if m.hash_key else None,
             )
             for m in read.members[: read.count]
         )

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Self
 from . import _library
 from ._guard import Gate, renew_in_children
 from ._library import bytes_of, call, error_of, key_of, lib, local, text_of
-from ._values import Holders, MemberList, Owner
+from ._values import ReplicaSet, MemberList, Owner
 from ._values import c_keys_of, member_list_of, owner_of, owners_of_count
 
 if TYPE_CHECKING:
@@ -39,7 +39,7 @@ class WatchStatus:
     digest: int
     age: float  # seconds since a registry last confirmed the copy
     updates: int  # how often the copy has changed
-    full_copies: int  # how often the digests differed and the whole group was copied again
+    resyncs: int  # how often the digests differed and the whole group was copied again
     refused: int  # updates that were not applied because they looked wrong: see regfast_watch(3)
     members_count: int  # with those that have left or failed
     in_ring_count: int  # members that have keys
@@ -124,7 +124,7 @@ class Watch:
             digest=read.digest,
             age=read.age_ms / 1000,
             updates=read.updates,
-            full_copies=read.full_copies,
+            resyncs=read.resyncs,
             refused=read.refused,
             members_count=read.members_count,
             in_ring_count=read.in_ring_count,
@@ -190,10 +190,10 @@ class Watch:
         found = self._ask("regfast_local_owners", data, len(data), max(count, 0), owners)
         return [owner_of(owner) for owner in owners[:found]]
 
-    def holders(self, key: bytes | str) -> Holders:
+    def replica_set(self, key: bytes | str) -> ReplicaSet:
         """Finds the key's owner and backup, with the digest of the same version of the group."""
-        found = _library.CHolders()
+        found = _library.CReplicaSet()
         data = key_of(key)
-        self._ask("regfast_local_holders", data, len(data), found)
+        self._ask("regfast_local_replica_set", data, len(data), found)
         backup = owner_of(found.backup) if found.backup.id else None
-        return Holders(found.digest, owner_of(found.owner), backup)
+        return ReplicaSet(found.digest, owner_of(found.primary), backup)

@@ -76,7 +76,7 @@ static int explain(int code, const struct rf_guest_order *order, struct rf_error
     if (code == -EINVAL) {
         return rf_error_set(err, code,
                             "member %s: its tags need more than the %d bytes that gossip carries; "
-                            "shorten group, addr, check or point",
+                            "shorten group, addr, check or hash_key",
                             RF_QUOTED(order->id), RF_META_SIZE_MAX);
     }
     if (code == RF_ELIMIT) {
@@ -102,7 +102,7 @@ static int encode(const struct rf_serf *serf, const struct rf_guest_order *order
         {"addr", order->addr},
         {"weight", order->has_weight ? weight : ""},
         {"placement", order->placement},
-        {"point", order->point},
+        {"hash-key", order->hash_key},
         {"ttl", ttl},
         {RF_GUEST_CHECK_TAG, order->check},
         {RF_GUEST_MARK_TAG, RF_GUEST_MARK},

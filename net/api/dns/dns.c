@@ -29,7 +29,7 @@ static struct rf_dns_members members_of(const struct rf_group *group, const char
     if (key[0] == '\0') {
         return (struct rf_dns_members){group->members, group->members_count, group->in_ring_count};
     }
-    const uint64_t hash = rf_rule_hash(group->rule, key, strlen(key));
+    const uint64_t hash = rf_placement_spec_hash(group->spec, key, strlen(key));
     return (struct rf_dns_members){rf_group_owner(group, hash), 1, 1};
 }
 

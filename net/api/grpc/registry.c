@@ -151,7 +151,7 @@ static void add_version(struct rf_rpc *call, const struct rf_service_context *co
     part.version = rf_protobuf_text(
         rf_version_format((struct rf_version){context->info->instance, group->version}, version));
     part.digest = rf_protobuf_text(digest);
-    part.placement = rf_protobuf_text(group->rule_text);
+    part.placement = rf_protobuf_text(group->spec_text);
     rf_protobuf_add(call, &part.base);
 }
 
@@ -164,9 +164,9 @@ static void add_member(struct rf_rpc *call, const struct rf_member *member, floa
     item.state = rf_protobuf_text(rf_member_state_name(member->state));
     item.weight = member->replicas;
     item.share = (double)share;
-    struct rf_protobuf_name point;
-    if (member->point != NULL) {
-        item.point = rf_protobuf_name(member->point, &point);
+    struct rf_protobuf_name hash_key;
+    if (member->hash_key != NULL) {
+        item.hash_key = rf_protobuf_name(member->hash_key, &hash_key);
     }
     Regfast__V1__MembersResponse part = REGFAST__V1__MEMBERS_RESPONSE__INIT;
     part.n_members = 1;
@@ -214,13 +214,13 @@ void rf_grpc_watch(struct rf_rpc *call, const struct rf_service_context *context
             add_member(call, &group->members[i], 0);
         }
     }
-    for (size_t i = 0; update.base > 0 && i < group->forgotten_count; i++) {
-        if (group->forgotten[i].version > update.base) {
-            add_removed(call, group->forgotten[i].id);
+    for (size_t i = 0; update.base > 0 && i < group->tombstones_count; i++) {
+        if (group->tombstones[i].version > update.base) {
+            add_removed(call, group->tombstones[i].id);
         }
     }
     Regfast__V1__WatchResponse flags = REGFAST__V1__WATCH_RESPONSE__INIT;
-    flags.whole = update.base == 0;
+    flags.snapshot = update.base == 0;
     flags.stale = call->reply.is_stale;
     rf_protobuf_add(call, &flags.base);
 }

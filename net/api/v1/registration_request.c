@@ -54,12 +54,12 @@ static int read_field(const char *name, const json_t *value, struct rf_guest_ord
     char *text = strcmp(name, "addr") == 0        ? order->addr
                  : strcmp(name, "check") == 0     ? order->check
                  : strcmp(name, "placement") == 0 ? order->placement
-                 : strcmp(name, "point") == 0     ? order->point
+                 : strcmp(name, "hash_key") == 0  ? order->hash_key
                                                   : NULL;
     if (text == NULL) {
         return rf_error_set(
             err, -EINVAL,
-            "unknown field %s; allowed are addr, weight, ttl, check, placement and point",
+            "unknown field %s; allowed are addr, weight, ttl, check, placement and hash_key",
             RF_QUOTED(name));
     }
     if (!json_is_string(value)) {
@@ -99,8 +99,8 @@ static int read_body(json_t *body, struct rf_guest_order *order, struct rf_error
             return -EINVAL;
         }
     }
-    struct rf_rule rule;
-    if (order->placement[0] != '\0' && rf_rule_parse(order->placement, &rule, err) < 0) {
+    struct rf_placement_spec spec;
+    if (order->placement[0] != '\0' && rf_placement_spec_parse(order->placement, &spec, err) < 0) {
         return -EINVAL;
     }
     return check_places(order, err);

@@ -38,8 +38,8 @@ static void begin_member(struct rf_writer *out, const struct rf_member *member)
     rf_write_json(out, ",\"state\":", rf_member_state_name(member->state));
     rf_write(out, ",\"weight\":");
     rf_write(out, weight);
-    if (member->point != NULL) {
-        rf_write_json(out, ",\"point\":", member->point);
+    if (member->hash_key != NULL) {
+        rf_write_json(out, ",\"hash_key\":", member->hash_key);
     }
 }
 
@@ -64,7 +64,7 @@ static void write_group_head(struct rf_writer *out, const struct rf_query *query
                              const struct rf_group *group)
 {
     write_version(out, query, group->version, group->digest);
-    rf_write_json(out, ",\"placement\":", group->rule_text);
+    rf_write_json(out, ",\"placement\":", group->spec_text);
 }
 
 /* ---- owners ---- */
@@ -157,9 +157,9 @@ void rf_v1_explain(const struct rf_query *query)
     uint16_t slots[2];
     const size_t count = rf_ring_owners(group->ring, hash, 2, slots);
     char text[RF_POSITION_TEXT_SIZE];
-    rf_placement_format(group->rule.placement, hash, text);
+    rf_placement_format(group->spec.placement, hash, text);
     struct rf_writer *out = reply(query);
-    rf_write_json(out, "{\"placement\":", group->rule_text);
+    rf_write_json(out, "{\"placement\":", group->spec_text);
     rf_write_format(out, ",\"hash\":\"%s\",\"position\":%.6f,\"owner\":", text,
                     (double)hash / 0x1p64);
     write_member(out, group, group->by_slot[slots[0]]);
@@ -227,13 +227,13 @@ static void write_event(struct rf_writer *out, const struct rf_query *query,
     const struct rf_group *group = update->group;
     rf_write_format(out, "id: %s\ndata: {", update->version);
     write_group_head(out, query, group);
-    rf_write_format(out, ",\"whole\":%s,\"stale\":%s,\"removed\":[",
+    rf_write_format(out, ",\"snapshot\":%s,\"stale\":%s,\"removed\":[",
                     update->base == 0 ? "true" : "false",
                     query->call->reply.is_stale ? "true" : "false");
-    for (size_t i = 0; update->base > 0 && i < group->forgotten_count; i++) {
-        if (group->forgotten[i].version > update->base) {
+    for (size_t i = 0; update->base > 0 && i < group->tombstones_count; i++) {
+        if (group->tombstones[i].version > update->base) {
             rf_write_comma(out);
-            rf_write_json(out, "", group->forgotten[i].id);
+            rf_write_json(out, "", group->tombstones[i].id);
         }
     }
     rf_write(out, "],\"members\":[");

@@ -180,7 +180,7 @@ struct matches {
 static void parse_matches(struct run *run, struct matches *matches)
 {
     const uint64_t head_max = RF_WIRE_REQUEST_SIZE_MAX - RF_WIRE_HEADER_SIZE;
-    struct rf_rule rule = {0};
+    struct rf_placement_spec spec = {0};
     const uint8_t *at = run->in + run->consumed;
     const uint8_t *end = run->in + run->in_size;
     size_t count = 0;
@@ -195,11 +195,11 @@ static void parse_matches(struct run *run, struct matches *matches)
         }
         if (count == 0) {
             const struct rf_group *group = find_group(run, request.group);
-            rule = group != NULL ? group->rule : rule;
+            spec = group != NULL ? group->spec : spec;
         } else if (!is_group_of_last(run, request.group)) {
             break;
         }
-        matches->hashes[count] = rf_rule_hash(rule, request.key.data, request.key.size);
+        matches->hashes[count] = rf_placement_spec_hash(spec, request.key.data, request.key.size);
         matches->request_ids[count] = rf_load_le32(at + 8);
         at += RF_WIRE_HEADER_SIZE + payload_size;
         matches->ends[count] = (size_t)(at - run->in);
@@ -234,7 +234,7 @@ static size_t reply_owners(struct run *run, const struct matches *matches)
     for (size_t i = 0; i < count; i++) {
         uint8_t *out = out_at(run); /* not in *run, which every store through it might change */
         const uint8_t *end = run->out + run->out_size;
-        for (; i < count && end - out >= RF_WIRE_MATCH_REPLY_SHORT_ROOM; i++) {
+        for (; i < count && end - out >= RF_WIRE_MATCH_REPLY_SHORT_CAPACITY; i++) {
             const struct rf_wire_owner_short *owner = &owners[slots[i]];
             if (RF_UNLIKELY(owner->size == 0)) {
                 break;
@@ -304,13 +304,13 @@ static bool add_owners(struct rf_wire_list *list, const struct rf_group *group,
 }
 
 /* Takes up to KEYS_AT_ONCE keys and hashes them. Returns how many; stops before one that is cut. */
-static size_t hash_keys(struct rf_rule rule, struct rf_wire_cursor *keys, const uint8_t *end,
-                        uint64_t hashes[KEYS_AT_ONCE])
+static size_t hash_keys(struct rf_placement_spec spec, struct rf_wire_cursor *keys,
+                        const uint8_t *end, uint64_t hashes[KEYS_AT_ONCE])
 {
     struct rf_slice key;
     size_t count = 0;
     while (count < KEYS_AT_ONCE && keys->left > 0 && rf_wire_keys_take(keys, end, &key)) {
-        hashes[count++] = rf_rule_hash(rule, key.data, key.size);
+        hashes[count++] = rf_placement_spec_hash(spec, key.data, key.size);
     }
     return count;
 }
@@ -350,7 +350,7 @@ static enum answer answer_match_many(struct run *run, const struct request *requ
     while (many.keys.left > 0) {
         uint64_t hashes[KEYS_AT_ONCE];
         uint16_t slots[KEYS_AT_ONCE];
-        size_t count = hash_keys(group->rule, &many.keys, many.keys_end, hashes);
+        size_t count = hash_keys(group->spec, &many.keys, many.keys_end, hashes);
         if (count == 0) {
             return refuse_match_many(run, request);
         }
@@ -384,7 +384,7 @@ static enum answer answer_owners(struct run *run, const struct request *request)
         return reply_not_found(run, &request->header, group);
     }
     uint16_t slots[RF_WIRE_OWNERS_MAX];
-    uint64_t hash = rf_rule_hash(group->rule, owners.key.data, owners.key.size);
+    uint64_t hash = rf_placement_spec_hash(group->spec, owners.key.data, owners.key.size);
     size_t count = rf_ring_owners(group->ring, hash, owners.count, slots);
     size_t need = RF_WIRE_OWNERS_REPLY_SIZE_MAX(count);
     struct rf_wire_list list;
@@ -459,7 +459,7 @@ static enum answer answer_members(struct run *run, const struct request *request
     struct rf_wire_list list;
     if (rf_wire_members_reply_begin(&list, out_at(run), page_room(run), request->header.request_id,
                                     group->version, group->digest,
-                                    rf_slice_text(group->rule_text)) < 0) {
+                                    rf_slice_text(group->spec_text)) < 0) {
         return no_room(run, RF_WIRE_PAGE_SIZE_MAX);
     }
     size_t i = first_after(group->members, group->members_count, members.after, member_id_at);
@@ -496,7 +496,7 @@ static enum answer answer_groups(struct run *run, const struct request *request)
                                             .in_ring_count = (uint32_t)group->in_ring_count,
                                             .version = group->version,
                                             .digest = group->digest,
-                                            .placement = rf_slice_text(group->rule_text)};
+                                            .placement = rf_slice_text(group->spec_text)};
         code = rf_wire_groups_reply_add(&list, &entry);
     }
     return end_page(run, &list, code < 0);

@@ -6,8 +6,8 @@
 #include "core/base/assert.h"
 
 /* All forgotten ids go into the first page, with room to spare. */
-enum { FORGOTTEN_SIZE_MAX = RF_FORGOTTEN_MAX * (2 + RF_NAME_SIZE_MAX) };
-static_assert(RF_WIRE_HEADER_SIZE + 28 + RF_RULE_TEXT_SIZE + FORGOTTEN_SIZE_MAX + 1 +
+enum { FORGOTTEN_SIZE_MAX = RF_TOMBSTONES_MAX * (2 + RF_NAME_SIZE_MAX) };
+static_assert(RF_WIRE_HEADER_SIZE + 28 + RF_PLACEMENT_SPEC_TEXT_SIZE + FORGOTTEN_SIZE_MAX + 1 +
                       RF_WIRE_OWNER_SIZE_MAX + 4 + RF_NAME_SIZE_MAX <=
                   RF_WIRE_PAGE_SIZE_MAX,
               "a page gets beyond the forgotten ones");
@@ -25,23 +25,23 @@ static void begin_list(struct rf_watch_cursor *cursor, const struct rf_group *gr
 /* Decides what the next page begins with. Returns whether that page is `whole`. */
 static bool choose_list(struct rf_watch_cursor *cursor, const struct rf_group *group)
 {
-    if (cursor->is_under_way && rf_group_knows_since(group, cursor->target)) {
+    if (cursor->is_under_way && rf_group_has_delta_since(group, cursor->target)) {
         return false;
     }
     /* An update that cannot be ended, since what happened after its first page is not known any
      * more, leaves the watcher with a part of something. */
-    bool is_whole =
-        cursor->is_under_way || cursor->is_absent || !rf_group_knows_since(group, cursor->version);
-    begin_list(cursor, group, is_whole ? 0 : cursor->version);
-    return is_whole;
+    bool is_snapshot = cursor->is_under_way || cursor->is_absent ||
+                       !rf_group_has_delta_since(group, cursor->version);
+    begin_list(cursor, group, is_snapshot ? 0 : cursor->version);
+    return is_snapshot;
 }
 
 static int add_forgotten(struct rf_wire_list *list, const struct rf_group *group, uint64_t base)
 {
     int code = 0;
-    for (size_t i = 0; code == 0 && i < group->forgotten_count; i++) {
-        if (group->forgotten[i].version > base) {
-            code = rf_wire_watch_reply_add_forgotten(list, rf_slice_text(group->forgotten[i].id));
+    for (size_t i = 0; code == 0 && i < group->tombstones_count; i++) {
+        if (group->tombstones[i].version > base) {
+            code = rf_wire_watch_reply_add_removed(list, rf_slice_text(group->tombstones[i].id));
         }
     }
     return code;
@@ -112,11 +112,11 @@ static size_t encode_absent(struct rf_watch_cursor *cursor, const struct rf_cata
                             uint64_t instance, uint32_t request_id, uint8_t *out, size_t out_size)
 {
     struct rf_wire_list list;
-    const struct rf_wire_watch_head head = {.instance = instance,
-                                            .version = catalog->version,
-                                            .is_whole = true,
-                                            .placement =
-                                                rf_slice_text(RF_RULE_TEXT(catalog->default_rule))};
+    const struct rf_wire_watch_head head = {
+        .instance = instance,
+        .version = catalog->version,
+        .is_snapshot = true,
+        .placement = rf_slice_text(RF_PLACEMENT_SPEC_TEXT(catalog->default_spec))};
     if (rf_wire_watch_reply_begin(&list, out, out_size, request_id, &head) < 0) {
         return 0;
     }
@@ -138,8 +138,8 @@ size_t rf_watch_page_encode(struct rf_watch_cursor *cursor, const struct rf_grou
     const struct rf_wire_watch_head head = {.instance = instance,
                                             .version = group->version,
                                             .digest = group->digest,
-                                            .is_whole = choose_list(cursor, group),
-                                            .placement = rf_slice_text(group->rule_text)};
+                                            .is_snapshot = choose_list(cursor, group),
+                                            .placement = rf_slice_text(group->spec_text)};
     struct rf_wire_list list;
     int code = rf_wire_watch_reply_begin(&list, out, room, request_id, &head);
     if (code == 0) {

@@ -127,7 +127,7 @@ uint64_t rf_sim_digest(const struct rf_sim *sim, size_t index)
             sum += rf_digest_member(&member);
         }
     }
-    return rf_digest_catalog(RF_RULE(RF_PLACEMENT_V1), sum);
+    return rf_digest_catalog(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), sum);
 }
 
 /* Of the same members by other means: each name with its metadata, in any order. */

@@ -189,7 +189,7 @@ class TestStreams:
     def test_watch_starts_with_the_whole_group(self, channel):
         for since in "", "0123456789abcdef-1":
             first = channel.start(V1 + "Watch", {"group": "big", "since": since}).next()
-            assert (first["whole"], len(first["members"])) == (True, len(BIG))
+            assert (first["snapshot"], len(first["members"])) == (True, len(BIG))
 
     def test_health_watch_of_an_unknown_service(self, channel):
         assert channel.start(HEALTH + "Watch", {"service": "X"}).next() == {"status": "SERVICE_UNKNOWN"}
@@ -242,7 +242,7 @@ class TestTransport:
         """Each one is a RST_STREAM, and the registry reads them all at once."""
         group = f"after-{channel.client}"
         watch = channel.start(V1 + "Watch", {"group": group})
-        assert watch.next()["whole"]
+        assert watch.next()["snapshot"]
         with registry.paused():
             for _ in range(4):
                 for call in [channel.start("/R/Match", ALICE, timeout_ms=300) for _ in range(300)]:
@@ -268,7 +268,7 @@ class TestLife:
         while True:
             change = watch.next()
             assert isinstance(change, dict), change
-            for name in list(known) if change.get("whole") else change.get("removed", []):
+            for name in list(known) if change.get("snapshot") else change.get("removed", []):
                 del known[name]
             known.update({member["id"]: member["state"] for member in change.get("members", [])})
             if known == expected:

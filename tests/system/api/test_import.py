@@ -82,8 +82,8 @@ class TestLists(Case):
             ("-placement ketama:sha1 -servers a", "fnv1a_64"), ("-placement nginx -servers a,a", "'a' is listed twice"),
             ("-placement nginx -servers a=410", "0..409"), ("-placement v1 -servers a=0", "all weights are 0"),
             ("-placement ketama_plain -servers a=656", "0..655"),
-            ("-placement nginx -servers =2", "1..255"), ("-placement haproxy -servers a@1,b@1", "has the point '1'"),
-            ("-placement ketama -servers a@b=2", "=WEIGHT before @POINT"), ("-placement nginx -servers ,", "-servers"),
+            ("-placement nginx -servers =2", "1..255"), ("-placement haproxy -servers a@1,b@1", "has the hash key '1'"),
+            ("-placement ketama -servers a@b=2", "=WEIGHT before @HASH_KEY"), ("-placement nginx -servers ,", "-servers"),
         ]:
             run = self.regfast("match", *arguments.split(), "key")
             assert (run.returncode, run.stdout) == (2, ""), arguments
@@ -96,7 +96,7 @@ class TestFiles(Case):
         assert [(pool["name"], pool["moves_share"]) for pool in pools] == \
             [("cache", 0), ("broken", None), ("modulo", 0.375), ("turns", None)]
         assert pools[0]["placement"] == rule
-        assert ["{addr} {point} {weight} {state}".format(**server) for server in pools[0]["servers"]] == servers
+        assert ["{addr} {hash_key} {weight} {state}".format(**server) for server in pools[0]["servers"]] == servers
 
     def test_nginx_is_read_past_its_mistakes(self):
         self.check_sample(
@@ -186,7 +186,7 @@ class TestPrograms(Case):
         return self.ask(pool, "HEAD / HTTP/1.1\r\nHost: a\r\nKey: %s\r\n\r\n", b"\r\n", "^owner: (.*)")
 
     def check(self, pool, field, owners):
-        servers = [f"{s[field]}={s['weight']}@{s['point']}" for s in pool["servers"] if s["state"] == "up"]
+        servers = [f"{s[field]}={s['weight']}@{s['hash_key']}" for s in pool["servers"] if s["state"] == "up"]
         assert pool["moves_share"] == 0
         assert self.differences(pool["placement"], servers, KEYS, owners) == 0, pool["placement"]
 

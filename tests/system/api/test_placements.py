@@ -132,7 +132,7 @@ class TestPlacements:
             *(f"server {name} {servers[name].addr} weight {WEIGHTS[name]} check inter 1s fall 2" for name in WEIGHTS), ""]))
         need("haproxy")
         proxy = self.cluster.start("haproxy", "-db", "-f", config)
-        members = {name: self.member(name, servers[name].addr, "haproxy", "-point", str(number))
+        members = {name: self.member(name, servers[name].addr, "haproxy", "-hash-key", str(number))
                    for number, name in enumerate(WEIGHTS, 1)}
         until(lambda: listens(socket.AF_UNIX, self.front), "HAProxy listens")
         self.assert_as_proxy("abc")
@@ -143,16 +143,16 @@ class TestPlacements:
 
     def test_what_if_counts_the_points_of_all_again(self):
         rule = "ketama:fnv1a_64:tag={}"
-        self.member("a", "10.0.0.1:11211", rule, "-point", "alpha")
+        self.member("a", "10.0.0.1:11211", rule, "-hash-key", "alpha")
         self.member("c", "10.0.0.3:11211", rule)
-        assert "write -add b@POINT" in self.regfast("what-if", "web", "-add", "b", code=2)
+        assert "write -add b@HASH_KEY" in self.regfast("what-if", "web", "-add", "b", code=2)
         what_if = self.regfast("what-if", "-json", "web", "-add", "b:2@10.0.0.2:11211")
         heavy = self.member("b", "10.0.0.2:11211", rule)
         self.assert_shares(what_if, self.shares())
         assert self.owners([f"x{{{url}}}" for url in URLS[:50]]) == self.owners(URLS[:50])
         for group in self.registry.get("/v1/groups/web"), json.loads(self.regfast("members", "-json", "web")):
             assert group["placement"] == rule
-            assert [(member["weight"], member["point"]) for member in group["members"]] == \
+            assert [(member["weight"], member["hash_key"]) for member in group["members"]] == \
                 [(1, "alpha"), (2, "10.0.0.2:11211"), (1, "10.0.0.3:11211")]
         self.leave_as_foretold("b", heavy)
 

@@ -50,7 +50,7 @@ static const char *expected_owner(const char *group, const void *key, size_t key
     const struct rf_catalog *catalog = rf_catalog_of(rf_publisher_current(&served.publisher));
     const struct rf_group *found = rf_catalog_group(catalog, group, strlen(group));
     assert_non_null(found);
-    uint64_t hash = rf_rule_hash(catalog->default_rule, key, key_size);
+    uint64_t hash = rf_placement_spec_hash(catalog->default_spec, key, key_size);
     const struct rf_member *owner = rf_group_owner(found, hash);
     return owner != NULL ? owner->id : "nobody";
 }

@@ -271,7 +271,7 @@ async def test_a_cancelled_member_drains_while_the_loop_runs(regfast, register, 
     async with watch_web() as web:
         has_joined, task = asyncio.Event(), asyncio.create_task(serve())
         assert (await next_change(web)).joined == (regfast.Member("a", "a:80", 7, regfast.MemberState.ALIVE),)
-        assert web.holders("k") == regfast.Holders(web.members().digest, web.match("k"), None)
+        assert web.replica_set("k") == regfast.ReplicaSet(web.members().digest, web.match("k"), None)
         await has_joined.wait()
         task.cancel()
         assert (await next_change(web)).changed[0].state is regfast.MemberState.DRAINING
@@ -338,7 +338,7 @@ async def test_blocks_without_a_registry(regfast, register):
 
 
 @quick
-@pytest.mark.parametrize("name, value", [("placement", "nowhere"), ("point", "p" * 999)], ids=["placement", "point"])
+@pytest.mark.parametrize("name, value", [("placement", "nowhere"), ("hash_key", "p" * 999)], ids=["placement", "hash_key"])
 def test_options_reach_the_library(regfast, register, name, value):
     with pytest.raises(regfast.Error, match=name), register("a", **{name: value}):
         pytest.fail("entered")

@@ -72,7 +72,7 @@ static void eventually(bool (*is_so)(const struct regfast_watch_status *status))
         if (served_now_ms() > end_ms) {
             fail_msg("state %u, updates %llu, refused %llu, full copies %llu, of '%s'", now.state,
                      (unsigned long long)now.updates, (unsigned long long)now.refused,
-                     (unsigned long long)now.full_copies, now.server);
+                     (unsigned long long)now.resyncs, now.server);
         }
         (void)regfast_watch_wait(watch, now.updates, 10, error, sizeof(error));
     }
@@ -162,7 +162,7 @@ static void watch_knows_what_the_registry_knows_and_what_changes(void **state)
     regfast_member_list_free(list);
     regfast_member_list_free(asked);
     assert_string_equal(status().server, first.addr);
-    assert_int_equal(status().full_copies, 0);
+    assert_int_equal(status().resyncs, 0);
 
     put_two_more(&first);
     eventually(has_five_alive);
@@ -498,8 +498,11 @@ static void pretend_to_tell(int fd, enum manner manner)
 {
     uint8_t out[1024];
     struct rf_wire_list list;
-    const struct rf_wire_watch_head head = {
-        .instance = 7, .version = 1, .digest = 42, .is_whole = true, .placement = RF_SLICE("v1")};
+    const struct rf_wire_watch_head head = {.instance = 7,
+                                            .version = 1,
+                                            .digest = 42,
+                                            .is_snapshot = true,
+                                            .placement = RF_SLICE("v1")};
     const struct rf_wire_member member = {
         {RF_SLICE("web-1"), RF_SLICE("a:1")}, 1, RF_MEMBER_ALIVE, {0}};
     struct rf_wire_watch_head empty = head;
@@ -621,7 +624,7 @@ static void watch_leaves_a_registry_whose_digest_is_wrong_and_counts_it(void **s
         assert_int_equal(regfast_watch_wait(watch, 0, 500, error, sizeof(error)), -ETIMEDOUT);
         assert_true(served_now_ms() < end_ms);
     } while (strstr(error, "digest") == NULL);
-    assert_true(status().full_copies > 0);
+    assert_true(status().resyncs > 0);
     /* Not as often as the processor can: it rests longer and longer. */
     assert_true(atomic_load(&pretender.accepted_count) < 100);
     regfast_close(client);

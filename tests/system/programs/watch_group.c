@@ -36,7 +36,7 @@ static void print_page(const struct rf_wire_watch_reply *page)
     struct rf_wire_change change;
     while (rf_wire_watch_next(&changes, &change)) {
         const struct rf_slice id = change.member.owner.id;
-        if (change.is_forgotten) {
+        if (change.is_removed) {
             printf("%.*s forgotten\n", (int)id.size, (const char *)id.data);
         } else {
             printf("%.*s %d\n", (int)id.size, (const char *)id.data, (int)change.member.state);

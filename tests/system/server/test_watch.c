@@ -103,7 +103,7 @@ static uint64_t page_digest(const struct rf_wire_watch_reply *reply, const char 
         char id[RF_NAME_SIZE_MAX + 1] = {0};
         char addr[RF_NAME_SIZE_MAX + 1] = {0};
         const struct rf_wire_member *member = &change_of.member;
-        assert_false(change_of.is_forgotten);
+        assert_false(change_of.is_removed);
         memcpy(id, member->owner.id.data, member->owner.id.size);
         memcpy(addr, member->owner.addr.data, member->owner.addr.size);
         const struct rf_member as_member = {
@@ -118,14 +118,14 @@ static void watcher_is_told_at_once_and_then_what_changes(void **state)
     (void)state;
     int fd = connect_watch("web", 0, 0);
     struct rf_wire_watch_reply reply = take_page(fd, 1);
-    assert_true(reply.head.is_whole && !reply.more);
+    assert_true(reply.head.is_snapshot && !reply.more);
     assert_int_equal(reply.count, SAMPLE_WEB_COUNT);
     assert_true(reply.head.digest == group_now("web")->digest);
     assert_true(reply.head.digest == page_digest(&reply, "web"));
     for (uint32_t i = 0; i < 3; i++) {
         uint64_t version = change("web-9", 50 + i);
         reply = take_page(fd, 1);
-        assert_false(reply.head.is_whole);
+        assert_false(reply.head.is_snapshot);
         assert_int_equal(reply.count, 1);
         assert_int_equal(reply.head.version, version);
         assert_true(reply.head.digest == group_now("web")->digest);
@@ -136,7 +136,7 @@ static void watcher_is_told_at_once_and_then_what_changes(void **state)
     struct rf_wire_change gone;
     assert_int_equal(reply.count, 1);
     assert_true(rf_wire_watch_next(&reply.changes, &gone));
-    assert_true(gone.is_forgotten);
+    assert_true(gone.is_removed);
     close(fd);
     assert_true(test_info(&server, "watch_pages") >= 5);
     assert_true(test_info(&server, "watch_bytes") > 0);
@@ -148,21 +148,21 @@ static void watcher_of_a_group_that_does_not_exist_is_told_when_it_does(void **s
     (void)state;
     int fd = connect_watch("new", 0, 0);
     struct rf_wire_watch_reply reply = take_page(fd, 1);
-    assert_true(reply.head.is_whole && reply.head.digest == 0 && reply.count == 0);
+    assert_true(reply.head.is_snapshot && reply.head.digest == 0 && reply.count == 0);
     sample_put(table, "new", "new-1", "10.0.2.1:80", 1, RF_MEMBER_ALIVE);
     publish();
     reply = take_page(fd, 1);
-    assert_true(reply.head.is_whole && reply.count == 1);
+    assert_true(reply.head.is_snapshot && reply.count == 1);
     assert_int_equal(rf_member_table_remove(table, "new-1"), 1);
     publish();
     reply = take_page(fd, 1);
-    assert_true(reply.head.is_whole && reply.head.digest == 0 && reply.count == 0);
+    assert_true(reply.head.is_snapshot && reply.head.digest == 0 && reply.count == 0);
     close(fd);
 }
 
 static bool page_is_absent(const struct rf_wire_watch_reply *reply)
 {
-    return reply->head.is_whole && reply->head.digest == 0 && reply->count == 0;
+    return reply->head.is_snapshot && reply->head.digest == 0 && reply->count == 0;
 }
 
 /* Its end may be the first change since somebody watches. */
@@ -199,7 +199,7 @@ static void large_group_comes_in_pages(void **state)
     struct rf_wire_watch_reply reply;
     do {
         reply = take_page(fd, 1);
-        assert_int_equal(reply.head.is_whole, count == 0);
+        assert_int_equal(reply.head.is_snapshot, count == 0);
         digest += page_digest(&reply, "big");
         count += reply.count;
     } while (reply.more);
@@ -449,16 +449,16 @@ static void watch_resumes_only_where_its_version_was_counted(void **state)
     close(fd);
     fd = connect_watch("web", head.instance, head.version);
     struct rf_wire_watch_reply reply = take_page(fd, 1); /* nothing new: that is said */
-    assert_true(!reply.head.is_whole && reply.count == 0 && reply.head.version == head.version);
+    assert_true(!reply.head.is_snapshot && reply.count == 0 && reply.head.version == head.version);
     close(fd);
     uint64_t version = change("web-9", 5);
     fd = connect_watch("web", head.instance, head.version);
     reply = take_page(fd, 1);
-    assert_true(!reply.head.is_whole && reply.count == 1 && reply.head.version == version);
+    assert_true(!reply.head.is_snapshot && reply.count == 1 && reply.head.version == version);
     close(fd);
     fd = connect_watch("web", head.instance + 2, head.version);
     reply = take_page(fd, 1);
-    assert_true(reply.head.is_whole && reply.count == SAMPLE_WEB_COUNT + 1);
+    assert_true(reply.head.is_snapshot && reply.count == SAMPLE_WEB_COUNT + 1);
     close(fd);
 }
 

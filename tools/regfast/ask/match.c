@@ -25,7 +25,7 @@ struct batch {
     const struct cli_options *options;
     const char *group;
     struct rf_ring *ring; /* of -servers, instead of a group */
-    struct rf_rule rule;
+    struct rf_placement_spec spec;
     json_t *matches;       /* NULL without -json */
     bool is_for_people;    /* standard output is a terminal */
     struct rf_table table; /* then */
@@ -58,7 +58,8 @@ static void print_match(struct batch *batch, size_t index)
 
 static void print_server(struct batch *batch, const struct regfast_key *key)
 {
-    uint16_t slot = rf_ring_owner(batch->ring, rf_rule_hash(batch->rule, key->data, key->size));
+    uint16_t slot =
+        rf_ring_owner(batch->ring, rf_placement_spec_hash(batch->spec, key->data, key->size));
     const char *server = rf_ring_member(batch->ring, slot)->id;
     if (batch->is_for_people) {
         rf_table_add(&batch->table, "%.*s", (int)key->size, (const char *)key->data);
@@ -190,17 +191,18 @@ static int match_servers(struct batch *batch)
     if (options->registration.placement == NULL) {
         return rf_cli_fail(-EINVAL, "match: -servers needs -placement, for example nginx");
     }
-    if (rf_rule_parse(options->registration.placement, &batch->rule, &err) < 0) {
+    if (rf_placement_spec_parse(options->registration.placement, &batch->spec, &err) < 0) {
         return rf_cli_fail(err.code, "%s", err.text);
     }
-    if (rf_server_list_build(batch->rule, options->servers, &batch->ring, &err) < 0) {
+    if (rf_server_list_build(batch->spec, options->servers, &batch->ring, &err) < 0) {
         return rf_cli_fail(err.code, "option -servers: %s", err.text);
     }
     batch->table = (struct rf_table){RF_TABLE(server_columns)};
     int status = match_all(batch, options->arguments_count, options->arguments);
     if (status == CLI_OK && options->json) {
-        status = rf_cli_print_json(json_pack("{s:s, s:O}", "placement", RF_RULE_TEXT(batch->rule),
-                                             "matches", batch->matches));
+        status = rf_cli_print_json(json_pack("{s:s, s:O}", "placement",
+                                             RF_PLACEMENT_SPEC_TEXT(batch->spec), "matches",
+                                             batch->matches));
     }
     return status;
 }

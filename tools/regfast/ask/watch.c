@@ -115,7 +115,7 @@ static int print_state(const struct watcher *watcher, const struct regfast_watch
 static bool is_equal(const struct regfast_member *a, const struct regfast_member *b)
 {
     return strcmp(a->addr, b->addr) == 0 && a->weight == b->weight && a->state == b->state &&
-           rf_text_is_equal(a->point, b->point);
+           rf_text_is_equal(a->hash_key, b->hash_key);
 }
 
 /* Both are by id. */

@@ -16,7 +16,7 @@ struct settings {
     const char *balance; /* the whole line, as is hash_type */
     const char *hash_type;
     enum pool_method method; /* if hash-type is consistent */
-    struct rf_rule rule;
+    struct rf_placement_spec spec;
     bool is_consistent;
     bool is_by_uri;
     bool is_bounded;
@@ -87,7 +87,7 @@ static void read_options(struct reader *reader, size_t first, struct pool_server
             (void)rf_pools_number(pools, word, reader->words[++i], 0, WEIGHT_MAX, &server->weight);
         } else if (strcmp(word, "id") == 0) {
             if (rf_pools_number(pools, word, reader->words[++i], 1, INT32_MAX, &id)) {
-                server->point = rf_pools_text(pools, "%u", id);
+                server->hash_key = rf_pools_text(pools, "%u", id);
             }
         } else if (RF_IS_ONE_OF(word, "backup no-backup")) {
             server->is_backup = strcmp(word, "backup") == 0;
@@ -140,7 +140,7 @@ static void read_template(struct reader *reader)
     }
     rf_pool_note(pools->open,
                  "DNS fills the servers of a server-template in any order. Ask "
-                 "HAProxy 'show servers state' which address has which POINT (srv_id).");
+                 "HAProxy 'show servers state' which address has which HASH_KEY (srv_id).");
 }
 
 /* ---- settings ---- */
@@ -168,12 +168,12 @@ static void read_hash_type(struct reader *reader)
     struct settings *section = reader->section;
     section->hash_type = rf_pools_join(reader->pools, reader->words, reader->count);
     section->is_consistent = strcmp(reader->words[1], "consistent") == 0;
-    const char *rule = "haproxy";
+    const char *spec = "haproxy";
     for (size_t i = 2; section->is_consistent && i < reader->count; i++) {
-        rule = rf_pools_text(reader->pools, "%s:%s", rule, reader->words[i]);
+        spec = rf_pools_text(reader->pools, "%s:%s", spec, reader->words[i]);
     }
     if (!RF_IS_ONE_OF(reader->words[1], "consistent map-based") ||
-        rf_rule_parse(rule, &section->rule, NULL) < 0) {
+        rf_placement_spec_parse(spec, &section->spec, NULL) < 0) {
         rf_pools_complain(reader->pools,
                           "%s: expected map-based, or consistent [sdbm|djb2|wt6|crc32 [avalanche]]",
                           RF_QUOTED(section->hash_type));
@@ -222,7 +222,7 @@ static void note_exceptions(struct pool *pool, const struct settings *section)
 static void end_backend(struct pools *pools, const struct settings *section)
 {
     struct pool *pool = pools->open;
-    pool->rule = section->rule;
+    pool->spec = section->spec;
     pool->method = section->method;
     pool->setting = section->balance;
     pool->has_problems |= section->has_problems;
@@ -266,7 +266,7 @@ static void begin_section(struct reader *reader)
     static const struct settings built_in = {
         .balance = "no 'balance'",
         .hash_type = "hash-type map-based",
-        .rule = {.placement = RF_PLACEMENT_HAPROXY},
+        .spec = {.placement = RF_PLACEMENT_HAPROXY},
         .server = {.weight = 1},
     };
     const bool is_defaults = strcmp(reader->words[0], "defaults") == 0;

@@ -13,7 +13,7 @@ enum { PROSE_WIDTH = 80 };
 
 static const struct rf_column columns[] = {{"SERVER", RF_TEXT},
                                            {"ADDR", RF_TEXT},
-                                           {"POINT", RF_WHOLE},
+                                           {"HASH_KEY", RF_WHOLE},
                                            {"WEIGHT", RF_NUMBER},
                                            {"STATE", RF_WHOLE}};
 
@@ -37,13 +37,13 @@ static int print_servers(const struct pool *pool)
     for (const struct pool_server *server = pool->servers; server != NULL; server = server->next) {
         rf_table_add(&table, "%s", server->name);
         rf_table_add(&table, "%s", server->addr);
-        rf_table_add(&table, "%s", server->point);
+        rf_table_add(&table, "%s", server->hash_key);
         rf_table_add(&table, "%u", server->weight);
         rf_table_add(&table, "%s", state_of(server));
     }
-    const char *quote = pool->rule.hash_tag[0] != '\0' ? "'" : "";
-    rf_cli_print("Register with: -placement %s%s%s -point POINT -weight WEIGHT\n", quote,
-                 RF_RULE_TEXT(pool->rule), quote);
+    const char *quote = pool->spec.hash_tag[0] != '\0' ? "'" : "";
+    rf_cli_print("Register with: -placement %s%s%s -hash-key HASH_KEY -weight WEIGHT\n", quote,
+                 RF_PLACEMENT_SPEC_TEXT(pool->spec), quote);
     return rf_cli_print_table(&table);
 }
 
@@ -79,20 +79,20 @@ static json_t *json_pool(const struct pool *pool, struct pool_moves moves)
     for (const struct pool_server *server = pool->servers; server != NULL; server = server->next) {
         servers = append(servers, json_pack("{s:o, s:o, s:o, s:I, s:s}", "name",
                                             rf_cli_json_name(server->name), "addr",
-                                            rf_cli_json_name(server->addr), "point",
-                                            rf_cli_json_name(server->point), "weight",
+                                            rf_cli_json_name(server->addr), "hash_key",
+                                            rf_cli_json_name(server->hash_key), "weight",
                                             (json_int_t)server->weight, "state", state_of(server)));
     }
     json_t *notes = json_array();
     for (size_t i = 0; pool->notes[i] != NULL; i++) {
         notes = append(notes, json_string(pool->notes[i]));
     }
-    return json_pack("{s:o, s:o, s:I, s:o, s:s, s:o, s:s, s:o, s:o}", "name",
-                     rf_cli_json_name(pool->name), "file", rf_cli_json_name(pool->line.file),
-                     "line", (json_int_t)pool->line.number, "setting",
-                     rf_cli_json_name(pool->setting), "placement", RF_RULE_TEXT(pool->rule),
-                     "moves_share", moves.share < 0 ? json_null() : json_real(moves.share),
-                     "verdict", moves.text, "servers", servers, "notes", notes);
+    return json_pack(
+        "{s:o, s:o, s:I, s:o, s:s, s:o, s:s, s:o, s:o}", "name", rf_cli_json_name(pool->name),
+        "file", rf_cli_json_name(pool->line.file), "line", (json_int_t)pool->line.number, "setting",
+        rf_cli_json_name(pool->setting), "placement", RF_PLACEMENT_SPEC_TEXT(pool->spec),
+        "moves_share", moves.share < 0 ? json_null() : json_real(moves.share), "verdict",
+        moves.text, "servers", servers, "notes", notes);
 }
 
 static int print_json(struct pools *pools, const struct pool_format *format)

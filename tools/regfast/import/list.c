@@ -11,11 +11,11 @@
 static void read_server(struct pools *pools, enum rf_placement placement, const char *text)
 {
     const bool is_by_id = rf_placement_is_by_id(placement);
-    const char *point = rf_pools_cut_last(pools, &text, '@');
+    const char *hash_key = rf_pools_cut_last(pools, &text, '@');
     const char *weight = rf_pools_cut_last(pools, &text, '=');
     struct pool_server server = {.name = text,
                                  .addr = text,
-                                 .point = point != NULL ? point : text,
+                                 .hash_key = hash_key != NULL ? hash_key : text,
                                  .weight = is_by_id ? RF_REPLICAS_DEFAULT : 1};
     if (weight != NULL) { /* a greater weight would be cut: not the program's answer */
         uint32_t max = placement == RF_PLACEMENT_HAPROXY ? 256 : RF_REPLICAS_MAX;
@@ -26,12 +26,12 @@ static void read_server(struct pools *pools, enum rf_placement placement, const 
         }
         (void)rf_pools_number(pools, "weight", weight, 0, max, &server.weight);
     }
-    if (point != NULL && strchr(point, '=') != NULL && weight == NULL) {
-        rf_pools_complain(pools, "server %s: write =WEIGHT before @POINT", RF_QUOTED(text));
+    if (hash_key != NULL && strchr(hash_key, '=') != NULL && weight == NULL) {
+        rf_pools_complain(pools, "server %s: write =WEIGHT before @HASH_KEY", RF_QUOTED(text));
     }
-    if (placement == RF_PLACEMENT_HAPROXY && point == NULL &&
+    if (placement == RF_PLACEMENT_HAPROXY && hash_key == NULL &&
         text[strspn(text, "0123456789")] != '\0') {
-        server.point = NULL;
+        server.hash_key = NULL;
     }
     rf_pools_add(pools, server);
 }
@@ -62,25 +62,26 @@ static int build(struct pools *pools, const struct pool *pool, struct rf_ring **
     for (const struct pool_server *server = pool->servers; server != NULL; server = server->next) {
         const uint32_t count = *counts++;
         if (count > 0) {
-            members[members_count++] = (struct rf_ring_member){server->name, count, server->point};
+            members[members_count++] =
+                (struct rf_ring_member){server->name, count, server->hash_key};
         }
     }
     if (members_count == 0) {
         return rf_error_set(err, -EINVAL, "all weights are 0; one server must have more");
     }
-    return rf_ring_build(pool->rule.placement, members, members_count, ret_ring, err);
+    return rf_ring_build(pool->spec.placement, members, members_count, ret_ring, err);
 }
 
-int rf_server_list_build(struct rf_rule rule, const char *list, struct rf_ring **ret_ring,
+int rf_server_list_build(struct rf_placement_spec spec, const char *list, struct rf_ring **ret_ring,
                          struct rf_error *err)
 {
     struct pools pools = {.room = POOLS_ROOM};
-    struct pool *pool = rf_pools_begin(&pools, "", rule.placement);
+    struct pool *pool = rf_pools_begin(&pools, "", spec.placement);
     if (pool == NULL) {
         return rf_error_set(err, -ENOMEM, "out of memory");
     }
-    pool->rule = rule;
-    int code = read_list(&pools, rule.placement, list, err);
+    pool->spec = spec;
+    int code = read_list(&pools, spec.placement, list, err);
     if (code == 0) {
         code = build(&pools, pool, ret_ring, err);
     }

@@ -39,7 +39,7 @@ static void make_points(const struct pool *pool, uint64_t *scratch, struct point
 {
     uint32_t count = 0;
     for (const struct pool_server *server = pool->servers; server != NULL; server = server->next) {
-        rf_placement_points(RF_PLACEMENT_NGINX, server->point, 0, count_points(server), scratch);
+        rf_placement_points(RF_PLACEMENT_NGINX, server->hash_key, 0, count_points(server), scratch);
         for (size_t i = 0; i < count_points(server); i++, count++) {
             ret_points[count] = (struct point){server, (uint32_t)(scratch[i] >> 32), count,
                                                !server->is_down && i < RF_REPLICAS_MAX};
@@ -97,7 +97,7 @@ static struct pool_moves same_rule(struct pools *pools, const struct pool *pool,
 {
     bool is_cut = false;
     double share =
-        pool->rule.placement == RF_PLACEMENT_NGINX ? nginx_share(pool, pools->room, &is_cut) : 0;
+        pool->spec.placement == RF_PLACEMENT_NGINX ? nginx_share(pool, pools->room, &is_cut) : 0;
     if (share < 0) {
         return (struct pool_moves){-1, "Keys may move: the weights are too great to compare."};
     }

@@ -166,7 +166,7 @@ static void read_server(struct pools *pools, const struct directive *directive)
     if (rf_pools_refuse_variable(pools, text)) {
         return;
     }
-    struct pool_server server = {.name = text, .addr = text, .point = text, .weight = 1};
+    struct pool_server server = {.name = text, .addr = text, .hash_key = text, .weight = 1};
     for (size_t i = 2; i < directive->count; i++) {
         read_parameter(pools, directive->words[i], &server);
     }

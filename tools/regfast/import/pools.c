@@ -195,7 +195,7 @@ struct pool *rf_pools_begin(struct pools *pools, const char *name, enum rf_place
     *pool = (struct pool){.name = rf_pools_text(pools, "%s", name),
                           .line = pools->line,
                           .setting = "round robin",
-                          .rule = {.placement = placement}};
+                          .spec = {.placement = placement}};
     if (pools->first == NULL) {
         pools->first = pool;
     } else {
@@ -233,9 +233,9 @@ struct pool_server *rf_pools_find(struct pools *pools, const char *name)
     return found != NULL ? *found : NULL;
 }
 
-static bool has_point(struct pools *pools, const char *point)
+static bool has_hash_key(struct pools *pools, const char *hash_key)
 {
-    return tfind(point, &pools->points, compare_texts) != NULL;
+    return tfind(hash_key, &pools->points, compare_texts) != NULL;
 }
 
 static bool is_name(const char *text)
@@ -246,14 +246,14 @@ static bool is_name(const char *text)
 static bool may_add(struct pools *pools, const struct pool_server *server)
 {
     if (!is_name(server->name) || !is_name(server->addr) ||
-        (server->point != NULL && !is_name(server->point))) {
-        rf_pools_complain(pools, "server %s: name, address and point need 1..%d printable bytes",
+        (server->hash_key != NULL && !is_name(server->hash_key))) {
+        rf_pools_complain(pools, "server %s: name, address and hash key need 1..%d printable bytes",
                           RF_QUOTED(server->name), RF_NAME_SIZE_MAX);
     } else if (rf_pools_find(pools, server->name) != NULL) {
         rf_pools_complain(pools, "server %s is listed twice", RF_QUOTED(server->name));
-    } else if (server->point != NULL && has_point(pools, server->point)) {
-        rf_pools_complain(pools, "server %s: another server has the point %s",
-                          RF_QUOTED(server->name), RF_QUOTED(server->point));
+    } else if (server->hash_key != NULL && has_hash_key(pools, server->hash_key)) {
+        rf_pools_complain(pools, "server %s: another server has the hash key %s",
+                          RF_QUOTED(server->name), RF_QUOTED(server->hash_key));
     } else {
         return true;
     }
@@ -269,7 +269,8 @@ void rf_pools_add(struct pools *pools, struct pool_server server)
     }
     *copy = server;
     if (tsearch(copy, &pools->names, compare_names) == NULL ||
-        (copy->point != NULL && tsearch(copy->point, &pools->points, compare_texts) == NULL)) {
+        (copy->hash_key != NULL &&
+         tsearch(copy->hash_key, &pools->points, compare_texts) == NULL)) {
         pools->is_full = true;
     }
     if (pool->servers_count++ == 0) {
@@ -286,22 +287,25 @@ void rf_pools_add(struct pools *pools, struct pool_server server)
     }
     if (server.addr[0] == '/' || rf_word_is_in(server.addr, strcspn(server.addr, ":@"), "unix")) {
         rf_pool_note(pool,
-                     "A member needs HOST:PORT as its address, not a socket. Keep its POINT.");
+                     "A member needs HOST:PORT as its address, not a socket. Keep its HASH_KEY.");
     }
 }
 
 const uint32_t *rf_pools_count_points(struct pools *pools, const struct pool *pool)
 {
-    struct rf_rule_member *members = rf_pools_take(pools, pool->servers_count * sizeof(*members));
+    struct rf_weighted_member *members =
+        rf_pools_take(pools, pool->servers_count * sizeof(*members));
     uint32_t *counts = rf_pools_take(pools, pool->servers_count * sizeof(*counts));
     if (members == NULL || counts == NULL) {
         return NULL;
     }
     size_t count = 0;
     for (const struct pool_server *server = pool->servers; server != NULL; server = server->next) {
-        members[count++] = (struct rf_rule_member){server->name, server->point, server->weight};
+        members[count++] =
+            (struct rf_weighted_member){server->name, server->hash_key, server->weight};
     }
-    return rf_rule_count_points(pool->rule, members, count, counts, NULL) == 0 ? counts : NULL;
+    return rf_placement_spec_count_points(pool->spec, members, count, counts, NULL) == 0 ? counts
+                                                                                         : NULL;
 }
 
 static void keep(void *in_a_block)
@@ -316,13 +320,13 @@ void rf_pools_end(struct pools *pools)
     }
     size_t number = 0; /* a server with a number of its own uses one up too */
     for (struct pool_server *server = pools->open->servers; server != NULL; server = server->next) {
-        if (server->point != NULL) {
+        if (server->hash_key != NULL) {
             number++;
             continue;
         }
         do {
-            server->point = rf_pools_text(pools, "%zu", ++number);
-        } while (has_point(pools, server->point));
+            server->hash_key = rf_pools_text(pools, "%zu", ++number);
+        } while (has_hash_key(pools, server->hash_key));
     }
     tdestroy(pools->names, keep);
     tdestroy(pools->points, keep);

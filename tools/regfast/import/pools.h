@@ -27,7 +27,7 @@ struct pool_line {
 struct pool_server {
     const char *name;
     const char *addr;
-    const char *point; /* NULL until rf_pools_end: HAProxy chooses the number */
+    const char *hash_key; /* NULL until rf_pools_end: HAProxy chooses the number */
     uint32_t weight;
     bool is_down;
     bool is_backup;
@@ -45,7 +45,7 @@ struct pool {
     struct pool_line line;
     const char *setting; /* that decides the method, in the program's words */
     enum pool_method method;
-    struct rf_rule rule;
+    struct rf_placement_spec spec;
     bool has_problems;
     const char *notes[POOL_NOTES_MAX]; /* sentences; then NULL */
     struct pool_server *servers;       /* in the order of their lines */

@@ -43,7 +43,7 @@ static const char *visit_text(struct reader *reader, int index)
 }
 
 /* The text from which ketama makes the points that twemproxy makes: PLACEMENTS.md. */
-static const char *point_of(struct pools *pools, const char *addr, const char *name)
+static const char *hash_key_of(struct pools *pools, const char *addr, const char *name)
 {
     if (name == NULL) {
         return addr[0] == '/' ? rf_pools_text(pools, "%s:", addr) : addr;
@@ -65,7 +65,7 @@ static void read_server(struct pools *pools, const char *text)
         rf_pools_complain(pools, "server %s: expected HOST:PORT:WEIGHT [NAME]", RF_QUOTED(text));
     } else if (rf_pools_number(pools, "weight", weight, 1, INT32_MAX, &server.weight)) {
         server.name = name != NULL ? name : server.addr;
-        server.point = point_of(pools, server.addr, name);
+        server.hash_key = hash_key_of(pools, server.addr, name);
         rf_pools_add(pools, server);
     }
 }
@@ -114,9 +114,9 @@ static void read_servers(struct reader *reader, int index)
 /* Takes the two settings if they make a rule. */
 static bool set_rule(struct reader *reader, const char *hash, const char *hash_tag)
 {
-    const char *rule = rf_pools_text(reader->pools, "ketama:%s%s%s", hash,
+    const char *spec = rf_pools_text(reader->pools, "ketama:%s%s%s", hash,
                                      hash_tag[0] != '\0' ? ":tag=" : "", hash_tag);
-    if (rf_rule_parse(rule, &reader->pools->open->rule, NULL) < 0) {
+    if (rf_placement_spec_parse(spec, &reader->pools->open->spec, NULL) < 0) {
         return false;
     }
     reader->hash = hash;

@@ -87,10 +87,10 @@ json_t *rf_cli_json_name(const char *name)
 
 json_t *rf_cli_json_member(const struct regfast_member *member)
 {
-    json_t *point = member->point != NULL ? rf_cli_json_name(member->point) : NULL;
+    json_t *hash_key = member->hash_key != NULL ? rf_cli_json_name(member->hash_key) : NULL;
     return json_pack("{s:o, s:o, s:I, s:s, s:o*}", "id", rf_cli_json_name(member->id), "addr",
                      rf_cli_json_name(member->addr), "weight", (json_int_t)member->weight, "state",
-                     regfast_member_state_name(member->state), "point", point);
+                     regfast_member_state_name(member->state), "hash_key", hash_key);
 }
 
 json_t *rf_cli_json_members(const struct regfast_member_list *list)

@@ -23,7 +23,7 @@ struct explanation {
     struct cli_ring ring;
     const char *key;
     uint64_t hash;
-    struct rf_ring_place place;
+    struct rf_ring_location place;
     uint16_t owners[OWNERS_MAX]; /* slots, the owner first */
     size_t owners_count;
     const struct regfast_member *heir; /* has the key if the owner goes; NULL: no other member */
@@ -91,16 +91,16 @@ static const struct regfast_member *owner_at(const struct explanation *explanati
 static int find_heir(struct explanation *explanation)
 {
     struct cli_ring *ring = &explanation->ring;
-    if (rf_placement_passes_to_next(ring->rule.placement)) {
+    if (rf_placement_passes_to_next(ring->spec.placement)) {
         explanation->heir = explanation->owners_count > 1 ? owner_at(explanation, 1) : NULL;
         return CLI_OK;
     }
     struct rf_error err;
     struct rf_weighted_ring rest;
-    struct rf_rule_member *owner = &ring->members[ring->placed.indexes[explanation->owners[0]]];
+    struct rf_weighted_member *owner = &ring->members[ring->placed.indexes[explanation->owners[0]]];
     const uint32_t weight = owner->weight;
     owner->weight = 0;
-    int code = rf_weighted_ring_init(ring->rule, ring->members, ring->members_count, &rest, &err);
+    int code = rf_weighted_ring_init(ring->spec, ring->members, ring->members_count, &rest, &err);
     owner->weight = weight;
     if (code < 0) {
         return rf_cli_fail(code, "explain: %s", err.text);
@@ -117,7 +117,7 @@ static int compute(struct explanation *explanation)
 {
     const struct rf_ring *ring = explanation->ring.placed.ring;
     explanation->hash =
-        rf_rule_hash(explanation->ring.rule, explanation->key, strlen(explanation->key));
+        rf_placement_spec_hash(explanation->ring.spec, explanation->key, strlen(explanation->key));
     rf_ring_locate(ring, explanation->hash, &explanation->place);
     explanation->owners_count =
         rf_ring_owners(ring, explanation->hash, OWNERS_MAX, explanation->owners);
@@ -170,20 +170,20 @@ static void print_answer(const struct explanation *explanation)
 static void print_ring(const struct explanation *explanation)
 {
     const struct cli_ring *ring = &explanation->ring;
-    const struct rf_ring_place *place = &explanation->place;
+    const struct rf_ring_location *place = &explanation->place;
     const struct rf_ring_member *owner = rf_ring_member(ring->placed.ring, place->slot);
     char position[RF_POSITION_TEXT_SIZE];
     rf_cli_print("\ngroup    %s, version %" PRIu64 " of %s, placement %s\n", ring->group,
                  ring->list->version, ring->server, ring->list->placement);
     rf_cli_print("ring     members %zu, points %zu\n", ring->members_count,
                  rf_ring_points_count(ring->placed.ring));
-    rf_placement_format(ring->rule.placement, explanation->hash, position);
+    rf_placement_format(ring->spec.placement, explanation->hash, position);
     rf_cli_print("hash     %s\n", position);
     rf_cli_print("line     %" PRIu64 " of 0..%" PRIu64 ", points %" PRIu32 "\n", place->line,
                  place->lines_count - 1, place->line_points);
-    rf_placement_format(ring->rule.placement, place->point, position);
+    rf_placement_format(ring->spec.placement, place->point, position);
     rf_cli_print("point    %s, number %" PRIu32 " of 0..%" PRIu32 " of %s\n", position,
-                 place->number, owner->replicas - 1, rf_ring_member_point(owner));
+                 place->number, owner->replicas - 1, rf_ring_member_hash_key(owner));
     for (size_t i = 0; i < explanation->owners_count; i++) {
         const struct regfast_member *member = owner_at(explanation, i);
         rf_cli_print("%s    %s  %s\n", i == 0 ? "owner" : "next ", member->id, member->addr);
@@ -221,11 +221,11 @@ static json_t *json_shares(const struct explanation *explanation)
 static int print_json(const struct explanation *explanation)
 {
     const struct cli_ring *ring = &explanation->ring;
-    const struct rf_ring_place *place = &explanation->place;
+    const struct rf_ring_location *place = &explanation->place;
     char hash[RF_POSITION_TEXT_SIZE];
     char point[RF_POSITION_TEXT_SIZE];
-    rf_placement_format(ring->rule.placement, explanation->hash, hash);
-    rf_placement_format(ring->rule.placement, place->point, point);
+    rf_placement_format(ring->spec.placement, explanation->hash, hash);
+    rf_placement_format(ring->spec.placement, place->point, point);
     json_t *owners = json_array();
     for (size_t i = 0; i < explanation->owners_count; i++) {
         const struct regfast_member *member = owner_at(explanation, i);

@@ -30,7 +30,7 @@ static int ask(struct regfast_client *client, struct cli_ring *ring, char *error
         (void)snprintf(error, error_size, "no memory");
         return -ENOMEM;
     }
-    if (rf_rule_parse(ring->list->placement, &ring->rule, &err) < 0) {
+    if (rf_placement_spec_parse(ring->list->placement, &ring->spec, &err) < 0) {
         (void)snprintf(error, error_size, "%s: %s", ring->server, err.text);
         return -EPROTO; /* not what was given here */
     }
@@ -49,13 +49,13 @@ static int build(struct cli_ring *ring, char *error, size_t error_size)
         const struct regfast_member *member = &ring->list->members[i];
         if (rf_cli_is_in_ring(member)) {
             ring->members[ring->members_count] =
-                (struct rf_rule_member){member->id, member->point, member->weight};
+                (struct rf_weighted_member){member->id, member->hash_key, member->weight};
             ring->in_ring[ring->members_count++] = member;
         }
     }
     struct rf_error err;
     int code =
-        rf_weighted_ring_init(ring->rule, ring->members, ring->members_count, &ring->placed, &err);
+        rf_weighted_ring_init(ring->spec, ring->members, ring->members_count, &ring->placed, &err);
     if (code < 0) {
         (void)snprintf(error, error_size, "%s: %s", ring->server, err.text);
     }

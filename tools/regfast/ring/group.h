@@ -11,11 +11,11 @@
 /* Ended by rf_cli_ring_free. */
 struct cli_ring {
     const char *group; /* borrowed */
-    struct rf_rule rule;
+    struct rf_placement_spec spec;
     char *server;                          /* who has said so */
     struct regfast_member_list *list;      /* all members */
     const struct regfast_member **in_ring; /* [members_count], by id */
-    struct rf_rule_member *members;        /* the same, as rules take them */
+    struct rf_weighted_member *members;    /* the same, as rules take them */
     size_t members_count;
     struct rf_weighted_ring placed; /* of `members` */
 };

@@ -16,10 +16,10 @@ enum { MOVES_SHOWN_MAX = 50 /* in the table; JSON has all */ };
 
 /* One -remove, -add or -weight. */
 struct change {
-    char *id;          /* owned */
-    uint32_t weight;   /* afterwards; 0: not in the ring */
-    bool has_weight;   /* of an -add: given */
-    const char *point; /* borrowed; NULL: the id */
+    char *id;             /* owned */
+    uint32_t weight;      /* afterwards; 0: not in the ring */
+    bool has_weight;      /* of an -add: given */
+    const char *hash_key; /* borrowed; NULL: the id */
 };
 
 /* A member before and after. */
@@ -33,7 +33,7 @@ struct plan {
     struct cli_ring ring;
     struct change *changes;
     size_t changes_count;
-    struct rf_rule_member *members; /* afterwards, in no order */
+    struct rf_weighted_member *members; /* afterwards, in no order */
     size_t members_count;
     struct rf_weighted_ring after;
     struct rf_ring_move *moves;
@@ -105,14 +105,14 @@ static int parse_weight(const char *option, const char *text, uint32_t *ret_weig
     return CLI_OK;
 }
 
-/* ID[:WEIGHT][@POINT]. An id may have colons: what follows the last one is the weight. */
+/* ID[:WEIGHT][@HASH_KEY]. An id may have colons: what follows the last one is the weight. */
 static int add_added(struct plan *plan, const char *text)
 {
     const char *at = strrchr(text, '@');
     const char *end = at != NULL ? at : text + strlen(text);
     const char *colon = memrchr(text, ':', (size_t)(end - text));
     struct change change = {.has_weight = colon != NULL,
-                            .point = at != NULL && at[1] != '\0' ? at + 1 : NULL};
+                            .hash_key = at != NULL && at[1] != '\0' ? at + 1 : NULL};
     if (colon != NULL) {
         char weight[REGFAST_NAME_SIZE];
         (void)snprintf(weight, sizeof(weight), "%.*s", (int)(end - colon - 1), colon + 1);
@@ -155,7 +155,7 @@ static int check_present(const struct plan *plan, const char *id)
 /* The weight that a new member of this group takes if none is given. */
 static uint32_t default_weight(const struct cli_ring *ring)
 {
-    if (!rf_placement_is_by_id(ring->rule.placement)) {
+    if (!rf_placement_is_by_id(ring->spec.placement)) {
         return 1;
     }
     size_t count = 0;
@@ -186,24 +186,24 @@ static int check_absent(const struct plan *plan, struct change *change)
 }
 
 /* A known member keeps its point. A new one needs it, if the placement does not hash ids. */
-static int check_point(const struct plan *plan, struct change *change)
+static int check_hash_key(const struct plan *plan, struct change *change)
 {
     const struct regfast_member *member = rf_cli_ring_find(&plan->ring, change->id);
     const char *placement = plan->ring.list->placement;
-    if (change->point == NULL && member != NULL) {
-        change->point = member->point;
+    if (change->hash_key == NULL && member != NULL) {
+        change->hash_key = member->hash_key;
     }
-    const bool is_by_id = rf_placement_is_by_id(plan->ring.rule.placement);
-    if (is_by_id && change->point != NULL) {
+    const bool is_by_id = rf_placement_is_by_id(plan->ring.spec.placement);
+    if (is_by_id && change->hash_key != NULL) {
         return rf_cli_fail(-EINVAL,
                            "what-if: placement %s hashes ids: leave out '@%s', or add a last @ if "
                            "it is a part of the id",
-                           placement, change->point);
+                           placement, change->hash_key);
     }
-    if (!is_by_id && change->point == NULL) {
+    if (!is_by_id && change->hash_key == NULL) {
         return rf_cli_fail(
             -EINVAL,
-            "what-if: placement %s hashes a member's address or point: write -add %s@POINT",
+            "what-if: placement %s hashes a member's address or hash key: write -add %s@HASH_KEY",
             placement, change->id);
     }
     return CLI_OK;
@@ -236,7 +236,7 @@ static int check_changes(struct plan *plan, const struct cli_options *options)
     for (size_t i = 0; status == CLI_OK && i < plan->changes_count; i++) {
         status = i < added_first ? check_present(plan, plan->changes[i].id)
                                  : check_absent(plan, &plan->changes[i]);
-        status = status == CLI_OK ? check_point(plan, &plan->changes[i]) : status;
+        status = status == CLI_OK ? check_hash_key(plan, &plan->changes[i]) : status;
     }
     return status;
 }
@@ -253,7 +253,7 @@ static void collect_after(struct plan *plan, bool wants_sick)
         if (is_sick == wants_sick && (is_sick || rf_cli_is_in_ring(member)) && member->weight > 0 &&
             find_change(plan, member->id, strlen(member->id)) == NULL) {
             plan->members[plan->members_count++] =
-                (struct rf_rule_member){member->id, member->point, member->weight};
+                (struct rf_weighted_member){member->id, member->hash_key, member->weight};
         }
     }
     for (size_t i = 0; i < plan->changes_count; i++) {
@@ -262,7 +262,7 @@ static void collect_after(struct plan *plan, bool wants_sick)
         const bool is_sick = member != NULL && member->state == REGFAST_MEMBER_ALL_SICK;
         if (is_sick == wants_sick && change->weight > 0) {
             plan->members[plan->members_count++] =
-                (struct rf_rule_member){change->id, change->point, change->weight};
+                (struct rf_weighted_member){change->id, change->hash_key, change->weight};
         }
     }
 }
@@ -279,7 +279,7 @@ static int make_after(struct plan *plan)
         collect_after(plan, true); /* without a healthy member, the sick ones have the keys */
     }
     struct rf_error err;
-    int code = rf_weighted_ring_init(plan->ring.rule, plan->members, plan->members_count,
+    int code = rf_weighted_ring_init(plan->ring.spec, plan->members, plan->members_count,
                                      &plan->after, &err);
     if (code == 0) {
         code = rf_ring_diff(plan->ring.placed.ring, plan->after.ring, &plan->moves,
@@ -301,11 +301,11 @@ static int compare_rows(const void *a, const void *b)
 static void add_rows(struct plan *plan, bool is_after)
 {
     size_t known = plan->rows_count; /* sorted */
-    const struct rf_rule_member *members = is_after ? plan->members : plan->ring.members;
+    const struct rf_weighted_member *members = is_after ? plan->members : plan->ring.members;
     const size_t count = is_after ? plan->members_count : plan->ring.members_count;
     const struct rf_weighted_ring *placed = is_after ? &plan->after : &plan->ring.placed;
     for (size_t i = 0; i < count; i++) {
-        const struct rf_rule_member *member = &members[i];
+        const struct rf_weighted_member *member = &members[i];
         struct row wanted = {.id = member->id};
         struct row *row =
             known == 0 ? NULL : bsearch(&wanted, plan->rows, known, sizeof(wanted), compare_rows);

@@ -77,7 +77,7 @@ int rf_cli_member_step(struct cli_member *member, char error[REGFAST_ERROR_SIZE]
         if (health->is_sick && health->failures_count < RF_HEALTH_FAILURES_MAX) {
             return 0;
         }
-        member->options.starts_sick = health->is_sick;
+        member->options.starts_unhealthy = health->is_sick;
         code = regfast_register(&member->options, &member->registration, error, REGFAST_ERROR_SIZE);
     }
     code = code < 0 ? code : tell_health(member, error);

@@ -99,7 +99,7 @@ static void note_placement(struct rf_reconciler *reconciler, const struct rf_mem
 {
     const bool is_go = announced == NULL && registry->replicas == RF_REPLICAS_GO;
     const char *theirs = is_go ? rf_placement_name(RF_PLACEMENT_CRC32) : announced;
-    const char *ours = RF_RULE_TEXT(reconciler->default_rule);
+    const char *ours = RF_PLACEMENT_SPEC_TEXT(reconciler->default_spec);
     remember_kind(reconciler, registry->id, is_go);
     if (theirs != NULL && strcmp(theirs, ours) != 0 && is_news(reconciler, registry->id, theirs)) {
         rf_log(&reconciler->log, RF_LOG_WARN,
@@ -160,20 +160,20 @@ static void note_ignored(struct rf_reconciler *reconciler, const char *id,
 
 /* Warns of a weight that gives no more points than the next smaller one. */
 static void note_heavy(struct rf_reconciler *reconciler, const struct rf_member *member,
-                       struct rf_rule rule)
+                       struct rf_placement_spec spec)
 {
-    if (member->weight < 2 || rf_placement_counts_by_group(rule.placement)) {
+    if (member->weight < 2 || rf_placement_counts_by_group(spec.placement)) {
         return;
     }
-    const struct rf_rule_member pair[] = {{.weight = member->weight},
-                                          {.weight = member->weight - 1}};
+    const struct rf_weighted_member pair[] = {{.weight = member->weight},
+                                              {.weight = member->weight - 1}};
     uint32_t points[2];
-    if (rf_rule_count_points(rule, pair, 2, points, NULL) == 0 && points[0] == points[1] &&
-        is_news(reconciler, member->id, "heavy")) {
+    if (rf_placement_spec_count_points(spec, pair, 2, points, NULL) == 0 &&
+        points[0] == points[1] && is_news(reconciler, member->id, "heavy")) {
         rf_log(&reconciler->log, RF_LOG_WARN,
                "member_capped id=%s weight=%u points=%u text=\"placement %s gives no member more "
                "points: use smaller weights\"",
-               RF_QUOTED(member->id), member->weight, points[0], rf_placement_name(rule.placement));
+               RF_QUOTED(member->id), member->weight, points[0], rf_placement_name(spec.placement));
     }
 }
 
@@ -183,15 +183,15 @@ static void read_placement_tags(struct rf_reconciler *reconciler,
                                 const struct rf_gossip_member *node, struct rf_member *member)
 {
     struct rf_error err;
-    struct rf_rule rule = reconciler->default_rule;
+    struct rf_placement_spec spec = reconciler->default_spec;
     member->placement = rf_gossip_member_tag(node, "placement");
-    if (member->placement != NULL && rf_rule_parse(member->placement, &rule, &err) < 0) {
+    if (member->placement != NULL && rf_placement_spec_parse(member->placement, &spec, &err) < 0) {
         member->placement = NULL;
         note_ignored(reconciler, member->id, &err);
     }
-    member->point = rf_gossip_member_tag(node, "point");
-    if (member->point != NULL && rf_member_check(member, &err) < 0) {
-        member->point = NULL;
+    member->hash_key = rf_gossip_member_tag(node, "hash-key");
+    if (member->hash_key != NULL && rf_member_check(member, &err) < 0) {
+        member->hash_key = NULL;
         note_ignored(reconciler, member->id, &err);
     }
     const char *weight = rf_gossip_member_tag(node, "weight");
@@ -201,7 +201,7 @@ static void read_placement_tags(struct rf_reconciler *reconciler,
                            RF_QUOTED(weight), RF_REPLICAS_MAX);
         note_ignored(reconciler, member->id, &err);
     }
-    note_heavy(reconciler, member, rule);
+    note_heavy(reconciler, member, spec);
 }
 
 /* Returns false if memory was short. */
@@ -293,16 +293,18 @@ bool rf_reconciler_apply(struct rf_reconciler *reconciler, enum rf_gossip_event_
 static void note_vote(const struct rf_reconciler *reconciler, const struct rf_group *before,
                       const struct rf_group *group)
 {
-    if (group->outvoted_count > 0 && (before == NULL || before->outvoted_count == 0)) {
-        rf_log(&reconciler->log, RF_LOG_WARN,
-               "placement_disputed group=%s used=%s outvoted_count=%zu text=\"its members want "
-               "different placements, and the majority decides: give all the same -placement\"",
-               RF_QUOTED(group->name), group->rule_text, group->outvoted_count);
+    if (group->spec_conflicts_count > 0 && (before == NULL || before->spec_conflicts_count == 0)) {
+        rf_log(
+            &reconciler->log, RF_LOG_WARN,
+            "placement_disputed group=%s used=%s spec_conflicts_count=%zu text=\"its members want "
+            "different placements, and the majority decides: give all the same -placement\"",
+            RF_QUOTED(group->name), group->spec_text, group->spec_conflicts_count);
     }
-    if (before != NULL && before->ring != NULL && rf_rule_compare(before->rule, group->rule) != 0) {
+    if (before != NULL && before->ring != NULL &&
+        rf_placement_spec_compare(before->spec, group->spec) != 0) {
         rf_log(&reconciler->log, RF_LOG_INFO,
                "placement_changed group=%s from=%s to=%s text=\"its keys get new owners\"",
-               RF_QUOTED(group->name), before->rule_text, group->rule_text);
+               RF_QUOTED(group->name), before->spec_text, group->spec_text);
     }
 }
 
@@ -310,21 +312,21 @@ static void note_vote(const struct rf_reconciler *reconciler, const struct rf_gr
 static void note_beside_go(struct rf_reconciler *reconciler, const struct rf_group *group,
                            const char *go_id)
 {
-    if (group->ring != NULL && group->rule.placement != RF_PLACEMENT_CRC32 &&
-        rf_rule_compare(group->rule, reconciler->default_rule) != 0 &&
-        is_news(reconciler, group->name, group->rule_text)) {
+    if (group->ring != NULL && group->spec.placement != RF_PLACEMENT_CRC32 &&
+        rf_placement_spec_compare(group->spec, reconciler->default_spec) != 0 &&
+        is_news(reconciler, group->name, group->spec_text)) {
         rf_log(&reconciler->log, RF_LOG_WARN,
                "placement_differs id=%s group=%s theirs='crc32' ours=%s text=\"clients get "
                "different owners for the same key: a Go registry ignores the tag placement, so do "
                "not ask it for this group\"",
-               RF_QUOTED(go_id), RF_QUOTED(group->name), group->rule_text);
+               RF_QUOTED(go_id), RF_QUOTED(group->name), group->spec_text);
     }
 }
 
 /* Names only the first such member: one mistake is often made for a whole group. */
 static void note_light(struct rf_reconciler *reconciler, const struct rf_group *group)
 {
-    const bool is_by_id = rf_placement_is_by_id(group->rule.placement);
+    const bool is_by_id = rf_placement_is_by_id(group->spec.placement);
     for (size_t i = 0; group->in_ring_count > 1 && i < group->members_count; i++) {
         const struct rf_member *member = &group->members[i];
         const bool is_light = is_by_id ? member->weight < POINTS_LIKELY_MIN : group->shares[i] == 0;
@@ -334,10 +336,10 @@ static void note_light(struct rf_reconciler *reconciler, const struct rf_group *
         if (is_news(reconciler, member->id, is_by_id ? "few points" : "no keys")) {
             rf_log(&reconciler->log, RF_LOG_WARN,
                    "member_light id=%s group=%s placement=%s weight=%u text=\"%s\"",
-                   RF_QUOTED(member->id), RF_QUOTED(group->name), group->rule_text, member->weight,
+                   RF_QUOTED(member->id), RF_QUOTED(group->name), group->spec_text, member->weight,
                    is_by_id ? "this weight is a number of points, too few for a fair share: the "
                               "default is 1000, and 2000 gets twice the keys"
-                            : "it has no keys: give it a point or address that no other member "
+                            : "it has no keys: give it a hash key or address that no other member "
                               "has, and a weight nearer to theirs");
         }
         return;

@@ -48,7 +48,7 @@ extern const struct rf_counter_info rf_reconciler_counters_info[RF_RECONCILER_CO
 struct rf_reconciler {
     struct rf_member_table *table; /* borrowed */
     struct rf_log log;
-    struct rf_rule default_rule; /* of this registry */
+    struct rf_placement_spec default_spec; /* of this registry */
     struct rf_reconciler_counters counters;
     uint64_t told[RF_RECONCILER_TOLD_COUNT];
     uint64_t go_registries[RF_RECONCILER_GO_COUNT]; /* hashes of their ids */

@@ -181,7 +181,7 @@ static void publish_catalog(struct rf_publisher_thread *thread)
 static void *make_large(void *context)
 {
     struct rf_publisher_thread *thread = context;
-    rf_large_group_make(thread->large);
+    rf_large_group_build(thread->large);
     int ret = eventfd_write(thread->large_fd, 1);
     RF_ASSERT(ret == 0);
     return NULL;
@@ -292,8 +292,9 @@ static void *run(void *context)
     }
 }
 
-int rf_publisher_thread_new(struct rf_rule default_rule, bool is_to_join, const struct rf_log *log,
-                            struct rf_publisher_thread **ret_thread, struct rf_error *err)
+int rf_publisher_thread_new(struct rf_placement_spec default_spec, bool is_to_join,
+                            const struct rf_log *log, struct rf_publisher_thread **ret_thread,
+                            struct rf_error *err)
 {
     /* The catalog's readers rely on cache-line alignment of what ck embeds. */
     struct rf_publisher_thread *thread = NULL;
@@ -302,7 +303,7 @@ int rf_publisher_thread_new(struct rf_rule default_rule, bool is_to_join, const 
     }
     memset(thread, 0, sizeof(*thread));
     thread->reconciler.log = *log;
-    thread->reconciler.default_rule = default_rule;
+    thread->reconciler.default_spec = default_spec;
     rf_gossip_metrics_init(&thread->metrics);
     (void)pthread_mutex_init(&thread->notify_lock, NULL); /* cannot fail with default attributes */
     struct rf_catalog *first = NULL;
@@ -318,7 +319,7 @@ int rf_publisher_thread_new(struct rf_rule default_rule, bool is_to_join, const 
         ret = rf_error_set(err, -errno, "publisher: eventfd: %s", strerror(errno));
         goto fail;
     }
-    ret = rf_member_table_new(default_rule, &thread->reconciler.table, err);
+    ret = rf_member_table_new(default_spec, &thread->reconciler.table, err);
     if (ret < 0) {
         goto fail;
     }

@@ -33,7 +33,7 @@ struct rf_publisher_thread; /* private */
  * RF_GOSSIP_EVENT_JOINED. Ownership: the caller ends *ret_thread with rf_publisher_thread_free.
  * Errors: -ENOMEM, -EMFILE.
  */
-RF_NODISCARD int rf_publisher_thread_new(struct rf_rule default_rule, bool is_to_join,
+RF_NODISCARD int rf_publisher_thread_new(struct rf_placement_spec default_spec, bool is_to_join,
                                          const struct rf_log *log,
                                          struct rf_publisher_thread **ret_thread,
                                          struct rf_error *err);

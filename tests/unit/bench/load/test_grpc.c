@@ -58,9 +58,9 @@ static int begin(void **state)
                                                     .keys_count = 500,
                                                     .keys_per_request = 1};
     assert_int_equal(rf_bench_workload_init(&workload, &config, NULL), 0);
-    assert_int_equal(
-        rf_bench_oracle_build(&workload, RF_RULE(RF_PLACEMENT_V1), 0, members, 2, &oracle, NULL),
-        0);
+    assert_int_equal(rf_bench_oracle_build(&workload, RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), 0,
+                                           members, 2, &oracle, NULL),
+                     0);
     tally = (struct rf_bench_tally){0};
     grpc = rf_bench_grpc_new(&workload, DEPTH);
     assert_true(receive(SETTINGS, 0, 0, "", 0));

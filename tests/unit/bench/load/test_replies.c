@@ -97,8 +97,8 @@ static struct fixture *fixture_new(enum rf_bench_protocol protocol, uint32_t key
                                                     .keys_count = 500,
                                                     .keys_per_request = keys_per_request};
     assert_int_equal(rf_bench_workload_init(&fixture->workload, &config, NULL), 0);
-    assert_int_equal(rf_bench_oracle_build(&fixture->workload, RF_RULE(RF_PLACEMENT_V1), VERSION,
-                                           members, MEMBERS, &fixture->oracle, NULL),
+    assert_int_equal(rf_bench_oracle_build(&fixture->workload, RF_PLACEMENT_SPEC(RF_PLACEMENT_V1),
+                                           VERSION, members, MEMBERS, &fixture->oracle, NULL),
                      0);
     for (uint32_t i = 0; i < REPLIES; i++) {
         append_reply(fixture, i, VERSION);
@@ -370,7 +370,8 @@ static void the_ceiling_gives_everybody_the_same_bytes(void **state)
         struct fixture *fixture = fixture_new(RF_BENCH_CEILING, keys);
         uint8_t *reply = fixture->stream;
         rf_bench_oracle_free(fixture->oracle);
-        assert_int_equal(rf_bench_oracle_build(&fixture->workload, RF_RULE(RF_PLACEMENT_V1),
+        assert_int_equal(rf_bench_oracle_build(&fixture->workload,
+                                               RF_PLACEMENT_SPEC(RF_PLACEMENT_V1),
                                                RF_BENCH_CEILING_VERSION, &rf_bench_ceiling_member,
                                                1, &fixture->oracle, NULL),
                          0);

@@ -34,7 +34,7 @@ static int start(void **state)
     (void)state;
     catalog = NULL;
     cursor = (struct rf_watch_cursor){0};
-    assert_int_equal(rf_member_table_new(RF_RULE(RF_PLACEMENT_V1), &table, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &table, NULL), 0);
     assert_int_equal(rf_replica_new("web", &replica, NULL), 0);
     assert_int_equal(rf_replica_reader_new(replica, &reader), 0);
     rf_replica_connected(replica, "r");
@@ -148,24 +148,24 @@ static void all_forms_answer_as_the_ring_does_for_keys_and_names_of_any_size(voi
     }
 }
 
-static void holders_are_the_first_two_in_line_with_the_digest(void **state)
+static void replica_set_is_the_first_two_owners_with_the_digest(void **state)
 {
     (void)state;
-    struct regfast_holders holders;
-    assert_int_equal(regfast_local_holders(reader, "k", 1, &holders), -EAGAIN);
-    assert_int_equal(regfast_local_holders(NULL, "k", 1, &holders), -EINVAL);
-    assert_int_equal(regfast_local_holders(reader, NULL, 1, &holders), -EINVAL);
-    assert_int_equal(regfast_local_holders(reader, "k", 1, NULL), -EINVAL);
+    struct regfast_replica_set replicas;
+    assert_int_equal(regfast_local_replica_set(reader, "k", 1, &replicas), -EAGAIN);
+    assert_int_equal(regfast_local_replica_set(NULL, "k", 1, &replicas), -EINVAL);
+    assert_int_equal(regfast_local_replica_set(reader, NULL, 1, &replicas), -EINVAL);
+    assert_int_equal(regfast_local_replica_set(reader, "k", 1, NULL), -EINVAL);
     for (uint16_t count = 1; count <= 5; count++) {
         struct regfast_owner line[2] = {0};
         put_number(count, 20, RF_MEMBER_ALIVE);
         assert_int_equal(tell(), 1);
-        memset(&holders, 'x', sizeof(holders));
-        assert_int_equal(regfast_local_holders(reader, "k", 1, &holders), 0);
+        memset(&replicas, 'x', sizeof(replicas));
+        assert_int_equal(regfast_local_replica_set(reader, "k", 1, &replicas), 0);
         assert_int_equal(regfast_local_owners(reader, "k", 1, 2, line), count == 1 ? 1 : 2);
-        assert_string_equal(holders.owner.id, line[0].id);
-        assert_string_equal(holders.backup.id, line[1].id);
-        assert_int_equal(holders.digest, group_now()->digest);
+        assert_string_equal(replicas.primary.id, line[0].id);
+        assert_string_equal(replicas.backup.id, line[1].id);
+        assert_int_equal(replicas.digest, group_now()->digest);
     }
 }
 
@@ -600,7 +600,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(
             all_forms_answer_as_the_ring_does_for_keys_and_names_of_any_size, start, tear_down),
-        cmocka_unit_test_setup_teardown(holders_are_the_first_two_in_line_with_the_digest, start,
+        cmocka_unit_test_setup_teardown(replica_set_is_the_first_two_owners_with_the_digest, start,
                                         tear_down),
         cmocka_unit_test_setup_teardown(arguments_that_are_none_are_refused, start, tear_down),
         cmocka_unit_test_setup_teardown(bounded_match_is_the_first_with_room_whoever_comes_and_goes,

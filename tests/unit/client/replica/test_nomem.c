@@ -54,7 +54,7 @@ static int tell(const struct truth *truth)
         const struct rf_wire_watch_head head = {.instance = INSTANCE,
                                                 .version = truth->version,
                                                 .digest = digest,
-                                                .is_whole = part == 0,
+                                                .is_snapshot = part == 0,
                                                 .placement = RF_SLICE("v1")};
         assert_int_equal(rf_wire_watch_reply_begin(&list, frame, sizeof(frame), 1, &head), 0);
         for (int i = part; i < truth->count; i += 2) {

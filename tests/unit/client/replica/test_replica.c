@@ -69,7 +69,7 @@ static void start_server(struct server *server)
 {
     server->instance = ++instances;
     server->catalog = NULL;
-    assert_int_equal(rf_member_table_new(RF_RULE(placement), &server->table, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(placement), &server->table, NULL), 0);
     commit(server);
 }
 
@@ -160,7 +160,7 @@ static int take_page(uint32_t count_max)
         page.changes.left = count_max;
         page.count = (uint16_t)count_max;
         page.more = true;
-        page_left.head.is_whole = false;
+        page_left.head.is_snapshot = false;
         page_left.count = (uint16_t)(page_left.count - count_max);
         for (uint32_t i = 0; i < count_max; i++) {
             assert_true(rf_wire_watch_next(&page_left.changes, &change));
@@ -302,7 +302,7 @@ static void change_something(struct rf_random *random, struct server *server)
         }
         break;
     case 3: /* more than a group remembers */
-        for (int i = 0; i < RF_FORGOTTEN_MAX + 20; i++) {
+        for (int i = 0; i < RF_TOMBSTONES_MAX + 20; i++) {
             forget(server, (int)rf_random_below(random, IDS));
         }
         break;
@@ -453,7 +453,7 @@ static void published_is_what_a_registry_knew_whatever_happens(void **state)
         assert_true(counts.updates > 200 && counts.refused > 5 && counts.young > 2 &&
                     counts.empty > 2);
         assert_true(counts.lost > 5 && counts.resumed > 5);
-        assert_int_equal(status_now().full_copies, 0);
+        assert_int_equal(status_now().resyncs, 0);
         assert_int_equal(tear_down(NULL), 0);
     }
 }
@@ -617,7 +617,7 @@ static void digest_that_is_not_that_of_the_members_starts_anew(void **state)
     page.head.digest++;
     assert_int_equal(rf_replica_page(replica, &page, now_ns, &err), RF_EDIGEST);
     assert_true(strstr(err.text, "digest") != NULL && strstr(err.text, "web") != NULL);
-    assert_int_equal(status_now().full_copies, 1);
+    assert_int_equal(status_now().resyncs, 1);
     assert_int_equal(status_now().in_ring_count, 1);
     page.head.digest--;
     assert_int_equal(rf_replica_page(replica, &page, now_ns, &err), RF_EMALFORMED);
@@ -737,7 +737,7 @@ static void update_over_a_limit_leaves_the_old_answers(void **state)
         struct rf_wire_list list;
         struct rf_wire_watch_reply page;
         const struct rf_wire_watch_head head = {
-            .instance = 77, .version = 1, .is_whole = i == 0, .placement = RF_SLICE("v1")};
+            .instance = 77, .version = 1, .is_snapshot = i == 0, .placement = RF_SLICE("v1")};
         assert_int_equal(rf_wire_watch_reply_begin(&list, frame, sizeof(frame), 1, &head), 0);
         for (int j = 0; j < 1000; j++) {
             char id[16];

@@ -48,9 +48,9 @@ static struct view view_of(const struct rf_group *group)
 static void bring_up_to_date(struct view *view, const struct rf_group *group)
 {
     assert_true(view->version >= group->since);
-    for (size_t i = 0; i < group->forgotten_count; i++) {
-        if (group->forgotten[i].version > view->version) {
-            int number = number_of(group->forgotten[i].id);
+    for (size_t i = 0; i < group->tombstones_count; i++) {
+        if (group->tombstones[i].version > view->version) {
+            int number = number_of(group->tombstones[i].id);
             view->is_known[number] = false;
             view->replicas[number] = 0;
             view->state[number] = RF_MEMBER_ALIVE;
@@ -134,7 +134,7 @@ static void what_has_changed_brings_any_earlier_view_up_to_date(void **state)
 static struct rf_large_group *end_and_take(struct rf_large_group *large)
 {
     if (large != NULL) {
-        rf_large_group_make(large);
+        rf_large_group_build(large);
         assert_int_equal(rf_large_group_end(table, large, NULL), 0);
     }
     return rf_large_group_take(table);
@@ -166,7 +166,7 @@ static void groups_that_are_made_apart_change_as_others_do(void **state)
     (void)state;
     struct rf_random random = {.state = 20261221};
     struct rf_member_table *plain = NULL;
-    assert_int_equal(rf_member_table_new(RF_RULE(RF_PLACEMENT_V1), &plain, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &plain, NULL), 0);
     rf_member_table_set_large(table, 4);
     struct view *views = calloc(VIEWS, sizeof(views[0]));
     assert_non_null(views);
@@ -210,7 +210,7 @@ static void groups_that_are_made_apart_change_as_others_do(void **state)
     assert_true(usable > STEPS);
     assert_true(taken_count > STEPS / 4);
     if (large != NULL) {
-        rf_large_group_make(large);
+        rf_large_group_build(large);
         assert_int_equal(rf_large_group_end(table, large, NULL), 0);
     }
     free(views);
@@ -243,7 +243,7 @@ static void a_group_that_is_made_apart_does_not_keep_the_others(void **state)
     assert_int_equal(catalog->groups_count, 1);
     const uint64_t absent_version = catalog->version;
     rf_catalog_free(catalog);
-    rf_large_group_make(large);
+    rf_large_group_build(large);
     assert_int_equal(rf_large_group_end(table, large, NULL), 0);
     catalog = commit();
     assert_int_equal(catalog->groups_count, 2);
@@ -270,7 +270,7 @@ static void groups_that_are_made_apart_take_turns(void **state)
         rf_catalog_free(commit());
         struct rf_large_group *large = rf_large_group_take(table);
         assert_non_null(large);
-        rf_large_group_make(large);
+        rf_large_group_build(large);
         assert_int_equal(rf_large_group_end(table, large, NULL), 0);
         struct rf_catalog *catalog = commit();
         assert_int_equal(catalog->members_count, members[i]);
@@ -292,7 +292,7 @@ static void a_group_that_is_made_apart_never_has_three_rings(void **state)
         }
         struct rf_large_group *large = rf_large_group_take(table);
         assert_non_null(large);
-        rf_large_group_make(large);
+        rf_large_group_build(large);
         assert_int_equal(rf_large_group_end(table, large, NULL), 0);
         held[i % 2] = commit();
     }
@@ -306,16 +306,16 @@ static void a_group_remembers_so_many_forgotten_members_and_no_more(void **state
     put("stays");
     struct rf_catalog *catalog = commit();
     assert_int_equal(rf_catalog_group(catalog, "web", 3)->since, 1);
-    for (int i = 0; i < RF_FORGOTTEN_MAX + 2; i++) { /* two versions each: 2 and 3, 4 and 5 ... */
+    for (int i = 0; i < RF_TOMBSTONES_MAX + 2; i++) { /* two versions each: 2 and 3, 4 and 5 ... */
         rf_catalog_free(catalog);
         put("goes");
         rf_catalog_free(commit());
         assert_int_equal(rf_member_table_remove(table, "goes"), 1);
         catalog = commit();
         const struct rf_group *group = rf_catalog_group(catalog, "web", 3);
-        bool is_full = i >= RF_FORGOTTEN_MAX;
-        assert_int_equal(group->forgotten_count, is_full ? RF_FORGOTTEN_MAX : i + 1);
-        assert_int_equal(group->since, is_full ? 3 + 2 * (i - RF_FORGOTTEN_MAX) : 1);
+        bool is_full = i >= RF_TOMBSTONES_MAX;
+        assert_int_equal(group->tombstones_count, is_full ? RF_TOMBSTONES_MAX : i + 1);
+        assert_int_equal(group->since, is_full ? 3 + 2 * (i - RF_TOMBSTONES_MAX) : 1);
     }
     rf_catalog_free(catalog);
 }
@@ -325,12 +325,12 @@ static void more_forgotten_at_once_than_fit_leave_nothing_to_go_on_from(void **s
     (void)state;
     char id[16];
     put("stays");
-    for (int i = 0; i < RF_FORGOTTEN_MAX + 1; i++) {
+    for (int i = 0; i < RF_TOMBSTONES_MAX + 1; i++) {
         (void)snprintf(id, sizeof(id), "m%d", i);
         put(id);
     }
     rf_catalog_free(commit());
-    for (int i = 0; i < RF_FORGOTTEN_MAX + 1; i++) {
+    for (int i = 0; i < RF_TOMBSTONES_MAX + 1; i++) {
         (void)snprintf(id, sizeof(id), "m%d", i);
         assert_int_equal(rf_member_table_remove(table, id), 1);
     }
@@ -349,7 +349,7 @@ static void a_group_that_came_back_has_no_past(void **state)
     put("b");
     struct rf_catalog *catalog = commit();
     assert_int_equal(rf_catalog_group(catalog, "web", 3)->since, 3);
-    assert_int_equal(rf_catalog_group(catalog, "web", 3)->forgotten_count, 0);
+    assert_int_equal(rf_catalog_group(catalog, "web", 3)->tombstones_count, 0);
     rf_catalog_free(catalog);
 }
 

@@ -30,12 +30,12 @@ static void digests_are_those_of_the_document(void **state)
                    (unsigned long long)rf_digest_member(&b),
                    (unsigned long long)rf_digest_member(&c),
                    (unsigned long long)(rf_digest_member(&a) + rf_digest_member(&b)),
-                   (unsigned long long)rf_digest_catalog(RF_RULE(RF_PLACEMENT_V1), 0),
+                   (unsigned long long)rf_digest_catalog(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), 0),
                    (unsigned long long)rf_digest_catalog(
-                       RF_RULE(RF_PLACEMENT_V1),
+                       RF_PLACEMENT_SPEC(RF_PLACEMENT_V1),
                        rf_digest_member(&a) + rf_digest_member(&b) + rf_digest_member(&c)),
                    (unsigned long long)rf_digest_catalog(
-                       RF_RULE(RF_PLACEMENT_CRC32),
+                       RF_PLACEMENT_SPEC(RF_PLACEMENT_CRC32),
                        rf_digest_member(&a) + rf_digest_member(&b) + rf_digest_member(&c)));
     assert_string_equal(line, "c4244781227e1089 0cac03180d6a65de 56019e96c5f15479 d0d04a992fe87667 "
                               "0d79334a5f2be7ad 1e19b1772ea1e11e 714c4fdadcb3162f");
@@ -56,7 +56,7 @@ static void a_digest_is_the_hash_of_the_bytes_that_the_document_names(void **sta
                      XXH3_64bits(member_bytes, sizeof(member_bytes) - 1));
     static const char catalog_bytes[] = "\x88\x77\x66\x55\x44\x33\x22\x11"
                                         "\x02v1";
-    assert_int_equal(rf_digest_catalog(RF_RULE(RF_PLACEMENT_V1), 0x1122334455667788),
+    assert_int_equal(rf_digest_catalog(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), 0x1122334455667788),
                      XXH3_64bits(catalog_bytes, sizeof(catalog_bytes) - 1));
 }
 

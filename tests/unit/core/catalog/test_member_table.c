@@ -212,7 +212,7 @@ static void run_model(enum rf_placement placement, uint64_t seed)
     for (int i = 0; i < IDS_COUNT; i++) {
         (void)snprintf(model.members[i].id, sizeof(model.members[i].id), "m%02d", i);
     }
-    assert_int_equal(rf_member_table_new(RF_RULE(placement), &table, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(placement), &table, NULL), 0);
     for (int step = 0; step < 8000; step++) {
         const uint64_t what = rf_random_below(&random, 100);
         if (what < 40) {
@@ -275,7 +275,7 @@ static struct rf_catalog *arrive(struct rf_random *random)
     uint32_t order[COUNT];
     struct rf_member_table *table = NULL;
     struct rf_catalog *catalog = NULL;
-    assert_int_equal(rf_member_table_new(RF_RULE(RF_PLACEMENT_V1), &table, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &table, NULL), 0);
     for (uint32_t i = 0; i < COUNT; i++) {
         const uint32_t j = (uint32_t)rf_random_below(random, i + 1);
         order[i] = order[j];
@@ -350,7 +350,7 @@ static void put_many(struct rf_member_table *table, const char *group, uint32_t 
 static struct rf_member_table *make_member_table(void)
 {
     struct rf_member_table *table = NULL;
-    assert_int_equal(rf_member_table_new(RF_RULE(RF_PLACEMENT_V1), &table, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &table, NULL), 0);
     return table;
 }
 

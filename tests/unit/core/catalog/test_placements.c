@@ -43,7 +43,7 @@ static int start(void **state)
     catalog = NULL;
     cursor = (struct rf_watch_cursor){0};
     memset(truth, 0, sizeof(truth));
-    assert_int_equal(rf_member_table_new(RF_RULE(RF_PLACEMENT_V1), &table, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &table, NULL), 0);
     assert_int_equal(rf_replica_new("web", &replica, NULL), 0);
     rf_replica_connected(replica, "r");
     return rf_replica_reader_new(replica, &reader);
@@ -101,10 +101,10 @@ static void assert_copy_agrees(const struct rf_group *group)
     }
     struct regfast_member_list *list;
     assert_int_equal(rf_replica_members(replica, &list, NULL), 0);
-    assert_string_equal(list->placement, group->rule_text);
+    assert_string_equal(list->placement, group->spec_text);
     for (size_t i = 0; i < group->members_count; i++) {
         assert_int_equal(list->members[i].weight, group->members[i].weight);
-        assert_true(rf_text_is_equal(list->members[i].point, group->members[i].point));
+        assert_true(rf_text_is_equal(list->members[i].hash_key, group->members[i].hash_key));
     }
     regfast_member_list_free(list);
     for (int i = 0; i < KEYS; i++) {
@@ -112,7 +112,7 @@ static void assert_copy_agrees(const struct rf_group *group)
         struct regfast_owner owner;
         struct regfast_load load;
         const size_t size = (size_t)snprintf(key, sizeof(key), "x{%d-user}", i);
-        const uint64_t hash = rf_rule_hash(group->rule, key, size);
+        const uint64_t hash = rf_placement_spec_hash(group->spec, key, size);
         const char *wanted = group->by_slot[rf_ring_owner(group->ring, hash)]->id;
         assert_int_equal(regfast_local_match(reader, key, size, &owner), 0);
         assert_string_equal(owner.id, wanted);
@@ -127,19 +127,19 @@ static void assert_copy_agrees(const struct rf_group *group)
 /* Over all positions. The tags are read here, without the member table. */
 static void assert_ring_as_built(const struct rf_group *group)
 {
-    struct rf_rule_member members[IDS] = {0};
+    struct rf_weighted_member members[IDS] = {0};
     size_t count = 0;
     for (const struct rf_member *m = truth; m < truth + IDS; m++) {
         if (m->id != NULL && m->state == RF_MEMBER_ALIVE) {
-            const struct rf_rule_member by_id = {m->id, NULL, m->replicas};
-            const struct rf_rule_member by_point = {m->id, m->point != NULL ? m->point : m->addr,
-                                                    m->weight > 0 ? m->weight : 1};
-            members[count++] = rf_placement_is_by_id(group->rule.placement) ? by_id : by_point;
+            const struct rf_weighted_member by_id = {m->id, NULL, m->replicas};
+            const struct rf_weighted_member by_hash_key = {
+                m->id, m->hash_key != NULL ? m->hash_key : m->addr, m->weight > 0 ? m->weight : 1};
+            members[count++] = rf_placement_is_by_id(group->spec.placement) ? by_id : by_hash_key;
         }
     }
     struct rf_weighted_ring built;
     struct rf_ring_move *moves;
-    assert_int_equal(rf_weighted_ring_init(group->rule, members, count, &built, NULL), 0);
+    assert_int_equal(rf_weighted_ring_init(group->spec, members, count, &built, NULL), 0);
     assert_int_equal(rf_ring_points_count(group->ring), rf_ring_points_count(built.ring));
     assert_int_equal(rf_ring_diff(group->ring, built.ring, &moves, &count, NULL), 0);
     assert_int_equal(count, 0);
@@ -149,7 +149,7 @@ static void assert_ring_as_built(const struct rf_group *group)
 static void assert_digest_as_built(const struct rf_group *group)
 {
     struct rf_member_table *fresh;
-    assert_int_equal(rf_member_table_new(RF_RULE(RF_PLACEMENT_V1), &fresh, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &fresh, NULL), 0);
     for (size_t i = IDS; i-- > 0;) {
         assert_true(truth[i].id == NULL || rf_member_table_put(fresh, &truth[i], NULL) == 1);
     }
@@ -158,7 +158,7 @@ static void assert_digest_as_built(const struct rf_group *group)
 }
 
 /* Member 0 always has keys. Without a `rule` each member chooses one. */
-static void change(struct rf_random *random, size_t i, const char *rule)
+static void change(struct rf_random *random, size_t i, const char *spec)
 {
     static const char *const points[] = {NULL, NULL, "1", "2", "3", "cache:80"};
     static const char *const addrs[] = {"a:1", "a:2", "b:11211", "c:80", "[::1]:80"};
@@ -172,34 +172,34 @@ static void change(struct rf_random *random, size_t i, const char *rule)
     if (member->id == NULL || rf_random_below(random, 2) == 0) {
         *member = (struct rf_member){.id = ids[i], .group = "web"};
         member->addr = addrs[rf_random_below(random, 5)];
-        member->point = points[rf_random_below(random, 6)];
+        member->hash_key = points[rf_random_below(random, 6)];
     }
     member->state = what == 1 ? RF_MEMBER_FAILED : what == 2 ? RF_MEMBER_DRAINING : RF_MEMBER_ALIVE;
     member->replicas = what == 2 ? 0 : 50 + (uint32_t)rf_random_below(random, 3);
     member->weight = (uint32_t)rf_random_below(random, 3);
-    member->placement = rule != NULL ? rule : rules[rf_random_below(random, RULES)];
+    member->placement = spec != NULL ? spec : rules[rf_random_below(random, RULES)];
     assert_true(rf_member_table_put(table, member, NULL) >= 0);
 }
 
 /* In the second half the group is a large one, and also changes while its ring is made. */
-static void walk(const char *rule, int steps_count)
+static void walk(const char *spec, int steps_count)
 {
-    struct rf_random random = {rule != NULL ? strlen(rule) : 1};
+    struct rf_random random = {spec != NULL ? strlen(spec) : 1};
     for (int step = 0; step < steps_count; step++) {
         rf_member_table_set_large(table, step >= steps_count / 2);
-        change(&random, step == 0 ? 0 : rf_random_below(&random, IDS), rule);
+        change(&random, step == 0 ? 0 : rf_random_below(&random, IDS), spec);
         const struct rf_group *group = commit();
         for (struct rf_large_group *large; (large = rf_large_group_take(table)) != NULL;) {
             if (rf_random_below(&random, 3) == 0) {
-                change(&random, rf_random_below(&random, IDS), rule);
+                change(&random, rf_random_below(&random, IDS), spec);
                 (void)commit();
             }
-            rf_large_group_make(large);
+            rf_large_group_build(large);
             assert_int_equal(rf_large_group_end(table, large, NULL), 0);
             group = commit();
             assert_copy_agrees(group);
         }
-        assert_true(rule == NULL || strcmp(rule, group->rule_text) == 0);
+        assert_true(spec == NULL || strcmp(spec, group->spec_text) == 0);
         assert_ring_as_built(group);
         assert_digest_as_built(group);
         assert_copy_agrees(group);
@@ -218,11 +218,11 @@ static void changes_one_by_one_give_the_ring_built_from_nothing(void **state)
 
 /* ---- the vote ---- */
 
-static void assert_vote(const char *winner, size_t outvoted_count)
+static void assert_vote(const char *winner, size_t spec_conflicts_count)
 {
     const struct rf_group *group = commit();
-    assert_string_equal(group->rule_text, winner);
-    assert_int_equal(group->outvoted_count, outvoted_count);
+    assert_string_equal(group->spec_text, winner);
+    assert_int_equal(group->spec_conflicts_count, spec_conflicts_count);
     assert_copy_agrees(group);
 }
 
@@ -253,7 +253,7 @@ static void digest_covers_rule_weight_and_point(void **state)
                                .addr = "10.0.0.1:80",
                                .replicas = 1000,
                                .weight = 2,
-                               .point = "cache1:80",
+                               .hash_key = "cache1:80",
                                .placement = "nginx"};
     assert_int_equal(rf_member_table_put(table, &member, NULL), 1);
     assert_int_equal(commit()->digest, 0x25a17699ff0b46f1); /* both are in CATALOG.md */
@@ -294,11 +294,11 @@ static void vote_for_a_ring_that_is_too_large_is_refused(void **state)
 static void ninth_rule_in_a_group_is_refused(void **state)
 {
     (void)state;
-    for (size_t i = 0; i < RF_GROUP_RULES_MAX; i++) {
+    for (size_t i = 0; i < RF_GROUP_SPECS_MAX; i++) {
         assert_int_equal(put(ids[i], rules[i], 1), 1);
     }
-    assert_int_equal(put("x", rules[RF_GROUP_RULES_MAX], 1), RF_ELIMIT);
-    assert_int_equal(put("a", rules[RF_GROUP_RULES_MAX], 1), 1);
+    assert_int_equal(put("x", rules[RF_GROUP_SPECS_MAX], 1), RF_ELIMIT);
+    assert_int_equal(put("a", rules[RF_GROUP_SPECS_MAX], 1), 1);
 }
 
 static void copy_refuses_an_unknown_rule_and_a_new_one_without_all_members(void **state)

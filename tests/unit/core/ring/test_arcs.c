@@ -76,7 +76,7 @@ static void set_change(const struct set *from, struct set *ret_to)
 
 static const char *name(const struct rf_ring *ring, uint16_t slot)
 {
-    return slot == RF_RING_NOBODY ? "" : rf_ring_member(ring, slot)->id;
+    return slot == RF_RING_NO_SLOT ? "" : rf_ring_member(ring, slot)->id;
 }
 
 /* How much goes from one id to another. */
@@ -168,8 +168,8 @@ static void check_by_sampling(const struct rf_ring *before, const struct rf_ring
         if (rf_ring_placement(before != NULL ? before : after) == RF_PLACEMENT_CRC32) {
             hash = hash >> 32 << 32;
         }
-        uint16_t from = before == NULL ? (uint16_t)RF_RING_NOBODY : rf_ring_owner(before, hash);
-        uint16_t to = after == NULL ? (uint16_t)RF_RING_NOBODY : rf_ring_owner(after, hash);
+        uint16_t from = before == NULL ? (uint16_t)RF_RING_NO_SLOT : rf_ring_owner(before, hash);
+        uint16_t to = after == NULL ? (uint16_t)RF_RING_NO_SLOT : rf_ring_owner(after, hash);
         size_t at = 0;
         while (at < moves_count && (moves[at].from != from || moves[at].to != to)) {
             at++;
@@ -333,7 +333,7 @@ static void ring_locate_names_the_point_of_the_owner(void **state)
         for (int i = 0; i < 200; i++) {
             uint64_t hash = rf_random_next(&random_state);
             hash = placement == RF_PLACEMENT_V1 ? hash : hash >> 32 << 32;
-            struct rf_ring_place place;
+            struct rf_ring_location place;
             rf_ring_locate(ring, hash, &place);
             const struct reference_point *point =
                 &reference.points[reference_owner_index(&reference, hash)];

@@ -29,7 +29,7 @@ static size_t list_points(const struct rf_ring *ring)
     for (size_t slot = 0; slot < rf_ring_slots_count(ring); slot++) {
         const struct rf_ring_member *member = rf_ring_member(ring, (uint16_t)slot);
         if (member != NULL) {
-            rf_placement_points(rf_ring_placement(ring), rf_ring_member_point(member), 0,
+            rf_placement_points(rf_ring_placement(ring), rf_ring_member_hash_key(member), 0,
                                 member->replicas, &hashes[count]);
             for (uint32_t i = 0; i < member->replicas; i++) {
                 owners[count++] = member->id;
@@ -65,7 +65,7 @@ static void check_key(const struct rf_ring *ring, size_t count, uint64_t key)
     const bool is_before = rf_ring_placement(ring) == RF_PLACEMENT_HAPROXY &&
                            key - hashes[before] - 1 < hashes[after] - key;
     const size_t expected = is_before ? before : after;
-    struct rf_ring_place place;
+    struct rf_ring_location place;
     rf_ring_locate(ring, key, &place);
     assert_string_equal(rf_ring_member(ring, rf_ring_owner(ring, key))->id, owners[expected]);
     assert_int_equal(place.point, hashes[expected]);
@@ -94,9 +94,9 @@ static void check_ring(const struct rf_ring *ring, size_t samples_count)
 static void change(struct rf_ring **ring, const struct rf_ring_member *member, uint16_t *slot)
 {
     struct rf_ring *next = NULL;
-    const bool is_in = *slot != RF_RING_NOBODY;
+    const bool is_in = *slot != RF_RING_NO_SLOT;
     assert_int_equal(rf_ring_update(*ring, slot, is_in, member, !is_in, slot, &next, NULL), 0);
-    *slot = is_in ? RF_RING_NOBODY : *slot;
+    *slot = is_in ? RF_RING_NO_SLOT : *slot;
     rf_ring_free(*ring);
     *ring = next;
 }
@@ -108,7 +108,7 @@ static void check_history(enum rf_placement placement, size_t texts_count)
     for (size_t i = 0; i < POOL; i++) {
         const uint32_t replicas = 1 + (uint32_t)rf_random_below(&random_state, 24);
         members[i] = (struct rf_ring_member){ids[i], i == 0 ? 1 : replicas, ids[i % texts_count]};
-        slots[i] = RF_RING_NOBODY;
+        slots[i] = RF_RING_NO_SLOT;
     }
     struct rf_ring *ring = NULL;
     assert_int_equal(rf_ring_build(placement, members, 1, &ring, NULL), 0);
@@ -146,7 +146,7 @@ static void a_line_may_have_more_points_than_16_bits_count(void **state)
     assert_int_equal(rf_ring_build(RF_PLACEMENT_V1, members, MEMBERS_MAX, &ring, NULL), 0);
     uint16_t slot = 0;
     change(&ring, NULL, &slot);
-    struct rf_ring_place place;
+    struct rf_ring_location place;
     rf_ring_locate(ring, pair[0], &place);
     assert_int_equal(place.line_points, POINTS_MAX - 2);
     assert_true(rf_ring_share(ring, place.slot) == RF_RING_POSITIONS);

@@ -19,11 +19,11 @@
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
-static struct rf_rule rule_of(const char *text)
+static struct rf_placement_spec spec_of(const char *text)
 {
-    struct rf_rule rule = {0};
-    assert_int_equal(rf_rule_parse(text, &rule, NULL), 0);
-    return rule;
+    struct rf_placement_spec spec = {0};
+    assert_int_equal(rf_placement_spec_parse(text, &spec, NULL), 0);
+    return spec;
 }
 
 static void rule_has_one_text_and_sorts_by_it(void **state)
@@ -35,11 +35,13 @@ static void rule_has_one_text_and_sorts_by_it(void **state)
         "ketama:crc32a", "ketama:npm",   "ketama:one_at_a_time:npm:tag={}",
         "ketama:tag=::", "ketama_plain", "v1"};
     for (size_t i = 0; i < COUNT(sorted); i++) {
-        assert_string_equal(RF_RULE_TEXT(rule_of(sorted[i])), sorted[i]);
-        assert_true(i == 0 || rf_rule_compare(rule_of(sorted[i - 1]), rule_of(sorted[i])) < 0);
+        assert_string_equal(RF_PLACEMENT_SPEC_TEXT(spec_of(sorted[i])), sorted[i]);
+        assert_true(i == 0 ||
+                    rf_placement_spec_compare(spec_of(sorted[i - 1]), spec_of(sorted[i])) < 0);
     }
-    assert_int_equal(rf_rule_compare(rule_of("ketama:md5"), rule_of("ketama")), 0);
-    assert_int_equal(rf_rule_compare(rule_of("haproxy:sdbm:avalanche"), rule_of("haproxy")), 0);
+    assert_int_equal(rf_placement_spec_compare(spec_of("ketama:md5"), spec_of("ketama")), 0);
+    assert_int_equal(
+        rf_placement_spec_compare(spec_of("haproxy:sdbm:avalanche"), spec_of("haproxy")), 0);
 }
 
 static void rule_that_is_wrong_is_refused_in_one_clean_line(void **state)
@@ -59,11 +61,11 @@ static void rule_that_is_wrong_is_refused_in_one_clean_line(void **state)
                                         "haproxy:npm",
                                         "haproxy:avalanche"};
     for (size_t i = 0; i < COUNT(wrong); i++) {
-        struct rf_rule rule = {0};
+        struct rf_placement_spec spec = {0};
         struct rf_error err;
-        assert_int_equal(rf_rule_parse(wrong[i], &rule, &err), -EINVAL);
+        assert_int_equal(rf_placement_spec_parse(wrong[i], &spec, &err), -EINVAL);
         assert_true(rf_text_is_clean(err.text));
-        assert_string_equal(RF_RULE_TEXT(rule), "v1");
+        assert_string_equal(RF_PLACEMENT_SPEC_TEXT(spec), "v1");
     }
 }
 
@@ -74,19 +76,20 @@ static void points_are_the_same_one_by_one_for_any_text(void **state)
     memset(longest, '/', RF_NAME_SIZE_MAX);
     const char *const texts[] = {"7", "a:80", ":11211", "unix:", "99999999999999999999", longest};
     for (size_t i = 0; i < RF_PLACEMENTS_COUNT * COUNT(texts); i++) {
-        const struct rf_rule rule = {.placement = (enum rf_placement)(i / COUNT(texts))};
+        const struct rf_placement_spec spec = {.placement = (enum rf_placement)(i / COUNT(texts))};
         const char *text = texts[i % COUNT(texts)];
         uint64_t points[50];
-        rf_placement_points(rule.placement, text, 0, COUNT(points), points);
+        rf_placement_points(spec.placement, text, 0, COUNT(points), points);
         for (uint32_t number = 0; number < COUNT(points); number++) {
             uint64_t point;
-            rf_placement_points(rule.placement, text, number, 1, &point);
+            rf_placement_points(spec.placement, text, number, 1, &point);
             assert_int_equal(point, points[number]);
-            assert_int_equal((uint32_t)point == 0, rf_placement_bits(rule.placement) == 32);
+            assert_int_equal((uint32_t)point == 0, rf_placement_bits(spec.placement) == 32);
         }
-        assert_int_equal(rf_rule_hash_inline(rule, text, strlen(text)),
-                         rf_placement_hash(rule.placement, text, strlen(text)));
-        assert_int_equal(rf_rule_hash(rule, NULL, 0), rf_rule_hash(rule, "", 0));
+        assert_int_equal(rf_placement_spec_hash_inline(spec, text, strlen(text)),
+                         rf_placement_hash(spec.placement, text, strlen(text)));
+        assert_int_equal(rf_placement_spec_hash(spec, NULL, 0),
+                         rf_placement_spec_hash(spec, "", 0));
     }
 }
 
@@ -108,16 +111,17 @@ static void points_of_nginx_begin_anywhere(void **state)
 
 /* The sizes of groups of equal members in which the smallest id has not the `usual` points; for 0,
  * not those of the greatest id. The smallest id stands last. */
-static void assert_odd_sizes(const char *rule, uint32_t usual, const char *expected)
+static void assert_odd_sizes(const char *spec, uint32_t usual, const char *expected)
 {
     char ids[100][4];
-    struct rf_rule_member members[100];
+    struct rf_weighted_member members[100];
     uint32_t counts[100];
     char found[512] = "";
     for (unsigned i = 0; i < 100; i++) {
         (void)snprintf(ids[i], sizeof(ids[i]), "%u", 999 - i);
-        members[i] = (struct rf_rule_member){ids[i], NULL, 1};
-        assert_int_equal(rf_rule_count_points(rule_of(rule), members, i + 1, counts, NULL), 0);
+        members[i] = (struct rf_weighted_member){ids[i], NULL, 1};
+        assert_int_equal(
+            rf_placement_spec_count_points(spec_of(spec), members, i + 1, counts, NULL), 0);
         if (usual != 0 ? counts[i] != usual : counts[i] > counts[0]) {
             (void)snprintf(found + strlen(found), sizeof(found) - strlen(found), " %u", i + 1);
         }
@@ -136,21 +140,21 @@ static void counts_are_rounded_as_the_programs_round_them(void **state)
 static void counts_take_any_weight_and_leave_out_weight_0(void **state)
 {
     (void)state;
-    static const struct rf_rule_member members[] = {
+    static const struct rf_weighted_member members[] = {
         {"a", NULL, 0}, {"b", "x", UINT32_MAX}, {"c", "x", UINT32_MAX}, {"d", "y", 1}};
     for (int i = 0; i < RF_PLACEMENTS_COUNT; i++) {
-        const struct rf_rule rule = {.placement = (enum rf_placement)i};
+        const struct rf_placement_spec spec = {.placement = (enum rf_placement)i};
         uint32_t counts[4] = {1};
         uint32_t without[3];
-        assert_int_equal(rf_rule_count_points(rule, NULL, 0, NULL, NULL), 0);
-        assert_int_equal(rf_rule_count_points(rule, members, 1, counts, NULL), 0);
+        assert_int_equal(rf_placement_spec_count_points(spec, NULL, 0, NULL, NULL), 0);
+        assert_int_equal(rf_placement_spec_count_points(spec, members, 1, counts, NULL), 0);
         assert_int_equal(counts[0], 0);
-        assert_int_equal(rf_rule_count_points(rule, members, 4, counts, NULL), 0);
-        assert_int_equal(rf_rule_count_points(rule, members + 1, 3, without, NULL), 0);
+        assert_int_equal(rf_placement_spec_count_points(spec, members, 4, counts, NULL), 0);
+        assert_int_equal(rf_placement_spec_count_points(spec, members + 1, 3, without, NULL), 0);
         assert_int_equal(counts[0], 0);
         assert_uint_in_range(counts[1], 1, RF_REPLICAS_MAX);
         assert_memory_equal(counts + 1, without, sizeof(without));
-        assert_int_equal(counts[3] == 0, rf_placement_counts_by_group(rule.placement));
+        assert_int_equal(counts[3] == 0, rf_placement_counts_by_group(spec.placement));
     }
 }
 

@@ -273,7 +273,7 @@ static void wire_document_members_is_read_and_written(void **state)
     assert_member(&member, "web-2", "10.0.0.2:80", 1000, RF_MEMBER_ALIVE);
     assert_true(rf_wire_members_next(&reply.members, &member));
     assert_member(&member, "web-3", "[::1]:80", 65535, RF_MEMBER_FAILED);
-    assert_text(member.point, "b");
+    assert_text(member.hash_key, "b");
     assert_text(reply.placement, "ketama");
     assert_false(rf_wire_members_next(&reply.members, &member));
 }
@@ -316,14 +316,14 @@ static void wire_document_watch_is_read_and_written(void **state)
     assert_int_equal(reply.head.instance, 0xcafebabe);
     assert_int_equal(reply.head.version, 42);
     assert_int_equal(reply.head.digest, 0x0123456789abcdef);
-    assert_false(reply.head.is_whole);
+    assert_false(reply.head.is_snapshot);
     assert_false(reply.more);
     assert_int_equal(reply.count, 2);
     assert_true(rf_wire_watch_next(&reply.changes, &change));
-    assert_true(change.is_forgotten);
+    assert_true(change.is_removed);
     assert_text(change.member.owner.id, "web-1");
     assert_true(rf_wire_watch_next(&reply.changes, &change));
-    assert_false(change.is_forgotten);
+    assert_false(change.is_removed);
     assert_member(&change.member, "web-2", "10.0.0.2:80", 1000, RF_MEMBER_ALIVE);
     assert_false(rf_wire_watch_next(&reply.changes, &change));
 }
@@ -612,7 +612,7 @@ static void wire_owner_encoded_beforehand_makes_the_same_replies(void **state)
                 continue;
             }
             uint8_t frame[RF_WIRE_MATCH_REPLY_SIZE_MAX];
-            uint8_t frame_short[RF_WIRE_MATCH_REPLY_SHORT_ROOM];
+            uint8_t frame_short[RF_WIRE_MATCH_REPLY_SHORT_CAPACITY];
             size_t size = rf_wire_match_reply_encode(frame, sizeof(frame), 77, 88, &owner);
             assert_int_equal(rf_wire_match_reply_short(frame_short, 77, 88, &encoded), size);
             assert_memory_equal(frame_short, frame, size);

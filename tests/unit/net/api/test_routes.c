@@ -251,16 +251,17 @@ static void a_long_poll_ends_by_a_change_by_time_or_by_a_stop(void **state)
 static void a_stream_follows_a_group_from_before_its_beginning_to_after_its_end(void **state)
 {
     (void)state;
-    static const char empty[] = "\"whole\":true,\"stale\":false,\"removed\":[],\"members\":[]}\n\n";
+    static const char empty[] =
+        "\"snapshot\":true,\"stale\":false,\"removed\":[],\"members\":[]}\n\n";
     assert_has(get_with("/v1/groups/new", EVENTS), empty);
     assert_string_equal(after(0), "");
     assert_string_equal(after(5), "3\r\n:\n\n\r\n");
     join("new", "a");
     assert_has(after(1),
-               "\"whole\":true,\"stale\":false,\"removed\":[],\"members\":[{\"id\":\"a\"");
+               "\"snapshot\":true,\"stale\":false,\"removed\":[],\"members\":[{\"id\":\"a\"");
     join("new", "b");
     assert_has(after(1),
-               "\"whole\":false,\"stale\":false,\"removed\":[],\"members\":[{\"id\":\"b\"");
+               "\"snapshot\":false,\"stale\":false,\"removed\":[],\"members\":[{\"id\":\"b\"");
     join("other", "a");
     assert_has(after(1), "\"removed\":[\"a\"],\"members\":[]}");
     join("other", "b");
@@ -276,7 +277,7 @@ static void a_stream_goes_on_after_a_break_and_tells_when_it_is_stale(void **sta
         get_with("/v1/groups/web?since=" INSTANCE "-1", EVENTS "Last-Event-ID: " INSTANCE "-2\r\n"),
         "\"members\":[{\"id\":\"web-5\"");
     set_cluster_state(RF_CLUSTER_ISOLATED);
-    assert_has(after(5), "\"whole\":false,\"stale\":true,\"removed\":[],\"members\":[]}");
+    assert_has(after(5), "\"snapshot\":false,\"stale\":true,\"removed\":[],\"members\":[]}");
     set_cluster_state(RF_CLUSTER_UNAVAILABLE);
     assert_string_equal(after(5), "0\r\n\r\n");
     assert_int_equal(status, RF_PROTOCOL_CLOSE);
@@ -331,7 +332,7 @@ static void shares_are_what_keys_find_also_in_a_large_group(void **state)
     assert_int_equal(rf_member_table_set_state(table, "web-1", RF_MEMBER_FAILED, NULL), 1);
     join("web", "web-0");
     struct rf_large_group *large = rf_large_group_take(table);
-    rf_large_group_make(large);
+    rf_large_group_build(large);
     assert_int_equal(rf_large_group_end(table, large, NULL), 0);
     publish();
     const struct rf_group *web = rf_catalog_group(context.catalog, "web", 3);

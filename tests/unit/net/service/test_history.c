@@ -17,7 +17,7 @@ static int set_up(void **state)
 {
     (void)state;
     history = (struct rf_history){0};
-    assert_int_equal(rf_member_table_new(RF_RULE(RF_PLACEMENT_V1), &table, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &table, NULL), 0);
     return rf_member_table_commit(table, &catalog, NULL);
 }
 

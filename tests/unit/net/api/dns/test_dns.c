@@ -35,7 +35,7 @@ static int set_up(void **state)
     memset(&counters, 0, sizeof(counters));
     context = (struct rf_dns_context){.counters = &counters};
     edns_size = 0;
-    return rf_member_table_new(RF_RULE(RF_PLACEMENT_V1), &table, NULL);
+    return rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &table, NULL);
 }
 
 static int tear_down(void **state)

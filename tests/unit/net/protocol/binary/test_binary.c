@@ -298,7 +298,7 @@ static const struct rf_group *group_named(const char *name)
 static const struct rf_member *owner_named(const char *group, const char *key)
 {
     return rf_group_owner(group_named(group),
-                          rf_rule_hash(catalog->default_rule, key, strlen(key)));
+                          rf_placement_spec_hash(catalog->default_spec, key, strlen(key)));
 }
 
 static void assert_owner(const struct rf_wire_owner *owner, const struct rf_member *member)
@@ -613,7 +613,7 @@ static void binary_watch_begins_once_and_is_told_later(void **state)
         /* The version counts if it is of this instance. */
         const struct rf_wire_watch_reply reply = first_page();
         assert_true(reply.head.digest == web->digest);
-        assert_int_equal(reply.head.is_whole, i == 0);
+        assert_int_equal(reply.head.is_snapshot, i == 0);
         assert_int_equal(reply.count, i == 0 ? SAMPLE_WEB_COUNT : 0);
         assert_true(rf_binary_protocol.finish(&peer, false));
     }

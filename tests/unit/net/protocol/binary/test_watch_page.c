@@ -52,7 +52,7 @@ static int start(void **state)
     (void)state;
     catalog = NULL;
     memset(&watcher, 0, sizeof(watcher));
-    return rf_member_table_new(RF_RULE(RF_PLACEMENT_V1), &table, NULL);
+    return rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &table, NULL);
 }
 
 static int tear_down(void **state)
@@ -155,16 +155,16 @@ static void apply(const struct rf_wire_watch_reply *page)
 {
     struct rf_wire_cursor changes = page->changes;
     struct rf_wire_change change;
-    if (page->head.is_whole) {
+    if (page->head.is_snapshot) {
         watcher.wholes++;
         watcher.restarts += watcher.is_more;
         memset(&watcher.told, 0, sizeof(watcher.told));
     }
     while (rf_wire_watch_next(&changes, &change)) {
         int number = number_of(change.member.owner.id);
-        watcher.told.is_known[number] = !change.is_forgotten;
-        watcher.told.replicas[number] = change.is_forgotten ? 0 : change.member.replicas;
-        watcher.told.state[number] = change.is_forgotten ? RF_MEMBER_ALIVE : change.member.state;
+        watcher.told.is_known[number] = !change.is_removed;
+        watcher.told.replicas[number] = change.is_removed ? 0 : change.member.replicas;
+        watcher.told.state[number] = change.is_removed ? RF_MEMBER_ALIVE : change.member.state;
     }
     watcher.head = page->head;
     watcher.is_more = page->more;
@@ -228,7 +228,7 @@ static void change_something(struct rf_random *random)
         return;
     case 1: /* more than a group remembers */
     case 2:
-        for (int i = 0; i < 2 * RF_FORGOTTEN_MAX; i++) {
+        for (int i = 0; i < 2 * RF_TOMBSTONES_MAX; i++) {
             forget((int)rf_random_below(random, IDS));
         }
         return;
@@ -288,26 +288,26 @@ static void group_that_vanishes_and_comes_back_is_told_whole(void **state)
     (void)state;
     commit();
     assert_int_equal(take_update(), 0); /* it does not exist: that is told, too */
-    assert_true(watcher.head.is_whole);
+    assert_true(watcher.head.is_snapshot);
     put(1, 1, RF_MEMBER_ALIVE);
     commit();
     assert_int_equal(take_update(), 1);
-    assert_true(watcher.head.is_whole);
+    assert_true(watcher.head.is_snapshot);
     forget(1);
     commit();
     assert_int_equal(take_update(), 0);
-    assert_true(watcher.head.is_whole);
+    assert_true(watcher.head.is_snapshot);
     assert_true(watcher.head.digest == 0);
     put(2, 1, RF_MEMBER_ALIVE);
     commit();
     assert_int_equal(take_update(), 1);
-    assert_true(watcher.head.is_whole);
+    assert_true(watcher.head.is_snapshot);
     forget(2); /* between two looks, unseen */
     commit();
     put(3, 1, RF_MEMBER_ALIVE);
     commit();
     assert_int_equal(take_update(), 1);
-    assert_true(watcher.head.is_whole);
+    assert_true(watcher.head.is_snapshot);
 }
 
 static void watch_goes_on_from_a_version_that_is_known(void **state)
@@ -320,34 +320,34 @@ static void watch_goes_on_from_a_version_that_is_known(void **state)
     assert_int_equal(take_update(), 10);
     watcher.cursor = (struct rf_watch_cursor){.version = watcher.head.version};
     assert_int_equal(take_update(), 0); /* nothing has changed: that is told once */
-    assert_false(watcher.head.is_whole);
+    assert_false(watcher.head.is_snapshot);
     put(3, 2, RF_MEMBER_ALIVE);
     forget(4);
     commit();
     watcher.cursor = (struct rf_watch_cursor){.version = watcher.head.version};
     assert_int_equal(take_update(), 2);
-    assert_false(watcher.head.is_whole);
+    assert_false(watcher.head.is_snapshot);
 }
 
 static void watch_from_a_version_unknown_or_too_old_is_told_whole(void **state)
 {
     (void)state;
-    for (int i = 0; i < RF_FORGOTTEN_MAX + 2; i++) {
+    for (int i = 0; i < RF_TOMBSTONES_MAX + 2; i++) {
         put(i, 1, RF_MEMBER_ALIVE);
     }
     commit();
     const uint64_t version = catalog->version;
-    for (int i = 0; i < RF_FORGOTTEN_MAX + 1; i++) {
+    for (int i = 0; i < RF_TOMBSTONES_MAX + 1; i++) {
         forget(i);
     }
     commit();
     assert_true(version < group_now()->since);
     watcher.cursor = (struct rf_watch_cursor){.version = version};
     assert_int_equal(take_update(), 1);
-    assert_true(watcher.head.is_whole);
+    assert_true(watcher.head.is_snapshot);
     watcher.cursor = (struct rf_watch_cursor){.version = catalog->version + 1};
     assert_int_equal(take_update(), 1); /* nobody can know that one */
-    assert_true(watcher.head.is_whole);
+    assert_true(watcher.head.is_snapshot);
 }
 
 static void whole_update_begins_again_if_its_end_cannot_be_told(void **state)
@@ -359,12 +359,12 @@ static void whole_update_begins_again_if_its_end_cannot_be_told(void **state)
     commit();
     assert_true(take_page(RF_WIRE_PAGE_SIZE_MAX) > 0);
     assert_true(watcher.is_more);
-    for (int i = 0; i < RF_FORGOTTEN_MAX + 1; i++) {
+    for (int i = 0; i < RF_TOMBSTONES_MAX + 1; i++) {
         forget(i);
     }
     commit();
     assert_true(take_page(RF_WIRE_PAGE_SIZE_MAX) > 0);
-    assert_true(watcher.head.is_whole);
+    assert_true(watcher.head.is_snapshot);
     (void)take_update();
     assert_int_equal(watcher.wholes, 2);
     assert_int_equal(watcher.restarts, 1);

@@ -36,7 +36,8 @@ static int setup(void **state)
     fixture->reconciler.log =
         (struct rf_log){.level_max = RF_LOG_DEBUG, .write = keep_line, .context = fixture};
     assert_int_equal(
-        rf_member_table_new(RF_RULE(RF_PLACEMENT_V1), &fixture->reconciler.table, NULL), 0);
+        rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &fixture->reconciler.table, NULL),
+        0);
     *state = fixture;
     return 0;
 }
@@ -129,7 +130,7 @@ static void bad_tags_of_a_placement_count_as_absent_and_are_logged_once(void **s
         {"eu-west", "3", "p", "1000", "placement 'eu-west'"},
         {"nginx", "0.5", "p", "1", "weight '0.5': allowed 1..65535"},
         {"nginx", "0", "p", "1", "replicas=0 drains"},
-        {"nginx", "3", "", "3", "point of 0 bytes"},
+        {"nginx", "3", "", "3", "hash_key of 0 bytes"},
         {"haproxy", "300", "1", "300", "member_capped id='a' weight=300 points=4096"},
     };
     for (size_t i = 0; i < 2 * sizeof(cases) / sizeof(cases[0]); i++) {
@@ -138,7 +139,7 @@ static void bad_tags_of_a_placement_count_as_absent_and_are_logged_once(void **s
                                              {"addr", "h:1"},
                                              {"placement", row[0]},
                                              {"weight", row[1]},
-                                             {"point", row[2]}};
+                                             {"hash-key", row[2]}};
         struct rf_gossip_member node = {.name = "a", .tags = tags, .tags_count = 5};
         const struct rf_gossip_members members = {.count = 1, .items = &node};
         char wanted[64];
