@@ -285,20 +285,28 @@ enum regfast_member_state {
     REGFAST_MEMBER_LEAVING = 1,  /* is about to leave; still has keys */
     REGFAST_MEMBER_LEFT = 2,     /* has left the group in an orderly way; has no keys */
     REGFAST_MEMBER_FAILED = 3,   /* does not answer any more; has no keys */
-    REGFAST_MEMBER_DRAINING = 6, /* running, with weight 0: finishes its work, gets no new keys */
-    REGFAST_MEMBER_SICK = 7,     /* running, but its check fails; has no keys */
-    REGFAST_MEMBER_ALL_SICK = 8, /* its check fails; has keys, as its group has no healthy member */
+    REGFAST_MEMBER_DRAINING = 4, /* running, with weight 0: finishes its work, gets no new keys */
 };
 
-/* The state as a word: "alive", "leaving", "left", "failed", "draining", "sick",
- * "all-sick", or "unknown" for any other number. */
+/* The name of a state: "alive", "leaving", "left", "failed", "draining", or "unknown". */
 REGFAST_API const char *regfast_member_state_name(enum regfast_member_state state);
+
+/* The result of a member's health check, as last reported. */
+enum regfast_health {
+    REGFAST_HEALTHY = 0,   /* its check passes, or it has none */
+    REGFAST_UNHEALTHY = 1, /* its check fails; not in the ring, except in panic mode */
+};
+
+/* The name of a health value: "healthy", "unhealthy", or "unknown". */
+REGFAST_API const char *regfast_health_name(enum regfast_health health);
 
 struct regfast_member {
     const char *id;
     const char *addr;
     uint32_t weight;
     enum regfast_member_state state;
+    enum regfast_health health;
+    int in_ring;          /* 1: it can own keys; 0: it cannot */
     const char *hash_key; /* the text that the group's placement hashes; NULL: the id */
 };
 
@@ -308,6 +316,7 @@ struct regfast_member_list {
     size_t count;
     const struct regfast_member *members; /* sorted by id */
     const char *placement; /* the rule that gives keys to members, such as "v1" or "nginx" */
+    int panic;             /* 1: panic mode: the ring has only unhealthy members */
 };
 
 /* Lists all members of the group, also those that have left or failed a while ago.
@@ -328,6 +337,7 @@ struct regfast_group {
     uint64_t version;
     uint64_t digest;
     const char *placement; /* as in struct regfast_member_list */
+    int panic;             /* as in struct regfast_member_list */
 };
 
 struct regfast_group_list {
@@ -739,8 +749,8 @@ REGFAST_API int regfast_set_weight(struct regfast_registration *registration, ui
  * its weight, and gets the same keys back when it is healthy again. You may call this after each of
  * your own checks: only a change is sent.
  *
- * If no healthy member is left for the keys of the group, all sick members keep their keys. Lists
- * then show them as REGFAST_MEMBER_ALL_SICK. A Go registry takes every member for healthy.
+ * If no healthy member is left for the keys of the group, all unhealthy members keep their keys.
+ * Lists then show them as REGFAST_MEMBER_ALL_SICK. A Go registry takes every member for healthy.
  * Errors: -ESHUTDOWN it has left; -EPERM its weight was refused; -ETIMEDOUT the library's thread
  *         did not answer: call again; REGFAST_ELIMIT `group` and `addr` are so long that gossip has
  *         no room for 13 more bytes.

@@ -113,7 +113,7 @@ struct rf_gossip_config {
     /* With `checks_weight`: `replicas` is only a default, which that list may turn into 10000. A
      * weight from rf_gossip_set_tags is never changed. */
     bool chooses_weight;
-    bool starts_unhealthy; /* see rf_gossip_set_sick */
+    bool starts_unhealthy; /* see rf_gossip_set_unhealthy */
     /* Called on the gossip thread with each new state; it must not wait, nor call the node. NULL:
      * none. */
     void (*on_state)(void *context, enum rf_gossip_state state);
@@ -181,7 +181,8 @@ RF_NODISCARD int rf_gossip_set_tags(struct rf_gossip *gossip, const struct rf_go
  * Errors: RF_ELIMIT the tag does not fit; -EPERM its weight was refused; -ESHUTDOWN the node has
  *         left; -ETIMEDOUT. Threads: any.
  */
-RF_NODISCARD int rf_gossip_set_sick(struct rf_gossip *gossip, bool is_sick, struct rf_error *err);
+RF_NODISCARD int rf_gossip_set_unhealthy(struct rf_gossip *gossip, bool is_unhealthy,
+                                         struct rf_error *err);
 
 /* Where the sockets are bound. Constant; lifetime: the node's. */
 const struct rf_address *rf_gossip_bound(const struct rf_gossip *gossip);
@@ -305,7 +306,7 @@ RF_NODISCARD int rf_gossip_guests_to_check(struct rf_gossip *gossip,
 
 /* Announces the health of such a guest. Other names are ignored.
  * Errors: -ESHUTDOWN; -ETIMEDOUT; -ENOMEM. Threads: any. */
-int rf_gossip_guest_set_sick(struct rf_gossip *gossip, const char *name, bool is_sick);
+int rf_gossip_guest_set_unhealthy(struct rf_gossip *gossip, const char *name, bool is_unhealthy);
 
 /* ---- keys ---- */
 

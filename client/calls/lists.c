@@ -207,11 +207,16 @@ static struct regfast_member_list *make_members(const struct pages *pages)
     char *strings = (char *)(members + pages->count);
     struct rf_wire_cursor left = {pages->data, pages->count};
     struct rf_wire_member member;
+    list->panic = 0;
     for (size_t i = 0; rf_wire_members_next(&left, &member); i++) {
         members[i].id = put_string(&strings, member.owner.id);
         members[i].addr = put_string(&strings, member.owner.addr);
         members[i].weight = member.replicas;
         members[i].state = (enum regfast_member_state)member.state;
+        members[i].health =
+            (member.flags & RF_WIRE_UNHEALTHY) != 0 ? REGFAST_UNHEALTHY : REGFAST_HEALTHY;
+        members[i].in_ring = rf_wire_member_is_in_ring(&member);
+        list->panic |= (member.flags & RF_WIRE_IN_PANIC) != 0;
         members[i].hash_key =
             member.hash_key.size > 0 ? put_string(&strings, member.hash_key) : NULL;
     }
@@ -280,6 +285,7 @@ static struct regfast_group_list *make_groups(const struct pages *pages)
         groups[i].name = put_string(&strings, group.name);
         groups[i].members_count = group.members_count;
         groups[i].in_ring_count = group.in_ring_count;
+        groups[i].panic = group.is_panic;
         groups[i].version = group.version;
         groups[i].digest = group.digest;
         groups[i].placement = put_string(&strings, group.placement);

@@ -27,6 +27,9 @@ static_assert((int)REGFAST_KEY_SIZE_MAX ==
                   RF_WIRE_REQUEST_SIZE_MAX - RF_WIRE_HEADER_SIZE - 1 - RF_NAME_SIZE_MAX - 2 - 2,
               "a key of the largest size fits MATCH_MANY with the longest group name");
 
+static_assert((int)REGFAST_MEMBER_DRAINING == (int)RF_MEMBER_DRAINING,
+              "the states are the internal ones");
+
 const char *regfast_strerror(int code)
 {
     return rf_strerror(code);
@@ -41,6 +44,13 @@ const char *regfast_member_state_name(enum regfast_member_state state)
 {
     return (unsigned)state < (unsigned)RF_MEMBER_STATES_COUNT
                ? rf_member_state_name((enum rf_member_state)state)
+               : "unknown";
+}
+
+const char *regfast_health_name(enum regfast_health health)
+{
+    return (unsigned)health <= REGFAST_UNHEALTHY
+               ? rf_member_health_name(health == REGFAST_UNHEALTHY)
                : "unknown";
 }
 

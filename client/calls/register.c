@@ -434,7 +434,7 @@ int regfast_set_healthy(struct regfast_registration *registration, int is_health
     struct rf_error err = {0};
     int code = check_open(registration, &err);
     if (code == 0) {
-        code = rf_gossip_set_sick(registration->gossip, is_healthy == 0, &err);
+        code = rf_gossip_set_unhealthy(registration->gossip, is_healthy == 0, &err);
     }
     return rf_client_report(code, &err, errbuf, errbuf_size);
 }

@@ -64,7 +64,7 @@ static void tell_registries(struct regfast_client *client, const struct regfast_
 {
     rf_registries_told_begin(&client->registries);
     for (size_t i = 0; i < list->count; i++) {
-        if (list->members[i].state == REGFAST_MEMBER_ALIVE) {
+        if (list->members[i].state == REGFAST_MEMBER_ALIVE && list->members[i].in_ring) {
             rf_registries_told_add(&client->registries, list->members[i].addr);
         }
     }

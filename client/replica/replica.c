@@ -167,6 +167,8 @@ static int apply_change(struct rf_replica *replica, const struct rf_wire_change 
         .addr = copy_name(addr, change->member.owner.addr),
         .replicas = change->member.replicas,
         .state = change->member.state,
+        .is_unhealthy = (change->member.flags & RF_WIRE_UNHEALTHY) != 0,
+        .in_panic = (change->member.flags & RF_WIRE_IN_PANIC) != 0,
         .weight = change->member.replicas,
         .hash_key =
             change->member.hash_key.size > 0 ? copy_name(hash_key, change->member.hash_key) : NULL,
@@ -502,11 +504,14 @@ static struct regfast_member_list *make_list(const struct rf_view *view)
         members[i].addr = rf_text_put(&strings, group->members[i].addr);
         members[i].weight = group->members[i].replicas;
         members[i].state = (enum regfast_member_state)group->members[i].state;
+        members[i].health = group->members[i].is_unhealthy ? REGFAST_UNHEALTHY : REGFAST_HEALTHY;
+        members[i].in_ring = rf_member_is_in_ring(&group->members[i]);
         members[i].hash_key = rf_text_put(&strings, group->members[i].hash_key);
     }
     list->placement = rf_placement_spec_format(view->spec, strings);
     list->version = view->version;
     list->digest = group == NULL ? 0 : group->digest;
+    list->panic = group != NULL && group->is_panic;
     list->count = count;
     list->members = members;
     return list;

@@ -141,7 +141,7 @@ static void check_slots(const struct rf_group *group)
             RF_ASSERT(member->hash_key == NULL
                           ? member->replicas == in_ring->replicas
                           : strcmp(member->hash_key, rf_ring_member_hash_key(in_ring)) == 0);
-            RF_ASSERT(rf_member_is_in_ring(member->state));
+            RF_ASSERT(rf_member_is_in_ring(member));
             rf_wire_owner_short_init(&owner, member->id, member->addr);
             rf_wire_entry_short_init(&entry, member->id, member->addr);
             used_count++;
@@ -183,7 +183,7 @@ void rf_group_check(const struct rf_group *group)
         RF_ASSERT(member->group == group->name);
         RF_ASSERT((member->hash_key == NULL) == rf_placement_is_by_id(group->spec.placement));
         RF_ASSERT(i == 0 || strcmp(member[-1].id, member->id) < 0);
-        if (rf_member_is_in_ring(member->state)) {
+        if (rf_member_is_in_ring(member)) {
             digest += rf_digest_member(member);
             in_ring_count++;
         }

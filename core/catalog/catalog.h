@@ -64,6 +64,8 @@ struct rf_group {
     const struct rf_tombstone *tombstones; /* by version, ascending */
     size_t tombstones_count;
     uint32_t state_counts[RF_MEMBER_STATES_COUNT]; /* members in each state */
+    size_t unhealthy_count;                        /* running members whose health check fails */
+    bool is_panic; /* no active member is healthy, so the unhealthy ones are in the ring */
     /* [i]: the part of all keys that members[i] owns, 0..1. */
     const float *shares;
     float share_max;
@@ -153,16 +155,17 @@ RF_NODISCARD int rf_member_table_set_state(struct rf_member_table *table, const 
                                            enum rf_member_state state, struct rf_error *err);
 
 /*
- * Decides in each touched group whether its sick members have keys. If a healthy member is in the
- * ring, they become RF_MEMBER_SICK. Otherwise they become RF_MEMBER_ALL_SICK, as far as the limits
- * allow. `on_change` is told when a group begins or ceases to be all sick.
+ * Updates the panic mode of each changed group. If a group has unhealthy active members but no
+ * healthy one, they are put into the ring, as far as the limits allow. Otherwise they are taken
+ * out. `on_change` is called when a group enters or leaves panic mode.
  *
- * A registry calls this after its changes, before it commits or takes a large group. A client's
- * copy does not: it is told the states. Cost: O(groups), plus O(members) for each touched group.
+ * A registry calls this before it commits or takes a large group. A client's replica does not: it
+ * receives the result.
+ * Cost: O(groups), plus O(members) for each changed group.
  */
-typedef void rf_member_table_on_all_sick(void *context, const char *group, bool is_all_sick);
-void rf_member_table_settle_sick(struct rf_member_table *table,
-                                 rf_member_table_on_all_sick *on_change, void *context);
+typedef void rf_member_table_on_panic(void *context, const char *group, bool is_panic);
+void rf_member_table_update_panic(struct rf_member_table *table,
+                                  rf_member_table_on_panic *on_change, void *context);
 
 /* What the next catalogs say; RF_CLUSTER_CONNECTED at first. Returns whether it was another. */
 bool rf_member_table_set_cluster_state(struct rf_member_table *table,

@@ -81,7 +81,7 @@ static struct rf_member listed(const struct rf_member_table_group *group,
 /* The weight of a listed member for the ring. */
 static uint32_t ring_weight(const struct rf_member *member)
 {
-    return rf_member_is_in_ring(member->state) ? member->weight : 0;
+    return rf_member_is_in_ring(member) ? member->weight : 0;
 }
 
 /* Sets `points` of all next entries: in some placements one member changes those of all. */
@@ -299,6 +299,9 @@ static void fill_block(struct rf_group_block *block, const struct rf_member_tabl
         members[i].hash_key = rf_text_put(&strings, members[i].hash_key);
         changed[i] = entry->changed;
         block->group.state_counts[members[i].state]++;
+        block->group.unhealthy_count +=
+            members[i].is_unhealthy && rf_member_state_is_running(members[i].state);
+        block->group.is_panic |= members[i].in_panic;
         if (entry->points > 0) {
             const uint16_t slot =
                 stays_in_ring(group, entry) ? entry->slot : change->added_slots[added_at++];
@@ -478,7 +481,7 @@ static bool changes_ring(const struct rf_member_table_group *group)
         }
     }
     RF_LIST_EACH(entry, &group->fresh, struct rf_member_table_entry, fresh) {
-        if (rf_member_is_in_ring(entry->member.state)) {
+        if (rf_member_is_in_ring(&entry->member)) {
             return true;
         }
     }

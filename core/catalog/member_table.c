@@ -212,7 +212,7 @@ static void sums_add(struct rf_member_table *table, struct rf_member_table_entry
     table->groups_used += group->members_count == 0;
     group->members_count++;
     table->members_count++;
-    if (rf_member_is_in_ring(entry->member.state)) {
+    if (rf_member_is_in_ring(&entry->member)) {
         group->in_ring_count++;
         table->in_ring_count++;
     }
@@ -230,7 +230,7 @@ static void sums_subtract(struct rf_member_table *table, const struct rf_member_
     group->members_count--;
     table->members_count--;
     table->groups_used -= group->members_count == 0;
-    if (rf_member_is_in_ring(entry->member.state)) {
+    if (rf_member_is_in_ring(&entry->member)) {
         RF_ASSERT(group->in_ring_count > 0);
         group->in_ring_count--;
         table->in_ring_count--;
@@ -310,8 +310,8 @@ static int check_limits(const struct rf_member_table *table,
                             RF_GROUPS_MAX);
     }
     const bool has_slot =
-        before != NULL && before->group == group && rf_member_is_in_ring(before->member.state);
-    if (rf_member_is_in_ring(member->state) && !has_slot && group != NULL &&
+        before != NULL && before->group == group && rf_member_is_in_ring(&before->member);
+    if (rf_member_is_in_ring(member) && !has_slot && group != NULL &&
         group->in_ring_count >= RF_RING_SLOTS_MAX) {
         return rf_error_set(
             err, RF_ELIMIT, "member %s: group %s has %d members in its ring, the most",
@@ -361,6 +361,8 @@ static int change_entry(struct rf_member_table *table, struct rf_member_table_en
     entry->member.replicas = member->replicas;
     entry->member.weight = member->weight;
     entry->member.state = member->state;
+    entry->member.is_unhealthy = member->is_unhealthy;
+    entry->member.in_panic = member->in_panic;
     entry->vote = vote;
     sums_add(table, entry);
     return 1;
@@ -451,9 +453,22 @@ int rf_member_table_set_state(struct rf_member_table *table, const char *id,
     }
     struct rf_member member = entry->member;
     member.state = state;
+    member.in_panic = member.in_panic && rf_member_state_is_active(state);
     int code = rf_member_check(&member, err); /* who drains has no weight for the ring */
     code = code != 0 ? code : check_limits(table, entry, &member, entry->vote, err);
     return code != 0 ? code : change_entry(table, entry, &member, entry->vote, err);
+}
+
+int rf_member_table_entry_set_panic(struct rf_member_table *table,
+                                    struct rf_member_table_entry *entry, bool in_panic)
+{
+    if (entry->member.in_panic == in_panic) {
+        return 0;
+    }
+    struct rf_member member = entry->member;
+    member.in_panic = in_panic;
+    const int code = check_limits(table, entry, &member, entry->vote, NULL);
+    return code != 0 ? code : change_entry(table, entry, &member, entry->vote, NULL);
 }
 
 int rf_member_table_remove(struct rf_member_table *table, const char *id)

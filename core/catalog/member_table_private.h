@@ -51,7 +51,7 @@ struct rf_member_table_group {
     bool is_dirty;        /* touched since the last commit, or since it was taken */
     bool is_taken;        /* a copy of it is being made */
     uint64_t turn;        /* when it was taken last, in takes; 0: never */
-    bool is_all_sick;     /* at the last rf_member_table_settle_sick */
+    bool is_panic;        /* as of the last rf_member_table_update_panic */
     bool is_left;         /* the commit under way leaves it as it was */
     struct rf_list fresh; /* entries that came after the last commit */
     size_t fresh_count;
@@ -122,6 +122,11 @@ void rf_member_table_group_drop_if_unused(struct rf_member_table *table,
  * texts before. False: no memory, and nothing has changed. */
 RF_NODISCARD bool rf_member_table_entry_set(struct rf_member_table_entry *entry,
                                             const struct rf_member *member);
+
+/* Moves an unhealthy active member into or out of the ring. Errors: RF_ELIMIT. */
+RF_NODISCARD int rf_member_table_entry_set_panic(struct rf_member_table *table,
+                                                 struct rf_member_table_entry *entry,
+                                                 bool in_panic);
 
 /* Frees an entry that nothing refers to any more. */
 void rf_member_table_entry_free(struct rf_member_table_entry *entry);

@@ -1,60 +1,59 @@
 /* SPDX-License-Identifier: MIT
  *
- * panic.c - whether the sick members of a group have keys.
+ * panic.c - panic mode: a group without a healthy member keeps its unhealthy members in the ring.
  */
 #include "core/catalog/member_table_private.h"
 
-/* What a walk over the members of a group finds. */
-struct ward {
+/* The state of a scan over the members of one group. */
+struct scan {
     struct rf_member_table *table;
     bool has_healthy;
-    bool is_all_sick;
+    bool is_panic;
 };
 
-static void walk(const struct rf_member_table_group *group, struct ward *ward,
-                 void (*visit)(struct ward *ward, const struct rf_member_table_entry *entry))
+static void walk(const struct rf_member_table_group *group, struct scan *scan,
+                 void (*visit)(struct scan *scan, struct rf_member_table_entry *entry))
 {
     for (size_t i = 0; i < group->entries_count; i++) {
         if (!group->entries[i]->is_gone) {
-            visit(ward, group->entries[i]);
+            visit(scan, group->entries[i]);
         }
     }
     RF_LIST_EACH(entry, &group->fresh, struct rf_member_table_entry, fresh) {
         if (!entry->is_gone) {
-            visit(ward, entry);
+            visit(scan, entry);
         }
     }
 }
 
-static void look(struct ward *ward, const struct rf_member_table_entry *entry)
+static void find_healthy(struct scan *scan, struct rf_member_table_entry *entry)
 {
-    ward->has_healthy |=
-        rf_member_is_in_ring(entry->member.state) && !rf_member_is_sick(entry->member.state);
+    scan->has_healthy |=
+        rf_member_state_is_active(entry->member.state) && !entry->member.is_unhealthy;
 }
 
-static void settle(struct ward *ward, const struct rf_member_table_entry *entry)
+static void apply_panic(struct scan *scan, struct rf_member_table_entry *entry)
 {
-    const enum rf_member_state state = ward->has_healthy ? RF_MEMBER_SICK : RF_MEMBER_ALL_SICK;
-    if (rf_member_is_sick(entry->member.state) &&
-        rf_member_table_set_state(ward->table, entry->id, state, NULL) >= 0) {
-        ward->is_all_sick = !ward->has_healthy;
+    if (entry->member.is_unhealthy && rf_member_state_is_active(entry->member.state) &&
+        rf_member_table_entry_set_panic(scan->table, entry, !scan->has_healthy) >= 0) {
+        scan->is_panic = !scan->has_healthy;
     }
 }
 
-void rf_member_table_settle_sick(struct rf_member_table *table,
-                                 rf_member_table_on_all_sick *on_change, void *context)
+void rf_member_table_update_panic(struct rf_member_table *table,
+                                  rf_member_table_on_panic *on_change, void *context)
 {
     for (size_t i = 0; table->is_dirty && i < table->groups_count; i++) {
         struct rf_member_table_group *group = table->groups[i];
         if (!group->is_dirty) {
             continue;
         }
-        struct ward ward = {.table = table};
-        walk(group, &ward, look);
-        walk(group, &ward, settle);
-        if (ward.is_all_sick != group->is_all_sick) {
-            group->is_all_sick = ward.is_all_sick;
-            on_change(context, group->name, ward.is_all_sick);
+        struct scan scan = {.table = table};
+        walk(group, &scan, find_healthy);
+        walk(group, &scan, apply_panic);
+        if (scan.is_panic != group->is_panic) {
+            group->is_panic = scan.is_panic;
+            on_change(context, group->name, scan.is_panic);
         }
     }
 }

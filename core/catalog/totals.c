@@ -23,11 +23,6 @@ struct rf_member rf_member_under(struct rf_placement_spec spec, struct rf_member
 
 /* ---- the vote ---- */
 
-static bool is_living(const struct rf_member *member)
-{
-    return member->state != RF_MEMBER_LEFT && member->state != RF_MEMBER_FAILED;
-}
-
 /* The ballot of a rule, otherwise a free one, otherwise NULL. */
 static struct rf_ballot *find_ballot(struct rf_totals *totals, struct rf_placement_spec spec)
 {
@@ -90,7 +85,7 @@ static uint64_t digest_under(enum rf_placement placement, const struct rf_member
 static bool count_member(struct rf_totals *totals, const struct rf_member *member,
                          struct rf_placement_spec vote, int sign)
 {
-    if (is_living(member)) {
+    if (rf_member_state_is_running(member->state)) {
         struct rf_ballot *ballot = find_ballot(totals, vote);
         if (ballot == NULL) {
             return false;
@@ -99,7 +94,7 @@ static bool count_member(struct rf_totals *totals, const struct rf_member *membe
         *ballot = (struct rf_ballot){vote, ballot->count + (uint32_t)sign};
         elect(totals);
     }
-    if (rf_member_is_in_ring(member->state)) {
+    if (rf_member_is_in_ring(member)) {
         for (int i = 0; i < RF_PLACEMENTS_COUNT; i++) {
             totals->points[i] += (uint64_t)sign * points_alone((enum rf_placement)i, member);
         }

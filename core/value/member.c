@@ -19,17 +19,14 @@ const char *rf_member_state_name(enum rf_member_state state)
         return "failed";
     case RF_MEMBER_DRAINING:
         return "draining";
-    case RF_MEMBER_SICK:
-        return "sick";
-    case RF_MEMBER_ALL_SICK:
-        return "all-sick";
     }
     return "unknown";
 }
 
 bool rf_member_is_equal(const struct rf_member *a, const struct rf_member *b)
 {
-    return a->state == b->state && a->replicas == b->replicas && a->weight == b->weight &&
+    return a->state == b->state && a->is_unhealthy == b->is_unhealthy &&
+           a->in_panic == b->in_panic && a->replicas == b->replicas && a->weight == b->weight &&
            strcmp(a->id, b->id) == 0 && strcmp(a->group, b->group) == 0 &&
            strcmp(a->addr, b->addr) == 0 && rf_text_is_equal(a->hash_key, b->hash_key) &&
            rf_text_is_equal(a->placement, b->placement);
@@ -69,11 +66,16 @@ int rf_member_check(const struct rf_member *member, struct rf_error *err)
     if (code != 0) {
         return code;
     }
+    if (member->in_panic && !(member->is_unhealthy && rf_member_state_is_active(member->state))) {
+        return rf_error_set(err, -EINVAL,
+                            "member %s: only an unhealthy, active member can be in panic mode",
+                            RF_QUOTED(member->id));
+    }
     if (member->weight > RF_REPLICAS_MAX) {
         return rf_error_set(err, -EINVAL, "member %s: weight %u: allowed 1..%d",
                             RF_QUOTED(member->id), member->weight, RF_REPLICAS_MAX);
     }
-    const uint32_t replicas_min = rf_member_is_in_ring(member->state) ? 1 : 0;
+    const uint32_t replicas_min = rf_member_state_is_active(member->state) ? 1 : 0;
     if (member->replicas < replicas_min || member->replicas > RF_REPLICAS_MAX) {
         char quoted[RF_QUOTE_SIZE];
         return rf_error_set(err, -EINVAL, "member %s: replicas %u: allowed %u..%d",
@@ -134,7 +136,7 @@ int rf_member_from_tags(const char *id, const char *group, const char *addr, con
                             rf_text_quote(id, id_quoted), rf_text_quote(replicas, replicas_quoted),
                             RF_REPLICAS_MAX);
     }
-    if (member.replicas == 0 && rf_member_is_in_ring(state)) {
+    if (member.replicas == 0 && rf_member_state_is_active(state)) {
         member.state = RF_MEMBER_DRAINING;
     }
     *ret_member = member;

@@ -26,20 +26,16 @@ enum {
     RF_REPLICAS_GO = 10000,     /* what the Go registry and all its services announce */
 };
 
+/* The values are those of the binary protocol. */
 enum rf_member_state {
-    RF_MEMBER_ALIVE,   /* in the ring */
-    RF_MEMBER_LEAVING, /* has announced that it leaves, and still answers: in the ring */
-    RF_MEMBER_LEFT,    /* left gracefully: remembered, not in the ring */
-    RF_MEMBER_FAILED,  /* declared dead by gossip: remembered, not in the ring */
-    /* The values are those of the binary protocol, in which 4 and 5 are unused. */
-    /* What its tags say of a member that is alive or leaving: it has no weight any more. */
-    RF_MEMBER_DRAINING = 6, /* answers what it has been given, and is given nothing new */
-    /* Alive or leaving, with a weight, and its check fails: see rf_member_table_settle_sick. */
-    RF_MEMBER_SICK,     /* not in the ring */
-    RF_MEMBER_ALL_SICK, /* in the ring, because its group has no healthy member for the keys */
+    RF_MEMBER_ALIVE,
+    RF_MEMBER_LEAVING,  /* has announced that it will leave, and still serves its keys */
+    RF_MEMBER_LEFT,     /* has left gracefully; still listed for a while */
+    RF_MEMBER_FAILED,   /* declared dead by gossip; still listed for a while */
+    RF_MEMBER_DRAINING, /* alive or leaving with weight 0: finishes its work */
 };
 
-enum { RF_MEMBER_STATES_COUNT = RF_MEMBER_ALL_SICK + 1 };
+enum { RF_MEMBER_STATES_COUNT = RF_MEMBER_DRAINING + 1 };
 
 /* Strings are NUL-terminated, 1..RF_NAME_SIZE_MAX bytes, free of control characters. */
 struct rf_member {
@@ -48,25 +44,40 @@ struct rf_member {
     const char *addr;  /* what clients are given, verbatim: usually HOST:PORT */
     uint32_t replicas; /* the weight in v1 and crc32, 1..RF_REPLICAS_MAX; out of the ring also 0 */
     enum rf_member_state state;
+    bool is_unhealthy; /* its health check fails, as last reported */
+    bool in_panic;     /* unhealthy and active, but kept in the ring by its group's panic mode */
+
     /* The tags for the placements of other programs. 0 and NULL: absent. */
     uint32_t weight;       /* counts there in place of `replicas`: up to RF_REPLICAS_MAX */
     const char *hash_key;  /* is hashed there in place of `addr` */
     const char *placement; /* the one that the member wants for its group */
 };
 
-/* "alive", "leaving", "left", "failed", "draining", "sick", "all-sick". */
+/* "alive", "leaving", "left", "failed" or "draining". */
 const char *rf_member_state_name(enum rf_member_state state);
 
-/* Whether keys may be given to a member in this state. */
-static inline bool rf_member_is_in_ring(enum rf_member_state state)
+/* "healthy" or "unhealthy". */
+static inline const char *rf_member_health_name(bool is_unhealthy)
 {
-    return state == RF_MEMBER_ALIVE || state == RF_MEMBER_LEAVING || state == RF_MEMBER_ALL_SICK;
+    return is_unhealthy ? "unhealthy" : "healthy";
 }
 
-/* Whether this state says that the member's check fails. */
-static inline bool rf_member_is_sick(enum rf_member_state state)
+/* Whether a member in this state has neither left nor failed. */
+static inline bool rf_member_state_is_running(enum rf_member_state state)
 {
-    return state == RF_MEMBER_SICK || state == RF_MEMBER_ALL_SICK;
+    return state != RF_MEMBER_LEFT && state != RF_MEMBER_FAILED;
+}
+
+/* Whether a member in this state is in the ring as long as it is healthy. */
+static inline bool rf_member_state_is_active(enum rf_member_state state)
+{
+    return state == RF_MEMBER_ALIVE || state == RF_MEMBER_LEAVING;
+}
+
+/* Whether the member can own keys. */
+static inline bool rf_member_is_in_ring(const struct rf_member *member)
+{
+    return rf_member_state_is_active(member->state) && (!member->is_unhealthy || member->in_panic);
 }
 
 /*

@@ -16,6 +16,8 @@ enum {
     INFO_VALUE_HEAD_SIZE = 3,            /* type, size */
 };
 
+enum { STATE_MASK = 0x0f, GROUP_PANIC = 1 };
+
 /* The first byte of a change. */
 enum { CHANGE_MEMBER = 0, CHANGE_REMOVED = 1 };
 
@@ -191,9 +193,40 @@ struct rf_wire_member rf_wire_member_of(const struct rf_member *member)
         .owner = {rf_slice_text(member->id), rf_slice_text(member->addr)},
         .replicas = (uint16_t)member->replicas,
         .state = member->state,
+        .flags = (uint8_t)((member->is_unhealthy ? RF_WIRE_UNHEALTHY : 0) |
+                           (member->in_panic ? RF_WIRE_IN_PANIC : 0)),
         .hash_key =
             rf_slice(member->hash_key, member->hash_key != NULL ? strlen(member->hash_key) : 0),
     };
+}
+
+bool rf_wire_member_is_in_ring(const struct rf_wire_member *member)
+{
+    return rf_member_state_is_active(member->state) && member->flags != RF_WIRE_UNHEALTHY;
+}
+
+static bool is_valid_member(const struct rf_wire_member *member)
+{
+    const bool is_active = rf_member_state_is_active(member->state);
+    return (int)member->state < RF_MEMBER_STATES_COUNT && (member->replicas >= 1 || !is_active) &&
+           (member->flags == 0 || member->flags == RF_WIRE_UNHEALTHY ||
+            (member->flags == (RF_WIRE_UNHEALTHY | RF_WIRE_IN_PANIC) && is_active));
+}
+
+static void load_member_tail(const uint8_t *at, struct rf_wire_member *member)
+{
+    member->replicas = rf_load_le16(at);
+    member->state = (enum rf_member_state)(at[2] & STATE_MASK);
+    member->flags = (uint8_t)(at[2] & ~STATE_MASK);
+}
+
+static void load_group_tail(const uint8_t *at, struct rf_wire_group *group)
+{
+    group->members_count = rf_load_le32(at);
+    group->in_ring_count = rf_load_le16(at + 4);
+    group->is_panic = rf_load_le16(at + 6) == GROUP_PANIC;
+    group->version = rf_load_le64(at + 8);
+    group->digest = rf_load_le64(at + 16);
 }
 
 static size_t member_size(const struct rf_wire_member *member)
@@ -204,10 +237,10 @@ static size_t member_size(const struct rf_wire_member *member)
 
 static void put_member(uint8_t *at, const struct rf_wire_member *member)
 {
-    RF_ASSERT(member->replicas >= 1 || !rf_member_is_in_ring(member->state));
+    RF_ASSERT(is_valid_member(member));
     at = put_name(put_name(at, member->owner.id), member->owner.addr);
     rf_store_le16(at, member->replicas);
-    at[2] = (uint8_t)member->state;
+    at[2] = (uint8_t)(member->state | member->flags);
     at[MEMBER_TAIL_SIZE] = 0;
     if (member->hash_key.size > 0) {
         (void)put_name(at + MEMBER_TAIL_SIZE, member->hash_key);
@@ -254,7 +287,9 @@ int rf_wire_groups_reply_add(struct rf_wire_list *list, const struct rf_wire_gro
     }
     at = put_name(at, group->name);
     rf_store_le32(at, group->members_count);
-    rf_store_le32(at + 4, group->in_ring_count);
+    RF_ASSERT(group->in_ring_count <= UINT16_MAX);
+    rf_store_le16(at + 4, (uint16_t)group->in_ring_count);
+    rf_store_le16(at + 6, group->is_panic ? GROUP_PANIC : 0);
     rf_store_le64(at + 8, group->version);
     rf_store_le64(at + 16, group->digest);
     (void)put_name(at + GROUP_TAIL_SIZE, group->placement);
@@ -349,15 +384,12 @@ static bool take_owner(struct input *input, void *ret_owner)
 static bool take_member(struct input *input, void *ret_member)
 {
     struct rf_wire_member *ret = ret_member;
-    if (!take_owner(input, &ret->owner) || input->end - input->at < MEMBER_TAIL_SIZE ||
-        input->at[2] >= (uint8_t)RF_MEMBER_STATES_COUNT) {
+    if (!take_owner(input, &ret->owner) || input->end - input->at < MEMBER_TAIL_SIZE) {
         return false;
     }
-    ret->replicas = rf_load_le16(input->at);
-    ret->state = (enum rf_member_state)input->at[2];
+    load_member_tail(input->at, ret);
     input->at += MEMBER_TAIL_SIZE;
-    return (ret->replicas >= 1 || !rf_member_is_in_ring(ret->state)) &&
-           take_name_or_none(input, &ret->hash_key);
+    return is_valid_member(ret) && take_name_or_none(input, &ret->hash_key);
 }
 
 static bool take_change(struct input *input, void *ret_change)
@@ -374,13 +406,11 @@ static bool take_change(struct input *input, void *ret_change)
 static bool take_group(struct input *input, void *ret_group)
 {
     struct rf_wire_group *ret = ret_group;
-    if (!take_name(input, &ret->name) || input->end - input->at < GROUP_TAIL_SIZE) {
+    if (!take_name(input, &ret->name) || input->end - input->at < GROUP_TAIL_SIZE ||
+        rf_load_le16(input->at + 6) > GROUP_PANIC) {
         return false;
     }
-    ret->members_count = rf_load_le32(input->at);
-    ret->in_ring_count = rf_load_le32(input->at + 4);
-    ret->version = rf_load_le64(input->at + 8);
-    ret->digest = rf_load_le64(input->at + 16);
+    load_group_tail(input->at, ret);
     input->at += GROUP_TAIL_SIZE;
     return ret->in_ring_count <= ret->members_count && take_name(input, &ret->placement);
 }
@@ -619,8 +649,7 @@ bool rf_wire_members_next(struct rf_wire_cursor *members, struct rf_wire_member 
     if (!rf_wire_owners_next(members, &ret_member->owner)) {
         return false;
     }
-    ret_member->replicas = rf_load_le16(members->at);
-    ret_member->state = (enum rf_member_state)members->at[2];
+    load_member_tail(members->at, ret_member);
     members->at += MEMBER_TAIL_SIZE;
     ret_member->hash_key = next_name(members);
     return true;
@@ -632,10 +661,7 @@ bool rf_wire_groups_next(struct rf_wire_cursor *groups, struct rf_wire_group *re
         return false;
     }
     ret_group->name = next_name(groups);
-    ret_group->members_count = rf_load_le32(groups->at);
-    ret_group->in_ring_count = rf_load_le32(groups->at + 4);
-    ret_group->version = rf_load_le64(groups->at + 8);
-    ret_group->digest = rf_load_le64(groups->at + 16);
+    load_group_tail(groups->at, ret_group);
     groups->at += GROUP_TAIL_SIZE;
     ret_group->placement = next_name(groups);
     groups->left--;

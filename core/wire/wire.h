@@ -325,12 +325,22 @@ struct rf_wire_owner {
     struct rf_slice addr; /* 1..RF_NAME_SIZE_MAX bytes */
 };
 
+/* Flags of a member. On the wire they share a byte with its state. */
+enum {
+    RF_WIRE_UNHEALTHY = 0x10,
+    RF_WIRE_IN_PANIC = 0x20, /* in the ring although unhealthy */
+};
+
 struct rf_wire_member {
     struct rf_wire_owner owner;
     uint16_t replicas; /* the weight: 1..RF_REPLICAS_MAX; out of the ring also 0 */
     enum rf_member_state state;
     struct rf_slice hash_key; /* the text of its points; empty: the id */
+    uint8_t flags;
 };
+
+/* Whether the member can own keys. */
+bool rf_wire_member_is_in_ring(const struct rf_wire_member *member);
 
 /* A member of a catalog as an entry. Borrows its strings. */
 struct rf_wire_member rf_wire_member_of(const struct rf_member *member);
@@ -342,6 +352,7 @@ struct rf_wire_group {
     uint64_t version;
     uint64_t digest;
     struct rf_slice placement;
+    bool is_panic;
 };
 
 enum rf_wire_info_type {

@@ -128,25 +128,25 @@ int rf_gossip_guest_order(struct rf_gossip *gossip, struct rf_guest_order *order
 
 struct health_argument {
     char name[RF_NAME_SIZE_MAX + 1];
-    bool is_sick;
+    bool is_unhealthy;
 };
 
-static int set_guest_sick(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
-                          struct rf_error *err)
+static int set_guest_unhealthy(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
+                               struct rf_error *err)
 {
     const struct health_argument *health = argument;
     if (!gossip->is_open) {
         return rf_error_set(err, -ESHUTDOWN, "gossip: the node has left");
     }
-    rf_serf_guest_set_sick(gossip->serf, now_ns, health->name, health->is_sick);
+    rf_serf_guest_set_unhealthy(gossip->serf, now_ns, health->name, health->is_unhealthy);
     return 0;
 }
 
-int rf_gossip_guest_set_sick(struct rf_gossip *gossip, const char *name, bool is_sick)
+int rf_gossip_guest_set_unhealthy(struct rf_gossip *gossip, const char *name, bool is_unhealthy)
 {
-    struct health_argument health = {.is_sick = is_sick};
+    struct health_argument health = {.is_unhealthy = is_unhealthy};
     memcpy(health.name, name, strnlen(name, RF_NAME_SIZE_MAX));
-    return rf_driver_call(gossip, set_guest_sick, &health, sizeof(health), NULL);
+    return rf_driver_call(gossip, set_guest_unhealthy, &health, sizeof(health), NULL);
 }
 
 /* ---- this member's tags ---- */
@@ -176,9 +176,9 @@ static int announce_with(struct rf_gossip *gossip, uint64_t now_ns, struct rf_sl
     return size < 0 ? size : announce(gossip, now_ns, rf_slice(bytes, (size_t)size), err);
 }
 
-static struct rf_gossip_tag check_tag(bool is_sick)
+static struct rf_gossip_tag check_tag(bool is_unhealthy)
 {
-    return (struct rf_gossip_tag){RF_CHECK_TAG, is_sick ? RF_CHECK_FAILED : ""};
+    return (struct rf_gossip_tag){RF_CHECK_TAG, is_unhealthy ? RF_CHECK_FAILED : ""};
 }
 
 static int check_weight(const struct rf_serf *serf, struct rf_slice tags, struct rf_error *err)
@@ -187,7 +187,7 @@ static int check_weight(const struct rf_serf *serf, struct rf_slice tags, struct
     struct rf_serf_member_view member;
     size_t cursor = 0;
     while (rf_serf_member_next(serf, &cursor, &member)) {
-        if (rf_member_is_in_ring(rf_member_state_of(member.status))) {
+        if (rf_member_state_is_active(rf_member_state_of(member.status))) {
             rf_census_add(&census, rf_slice(member.name, member.name_size),
                           rf_slice(member.meta, member.meta_size));
         }
@@ -217,8 +217,8 @@ static int set_tags(struct rf_gossip *gossip, uint64_t now_ns, void *argument, s
     }
     int code = gossip->checks_weight ? check_weight(gossip->serf, tags, err) : 0;
     if (code == 0) {
-        code = gossip->is_sick ? announce_with(gossip, now_ns, tags, check_tag(true), err)
-                               : announce(gossip, now_ns, tags, err);
+        code = gossip->is_unhealthy ? announce_with(gossip, now_ns, tags, check_tag(true), err)
+                                    : announce(gossip, now_ns, tags, err);
     }
     if (code == 0) {
         gossip->chooses_weight = false;
@@ -238,26 +238,27 @@ int rf_gossip_set_tags(struct rf_gossip *gossip, const struct rf_gossip_tag *tag
     return rf_driver_call(gossip, set_tags, &argument, sizeof(argument), err);
 }
 
-static int set_sick(struct rf_gossip *gossip, uint64_t now_ns, void *argument, struct rf_error *err)
+static int set_unhealthy(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
+                         struct rf_error *err)
 {
-    const bool is_sick = *(const bool *)argument;
+    const bool is_unhealthy = *(const bool *)argument;
     const struct rf_slice tags = rf_slice(gossip->place.meta, gossip->place.meta_size);
     if (!gossip->is_open || gossip->is_leaving) {
         return fail_gone(gossip, err);
     }
-    if (is_sick == gossip->is_sick) {
+    if (is_unhealthy == gossip->is_unhealthy) {
         return 0;
     }
-    int code = announce_with(gossip, now_ns, tags, check_tag(is_sick), err);
+    int code = announce_with(gossip, now_ns, tags, check_tag(is_unhealthy), err);
     if (code == 0) {
-        gossip->is_sick = is_sick;
+        gossip->is_unhealthy = is_unhealthy;
     }
     return code;
 }
 
-int rf_gossip_set_sick(struct rf_gossip *gossip, bool is_sick, struct rf_error *err)
+int rf_gossip_set_unhealthy(struct rf_gossip *gossip, bool is_unhealthy, struct rf_error *err)
 {
-    return rf_driver_call(gossip, set_sick, &is_sick, sizeof(is_sick), err);
+    return rf_driver_call(gossip, set_unhealthy, &is_unhealthy, sizeof(is_unhealthy), err);
 }
 
 static int take_go_weight(struct rf_gossip *gossip, uint64_t now_ns, struct rf_slice tags,

@@ -143,7 +143,7 @@ struct rf_gossip {
     struct rf_address advertised;
     struct rf_driver_snapshot snapshot;
     struct rf_error refusal; /* of its weight, before it joined; code 0: none */
-    bool is_sick;            /* see rf_gossip_set_sick */
+    bool is_unhealthy;       /* see rf_gossip_set_unhealthy */
     bool chooses_weight;
     bool widens_bind; /* and has not done so yet */
     bool is_open;     /* the sockets are */

@@ -334,7 +334,8 @@ void rf_serf_guests_check(const struct rf_serf *serf);
 RF_NODISCARD int rf_serf_host_do(struct rf_serf *serf, enum rf_guest_op op, struct rf_slice name,
                                  struct rf_slice meta);
 void rf_serf_host_delete(struct rf_serf *serf, struct rf_guest *guest);
-void rf_serf_host_set_sick(struct rf_serf *serf, const struct rf_guest *guest, bool is_sick);
+void rf_serf_host_set_unhealthy(struct rf_serf *serf, const struct rf_guest *guest,
+                                bool is_unhealthy);
 /* Gossips the guest at this node's address, with an incarnation above `accused`. */
 void rf_serf_host_refute(struct rf_serf *serf, struct rf_guest *guest, uint32_t accused);
 

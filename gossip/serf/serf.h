@@ -311,10 +311,11 @@ size_t rf_serf_alive_count(const struct rf_serf *serf);   /* alive or leaving, t
 /* For the snapshot: the time of the last input, in seconds since 1970. 0: it hosts no guest. */
 uint64_t rf_serf_hosting_s(const struct rf_serf *serf);
 
-/* As rf_gossip_guest_order and rf_gossip_guest_set_sick in gossip.h. Both are inputs. */
+/* As rf_gossip_guest_order and rf_gossip_guest_set_unhealthy in gossip.h. Both are inputs. */
 RF_NODISCARD int rf_serf_guest_order(struct rf_serf *serf, uint64_t now_ns,
                                      struct rf_guest_order *order, struct rf_error *err);
-void rf_serf_guest_set_sick(struct rf_serf *serf, uint64_t now_ns, const char *name, bool is_sick);
+void rf_serf_guest_set_unhealthy(struct rf_serf *serf, uint64_t now_ns, const char *name,
+                                 bool is_unhealthy);
 
 /* Since when this node, a registry, is cut off: no other registry answers, nor do others, so that
  * it keeps silent members. 0: it is not, as far as it knows. */

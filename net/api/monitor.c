@@ -142,8 +142,7 @@ static void write_latency(struct rf_writer *out, const struct rf_info_source *in
 static void write_groups(struct rf_writer *out, const struct rf_catalog *catalog)
 {
     static const enum rf_member_state states[] = {
-        RF_MEMBER_ALIVE,    RF_MEMBER_LEAVING, RF_MEMBER_DRAINING, RF_MEMBER_SICK,
-        RF_MEMBER_ALL_SICK, RF_MEMBER_LEFT,    RF_MEMBER_FAILED};
+        RF_MEMBER_ALIVE, RF_MEMBER_LEAVING, RF_MEMBER_DRAINING, RF_MEMBER_LEFT, RF_MEMBER_FAILED};
     const size_t count = catalog->groups_count < RF_METRICS_GROUPS_MAX ? catalog->groups_count
                                                                        : RF_METRICS_GROUPS_MAX;
     write_metric(out, "groups_omitted", "gauge", "groups that have no metrics of their own",
@@ -155,6 +154,19 @@ static void write_groups(struct rf_writer *out, const struct rf_catalog *catalog
             rf_write_format(out, ",state=\"%s\"} %u\n", rf_member_state_name(states[k]),
                             catalog->groups[i]->state_counts[states[k]]);
         }
+    }
+    write_family(out, "group_unhealthy_members", "gauge",
+                 "Running members of a group whose health check fails.");
+    for (size_t i = 0; i < count; i++) {
+        write_label(out, "regfast_group_unhealthy_members{group=", catalog->groups[i]->name);
+        rf_write_format(out, "} %zu\n", catalog->groups[i]->unhealthy_count);
+    }
+    write_family(
+        out, "group_panic", "gauge",
+        "1 if a group has no healthy member, so that its unhealthy members are in the ring.");
+    for (size_t i = 0; i < count; i++) {
+        write_label(out, "regfast_group_panic{group=", catalog->groups[i]->name);
+        rf_write_format(out, "} %d\n", catalog->groups[i]->is_panic);
     }
     write_family(out, "group_largest_share_ratio", "gauge",
                  "part of a group's keys that its largest member owns");
@@ -188,6 +200,10 @@ static void write_targets(struct rf_writer *out, const struct rf_group *group)
             rf_write_json(out, "],\"labels\":{\"__meta_regfast_group\":", member->group);
             rf_write_json(out, ",\"__meta_regfast_id\":", member->id);
             rf_write_json(out, ",\"__meta_regfast_state\":", rf_member_state_name(member->state));
+            rf_write_json(
+                out, ",\"__meta_regfast_health\":", rf_member_health_name(member->is_unhealthy));
+            rf_write_json(out, ",\"__meta_regfast_in_ring\":",
+                          rf_member_is_in_ring(member) ? "true" : "false");
             rf_write_format(out, ",\"__meta_regfast_weight\":\"%u\"}}", member->replicas);
         }
     }

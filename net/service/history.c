@@ -15,8 +15,10 @@ struct burst {
 
 static struct rf_standing standing_of(const struct rf_member *member)
 {
-    return member == NULL ? (struct rf_standing){0}
-                          : (struct rf_standing){true, member->state, member->replicas};
+    return member == NULL
+               ? (struct rf_standing){0}
+               : (struct rf_standing){true, member->state, member->replicas, member->is_unhealthy,
+                                      rf_member_is_in_ring(member)};
 }
 
 /* Either `before` or `after` may be NULL. */
@@ -39,7 +41,9 @@ static void add_change(struct burst *burst, const struct rf_member *before,
 
 static bool is_same(const struct rf_member *a, const struct rf_member *b)
 {
-    return a->state == b->state && a->replicas == b->replicas && strcmp(a->addr, b->addr) == 0;
+    return a->state == b->state && a->is_unhealthy == b->is_unhealthy &&
+           a->in_panic == b->in_panic && a->replicas == b->replicas &&
+           strcmp(a->addr, b->addr) == 0;
 }
 
 /* Both groups list their members by id. */

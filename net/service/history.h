@@ -19,6 +19,8 @@ struct rf_standing {
     bool is_listed; /* false: the group does not have this member */
     enum rf_member_state state;
     uint32_t weight;
+    bool is_unhealthy;
+    bool in_ring;
 };
 
 /* If `before` equals `after`, the member's address has changed. */

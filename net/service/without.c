@@ -21,8 +21,7 @@ static bool build_rest(struct rf_without *without)
     struct rf_weighted_member *members = calloc(group->members_count, sizeof(members[0]));
     for (size_t i = 0; members != NULL && i < group->members_count; i++) {
         const struct rf_member *member = &group->members[i];
-        const bool stays =
-            rf_member_is_in_ring(member->state) && !rf_scan_is(query->without, member->id);
+        const bool stays = rf_member_is_in_ring(member) && !rf_scan_is(query->without, member->id);
         members[i] =
             (struct rf_weighted_member){member->id, member->hash_key, stays ? member->weight : 0};
     }
@@ -40,7 +39,7 @@ static bool is_in_ring(const struct rf_group *group, struct rf_slice id)
 {
     for (size_t i = 0; i < group->members_count; i++) {
         if (rf_scan_is(id, group->members[i].id)) {
-            return rf_member_is_in_ring(group->members[i].state);
+            return rf_member_is_in_ring(&group->members[i]);
         }
     }
     return false;

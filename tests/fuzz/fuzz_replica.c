@@ -66,6 +66,9 @@ static uint64_t digest_with(const struct rf_replica *replica, struct rf_wire_cur
                                          .addr = addr,
                                          .replicas = change.member.replicas,
                                          .state = change.member.state,
+                                         .is_unhealthy =
+                                             (change.member.flags & RF_WIRE_UNHEALTHY) != 0,
+                                         .in_panic = (change.member.flags & RF_WIRE_IN_PANIC) != 0,
                                          .weight = change.member.replicas,
                                          .hash_key = hash_key[0] != '\0' ? hash_key : NULL};
         code = rf_member_table_put(table, &member, NULL);

@@ -33,6 +33,14 @@ class Build:
         self.sanitizers = self.cache["RF_SANITIZE"]
 
 
+def condition(member):
+    """A member's state; but "unhealthy" if its health keeps it out of the ring, and "panic" if it is in it anyway."""
+    if member["health"] == "unhealthy" and member["state"] in ("alive", "leaving"):
+        return "panic" if member.get("in_ring") else "unhealthy"
+    assert bool(member.get("in_ring")) == (member["state"] in ("alive", "leaving")), member
+    return member["state"]
+
+
 class Registry(Process):
     """Cluster.registry makes one. `addr` and `port` are for clients, `gossip` is for members."""
 
@@ -81,8 +89,8 @@ class Registry(Process):
         return {member["id"]: member for member in self.get("/v1/groups/" + quote(group, safe="")).get("members", [])}
 
     def states(self, group):
-        """{id: state} of a group's members."""
-        return {name: member["state"] for name, member in self.members(group).items()}
+        """{id: condition} of a group's members."""
+        return {name: condition(member) for name, member in self.members(group).items()}
 
     def alive(self, group="registry-group"):
         """The ids of a group's members that are alive, as a set."""

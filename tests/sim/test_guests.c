@@ -180,7 +180,7 @@ static void hundreds_of_new_ones_delay_no_query_and_no_news_of_a_node(void **sta
     assert_true(rf_serf_message_encode(&query, &packer) > 0);
     rf_sim_inject(&sim, 0, bytes, packer.size);
     assert_int_equal(RF_SIM_SUM(&sim, query_queue_depth), 1);
-    rf_sim_set_meta(&sim, 4, "sick");
+    rf_sim_set_meta(&sim, 4, "unhealthy");
     run_s(3);
     assert_int_equal(RF_SIM_SUM(&sim, query_queue_depth), 0);
     assert_int_equal(RF_SIM_SUM(&sim, swim.queue_depth), 0);

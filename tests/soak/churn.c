@@ -113,7 +113,7 @@ static uint64_t check_group(const struct rf_group *group)
             fail("group '%s' has a member of group '%s'", group->name, member->group);
         }
         check_address(member);
-        if (rf_member_is_in_ring(member->state)) {
+        if (rf_member_is_in_ring(member)) {
             digest += rf_digest_member(member);
             in_ring_count++;
         }
@@ -155,7 +155,7 @@ static const struct rf_member *check_lookup(const struct rf_group *group, uint64
         return NULL;
     }
     if (owner < group->members || owner >= group->members + group->members_count ||
-        !rf_member_is_in_ring(owner->state)) {
+        !rf_member_is_in_ring(owner)) {
         fail("group '%s': the owner is none of its members in the ring", group->name);
     }
     return owner;
@@ -171,7 +171,7 @@ static const struct rf_member *slow_owner(const struct rf_catalog *catalog,
     for (size_t i = 0; i < group->members_count; i++) {
         const struct rf_member *member = &group->members[i];
         uint64_t points[REPLICAS_MAX];
-        if (!rf_member_is_in_ring(member->state)) {
+        if (!rf_member_is_in_ring(member)) {
             continue;
         }
         rf_placement_points(catalog->default_spec.placement, member->id, 0, member->replicas,

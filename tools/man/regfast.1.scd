@@ -86,17 +86,18 @@ and shows at most 20 members of a group. If no registry answers, it prints the l
 	Prints ID and ADDR of the first _N_ members for a key: the one that has it, then those that would get it if the members before them went.
 
 *members* _GROUP_
-	Prints ID, ADDR, WEIGHT and STATE of each member. A member with twice the weight gets twice as many keys. The states:
+	Prints ID, ADDR, WEIGHT, STATE, HEALTH and IN RING of each member. A member with twice the weight gets twice as many keys. The states:
 
 	_alive_ gets keys. _leaving_ has said that it leaves,
-	and still gets keys. _draining_ finishes its work, and gets no keys. _sick_ fails its check, and gets no keys. _all-sick_ fails its
-	check, but gets keys, because no member of its group is healthy. _failed_ does not answer, and gets no keys. _left_ has left, and gets no keys.
+	and still gets keys. _draining_ finishes its work, and gets no keys. _failed_ does not answer, and gets no keys. _left_ has left, and gets no keys.
+
+	HEALTH is _healthy_ or _unhealthy_. An unhealthy member is not in the ring, unless no member of its group is healthy (panic mode).
 
 *groups* [*-all*]
-	On a terminal: prints each group with its placement and the number of members that get keys (IN RING), that are sick, and that failed.
+	On a terminal: prints each group with its placement and the number of members that get keys (IN RING), that are unhealthy, and that failed.
 	Groups without living members are left out, unless *-all* is given.
 
-	In a pipe: prints NAME, MEMBERS, ALIVE, VERSION, DIGEST and PLACEMENT of all groups. MEMBERS includes those that failed or left, ALIVE counts those that get
+	In a pipe: prints NAME, MEMBERS, IN RING, VERSION, DIGEST and PLACEMENT of all groups. MEMBERS includes those that failed or left, IN RING counts those that get
 	keys. Registries with equal digests give equal answers.
 
 *watch* _GROUP_
@@ -234,8 +235,8 @@ For *run*, *-id* is _HOSTNAME_-_PORT_ by default, *-addr* is this machine with *
 
 *-check* tcp|_URL_|_COMMAND_|none
 	_tcp_ passes if the service's port takes a connection; it does not notice a service that hangs. A _URL_ with http:// passes with a
-	status from 200 to 399; with https://, the certificate is not verified. A _COMMAND_ for /bin/sh passes with exit code 0. After three failed checks in a row the member is _sick_, and gets
-	no keys. After one good check it has them back. If all members of a group are sick, all keep their keys. Default: _tcp_ for *run*,
+	status from 200 to 399; with https://, the certificate is not verified. A _COMMAND_ for /bin/sh passes with exit code 0. After three failed checks in a row the member is _unhealthy_, and gets
+	no keys. After one good check it has them back. If all members of a group are unhealthy, all keep their keys. Default: _tcp_ for *run*,
 	_none_ for *register*.
 
 *-check-interval* _MS_

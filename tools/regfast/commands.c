@@ -55,14 +55,14 @@ static const struct cli_command commands[] = {
                 "  alive     gets keys\n"
                 "  leaving   has said that it leaves, and still gets keys\n"
                 "  draining  finishes its work, and gets no keys\n"
-                "  sick      fails its check, and gets no keys\n"
-                "  all-sick  fails its check, but gets keys: no member is healthy\n"
                 "  failed    does not answer, and gets no keys\n"
-                "  left      has left, and gets no keys",
+                "  left      has left, and gets no keys\n"
+                "HEALTH is the result of its check. Only members IN RING get keys. An unhealthy\n"
+                "member is not in the ring, unless no member is healthy (panic mode).",
         .example = "$ regfast members web\n"
-                   "MEMBER  ADDR         WEIGHT  STATE\n"
-                   "web-1   10.0.0.7:80    1000  alive\n"
-                   "web-2   10.0.0.8:80    1000  failed",
+                   "MEMBER  ADDR         WEIGHT  STATE   HEALTH   IN RING\n"
+                   "web-1   10.0.0.7:80    1000  alive   healthy  yes\n"
+                   "web-2   10.0.0.8:80    1000  failed  -        no",
         .run = rf_cli_members,
         .arguments_min = 1,
         .arguments_max = 1,
@@ -73,13 +73,14 @@ static const struct cli_command commands[] = {
         .name = "groups",
         .arguments = "",
         .summary = "which groups there are",
-        .help = "Prints each group with the number of its members that get keys (IN RING), that\n"
-                "are sick, and that failed. -all adds groups without living members. In a pipe\n"
-                "all groups are printed: NAME, MEMBERS, IN RING, VERSION, DIGEST and PLACEMENT.",
+        .help =
+            "Prints each group with the number of its members that get keys (IN RING), that\n"
+            "are unhealthy, and that failed. -all adds groups without living members. In a pipe\n"
+            "all groups are printed: NAME, MEMBERS, IN RING, VERSION, DIGEST and PLACEMENT.",
         .example = "$ regfast groups\n"
-                   "GROUP           IN RING  SICK  FAILED  PLACEMENT\n"
-                   "registry-group        3     0       0  v1\n"
-                   "web                   5     0       1  nginx",
+                   "GROUP           IN RING  UNHEALTHY  FAILED  PLACEMENT\n"
+                   "registry-group        3          0       0  v1\n"
+                   "web                   5          0       1  nginx",
         .run = rf_cli_groups,
         .section = CLI_SECTION_ASK,
         .scope = CLI_SCOPE_ASK | CLI_SCOPE_GROUPS,
@@ -91,9 +92,9 @@ static const struct cli_command commands[] = {
         .help = "Prints the members of a group, then a line for each change, until Ctrl-C. If\n"
                 "the registry goes away, the command says so and continues with the next one.",
         .example = "$ regfast watch web\n"
-                   "TIME      CHANGE   MEMBER  ADDR         WEIGHT  STATE\n"
-                   "14:03:07  present  web-1   10.0.0.7:80    1000  alive\n"
-                   "14:05:12  new      web-2   10.0.0.8:80    1000  alive",
+                   "TIME      CHANGE   MEMBER  ADDR         WEIGHT  STATE   HEALTH   IN RING\n"
+                   "14:03:07  present  web-1   10.0.0.7:80    1000  alive   healthy  yes\n"
+                   "14:05:12  new      web-2   10.0.0.8:80    1000  alive   healthy  yes",
         .run = rf_cli_watch,
         .arguments_min = 1,
         .arguments_max = 1,

@@ -109,6 +109,9 @@ json_t *rf_cli_json_name(const char *name);
 json_t *rf_cli_json_member(const struct regfast_member *member);
 json_t *rf_cli_json_members(const struct regfast_member_list *list);
 
+/* The HEALTH column: "-" for a member that has left or failed. */
+const char *rf_cli_health(const struct regfast_member *member);
+
 /* Prints the document on one line and frees it; NULL: there was no memory for it. */
 int rf_cli_print_json(json_t *document);
 

@@ -29,7 +29,7 @@ from ._client import Client
 from ._library import Error, NotFoundError, UnavailableError, version
 from ._membership import Membership, register
 from ._register import Registration, RegistrationState
-from ._values import Group, GroupList, ReplicaSet, Member, MemberList, MemberState, Owner
+from ._values import Group, GroupList, Health, Member, MemberList, MemberState, Owner, ReplicaSet
 from ._watch import Watch, WatchState, WatchStatus
 
 __all__ = [
@@ -39,7 +39,7 @@ __all__ = [
     "Error",
     "Group",
     "GroupList",
-    "ReplicaSet",
+    "Health",
     "Member",
     "MemberList",
     "MemberState",
@@ -48,6 +48,7 @@ __all__ = [
     "Owner",
     "Registration",
     "RegistrationState",
+    "ReplicaSet",
     "UnavailableError",
     "Watch",
     "WatchState",

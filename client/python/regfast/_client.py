@@ -158,6 +158,7 @@ class Client:
                     g.version,
                     g.digest,
                     text_of(g.placement),
+                    bool(g.panic),
                 )
                 for g in read.groups[: read.count]
             )

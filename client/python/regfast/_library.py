@@ -53,6 +53,8 @@ class CMember(Structure):
         ("addr", c_char_p),
         ("weight", c_uint32),
         ("state", c_int),
+        ("health", c_int),
+        ("in_ring", c_int),
         ("hash_key", c_char_p),
     ]
 
@@ -64,6 +66,7 @@ class CMemberList(Structure):
         ("count", c_size_t),
         ("members", POINTER(CMember)),
         ("placement", c_char_p),
+        ("panic", c_int),
     ]
 
 
@@ -75,6 +78,7 @@ class CGroup(Structure):
         ("version", c_uint64),
         ("digest", c_uint64),
         ("placement", c_char_p),
+        ("panic", c_int),
     ]
 
 

@@ -11,20 +11,25 @@ from ._library import key_of, lib, text_of
 
 
 class MemberState(enum.IntEnum):
-    """Members that are ALIVE, LEAVING or ALL_SICK have keys."""
+    """ALIVE and LEAVING members are in the ring while they are healthy."""
 
     ALIVE = 0
     LEAVING = 1  # is about to leave
     LEFT = 2
     FAILED = 3
-    DRAINING = 6  # finishes its work and gets no new keys
-    SICK = 7  # its check fails
-    ALL_SICK = 8  # its check fails, but its group has no healthy member for the keys
+    DRAINING = 4  # finishes its work and gets no new keys
     UNKNOWN = -1  # a state of a newer library
 
     @classmethod
     def _missing_(cls, value: object) -> "MemberState":
         return cls.UNKNOWN
+
+
+class Health(enum.IntEnum):
+    """The result of a member's health check, as last reported."""
+
+    HEALTHY = 0
+    UNHEALTHY = 1
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,6 +56,8 @@ class Member:
     addr: str
     weight: int
     state: MemberState
+    health: Health
+    in_ring: bool  # it can own keys
     hash_key: str | None = None  # the text that the group's placement hashes; None: the id
 
     @property
@@ -67,6 +74,7 @@ class MemberList:
     digest: int  # equal on all registries that agree
     members: tuple[Member, ...]
     placement: str = "v1"  # the rule that gives keys to members
+    panic: bool = False  # panic mode: the ring has only unhealthy members
 
     def __len__(self) -> int:
         return len(self.members)
@@ -83,6 +91,7 @@ class Group:
     version: int
     digest: int
     placement: str
+    panic: bool  # as in MemberList
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,11 +123,14 @@ def member_list_of(c_list: "ctypes._Pointer[_library.CMemberList]") -> MemberLis
                 text_of(m.addr),
                 m.weight,
                 MemberState(m.state),
+                Health(m.health),
+                bool(m.in_ring),
                 text_of(m.hash_key) if m.hash_key else None,
             )
             for m in read.members[: read.count]
         )
-        return MemberList(read.version, read.digest, members, text_of(read.placement))
+        placement = text_of(read.placement)
+        return MemberList(read.version, read.digest, members, placement, bool(read.panic))
     finally:
         lib.regfast_member_list_free(c_list)
 

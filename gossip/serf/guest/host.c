@@ -29,7 +29,7 @@ static uint32_t next_incarnation(const struct rf_serf *serf, struct rf_slice nam
 }
 
 /* Copies `meta`, with this node as `via` and with that health. False: it does not fit. */
-static bool stamp(const struct rf_serf *serf, struct rf_slice meta, bool is_sick,
+static bool stamp(const struct rf_serf *serf, struct rf_slice meta, bool is_unhealthy,
                   struct rf_packer *packer)
 {
     struct rf_tag tags[TAGS_MAX + 2];
@@ -43,16 +43,17 @@ static bool stamp(const struct rf_serf *serf, struct rf_slice meta, bool is_sick
     tags[count] = (struct rf_tag){rf_slice_text(RF_CHECK_TAG), rf_slice_text(RF_CHECK_FAILED)};
     struct rf_packer counter = rf_packer_counting(); /* a failed check must fit in later */
     return rf_tags_encode(tags, count + 1, &counter) > 0 &&
-           rf_tags_encode(tags, count + is_sick, packer) > 0 &&
+           rf_tags_encode(tags, count + is_unhealthy, packer) > 0 &&
            rf_guest_is_meta(rf_packer_slice(packer));
 }
 
 /* Announces the guest as this node's, unless that is no news. Errors: as rf_serf_host_do. */
-static int speak(struct rf_serf *serf, struct rf_slice name, struct rf_slice meta, bool is_sick)
+static int speak(struct rf_serf *serf, struct rf_slice name, struct rf_slice meta,
+                 bool is_unhealthy)
 {
     uint8_t bytes[RF_META_SIZE_MAX];
     struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
-    if (!stamp(serf, meta, is_sick, &packer)) {
+    if (!stamp(serf, meta, is_unhealthy, &packer)) {
         return -EINVAL;
     }
     const struct rf_alive alive = {.incarnation = next_incarnation(serf, name),
@@ -86,10 +87,10 @@ static int put(struct rf_serf *serf, struct rf_slice name, struct rf_slice meta)
     const bool is_new = guest == NULL || guest->state != RF_NODE_ALIVE;
     /* Only a name that has left needs an intent. Many intents would keep queries waiting. */
     const bool is_back = is_new && (guest != NULL || rf_serf_member(serf, name) != NULL);
-    const bool stays_sick = !is_new && rf_tags_value(guest->meta, RF_CHECK_TAG).size > 0 &&
-                            has_same_tag(guest, meta, "addr") &&
-                            has_same_tag(guest, meta, RF_GUEST_CHECK_TAG);
-    int code = speak(serf, name, meta, stays_sick);
+    const bool stays_unhealthy = !is_new && rf_tags_value(guest->meta, RF_CHECK_TAG).size > 0 &&
+                                 has_same_tag(guest, meta, "addr") &&
+                                 has_same_tag(guest, meta, RF_GUEST_CHECK_TAG);
+    int code = speak(serf, name, meta, stays_unhealthy);
     if (code < 0) {
         return code;
     }
@@ -104,9 +105,10 @@ static int put(struct rf_serf *serf, struct rf_slice name, struct rf_slice meta)
     return 0;
 }
 
-void rf_serf_host_set_sick(struct rf_serf *serf, const struct rf_guest *guest, bool is_sick)
+void rf_serf_host_set_unhealthy(struct rf_serf *serf, const struct rf_guest *guest,
+                                bool is_unhealthy)
 {
-    (void)speak(serf, guest->link.name, guest->meta, is_sick); /* the checker says it again */
+    (void)speak(serf, guest->link.name, guest->meta, is_unhealthy); /* the checker says it again */
 }
 
 void rf_serf_host_refute(struct rf_serf *serf, struct rf_guest *guest, uint32_t accused)

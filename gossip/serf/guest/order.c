@@ -166,12 +166,13 @@ int rf_serf_guest_order(struct rf_serf *serf, uint64_t now_ns, struct rf_guest_o
     return code;
 }
 
-void rf_serf_guest_set_sick(struct rf_serf *serf, uint64_t now_ns, const char *name, bool is_sick)
+void rf_serf_guest_set_unhealthy(struct rf_serf *serf, uint64_t now_ns, const char *name,
+                                 bool is_unhealthy)
 {
     rf_serf_begin(serf, now_ns);
     const struct rf_guest *guest = rf_guests_find_hosted(serf->guests, rf_slice_text(name));
     if (guest != NULL && rf_tags_value(guest->meta, RF_GUEST_CHECK_TAG).size > 0) {
-        rf_serf_host_set_sick(serf, guest, is_sick);
+        rf_serf_host_set_unhealthy(serf, guest, is_unhealthy);
     }
     rf_serf_end(serf);
 }

@@ -42,7 +42,7 @@ static const struct rf_member *next_in_ring(struct walk *walk)
     for (;;) {
         const struct rf_member *member = &walk->members.all[walk->index];
         walk->index = walk->index + 1 < walk->members.count ? walk->index + 1 : 0;
-        if (rf_member_is_in_ring(member->state)) {
+        if (rf_member_is_in_ring(member)) {
             return member;
         }
     }

@@ -55,7 +55,7 @@ void rf_grpc_legacy_members(struct rf_rpc *call, const struct rf_service_context
     MembersResponse part = MEMBERS_RESPONSE__INIT;
     rf_protobuf_add(call, &part.base); /* the list may stay empty */
     for (size_t i = 0; i < group->members_count; i++) {
-        if (rf_member_is_in_ring(group->members[i].state)) {
+        if (rf_member_is_in_ring(&group->members[i])) {
             struct names names;
             MatchResponse service = service_of(&group->members[i], &names);
             part.n_services = 1;
@@ -151,6 +151,7 @@ static void add_version(struct rf_rpc *call, const struct rf_service_context *co
     part.version = rf_protobuf_text(
         rf_version_format((struct rf_version){context->info->instance, group->version}, version));
     part.digest = rf_protobuf_text(digest);
+    part.panic = group->is_panic;
     part.placement = rf_protobuf_text(group->spec_text);
     rf_protobuf_add(call, &part.base);
 }
@@ -162,6 +163,8 @@ static void add_member(struct rf_rpc *call, const struct rf_member *member, floa
     item.id = rf_protobuf_name(member->id, &names.id);
     item.addr = rf_protobuf_name(member->addr, &names.addr);
     item.state = rf_protobuf_text(rf_member_state_name(member->state));
+    item.health = rf_protobuf_text(rf_member_health_name(member->is_unhealthy));
+    item.in_ring = rf_member_is_in_ring(member);
     item.weight = member->replicas;
     item.share = (double)share;
     struct rf_protobuf_name hash_key;

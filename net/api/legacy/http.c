@@ -17,7 +17,7 @@ static void write_services(struct rf_writer *out, const struct rf_group *group)
 {
     rf_write(out, "{\"services\":[");
     for (size_t i = 0; i < group->members_count; i++) {
-        if (rf_member_is_in_ring(group->members[i].state)) {
+        if (rf_member_is_in_ring(&group->members[i])) {
             rf_write_comma(out);
             write_service(out, &group->members[i]);
         }

@@ -104,8 +104,10 @@ static void write_standing(struct rf_writer *out, const char *before, struct rf_
 {
     rf_write(out, before);
     if (standing.is_listed) {
-        rf_write_format(out, "{\"state\":\"%s\",\"weight\":%u}",
-                        rf_member_state_name(standing.state), standing.weight);
+        rf_write_format(out, "{\"state\":\"%s\",\"health\":\"%s\",\"in_ring\":%s,\"weight\":%u}",
+                        rf_member_state_name(standing.state),
+                        rf_member_health_name(standing.is_unhealthy),
+                        standing.in_ring ? "true" : "false", standing.weight);
     } else {
         rf_write(out, "null");
     }

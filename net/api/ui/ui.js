@@ -16,14 +16,20 @@ const KEYS_MAX = 1000;
 const SAMPLE_KEYS = Array.from({ length: KEYS_MAX }, (_, i) => `user-${i + 1}`);
 
 const STATES = {
-  alive: { tone: "good", hasKeys: true, change: "is alive again" },
-  leaving: { tone: "warn", hasKeys: true, change: "is leaving", hint: "still has keys" },
+  alive: { tone: "good", change: "is alive again" },
+  leaving: { tone: "warn", change: "is leaving", hint: "still has keys" },
   draining: { tone: "warn", change: "is draining", hint: "runs, and has no keys" },
-  "all-sick": { tone: "bad", hasKeys: true, change: "is sick, and has keys", hint: "all checks fail, so all keep their keys" },
-  sick: { tone: "bad", change: "is sick", hint: "its check fails: no keys" },
+  panic: { tone: "bad", label: "unhealthy", change: "is unhealthy and in the ring", hint: "panic mode: no member is healthy, so all keep their keys" },
+  unhealthy: { tone: "bad", change: "is unhealthy", hint: "its check fails: no keys" },
   failed: { tone: "bad", change: "failed", hint: "no keys" },
   left: { tone: "", change: "left", hint: "no keys" },
 };
+
+// The entry of STATES under which a member is shown.
+function sectionOf({ state, health, in_ring }) {
+  if (health === "healthy" || !["alive", "leaving"].includes(state)) return state;
+  return in_ring ? "panic" : "unhealthy";
+}
 
 const CLUSTER_STATES = {
   connected: ["good", "live", ""],
@@ -196,7 +202,7 @@ async function askMoves(group, id, ownKeys) {
 }
 
 const groups = () => data.catalog?.groups ?? [];
-const owners = () => (data.group?.members ?? []).filter((member) => STATES[member.state].hasKeys);
+const owners = () => (data.group?.members ?? []).filter((member) => member.in_ring);
 
 async function loadGroup() {
   view.group ||= groups().find((group) => group.name !== REGISTRY_GROUP)?.name ?? "";
@@ -321,9 +327,9 @@ function drawAnswer(out) {
     fact("position", "Place on the ring", percent(position), `hash ${hash}`));
 }
 
-function memberRow({ id, addr, state, weight, share }) {
+function memberRow({ id, addr, in_ring, weight, share }) {
   const main = [bold(dotted(id)), note(name(addr), ` weight\u00a0${weight}`)];
-  if (!STATES[state].hasKeys) return row(main);
+  if (!in_ring) return row(main);
   const [text, look] = id === view.without ? ["Put back", "chosen"] : ["Take out", ""];
   return row(main, html("span", {}, percent(share)),
     button("take-out", id, text, { class: look, "aria-label": `${text} ${id}` }));
@@ -331,10 +337,10 @@ function memberRow({ id, addr, state, weight, share }) {
 
 function drawMembers() {
   const members = filtered($("members-filter"), data.group.members ?? [], ({ id, addr }) => `${id} ${addr}`);
-  const sections = Object.entries(STATES).map(([state, { tone, hint }]) => {
-    const inState = members.filter((member) => member.state === state);
+  const sections = Object.entries(STATES).map(([state, { tone, label, hint }]) => {
+    const inState = members.filter((member) => sectionOf(member) === state);
     return inState.length && html("div", { id: state },
-      html("h3", { class: "line" }, badge(tone, `${inState.length} ${state}`), html("span", { class: "note" }, hint)),
+      html("h3", { class: "line" }, badge(tone, `${inState.length} ${label ?? state}`), html("span", { class: "note" }, hint)),
       html("ul", { class: "rows" }, firstRows(state, inState, memberRow)));
   });
   fill("members", members.length ? sections
@@ -357,10 +363,10 @@ function moveLists({ moves, source }) {
 
 function drawPreview(out) {
   const isAlone = owners().length === 1;
-  const hasSick = data.group.members.some((member) => member.state === "sick");
+  const hasUnhealthy = data.group.members.some((member) => sectionOf(member) === "unhealthy");
   fill("preview-title", "Without ", name(out.id));
   fill("preview-summary",
-    isAlone && hasSick ? "The sick members would get all keys: this is the last healthy member."
+    isAlone && hasUnhealthy ? "The unhealthy members would get all keys: this is the last healthy member."
       : isAlone ? "No key would have an owner: this is the last member with keys."
       : [bold(percent(out.share)), " of all keys would move. ",
         recounts() ? "This placement may also move keys between the other members." : "All other keys would stay."],
@@ -401,7 +407,7 @@ function groupLink(group) {
   return html("li", {}, html("a", { id: `link:${href}`, href, "aria-current": group.name === view.group },
     bold(name(group.name)),
     note(counted(group.members, "member"),
-      ...["sick", "failed"].map((state) => group[state] && [" · ", html("span", { class: "failed" }, `${group[state]} ${state}`)]))));
+      ...["unhealthy",  "failed"].map((state) => group[state] && [" · ", html("span", { class: "failed" }, `${group[state]} ${state}`)]))));
 }
 
 function drawGroups() {
@@ -456,8 +462,10 @@ function drawRegistries() {
 
 function describe({ before, after }) {
   if (!after) return "was removed";
-  if (!before) return after.state === "alive" ? "joined" : `appeared as ${after.state}`;
+  if (!before) return sectionOf(after) === "alive" ? "joined" : `appeared as ${STATES[sectionOf(after)].label ?? sectionOf(after)}`;
+  if (before.health !== after.health && before.state === after.state && !(after.health === "unhealthy" && after.in_ring)) return `is ${after.health}`;
   if (before.state !== after.state) return STATES[after.state].change;
+  if (sectionOf(before) !== sectionOf(after)) return STATES[sectionOf(after)].change;
   return before.weight !== after.weight ? `changed its weight to ${after.weight}` : "changed its address";
 }
 

@@ -36,6 +36,8 @@ static void begin_member(struct rf_writer *out, const struct rf_member *member)
     (void)rf_decimal(weight, member->replicas);
     begin_owner(out, member);
     rf_write_json(out, ",\"state\":", rf_member_state_name(member->state));
+    rf_write_json(out, ",\"health\":", rf_member_health_name(member->is_unhealthy));
+    rf_write(out, rf_member_is_in_ring(member) ? ",\"in_ring\":true" : ",\"in_ring\":false");
     rf_write(out, ",\"weight\":");
     rf_write(out, weight);
     if (member->hash_key != NULL) {
@@ -65,6 +67,7 @@ static void write_group_head(struct rf_writer *out, const struct rf_query *query
 {
     write_version(out, query, group->version, group->digest);
     rf_write_json(out, ",\"placement\":", group->spec_text);
+    rf_write(out, group->is_panic ? ",\"panic\":true" : ",\"panic\":false");
 }
 
 /* ---- owners ---- */
@@ -191,10 +194,9 @@ void rf_v1_groups(const struct rf_query *query)
         const struct rf_group *group = catalog->groups[i];
         rf_write_comma(out);
         rf_write_json(out, "{\"name\":", group->name);
-        rf_write_format(
-            out, ",\"members\":%zu,\"in_ring\":%zu,\"failed\":%u,\"sick\":%u,",
-            group->members_count, group->in_ring_count, group->state_counts[RF_MEMBER_FAILED],
-            group->state_counts[RF_MEMBER_SICK] + group->state_counts[RF_MEMBER_ALL_SICK]);
+        rf_write_format(out, ",\"members\":%zu,\"in_ring\":%zu,\"failed\":%u,\"unhealthy\":%zu,",
+                        group->members_count, group->in_ring_count,
+                        group->state_counts[RF_MEMBER_FAILED], group->unhealthy_count);
         write_group_head(out, query, group);
         rf_write(out, "}");
     }

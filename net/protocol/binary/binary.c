@@ -494,6 +494,7 @@ static enum answer answer_groups(struct run *run, const struct request *request)
         const struct rf_wire_group entry = {.name = rf_slice_text(group->name),
                                             .members_count = (uint32_t)group->members_count,
                                             .in_ring_count = (uint32_t)group->in_ring_count,
+                                            .is_panic = group->is_panic,
                                             .version = group->version,
                                             .digest = group->digest,
                                             .placement = rf_slice_text(group->spec_text)};

@@ -50,7 +50,7 @@ def test_health_follows_the_status_and_ignores_redirects_and_proxies(cluster, mo
         assert registry.request("PUT", "/v1/groups/web/members/it", {"addr": server.addr, "check": url, "ttl": 600}).status == 200
     registry.await_state("web", "it", "alive")
     server.status = 503
-    registry.await_state("web", "it", "sick")
+    registry.await_state("web", "it", "unhealthy")
     checking.wait_for("status 503|within")  # the latter on a busy machine
     server.status = 302
     registry.await_state("web", "it", "alive")
@@ -61,7 +61,7 @@ def test_health_follows_the_status_and_ignores_redirects_and_proxies(cluster, mo
 def test_https_to_a_plain_port_names_the_mistake(cluster):
     server = web_server(cluster, "http")
     service = cluster.registry().service("web", "it", server.addr, "-check", f"https://{server.addr}/")
-    service.wait_for("sick after 3 failed checks: the TLS handshake failed; does the port speak HTTPS")
+    service.wait_for("unhealthy after 3 failed checks: the TLS handshake failed; does the port speak HTTPS")
 
 
 def test_only_http_checks_load_libcurl(cluster, build):

@@ -9,6 +9,7 @@ from base64 import b64decode
 import pytest
 from channels import CLIENTS, HEALTH, V1, Status
 from harness import NO_PROBES, announce, run, until
+from harness.cluster import condition
 
 ALICE = {"group": "one", "key": "alice"}
 OWNER = {"id": "one-1", "addr": "10.0.0.1:80"}
@@ -270,7 +271,7 @@ class TestLife:
             assert isinstance(change, dict), change
             for name in list(known) if change.get("snapshot") else change.get("removed", []):
                 del known[name]
-            known.update({member["id"]: member["state"] for member in change.get("members", [])})
+            known.update({member["id"]: condition(member) for member in change.get("members", [])})
             if known == expected:
                 return change
 
@@ -293,15 +294,16 @@ class TestLife:
         group = own.get("/v1/groups/db")
         for change in all_see({"db-1": "alive", "db-2": "alive"}):
             assert change == {"version": group["version"], "digest": group["digest"], "placement": "v1",
-                                      "members": [{"id": "db-2", "addr": "10.0.0.2:80", "state": "alive", "weight": 7}]}
+                                      "members": [{"id": "db-2", "addr": "10.0.0.2:80", "state": "alive", "health": "healthy",
+                                                   "in_ring": True, "weight": 7}]}
         first.stop()
         all_see({"db-2": "alive"})
         own.service("db", "db-3", "127.0.0.1:1", "-check", "tcp")
-        all_see({"db-2": "alive", "db-3": "sick"})
+        all_see({"db-2": "alive", "db-3": "unhealthy"})
         for channel in channels:
             assert [member["id"] for member in channel.ask("/R/Members", {"group": "db"})["services"]] == ["db-2"]
         second.stop()
-        all_see({"db-3": "all-sick"})
+        all_see({"db-3": "panic"})
 
         own.stop()
         for watch, _ in watches:

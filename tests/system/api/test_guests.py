@@ -197,10 +197,10 @@ class TestCluster:
         fields = {"addr": f"localhost:{port}", "check": f"http://localhost:{port}/health"}
         put(self.second, "good", addr=f"127.0.0.1:{port}", check="tcp")
         put(self.first, "checked", **fields)
-        await_state(self.others, "checked", "sick")
+        await_state(self.others, "checked", "unhealthy")
         self.first.stop()
         assert put(self.second, "checked", **fields)[1]["via"] == "registry-2"
-        assert self.second.states("web") == {"good": "alive", "checked": "sick"}
+        assert self.second.states("web") == {"good": "alive", "checked": "unhealthy"}
         service.status = 200
         await_state(self.others, "checked", "alive")
 

@@ -137,20 +137,20 @@ class TestPage:
         assert foretold == [f"{key} to {member}" for key, member, _ in regfast(registry, "match", "web", *moving[:8])]
         self.check("killed")
 
-    def test_a_sick_member_has_keys_only_without_a_healthy_one(self):
+    def test_an_unhealthy_member_has_keys_only_without_a_healthy_one(self):
         registry = self.cluster.registry()
         registry.service("web", "web-1", "127.0.0.1:1", "-check", "tcp")
         self.open(registry)
-        self.see("#all-sick b", "web-1")
+        self.see("#panic b", "web-1")
         self.see("#ring .share", "web-1: 100.0%")
-        self.see_part("#groups", "1 sick")
-        self.check("all-sick")
+        self.see_part("#groups", "1 unhealthy")
+        self.check("panic")
         registry.service("web", "web-2", "10.0.0.2:80")
-        self.see("#sick b", "web-1")
+        self.see("#unhealthy b", "web-1")
         self.see("#ring .share", "web-2: 100.0%")
-        self.see_part("#changes", "web-1 is sick in web")
+        self.see_part("#changes", "web-1 is unhealthy in web")
         self.choose("take-out:web-2")
-        self.see_part("#preview", "sick members would get")
+        self.see_part("#preview", "unhealthy members would get")
 
     def test_an_empty_registry_that_stops_and_starts_again(self):
         registry = self.cluster.registry()

@@ -15,8 +15,8 @@ JSON = "application/json"
 GO_JSON = "application/json; charset=utf-8"
 ONE, TWO = (f'{{"id":"web-{i}","addr":"10.0.0.{i}:80"}}' for i in (1, 2))
 GO_ONE, GO_TWO = (f'{{"id":"web-{i}","group":"web","addr":"10.0.0.{i}:80"}}' for i in (1, 2))
-MEMBER_ONE = ONE[:-1] + ',"state":"alive","weight":1000,"share":0.478218}'
-MEMBER_TWO = TWO[:-1] + ',"state":"alive","weight":1000,"share":0.521782}'
+MEMBER_ONE = ONE[:-1] + ',"state":"alive","health":"healthy","in_ring":true,"weight":1000,"share":0.478218}'
+MEMBER_TWO = TWO[:-1] + ',"state":"alive","health":"healthy","in_ring":true,"weight":1000,"share":0.521782}'
 
 
 def ok(body):
@@ -72,10 +72,10 @@ CASES = {
     "/v1/explain/web/alice":
         ok(f'{{"placement":"v1","hash":"4da10dd61a0116b0","position":0.303239,"owner":{MEMBER_ONE},"next":{MEMBER_TWO}}}'),
     "/v1/explain/wbe/alice": NO_GROUP,
-    "/v1/groups": ok('{V,"groups":[{"name":"idle","members":1,"in_ring":0,"failed":0,"sick":0,V,"placement":"v1"},'
-                     '{"name":"registry-group","members":1,"in_ring":1,"failed":0,"sick":0,V,"placement":"v1"},'
-                     '{"name":"web","members":2,"in_ring":2,"failed":0,"sick":0,V,"placement":"v1"}]}'),
-    "/v1/groups/web": ok(f'{{"name":"web",V,"placement":"v1","members":[{MEMBER_ONE},{MEMBER_TWO}]}}'),
+    "/v1/groups": ok('{V,"groups":[{"name":"idle","members":1,"in_ring":0,"failed":0,"unhealthy":0,V,"placement":"v1","panic":false},'
+                     '{"name":"registry-group","members":1,"in_ring":1,"failed":0,"unhealthy":0,V,"placement":"v1","panic":false},'
+                     '{"name":"web","members":2,"in_ring":2,"failed":0,"unhealthy":0,V,"placement":"v1","panic":false}]}'),
+    "/v1/groups/web": ok(f'{{"name":"web",V,"placement":"v1","panic":false,"members":[{MEMBER_ONE},{MEMBER_TWO}]}}'),
     "/v1/groups/wbe": NO_GROUP,
     "/v1/groups/web?since=12": wrong("since '12': give the version of an earlier answer, such as 5f0c9a3e71b2d4c7-12"),
     **{f"/v1/groups/web?wait={wait}": wrong(f"wait '{wait}': give a time such as 500ms or 30s, at most 10m")
@@ -84,7 +84,8 @@ CASES = {
     "/v1/group": error(404, "not_found", "no route '/v1/group'; try /v1/match/GROUP/KEY, or see /openapi.json"),
     "/v1/sd/prometheus?group=idle":
         ok('[{"targets":["10.0.0.9:80"],"labels":{"__meta_regfast_group":"idle","__meta_regfast_id":"idle-1",'
-           '"__meta_regfast_state":"draining","__meta_regfast_weight":"0"}}]'),
+           '"__meta_regfast_state":"draining","__meta_regfast_health":"healthy","__meta_regfast_in_ring":"false",'
+           '"__meta_regfast_weight":"0"}}]'),
     "/v1/sd/prometheus?group=wbe": ok("[]"),
     "/livez": ok('{"status":"ok"}'),
     "/livez -X OPTIONS": ok('{"status":"ok"}'),

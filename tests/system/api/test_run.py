@@ -99,8 +99,8 @@ class TestServices:
         before = until(lambda: "it" in (owners := self.owners()) and owners, "it has keys")
         for pid, harm, cure, reason in ((run.pids()[0], signal.SIGSTOP, signal.SIGCONT, "no answer within"),
                                         (run.pid, signal.SIGUSR1, signal.SIGUSR1, "status 503")):
-            self.loses_keys(pid, harm, "sick")
-            run.says("sick after 3 failed checks: " + reason)
+            self.loses_keys(pid, harm, "unhealthy")
+            run.says("unhealthy after 3 failed checks: " + reason)
             os.kill(pid, cure)
             until(lambda: self.registry.states("web")["it"] == "alive" and self.owners() == before, "it has its keys back")
 
@@ -141,7 +141,7 @@ class TestServices:
     def test_a_daemon_is_followed_and_gets_signals(self):
         self.other()
         run = self.joined(self.service("daemon"), "-check", self.url)
-        self.loses_keys(run.pid, signal.SIGUSR1, "sick")
+        self.loses_keys(run.pid, signal.SIGUSR1, "unhealthy")
         run.terminate()
         assert run.wait() == 7
         self.assert_gone(run.pids())
@@ -203,7 +203,7 @@ class TestServices:
         for interval in ("200", "1000", "5000"):  # on a busy machine the shell may be too slow
             run = self.regfast("register", "-group", "web", "-id", interval, "-addr", "10.0.0.2:80",
                                "-bind", "127.0.0.1:0", "-registries", self.registry.addr, "-check", "/health", "-check-interval", interval)
-            run.says("sick after 3 failed checks")
+            run.says("unhealthy after 3 failed checks")
             if "no end within" not in until(lambda: re.search(r"failed checks: .*\n", run.output()), "the line is whole")[0]:
                 break
         assert "command not found; -check takes" in run.output()
@@ -241,30 +241,33 @@ class TestServices:
         self.becomes("left")
 
     @pytest.mark.realtime
-    def test_if_all_are_sick_all_keep_their_keys_also_at_a_new_registry(self):
+    def test_if_all_are_unhealthy_all_keep_their_keys_also_at_a_new_registry(self):
         script = self.cluster.dir / "check"
         script.write_text("true")
         other = self.other("-check", f". {script}", "-check-interval", "1000")  # a shell starts slowly under load
         self.regfast("register", "-group", "web", "-id", "it", "-addr", f"localhost:{self.port}",
                      "-bind", "127.0.0.1:0", "-registries", self.registry.addr, "-check", "tcp", "-check-interval", INTERVAL_MS)
-        self.becomes("sick")
+        self.becomes("unhealthy")
         watch = self.regfast("-s", self.registry.addr, "watch", "web")
-        watch.says("sick")
+        watch.says("unhealthy")
         assert re.search(r"other +it +100.0 %", self.what_if("-remove", "other"))
 
         script.write_text(f"sleep 600 & echo $! >>{script}.pids; wait")
-        self.becomes("all-sick")
+        self.becomes("panic")
         until(lambda: "no end within" in other.log(), "the reason is told")
-        until(lambda: watch.output().count("all-sick") >= 2, "the copy of a client follows")
+        until(lambda: watch.output().count("unhealthy\tyes") >= 2, "the copy of a client follows")
         new = self.cluster.registry(join=self.registry)
-        until(lambda: new.states("web") == {"it": "all-sick", "other": "all-sick"}, "the new registry agrees")
+        until(lambda: new.states("web") == {"it": "panic", "other": "panic"}, "the new registry agrees")
         assert set(self.owners()) == {"it", "other"}
         assert self.owners(new) == self.owners()
         assert "100.0 % of the keys" in self.what_if("-add", "healthy")
-        assert new.get("/v1/groups")["groups"][-1]["sick"] == 2
-        assert b'regfast_group_members{group="web",state="all-sick"} 2' in new.request("GET", "/metrics").body
-        until(lambda: all("group_all_sick group='web'" in one.log() for one in (new, self.registry)), "both logs say so")
+        assert new.get("/v1/groups")["groups"][-1].items() >= {"unhealthy": 2, "in_ring": 2, "panic": True}.items()
+        assert '"panic":true' in new.regfast("groups", "-json").stdout.replace(" ", "")
+        assert '"panic":true' in new.regfast("members", "web", "-json").stdout.replace(" ", "")
+        assert b'regfast_group_unhealthy_members{group="web"} 2' in new.request("GET", "/metrics").body
+        assert b'regfast_group_panic{group="web"} 1' in new.request("GET", "/metrics").body
+        until(lambda: all("group_panic group='web'" in one.log() for one in (new, self.registry)), "both logs say so")
 
         script.write_text("true")
-        self.becomes("sick")
+        self.becomes("unhealthy")
         self.assert_gone(Path(f"{script}.pids").read_text().split())

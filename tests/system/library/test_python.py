@@ -270,7 +270,7 @@ async def test_a_cancelled_member_drains_while_the_loop_runs(regfast, register, 
 
     async with watch_web() as web:
         has_joined, task = asyncio.Event(), asyncio.create_task(serve())
-        assert (await next_change(web)).joined == (regfast.Member("a", "a:80", 7, regfast.MemberState.ALIVE),)
+        assert (await next_change(web)).joined == (regfast.Member("a", "a:80", 7, regfast.MemberState.ALIVE, regfast.Health.HEALTHY, True),)
         assert web.replica_set("k") == regfast.ReplicaSet(web.members().digest, web.match("k"), None)
         await has_joined.wait()
         task.cancel()
@@ -291,9 +291,12 @@ async def test_a_slow_consumer_gets_one_difference_after_a_cancelled_wait(regfas
                 registration.set_weight(weight)
                 until(lambda: [member.weight for member in web._follower.newest[0]] == [weight])
             assert [member.weight for member in (await next_change(web)).joined] == [3]
-            for is_healthy, state in ((False, "ALL_SICK"), (True, "ALIVE")):
+            for is_healthy, health in ((False, "UNHEALTHY"), (True, "HEALTHY")):
                 registration.set_healthy(is_healthy)
-                assert (await next_change(web)).changed[0].state.name == state
+                change = await next_change(web)
+                member, = change.changed
+                assert (member.state.name, member.health.name, member.in_ring) == ("ALIVE", health, True)
+                assert change.members.panic == (not is_healthy)
             raise KeyError
         until(lambda: web.members().members[0].state is regfast.MemberState.LEFT)
 
@@ -589,6 +592,8 @@ def test_ctypes_has_the_structs_and_constants_of_the_header(regfast, build):
     for name in re.findall(r"(?m)^ +REGFAST_(\w+)(?: = .*|,)", header):
         if hasattr(library, name):
             facts.append(f"REGFAST_{name} == {getattr(library, name)}")
+        elif name.endswith("HEALTHY"):
+            facts.append(f"REGFAST_{name} == {int(regfast.Health[name])}")
         elif name.startswith("MEMBER_"):
             facts.append(f"REGFAST_{name} == {int(regfast.MemberState[name.removeprefix('MEMBER_')])}")
     run(build.cache["CMAKE_C_COMPILER"], "-fsyntax-only", "-include", TOP / "client/regfast.h", "-xc", "-",

@@ -213,7 +213,7 @@ static bool owner_is_whole(const struct rf_group *group, uint64_t hash)
     return owner == NULL
                ? group->in_ring_count == 0
                : owner >= group->members && owner < group->members + group->members_count &&
-                     rf_member_is_in_ring(owner->state) && owner->id[0] == 'm' &&
+                     rf_member_is_in_ring(owner) && owner->id[0] == 'm' &&
                      strncmp(owner->id + 1, owner->addr + 1, strlen(owner->id) - 1) == 0;
 }
 

@@ -40,12 +40,13 @@ def column(output, index=0):
 
 
 def test_members(ask):
-    assert ask("members", "web") == ("web-1\t10.0.0.1:80\t100\talive\nweb-2\t10.0.0.2:80\t100\talive\n"
-                                     "web-3\t10.0.0.3:80\t300\tleaving\nweb-4\t10.0.0.4:80\t100\tfailed\n")
+    assert ask("members", "web") == ("web-1\t10.0.0.1:80\t100\talive\thealthy\tyes\nweb-2\t10.0.0.2:80\t100\talive\thealthy\tyes\n"
+                                     "web-3\t10.0.0.3:80\t300\tleaving\thealthy\tyes\nweb-4\t10.0.0.4:80\t100\tfailed\t-\tno\n")
     group = json.loads(ask("members", "web", "--json"))
     assert group["group"] == "web" and len(group["digest"]) == 16 and group["version"] > 0
-    assert group["members"][2] == {"id": "web-3", "addr": "10.0.0.3:80", "weight": 300, "state": "leaving"}
-    assert ask("members", "gone") == "gone-1\t10.0.1.1:80\t1000\tleft\n"
+    assert group["members"][2] == {"id": "web-3", "addr": "10.0.0.3:80", "weight": 300, "state": "leaving",
+                                   "health": "healthy", "in_ring": True}
+    assert ask("members", "gone") == "gone-1\t10.0.1.1:80\t1000\tleft\t-\tno\n"
 
 
 def test_match_prints_a_line_for_each_key_in_order(ask):
@@ -243,11 +244,12 @@ def test_the_manual_has_every_command_and_option(say):
 
 
 def test_without_a_command_it_lists_all_members(ask, addr):
-    assert ask() == ("gone\tgone-1\t10.0.1.1:80\tleft\nweb\tweb-1\t10.0.0.1:80\talive\nweb\tweb-2\t10.0.0.2:80\talive\n"
-                     "web\tweb-3\t10.0.0.3:80\tleaving\nweb\tweb-4\t10.0.0.4:80\tfailed\n")
+    assert ask() == ("gone\tgone-1\t10.0.1.1:80\tleft\t-\nweb\tweb-1\t10.0.0.1:80\talive\thealthy\nweb\tweb-2\t10.0.0.2:80\talive\thealthy\n"
+                     "web\tweb-3\t10.0.0.3:80\tleaving\thealthy\nweb\tweb-4\t10.0.0.4:80\tfailed\t-\n")
     answer = json.loads(ask("-json"))
     assert answer["server"] == addr and [group["name"] for group in answer["groups"]] == ["gone", "web"]
-    assert answer["groups"][1]["members"][3] == {"id": "web-4", "addr": "10.0.0.4:80", "weight": 100, "state": "failed"}
+    assert answer["groups"][1]["members"][3] == {"id": "web-4", "addr": "10.0.0.4:80", "weight": 100, "state": "failed",
+                                                 "health": "healthy", "in_ring": False}
 
 
 def test_without_a_command_and_a_registry_it_shows_the_help(build, say):

@@ -61,9 +61,9 @@ def plain(text):
 
 def test_lists_have_a_header_and_colours(shown):
     lines = shown("members", "web").split("\n")
-    assert plain(lines[0]) == "MEMBER  ADDR         WEIGHT  STATE"
-    assert lines[1] == "\x1b[0mweb-1   10.0.0.1:80     100  \x1b[32malive\x1b[0m"
-    assert lines[4] == "web-4   10.0.0.4:80     100  \x1b[31mfailed\x1b[0m"
+    assert plain(lines[0]) == "MEMBER  ADDR         WEIGHT  STATE    HEALTH   IN RING"
+    assert lines[1] == "\x1b[0mweb-1   10.0.0.1:80     100  \x1b[32malive\x1b[0m    healthy  yes"
+    assert lines[4] == "web-4   10.0.0.4:80     100  \x1b[31mfailed\x1b[0m   -        no"
     for env in ({"NO_COLOR": "1"}, {"TERM": "dumb"}):
         assert shown("members", "web", env=env) == plain("\n".join(lines)), env
     assert "\x1b[32m" in shown("members", "web", env={"NO_COLOR": ""})
@@ -90,19 +90,19 @@ def test_lists_show_no_byte_that_a_terminal_obeys(shown):
 
 def test_lists_of_groups_leave_out_those_without_living_members(shown):
     assert plain(shown("groups")).split("\n") == [
-        "GROUP  IN RING  SICK  FAILED  PLACEMENT", "web          3     0       1  v1", "",
+        "GROUP  IN RING  UNHEALTHY  FAILED  PLACEMENT", "web          3          0       1  v1", "",
         "-all shows 1 more without living members.", ""]
     assert plain(shown("groups", "-all")).split("\n") == [
-        "GROUP  IN RING  SICK  FAILED  PLACEMENT", "gone         0     0       0  v1", "web          3     0       1  v1", ""]
+        "GROUP  IN RING  UNHEALTHY  FAILED  PLACEMENT", "gone         0          0       0  v1", "web          3          0       1  v1", ""]
 
 
 def test_lists_of_all_groups_name_their_members(shown):
     assert plain(shown()).split("\n") == [
-        "GROUP  MEMBER  ADDR         STATE",
-        "web    web-1   10.0.0.1:80  alive",
-        "       web-2   10.0.0.2:80  alive",
-        "       web-3   10.0.0.3:80  leaving",
-        "       web-4   10.0.0.4:80  failed", ""]
+        "GROUP  MEMBER  ADDR         STATE    HEALTH",
+        "web    web-1   10.0.0.1:80  alive    healthy",
+        "       web-2   10.0.0.2:80  alive    healthy",
+        "       web-3   10.0.0.3:80  leaving  healthy",
+        "       web-4   10.0.0.4:80  failed   -", ""]
 
 
 def test_lists_of_changes_have_one_header(cluster, addr):
@@ -110,8 +110,8 @@ def test_lists_of_changes_have_one_header(cluster, addr):
     terminal.wait_for("failed")
     terminal.type("\x03")
     lines = plain(terminal.finish()).split("\n")
-    assert lines[0] == "TIME      CHANGE   MEMBER  ADDR         WEIGHT  STATE"
-    assert re.fullmatch(r"\d\d:\d\d:\d\d  present  web-4   10\.0\.0\.4:80     100  failed", lines[4])
+    assert lines[0] == "TIME      CHANGE   MEMBER  ADDR         WEIGHT  STATE    HEALTH   IN RING"
+    assert re.fullmatch(r"\d\d:\d\d:\d\d  present  web-4   10\.0\.0\.4:80     100  failed   -        no", lines[4])
 
 
 # Typed, and what the line then is, or a choice that is shown.

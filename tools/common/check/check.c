@@ -191,7 +191,7 @@ static void begin_try(struct rf_check *check)
 
 bool rf_check_step(struct rf_check *check, uint64_t now_ns)
 {
-    const bool was_sick = check->health.is_sick;
+    const bool was_unhealthy = check->health.is_unhealthy;
     /* The socket comes first: if the caller is late, an answer that waits still counts. */
     if (check->phase == RF_CHECK_CONNECTING) {
         finish_connecting(check);
@@ -206,5 +206,5 @@ bool rf_check_step(struct rf_check *check, uint64_t now_ns)
             begin_try(check);
         }
     }
-    return check->health.is_sick != was_sick;
+    return check->health.is_unhealthy != was_unhealthy;
 }

@@ -6,7 +6,7 @@
  *
  *   struct pollfd fd = rf_check_pollfd(&check);
  *   poll(&fd, 1, ...);                           until rf_check_deadline_ns(&check)
- *   if (rf_check_step(&check, rf_clock_ns()))    check.health.is_sick has changed
+ *   if (rf_check_step(&check, rf_clock_ns()))    check.health.is_unhealthy has changed
  *
  * A try has half an interval for its answer, and health.h says when it begins. A try for which this
  * process has no descriptor or no memory does not count: it tells nothing of the service.
@@ -71,8 +71,8 @@ struct pollfd rf_check_pollfd(const struct rf_check *check);
 /* When the next step is due, if the descriptor is not ready before. */
 uint64_t rf_check_deadline_ns(const struct rf_check *check);
 
-/* Does what can be done now; a call too many does no harm. Returns whether `health.is_sick` has
- * changed. */
+/* Does what can be done now; a call too many does no harm. Returns whether `health.is_unhealthy`
+ * has changed. */
 bool rf_check_step(struct rf_check *check, uint64_t now_ns);
 
 #endif

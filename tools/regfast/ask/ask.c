@@ -67,8 +67,9 @@ int rf_cli_owners(const struct cli_options *options)
 
 static int print_members(const struct regfast_member_list *list)
 {
-    static const struct rf_column columns[] = {
-        {"MEMBER", RF_TEXT}, {"ADDR", RF_TEXT}, {"WEIGHT", RF_NUMBER}, {"STATE", RF_STATE}};
+    static const struct rf_column columns[] = {{"MEMBER", RF_TEXT},   {"ADDR", RF_TEXT},
+                                               {"WEIGHT", RF_NUMBER}, {"STATE", RF_STATE},
+                                               {"HEALTH", RF_STATE},  {"IN RING", RF_TEXT}};
     struct rf_table table = {RF_TABLE(columns), .is_list = true};
     for (size_t i = 0; i < list->count; i++) {
         const struct regfast_member *member = &list->members[i];
@@ -76,16 +77,19 @@ static int print_members(const struct regfast_member_list *list)
         rf_table_add(&table, "%s", member->addr);
         rf_table_add(&table, "%" PRIu32, member->weight);
         rf_table_add(&table, "%s", regfast_member_state_name(member->state));
+        rf_table_add(&table, "%s", rf_cli_health(member));
+        rf_table_add(&table, "%s", member->in_ring ? "yes" : "no");
     }
     return rf_cli_print_table(&table);
 }
 
 static int print_members_json(const char *group, const struct regfast_member_list *list)
 {
-    return rf_cli_print_json(json_pack(
-        "{s:o, s:I, s:o, s:o, s:o}", "group", rf_cli_json_name(group), "version",
-        (json_int_t)list->version, "digest", rf_cli_json_digest(list->digest), "placement",
-        rf_cli_json_name(list->placement), "members", rf_cli_json_members(list)));
+    return rf_cli_print_json(
+        json_pack("{s:o, s:I, s:o, s:o, s:b, s:o}", "group", rf_cli_json_name(group), "version",
+                  (json_int_t)list->version, "digest", rf_cli_json_digest(list->digest),
+                  "placement", rf_cli_json_name(list->placement), "panic", list->panic, "members",
+                  rf_cli_json_members(list)));
 }
 
 int rf_cli_members(const struct cli_options *options)

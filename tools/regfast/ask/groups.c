@@ -23,11 +23,11 @@ static int print_groups_json(const struct regfast_group_list *list)
         const struct regfast_group *group = &list->groups[i];
         (void)json_array_append_new(
             groups,
-            json_pack("{s:o, s:I, s:I, s:I, s:o, s:o}", "name", rf_cli_json_name(group->name),
-                      "members", (json_int_t)group->members_count, "alive",
+            json_pack("{s:o, s:I, s:I, s:I, s:o, s:o, s:b}", "name", rf_cli_json_name(group->name),
+                      "members", (json_int_t)group->members_count, "in_ring",
                       (json_int_t)group->in_ring_count, "version", (json_int_t)group->version,
                       "digest", rf_cli_json_digest(group->digest), "placement",
-                      rf_cli_json_name(group->placement)));
+                      rf_cli_json_name(group->placement), "panic", group->panic));
     }
     return rf_cli_print_json(json_pack("{s:I, s:o, s:o}", "version", (json_int_t)list->version,
                                        "digest", rf_cli_json_digest(list->digest), "groups",
@@ -36,9 +36,9 @@ static int print_groups_json(const struct regfast_group_list *list)
 
 static int print_groups_for_scripts(const struct regfast_group_list *list)
 {
-    static const struct rf_column columns[] = {{"NAME", RF_TEXT},    {"MEMBERS", RF_NUMBER},
-                                               {"ALIVE", RF_NUMBER}, {"VERSION", RF_NUMBER},
-                                               {"DIGEST", RF_WHOLE}, {"PLACEMENT", RF_WHOLE}};
+    static const struct rf_column columns[] = {{"NAME", RF_TEXT},      {"MEMBERS", RF_NUMBER},
+                                               {"IN RING", RF_NUMBER}, {"VERSION", RF_NUMBER},
+                                               {"DIGEST", RF_WHOLE},   {"PLACEMENT", RF_WHOLE}};
     struct rf_table table = {RF_TABLE(columns), .is_list = true};
     for (size_t i = 0; i < list->count; i++) {
         const struct regfast_group *group = &list->groups[i];
@@ -53,7 +53,7 @@ static int print_groups_for_scripts(const struct regfast_group_list *list)
 }
 
 struct faults {
-    size_t sick_count;
+    size_t unhealthy_count;
     size_t failed_count;
 };
 
@@ -69,7 +69,9 @@ static int count_faults(struct regfast_client *client, const char *group, struct
     }
     for (size_t i = 0; i < list->count; i++) {
         const enum regfast_member_state state = list->members[i].state;
-        ret_faults->sick_count += state == REGFAST_MEMBER_SICK || state == REGFAST_MEMBER_ALL_SICK;
+        ret_faults->unhealthy_count += list->members[i].health == REGFAST_UNHEALTHY &&
+                                       state != REGFAST_MEMBER_LEFT &&
+                                       state != REGFAST_MEMBER_FAILED;
         ret_faults->failed_count += state == REGFAST_MEMBER_FAILED;
     }
     regfast_member_list_free(list);
@@ -81,7 +83,7 @@ static int print_groups_for_people(const struct cli_options *options,
 {
     static const struct rf_column columns[] = {{"GROUP", RF_TEXT},
                                                {"IN RING", RF_NUMBER},
-                                               {"SICK", RF_FAULTS},
+                                               {"UNHEALTHY", RF_FAULTS},
                                                {"FAILED", RF_FAULTS},
                                                {"PLACEMENT", RF_TEXT}};
     struct rf_table table = {RF_TABLE(columns)};
@@ -98,7 +100,7 @@ static int print_groups_for_people(const struct cli_options *options,
         code = count_faults(options->client, group->name, &faults, error);
         rf_table_add(&table, "%s", group->name);
         rf_table_add(&table, "%" PRIu32, group->in_ring_count);
-        rf_table_add(&table, "%zu", faults.sick_count);
+        rf_table_add(&table, "%zu%s", faults.unhealthy_count, group->panic ? " (panic)" : "");
         rf_table_add(&table, "%zu", faults.failed_count);
         rf_table_add(&table, "%s", group->placement);
     }
@@ -157,11 +159,13 @@ static void add_members(struct overview *overview, const char *group,
         rf_table_add(table, "%s", member->id);
         rf_table_add(table, "%s", member->addr);
         rf_table_add(table, "%s", regfast_member_state_name(member->state));
+        rf_table_add(table, "%s", rf_cli_health(member));
         shown_count++;
     }
     if (more_count > 0) {
         rf_table_add(table, "%s", "");
         rf_table_add(table, "%zu more", more_count);
+        rf_table_add(table, "%s", "");
         rf_table_add(table, "%s", "");
         rf_table_add(table, "%s", "");
     }
@@ -213,8 +217,11 @@ static int print_overview(struct overview *overview, struct regfast_client *clie
 
 int rf_cli_overview(const struct cli_options *options)
 {
-    static const struct rf_column columns[] = {
-        {"GROUP", RF_TEXT}, {"MEMBER", RF_TEXT}, {"ADDR", RF_TEXT}, {"STATE", RF_STATE}};
+    static const struct rf_column columns[] = {{"GROUP", RF_TEXT},
+                                               {"MEMBER", RF_TEXT},
+                                               {"ADDR", RF_TEXT},
+                                               {"STATE", RF_STATE},
+                                               {"HEALTH", RF_STATE}};
     char error[REGFAST_ERROR_SIZE];
     struct regfast_group_list *groups;
     int code = regfast_groups(options->client, &groups, error, sizeof(error));

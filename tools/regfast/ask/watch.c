@@ -25,9 +25,9 @@ enum {
     TIME_SIZE = 32,
 };
 
-static const struct rf_column columns[] = {{"TIME", RF_WHOLE},    {"CHANGE", RF_WHOLE},
-                                           {"MEMBER", RF_TEXT},   {"ADDR", RF_TEXT},
-                                           {"WEIGHT", RF_NUMBER}, {"STATE", RF_STATE}};
+static const struct rf_column columns[] = {
+    {"TIME", RF_WHOLE},    {"CHANGE", RF_WHOLE}, {"MEMBER", RF_TEXT},  {"ADDR", RF_TEXT},
+    {"WEIGHT", RF_NUMBER}, {"STATE", RF_STATE},  {"HEALTH", RF_STATE}, {"IN RING", RF_TEXT}};
 
 struct watcher {
     const struct cli_options *options;
@@ -72,6 +72,8 @@ static int add_change(struct watcher *watcher, const char *change,
     rf_table_add(table, "%s", member->addr);
     rf_table_add(table, "%" PRIu32, member->weight);
     rf_table_add(table, "%s", regfast_member_state_name(member->state));
+    rf_table_add(table, "%s", rf_cli_health(member));
+    rf_table_add(table, "%s", member->in_ring ? "yes" : "no");
     return CLI_OK;
 }
 
@@ -115,6 +117,7 @@ static int print_state(const struct watcher *watcher, const struct regfast_watch
 static bool is_equal(const struct regfast_member *a, const struct regfast_member *b)
 {
     return strcmp(a->addr, b->addr) == 0 && a->weight == b->weight && a->state == b->state &&
+           a->health == b->health && a->in_ring == b->in_ring &&
            rf_text_is_equal(a->hash_key, b->hash_key);
 }
 

@@ -88,9 +88,18 @@ json_t *rf_cli_json_name(const char *name)
 json_t *rf_cli_json_member(const struct regfast_member *member)
 {
     json_t *hash_key = member->hash_key != NULL ? rf_cli_json_name(member->hash_key) : NULL;
-    return json_pack("{s:o, s:o, s:I, s:s, s:o*}", "id", rf_cli_json_name(member->id), "addr",
-                     rf_cli_json_name(member->addr), "weight", (json_int_t)member->weight, "state",
-                     regfast_member_state_name(member->state), "hash_key", hash_key);
+    return json_pack("{s:o, s:o, s:I, s:s, s:s, s:b, s:o*}", "id", rf_cli_json_name(member->id),
+                     "addr", rf_cli_json_name(member->addr), "weight", (json_int_t)member->weight,
+                     "state", regfast_member_state_name(member->state), "health",
+                     regfast_health_name(member->health), "in_ring", member->in_ring, "hash_key",
+                     hash_key);
+}
+
+const char *rf_cli_health(const struct regfast_member *member)
+{
+    const bool is_running =
+        member->state != REGFAST_MEMBER_LEFT && member->state != REGFAST_MEMBER_FAILED;
+    return is_running ? regfast_health_name(member->health) : "-";
 }
 
 json_t *rf_cli_json_members(const struct regfast_member_list *list)

@@ -163,8 +163,9 @@ static void print_answer(const struct explanation *explanation)
     const struct regfast_member *owner = owner_at(explanation, 0);
     bool has_next = explanation->heir != NULL;
     rf_cli_print("%s -> %s (%s), %s%s\n", explanation->key, owner->id,
-                 regfast_member_state_name(owner->state), has_next ? "next " : "nobody is next",
-                 has_next ? explanation->heir->id : "");
+                 owner->health == REGFAST_HEALTHY ? regfast_member_state_name(owner->state)
+                                                  : regfast_health_name(owner->health),
+                 has_next ? "next " : "nobody is next", has_next ? explanation->heir->id : "");
 }
 
 static void print_ring(const struct explanation *explanation)

@@ -10,14 +10,6 @@
 #include "core/value/member.h"
 #include "tools/regfast/print/failure.h"
 
-static_assert((int)REGFAST_MEMBER_DRAINING == (int)RF_MEMBER_DRAINING,
-              "states of the library are those of the core");
-
-bool rf_cli_is_in_ring(const struct regfast_member *member)
-{
-    return rf_member_is_in_ring((enum rf_member_state)member->state);
-}
-
 static int ask(struct regfast_client *client, struct cli_ring *ring, char *error, size_t error_size)
 {
     struct rf_error err;
@@ -47,7 +39,7 @@ static int build(struct cli_ring *ring, char *error, size_t error_size)
     }
     for (size_t i = 0; i < ring->list->count; i++) {
         const struct regfast_member *member = &ring->list->members[i];
-        if (rf_cli_is_in_ring(member)) {
+        if (member->in_ring) {
             ring->members[ring->members_count] =
                 (struct rf_weighted_member){member->id, member->hash_key, member->weight};
             ring->in_ring[ring->members_count++] = member;

@@ -29,8 +29,6 @@ void rf_cli_ring_free(struct cli_ring *ring);
 /* The member of that id, in the ring or not; NULL: there is none. */
 const struct regfast_member *rf_cli_ring_find(const struct cli_ring *ring, const char *id);
 
-bool rf_cli_is_in_ring(const struct regfast_member *member);
-
 /* Positions (core/ring/arcs.h) as a part of the circle: a number 0..1; a text of the exact number
  * in hexadecimal, at most 17 digits; per cent for people. */
 double rf_cli_share(unsigned __int128 positions);

@@ -145,9 +145,12 @@ static int check_present(const struct plan *plan, const char *id)
     if (member == NULL) {
         return rf_cli_fail(REGFAST_ENOTFOUND, "group '%s': no member '%s'", plan->ring.group, id);
     }
-    if (!rf_cli_is_in_ring(member)) {
+    if (!member->in_ring) {
         return rf_cli_fail(REGFAST_ENOTFOUND, "group '%s': member '%s' is %s: it has no keys",
-                           plan->ring.group, id, regfast_member_state_name(member->state));
+                           plan->ring.group, id,
+                           rf_member_state_is_active((enum rf_member_state)member->state)
+                               ? regfast_health_name(member->health)
+                               : regfast_member_state_name(member->state));
     }
     return CLI_OK;
 }
@@ -174,7 +177,7 @@ static int check_absent(const struct plan *plan, struct change *change)
     if (member == NULL) {
         return CLI_OK;
     }
-    if (rf_cli_is_in_ring(member)) {
+    if (member->in_ring) {
         return rf_cli_fail(
             -EEXIST, "group '%s': member '%s' has keys already; -weight %s=N changes how many",
             plan->ring.group, change->id, change->id);
@@ -243,14 +246,15 @@ static int check_changes(struct plan *plan, const struct cli_options *options)
 
 /* ---- the ring afterwards ---- */
 
-/* Adds the members that are sick after the changes, or the healthy ones. A member of -add is
+/* Adds the members that are unhealthy after the changes, or the healthy ones. A member of -add is
  * healthy. */
-static void collect_after(struct plan *plan, bool wants_sick)
+static void collect_after(struct plan *plan, bool wants_unhealthy)
 {
     for (size_t i = 0; i < plan->ring.list->count; i++) {
         const struct regfast_member *member = &plan->ring.list->members[i];
-        const bool is_sick = rf_member_is_sick((enum rf_member_state)member->state);
-        if (is_sick == wants_sick && (is_sick || rf_cli_is_in_ring(member)) && member->weight > 0 &&
+        const bool is_unhealthy = member->health == REGFAST_UNHEALTHY;
+        if (is_unhealthy == wants_unhealthy &&
+            rf_member_state_is_active((enum rf_member_state)member->state) && member->weight > 0 &&
             find_change(plan, member->id, strlen(member->id)) == NULL) {
             plan->members[plan->members_count++] =
                 (struct rf_weighted_member){member->id, member->hash_key, member->weight};
@@ -259,8 +263,9 @@ static void collect_after(struct plan *plan, bool wants_sick)
     for (size_t i = 0; i < plan->changes_count; i++) {
         const struct change *change = &plan->changes[i];
         const struct regfast_member *member = rf_cli_ring_find(&plan->ring, change->id);
-        const bool is_sick = member != NULL && member->state == REGFAST_MEMBER_ALL_SICK;
-        if (is_sick == wants_sick && change->weight > 0) {
+        const bool is_unhealthy =
+            member != NULL && member->health == REGFAST_UNHEALTHY && member->in_ring;
+        if (is_unhealthy == wants_unhealthy && change->weight > 0) {
             plan->members[plan->members_count++] =
                 (struct rf_weighted_member){change->id, change->hash_key, change->weight};
         }
@@ -276,7 +281,7 @@ static int make_after(struct plan *plan)
     }
     collect_after(plan, false);
     if (plan->members_count == 0) {
-        collect_after(plan, true); /* without a healthy member, the sick ones have the keys */
+        collect_after(plan, true); /* without a healthy member, the unhealthy ones have the keys */
     }
     struct rf_error err;
     int code = rf_weighted_ring_init(plan->ring.spec, plan->members, plan->members_count,

@@ -55,8 +55,8 @@ int rf_cli_checker_init(struct cli_checker *checker, const struct cli_options *o
         *checker = (struct cli_checker){.deadline_ns = UINT64_MAX};
         return 0;
     }
-    *checker =
-        (struct cli_checker){.health.is_sick = true, .interval_ms = options->check_interval_ms};
+    *checker = (struct cli_checker){.health.is_unhealthy = true,
+                                    .interval_ms = options->check_interval_ms};
     if (!is_command(options->check)) {
         return init_network(checker, options, service, err);
     }

@@ -11,7 +11,8 @@
 
 /* It may be copied until its first step. */
 struct cli_checker {
-    struct rf_health health; /* sick until the first good check; without a check always healthy */
+    struct rf_health
+        health; /* unhealthy until the first good check; without a check always healthy */
     char reason[RF_CHECK_REASON_SIZE]; /* why the last check failed */
     uint64_t deadline_ns;              /* of the next step */
 

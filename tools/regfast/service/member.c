@@ -50,14 +50,14 @@ static int follow_join(struct cli_member *member, uint64_t now_ns, char error[RE
 
 static int tell_health(struct cli_member *member, char error[REGFAST_ERROR_SIZE])
 {
-    const bool is_sick = member->checker.health.is_sick;
-    int code = regfast_set_healthy(member->registration, !is_sick, error, REGFAST_ERROR_SIZE);
-    if (code < 0 || is_sick == member->is_told_sick) {
+    const bool is_unhealthy = member->checker.health.is_unhealthy;
+    int code = regfast_set_healthy(member->registration, !is_unhealthy, error, REGFAST_ERROR_SIZE);
+    if (code < 0 || is_unhealthy == member->is_told_unhealthy) {
         return code == -ETIMEDOUT ? 0 : code; /* the next step tries again */
     }
-    member->is_told_sick = is_sick;
-    if (is_sick) {
-        rf_cli_say(member->console, "sick after %d failed checks: %s", RF_HEALTH_FAILURES_MAX,
+    member->is_told_unhealthy = is_unhealthy;
+    if (is_unhealthy) {
+        rf_cli_say(member->console, "unhealthy after %d failed checks: %s", RF_HEALTH_FAILURES_MAX,
                    member->checker.reason);
     } else {
         rf_cli_say(member->console, "healthy: the check passes");
@@ -74,10 +74,10 @@ int rf_cli_member_step(struct cli_member *member, char error[REGFAST_ERROR_SIZE]
                                      now_ns + (member->has_joined ? RF_S : LOOK_MS * RF_MS));
     int code = 0;
     if (member->registration == NULL) {
-        if (health->is_sick && health->failures_count < RF_HEALTH_FAILURES_MAX) {
+        if (health->is_unhealthy && health->failures_count < RF_HEALTH_FAILURES_MAX) {
             return 0;
         }
-        member->options.starts_unhealthy = health->is_sick;
+        member->options.starts_unhealthy = health->is_unhealthy;
         code = regfast_register(&member->options, &member->registration, error, REGFAST_ERROR_SIZE);
     }
     code = code < 0 ? code : tell_health(member, error);

@@ -2,8 +2,8 @@
  *
  * member.h - the registration of a service, kept true by its check.
  *
- * The member joins after its first good check, or as sick after three failed ones. It says when it
- * has joined, why it has not when that takes long, and when its health changes.
+ * The member joins after its first good check, or as unhealthy after three failed ones. It says
+ * when it has joined, why it has not when that takes long, and when its health changes.
  */
 #ifndef RF_TOOLS_REGFAST_SERVICE_MEMBER_H
 #define RF_TOOLS_REGFAST_SERVICE_MEMBER_H
@@ -21,7 +21,7 @@ struct cli_member {
     struct regfast_registration *registration; /* NULL: none yet; the caller leaves and frees it */
     uint64_t deadline_ns; /* of the next step, unless the checker's descriptor is ready before */
     bool has_joined;
-    bool is_told_sick; /* what the cluster was told last */
+    bool is_told_unhealthy; /* what the cluster was told last */
     struct cli_timeout timeout;
 };
 

@@ -52,7 +52,7 @@ static bool answers(const struct rf_address *address)
     const struct rf_check_target target = {.kind = RF_CHECK_TCP, .place.port = address->port};
     struct rf_check check;
     rf_check_init(&check, &target, address, 1, RF_S, 0);
-    check.health.is_sick = true;
+    check.health.is_unhealthy = true;
     (void)rf_check_step(&check, 0);
     struct pollfd fd = rf_check_pollfd(&check);
     const bool is_good = fd.fd >= 0 && poll(&fd, 1, KNOCK_MS) > 0 && rf_check_step(&check, 0);

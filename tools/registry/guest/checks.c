@@ -81,7 +81,7 @@ static int compare_places(const void *a, const void *b)
 
 /* Without room or memory, the guest is added with a later list. */
 static void add(struct rf_checks *checks, const char *id, const struct rf_check_target *target,
-                bool is_sick)
+                bool is_unhealthy)
 {
     const size_t id_size = strlen(id) + 1;
     struct rf_checked *guest =
@@ -89,7 +89,7 @@ static void add(struct rf_checks *checks, const char *id, const struct rf_check_
     if (guest != NULL) {
         memcpy(guest->id, id, id_size);
         guest->target = *target;
-        guest->check.health.is_sick = is_sick;
+        guest->check.health.is_unhealthy = is_unhealthy;
         guest->is_listed = true;
         checks->list[checks->count++] = guest;
     }
@@ -102,16 +102,17 @@ static void take_member(struct rf_checks *checks, size_t sorted_count,
     if (!read_target(member, &target)) {
         return;
     }
-    const bool is_sick = rf_gossip_member_tag(member, RF_CHECK_TAG) != NULL;
+    const bool is_unhealthy = rf_gossip_member_tag(member, RF_CHECK_TAG) != NULL;
     struct rf_checked **place =
         bsearch(member->name, checks->list, sorted_count, sizeof(void *), compare_id);
     if (place == NULL || !is_same_target(&(*place)->target, &target)) {
-        add(checks, member->name, &target, is_sick);
+        add(checks, member->name, &target, is_unhealthy);
         return;
     }
     (*place)->is_listed = true;
-    if ((*place)->check.health.is_sick != is_sick) {
-        (void)rf_gossip_guest_set_sick(checks->gossip, member->name, !is_sick); /* or next time */
+    if ((*place)->check.health.is_unhealthy != is_unhealthy) {
+        (void)rf_gossip_guest_set_unhealthy(checks->gossip, member->name,
+                                            !is_unhealthy); /* or next time */
     }
 }
 
@@ -188,9 +189,10 @@ static void step(struct rf_checks *checks, struct rf_checked *guest)
     if (!is_changed) {
         return;
     }
-    const bool is_sick = guest->check.health.is_sick;
-    (void)rf_gossip_guest_set_sick(checks->gossip, guest->id, is_sick); /* see take_member */
-    if (is_sick) {
+    const bool is_unhealthy = guest->check.health.is_unhealthy;
+    (void)rf_gossip_guest_set_unhealthy(checks->gossip, guest->id,
+                                        is_unhealthy); /* see take_member */
+    if (is_unhealthy) {
         rf_log(&checks->log, RF_LOG_WARN, "check_failed id=%s reason=\"%s\"", RF_QUOTED(guest->id),
                guest->check.reason);
     } else {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * checks.h - checks the guests of this registry, and tells gossip which of them are sick.
+ * checks.h - checks the guests of this registry, and tells gossip which of them are unhealthy.
  *
  * Gossip knows which guests these are, and their tags say what to check. So a check follows its
  * guest to another registry.

@@ -85,7 +85,7 @@ static const char *find_go_registry(const struct rf_reconciler *reconciler,
     for (size_t i = 0; group != NULL && i < group->members_count; i++) {
         const struct rf_member *member = &group->members[i];
         const uint64_t hash = XXH3_64bits(member->id, strlen(member->id));
-        if (rf_member_is_in_ring(member->state) &&
+        if (rf_member_is_in_ring(member) &&
             reconciler->go_registries[hash % RF_RECONCILER_GO_COUNT] == hash) {
             return member->id;
         }
@@ -111,39 +111,36 @@ static void note_placement(struct rf_reconciler *reconciler, const struct rf_mem
     }
 }
 
-/* Makes a member sick whose tag says so. rf_reconciler_settle_sick decides whether it keeps its
- * keys.
- */
+/* Sets the health from the tag. Panic mode is updated later, once per commit. */
 static void apply_check(struct rf_reconciler *reconciler, const char *tag, struct rf_member *member)
 {
     struct rf_member before;
-    if (!rf_member_is_in_ring(member->state)) {
+    member->is_unhealthy = tag != NULL && strcmp(tag, RF_CHECK_FAILED) == 0;
+    const bool was_unhealthy =
+        rf_member_table_find(reconciler->table, member->id, &before) && before.is_unhealthy;
+    if (!rf_member_state_is_active(member->state)) {
         return;
     }
-    const bool is_sick = tag != NULL && strcmp(tag, RF_CHECK_FAILED) == 0;
-    const bool was_sick = rf_member_table_find(reconciler->table, member->id, &before) &&
-                          rf_member_is_sick(before.state);
-    if (is_sick) {
-        member->state = was_sick ? before.state : RF_MEMBER_SICK;
-    }
-    if (is_sick != was_sick && may_log(reconciler)) {
+    member->in_panic = member->is_unhealthy && was_unhealthy && before.in_panic;
+    if (member->is_unhealthy != was_unhealthy && may_log(reconciler)) {
         reconciler->lines_count++;
         rf_log(&reconciler->log, RF_LOG_INFO, "member_%s id=%s group=%s",
-               is_sick ? "sick" : "healthy", RF_QUOTED(member->id), RF_QUOTED(member->group));
+               rf_member_health_name(member->is_unhealthy), RF_QUOTED(member->id),
+               RF_QUOTED(member->group));
     }
 }
 
 /* Not limited by may_log: the lines of the group's members may just have reached that limit. */
-static void note_all_sick(void *context, const char *group, bool is_all_sick)
+static void log_panic(void *context, const char *group, bool is_panic)
 {
     const struct rf_reconciler *reconciler = context;
-    if (is_all_sick) {
+    if (is_panic) {
         rf_log(&reconciler->log, RF_LOG_WARN,
-               "group_all_sick group=%s text=\"the checks of all its members fail, so all keep "
-               "their keys: look at the check, and at what the members depend on\"",
+               "group_panic group=%s text=\"all members are unhealthy, so all stay in the ring: "
+               "inspect the health check and the dependencies of the service\"",
                RF_QUOTED(group));
     } else {
-        rf_log(&reconciler->log, RF_LOG_INFO, "group_all_sick_ended group=%s", RF_QUOTED(group));
+        rf_log(&reconciler->log, RF_LOG_INFO, "group_panic_ended group=%s", RF_QUOTED(group));
     }
 }
 
@@ -238,7 +235,7 @@ static bool put(struct rf_reconciler *reconciler, const struct rf_gossip_member 
     if (capped) {
         note_capped(reconciler, node->name, replicas);
     }
-    if (rf_member_is_in_ring(member.state) && strcmp(member.group, RF_REGISTRY_GROUP) == 0) {
+    if (rf_member_is_in_ring(&member) && strcmp(member.group, RF_REGISTRY_GROUP) == 0) {
         note_placement(reconciler, &member, rf_gossip_member_tag(node, RF_PLACEMENT_TAG));
     }
     if (has_failed) {
@@ -247,9 +244,9 @@ static bool put(struct rf_reconciler *reconciler, const struct rf_gossip_member 
     return true;
 }
 
-void rf_reconciler_settle_sick(struct rf_reconciler *reconciler)
+void rf_reconciler_update_panic(struct rf_reconciler *reconciler)
 {
-    rf_member_table_settle_sick(reconciler->table, note_all_sick, reconciler);
+    rf_member_table_update_panic(reconciler->table, log_panic, reconciler);
 }
 
 /* Returns false if memory was short. */
@@ -330,7 +327,7 @@ static void note_light(struct rf_reconciler *reconciler, const struct rf_group *
     for (size_t i = 0; group->in_ring_count > 1 && i < group->members_count; i++) {
         const struct rf_member *member = &group->members[i];
         const bool is_light = is_by_id ? member->weight < POINTS_LIKELY_MIN : group->shares[i] == 0;
-        if (!is_light || !rf_member_is_in_ring(member->state)) {
+        if (!is_light || !rf_member_is_in_ring(member)) {
             continue;
         }
         if (is_news(reconciler, member->id, is_by_id ? "few points" : "no keys")) {

@@ -69,8 +69,8 @@ struct rf_reconciler {
 bool rf_reconciler_apply(struct rf_reconciler *reconciler, enum rf_gossip_event_kind kind,
                          const struct rf_gossip_members *members);
 
-/* Decides which sick members have keys. Call it before each commit. */
-void rf_reconciler_settle_sick(struct rf_reconciler *reconciler);
+/* Updates the panic mode of changed groups. Call it before each commit. */
+void rf_reconciler_update_panic(struct rf_reconciler *reconciler);
 
 /* Logs the groups of a new catalog whose members begin to disagree on the placement, and those
  * whose placement has changed. Warns of a placement that a Go registry does not follow, and of a

@@ -278,7 +278,7 @@ static void *run(void *context)
         if (thread->is_incomplete || thread->reconciler.wants_list) {
             take_whole_list(thread);
         }
-        rf_reconciler_settle_sick(&thread->reconciler);
+        rf_reconciler_update_panic(&thread->reconciler);
         if (thread->is_commit_wanted && rf_clock_ns() >= thread->commit_at_ns) {
             publish_catalog(thread);
         }

@@ -227,9 +227,8 @@ static uint64_t sum_of_loads(void)
     uint64_t sum = 0;
     const struct rf_group *group = group_now();
     for (size_t i = 0; i < group->members_count; i++) {
-        sum += rf_member_is_in_ring(group->members[i].state)
-                   ? loads[number_of(group->members[i].id)]
-                   : 0;
+        sum +=
+            rf_member_is_in_ring(&group->members[i]) ? loads[number_of(group->members[i].id)] : 0;
     }
     return sum;
 }

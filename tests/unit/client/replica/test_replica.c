@@ -343,7 +343,7 @@ static void note_ring(struct in_ring *ring, const struct rf_group *group)
 {
     memset(ring, 0, sizeof(*ring));
     for (size_t i = 0; group != NULL && i < group->members_count; i++) {
-        if (rf_member_is_in_ring(group->members[i].state)) {
+        if (rf_member_is_in_ring(&group->members[i])) {
             ring->is_in[number_of(group->members[i].id)] = true;
             ring->count++;
         }

@@ -173,15 +173,28 @@ static void refusals_name_the_member_the_field_and_what_is_allowed(void **state)
     assert_int_equal(rf_member_check(&member, NULL), 0);
 }
 
-static void every_state_has_a_name_and_four_are_in_the_ring(void **state)
+static void state_and_health_decide_who_is_in_the_ring(void **state)
 {
     (void)state;
-    static const char *const names[] = {"alive",   "leaving",  "left", "failed",  "unknown",
-                                        "unknown", "draining", "sick", "all-sick"};
+    static const char *const names[] = {"alive", "leaving", "left", "failed", "draining"};
     for (int i = 0; i < RF_MEMBER_STATES_COUNT; i++) {
-        assert_string_equal(rf_member_state_name((enum rf_member_state)i), names[i]);
-        assert_int_equal(rf_member_is_in_ring((enum rf_member_state)i), i < 2 || i == 8);
+        struct rf_member member = {.id = "a",
+                                   .group = "g",
+                                   .addr = "h:1",
+                                   .replicas = 1,
+                                   .state = (enum rf_member_state)i};
+        assert_string_equal(rf_member_state_name(member.state), names[i]);
+        assert_int_equal(rf_member_is_in_ring(&member), i < 2);
+        member.in_panic = true;
+        assert_int_equal(rf_member_check(&member, NULL), -EINVAL);
+        member.is_unhealthy = true;
+        assert_int_equal(rf_member_check(&member, NULL), i < 2 ? 0 : -EINVAL);
+        assert_int_equal(rf_member_is_in_ring(&member), i < 2);
+        member.in_panic = false;
+        assert_false(rf_member_is_in_ring(&member));
     }
+    assert_string_equal(rf_member_state_name((enum rf_member_state)RF_MEMBER_STATES_COUNT),
+                        "unknown");
 }
 
 int main(void)
@@ -194,7 +207,7 @@ int main(void)
         cmocka_unit_test(a_node_without_group_is_no_service_and_no_fault),
         cmocka_unit_test(names_are_refused_when_absent_empty_too_long_or_with_control_characters),
         cmocka_unit_test(refusals_name_the_member_the_field_and_what_is_allowed),
-        cmocka_unit_test(every_state_has_a_name_and_four_are_in_the_ring),
+        cmocka_unit_test(state_and_health_decide_who_is_in_the_ring),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -284,7 +284,7 @@ static void a_weight_of_nothing_is_taken_of_members_out_of_the_ring_only(void **
     for (int i = 0; i < RF_MEMBER_STATES_COUNT; i++) {
         uint8_t out[VECTOR_SIZE_MAX];
         struct rf_wire_member member = {
-            {text("web-2"), text("10.0.0.2:80")}, 1, (enum rf_member_state)i, {0}};
+            {text("web-2"), text("10.0.0.2:80")}, 1, (enum rf_member_state)i, {0}, 0};
         struct rf_wire_members_reply reply;
         struct rf_wire_list list;
         assert_int_equal(
@@ -294,8 +294,51 @@ static void a_weight_of_nothing_is_taken_of_members_out_of_the_ring_only(void **
         rf_store_le16(&out[size - 4], 0); /* its weight, before its state and point */
         const int code = rf_wire_members_reply_decode(out + RF_WIRE_HEADER_SIZE,
                                                       size - RF_WIRE_HEADER_SIZE, &reply, NULL);
-        assert_int_equal(code, rf_member_is_in_ring(member.state) ? RF_EMALFORMED : 0);
+        assert_int_equal(code, rf_member_state_is_active(member.state) ? RF_EMALFORMED : 0);
     }
+}
+
+static void only_defined_combinations_of_state_and_flags_are_accepted(void **state)
+{
+    (void)state;
+    static const uint8_t valid[] = {0, 1, 2, 3, 4, 0x10, 0x11, 0x12, 0x13, 0x14, 0x30, 0x31};
+    uint8_t out[VECTOR_SIZE_MAX];
+    struct rf_wire_member member = {.owner = {text("a"), text("h:1")}, .replicas = 1};
+    struct rf_wire_list list;
+    assert_int_equal(rf_wire_members_reply_begin(&list, out, sizeof(out), 4, 42, 1, text("v1")), 0);
+    assert_int_equal(rf_wire_members_reply_add(&list, &member), 0);
+    const size_t size = rf_wire_list_end(&list, false);
+    for (int status = 0; status <= UINT8_MAX; status++) {
+        struct rf_wire_members_reply reply;
+        out[size - 2] = (uint8_t)status;
+        const int code = rf_wire_members_reply_decode(out + RF_WIRE_HEADER_SIZE,
+                                                      size - RF_WIRE_HEADER_SIZE, &reply, NULL);
+        assert_int_equal(code, memchr(valid, status, sizeof(valid)) != NULL ? 0 : RF_EMALFORMED);
+        if (code == 0) {
+            assert_true(rf_wire_members_next(&reply.members, &member));
+            assert_int_equal(member.state | member.flags, status);
+            assert_int_equal(rf_wire_member_is_in_ring(&member), status < 2 || status >= 0x30);
+        }
+    }
+}
+
+static void panic_is_the_only_flag_of_a_group(void **state)
+{
+    (void)state;
+    uint8_t out[VECTOR_SIZE_MAX];
+    struct rf_wire_group group = {text("g"), 70000, UINT16_MAX, 1, 1, text("v1"), true};
+    struct rf_wire_groups_reply reply;
+    struct rf_wire_list list;
+    assert_int_equal(rf_wire_groups_reply_begin(&list, out, sizeof(out), 1, 1, 1), 0);
+    assert_int_equal(rf_wire_groups_reply_add(&list, &group), 0);
+    const size_t size = rf_wire_list_end(&list, false) - RF_WIRE_HEADER_SIZE;
+    uint8_t *payload = out + RF_WIRE_HEADER_SIZE;
+    group = (struct rf_wire_group){0};
+    assert_int_equal(rf_wire_groups_reply_decode(payload, size, &reply, NULL), 0);
+    assert_true(rf_wire_groups_next(&reply.groups, &group) && group.is_panic);
+    assert_int_equal(group.in_ring_count, UINT16_MAX);
+    payload[size - 21] = 2; /* the flags, before the version, the digest and "v1" */
+    assert_int_equal(rf_wire_groups_reply_decode(payload, size, &reply, NULL), RF_EMALFORMED);
 }
 
 static void wire_document_watch_is_read_and_written(void **state)
@@ -338,8 +381,8 @@ static void wire_document_groups_is_read_and_written(void **state)
     assert_int_equal(after.size, 0);
 
     const struct rf_wire_group groups[] = {
-        {text("registry-group"), 3, 3, 7, 1, text("v1")},
-        {text("web"), 5, 4, 42, 0x0123456789abcdef, text("nginx")},
+        {text("registry-group"), 3, 3, 7, 1, text("v1"), false},
+        {text("web"), 5, 4, 42, 0x0123456789abcdef, text("nginx"), false},
     };
     struct rf_wire_groups_reply reply;
     struct rf_wire_group entry;
@@ -536,7 +579,8 @@ static void wire_replies_that_could_mislead_a_client_are_refused(void **state)
         assert_int_equal(
             rf_wire_members_reply_begin(&list, out, sizeof(out), 1, 1, 1, rf_slice("v1", 2)), 0);
         for (size_t j = 0; j < 2; j++) {
-            struct rf_wire_member member = {{text(ids[i][j]), text("x")}, 1, RF_MEMBER_LEFT, {0}};
+            struct rf_wire_member member = {
+                {text(ids[i][j]), text("x")}, 1, RF_MEMBER_LEFT, {0}, 0};
             assert_int_equal(rf_wire_members_reply_add(&list, &member), 0);
         }
         size_t size = rf_wire_list_end(&list, false);
@@ -549,7 +593,7 @@ static void wire_replies_that_could_mislead_a_client_are_refused(void **state)
     size_t size = rf_wire_list_end(&list, true);
     assert_int_equal(rf_wire_members_reply_decode(out + 12, size - 12, &page, &err), RF_EMALFORMED);
     struct rf_wire_groups_reply groups;
-    struct rf_wire_group more_alive = {text("g"), 1, 2, 1, 1, text("v1")};
+    struct rf_wire_group more_alive = {text("g"), 1, 2, 1, 1, text("v1"), false};
     assert_int_equal(rf_wire_groups_reply_begin(&list, out, sizeof(out), 1, 1, 1), 0);
     assert_int_equal(rf_wire_groups_reply_add(&list, &more_alive), 0);
     size = rf_wire_list_end(&list, false);
@@ -763,6 +807,8 @@ int main(void)
         cmocka_unit_test(wire_document_members_is_read_and_written),
         cmocka_unit_test(wire_document_groups_is_read_and_written),
         cmocka_unit_test(a_weight_of_nothing_is_taken_of_members_out_of_the_ring_only),
+        cmocka_unit_test(only_defined_combinations_of_state_and_flags_are_accepted),
+        cmocka_unit_test(panic_is_the_only_flag_of_a_group),
         cmocka_unit_test(wire_document_watch_is_read_and_written),
         cmocka_unit_test(wire_document_info_and_ping_are_read_and_written),
         cmocka_unit_test(wire_document_has_no_vector_that_nobody_checks),

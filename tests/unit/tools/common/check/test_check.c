@@ -76,7 +76,7 @@ static int take_request(struct fixture *fixture)
     return fd;
 }
 
-static void only_three_failures_in_a_row_make_sick(void **state)
+static void only_three_failures_in_a_row_make_unhealthy(void **state)
 {
     (void)state;
     const char *results = "--+--+----+-";
@@ -84,7 +84,7 @@ static void only_three_failures_in_a_row_make_sick(void **state)
     struct rf_health health = {0};
     for (size_t i = 0; results[i] != '\0'; i++) {
         assert_int_equal(rf_health_count(&health, results[i] == '+'), i == 8 || i == 10);
-        assert_int_equal(health.is_sick, expected[i] == 'S');
+        assert_int_equal(health.is_unhealthy, expected[i] == 'S');
     }
 }
 
@@ -98,7 +98,7 @@ static void tcp_follows_the_port(void **state)
     assert_string_equal(fixture.check.reason, rf_strerror(-ECONNREFUSED));
     assert_int_equal(listen(fixture.fd, 8), 0);
     assert_true(next_try(&fixture.check));
-    assert_false(fixture.check.health.is_sick);
+    assert_false(fixture.check.health.is_unhealthy);
     fixture_end(&fixture);
 }
 
@@ -133,11 +133,11 @@ static void http_judges_answers_that_come_byte_by_byte(void **state)
         drive(&fixture.check, POLLIN);
         assert_string_equal(fixture.check.reason, cases[i][1]);
     }
-    assert_true(fixture.check.health.is_sick);
+    assert_true(fixture.check.health.is_unhealthy);
     fixture_end(&fixture);
 }
 
-static void a_hang_just_after_a_good_try_makes_sick_within_three_intervals(void **state)
+static void a_hang_just_after_a_good_try_makes_unhealthy_within_three_intervals(void **state)
 {
     (void)state;
     struct fixture fixture = fixture_begin(RF_CHECK_HTTP);
@@ -220,10 +220,10 @@ static void targets_are_read_or_refused(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(only_three_failures_in_a_row_make_sick),
+        cmocka_unit_test(only_three_failures_in_a_row_make_unhealthy),
         cmocka_unit_test(tcp_follows_the_port),
         cmocka_unit_test(http_judges_answers_that_come_byte_by_byte),
-        cmocka_unit_test(a_hang_just_after_a_good_try_makes_sick_within_three_intervals),
+        cmocka_unit_test(a_hang_just_after_a_good_try_makes_unhealthy_within_three_intervals),
         cmocka_unit_test(an_endless_answer_is_cut_off),
         cmocka_unit_test(our_lack_of_descriptors_does_not_count),
         cmocka_unit_test(targets_are_read_or_refused),

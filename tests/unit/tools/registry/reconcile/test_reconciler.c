@@ -12,6 +12,15 @@
 
 enum { TRACE_SIZE = 4096, TAGS_MAX = 3 };
 
+/* The state, unless the member's health decides whether it is in the ring. */
+static const char *condition_of(const struct rf_member *member)
+{
+    if (member->is_unhealthy && rf_member_state_is_active(member->state)) {
+        return rf_member_is_in_ring(member) ? "panic" : "unhealthy";
+    }
+    return rf_member_state_name(member->state);
+}
+
 struct fixture {
     struct rf_reconciler reconciler;
     struct rf_catalog *catalog; /* of the last look */
@@ -114,9 +123,9 @@ static const char *member_table_text(struct fixture *fixture)
         const struct rf_group *group = fixture->catalog->groups[g];
         for (size_t m = 0; m < group->members_count; m++) {
             const struct rf_member *member = &group->members[m];
-            used += (size_t)snprintf(text + used, TRACE_SIZE - used, "%s: %s %s %u %s; ",
-                                     group->name, member->id, member->addr, member->replicas,
-                                     rf_member_state_name(member->state));
+            used +=
+                (size_t)snprintf(text + used, TRACE_SIZE - used, "%s: %s %s %u %s; ", group->name,
+                                 member->id, member->addr, member->replicas, condition_of(member));
         }
     }
     return text;
@@ -229,16 +238,16 @@ static void see_checked(struct fixture *fixture, const char *id, char kind)
     node.state = strchr("fF", kind) != NULL ? RF_MEMBER_FAILED : node.state;
     const struct rf_gossip_members members = {.count = 1, .items = &node};
     assert_true(rf_reconciler_apply(&fixture->reconciler, RF_GOSSIP_EVENT_MEMBER, &members));
-    rf_reconciler_settle_sick(&fixture->reconciler);
+    rf_reconciler_update_panic(&fixture->reconciler);
 }
 
-static void sick_members_have_keys_only_without_a_healthy_one_whatever_was_before(void **state)
+static void unhealthy_members_have_keys_only_without_a_healthy_one_whatever_was_before(void **state)
 {
     (void)state;
     static const char *const cases[][3] = {
-        {"aa", "alive", "alive"},       {"Aa", "sick", "alive"},        {"aA", "alive", "sick"},
-        {"AA", "all-sick", "all-sick"}, {"Ad", "all-sick", "draining"}, {"Al", "sick", "leaving"},
-        {"AD", "all-sick", "draining"}, {"Af", "all-sick", "failed"},   {"aL", "alive", "sick"},
+        {"aa", "alive", "alive"},    {"Aa", "unhealthy", "alive"}, {"aA", "alive", "unhealthy"},
+        {"AA", "panic", "panic"},    {"Ad", "panic", "draining"},  {"Al", "unhealthy", "leaving"},
+        {"AD", "panic", "draining"}, {"Af", "panic", "failed"},    {"aL", "alive", "unhealthy"},
         {"FD", "failed", "draining"}};
     const size_t count = sizeof(cases) / sizeof(cases[0]);
     for (size_t pair = 0; pair < count * count; pair++) {
@@ -252,30 +261,30 @@ static void sick_members_have_keys_only_without_a_healthy_one_whatever_was_befor
             member_table_text(fixture);
             rf_catalog_check(fixture->catalog);
             const struct rf_member *members = fixture->catalog->groups[0]->members;
-            assert_string_equal(rf_member_state_name(members[0].state), now[1]);
-            assert_string_equal(rf_member_state_name(members[1].state), now[2]);
+            assert_string_equal(condition_of(&members[0]), now[1]);
+            assert_string_equal(condition_of(&members[1]), now[2]);
         }
         teardown(&fresh);
     }
 }
 
-static void a_group_is_all_sick_once_when_its_healthy_member_is_forgotten(void **state)
+static void a_group_is_panic_once_when_its_healthy_member_is_forgotten(void **state)
 {
     struct fixture *fixture = *state;
     see_checked(fixture, "a", 'a');
     see_checked(fixture, "b", 'A');
     member_table_text(fixture);
-    assert_string_equal(fixture->log, "member_sick id='b' group='web'\n");
+    assert_string_equal(fixture->log, "member_unhealthy id='b' group='web'\n");
     apply(fixture, RF_GOSSIP_EVENT_FORGOT, &(struct node){.name = "a"}, 1);
     for (int i = 0; i < 2; i++) {
         see_checked(fixture, "b", 'A');
-        assert_string_equal(member_table_text(fixture), "web: b h:1 5 all-sick; ");
+        assert_string_equal(member_table_text(fixture), "web: b h:1 5 panic; ");
         assert_int_equal(fixture->catalog->version, 2);
         assert_int_equal(fixture->lines_count, 2);
     }
-    assert_non_null(strstr(fixture->log, "group_all_sick group='web'"));
+    assert_non_null(strstr(fixture->log, "group_panic group='web'"));
     see_checked(fixture, "b", 'a');
-    assert_non_null(strstr(fixture->log, "group_all_sick_ended group='web'"));
+    assert_non_null(strstr(fixture->log, "group_panic_ended group='web'"));
 }
 
 static void a_member_without_weight_drains_until_it_has_left(void **state)
@@ -527,9 +536,10 @@ int main(void)
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(light_members_and_placements_beside_go_are_logged_once,
                                         setup, teardown),
-        cmocka_unit_test(sick_members_have_keys_only_without_a_healthy_one_whatever_was_before),
-        cmocka_unit_test_setup_teardown(
-            a_group_is_all_sick_once_when_its_healthy_member_is_forgotten, setup, teardown),
+        cmocka_unit_test(
+            unhealthy_members_have_keys_only_without_a_healthy_one_whatever_was_before),
+        cmocka_unit_test_setup_teardown(a_group_is_panic_once_when_its_healthy_member_is_forgotten,
+                                        setup, teardown),
         cmocka_unit_test_setup_teardown(a_member_without_weight_drains_until_it_has_left, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(
