@@ -1,79 +1,79 @@
 /* SPDX-License-Identifier: MIT
  *
- * counters.h - what happened, and how often: one table of name, unit and meaning, from which the
- * struct and its export are generated.
+ * counters.h - per-thread counters and gauges, declared by a table.
  *
- *     #define FOO_COUNTERS(X)                               \
- *         X(TOTAL, eaten, "bananas", "bananas eaten")       \
- *         X(GAUGE, held, "bananas", "bananas held just now")
+ * A row is X(field, metric family, label values). The families are in families.h.
+ *
+ *     #define FOO_COUNTERS(X)                                        \
+ *         X(bytes_received, regfast_client_bytes_total, "received")  \
+ *         X(watches_open, regfast_watches_open, "")
  *     RF_COUNTERS_STRUCT(foo_counters, FOO_COUNTERS);       in the header: struct foo_counters
- *     RF_COUNTERS_INFO(foo_counters_info, FOO_COUNTERS);    in one .c: the rows of the table
+ *     RF_COUNTERS_INFO(foo_counters_info, FOO_COUNTERS);    in one .c file: the rows
  *
- * Each thread has a struct of its own and is the only one to write it; who wants to know adds all
- * of them up with rf_counters_add_to. A sum may be taken while others count: each value in it is
- * one that there was.
+ * Each thread writes only its own struct. Readers sum the structs of all threads, at any time and
+ * without locks: each value is read atomically, but the sum is not a consistent snapshot.
  */
 #ifndef RF_CORE_METRICS_COUNTERS_H
 #define RF_CORE_METRICS_COUNTERS_H
 
 #include <stdatomic.h>
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
-enum rf_counter_kind {
-    RF_COUNTER_TOTAL, /* only grows */
-    RF_COUNTER_GAUGE, /* what is so now: grows and shrinks; the sum over the threads is meant */
-};
+#include "core/metrics/families.h"
 
 struct rf_counter {
     _Atomic(uint64_t) value;
 };
 
-/* A row of a table. All static strings. */
+/* Describes one counter. The strings are borrowed; a table may be built at start-up. */
 struct rf_counter_info {
-    const char *name; /* as the struct's field, in exports too */
-    const char *unit; /* "requests", "bytes" */
-    const char *meaning;
-    enum rf_counter_kind kind;
+    /* Name in the INFO reply, at most 32 bytes. A counter whose name ends in _ms holds
+     * milliseconds, and /metrics exports it in seconds. */
+    const char *name;
+    enum rf_metric family;
+    const char *labels; /* comma-separated values for the family's labels; must not need escaping */
 };
 
-/* Cache-line aligned, so that no two threads' counters share a line: allocate with aligned_alloc or
- * embed. */
+/* Cache-line aligned to prevent false sharing: embed the struct, or use aligned_alloc. */
 #define RF_COUNTERS_STRUCT(struct_name, TABLE) \
     struct struct_name {                       \
         _Alignas(64) TABLE(RF_COUNTER_FIELD)   \
     }
-#define RF_COUNTER_FIELD(kind, name, unit, meaning) struct rf_counter name;
+#define RF_COUNTER_FIELD(name, family, labels) struct rf_counter name;
 
 #define RF_COUNTERS_INFO(array_name, TABLE) \
     const struct rf_counter_info array_name[] = {TABLE(RF_COUNTER_ROW)}
-#define RF_COUNTER_ROW(kind, name, unit, meaning) {#name, unit, meaning, RF_COUNTER_##kind},
+#define RF_COUNTER_ROW(name, family, labels) {#name, RF_METRIC_##family, labels},
 
-/* How many rows a table has: a constant, for arrays of sums. */
+/* The number of rows in a table, as a constant expression. */
 #define RF_COUNTERS_COUNT(TABLE) (0 TABLE(RF_COUNTER_ONE))
-#define RF_COUNTER_ONE(kind, name, unit, meaning) +1
+#define RF_COUNTER_ONE(name, family, labels) +1
 
-/* One struct of counters with the rows of its table. Borrowed. */
+/* A table with its values. All pointers are borrowed. Set either `counters` or `per_thread`. */
 struct rf_counters_view {
     const struct rf_counter_info *info; /* [count] */
-    const void *counters;               /* the struct */
+    const void *counters;               /* a struct or array of `count` struct rf_counter */
     size_t count;
+    const struct rf_counter *const *per_thread; /* [threads_count][count], summed when read */
+    size_t threads_count;
+    bool omits_zero; /* for sparse tables: a series is exported only while it is not 0 */
 };
 
-/* No locked instruction: there is one writer. Threads: the owner of the struct. */
+/* A plain load and store, without a locked instruction. Threads: only the owner of the counter. */
 static inline void rf_counter_add(struct rf_counter *counter, uint64_t amount)
 {
     const uint64_t value = atomic_load_explicit(&counter->value, memory_order_relaxed);
     atomic_store_explicit(&counter->value, value + amount, memory_order_relaxed);
 }
 
-/* For gauges. */
+/* For gauges. One thread's value may wrap around; the sum over all threads is still correct. */
 static inline void rf_counter_subtract(struct rf_counter *counter, uint64_t amount)
 {
     rf_counter_add(counter, (uint64_t)0 - amount);
 }
 
-/* For gauges of something that is counted elsewhere. */
 static inline void rf_counter_set(struct rf_counter *counter, uint64_t value)
 {
     atomic_store_explicit(&counter->value, value, memory_order_relaxed);
@@ -85,16 +85,25 @@ static inline uint64_t rf_counter_get(const struct rf_counter *counter)
     return atomic_load_explicit(&counter->value, memory_order_relaxed);
 }
 
-/*
- * Adds each of the `count` counters of one struct to sums[i], i the row of the table; `counters`
- * points to the struct, whose fields are all struct rf_counter. Threads: any.
- */
+/* Adds counter i of `counters`, a struct or array of `count` struct rf_counter, to sums[i].
+ * Threads: any. */
 static inline void rf_counters_add_to(const void *counters, size_t count, uint64_t *sums)
 {
     const struct rf_counter *fields = counters;
     for (size_t i = 0; i < count; i++) {
         sums[i] += rf_counter_get(&fields[i]);
     }
+}
+
+/* The value of one row, summed over all threads. Threads: any. */
+static inline uint64_t rf_counters_view_get(const struct rf_counters_view *view, size_t row)
+{
+    const struct rf_counter *fields = view->counters;
+    uint64_t sum = fields != NULL ? rf_counter_get(&fields[row]) : 0;
+    for (size_t i = 0; i < view->threads_count; i++) {
+        sum += rf_counter_get(&view->per_thread[i][row]);
+    }
+    return sum;
 }
 
 #endif

@@ -166,7 +166,7 @@ static void batch_write(struct rf_snapshot_file *file, const struct rf_snapshot_
     if (code < 0) {
         failed(file, code);
     } else {
-        rf_counter_add(batch->is_whole ? &file->counters->snapshot_wholes
+        rf_counter_add(batch->is_whole ? &file->counters->snapshot_compactions
                                        : &file->counters->snapshot_writes,
                        1);
         succeeded(file);

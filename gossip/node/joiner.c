@@ -310,7 +310,7 @@ static void seed_resolved(struct rf_joiner *joiner, struct rf_seed *seed)
 static void count_try(struct rf_joiner *joiner)
 {
     joiner->tries_count++;
-    rf_counter_add(&joiner->counters->join_tries, 1);
+    rf_counter_add(&joiner->counters->join_attempts, 1);
 }
 
 /* Its time has come: tries it, unless all is well. */

@@ -126,7 +126,6 @@ void rf_driver_snapshot_tick(struct rf_gossip *gossip, uint64_t now_ns)
     }
     snapshot->next_ns = now_ns + HANDOVER_NS;
     if (!rf_snapshot_file_has_room(snapshot->file)) {
-        rf_counter_add(&gossip->counters.snapshot_waits, 1);
         return;
     }
     struct rf_snapshot_batch *batch = batch_next(gossip);

@@ -100,7 +100,6 @@ static void exchange_begin(struct rf_gossip *gossip, uint64_t now_ns,
 static void event_put(struct rf_gossip *gossip, struct rf_gossip_event *event)
 {
     RF_ASSERT(gossip->has_consumer);
-    rf_counter_add(&gossip->counters.events, 1);
     if (event != NULL) {
         event->cut_off_ns = gossip->cut_off_ns;
     }
@@ -672,7 +671,6 @@ static void gauges_set(struct rf_gossip *gossip)
         rf_counter_set(&gossip->counters.packets_lost,
                        rf_receiver_lost_count(gossip->sockets.udp_fd));
     }
-    rf_counter_set(&gossip->counters.members, rf_serf_members_count(gossip->serf));
     rf_counter_set(&gossip->counters.members_alive, rf_serf_alive_count(gossip->serf));
 }
 

@@ -117,7 +117,6 @@ static void push_pull_done(struct rf_serf *serf, const struct rf_swim_exchange *
     rf_swim_push_pull_done(serf->swim, serf->now_ns, exchange, code);
     if (exchange->purpose == RF_EXCHANGE_JOIN) {
         if (code == 0) {
-            serf->stats.joins_done++;
             announce(serf);
         }
         const struct rf_output output = {.type = RF_OUTPUT_JOIN_RESULT,

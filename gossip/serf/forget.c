@@ -73,7 +73,7 @@ int rf_serf_forget(struct rf_serf *serf, uint64_t now_ns, const char *name, bool
         serf->forget_until_ns = now_ns + serf->config.broadcast_timeout_ns;
     }
     serf->is_forget_late = false;
-    serf->stats.forgets++;
+    serf->stats.force_leaves++;
     rf_serf_end(serf);
     return 0;
 }

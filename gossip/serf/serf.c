@@ -466,9 +466,9 @@ void rf_serf_get_stats(const struct rf_serf *serf, struct rf_serf_stats *ret_sta
     ret_stats->members = serf->members.table.count;
     ret_stats->members_failed = serf->status_counts[RF_SERF_FAILED];
     ret_stats->members_left = serf->status_counts[RF_SERF_LEFT];
-    ret_stats->contacts = serf->contacts.count;
-    ret_stats->guests = serf->guests->count;
-    ret_stats->guests_hosted = serf->guests->hosted_count;
+    ret_stats->snapshot_peers = serf->contacts.count;
+    ret_stats->leased_members = serf->guests->count;
+    ret_stats->leases_held = serf->guests->hosted_count;
     ret_stats->intents = serf->intents.table.count;
     ret_stats->intent_queue_depth = rf_swim_queue_count(serf->swim, RF_QUEUE_INTENTS);
     ret_stats->query_queue_depth = rf_swim_queue_count(serf->swim, RF_QUEUE_QUERIES);

@@ -85,11 +85,11 @@ void rf_swim_claim(struct rf_swim *swim, uint64_t now_ns, struct rf_node *node,
     }
     struct rf_swim_claim *claim = free_place(swim);
     if (claim == NULL) {
-        swim->stats.claims_dropped++;
+        swim->stats.name_checks_dropped++;
         return; /* it will be claimed again */
     }
     node->claim_at_ns = now_ns + swim->config.probe_interval_ns;
-    swim->stats.claims++;
+    swim->stats.name_checks++;
     bool is_self = node == swim->self;
     *claim = (struct rf_swim_claim){
         .is_open = true,
@@ -131,7 +131,7 @@ static void settle(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_claim *
             rf_swim_raise_incarnation(swim, claim->alive.incarnation);
         }
     } else if (rf_address_equal(&node->address, &claim->place)) {
-        swim->stats.names_moved++;
+        swim->stats.address_changes++;
         rf_swim_probe_abandon(swim, node);
         rf_swim_accept(swim, now_ns, node, &claim->alive);
         rf_swim_notice(swim, RF_NOTICE_MOVED, node, NULL);

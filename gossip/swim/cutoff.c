@@ -77,7 +77,7 @@ static void round_begin(struct rf_swim *swim, uint64_t now_ns)
     for (size_t i = 0; i < others_count; i++) {
         call(swim, others[i]);
     }
-    swim->stats.call_rounds += cutoff->calls_count > 0;
+    swim->stats.isolation_checks += cutoff->calls_count > 0;
 }
 
 /* Those that are silent by UDP: the connection is refused where only the process is gone. */

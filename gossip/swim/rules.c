@@ -23,7 +23,7 @@ static bool is_absurd(struct rf_swim *swim, uint32_t known, uint32_t incarnation
     bool result = incarnation >= RF_SWIM_INCARNATION_TRUSTED && incarnation > known &&
                   incarnation - known > RF_SWIM_INCARNATION_STEP_MAX;
     if (result) {
-        swim->stats.dropped_absurd++;
+        swim->stats.dropped_out_of_range++;
     }
     return result;
 }

@@ -2,7 +2,7 @@
 #include "net/api/monitor.h"
 
 #include <inttypes.h>
-#include <stdio.h>
+#include <string.h>
 
 #include "core/base/clock.h"
 #include "core/base/text.h"
@@ -45,69 +45,79 @@ static void write_label(struct rf_writer *out, const char *before, const char *t
     rf_write(out, "\"");
 }
 
-static void write_family(struct rf_writer *out, const char *name, const char *type,
-                         const char *help)
+static void write_family(struct rf_writer *out, enum rf_metric metric)
 {
-    rf_write_format(out, "# HELP regfast_%s %s\n# TYPE regfast_%s %s\n", name, help, name, type);
+    const struct rf_metric_family *family = &rf_metric_families[metric];
+    rf_write_format(out, "# HELP %s %s\n# TYPE %s %s\n", family->name, family->help, family->name,
+                    family->type);
 }
 
-static void write_metric(struct rf_writer *out, const char *name, const char *type,
-                         const char *help, uint64_t value)
+/* Writes a family that has one series and no labels. */
+static void write_metric(struct rf_writer *out, enum rf_metric metric, uint64_t value)
 {
-    write_family(out, name, type, help);
-    rf_write_format(out, "regfast_%s %" PRIu64 "\n", name, value);
+    write_family(out, metric);
+    rf_write_format(out, "%s %" PRIu64 "\n", rf_metric_families[metric].name, value);
 }
 
 static void write_node(struct rf_writer *out, const struct rf_service_context *context)
 {
     const struct rf_info_source *info = context->info;
     const struct rf_catalog *catalog = context->catalog;
-    write_family(out, "info", "gauge", "what this registry is; always 1");
+    write_family(out, RF_METRIC_regfast_info);
     write_label(out, "regfast_info{version=", info->program_version);
     write_label(out, ",node=", info->node_id);
     write_label(out, ",placement=", RF_PLACEMENT_SPEC_TEXT(catalog->default_spec));
     write_label(out, ",engine=", info->engine);
     write_label(out, ",engine_reason=", info->engine_reason);
     rf_write(out, "} 1\n");
-    write_metric(out, "ready", "gauge", "1 if /readyz answers 200",
-                 rf_unready_text(context) == NULL);
-    write_metric(out, "uptime_seconds", "gauge", "time since the start",
-                 (context->now_ns - info->started_ns) / RF_S);
-    write_metric(out, "workers", "gauge", "threads that answer clients", info->workers_count);
-    write_metric(out, "connections_limit", "gauge", "connections that may be open",
-                 info->connections_max);
-    write_metric(out, "catalogs_total", "counter", "lists that were published", catalog->version);
-    write_metric(out, "catalog_digest", "gauge",
-                 "48 bits that are equal on registries with equal answers", catalog->digest >> 16);
-    write_metric(out, "groups", "gauge", "groups that are known", catalog->groups_count);
-    write_metric(out, "members", "gauge", "members of all groups, in any state",
-                 catalog->members_count);
-    write_metric(out, "members_in_ring", "gauge", "members of all groups that have keys",
-                 catalog->in_ring_count);
+    write_metric(out, RF_METRIC_regfast_ready, rf_unready_text(context) == NULL);
+    write_metric(out, RF_METRIC_regfast_workers, info->workers_count);
+    write_metric(out, RF_METRIC_regfast_connections_max, info->connections_max);
+    write_metric(out, RF_METRIC_regfast_catalog_updates_total, catalog->version);
+    write_metric(out, RF_METRIC_regfast_catalog_digest, catalog->digest >> 16);
+    write_metric(out, RF_METRIC_regfast_groups, catalog->groups_count);
+    write_metric(out, RF_METRIC_regfast_members, catalog->members_count);
+    write_metric(out, RF_METRIC_regfast_members_in_ring, catalog->in_ring_count);
 }
 
-static void write_counter(struct rf_writer *out, const struct rf_counter_info *row, uint64_t value)
+static void write_series(struct rf_writer *out, const struct rf_counter_info *row, uint64_t value)
 {
-    char name[64];
-    const bool is_total = row->kind == RF_COUNTER_TOTAL;
-    const bool is_ms = strcmp(row->unit, "ms") == 0; /* its name ends with _ms */
-    const bool lacks_bytes = strcmp(row->unit, "bytes") == 0 && strstr(row->name, "bytes") == NULL;
-    (void)snprintf(name, sizeof(name), "%.*s%s%s", (int)strlen(row->name) - (is_ms ? 3 : 0),
-                   row->name,
-                   is_ms         ? "_seconds"
-                   : lacks_bytes ? "_bytes"
-                                 : "",
-                   is_total ? "_total" : "");
-    write_family(out, name, is_total ? "counter" : "gauge", row->meaning);
-    rf_write_format(out, "regfast_%s %.15g\n", name, (double)value / (is_ms ? 1000 : 1));
+    const struct rf_metric_family *family = &rf_metric_families[row->family];
+    rf_write(out, family->name);
+    const char *text = row->labels;
+    for (const char *name = family->labels; *name != '\0';) {
+        const size_t name_size = strcspn(name, ",");
+        const size_t text_size = strcspn(text, ",");
+        rf_write_format(out, "%s%.*s=\"%.*s\"%s", name == family->labels ? "{" : "", (int)name_size,
+                        name, (int)text_size, text, name[name_size] == ',' ? "," : "}");
+        name += name_size + (name[name_size] == ',');
+        text += text_size + (text[text_size] == ',');
+    }
+    const char *suffix = strrchr(row->name, '_');
+    if (suffix != NULL && strcmp(suffix, "_ms") == 0) {
+        rf_write_format(out, " %" PRIu64 ".%03" PRIu64 "\n", value / 1000, value % 1000);
+    } else {
+        rf_write_format(out, " %" PRIu64 "\n", value);
+    }
 }
 
+/* The series of a family may come from several tables, but the format requires them together. */
 static void write_counters(struct rf_writer *out, const struct rf_info_source *info)
 {
     struct rf_info_counters counters;
     rf_info_counters(info, &counters);
-    for (size_t i = 0; i < counters.count; i++) {
-        write_counter(out, counters.rows[i], counters.values[i]);
+    for (enum rf_metric family = 0; family < RF_METRIC_FAMILIES_COUNT; family++) {
+        bool has_header = false;
+        for (size_t i = 0; i < counters.count; i++) {
+            if (counters.rows[i]->family != family) {
+                continue;
+            }
+            if (!has_header) {
+                write_family(out, family);
+                has_header = true;
+            }
+            write_series(out, counters.rows[i], counters.values[i]);
+        }
     }
 }
 
@@ -116,8 +126,7 @@ static void write_latency(struct rf_writer *out, const struct rf_info_source *in
 {
     struct rf_histogram all;
     rf_info_latency(info, &all);
-    write_family(out, "request_duration_seconds", "histogram",
-                 "time from the arrival of a request until its reply is handed to the kernel");
+    write_family(out, RF_METRIC_regfast_request_duration_seconds);
     uint64_t count = 0;
     uint64_t end_ns = 1000;
     double sum_ns = 0;
@@ -145,9 +154,8 @@ static void write_groups(struct rf_writer *out, const struct rf_catalog *catalog
         RF_MEMBER_ALIVE, RF_MEMBER_LEAVING, RF_MEMBER_DRAINING, RF_MEMBER_LEFT, RF_MEMBER_FAILED};
     const size_t count = catalog->groups_count < RF_METRICS_GROUPS_MAX ? catalog->groups_count
                                                                        : RF_METRICS_GROUPS_MAX;
-    write_metric(out, "groups_omitted", "gauge", "groups that have no metrics of their own",
-                 catalog->groups_count - count);
-    write_family(out, "group_members", "gauge", "members of a group, by state");
+    write_metric(out, RF_METRIC_regfast_groups_omitted, catalog->groups_count - count);
+    write_family(out, RF_METRIC_regfast_group_members);
     for (size_t i = 0; i < count; i++) {
         for (size_t k = 0; k < sizeof(states) / sizeof(states[0]); k++) {
             write_label(out, "regfast_group_members{group=", catalog->groups[i]->name);
@@ -155,21 +163,17 @@ static void write_groups(struct rf_writer *out, const struct rf_catalog *catalog
                             catalog->groups[i]->state_counts[states[k]]);
         }
     }
-    write_family(out, "group_unhealthy_members", "gauge",
-                 "Running members of a group whose health check fails.");
+    write_family(out, RF_METRIC_regfast_group_unhealthy_members);
     for (size_t i = 0; i < count; i++) {
         write_label(out, "regfast_group_unhealthy_members{group=", catalog->groups[i]->name);
         rf_write_format(out, "} %zu\n", catalog->groups[i]->unhealthy_count);
     }
-    write_family(
-        out, "group_panic", "gauge",
-        "1 if a group has no healthy member, so that its unhealthy members are in the ring.");
+    write_family(out, RF_METRIC_regfast_group_panic);
     for (size_t i = 0; i < count; i++) {
         write_label(out, "regfast_group_panic{group=", catalog->groups[i]->name);
         rf_write_format(out, "} %d\n", catalog->groups[i]->is_panic);
     }
-    write_family(out, "group_largest_share_ratio", "gauge",
-                 "part of a group's keys that its largest member owns");
+    write_family(out, RF_METRIC_regfast_group_largest_share_ratio);
     for (size_t i = 0; i < count; i++) {
         write_label(out, "regfast_group_largest_share_ratio{group=", catalog->groups[i]->name);
         rf_write_format(out, "} %.6f\n", (double)catalog->groups[i]->share_max);

@@ -139,18 +139,8 @@ static void take(struct rf_worker *worker, struct rf_connection *connection,
 
 static void count_batch(struct rf_worker *worker)
 {
-    struct rf_server_counters *counters = &worker->counters;
-    const size_t answered = worker->batch_answered;
-    rf_counter_add(&counters->batches, 1);
-    rf_counter_add(answered == 0    ? &counters->batches_of_0
-                   : answered == 1  ? &counters->batches_of_1
-                   : answered < 4   ? &counters->batches_of_2
-                   : answered < 16  ? &counters->batches_of_4
-                   : answered < 64  ? &counters->batches_of_16
-                   : answered < 256 ? &counters->batches_of_64
-                                    : &counters->batches_of_256,
-                   1);
-    worker->round_answered += answered;
+    rf_counter_add(&worker->counters.batches, 1);
+    worker->round_answered += worker->batch_answered;
     worker->batch_answered = 0;
 }
 

@@ -15,7 +15,6 @@ void rf_connection_send_more(struct rf_worker *worker, struct rf_connection *con
 {
     struct rf_buffer *buffer = connection->sending;
     while (rf_buffer_used(buffer) > 0) {
-        rf_counter_add(&worker->counters.sends, 1);
         int taken =
             rf_engine_send(worker->engine, &connection->socket, buffer->data + buffer->begin,
                            rf_buffer_used(buffer), is_awaited);

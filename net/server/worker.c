@@ -121,7 +121,6 @@ static int poll_events(struct rf_worker *worker, uint64_t end_ns)
     for (;;) {
         int code = rf_engine_wait(worker->engine, 0);
         if (code != 0) {
-            rf_counter_add(&worker->counters.waits_spun_hit, 1);
             return code;
         }
         worker->now_ns = rf_clock_ns();

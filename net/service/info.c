@@ -43,9 +43,12 @@ void rf_info_counters(const struct rf_info_source *source, struct rf_info_counte
     *ret_counters = (struct rf_info_counters){0};
     for (int i = 0; i < RF_INFO_VIEWS_MAX; i++) {
         const struct rf_counters_view *view = &source->others[i];
-        rf_counters_add_to(view->counters, view->count, ret_counters->values + ret_counters->count);
         for (size_t row = 0; row < view->count; row++) {
-            ret_counters->rows[ret_counters->count++] = &view->info[row];
+            const uint64_t value = rf_counters_view_get(view, row);
+            if (value != 0 || !view->omits_zero) {
+                ret_counters->values[ret_counters->count] = value;
+                ret_counters->rows[ret_counters->count++] = &view->info[row];
+            }
         }
     }
     for (unsigned i = 0; i < source->workers_count; i++) {

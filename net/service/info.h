@@ -19,8 +19,8 @@ enum {
     /* A frame with every row at its longest: texts are cut at RF_INFO_TEXT_SIZE_MAX. */
     RF_INFO_REPLY_SIZE_MAX = 32 * 1024,
     RF_INFO_TEXT_SIZE_MAX = 512, /* a reason or a node's id; both are shorter in practice */
-    RF_INFO_OTHERS_MAX = 256,    /* counters of others: room for twice what there is */
-    RF_INFO_VIEWS_MAX = 4,       /* tables of such counters */
+    RF_INFO_OTHERS_MAX = 512,    /* counters besides the server's own, in all tables */
+    RF_INFO_VIEWS_MAX = 8,       /* tables of such counters */
 };
 
 /* Facts that do not change while a server runs, but for the atomic ones. Borrowed strings. */
@@ -48,8 +48,7 @@ struct rf_info_counters {
     size_t count;
 };
 
-/* All counters of the program, and the latency of requests: summed over the workers. Threads: any.
- */
+/* All counters, and the request latency, summed over the workers. Threads: any. */
 void rf_info_counters(const struct rf_info_source *source, struct rf_info_counters *ret_counters);
 void rf_info_latency(const struct rf_info_source *source, struct rf_histogram *ret_latency);
 

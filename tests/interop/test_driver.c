@@ -955,11 +955,11 @@ static uint64_t wait_for_cut_off(const struct node *node, enum rf_gossip_event_k
     }
 }
 
-static uint64_t call_rounds(const struct node *node)
+static uint64_t isolation_checks(const struct node *node)
 {
     struct rf_serf_stats stats;
     assert_int_equal(rf_gossip_get_serf_stats(node->gossip, &stats), 0);
-    return stats.swim.call_rounds;
+    return stats.swim.isolation_checks;
 }
 
 SCENARIO(a_registry_that_nobody_answers_tells_that_it_is_cut_off)
@@ -975,7 +975,7 @@ SCENARIO(a_registry_that_nobody_answers_tells_that_it_is_cut_off)
         assert_int_equal(rf_gossip_set_tags(a.gossip, tags, 1, NULL), 0);
     }
     int silent = claim_name(&a, "silent");
-    assert_soon(call_rounds(&a) >= 2); /* the first has ended */
+    assert_soon(isolation_checks(&a) >= 2); /* the first has ended */
     assert_true(wait_for_cut_off(&a, RF_GOSSIP_EVENT_RESYNC) > 0);
     assert_true(node_sees(&a, "silent", RF_MEMBER_ALIVE));
     close(silent); /* from now on its machine refuses connections: it can be reached */

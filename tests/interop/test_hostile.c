@@ -314,7 +314,7 @@ SCENARIO(numbers_out_of_range_are_not_passed_on_to_a_real_agent)
     assert_int_equal(log_count("agent", "EventMemberFailed"), 0);
     struct rf_serf_stats stats = {0};
     assert_int_equal(rf_gossip_get_serf_stats(a.gossip, &stats), 0);
-    assert_true(stats.swim.dropped_absurd >= 4 && stats.serf_dropped_absurd >= 3);
+    assert_true(stats.swim.dropped_out_of_range >= 4 && stats.serf_dropped_out_of_range >= 3);
     assert_true(stats.member_time < 1000 && stats.event_time < 1000);
     /* It is still heard: its news is newer than what was forged. */
     const struct rf_gossip_tag tags[] = {{"group", "after"}};
@@ -400,7 +400,7 @@ static struct node node_with_claims(const struct rf_address places[2])
     compound_names(&compound, places, 2, GUESSES);
     compound_send(&node, &compound);
     assert_soon(rf_gossip_get_serf_stats(node.gossip, &stats) == 0 &&
-                2 * stats.swim.claims > RF_SWIM_EXCHANGES_MAX);
+                2 * stats.swim.name_checks > RF_SWIM_EXCHANGES_MAX);
     return node;
 }
 

@@ -139,7 +139,7 @@ static void renewals_at_any_registry_keep_it_though_packets_are_lost(void **stat
         run_s(3);
     }
     assert_int_equal(ends_count, 0);
-    assert_uint_in_range(RF_SIM_SUM(&sim, guests_taken_over), 0, 10);
+    assert_uint_in_range(RF_SIM_SUM(&sim, leases_taken_over), 0, 10);
 }
 
 static void hundreds_are_taken_over_and_disturb_no_probe(void **state)
@@ -265,9 +265,9 @@ static void a_snapshot_brings_it_back_unless_its_time_is_over(void **state)
     (void)state;
     settle_one();
     restart_from_snapshot(TTL_S - 1);
-    assert_int_equal(RF_SIM_SUM(&sim, guests_hosted), 1);
+    assert_int_equal(RF_SIM_SUM(&sim, leases_held), 1);
     restart_from_snapshot(TTL_S + 4);
-    assert_int_equal(RF_SIM_SUM(&sim, guests_hosted), 0);
+    assert_int_equal(RF_SIM_SUM(&sim, leases_held), 0);
 }
 
 static void a_host_that_was_stopped_drops_it_silently(void **state)

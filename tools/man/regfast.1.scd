@@ -143,7 +143,7 @@ and shows at most 20 members of a group. If no registry answers, it prints the l
 	finds the registries by asking the one of *-s*: if the cluster has split, ask on each side.
 
 *info*
-	Prints what the registry says about itself: NAME and VALUE. *registry -counters* explains the counters.
+	Prints what the registry says about itself: NAME and VALUE. *registry -list-metrics* explains the counters.
 
 ## Operate the cluster
 

@@ -140,7 +140,7 @@ An option has one dash or two. Its value follows after a space or "=". An empty 
 
 # CLIENTS
 
-*regfast info* counts what these options do. *registry -counters* explains the counters.
+*regfast info* counts what these options do. *registry -list-metrics* explains the counters.
 
 *-dns* _HOST:PORT_
 	Answer DNS here, over UDP and TCP. Without a port: 8600. Default: no DNS. _GROUP_.regfast has the members of a group, and
@@ -213,7 +213,7 @@ An option has one dash or two. Its value follows after a space or "=". An empty 
 	How much to log on standard error. Default: _info_. If nobody reads the log for a while, the registry goes on and leaves
 	lines out. Later it says how many (_log_lines_left_out_).
 
-*-counters*
+*-list-metrics*
 	Print what each counter of *regfast info* means, and exit. Each line has, with tabs between: the name; _total_ since the start,
 	or _now_; the unit; the meaning.
 

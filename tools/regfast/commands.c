@@ -214,7 +214,7 @@ static const struct cli_command commands[] = {
         .arguments = "",
         .summary = "what a registry says about itself",
         .help = "Prints the registry's version, its settings and its counters. registry\n"
-                "-counters explains the counters.",
+                "-list-metrics explains the counters.",
         .example = "$ regfast info\n"
                    "NAME             VALUE\n"
                    "program_version  0.1.0\n"

@@ -295,11 +295,11 @@ static const struct rf_option table[] = {
      .choices = log_level_choices,
      .default_value = "info",
      .number32 = &values.log_level},
-    {.name = "counters",
-     .help = "Print what each counter of regfast info means, and exit.",
+    {.name = "list-metrics",
+     .help = "Print all metrics with their descriptions, and exit.",
      .type = RF_OPTION_FLAG,
      .scope = HELP_OPERATION | RF_SOURCES_COMMAND_ONLY,
-     .flag = &values.counters},
+     .flag = &values.list_metrics},
     {.name = "version",
      .help = "Print the version and exit.",
      .type = RF_OPTION_FLAG,
@@ -513,7 +513,7 @@ int rf_registry_config_init(struct rf_registry_config *config, int argc, char **
     }
     *config = values;
     config->help = values.help || (ret == 1 && strcmp(argv[0], "help") == 0);
-    if (config->help || config->help_all || config->version || config->counters) {
+    if (config->help || config->help_all || config->version || config->list_metrics) {
         return 0;
     }
     if (ret > 0) {

@@ -26,7 +26,7 @@ struct rf_registry_config {
     bool help;
     bool help_all;
     bool version;
-    bool counters;
+    bool list_metrics;
 
     /* What to do with the configuration instead of running. */
     bool check_config;

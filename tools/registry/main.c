@@ -23,8 +23,9 @@
 #include "tools/common/standard_fds.h"
 #include "tools/registry/admin/commands.h"
 #include "tools/registry/config.h"
-#include "tools/registry/counters.h"
 #include "tools/registry/guest/clerk.h"
+#include "tools/registry/metrics.h"
+#include "tools/registry/process_metrics.h"
 #include "tools/registry/reconcile/thread.h"
 #include "tools/registry/surveyor.h"
 #include "tools/registry/systemd/store.h"
@@ -55,6 +56,7 @@ static_assert((int)RF_STORE_SOCKETS_MAX == (int)RF_WORKERS_MAX, "a socket for ea
 
 struct registry {
     struct rf_dns_counters dns_counters;
+    struct rf_process_metrics process_metrics;
     int argc;
     char **argv;
     struct rf_registry_config config; /* of the start */
@@ -144,8 +146,13 @@ static int start_server(struct registry *registry, struct rf_error *err)
     server_config.node_id = config->gossip.name;
     server_config.counters[0] = rf_publisher_thread_counters(registry->publisher);
     server_config.counters[1] = rf_publisher_thread_gossip_counters(registry->publisher);
-    server_config.counters[2] = (struct rf_counters_view){
-        rf_dns_counters_info, &registry->dns_counters, RF_DNS_COUNTERS_COUNT};
+    server_config.counters[2] = (struct rf_counters_view){.info = rf_dns_counters_info,
+                                                          .counters = &registry->dns_counters,
+                                                          .count = RF_DNS_COUNTERS_COUNT};
+    server_config.counters[3] =
+        (struct rf_counters_view){.info = rf_process_counters_info,
+                                  .counters = &registry->process_metrics.counters,
+                                  .count = RF_PROCESS_COUNTERS_COUNT};
     int ret = rf_server_start(&server_config, &registry->server, err);
     if (ret < 0) {
         return ret;
@@ -524,6 +531,7 @@ static int wait_for_end(struct registry *registry, const sigset_t *signals)
         rf_surveyor_tick(&registry->surveyor, rf_publisher_thread_board(registry->publisher),
                          rf_publisher_thread_publisher(registry->publisher),
                          registry->config.gossip.name);
+        rf_process_metrics_sample(&registry->process_metrics);
         int signal_number = sigtimedwait(signals, NULL, &second);
         if (signal_number == SIGTERM || signal_number == SIGINT) {
             rf_log(&registry->log, RF_LOG_INFO, "stopping signal=%s",
@@ -613,6 +621,7 @@ static int run(struct registry *registry)
     atomic_init(&registry->log_level, registry->config.log_level);
     registry->log.level_now = &registry->log_level;
     raise_descriptor_limit(&registry->log);
+    rf_process_metrics_sample(&registry->process_metrics);
     if (start(registry, &err) < 0 || begin_serving(registry, &err) < 0) {
         char text[sizeof(err.text) + 16];
         (void)snprintf(text, sizeof(text), "%sregistry: %s",
@@ -685,8 +694,8 @@ int main(int argc, char **argv)
         puts("registry " RF_VERSION);
         return end_printing();
     }
-    if (registry.config.counters) {
-        rf_registry_print_counters(stdout);
+    if (registry.config.list_metrics) {
+        rf_registry_print_metrics(stdout);
         return end_printing();
     }
     if (registry.config.check_config || registry.config.print_config) {

@@ -81,7 +81,8 @@ void rf_serf_on_guest_note(struct rf_serf *serf, struct rf_slice bytes)
         serf->stats.serf_dropped_unknown++;
     } else if (note.kind == ORDER && rf_swim_take_answer(serf->swim)) {
         answer(serf, sender, &note);
-    } else if (note.kind != ORDER && guest != NULL && note.id <= serf->stats.guest_orders_passed) {
+    } else if (note.kind != ORDER && guest != NULL &&
+               note.id <= serf->stats.lease_requests_forwarded) {
         uint64_t *last_id = note.kind == DONE ? &guest->done_ids[note.op] : &guest->refused_id;
         *last_id = note.id > *last_id ? note.id : *last_id;
     }
@@ -96,7 +97,7 @@ int rf_serf_forward(struct rf_serf *serf, struct rf_guest_order *order,
         return -EHOSTUNREACH;
     }
     if (!rf_address_equal(&forward->host, &host->address)) {
-        *forward = (struct rf_guest_forward){.id = ++serf->stats.guest_orders_passed,
+        *forward = (struct rf_guest_forward){.id = ++serf->stats.lease_requests_forwarded,
                                              .host = host->address};
     }
     const bool is_due = forward->next_ns <= serf->now_ns;

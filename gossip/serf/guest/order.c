@@ -138,7 +138,7 @@ static int carry_out(struct rf_serf *serf, struct rf_guest_order *order,
         return -EINPROGRESS;
     }
     code = rf_serf_host_do(serf, order->op, rf_slice_text(order->id), meta);
-    serf->stats.guests_taken_over += code == 0 && is_elsewhere;
+    serf->stats.leases_taken_over += code == 0 && is_elsewhere;
     return code < 0 ? explain(code, order, err) : 0;
 }
 

@@ -154,7 +154,7 @@ void rf_serf_guests_restore(struct rf_serf *serf, const struct rf_snapshot *snap
 static void look_at_own(struct rf_serf *serf, struct rf_guest *guest)
 {
     if (guest->end_ns <= serf->now_ns) {
-        serf->stats.guests_expired++;
+        serf->stats.leases_expired++;
         rf_serf_host_delete(serf, guest);
     } else if (!rf_address_equal(&guest->address, &rf_swim_self(serf->swim)->address)) {
         rf_serf_host_refute(serf, guest, guest->incarnation); /* this node has moved */

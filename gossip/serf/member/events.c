@@ -87,7 +87,7 @@ bool rf_serf_event_new(struct rf_serf *serf, uint64_t ltime, struct rf_slice nam
                        struct rf_slice payload)
 {
     if (rf_ltime_is_absurd(serf->event_time, ltime)) {
-        serf->stats.serf_dropped_absurd++;
+        serf->stats.serf_dropped_out_of_range++;
         return false;
     }
     rf_clock_witness(&serf->event_time, ltime);
@@ -113,7 +113,7 @@ bool rf_serf_event_new(struct rf_serf *serf, uint64_t ltime, struct rf_slice nam
         slot->ltime = ltime;
     }
     if (has_event(slot, name, payload)) {
-        serf->stats.repeats++;
+        serf->stats.duplicates++;
         free(event);
         return false;
     }
@@ -168,7 +168,7 @@ uint64_t rf_serf_query_timeout_ns(const struct rf_serf *serf)
 bool rf_serf_query_new(struct rf_serf *serf, uint64_t ltime, uint32_t id)
 {
     if (rf_ltime_is_absurd(serf->query_time, ltime)) {
-        serf->stats.serf_dropped_absurd++;
+        serf->stats.serf_dropped_out_of_range++;
         return false;
     }
     rf_clock_witness(&serf->query_time, ltime);
@@ -190,7 +190,7 @@ bool rf_serf_query_new(struct rf_serf *serf, uint64_t ltime, uint32_t id)
     }
     for (uint32_t i = 0; i < slot->count; i++) {
         if (slot->ids[i] == id) {
-            serf->stats.repeats++;
+            serf->stats.duplicates++;
             return false;
         }
     }

@@ -127,7 +127,7 @@ static bool witness(struct rf_serf *serf, uint64_t ltime, struct rf_slice name)
         return false;
     }
     if (rf_ltime_is_absurd(serf->member_time, ltime)) {
-        serf->stats.serf_dropped_absurd++;
+        serf->stats.serf_dropped_out_of_range++;
         return false;
     }
     rf_clock_witness(&serf->member_time, ltime);

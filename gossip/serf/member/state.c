@@ -233,7 +233,7 @@ static void merge_clock(struct rf_serf *serf, uint64_t *clock, uint64_t ltime)
         return;
     }
     if (rf_ltime_is_absurd(*clock, ltime - 1)) {
-        serf->stats.serf_dropped_absurd++;
+        serf->stats.serf_dropped_out_of_range++;
         return;
     }
     rf_clock_witness(clock, ltime - 1);

@@ -18,7 +18,7 @@ bool rf_swim_is_member_address(const struct rf_swim *swim, const struct rf_addre
 bool rf_swim_may_send_to(struct rf_swim *swim, const struct rf_address *address)
 {
     bool is_member = rf_swim_is_member_address(swim, address);
-    swim->stats.strangers_refused += !is_member;
+    swim->stats.unknown_peers_refused += !is_member;
     return is_member;
 }
 
@@ -59,7 +59,7 @@ void rf_swim_answer(struct rf_swim *swim, const struct rf_address *from,
         RF_ASSERT(size + overhead <= swim->packet_left);
         swim->packet_left -= size + overhead;
     } else {
-        swim->stats.strangers_refused++;
+        swim->stats.unknown_peers_refused++;
     }
 }
 
@@ -79,5 +79,5 @@ void rf_swim_call_back(struct rf_swim *swim, uint64_t now_ns, const struct rf_ad
     }
     swim->calls_back_left--;
     swim->call_back_at_ns = now_ns + swim->config.probe_interval_ns;
-    swim->stats.calls_back++;
+    swim->stats.unknown_peer_syncs++;
 }

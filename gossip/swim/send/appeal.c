@@ -28,7 +28,7 @@ void rf_swim_appeals(struct rf_swim *swim)
         }
         const struct rf_message message = rf_swim_accusation(swim, node);
         rf_swim_send_alone(swim, rf_node_place(node), &message);
-        swim->stats.appeals++;
+        swim->stats.suspect_notifications++;
         sent++;
     }
 }

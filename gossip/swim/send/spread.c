@@ -57,9 +57,7 @@ static void builder_send(struct rf_swim *swim, struct builder *builder, const st
     struct rf_output output = {
         .type = RF_OUTPUT_PACKET, .address = *to, .bytes = start, .with_crc = with_crc};
     output.bytes_size = (size_t)(builder->bytes + sink->bytes_size - start);
-    if (rf_output_put(swim->out, &output)) {
-        swim->stats.packets_sent++;
-    } else {
+    if (!rf_output_put(swim->out, &output)) {
         swim->stats.dropped_memory++;
     }
 }
@@ -180,9 +178,7 @@ void rf_swim_send_user(struct rf_swim *swim, const struct rf_address *to, struct
     memcpy(bytes + 1, body.data, body.size);
     struct rf_output output = {
         .type = RF_OUTPUT_PACKET, .address = *to, .bytes = bytes, .bytes_size = 1 + body.size};
-    if (rf_output_put(swim->out, &output)) {
-        swim->stats.packets_sent++;
-    } else {
+    if (!rf_output_put(swim->out, &output)) {
         swim->stats.dropped_memory++;
     }
 }

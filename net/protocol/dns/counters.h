@@ -1,26 +1,24 @@
 /* SPDX-License-Identifier: MIT
  *
- * counters.h - what the DNS thread counts.
+ * counters.h - the counters of the DNS thread.
  */
 #ifndef RF_NET_PROTOCOL_DNS_COUNTERS_H
 #define RF_NET_PROTOCOL_DNS_COUNTERS_H
 
 #include "core/metrics/counters.h"
 
-/* X(kind, name, unit, meaning) */
-#define RF_DNS_COUNTERS(X)                                                                         \
-    X(TOTAL, dns_queries_udp, "queries", "DNS queries over UDP")                                   \
-    X(TOTAL, dns_queries_tcp, "queries", "DNS queries over TCP")                                   \
-    X(TOTAL, dns_malformed, "messages", "DNS messages that are no valid queries")                  \
-    X(TOTAL, dns_replies_not_found, "replies", "DNS replies: no such name (NXDOMAIN)")             \
-    X(TOTAL, dns_replies_unavailable, "replies",                                                   \
-      "DNS replies: the registry cannot know (SERVFAIL)")                                          \
-    X(TOTAL, dns_replies_refused, "replies", "DNS replies: another zone, or an unknown operation") \
-    X(TOTAL, dns_replies_truncated, "replies", "DNS replies without room for all members")         \
-    X(GAUGE, dns_connections_open, "connections", "DNS connections open now")                      \
-    X(TOTAL, dns_connections_evicted, "connections",                                               \
-      "DNS connections closed to make room for a new one")                                         \
-    X(TOTAL, dns_io_errors, "errors", "DNS datagrams not sent, and connections not accepted")
+/* X(field, metric family, label values): see core/metrics/counters.h. */
+#define RF_DNS_COUNTERS(X)                                                        \
+    X(dns_queries_udp, regfast_requests_total, "dns_queries_udp")                 \
+    X(dns_queries_tcp, regfast_requests_total, "dns_queries_tcp")                 \
+    X(dns_malformed, regfast_requests_total, "dns_malformed")                     \
+    X(dns_replies_not_found, regfast_requests_total, "dns_replies_not_found")     \
+    X(dns_replies_unavailable, regfast_requests_total, "dns_replies_unavailable") \
+    X(dns_replies_refused, regfast_requests_total, "dns_replies_refused")         \
+    X(dns_replies_truncated, regfast_dns_replies_truncated_total, "")             \
+    X(dns_connections_open, regfast_dns_connections_open, "")                     \
+    X(dns_connections_evicted, regfast_dns_connections_evicted_total, "")         \
+    X(dns_io_errors, regfast_io_errors_total, "dns")
 
 RF_COUNTERS_STRUCT(rf_dns_counters, RF_DNS_COUNTERS);
 

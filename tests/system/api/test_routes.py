@@ -211,7 +211,7 @@ def test_the_default_checks_of_haproxy_pass_and_are_no_errors(cluster):
         haproxy.wait_for(f"all/{name} succeeded")
     haproxy.kill()
     until(lambda: "\nregfast_connections_open 1\n" in curl(registry, "/metrics")[2], "their connections end")
-    assert "\nregfast_io_errors_total 0\n" in curl(registry, "/metrics")[2]
+    assert '\nregfast_io_errors_total{operation="transfer"} 0\n' in curl(registry, "/metrics")[2]
 
 
 def test_a_registry_that_leaves_is_not_ready_and_still_answers(cluster):

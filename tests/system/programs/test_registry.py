@@ -41,16 +41,39 @@ def test_the_manual_has_every_option_and_the_defaults_of_gossip(build):
             assert f"Default: {defaults[0]}." in " ".join(entry[0].split())
 
 
-def test_every_counter_is_explained(build, cluster):
-    lines = run(build.registry, "-counters").stdout.splitlines()
-    assert [line for line in lines if not re.fullmatch(r"[a-z0-9_]+\t(now|total)\t[^\t]+\t[^\t]+", line)] == []
-    shown = set(re.findall(r"^((?:gossip|swim|serf|members|requests|batches|connections)_\w*)\t",
-                           cluster.registry().regfast("info").stdout, re.MULTILINE))
+def test_every_metric_is_listed(build, cluster):
+    listing = run(build.registry, "-list-metrics").stdout
+    line = r"\w+\t(counter|gauge|histogram)\t[\w,]*\t[A-Z0-9][^\t]+\.|\t\w+\t[\w,]*"
+    assert [text for text in listing.splitlines() if not re.fullmatch(line, text)] == []
+    registry = cluster.registry()
+    shown = {name for name in registry.info() if re.match("(gossip|swim|serf|members|connections|process)_", name)}
     assert len(shown) > 100
-    assert shown - {line.split("\t")[0] for line in lines} <= {"connections_max"}
+    assert shown - set(re.findall(r"(?m)^\t(\w+)", listing)) <= {"connections_max"}
+
+    metrics = registry.request("GET", "/metrics").body.decode()
+    families = re.findall(r"(?m)^# TYPE (\w+) (\w+)$", metrics)
+    assert sorted(families) == sorted(re.findall(r"(?m)^(\w+)\t(\w+)", listing))
+    assert len(families) <= 70
+    assert not re.search(r'=""[,}]', re.sub("regfast_info{.*", "", metrics)), "a series lacks a label value"
 
 
-@pytest.mark.parametrize("option", ["-help", "-version", "-counters"])
+def test_process_metrics(cluster):
+    before = time.time()
+    registry = cluster.registry()
+
+    def metric(name):
+        return float(re.search(rf"(?m)^process_{name} (.*)$", registry.request("GET", "/metrics").body.decode())[1])
+
+    assert before - 1 <= metric("start_time_seconds") <= time.time()
+    assert metric("max_fds") == resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    assert 1 << 20 < metric("resident_memory_bytes") < metric("virtual_memory_bytes")
+    until(lambda: metric("cpu_seconds_total") > 0)
+    for _ in range(200):
+        cluster.enter(registry.connect())
+    until(lambda: 200 < metric("open_fds") <= metric("max_fds"))
+
+
+@pytest.mark.parametrize("option", ["-help", "-version", "-list-metrics"])
 def test_fails_if_its_output_cannot_be_written(build, option):
     with open("/dev/full", "wb") as full:
         result = run(build.registry, option, stdout=full, code=1)

@@ -27,7 +27,7 @@ def start_a(cluster, data):
 
 
 def await_second_write(registry):
-    until(lambda: (info := registry.info())["gossip_snapshot_writes"] + info["gossip_snapshot_wholes"] >= 2)
+    until(lambda: (info := registry.info())["gossip_snapshot_writes"] + info["gossip_snapshot_compactions"] >= 2)
 
 
 @pytest.fixture
@@ -145,7 +145,7 @@ def test_serves_on_while_the_disk_is_full(cluster, start_a, data):
         return "snapshot_failed" in a.log()
 
     a = start_a(host=host)
-    until(lambda: a.info()["gossip_snapshot_wholes"] >= 1)
+    until(lambda: a.info()["gossip_snapshot_compactions"] >= 1)
     fill()
     for name in "bcd":
         cluster.registry(*FAST, name=name, join=a, host=host)

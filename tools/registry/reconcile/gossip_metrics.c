@@ -6,12 +6,10 @@
 
 #include "core/base/assert.h"
 
-/* The machines' tables say which of their rows are gauges by how the meaning begins. */
-#define STAT_ROW(name, unit, meaning) {#name, unit, meaning, RF_COUNTER_TOTAL},
-static const struct rf_counter_info swim_info[] = {RF_SWIM_STATS(STAT_ROW)};
-static const struct rf_counter_info serf_info[] = {RF_SERF_STATS(STAT_ROW)};
+static const struct rf_counter_info swim_info[] = {RF_SWIM_STATS(RF_COUNTER_ROW)};
+static const struct rf_counter_info serf_info[] = {RF_SERF_STATS(RF_COUNTER_ROW)};
 
-/* Returns the index behind the table's rows. */
+/* Appends the rows at `index`, with `prefix` before their names. Returns the next free index. */
 static size_t add_rows(struct rf_gossip_metrics *metrics, size_t index, const char *prefix,
                        const struct rf_counter_info *rows, size_t count)
 {
@@ -23,9 +21,6 @@ static size_t add_rows(struct rf_gossip_metrics *metrics, size_t index, const ch
         RF_ASSERT(size > 0 && size < RF_GOSSIP_METRIC_NAME_SIZE);
         metrics->info[index] = rows[i];
         metrics->info[index].name = metrics->names[index];
-        if (strncmp(rows[i].meaning, "now:", 4) == 0) {
-            metrics->info[index].kind = RF_COUNTER_GAUGE;
-        }
     }
     return index;
 }
@@ -52,8 +47,8 @@ void rf_gossip_metrics_copy(struct rf_gossip_metrics *metrics, struct rf_gossip 
     if (rf_gossip_get_serf_stats(gossip, &stats) < 0) {
         return;
     }
-#define COPY_SWIM(name, unit, meaning) rf_counter_set(&metrics->values[index++], stats.swim.name);
-#define COPY_SERF(name, unit, meaning) rf_counter_set(&metrics->values[index++], stats.name);
+#define COPY_SWIM(name, family, labels) rf_counter_set(&metrics->values[index++], stats.swim.name);
+#define COPY_SERF(name, family, labels) rf_counter_set(&metrics->values[index++], stats.name);
     RF_SWIM_STATS(COPY_SWIM)
     RF_SERF_STATS(COPY_SERF)
 #undef COPY_SWIM

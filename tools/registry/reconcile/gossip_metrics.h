@@ -9,11 +9,9 @@
 #include "core/metrics/counters.h"
 #include "gossip/gossip.h"
 
-#define RF_STAT_ONE(name, unit, meaning) +1
-
 enum {
-    RF_GOSSIP_METRICS_COUNT =
-        RF_GOSSIP_COUNTERS_COUNT + (0 RF_SWIM_STATS(RF_STAT_ONE)) + (0 RF_SERF_STATS(RF_STAT_ONE)),
+    RF_GOSSIP_METRICS_COUNT = RF_GOSSIP_COUNTERS_COUNT + RF_COUNTERS_COUNT(RF_SWIM_STATS) +
+                              RF_COUNTERS_COUNT(RF_SERF_STATS),
     RF_GOSSIP_METRIC_NAME_SIZE = 32 + 1,
 };
 

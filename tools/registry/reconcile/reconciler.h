@@ -29,13 +29,11 @@ enum {
     RF_RECONCILER_GO_COUNT = 64,
 };
 
-/* X(kind, name, unit, meaning) */
-#define RF_RECONCILER_COUNTERS(X)                                          \
-    X(TOTAL, members_refused, "announcements",                             \
-      "members left out: their tags make no sense, or a limit is reached") \
-    X(TOTAL, members_capped, "announcements",                              \
-      "members whose weight was lowered to the largest allowed")           \
-    X(TOTAL, member_failures, "failures", "times that a member of a group was declared failed")
+/* X(field, metric family, label values): see core/metrics/counters.h. */
+#define RF_RECONCILER_COUNTERS(X)                         \
+    X(members_refused, regfast_members_refused_total, "") \
+    X(members_capped, regfast_members_capped_total, "")   \
+    X(member_failures, regfast_member_failures_total, "")
 
 RF_COUNTERS_STRUCT(rf_reconciler_counters, RF_RECONCILER_COUNTERS);
 

@@ -11,10 +11,10 @@
 
 #include "net/service/counters.h"
 
-#define FRUIT_COUNTERS(X)                         \
-    X(TOTAL, eaten, "bananas", "bananas eaten")   \
-    X(GAUGE, held, "bananas", "bananas held now") \
-    X(TOTAL, peeled, "bananas", "bananas peeled")
+#define FRUIT_COUNTERS(X)                            \
+    X(eaten, regfast_client_bytes_total, "received") \
+    X(held, regfast_watches_open, "")                \
+    X(peeled, regfast_client_bytes_total, "sent")
 
 RF_COUNTERS_STRUCT(fruit_counters, FRUIT_COUNTERS);
 enum { FRUIT_COUNT = RF_COUNTERS_COUNT(FRUIT_COUNTERS) };
@@ -47,10 +47,10 @@ static void the_table_makes_rows_in_the_order_of_the_fields(void **state)
     (void)state;
     assert_int_equal(FRUIT_COUNT, 3);
     assert_string_equal(fruit_info[1].name, "held");
-    assert_string_equal(fruit_info[1].unit, "bananas");
-    assert_string_equal(fruit_info[1].meaning, "bananas held now");
-    assert_int_equal(fruit_info[1].kind, RF_COUNTER_GAUGE);
-    assert_int_equal(fruit_info[2].kind, RF_COUNTER_TOTAL);
+    assert_string_equal(rf_metric_families[fruit_info[1].family].name, "regfast_watches_open");
+    assert_string_equal(rf_metric_families[fruit_info[1].family].type, "gauge");
+    assert_string_equal(rf_metric_families[fruit_info[2].family].type, "counter");
+    assert_string_equal(fruit_info[2].labels, "sent");
     assert_int_equal(offsetof(struct fruit_counters, peeled), 2 * sizeof(struct rf_counter));
 }
 
@@ -67,16 +67,28 @@ static void every_server_counter_says_what_it_counts(void **state)
     (void)state;
     for (int i = 0; i < RF_SERVER_COUNTERS_COUNT; i++) {
         const struct rf_counter_info *info = &rf_server_counters_info[i];
-        assert_true(strlen(info->name) > 0 && strlen(info->unit) > 0 && strlen(info->meaning) > 0);
+        assert_true(strlen(info->name) > 0 && strlen(rf_metric_families[info->family].help) > 0);
         for (int j = 0; j < i; j++) {
             assert_string_not_equal(info->name, rf_server_counters_info[j].name);
         }
     }
 }
 
+static void there_are_at_most_70_families_and_only_counters_end_in_total(void **state)
+{
+    (void)state;
+    assert_uint_in_range(RF_METRIC_FAMILIES_COUNT, 1, 70);
+    for (int i = 0; i < RF_METRIC_FAMILIES_COUNT; i++) {
+        const struct rf_metric_family *family = &rf_metric_families[i];
+        assert_int_equal(strcmp(strrchr(family->name, '_'), "_total") == 0,
+                         strcmp(family->type, "counter") == 0);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(there_are_at_most_70_families_and_only_counters_end_in_total),
         cmocka_unit_test(sums_run_over_the_threads_in_the_order_of_the_table),
         cmocka_unit_test(the_table_makes_rows_in_the_order_of_the_fields),
         cmocka_unit_test(structs_of_two_threads_share_no_cache_line),

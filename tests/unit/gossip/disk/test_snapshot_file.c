@@ -98,7 +98,7 @@ static void what_was_given_is_read_at_the_next_start(void **state)
     assert_true(rf_snapshot_file_wants_whole(file)); /* first of all */
     rf_snapshot_file_give(file, members(0, 3, true));
     assert_false(rf_snapshot_file_wants_whole(file));
-    assert_true(reaches(&counters.snapshot_wholes, 1));
+    assert_true(reaches(&counters.snapshot_compactions, 1));
     assert_true(rf_snapshot_file_has_room(file));
     rf_snapshot_file_give(file, members(3, 2, false));
     close_file(members(5, 1, false));
@@ -115,7 +115,7 @@ static void a_file_that_has_doubled_is_written_anew(void **state)
     (void)state;
     uint64_t writes = 0;
     rf_snapshot_file_give(file, members(0, 10, true));
-    assert_true(reaches(&counters.snapshot_wholes, 1));
+    assert_true(reaches(&counters.snapshot_compactions, 1));
     while (!rf_snapshot_file_wants_whole(file)) {
         rf_snapshot_file_give(file, members(0, 500, false));
         assert_true(reaches(&counters.snapshot_writes, ++writes));
@@ -124,7 +124,7 @@ static void a_file_that_has_doubled_is_written_anew(void **state)
     assert_uint_in_range(rf_counter_get(&counters.snapshot_size), RF_SNAPSHOT_COMPACT_SIZE,
                          RF_SNAPSHOT_COMPACT_SIZE + RF_SNAPSHOT_BATCH_SIZE);
     rf_snapshot_file_give(file, members(0, 10, true));
-    assert_true(reaches(&counters.snapshot_wholes, 2));
+    assert_true(reaches(&counters.snapshot_compactions, 2));
     close_file(NULL);
     open_file();
     assert_int_equal(loaded.contacts.count, 10);
@@ -137,7 +137,7 @@ static void no_room_is_counted_and_a_whole_one_follows_when_there_is(void **stat
     struct rlimit before;
     assert_int_equal(getrlimit(RLIMIT_FSIZE, &before), 0);
     rf_snapshot_file_give(file, members(0, 3, true));
-    assert_true(reaches(&counters.snapshot_wholes, 1));
+    assert_true(reaches(&counters.snapshot_compactions, 1));
     const struct rlimit small = {.rlim_cur = 100, .rlim_max = before.rlim_max};
     assert_int_equal(setrlimit(RLIMIT_FSIZE, &small), 0);
     rf_snapshot_file_give(file, members(3, 3, false));
@@ -161,7 +161,7 @@ static void no_room_is_counted_and_a_whole_one_follows_when_there_is(void **stat
     assert_int_equal(loaded.contacts.count, 3); /* the old file is whole */
     assert_int_equal(loaded.skipped_size, 0);
     rf_snapshot_file_give(file, members(0, 7, true));
-    assert_true(reaches(&counters.snapshot_wholes, 1));
+    assert_true(reaches(&counters.snapshot_compactions, 1));
 }
 
 static void what_is_behind_the_largest_size_is_not_read(void **state)

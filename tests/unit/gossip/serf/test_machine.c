@@ -154,7 +154,7 @@ static void absurd_times_do_not_move_a_clock(void **state)
     (void)state;
     hear_intent(false, "a", UINT64_MAX);
     assert_int_equal(serf->member_time, 1);
-    assert_int_equal(serf->stats.serf_dropped_absurd, 1);
+    assert_int_equal(serf->stats.serf_dropped_out_of_range, 1);
     hear_intent(false, "a", INT64_MAX);
     assert_true(serf->member_time == UINT64_C(1) << 63);
     hear_intent(false, "b", (UINT64_C(1) << 63) + 10); /* small steps go on */
@@ -923,7 +923,7 @@ static void a_push_pull_brings_no_more_events_than_there_is_room_for(void **stat
     rf_serf_push_pull_status_ltimes(&writer, 0);
     assert_true(rf_serf_push_pull_end(&writer) > 0);
     hear_state(rf_packer_slice(&packer));
-    assert_int_equal(serf->stats.repeats, EVENTS_MAX - 1);
+    assert_int_equal(serf->stats.duplicates, EVENTS_MAX - 1);
     assert_int_equal(serf->stats.serf_dropped_limit, 1);
 }
 

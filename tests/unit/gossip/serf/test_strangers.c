@@ -254,7 +254,7 @@ static void a_stranger_gets_no_more_bytes_than_its_packet_had(void **state)
     }
     struct rf_serf_stats stats;
     rf_serf_get_stats(serf, &stats);
-    assert_true(stats.swim.strangers_refused > 0);
+    assert_true(stats.swim.unknown_peers_refused > 0);
 }
 
 static void label_and_encryption_count_for_what_a_stranger_gets(void **state)

@@ -146,7 +146,7 @@ static void a_name_moves_when_its_place_refuses_and_who_claims_it_answers(void *
     wait_ms(500);
     assert_int_equal(place_of("a"), CLAIMANT);
     assert_int_equal(events, 1); /* an update: its address is another one */
-    assert_int_equal(swim->stats.names_moved, 1);
+    assert_int_equal(swim->stats.address_changes, 1);
     assert_int_equal(swim->exchanges_count, 0);
     assert_int_equal(rf_swim_claims_deadline_ns(swim), UINT64_MAX);
 }
@@ -201,7 +201,7 @@ static void a_name_stays_when_its_place_is_silent_or_cut_off(void **state)
     stream_ends(stream_to_claimant, 0); /* not a word about the place */
     wait_ms(2000);
     assert_int_equal(place_of("a"), PLACE);
-    assert_int_equal(swim->stats.names_moved, 0);
+    assert_int_equal(swim->stats.address_changes, 0);
 }
 
 static void a_name_stays_when_who_claims_it_does_not_answer_to_it(void **state)
@@ -238,7 +238,7 @@ static void a_name_is_looked_at_once_in_an_interval_and_few_at_a_time(void **sta
         rf_records_clear(&out);
         rf_records_clear(&swim->events);
     }
-    assert_int_equal(swim->stats.claims_dropped, 1);
+    assert_int_equal(swim->stats.name_checks_dropped, 1);
     assert_int_equal(swim->exchanges_count, 2 * RF_SWIM_CLAIMS_MAX);
     wait_ms(1500);
     assert_int_equal(swim->exchanges_count, 0);

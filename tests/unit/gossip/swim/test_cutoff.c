@@ -130,7 +130,8 @@ static void nobody_dies_while_nobody_answers(void **state)
     run_until(death_ns + 600000 * MS);
     assert_int_equal(swim->cutoff.since_ns, death_ns);
     assert_int_equal(node("a")->state, RF_NODE_SUSPECT);
-    assert_uint_in_range(swim->stats.call_rounds, 1 + 600000 / ROUND_MS, 2 + 600000 / ROUND_MS);
+    assert_uint_in_range(swim->stats.isolation_checks, 1 + 600000 / ROUND_MS,
+                         2 + 600000 / ROUND_MS);
     assert_null(strstr(outputs(), "leave"));
     answer("c");
     assert_int_equal(swim->cutoff.since_ns, 0);

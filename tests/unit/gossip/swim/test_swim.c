@@ -217,7 +217,7 @@ static void an_accuser_tells_the_accused_in_each_interval(void **state)
     assert_string_equal(outputs(), "suspect>a");
     rf_swim_appeals(swim);
     assert_string_equal(outputs(), "suspect>a");
-    assert_int_equal(swim->stats.appeals, 2);
+    assert_int_equal(swim->stats.suspect_notifications, 2);
     hear_alive("a", 2);
     drain_queue();
     rf_swim_appeals(swim);
@@ -244,7 +244,7 @@ static void incarnations_neither_wrap_nor_freeze_us(void **state)
     (void)state;
     hear_suspect("me", UINT32_MAX, "b");
     assert_int_equal(swim->incarnation, 1);
-    assert_int_equal(swim->stats.dropped_absurd, 1);
+    assert_int_equal(swim->stats.dropped_out_of_range, 1);
     hear_suspect("me", INT32_MAX, "b"); /* the highest that is believed at once */
     assert_int_equal(swim->incarnation, UINT32_C(1) << 31);
     hear_suspect("me", (UINT32_C(1) << 31) + 5, "b");
@@ -427,7 +427,7 @@ static void strangers_that_know_our_name_are_called_back_a_few_times(void **stat
         assert_null(strstr(receive(&nobody), "pushPull"));
     }
     assert_null(strstr(receive(&ping), "pushPull"));
-    assert_int_equal(swim->stats.calls_back, RF_SWIM_CALLS_BACK_MAX);
+    assert_int_equal(swim->stats.unknown_peer_syncs, RF_SWIM_CALLS_BACK_MAX);
 }
 
 static void members_are_not_called_back(void **state)
@@ -440,7 +440,7 @@ static void members_are_not_called_back(void **state)
     drain_queue();
     swim->calls_back_left = RF_SWIM_CALLS_BACK_MAX;
     assert_string_equal(receive_from(&member, &ping), "ack>s");
-    assert_int_equal(swim->stats.calls_back, 0);
+    assert_int_equal(swim->stats.unknown_peer_syncs, 0);
 }
 
 static void messages_of_ours_carry_broadcasts(void **state)

@@ -52,7 +52,7 @@ static void info_of_as_many_workers_as_there_may_be_fits_its_room(void **state)
         .workers_count = RF_WORKERS_MAX,
         .counters = counters_of_workers,
         .latencies = latencies_of_workers,
-        .others = {{others_info, others, RF_INFO_OTHERS_MAX}},
+        .others = {{.info = others_info, .counters = others, .count = RF_INFO_OTHERS_MAX}},
     };
     const struct rf_catalog catalog = {.default_spec = RF_PLACEMENT_SPEC(RF_PLACEMENT_V1)};
     size_t room = RF_INFO_REPLY_SIZE_MAX;

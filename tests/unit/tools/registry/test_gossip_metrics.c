@@ -47,12 +47,12 @@ static void every_bounded_queue_and_buffer_shows_its_depth(void **state)
     rf_gossip_metrics_init(&metrics);
     for (size_t i = 0; i < sizeof(gauges) / sizeof(gauges[0]); i++) {
         const struct rf_counter_info *row = find(gauges[i]);
-        if (row == NULL || row->kind != RF_COUNTER_GAUGE) {
+        if (row == NULL || strcmp(rf_metric_families[row->family].type, "gauge") != 0) {
             fail_msg("%s", gauges[i]);
         }
     }
-    const struct rf_counter_info *total = find("swim_strangers_refused");
-    assert_true(total != NULL && total->kind == RF_COUNTER_TOTAL);
+    const struct rf_counter_info *total = find("swim_unknown_peers_refused");
+    assert_true(total != NULL && strcmp(rf_metric_families[total->family].type, "counter") == 0);
     assert_non_null(find("serf_dropped_limit")); /* not serf_serf_... */
 }
 

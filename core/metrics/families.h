@@ -1,0 +1,151 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * families.h - every metric family that a registry exports.
+ *
+ * /metrics, `registry -list-metrics` and docs/reference/metrics.md are generated from this table.
+ * The counter tables (counters.h) assign each counter to one series of a family.
+ */
+#ifndef RF_CORE_METRICS_FAMILIES_H
+#define RF_CORE_METRICS_FAMILIES_H
+
+/*
+ * X(type, name, label names, HELP text). Names follow the Prometheus conventions: base units, and
+ * _total for counters. Prefer a new label value to a new family: a test allows 70 families.
+ */
+#define RF_METRIC_FAMILIES(X)                                                                      \
+    X(GAUGE, regfast_info, "version,node,placement,engine,engine_reason",                          \
+      "Version and configuration of this registry. Always 1.")                                     \
+    X(GAUGE, regfast_ready, "", "1 if the registry is ready (/readyz returns 200), otherwise 0.")  \
+    X(GAUGE, regfast_workers, "", "Worker threads that serve clients.")                            \
+    X(COUNTER, regfast_catalog_updates_total, "",                                                  \
+      "Versions of the catalog published since the start.")                                        \
+    X(GAUGE, regfast_catalog_digest, "",                                                           \
+      "48-bit digest of the catalog. Equal on registries that give the same answers.")             \
+    X(GAUGE, regfast_groups, "", "Groups in the catalog.")                                         \
+    X(GAUGE, regfast_members, "", "Members of all groups, in any state.")                          \
+    X(GAUGE, regfast_members_in_ring, "", "Members of all groups that own keys.")                  \
+    X(GAUGE, regfast_groups_omitted, "",                                                           \
+      "Groups left out of the per-group metrics, which cover 1000 groups.")                        \
+    X(GAUGE, regfast_group_members, "group,state", "Members of a group, by state.")                \
+    X(GAUGE, regfast_group_unhealthy_members, "group",                                             \
+      "Running members of a group whose health check fails.")                                      \
+    X(GAUGE, regfast_group_panic, "group",                                                         \
+      "1 if a group is in panic mode: no member is healthy, so the unhealthy ones stay in the "    \
+      "ring.")                                                                                     \
+    X(GAUGE, regfast_group_largest_share_ratio, "group",                                           \
+      "Largest fraction of a group's key space that one member owns.")                             \
+    X(COUNTER, regfast_member_failures_total, "",                                                  \
+      "Transitions of a group member to the state failed.")                                        \
+    X(COUNTER, regfast_members_refused_total, "",                                                  \
+      "Member announcements ignored because of invalid tags or a catalog limit.")                  \
+    X(COUNTER, regfast_members_capped_total, "",                                                   \
+      "Member announcements whose weight was lowered to the maximum.")                             \
+    X(COUNTER, regfast_requests_total, "kind", "Client requests and error replies, by kind.")      \
+    X(HISTOGRAM, regfast_request_duration_seconds, "",                                             \
+      "Time from receiving a request to passing its reply to the kernel.")                         \
+    X(COUNTER, regfast_keys_matched_total, "",                                                     \
+      "Keys looked up over the binary protocol, HTTP and gRPC.")                                   \
+    X(GAUGE, regfast_watches_open, "", "Group watches currently open.")                            \
+    X(COUNTER, regfast_watch_pages_total, "", "Pages of snapshots and changes sent to watchers.")  \
+    X(COUNTER, regfast_watch_cache_hits_total, "",                                                 \
+      "Watch pages copied from another watcher's page instead of being encoded again.")            \
+    X(COUNTER, regfast_watch_bytes_total, "",                                                      \
+      "Bytes of watch pages sent over the binary protocol.")                                       \
+    X(GAUGE, regfast_connections_open, "", "Client connections currently open.")                   \
+    X(GAUGE, regfast_connections_max, "",                                                          \
+      "Limit on client connections: -max-connections, or less if the open file limit requires "    \
+      "it.")                                                                                       \
+    X(COUNTER, regfast_connections_accepted_total, "", "Client connections accepted.")             \
+    X(COUNTER, regfast_connections_refused_total, "",                                              \
+      "Client connections refused because the connection limit was reached.")                      \
+    X(COUNTER, regfast_connections_closed_total, "reason",                                         \
+      "Client connections closed, by reason. A slow client did not read its replies within "       \
+      "-stall-timeout.")                                                                           \
+    X(COUNTER, regfast_client_bytes_total, "direction",                                            \
+      "Bytes received from and sent to clients, excluding DNS.")                                   \
+    X(COUNTER, regfast_io_errors_total, "operation",                                               \
+      "Failed operations on client and DNS sockets, excluding connection resets.")                 \
+    X(COUNTER, regfast_receive_buffer_shortages_total, "",                                         \
+      "Receives retried because no shared io_uring buffer was free.")                              \
+    X(COUNTER, regfast_worker_batches_total, "", "Batches of requests processed by the workers.")  \
+    X(COUNTER, regfast_worker_waits_total, "mode",                                                 \
+      "Times a worker waited for I/O, by blocking or by busy polling.")                            \
+    X(COUNTER, regfast_dns_replies_truncated_total, "",                                            \
+      "DNS replies that were too small to list all members.")                                      \
+    X(GAUGE, regfast_dns_connections_open, "", "DNS TCP connections currently open.")              \
+    X(COUNTER, regfast_dns_connections_evicted_total, "",                                          \
+      "DNS TCP connections closed to admit a new one at the connection limit.")                    \
+    X(GAUGE, regfast_gossip_members, "state",                                                      \
+      "Gossip members known to this registry, including itself. Leaving members count as alive.")  \
+    X(GAUGE, regfast_gossip_health_score, "",                                                      \
+      "Lifeguard local health score: 0 is healthy, higher values slow down this registry's "       \
+      "probes.")                                                                                   \
+    X(COUNTER, regfast_gossip_probes_total, "", "Failure detection probes started.")               \
+    X(COUNTER, regfast_gossip_probe_misses_total, "outcome",                                       \
+      "Probes without a timely direct ack: unanswered, refused (port closed), acked late or "      \
+      "indirectly, or acked only over TCP.")                                                       \
+    X(COUNTER, regfast_gossip_failure_detector_events_total, "event",                              \
+      "Suspicions, refutations, isolation checks and local pauses seen by the failure detector.")  \
+    X(COUNTER, regfast_gossip_paused_seconds_total, "",                                            \
+      "Total length of the pauses of this process that exceeded -pause-threshold.")                \
+    X(COUNTER, regfast_gossip_push_pulls_total, "result",                                          \
+      "Full state exchanges (push/pull) with other members, by result.")                           \
+    X(COUNTER, regfast_gossip_sync_attempts_total, "reason",                                       \
+      "Attempts to exchange state outside the periodic push/pull, by reason.")                     \
+    X(COUNTER, regfast_gossip_events_total, "event",                                               \
+      "Name conflicts, member removals, queries, keyring requests and lease changes handled by "   \
+      "gossip.")                                                                                   \
+    X(COUNTER, regfast_gossip_messages_received_total, "layer,type",                               \
+      "Gossip messages received, including duplicates.")                                           \
+    X(COUNTER, regfast_gossip_messages_dropped_total, "layer,reason",                              \
+      "Gossip messages that were ignored or not sent, by reason.")                                 \
+    X(COUNTER, regfast_gossip_packets_total, "direction", "Gossip UDP packets received and sent.") \
+    X(COUNTER, regfast_gossip_packets_dropped_total, "reason",                                     \
+      "Gossip UDP packets dropped. An invalid packet is malformed or cannot be decrypted.")        \
+    X(COUNTER, regfast_gossip_streams_total, "direction", "Gossip TCP streams opened.")            \
+    X(COUNTER, regfast_gossip_stream_errors_total, "reason",                                       \
+      "Gossip TCP streams that failed or were refused. An invalid stream is malformed or cannot "  \
+      "be decrypted.")                                                                             \
+    X(COUNTER, regfast_gossip_streams_throttled_total, "",                                         \
+      "Gossip TCP streams refused because their source address exceeded its share of streams or "  \
+      "memory.")                                                                                   \
+    X(COUNTER, regfast_gossip_bytes_total, "transport,direction",                                  \
+      "Gossip payload bytes received and sent.")                                                   \
+    X(GAUGE, regfast_gossip_queue_messages, "queue", "Broadcasts waiting to be gossiped.")         \
+    X(GAUGE, regfast_gossip_table_entries, "table",                                                \
+      "Entries in each bounded table of the gossip thread.")                                       \
+    X(GAUGE, regfast_gossip_buffer_bytes, "buffer",                                                \
+      "Memory held by gossip TCP streams (current and peak) and by recent user events.")           \
+    X(GAUGE, regfast_gossip_lamport_time, "clock", "Current value of each Serf Lamport clock.")    \
+    X(GAUGE, regfast_gossip_keys, "",                                                              \
+      "Encryption keys in the gossip keyring. 0 means that gossip is not encrypted.")              \
+    X(COUNTER, regfast_gossip_snapshot_writes_total, "result",                                     \
+      "Writes to the member snapshot in -data-dir, by result.")                                    \
+    X(GAUGE, regfast_gossip_snapshot_size_bytes, "", "Size of the member snapshot in -data-dir.")  \
+    X(COUNTER, process_cpu_seconds_total, "", "User and system CPU time used by the process.")     \
+    X(GAUGE, process_resident_memory_bytes, "", "Resident set size of the process.")               \
+    X(GAUGE, process_virtual_memory_bytes, "",                                                     \
+      "Size of the virtual address space of the process.")                                         \
+    X(GAUGE, process_open_fds, "", "File descriptors that the process has open.")                  \
+    X(GAUGE, process_max_fds, "", "Soft limit on open file descriptors (RLIMIT_NOFILE).")          \
+    X(GAUGE, process_start_time_seconds, "", "Unix time at which the process started.")
+
+/* RF_METRIC_regfast_info and so on. */
+enum rf_metric {
+#define RF_METRIC_ID(type, name, labels, help) RF_METRIC_##name,
+    RF_METRIC_FAMILIES(RF_METRIC_ID)
+#undef RF_METRIC_ID
+        RF_METRIC_FAMILIES_COUNT
+};
+
+struct rf_metric_family {
+    const char *name;
+    const char *type;   /* "counter", "gauge" or "histogram" */
+    const char *labels; /* comma-separated names; "" if there are none */
+    const char *help;
+};
+
+/* Indexed by enum rf_metric. */
+extern const struct rf_metric_family rf_metric_families[RF_METRIC_FAMILIES_COUNT];
+
+#endif
