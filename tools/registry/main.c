@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * main.c - the registry: wires gossip, publisher thread and server, and waits for signals.
+ * main.c - the registry: wires gossip, reconciler and server, and waits for signals.
  */
 #include <errno.h>
 #include <poll.h>
@@ -68,7 +68,7 @@ struct registry {
     struct rf_async_log *lines;  /* standard error */
     struct rf_log log;           /* writes there */
     uint32_t connections_max;    /* as open files allow */
-    struct rf_publisher_thread *publisher;
+    struct rf_reconciler_thread *reconciler;
     struct rf_server *server;
     struct rf_dns_sockets dns_sockets; /* with -dns: open until the process ends */
     struct rf_dns_server *dns;
@@ -134,18 +134,18 @@ static int start_server(struct registry *registry, struct rf_error *err)
     registry->connections_max = limit_connections(config);
     struct rf_server_config server_config = config->server;
     server_config.connections_max = registry->connections_max;
-    server_config.publisher = rf_publisher_thread_publisher(registry->publisher);
+    server_config.publisher = rf_reconciler_thread_publisher(registry->reconciler);
     server_config.log = registry->log;
     server_config.writes = rf_clerk_desk(registry->clerk);
-    server_config.status = rf_publisher_thread_board(registry->publisher);
+    server_config.status = rf_reconciler_thread_board(registry->reconciler);
     server_config.inherited_fds = registry->listeners.fds;
     server_config.inherited_count = registry->listeners.count;
     server_config.is_held = true;
     server_config.hands_over = registry->notify.fd >= 0;
     server_config.version = RF_VERSION;
     server_config.node_id = config->gossip.name;
-    server_config.counters[0] = rf_publisher_thread_counters(registry->publisher);
-    server_config.counters[1] = rf_publisher_thread_gossip_counters(registry->publisher);
+    server_config.counters[0] = rf_reconciler_thread_counters(registry->reconciler);
+    server_config.counters[1] = rf_reconciler_thread_gossip_counters(registry->reconciler);
     server_config.counters[2] = (struct rf_counters_view){.info = rf_dns_counters_info,
                                                           .counters = &registry->dns_counters,
                                                           .count = RF_DNS_COUNTERS_COUNT};
@@ -181,7 +181,7 @@ static int start_dns(struct registry *registry, struct rf_error *err)
     const struct rf_dns_server_config config = {
         .sockets = registry->dns_sockets,
         .connections_max = limit_dns_connections(),
-        .publisher = rf_publisher_thread_publisher(registry->publisher),
+        .publisher = rf_reconciler_thread_publisher(registry->reconciler),
         .counters = &registry->dns_counters,
     };
     const int ret = rf_dns_server_start(&config, &registry->dns, err);
@@ -245,8 +245,8 @@ static int start_gossip(struct registry *registry, struct rf_error *err)
         (void)rf_address_format(&status.addr, registry->advertised);
     }
     follow_address(registry, &status);
-    rf_publisher_thread_set_notify(registry->publisher, notify_server, registry->server);
-    return rf_publisher_thread_start(registry->publisher, registry->gossip, err);
+    rf_reconciler_thread_set_notify(registry->reconciler, notify_server, registry->server);
+    return rf_reconciler_thread_start(registry->reconciler, registry->gossip, err);
 }
 
 static int open_data_dir(struct registry *registry, struct rf_error *err)
@@ -289,7 +289,7 @@ static void wait_for_members(const struct registry *registry)
         return;
     }
     const uint64_t end_ns = rf_clock_ns() + MEMBERS_WAIT_MS * RF_MS;
-    while (!rf_publisher_thread_has_members(registry->publisher) && rf_clock_ns() < end_ns) {
+    while (!rf_reconciler_thread_has_members(registry->reconciler) && rf_clock_ns() < end_ns) {
         (void)poll(NULL, 0, 1);
     }
 }
@@ -313,10 +313,10 @@ static int start(struct registry *registry, struct rf_error *err)
                   &registry->dns_stored);
     int ret = open_data_dir(registry, err);
     if (ret == 0) {
-        ret = rf_publisher_thread_new(registry->config.spec,
-                                      registry->config.gossip.seeds_count > 0 ||
-                                          registry->config.data_dir != NULL,
-                                      &registry->log, &registry->publisher, err);
+        ret = rf_reconciler_thread_new(registry->config.spec,
+                                       registry->config.gossip.seeds_count > 0 ||
+                                           registry->config.data_dir != NULL,
+                                       &registry->log, &registry->reconciler, err);
     }
     if (ret == 0 && registry->config.http_write) {
         ret = rf_clerk_new(registry->config.http_hosts, registry->config.advertise,
@@ -514,7 +514,7 @@ static void look_at_threads(struct registry *registry)
     if (registry->watchdog.limit_ms > 0) {
         const struct rf_watchdog_thread threads[] = {
             {"gossip", gossip_answers ? rf_clock_ns() : 0},
-            {"publisher", rf_publisher_thread_moved_ns(registry->publisher)},
+            {"reconciler", rf_reconciler_thread_moved_ns(registry->reconciler)},
             {"dns", registry->dns != NULL ? rf_dns_server_moved_ns(registry->dns) : UINT64_MAX},
             {"clerk", registry->clerk != NULL ? rf_clerk_heartbeat(registry->clerk) : UINT64_MAX},
             {"worker", rf_server_heartbeat(registry->server)},
@@ -528,8 +528,8 @@ static int wait_for_end(struct registry *registry, const sigset_t *signals)
 {
     const struct timespec second = {.tv_sec = 1};
     for (;;) {
-        rf_surveyor_tick(&registry->surveyor, rf_publisher_thread_board(registry->publisher),
-                         rf_publisher_thread_publisher(registry->publisher),
+        rf_surveyor_tick(&registry->surveyor, rf_reconciler_thread_board(registry->reconciler),
+                         rf_reconciler_thread_publisher(registry->reconciler),
                          registry->config.gossip.name);
         rf_process_metrics_sample(&registry->process_metrics);
         int signal_number = sigtimedwait(signals, NULL, &second);
@@ -563,7 +563,7 @@ static void leave(struct registry *registry)
             "leave_cut timeout_ms=%u text=\"others may see this node as failed instead of left\"",
             timeout_ms);
     }
-    rf_publisher_thread_set_notify(registry->publisher, NULL, NULL);
+    rf_reconciler_thread_set_notify(registry->reconciler, NULL, NULL);
     const unsigned stop_ms = registry->notify.fd >= 0 ? HAND_OVER_TIMEOUT_MS : STOP_TIMEOUT_MS;
     unsigned dropped = rf_server_stop(registry->server, stop_ms);
     if (dropped > 0) {
@@ -581,17 +581,17 @@ static void leave(struct registry *registry)
 static void fini(struct registry *registry)
 {
     rf_admin_free(registry->admin);
-    if (registry->publisher != NULL) {
-        rf_publisher_thread_set_notify(registry->publisher, NULL, NULL);
+    if (registry->reconciler != NULL) {
+        rf_reconciler_thread_set_notify(registry->reconciler, NULL, NULL);
     }
     rf_server_free(registry->server);
     rf_clerk_free(registry->clerk);
     rf_dns_server_free(registry->dns);
-    if (registry->publisher != NULL) {
-        rf_publisher_thread_stop(registry->publisher);
+    if (registry->reconciler != NULL) {
+        rf_reconciler_thread_stop(registry->reconciler);
     }
     rf_gossip_free(registry->gossip);
-    rf_publisher_thread_free(registry->publisher);
+    rf_reconciler_thread_free(registry->reconciler);
     rf_data_dir_close(&registry->data_dir);
     rf_notify_fini(&registry->notify);
     rf_registry_config_fini(&registry->config);

@@ -4,8 +4,8 @@
 #include "net/protocol/dns/counters.h"
 #include "net/service/counters.h"
 #include "tools/registry/process_metrics.h"
-#include "tools/registry/reconcile/gossip_metrics.h"
 #include "tools/registry/reconcile/reconciler.h"
+#include "tools/registry/source/gossip_metrics.h"
 
 static void print_series(FILE *stream, enum rf_metric family, const struct rf_counter_info *rows,
                          size_t count)

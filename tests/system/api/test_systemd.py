@@ -166,7 +166,7 @@ class TestSystemd:
         registry = self.start("-http-write")
         threads = {(task / "comm").read_text().strip(): int(task.name)
                    for task in Path(f"/proc/{registry.pid}/task").iterdir()}
-        for name in ("worker", "publisher", "clerk") if self.cluster.engine == "uring" else ("dns", "gossip"):
+        for name in ("worker", "reconciler", "clerk") if self.cluster.engine == "uring" else ("dns", "gossip"):
             self.manager.wait_for("WATCHDOG=1", self.manager.messages.count("WATCHDOG=1") + 1)
             thread, earlier = threads[f"rf-{name}"], len(registry.log())
             self.ptrace(PTRACE_SEIZE, thread)

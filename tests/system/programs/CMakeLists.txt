@@ -18,13 +18,13 @@ add_executable(watch_group watch_group.c)
 set_target_properties(watch_group PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
 target_link_libraries(watch_group PRIVATE rf_core)
 
-add_executable(test_publisher_thread test_publisher_thread.c fake_gossip.c)
-set_target_properties(test_publisher_thread PROPERTIES
+add_executable(test_reconciler_thread test_reconciler_thread.c fake_gossip.c)
+set_target_properties(test_reconciler_thread PROPERTIES
                       RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
-target_link_libraries(test_publisher_thread PRIVATE rf_registry rf_cmocka Threads::Threads)
-target_link_options(test_publisher_thread PRIVATE LINKER:--wrap=aligned_alloc LINKER:--wrap=malloc) # may be short
-add_test(NAME programs.publisher_thread COMMAND test_publisher_thread)
-set_tests_properties(programs.publisher_thread PROPERTIES TIMEOUT 300 LABELS "programs;threads")
+target_link_libraries(test_reconciler_thread PRIVATE rf_registry rf_cmocka Threads::Threads)
+target_link_options(test_reconciler_thread PRIVATE LINKER:--wrap=aligned_alloc LINKER:--wrap=malloc) # may be short
+add_test(NAME programs.reconciler_thread COMMAND test_reconciler_thread)
+set_tests_properties(programs.reconciler_thread PROPERTIES TIMEOUT 300 LABELS "programs;threads")
 
 add_executable(test_admin test_admin.c)
 set_target_properties(test_admin PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)

@@ -15,8 +15,8 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/catalog/catalog.h"
-#include "tools/registry/reconcile/gossip_metrics.h"
 #include "tools/registry/reconcile/reconciler.h"
+#include "tools/registry/source/gossip_metrics.h"
 
 enum {
     RECLAIM_INTERVAL_MS = 5,  /* readers leave their sections within microseconds */
@@ -34,7 +34,7 @@ enum {
     LARGE_POINTS = 256 * 1024,
 };
 
-struct rf_publisher_thread {
+struct rf_reconciler_thread {
     struct rf_publisher publisher;
     struct rf_reconciler reconciler;
     struct rf_history history;
@@ -64,7 +64,7 @@ struct rf_publisher_thread {
     uint64_t trim_at_ns;  /* 0: nothing was published since the last time */
 };
 
-static void take_whole_list(struct rf_publisher_thread *thread)
+static void take_whole_list(struct rf_reconciler_thread *thread)
 {
     struct rf_gossip_members *members = NULL;
     uint64_t now_ns = rf_clock_ns();
@@ -83,7 +83,7 @@ static void take_whole_list(struct rf_publisher_thread *thread)
     rf_gossip_members_free(members);
 }
 
-static enum rf_cluster_state current_cluster_state(const struct rf_publisher_thread *thread)
+static enum rf_cluster_state current_cluster_state(const struct rf_reconciler_thread *thread)
 {
     if (thread->cut_off_ns != 0) {
         return rf_clock_boot_ns() - thread->cut_off_ns < CUT_OFF_MS_MAX * RF_MS
@@ -93,7 +93,7 @@ static enum rf_cluster_state current_cluster_state(const struct rf_publisher_thr
     return thread->has_joined ? RF_CLUSTER_CONNECTED : RF_CLUSTER_JOINING;
 }
 
-static void look_at_cluster_state(struct rf_publisher_thread *thread)
+static void look_at_cluster_state(struct rf_reconciler_thread *thread)
 {
     static const char *const texts[] = {
         [RF_CLUSTER_CONNECTED] = "clients get current answers",
@@ -114,7 +114,7 @@ static void look_at_cluster_state(struct rf_publisher_thread *thread)
     }
 }
 
-static void take_events(struct rf_publisher_thread *thread)
+static void take_events(struct rf_reconciler_thread *thread)
 {
     for (int i = 0; i < EVENTS_PER_CATALOG_MAX; i++) {
         struct rf_gossip_event *event = rf_gossip_event_next(thread->gossip);
@@ -136,7 +136,7 @@ static void take_events(struct rf_publisher_thread *thread)
     }
 }
 
-static void log_failure(const struct rf_publisher_thread *thread, const char *what,
+static void log_failure(const struct rf_reconciler_thread *thread, const char *what,
                         const struct rf_error *err)
 {
     rf_log(&thread->reconciler.log, RF_LOG_ERROR,
@@ -144,7 +144,7 @@ static void log_failure(const struct rf_publisher_thread *thread, const char *wh
            what, err->text, RETRY_INTERVAL_MS);
 }
 
-static void publish_catalog(struct rf_publisher_thread *thread)
+static void publish_catalog(struct rf_reconciler_thread *thread)
 {
     struct rf_error err = {0};
     struct rf_catalog *catalog = NULL;
@@ -180,14 +180,14 @@ static void publish_catalog(struct rf_publisher_thread *thread)
 
 static void *make_large(void *context)
 {
-    struct rf_publisher_thread *thread = context;
+    struct rf_reconciler_thread *thread = context;
     rf_large_group_build(thread->large);
     int ret = eventfd_write(thread->large_fd, 1);
     RF_ASSERT(ret == 0);
     return NULL;
 }
 
-static void begin_large(struct rf_publisher_thread *thread)
+static void begin_large(struct rf_reconciler_thread *thread)
 {
     if (thread->large != NULL || rf_clock_ns() < thread->large_at_ns) {
         return;
@@ -204,7 +204,7 @@ static void begin_large(struct rf_publisher_thread *thread)
     (void)pthread_setname_np(thread->large_thread, "rf-large-group"); /* only a name */
 }
 
-static void end_large(struct rf_publisher_thread *thread)
+static void end_large(struct rf_reconciler_thread *thread)
 {
     RF_ASSERT(thread->large != NULL); /* large_fd is written once for each group */
     struct rf_error err = {0};
@@ -222,7 +222,7 @@ static void end_large(struct rf_publisher_thread *thread)
     thread->is_commit_wanted = true;
 }
 
-static void copy_metrics(struct rf_publisher_thread *thread)
+static void copy_metrics(struct rf_reconciler_thread *thread)
 {
     uint64_t now_ns = rf_clock_ns();
     if (now_ns >= thread->metrics_at_ns) {
@@ -235,7 +235,7 @@ static void copy_metrics(struct rf_publisher_thread *thread)
  * does not make. Weak: builds with a sanitizer, and the tests, have another allocator. */
 __attribute__((weak, visibility("default"))) void mi_collect(bool force);
 
-static void trim(struct rf_publisher_thread *thread)
+static void trim(struct rf_reconciler_thread *thread)
 {
     if (thread->trim_at_ns != 0 && !thread->is_retired && rf_clock_ns() >= thread->trim_at_ns) {
         thread->trim_at_ns = 0;
@@ -246,7 +246,7 @@ static void trim(struct rf_publisher_thread *thread)
     }
 }
 
-static int poll_timeout_ms(const struct rf_publisher_thread *thread)
+static int poll_timeout_ms(const struct rf_reconciler_thread *thread)
 {
     if (thread->is_retired) {
         return RECLAIM_INTERVAL_MS;
@@ -257,7 +257,7 @@ static int poll_timeout_ms(const struct rf_publisher_thread *thread)
 
 static void *run(void *context)
 {
-    struct rf_publisher_thread *thread = context;
+    struct rf_reconciler_thread *thread = context;
     struct pollfd fds[] = {
         {.fd = rf_gossip_event_fd(thread->gossip), .events = POLLIN},
         {.fd = thread->stop_fd, .events = POLLIN},
@@ -292,12 +292,12 @@ static void *run(void *context)
     }
 }
 
-int rf_publisher_thread_new(struct rf_placement_spec default_spec, bool is_to_join,
-                            const struct rf_log *log, struct rf_publisher_thread **ret_thread,
-                            struct rf_error *err)
+int rf_reconciler_thread_new(struct rf_placement_spec default_spec, bool is_to_join,
+                             const struct rf_log *log, struct rf_reconciler_thread **ret_thread,
+                             struct rf_error *err)
 {
     /* The catalog's readers rely on cache-line alignment of what ck embeds. */
-    struct rf_publisher_thread *thread = NULL;
+    struct rf_reconciler_thread *thread = NULL;
     if (posix_memalign((void **)&thread, 64, sizeof(*thread)) != 0) {
         return rf_error_set(err, -ENOMEM, "publisher: out of memory");
     }
@@ -354,7 +354,7 @@ fail:
     return ret;
 }
 
-struct rf_counters_view rf_publisher_thread_counters(const struct rf_publisher_thread *thread)
+struct rf_counters_view rf_reconciler_thread_counters(const struct rf_reconciler_thread *thread)
 {
     return (struct rf_counters_view){.info = rf_reconciler_counters_info,
                                      .counters = &thread->reconciler.counters,
@@ -362,23 +362,23 @@ struct rf_counters_view rf_publisher_thread_counters(const struct rf_publisher_t
 }
 
 struct rf_counters_view
-rf_publisher_thread_gossip_counters(const struct rf_publisher_thread *thread)
+rf_reconciler_thread_gossip_counters(const struct rf_reconciler_thread *thread)
 {
     return rf_gossip_metrics_view(&thread->metrics);
 }
 
-struct rf_publisher *rf_publisher_thread_publisher(struct rf_publisher_thread *thread)
+struct rf_publisher *rf_reconciler_thread_publisher(struct rf_reconciler_thread *thread)
 {
     return &thread->publisher;
 }
 
-struct rf_status_snapshot *rf_publisher_thread_board(struct rf_publisher_thread *thread)
+struct rf_status_snapshot *rf_reconciler_thread_board(struct rf_reconciler_thread *thread)
 {
     return thread->board;
 }
 
-void rf_publisher_thread_set_notify(struct rf_publisher_thread *thread,
-                                    void (*notify)(void *context), void *context)
+void rf_reconciler_thread_set_notify(struct rf_reconciler_thread *thread,
+                                     void (*notify)(void *context), void *context)
 {
     (void)pthread_mutex_lock(&thread->notify_lock);
     thread->notify = notify;
@@ -386,8 +386,8 @@ void rf_publisher_thread_set_notify(struct rf_publisher_thread *thread,
     (void)pthread_mutex_unlock(&thread->notify_lock);
 }
 
-int rf_publisher_thread_start(struct rf_publisher_thread *thread, struct rf_gossip *gossip,
-                              struct rf_error *err)
+int rf_reconciler_thread_start(struct rf_reconciler_thread *thread, struct rf_gossip *gossip,
+                               struct rf_error *err)
 {
     RF_ASSERT(thread->gossip == NULL);
     thread->gossip = gossip;
@@ -396,21 +396,21 @@ int rf_publisher_thread_start(struct rf_publisher_thread *thread, struct rf_goss
         thread->gossip = NULL;
         return rf_error_set(err, -code, "publisher thread: %s", strerror(code));
     }
-    (void)pthread_setname_np(thread->thread, "rf-publisher"); /* only a name */
+    (void)pthread_setname_np(thread->thread, "rf-reconciler"); /* only a name */
     return 0;
 }
 
-bool rf_publisher_thread_has_members(struct rf_publisher_thread *thread)
+bool rf_reconciler_thread_has_members(struct rf_reconciler_thread *thread)
 {
     return atomic_load(&thread->has_members);
 }
 
-uint64_t rf_publisher_thread_moved_ns(struct rf_publisher_thread *thread)
+uint64_t rf_reconciler_thread_moved_ns(struct rf_reconciler_thread *thread)
 {
     return atomic_load(&thread->moved_ns);
 }
 
-void rf_publisher_thread_stop(struct rf_publisher_thread *thread)
+void rf_reconciler_thread_stop(struct rf_reconciler_thread *thread)
 {
     if (thread->gossip == NULL) {
         return;
@@ -422,12 +422,12 @@ void rf_publisher_thread_stop(struct rf_publisher_thread *thread)
     thread->gossip = NULL;
 }
 
-void rf_publisher_thread_free(struct rf_publisher_thread *thread)
+void rf_reconciler_thread_free(struct rf_reconciler_thread *thread)
 {
     if (thread == NULL) {
         return;
     }
-    rf_publisher_thread_stop(thread);
+    rf_reconciler_thread_stop(thread);
     if (thread->large != NULL) {
         /* Another thread uses it, and may need seconds: the end must not wait for that. Without a
          * thread of its own the group was made by ours, which has been joined. */

@@ -12,8 +12,8 @@
 
 #include "net/service/counters.h"
 #include "net/service/info.h"
-#include "tools/registry/reconcile/gossip_metrics.h"
 #include "tools/registry/reconcile/reconciler.h"
+#include "tools/registry/source/gossip_metrics.h"
 
 static struct rf_gossip_metrics metrics;
 

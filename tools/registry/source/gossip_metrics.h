@@ -3,8 +3,8 @@
  * gossip_metrics.h - what the gossip thread and its machines count, copied to where a server reads
  * it: names with the prefix of their table, gossip_, swim_ or serf_.
  */
-#ifndef RF_TOOLS_REGISTRY_RECONCILE_GOSSIP_METRICS_H
-#define RF_TOOLS_REGISTRY_RECONCILE_GOSSIP_METRICS_H
+#ifndef RF_TOOLS_REGISTRY_SOURCE_GOSSIP_METRICS_H
+#define RF_TOOLS_REGISTRY_SOURCE_GOSSIP_METRICS_H
 
 #include "core/metrics/counters.h"
 #include "gossip/gossip.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "tools/registry/reconcile/gossip_metrics.h"
+#include "tools/registry/source/gossip_metrics.h"
 
 #include <stdio.h>
 #include <string.h>

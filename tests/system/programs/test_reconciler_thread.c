@@ -27,7 +27,7 @@ enum {
 
 struct fixture {
     struct rf_gossip *gossip;
-    struct rf_publisher_thread *thread;
+    struct rf_reconciler_thread *thread;
 };
 
 static int setup(void **state)
@@ -36,8 +36,8 @@ static int setup(void **state)
     const struct rf_log silent = {.write = NULL};
     assert_non_null(fixture);
     fixture->gossip = fake_gossip_new();
-    assert_int_equal(rf_publisher_thread_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), true, &silent,
-                                             &fixture->thread, NULL),
+    assert_int_equal(rf_reconciler_thread_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), true, &silent,
+                                              &fixture->thread, NULL),
                      0);
     *state = fixture;
     return 0;
@@ -46,7 +46,7 @@ static int setup(void **state)
 static int teardown(void **state)
 {
     struct fixture *fixture = *state;
-    rf_publisher_thread_free(fixture->thread);
+    rf_reconciler_thread_free(fixture->thread);
     fake_gossip_free(fixture->gossip);
     free(fixture);
     return 0;
@@ -56,7 +56,7 @@ static struct rf_reader *new_reader(struct fixture *fixture)
 {
     struct rf_reader *reader = calloc(1, sizeof(*reader));
     assert_non_null(reader);
-    assert_int_equal(rf_reader_init(reader, rf_publisher_thread_publisher(fixture->thread)), 0);
+    assert_int_equal(rf_reader_init(reader, rf_reconciler_thread_publisher(fixture->thread)), 0);
     return reader;
 }
 
@@ -82,7 +82,7 @@ static void wait_for_alive(struct rf_reader *reader, size_t count)
     fail_msg("group web has not got %zu members in its ring within %d ms", count, WAIT_MS);
 }
 
-static void publisher_thread_begins_with_an_empty_catalog(void **state)
+static void reconciler_thread_begins_with_an_empty_catalog(void **state)
 {
     struct rf_reader *reader = new_reader(*state);
     const struct rf_catalog *catalog = rf_catalog_of(rf_reader_enter(reader));
@@ -92,11 +92,11 @@ static void publisher_thread_begins_with_an_empty_catalog(void **state)
     free_reader(reader);
 }
 
-static void publisher_thread_publishes_what_events_say(void **state)
+static void reconciler_thread_publishes_what_events_say(void **state)
 {
     struct fixture *fixture = *state;
     struct rf_reader *reader = new_reader(fixture);
-    assert_int_equal(rf_publisher_thread_start(fixture->thread, fixture->gossip, NULL), 0);
+    assert_int_equal(rf_reconciler_thread_start(fixture->thread, fixture->gossip, NULL), 0);
     fake_gossip_push(fixture->gossip, RF_GOSSIP_EVENT_MEMBER, 0, RF_MEMBER_ALIVE);
     fake_gossip_push(fixture->gossip, RF_GOSSIP_EVENT_MEMBER, 1, RF_MEMBER_ALIVE);
     fake_gossip_push(fixture->gossip, RF_GOSSIP_EVENT_MEMBER, 2, RF_MEMBER_LEAVING);
@@ -127,14 +127,14 @@ static void wait_for_cluster_state(struct rf_reader *reader, enum rf_cluster_sta
              rf_cluster_state_name(cluster_state), WAIT_MS);
 }
 
-static void publisher_thread_says_how_well_the_registry_hears_the_others(void **state)
+static void reconciler_thread_says_how_well_the_registry_hears_the_others(void **state)
 {
     struct fixture *fixture = *state;
     struct rf_gossip *gossip = fixture->gossip;
     const uint64_t five_minutes_ns = 300 * RF_S;
     struct rf_reader *reader = new_reader(fixture);
     wait_for_cluster_state(reader, RF_CLUSTER_JOINING); /* already the first catalog */
-    assert_int_equal(rf_publisher_thread_start(fixture->thread, gossip, NULL), 0);
+    assert_int_equal(rf_reconciler_thread_start(fixture->thread, gossip, NULL), 0);
     fake_gossip_push(gossip, RF_GOSSIP_EVENT_MEMBER, 0, RF_MEMBER_ALIVE);
     wait_for_alive(reader, 1);
     wait_for_cluster_state(reader, RF_CLUSTER_JOINING);
@@ -164,12 +164,12 @@ static size_t large_count(struct rf_reader *reader)
     return count;
 }
 
-static void publisher_thread_lets_no_group_wait_for_a_large_one(void **state)
+static void reconciler_thread_lets_no_group_wait_for_a_large_one(void **state)
 {
     enum { LARGE = 150 }; /* some ten million points: a second's work */
     struct fixture *fixture = *state;
     struct rf_reader *reader = new_reader(fixture);
-    assert_int_equal(rf_publisher_thread_start(fixture->thread, fixture->gossip, NULL), 0);
+    assert_int_equal(rf_reconciler_thread_start(fixture->thread, fixture->gossip, NULL), 0);
     fake_gossip_push_large(fixture->gossip, LARGE);
     for (unsigned i = 0; i < 3; i++) {
         fake_gossip_push(fixture->gossip, RF_GOSSIP_EVENT_MEMBER, i, RF_MEMBER_ALIVE);
@@ -184,14 +184,14 @@ static void publisher_thread_lets_no_group_wait_for_a_large_one(void **state)
     free_reader(reader);
 }
 
-static void publisher_thread_leaves_its_last_catalog_when_stopped(void **state)
+static void reconciler_thread_leaves_its_last_catalog_when_stopped(void **state)
 {
     struct fixture *fixture = *state;
     struct rf_reader *reader = new_reader(fixture);
-    assert_int_equal(rf_publisher_thread_start(fixture->thread, fixture->gossip, NULL), 0);
+    assert_int_equal(rf_reconciler_thread_start(fixture->thread, fixture->gossip, NULL), 0);
     fake_gossip_push_resync(fixture->gossip, 7);
     wait_for_alive(reader, 7);
-    rf_publisher_thread_stop(fixture->thread);
+    rf_reconciler_thread_stop(fixture->thread);
     fake_gossip_push_resync(fixture->gossip, 1);
     wait_for_alive(reader, 7);
     free_reader(reader);
@@ -238,7 +238,7 @@ static void *read_under_churn(void *context)
     return NULL;
 }
 
-static void publisher_thread_shows_readers_whole_catalogs_under_churn(void **state)
+static void reconciler_thread_shows_readers_whole_catalogs_under_churn(void **state)
 {
     struct fixture *fixture = *state;
     struct churn_reader readers[READERS_COUNT];
@@ -247,7 +247,7 @@ static void publisher_thread_shows_readers_whole_catalogs_under_churn(void **sta
     const uint64_t seed = 20240611;
     struct rf_random random = {seed};
     print_message("seed %llu\n", (unsigned long long)seed);
-    assert_int_equal(rf_publisher_thread_start(fixture->thread, fixture->gossip, NULL), 0);
+    assert_int_equal(rf_reconciler_thread_start(fixture->thread, fixture->gossip, NULL), 0);
     for (int i = 0; i < READERS_COUNT; i++) {
         readers[i] = (struct churn_reader){
             .fixture = fixture, .is_done = &is_done, .seed = seed + (uint64_t)i};
@@ -303,17 +303,17 @@ static void count_complaint(void *context, enum rf_log_level level, const char *
     atomic_fetch_add(&complaints, strstr(line, "catalog_failed") != NULL);
 }
 
-static void publisher_thread_without_memory_tries_again_when_it_says(void **state)
+static void reconciler_thread_without_memory_tries_again_when_it_says(void **state)
 {
     (void)state;
     enum { EVENTS_COUNT = 60 };
     struct fixture fixture = {.gossip = fake_gossip_new()};
     const struct rf_log log = {.level_max = RF_LOG_ERROR, .write = count_complaint};
-    assert_int_equal(rf_publisher_thread_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), true, &log,
-                                             &fixture.thread, NULL),
+    assert_int_equal(rf_reconciler_thread_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), true, &log,
+                                              &fixture.thread, NULL),
                      0);
     struct rf_reader *reader = new_reader(&fixture);
-    assert_int_equal(rf_publisher_thread_start(fixture.thread, fixture.gossip, NULL), 0);
+    assert_int_equal(rf_reconciler_thread_start(fixture.thread, fixture.gossip, NULL), 0);
     atomic_store(&is_memory_short, true);
     for (unsigned i = 0; i < EVENTS_COUNT; i++) {
         fake_gossip_push(fixture.gossip, RF_GOSSIP_EVENT_MEMBER, i, RF_MEMBER_ALIVE);
@@ -326,17 +326,17 @@ static void publisher_thread_without_memory_tries_again_when_it_says(void **stat
     assert_uint_in_range(atomic_load(&complaints), 1, EVENTS_COUNT / 4); /* one a second */
     wait_for_alive(reader, EVENTS_COUNT);
     free_reader(reader);
-    rf_publisher_thread_free(fixture.thread);
+    rf_reconciler_thread_free(fixture.thread);
     fake_gossip_free(fixture.gossip);
 }
 
 static void
-publisher_thread_without_memory_for_a_member_asks_for_the_list_once_a_second(void **state)
+reconciler_thread_without_memory_for_a_member_asks_for_the_list_once_a_second(void **state)
 {
     enum { EVENTS_COUNT = 60 };
     struct fixture *fixture = *state;
     struct rf_reader *reader = new_reader(fixture);
-    assert_int_equal(rf_publisher_thread_start(fixture->thread, fixture->gossip, NULL), 0);
+    assert_int_equal(rf_reconciler_thread_start(fixture->thread, fixture->gossip, NULL), 0);
     atomic_store(&are_texts_short, true);
     for (unsigned i = 0; i < EVENTS_COUNT; i++) {
         fake_gossip_push(fixture->gossip, RF_GOSSIP_EVENT_MEMBER, i, RF_MEMBER_ALIVE);
@@ -357,11 +357,11 @@ publisher_thread_without_memory_for_a_member_asks_for_the_list_once_a_second(voi
 }
 
 /* One more than a ring can have, of whom then one leaves. The list is not to be had. */
-static void publisher_thread_asks_for_the_list_when_there_may_be_room_but_seldom(void **state)
+static void reconciler_thread_asks_for_the_list_when_there_may_be_room_but_seldom(void **state)
 {
     enum { EVENTS_COUNT = 100, EVENT_INTERVAL_US = 25 * 1000 };
     struct fixture *fixture = *state;
-    assert_int_equal(rf_publisher_thread_start(fixture->thread, fixture->gossip, NULL), 0);
+    assert_int_equal(rf_reconciler_thread_start(fixture->thread, fixture->gossip, NULL), 0);
     fake_gossip_push_resync(fixture->gossip, RF_RING_SLOTS_MAX + 1);
     fake_gossip_push(fixture->gossip, RF_GOSSIP_EVENT_MEMBER, 0, RF_MEMBER_LEFT);
     for (int ms = 0; ms < WAIT_MS && fake_gossip_lists_asked(fixture->gossip) == 0; ms++) {
@@ -377,24 +377,24 @@ static void publisher_thread_asks_for_the_list_when_there_may_be_room_but_seldom
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(publisher_thread_begins_with_an_empty_catalog, setup,
+        cmocka_unit_test_setup_teardown(reconciler_thread_begins_with_an_empty_catalog, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(publisher_thread_publishes_what_events_say, setup,
+        cmocka_unit_test_setup_teardown(reconciler_thread_publishes_what_events_say, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(
-            publisher_thread_says_how_well_the_registry_hears_the_others, setup, teardown),
-        cmocka_unit_test_setup_teardown(publisher_thread_lets_no_group_wait_for_a_large_one, setup,
+            reconciler_thread_says_how_well_the_registry_hears_the_others, setup, teardown),
+        cmocka_unit_test_setup_teardown(reconciler_thread_lets_no_group_wait_for_a_large_one, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(publisher_thread_leaves_its_last_catalog_when_stopped,
+        cmocka_unit_test_setup_teardown(reconciler_thread_leaves_its_last_catalog_when_stopped,
                                         setup, teardown),
-        cmocka_unit_test_setup_teardown(publisher_thread_shows_readers_whole_catalogs_under_churn,
+        cmocka_unit_test_setup_teardown(reconciler_thread_shows_readers_whole_catalogs_under_churn,
                                         setup, teardown),
-        cmocka_unit_test(publisher_thread_without_memory_tries_again_when_it_says),
+        cmocka_unit_test(reconciler_thread_without_memory_tries_again_when_it_says),
         cmocka_unit_test_setup_teardown(
-            publisher_thread_without_memory_for_a_member_asks_for_the_list_once_a_second, setup,
+            reconciler_thread_without_memory_for_a_member_asks_for_the_list_once_a_second, setup,
             teardown),
         cmocka_unit_test_setup_teardown(
-            publisher_thread_asks_for_the_list_when_there_may_be_room_but_seldom, setup, teardown),
+            reconciler_thread_asks_for_the_list_when_there_may_be_room_but_seldom, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
