@@ -201,6 +201,16 @@ void rf_member_table_mark(struct rf_member_table *table);
 size_t rf_member_table_sweep(struct rf_member_table *table);
 
 /*
+ * For a table that several sources fill. Each member records the source that put it last, and a
+ * sweep removes the members of one source only. rf_member_table_put and rf_member_table_sweep use
+ * source 0. rf_member_table_source returns -1 for an unknown id.
+ */
+RF_NODISCARD int rf_member_table_put_from(struct rf_member_table *table, uint8_t source,
+                                          const struct rf_member *member, struct rf_error *err);
+size_t rf_member_table_sweep_from(struct rf_member_table *table, uint8_t source);
+int rf_member_table_source(const struct rf_member_table *table, const char *id);
+
+/*
  * Makes the next catalog: groups touched since the last commit are rebuilt, the others shared. The
  * ring of a touched group is updated from the one before if a member or a weight in it changed,
  * and shared if only addresses or states did. *ret_catalog is NULL if nothing changed. The first

@@ -386,9 +386,9 @@ static struct rf_member_table_entry *make_entry(struct rf_member_table_group *gr
 }
 
 /* `before`, if any, is the member of that id in another group. */
-static int insert_entry(struct rf_member_table *table, struct rf_member_table_entry *before,
-                        const struct rf_member *member, struct rf_placement_spec vote,
-                        struct rf_error *err)
+static int insert_entry(struct rf_member_table *table, uint8_t source,
+                        struct rf_member_table_entry *before, const struct rf_member *member,
+                        struct rf_placement_spec vote, struct rf_error *err)
 {
     struct rf_member_table_group *group = find_group(table, member->group);
     group = group != NULL ? group : add_group(table, member->group);
@@ -404,6 +404,7 @@ static int insert_entry(struct rf_member_table *table, struct rf_member_table_en
     RF_ASSERT(before == NULL || before->group != group);
     entry->vote = vote;
     entry->generation = table->generation;
+    entry->source = source;
     entry->is_fresh = true;
     rf_list_append(&group->fresh, &entry->fresh);
     group->fresh_count++;
@@ -416,8 +417,8 @@ static int insert_entry(struct rf_member_table *table, struct rf_member_table_en
     return 1;
 }
 
-int rf_member_table_put(struct rf_member_table *table, const struct rf_member *member,
-                        struct rf_error *err)
+int rf_member_table_put_from(struct rf_member_table *table, uint8_t source,
+                             const struct rf_member *member, struct rf_error *err)
 {
     struct rf_placement_spec vote = table->default_spec;
     int code = rf_member_check(member, err);
@@ -431,6 +432,7 @@ int rf_member_table_put(struct rf_member_table *table, const struct rf_member *m
     bool is_same_group = false;
     if (before != NULL) {
         before->generation = table->generation;
+        before->source = source;
         is_same_group = strcmp(before->group->name, member->group) == 0;
         if (rf_member_is_equal(&before->member, member)) {
             return 0;
@@ -441,7 +443,19 @@ int rf_member_table_put(struct rf_member_table *table, const struct rf_member *m
         return code;
     }
     return is_same_group ? change_entry(table, before, member, vote, err)
-                         : insert_entry(table, before, member, vote, err);
+                         : insert_entry(table, source, before, member, vote, err);
+}
+
+int rf_member_table_put(struct rf_member_table *table, const struct rf_member *member,
+                        struct rf_error *err)
+{
+    return rf_member_table_put_from(table, 0, member, err);
+}
+
+int rf_member_table_source(const struct rf_member_table *table, const char *id)
+{
+    const struct rf_member_table_entry *entry = find_entry(table, id);
+    return entry == NULL ? -1 : entry->source;
 }
 
 int rf_member_table_set_state(struct rf_member_table *table, const char *id,
@@ -489,6 +503,7 @@ void rf_member_table_mark(struct rf_member_table *table)
 /* What a sweep does with each entry. */
 struct sweep {
     struct rf_member_table *table;
+    uint8_t source;
     size_t removed_count;
 };
 
@@ -496,15 +511,20 @@ static void sweep_entry(struct rf_hash_table_link *link, void *context)
 {
     struct sweep *sweep = context;
     struct rf_member_table_entry *entry = RF_CONTAINER(link, struct rf_member_table_entry, by_id);
-    if (entry->generation != sweep->table->generation) {
+    if (entry->source == sweep->source && entry->generation != sweep->table->generation) {
         remove_entry(sweep->table, entry);
         sweep->removed_count++;
     }
 }
 
-size_t rf_member_table_sweep(struct rf_member_table *table)
+size_t rf_member_table_sweep_from(struct rf_member_table *table, uint8_t source)
 {
-    struct sweep sweep = {.table = table};
+    struct sweep sweep = {.table = table, .source = source};
     rf_hash_table_visit(&table->entries, sweep_entry, &sweep);
     return sweep.removed_count;
+}
+
+size_t rf_member_table_sweep(struct rf_member_table *table)
+{
+    return rf_member_table_sweep_from(table, 0);
 }

@@ -28,6 +28,7 @@ struct rf_member_table_entry {
     uint64_t changed;              /* the version of the commit that shows its last change first */
     uint64_t generation;           /* of the last rf_member_table_mark before it was put last */
 
+    uint8_t source; /* see rf_member_table_put_from */
     bool is_gone;
     bool is_fresh; /* came after the last commit: in `fresh`, not in `entries` */
     struct rf_list_link fresh;

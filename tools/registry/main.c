@@ -27,6 +27,7 @@
 #include "tools/registry/metrics.h"
 #include "tools/registry/process_metrics.h"
 #include "tools/registry/reconcile/thread.h"
+#include "tools/registry/source/gossip.h"
 #include "tools/registry/surveyor.h"
 #include "tools/registry/systemd/store.h"
 #include "tools/registry/systemd/watchdog.h"
@@ -73,6 +74,7 @@ struct registry {
     struct rf_dns_sockets dns_sockets; /* with -dns: open until the process ends */
     struct rf_dns_server *dns;
     struct rf_gossip *gossip;
+    struct rf_gossip_source gossip_source;
     struct rf_clerk *clerk; /* NULL: no -http-write */
     struct rf_surveyor surveyor;
     struct rf_data_dir data_dir;               /* open if one is wanted */
@@ -145,7 +147,7 @@ static int start_server(struct registry *registry, struct rf_error *err)
     server_config.version = RF_VERSION;
     server_config.node_id = config->gossip.name;
     server_config.counters[0] = rf_reconciler_thread_counters(registry->reconciler);
-    server_config.counters[1] = rf_reconciler_thread_gossip_counters(registry->reconciler);
+    server_config.counters[1] = rf_gossip_metrics_view(&registry->gossip_source.metrics);
     server_config.counters[2] = (struct rf_counters_view){.info = rf_dns_counters_info,
                                                           .counters = &registry->dns_counters,
                                                           .count = RF_DNS_COUNTERS_COUNT};
@@ -246,7 +248,11 @@ static int start_gossip(struct registry *registry, struct rf_error *err)
     }
     follow_address(registry, &status);
     rf_reconciler_thread_set_notify(registry->reconciler, notify_server, registry->server);
-    return rf_reconciler_thread_start(registry->reconciler, registry->gossip, err);
+    struct rf_source *const sources[] = {
+        rf_gossip_source_attach(&registry->gossip_source, registry->gossip),
+    };
+    return rf_reconciler_thread_start(registry->reconciler, sources,
+                                      sizeof(sources) / sizeof(sources[0]), err);
 }
 
 static int open_data_dir(struct registry *registry, struct rf_error *err)
@@ -311,6 +317,7 @@ static int start(struct registry *registry, struct rf_error *err)
                   &registry->listeners);
     rf_store_take(&registry->notify, "dns", registry->config.dns, RF_DNS_PORT_DEFAULT,
                   &registry->dns_stored);
+    rf_gossip_source_init(&registry->gossip_source);
     int ret = open_data_dir(registry, err);
     if (ret == 0) {
         ret = rf_reconciler_thread_new(registry->config.spec,
@@ -590,6 +597,7 @@ static void fini(struct registry *registry)
     if (registry->reconciler != NULL) {
         rf_reconciler_thread_stop(registry->reconciler);
     }
+    rf_gossip_source_fini(&registry->gossip_source);
     rf_gossip_free(registry->gossip);
     rf_reconciler_thread_free(registry->reconciler);
     rf_data_dir_close(&registry->data_dir);

@@ -147,6 +147,9 @@ struct rf_gossip_event *rf_gossip_event_next(struct rf_gossip *gossip)
 void rf_gossip_event_free(struct rf_gossip_event *event)
 {
     struct fake_event *fake = (struct fake_event *)event;
+    if (fake == NULL) {
+        return;
+    }
     free(fake->items);
     free(fake->members);
     free(fake);

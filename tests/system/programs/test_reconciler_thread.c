@@ -17,6 +17,7 @@
 #include "core/base/random.h"
 #include "core/catalog/catalog.h"
 #include "tests/system/programs/fake_gossip.h"
+#include "tools/registry/source/gossip.h"
 
 enum {
     WAIT_MS = 20 * 1000,
@@ -26,6 +27,7 @@ enum {
 };
 
 struct fixture {
+    struct rf_gossip_source source;
     struct rf_gossip *gossip;
     struct rf_reconciler_thread *thread;
 };
@@ -47,9 +49,22 @@ static int teardown(void **state)
 {
     struct fixture *fixture = *state;
     rf_reconciler_thread_free(fixture->thread);
+    rf_gossip_source_fini(&fixture->source);
     fake_gossip_free(fixture->gossip);
     free(fixture);
     return 0;
+}
+
+static struct rf_source *attach(struct rf_gossip_source *source, struct rf_gossip *gossip)
+{
+    rf_gossip_source_init(source);
+    return rf_gossip_source_attach(source, gossip);
+}
+
+static void start(struct fixture *fixture)
+{
+    struct rf_source *source = attach(&fixture->source, fixture->gossip);
+    assert_int_equal(rf_reconciler_thread_start(fixture->thread, &source, 1, NULL), 0);
 }
 
 static struct rf_reader *new_reader(struct fixture *fixture)
@@ -96,7 +111,7 @@ static void reconciler_thread_publishes_what_events_say(void **state)
 {
     struct fixture *fixture = *state;
     struct rf_reader *reader = new_reader(fixture);
-    assert_int_equal(rf_reconciler_thread_start(fixture->thread, fixture->gossip, NULL), 0);
+    start(fixture);
     fake_gossip_push(fixture->gossip, RF_GOSSIP_EVENT_MEMBER, 0, RF_MEMBER_ALIVE);
     fake_gossip_push(fixture->gossip, RF_GOSSIP_EVENT_MEMBER, 1, RF_MEMBER_ALIVE);
     fake_gossip_push(fixture->gossip, RF_GOSSIP_EVENT_MEMBER, 2, RF_MEMBER_LEAVING);
@@ -134,7 +149,7 @@ static void reconciler_thread_says_how_well_the_registry_hears_the_others(void *
     const uint64_t five_minutes_ns = 300 * RF_S;
     struct rf_reader *reader = new_reader(fixture);
     wait_for_cluster_state(reader, RF_CLUSTER_JOINING); /* already the first catalog */
-    assert_int_equal(rf_reconciler_thread_start(fixture->thread, gossip, NULL), 0);
+    start(fixture);
     fake_gossip_push(gossip, RF_GOSSIP_EVENT_MEMBER, 0, RF_MEMBER_ALIVE);
     wait_for_alive(reader, 1);
     wait_for_cluster_state(reader, RF_CLUSTER_JOINING);
@@ -154,6 +169,40 @@ static void reconciler_thread_says_how_well_the_registry_hears_the_others(void *
     free_reader(reader);
 }
 
+static void the_least_fresh_of_two_sources_sets_the_cluster_state(void **state)
+{
+    struct fixture *fixture = *state;
+    struct rf_gossip *first = fixture->gossip;
+    struct rf_gossip *second = fake_gossip_new();
+    struct rf_gossip_source second_source;
+    struct rf_source *const sources[] = {attach(&fixture->source, first),
+                                         attach(&second_source, second)};
+    struct rf_reader *reader = new_reader(fixture);
+    assert_int_equal(rf_reconciler_thread_start(fixture->thread, sources, 2, NULL), 0);
+
+    fake_gossip_push_bare(first, RF_GOSSIP_EVENT_JOINED, 0);
+    fake_gossip_push(first, RF_GOSSIP_EVENT_MEMBER, 9, RF_MEMBER_ALIVE);
+    wait_for_alive(reader, 1);
+    wait_for_cluster_state(reader, RF_CLUSTER_JOINING);
+    fake_gossip_push_resync(second, 3);
+    fake_gossip_push_bare(second, RF_GOSSIP_EVENT_JOINED, 0);
+    wait_for_cluster_state(reader, RF_CLUSTER_CONNECTED);
+    wait_for_alive(reader, 4);
+
+    fake_gossip_push_bare(second, RF_GOSSIP_EVENT_CUT_OFF, rf_clock_boot_ns());
+    wait_for_cluster_state(reader, RF_CLUSTER_ISOLATED);
+    fake_gossip_push(first, RF_GOSSIP_EVENT_FORGOT, 9, RF_MEMBER_ALIVE);
+    wait_for_alive(reader, 3);
+    wait_for_cluster_state(reader, RF_CLUSTER_ISOLATED);
+    fake_gossip_push_bare(second, RF_GOSSIP_EVENT_CUT_OFF, 0);
+    wait_for_cluster_state(reader, RF_CLUSTER_CONNECTED);
+
+    free_reader(reader);
+    rf_reconciler_thread_stop(fixture->thread);
+    rf_gossip_source_fini(&second_source);
+    fake_gossip_free(second);
+}
+
 /* Members of group "large" in its ring. */
 static size_t large_count(struct rf_reader *reader)
 {
@@ -169,7 +218,7 @@ static void reconciler_thread_lets_no_group_wait_for_a_large_one(void **state)
     enum { LARGE = 150 }; /* some ten million points: a second's work */
     struct fixture *fixture = *state;
     struct rf_reader *reader = new_reader(fixture);
-    assert_int_equal(rf_reconciler_thread_start(fixture->thread, fixture->gossip, NULL), 0);
+    start(fixture);
     fake_gossip_push_large(fixture->gossip, LARGE);
     for (unsigned i = 0; i < 3; i++) {
         fake_gossip_push(fixture->gossip, RF_GOSSIP_EVENT_MEMBER, i, RF_MEMBER_ALIVE);
@@ -188,7 +237,7 @@ static void reconciler_thread_leaves_its_last_catalog_when_stopped(void **state)
 {
     struct fixture *fixture = *state;
     struct rf_reader *reader = new_reader(fixture);
-    assert_int_equal(rf_reconciler_thread_start(fixture->thread, fixture->gossip, NULL), 0);
+    start(fixture);
     fake_gossip_push_resync(fixture->gossip, 7);
     wait_for_alive(reader, 7);
     rf_reconciler_thread_stop(fixture->thread);
@@ -247,7 +296,7 @@ static void reconciler_thread_shows_readers_whole_catalogs_under_churn(void **st
     const uint64_t seed = 20240611;
     struct rf_random random = {seed};
     print_message("seed %llu\n", (unsigned long long)seed);
-    assert_int_equal(rf_reconciler_thread_start(fixture->thread, fixture->gossip, NULL), 0);
+    start(fixture);
     for (int i = 0; i < READERS_COUNT; i++) {
         readers[i] = (struct churn_reader){
             .fixture = fixture, .is_done = &is_done, .seed = seed + (uint64_t)i};
@@ -313,7 +362,7 @@ static void reconciler_thread_without_memory_tries_again_when_it_says(void **sta
                                               &fixture.thread, NULL),
                      0);
     struct rf_reader *reader = new_reader(&fixture);
-    assert_int_equal(rf_reconciler_thread_start(fixture.thread, fixture.gossip, NULL), 0);
+    start(&fixture);
     atomic_store(&is_memory_short, true);
     for (unsigned i = 0; i < EVENTS_COUNT; i++) {
         fake_gossip_push(fixture.gossip, RF_GOSSIP_EVENT_MEMBER, i, RF_MEMBER_ALIVE);
@@ -327,6 +376,7 @@ static void reconciler_thread_without_memory_tries_again_when_it_says(void **sta
     wait_for_alive(reader, EVENTS_COUNT);
     free_reader(reader);
     rf_reconciler_thread_free(fixture.thread);
+    rf_gossip_source_fini(&fixture.source);
     fake_gossip_free(fixture.gossip);
 }
 
@@ -336,7 +386,7 @@ reconciler_thread_without_memory_for_a_member_asks_for_the_list_once_a_second(vo
     enum { EVENTS_COUNT = 60 };
     struct fixture *fixture = *state;
     struct rf_reader *reader = new_reader(fixture);
-    assert_int_equal(rf_reconciler_thread_start(fixture->thread, fixture->gossip, NULL), 0);
+    start(fixture);
     atomic_store(&are_texts_short, true);
     for (unsigned i = 0; i < EVENTS_COUNT; i++) {
         fake_gossip_push(fixture->gossip, RF_GOSSIP_EVENT_MEMBER, i, RF_MEMBER_ALIVE);
@@ -361,7 +411,7 @@ static void reconciler_thread_asks_for_the_list_when_there_may_be_room_but_seldo
 {
     enum { EVENTS_COUNT = 100, EVENT_INTERVAL_US = 25 * 1000 };
     struct fixture *fixture = *state;
-    assert_int_equal(rf_reconciler_thread_start(fixture->thread, fixture->gossip, NULL), 0);
+    start(fixture);
     fake_gossip_push_resync(fixture->gossip, RF_RING_SLOTS_MAX + 1);
     fake_gossip_push(fixture->gossip, RF_GOSSIP_EVENT_MEMBER, 0, RF_MEMBER_LEFT);
     for (int ms = 0; ms < WAIT_MS && fake_gossip_lists_asked(fixture->gossip) == 0; ms++) {
@@ -377,6 +427,8 @@ static void reconciler_thread_asks_for_the_list_when_there_may_be_room_but_seldo
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(the_least_fresh_of_two_sources_sets_the_cluster_state,
+                                        setup, teardown),
         cmocka_unit_test_setup_teardown(reconciler_thread_begins_with_an_empty_catalog, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(reconciler_thread_publishes_what_events_say, setup,

@@ -37,11 +37,19 @@ static bool is_news(struct rf_reconciler *reconciler, const char *id, const char
     return true;
 }
 
-static void refuse(struct rf_reconciler *reconciler, const char *id, const struct rf_error *err)
+static void remove_member(struct rf_reconciler *reconciler, uint8_t source, const char *id)
+{
+    if (rf_member_table_source(reconciler->table, id) == source) {
+        (void)rf_member_table_remove(reconciler->table, id);
+    }
+}
+
+static void refuse(struct rf_reconciler *reconciler, uint8_t source, const char *id,
+                   const struct rf_error *err)
 {
     rf_counter_add(&reconciler->counters.members_refused, 1);
-    reconciler->has_no_room |= err->code == RF_ELIMIT;
-    (void)rf_member_table_remove(reconciler->table, id); /* it may not have been there */
+    reconciler->sources[source].has_omissions |= err->code == RF_ELIMIT;
+    remove_member(reconciler, source, id);
     if (is_news(reconciler, id, err->text)) {
         char quoted[RF_QUOTE_SIZE];
         rf_log(&reconciler->log, RF_LOG_WARN,
@@ -111,11 +119,12 @@ static void note_placement(struct rf_reconciler *reconciler, const struct rf_mem
     }
 }
 
-/* Sets the health from the tag. Panic mode is updated later, once per commit. */
-static void apply_check(struct rf_reconciler *reconciler, const char *tag, struct rf_member *member)
+/* Sets the health. Panic mode is updated later, once per commit. */
+static void apply_check(struct rf_reconciler *reconciler, bool is_unhealthy,
+                        struct rf_member *member)
 {
     struct rf_member before;
-    member->is_unhealthy = tag != NULL && strcmp(tag, RF_CHECK_FAILED) == 0;
+    member->is_unhealthy = is_unhealthy;
     const bool was_unhealthy =
         rf_member_table_find(reconciler->table, member->id, &before) && before.is_unhealthy;
     if (!rf_member_state_is_active(member->state)) {
@@ -177,21 +186,21 @@ static void note_heavy(struct rf_reconciler *reconciler, const struct rf_member 
 /* A bad value does not cost a member its keys: older services may use these names for other things.
  */
 static void read_placement_tags(struct rf_reconciler *reconciler,
-                                const struct rf_gossip_member *node, struct rf_member *member)
+                                const struct rf_source_member *reported, struct rf_member *member)
 {
     struct rf_error err;
     struct rf_placement_spec spec = reconciler->default_spec;
-    member->placement = rf_gossip_member_tag(node, "placement");
+    member->placement = reported->placement;
     if (member->placement != NULL && rf_placement_spec_parse(member->placement, &spec, &err) < 0) {
         member->placement = NULL;
         note_ignored(reconciler, member->id, &err);
     }
-    member->hash_key = rf_gossip_member_tag(node, "hash-key");
+    member->hash_key = reported->hash_key;
     if (member->hash_key != NULL && rf_member_check(member, &err) < 0) {
         member->hash_key = NULL;
         note_ignored(reconciler, member->id, &err);
     }
-    const char *weight = rf_gossip_member_tag(node, "weight");
+    const char *weight = reported->weight;
     if (weight != NULL && member->replicas > 0 &&
         (!rf_member_parse_weight(weight, &member->weight) || member->weight == 0)) {
         (void)rf_error_set(&err, -EINVAL, "weight %s: allowed 1..%d; replicas=0 drains",
@@ -201,19 +210,31 @@ static void read_placement_tags(struct rf_reconciler *reconciler,
     note_heavy(reconciler, member, spec);
 }
 
-/* Returns false if memory was short. */
-static bool put(struct rf_reconciler *reconciler, const struct rf_gossip_member *node)
+/* Returns false if a source with a lower index has this id. Records the loser's omission. */
+static bool takes_precedence(struct rf_reconciler *reconciler, uint8_t source, const char *id)
+{
+    const int other = rf_member_table_source(reconciler->table, id);
+    if (other < 0 || other == source) {
+        return true;
+    }
+    reconciler->sources[source < other ? other : source].has_omissions = true;
+    return source < other;
+}
+
+/* Returns false if an allocation failed. */
+static bool put(struct rf_reconciler *reconciler, uint8_t source,
+                const struct rf_source_member *reported)
 {
     struct rf_error err = {0};
     struct rf_member member;
     bool capped = false;
-    const char *replicas = rf_gossip_member_tag(node, "replicas");
-    int ret = rf_member_from_tags(node->name, rf_gossip_member_tag(node, "group"),
-                                  rf_gossip_member_tag(node, "addr"), replicas, node->state,
-                                  &member, &capped, &err);
+    int ret = rf_member_from_tags(reported->id, reported->group, reported->addr, reported->replicas,
+                                  reported->state, &member, &capped, &err);
     if (ret == -ENOENT) {
-        (void)rf_member_table_remove(reconciler->table,
-                                     node->name); /* it may have had a group before */
+        remove_member(reconciler, source, reported->id); /* it may have had a group before */
+        return true;
+    }
+    if (ret == 0 && !takes_precedence(reconciler, source, member.id)) {
         return true;
     }
     struct rf_member before;
@@ -221,22 +242,22 @@ static bool put(struct rf_reconciler *reconciler, const struct rf_gossip_member 
                             rf_member_table_find(reconciler->table, member.id, &before) &&
                             before.state != RF_MEMBER_FAILED;
     if (ret == 0) {
-        read_placement_tags(reconciler, node, &member);
-        apply_check(reconciler, rf_gossip_member_tag(node, RF_CHECK_TAG), &member);
-        ret = rf_member_table_put(reconciler->table, &member, &err);
+        read_placement_tags(reconciler, reported, &member);
+        apply_check(reconciler, reported->is_unhealthy, &member);
+        ret = rf_member_table_put_from(reconciler->table, source, &member, &err);
     }
     if (ret == -ENOMEM) {
         return false;
     }
     if (ret < 0) {
-        refuse(reconciler, node->name, &err);
+        refuse(reconciler, source, reported->id, &err);
         return true;
     }
     if (capped) {
-        note_capped(reconciler, node->name, replicas);
+        note_capped(reconciler, reported->id, reported->replicas);
     }
     if (rf_member_is_in_ring(&member) && strcmp(member.group, RF_REGISTRY_GROUP) == 0) {
-        note_placement(reconciler, &member, rf_gossip_member_tag(node, RF_PLACEMENT_TAG));
+        note_placement(reconciler, &member, reported->default_placement);
     }
     if (has_failed) {
         rf_counter_add(&reconciler->counters.member_failures, 1);
@@ -249,41 +270,54 @@ void rf_reconciler_update_panic(struct rf_reconciler *reconciler)
     rf_member_table_update_panic(reconciler->table, log_panic, reconciler);
 }
 
-/* Returns false if memory was short. */
-static bool put_all(struct rf_reconciler *reconciler, const struct rf_gossip_members *members)
+/* Returns false if an allocation failed. */
+static bool put_all(struct rf_reconciler *reconciler, uint8_t source,
+                    const struct rf_source_event *event)
 {
     bool complete = true;
-    for (size_t i = 0; i < members->count; i++) {
-        complete = put(reconciler, &members->items[i]) && complete;
+    for (size_t i = 0; i < event->count; i++) {
+        complete = put(reconciler, source, &event->members[i]) && complete;
     }
     return complete;
 }
 
-bool rf_reconciler_apply(struct rf_reconciler *reconciler, enum rf_gossip_event_kind kind,
-                         const struct rf_gossip_members *members)
+static bool apply_snapshot(struct rf_reconciler *reconciler, uint8_t source,
+                           const struct rf_source_event *event)
 {
-    bool is_resync = kind == RF_GOSSIP_EVENT_RESYNC;
-    reconciler->wants_list = !is_resync && (reconciler->wants_list || reconciler->has_no_room);
-    reconciler->has_no_room &= !is_resync;
-    if (kind == RF_GOSSIP_EVENT_FORGOT) {
-        for (size_t i = 0; i < members->count; i++) {
-            (void)rf_member_table_remove(reconciler->table, members->items[i].name);
-        }
-        return true;
+    struct rf_reconciler_source *state = &reconciler->sources[source];
+    *state = (struct rf_reconciler_source){0};
+    rf_member_table_mark(reconciler->table);
+    bool complete = put_all(reconciler, source, event);
+    /* After a failed allocation, unlisted members stay until the next snapshot. */
+    if (complete) {
+        (void)rf_member_table_sweep_from(reconciler->table, source);
     }
-    if (is_resync) {
-        rf_member_table_mark(reconciler->table);
-    }
-    bool complete = put_all(reconciler, members);
-    /* A member that memory was short for keeps its old place until the next resync. */
-    if (is_resync && complete) {
-        (void)rf_member_table_sweep(reconciler->table);
-    }
-    if (is_resync && reconciler->has_no_room) { /* for whom there was none until others had gone */
-        reconciler->has_no_room = false;
-        complete = put_all(reconciler, members) && complete;
+    if (state->has_omissions) { /* they may fit now that others are gone */
+        state->has_omissions = false;
+        complete = put_all(reconciler, source, event) && complete;
     }
     return complete;
+}
+
+bool rf_reconciler_apply(struct rf_reconciler *reconciler, uint8_t source,
+                         const struct rf_source_event *event)
+{
+    RF_ASSERT(source < RF_RECONCILER_SOURCES_MAX);
+    for (size_t i = 0; i < RF_RECONCILER_SOURCES_MAX; i++) {
+        reconciler->sources[i].wants_snapshot |= reconciler->sources[i].has_omissions;
+    }
+    switch (event->kind) {
+    case RF_SOURCE_UPSERT:
+        return put_all(reconciler, source, event);
+    case RF_SOURCE_SNAPSHOT:
+        return apply_snapshot(reconciler, source, event);
+    case RF_SOURCE_REMOVE:
+        for (size_t i = 0; i < event->count; i++) {
+            remove_member(reconciler, source, event->members[i].id);
+        }
+        break;
+    }
+    return true;
 }
 
 /* `before` is NULL for a new group. Not limited by may_log: these lines are not repeated later. */

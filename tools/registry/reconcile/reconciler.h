@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * reconciler.h - from what gossip says about members to the member table of the next catalog.
+ * reconciler.h - applies the events of all sources to the member table of the next catalog.
  *
- * Whatever a node gossips, only its own place in the member table depends on it: a member whose
- * tags make no sense is left out (also if it was in before, so that the catalog depends on what is
- * gossiped now and not on history), counted, and logged once for each reason. A member without a
- * `group` is an ordinary node of the cluster that offers no service.
+ * The table depends on what the sources currently report, never on the order of their events. An
+ * invalid member is left out, even if an earlier version of it was valid; it is counted, and logged
+ * once per reason. If several sources report the same id, the one with the lowest index wins.
  */
 #ifndef RF_TOOLS_REGISTRY_RECONCILE_RECONCILER_H
 #define RF_TOOLS_REGISTRY_RECONCILE_RECONCILER_H
@@ -16,9 +15,10 @@
 #include "core/base/log.h"
 #include "core/catalog/catalog.h"
 #include "core/metrics/counters.h"
-#include "gossip/gossip.h"
+#include "tools/registry/source/source.h"
 
 enum {
+    RF_RECONCILER_SOURCES_MAX = 4,
     /* Remembered (member, reason) pairs that have been logged: 32 KiB. Where two fall on the same
      * place the later one wins, so at worst a line is logged again. */
     RF_RECONCILER_TOLD_COUNT = 4096,
@@ -41,6 +41,13 @@ enum { RF_RECONCILER_COUNTERS_COUNT = RF_COUNTERS_COUNT(RF_RECONCILER_COUNTERS) 
 
 extern const struct rf_counter_info rf_reconciler_counters_info[RF_RECONCILER_COUNTERS_COUNT];
 
+struct rf_reconciler_source {
+    /* Since its last snapshot, a member was left out because of a limit or of another source. */
+    bool has_omissions;
+    /* The table has changed since, so a snapshot might admit that member. */
+    bool wants_snapshot;
+};
+
 /* Caller's storage, cache-line aligned, zeroed but for the first three. Threads: the publisher's;
  * the counters may be read by any. */
 struct rf_reconciler {
@@ -53,19 +60,19 @@ struct rf_reconciler {
 
     uint64_t minute;      /* of the monotonic clock */
     uint32_t lines_count; /* in it */
-    bool has_no_room;     /* since the last list somebody was refused for a limit */
-    bool wants_list;      /* since then something has changed: there may be room now */
+    struct rf_reconciler_source sources[RF_RECONCILER_SOURCES_MAX];
 };
 
 /*
- * Brings the member table up to what the event says; nothing is committed.
+ * Applies an event of the source with index `source`, without committing. A removal or a snapshot
+ * affects only the members of that source.
  *
- * Returns false if memory was short: the member table may lack a change, and an event of kind
- * RF_GOSSIP_EVENT_RESYNC with the whole list, applied later, mends it. So it does if `wants_list`
- * is set: members that there was no room for are not announced again when there is.
+ * Returns false if an allocation failed. The table may then lack a change until a snapshot of the
+ * source is applied. The caller should also fetch one from each source that has `wants_snapshot`
+ * set, since sources do not repeat the members that were left out.
  */
-bool rf_reconciler_apply(struct rf_reconciler *reconciler, enum rf_gossip_event_kind kind,
-                         const struct rf_gossip_members *members);
+bool rf_reconciler_apply(struct rf_reconciler *reconciler, uint8_t source,
+                         const struct rf_source_event *event);
 
 /* Updates the panic mode of changed groups. Call it before each commit. */
 void rf_reconciler_update_panic(struct rf_reconciler *reconciler);

@@ -4,7 +4,6 @@
 #include <errno.h>
 #include <poll.h>
 #include <pthread.h>
-#include <signal.h>
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdlib.h>
@@ -16,22 +15,27 @@
 #include "core/base/clock.h"
 #include "core/catalog/catalog.h"
 #include "tools/registry/reconcile/reconciler.h"
-#include "tools/registry/source/gossip_metrics.h"
 
 enum {
-    RECLAIM_INTERVAL_MS = 5,  /* readers leave their sections within microseconds */
-    RETRY_INTERVAL_MS = 1000, /* memory was short */
-    ROOM_INTERVAL_MS = 10000, /* members were refused for a limit */
-    METRICS_INTERVAL_MS = 1000,
-    CUT_OFF_MS_MAX = 5 * 60 * 1000, /* what was so before is given out for no longer */
+    RECLAIM_INTERVAL_MS = 5,       /* readers leave their sections within microseconds */
+    RETRY_INTERVAL_MS = 1000,      /* after a failed allocation */
+    OMISSIONS_INTERVAL_MS = 10000, /* between snapshots that might admit omitted members */
+    TICK_INTERVAL_MS = 1000,
+    STALE_MS_MAX = 5 * 60 * 1000, /* stale data is served for this long */
 
-    /* A publication follows after so many events at the latest, however fast more arrive: as many
-     * as gossip queues. */
-    EVENTS_PER_CATALOG_MAX = RF_GOSSIP_EVENTS_MAX,
+    /* Per source, so that a steady stream of events cannot postpone a publication. */
+    EVENTS_PER_CATALOG_MAX = 4096,
 
-    /* The ring of a group with more points is made by a thread of its own: here it would keep the
-     * news of all other groups for more than some 30 ms. */
+    /* Larger rings are built on a helper thread. Here they would delay all other groups by more
+     * than about 30 ms. */
     LARGE_POINTS = 256 * 1024,
+};
+
+struct input {
+    struct rf_source *source; /* borrowed */
+    bool is_incomplete;       /* an event was lost: a snapshot is needed */
+    uint64_t retry_at_ns;     /* earliest time of that snapshot */
+    uint64_t omissions_at_ns; /* earliest time of a snapshot for omitted members */
 };
 
 struct rf_reconciler_thread {
@@ -39,109 +43,138 @@ struct rf_reconciler_thread {
     struct rf_reconciler reconciler;
     struct rf_history history;
     struct rf_status_snapshot *board;
-    struct rf_gossip_metrics metrics;
-    uint64_t metrics_at_ns;   /* when they are copied again */
-    struct rf_gossip *gossip; /* borrowed; NULL: not running */
-    bool has_joined;          /* as RF_GOSSIP_EVENT_JOINED says */
-    uint64_t cut_off_ns;      /* as events say */
+    struct input inputs[RF_RECONCILER_SOURCES_MAX];
+    uint8_t inputs_count; /* 0: the thread is not running */
+    uint64_t tick_at_ns;
+    bool is_synced; /* all sources have delivered their initial members */
     pthread_t thread;
     int stop_fd;
     atomic_bool has_members;
     _Atomic(uint64_t) moved_ns;
-    pthread_mutex_t notify_lock; /* held while notify runs, once for each catalog */
+    pthread_mutex_t notify_lock; /* held while `notify` runs */
     void (*notify)(void *context);
     void *notify_context;
-    bool is_incomplete;           /* memory was short: the whole list is wanted */
-    uint64_t list_at_ns;          /* it is not taken before */
-    uint64_t room_at_ns;          /* nor is it to look whether there is room now */
-    bool is_commit_wanted;        /* the member table may have changes that are not in a catalog */
-    uint64_t commit_at_ns;        /* memory was short: no catalog is tried before */
+    bool is_commit_wanted;        /* the member table may have unpublished changes */
+    uint64_t commit_at_ns;        /* earliest retry of a failed commit */
     bool is_retired;              /* a retired catalog waits for its readers */
-    struct rf_large_group *large; /* is being made; NULL: none is */
+    struct rf_large_group *large; /* being built, or NULL */
     pthread_t large_thread;
-    int large_fd;         /* readable when it is made */
-    uint64_t large_at_ns; /* memory was short: none is taken before */
-    uint64_t trim_at_ns;  /* 0: nothing was published since the last time */
+    int large_fd;         /* readable when it is built */
+    uint64_t large_at_ns; /* earliest retry of a failed build */
+    uint64_t trim_at_ns;  /* 0: nothing was published since the last trim */
 };
 
-static void take_whole_list(struct rf_reconciler_thread *thread)
+/* ---- sources ---- */
+
+static void apply_event(struct rf_reconciler_thread *thread, uint8_t index,
+                        const struct rf_source_event *event)
 {
-    struct rf_gossip_members *members = NULL;
-    uint64_t now_ns = rf_clock_ns();
-    uint64_t list_at_ns = thread->is_incomplete ? thread->list_at_ns : thread->room_at_ns;
-    if (now_ns < list_at_ns) {
-        return;
+    if (!rf_reconciler_apply(&thread->reconciler, index, event)) {
+        thread->inputs[index].is_incomplete = true;
+    } else if (event->kind == RF_SOURCE_SNAPSHOT) {
+        thread->inputs[index].is_incomplete = false;
     }
-    thread->list_at_ns = now_ns + RETRY_INTERVAL_MS * RF_MS;
-    thread->room_at_ns = now_ns + ROOM_INTERVAL_MS * RF_MS;
-    if (rf_gossip_members(thread->gossip, &members) < 0) {
-        return; /* it is tried again */
-    }
-    thread->is_incomplete =
-        !rf_reconciler_apply(&thread->reconciler, RF_GOSSIP_EVENT_RESYNC, members);
     thread->is_commit_wanted = true;
-    rf_gossip_members_free(members);
 }
 
-static enum rf_cluster_state current_cluster_state(const struct rf_reconciler_thread *thread)
+static void take_events(struct rf_reconciler_thread *thread, uint8_t index)
 {
-    if (thread->cut_off_ns != 0) {
-        return rf_clock_boot_ns() - thread->cut_off_ns < CUT_OFF_MS_MAX * RF_MS
-                   ? RF_CLUSTER_ISOLATED
-                   : RF_CLUSTER_UNAVAILABLE;
-    }
-    return thread->has_joined ? RF_CLUSTER_CONNECTED : RF_CLUSTER_JOINING;
-}
-
-static void look_at_cluster_state(struct rf_reconciler_thread *thread)
-{
-    static const char *const texts[] = {
-        [RF_CLUSTER_CONNECTED] = "clients get current answers",
-        [RF_CLUSTER_JOINING] = "groups that are not known here are unavailable",
-        [RF_CLUSTER_ISOLATED] =
-            ("hardly any member answers this registry: for five minutes clients get "
-             "what was so before, marked as stale"),
-        [RF_CLUSTER_UNAVAILABLE] =
-            "still hardly any member answers: clients get no answers here any more",
-    };
-    const enum rf_cluster_state cluster_state = current_cluster_state(thread);
-    if (rf_member_table_set_cluster_state(thread->reconciler.table, cluster_state)) {
-        rf_log(&thread->reconciler.log,
-               cluster_state == RF_CLUSTER_CONNECTED ? RF_LOG_INFO : RF_LOG_WARN,
-               "cluster_state=%s text=\"%s\"", rf_cluster_state_name(cluster_state),
-               texts[cluster_state]);
-        thread->is_commit_wanted = true;
-    }
-}
-
-static void take_events(struct rf_reconciler_thread *thread)
-{
+    struct input *input = &thread->inputs[index];
     for (int i = 0; i < EVENTS_PER_CATALOG_MAX; i++) {
-        struct rf_gossip_event *event = rf_gossip_event_next(thread->gossip);
-        if (event == NULL) {
+        struct rf_source_event event;
+        const int ret = input->source->next(input->source, &event);
+        if (ret == 0) {
             return;
         }
-        if (!rf_reconciler_apply(&thread->reconciler, event->kind, &event->members)) {
-            thread->is_incomplete = true;
-        } else if (event->kind == RF_GOSSIP_EVENT_RESYNC) {
-            thread->is_incomplete = false;
+        if (ret < 0) {
+            input->is_incomplete = true;
+        } else {
+            apply_event(thread, index, &event);
         }
-        thread->has_joined |= event->kind == RF_GOSSIP_EVENT_JOINED;
-        thread->cut_off_ns = event->cut_off_ns;
-        if (event->kind == RF_GOSSIP_EVENT_NAME_LOST) {
-            (void)kill(getpid(), RF_SIGNAL_NAME_LOST); /* one may always signal oneself */
-        }
-        thread->is_commit_wanted = true;
-        rf_gossip_event_free(event);
     }
 }
+
+static void take_snapshot_if_due(struct rf_reconciler_thread *thread, uint8_t index)
+{
+    struct input *input = &thread->inputs[index];
+    if (!input->is_incomplete && !thread->reconciler.sources[index].wants_snapshot) {
+        return;
+    }
+    const uint64_t now_ns = rf_clock_ns();
+    if (now_ns < (input->is_incomplete ? input->retry_at_ns : input->omissions_at_ns)) {
+        return;
+    }
+    input->retry_at_ns = now_ns + RETRY_INTERVAL_MS * RF_MS;
+    input->omissions_at_ns = now_ns + OMISSIONS_INTERVAL_MS * RF_MS;
+    struct rf_source_event event;
+    if (input->source->snapshot(input->source, &event) == 0) {
+        apply_event(thread, index, &event);
+    }
+}
+
+static void tick_sources(struct rf_reconciler_thread *thread)
+{
+    const uint64_t now_ns = rf_clock_ns();
+    if (now_ns < thread->tick_at_ns) {
+        return;
+    }
+    thread->tick_at_ns = now_ns + TICK_INTERVAL_MS * RF_MS;
+    for (uint8_t i = 0; i < thread->inputs_count; i++) {
+        struct rf_source *source = thread->inputs[i].source;
+        if (source->tick != NULL) {
+            source->tick(source);
+        }
+    }
+}
+
+/* The freshness of the least fresh source. */
+static struct rf_source_freshness combined_freshness(const struct rf_reconciler_thread *thread)
+{
+    struct rf_source_freshness all = {.is_synced = true};
+    for (uint8_t i = 0; i < thread->inputs_count; i++) {
+        const struct rf_source *source = thread->inputs[i].source;
+        const struct rf_source_freshness one = source->freshness(source);
+        all.is_synced &= one.is_synced;
+        if (one.stale_since_ns != 0 &&
+            (all.stale_since_ns == 0 || one.stale_since_ns < all.stale_since_ns)) {
+            all.stale_since_ns = one.stale_since_ns;
+        }
+    }
+    return all;
+}
+
+static void update_cluster_state(struct rf_reconciler_thread *thread)
+{
+    static const char *const texts[] = {
+        [RF_CLUSTER_CONNECTED] = "serving current data",
+        [RF_CLUSTER_JOINING] =
+            "lookups of unknown groups are unavailable until the registry has joined",
+        [RF_CLUSTER_ISOLATED] = "few members respond: serving stale data for up to five minutes",
+        [RF_CLUSTER_UNAVAILABLE] = "isolated for five minutes: lookups now fail on this registry",
+    };
+    const struct rf_source_freshness freshness = combined_freshness(thread);
+    thread->is_synced |= freshness.is_synced;
+    enum rf_cluster_state state = thread->is_synced ? RF_CLUSTER_CONNECTED : RF_CLUSTER_JOINING;
+    if (freshness.stale_since_ns != 0) {
+        const bool is_expired =
+            rf_clock_boot_ns() - freshness.stale_since_ns >= STALE_MS_MAX * RF_MS;
+        state = is_expired ? RF_CLUSTER_UNAVAILABLE : RF_CLUSTER_ISOLATED;
+    }
+    if (rf_member_table_set_cluster_state(thread->reconciler.table, state)) {
+        rf_log(&thread->reconciler.log, state == RF_CLUSTER_CONNECTED ? RF_LOG_INFO : RF_LOG_WARN,
+               "cluster_state=%s text=\"%s\"", rf_cluster_state_name(state), texts[state]);
+        thread->is_commit_wanted = true;
+    }
+}
+
+/* ---- publishing ---- */
 
 static void log_failure(const struct rf_reconciler_thread *thread, const char *what,
                         const struct rf_error *err)
 {
     rf_log(&thread->reconciler.log, RF_LOG_ERROR,
-           "catalog_%s error=\"%s\" text=\"clients get older answers; the next try is in %d ms\"",
-           what, err->text, RETRY_INTERVAL_MS);
+           "catalog_%s error=\"%s\" text=\"serving the previous catalog; retrying in %d ms\"", what,
+           err->text, RETRY_INTERVAL_MS);
 }
 
 static void publish_catalog(struct rf_reconciler_thread *thread)
@@ -197,11 +230,11 @@ static void begin_large(struct rf_reconciler_thread *thread)
         return;
     }
     if (pthread_create(&thread->large_thread, NULL, make_large, thread) != 0) {
-        (void)make_large(thread); /* others have to wait, then */
+        (void)make_large(thread); /* build it here, which delays other groups */
         thread->large_thread = pthread_self();
         return;
     }
-    (void)pthread_setname_np(thread->large_thread, "rf-large-group"); /* only a name */
+    (void)pthread_setname_np(thread->large_thread, "rf-large-group"); /* cosmetic */
 }
 
 static void end_large(struct rf_reconciler_thread *thread)
@@ -222,15 +255,6 @@ static void end_large(struct rf_reconciler_thread *thread)
     thread->is_commit_wanted = true;
 }
 
-static void copy_metrics(struct rf_reconciler_thread *thread)
-{
-    uint64_t now_ns = rf_clock_ns();
-    if (now_ns >= thread->metrics_at_ns) {
-        thread->metrics_at_ns = now_ns + METRICS_INTERVAL_MS * RF_MS;
-        rf_gossip_metrics_copy(&thread->metrics, thread->gossip);
-    }
-}
-
 /* mimalloc returns freed memory to the kernel only during later allocations, which an idle registry
  * does not make. Weak: builds with a sanitizer, and the tests, have another allocator. */
 __attribute__((weak, visibility("default"))) void mi_collect(bool force);
@@ -246,77 +270,73 @@ static void trim(struct rf_reconciler_thread *thread)
     }
 }
 
-static int poll_timeout_ms(const struct rf_reconciler_thread *thread)
-{
-    if (thread->is_retired) {
-        return RECLAIM_INTERVAL_MS;
-    }
-    return thread->is_incomplete || thread->is_commit_wanted ? RETRY_INTERVAL_MS
-                                                             : METRICS_INTERVAL_MS;
-}
-
 static void *run(void *context)
 {
+    enum { STOP, LARGE, SOURCES };
     struct rf_reconciler_thread *thread = context;
-    struct pollfd fds[] = {
-        {.fd = rf_gossip_event_fd(thread->gossip), .events = POLLIN},
-        {.fd = thread->stop_fd, .events = POLLIN},
-        {.fd = thread->large_fd, .events = POLLIN},
+    struct pollfd fds[SOURCES + RF_RECONCILER_SOURCES_MAX] = {
+        [STOP] = {.fd = thread->stop_fd, .events = POLLIN},
+        [LARGE] = {.fd = thread->large_fd, .events = POLLIN},
     };
+    for (uint8_t i = 0; i < thread->inputs_count; i++) {
+        fds[SOURCES + i] = (struct pollfd){.fd = thread->inputs[i].source->fd, .events = POLLIN};
+    }
     for (;;) {
-        int ready = poll(fds, sizeof(fds) / sizeof(fds[0]), poll_timeout_ms(thread));
+        int ready = poll(fds, SOURCES + (nfds_t)thread->inputs_count,
+                         thread->is_retired ? RECLAIM_INTERVAL_MS : TICK_INTERVAL_MS);
         RF_ASSERT(ready >= 0 || errno == EINTR || errno == ENOMEM);
-        if (ready > 0 && (fds[1].revents & POLLIN) != 0) {
+        if (ready > 0 && (fds[STOP].revents & POLLIN) != 0) {
             return NULL;
         }
-        if (ready > 0 && (fds[2].revents & POLLIN) != 0) {
+        if (ready > 0 && (fds[LARGE].revents & POLLIN) != 0) {
             end_large(thread);
         }
-        take_events(thread);
-        look_at_cluster_state(thread);
-        copy_metrics(thread);
-        if (thread->is_incomplete || thread->reconciler.wants_list) {
-            take_whole_list(thread);
+        for (uint8_t i = 0; i < thread->inputs_count; i++) {
+            take_events(thread, i);
         }
+        for (uint8_t i = 0; i < thread->inputs_count; i++) {
+            take_snapshot_if_due(thread, i);
+        }
+        update_cluster_state(thread);
         rf_reconciler_update_panic(&thread->reconciler);
         if (thread->is_commit_wanted && rf_clock_ns() >= thread->commit_at_ns) {
             publish_catalog(thread);
         }
         thread->is_retired = rf_publisher_reclaim(&thread->publisher);
-        begin_large(thread); /* in the memory of the ring that was just freed */
+        begin_large(thread); /* reuses the memory of the ring that was just freed */
         trim(thread);
-        if (thread->has_joined && !thread->is_commit_wanted && thread->large == NULL) {
+        tick_sources(thread);
+        if (thread->is_synced && !thread->is_commit_wanted && thread->large == NULL) {
             atomic_store(&thread->has_members, true);
         }
         atomic_store(&thread->moved_ns, rf_clock_ns());
     }
 }
 
-int rf_reconciler_thread_new(struct rf_placement_spec default_spec, bool is_to_join,
+int rf_reconciler_thread_new(struct rf_placement_spec default_spec, bool waits_for_sync,
                              const struct rf_log *log, struct rf_reconciler_thread **ret_thread,
                              struct rf_error *err)
 {
     /* The catalog's readers rely on cache-line alignment of what ck embeds. */
     struct rf_reconciler_thread *thread = NULL;
     if (posix_memalign((void **)&thread, 64, sizeof(*thread)) != 0) {
-        return rf_error_set(err, -ENOMEM, "publisher: out of memory");
+        return rf_error_set(err, -ENOMEM, "reconciler: out of memory");
     }
     memset(thread, 0, sizeof(*thread));
     thread->reconciler.log = *log;
     thread->reconciler.default_spec = default_spec;
-    rf_gossip_metrics_init(&thread->metrics);
     (void)pthread_mutex_init(&thread->notify_lock, NULL); /* cannot fail with default attributes */
     struct rf_catalog *first = NULL;
     int ret;
     thread->large_fd = -1;
     thread->stop_fd = eventfd(0, EFD_CLOEXEC);
     if (thread->stop_fd < 0) {
-        ret = rf_error_set(err, -errno, "publisher: eventfd: %s", strerror(errno));
+        ret = rf_error_set(err, -errno, "reconciler: eventfd: %s", strerror(errno));
         goto fail;
     }
     thread->large_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (thread->large_fd < 0) {
-        ret = rf_error_set(err, -errno, "publisher: eventfd: %s", strerror(errno));
+        ret = rf_error_set(err, -errno, "reconciler: eventfd: %s", strerror(errno));
         goto fail;
     }
     ret = rf_member_table_new(default_spec, &thread->reconciler.table, err);
@@ -326,12 +346,12 @@ int rf_reconciler_thread_new(struct rf_placement_spec default_spec, bool is_to_j
     rf_member_table_set_large(thread->reconciler.table, LARGE_POINTS);
     thread->board = rf_status_snapshot_new();
     if (thread->board == NULL) {
-        ret = rf_error_set(err, -ENOMEM, "publisher: out of memory");
+        ret = rf_error_set(err, -ENOMEM, "reconciler: out of memory");
         goto fail;
     }
-    thread->has_joined = !is_to_join;
-    (void)rf_member_table_set_cluster_state(thread->reconciler.table,
-                                            current_cluster_state(thread));
+    thread->is_synced = !waits_for_sync;
+    (void)rf_member_table_set_cluster_state(
+        thread->reconciler.table, waits_for_sync ? RF_CLUSTER_JOINING : RF_CLUSTER_CONNECTED);
     ret = rf_member_table_commit(thread->reconciler.table, &first, err);
     if (ret < 0) {
         goto fail;
@@ -345,7 +365,7 @@ fail:
     rf_status_snapshot_free(thread->board);
     rf_member_table_free(thread->reconciler.table);
     if (thread->stop_fd >= 0) {
-        (void)close(thread->stop_fd); /* an eventfd has nothing to lose */
+        (void)close(thread->stop_fd);
     }
     if (thread->large_fd >= 0) {
         (void)close(thread->large_fd);
@@ -359,12 +379,6 @@ struct rf_counters_view rf_reconciler_thread_counters(const struct rf_reconciler
     return (struct rf_counters_view){.info = rf_reconciler_counters_info,
                                      .counters = &thread->reconciler.counters,
                                      .count = RF_RECONCILER_COUNTERS_COUNT};
-}
-
-struct rf_counters_view
-rf_reconciler_thread_gossip_counters(const struct rf_reconciler_thread *thread)
-{
-    return rf_gossip_metrics_view(&thread->metrics);
 }
 
 struct rf_publisher *rf_reconciler_thread_publisher(struct rf_reconciler_thread *thread)
@@ -386,17 +400,21 @@ void rf_reconciler_thread_set_notify(struct rf_reconciler_thread *thread,
     (void)pthread_mutex_unlock(&thread->notify_lock);
 }
 
-int rf_reconciler_thread_start(struct rf_reconciler_thread *thread, struct rf_gossip *gossip,
+int rf_reconciler_thread_start(struct rf_reconciler_thread *thread,
+                               struct rf_source *const *sources, size_t sources_count,
                                struct rf_error *err)
 {
-    RF_ASSERT(thread->gossip == NULL);
-    thread->gossip = gossip;
+    RF_ASSERT(thread->inputs_count == 0);
+    RF_ASSERT(sources_count >= 1 && sources_count <= RF_RECONCILER_SOURCES_MAX);
+    for (size_t i = 0; i < sources_count; i++) {
+        thread->inputs[thread->inputs_count++] = (struct input){.source = sources[i]};
+    }
     int code = pthread_create(&thread->thread, NULL, run, thread);
     if (code != 0) {
-        thread->gossip = NULL;
-        return rf_error_set(err, -code, "publisher thread: %s", strerror(code));
+        thread->inputs_count = 0;
+        return rf_error_set(err, -code, "reconciler thread: %s", strerror(code));
     }
-    (void)pthread_setname_np(thread->thread, "rf-reconciler"); /* only a name */
+    (void)pthread_setname_np(thread->thread, "rf-reconciler"); /* cosmetic */
     return 0;
 }
 
@@ -412,14 +430,14 @@ uint64_t rf_reconciler_thread_moved_ns(struct rf_reconciler_thread *thread)
 
 void rf_reconciler_thread_stop(struct rf_reconciler_thread *thread)
 {
-    if (thread->gossip == NULL) {
+    if (thread->inputs_count == 0) {
         return;
     }
     int ret = eventfd_write(thread->stop_fd, 1);
     RF_ASSERT(ret == 0);
     ret = pthread_join(thread->thread, NULL);
     RF_ASSERT(ret == 0);
-    thread->gossip = NULL;
+    thread->inputs_count = 0;
 }
 
 void rf_reconciler_thread_free(struct rf_reconciler_thread *thread)
@@ -429,8 +447,8 @@ void rf_reconciler_thread_free(struct rf_reconciler_thread *thread)
     }
     rf_reconciler_thread_stop(thread);
     if (thread->large != NULL) {
-        /* Another thread uses it, and may need seconds: the end must not wait for that. Without a
-         * thread of its own the group was made by ours, which has been joined. */
+        /* The helper thread still uses it and may take seconds, which must not delay the exit. If
+         * no helper could be created, the group was built by the thread joined above. */
         if (!pthread_equal(thread->large_thread, thread->thread)) {
             (void)pthread_detach(thread->large_thread); /* it was not joined, so this cannot fail */
         }
@@ -440,7 +458,7 @@ void rf_reconciler_thread_free(struct rf_reconciler_thread *thread)
     rf_status_snapshot_free(thread->board);
     rf_member_table_free(thread->reconciler.table);
     (void)pthread_mutex_destroy(&thread->notify_lock);
-    (void)close(thread->stop_fd); /* an eventfd has nothing to lose */
+    (void)close(thread->stop_fd);
     (void)close(thread->large_fd);
     free(thread);
 }

@@ -10,6 +10,8 @@
 
 #include <cmocka.h>
 
+#include "tools/registry/source/gossip.h"
+
 enum { TRACE_SIZE = 4096, TAGS_MAX = 3 };
 
 /* The state, unless the member's health decides whether it is in the ring. */
@@ -68,6 +70,20 @@ static int teardown(void **state)
     return 0;
 }
 
+static bool apply_nodes(struct fixture *fixture, uint8_t source, enum rf_source_event_kind kind,
+                        const struct rf_gossip_members *nodes)
+{
+    struct rf_source_member *members = calloc(nodes->count + 1, sizeof(*members));
+    assert_non_null(members);
+    for (size_t i = 0; i < nodes->count; i++) {
+        members[i] = rf_gossip_source_member(&nodes->items[i]);
+    }
+    const struct rf_source_event event = {kind, members, nodes->count};
+    const bool is_complete = rf_reconciler_apply(&fixture->reconciler, source, &event);
+    free(members);
+    return is_complete;
+}
+
 /* A node with the tags that are not NULL. */
 struct node {
     const char *name;
@@ -77,8 +93,8 @@ struct node {
     enum rf_member_state state;
 };
 
-static void apply(struct fixture *fixture, enum rf_gossip_event_kind kind, const struct node *nodes,
-                  size_t count)
+static void apply_from(struct fixture *fixture, uint8_t source, enum rf_source_event_kind kind,
+                       const struct node *nodes, size_t count)
 {
     struct rf_gossip_member *items = calloc(count + 1, sizeof(*items));
     struct rf_gossip_tag(*tags)[TAGS_MAX] = calloc(count + 1, sizeof(*tags));
@@ -97,14 +113,20 @@ static void apply(struct fixture *fixture, enum rf_gossip_event_kind kind, const
         }
     }
     const struct rf_gossip_members members = {.count = count, .items = items};
-    assert_true(rf_reconciler_apply(&fixture->reconciler, kind, &members));
+    assert_true(apply_nodes(fixture, source, kind, &members));
     free(items);
     free(tags);
 }
 
+static void apply(struct fixture *fixture, enum rf_source_event_kind kind, const struct node *nodes,
+                  size_t count)
+{
+    apply_from(fixture, 0, kind, nodes, count);
+}
+
 static void see(struct fixture *fixture, struct node node)
 {
-    apply(fixture, RF_GOSSIP_EVENT_MEMBER, &node, 1);
+    apply(fixture, RF_SOURCE_UPSERT, &node, 1);
 }
 
 /* "GROUP: ID ADDR REPLICAS STATE; ..." of all groups, as the next catalog has them. */
@@ -153,7 +175,7 @@ static void bad_tags_of_a_placement_count_as_absent_and_are_logged_once(void **s
         const struct rf_gossip_members members = {.count = 1, .items = &node};
         char wanted[64];
         fixture->log[0] = '\0';
-        assert_true(rf_reconciler_apply(&fixture->reconciler, RF_GOSSIP_EVENT_MEMBER, &members));
+        assert_true(apply_nodes(fixture, 0, RF_SOURCE_UPSERT, &members));
         (void)snprintf(wanted, sizeof(wanted), "web: a h:1 %s alive; ", row[3]);
         assert_string_equal(member_table_text(fixture), wanted);
         assert_int_equal(strstr(fixture->log, row[4]) != NULL, i % 2 == 0);
@@ -171,7 +193,7 @@ static char *notes_after(struct fixture *fixture, struct node node, const char *
     const struct rf_gossip_members members = {.count = 1, .items = &item};
     member_table_text(fixture);
     struct rf_catalog *before = fixture->catalog;
-    assert_true(rf_reconciler_apply(&fixture->reconciler, RF_GOSSIP_EVENT_MEMBER, &members));
+    assert_true(apply_nodes(fixture, 0, RF_SOURCE_UPSERT, &members));
     assert_int_equal(rf_member_table_commit(fixture->reconciler.table, &fixture->catalog, NULL), 0);
     fixture->log[0] = '\0';
     rf_reconciler_note_placements(&fixture->reconciler, before, fixture->catalog);
@@ -237,7 +259,7 @@ static void see_checked(struct fixture *fixture, const char *id, char kind)
     node.state = strchr("lL", kind) != NULL ? RF_MEMBER_LEAVING : node.state;
     node.state = strchr("fF", kind) != NULL ? RF_MEMBER_FAILED : node.state;
     const struct rf_gossip_members members = {.count = 1, .items = &node};
-    assert_true(rf_reconciler_apply(&fixture->reconciler, RF_GOSSIP_EVENT_MEMBER, &members));
+    assert_true(apply_nodes(fixture, 0, RF_SOURCE_UPSERT, &members));
     rf_reconciler_update_panic(&fixture->reconciler);
 }
 
@@ -275,7 +297,7 @@ static void a_group_is_panic_once_when_its_healthy_member_is_forgotten(void **st
     see_checked(fixture, "b", 'A');
     member_table_text(fixture);
     assert_string_equal(fixture->log, "member_unhealthy id='b' group='web'\n");
-    apply(fixture, RF_GOSSIP_EVENT_FORGOT, &(struct node){.name = "a"}, 1);
+    apply(fixture, RF_SOURCE_REMOVE, &(struct node){.name = "a"}, 1);
     for (int i = 0; i < 2; i++) {
         see_checked(fixture, "b", 'A');
         assert_string_equal(member_table_text(fixture), "web: b h:1 5 panic; ");
@@ -326,7 +348,7 @@ static void each_failure_of_a_member_is_counted_once_and_it_keeps_its_place(void
         see(fixture, a); /* once more, it is no news */
         assert_string_equal(member_table_text(fixture), "web: a 10.0.0.1:80 10 failed; ");
         a.state = RF_MEMBER_ALIVE;
-        apply(fixture, RF_GOSSIP_EVENT_RESYNC, &a, 1);
+        apply(fixture, RF_SOURCE_SNAPSHOT, &a, 1);
         assert_string_equal(member_table_text(fixture), "web: a 10.0.0.1:80 10 alive; ");
         assert_true(fixture->catalog->digest == digest);
         assert_int_equal(rf_counter_get(&fixture->reconciler.counters.member_failures), i);
@@ -341,7 +363,7 @@ static void a_member_that_has_failed_before_it_was_known_has_not_failed_now(void
     struct node a = {"a", "web", "10.0.0.1:80", "10", RF_MEMBER_FAILED};
     for (int i = 0; i < 3; i++) {
         see(fixture, a);
-        apply(fixture, RF_GOSSIP_EVENT_FORGOT, &a, 1);
+        apply(fixture, RF_SOURCE_REMOVE, &a, 1);
     }
     a.state = RF_MEMBER_ALIVE;
     see(fixture, a);
@@ -366,7 +388,7 @@ static void reconciler_follows_a_member_through_its_states(void **state)
     a.group = "db";
     see(fixture, a);
     assert_string_equal(member_table_text(fixture), "db: a 10.0.0.1:81 1000 alive; ");
-    apply(fixture, RF_GOSSIP_EVENT_FORGOT, &a, 1);
+    apply(fixture, RF_SOURCE_REMOVE, &a, 1);
     assert_string_equal(member_table_text(fixture), "");
     assert_string_equal(fixture->log, "");
 }
@@ -402,7 +424,7 @@ static void reconciler_refuses_absurd_members_and_keeps_the_others(void **state)
     };
     const size_t count = sizeof(absurd) / sizeof(absurd[0]);
     see(fixture, (struct node){"good", "web", "10.0.0.1:80", "5", RF_MEMBER_ALIVE});
-    apply(fixture, RF_GOSSIP_EVENT_MEMBER, absurd, count);
+    apply(fixture, RF_SOURCE_UPSERT, absurd, count);
     assert_string_equal(member_table_text(fixture), "web: good 10.0.0.1:80 5 alive; ");
     assert_int_equal(rf_counter_get(&fixture->reconciler.counters.members_refused), count);
     assert_int_equal(fixture->lines_count, count);
@@ -480,11 +502,11 @@ static void reconciler_resync_forgets_who_is_not_on_the_list(void **state)
         {"b", "web", "10.0.0.2:80", "1", RF_MEMBER_LEFT},
         {"bad", "web", "10.0.0.5:80", "-1", RF_MEMBER_ALIVE},
     };
-    apply(fixture, RF_GOSSIP_EVENT_MEMBER, before, 3);
-    apply(fixture, RF_GOSSIP_EVENT_RESYNC, now, 3);
+    apply(fixture, RF_SOURCE_UPSERT, before, 3);
+    apply(fixture, RF_SOURCE_SNAPSHOT, now, 3);
     assert_string_equal(member_table_text(fixture), "db: d 10.0.0.4:80 1 alive; "
                                                     "web: b 10.0.0.2:80 1 left; ");
-    apply(fixture, RF_GOSSIP_EVENT_RESYNC, now, 0);
+    apply(fixture, RF_SOURCE_SNAPSHOT, now, 0);
     assert_string_equal(member_table_text(fixture), "");
 }
 
@@ -499,20 +521,20 @@ static void who_was_refused_for_a_limit_is_asked_for_when_there_may_be_room(void
     for (int i = 0; i <= FULL; i++) {
         (void)snprintf(names[i], sizeof(names[i]), "n%d", i);
         nodes[i] = (struct node){names[i], "web", "10.0.0.1:80", "65535", RF_MEMBER_ALIVE};
-        assert_false(fixture->reconciler.wants_list);
+        assert_false(fixture->reconciler.sources[0].wants_snapshot);
         see(fixture, nodes[i]);
     }
     assert_int_equal(rf_counter_get(&fixture->reconciler.counters.members_refused), 1);
     assert_false(rf_member_table_find(fixture->reconciler.table, names[FULL], &unused));
-    assert_false(fixture->reconciler.wants_list);
+    assert_false(fixture->reconciler.sources[0].wants_snapshot);
     nodes[0].state = RF_MEMBER_LEFT;
     see(fixture, nodes[0]);
-    assert_true(fixture->reconciler.wants_list);
-    apply(fixture, RF_GOSSIP_EVENT_RESYNC, nodes, FULL + 1);
+    assert_true(fixture->reconciler.sources[0].wants_snapshot);
+    apply(fixture, RF_SOURCE_SNAPSHOT, nodes, FULL + 1);
     assert_true(rf_member_table_find(fixture->reconciler.table, names[FULL], &unused));
-    assert_false(fixture->reconciler.wants_list);
+    assert_false(fixture->reconciler.sources[0].wants_snapshot);
     see(fixture, nodes[0]);
-    assert_false(fixture->reconciler.wants_list); /* all are in */
+    assert_false(fixture->reconciler.sources[0].wants_snapshot); /* all are in */
 
     struct node late = nodes[0];
     late.state = RF_MEMBER_ALIVE;
@@ -524,14 +546,58 @@ static void who_was_refused_for_a_limit_is_asked_for_when_there_may_be_room(void
         nodes[i] = nodes[i - 1];
         nodes[i - 1] = node;
     }
-    apply(fixture, RF_GOSSIP_EVENT_RESYNC, nodes, FULL + 1);
+    apply(fixture, RF_SOURCE_SNAPSHOT, nodes, FULL + 1);
     assert_true(rf_member_table_find(fixture->reconciler.table, late.name, &unused));
-    assert_false(fixture->reconciler.wants_list);
+    assert_false(fixture->reconciler.sources[0].wants_snapshot);
+}
+
+static void a_source_removes_only_its_own_members(void **state)
+{
+    struct fixture *fixture = *state;
+    const struct node a = {"a", "web", "a:1", "1", RF_MEMBER_ALIVE};
+    const struct node b = {"b", "web", "b:1", "1", RF_MEMBER_ALIVE};
+    apply_from(fixture, 0, RF_SOURCE_SNAPSHOT, &a, 1);
+    apply_from(fixture, 1, RF_SOURCE_SNAPSHOT, &b, 1);
+    apply_from(fixture, 0, RF_SOURCE_SNAPSHOT, &a, 1);
+    apply_from(fixture, 0, RF_SOURCE_REMOVE, &b, 1);
+    apply_from(fixture, 1, RF_SOURCE_REMOVE, &a, 1);
+    see(fixture, (struct node){.name = "b"});
+    see(fixture, (struct node){"b", "web", "b:2", "invalid", RF_MEMBER_ALIVE});
+    assert_string_equal(member_table_text(fixture), "web: a a:1 1 alive; web: b b:1 1 alive; ");
+
+    apply_from(fixture, 0, RF_SOURCE_SNAPSHOT, NULL, 0);
+    assert_string_equal(member_table_text(fixture), "web: b b:1 1 alive; ");
+    apply_from(fixture, 1, RF_SOURCE_SNAPSHOT, NULL, 0);
+    assert_string_equal(member_table_text(fixture), "");
+}
+
+static void the_first_source_wins_a_shared_id_in_either_order(void **state)
+{
+    struct fixture *fixture = *state;
+    const struct node nodes[] = {{"a", "web", "first:1", "1", RF_MEMBER_ALIVE},
+                                 {"a", "db", "second:1", "1", RF_MEMBER_ALIVE}};
+    for (uint8_t early = 0; early < 2; early++) {
+        const uint8_t late = early == 0 ? 1 : 0;
+        apply_from(fixture, early, RF_SOURCE_UPSERT, &nodes[early], 1);
+        apply_from(fixture, late, RF_SOURCE_UPSERT, &nodes[late], 1);
+        assert_string_equal(member_table_text(fixture), "web: a first:1 1 alive; ");
+        assert_false(fixture->reconciler.sources[1].wants_snapshot);
+
+        apply_from(fixture, 0, RF_SOURCE_REMOVE, &nodes[0], 1);
+        assert_true(fixture->reconciler.sources[1].wants_snapshot);
+        apply_from(fixture, 1, RF_SOURCE_SNAPSHOT, &nodes[1], 1);
+        assert_string_equal(member_table_text(fixture), "db: a second:1 1 alive; ");
+        assert_false(fixture->reconciler.sources[1].wants_snapshot);
+        apply_from(fixture, 1, RF_SOURCE_REMOVE, &nodes[1], 1);
+    }
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(a_source_removes_only_its_own_members, setup, teardown),
+        cmocka_unit_test_setup_teardown(the_first_source_wins_a_shared_id_in_either_order, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(bad_tags_of_a_placement_count_as_absent_and_are_logged_once,
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(light_members_and_placements_beside_go_are_logged_once,

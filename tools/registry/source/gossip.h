@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * gossip.h - the source of the members of the Serf cluster.
+ */
+#ifndef RF_TOOLS_REGISTRY_SOURCE_GOSSIP_H
+#define RF_TOOLS_REGISTRY_SOURCE_GOSSIP_H
+
+#include <signal.h>
+
+#include "gossip/gossip.h"
+#include "tools/registry/source/gossip_metrics.h"
+#include "tools/registry/source/source.h"
+
+/* Sent to this process when the node loses its name. Gossip has stopped, so the program should
+ * exit. Must be blocked in every thread; one thread waits for it. */
+enum { RF_SIGNAL_NAME_LOST = SIGUSR1 };
+
+struct rf_gossip_source {
+    struct rf_source source;
+    struct rf_gossip_metrics metrics; /* refreshed once a second; any thread may read them */
+
+    /* private */
+    struct rf_gossip *gossip;
+    struct rf_source_freshness freshness;
+    struct rf_gossip_event *event; /* the last event borrows from one of these two */
+    struct rf_gossip_members *list;
+    struct rf_source_member *members; /* of the last event: &single, or allocated */
+    struct rf_source_member single;
+};
+
+/* After this `metrics` may be read. The struct must not move. */
+void rf_gossip_source_init(struct rf_gossip_source *source);
+
+/* Makes `source` the consumer of `gossip`, which is borrowed and must have `has_consumer` set. */
+struct rf_source *rf_gossip_source_attach(struct rf_gossip_source *source,
+                                          struct rf_gossip *gossip);
+
+/* Call after the reconciler thread has stopped. Accepts a zeroed struct. */
+void rf_gossip_source_fini(struct rf_gossip_source *source);
+
+/* Maps a node's tags to a member, which borrows from `node`. */
+struct rf_source_member rf_gossip_source_member(const struct rf_gossip_member *node);
+
+#endif

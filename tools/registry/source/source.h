@@ -1,0 +1,75 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * source.h - the interface through which members reach the reconciler.
+ *
+ * A source reports which members exist and how current that knowledge is. It applies no policy:
+ * the reconciler validates members, enforces limits and builds the rings.
+ *
+ * A source does its I/O on a thread of its own and queues events. The reconciler thread polls the
+ * source's descriptor and calls the functions below, so an event crosses threads only once.
+ *
+ * To add a source, embed struct rf_source in its state and add it to the array that main.c passes
+ * to rf_reconciler_thread_start. gossip.c is an example.
+ */
+#ifndef RF_TOOLS_REGISTRY_SOURCE_SOURCE_H
+#define RF_TOOLS_REGISTRY_SOURCE_SOURCE_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "core/value/member.h"
+
+/* A member as its source describes it. The strings are not validated; all but `id` may be NULL. */
+struct rf_source_member {
+    const char *id;
+    enum rf_member_state state;
+    bool is_unhealthy;
+    const char *group; /* NULL: it offers no service, and stays out of the catalog */
+    const char *addr;
+    const char *replicas;
+    const char *weight;
+    const char *hash_key;
+    const char *placement;
+    const char *default_placement; /* registries only */
+};
+
+enum rf_source_event_kind {
+    RF_SOURCE_UPSERT,   /* these members are new or have changed */
+    RF_SOURCE_REMOVE,   /* these members are gone; only `id` is read */
+    RF_SOURCE_SNAPSHOT, /* all members of this source; replaces its earlier events */
+};
+
+/* Borrows from the source until the next call of `next` or `snapshot`. */
+struct rf_source_event {
+    enum rf_source_event_kind kind;
+    const struct rf_source_member *members;
+    size_t count;
+};
+
+/* How current a source's members are, as of the last event that `next` returned. */
+struct rf_source_freshness {
+    bool is_synced;          /* it has delivered its initial members; never reset */
+    uint64_t stale_since_ns; /* when it lost its upstream (rf_clock_boot_ns); 0: it is current */
+};
+
+/* Threads: the functions are called on the reconciler thread only. */
+struct rf_source {
+    /* Polls readable when `next` may have an event, or the freshness has changed. */
+    int fd;
+
+    /* Pops the next event without blocking. Returns 1, or 0 if there is none.
+     * Errors: -ENOMEM an event was lost; the reconciler then calls `snapshot`. */
+    int (*next)(struct rf_source *source, struct rf_source_event *ret_event);
+
+    /* Returns 0 and an RF_SOURCE_SNAPSHOT event. May wait briefly for the source's thread. After a
+     * negative code the reconciler tries again later. */
+    int (*snapshot)(struct rf_source *source, struct rf_source_event *ret_event);
+
+    struct rf_source_freshness (*freshness)(const struct rf_source *source);
+
+    /* Optional housekeeping. Called about once a second, after pending changes are published. */
+    void (*tick)(struct rf_source *source);
+};
+
+#endif
