@@ -75,8 +75,9 @@ static const struct cli_command commands[] = {
         .summary = "which groups there are",
         .help =
             "Prints each group with the number of its members that get keys (IN RING), that\n"
-            "are unhealthy, and that failed. -all adds groups without living members. In a pipe\n"
-            "all groups are printed: NAME, MEMBERS, IN RING, VERSION, DIGEST and PLACEMENT.",
+            "are unhealthy, and that failed. -all adds groups without living members.\n"
+            "In a pipe all groups are printed, with the columns\n"
+            "NAME, MEMBERS, IN RING, VERSION, DIGEST and PLACEMENT.",
         .example = "$ regfast groups\n"
                    "GROUP           IN RING  UNHEALTHY  FAILED  PLACEMENT\n"
                    "registry-group        3          0       0  v1\n"
