@@ -26,15 +26,15 @@ set_target_properties(regfast PROPERTIES VERSION ${PROJECT_VERSION} SOVERSION 0
 
 # An archive has no version script: its one object is linked from all of ours, and what is hidden
 # then becomes local, so that a program's own rf_ names, or other libraries', do not meet ours.
-set(whole_object ${CMAKE_CURRENT_BINARY_DIR}/regfast${CMAKE_C_OUTPUT_EXTENSION})
+set(combined_object ${CMAKE_CURRENT_BINARY_DIR}/regfast${CMAKE_C_OUTPUT_EXTENSION})
 add_custom_command(
-    OUTPUT ${whole_object}
-    COMMAND ${CMAKE_LINKER} -r -o ${whole_object} $<TARGET_OBJECTS:rf_client_objects>
+    OUTPUT ${combined_object}
+    COMMAND ${CMAKE_LINKER} -r -o ${combined_object} $<TARGET_OBJECTS:rf_client_objects>
             $<TARGET_FILE:rf_gossip> $<TARGET_FILE:rf_core>
-    COMMAND ${CMAKE_OBJCOPY} --localize-hidden ${whole_object}
+    COMMAND ${CMAKE_OBJCOPY} --localize-hidden ${combined_object}
     DEPENDS $<TARGET_OBJECTS:rf_client_objects> rf_gossip rf_core
     COMMAND_EXPAND_LISTS VERBATIM)
-add_library(regfast_static STATIC ${whole_object})
+add_library(regfast_static STATIC ${combined_object})
 set_target_properties(regfast_static PROPERTIES OUTPUT_NAME regfast LINKER_LANGUAGE C)
 # What the archive wants beside it; the shared library names its own.
 set(static_needs ${CK_STATIC_LDFLAGS} ${XXHASH_STATIC_LDFLAGS} ${CRYPTO_STATIC_LDFLAGS} ${ZLIB_STATIC_LDFLAGS} -lm -pthread)

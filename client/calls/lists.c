@@ -79,36 +79,37 @@ struct page_call {
 static int take_page(struct rf_call *call, const uint8_t *payload, size_t size,
                      struct rf_error *err)
 {
-    struct page_call *asked = (struct page_call *)call;
-    struct pages *pages = asked->pages;
+    struct page_call *page_call = (struct page_call *)call;
+    struct pages *pages = page_call->pages;
     struct page page;
-    int code = asked->kind->decode(rf_slice(payload, size), &page, err);
+    int code = page_call->kind->decode(rf_slice(payload, size), &page, err);
     if (code < 0) {
         return code;
     }
     /* Versions of two registries, or of one before and after a restart, say nothing. */
-    asked->is_changed = asked->serial != 0 &&
-                        (asked->serial != asked->client->serial || page.version != pages->version);
-    if (asked->is_changed) {
+    page_call->is_changed =
+        page_call->serial != 0 &&
+        (page_call->serial != page_call->client->serial || page.version != pages->version);
+    if (page_call->is_changed) {
         return 0;
     }
-    asked->serial = asked->client->serial;
+    page_call->serial = page_call->client->serial;
     if (page.count > 0 &&
-        rf_slice_compare(page.first, rf_slice(asked->last, asked->last_size)) <= 0) {
+        rf_slice_compare(page.first, rf_slice(page_call->last, page_call->last_size)) <= 0) {
         return rf_error_set(err, RF_EMALFORMED, "a page of the list begins too early");
     }
-    if (page.count > asked->kind->count_max - pages->count) {
-        return rf_error_set(err, RF_EMALFORMED, "more than %u entries", asked->kind->count_max);
+    if (page.count > page_call->kind->count_max - pages->count) {
+        return rf_error_set(err, RF_EMALFORMED, "more than %u entries", page_call->kind->count_max);
     }
     code = append(pages, page.entries.at, (size_t)(payload + size - page.entries.at));
     if (code < 0) {
         return rf_error_set(err, code, "no memory for a list of %zu bytes", pages->size);
     }
     if (page.count > 0) {
-        memcpy(asked->last, page.last.data, page.last.size);
-        asked->last_size = page.last.size;
+        memcpy(page_call->last, page.last.data, page.last.size);
+        page_call->last_size = page.last.size;
     }
-    asked->more = page.more;
+    page_call->more = page.more;
     pages->count += page.count;
     pages->version = page.version;
     pages->digest = page.digest;
@@ -121,15 +122,15 @@ static int take_page(struct rf_call *call, const uint8_t *payload, size_t size,
 static int read_once(struct rf_request *request, const struct kind *kind, struct pages *pages,
                      struct rf_error *err)
 {
-    struct page_call asked = {
+    struct page_call page_call = {
         .kind = kind, .client = request->client, .pages = pages, .more = true};
     pages->size = 0;
     pages->count = 0;
-    while (asked.more) {
-        asked.call = (struct rf_call){.take = take_page};
-        request->key = rf_slice(asked.last, asked.last_size);
-        int code = rf_request_send(request, &asked.call, err);
-        if (code < 0 || asked.is_changed) {
+    while (page_call.more) {
+        page_call.call = (struct rf_call){.take = take_page};
+        request->key = rf_slice(page_call.last, page_call.last_size);
+        int code = rf_request_send(request, &page_call.call, err);
+        if (code < 0 || page_call.is_changed) {
             return code < 0 ? code : 1;
         }
     }

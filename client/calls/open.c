@@ -152,12 +152,12 @@ void regfast_close(struct regfast_client *client)
     if (client == NULL) {
         return;
     }
-    const bool is_parents = client->process != getpid();
-    if (is_parents) {
+    const bool is_inherited = client->process != getpid();
+    if (is_inherited) {
         rf_link_drop(&client->link);
     }
-    if (client->gate != NULL) {
-        if (is_parents) {
+    if (client->lock != NULL) {
+        if (is_inherited) {
             /* The thread was anywhere when the process was copied: nothing but the numbers of
              * descriptors is sure to be whole. */
             return;

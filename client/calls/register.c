@@ -39,8 +39,8 @@ struct regfast_registration {
     int state_fd;             /* eventfd: it has changed */
     void (*on_state)(void *context, int state);
     void *on_state_context;
-    char addr[NAME_SIZE];      /* as given */
-    char told_addr[NAME_SIZE]; /* as clients are told: with a host */
+    char addr[NAME_SIZE];            /* as given */
+    char advertised_addr[NAME_SIZE]; /* as clients are told: with a host */
     char group[NAME_SIZE];
     char placement[NAME_SIZE]; /* "": not given, as in the next two */
     char hash_key[NAME_SIZE];
@@ -178,7 +178,7 @@ static int get_status(struct regfast_registration *registration,
 {
     int code = rf_gossip_get_status(registration->gossip, ret_status);
     if (code == 0 && ret_status->addr.ip_size > 0) {
-        (void)rf_address_format(&ret_status->addr, registration->told_addr);
+        (void)rf_address_format(&ret_status->addr, registration->advertised_addr);
     }
     return code;
 }
@@ -264,7 +264,7 @@ static int start(struct regfast_registration *registration,
     code = rf_gossip_start(&config, &registration->gossip, err);
     if (code == 0) {
         struct rf_gossip_status status;
-        strcpy(registration->told_addr, registration->addr);
+        strcpy(registration->advertised_addr, registration->addr);
         (void)get_status(registration, &status); /* sets it; if not now, the next call does */
     }
     return code;
@@ -342,7 +342,7 @@ int regfast_register(const struct regfast_register_options *options,
 
 const char *regfast_registration_addr(const struct regfast_registration *registration)
 {
-    return registration != NULL ? registration->told_addr : "";
+    return registration != NULL ? registration->advertised_addr : "";
 }
 
 static int check_open(const struct regfast_registration *registration, struct rf_error *err)
@@ -357,7 +357,7 @@ static int check_open(const struct regfast_registration *registration, struct rf
 }
 
 /* 0: joined; negative: not, and `err` says why. */
-static int look(struct regfast_registration *registration, struct rf_error *err)
+static int check_joined(struct regfast_registration *registration, struct rf_error *err)
 {
     int code = check_open(registration, err);
     if (code < 0) {
@@ -389,7 +389,7 @@ int regfast_registration_wait(struct regfast_registration *registration, uint32_
     const uint64_t deadline_ns = rf_clock_ns() + timeout_ms * RF_MS;
     struct rf_error err = {0};
     int code;
-    while (((code = look(registration, &err)) == -ETIMEDOUT || code == -EEXIST) &&
+    while (((code = check_joined(registration, &err)) == -ETIMEDOUT || code == -EEXIST) &&
            rf_clock_ns() < deadline_ns) {
         const struct timespec step = {.tv_nsec = WAIT_STEP_MS * RF_MS};
         (void)nanosleep(&step, NULL); /* cut short by a signal: looks again earlier */
@@ -474,7 +474,7 @@ int regfast_drain(struct regfast_registration *registration, uint32_t drain_ms,
     if (registration->gossip == NULL) {
         return 0;
     }
-    if (look(registration, NULL) == -EPERM) {
+    if (check_joined(registration, NULL) == -EPERM) {
         return regfast_leave(registration, leave_timeout_ms); /* refused: it never had a key */
     }
     int code = announce(registration, 0, NULL);

@@ -91,7 +91,7 @@ static uint64_t count_updates(struct regfast_watch *watch)
 }
 
 /* The client is the caller's. */
-static int say_why_late(const struct regfast_watch *watch, struct rf_error *err)
+static int report_timeout(const struct regfast_watch *watch, struct rf_error *err)
 {
     const struct rf_error *failure = &watch->client->failure;
     const char *why = rf_replica_refusal(watch->replica);
@@ -117,7 +117,7 @@ static int wait_for_update(struct regfast_watch *watch, uint64_t updates_seen, u
     }
     const bool is_changed = count_updates(watch) != updates_seen;
     if (code == 0) {
-        code = is_changed ? 0 : say_why_late(watch, err);
+        code = is_changed ? 0 : report_timeout(watch, err);
         rf_client_leave(client);
     } else if (code == -ETIMEDOUT && is_changed) {
         code = 0; /* for which nobody needs the client */
@@ -129,14 +129,14 @@ static int wait_for_update(struct regfast_watch *watch, uint64_t updates_seen, u
 static int wait_in_use(struct regfast_watch *watch, uint64_t updates_seen, uint64_t deadline_ns,
                        struct rf_error *err)
 {
-    struct rf_gate *gate = watch->client->gate;
-    if (gate == NULL || watch->client->process != getpid()) {
+    struct rf_lock *lock = watch->client->lock;
+    if (lock == NULL || watch->client->process != getpid()) {
         return wait_for_update(watch, updates_seen, deadline_ns, err);
     }
-    int code = rf_gate_begin_use(gate, err);
+    int code = rf_lock_ref(lock, err);
     if (code == 0) {
         code = wait_for_update(watch, updates_seen, deadline_ns, err);
-        rf_gate_end_use(gate);
+        rf_lock_unref(lock);
     }
     return code;
 }

@@ -14,7 +14,7 @@ enum {
 };
 
 /* A firewall or balancer may have forgotten a connection that was silent for so long. */
-static const uint64_t forgotten_ns = 1000 * RF_MS;
+static const uint64_t idle_timeout_ns = 1000 * RF_MS;
 
 /* ---- the end of a call ---- */
 
@@ -122,7 +122,7 @@ void rf_client_end_calls(struct regfast_client *client, const struct rf_error *e
     struct rf_call *call;
     while ((call = rf_calls_first(&client->calls)) != NULL) {
         if (call->is_sent) {
-            rf_session_forget(&client->session, call);
+            rf_session_cancel(&client->session, call);
         }
         rf_call_finish(client, call, err->code, err);
     }
@@ -131,15 +131,15 @@ void rf_client_end_calls(struct regfast_client *client, const struct rf_error *e
 
 /* ---- turns ---- */
 
-static void set_turn(struct regfast_client *client, struct rf_call *call, bool has_another,
-                     uint64_t now_ns)
+static void set_attempt_deadline(struct regfast_client *client, struct rf_call *call,
+                                 bool has_another, uint64_t now_ns)
 {
-    call->turn_ns = call->deadline_ns;
+    call->attempt_deadline_ns = call->deadline_ns;
     if (has_another && now_ns < call->deadline_ns) {
-        call->turn_ns = now_ns + (call->deadline_ns - now_ns) / 2;
+        call->attempt_deadline_ns = now_ns + (call->deadline_ns - now_ns) / 2;
     }
-    if (call->turn_ns < client->calls_turn_ns) {
-        client->calls_turn_ns = call->turn_ns;
+    if (call->attempt_deadline_ns < client->calls_deadline_ns) {
+        client->calls_deadline_ns = call->attempt_deadline_ns;
     }
 }
 
@@ -147,7 +147,7 @@ static void set_turn(struct regfast_client *client, struct rf_call *call, bool h
 void rf_call_wait(struct regfast_client *client, struct rf_call *call, uint64_t now_ns)
 {
     RF_ASSERT(client->up_ns == 0 && !call->is_sent);
-    set_turn(client, call, call->misses + 1 < client->registries.count, now_ns);
+    set_attempt_deadline(client, call, call->misses + 1 < client->registries.count, now_ns);
 }
 
 void rf_call_send(struct regfast_client *client, struct rf_call *call, uint64_t now_ns)
@@ -162,22 +162,24 @@ void rf_call_send(struct regfast_client *client, struct rf_call *call, uint64_t 
     call->is_sent = true;
     call->sent_ns = now_ns;
     const bool has_another =
-        client->registries.count > 1 || now_ns - client->session.heard_ns >= forgotten_ns;
-    set_turn(client, call, call->attempts + 1 < ATTEMPTS_MAX && has_another, now_ns);
+        client->registries.count > 1 || now_ns - client->session.received_ns >= idle_timeout_ns;
+    set_attempt_deadline(client, call, call->attempts + 1 < ATTEMPTS_MAX && has_another, now_ns);
 }
 
 /* The first of the calls whose turn is over; NULL: none. Sets when to look again. */
-static struct rf_call *find_late(struct regfast_client *client, uint64_t now_ns)
+static struct rf_call *find_expired(struct regfast_client *client, uint64_t now_ns)
 {
-    uint64_t turn_ns = UINT64_MAX;
+    uint64_t attempt_deadline_ns = UINT64_MAX;
     for (struct rf_call *call = rf_calls_first(&client->calls); call != NULL;
          call = rf_calls_next(call)) {
-        if (call->turn_ns <= now_ns) {
+        if (call->attempt_deadline_ns <= now_ns) {
             return call;
         }
-        turn_ns = call->turn_ns < turn_ns ? call->turn_ns : turn_ns;
+        attempt_deadline_ns = call->attempt_deadline_ns < attempt_deadline_ns
+                                  ? call->attempt_deadline_ns
+                                  : attempt_deadline_ns;
     }
-    client->calls_turn_ns = turn_ns;
+    client->calls_deadline_ns = attempt_deadline_ns;
     return NULL;
 }
 
@@ -187,16 +189,16 @@ static struct rf_call *find_late(struct regfast_client *client, uint64_t now_ns)
  * along, one pause of a registry would be the end of all that were asked in the meantime, one by
  * one, within moments. Returns whether the turn of one that is left is over.
  */
-bool rf_calls_end_late(struct regfast_client *client, uint64_t now_ns)
+bool rf_calls_expire(struct regfast_client *client, uint64_t now_ns)
 {
-    struct rf_call *late = find_late(client, now_ns);
+    struct rf_call *late = find_expired(client, now_ns);
     while (client->up_ns != 0 && client->calls.count > 1 && late != NULL && late->attempts > 0 &&
            now_ns >= late->deadline_ns) {
         struct rf_error err;
         (void)rf_error_set(&err, -ETIMEDOUT, "%s: no reply in time", client->registry->text);
-        rf_session_forget(&client->session, late);
+        rf_session_cancel(&client->session, late);
         rf_call_finish(client, late, -ETIMEDOUT, &err);
-        late = find_late(client, now_ns);
+        late = find_expired(client, now_ns);
     }
     return late != NULL;
 }

@@ -30,8 +30,8 @@ struct rf_call {
     size_t frame_size;
     /* Decodes the payload of an RF_WIRE_OK reply, which is gone afterwards. */
     int (*take)(struct rf_call *call, const uint8_t *payload, size_t size, struct rf_error *err);
-    uint64_t deadline_ns; /* of the call */
-    uint64_t turn_ns;     /* of this registry's turn */
+    uint64_t deadline_ns;         /* of the call */
+    uint64_t attempt_deadline_ns; /* of this registry's turn */
     uint64_t sent_ns;
     size_t misses;     /* registries that could not be reached */
     uint32_t attempts; /* that were lost */
@@ -94,7 +94,7 @@ void rf_call_missed(struct regfast_client *client, struct rf_call *call, int cod
  * Ends calls whose time is up, but whose registry others have to judge. Returns whether the turn of
  * one that is left is over.
  */
-bool rf_calls_end_late(struct regfast_client *client, uint64_t now_ns);
+bool rf_calls_expire(struct regfast_client *client, uint64_t now_ns);
 
 /* Ends all calls with this error. */
 void rf_client_end_calls(struct regfast_client *client, const struct rf_error *err);

@@ -3,7 +3,7 @@
  * client.h - a client: one connection at a time, to a registry that answers.
  *
  * Whoever holds the client does its work: a call that waits, the program's event loop, or the
- * library's thread (client.c). Each calls rf_client_turn to connect and send, and rf_client_receive
+ * library's thread (client.c). Each calls rf_client_step to connect and send, and rf_client_receive
  * to read. With the library's thread a call releases the client while it waits, so the requests of
  * several threads share the connection.
  */
@@ -38,7 +38,7 @@ struct rf_client_watches {
     struct rf_list list;
     size_t count;
     struct regfast_watch *discovery; /* of the registries' group; NULL: none */
-    bool is_told_late;               /* no memory for the registries that it knows */
+    bool is_discovery_pending;       /* no memory for the registries that it knows */
     bool is_incomplete;              /* one could not be asked for on this connection */
 };
 
@@ -49,17 +49,17 @@ struct regfast_client {
     struct rf_session session;
     struct rf_registries registries;
     struct rf_registry *registry; /* of the link; NULL if that is closed */
-    uint64_t turn_ns;             /* when to give up connecting though nobody calls */
+    uint64_t connect_deadline_ns; /* when to give up connecting though nobody calls */
     uint64_t up_ns;               /* since when the link is up; 0: it is not */
     uint64_t serial;              /* counts connections: answers of two may differ in version */
     bool is_stale;                /* the registry has said that it does not hear the others */
     struct rf_calls calls;        /* under way, in the order in which they came */
-    uint64_t calls_turn_ns;       /* no turn of them ends before */
+    uint64_t calls_deadline_ns;   /* no turn of them ends before */
     struct rf_calls done;         /* submitted ones that can be taken */
     struct rf_submissions submissions;
     struct rf_client_watches watches;
     struct rf_error failure; /* why the last connection was lost; code 0: it is up */
-    struct rf_gate *gate;    /* NULL: one thread at a time uses the client */
+    struct rf_lock *lock;    /* NULL: one thread at a time uses the client */
     pthread_t thread;        /* the library's, if there is a gate */
     uint64_t wake_ns;        /* when that one looks next, if nothing comes */
     bool is_changed;         /* something that is watched, since waiting threads were told */
@@ -70,7 +70,7 @@ struct regfast_client {
 /* ---- driving (drive.c) ---- */
 
 /* Does what can be done now: ends what is too late, connects, sends. */
-void rf_client_turn(struct regfast_client *client);
+void rf_client_step(struct regfast_client *client);
 
 /* Waits until something comes, but no longer than until `until_ns` or the next deadline. */
 void rf_client_wait(struct regfast_client *client, uint64_t until_ns);
@@ -78,7 +78,7 @@ void rf_client_wait(struct regfast_client *client, uint64_t until_ns);
 /* Takes what has come. */
 void rf_client_receive(struct regfast_client *client);
 
-/* When rf_client_turn has something to do though nothing comes: 0 now, UINT64_MAX never. */
+/* When rf_client_step has something to do though nothing comes: 0 now, UINT64_MAX never. */
 uint64_t rf_client_next_ns(const struct regfast_client *client);
 
 /* All of these, without waiting. */
@@ -97,7 +97,7 @@ RF_NODISCARD int rf_client_call(struct regfast_client *client, struct rf_call *c
                                 struct rf_error *err);
 
 /* The link was closed behind our back: calls under way wait for another. */
-void rf_client_forget(struct regfast_client *client);
+void rf_client_reset_link(struct regfast_client *client);
 
 /* ---- holding (client.c) ---- */
 
@@ -114,7 +114,7 @@ RF_NODISCARD int rf_client_enter(struct regfast_client *client, uint64_t deadlin
 void rf_client_leave(struct regfast_client *client);
 
 /* Lets something happen to what is watched, until `deadline_ns`; the client is the caller's. May
- * return early. Errors: as rf_gate_wait_change. */
+ * return early. Errors: as rf_lock_wait_change. */
 RF_NODISCARD int rf_client_wait_change(struct regfast_client *client, uint64_t deadline_ns,
                                        struct rf_error *err);
 

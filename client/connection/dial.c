@@ -58,7 +58,7 @@ static int begin_attempt(const struct rf_dial *dial, const struct rf_address *ad
 }
 
 /* Returns 1 if it is connected, 0 if that is not known yet. */
-static int look_at_attempt(int fd)
+static int poll_attempt(int fd)
 {
     struct sockaddr_storage peer;
     socklen_t peer_size = sizeof(peer);
@@ -90,13 +90,13 @@ static void end_attempt(struct rf_dial *dial, int index)
 }
 
 /* Looks at all attempts. Returns the index of one that is connected; -1: none is. */
-static int look(struct rf_dial *dial, uint64_t now_ns)
+static int poll_attempts(struct rf_dial *dial, uint64_t now_ns)
 {
     for (int i = 0; i < dial->attempts_count; i++) {
         if (dial->attempts[i].fd < 0) {
             continue;
         }
-        int code = look_at_attempt(dial->attempts[i].fd);
+        int code = poll_attempt(dial->attempts[i].fd);
         if (code == 1) {
             return i;
         }
@@ -146,7 +146,7 @@ static int begin_next(struct rf_dial *dial, uint64_t now_ns)
 
 int rf_dial_step(struct rf_dial *dial, uint64_t now_ns, int *ret_fd)
 {
-    int index = look(dial, now_ns);
+    int index = poll_attempts(dial, now_ns);
     if (index >= 0) {
         *ret_fd = dial->attempts[index].fd;
         dial->attempts[index].fd = -1;

@@ -36,7 +36,7 @@ static void disconnect(struct regfast_client *client, int code, struct rf_error 
 {
     RF_ASSERT(client->registry != NULL);
     (void)rf_error_prefix(err, code, "%s", client->registry->text);
-    if (client->up_ns != 0 && client->session.has_heard) {
+    if (client->up_ns != 0 && client->session.has_received) {
         client->registry->has_answered = true;
     } else if (client->up_ns != 0) {
         rf_link_reject(&client->link);
@@ -53,7 +53,7 @@ static void disconnect(struct regfast_client *client, int code, struct rf_error 
 }
 
 /* Looks for a registry that knows better. For calls under way that is no failure. */
-static void leave(struct regfast_client *client, struct rf_error *err)
+static void switch_registry(struct regfast_client *client, struct rf_error *err)
 {
     disconnect(client, RF_EUNAVAILABLE, err, rf_clock_ns());
     for (struct rf_call *call = rf_calls_first(&client->calls); call != NULL;
@@ -65,16 +65,16 @@ static void leave(struct regfast_client *client, struct rf_error *err)
 
 /* Whether the connection is lost because the peer is no registry: then the registry counts as one
  * that cannot be reached. A single one is asked again, as its name may have another address. */
-static bool is_stranger(const struct regfast_client *client, int code)
+static bool is_foreign_peer(const struct regfast_client *client, int code)
 {
-    return code == RF_EUNAVAILABLE && !client->session.has_heard && client->registries.count > 1;
+    return code == RF_EUNAVAILABLE && !client->session.has_received && client->registries.count > 1;
 }
 
 /* Ends the connection, or the attempt to connect, because of `err`. */
-static void lose(struct regfast_client *client, int code, struct rf_error *err)
+static void fail_connection(struct regfast_client *client, int code, struct rf_error *err)
 {
     uint64_t now_ns = rf_clock_ns();
-    bool was_reached = client->up_ns != 0 && !is_stranger(client, code);
+    bool was_reached = client->up_ns != 0 && !is_foreign_peer(client, code);
     if (was_reached && code != -ETIMEDOUT) {
         rf_registries_postpone_unproven(&client->registries, now_ns);
     }
@@ -98,7 +98,7 @@ static void expire(struct regfast_client *client, uint64_t now_ns)
     if (client->registry == NULL) {
         return;
     }
-    bool is_late = now_ns >= client->calls_turn_ns && rf_calls_end_late(client, now_ns);
+    bool is_late = now_ns >= client->calls_deadline_ns && rf_calls_expire(client, now_ns);
     if (client->up_ns != 0) {
         if (is_late) {
             code = rf_error_set(&err, -ETIMEDOUT, "no reply in time");
@@ -107,13 +107,13 @@ static void expire(struct regfast_client *client, uint64_t now_ns)
         } else {
             code = rf_session_tick(&client->session, now_ns, &err);
         }
-    } else if (is_late || (client->calls.count == 0 && now_ns >= client->turn_ns)) {
+    } else if (is_late || (client->calls.count == 0 && now_ns >= client->connect_deadline_ns)) {
         code = rf_error_set(&err, -ETIMEDOUT,
                             client->link.state == RF_LINK_RESOLVING ? "name not resolved in time"
                                                                     : "no connection in time");
     }
     if (code < 0) {
-        lose(client, code, &err);
+        fail_connection(client, code, &err);
     }
 }
 
@@ -126,7 +126,7 @@ static uint64_t wanted_ns(const struct regfast_client *client)
     if (client->calls.count > 0) {
         return 0;
     }
-    return client->watches.count > 0 ? rf_registries_next_const(&client->registries)->rest_ns
+    return client->watches.count > 0 ? rf_registries_next_const(&client->registries)->backoff_ns
                                      : UINT64_MAX;
 }
 
@@ -150,7 +150,7 @@ static void begin_session(struct regfast_client *client, uint64_t now_ns)
         code = rf_client_watches_begin(client, now_ns, &err);
     }
     if (code < 0) {
-        lose(client, code, &err);
+        fail_connection(client, code, &err);
     }
 }
 
@@ -159,7 +159,7 @@ static void begin_connecting(struct regfast_client *client, uint64_t now_ns)
     RF_ASSERT(client->registry == NULL && client->up_ns == 0);
     struct rf_error err;
     client->registry = rf_registries_next(&client->registries);
-    client->turn_ns = now_ns + client->call_timeout_ns;
+    client->connect_deadline_ns = now_ns + client->call_timeout_ns;
     for (struct rf_call *call = rf_calls_first(&client->calls); call != NULL;
          call = rf_calls_next(call)) {
         rf_call_wait(client, call, now_ns);
@@ -167,7 +167,7 @@ static void begin_connecting(struct regfast_client *client, uint64_t now_ns)
     int code =
         rf_link_start(&client->link, &client->registry->host_port, &client->registry->first, &err);
     if (code < 0) {
-        lose(client, code, &err);
+        fail_connection(client, code, &err);
     }
 }
 
@@ -187,7 +187,7 @@ static void connect_registry(struct regfast_client *client)
         }
         int code = rf_link_step(&client->link, now_ns, &err);
         if (code < 0) {
-            lose(client, code, &err);
+            fail_connection(client, code, &err);
         } else if (code == 0) {
             return;
         } else {
@@ -196,7 +196,7 @@ static void connect_registry(struct regfast_client *client)
     }
 }
 
-void rf_client_forget(struct regfast_client *client)
+void rf_client_reset_link(struct regfast_client *client)
 {
     RF_ASSERT(client->link.state == RF_LINK_CLOSED);
     client->registry = NULL;
@@ -232,7 +232,7 @@ static void flush(struct regfast_client *client)
         if (sent < 0) {
             struct rf_error err;
             int code = rf_error_set(&err, (int)sent, "cannot send: %s", rf_strerror((int)sent));
-            lose(client, code, &err);
+            fail_connection(client, code, &err);
             return;
         }
         rf_session_sent(&client->session, (size_t)sent);
@@ -243,7 +243,7 @@ static void flush(struct regfast_client *client)
 static void take_stale(struct regfast_client *client, struct rf_call *call, int code)
 {
     RF_ASSERT(code >= 0); /* else there is no answer */
-    if (!rf_registries_doubt(client->registry, rf_clock_ns())) {
+    if (!rf_registries_mark_stale(client->registry, rf_clock_ns())) {
         rf_call_finish(client, call, code, NULL);
         return;
     }
@@ -251,7 +251,7 @@ static void take_stale(struct regfast_client *client, struct rf_call *call, int 
     call->has_stale = true;
     call->stale_code = code;
     (void)rf_error_set(&err, RF_EUNAVAILABLE, "this registry does not hear the others");
-    leave(client, &err);
+    switch_registry(client, &err);
 }
 
 static void take_reply(struct regfast_client *client, const struct rf_session_event *event)
@@ -270,20 +270,20 @@ static void take_reply(struct regfast_client *client, const struct rf_session_ev
             (void)rf_error_prefix(&err, code, "%s", client->server);
             rf_call_finish(client, call, code, &err);
         } else {
-            lose(client, code, &err); /* nothing that comes after it can be trusted */
+            fail_connection(client, code, &err); /* nothing that comes after it can be trusted */
         }
         return;
     }
     int code = rf_session_read_error(&event->header, event->payload, &err);
-    if (code == RF_EUNAVAILABLE && rf_registries_doubt(client->registry, rf_clock_ns())) {
-        leave(client, &err);
+    if (code == RF_EUNAVAILABLE && rf_registries_mark_stale(client->registry, rf_clock_ns())) {
+        switch_registry(client, &err);
         return;
     }
     struct rf_error own = err;
     (void)rf_error_prefix(&own, code, "%s", client->server);
     rf_call_finish(client, call, code, &own);
     if (code == RF_EMALFORMED) { /* the registry closes; for others it is just lost */
-        lose(client, -ECONNRESET, &err);
+        fail_connection(client, -ECONNRESET, &err);
     }
 }
 
@@ -299,33 +299,33 @@ static void take_events(struct regfast_client *client)
             return;
         }
         if (code < 0) {
-            lose(client, event.type == RF_SESSION_REPLY ? code : -ECONNRESET, &err);
+            fail_connection(client, event.type == RF_SESSION_REPLY ? code : -ECONNRESET, &err);
             return;
         }
         switch (event.type) {
         case RF_SESSION_REPLY:
             take_reply(client, &event);
             break;
-        case RF_SESSION_TOLD:
-        case RF_SESSION_HEARD:
+        case RF_SESSION_UPDATE:
+        case RF_SESSION_HEARTBEAT:
             code = rf_client_watches_event(client, &event, now_ns, &err);
             if (code == RF_EUNAVAILABLE) {
-                leave(client, &err);
+                switch_registry(client, &err);
             } else if (code < 0) {
-                lose(client, -ECONNRESET, &err); /* calls are tried again elsewhere */
+                fail_connection(client, -ECONNRESET, &err); /* calls are tried again elsewhere */
             }
             break;
         }
     }
 }
 
-static void lose_received(struct regfast_client *client, int code)
+static void fail_receive(struct regfast_client *client, int code)
 {
     struct rf_error err;
     const char *reason = rf_strerror(code);
     /* The gossip port closes a connection that speaks another protocol. */
     const char *hint =
-        client->session.has_heard
+        client->session.has_received
             ? ""
             : "; is this a registry's port for clients (9800 by default), or its gossip port?";
     if (rf_session_is_within_reply(&client->session)) {
@@ -335,25 +335,25 @@ static void lose_received(struct regfast_client *client, int code)
     } else {
         (void)rf_error_set(&err, code, "connection lost: %s%s", reason, hint);
     }
-    lose(client, code, &err);
+    fail_connection(client, code, &err);
 }
 
 void rf_client_receive(struct regfast_client *client)
 {
     for (int i = 0; i < RECEIVES_MAX && client->up_ns != 0 && client->link.is_readable; i++) {
         size_t size;
-        uint8_t *room = rf_session_room(&client->session, &size);
-        ssize_t count = rf_link_receive(&client->link, room, size);
+        uint8_t *buffer = rf_session_input_buffer(&client->session, &size);
+        ssize_t count = rf_link_receive(&client->link, buffer, size);
         if (count < 0) {
-            lose_received(client, (int)count);
+            fail_receive(client, (int)count);
             break;
         }
         rf_session_received(&client->session, (size_t)count);
         take_events(client);
     }
-    if (client->is_changed && client->gate != NULL) {
+    if (client->is_changed && client->lock != NULL) {
         client->is_changed = false;
-        rf_gate_tell_change(client->gate);
+        rf_lock_notify_change(client->lock);
     }
 }
 
@@ -364,12 +364,12 @@ void rf_client_receive(struct regfast_client *client)
 static bool is_overdue(const struct regfast_client *client, uint64_t now_ns)
 {
     return client->registry != NULL &&
-           ((client->calls.count > 0 && now_ns >= client->calls_turn_ns) ||
-            now_ns >=
-                (client->up_ns != 0 ? rf_session_deadline_ns(&client->session) : client->turn_ns));
+           ((client->calls.count > 0 && now_ns >= client->calls_deadline_ns) ||
+            now_ns >= (client->up_ns != 0 ? rf_session_deadline_ns(&client->session)
+                                          : client->connect_deadline_ns));
 }
 
-void rf_client_turn(struct regfast_client *client)
+void rf_client_step(struct regfast_client *client)
 {
     uint64_t now_ns = rf_clock_ns();
     if (is_overdue(client, now_ns)) {
@@ -385,10 +385,10 @@ void rf_client_turn(struct regfast_client *client)
 
 void rf_client_process(struct regfast_client *client)
 {
-    rf_client_turn(client);
+    rf_client_step(client);
     rf_link_wait(&client->link, 0);
     rf_client_receive(client);
-    rf_client_turn(client);
+    rf_client_step(client);
 }
 
 uint64_t rf_client_next_ns(const struct regfast_client *client)
@@ -402,12 +402,12 @@ uint64_t rf_client_next_ns(const struct regfast_client *client)
                                (size > 0 && !client->link.is_waiting_to_send))) {
         return 0;
     }
-    uint64_t next_ns = client->calls.count > 0 ? client->calls_turn_ns : UINT64_MAX;
+    uint64_t next_ns = client->calls.count > 0 ? client->calls_deadline_ns : UINT64_MAX;
     uint64_t other_ns = rf_link_deadline_ns(&client->link);
     if (client->up_ns != 0) {
         other_ns = rf_session_deadline_ns(&client->session);
     } else if (client->calls.count == 0) {
-        next_ns = client->turn_ns;
+        next_ns = client->connect_deadline_ns;
     }
     return other_ns < next_ns ? other_ns : next_ns;
 }
@@ -449,19 +449,19 @@ static void wait_for(struct regfast_client *client, const struct rf_call *call)
     if (call->waiter == NULL) {
         rf_client_wait(client, UINT64_MAX);
     } else {
-        rf_gate_wait(client->gate, call->waiter, rf_client_next_ns(client));
+        rf_lock_wait(client->lock, call->waiter, rf_client_next_ns(client));
     }
 }
 
-static void drive(struct regfast_client *client, struct rf_call *call)
+static void run_call(struct regfast_client *client, struct rf_call *call)
 {
-    if (client->up_ns != 0 && rf_clock_ns() - client->session.heard_ns > idle_ns) {
+    if (client->up_ns != 0 && rf_clock_ns() - client->session.received_ns > idle_ns) {
         rf_link_wait(&client->link, 0); /* an end that has come already costs no attempt */
         rf_client_receive(client);
     }
     rf_client_start(client, call);
     while (!call->is_done) {
-        rf_client_turn(client);
+        rf_client_step(client);
         if (!call->is_done) {
             wait_for(client, call);
             rf_client_receive(client);
@@ -470,11 +470,11 @@ static void drive(struct regfast_client *client, struct rf_call *call)
 }
 
 /* While this call waits, other threads use the client, and client->out for their requests. */
-static int drive_beside_others(struct regfast_client *client, struct rf_call *call,
-                               struct rf_error *err)
+static int run_shared_call(struct regfast_client *client, struct rf_call *call,
+                           struct rf_error *err)
 {
     pthread_cond_t waiter;
-    int code = rf_gate_check(client->gate, err);
+    int code = rf_lock_check(client->lock, err);
     if (code < 0) {
         return code;
     }
@@ -483,10 +483,10 @@ static int drive_beside_others(struct regfast_client *client, struct rf_call *ca
         return rf_error_set(err, -ENOMEM, "no memory for a request of %zu bytes", call->frame_size);
     }
     memcpy(frame, call->frame, call->frame_size);
-    rf_gate_condition_init(&waiter);
+    rf_lock_condition_init(&waiter);
     call->frame = frame;
     call->waiter = &waiter;
-    drive(client, call);
+    run_call(client, call);
     pthread_cond_destroy(&waiter);
     free(frame);
     return 0;
@@ -495,10 +495,10 @@ static int drive_beside_others(struct regfast_client *client, struct rf_call *ca
 int rf_client_call(struct regfast_client *client, struct rf_call *call, struct rf_error *err)
 {
     RF_ASSERT(!call->is_submitted);
-    if (client->gate == NULL) {
-        drive(client, call);
+    if (client->lock == NULL) {
+        run_call(client, call);
     } else {
-        int code = drive_beside_others(client, call, err);
+        int code = run_shared_call(client, call, err);
         if (code < 0) {
             return code;
         }

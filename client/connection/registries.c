@@ -11,14 +11,14 @@
 
 enum {
     SERVER_PORT_DEFAULT = 9800, /* of the registry program */
-    REST_DOUBLINGS_MAX = 6,     /* 50 ms << 6 is above the limit */
+    BACKOFF_DOUBLINGS_MAX = 6,  /* 50 ms << 6 is above the limit */
 };
 
 static int entry_init(struct rf_registry *entry, const char *text, size_t size,
                       struct rf_error *err)
 {
     char quoted[RF_QUOTE_SIZE];
-    *entry = (struct rf_registry){.is_given = true};
+    *entry = (struct rf_registry){.is_configured = true};
     if (size >= sizeof(entry->text)) {
         return rf_error_set(err, -EINVAL, "registry %s: %zu bytes, allowed %zu",
                             rf_text_quote(text, quoted), size, sizeof(entry->text) - 1);
@@ -36,7 +36,7 @@ static void entry_add(struct rf_registries *registries, const struct rf_registry
     *entry = *from;
     entry->rank =
         registries->in_order ? registries->ranked++ : rf_random_next(&registries->random) >> 1;
-    if (!entry->is_given) {
+    if (!entry->is_configured) {
         entry->rank |= UINT64_C(1) << 63; /* after all that are given */
     }
 }
@@ -56,8 +56,9 @@ int rf_registries_init(struct rf_registries *registries, const char *text, bool 
     size_t size;
     int code;
     while ((code = rf_entries_next(&entries, &entry, &size, err)) == 1) {
-        if (registries->count == RF_REGISTRIES_GIVEN_MAX) {
-            return rf_error_set(err, -EINVAL, "more than %d registries", RF_REGISTRIES_GIVEN_MAX);
+        if (registries->count == RF_REGISTRIES_CONFIGURED_MAX) {
+            return rf_error_set(err, -EINVAL, "more than %d registries",
+                                RF_REGISTRIES_CONFIGURED_MAX);
         }
         struct rf_registry given;
         code = entry_init(&given, entry, size, err);
@@ -69,42 +70,44 @@ int rf_registries_init(struct rf_registries *registries, const char *text, bool 
     return code < 0 ? rf_error_prefix(err, code, "registries") : 0;
 }
 
-void rf_registries_told_begin(struct rf_registries *registries)
+void rf_registries_discovery_begin(struct rf_registries *registries)
 {
     for (size_t i = 0; i < registries->count; i++) {
-        registries->entries[i].is_told = false;
+        registries->entries[i].is_discovered = false;
     }
 }
 
-void rf_registries_told_add(struct rf_registries *registries, const char *text)
+void rf_registries_discovery_add(struct rf_registries *registries, const char *text)
 {
-    struct rf_registry told;
-    if (entry_init(&told, text, strlen(text), NULL) < 0) {
+    struct rf_registry discovered;
+    if (entry_init(&discovered, text, strlen(text), NULL) < 0) {
         return;
     }
     for (size_t i = 0; i < registries->count; i++) {
         const struct rf_host_port *known = &registries->entries[i].host_port;
-        if (known->port == told.host_port.port && strcmp(known->host, told.host_port.host) == 0) {
-            registries->entries[i].is_told = true; /* if in other words: without the port, say */
+        if (known->port == discovered.host_port.port &&
+            strcmp(known->host, discovered.host_port.host) == 0) {
+            registries->entries[i].is_discovered =
+                true; /* if in other words: without the port, say */
             return;
         }
     }
     if (registries->count < RF_REGISTRIES_MAX) {
-        told.is_given = false;
-        told.is_told = true;
-        entry_add(registries, &told);
+        discovered.is_configured = false;
+        discovered.is_discovered = true;
+        entry_add(registries, &discovered);
     }
 }
 
-struct rf_registry *rf_registries_told_end(struct rf_registries *registries,
-                                           struct rf_registry *current)
+struct rf_registry *rf_registries_discovery_end(struct rf_registries *registries,
+                                                struct rf_registry *current)
 {
     struct rf_registry *ret = NULL;
     size_t count = registries->count;
     registries->count = 0;
     for (size_t i = 0; i < count; i++) {
         struct rf_registry *from = &registries->entries[i];
-        if (!from->is_given && !from->is_told && from != current) {
+        if (!from->is_configured && !from->is_discovered && from != current) {
             continue;
         }
         struct rf_registry *to = &registries->entries[registries->count++];
@@ -144,25 +147,25 @@ static bool is_listed(const struct rf_registries *registries, const struct rf_re
     return registry >= registries->entries && registry < registries->entries + registries->count;
 }
 
-bool rf_registries_mark_doubtful(const struct rf_registries *registries,
-                                 struct rf_registry *registry, uint64_t now_ns)
+bool rf_registries_mark_incomplete(const struct rf_registries *registries,
+                                   struct rf_registry *registry, uint64_t now_ns)
 {
     RF_ASSERT(is_listed(registries, registry));
-    registry->doubt_ns = now_ns + RF_REGISTRY_DOUBT_MS * RF_MS;
+    registry->avoid_until_ns = now_ns + RF_REGISTRY_AVOID_MS * RF_MS;
     for (size_t i = 0; i < registries->count; i++) {
         const struct rf_registry *other = &registries->entries[i];
-        if (other != registry && other->doubt_ns <= now_ns && other->rest_ns <= now_ns) {
+        if (other != registry && other->avoid_until_ns <= now_ns && other->backoff_ns <= now_ns) {
             return true;
         }
     }
     return false;
 }
 
-bool rf_registries_doubt(struct rf_registry *registry, uint64_t now_ns)
+bool rf_registries_mark_stale(struct rf_registry *registry, uint64_t now_ns)
 {
-    bool is_new = registry->doubt_ns <= now_ns;
+    bool is_new = registry->avoid_until_ns <= now_ns;
     if (is_new) {
-        registry->doubt_ns = now_ns + RF_REGISTRY_DOUBT_MS * RF_MS;
+        registry->avoid_until_ns = now_ns + RF_REGISTRY_AVOID_MS * RF_MS;
     }
     return is_new;
 }
@@ -171,7 +174,7 @@ void rf_registries_postpone_unproven(struct rf_registries *registries, uint64_t 
 {
     for (size_t i = 0; i < registries->count; i++) {
         struct rf_registry *entry = &registries->entries[i];
-        if (!entry->is_given && !entry->has_answered) {
+        if (!entry->is_configured && !entry->has_answered) {
             entry->failed_ns = now_ns + 1; /* after the one that fails now */
         }
     }
@@ -181,16 +184,17 @@ void rf_registries_failed(struct rf_registries *registries, struct rf_registry *
                           uint64_t up_ns, uint64_t now_ns)
 {
     RF_ASSERT(is_listed(registries, registry));
-    if (up_ns > 0 && now_ns - up_ns >= RF_REGISTRY_REST_MS_MAX * RF_MS) {
+    if (up_ns > 0 && now_ns - up_ns >= RF_REGISTRY_BACKOFF_MS_MAX * RF_MS) {
         registry->failures = 0;
     }
     uint32_t doublings =
-        registry->failures < REST_DOUBLINGS_MAX ? registry->failures : REST_DOUBLINGS_MAX;
-    uint64_t rest_ns = (RF_REGISTRY_REST_MS_MIN * RF_MS) << doublings;
-    if (rest_ns > RF_REGISTRY_REST_MS_MAX * RF_MS) {
-        rest_ns = RF_REGISTRY_REST_MS_MAX * RF_MS;
+        registry->failures < BACKOFF_DOUBLINGS_MAX ? registry->failures : BACKOFF_DOUBLINGS_MAX;
+    uint64_t backoff_ns = (RF_REGISTRY_BACKOFF_MS_MIN * RF_MS) << doublings;
+    if (backoff_ns > RF_REGISTRY_BACKOFF_MS_MAX * RF_MS) {
+        backoff_ns = RF_REGISTRY_BACKOFF_MS_MAX * RF_MS;
     }
     registry->failures++;
     registry->failed_ns = now_ns;
-    registry->rest_ns = now_ns + rest_ns / 2 + rf_random_below(&registries->random, rest_ns + 1);
+    registry->backoff_ns =
+        now_ns + backoff_ns / 2 + rf_random_below(&registries->random, backoff_ns + 1);
 }

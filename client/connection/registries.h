@@ -22,12 +22,12 @@
 #include "core/value/address.h"
 
 enum {
-    RF_REGISTRIES_GIVEN_MAX = 16, /* enough for any cluster; bounds the time of one call */
-    RF_REGISTRIES_MAX = 32,       /* with those that were discovered */
+    RF_REGISTRIES_CONFIGURED_MAX = 16, /* enough for any cluster; bounds the time of one call */
+    RF_REGISTRIES_MAX = 32,            /* with those that were discovered */
     RF_REGISTRY_TEXT_SIZE = RF_HOST_SIZE_MAX + 16, /* host, brackets, colon, port, NUL */
-    RF_REGISTRY_REST_MS_MIN = 50,                  /* after the first failure, +-50 % */
-    RF_REGISTRY_DOUBT_MS = 30 * 1000,              /* enough to hear of all members */
-    RF_REGISTRY_REST_MS_MAX = 2000,                /* after many */
+    RF_REGISTRY_BACKOFF_MS_MIN = 50,               /* after the first failure, +-50 % */
+    RF_REGISTRY_AVOID_MS = 30 * 1000,              /* enough to hear of all members */
+    RF_REGISTRY_BACKOFF_MS_MAX = 2000,             /* after many */
 };
 
 struct rf_registry {
@@ -35,13 +35,13 @@ struct rf_registry {
     char text[RF_REGISTRY_TEXT_SIZE]; /* "HOST:PORT", as it was given */
     uint64_t rank;                    /* of two that have not failed the lower one is first */
     struct rf_address first;          /* of its name: the one to begin with; ip_size 0: any */
-    bool is_given;                    /* by the program: stays, whoever is discovered */
-    bool is_told;                     /* by the last list that was discovered */
+    bool is_configured;               /* by the program: stays, whoever is discovered */
+    bool is_discovered;               /* by the last list that was discovered */
     bool has_answered;                /* at least once */
     uint32_t failures;                /* in a row */
     uint64_t failed_ns;               /* 0: never */
-    uint64_t rest_ns;                 /* until then it rests */
-    uint64_t doubt_ns;                /* until then others are better: they know more members */
+    uint64_t backoff_ns;              /* until then it rests */
+    uint64_t avoid_until_ns;          /* until then others are better: they know more members */
 };
 
 struct rf_registries {
@@ -62,10 +62,10 @@ RF_NODISCARD int rf_registries_init(struct rf_registries *registries, const char
  * beside those before, are left out.
  * Returns where `current` is now.
  */
-void rf_registries_told_begin(struct rf_registries *registries);
-void rf_registries_told_add(struct rf_registries *registries, const char *text);
-struct rf_registry *rf_registries_told_end(struct rf_registries *registries,
-                                           struct rf_registry *current);
+void rf_registries_discovery_begin(struct rf_registries *registries);
+void rf_registries_discovery_add(struct rf_registries *registries, const char *text);
+struct rf_registry *rf_registries_discovery_end(struct rf_registries *registries,
+                                                struct rf_registry *current);
 
 /* The one to try next. */
 struct rf_registry *rf_registries_next(struct rf_registries *registries);
@@ -73,12 +73,12 @@ const struct rf_registry *rf_registries_next_const(const struct rf_registries *r
 
 /* This registry knows fewer members than we do. Returns whether another one is worth a try. If all
  * have been tried, the client stays with the last one for a while. */
-bool rf_registries_mark_doubtful(const struct rf_registries *registries,
-                                 struct rf_registry *registry, uint64_t now_ns);
+bool rf_registries_mark_incomplete(const struct rf_registries *registries,
+                                   struct rf_registry *registry, uint64_t now_ns);
 
 /* This registry does not hear the others. Returns whether to look for a better one: once, until the
  * doubt is over. That may be the same one, as an address can stand for several. */
-bool rf_registries_doubt(struct rf_registry *registry, uint64_t now_ns);
+bool rf_registries_mark_stale(struct rf_registry *registry, uint64_t now_ns);
 
 /* A registry has closed its connection, so its machine is there: discovered registries that have
  * never answered are not tried before it is tried again. */

@@ -88,11 +88,11 @@ int rf_session_begin(struct rf_session *session, uint64_t now_ns, struct rf_erro
     session->watches_begun = 0;
     session->watches_count = 0;
     session->request_id = 0;
-    session->is_told = false;
-    session->is_asked = false;
-    session->asked_ns = now_ns;
-    session->heard_ns = now_ns;
-    session->has_heard = false;
+    session->has_update = false;
+    session->is_heartbeat_pending = false;
+    session->heartbeat_sent_ns = now_ns;
+    session->received_ns = now_ns;
+    session->has_received = false;
     if (session->in == NULL) {
         session->in = malloc(IN_CAPACITY_FIRST);
         if (session->in == NULL) {
@@ -133,7 +133,7 @@ int rf_session_request(struct rf_session *session, const uint8_t *frame, size_t 
     return 0;
 }
 
-void rf_session_forget(struct rf_session *session, const void *token)
+void rf_session_cancel(struct rf_session *session, const void *token)
 {
     for (size_t i = 0; i < session->expected_count; i++) {
         size_t at = (session->expected_first + i) & (session->expected_capacity - 1);
@@ -146,15 +146,15 @@ void rf_session_forget(struct rf_session *session, const void *token)
 
 /* Asks the registry whether it is there. The session itself is the token:
  * nobody else's can be that. */
-static int ask(struct rf_session *session, uint64_t now_ns, struct rf_error *err)
+static int send_heartbeat(struct rf_session *session, uint64_t now_ns, struct rf_error *err)
 {
-    RF_ASSERT(!session->is_asked); /* one at a time */
+    RF_ASSERT(!session->is_heartbeat_pending); /* one at a time */
     uint8_t frame[RF_WIRE_HEADER_SIZE];
     rf_wire_header_store(frame, RF_WIRE_PING, RF_WIRE_OK, 0, 0);
     int code = rf_session_request(session, frame, sizeof(frame), session, err);
     if (code == 0) {
-        session->is_asked = true;
-        session->asked_ns = now_ns;
+        session->is_heartbeat_pending = true;
+        session->heartbeat_sent_ns = now_ns;
     }
     return code;
 }
@@ -178,8 +178,8 @@ int rf_session_watch(struct rf_session *session, uint64_t now_ns,
     RF_ASSERT(size > 0);
     session->out_size += size;
     if (session->watches_begun == 0) { /* its reply is the first heartbeat */
-        session->is_asked = true;
-        session->asked_ns = now_ns;
+        session->is_heartbeat_pending = true;
+        session->heartbeat_sent_ns = now_ns;
     }
     session->watches[session->watches_begun++] = token;
     session->watches_count++;
@@ -222,7 +222,7 @@ void rf_session_sent(struct rf_session *session, size_t size)
 
 /* ---- input ---- */
 
-uint8_t *rf_session_room(struct rf_session *session, size_t *ret_size)
+uint8_t *rf_session_input_buffer(struct rf_session *session, size_t *ret_size)
 {
     if (session->in_at > 0) {
         session->in_size -= session->in_at;
@@ -262,7 +262,7 @@ int rf_session_read_error(const struct rf_wire_header *header, const uint8_t *pa
 }
 
 /* The first bytes of a connection are not of this protocol: shows them, if they are a text. */
-static int refuse_stranger(const uint8_t *frame, struct rf_error *err)
+static int reject_foreign_peer(const uint8_t *frame, struct rf_error *err)
 {
     char first[RF_WIRE_HEADER_SIZE + 1] = "";
     char quoted[RF_QUOTE_SIZE];
@@ -279,8 +279,8 @@ static int check_header(const struct rf_session *session, const uint8_t *frame,
                         const struct rf_wire_header *header, struct rf_error *err)
 {
     int code = rf_wire_reply_header_check(header, err);
-    if (code < 0 && !session->has_heard) {
-        return refuse_stranger(frame, err);
+    if (code < 0 && !session->has_received) {
+        return reject_foreign_peer(frame, err);
     }
     if (code < 0 || (header->op == RF_WIRE_NONE && !rf_wire_is_answer(header->status))) {
         return code;
@@ -349,31 +349,31 @@ static int take_frame(struct rf_session *session, struct rf_wire_header *ret_hea
 
 static void note_answer(struct rf_session *session, uint64_t now_ns)
 {
-    RF_ASSERT(session->is_asked);
-    session->is_asked = false;
-    session->asked_ns = now_ns;
+    RF_ASSERT(session->is_heartbeat_pending);
+    session->is_heartbeat_pending = false;
+    session->heartbeat_sent_ns = now_ns;
 }
 
 /* A reply to what the session itself has asked. */
-static int take_own(struct rf_session *session, uint64_t now_ns, struct rf_session_event *event,
-                    struct rf_error *err)
+static int take_heartbeat(struct rf_session *session, uint64_t now_ns,
+                          struct rf_session_event *event, struct rf_error *err)
 {
     note_answer(session, now_ns);
     event->token = NULL;
-    event->type = RF_SESSION_HEARD;
+    event->type = RF_SESSION_HEARTBEAT;
     return rf_wire_is_answer(event->header.status)
                ? 1
                : rf_session_read_error(&event->header, event->payload, err);
 }
 
 /* A page of a watch. Returns whether the watch goes on. */
-static bool take_told(struct rf_session *session, uint64_t now_ns, struct rf_session_event *event)
+static bool take_update(struct rf_session *session, uint64_t now_ns, struct rf_session_event *event)
 {
-    if (!session->is_told) {
-        session->is_told = true;
+    if (!session->has_update) {
+        session->has_update = true;
         note_answer(session, now_ns);
     }
-    event->type = RF_SESSION_TOLD;
+    event->type = RF_SESSION_UPDATE;
     event->token = session->watches[event->header.request_id];
     return event->token != NULL;
 }
@@ -388,13 +388,13 @@ int rf_session_next(struct rf_session *session, uint64_t now_ns, struct rf_sessi
         if (code <= 0) {
             return code;
         }
-        session->heard_ns = now_ns;
-        session->has_heard = true;
+        session->received_ns = now_ns;
+        session->has_received = true;
         if (event.header.op == RF_WIRE_NONE) {
             return rf_session_read_error(&event.header, event.payload, err);
         }
         if (event.header.op == RF_WIRE_WATCH && session->watches_begun > 0) {
-            if (!take_told(session, now_ns, &event)) {
+            if (!take_update(session, now_ns, &event)) {
                 continue;
             }
             *ret_event = event;
@@ -412,7 +412,7 @@ int rf_session_next(struct rf_session *session, uint64_t now_ns, struct rf_sessi
             continue;
         }
         if (event.token == session) {
-            code = take_own(session, now_ns, &event, err);
+            code = take_heartbeat(session, now_ns, &event, err);
             if (code < 0) {
                 ret_event->type = event.type;
                 return code;
@@ -430,11 +430,12 @@ uint64_t rf_session_deadline_ns(const struct rf_session *session)
     if (session->watches_count == 0) {
         return UINT64_MAX;
     }
-    if (!session->is_asked) {
-        return session->asked_ns + session->heartbeat_ns;
+    if (!session->is_heartbeat_pending) {
+        return session->heartbeat_sent_ns + session->heartbeat_ns;
     }
-    uint64_t last_ns =
-        session->heard_ns > session->asked_ns ? session->heard_ns : session->asked_ns;
+    uint64_t last_ns = session->received_ns > session->heartbeat_sent_ns
+                           ? session->received_ns
+                           : session->heartbeat_sent_ns;
     return last_ns + SILENCE_HEARTBEATS * session->heartbeat_ns;
 }
 
@@ -443,8 +444,8 @@ int rf_session_tick(struct rf_session *session, uint64_t now_ns, struct rf_error
     if (now_ns < rf_session_deadline_ns(session)) {
         return 0;
     }
-    if (session->is_asked) {
+    if (session->is_heartbeat_pending) {
         return rf_error_set(err, -ETIMEDOUT, "no answer to a heartbeat in time");
     }
-    return ask(session, now_ns, err);
+    return send_heartbeat(session, now_ns, err);
 }

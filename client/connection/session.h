@@ -8,7 +8,7 @@
  * still there.
  *
  * The driver's loop:
- *     rf_session_room, recv, rf_session_received     the socket has bytes
+ *     rf_session_input_buffer, recv, rf_session_received     the socket has bytes
  *     rf_session_next                                until it returns 0
  *     rf_session_tick                                at rf_session_deadline_ns, if not before
  *     rf_session_output, send, rf_session_sent       until there is nothing
@@ -48,17 +48,17 @@ struct rf_session {
     uint32_t watches_begun;                /* the next one's request id */
     uint32_t watches_count;                /* that have not ended */
     uint32_t request_id;                   /* the next one's */
-    bool is_told;                          /* a watch has had a reply */
-    bool is_asked;                         /* a heartbeat, or the first WATCH, is in flight */
-    uint64_t asked_ns;                     /* when, or when the last one was answered */
-    uint64_t heard_ns;                     /* when the last frame came */
-    bool has_heard;                        /* one came */
+    bool has_update;                       /* a watch has had a reply */
+    bool is_heartbeat_pending;             /* a heartbeat, or the first WATCH, is in flight */
+    uint64_t heartbeat_sent_ns;            /* when, or when the last one was answered */
+    uint64_t received_ns;                  /* when the last frame came */
+    bool has_received;                     /* one came */
 };
 
 enum rf_session_event_type {
-    RF_SESSION_REPLY, /* to a request: token, header, payload */
-    RF_SESSION_TOLD,  /* about a watched group: token, header, payload */
-    RF_SESSION_HEARD, /* a heartbeat was answered: header */
+    RF_SESSION_REPLY,     /* to a request: token, header, payload */
+    RF_SESSION_UPDATE,    /* about a watched group: token, header, payload */
+    RF_SESSION_HEARTBEAT, /* a heartbeat was answered: header */
 };
 
 struct rf_session_event {
@@ -84,7 +84,7 @@ RF_NODISCARD int rf_session_request(struct rf_session *session, const uint8_t *f
                                     size_t frame_size, void *token, struct rf_error *err);
 
 /* Nobody waits for the reply to it any more: it is dropped when it comes. */
-void rf_session_forget(struct rf_session *session, const void *token);
+void rf_session_cancel(struct rf_session *session, const void *token);
 
 /* Watches a group from now on. Errors: RF_ELIMIT this connection has had its watches, only another
  * one can have more; -ENOMEM. */
@@ -96,7 +96,7 @@ RF_NODISCARD int rf_session_watch(struct rf_session *session, uint64_t now_ns,
 void rf_session_unwatch(struct rf_session *session, const void *token);
 
 /* Where received bytes go: at least one. */
-uint8_t *rf_session_room(struct rf_session *session, size_t *ret_size);
+uint8_t *rf_session_input_buffer(struct rf_session *session, size_t *ret_size);
 void rf_session_received(struct rf_session *session, size_t size);
 
 /*

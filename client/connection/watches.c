@@ -60,28 +60,28 @@ void rf_client_watches_lost(struct regfast_client *client)
     }
 }
 
-static void tell_registries(struct regfast_client *client, const struct regfast_member_list *list)
+static void set_discovered(struct regfast_client *client, const struct regfast_member_list *list)
 {
-    rf_registries_told_begin(&client->registries);
+    rf_registries_discovery_begin(&client->registries);
     for (size_t i = 0; i < list->count; i++) {
         if (list->members[i].state == REGFAST_MEMBER_ALIVE && list->members[i].in_ring) {
-            rf_registries_told_add(&client->registries, list->members[i].addr);
+            rf_registries_discovery_add(&client->registries, list->members[i].addr);
         }
     }
-    client->registry = rf_registries_told_end(&client->registries, client->registry);
+    client->registry = rf_registries_discovery_end(&client->registries, client->registry);
 }
 
 /* The registries' group has changed. Without memory it is taken with the next heartbeat. */
 static void take_registries(struct regfast_client *client)
 {
     struct regfast_member_list *list;
-    client->watches.is_told_late =
+    client->watches.is_discovery_pending =
         rf_replica_members(client->watches.discovery->replica, &list, NULL) < 0;
-    if (client->watches.is_told_late) {
+    if (client->watches.is_discovery_pending) {
         return;
     }
-    tell_registries(client, list);
-    tell_registries(client, list); /* again: the first round has made room for more */
+    set_discovered(client, list);
+    set_discovered(client, list); /* again: the first round has made room for more */
     regfast_member_list_free(list);
 }
 
@@ -98,7 +98,7 @@ static void on_changed(struct regfast_watch *watch)
 static int on_stale(struct regfast_client *client, uint64_t now_ns, struct rf_error *err)
 {
     client->is_stale = true;
-    return rf_registries_doubt(client->registry, now_ns)
+    return rf_registries_mark_stale(client->registry, now_ns)
                ? rf_error_set(err, RF_EUNAVAILABLE, "this registry does not hear the others")
                : 0;
 }
@@ -131,19 +131,19 @@ static int on_page(struct regfast_watch *watch, const struct rf_session_event *e
     client->is_changed = true;
     if (code == RF_EUNAVAILABLE) {
         /* This registry knows fewer members than we do. Try the others before believing it. */
-        return rf_registries_mark_doubtful(&client->registries, client->registry, now_ns) ? code
-                                                                                          : 0;
+        return rf_registries_mark_incomplete(&client->registries, client->registry, now_ns) ? code
+                                                                                            : 0;
     }
     return code;
 }
 
 /* A heartbeat was answered. */
-static int on_heard(struct regfast_client *client, const struct rf_session_event *event,
-                    uint64_t now_ns, struct rf_error *err)
+static int on_heartbeat(struct regfast_client *client, const struct rf_session_event *event,
+                        uint64_t now_ns, struct rf_error *err)
 {
     if (event->header.status == RF_WIRE_STALE) {
         for (struct regfast_watch *watch = first(client); watch != NULL; watch = next(watch)) {
-            rf_replica_doubt(watch->replica);
+            rf_replica_mark_stale(watch->replica);
         }
         return on_stale(client, now_ns, err);
     }
@@ -152,11 +152,11 @@ static int on_heard(struct regfast_client *client, const struct rf_session_event
                             "this registry hears the others again: the copy starts again");
     }
     for (struct regfast_watch *watch = first(client); watch != NULL; watch = next(watch)) {
-        if (rf_replica_heard(watch->replica, now_ns)) {
+        if (rf_replica_heartbeat(watch->replica, now_ns)) {
             on_changed(watch);
         }
     }
-    if (client->watches.is_told_late) {
+    if (client->watches.is_discovery_pending) {
         take_registries(client);
     }
     return 0;
@@ -173,15 +173,15 @@ int rf_client_watches_event(struct regfast_client *client, const struct rf_sessi
     case RF_SESSION_REPLY:
         RF_ASSERT(!"about a watch");
         break;
-    case RF_SESSION_TOLD:
+    case RF_SESSION_UPDATE:
         code = on_page(watch, event, now_ns, err);
         if (code < 0) {
             (void)rf_error_prefix(err, code, "watch of group %s",
                                   rf_text_quote(watch->group, quoted));
         }
         break;
-    case RF_SESSION_HEARD:
-        code = on_heard(client, event, now_ns, err);
+    case RF_SESSION_HEARTBEAT:
+        code = on_heartbeat(client, event, now_ns, err);
         break;
     }
     return code;

@@ -19,19 +19,19 @@ enum {
 static struct regfast_load loads[REQUESTS_COUNT];
 static struct regfast_owner owners[REQUESTS_COUNT];
 
-static int ask(struct regfast_reader *reader, const char *key)
+static int run_lookups(struct regfast_reader *reader, const char *key)
 {
     int code = 0;
-    int under_way = 0;
-    for (; under_way < REQUESTS_COUNT && code == 0; under_way += code == 0) {
+    int in_flight = 0;
+    for (; in_flight < REQUESTS_COUNT && code == 0; in_flight += code == 0) {
         /* Your program sends the request to owners[under_way].addr now. */
-        code = regfast_match_bounded(reader, key, strlen(key), 0, &owners[under_way],
-                                     &loads[under_way]);
+        code = regfast_match_bounded(reader, key, strlen(key), 0, &owners[in_flight],
+                                     &loads[in_flight]);
     }
-    for (int i = 0; i < under_way; i++) {
+    for (int i = 0; i < in_flight; i++) {
         int count = 0;
         int is_first = 1;
-        for (int j = 0; j < under_way; j++) {
+        for (int j = 0; j < in_flight; j++) {
             int is_same = strcmp(owners[i].id, owners[j].id) == 0;
             count += is_same;
             is_first = is_first && (j >= i || !is_same);
@@ -40,7 +40,7 @@ static int ask(struct regfast_reader *reader, const char *key)
             printf("%s: %d\n", owners[i].id, count);
         }
     }
-    for (int i = 0; i < under_way; i++) {
+    for (int i = 0; i < in_flight; i++) {
         regfast_load_done(reader, &loads[i]); /* call it when the request has ended */
     }
     return code;
@@ -72,7 +72,7 @@ int main(int argc, char **argv)
     }
     code = regfast_reader_new(watch, &reader);
     if (code == 0) {
-        code = ask(reader, argv[3]);
+        code = run_lookups(reader, argv[3]);
         regfast_reader_free(reader);
     }
     if (code < 0) {

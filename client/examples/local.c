@@ -17,23 +17,23 @@ enum {
     WAIT_MS = 5000,
 };
 
-struct asker {
+struct worker {
     pthread_t thread;
     struct regfast_watch *watch;
     int code;
 };
 
-static void *ask(void *argument)
+static void *run_lookups(void *argument)
 {
-    struct asker *asker = argument;
+    struct worker *worker = argument;
     struct regfast_reader *reader; /* each thread needs its own */
     struct regfast_owner owner;
-    asker->code = regfast_reader_new(asker->watch, &reader);
-    if (asker->code < 0) {
+    worker->code = regfast_reader_new(worker->watch, &reader);
+    if (worker->code < 0) {
         return NULL;
     }
-    for (int i = 0; i < KEYS_COUNT && asker->code == 0; i++) {
-        asker->code = regfast_local_match(reader, &i, sizeof(i), &owner);
+    for (int i = 0; i < KEYS_COUNT && worker->code == 0; i++) {
+        worker->code = regfast_local_match(reader, &i, sizeof(i), &owner);
     }
     regfast_reader_free(reader);
     return NULL;
@@ -41,18 +41,18 @@ static void *ask(void *argument)
 
 static int run(struct regfast_watch *watch)
 {
-    struct asker askers[THREADS_COUNT];
+    struct worker workers[THREADS_COUNT];
     int code = 0;
     int count = 0;
     for (; count < THREADS_COUNT; count++) {
-        askers[count] = (struct asker){.watch = watch};
-        if (pthread_create(&askers[count].thread, NULL, ask, &askers[count]) != 0) {
+        workers[count] = (struct worker){.watch = watch};
+        if (pthread_create(&workers[count].thread, NULL, run_lookups, &workers[count]) != 0) {
             break;
         }
     }
     for (int i = 0; i < count; i++) {
-        pthread_join(askers[i].thread, NULL);
-        code = askers[i].code < 0 ? askers[i].code : code;
+        pthread_join(workers[i].thread, NULL);
+        code = workers[i].code < 0 ? workers[i].code : code;
     }
     return count < THREADS_COUNT && code == 0 ? -1 : code;
 }

@@ -19,7 +19,7 @@ int main(int argc, char **argv)
     struct regfast_client *client;
     struct regfast_key keys[KEYS_MAX];
     struct regfast_owner first[KEYS_MAX];
-    struct regfast_owner places[2];
+    struct regfast_owner replicas[2];
     if (argc < 4 || argc - 3 > KEYS_MAX) {
         fprintf(stderr, "usage: owners REGISTRIES GROUP KEY..., at most %d keys\n", KEYS_MAX);
         return 2;
@@ -38,10 +38,10 @@ int main(int argc, char **argv)
     int code = regfast_match_many(client, group, keys, count, first, error, sizeof(error));
     for (size_t i = 0; i < count && code >= 0; i++) {
         printf("%s: %s at %s", argv[3 + i], first[i].id, first[i].addr);
-        code = regfast_owners(client, group, keys[i].data, keys[i].size, 2, places, error,
+        code = regfast_owners(client, group, keys[i].data, keys[i].size, 2, replicas, error,
                               sizeof(error));
         if (code == 2) {
-            printf(", a copy on %s at %s", places[1].id, places[1].addr);
+            printf(", a copy on %s at %s", replicas[1].id, replicas[1].addr);
         }
         printf("\n");
     }

@@ -117,7 +117,7 @@ static void *serve(void *argument)
 }
 
 /* Called by the library when this service joins, and when another member has its id. */
-static void tell_state(void *context, int state)
+static void print_state(void *context, int state)
 {
     const char *id = context;
     if (state == REGFAST_REGISTRATION_JOINED) {
@@ -128,7 +128,7 @@ static void tell_state(void *context, int state)
 }
 
 /* Joins the group, waits for a signal of `set`, and leaves the group. */
-static int be_member(const struct regfast_register_options *options, const sigset_t *set)
+static int run_member(const struct regfast_register_options *options, const sigset_t *set)
 {
     char error[REGFAST_ERROR_SIZE];
     struct regfast_registration *registration;
@@ -183,10 +183,10 @@ int main(int argc, char **argv)
         .addr = addr,
         .registries = argv[4],
         .bind = argc == 6 ? argv[5] : NULL,
-        .on_state = tell_state,
+        .on_state = print_state,
         .on_state_context = argv[2],
     };
-    code = be_member(&options, &set);
+    code = run_member(&options, &set);
     shutdown(service.listener, SHUT_RD); /* ends the thread */
     pthread_join(thread, NULL);
     close(service.listener);

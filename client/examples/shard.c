@@ -99,7 +99,7 @@ static bool parse_address(const char *text, struct sockaddr_in *address)
     return inet_pton(AF_INET, host, &address->sin_addr) == 1;
 }
 
-static struct message ask(const char *addr, enum kind kind, struct message message)
+static struct message call_worker(const char *addr, enum kind kind, struct message message)
 {
     struct message answer = {.kind = REFUSED};
     struct sockaddr_in address;
@@ -133,7 +133,7 @@ static struct message route(struct message request, struct regfast_replica_set *
             break; /* no worker is left */
         }
         request.digest = replicas->digest;
-        answer = ask(replicas->primary.addr, ADD, request);
+        answer = call_worker(replicas->primary.addr, ADD, request);
         if (answer.kind == DONE || (answer.kind == UNKNOWN && request.value != 0)) {
             break; /* only 0 may be added twice */
         }
@@ -204,7 +204,7 @@ static char store(struct entry *entry, struct message copy,
     char result = DONE;
     copy.digest = replicas->digest;
     if (replicas->backup.id[0] != '\0') {
-        result = ask(replicas->backup.addr, PUT, copy).kind;
+        result = call_worker(replicas->backup.addr, PUT, copy).kind;
     }
     if (result == DONE) {
         entry->copy = copy;
@@ -228,7 +228,7 @@ static bool take_over(struct entry *entry, const struct regfast_replica_set *rep
         if (member->state != REGFAST_MEMBER_LEFT && member->state != REGFAST_MEMBER_FAILED &&
             strcmp(member->addr, own_addr) != 0) {
             newest.digest = replicas->digest;
-            const struct message answer = ask(member->addr, GET, newest);
+            const struct message answer = call_worker(member->addr, GET, newest);
             all_agree = answer.kind == DONE;
             newest = answer.revision > newest.revision ? answer : newest;
         }

@@ -50,7 +50,7 @@ async def receive(reader):
     return kind, key, int(digest), Copy(int(revision), int(value))
 
 
-async def ask(addr, kind, key, digest, copy=Copy()):
+async def call_worker(addr, kind, key, digest, copy=Copy()):
     result = REFUSED
     with suppress(OSError, EOFError, ValueError):
         async with asyncio.timeout(ANSWER_TIMEOUT_S):
@@ -72,7 +72,7 @@ async def route(group, key, amount):
     with suppress(regfast.NotFoundError):  # no worker is left
         while time.monotonic() < deadline:
             replicas = group.replica_set(key)
-            result, copy = await ask(replicas.primary.addr, ADD, key, replicas.digest, Copy(0, amount))
+            result, copy = await call_worker(replicas.primary.addr, ADD, key, replicas.digest, Copy(0, amount))
             if result == DONE or (result == UNKNOWN and amount != 0):  # only 0 may be added twice
                 return result, copy.value, replicas.primary.id
             await asyncio.sleep(pause)
@@ -108,7 +108,7 @@ class Worker:
         result = DONE
         self.taken.pop(key, None)
         if replicas.backup:
-            result, _ = await ask(replicas.backup.addr, PUT, key, replicas.digest, copy)
+            result, _ = await call_worker(replicas.backup.addr, PUT, key, replicas.digest, copy)
         if result == DONE:
             self.copies[key], self.taken[key] = copy, replicas.digest
         return result
@@ -121,7 +121,7 @@ class Worker:
         newest = self.copies.setdefault(key, Copy())
         for member in members:
             if member.is_running and member.addr != self.addr:
-                result, copy = await ask(member.addr, GET, key, replicas.digest)
+                result, copy = await call_worker(member.addr, GET, key, replicas.digest)
                 if result != DONE:
                     return False
                 newest = copy if copy.revision > newest.revision else newest

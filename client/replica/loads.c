@@ -43,12 +43,12 @@ static struct rf_load_cell *make_cell(const char *id)
 /* Merges the members that have a slot with the cells that there are, both by id. places[i] is where
  * the cell of members[i] goes, or NULL. A cell of round 0 is new. */
 static int merge_cells(const struct rf_loads *loads, const struct rf_group *group,
-                       struct rf_load_cell ***places, struct rf_loads_next *next)
+                       struct rf_load_cell ***targets, struct rf_loads_next *next)
 {
     size_t at = 0;
     for (size_t i = 0; i < group->members_count; i++) {
         const struct rf_member *member = &group->members[i];
-        if (places[i] == NULL) {
+        if (targets[i] == NULL) {
             continue;
         }
         while (at < loads->count && strcmp(loads->cells[at]->id, member->id) < 0) {
@@ -60,7 +60,7 @@ static int merge_cells(const struct rf_loads *loads, const struct rf_group *grou
             return -ENOMEM;
         }
         next->cells[next->count++] = cell;
-        *places[i] = cell;
+        *targets[i] = cell;
     }
     while (at < loads->count) {
         next->cells[next->count++] = loads->cells[at++];
@@ -83,26 +83,26 @@ static void discard(struct rf_loads_next *next)
 int rf_loads_prepare(struct rf_loads *loads, const struct rf_group *group,
                      struct rf_load_cell **ret_by_slot, struct rf_loads_next *ret_next)
 {
-    const struct rf_group nobody = {0};
-    group = group != NULL ? group : &nobody;
+    const struct rf_group empty_group = {0};
+    group = group != NULL ? group : &empty_group;
     struct rf_loads_next next = {
         .cells = calloc(loads->count + group->in_ring_count + 1, sizeof(next.cells[0]))};
-    struct rf_load_cell ***places = calloc(group->members_count + 1, sizeof(places[0]));
+    struct rf_load_cell ***targets = calloc(group->members_count + 1, sizeof(targets[0]));
     const size_t slots_count = group->ring == NULL ? 0 : rf_ring_slots_count(group->ring);
-    for (size_t slot = 0; places != NULL && slot < slots_count; slot++) {
+    for (size_t slot = 0; targets != NULL && slot < slots_count; slot++) {
         ret_by_slot[slot] = NULL;
         if (group->by_slot[slot] != NULL) {
-            places[group->by_slot[slot] - group->members] = &ret_by_slot[slot];
+            targets[group->by_slot[slot] - group->members] = &ret_by_slot[slot];
         }
     }
     int code =
-        next.cells == NULL || places == NULL ? -ENOMEM : merge_cells(loads, group, places, &next);
+        next.cells == NULL || targets == NULL ? -ENOMEM : merge_cells(loads, group, targets, &next);
     if (code < 0) {
         discard(&next);
     } else {
         *ret_next = next;
     }
-    free(places);
+    free(targets);
     return code;
 }
 

@@ -21,18 +21,19 @@ enum {
 
 struct regfast_reader {
     struct rf_replica *replica;
-    struct rf_hazard_line *line;
+    struct rf_hazard_record *record;
 };
 
 int rf_replica_reader_new(struct rf_replica *replica, struct regfast_reader **ret_reader)
 {
     struct regfast_reader *reader = malloc(sizeof(*reader));
-    struct rf_hazard_line *line = reader == NULL ? NULL : rf_hazard_line_take(&replica->hazard);
-    if (line == NULL) {
+    struct rf_hazard_record *record =
+        reader == NULL ? NULL : rf_hazard_record_acquire(&replica->hazard);
+    if (record == NULL) {
         free(reader);
         return -ENOMEM;
     }
-    *reader = (struct regfast_reader){replica, line};
+    *reader = (struct regfast_reader){replica, record};
     *ret_reader = reader;
     return 0;
 }
@@ -40,14 +41,14 @@ int rf_replica_reader_new(struct rf_replica *replica, struct regfast_reader **re
 void regfast_reader_free(struct regfast_reader *reader)
 {
     if (reader != NULL) {
-        rf_hazard_line_give(reader->line);
+        rf_hazard_record_release(reader->record);
         free(reader);
     }
 }
 
 static inline const struct rf_view *enter(const struct regfast_reader *reader)
 {
-    return rf_view_of(rf_hazard_enter(&reader->replica->hazard, reader->line));
+    return rf_view_of(rf_hazard_enter(&reader->replica->hazard, reader->record));
 }
 
 /* Why a view has no answers. */
@@ -110,7 +111,7 @@ __attribute__((noinline)) static int match_any(struct regfast_reader *reader, co
         copy_owner(view, rf_ring_owner_inline(view->ring, hash_any(view, key, key_size)),
                    ret_owner);
     }
-    rf_hazard_leave(reader->line);
+    rf_hazard_leave(reader->record);
     return code;
 }
 
@@ -118,9 +119,9 @@ __attribute__((noinline)) static int match_any(struct regfast_reader *reader, co
 __attribute__((noinline, cold)) static int match_exact(struct regfast_reader *reader, uint64_t hash,
                                                        struct regfast_owner *ret_owner)
 {
-    const struct rf_view *view = rf_view_of(rf_hazard_held(reader->line));
+    const struct rf_view *view = rf_view_of(rf_hazard_held(reader->record));
     copy_owner(view, rf_ring_owner(view->ring, hash), ret_owner);
-    rf_hazard_leave(reader->line);
+    rf_hazard_leave(reader->record);
     return 0;
 }
 
@@ -142,8 +143,8 @@ __attribute__((flatten)) int regfast_local_match(struct regfast_reader *reader, 
     if (RF_UNLIKELY(reader == NULL || key == NULL || ret_owner == NULL)) {
         return -EINVAL;
     }
-    if (!rf_hazard_try_enter(&reader->replica->hazard, reader->line, &value)) {
-        rf_hazard_leave(reader->line);
+    if (!rf_hazard_try_enter(&reader->replica->hazard, reader->record, &value)) {
+        rf_hazard_leave(reader->record);
         return match_any(reader, key, key_size, ret_owner);
     }
     const struct rf_view *view = rf_view_of(value);
@@ -152,7 +153,7 @@ __attribute__((flatten)) int regfast_local_match(struct regfast_reader *reader, 
         return match_exact(reader, hash, ret_owner);
     }
     copy_short(view, slot, ret_owner);
-    rf_hazard_leave(reader->line);
+    rf_hazard_leave(reader->record);
     return 0;
 }
 
@@ -193,7 +194,7 @@ int regfast_local_match_many(struct regfast_reader *reader, const struct regfast
         const size_t left = keys_count - done;
         code = match_batch(view, keys + done, left < BATCH ? left : BATCH, ret_owners + done);
     }
-    rf_hazard_leave(reader->line);
+    rf_hazard_leave(reader->record);
     return code;
 }
 
@@ -213,7 +214,7 @@ int regfast_local_owners(struct regfast_reader *reader, const void *key, size_t 
             copy_owner(view, slots[i], &ret_owners[i]);
         }
     }
-    rf_hazard_leave(reader->line);
+    rf_hazard_leave(reader->record);
     return code;
 }
 
@@ -234,7 +235,7 @@ int regfast_local_replica_set(struct regfast_reader *reader, const void *key, si
             copy_owner(view, slots[1], &ret_set->backup);
         }
     }
-    rf_hazard_leave(reader->line);
+    rf_hazard_leave(reader->record);
     return code;
 }
 
@@ -249,7 +250,7 @@ struct bound {
 };
 
 /* A whole number is below ceil(x) if it is below x. */
-static bool has_room(void *user, uint16_t slot)
+static bool has_capacity(void *user, uint16_t slot)
 {
     struct bound *bound = user;
     bound->count_seen = rf_load_count(bound->view->cells[slot]);
@@ -267,9 +268,9 @@ static bool assign(struct rf_replica *replica, const struct rf_view *view, uint6
         .loads_per_point = factor * (double)total / (double)rf_ring_points_count(view->ring),
     };
     uint16_t slot = rf_ring_owner_inline(view->ring, hash);
-    bool is_found = has_room(&bound, slot);
-    if (!is_found && rf_ring_owner_where(view->ring, hash, has_room, &bound, &slot)) {
-        is_found = has_room(&bound, slot); /* others were asked about since */
+    bool is_found = has_capacity(&bound, slot);
+    if (!is_found && rf_ring_owner_where(view->ring, hash, has_capacity, &bound, &slot)) {
+        is_found = has_capacity(&bound, slot); /* others were asked about since */
     }
     if (!is_found || !rf_load_add(&replica->loads, view->cells[slot], bound.count_seen)) {
         return false;
@@ -305,7 +306,7 @@ int regfast_match_bounded(struct regfast_reader *reader, const void *key, size_t
                 *ret_load = (struct regfast_load){.opaque = {replica, view->cells[slot]}};
             }
         }
-        rf_hazard_leave(reader->line);
+        rf_hazard_leave(reader->record);
     }
     if (code < 0) {
         (void)atomic_fetch_sub(&replica->loads.total, 1);

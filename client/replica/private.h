@@ -25,18 +25,18 @@ struct rf_replica {
     uint64_t trim_at_ns;           /* 0: it was trimmed since the last change */
     uint64_t instance;             /* of the last complete update; 0: the next one is whole */
     uint64_t version;
-    bool is_void;      /* no connection, or one that is of no use: pages are refused */
-    bool is_under_way; /* an update has begun */
-    bool is_snapshot;  /* that one is */
-    uint64_t instance_under_way;
-    uint64_t doubt_until_ns;      /* updates of a registry that knows few are refused; 0: none is */
+    bool is_disconnected; /* no connection, or one that is of no use: pages are refused */
+    bool is_updating;     /* an update has begun */
+    bool is_snapshot;     /* that one is */
+    uint64_t updating_instance;
+    uint64_t refuse_until_ns;     /* updates of a registry that knows few are refused; 0: none is */
     bool is_current;              /* an update was complete on this connection, and not refused */
     struct rf_catalog *committed; /* not published yet, for want of memory; usually NULL */
 
     /* For status and members. The writer takes the lock to change any of it, and `hazard`. */
     pthread_mutex_t mutex;
     struct regfast_watch_status status; /* but for its age and state */
-    uint64_t proved_ns;                 /* when a registry last proved it */
+    uint64_t confirmed_ns;              /* when a registry last proved it */
     char refusal[RF_ERROR_TEXT_SIZE];   /* why the last update was refused, or "" */
 };
 

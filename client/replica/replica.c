@@ -11,7 +11,7 @@
 
 /* How long a registry that knows few of those in the ring is taken for one that has just started:
  * twice what Serf needs to find a member again that it has lost, half a minute. */
-static const uint64_t doubt_ns = 60 * RF_S;
+static const uint64_t startup_grace_ns = 60 * RF_S;
 
 int rf_replica_new(const char *group, struct rf_replica **ret_replica, struct rf_error *err)
 {
@@ -27,7 +27,7 @@ int rf_replica_new(const char *group, struct rf_replica **ret_replica, struct rf
     rf_hazard_init(&replica->hazard, &view->hazard);
     rf_loads_init(&replica->loads);
     strcpy(replica->group, group);
-    replica->is_void = true;
+    replica->is_disconnected = true;
     (void)pthread_mutex_init(&replica->mutex, NULL); /* cannot fail without attributes */
     *ret_replica = replica;
     return 0;
@@ -48,9 +48,9 @@ void rf_replica_free(struct rf_replica *replica)
 
 /* ---- connections ---- */
 
-static void forget_told(struct rf_replica *replica)
+static void reset_received(struct rf_replica *replica)
 {
-    RF_ASSERT(!replica->is_under_way);
+    RF_ASSERT(!replica->is_updating);
     rf_member_table_free(replica->table);
     replica->table = NULL;
     replica->instance = 0;
@@ -63,27 +63,27 @@ static void forget_told(struct rf_replica *replica)
  * A whole that is not complete has taken members away and left others, and only another whole
  * mends that.
  */
-static void drop_half(struct rf_replica *replica)
+static void abandon_update(struct rf_replica *replica)
 {
-    if (replica->is_under_way && replica->is_snapshot) {
+    if (replica->is_updating && replica->is_snapshot) {
         replica->instance = 0;
         replica->version = 0;
     }
-    replica->is_under_way = false;
+    replica->is_updating = false;
     replica->is_current = false;
 }
 
 void rf_replica_connected(struct rf_replica *replica, const char *server)
 {
-    drop_half(replica);
-    replica->is_void = false;
+    abandon_update(replica);
+    replica->is_disconnected = false;
     (void)snprintf(replica->server, sizeof(replica->server), "%s", server);
 }
 
 void rf_replica_disconnected(struct rf_replica *replica)
 {
-    drop_half(replica);
-    replica->is_void = true;
+    abandon_update(replica);
+    replica->is_disconnected = true;
 }
 
 void rf_replica_resume(const struct rf_replica *replica, uint64_t *ret_instance,
@@ -114,8 +114,8 @@ static int take_placement(struct rf_replica *replica, const struct rf_wire_watch
                             RF_QUOTED(text));
     }
     if (rf_placement_spec_compare(spec, replica->spec) != 0) {
-        replica->is_under_way = false;
-        forget_told(replica); /* so only a whole update is taken now */
+        replica->is_updating = false;
+        reset_received(replica); /* so only a whole update is taken now */
         replica->spec = spec;
     }
     return 0;
@@ -124,7 +124,7 @@ static int take_placement(struct rf_replica *replica, const struct rf_wire_watch
 static int begin_update(struct rf_replica *replica, const struct rf_wire_watch_head *head,
                         struct rf_error *err)
 {
-    RF_ASSERT(!replica->is_void);
+    RF_ASSERT(!replica->is_disconnected);
     if (head->is_snapshot) {
         if (replica->table == NULL) {
             int code = rf_member_table_new(replica->spec, &replica->table, err);
@@ -143,16 +143,16 @@ static int begin_update(struct rf_replica *replica, const struct rf_wire_watch_h
                             (unsigned long long)replica->version);
     }
     RF_ASSERT(replica->table != NULL); /* it is there as long as there is an instance */
-    replica->is_under_way = true;
+    replica->is_updating = true;
     replica->is_snapshot = head->is_snapshot;
-    replica->instance_under_way = head->instance;
+    replica->updating_instance = head->instance;
     return 0;
 }
 
 static int apply_change(struct rf_replica *replica, const struct rf_wire_change *change,
                         struct rf_error *err)
 {
-    RF_ASSERT(replica->is_under_way);
+    RF_ASSERT(replica->is_updating);
     char id[RF_NAME_SIZE_MAX + 1];
     char addr[RF_NAME_SIZE_MAX + 1];
     char hash_key[RF_NAME_SIZE_MAX + 1];
@@ -192,20 +192,20 @@ static bool are_all_gone(struct rf_replica *replica, const struct rf_view *view)
 {
     bool are_all = true;
     for (size_t slot = 0; slot < rf_ring_slots_count(view->ring); slot++) {
-        struct rf_member told;
+        struct rf_member received;
         if (view->group->by_slot[slot] != NULL) {
             view->is_gone[slot] |=
-                rf_member_table_find(replica->table, view->group->by_slot[slot]->id, &told);
+                rf_member_table_find(replica->table, view->group->by_slot[slot]->id, &received);
             are_all &= view->is_gone[slot] != 0;
         }
     }
     return are_all;
 }
 
-static void note_proof(struct rf_replica *replica, uint64_t now_ns)
+static void note_confirmed(struct rf_replica *replica, uint64_t now_ns)
 {
     replica->refusal[0] = '\0';
-    replica->proved_ns = now_ns;
+    replica->confirmed_ns = now_ns;
     (void)snprintf(replica->status.server, sizeof(replica->status.server), "%s", replica->server);
 }
 
@@ -218,7 +218,7 @@ static void swap_view(struct rf_replica *replica, struct rf_view *view, uint64_t
     replica->status.members_count = view->group == NULL ? 0 : view->group->members_count;
     replica->status.in_ring_count = view->group == NULL ? 0 : view->group->in_ring_count;
     replica->status.updates++;
-    note_proof(replica, now_ns);
+    note_confirmed(replica, now_ns);
     (void)pthread_mutex_unlock(&replica->mutex);
 }
 
@@ -226,7 +226,7 @@ static void swap_view(struct rf_replica *replica, struct rf_view *view, uint64_t
  * memory waits in the replica, as the member table does not make it again. */
 static int commit(struct rf_replica *replica, struct rf_error *err)
 {
-    RF_ASSERT(!replica->is_under_way); /* readers never see half an update */
+    RF_ASSERT(!replica->is_updating); /* readers never see half an update */
     struct rf_catalog *catalog = NULL;
     (void)rf_hazard_reclaim(&replica->hazard); /* the next ring takes the memory of an old one */
     int code = rf_member_table_commit(replica->table, &catalog, err);
@@ -249,7 +249,7 @@ static int publish(struct rf_replica *replica, uint64_t now_ns, struct rf_error 
     if (replica->committed == NULL && before->instance == replica->instance &&
         before->version == replica->version) { /* nothing has changed */
         (void)pthread_mutex_lock(&replica->mutex);
-        note_proof(replica, now_ns);
+        note_confirmed(replica, now_ns);
         (void)pthread_mutex_unlock(&replica->mutex);
         return 0;
     }
@@ -287,15 +287,15 @@ static int refuse(struct rf_replica *replica, const char *why, struct rf_error *
 
 /* Whether the registry, which is not the one that told the published state, has never heard of more
  * than half of those in the ring. */
-static bool knows_few(const struct rf_replica *replica, const struct rf_view *view)
+static bool is_missing_members(const struct rf_replica *replica, const struct rf_view *view)
 {
     size_t known_count = 0;
     size_t unknown_count = 0;
     for (size_t slot = 0; slot < rf_ring_slots_count(view->ring); slot++) {
-        struct rf_member told;
+        struct rf_member received;
         if (view->group->by_slot[slot] != NULL) {
             bool is_known =
-                rf_member_table_find(replica->table, view->group->by_slot[slot]->id, &told);
+                rf_member_table_find(replica->table, view->group->by_slot[slot]->id, &received);
             known_count += is_known;
             unknown_count += !is_known;
         }
@@ -305,9 +305,9 @@ static bool knows_few(const struct rf_replica *replica, const struct rf_view *vi
 
 /* What was told is complete, and has the digest that the registry said: publishes it, unless there
  * is reason to doubt that the registry knows the group. */
-static int judge(struct rf_replica *replica, uint64_t now_ns, struct rf_error *err)
+static int publish_if_plausible(struct rf_replica *replica, uint64_t now_ns, struct rf_error *err)
 {
-    RF_ASSERT(!replica->is_void && !replica->is_under_way);
+    RF_ASSERT(!replica->is_disconnected && !replica->is_updating);
     const struct rf_view *view = rf_replica_view(replica);
     if (view->ring != NULL &&
         rf_member_table_sums(replica->table, replica->group).in_ring_count == 0 &&
@@ -315,10 +315,10 @@ static int judge(struct rf_replica *replica, uint64_t now_ns, struct rf_error *e
         return refuse(replica,
                       "has no member with keys there, and what became of them is not known", err);
     }
-    if (view->ring != NULL && knows_few(replica, view)) {
-        replica->doubt_until_ns =
-            replica->doubt_until_ns == 0 ? now_ns + doubt_ns : replica->doubt_until_ns;
-        if (now_ns < replica->doubt_until_ns) {
+    if (view->ring != NULL && is_missing_members(replica, view)) {
+        replica->refuse_until_ns =
+            replica->refuse_until_ns == 0 ? now_ns + startup_grace_ns : replica->refuse_until_ns;
+        if (now_ns < replica->refuse_until_ns) {
             return refuse(
                 replica,
                 "has fewer than half of its members there; the registry may have just started",
@@ -328,7 +328,7 @@ static int judge(struct rf_replica *replica, uint64_t now_ns, struct rf_error *e
     int code = publish(replica, now_ns, err);
     if (code == 0) {
         replica->is_current = true;
-        replica->doubt_until_ns = 0;
+        replica->refuse_until_ns = 0;
     }
     return code;
 }
@@ -341,16 +341,17 @@ static void trim(struct rf_replica *replica, uint64_t now_ns)
     }
 }
 
-bool rf_replica_heard(struct rf_replica *replica, uint64_t now_ns)
+bool rf_replica_heartbeat(struct rf_replica *replica, uint64_t now_ns)
 {
     bool is_published = false;
-    if (replica->doubt_until_ns != 0 && now_ns >= replica->doubt_until_ns && !replica->is_void &&
-        !replica->is_under_way && replica->instance != 0) {
-        is_published = judge(replica, now_ns, NULL) == 0; /* without memory: the next time */
+    if (replica->refuse_until_ns != 0 && now_ns >= replica->refuse_until_ns &&
+        !replica->is_disconnected && !replica->is_updating && replica->instance != 0) {
+        is_published =
+            publish_if_plausible(replica, now_ns, NULL) == 0; /* without memory: the next time */
     }
-    if (replica->is_current && !replica->is_under_way) {
+    if (replica->is_current && !replica->is_updating) {
         (void)pthread_mutex_lock(&replica->mutex);
-        replica->proved_ns = now_ns;
+        replica->confirmed_ns = now_ns;
         (void)pthread_mutex_unlock(&replica->mutex);
     }
     if (!rf_hazard_reclaim(&replica->hazard)) {
@@ -360,34 +361,34 @@ bool rf_replica_heard(struct rf_replica *replica, uint64_t now_ns)
     return is_published;
 }
 
-static int refuse_digest(struct rf_replica *replica, uint64_t told, uint64_t made,
+static int refuse_digest(struct rf_replica *replica, uint64_t received, uint64_t made,
                          struct rf_error *err)
 {
     char quoted[RF_QUOTE_SIZE];
-    forget_told(replica);
+    reset_received(replica);
     (void)pthread_mutex_lock(&replica->mutex);
     replica->status.resyncs++;
     (void)pthread_mutex_unlock(&replica->mutex);
     return rf_error_set(err, RF_EDIGEST, "%s: group %s: digest %016llx, its members give %016llx",
                         replica->server, rf_text_quote(replica->group, quoted),
-                        (unsigned long long)told, (unsigned long long)made);
+                        (unsigned long long)received, (unsigned long long)made);
 }
 
 static int end_update(struct rf_replica *replica, const struct rf_wire_watch_head *head,
                       uint64_t now_ns, struct rf_error *err)
 {
-    RF_ASSERT(replica->is_under_way && !replica->is_void);
+    RF_ASSERT(replica->is_updating && !replica->is_disconnected);
     if (replica->is_snapshot) {
         (void)rf_member_table_sweep(replica->table); /* those that were not told again */
     }
     const struct rf_member_table_sums sums = rf_member_table_sums(replica->table, replica->group);
-    replica->is_under_way = false;
+    replica->is_updating = false;
     if (sums.digest != head->digest) {
         return refuse_digest(replica, head->digest, sums.digest, err);
     }
     replica->instance = head->instance;
     replica->version = head->version;
-    int code = judge(replica, now_ns, err);
+    int code = publish_if_plausible(replica, now_ns, err);
     return code < 0 ? code : 1;
 }
 
@@ -396,16 +397,16 @@ static int take_page(struct rf_replica *replica, const struct rf_wire_watch_repl
 {
     struct rf_wire_cursor changes = page->changes;
     struct rf_wire_change change;
-    if (replica->is_void) {
+    if (replica->is_disconnected) {
         return rf_error_set(err, RF_EMALFORMED, "a page on a connection that was given up");
     }
     int code = take_placement(replica, &page->head, err);
     if (code < 0) {
         return code;
     }
-    if (!replica->is_under_way || page->head.is_snapshot) {
+    if (!replica->is_updating || page->head.is_snapshot) {
         code = begin_update(replica, &page->head, err);
-    } else if (page->head.instance != replica->instance_under_way) {
+    } else if (page->head.instance != replica->updating_instance) {
         code = rf_error_set(err, RF_EMALFORMED, "the registry restarted within an update");
     }
     while (code >= 0 && rf_wire_watch_next(&changes, &change)) {
@@ -427,7 +428,7 @@ int rf_replica_page(struct rf_replica *replica, const struct rf_wire_watch_reply
     return code;
 }
 
-void rf_replica_doubt(struct rf_replica *replica)
+void rf_replica_mark_stale(struct rf_replica *replica)
 {
     replica->is_current = false;
     (void)pthread_mutex_lock(&replica->mutex);
@@ -443,11 +444,11 @@ int rf_replica_stale_page(struct rf_replica *replica, const struct rf_wire_watch
     const bool has_better = view->kind != RF_VIEW_UNKNOWN && view->instance != page->head.instance;
     const bool tells_nobody = page->changes.left == 0 && page->head.digest == 0;
     int code = 0;
-    if (replica->is_under_way || (!has_better && !tells_nobody)) {
+    if (replica->is_updating || (!has_better && !tells_nobody)) {
         code = rf_replica_page(replica, page, now_ns, err);
     }
     if (code >= 0) {
-        rf_replica_doubt(replica);
+        rf_replica_mark_stale(replica);
     }
     return code;
 }
@@ -464,7 +465,7 @@ void rf_replica_status(struct rf_replica *replica, uint64_t now_ns, uint64_t sta
 {
     const size_t size = ret_status->size;
     (void)pthread_mutex_lock(&replica->mutex);
-    const uint64_t age_ns = now_ns > replica->proved_ns ? now_ns - replica->proved_ns : 0;
+    const uint64_t age_ns = now_ns > replica->confirmed_ns ? now_ns - replica->confirmed_ns : 0;
     *ret_status = replica->status;
     ret_status->size = size;
     if (rf_replica_view(replica)->kind == RF_VIEW_UNKNOWN) {

@@ -66,11 +66,11 @@ RF_NODISCARD int rf_replica_stale_page(struct rf_replica *replica,
                                        struct rf_error *err);
 
 /* The registry does not hear the others any more: the copy is stale until the next page. */
-void rf_replica_doubt(struct rf_replica *replica);
+void rf_replica_mark_stale(struct rf_replica *replica);
 
 /* The registry has replied to a PING on this connection: what it told is current. Also frees what
  * waited for readers. Returns whether an update was published that had been refused. */
-bool rf_replica_heard(struct rf_replica *replica, uint64_t now_ns);
+bool rf_replica_heartbeat(struct rf_replica *replica, uint64_t now_ns);
 
 /* Why the last update was refused, and whose it was; "": it was not. Threads: the writer. Borrowed
  * until the next page. */

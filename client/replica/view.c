@@ -62,7 +62,7 @@ struct rf_view *rf_view_new_unknown(void)
 {
     struct rf_view *view = allocate(0); /* RF_VIEW_UNKNOWN is 0 */
     if (view != NULL) {
-        view->hazard.is_unusual = true;
+        view->hazard.needs_slow_path = true;
     }
     return view;
 }
@@ -142,7 +142,7 @@ int rf_view_new(const struct rf_view_source *source, struct rf_loads *loads,
     view->kind = ring == NULL                                 ? RF_VIEW_EMPTY
                  : rf_ring_placement(ring) == RF_PLACEMENT_V1 ? RF_VIEW_V1
                                                               : RF_VIEW_OTHER;
-    view->hazard.is_unusual = view->kind != RF_VIEW_V1 || !is_short;
+    view->hazard.needs_slow_path = view->kind != RF_VIEW_V1 || !is_short;
     view->group = group;
     view->instance = source->instance;
     view->shared = shared;

@@ -23,14 +23,14 @@ struct rf_list {
 
 /* The first thing of a list, and the one that follows a thing; NULL: there is none. `member` is the
  * link in `type`. */
-#define RF_LIST_FIRST(list, type, member) RF_LIST_THING((list)->first, type, member)
-#define RF_LIST_NEXT(thing, type, member) RF_LIST_THING((thing)->member.next, type, member)
-#define RF_LIST_THING(link, type, member) ((link) == NULL ? NULL : RF_CONTAINER(link, type, member))
+#define RF_LIST_FIRST(list, type, member) RF_LIST_ITEM((list)->first, type, member)
+#define RF_LIST_NEXT(item, type, member) RF_LIST_ITEM((item)->member.next, type, member)
+#define RF_LIST_ITEM(link, type, member) ((link) == NULL ? NULL : RF_CONTAINER(link, type, member))
 
 /* A loop over all things, from the first. It may not take out the thing that it is at. */
-#define RF_LIST_EACH(thing, list, type, member)                            \
-    for (type *thing = RF_LIST_FIRST(list, type, member); (thing) != NULL; \
-         (thing) = RF_LIST_NEXT(thing, type, member))
+#define RF_LIST_EACH(item, list, type, member)                           \
+    for (type *item = RF_LIST_FIRST(list, type, member); (item) != NULL; \
+         (item) = RF_LIST_NEXT(item, type, member))
 
 /* Puts a link, which is in no list, at the end. */
 static inline void rf_list_append(struct rf_list *list, struct rf_list_link *link)

@@ -43,7 +43,7 @@ bool rf_text_is_clean(const char *text)
 
 /* Whether a terminal obeys it, or it makes a text look like another one: controls, ends of lines,
  * and what turns the direction of writing. */
-static bool is_obeyed(uint32_t character)
+static bool is_unsafe(uint32_t character)
 {
     return character < 0x20 || (character >= 0x7f && character < 0xa0) || character == 0x61c ||
            character == 0x200e || character == 0x200f ||
@@ -81,7 +81,7 @@ static size_t plain_size(const char *text)
 {
     uint32_t character;
     const size_t size = rf_text_character(text, &character);
-    return size > 0 && !is_obeyed(character) ? size : 0;
+    return size > 0 && !is_unsafe(character) ? size : 0;
 }
 
 bool rf_text_is_printable(const char *text)

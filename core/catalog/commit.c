@@ -44,7 +44,7 @@ static struct rf_member_table_entry **collect_entries(const struct rf_member_tab
     size_t fresh_at = 0;
     for (size_t i = 0; i < group->entries_count; i++) {
         struct rf_member_table_entry *kept = group->entries[i];
-        if (!kept->is_gone) {
+        if (!kept->is_removed) {
             while (fresh_at < fresh_count && strcmp(fresh[fresh_at]->id, kept->id) < 0) {
                 entries[count++] = fresh[fresh_at++];
             }
@@ -72,10 +72,10 @@ struct ring_change {
 };
 
 /* A member as the next catalog lists it. */
-static struct rf_member listed(const struct rf_member_table_group *group,
-                               const struct rf_member_table_entry *entry)
+static struct rf_member resolved(const struct rf_member_table_group *group,
+                                 const struct rf_member_table_entry *entry)
 {
-    return rf_member_under(group->totals.spec, entry->member);
+    return rf_member_resolve(group->totals.spec, entry->member);
 }
 
 /* The weight of a listed member for the ring. */
@@ -93,7 +93,7 @@ static int count_points(const struct rf_member_table_group *group)
     int code = -ENOMEM;
     if (members != NULL && points != NULL) {
         for (size_t i = 0; i < count; i++) {
-            const struct rf_member member = listed(group, group->next_entries[i]);
+            const struct rf_member member = resolved(group, group->next_entries[i]);
             members[i] =
                 (struct rf_weighted_member){member.id, member.hash_key, ring_weight(&member)};
         }
@@ -111,13 +111,14 @@ static int count_points(const struct rf_member_table_group *group)
 static bool stays_in_ring(const struct rf_member_table_group *group,
                           const struct rf_member_table_entry *entry)
 {
-    if (!entry->in_ring || entry->is_gone) {
+    if (!entry->in_ring || entry->is_removed) {
         return false;
     }
     const struct rf_group *before = &group->committed->group;
     return before->spec.placement == group->totals.spec.placement &&
            rf_ring_member(before->ring, entry->slot)->replicas == entry->points &&
-           rf_text_is_equal(before->by_slot[entry->slot]->hash_key, listed(group, entry).hash_key);
+           rf_text_is_equal(before->by_slot[entry->slot]->hash_key,
+                            resolved(group, entry).hash_key);
 }
 
 static void ring_change_fini(struct ring_change *change)
@@ -149,7 +150,7 @@ static int ring_change_init(struct ring_change *change, const struct rf_member_t
         change->points_count += entry->points;
         if (entry->points > 0 && !stays_in_ring(group, entry)) {
             change->added[change->added_count++] =
-                (struct rf_ring_member){entry->id, entry->points, listed(group, entry).hash_key};
+                (struct rf_ring_member){entry->id, entry->points, resolved(group, entry).hash_key};
         }
     }
     return 0;
@@ -236,7 +237,7 @@ static void collect_tombstones(const struct rf_member_table *table,
         add_tombstone(tombstones, before->tombstones[i].id, before->tombstones[i].version);
     }
     for (size_t i = 0; i < group->entries_count; i++) {
-        if (group->entries[i]->is_gone) {
+        if (group->entries[i]->is_removed) {
             add_tombstone(tombstones, group->entries[i]->id, version);
         }
     }
@@ -249,7 +250,7 @@ static size_t strings_size(const struct rf_member_table_group *group,
 {
     size_t size = group->name_size + 1;
     for (size_t i = 0; i < group->members_count; i++) {
-        const struct rf_member member = listed(group, group->next_entries[i]);
+        const struct rf_member member = resolved(group, group->next_entries[i]);
         size += rf_text_size(member.id) + rf_text_size(member.addr) + rf_text_size(member.hash_key);
     }
     for (size_t i = 0; i < tombstones->count; i++) {
@@ -292,7 +293,7 @@ static void fill_block(struct rf_group_block *block, const struct rf_member_tabl
     block->group.name = rf_text_put(&strings, group->name);
     for (size_t i = 0; i < group->members_count; i++) {
         const struct rf_member_table_entry *entry = group->next_entries[i];
-        members[i] = listed(group, entry);
+        members[i] = resolved(group, entry);
         members[i].id = rf_text_put(&strings, members[i].id);
         members[i].group = block->group.name;
         members[i].addr = rf_text_put(&strings, members[i].addr);
@@ -413,8 +414,8 @@ int rf_member_table_group_prepare(const struct rf_member_table *table,
     return code;
 }
 
-void rf_member_table_entries_place(struct rf_member_table_entry **entries,
-                                   const struct rf_group *group)
+void rf_member_table_entries_set_slots(struct rf_member_table_entry **entries,
+                                       const struct rf_group *group)
 {
     const size_t slots_count = group->ring == NULL ? 0 : rf_ring_slots_count(group->ring);
     for (size_t slot = 0; slot < slots_count; slot++) {
@@ -435,7 +436,7 @@ static void accept_group(struct rf_member_table_group *group)
     RF_ASSERT(group->is_dirty && !group->is_taken);
     RF_ASSERT(next->members_count == group->members_count);
     for (size_t i = 0; i < group->entries_count; i++) {
-        if (group->entries[i]->is_gone) {
+        if (group->entries[i]->is_removed) {
             rf_member_table_entry_free(group->entries[i]);
         }
     }
@@ -445,7 +446,7 @@ static void accept_group(struct rf_member_table_group *group)
         entry->fresh = (struct rf_list_link){0};
         entry->in_ring = false;
     }
-    rf_member_table_entries_place(group->next_entries, next);
+    rf_member_table_entries_set_slots(group->next_entries, next);
     rf_group_block_unref(group->committed);
     free(group->entries);
     group->committed = group->next;
@@ -473,8 +474,8 @@ static bool changes_ring(const struct rf_member_table_group *group)
 {
     for (size_t i = 0; i < group->entries_count; i++) {
         const struct rf_member *before = &group->committed->group.members[i];
-        const struct rf_member now = listed(group, group->entries[i]);
-        const uint32_t weight = group->entries[i]->is_gone ? 0 : ring_weight(&now);
+        const struct rf_member now = resolved(group, group->entries[i]);
+        const uint32_t weight = group->entries[i]->is_removed ? 0 : ring_weight(&now);
         if (weight != ring_weight(before) ||
             (weight > 0 && !rf_text_is_equal(before->hash_key, now.hash_key))) {
             return true;
@@ -488,8 +489,8 @@ static bool changes_ring(const struct rf_member_table_group *group)
     return has_new_spec(group);
 }
 
-bool rf_member_table_group_is_left(const struct rf_member_table *table,
-                                   const struct rf_member_table_group *group)
+bool rf_member_table_group_is_deferred(const struct rf_member_table *table,
+                                       const struct rf_member_table_group *group)
 {
     return group->is_taken ||
            (table->large_points > 0 && group->is_dirty && group->in_ring_count > 0 &&
@@ -502,7 +503,7 @@ bool rf_member_table_group_is_left(const struct rf_member_table *table,
  * or that is left out, is as it was. */
 static const struct rf_group_block *next_block(const struct rf_member_table_group *group)
 {
-    if (group->is_left) {
+    if (group->is_deferred) {
         return group->committed;
     }
     if (group->members_count == 0) {
@@ -565,10 +566,10 @@ static void accept_catalog(struct rf_member_table *table, struct rf_catalog *cat
     catalog->index->refs++;
     size_t kept_count = 0;
     table->is_dirty = false;
-    table->has_left = false;
+    table->has_deferred = false;
     for (size_t i = 0; i < table->groups_count; i++) {
         struct rf_member_table_group *group = table->groups[i];
-        if (group->members_count == 0 && !group->is_left) {
+        if (group->members_count == 0 && !group->is_deferred) {
             rf_member_table_group_free(group);
             continue;
         }
@@ -578,8 +579,8 @@ static void accept_catalog(struct rf_member_table *table, struct rf_catalog *cat
         if (group->committed != NULL) {
             group->committed->refs++;
         }
-        table->is_dirty |= group->is_dirty && !group->is_left;
-        table->has_left |= group->is_left;
+        table->is_dirty |= group->is_dirty && !group->is_deferred;
+        table->has_deferred |= group->is_deferred;
         table->groups[kept_count++] = group;
     }
     RF_ASSERT(kept_count >= table->groups_used);
@@ -595,8 +596,8 @@ static int prepare_groups(const struct rf_member_table *table, struct rf_error *
     int code = 0;
     for (size_t i = 0; i < table->groups_count; i++) {
         struct rf_member_table_group *group = table->groups[i];
-        group->is_left = rf_member_table_group_is_left(table, group);
-        if (group->is_dirty && !group->is_left) {
+        group->is_deferred = rf_member_table_group_is_deferred(table, group);
+        if (group->is_dirty && !group->is_deferred) {
             int ret =
                 group->members_count > 0 ? rf_member_table_group_prepare(table, group, err) : 0;
             is_any_ready |= ret == 0;

@@ -94,7 +94,7 @@ static bool is_before(const struct rf_member_table_group *a, const struct rf_mem
 static bool has_older_ring(const struct rf_member_table_group *group)
 {
     const struct rf_ring *ring = group->committed != NULL ? group->committed->group.ring : NULL;
-    return ring != NULL && rf_ring_has_kin(ring);
+    return ring != NULL && rf_ring_has_other_versions(ring);
 }
 
 static struct rf_member_table_group *find_next(const struct rf_member_table *table)
@@ -102,7 +102,7 @@ static struct rf_member_table_group *find_next(const struct rf_member_table *tab
     struct rf_member_table_group *next = NULL;
     for (size_t i = 0; i < table->groups_count; i++) {
         struct rf_member_table_group *group = table->groups[i];
-        if (!group->is_taken && rf_member_table_group_is_left(table, group) &&
+        if (!group->is_taken && rf_member_table_group_is_deferred(table, group) &&
             !has_older_ring(group) && (next == NULL || is_before(group, next))) {
             next = group;
         }
@@ -114,7 +114,7 @@ static struct rf_member_table_group *find_next(const struct rf_member_table *tab
 static void mark_taken(const struct rf_member_table_group *copy, bool is_taken)
 {
     for (size_t i = 0; i < copy->entries_count; i++) {
-        copy->entries[i]->origin->is_taken = is_taken && !copy->entries[i]->is_gone;
+        copy->entries[i]->origin->is_taken = is_taken && !copy->entries[i]->is_removed;
     }
     RF_LIST_EACH(entry, &copy->fresh, struct rf_member_table_entry, fresh) {
         RF_ASSERT(entry->origin->is_taken != is_taken);
@@ -124,7 +124,7 @@ static void mark_taken(const struct rf_member_table_group *copy, bool is_taken)
 
 struct rf_large_group *rf_large_group_take(struct rf_member_table *table)
 {
-    struct rf_member_table_group *group = table->has_left ? find_next(table) : NULL;
+    struct rf_member_table_group *group = table->has_deferred ? find_next(table) : NULL;
     struct rf_large_group *large = group == NULL ? NULL : calloc(1, sizeof(*large));
     struct rf_member_table_group *copy = large == NULL ? NULL : copy_group(group);
     if (copy == NULL) {
@@ -151,8 +151,7 @@ void rf_large_group_build(struct rf_large_group *large)
 
 /* ---- the end ---- */
 
-static void stop_being_fresh(struct rf_member_table_group *group,
-                             struct rf_member_table_entry *entry)
+static void unlink_fresh(struct rf_member_table_group *group, struct rf_member_table_entry *entry)
 {
     if (entry->is_fresh) {
         RF_ASSERT(group->fresh_count > 0);
@@ -163,13 +162,13 @@ static void stop_being_fresh(struct rf_member_table_group *group,
 }
 
 /* The group is as if it had not been taken. */
-static void give_back(struct rf_member_table *table, struct rf_member_table_group *group,
+static void undo_take(struct rf_member_table *table, struct rf_member_table_group *group,
                       const struct rf_member_table_group *copy)
 {
     mark_taken(copy, false);
     RF_LIST_EACH(entry, &copy->fresh, struct rf_member_table_entry, fresh) {
-        if (entry->origin->is_gone) { /* no commit has seen it */
-            stop_being_fresh(group, entry->origin);
+        if (entry->origin->is_removed) { /* no commit has seen it */
+            unlink_fresh(group, entry->origin);
             rf_member_table_entry_free(entry->origin);
         }
     }
@@ -192,13 +191,13 @@ static void accept(struct rf_member_table *table, struct rf_member_table_group *
     block->group.version = ++table->version;
     mark_taken(copy, false);
     for (size_t i = 0; i < group->entries_count; i++) {
-        if (copy->entries[i]->is_gone) { /* it was gone before */
+        if (copy->entries[i]->is_removed) { /* it was gone before */
             rf_member_table_entry_free(group->entries[i]);
         }
     }
     for (size_t i = 0; i < count; i++) {
         struct rf_member_table_entry *entry = entries[i]->origin;
-        stop_being_fresh(group, entry);
+        unlink_fresh(group, entry);
         entry->in_ring = false;
         if (!rf_member_is_equal(&entry->member, &entries[i]->member)) {
             entry->changed = table->version + 1;
@@ -208,7 +207,7 @@ static void accept(struct rf_member_table *table, struct rf_member_table_group *
     RF_LIST_EACH(entry, &group->fresh, struct rf_member_table_entry, fresh) {
         entry->changed = table->version + 1;
     }
-    rf_member_table_entries_place(entries, &block->group);
+    rf_member_table_entries_set_slots(entries, &block->group);
     if (group->committed == NULL) { /* the index of names lacks it */
         block->group.since = table->version;
         rf_catalog_index_unref(table->index);
@@ -232,7 +231,7 @@ int rf_large_group_end(struct rf_member_table *table, struct rf_large_group *lar
     const int code = large->code;
     if (code < 0) {
         (void)rf_error_set(err, code, "%s", large->err.text);
-        give_back(table, large->group, large->copy);
+        undo_take(table, large->group, large->copy);
     } else {
         accept(table, large->group, large->copy);
     }

@@ -206,7 +206,7 @@ static void touch(struct rf_member_table *table, struct rf_member_table_group *g
 
 static void sums_add(struct rf_member_table *table, struct rf_member_table_entry *entry)
 {
-    RF_ASSERT(!entry->is_gone);
+    RF_ASSERT(!entry->is_removed);
     struct rf_member_table_group *group = entry->group;
     entry->changed = table->version + 1;
     table->groups_used += group->members_count == 0;
@@ -323,12 +323,12 @@ static int check_limits(const struct rf_member_table *table,
 /* Allocates nothing, so that forgetting a member cannot fail. */
 static void remove_entry(struct rf_member_table *table, struct rf_member_table_entry *entry)
 {
-    RF_ASSERT(!entry->is_gone);
+    RF_ASSERT(!entry->is_removed);
     struct rf_member_table_group *group = entry->group;
     rf_hash_table_remove(&table->entries, &entry->by_id);
     sums_subtract(table, entry);
     if (!entry->is_fresh || entry->is_taken) {
-        entry->is_gone = true;
+        entry->is_removed = true;
         return;
     }
     RF_ASSERT(group->fresh_count > 0);

@@ -29,7 +29,7 @@ struct rf_member_table_entry {
     uint64_t generation;           /* of the last rf_member_table_mark before it was put last */
 
     uint8_t source; /* see rf_member_table_put_from */
-    bool is_gone;
+    bool is_removed;
     bool is_fresh; /* came after the last commit: in `fresh`, not in `entries` */
     struct rf_list_link fresh;
 
@@ -53,7 +53,7 @@ struct rf_member_table_group {
     bool is_taken;        /* a copy of it is being made */
     uint64_t turn;        /* when it was taken last, in takes; 0: never */
     bool is_panic;        /* as of the last rf_member_table_update_panic */
-    bool is_left;         /* the commit under way leaves it as it was */
+    bool is_deferred;     /* the commit under way leaves it as it was */
     struct rf_list fresh; /* entries that came after the last commit */
     size_t fresh_count;
 
@@ -89,7 +89,7 @@ struct rf_member_table {
 
     uint64_t large_points; /* groups of so many are large; 0: none is */
     uint64_t takes_count;  /* of large groups */
-    bool has_left;         /* the last commit has left out large groups */
+    bool has_deferred;     /* the last commit has left out large groups */
     bool is_dirty;
     uint64_t version;               /* of the last commit; 0: none yet */
     struct rf_catalog_index *index; /* of the last commit */
@@ -103,15 +103,15 @@ RF_NODISCARD int rf_member_table_group_prepare(const struct rf_member_table *tab
                                                struct rf_error *err);
 
 /* Tells the members of a committed group, entries[i] for members[i], their slots in its ring. */
-void rf_member_table_entries_place(struct rf_member_table_entry **entries,
-                                   const struct rf_group *group);
+void rf_member_table_entries_set_slots(struct rf_member_table_entry **entries,
+                                       const struct rf_group *group);
 
 /* What the next ring of a group costs: it is copied from the last one. */
 uint64_t rf_member_table_group_points(const struct rf_member_table_group *group);
 
 /* Whether a touched group is left to rf_large_group_take. */
-bool rf_member_table_group_is_left(const struct rf_member_table *table,
-                                   const struct rf_member_table_group *group);
+bool rf_member_table_group_is_deferred(const struct rf_member_table *table,
+                                       const struct rf_member_table_group *group);
 
 /* ---- table.c ---- */
 

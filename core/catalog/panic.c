@@ -15,12 +15,12 @@ static void walk(const struct rf_member_table_group *group, struct scan *scan,
                  void (*visit)(struct scan *scan, struct rf_member_table_entry *entry))
 {
     for (size_t i = 0; i < group->entries_count; i++) {
-        if (!group->entries[i]->is_gone) {
+        if (!group->entries[i]->is_removed) {
             visit(scan, group->entries[i]);
         }
     }
     RF_LIST_EACH(entry, &group->fresh, struct rf_member_table_entry, fresh) {
-        if (!entry->is_gone) {
+        if (!entry->is_removed) {
             visit(scan, entry);
         }
     }

@@ -6,7 +6,7 @@
 
 enum { RING_HASH_POINTS_ALONE = 1024 };
 
-struct rf_member rf_member_under(struct rf_placement_spec spec, struct rf_member member)
+struct rf_member rf_member_resolve(struct rf_placement_spec spec, struct rf_member member)
 {
     if (rf_placement_is_by_id(spec.placement)) {
         member.hash_key = NULL;
@@ -68,7 +68,7 @@ static uint32_t points_alone(enum rf_placement placement, const struct rf_member
     }
     const struct rf_placement_spec spec = {.placement = placement};
     const struct rf_weighted_member alone = {.id = member->id,
-                                             .weight = rf_member_under(spec, *member).weight};
+                                             .weight = rf_member_resolve(spec, *member).weight};
     uint32_t count = 0;
     const int code = rf_placement_spec_count_points(spec, &alone, 1, &count, NULL);
     RF_ASSERT(code == 0);
@@ -77,8 +77,8 @@ static uint32_t points_alone(enum rf_placement placement, const struct rf_member
 
 static uint64_t digest_under(enum rf_placement placement, const struct rf_member *member)
 {
-    const struct rf_member listed = rf_member_under(RF_PLACEMENT_SPEC(placement), *member);
-    return rf_digest_member(&listed);
+    const struct rf_member resolved = rf_member_resolve(RF_PLACEMENT_SPEC(placement), *member);
+    return rf_digest_member(&resolved);
 }
 
 /* `sign` is 1 or -1. All sums are unsigned, and wrap. */

@@ -24,7 +24,7 @@ struct rf_totals {
 };
 
 /* A member as a catalog lists it under this rule: see rf_group.members. Borrows its strings. */
-struct rf_member rf_member_under(struct rf_placement_spec spec, struct rf_member member);
+struct rf_member rf_member_resolve(struct rf_placement_spec spec, struct rf_member member);
 
 /* Counts a member that wants the rule `vote`. False: no ballot is free, and nothing changes. */
 RF_NODISCARD bool rf_totals_add(struct rf_totals *totals, const struct rf_member *member,

@@ -128,20 +128,22 @@ static const struct rf_ring_member **sort_members(const struct rf_ring *ring)
 static bool map_slots(const struct rf_ring *before, const struct rf_ring *after,
                       uint16_t *ret_slots)
 {
-    const struct rf_ring_member **olds = sort_members(before);
-    const struct rf_ring_member **news = sort_members(after);
-    bool has_memory = olds != NULL && news != NULL;
+    const struct rf_ring_member **old_members = sort_members(before);
+    const struct rf_ring_member **new_members = sort_members(after);
+    bool has_memory = old_members != NULL && new_members != NULL;
     size_t old_at = 0;
     for (size_t i = 0; has_memory && i < after->members_count; i++) {
-        while (old_at < before->members_count && strcmp(olds[old_at]->id, news[i]->id) < 0) {
+        while (old_at < before->members_count &&
+               strcmp(old_members[old_at]->id, new_members[i]->id) < 0) {
             old_at++;
         }
-        bool is_same = old_at < before->members_count && strcmp(olds[old_at]->id, news[i]->id) == 0;
-        ret_slots[news[i] - after->members] =
-            is_same ? (uint16_t)(olds[old_at] - before->members) : (uint16_t)RF_RING_NO_SLOT;
+        bool is_same = old_at < before->members_count &&
+                       strcmp(old_members[old_at]->id, new_members[i]->id) == 0;
+        ret_slots[new_members[i] - after->members] =
+            is_same ? (uint16_t)(old_members[old_at] - before->members) : (uint16_t)RF_RING_NO_SLOT;
     }
-    free((void *)olds);
-    free((void *)news);
+    free((void *)old_members);
+    free((void *)new_members);
     return has_memory;
 }
 
@@ -236,33 +238,35 @@ int rf_ring_diff(const struct rf_ring *before, const struct rf_ring *after,
 
 /* Finds the owner's point that the ring stores at `stored`. It lies there, or it is the last one
  * before: see rf_ring_takes_nearest. */
-static void find_point(const struct rf_ring *ring, uint64_t stored, struct rf_ring_location *place)
+static void find_point(const struct rf_ring *ring, uint64_t stored,
+                       struct rf_ring_location *location)
 {
-    const struct rf_ring_member *member = &ring->members[place->slot];
-    place->point = stored + 1; /* the farthest */
-    for (uint32_t first = 0; first < member->replicas && place->point != stored;
+    const struct rf_ring_member *member = &ring->members[location->slot];
+    location->point = stored + 1; /* the farthest */
+    for (uint32_t first = 0; first < member->replicas && location->point != stored;
          first += CHUNK_POINTS) {
         uint64_t chunk[CHUNK_POINTS];
         uint32_t left = member->replicas - first;
         uint32_t count = left < CHUNK_POINTS ? left : CHUNK_POINTS;
         rf_placement_points(ring->placement, rf_ring_member_hash_key(member), first, count, chunk);
         for (uint32_t i = 0; i < count; i++) {
-            if (stored - chunk[i] < stored - place->point) {
-                place->point = chunk[i];
-                place->number = first + i;
+            if (stored - chunk[i] < stored - location->point) {
+                location->point = chunk[i];
+                location->number = first + i;
             }
         }
     }
 }
 
-void rf_ring_locate(const struct rf_ring *ring, uint64_t hash, struct rf_ring_location *ret_place)
+void rf_ring_locate(const struct rf_ring *ring, uint64_t hash,
+                    struct rf_ring_location *ret_location)
 {
     const struct rf_ring_cursor first = rf_ring_cursor_find(ring, hash);
-    struct rf_ring_location place = {.lines_count = ring->lines_count,
-                                     .slot = rf_ring_cursor_slot(ring, first)};
-    place.line = rf_ring_line_of(ring, hash, &place.residue);
-    place.line_points = (uint32_t)rf_ring_line_count(ring, place.line);
-    find_point(ring, rf_ring_cursor_hash(ring, first), &place);
-    RF_ASSERT(place.slot == rf_ring_owner(ring, hash));
-    *ret_place = place;
+    struct rf_ring_location location = {.lines_count = ring->lines_count,
+                                        .slot = rf_ring_cursor_slot(ring, first)};
+    location.line = rf_ring_line_of(ring, hash, &location.residue);
+    location.line_points = (uint32_t)rf_ring_line_count(ring, location.line);
+    find_point(ring, rf_ring_cursor_hash(ring, first), &location);
+    RF_ASSERT(location.slot == rf_ring_owner(ring, hash));
+    *ret_location = location;
 }

@@ -54,6 +54,7 @@ struct rf_ring_location {
 };
 
 /* Cost: hashes the owner's points again. */
-void rf_ring_locate(const struct rf_ring *ring, uint64_t hash, struct rf_ring_location *ret_place);
+void rf_ring_locate(const struct rf_ring *ring, uint64_t hash,
+                    struct rf_ring_location *ret_location);
 
 #endif

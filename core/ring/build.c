@@ -118,7 +118,7 @@ static uint64_t sector_end(const struct build *build, uint64_t first_line)
 }
 
 /* Sums up the counts, and allocates by them. False: no memory. */
-static bool make_room(struct build *build)
+static bool allocate_ring(struct build *build)
 {
     uint32_t *starts = build->starts;
     size_t cold_count = 0;
@@ -211,7 +211,7 @@ static int write_lines(struct build *build, struct rf_error *err)
             follower = ring->lines[k].slots[0];
         }
     }
-    rf_ring_line_mend_before(ring, 0);
+    rf_ring_line_update_followers(ring, 0);
     return 0;
 }
 
@@ -222,7 +222,7 @@ int rf_ring_plan_build(const struct rf_ring_plan *plan, struct rf_ring **ret_rin
     struct build build = {.plan = plan, .lines_count = lines_count > 0 ? lines_count : 1};
     build.sectors_count = (build.lines_count + SECTOR_LINES - 1) / SECTOR_LINES;
     int code = count_points(&build, err);
-    if (code == 0 && !make_room(&build)) {
+    if (code == 0 && !allocate_ring(&build)) {
         code = rf_ring_plan_fail(plan, err);
     }
     if (code == 0) {

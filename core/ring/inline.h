@@ -96,8 +96,8 @@ static inline unsigned rf_ring_before(const struct rf_ring_line *line, uint16_t 
 
 /* Whether a line cannot tell the owner, given how many of its points are before the residue: the
  * key's residue is that of a point, or is behind the fifteenth. */
-static inline bool rf_ring_line_is_unsure(const struct rf_ring_line *line, uint16_t residue,
-                                          unsigned before_count)
+static inline bool rf_ring_line_is_ambiguous(const struct rf_ring_line *line, uint16_t residue,
+                                             unsigned before_count)
 {
     return RF_UNLIKELY(before_count == RF_RING_LINE_POINTS ||
                        line->residues[before_count] == residue);
@@ -112,7 +112,7 @@ static inline bool rf_ring_owner_of_line(const struct rf_ring *ring, uint64_t ha
     const struct rf_ring_line *line = &ring->lines[rf_ring_line_of(ring, hash, &residue)];
     unsigned before_count = rf_ring_before(line, residue);
     *ret_slot = line->slots[before_count];
-    return !rf_ring_line_is_unsure(line, residue, before_count);
+    return !rf_ring_line_is_ambiguous(line, residue, before_count);
 }
 
 /* rf_ring_owner. */
@@ -121,7 +121,7 @@ static inline uint16_t rf_ring_owner_inline(const struct rf_ring *ring, uint64_t
     uint16_t residue;
     const struct rf_ring_line *line = &ring->lines[rf_ring_line_of(ring, hash, &residue)];
     unsigned before_count = rf_ring_before(line, residue);
-    if (rf_ring_line_is_unsure(line, residue, before_count)) {
+    if (rf_ring_line_is_ambiguous(line, residue, before_count)) {
         return rf_ring_owner_exact(ring, hash, before_count);
     }
     return line->slots[before_count];

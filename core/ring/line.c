@@ -104,7 +104,7 @@ void rf_ring_line_unshare(struct rf_ring *ring, const struct rf_ring_point *poin
     ring->shares[follower] += previous;
 }
 
-void rf_ring_line_mend_before(struct rf_ring *ring, uint64_t k)
+void rf_ring_line_update_followers(struct rf_ring *ring, uint64_t k)
 {
     const uint16_t follower = ring->lines[k].slots[0];
     size_t count = 0;
@@ -198,8 +198,8 @@ struct rf_ring_cursor rf_ring_cursor_find(const struct rf_ring *ring, uint64_t h
     uint16_t residue;
     const uint64_t k = rf_ring_line_of(ring, hash, &residue);
     const unsigned at = rf_ring_before(&ring->lines[k], residue);
-    const bool is_unsure = rf_ring_line_is_unsure(&ring->lines[k], residue, at);
-    return cursor_from(ring, k, is_unsure ? count_before(ring, hash, at) : at);
+    const bool is_ambiguous = rf_ring_line_is_ambiguous(&ring->lines[k], residue, at);
+    return cursor_from(ring, k, is_ambiguous ? count_before(ring, hash, at) : at);
 }
 
 struct rf_ring_cursor rf_ring_cursor_next(const struct rf_ring *ring, struct rf_ring_cursor cursor)

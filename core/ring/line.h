@@ -57,7 +57,7 @@ void rf_ring_line_unshare(struct rf_ring *ring, const struct rf_ring_point *poin
 
 /* Mends the followers of the lines before line k, and with them the shares. It goes round the
  * circle, so all lines must be written. */
-void rf_ring_line_mend_before(struct rf_ring *ring, uint64_t k);
+void rf_ring_line_update_followers(struct rf_ring *ring, uint64_t k);
 
 /* ---- walking ---- */
 

@@ -47,7 +47,7 @@ AVX2 static inline unsigned rf_ring_before_avx2(const struct rf_ring_line *line,
         uint16_t residue;                                                                      \
         const struct rf_ring_line *line = &ring->lines[rf_ring_line_of(ring, hash, &residue)]; \
         unsigned before_count = rf_ring_before_##form(line, residue);                          \
-        if (rf_ring_line_is_unsure(line, residue, before_count)) {                             \
+        if (rf_ring_line_is_ambiguous(line, residue, before_count)) {                          \
             return rf_ring_owner_exact(ring, hash, before_count);                              \
         }                                                                                      \
         return line->slots[before_count];                                                      \

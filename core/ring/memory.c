@@ -25,27 +25,27 @@ enum {
  * it takes to copy a large ring: the kernel clears it first. So the block of the last one that was
  * freed is kept for the next. One thread may make a ring while another frees older ones.
  */
-struct rf_ring_family {
+struct rf_ring_pool {
     pthread_mutex_t mutex; /* guards the rest */
     size_t rings_count;
     char *spare; /* NULL: none */
     size_t spare_size;
 };
 
-static struct rf_ring_family *family_new(void)
+static struct rf_ring_pool *pool_new(void)
 {
-    struct rf_ring_family *family = calloc(1, sizeof(*family));
-    if (family != NULL) {
-        pthread_mutex_init(&family->mutex, NULL);
+    struct rf_ring_pool *pool = calloc(1, sizeof(*pool));
+    if (pool != NULL) {
+        pthread_mutex_init(&pool->mutex, NULL);
     }
-    return family;
+    return pool;
 }
 
-static void family_free(struct rf_ring_family *family)
+static void pool_free(struct rf_ring_pool *pool)
 {
-    if (family != NULL) {
-        pthread_mutex_destroy(&family->mutex);
-        free(family);
+    if (pool != NULL) {
+        pthread_mutex_destroy(&pool->mutex);
+        free(pool);
     }
 }
 
@@ -78,8 +78,10 @@ static struct layout layout_of(const struct rf_ring_plan *plan, uint64_t lines_c
     for (size_t slot = 0; slot < plan->slots_count; slot++) {
         texts_size += text_size(plan->members[slot].id) + text_size(plan->members[slot].hash_key);
     }
-    const bool has_kin_more = plan->kin != NULL && plan->kin->slots_count > plan->slots_count;
-    const size_t shares_count = has_kin_more ? plan->kin->slots_count : plan->slots_count;
+    const bool had_more_slots =
+        plan->previous_ring != NULL && plan->previous_ring->slots_count > plan->slots_count;
+    const size_t shares_count =
+        had_more_slots ? plan->previous_ring->slots_count : plan->slots_count;
     layout.lines = layout_add(&layout, lines_count * sizeof(struct rf_ring_line));
     layout.offsets = layout_add(&layout, (lines_count + 1) * sizeof(uint32_t));
     layout.cold = layout_add(&layout, cold_count * sizeof(uint16_t));
@@ -122,38 +124,38 @@ static char *block_new(size_t size)
     return block;
 }
 
-static void drop_spare(struct rf_ring_family *family)
+static void drop_spare(struct rf_ring_pool *pool)
 {
-    if (family->spare != NULL) {
-        RF_ASAN_ALLOW(family->spare, family->spare_size);
-        free(family->spare);
-        family->spare = NULL;
+    if (pool->spare != NULL) {
+        RF_ASAN_ALLOW(pool->spare, pool->spare_size);
+        free(pool->spare);
+        pool->spare = NULL;
     }
 }
 
 /* The spare one, if it is large enough and not too large. */
-static char *take_spare(struct rf_ring_family *family, size_t size, size_t *ret_size)
+static char *take_spare(struct rf_ring_pool *pool, size_t size, size_t *ret_size)
 {
-    pthread_mutex_lock(&family->mutex);
-    char *block = family->spare;
-    if (block == NULL || family->spare_size < size ||
-        family->spare_size - size > size / UNUSED_SHARE_MAX) {
-        drop_spare(family);
+    pthread_mutex_lock(&pool->mutex);
+    char *block = pool->spare;
+    if (block == NULL || pool->spare_size < size ||
+        pool->spare_size - size > size / UNUSED_SHARE_MAX) {
+        drop_spare(pool);
         block = NULL;
     } else {
-        *ret_size = family->spare_size;
+        *ret_size = pool->spare_size;
         RF_ASAN_ALLOW(block, *ret_size);
-        family->spare = NULL;
+        pool->spare = NULL;
     }
-    pthread_mutex_unlock(&family->mutex);
+    pthread_mutex_unlock(&pool->mutex);
     return block;
 }
 
-static void keep_spare(struct rf_ring_family *family, char *block, size_t size)
+static void keep_spare(struct rf_ring_pool *pool, char *block, size_t size)
 {
-    drop_spare(family);
-    family->spare = block;
-    family->spare_size = size;
+    drop_spare(pool);
+    pool->spare = block;
+    pool->spare_size = size;
     RF_ASAN_FORBID(block, size); /* as if it were freed */
 }
 
@@ -210,26 +212,27 @@ struct rf_ring *rf_ring_new(const struct rf_ring_plan *plan, uint64_t lines_coun
                             size_t cold_count)
 {
     RF_ASSERT(plan->points_count >= 1 && cold_count >= plan->points_count);
-    struct rf_ring_family *family = plan->kin != NULL ? plan->kin->family : family_new();
-    if (family == NULL) {
+    struct rf_ring_pool *pool =
+        plan->previous_ring != NULL ? plan->previous_ring->pool : pool_new();
+    if (pool == NULL) {
         return NULL;
     }
     const struct layout layout = layout_of(plan, lines_count, cold_count);
     size_t size;
-    char *block = take_spare(family, layout.size, &size);
+    char *block = take_spare(pool, layout.size, &size);
     if (block == NULL) {
         size = block_size(layout.size);
         block = block_new(size);
     }
     if (block == NULL) {
-        family_free(plan->kin == NULL ? family : NULL);
+        pool_free(plan->previous_ring == NULL ? pool : NULL);
         return NULL;
     }
     struct rf_ring *ring = (struct rf_ring *)(void *)block;
     *ring = (struct rf_ring){
         .lines = (void *)(block + layout.lines),
         .lines_count = lines_count,
-        .form = plan->kin != NULL ? plan->kin->form : rf_ring_form_best(),
+        .form = plan->previous_ring != NULL ? plan->previous_ring->form : rf_ring_form_best(),
         .placement = plan->placement,
         .position_bits = rf_placement_bits(plan->placement),
         .offsets = (void *)(block + layout.offsets),
@@ -239,12 +242,12 @@ struct rf_ring *rf_ring_new(const struct rf_ring_plan *plan, uint64_t lines_coun
         .members = (void *)(block + layout.members),
         .points_count = plan->points_count,
         .slots_count = plan->slots_count,
-        .family = family,
+        .pool = pool,
         .size = size,
     };
-    pthread_mutex_lock(&family->mutex);
-    family->rings_count++;
-    pthread_mutex_unlock(&family->mutex);
+    pthread_mutex_lock(&pool->mutex);
+    pool->rings_count++;
+    pthread_mutex_unlock(&pool->mutex);
     ring->offsets[0] = 0;
     ring->offsets[lines_count] = (uint32_t)cold_count;
     memset(ring->shares, 0, layout.members - layout.shares);
@@ -257,37 +260,37 @@ void rf_ring_free(struct rf_ring *ring)
     if (ring == NULL) {
         return;
     }
-    struct rf_ring_family *family = ring->family;
+    struct rf_ring_pool *pool = ring->pool;
     const size_t size = ring->size;
     rf_poison(ring, size); /* readers of a catalog see it until the grace period ends */
-    pthread_mutex_lock(&family->mutex);
-    RF_ASSERT(family->rings_count > 0);
-    if (size >= HUGE_SIZE_MIN && family->rings_count > 1) {
-        keep_spare(family, (char *)ring, size);
+    pthread_mutex_lock(&pool->mutex);
+    RF_ASSERT(pool->rings_count > 0);
+    if (size >= HUGE_SIZE_MIN && pool->rings_count > 1) {
+        keep_spare(pool, (char *)ring, size);
     } else {
         free(ring);
     }
-    const bool is_last = --family->rings_count == 0;
+    const bool is_last = --pool->rings_count == 0;
     if (is_last) {
-        drop_spare(family);
+        drop_spare(pool);
     }
-    pthread_mutex_unlock(&family->mutex);
+    pthread_mutex_unlock(&pool->mutex);
     if (is_last) {
-        family_free(family);
+        pool_free(pool);
     }
 }
 
 void rf_ring_trim(const struct rf_ring *ring)
 {
-    pthread_mutex_lock(&ring->family->mutex);
-    drop_spare(ring->family);
-    pthread_mutex_unlock(&ring->family->mutex);
+    pthread_mutex_lock(&ring->pool->mutex);
+    drop_spare(ring->pool);
+    pthread_mutex_unlock(&ring->pool->mutex);
 }
 
-bool rf_ring_has_kin(const struct rf_ring *ring)
+bool rf_ring_has_other_versions(const struct rf_ring *ring)
 {
-    pthread_mutex_lock(&ring->family->mutex);
-    const bool has_kin = ring->family->rings_count > 1;
-    pthread_mutex_unlock(&ring->family->mutex);
-    return has_kin;
+    pthread_mutex_lock(&ring->pool->mutex);
+    const bool has_others = ring->pool->rings_count > 1;
+    pthread_mutex_unlock(&ring->pool->mutex);
+    return has_others;
 }

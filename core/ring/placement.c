@@ -166,8 +166,8 @@ static void label_init(struct label *label, const char *text, size_t size, const
 static void label_init_memcached(struct label *label, const char *text)
 {
     const char *port = strrchr(text, ':');
-    bool is_usual = port != NULL && strcmp(port, ":11211") == 0;
-    label_init(label, text, is_usual ? (size_t)(port - text) : strlen(text),
+    bool is_default = port != NULL && strcmp(port, ":11211") == 0;
+    label_init(label, text, is_default ? (size_t)(port - text) : strlen(text),
                port == NULL && text[0] == '/' ? ":0-" : "-");
 }
 

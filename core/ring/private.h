@@ -31,7 +31,7 @@ struct rf_ring_line {
 
 static_assert(sizeof(struct rf_ring_line) == RF_RING_LINE_SIZE, "a line is a cache line");
 
-struct rf_ring_family; /* private to memory.c */
+struct rf_ring_pool; /* private to memory.c */
 
 /* One block of memory: this, then the arrays. */
 struct rf_ring {
@@ -50,8 +50,8 @@ struct rf_ring {
     size_t points_count;
     size_t members_count;
     size_t slots_count;
-    struct rf_ring_family *family; /* shared with the rings that this was made from, or from it */
-    size_t size;                   /* of the block */
+    struct rf_ring_pool *pool; /* shared with the rings that this was made from, or from it */
+    size_t size;               /* of the block */
 };
 
 /* What a ring stores of a point. Its full hash follows from this and its line. */
@@ -84,8 +84,8 @@ static inline uint16_t rf_ring_mark(unsigned position_bits, uint64_t hash, uint3
     return (uint16_t)(position_bits == 32 ? hash >> 32 : number);
 }
 
-/* The owner where the line cannot tell it: see rf_ring_line_is_unsure. (pure: loops keep the fields
- * of the ring in registers.) */
+/* The owner where the line cannot tell it: see rf_ring_line_is_ambiguous. (pure: loops keep the
+ * fields of the ring in registers.) */
 __attribute__((pure, cold)) uint16_t rf_ring_owner_exact(const struct rf_ring *ring, uint64_t hash,
                                                          unsigned before_count);
 
@@ -96,8 +96,8 @@ struct rf_ring_plan {
     enum rf_placement placement;
     const struct rf_ring_member *members; /* [slots_count]; free slots have no id */
     size_t slots_count;
-    size_t points_count;       /* set by rf_ring_plan_count */
-    const struct rf_ring *kin; /* the ring that it is made from, or NULL */
+    size_t points_count;                 /* set by rf_ring_plan_count */
+    const struct rf_ring *previous_ring; /* the ring that it is made from, or NULL */
 };
 
 /* Errors: -ERANGE too many members or points, or replicas out of range. */

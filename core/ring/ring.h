@@ -132,7 +132,7 @@ void rf_ring_free(struct rf_ring *ring);
 void rf_ring_trim(const struct rf_ring *ring);
 
 /* Whether a ring that it was made from, or one made from it, is not freed yet. Threads: any. */
-bool rf_ring_has_kin(const struct rf_ring *ring);
+bool rf_ring_has_other_versions(const struct rf_ring *ring);
 
 /* Asserts every invariant of `ring`. O(P): for tests and debug builds. */
 void rf_ring_check(const struct rf_ring *ring);

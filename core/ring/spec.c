@@ -258,8 +258,8 @@ static int compare_points(const void *a, const void *b)
 
 static uint32_t round_up(double value)
 {
-    uint32_t whole = (uint32_t)value;
-    return whole + (whole < value);
+    uint32_t integer = (uint32_t)value;
+    return integer + (integer < value);
 }
 
 /* Fractions of points pass from each member to the next, so the order counts. A group has no

@@ -78,8 +78,8 @@ static int change_members(struct change *change, const uint16_t *removed_slots,
                             added_count, kept_count, RF_RING_SLOTS_MAX);
     }
     /* As many free slots as are added, whichever are free now; + 1: no request for nothing. */
-    size_t room = old->slots_count + added_count;
-    change->members = calloc(room, sizeof(change->members[0]));
+    size_t capacity = old->slots_count + added_count;
+    change->members = calloc(capacity, sizeof(change->members[0]));
     change->added_slots = malloc((added_count + 1) * sizeof(change->added_slots[0]));
     if (change->members == NULL || change->added_slots == NULL) {
         return rf_error_set(err, -ENOMEM, "ring of %zu members: out of memory",
@@ -160,15 +160,15 @@ static bool prepare(struct patch *patch, const struct rf_ring_plan *plan)
     }
     list_edits(patch);
     size_t cold_count = old->offsets[old->lines_count];
-    size_t room = 1;
+    size_t capacity = 1;
     for (size_t i = 0; i < patch->edits_count; i++) {
         const struct edit *edit = &patch->edits[i];
         const size_t count = rf_ring_line_count(old, edit->line);
         cold_count += rf_ring_cold_count(count + edit->added_count - edit->removed_count);
         cold_count -= rf_ring_cold_count(count);
-        room = count + edit->added_count > room ? count + edit->added_count : room;
+        capacity = count + edit->added_count > capacity ? count + edit->added_count : capacity;
     }
-    patch->points = malloc(room * sizeof(patch->points[0]));
+    patch->points = malloc(capacity * sizeof(patch->points[0]));
     patch->ring = rf_ring_new(plan, old->lines_count, cold_count);
     return patch->points != NULL && patch->ring != NULL;
 }
@@ -259,7 +259,7 @@ static int apply_edits(struct patch *patch, struct rf_error *err)
     copy_lines(ring, old, done, ring->lines_count);
     for (size_t i = patch->edits_count; i-- > 0;) { /* backwards: empty lines are mended once */
         if (patch->edits[i].has_new_first) {
-            rf_ring_line_mend_before(ring, patch->edits[i].line);
+            rf_ring_line_update_followers(ring, patch->edits[i].line);
         }
     }
     RF_DEBUG_CHECK(rf_ring_check(ring));
@@ -269,7 +269,7 @@ static int apply_edits(struct patch *patch, struct rf_error *err)
 /* Whether the lines of the old ring are still a good number, and few of them change. */
 static bool is_worth_patching(const struct rf_ring_plan *plan, size_t changed_count)
 {
-    const struct rf_ring *old = plan->kin;
+    const struct rf_ring *old = plan->previous_ring;
     const size_t quarters = 4 * plan->points_count;
     /* One line is right for whatever fits in it, however little that is. */
     bool is_enough = quarters >= MEAN_QUARTERS_MIN * old->lines_count || old->lines_count == 1;
@@ -322,7 +322,7 @@ int rf_ring_update(const struct rf_ring *ring, const uint16_t *removed_slots, si
     struct rf_ring_plan plan = {.placement = ring->placement,
                                 .members = change.members,
                                 .slots_count = change.slots_count,
-                                .kin = ring};
+                                .previous_ring = ring};
     if (code == 0) {
         code = rf_ring_plan_count(&plan, err);
     }

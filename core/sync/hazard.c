@@ -40,7 +40,7 @@ static bool register_fences(void)
 static uintptr_t word_of(const struct rf_hazard *hazard, const struct rf_hazard_value *value)
 {
     return (uintptr_t)value | (hazard->is_fenced ? RF_HAZARD_FENCED : 0) |
-           (value->is_unusual ? RF_HAZARD_UNUSUAL : 0);
+           (value->needs_slow_path ? RF_HAZARD_SLOW : 0);
 }
 
 static void store_current(struct rf_hazard *hazard, struct rf_hazard_value *value)
@@ -57,13 +57,13 @@ void rf_hazard_init(struct rf_hazard *hazard, struct rf_hazard_value *first)
     hazard->retired_count = 0;
     first->next = NULL;
     first->is_kept = false;
-    atomic_init(&hazard->lines, NULL);
+    atomic_init(&hazard->records, NULL);
     atomic_init(&hazard->current, word_of(hazard, first));
 }
 
 void rf_hazard_force_fences(struct rf_hazard *hazard)
 {
-    RF_ASSERT(atomic_load_explicit(&hazard->lines, memory_order_relaxed) == NULL);
+    RF_ASSERT(atomic_load_explicit(&hazard->records, memory_order_relaxed) == NULL);
     hazard->is_fenced = true;
     store_current(hazard, rf_hazard_current(hazard));
 }
@@ -104,10 +104,10 @@ void rf_hazard_publish(struct rf_hazard *hazard, struct rf_hazard_value *next)
 
 static bool is_held(const struct rf_hazard *hazard, const struct rf_hazard_value *value)
 {
-    for (const struct rf_hazard_line *line =
-             atomic_load_explicit(&hazard->lines, memory_order_seq_cst);
-         line != NULL; line = line->next) {
-        if (atomic_load_explicit(&line->held, memory_order_seq_cst) == (uintptr_t)value) {
+    for (const struct rf_hazard_record *record =
+             atomic_load_explicit(&hazard->records, memory_order_seq_cst);
+         record != NULL; record = record->next) {
+        if (atomic_load_explicit(&record->held, memory_order_seq_cst) == (uintptr_t)value) {
             return true;
         }
     }
@@ -143,13 +143,14 @@ static void free_all(struct rf_hazard_value *value)
 
 void rf_hazard_fini(struct rf_hazard *hazard)
 {
-    struct rf_hazard_line *next = NULL;
-    for (struct rf_hazard_line *line = atomic_load_explicit(&hazard->lines, memory_order_acquire);
-         line != NULL; line = next) {
-        next = line->next;
+    struct rf_hazard_record *next = NULL;
+    for (struct rf_hazard_record *record =
+             atomic_load_explicit(&hazard->records, memory_order_acquire);
+         record != NULL; record = next) {
+        next = record->next;
         /* What its last section read comes before what is freed. */
-        (void)atomic_load_explicit(&line->held, memory_order_acquire);
-        free(line);
+        (void)atomic_load_explicit(&record->held, memory_order_acquire);
+        free(record);
     }
     free_all(hazard->retired);
     free_all(rf_hazard_current(hazard));
@@ -158,46 +159,46 @@ void rf_hazard_fini(struct rf_hazard *hazard)
 
 /* ---- readers ---- */
 
-struct rf_hazard_line *rf_hazard_line_take(struct rf_hazard *hazard)
+struct rf_hazard_record *rf_hazard_record_acquire(struct rf_hazard *hazard)
 {
-    struct rf_hazard_line *line = atomic_load_explicit(&hazard->lines, memory_order_acquire);
-    for (; line != NULL; line = line->next) {
-        if (!atomic_load_explicit(&line->is_taken, memory_order_relaxed) &&
-            !atomic_exchange_explicit(&line->is_taken, true, memory_order_acquire)) {
-            line->process = getpid();
-            return line;
+    struct rf_hazard_record *record = atomic_load_explicit(&hazard->records, memory_order_acquire);
+    for (; record != NULL; record = record->next) {
+        if (!atomic_load_explicit(&record->is_taken, memory_order_relaxed) &&
+            !atomic_exchange_explicit(&record->is_taken, true, memory_order_acquire)) {
+            record->process = getpid();
+            return record;
         }
     }
-    line = aligned_alloc(alignof(struct rf_hazard_line), sizeof(*line));
-    if (line == NULL) {
+    record = aligned_alloc(alignof(struct rf_hazard_record), sizeof(*record));
+    if (record == NULL) {
         return NULL;
     }
-    atomic_init(&line->held, 0);
-    atomic_init(&line->is_taken, true);
-    line->process = getpid();
-    line->next = atomic_load_explicit(&hazard->lines, memory_order_relaxed);
-    while (!atomic_compare_exchange_weak_explicit(&hazard->lines, &line->next, line,
+    atomic_init(&record->held, 0);
+    atomic_init(&record->is_taken, true);
+    record->process = getpid();
+    record->next = atomic_load_explicit(&hazard->records, memory_order_relaxed);
+    while (!atomic_compare_exchange_weak_explicit(&hazard->records, &record->next, record,
                                                   memory_order_seq_cst, memory_order_relaxed)) {
     }
-    return line;
+    return record;
 }
 
-void rf_hazard_line_give(struct rf_hazard_line *line)
+void rf_hazard_record_release(struct rf_hazard_record *record)
 {
-    RF_ASSERT(atomic_load_explicit(&line->is_taken, memory_order_relaxed));
-    if (line->process != getpid()) { /* it may name what a thread of the parent was about */
-        atomic_store_explicit(&line->held, 0, memory_order_release);
+    RF_ASSERT(atomic_load_explicit(&record->is_taken, memory_order_relaxed));
+    if (record->process != getpid()) { /* it may name what a thread of the parent was about */
+        atomic_store_explicit(&record->held, 0, memory_order_release);
     }
-    RF_ASSERT(atomic_load_explicit(&line->held, memory_order_relaxed) == 0);
-    atomic_store_explicit(&line->is_taken, false, memory_order_release);
+    RF_ASSERT(atomic_load_explicit(&record->held, memory_order_relaxed) == 0);
+    atomic_store_explicit(&record->is_taken, false, memory_order_release);
 }
 
 struct rf_hazard_value *rf_hazard_enter_fenced(struct rf_hazard *hazard,
-                                               struct rf_hazard_line *line)
+                                               struct rf_hazard_record *record)
 {
     uintptr_t seen = atomic_load_explicit(&hazard->current, memory_order_seq_cst);
     for (;;) {
-        atomic_store_explicit(&line->held, (uintptr_t)value_of(seen), memory_order_seq_cst);
+        atomic_store_explicit(&record->held, (uintptr_t)value_of(seen), memory_order_seq_cst);
         const uintptr_t again = atomic_load_explicit(&hazard->current, memory_order_seq_cst);
         if (value_of(again) == value_of(seen)) {
             return value_of(seen);

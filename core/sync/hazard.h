@@ -10,7 +10,8 @@
  * overlapping lookups. The writer, which is rare, pays instead: the system call membarrier runs
  * that fence on all of the process's processors. Where the kernel forbids or lacks it, readers
  * fence; the current pointer's lowest bit tells them. The bit above it is the value's own
- * (is_unusual), so that a reader in a hurry needs no look at the value to know that it must not be.
+ * (needs_slow_path), so that a reader in a hurry needs no look at the value to know that it must
+ * not be.
  *
  * publish.h is for readers that hold sections of many lookups; its sections cost a locked
  * instruction, and it needs no line to be scanned.
@@ -30,8 +31,8 @@
 
 enum {
     RF_HAZARD_FENCED = 1,
-    RF_HAZARD_UNUSUAL = 2,
-    RF_HAZARD_TAGS = RF_HAZARD_FENCED | RF_HAZARD_UNUSUAL,
+    RF_HAZARD_SLOW = 2,
+    RF_HAZARD_TAGS = RF_HAZARD_FENCED | RF_HAZARD_SLOW,
 };
 
 /* Embedded as the first member of what is published. Nothing can fail after the swap: this is all
@@ -40,26 +41,26 @@ struct rf_hazard_value {
     void (*free)(struct rf_hazard_value *value); /* called by the writer */
     struct rf_hazard_value *next;                /* private: retired ones */
     bool is_kept;                                /* private: see rf_hazard_publish */
-    bool is_unusual; /* rf_hazard_try_enter passes it by; set before it is published */
+    bool needs_slow_path; /* rf_hazard_try_enter passes it by; set before it is published */
 };
 
 /* A reader's line: what it uses now. Lines are never given back before rf_hazard_fini, but used
  * again by the next reader. */
-struct rf_hazard_line {
+struct rf_hazard_record {
     alignas(64) _Atomic(uintptr_t) held; /* 0: not in a section */
-    struct rf_hazard_line *next;
+    struct rf_hazard_record *next;
     atomic_bool is_taken;
     pid_t process; /* that has taken it */
 };
 
 static_assert(alignof(struct rf_hazard_value) > RF_HAZARD_TAGS, "tags are where addresses are 0");
-static_assert(sizeof(struct rf_hazard_line) == 64, "a cache line of its own");
+static_assert(sizeof(struct rf_hazard_record) == 64, "a cache line of its own");
 
 /* Caller's storage; its address must not change. One thread at a time writes. The first line is
  * what readers load in every section; it changes only with a publication. */
 struct rf_hazard {
     alignas(64) _Atomic(uintptr_t) current; /* with tags */
-    alignas(64) _Atomic(struct rf_hazard_line *) lines;
+    alignas(64) _Atomic(struct rf_hazard_record *) records;
     struct rf_hazard_value *retired; /* not freed yet */
     size_t retired_count;
     bool is_fenced; /* membarrier is not there: readers fence */
@@ -93,14 +94,14 @@ struct rf_hazard_value *rf_hazard_current(const struct rf_hazard *hazard);
 void rf_hazard_fini(struct rf_hazard *hazard);
 
 /* A line for a reader, or NULL: no memory. Threads: any, at any time. */
-struct rf_hazard_line *rf_hazard_line_take(struct rf_hazard *hazard);
+struct rf_hazard_record *rf_hazard_record_acquire(struct rf_hazard *hazard);
 
 /* Not in a section, but for one that a thread of the parent process was in at the fork. */
-void rf_hazard_line_give(struct rf_hazard_line *line);
+void rf_hazard_record_release(struct rf_hazard_record *record);
 
 /* The loop of rf_hazard_enter with fences. */
 struct rf_hazard_value *rf_hazard_enter_fenced(struct rf_hazard *hazard,
-                                               struct rf_hazard_line *line);
+                                               struct rf_hazard_record *record);
 
 /*
  * Opens a section and returns the current value, valid until rf_hazard_leave. Sections of a line do
@@ -109,15 +110,15 @@ struct rf_hazard_value *rf_hazard_enter_fenced(struct rf_hazard *hazard,
  *          something was published in between.
  */
 static inline struct rf_hazard_value *rf_hazard_enter(struct rf_hazard *hazard,
-                                                      struct rf_hazard_line *line)
+                                                      struct rf_hazard_record *record)
 {
     uintptr_t seen = atomic_load_explicit(&hazard->current, memory_order_acquire);
     for (;;) {
         if (RF_UNLIKELY((seen & RF_HAZARD_FENCED) != 0)) {
-            return rf_hazard_enter_fenced(hazard, line);
+            return rf_hazard_enter_fenced(hazard, record);
         }
         const uintptr_t value = seen & ~(uintptr_t)RF_HAZARD_TAGS;
-        atomic_store_explicit(&line->held, value, memory_order_relaxed);
+        atomic_store_explicit(&record->held, value, memory_order_relaxed);
         /* The compiler keeps the order, membarrier makes the processor have kept it. */
         atomic_signal_fence(memory_order_seq_cst);
         const uintptr_t again = atomic_load_explicit(&hazard->current, memory_order_acquire);
@@ -131,11 +132,11 @@ static inline struct rf_hazard_value *rf_hazard_enter(struct rf_hazard *hazard,
 /* The same, but false, and the caller must leave, if readers have to fence, the value is unusual,
  * or something was published just now: for who has another way, so that there is no loop and no
  * call. */
-static inline bool rf_hazard_try_enter(struct rf_hazard *hazard, struct rf_hazard_line *line,
+static inline bool rf_hazard_try_enter(struct rf_hazard *hazard, struct rf_hazard_record *record,
                                        struct rf_hazard_value **ret_value)
 {
     const uintptr_t seen = atomic_load_explicit(&hazard->current, memory_order_acquire);
-    atomic_store_explicit(&line->held, seen, memory_order_relaxed);
+    atomic_store_explicit(&record->held, seen, memory_order_relaxed);
     atomic_signal_fence(memory_order_seq_cst); /* as above */
     const uintptr_t again = atomic_load_explicit(&hazard->current, memory_order_acquire);
     *ret_value = (struct rf_hazard_value *)seen;
@@ -143,14 +144,14 @@ static inline bool rf_hazard_try_enter(struct rf_hazard *hazard, struct rf_hazar
 }
 
 /* In a section: its value. */
-static inline struct rf_hazard_value *rf_hazard_held(const struct rf_hazard_line *line)
+static inline struct rf_hazard_value *rf_hazard_held(const struct rf_hazard_record *record)
 {
-    return (struct rf_hazard_value *)atomic_load_explicit(&line->held, memory_order_relaxed);
+    return (struct rf_hazard_value *)atomic_load_explicit(&record->held, memory_order_relaxed);
 }
 
-static inline void rf_hazard_leave(struct rf_hazard_line *line)
+static inline void rf_hazard_leave(struct rf_hazard_record *record)
 {
-    atomic_store_explicit(&line->held, 0, memory_order_release);
+    atomic_store_explicit(&record->held, 0, memory_order_release);
 }
 
 #endif

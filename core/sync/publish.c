@@ -19,11 +19,11 @@
  */
 #if RF_HAS_TSAN
 #include <sanitizer/tsan_interface.h>
-#define TELL_RELEASE(address) __tsan_release(address)
-#define TELL_ACQUIRE(address) __tsan_acquire(address)
+#define TSAN_RELEASE(address) __tsan_release(address)
+#define TSAN_ACQUIRE(address) __tsan_acquire(address)
 #else
-#define TELL_RELEASE(address) ((void)(address))
-#define TELL_ACQUIRE(address) ((void)(address))
+#define TSAN_RELEASE(address) ((void)(address))
+#define TSAN_ACQUIRE(address) ((void)(address))
 #endif
 
 enum {
@@ -94,7 +94,7 @@ bool rf_publisher_reclaim(struct rf_publisher *publisher)
         if (!ck_epoch_poll_deferred(&publisher->record, &deferred)) {
             break;
         }
-        TELL_ACQUIRE(&publisher->record);
+        TSAN_ACQUIRE(&publisher->record);
         ck_stack_entry_t *next = NULL;
         for (ck_stack_entry_t *at = CK_STACK_FIRST(&deferred); at != NULL; at = next) {
             next = CK_STACK_NEXT(at);
@@ -115,7 +115,7 @@ void rf_publisher_fini(struct rf_publisher *publisher)
 {
     const bool is_waiting = rf_publisher_reclaim(publisher);
     RF_ASSERT(!is_waiting); /* a reader is still in a section */
-    TELL_ACQUIRE(&publisher->record);
+    TSAN_ACQUIRE(&publisher->record);
     free_value(rf_publisher_current(publisher));
     atomic_store_explicit(&publisher->current, NULL, memory_order_relaxed);
     ck_stack_entry_t *next = NULL;
@@ -123,7 +123,7 @@ void rf_publisher_fini(struct rf_publisher *publisher)
         next = CK_STACK_NEXT(at);
         struct ck_epoch_record *record = record_of(at);
         if (record != &publisher->record) {
-            TELL_ACQUIRE(record);
+            TSAN_ACQUIRE(record);
             free(record);
         }
     }
@@ -133,14 +133,14 @@ int rf_reader_init(struct rf_reader *reader, struct rf_publisher *publisher)
 {
     ck_epoch_record_t *record = ck_epoch_recycle(&publisher->epoch, NULL);
     if (record != NULL) {
-        TELL_ACQUIRE(record);
+        TSAN_ACQUIRE(record);
     } else {
         record = aligned_alloc(_Alignof(ck_epoch_record_t), sizeof(*record));
         if (record == NULL) {
             return -ENOMEM;
         }
         ck_epoch_register(&publisher->epoch, record, NULL);
-        TELL_RELEASE(record);
+        TSAN_RELEASE(record);
     }
     *reader = (struct rf_reader){.publisher = publisher, .record = record};
     return 0;
@@ -150,7 +150,7 @@ void rf_reader_fini(struct rf_reader *reader)
 {
     if (reader->publisher != NULL) {
         RF_ASSERT(reader->seen == NULL);
-        TELL_RELEASE(reader->record);
+        TSAN_RELEASE(reader->record);
         ck_epoch_unregister(reader->record);
         *reader = (struct rf_reader){0};
     }
@@ -174,7 +174,7 @@ void rf_reader_leave(struct rf_reader *reader)
     RF_ASSERT(reader->seen->magic == magic_live); /* freed under a reader's feet */
 #endif
     reader->seen = NULL;
-    TELL_RELEASE(&reader->publisher->record);
+    TSAN_RELEASE(&reader->publisher->record);
     (void)ck_epoch_end(reader->record, NULL); /* whether it was the last: sections do not nest */
 }
 

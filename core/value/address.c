@@ -291,7 +291,7 @@ int rf_host_port_resolve(const struct rf_host_port *host_port, struct rf_address
 bool rf_address_is_loopback(const struct rf_address *address)
 {
     static const uint8_t one[16] = {[15] = 1};
-    const struct rf_address place = rf_address_unmapped(address);
-    return place.ip_size == 16 ? memcmp(place.ip, one, sizeof(one)) == 0
-                               : place.ip_size == 4 && place.ip[0] == 127;
+    const struct rf_address unmapped = rf_address_unmapped(address);
+    return unmapped.ip_size == 16 ? memcmp(unmapped.ip, one, sizeof(one)) == 0
+                                  : unmapped.ip_size == 4 && unmapped.ip[0] == 127;
 }

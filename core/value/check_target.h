@@ -18,7 +18,7 @@ enum rf_check_kind {
 
 struct rf_check_target {
     enum rf_check_kind kind;
-    struct rf_host_port place;
+    struct rf_host_port address;
     char path[RF_CHECK_PATH_SIZE_MAX + 1]; /* of HTTP, with the query */
 };
 

@@ -11,13 +11,13 @@
 enum { PORT_ANY = 9 }; /* nothing is sent there, but some kernels refuse port 0 */
 
 /* Addresses for documentation (RFC 5737, RFC 3849): only the default route leads there. */
-static const struct rf_address far_away[] = {
+static const struct rf_address remote_addresses[] = {
     {.ip = {192, 0, 2, 1}, .ip_size = 4, .port = PORT_ANY},
     {.ip = {0x20, 0x01, 0x0d, 0xb8, [15] = 1}, .ip_size = 16, .port = PORT_ANY},
 };
 
 /* Whether another machine can use this address. */
-static bool is_of_use(const struct rf_address *address)
+static bool is_usable(const struct rf_address *address)
 {
     bool is_link_local =
         address->ip_size == 16 && address->ip[0] == 0xfe && (address->ip[1] & 0xc0) == 0x80;
@@ -48,7 +48,7 @@ static bool find_by_route(const struct rf_address *peer, struct rf_address *ret_
         rf_address_from_sockaddr((const struct sockaddr *)&sockaddr, ret_address);
         ret_address->port = 0;
     }
-    return is_found && is_of_use(ret_address);
+    return is_found && is_usable(ret_address);
 }
 
 static bool find_by_interface(int family, struct rf_address *ret_address)
@@ -64,7 +64,7 @@ static bool find_by_interface(int family, struct rf_address *ret_address)
         if (at->ifa_addr != NULL && at->ifa_addr->sa_family == family &&
             (at->ifa_flags & wanted) == wanted) {
             rf_address_from_sockaddr(at->ifa_addr, ret_address);
-            is_found = is_of_use(ret_address);
+            is_found = is_usable(ret_address);
         }
     }
     freeifaddrs(list);
@@ -81,8 +81,8 @@ enum rf_own_source rf_own_address(const struct rf_address *peer, bool ipv4_only,
             return RF_OWN_ROUTE;
         }
     }
-    if (find_by_route(&far_away[0], ret_address) ||
-        (!ipv4_only && find_by_route(&far_away[1], ret_address))) {
+    if (find_by_route(&remote_addresses[0], ret_address) ||
+        (!ipv4_only && find_by_route(&remote_addresses[1], ret_address))) {
         return RF_OWN_ROUTE;
     }
     if (find_by_interface(AF_INET, ret_address) ||
@@ -106,7 +106,7 @@ struct rf_address rf_first_peer(const char *const *peers, size_t peers_count)
         } else if (inet_pton(AF_INET6, host_port.host, address.ip) == 1) {
             address.ip_size = 16;
         }
-        if (is_of_use(&address)) {
+        if (is_usable(&address)) {
             return address;
         }
     }

@@ -440,7 +440,7 @@ static bool take_info(struct input *input, void *ret_info)
     }
 }
 
-static int refuse_head(const char *what, size_t size, struct rf_error *err)
+static int reject_head(const char *what, size_t size, struct rf_error *err)
 {
     return rf_error_set(err, RF_EMALFORMED, "%s reply of %zu bytes is cut", what, size);
 }
@@ -489,7 +489,7 @@ static int decode_list(const struct list *list, const uint8_t *payload, size_t s
         struct rf_wire_change change;
     } entry;
     if (size < list->head_size) {
-        return refuse_head(list->name, size, err);
+        return reject_head(list->name, size, err);
     }
     struct input input = {payload + list->head_size, payload + size};
     const uint16_t count = rf_load_le16(input.at - 2);
@@ -531,7 +531,7 @@ int rf_wire_match_reply_decode(const uint8_t *payload, size_t size, struct rf_wi
                                struct rf_error *err)
 {
     if (size < 8) {
-        return refuse_head("match", size, err);
+        return reject_head("match", size, err);
     }
     struct input input = {payload + 8, payload + size};
     struct rf_wire_owner owner;

@@ -85,7 +85,7 @@ int rf_wire_preface_check(const uint8_t *data, size_t size, struct rf_error *err
 
 /* ---- checks of requests ---- */
 
-int rf_wire_refuse_request_header(const struct rf_wire_header *header, struct rf_error *err)
+int rf_wire_reject_request_header(const struct rf_wire_header *header, struct rf_error *err)
 {
     if (header->op == RF_WIRE_NONE) {
         return rf_error_set(err, RF_EMALFORMED,
@@ -104,7 +104,7 @@ int rf_wire_refuse_request_header(const struct rf_wire_header *header, struct rf
                         RF_WIRE_REQUEST_SIZE_MAX);
 }
 
-int rf_wire_refuse_group(const uint8_t *payload, size_t size, struct rf_error *err)
+int rf_wire_reject_group(const uint8_t *payload, size_t size, struct rf_error *err)
 {
     if (size == 0) {
         return rf_error_set(err, RF_EMALFORMED, "no payload");

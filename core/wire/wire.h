@@ -159,8 +159,8 @@ static inline void rf_wire_set_status(uint8_t *frame, enum rf_wire_status status
 }
 
 /* The cold halves of the checks below: name what is wrong. */
-int rf_wire_refuse_request_header(const struct rf_wire_header *header, struct rf_error *err);
-int rf_wire_refuse_group(const uint8_t *payload, size_t size, struct rf_error *err);
+int rf_wire_reject_request_header(const struct rf_wire_header *header, struct rf_error *err);
+int rf_wire_reject_group(const uint8_t *payload, size_t size, struct rf_error *err);
 
 /*
  * Whether a server may go on with a frame, before its payload has arrived.
@@ -172,7 +172,7 @@ RF_NODISCARD static inline int rf_wire_request_header_check(const struct rf_wire
 {
     if (RF_UNLIKELY(header->op == RF_WIRE_NONE || (header->status | header->reserved) != 0 ||
                     header->payload_size > RF_WIRE_REQUEST_SIZE_MAX - RF_WIRE_HEADER_SIZE)) {
-        return rf_wire_refuse_request_header(header, err);
+        return rf_wire_reject_request_header(header, err);
     }
     return 0;
 }
@@ -197,7 +197,7 @@ RF_NODISCARD static inline int rf_wire_match_request_decode(const uint8_t *paylo
                                                             struct rf_error *err)
 {
     if (RF_UNLIKELY(size < 2 || payload[0] == 0 || (size_t)payload[0] + 1 > size)) {
-        return rf_wire_refuse_group(payload, size, err);
+        return rf_wire_reject_group(payload, size, err);
     }
     size_t group_size = payload[0];
     ret->group = rf_slice(payload + 1, group_size);

@@ -169,13 +169,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             rf_replica_connected(replica, "r");
             break;
         case 2:
-            rf_replica_heard(replica, what);
+            rf_replica_heartbeat(replica, what);
             break;
         case 3:
             take_page(replica, &input, false);
             break;
         default:
-            if (replica->is_void) {
+            if (replica->is_disconnected) {
                 rf_replica_connected(replica, "r");
             }
             take_page(replica, &input, true);

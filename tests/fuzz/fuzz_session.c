@@ -102,11 +102,11 @@ static bool take(void)
             require(answered < asked && event.token == &tokens[answered]);
             answered++;
             break;
-        case RF_SESSION_TOLD:
+        case RF_SESSION_UPDATE:
             index = (size_t)((char *)event.token - watch_tokens);
             require(index < watched && is_watched[index]);
             break;
-        case RF_SESSION_HEARD:
+        case RF_SESSION_HEARTBEAT:
             require(watched > 0);
             break;
         }
@@ -118,7 +118,7 @@ static bool receive(const uint8_t *data, size_t size)
 {
     while (size > 0) {
         size_t room_size;
-        uint8_t *room = rf_session_room(&session, &room_size);
+        uint8_t *room = rf_session_input_buffer(&session, &room_size);
         require(room_size > 0);
         size_t taken = size < room_size ? size : room_size;
         memcpy(room, data, taken);

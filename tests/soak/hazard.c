@@ -78,7 +78,7 @@ static void *run_reader(void *unused)
     (void)unused;
     uint64_t count = 0;
     while (!atomic_load_explicit(&is_over, memory_order_relaxed)) {
-        struct rf_hazard_line *line = rf_hazard_line_take(&hazard);
+        struct rf_hazard_record *line = rf_hazard_record_acquire(&hazard);
         if (line == NULL) {
             (void)fprintf(stderr, "hazard: no memory for a reader\n");
             _exit(1);
@@ -92,7 +92,7 @@ static void *run_reader(void *unused)
             check(value);
             rf_hazard_leave(line);
         }
-        rf_hazard_line_give(line);
+        rf_hazard_record_release(line);
     }
     atomic_fetch_add(&sections_count, count);
     return NULL;

@@ -107,7 +107,7 @@ class Changes:
     def __init__(self, follower: Follower) -> None:
         self._follower = follower
         self._seen: tuple[MemberList, bool] | None = None
-        self._told: Change | None = None
+        self._last_change: Change | None = None
         self.match = follower.copy.match
         self.match_many = follower.copy.match_many
         self.owners = follower.copy.owners
@@ -136,8 +136,8 @@ class Changes:
                 raise StopAsyncIteration
             self._seen = self._follower.newest
             assert self._seen is not None
-            if change := change_of(self._told, *self._seen):
-                self._told = change
+            if change := change_of(self._last_change, *self._seen):
+                self._last_change = change
                 return change
 
     def __del__(self) -> None:

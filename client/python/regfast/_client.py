@@ -8,7 +8,7 @@ from types import TracebackType
 from typing import Self
 
 from . import _library
-from ._guard import Gate
+from ._guard import Guard
 from ._library import bytes_of, call, key_of, lib, text_of
 from ._values import Group, GroupList, MemberList, Owner
 from ._values import c_keys_of, member_list_of, owner_of, owners_of_count
@@ -47,7 +47,7 @@ class Client:
         heartbeat: float | None = None,
     ) -> None:
         self._handle = ctypes.c_void_p()
-        self._gate = Gate("the client", is_exclusive=not background)
+        self._guard = Guard("the client", is_exclusive=not background)
         self._watches: set[Watch] = set()
         options = _library.Options(
             size=ctypes.sizeof(_library.Options),
@@ -78,18 +78,18 @@ class Client:
     def close(self) -> None:
         """Closes the connection and all watches, after the calls that other threads have begun. A
         second call does nothing."""
-        self._gate.close(self._end)
+        self._guard.close(self._end)
 
     def _end(self) -> None:
         for watch in self._watches:
-            watch._forget()
+            watch._free_reader()
         self._watches.clear()
         lib.regfast_close(self._handle)
         self._handle = ctypes.c_void_p()
 
     @contextmanager
     def _open(self) -> Iterator[ctypes.c_void_p]:
-        with self._gate.enter():
+        with self._guard.enter():
             yield self._handle
 
     @property

@@ -29,7 +29,7 @@ def _renew_all() -> None:
 os.register_at_fork(after_in_child=_renew_all)
 
 
-class Gate:
+class Guard:
     """Of what is closed while other threads may use it: nobody enters any more, and closing waits
     for who is inside. `is_exclusive`: one at a time. A signal's handler runs in the middle of what
     its thread does, and must not wait for that."""

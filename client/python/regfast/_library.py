@@ -203,8 +203,8 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
 
 
 def load() -> ctypes.CDLL:
-    carried = os.path.join(os.path.dirname(__file__), SONAME)  # by a wheel
-    name = os.environ.get("REGFAST_LIBRARY") or (carried if os.path.exists(carried) else SONAME)
+    bundled = os.path.join(os.path.dirname(__file__), SONAME)  # by a wheel
+    name = os.environ.get("REGFAST_LIBRARY") or (bundled if os.path.exists(bundled) else SONAME)
     try:
         return ctypes.CDLL(name)
     except OSError as error:

@@ -11,7 +11,7 @@ from types import TracebackType
 from typing import Self
 
 from . import _library
-from ._guard import Gate, renew_in_children
+from ._guard import Guard, renew_in_children
 from ._library import bytes_of, call, error_of, lib, text_of
 
 SLICE_S = 0.5  # longest wait in the library: Python handles signals in between
@@ -60,7 +60,7 @@ class Registration:
         profile: str | None = None,
     ) -> None:
         self._handle = ctypes.c_void_p()
-        self._gate = Gate("the registration", is_exclusive=True)
+        self._guard = Guard("the registration", is_exclusive=True)
         self._code = 0  # of leaving
         if weight is not None and not 1 <= weight <= 65535:
             raise ValueError(f"weight {weight}: allowed 1..65535")
@@ -98,15 +98,15 @@ class Registration:
         error: BaseException | None,
         traceback: TracebackType | None,
     ) -> None:
-        self._gate.close(lambda: self._end(0, 12))
+        self._guard.close(lambda: self._end(0, 12))
 
     def __del__(self) -> None:
         if getattr(self, "_handle", None):
-            self._gate.close(lambda: self._end(0, 0))
+            self._guard.close(lambda: self._end(0, 0))
 
     @contextmanager
     def _open(self) -> Iterator[ctypes.c_void_p]:
-        with self._gate.enter():
+        with self._guard.enter():
             if not self._handle:
                 raise ValueError("the registration belongs to the parent process")
             yield self._handle
@@ -161,7 +161,7 @@ class Registration:
         Raises UnavailableError if some of the others may not know it after `timeout` seconds. This
         process has left all the same.
         """
-        self._gate.close(lambda: self._end(drain, timeout))
+        self._guard.close(lambda: self._end(drain, timeout))
         if self._code < 0:
             raise error_of(self._code, "not all members know that this process has left")
 

@@ -13,7 +13,7 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Self
 
 from . import _library
-from ._guard import Gate, renew_in_children
+from ._guard import Guard, renew_in_children
 from ._library import bytes_of, call, error_of, key_of, lib, local, text_of
 from ._values import ReplicaSet, MemberList, Owner
 from ._values import c_keys_of, member_list_of, owner_of, owners_of_count
@@ -57,7 +57,7 @@ class Watch:
 
     def __init__(self, client: "Client", group: str) -> None:
         self._client = client
-        self._gate = Gate("the watch", is_exclusive=False)
+        self._guard = Guard("the watch", is_exclusive=False)
         self._lock = threading.RLock()  # of the reader: of one thread, and handlers within it
         self._handle = ctypes.c_void_p()
         self._reader = ctypes.c_void_p()
@@ -88,19 +88,19 @@ class Watch:
     def close(self) -> None:
         """Closes the watch, after the calls that other threads have begun. A second call does
         nothing."""
-        self._gate.close(self._end)
+        self._guard.close(self._end)
 
     def _end(self) -> None:
         try:
             with self._client._open():
                 handle, self._handle = self._handle, ctypes.c_void_p()
-                self._forget()
+                self._free_reader()
                 lib.regfast_watch_close(handle)
                 self._client._watches.discard(self)
         except (ValueError, RuntimeError):
             pass  # its client is closed, and it with that; or interrupted, and it ends with that
 
-    def _forget(self) -> None:
+    def _free_reader(self) -> None:
         """Before its handle ends."""
         with self._lock:
             lib.regfast_reader_free(self._reader)
@@ -108,7 +108,7 @@ class Watch:
 
     @contextmanager
     def _open(self) -> Iterator[ctypes.c_void_p]:
-        with self._gate.enter(), self._client._open():
+        with self._guard.enter(), self._client._open():
             yield self._handle
 
     @property
@@ -152,7 +152,7 @@ class Watch:
             call("regfast_watch_members", handle, ctypes.byref(c_list))
         return member_list_of(c_list)
 
-    def _ask(self, function: str, *arguments: object) -> int:
+    def _lookup(self, function: str, *arguments: object) -> int:
         with self._lock:
             if not self._reader:
                 raise ValueError("the watch is closed")
@@ -173,27 +173,27 @@ class Watch:
         """
         owner = _library.COwner()
         data = key_of(key)
-        self._ask("regfast_local_match", data, len(data), owner)
+        self._lookup("regfast_local_match", data, len(data), owner)
         return owner_of(owner)
 
     def match_many(self, keys: Sequence[bytes | str]) -> list[Owner]:
         """Finds the owners of many keys, all from the same version of the group."""
         c_keys = c_keys_of(keys)
         owners = (_library.COwner * len(c_keys))()
-        self._ask("regfast_local_match_many", c_keys, len(c_keys), owners)
+        self._lookup("regfast_local_match_many", c_keys, len(c_keys), owners)
         return [owner_of(owner) for owner in owners]
 
     def owners(self, key: bytes | str, count: int) -> list[Owner]:
         """Finds the owner of the key and the next members in line, as Client.owners does."""
         owners = owners_of_count(count)
         data = key_of(key)
-        found = self._ask("regfast_local_owners", data, len(data), max(count, 0), owners)
+        found = self._lookup("regfast_local_owners", data, len(data), max(count, 0), owners)
         return [owner_of(owner) for owner in owners[:found]]
 
     def replica_set(self, key: bytes | str) -> ReplicaSet:
         """Finds the key's owner and backup, with the digest of the same version of the group."""
         found = _library.CReplicaSet()
         data = key_of(key)
-        self._ask("regfast_local_replica_set", data, len(data), found)
+        self._lookup("regfast_local_replica_set", data, len(data), found)
         backup = owner_of(found.backup) if found.backup.id else None
         return ReplicaSet(found.digest, owner_of(found.primary), backup)

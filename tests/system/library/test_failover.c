@@ -213,14 +213,14 @@ static void options_of_older_programs_are_taken_and_nonsense_is_not(void **state
 /* ---- submitted ---- */
 
 static struct regfast_owner owners[SUBMITTED_COUNT];
-static bool is_told[SUBMITTED_COUNT];
+static bool has_update[SUBMITTED_COUNT];
 
 static void submit_all(void)
 {
-    memset(is_told, 0, sizeof(is_told));
+    memset(has_update, 0, sizeof(has_update));
     for (int i = 0; i < SUBMITTED_COUNT; i++) {
-        assert_int_equal(regfast_submit_match(client, "web", &i, sizeof(i), &owners[i], &is_told[i],
-                                              error, sizeof(error)),
+        assert_int_equal(regfast_submit_match(client, "web", &i, sizeof(i), &owners[i],
+                                              &has_update[i], error, sizeof(error)),
                          0);
     }
 }
@@ -242,9 +242,9 @@ static void take(int count)
                 fail_msg("%s", done.error);
             }
             assert_string_equal(done.error, "");
-            int index = (int)((bool *)done.user - is_told);
-            assert_false(is_told[index]);
-            is_told[index] = true;
+            int index = (int)((bool *)done.user - has_update);
+            assert_false(has_update[index]);
+            has_update[index] = true;
             assert_string_equal(owners[index].id,
                                 served_owner(&truth, "web", &index, sizeof(index)));
             count--;

@@ -509,7 +509,7 @@ def test_fork_while_a_thread_waits(regfast, registry, background):
         thread = threading.Thread(target=wait)
         thread.start()
         try:
-            until(lambda: len(client._gate._inside) > 0)
+            until(lambda: len(client._guard._inside) > 0)
             assert [in_child(close) for _ in range(20)] == [0] * 20
         finally:
             ended.set()

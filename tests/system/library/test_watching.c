@@ -299,7 +299,7 @@ static void watch_is_not_emptied_by_a_registry_that_knows_less(void **state)
 static void watch_says_that_a_doubted_registry_is_believed(void **state)
 {
     (void)state;
-    const struct rf_session_event heard = {.type = RF_SESSION_HEARD};
+    const struct rf_session_event heard = {.type = RF_SESSION_HEARTBEAT};
     const uint64_t minute_ns = 61 * UINT64_C(1000000000);
     struct rf_error err;
     served_begin(&first, NULL);

@@ -16,7 +16,7 @@ void rf_check_init(struct rf_check *check, const struct rf_check_target *target,
     *check = (struct rf_check){.target = *target, .tick_ns = interval_ns / 2, .next_ns = first_ns};
     for (size_t i = 0; i < addresses_count && i < RF_CHECK_ADDRESSES_MAX; i++) {
         check->addresses[i] = rf_address_unmapped(&addresses[i]);
-        check->addresses[i].port = check->target.place.port;
+        check->addresses[i].port = check->target.address.port;
         check->addresses_count++;
     }
 }

@@ -33,13 +33,13 @@ static int init_network(struct cli_checker *checker, const struct cli_options *o
     }
     code = target.kind == RF_CHECK_TCP ? 0 : rf_http_load(err);
     if (code == 0) {
-        code = rf_cli_port_find(&target.place, options->registration.registries, &port, err);
+        code = rf_cli_port_find(&target.address, options->registration.registries, &port, err);
     }
     if (code < 0) {
         return rf_error_prefix(err, code, "check %s", RF_QUOTED(options->check));
     }
-    if (target.place.host[0] == '\0') {
-        strcpy(target.place.host, "localhost"); /* for the header Host */
+    if (target.address.host[0] == '\0') {
+        strcpy(target.address.host, "localhost"); /* for the header Host */
     }
     rf_check_init(&checker->network, &target, port.addresses, port.count,
                   checker->interval_ms * RF_MS, 0);

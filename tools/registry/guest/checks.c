@@ -65,8 +65,8 @@ static bool read_target(const struct rf_gossip_member *member, struct rf_check_t
 
 static bool is_same_target(const struct rf_check_target *a, const struct rf_check_target *b)
 {
-    return a->kind == b->kind && a->place.port == b->place.port &&
-           strcmp(a->place.host, b->place.host) == 0 && strcmp(a->path, b->path) == 0;
+    return a->kind == b->kind && a->address.port == b->address.port &&
+           strcmp(a->address.host, b->address.host) == 0 && strcmp(a->path, b->path) == 0;
 }
 
 static int compare_id(const void *id, const void *place)
@@ -150,7 +150,8 @@ static bool wants_lookup(const struct rf_checks *checks, const struct rf_checked
         (guest->is_resolved && guest->check.reason[0] == '\0')) {
         return false;
     }
-    return checks->lookups_count < RF_CHECKS_LOOKUPS_MAX || rf_host_is_ip(guest->target.place.host);
+    return checks->lookups_count < RF_CHECKS_LOOKUPS_MAX ||
+           rf_host_is_ip(guest->target.address.host);
 }
 
 static void resolve(struct rf_checks *checks, struct rf_checked *guest, uint64_t now_ns)
@@ -158,7 +159,7 @@ static void resolve(struct rf_checks *checks, struct rf_checked *guest, uint64_t
     if (wants_lookup(checks, guest, now_ns)) {
         guest->lookup_at_ns = now_ns + LOOKUP_INTERVAL_MS * RF_MS;
         checks->lookups_count +=
-            rf_lookup_start(&guest->target.place, checks->wake_fd, &guest->lookup, NULL) == 0;
+            rf_lookup_start(&guest->target.address, checks->wake_fd, &guest->lookup, NULL) == 0;
     }
     struct rf_address addresses[RF_LOOKUP_ADDRESSES_MAX];
     const int count =
@@ -167,8 +168,9 @@ static void resolve(struct rf_checks *checks, struct rf_checked *guest, uint64_t
         return;
     }
     end_lookup(checks, guest);
-    guest->lookup_at_ns =
-        rf_host_is_ip(guest->target.place.host) ? UINT64_MAX : now_ns + LOOKUP_INTERVAL_MS * RF_MS;
+    guest->lookup_at_ns = rf_host_is_ip(guest->target.address.host)
+                              ? UINT64_MAX
+                              : now_ns + LOOKUP_INTERVAL_MS * RF_MS;
     if (count > 0 || !guest->is_resolved) { /* a name server that fails takes no address away */
         const struct rf_health health = guest->check.health;
         hang_up(checks, guest);

@@ -12,7 +12,7 @@
 
 #include "core/base/clock.h"
 
-static struct rf_gate *gate;
+static struct rf_lock *lock;
 static struct rf_error err;
 static bool has_changed; /* written by the thread that holds the gate */
 
@@ -25,57 +25,57 @@ static int open_gate(void **state)
 {
     (void)state;
     has_changed = false;
-    return rf_gate_new(&gate, &err);
+    return rf_lock_new(&lock, &err);
 }
 
 static int free_gate(void **state)
 {
     (void)state;
-    rf_gate_free(gate);
+    rf_lock_free(lock);
     return 0;
 }
 
 static void *change(void *context)
 {
-    assert_int_equal(rf_gate_enter(gate, UINT64_MAX, NULL), 0);
+    assert_int_equal(rf_lock_acquire(lock, UINT64_MAX, NULL), 0);
     has_changed = true;
-    rf_gate_tell_change(gate);
-    rf_gate_leave(gate);
+    rf_lock_notify_change(lock);
+    rf_lock_release(lock);
     return context;
 }
 
 static void a_thread_waits_for_the_gate_no_longer_than_it_wants(void **state)
 {
     (void)state;
-    assert_int_equal(rf_gate_enter(gate, in_ms(1000), &err), 0);
-    assert_int_equal(rf_gate_enter(gate, in_ms(1), &err), -ETIMEDOUT);
+    assert_int_equal(rf_lock_acquire(lock, in_ms(1000), &err), 0);
+    assert_int_equal(rf_lock_acquire(lock, in_ms(1), &err), -ETIMEDOUT);
     assert_string_equal(err.text, "other threads used the client all the time");
-    rf_gate_leave(gate);
-    assert_int_equal(rf_gate_enter(gate, in_ms(1000), &err), 0);
-    rf_gate_leave(gate);
+    rf_lock_release(lock);
+    assert_int_equal(rf_lock_acquire(lock, in_ms(1000), &err), 0);
+    rf_lock_release(lock);
 }
 
 static void a_change_wakes_who_waits_for_it_and_lets_others_in_meanwhile(void **state)
 {
     (void)state;
     pthread_t thread;
-    assert_int_equal(rf_gate_enter(gate, in_ms(1000), &err), 0);
+    assert_int_equal(rf_lock_acquire(lock, in_ms(1000), &err), 0);
     assert_int_equal(pthread_create(&thread, NULL, change, NULL), 0);
     const uint64_t end_ns = in_ms(60 * 1000);
     while (!has_changed && rf_clock_ns() < end_ns) {
-        assert_int_equal(rf_gate_wait_change(gate, end_ns, &err), 0);
+        assert_int_equal(rf_lock_wait_change(lock, end_ns, &err), 0);
     }
     assert_true(has_changed);
-    rf_gate_leave(gate);
+    rf_lock_release(lock);
     assert_int_equal(pthread_join(thread, NULL), 0);
 }
 
 static void *wait_for_change(void *context)
 {
-    *(int *)context = rf_gate_enter(gate, UINT64_MAX, NULL);
+    *(int *)context = rf_lock_acquire(lock, UINT64_MAX, NULL);
     has_changed = true;
     while (*(int *)context == 0) {
-        *(int *)context = rf_gate_wait_change(gate, in_ms(60 * 1000), NULL);
+        *(int *)context = rf_lock_wait_change(lock, in_ms(60 * 1000), NULL);
     }
     return NULL;
 }
@@ -87,17 +87,17 @@ static void a_closed_gate_ends_all_waiting_and_lets_nobody_in(void **state)
     int code = 0;
     assert_int_equal(pthread_create(&thread, NULL, wait_for_change, &code), 0);
     for (bool is_waiting = false; !is_waiting;) {
-        assert_int_equal(rf_gate_enter(gate, in_ms(60 * 1000), &err), 0);
+        assert_int_equal(rf_lock_acquire(lock, in_ms(60 * 1000), &err), 0);
         is_waiting = has_changed;
-        rf_gate_leave(gate);
+        rf_lock_release(lock);
     }
-    rf_gate_close(gate);
-    assert_int_equal(rf_gate_check(gate, &err), -ESHUTDOWN);
-    rf_gate_drain(gate);
+    rf_lock_close(lock);
+    assert_int_equal(rf_lock_check(lock, &err), -ESHUTDOWN);
+    rf_lock_drain(lock);
     assert_int_equal(pthread_join(thread, NULL), 0);
     assert_int_equal(code, -ESHUTDOWN);
-    assert_int_equal(rf_gate_enter(gate, in_ms(1000), &err), -ESHUTDOWN);
-    assert_int_equal(rf_gate_begin_use(gate, &err), -ESHUTDOWN);
+    assert_int_equal(rf_lock_acquire(lock, in_ms(1000), &err), -ESHUTDOWN);
+    assert_int_equal(rf_lock_ref(lock, &err), -ESHUTDOWN);
     assert_string_equal(err.text, "another thread closes the client");
 }
 

@@ -76,15 +76,15 @@ static void registry_rests_longer_each_time_and_never_too_long(void **state)
     for (uint64_t i = 0; i < 100; i++) {
         uint64_t mean_ns = i < 6 ? (50 * ns_per_ms) << i : 2000 * ns_per_ms;
         rf_registries_failed(&registries, registry, 0, now_ns);
-        assert_uint_in_range(registry->rest_ns - now_ns, mean_ns / 2, mean_ns + mean_ns / 2);
-        now_ns = registry->rest_ns;
+        assert_uint_in_range(registry->backoff_ns - now_ns, mean_ns / 2, mean_ns + mean_ns / 2);
+        now_ns = registry->backoff_ns;
     }
     /* Being up for a moment is not being of use. */
     rf_registries_failed(&registries, registry, now_ns, now_ns + 1999 * ns_per_ms);
-    assert_true(registry->rest_ns - now_ns > 1999 * ns_per_ms + 500 * ns_per_ms);
+    assert_true(registry->backoff_ns - now_ns > 1999 * ns_per_ms + 500 * ns_per_ms);
     now_ns += 10000 * ns_per_ms;
     rf_registries_failed(&registries, registry, now_ns - 2000 * ns_per_ms, now_ns);
-    assert_uint_in_range(registry->rest_ns - now_ns, 25 * ns_per_ms, 75 * ns_per_ms);
+    assert_uint_in_range(registry->backoff_ns - now_ns, 25 * ns_per_ms, 75 * ns_per_ms);
 }
 
 static void registries_that_are_told_come_and_go_and_given_ones_stay(void **state)
@@ -92,33 +92,33 @@ static void registries_that_are_told_come_and_go_and_given_ones_stay(void **stat
     (void)state;
     init("a:1,b:1", true, 1);
     struct rf_registry *current = &registries.entries[1];
-    rf_registries_told_begin(&registries);
-    rf_registries_told_add(&registries, "b:1");
-    rf_registries_told_add(&registries, "c:1");
-    rf_registries_told_add(&registries, "no port:");
-    rf_registries_told_add(&registries, "d:1");
-    current = rf_registries_told_end(&registries, current);
+    rf_registries_discovery_begin(&registries);
+    rf_registries_discovery_add(&registries, "b:1");
+    rf_registries_discovery_add(&registries, "c:1");
+    rf_registries_discovery_add(&registries, "no port:");
+    rf_registries_discovery_add(&registries, "d:1");
+    current = rf_registries_discovery_end(&registries, current);
     assert_string_equal(current->text, "b:1");
     assert_int_equal(registries.count, 4);
     next_is("a:1"); /* given ones come first */
 
     current = &registries.entries[3];
-    rf_registries_told_begin(&registries);
-    rf_registries_told_add(&registries, "e:1");
-    current = rf_registries_told_end(&registries, current); /* stays while it is in use */
+    rf_registries_discovery_begin(&registries);
+    rf_registries_discovery_add(&registries, "e:1");
+    current = rf_registries_discovery_end(&registries, current); /* stays while it is in use */
     assert_string_equal(current->text, "d:1");
     assert_int_equal(registries.count, 4);
-    rf_registries_told_begin(&registries);
-    assert_null(rf_registries_told_end(&registries, NULL));
+    rf_registries_discovery_begin(&registries);
+    assert_null(rf_registries_discovery_end(&registries, NULL));
     assert_int_equal(registries.count, 2);
 
-    rf_registries_told_begin(&registries);
+    rf_registries_discovery_begin(&registries);
     for (int i = 0; i < 2 * RF_REGISTRIES_MAX; i++) {
         char text[16];
         (void)snprintf(text, sizeof(text), "more-%d:1", i);
-        rf_registries_told_add(&registries, text);
+        rf_registries_discovery_add(&registries, text);
     }
-    assert_null(rf_registries_told_end(&registries, NULL));
+    assert_null(rf_registries_discovery_end(&registries, NULL));
     assert_int_equal(registries.count, RF_REGISTRIES_MAX);
 }
 
@@ -126,11 +126,11 @@ static void registries_that_are_told_in_other_words_are_the_given_ones(void **st
 {
     (void)state;
     init("a,[::1],b:1", true, 1);
-    rf_registries_told_begin(&registries);
-    rf_registries_told_add(&registries, "a:9800");
-    rf_registries_told_add(&registries, "[::1]:9800");
-    rf_registries_told_add(&registries, "b");
-    assert_null(rf_registries_told_end(&registries, NULL));
+    rf_registries_discovery_begin(&registries);
+    rf_registries_discovery_add(&registries, "a:9800");
+    rf_registries_discovery_add(&registries, "[::1]:9800");
+    rf_registries_discovery_add(&registries, "b");
+    assert_null(rf_registries_discovery_end(&registries, NULL));
     assert_int_equal(registries.count, 4); /* b on another port is another one */
     next_is("a");
     assert_string_equal(registries.entries[3].text, "b");
@@ -143,13 +143,13 @@ static void registry_that_knows_less_is_left_while_another_may_know_more(void **
     init("a:1,b:1,c:1", true, 1);
     struct rf_registry *entries = registries.entries;
     rf_registries_failed(&registries, &entries[2], 0, now_ns);
-    assert_true(rf_registries_mark_doubtful(&registries, &entries[0], now_ns));
-    assert_false(rf_registries_mark_doubtful(&registries, &entries[1], now_ns)); /* c rests */
-    assert_true(rf_registries_mark_doubtful(&registries, &entries[1], entries[2].rest_ns));
-    now_ns += (uint64_t)(RF_REGISTRY_DOUBT_MS + 1000) * ns_per_ms;
-    assert_true(rf_registries_mark_doubtful(&registries, &entries[1], now_ns));
+    assert_true(rf_registries_mark_incomplete(&registries, &entries[0], now_ns));
+    assert_false(rf_registries_mark_incomplete(&registries, &entries[1], now_ns)); /* c rests */
+    assert_true(rf_registries_mark_incomplete(&registries, &entries[1], entries[2].backoff_ns));
+    now_ns += (uint64_t)(RF_REGISTRY_AVOID_MS + 1000) * ns_per_ms;
+    assert_true(rf_registries_mark_incomplete(&registries, &entries[1], now_ns));
     init("a:1", true, 1);
-    assert_false(rf_registries_mark_doubtful(&registries, &registries.entries[0], now_ns));
+    assert_false(rf_registries_mark_incomplete(&registries, &registries.entries[0], now_ns));
 }
 
 static void registry_without_contact_is_left_once_in_a_while(void **state)
@@ -158,17 +158,17 @@ static void registry_without_contact_is_left_once_in_a_while(void **state)
     uint64_t now_ns = 1000 * ns_per_ms;
     init("a:1", true, 1);
     struct rf_registry *registry = &registries.entries[0];
-    assert_true(rf_registries_doubt(registry, now_ns));
-    now_ns += (uint64_t)(RF_REGISTRY_DOUBT_MS - 1) * ns_per_ms;
-    assert_false(rf_registries_doubt(registry, now_ns)); /* which does not prolong it */
-    assert_true(rf_registries_doubt(registry, now_ns + ns_per_ms));
+    assert_true(rf_registries_mark_stale(registry, now_ns));
+    now_ns += (uint64_t)(RF_REGISTRY_AVOID_MS - 1) * ns_per_ms;
+    assert_false(rf_registries_mark_stale(registry, now_ns)); /* which does not prolong it */
+    assert_true(rf_registries_mark_stale(registry, now_ns + ns_per_ms));
 }
 
 static void discover(const char *text)
 {
-    rf_registries_told_begin(&registries);
-    rf_registries_told_add(&registries, text);
-    (void)rf_registries_told_end(&registries, NULL);
+    rf_registries_discovery_begin(&registries);
+    rf_registries_discovery_add(&registries, text);
+    (void)rf_registries_discovery_end(&registries, NULL);
 }
 
 static void registries_that_are_discovered_come_last_until_they_have_answered(void **state)

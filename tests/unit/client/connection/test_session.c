@@ -80,7 +80,7 @@ static void receive(const uint8_t *data, size_t size)
 {
     while (size > 0) {
         size_t room_size;
-        uint8_t *room = rf_session_room(&session, &room_size);
+        uint8_t *room = rf_session_input_buffer(&session, &room_size);
         size_t taken = size < room_size ? size : room_size;
         memcpy(room, data, taken);
         rf_session_received(&session, taken);
@@ -228,9 +228,9 @@ static void session_drops_replies_to_what_was_forgotten(void **state)
         ask(RF_WIRE_MATCH, &tokens[i]);
         put_match(i);
     }
-    rf_session_forget(&session, &tokens[0]);
-    rf_session_forget(&session, &tokens[2]);
-    rf_session_forget(&session, &tokens[3]); /* which was never asked */
+    rf_session_cancel(&session, &tokens[0]);
+    rf_session_cancel(&session, &tokens[2]);
+    rf_session_cancel(&session, &tokens[3]); /* which was never asked */
     receive_all();
     comes(RF_SESSION_REPLY, &tokens[1]);
     nothing_comes();
@@ -357,8 +357,8 @@ static void session_numbers_its_watches(void **state)
     put_told(1);
     put_told(0);
     receive_all();
-    comes(RF_SESSION_TOLD, &tokens[1]);
-    comes(RF_SESSION_TOLD, &tokens[0]);
+    comes(RF_SESSION_UPDATE, &tokens[1]);
+    comes(RF_SESSION_UPDATE, &tokens[0]);
     nothing_comes();
 }
 
@@ -368,7 +368,7 @@ static void session_ends_at_an_error_in_place_of_a_heartbeat(void **state)
     assert_int_equal(watch(&tokens[0]), 0);
     put_told(0);
     receive_all();
-    comes(RF_SESSION_TOLD, &tokens[0]);
+    comes(RF_SESSION_UPDATE, &tokens[0]);
     now_ns += HEARTBEAT_NS;
     assert_int_equal(rf_session_tick(&session, now_ns, &err), 0);
     put_error(RF_WIRE_PING, RF_WIRE_INTERNAL, 0, "no memory");
@@ -390,12 +390,12 @@ static void session_tells_of_watches_between_replies_until_they_end(void **state
     put_match(1);
     put_told(0);
     receive_all();
-    comes(RF_SESSION_TOLD, &tokens[0]);
+    comes(RF_SESSION_UPDATE, &tokens[0]);
     comes(RF_SESSION_REPLY, &tokens[2]);
-    comes(RF_SESSION_TOLD, &tokens[0]);
+    comes(RF_SESSION_UPDATE, &tokens[0]);
     rf_session_unwatch(&session, &tokens[1]);
     comes(RF_SESSION_REPLY, &tokens[3]); /* nobody wants to know of the other */
-    comes(RF_SESSION_TOLD, &tokens[0]);
+    comes(RF_SESSION_UPDATE, &tokens[0]);
     nothing_comes();
     put_told(2);
     receive_all();
@@ -421,7 +421,7 @@ static void session_heartbeats_only_while_it_watches(void **state)
     assert_int_equal(watch(&tokens[0]), 0);
     put_told(0);
     receive_all();
-    comes(RF_SESSION_TOLD, &tokens[0]);
+    comes(RF_SESSION_UPDATE, &tokens[0]);
     sent_preface();
     (void)sent();
     assert_true(rf_session_deadline_ns(&session) == now_ns + HEARTBEAT_NS);
@@ -433,7 +433,7 @@ static void session_heartbeats_only_while_it_watches(void **state)
     assert_int_equal(sent().op, RF_WIRE_PING);
     put_frame(RF_WIRE_PING, 0, NULL, 0);
     receive_all();
-    comes(RF_SESSION_HEARD, NULL);
+    comes(RF_SESSION_HEARTBEAT, NULL);
     assert_true(rf_session_deadline_ns(&session) == now_ns + HEARTBEAT_NS);
     rf_session_unwatch(&session, &tokens[0]);
     assert_true(rf_session_deadline_ns(&session) == UINT64_MAX);
@@ -447,14 +447,14 @@ static void session_gives_up_a_registry_that_is_silent(void **state)
     assert_int_equal(rf_session_tick(&session, now_ns, &err), 0);
     put_told(0);
     receive_all();
-    comes(RF_SESSION_TOLD, &tokens[0]);
+    comes(RF_SESSION_UPDATE, &tokens[0]);
     now_ns += HEARTBEAT_NS;
     assert_int_equal(rf_session_tick(&session, now_ns, &err), 0);
     now_ns += 2 * HEARTBEAT_NS - 1;
     assert_int_equal(rf_session_tick(&session, now_ns, &err), 0);
     put_told(0); /* a whole frame is a sign of life, a part of one is not */
     receive_all();
-    comes(RF_SESSION_TOLD, &tokens[0]);
+    comes(RF_SESSION_UPDATE, &tokens[0]);
     put_told(0);
     receive(stream, stream_size - 1);
     now_ns += 2 * HEARTBEAT_NS - 1;
@@ -474,7 +474,7 @@ static void session_begins_anew_with_nothing_of_the_last_connection(void **state
     put_match(0);
     receive(stream, stream_size - 3);
     stream_size = 0;
-    comes(RF_SESSION_TOLD, &tokens[0]);
+    comes(RF_SESSION_UPDATE, &tokens[0]);
     assert_int_equal(rf_session_begin(&session, now_ns, &err), 0);
     nothing_comes();
     ask(RF_WIRE_MATCH, &tokens[2]);

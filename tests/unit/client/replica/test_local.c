@@ -532,7 +532,7 @@ static void requests_of_many_threads_are_counted_rightly_while_members_change(vo
     }
     for (int step = 0; step < 500; step++) {
         change_members(&random);
-        rf_replica_heard(replica, (uint64_t)step);
+        rf_replica_heartbeat(replica, (uint64_t)step);
     }
     atomic_store(&is_over, true);
     for (size_t i = 0; i < THREADS; i++) {

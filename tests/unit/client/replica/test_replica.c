@@ -429,7 +429,7 @@ static void step(struct rf_random *random, struct in_ring *ring, struct counts *
     } else {
         assert_int_equal(code, 0);
     }
-    rf_replica_heard(replica, now_ns);
+    rf_replica_heartbeat(replica, now_ns);
 }
 
 static void published_is_what_a_registry_knew_whatever_happens(void **state)
@@ -485,18 +485,18 @@ static void answers_go_on_and_grow_old_when_the_registry_is_gone(void **state)
     assert_int_equal(take_update(), 1);
     now_ns += 100 * ms;
     assert_int_equal(status_now().age_ms, 100);
-    rf_replica_heard(replica, now_ns); /* a PING's reply */
+    rf_replica_heartbeat(replica, now_ns); /* a PING's reply */
     assert_int_equal(status_now().age_ms, 0);
     disconnect();
     now_ns += (uint64_t)STALE_MS * ms;
     assert_int_equal(status_now().state, REGFAST_WATCH_LIVE);
-    rf_replica_heard(replica, now_ns); /* of no connection: says nothing */
+    rf_replica_heartbeat(replica, now_ns); /* of no connection: says nothing */
     now_ns += ms;
     assert_int_equal(status_now().state, REGFAST_WATCH_STALE);
     assert_int_equal(status_now().age_ms, STALE_MS + 1);
     assert_answers(group_of(&servers[0]), servers[0].catalog->version);
     connect_to(&servers[0]);
-    rf_replica_heard(replica, now_ns); /* before it has told anything */
+    rf_replica_heartbeat(replica, now_ns); /* before it has told anything */
     assert_int_equal(status_now().state, REGFAST_WATCH_STALE);
     assert_int_equal(take_update(), 1);
     assert_int_equal(status_now().updates, 1); /* it was so already */
@@ -514,7 +514,7 @@ static void registry_that_knows_nobody_does_not_empty_the_ring(void **state)
     connect_to(&servers[1]); /* fresh */
     assert_int_equal(take_update(), RF_EUNAVAILABLE);
     assert_int_equal(status_now().state, REGFAST_WATCH_STALE);
-    rf_replica_heard(replica, now_ns);
+    rf_replica_heartbeat(replica, now_ns);
     assert_int_equal(status_now().state, REGFAST_WATCH_STALE);
     assert_answers(group_of(&servers[0]), group_of(&servers[0])->version);
     put(&servers[1], 2, 1, RF_MEMBER_ALIVE); /* it learns one of them */
@@ -568,10 +568,10 @@ static void registry_that_has_just_started_is_doubted_for_a_minute(void **state)
     connect_to(&servers[2]);
     assert_int_equal(take_update(), RF_EUNAVAILABLE);
     now_ns += 59 * UINT64_C(1000000000);
-    rf_replica_heard(replica, now_ns);
+    rf_replica_heartbeat(replica, now_ns);
     assert_int_equal(status_now().state, REGFAST_WATCH_STALE);
     now_ns += UINT64_C(1000000000);
-    rf_replica_heard(replica, now_ns);
+    rf_replica_heartbeat(replica, now_ns);
     assert_int_equal(status_now().state, REGFAST_WATCH_LIVE);
     assert_published(&servers[2]);
 }
@@ -714,7 +714,7 @@ static void whole_group_may_be_replaced_by_another_of_the_largest_size(void **st
         if (round == 1) { /* it is doubted first */
             assert_int_equal(take_update(), RF_EUNAVAILABLE);
             now_ns += 60 * UINT64_C(1000000000);
-            rf_replica_heard(replica, now_ns);
+            rf_replica_heartbeat(replica, now_ns);
         } else {
             assert_int_equal(take_update(), 1);
         }

@@ -63,8 +63,8 @@ static void assert_freed(int count)
 
 static void run(struct rf_hazard *hazard)
 {
-    struct rf_hazard_line *a = rf_hazard_line_take(hazard);
-    struct rf_hazard_line *b = rf_hazard_line_take(hazard);
+    struct rf_hazard_record *a = rf_hazard_record_acquire(hazard);
+    struct rf_hazard_record *b = rf_hazard_record_acquire(hazard);
     assert_non_null(a);
     assert_non_null(b);
     assert_ptr_not_equal(a, b);
@@ -90,8 +90,8 @@ static void run(struct rf_hazard *hazard)
     assert_false(rf_hazard_reclaim(hazard));
     assert_freed(4);
 
-    rf_hazard_line_give(a);
-    assert_ptr_equal(rf_hazard_line_take(hazard), a); /* used again */
+    rf_hazard_record_release(a);
+    assert_ptr_equal(rf_hazard_record_acquire(hazard), a); /* used again */
     assert_ptr_equal(rf_hazard_enter(hazard, a), rf_hazard_current(hazard));
     rf_hazard_leave(a);
 }
@@ -124,7 +124,7 @@ static void value_that_no_living_reader_has_is_freed_in_the_end(void **state)
     (void)state;
     struct rf_hazard hazard;
     rf_hazard_init(&hazard, make_value(0));
-    struct rf_hazard_line *line = rf_hazard_line_take(&hazard);
+    struct rf_hazard_record *line = rf_hazard_record_acquire(&hazard);
     assert_non_null(line);
     assert_non_null(rf_hazard_enter(&hazard, line));
     rf_hazard_publish(&hazard, make_value(1));
@@ -141,13 +141,13 @@ static void value_that_is_unusual_is_not_for_those_in_a_hurry(void **state)
     struct rf_hazard_value *seen;
     struct rf_hazard_value *unusual = make_value(1);
     rf_hazard_init(&hazard, make_value(0));
-    struct rf_hazard_line *line = rf_hazard_line_take(&hazard);
+    struct rf_hazard_record *line = rf_hazard_record_acquire(&hazard);
     assert_non_null(line);
     assert_int_equal(rf_hazard_try_enter(&hazard, line, &seen), !hazard.is_fenced);
     assert_true(hazard.is_fenced || seen == rf_hazard_current(&hazard));
     assert_true(hazard.is_fenced || rf_hazard_held(line) == seen);
     rf_hazard_leave(line);
-    unusual->is_unusual = true;
+    unusual->needs_slow_path = true;
     rf_hazard_publish(&hazard, unusual);
     assert_true(is_freed[0]);
     assert_false(rf_hazard_try_enter(&hazard, line, &seen));
@@ -210,7 +210,7 @@ static void forbidden_from_the_start(void)
     forbid_membarrier();
     rf_hazard_init(&hazard, make_value(0));
     expect(hazard.is_fenced);
-    struct rf_hazard_line *line = rf_hazard_line_take(&hazard);
+    struct rf_hazard_record *line = rf_hazard_record_acquire(&hazard);
     struct rf_hazard_value *seen = rf_hazard_enter(&hazard, line);
     expect(seen == rf_hazard_current(&hazard));
     rf_hazard_publish(&hazard, make_value(1));
@@ -225,7 +225,7 @@ static void forbidden_later(void)
 {
     struct rf_hazard hazard;
     rf_hazard_init(&hazard, make_value(0));
-    struct rf_hazard_line *line = rf_hazard_line_take(&hazard);
+    struct rf_hazard_record *line = rf_hazard_record_acquire(&hazard);
     const bool was_fenced = hazard.is_fenced; /* the thread sanitizer's build */
     struct rf_hazard_value *seen = rf_hazard_enter(&hazard, line);
     expect(seen != NULL);
@@ -265,15 +265,15 @@ static void values_seen_without_a_fence_are_kept_when_membarrier_goes_away(void 
 
 /* At the fork a thread was in a section, which the child does not have: nobody leaves it there. */
 static struct rf_hazard inherited;
-static struct rf_hazard_line *inherited_line;
+static struct rf_hazard_record *inherited_line;
 
 static void give_inherited(void)
 {
-    rf_hazard_line_give(inherited_line);
-    expect(rf_hazard_line_take(&inherited) == inherited_line);
+    rf_hazard_record_release(inherited_line);
+    expect(rf_hazard_record_acquire(&inherited) == inherited_line);
     rf_hazard_publish(&inherited, make_value(1));
     expect(is_freed[0]);
-    rf_hazard_line_give(inherited_line);
+    rf_hazard_record_release(inherited_line);
     rf_hazard_fini(&inherited);
 }
 
@@ -281,12 +281,12 @@ static void line_is_given_in_a_child_though_a_thread_of_its_parent_was_in_a_sect
 {
     (void)state;
     rf_hazard_init(&inherited, make_value(0));
-    inherited_line = rf_hazard_line_take(&inherited);
+    inherited_line = rf_hazard_record_acquire(&inherited);
     assert_non_null(inherited_line);
     (void)rf_hazard_enter(&inherited, inherited_line);
     in_child(give_inherited);
     rf_hazard_leave(inherited_line);
-    rf_hazard_line_give(inherited_line);
+    rf_hazard_record_release(inherited_line);
     rf_hazard_fini(&inherited);
 }
 

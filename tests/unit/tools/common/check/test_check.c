@@ -198,7 +198,8 @@ static void targets_are_read_or_refused(void **state)
     struct rf_check_target target;
     for (size_t i = 0; i < sizeof(good) / sizeof(good[0]); i++) {
         assert_int_equal(rf_check_target_parse(good[i][0], &service, &target, NULL), 0);
-        snprintf(text, sizeof(text), "%s %u %s", target.place.host, target.place.port, target.path);
+        snprintf(text, sizeof(text), "%s %u %s", target.address.host, target.address.port,
+                 target.path);
         assert_string_equal(text, good[i][1]);
     }
     snprintf(text, sizeof(text), "http://a/%0*d", RF_CHECK_PATH_SIZE_MAX, 0);
