@@ -27,7 +27,7 @@ static struct rf_address own_address(const char *host, const char *registries)
 int rf_cli_port_find(const struct rf_host_port *place, const char *registries,
                      struct cli_port *ret_port, struct rf_error *err)
 {
-    struct cli_port port = {.address = *place};
+    struct cli_port port = {.place = *place};
     if (rf_host_is_any(place->host)) {
         port.addresses[port.count++] = own_address(place->host, registries);
         port.addresses[port.count++] = (struct rf_address){.ip = {127, 0, 0, 1}, .ip_size = 4};
