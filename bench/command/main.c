@@ -20,6 +20,7 @@
 #include "bench/load/schedule.h"
 #include "bench/local/local.h"
 #include "bench/ring/ring.h"
+#include "core/base/clock.h"
 #include "core/base/text.h"
 #include "core/value/address.h"
 #include "core/wire/wire.h"
@@ -37,7 +38,7 @@ enum {
     RUNS = LOAD | CEILING | COMPARE
 };
 
-enum { REGISTRY_PORT = 9800, GOSSIP_PORT = 7370 };
+enum { REGISTRY_PORT = 9800, GOSSIP_PORT = 7370, DAY_MS = 24 * 3600 * 1000 };
 
 typedef int run_command(struct rf_bench_context *context);
 
@@ -86,15 +87,18 @@ static const struct command {
 enum { COMMANDS_COUNT = sizeof(commands) / sizeof(commands[0]) };
 
 static struct rf_bench_options values;
-static struct {
-    const char *warmup, *duration;
-} texts;
+static struct rf_options_given given;
+static uint64_t warmup_ms, duration_ms;
+static bool has_registries;
 
 static const char *const io_choices[] = {"uring", "epoll", NULL};
 static const char *const protocol_choices[] = {"registry", "ceiling", NULL};
 
 static const struct rf_option table[] = {
-    {"s", "HOST:PORT", "The registry's client address.", RF_OPTION_HOST_PORT,
+    {"registries", "HOST:PORT",
+     "The registry's client address. Of a list, the first is measured. Also set by "
+     "REGFAST_REGISTRIES.",
+     RF_OPTION_HOST_PORTS, .short_name = "s", .is_given = &has_registries,
      .port_default = REGISTRY_PORT, .scope = LOAD, .default_value = "127.0.0.1:9800",
      .text = &values.load.server},
     {"protocol", "NAME",
@@ -131,10 +135,10 @@ static const struct rf_option table[] = {
      "request goes out when one is answered.",
      RF_OPTION_NUMBER, .max = RF_BENCH_RATE_MAX, .scope = RUNS, .default_value = "0",
      .number = &values.load.rate},
-    {"warmup", "SECONDS", "Time under load before the measurement begins.", RF_OPTION_TEXT,
-     .scope = RUNS, .default_value = "0.5", .text = &texts.warmup},
-    {"duration", "SECONDS", "Length of the measurement.", RF_OPTION_TEXT, .scope = RUNS,
-     .default_value = "2", .text = &texts.duration},
+    {"warmup", "DURATION", "Time under load before the measurement begins.", RF_OPTION_DURATION,
+     .max = DAY_MS, .scope = RUNS, .default_value = "500ms", .number = &warmup_ms},
+    {"duration", "DURATION", "Length of the measurement.", RF_OPTION_DURATION, .min = 1,
+     .max = DAY_MS, .scope = RUNS, .default_value = "2s", .number = &duration_ms},
     {"io", "ENGINE",
      "Engine that sends the requests, and that answers them for ceiling: uring or epoll.",
      RF_OPTION_CHOICE, .choices = io_choices, .scope = LOAD | CEILING | RESPOND,
@@ -176,9 +180,9 @@ static const struct rf_option table[] = {
     {"gossip", "HOST:PORT", "The registry's gossip address.", RF_OPTION_HOST_PORT,
      .port_default = GOSSIP_PORT, .scope = MEMBERS, .default_value = "127.0.0.1:7370",
      .text = &values.gossip},
-    {"churn", "MS",
-     "Every so many milliseconds one member fails, or comes back. 0: the group does not change.",
-     RF_OPTION_NUMBER, .max = 3600000, .scope = MEMBERS, .default_value = "0",
+    {"churn", "DURATION",
+     "At this interval one member fails, or comes back. 0: the group does not change.",
+     RF_OPTION_DURATION, .max = 3600000, .scope = MEMBERS, .default_value = "0",
      .number32 = &values.churn_ms},
     {"idle", "N",
      "Measure each server's memory with so many open connections, after one request on each.",
@@ -199,8 +203,7 @@ static const struct rf_option table[] = {
      .flag = &values.csv},
     {"plot", "FILE", "Draw a picture too, as SVG. Needs gnuplot.", RF_OPTION_TEXT, .scope = RUNS,
      .text = &values.plot},
-    {"help", NULL, "Print this text.", RF_OPTION_FLAG, .flag = &values.help},
-    {"h", NULL, "Short for -help.", RF_OPTION_FLAG, .flag = &values.help},
+    {"help", NULL, "Print this text.", RF_OPTION_FLAG, .short_name = "h", .flag = &values.help},
     {"version", NULL, "Print the program's version.", RF_OPTION_FLAG, .flag = &values.version},
 };
 
@@ -214,19 +217,6 @@ static double parse_decimal(const char *text)
     char *end;
     const double number = strtod(text, &end);
     return end != text && *end == '\0' && strspn(text, "0123456789.") == strlen(text) ? number : -1;
-}
-
-static int parse_seconds(const char *name, const char *text, bool can_be_zero, uint64_t *ret_ns,
-                         struct rf_error *err)
-{
-    const double seconds = parse_decimal(text);
-    if (!(seconds >= 0 && seconds <= 86400) ||
-        (seconds * 1000 < 1 && !(can_be_zero && seconds <= 0))) {
-        return rf_error_set(err, -EINVAL, "option -%s: '%.40s': allowed are seconds, %s86400", name,
-                            text, can_be_zero ? "0 or 0.001.." : "0.001..");
-    }
-    *ret_ns = (uint64_t)(seconds * 1e9);
-    return 0;
 }
 
 static int parse_distribution(const char *text, double *ret_exponent, struct rf_error *err)
@@ -309,7 +299,12 @@ static int complete_address(uint32_t scope, struct rf_error *err)
     struct rf_host_port parsed;
     const bool is_gossip = scope == MEMBERS;
     const char **address = is_gossip ? &values.gossip : &values.load.server;
-    int code = rf_host_port_parse(*address, is_gossip ? GOSSIP_PORT : REGISTRY_PORT, &parsed, err);
+    const char *variable = getenv("REGFAST_REGISTRIES");
+    if (scope == LOAD && !has_registries && variable != NULL && variable[0] != '\0') {
+        *address = variable;
+    }
+    (void)snprintf(text, sizeof(text), "%.*s", (int)strcspn(*address, ", "), *address);
+    int code = rf_host_port_parse(text, is_gossip ? GOSSIP_PORT : REGISTRY_PORT, &parsed, err);
     if (code == 0) {
         *address = rf_host_port_format(&parsed, text);
     }
@@ -318,13 +313,9 @@ static int complete_address(uint32_t scope, struct rf_error *err)
 
 static int check_values(uint32_t scope, struct rf_error *err)
 {
-    int code = parse_seconds("warmup", texts.warmup, true, &values.load.warmup_ns, err);
-    if (code == 0) {
-        code = parse_seconds("duration", texts.duration, false, &values.load.duration_ns, err);
-    }
-    if (code == 0) {
-        code = parse_distribution(values.distribution, &values.workload.zipf_exponent, err);
-    }
+    values.load.warmup_ns = warmup_ms * RF_MS;
+    values.load.duration_ns = duration_ms * RF_MS;
+    int code = parse_distribution(values.distribution, &values.workload.zipf_exponent, err);
     if (code == 0) {
         code = set_cpus(scope, err);
     }
@@ -425,7 +416,6 @@ int main(int argc, char **argv)
 {
     static struct rf_bench_context context;
     struct rf_error err = {0};
-    uint64_t given;
     rf_standard_fds_hold();
     note_command(context.command, sizeof(context.command), argc, argv);
     int count = rf_options_parse(&options, argc, argv, &given, &err);
@@ -449,7 +439,7 @@ int main(int argc, char **argv)
                            RF_QUOTED(argv[1]), command->name);
         return fail_usage(err.text);
     }
-    const struct rf_option *stray = rf_options_out_of_scope(&options, given, command->scope);
+    const struct rf_option *stray = rf_options_out_of_scope(&options, &given, command->scope);
     if (stray != NULL) {
         (void)rf_error_set(&err, -EINVAL, "option -%s is not for '%s'; see regfast bench %s --help",
                            stray->name, command->name, command->name);

@@ -2,12 +2,15 @@
 #include "gossip/base/settings.h"
 
 #include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
+#include "core/base/clock.h"
 #include "core/base/text.h"
 
 #define INFO(kind, name, option, lan, wan, local, least, most, meaning) \
-    {option, meaning, {lan, wan, local}, least, most},
+    {option, meaning, {lan, wan, local}, least, most, RF_SETTING_UNIT_##kind != 1},
 const struct rf_gossip_setting_info rf_gossip_settings_info[RF_GOSSIP_SETTINGS_COUNT] = {
     RF_GOSSIP_SETTINGS(INFO)};
 #undef INFO
@@ -29,15 +32,32 @@ int rf_gossip_profile_parse(const char *name, enum rf_gossip_profile *ret_profil
                         rf_text_quote(name, quoted));
 }
 
+static const char *format_value(uint64_t value, bool is_duration,
+                                char ret_text[RF_DURATION_TEXT_SIZE])
+{
+    if (is_duration) {
+        return rf_duration_format(value, ret_text);
+    }
+    (void)snprintf(ret_text, RF_DURATION_TEXT_SIZE, "%" PRIu64, value);
+    return ret_text;
+}
+
+const char *rf_setting_format(const struct rf_gossip_setting_info *info, uint64_t value,
+                              char ret_text[RF_DURATION_TEXT_SIZE])
+{
+    return format_value(info->is_duration ? value * RF_MS : value, info->is_duration, ret_text);
+}
+
 int rf_settings_check(const struct rf_setting_range *ranges, size_t count, struct rf_error *err)
 {
     for (size_t i = 0; i < count; i++) {
         const struct rf_setting_range *range = &ranges[i];
         if (range->value < range->least || range->value > range->most) {
-            return rf_error_set(err, -EINVAL, "-%s %llu: allowed %llu..%llu", range->option,
-                                (unsigned long long)(range->value / range->unit),
-                                (unsigned long long)(range->least / range->unit),
-                                (unsigned long long)(range->most / range->unit));
+            char texts[3][RF_DURATION_TEXT_SIZE];
+            return rf_error_set(err, -EINVAL, "gossip option %s=%s: allowed %s..%s", range->option,
+                                format_value(range->value, range->is_duration, texts[0]),
+                                format_value(range->least, range->is_duration, texts[1]),
+                                format_value(range->most, range->is_duration, texts[2]));
         }
     }
     return 0;

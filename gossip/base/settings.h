@@ -5,7 +5,7 @@
  * rf_gossip_config come. The manual is held to it by a test.
  *
  * Pure. The values of the profiles are memberlist's DefaultLANConfig, DefaultWANConfig and
- * DefaultLocalConfig, and serf's DefaultConfig; late_bound is ours: half the time
+ * DefaultLocalConfig, and serf's DefaultConfig; pause_threshold is ours: half the time
  * that an ack may take; less needs no care, since what waits in the sockets is read first.
  */
 #ifndef RF_GOSSIP_BASE_SETTINGS_H
@@ -16,6 +16,7 @@
 #include <stdint.h>
 
 #include "core/base/error.h"
+#include "core/value/duration.h"
 
 /* memberlist's timing presets. */
 enum rf_gossip_profile {
@@ -33,56 +34,57 @@ enum { RF_GOSSIP_PROFILES_COUNT = RF_GOSSIP_LOCAL + 1 };
  * which keeps sums of times far from 64 bits.
  */
 #define RF_SWIM_SETTINGS(X)                                                                       \
-    X(NS, probe_interval, "probe-interval-ms", 1000, 5000, 1000, 10, 3600000,                     \
-      "How often one of the other members is probed. More than -probe-timeout-ms.")               \
-    X(NS, probe_timeout, "probe-timeout-ms", 500, 3000, 200, 1, 3600000,                          \
-      "How long a member may take to answer a probe. After that, other members are asked to "     \
-      "probe it too. Well above a round trip.")                                                   \
-    X(NS, gossip_interval, "gossip-interval-ms", 200, 500, 100, 10, 60000,                        \
-      "How often news is sent to other members.")                                                 \
+    X(NS, probe_interval, "probe-interval", 1000, 5000, 1000, 10, 3600000,                        \
+      "Interval between failure detection probes. Must be longer than probe-timeout.")            \
+    X(NS, probe_timeout, "probe-timeout", 500, 3000, 200, 1, 3600000,                             \
+      "Time to wait for the ack of a probe before probing indirectly. Should be well above the "  \
+      "round-trip time.")                                                                         \
+    X(NS, gossip_interval, "gossip-interval", 200, 500, 100, 10, 60000,                           \
+      "Interval between rounds of gossip.")                                                       \
     X(NUMBER, gossip_nodes, "gossip-nodes", 3, 4, 3, 1, 32,                                       \
-      "How many members get the news each time.")                                                 \
-    X(NS, gossip_to_the_dead, "gossip-to-the-dead-ms", 30000, 60000, 15000, 1, 86400000,          \
-      "How long a failed member still gets the news, so that it can object if it is alive.")      \
-    X(NS, push_pull_interval, "push-pull-interval-ms", 30000, 60000, 15000, 100, 86400000,        \
-      "How often the whole list of members is exchanged with one member, by TCP. Less often "     \
-      "from 33 members on.")                                                                      \
+      "Number of members that receive each round of gossip.")                                     \
+    X(NS, gossip_to_the_dead, "gossip-to-the-dead", 30000, 60000, 15000, 1, 86400000,             \
+      "How long a failed member still receives gossip, so that it can refute its failure.")       \
+    X(NS, push_pull_interval, "push-pull-interval", 30000, 60000, 15000, 100, 86400000,           \
+      "Interval between full state exchanges with one member, over TCP. Scaled up in clusters "   \
+      "of more than 32 members.")                                                                 \
     X(NUMBER, indirect_checks, "indirect-checks", 3, 3, 1, 0, 32,                                 \
-      "How many other members are asked to probe a member that did not answer.")                  \
+      "Number of members that are asked to probe a member that did not answer.")                  \
     X(NUMBER, retransmit_mult, "retransmit-mult", 4, 4, 2, 1, 1000,                               \
-      "How many times each piece of news is sent, multiplied by the decimal logarithm of the "    \
-      "cluster's size.")                                                                          \
+      "Multiplier for the number of transmissions of a broadcast, which grows with log10 of the " \
+      "cluster size.")                                                                            \
     X(NUMBER, suspicion_mult, "suspicion-mult", 4, 6, 3, 1, 1000,                                 \
-      "How many probe intervals a suspected member has at least to object, multiplied by the "    \
-      "decimal logarithm of the cluster's size. Then it has failed.")                             \
+      "Multiplier for the suspicion timeout, which is this value times probe-interval times "     \
+      "log10 of the cluster size.")                                                               \
     X(NUMBER, suspicion_max_timeout_mult, "suspicion-max-timeout-mult", 6, 6, 6, 1, 1000,         \
-      "How many times longer it has as long as only one member suspects it.")                     \
+      "Multiplier for the suspicion timeout while a suspicion is unconfirmed.")                   \
     X(NUMBER, awareness_max, "awareness-max-mult", 8, 8, 8, 1, 1000,                              \
-      "How many times slower this node probes, at most, while it seems to be slow itself.")       \
-    X(NS, tcp_timeout, "tcp-timeout-ms", 10000, 30000, 1000, 10, 3600000,                         \
-      "How long one exchange by TCP may take.")                                                   \
-    X(NS, late_bound, "late-bound-ms", 250, 1500, 100, 0, 3600000,                                \
-      "If a timer fires this late, the node assumes that it was suspended itself, and gives all " \
-      "others new time before it declares anyone dead. 0: never.")                                \
-    X(NS, dead_node_reclaim, "dead-node-reclaim-ms", 0, 0, 0, 0, 604800000,                       \
-      "How long a member must have failed before a node with its name and another address may "   \
-      "replace it. 0: as long as -gossip-to-the-dead-ms, which is the longest.")
+      "Largest factor by which this node slows down its probes while its own health is "          \
+      "degraded.")                                                                                \
+    X(NS, tcp_timeout, "tcp-timeout", 10000, 30000, 1000, 10, 3600000,                            \
+      "Timeout for one exchange over TCP.")                                                       \
+    X(NS, pause_threshold, "pause-threshold", 250, 1500, 100, 0, 3600000,                         \
+      "If a timer fires this late, the node assumes that it was paused, and extends its "         \
+      "timeouts before it declares any member failed. 0 disables this.")                          \
+    X(NS, dead_node_reclaim, "dead-node-reclaim", 0, 0, 0, 0, 604800000,                          \
+      "How long a member must have been failed before its name may move to another address. 0 "   \
+      "means gossip-to-the-dead, which is also the upper bound.")
 
-#define RF_SERF_SETTINGS(X)                                                                  \
-    X(NS, reap_interval, "reap-interval-ms", 15000, 15000, 15000, 10, 86400000,              \
-      "How often expired members are removed.")                                              \
-    X(NS, reconnect_interval, "reconnect-interval-ms", 30000, 30000, 30000, 10, 86400000,    \
-      "How often this node tries to reach a failed member.")                                 \
-    X(NS, reconnect_timeout, "reconnect-timeout-ms", 86400000, 86400000, 86400000, 10,       \
-      31536000000, "When a failed member is removed. At least -reconnect-interval-ms.")      \
-    X(NS, tombstone_timeout, "tombstone-timeout-ms", 86400000, 86400000, 86400000, 10,       \
-      31536000000, "When a member that left is removed.")                                    \
-    X(NS, recent_intent, "recent-intent-timeout-ms", 300000, 300000, 300000, 1000, 86400000, \
-      "How long to remember that a node joined or left if that is all that is known of it.") \
-    X(NS, broadcast_timeout, "broadcast-timeout-ms", 5000, 5000, 5000, 10, 60000,            \
-      "How long this node waits at most, twice, until the others know that it leaves.")      \
-    X(NS, leave_propagate, "leave-propagate-ms", 1000, 1000, 1000, 0, 60000,                 \
-      "How long this node still answers after it has left.")
+#define RF_SERF_SETTINGS(X)                                                                      \
+    X(NS, reap_interval, "reap-interval", 15000, 15000, 15000, 10, 86400000,                     \
+      "Interval between removals of expired members.")                                           \
+    X(NS, reconnect_interval, "reconnect-interval", 30000, 30000, 30000, 10, 86400000,           \
+      "Interval between attempts to reconnect to a failed member.")                              \
+    X(NS, reconnect_timeout, "reconnect-timeout", 86400000, 86400000, 86400000, 10, 31536000000, \
+      "Time after which a failed member is removed. Must be at least reconnect-interval.")       \
+    X(NS, tombstone_timeout, "tombstone-timeout", 86400000, 86400000, 86400000, 10, 31536000000, \
+      "Time after which a member that left is removed.")                                         \
+    X(NS, recent_intent, "recent-intent-timeout", 300000, 300000, 300000, 1000, 86400000,        \
+      "How long a join or leave intent for an unknown member is kept.")                          \
+    X(NS, broadcast_timeout, "broadcast-timeout", 5000, 5000, 5000, 10, 60000,                   \
+      "Timeout for each of the two broadcasts that announce a graceful leave.")                  \
+    X(NS, leave_propagate, "leave-propagate", 1000, 1000, 1000, 0, 60000,                        \
+      "How long this node keeps answering after it has announced its leave.")
 
 #define RF_GOSSIP_SETTINGS(X) RF_SWIM_SETTINGS(X) RF_SERF_SETTINGS(X)
 
@@ -95,11 +97,12 @@ enum rf_gossip_setting {
 };
 
 struct rf_gossip_setting_info {
-    const char *option; /* "probe-interval-ms": its unit is in its name */
+    const char *option; /* "probe-interval" */
     const char *meaning;
     uint64_t defaults[RF_GOSSIP_PROFILES_COUNT];
     uint64_t least; /* of what is allowed, both inclusive */
     uint64_t most;
+    bool is_duration; /* the numbers above are milliseconds */
 };
 
 /* By enum rf_gossip_setting. Static. */
@@ -143,26 +146,22 @@ RF_NODISCARD int rf_gossip_profile_parse(const char *name, enum rf_gossip_profil
 /* As a struct rf_setting_range of `config`. */
 #define RF_SETTING_RANGE(kind, name, option, lan, wan, local, least, most, meaning) \
     {option, config->RF_SETTING_FIELD_##kind(name), (least)*RF_SETTING_UNIT_##kind, \
-     (most)*RF_SETTING_UNIT_##kind, RF_SETTING_UNIT_##kind},
+     (most)*RF_SETTING_UNIT_##kind, RF_SETTING_UNIT_##kind != 1},
 
 struct rf_setting_range {
     const char *option;
     uint64_t value; /* in the units of the field, as the following two */
     uint64_t least;
     uint64_t most;
-    uint64_t unit; /* of the option */
+    bool is_duration; /* in nanoseconds */
 };
 
-/* Errors: -EINVAL "-probe-timeout-ms 0: allowed 1..3600000". */
+/* Errors: -EINVAL, "gossip option probe-timeout=0: allowed 1ms..1h". */
 RF_NODISCARD int rf_settings_check(const struct rf_setting_range *ranges, size_t count,
                                    struct rf_error *err);
 
-/* What stands for the value of the row's option. */
-#define RF_SETTING_VALUE_NS "MS"
-#define RF_SETTING_VALUE_NUMBER "N"
-
-/* The row's text in --help: what it is, and what it is without being given. */
-#define RF_SETTING_HELP(lan, wan, local, meaning) \
-    meaning " Default: lan " #lan ", wan " #wan ", local " #local "."
+/* Formats a value in the table's units as an option would give it. Returns `ret_text`. */
+const char *rf_setting_format(const struct rf_gossip_setting_info *info, uint64_t value,
+                              char ret_text[RF_DURATION_TEXT_SIZE]);
 
 #endif

@@ -13,8 +13,11 @@ static int check_ranges(const struct rf_gossip_settings *settings, struct rf_err
     for (size_t i = 0; i < RF_GOSSIP_SETTINGS_COUNT; i++) {
         const struct rf_gossip_setting_info *info = &rf_gossip_settings_info[i];
         if (settings->is_set[i]) {
-            ranges[count++] = (struct rf_setting_range){info->option, settings->values[i],
-                                                        info->least, info->most, 1};
+            const uint64_t unit = info->is_duration ? RF_SETTING_UNIT_NS : 1;
+            const uint64_t value =
+                settings->values[i] < UINT64_MAX / unit ? settings->values[i] * unit : UINT64_MAX;
+            ranges[count++] = (struct rf_setting_range){info->option, value, info->least * unit,
+                                                        info->most * unit, info->is_duration};
         }
     }
     return rf_settings_check(ranges, count, err);

@@ -38,11 +38,11 @@ int rf_serf_check_settings(const struct rf_serf_config *config, struct rf_error 
     int code = rf_settings_check(ranges, sizeof(ranges) / sizeof(ranges[0]), err);
     if (code == 0 && config->reconnect_timeout_ns < config->reconnect_interval_ns) {
         /* Else failed members would be forgotten before they are called once. */
-        return rf_error_set(err, -EINVAL,
-                            "-reconnect-timeout-ms %llu: allowed from -reconnect-interval-ms on, "
-                            "which is %llu",
-                            (unsigned long long)(config->reconnect_timeout_ns / RF_MS),
-                            (unsigned long long)(config->reconnect_interval_ns / RF_MS));
+        return rf_error_set(
+            err, -EINVAL,
+            "gossip option reconnect-timeout=%s must be at least reconnect-interval=%s",
+            RF_DURATION_TEXT(config->reconnect_timeout_ns),
+            RF_DURATION_TEXT(config->reconnect_interval_ns));
     }
     return code;
 }

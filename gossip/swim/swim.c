@@ -60,10 +60,9 @@ int rf_swim_check_settings(const struct rf_swim_config *config, struct rf_error 
     if (code == 0 && config->probe_timeout_ns >= config->probe_interval_ns) {
         /* Else no time would be left to ask others before the probe has failed. */
         return rf_error_set(err, -EINVAL,
-                            "-probe-timeout-ms %llu: allowed is less than -probe-interval-ms, "
-                            "which is %llu",
-                            (unsigned long long)(config->probe_timeout_ns / RF_MS),
-                            (unsigned long long)(config->probe_interval_ns / RF_MS));
+                            "gossip option probe-timeout=%s must be less than probe-interval=%s",
+                            RF_DURATION_TEXT(config->probe_timeout_ns),
+                            RF_DURATION_TEXT(config->probe_interval_ns));
     }
     return code;
 }

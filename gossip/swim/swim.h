@@ -62,7 +62,7 @@ struct rf_swim_config {
     uint64_t push_pull_interval_ns;
     uint64_t gossip_to_the_dead_ns;
     uint64_t dead_node_reclaim_ns; /* until its name may move; 0: gossip_to_the_dead_ns, the most */
-    uint64_t late_bound_ns; /* an input that is later is our own lateness: time.c; 0: never */
+    uint64_t pause_threshold_ns; /* an input that is later is our own lateness: time.c; 0: never */
     uint64_t wall_ns; /* the wall clock's time at the start, from 1970 on; nodes whose clocks agree
                          take turns to probe each other; 0: unknown, turns are at random */
     uint32_t indirect_checks;

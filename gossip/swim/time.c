@@ -81,7 +81,7 @@ static void make_up_for(struct rf_swim *swim, uint64_t now_ns, uint64_t late_ns)
 uint64_t rf_swim_time(struct rf_swim *swim, uint64_t now_ns)
 {
     RF_ASSERT(now_ns >= swim->seen_ns);
-    uint64_t bound_ns = swim->config.late_bound_ns;
+    uint64_t bound_ns = swim->config.pause_threshold_ns;
     uint64_t late_ns = 0;
     if (bound_ns > 0 && now_ns - swim->seen_ns > bound_ns) {
         late_ns = lateness_ns(swim, now_ns);

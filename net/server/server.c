@@ -13,6 +13,7 @@
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "core/value/duration.h"
 #include "net/engine/engine.h"
 #include "net/server/worker.h"
 #include "net/transport/tcp.h"
@@ -62,15 +63,14 @@ int rf_busy_poll_parse(const char *text, uint32_t *ret_busy_poll_us, struct rf_e
         *ret_busy_poll_us = RF_BUSY_POLL_ADAPTIVE;
         return 0;
     }
-    size_t digits = strspn(text, "0123456789");
-    unsigned long us =
-        digits >= 1 && digits <= 7 && text[digits] == '\0' ? strtoul(text, NULL, 10) : ULONG_MAX;
-    if (us > RF_BUSY_POLL_US_MAX) {
-        return rf_error_set(err, -EINVAL,
-                            "busy poll '%.32s': allowed are adaptive and microseconds, 0..%d", text,
-                            RF_BUSY_POLL_US_MAX);
+    uint64_t ns = 0;
+    if (rf_duration_parse(text, &ns, NULL) < 0 || ns > RF_BUSY_POLL_US_MAX * UINT64_C(1000)) {
+        return rf_error_set(
+            err, -EINVAL,
+            "'%.32s': expected adaptive, 0, or a duration up to 1s with its unit, such as 50us",
+            text);
     }
-    *ret_busy_poll_us = (uint32_t)us;
+    *ret_busy_poll_us = (uint32_t)(ns / 1000);
     return 0;
 }
 

@@ -43,7 +43,7 @@ enum {
 #define RF_BUSY_POLL_ADAPTIVE UINT32_MAX /* only while requests come closely enough to pay */
 enum { RF_BUSY_POLL_US_MAX = 1000 * 1000 };
 
-/* "adaptive", or microseconds 0..RF_BUSY_POLL_US_MAX. Errors: -EINVAL names what is allowed. */
+/* "adaptive", or a duration up to RF_BUSY_POLL_US_MAX. Errors: -EINVAL names what is allowed. */
 RF_NODISCARD int rf_busy_poll_parse(const char *text, uint32_t *ret_busy_poll_us,
                                     struct rf_error *err);
 

@@ -57,7 +57,7 @@ static void on_accepted(struct rf_worker *worker, int fd)
         if (may_log(worker)) {
             rf_log(worker->config.log, RF_LOG_WARN,
                    "connection_refused worker=%u text=\"%u clients are connected, the limit: raise "
-                   "-connections, or the limit of open files if that is lower\"",
+                   "-max-connections, or the limit of open files if that is lower\"",
                    worker->config.index, (unsigned)worker->config.info->connections_max);
         }
         (void)close(fd);

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Real processes for system tests. The fixture `cluster` (conftest.py) is the entry point."""
-from .cluster import TOP, Build, Cluster, Registry
+from .cluster import TOP, Build, Cluster, Registry, override
 from .gossip import NO_PROBES, announce
 from .network import Host
 from .process import TIMEOUT_S, Process, need, refuses, run, until

@@ -22,6 +22,21 @@ from .process import TIMEOUT_S, Process, need, run, until
 TOP = Path(__file__).resolve().parents[2]
 
 
+def override(defaults, options):
+    """Joins two lists of options, and keeps only the last of each name: the programs reject repetitions."""
+    groups = []
+    for argument in (*defaults, *options):
+        if not groups or re.match("--?[a-z]", str(argument)):
+            groups.append([])
+        groups[-1].append(argument)
+
+    def name(group):
+        words = re.split("[= ]", " ".join(map(str, group)).lstrip("-"))
+        return tuple(words[:2] if words[0] == "gossip-option" else words[:1])
+
+    return [argument for group in {name(group): group for group in groups}.values() for argument in group]
+
+
 class Build:
     """A build directory: `dir`, the programs `registry` and `regfast`, and CMake's variables in `cache`."""
 
@@ -57,8 +72,8 @@ class Registry(Process):
 
     def again(self, *options):
         """After it has ended: a new Registry with the same id, addresses and options, and these in addition."""
-        return self.cluster.registry(*self._options, "-addr", self.addr, "-bind", self.gossip, *options,
-                                     name=self.id, host=self.host)
+        options = override(override(self._options, ("-addr", self.addr, "-bind", self.gossip)), options)
+        return self.cluster.registry(*options, name=self.id, host=self.host)
 
     def connect(self):
         """A TCP connection to the client port, from the registry's own host. The caller closes it."""
@@ -179,7 +194,7 @@ class Cluster:
     def registry_command(self, *options, name="a", host=None, free_ports=True):
         """The command line of Cluster.registry, for a registry that is not expected to start as usual."""
         ports = ("-addr", f"{host and host.ip or '127.0.0.1'}:0", "-bind", self._gossip_port(host)) if free_ports else ()
-        return [self.build.registry, "-id", name, *ports, "-io", self.engine, *options]
+        return [self.build.registry, *override(("-id", name, *ports, "-io", self.engine), options)]
 
     def registry(self, *options, name=None, join=None, host=None, wrapper=(), free_ports=True, **process_options):
         """Starts a registry on free ports, and waits until it serves.
@@ -188,7 +203,7 @@ class Cluster:
         as seed. `wrapper` is a command that executes the registry. Without `free_ports` it has its default addresses.
         """
         name = name or f"registry-{len(self._registries) + 1}"
-        options = (*(("-registries", join.gossip) if join else ()), *options)
+        options = override(("-registries", join.gossip) if join else (), options)
         registry = self.start(*wrapper, *self.registry_command(*options, name=name, host=host, free_ports=free_ports),
                               name="registry", host=host, kind=Registry, **process_options)
         self._registries.append(registry)
@@ -206,8 +221,8 @@ class Cluster:
 
     def service(self, seeds, group, name, addr, *options, host=None, **process_options):
         """Starts `regfast register` on a free port. Unlike Registry.service, it does not wait."""
-        return self.start(self.build.regfast, "register", "-group", group, "-id", name, "-addr", addr,
-                          "-bind", self._gossip_port(host), "-registries", seeds, *options,
+        defaults = ("-group", group, "-id", name, "-addr", addr, "-bind", self._gossip_port(host), "-registries", seeds)
+        return self.start(self.build.regfast, "register", *override(defaults, options),
                           name="service", host=host, **process_options)
 
     def serf(self, name, *options, host=None):

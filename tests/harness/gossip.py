@@ -6,8 +6,8 @@ import struct
 from .process import until
 
 # Options of a registry that keeps the members of announce() alive, although they never answer.
-NO_PROBES = ("-probe-interval-ms", "3600000", "-push-pull-interval-ms", "3600000",
-             "-broadcast-timeout-ms", "100", "-leave-propagate-ms", "1")
+NO_PROBES = ("-gossip-option", "probe-interval=1h", "-gossip-option", "push-pull-interval=1h",
+             "-gossip-option", "broadcast-timeout=100ms", "-gossip-option", "leave-propagate=1ms")
 
 
 def pack(value):

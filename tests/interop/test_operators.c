@@ -325,7 +325,7 @@ SCENARIO(regfast_forgets_through_the_admin_socket)
     snprintf(admin, sizeof(admin), "%s", fixture_path("admin.sock"));
     snprintf(bind, sizeof(bind), "%s:%u", fixture_host(), fixture_port());
     snprintf(addr, sizeof(addr), "%s:0", fixture_host());
-    assert_regfast(admin, 4, "no registry serves it", ARGUMENTS("forget", "agent"));
+    assert_regfast(admin, 4, "no registry serves it", ARGUMENTS("force-leave", "agent"));
     struct process *registry =
         process_start("registry", ARGUMENTS(registry_program, "-id", "registry", "-bind", bind,
                                             "-addr", addr, "-workers", "1", "-admin", admin));
@@ -334,17 +334,18 @@ SCENARIO(regfast_forgets_through_the_admin_socket)
     struct agent witness = agent_at("witness", bind);
     assert_soon(agent_sees(&agent, "witness", "alive"));
     assert_regfast(admin, 1, "member 'agent' is alive: only a member that failed can be forgotten",
-                   ARGUMENTS("forget", "agent"));
-    assert_regfast(admin, 2, "member 'agent' is alive", ARGUMENTS("forget", "--prune", "agent"));
-    assert_regfast(admin, 3, "no member 'nobody'", ARGUMENTS("forget", "nobody"));
-    assert_regfast(admin, 0, "nobody\tforgotten\n", ARGUMENTS("forget", "-prune", "nobody"));
+                   ARGUMENTS("force-leave", "agent"));
+    assert_regfast(admin, 2, "member 'agent' is alive",
+                   ARGUMENTS("force-leave", "--prune", "agent"));
+    assert_regfast(admin, 3, "no member 'nobody'", ARGUMENTS("force-leave", "nobody"));
+    assert_regfast(admin, 0, "nobody\tforgotten\n", ARGUMENTS("force-leave", "-prune", "nobody"));
 
     agent_kill(&agent);
     assert_within_ms(FAILURE_MS, log_count("registry", "member_failed name='agent'") == 1);
-    assert_regfast(admin, 0, "agent\tleft\n", ARGUMENTS("forget", "agent"));
+    assert_regfast(admin, 0, "agent\tleft\n", ARGUMENTS("force-leave", "agent"));
     assert_soon(agent_sees(&witness, "agent", "left"));
     assert_regfast(admin, 0, "{\"name\":\"agent\",\"state\":\"forgotten\"}",
-                   ARGUMENTS("forget", "agent", "--prune", "--json"));
+                   ARGUMENTS("force-leave", "agent", "--prune", "--json"));
     assert_soon(!agent_sees(&witness, "agent", NULL));
     process_signal(registry, 15);
     assert_int_equal(process_wait(registry, 20000), 0);

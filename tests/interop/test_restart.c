@@ -22,11 +22,11 @@ static const char *regfast_program;
 static char bind_address[64]; /* of the registry: gossip */
 static char addr[64];         /* for clients */
 
-static struct process *registry_start(const char *leave_propagate_ms)
+static struct process *registry_start(const char *gossip_option)
 {
     return process_start("registry",
                          ARGUMENTS(registry_program, "-id", "registry", "-bind", bind_address,
-                                   "-addr", addr, "-leave-propagate-ms", leave_propagate_ms));
+                                   "-addr", addr, "-gossip-option", gossip_option));
 }
 
 static struct process *service_start(const char *id)
@@ -59,13 +59,13 @@ static void places_choose(void)
 SCENARIO(services_are_back_soon_after_a_restart_that_took_long)
 {
     places_choose();
-    struct process *registry = registry_start("8000");
+    struct process *registry = registry_start("leave-propagate=8s");
     (void)service_start("web-1");
     (void)service_start("web-2");
     assert_soon(services_count() == 2);
     process_signal(registry, SIGTERM);
     assert_int_equal(process_wait(registry, 30000), 0);
-    (void)registry_start("8000");
+    (void)registry_start("leave-propagate=8s");
     assert_soon(services_count() == 2);
 }
 
@@ -73,7 +73,7 @@ SCENARIO(services_are_back_soon_after_a_restart_that_took_long)
 SCENARIO(services_that_joined_a_registry_while_it_left_are_there_after_its_restart)
 {
     places_choose();
-    struct process *registry = registry_start("4000");
+    struct process *registry = registry_start("leave-propagate=4s");
     struct process *early = service_start("early"); /* else the registry would leave at once */
     assert_soon(services_count() == 1);
     process_signal(registry, SIGTERM);
@@ -83,7 +83,7 @@ SCENARIO(services_that_joined_a_registry_while_it_left_are_there_after_its_resta
     (void)service_start("web-1");
     (void)service_start("web-2");
     assert_int_equal(process_wait(registry, 30000), 0);
-    (void)registry_start("4000");
+    (void)registry_start("leave-propagate=4s");
     assert_soon(services_count() == 2);
 }
 

@@ -36,7 +36,7 @@ def test_a_registry_and_a_service_from_start_to_stop(sandbox, archive, tmp_path,
     start("web", "web", "-group", "web", "-port", 8081, "-registries", "localhost", "-encrypt", KEY, "--", "/service")
     until(lambda: ":8081" in ask("match", "web", "alice"))
     assert json.loads(sandbox.podman("exec", "registry", "regfast", "info", "-json"))["engine"] == expected_engine
-    sandbox.podman("exec", "registry", "regfast", "-admin", "/var/lib/regfast/admin.sock", "keys", "list")
+    sandbox.podman("exec", "registry", "regfast", "-admin", "/var/lib/regfast/admin.sock", "keyring", "list")
     sandbox.podman("stop", "-t", 30, "web")
     until(lambda: "left" in ask("members", "web"))
     sandbox.podman("stop", "-t", 30, "registry")

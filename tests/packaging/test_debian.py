@@ -105,7 +105,7 @@ def libraries(sh):
 
 def upgrade_under_load(sh):
     old_pid = main_pid(sh)
-    sh("echo 'connections = 1234' >>/etc/regfast/registry.conf")
+    sh("echo 'max-connections = 1234' >>/etc/regfast/registry.conf")
     until(lambda: sh("grep -l web-1 /var/lib/regfast/members.snapshot", code=None))
     print(sh("python3 lookups.py sh -c 'apt -y install ./next/*.deb >&2'"))
     assert "+next" in sh("dpkg-query -W regfast-registry")

@@ -27,7 +27,7 @@ enum { SEEDS_MAX = 1000000, DURATION_MAX_S = 366 * 86400 };
 struct arguments {
     const char *scenario;
     const char *plot;
-    uint64_t members, seeds, seed, duration_s;
+    uint64_t members, seeds, seed, duration_ms;
     bool is_list, is_json, is_quiet, is_help, is_version;
 };
 
@@ -62,12 +62,12 @@ static const struct rf_option table[] = {
      .default_value = "1",
      .number = &arguments.seed},
     {.name = "duration",
-     .value_name = "S",
-     .help = "Virtual seconds of each run, where the scenario has a choice.",
-     .type = RF_OPTION_NUMBER,
-     .min = 1,
-     .max = DURATION_MAX_S,
-     .number = &arguments.duration_s},
+     .value_name = "DURATION",
+     .help = "Virtual time of each run, where the scenario has a choice.",
+     .type = RF_OPTION_DURATION,
+     .min = 1000,
+     .max = DURATION_MAX_S * UINT64_C(1000),
+     .number = &arguments.duration_ms},
     {.name = "json",
      .help = "One JSON object instead of a table.",
      .type = RF_OPTION_FLAG,
@@ -137,7 +137,7 @@ static int list(void)
             (void)printf("--seeds %zu ", scenario->seeds);
         }
         if (scenario->duration_s > 0) {
-            (void)printf("--duration %" PRIu64, scenario->duration_s);
+            (void)printf("--duration %" PRIu64 "s", scenario->duration_s);
         }
         (void)puts("");
     }
@@ -165,7 +165,7 @@ static int check_meaning(const struct rf_scenario *scenario, struct rf_error *er
         uint64_t standard;
     } given[] = {{"members", arguments.members, scenario->members},
                  {"seeds", arguments.seeds, scenario->seeds},
-                 {"duration", arguments.duration_s, scenario->duration_s}};
+                 {"duration", arguments.duration_ms, scenario->duration_s}};
     for (size_t i = 0; i < sizeof(given) / sizeof(given[0]); i++) {
         if (given[i].value > 0 && given[i].standard == 0) {
             return rf_error_set(err, -EINVAL, "--%s means nothing to scenario '%s'", given[i].name,
@@ -197,7 +197,8 @@ static int run_scenario(const struct rf_scenario *scenario, const char *command)
         .seeds = arguments.seeds > 0 ? arguments.seeds : scenario->seeds,
         .seed = arguments.seed,
         .duration_ns =
-            RF_SIM_S * (arguments.duration_s > 0 ? arguments.duration_s : scenario->duration_s),
+            RF_SIM_S / 1000 *
+            (arguments.duration_ms > 0 ? arguments.duration_ms : scenario->duration_s * 1000),
         .has_progress = !arguments.is_quiet && isatty(STDERR_FILENO) == 1,
     };
     double start_s = processor_s();
@@ -233,7 +234,7 @@ int main(int argc, char **argv)
     char command[COMMAND_SIZE];
     rf_standard_fds_hold();
     join_arguments(argc, argv, command);
-    uint64_t given;
+    static struct rf_options_given given;
     struct rf_error err = {0};
     int rest = rf_options_parse(&options, argc, argv, &given, &err);
     if (rest < 0) {

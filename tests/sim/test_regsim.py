@@ -12,17 +12,17 @@ FIGURES = ["crash", "refused", "update", "update --members 10000 --seeds 3", "ep
            "lossy --seeds 10", "cuts", "partition", "isolated", "massacre", "storm", "restart", "corrupt", "pause", "flaky",
            "lossy-few", "lifeguard", "stopped", "slow16"]
 SHORT = [
-    "lossy --duration 1800",
+    "lossy --duration 1800s",
     "pause --members 16 --seeds 2",
     "storm --members 24 --seeds 2",
     "restart --members 24 --seeds 2",
-    "corrupt --members 16 --seeds 1 --duration 60",
+    "corrupt --members 16 --seeds 1 --duration 60s",
     "partition --members 16 --seeds 2",
     "isolated --members 24 --seeds 2",
     "massacre --members 64 --seeds 2",
     "slow16 --members 32 --seeds 3",
-    "flaky --members 100 --duration 120",
-    "lossy-few --members 100 --duration 120",
+    "flaky --members 100 --duration 120s",
+    "lossy-few --members 100 --duration 120s",
 ]
 SMALL = "--scenario cuts --members 3"
 
@@ -53,10 +53,10 @@ def traces(result):
     ("--json", 2, "no --scenario"),
     ("--scenario nothing", 2, "--scenario 'nothing': unknown"),
     ("--scenario crash --members 1", 2, "members"),
-    ("--scenario crash --duration 5", 2, "--duration means nothing to scenario"),
+    ("--scenario crash --duration 5s", 2, "--duration means nothing to scenario"),
     ("--scenario crash more", 2, "'more': no arguments are taken"),
     (f"{SMALL} --json", 0, '"pass": true'),
-    ("--scenario bootstrap --members 200 --seeds 1 --duration 1", 1, "FAIL"),
+    ("--scenario bootstrap --members 200 --seeds 1 --duration 1s", 1, "FAIL"),
 ])
 def test_usage_and_exit_codes(regsim, arguments, code, text):
     result = regsim(arguments, code=code)
@@ -78,22 +78,22 @@ def test_plot(regsim, tmp_path):
     assert json.loads(regsim(f"{SMALL} --json --plot", f"{picture}\udcff").stdout)["pass"]
     unwritable = regsim(f"{SMALL} --plot", picture / "none", code=None)
     assert unwritable.returncode != 0 and "PASS" not in unwritable.stdout + unwritable.stderr  # noticed before the run
-    empty = regsim("--scenario steady --members 16 --duration 10 --plot", picture, code=1)
+    empty = regsim("--scenario steady --members 16 --duration 10s --plot", picture, code=1)
     assert "nothing to draw" in empty.stdout + empty.stderr
 
 
 @pytest.mark.quick
 @pytest.mark.full_if_sanitized
 @pytest.mark.parametrize("seed", [1, 2, 3])
-@pytest.mark.parametrize("scenario", ["crash --members 32 --seeds 2", "steady --members 40 --duration 60", "cuts --members 4"])
+@pytest.mark.parametrize("scenario", ["crash --members 32 --seeds 2", "steady --members 40 --duration 60s", "cuts --members 4"])
 def test_the_seed_determines_the_trace(regsim, scenario, seed):
     first, second, other = (traces(regsim(f"--scenario {scenario} --seed {n}", code=None)) for n in (seed, seed, seed + 100))
     assert first == second != other
 
 
 @pytest.mark.parametrize("scenario", [
-    pytest.param("stopped --members 32 --seeds 1 --duration 60", marks=pytest.mark.full),
-    pytest.param("lifeguard --members 32 --seeds 1 --duration 60", marks=pytest.mark.full),
+    pytest.param("stopped --members 32 --seeds 1 --duration 60s", marks=pytest.mark.full),
+    pytest.param("lifeguard --members 32 --seeds 1 --duration 60s", marks=pytest.mark.full),
     *(pytest.param(scenario, marks=[pytest.mark.quick, pytest.mark.full_if_sanitized]) for scenario in SHORT),
 ])
 def test_a_scenario_with_faults_passes_twice_with_the_same_trace(regsim, scenario):

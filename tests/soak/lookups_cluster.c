@@ -90,9 +90,10 @@ void registry_begin(int index)
     const int run = atomic_load(&registry->runs_count);
     assert_true(run < RUNS_MAX);
     registry->process = process_start(
-        registry->name, ARGUMENTS(program, "-id", registry->name, "-bind", registry->bind, "-addr",
-                                  registry->addr, "-workers", "1", "-registries", seeds,
-                                  "-leave-propagate-ms", "100", "-gossip-interval-ms", "40"));
+        registry->name,
+        ARGUMENTS(program, "-id", registry->name, "-bind", registry->bind, "-addr", registry->addr,
+                  "-workers", "1", "-registries", seeds, "-gossip-option", "leave-propagate=100ms",
+                  "-gossip-option", "gossip-interval=40ms"));
     atomic_store(&registry->begun_ms[run], now_ms());
     atomic_store(&registry->runs_count, run + 1);
 }

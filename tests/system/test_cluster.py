@@ -3,7 +3,7 @@
 import pytest
 from harness import until
 
-FAST = ("-profile", "local", "-leave-propagate-ms", "1")
+FAST = ("-profile", "local", "-gossip-option", "leave-propagate=1ms")
 KEYS = [f"key-{number}" for number in range(200)]
 
 

@@ -4,20 +4,22 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "core/base/assert.h"
+#include "core/base/clock.h"
 #include "core/base/text.h"
 #include "core/value/address.h"
+#include "core/value/duration.h"
 #include "core/value/entries.h"
 #include "tools/common/suggest.h"
 #include "tools/common/table.h"
 
 enum {
     PRINT_WIDTH = 80,
-    PRINT_INDENT = 8,         /* of the help text, which begins on a line of its own */
-    HOST_PORT_SIZE_MAX = 300, /* the longest host, brackets, colon, port and some zeros */
-    DISPLAY_NAME_SIZE = 64,
+    PRINT_INDENT = 8,         /* of the help text below an option */
+    HOST_PORT_SIZE_MAX = 300, /* longest host, brackets, colon and a zero-padded port */
 };
 
 int rf_options_parse_number(const char *name, const char *text, uint64_t min, uint64_t max,
@@ -43,7 +45,7 @@ int rf_options_parse_number(const char *name, const char *text, uint64_t min, ui
     return 0;
 }
 
-/* What stands where a port would: after the last colon, unless that is within brackets. */
+/* The text after the last colon outside brackets, or NULL. */
 static const char *port_of(const char *text)
 {
     const char *bracket = strrchr(text, ']');
@@ -51,7 +53,7 @@ static const char *port_of(const char *text)
     return colon != NULL ? colon + 1 : NULL;
 }
 
-/* `code` and `err` are what the parser said; a bad port is said with its range. */
+/* Adds the option's name to the address parser's error, or the allowed range for a bad port. */
 static int refuse_address(const char *name, const char *text, uint16_t port_min, int code,
                           struct rf_error *err)
 {
@@ -65,18 +67,18 @@ static int refuse_address(const char *name, const char *text, uint16_t port_min,
     return rf_error_prefix(err, code, "%s", name);
 }
 
-/* Whether the host has only digits and dots, and still is no IPv4 address. */
+/* Whether the host consists of digits and dots but is not a valid IPv4 address. */
 static bool is_mistyped_ipv4(const char *text)
 {
     const size_t size = strcspn(text, ":");
     char host[HOST_PORT_SIZE_MAX];
     struct in_addr ip;
-    (void)snprintf(host, sizeof(host), "%.*s", (int)size, text); /* it is cut */
+    (void)snprintf(host, sizeof(host), "%.*s", (int)size, text);
     return strchr(host, '.') != NULL && strspn(text, "0123456789.") == size &&
            inet_aton(host, &ip) == 0;
 }
 
-/* Refuses usual mistakes. Most of them would pass as a host name, and fail only much later. */
+/* Rejects common mistakes that would otherwise pass as a host name and fail much later. */
 static int check_form(const char *name, const char *text, struct rf_error *err)
 {
     if (text[0] != '\0' && text[strspn(text, "0123456789")] == '\0') {
@@ -88,8 +90,8 @@ static int check_form(const char *name, const char *text, struct rf_error *err)
                             RF_QUOTED(text));
     }
     if (text[0] == '-' || strcmp(text, "true") == 0 || strcmp(text, "false") == 0) {
-        return rf_error_set(err, -EINVAL, "%s %s: this option is no flag, it needs HOST:PORT", name,
-                            RF_QUOTED(text));
+        return rf_error_set(err, -EINVAL, "%s %s: this option is not a flag, expected HOST:PORT",
+                            name, RF_QUOTED(text));
     }
     if (is_mistyped_ipv4(text)) {
         return rf_error_set(err, -EINVAL, "%s %s: expected an IPv4 address as in 10.0.0.1:80", name,
@@ -98,7 +100,6 @@ static int check_form(const char *name, const char *text, struct rf_error *err)
     return 0;
 }
 
-/* Port 0 is allowed in an address to bind: any free one. */
 static int check_address(const char *name, const char *text, uint16_t port_default, bool is_bind,
                          struct rf_error *err)
 {
@@ -142,9 +143,30 @@ static int set_flag(const struct rf_option *option, const char *value, struct rf
     } else if (strcmp(value, "false") == 0) {
         *option->flag = false;
     } else {
-        return rf_error_set(err, -EINVAL, "-%s=%s: allowed are true and false", option->name,
+        return rf_error_set(err, -EINVAL, "-%s=%s: expected true or false", option->name,
                             RF_QUOTED(value));
     }
+    return 0;
+}
+
+static int parse_duration_ms(const struct rf_option *option, const char *name, const char *text,
+                             uint64_t *ret_ms, struct rf_error *err)
+{
+    uint64_t ns = 0;
+    const int code = rf_duration_parse(text, &ns, err);
+    if (code < 0) {
+        return rf_error_prefix(err, code, "%s %s", name, RF_QUOTED(text));
+    }
+    if (ns < option->min * RF_MS || ns > option->max * RF_MS) {
+        return rf_error_set(err, -EINVAL, "%s %s: allowed %s..%s", name, RF_QUOTED(text),
+                            RF_DURATION_TEXT(option->min * RF_MS),
+                            RF_DURATION_TEXT(option->max * RF_MS));
+    }
+    if (ns % RF_MS != 0) {
+        return rf_error_set(err, -EINVAL, "%s %s: must be a multiple of 1ms", name,
+                            RF_QUOTED(text));
+    }
+    *ret_ms = ns / RF_MS;
     return 0;
 }
 
@@ -152,7 +174,9 @@ static int set_number(const struct rf_option *option, const char *name, const ch
                       struct rf_error *err)
 {
     uint64_t number = 0;
-    int code = rf_options_parse_number(name, value, option->min, option->max, &number, err);
+    int code = option->type == RF_OPTION_DURATION
+                   ? parse_duration_ms(option, name, value, &number, err)
+                   : rf_options_parse_number(name, value, option->min, option->max, &number, err);
     if (code == 0 && option->number32 != NULL) {
         RF_ASSERT(option->max <= UINT32_MAX);
         *option->number32 = (uint32_t)number;
@@ -179,7 +203,7 @@ static int set_choice(const struct rf_option *option, const char *value, struct 
                                  option->choices[i]);
         RF_ASSERT(used < sizeof(allowed));
     }
-    return rf_error_set(err, -EINVAL, "-%s %s: allowed are %s", option->name, RF_QUOTED(value),
+    return rf_error_set(err, -EINVAL, "-%s %s: expected one of %s", option->name, RF_QUOTED(value),
                         allowed);
 }
 
@@ -190,7 +214,7 @@ static int check_text(const struct rf_option *option, const char *value, struct 
                             option->value_name);
     }
     if (!rf_text_is_clean(value)) {
-        return rf_error_set(err, -EINVAL, "-%s %s: has control characters", option->name,
+        return rf_error_set(err, -EINVAL, "-%s %s: contains control characters", option->name,
                             option->is_secret ? option->value_name : RF_QUOTED(value));
     }
     return 0;
@@ -215,20 +239,32 @@ static bool means_default(const struct rf_option *option, const char *value)
            value[option->type == RF_OPTION_HOST_PORTS ? strspn(value, ", ") : 0] == '\0';
 }
 
+const char *rf_option_display_name(const struct rf_option *option,
+                                   char ret_name[RF_OPTION_NAME_SIZE])
+{
+    const bool is_nested = option->parent != NULL;
+    (void)snprintf(ret_name, RF_OPTION_NAME_SIZE, "-%s%s%s", is_nested ? option->parent : "",
+                   is_nested ? " " : "", option->name);
+    return ret_name;
+}
+
 static int set(const struct rf_option *option, const char *value, struct rf_error *err)
 {
-    char name[DISPLAY_NAME_SIZE];
+    char name[RF_OPTION_NAME_SIZE];
     int code = 0;
-    (void)snprintf(name, sizeof(name), "-%s", option->name); /* our own names are short */
+    rf_option_display_name(option, name);
     switch (option->type) {
     case RF_OPTION_FLAG:
         return set_flag(option, value, err);
     case RF_OPTION_NUMBER:
+    case RF_OPTION_DURATION:
         return set_number(option, name, value, err);
     case RF_OPTION_CHOICE:
         return set_choice(option, value, err);
     case RF_OPTION_TEXT_LIST:
         return add_to_list(option, value, err);
+    case RF_OPTION_NESTED:
+        return rf_error_set(err, -EINVAL, "%s %s: expected NAME=VALUE", name, RF_QUOTED(value));
     case RF_OPTION_TEXT:
         code = check_text(option, value, err);
         break;
@@ -247,47 +283,6 @@ static int set(const struct rf_option *option, const char *value, struct rf_erro
     return code;
 }
 
-const struct rf_option *rf_options_find(const struct rf_options *options, const char *argument,
-                                        const char **ret_value)
-{
-    const char *name = argument + (argument[1] == '-' ? 2 : 1);
-    size_t size = strcspn(name, "=");
-    *ret_value = name[size] == '=' ? name + size + 1 : NULL;
-    for (size_t i = 0; i < options->count; i++) {
-        const struct rf_option *option = &options->table[i];
-        if (strlen(option->name) == size && memcmp(option->name, name, size) == 0) {
-            return option;
-        }
-    }
-    return NULL;
-}
-
-static void set_defaults(const struct rf_options *options)
-{
-    RF_ASSERT(options->count <= RF_OPTIONS_MAX);
-    for (size_t i = 0; i < options->count; i++) {
-        const struct rf_option *option = &options->table[i];
-        if (option->default_value != NULL) {
-            int code = set(option, option->default_value, NULL);
-            RF_ASSERT(code == 0);
-        }
-    }
-}
-
-static int refuse_unknown(const struct rf_options *options, const char *argument,
-                          struct rf_error *err)
-{
-    char wanted[DISPLAY_NAME_SIZE];
-    const char *name = argument + (argument[1] == '-' ? 2 : 1);
-    (void)snprintf(wanted, sizeof(wanted), "%.*s", (int)strcspn(name, "="), name); /* it is cut */
-    const char *meant =
-        rf_suggest(wanted, options->table, options->count, sizeof(options->table[0]));
-    const char *quoted = RF_QUOTED(argument);
-    return meant == NULL
-               ? rf_error_set(err, -EINVAL, "unknown option %s", quoted)
-               : rf_error_set(err, -EINVAL, "unknown option %s, perhaps -%s", quoted, meant);
-}
-
 int rf_options_set(const struct rf_option *option, const char *value, struct rf_error *err)
 {
     if (means_default(option, value)) {
@@ -301,8 +296,169 @@ int rf_options_set(const struct rf_option *option, const char *value, struct rf_
     return code;
 }
 
-int rf_options_parse_texts(const struct rf_options *options, int argc, char **argv,
-                           const char *texts[RF_OPTIONS_MAX], struct rf_error *err)
+/* ---- finding options ---- */
+
+/* Whether `text` is "name" or "name=...". */
+static bool has_name(const char *text, const char *name)
+{
+    return name != NULL && strcspn(text, "=") == strlen(name) &&
+           strncmp(text, name, strlen(name)) == 0;
+}
+
+static const char *without_dashes(const char *argument)
+{
+    return argument + (argument[1] == '-' ? 2 : 1);
+}
+
+const struct rf_option *rf_options_find(const struct rf_options *options, const char *argument,
+                                        const char **ret_value)
+{
+    const char *name = without_dashes(argument);
+    const char *equals = strchr(name, '=');
+    *ret_value = equals != NULL ? equals + 1 : NULL;
+    for (size_t i = 0; i < options->count; i++) {
+        const struct rf_option *option = &options->table[i];
+        if (option->parent == NULL &&
+            (has_name(name, option->name) || has_name(name, option->short_name))) {
+            return option;
+        }
+    }
+    return NULL;
+}
+
+const struct rf_option *rf_options_suggest(const struct rf_options *options, const char *name)
+{
+    char wanted[RF_OPTION_NAME_SIZE];
+    (void)snprintf(wanted, sizeof(wanted), "%.*s", (int)strcspn(name, "="), name);
+    const char *similar =
+        rf_suggest(wanted, options->table, options->count, sizeof(options->table[0]));
+    for (size_t i = 0; i < options->count; i++) {
+        if (options->table[i].name == similar) {
+            return &options->table[i];
+        }
+    }
+    return NULL;
+}
+
+/* `name` is the part of `argument` that should have named an option. */
+static int refuse_unknown(const struct rf_options *options, const char *argument, const char *name,
+                          struct rf_error *err)
+{
+    const struct rf_option *similar = rf_options_suggest(options, name);
+    char text[RF_OPTION_NAME_SIZE];
+    return similar == NULL
+               ? rf_error_set(err, -EINVAL, "unknown option %s", RF_QUOTED(argument))
+               : rf_error_set(err, -EINVAL, "unknown option %s, perhaps %s%s", RF_QUOTED(argument),
+                              rf_option_display_name(similar, text),
+                              similar->parent != NULL ? "=VALUE" : "");
+}
+
+/* ---- recording what was given ---- */
+
+void rf_options_given_fini(struct rf_options_given *given)
+{
+    for (size_t i = 0; i < given->count; i++) {
+        free(given->values[i].text);
+    }
+    free(given->values);
+    *given = (struct rf_options_given){0};
+}
+
+static int refuse_repeated(const struct rf_option *option, int line, struct rf_error *err)
+{
+    char name[RF_OPTION_NAME_SIZE];
+    rf_option_display_name(option, name);
+    return line != 0
+               ? rf_error_set(err, -EINVAL, "%s is already set in line %d; remove one of the two",
+                              name + 1, line)
+               : rf_error_set(err, -EINVAL, "option %s is given twice; remove one of the two",
+                              name);
+}
+
+static int assign(const struct rf_options *options, const struct rf_option *option,
+                  const char *value, struct rf_options_given *given, struct rf_error *err)
+{
+    if (given->values == NULL) {
+        given->values = calloc(options->count, sizeof(given->values[0]));
+        if (given->values == NULL) {
+            return rf_error_set(err, -ENOMEM, "out of memory");
+        }
+        given->count = options->count;
+    }
+    struct rf_option_value *slot = &given->values[option - options->table];
+    const bool is_text_list = option->type == RF_OPTION_TEXT_LIST;
+    const bool appends = slot->text != NULL && option->type == RF_OPTION_HOST_PORTS;
+    if (slot->text != NULL && !appends && !is_text_list) {
+        return refuse_repeated(option, slot->line, err);
+    }
+    char *text;
+    if (asprintf(&text, "%s%s%s", appends ? slot->text : "", appends ? "," : "", value) < 0) {
+        return rf_error_set(err, -ENOMEM, "out of memory");
+    }
+    const int code = rf_options_set(option, is_text_list ? value : text, err);
+    if (code < 0) {
+        free(text);
+        return code;
+    }
+    free(slot->text);
+    *slot = (struct rf_option_value){text, given->line};
+    return 0;
+}
+
+static int assign_nested(const struct rf_options *options, const struct rf_option *parent,
+                         const char *pair, struct rf_options_given *given, struct rf_error *err)
+{
+    const char *equals = strchr(pair, '=');
+    if (equals == NULL) {
+        return rf_options_set(parent, pair, err); /* fails with the expected syntax */
+    }
+    for (size_t i = 0; i < options->count; i++) {
+        const struct rf_option *option = &options->table[i];
+        if (option->parent != NULL && strcmp(option->parent, parent->name) == 0 &&
+            has_name(pair, option->name)) {
+            return assign(options, option, equals + 1, given, err);
+        }
+    }
+    return rf_error_prefix(err, refuse_unknown(options, pair, pair, err), "-%s", parent->name);
+}
+
+int rf_options_assign(const struct rf_options *options, const struct rf_option *option,
+                      const char *value, struct rf_options_given *given, struct rf_error *err)
+{
+    if (option->type != RF_OPTION_NESTED) {
+        return assign(options, option, value, given, err);
+    }
+    struct rf_entries entries = rf_entries(value);
+    const char *entry;
+    size_t size;
+    int code;
+    while ((code = rf_entries_next(&entries, &entry, &size, err)) == 1) {
+        char *pair = strndup(entry, size);
+        code = pair == NULL ? rf_error_set(err, -ENOMEM, "out of memory")
+                            : assign_nested(options, option, pair, given, err);
+        free(pair);
+        if (code < 0) {
+            return code;
+        }
+    }
+    return code < 0 ? rf_error_prefix(err, code, "-%s", option->name) : 0;
+}
+
+/* ---- the command line ---- */
+
+static void set_defaults(const struct rf_options *options)
+{
+    for (size_t i = 0; i < options->count; i++) {
+        const struct rf_option *option = &options->table[i];
+        if (option->default_value != NULL) {
+            int code = set(option, option->default_value, NULL);
+            RF_ASSERT(code == 0);
+        }
+    }
+}
+
+int rf_options_parse(const struct rf_options *options, int argc, char **argv,
+                     struct rf_options_given *given, struct rf_error *err)
 {
     int kept = 0;
     bool has_ended = false;
@@ -319,7 +475,7 @@ int rf_options_parse_texts(const struct rf_options *options, int argc, char **ar
         const char *value;
         const struct rf_option *option = rf_options_find(options, argv[i], &value);
         if (option == NULL) {
-            return refuse_unknown(options, argv[i], err);
+            return refuse_unknown(options, argv[i], without_dashes(argv[i]), err);
         }
         if (value == NULL && option->type != RF_OPTION_FLAG) {
             if (++i == argc) {
@@ -328,28 +484,9 @@ int rf_options_parse_texts(const struct rf_options *options, int argc, char **ar
             }
             value = argv[i];
         }
-        value = value != NULL ? value : "true";
-        int code = rf_options_set(option, value, err);
+        int code = rf_options_assign(options, option, value != NULL ? value : "true", given, err);
         if (code < 0) {
             return code;
-        }
-        texts[option - options->table] = value;
-    }
-    return kept;
-}
-
-int rf_options_parse(const struct rf_options *options, int argc, char **argv, uint64_t *ret_given,
-                     struct rf_error *err)
-{
-    const char *texts[RF_OPTIONS_MAX] = {0};
-    int kept = rf_options_parse_texts(options, argc, argv, texts, err);
-    if (kept < 0) {
-        return kept;
-    }
-    *ret_given = 0;
-    for (size_t i = 0; i < options->count; i++) {
-        if (texts[i] != NULL && !means_default(&options->table[i], texts[i])) {
-            *ret_given |= UINT64_C(1) << i;
         }
     }
     return kept;
@@ -367,21 +504,26 @@ static bool is_in_scope(const struct rf_options *options, const char *name, uint
     return false;
 }
 
-const struct rf_option *rf_options_out_of_scope(const struct rf_options *options, uint64_t given,
+const struct rf_option *rf_options_out_of_scope(const struct rf_options *options,
+                                                const struct rf_options_given *given,
                                                 uint32_t scope)
 {
     for (size_t i = 0; i < options->count; i++) {
         const struct rf_option *option = &options->table[i];
-        if ((given >> i & 1) != 0 && !is_in_scope(options, option->name, scope)) {
+        const char *text = rf_options_given_text(given, i);
+        if (text != NULL && !means_default(option, text) &&
+            !is_in_scope(options, option->name, scope)) {
             return option;
         }
     }
     return NULL;
 }
 
+/* ---- help ---- */
+
 void rf_options_print_text(const char *text, int indent, FILE *stream)
 {
-    (void)fprintf(stream, "%*s", indent, ""); /* the stream's error flag tells */
+    (void)fprintf(stream, "%*s", indent, ""); /* the caller checks ferror */
     rf_table_print_prose(text, PRINT_WIDTH - (size_t)indent, (size_t)indent, stream);
     (void)fputc('\n', stream);
 }
@@ -389,10 +531,17 @@ void rf_options_print_text(const char *text, int indent, FILE *stream)
 static void print_option(const struct rf_option *option, FILE *stream)
 {
     char text[1024];
-    (void)fprintf(stream, "  -%s%s%s\n", option->name, option->value_name != NULL ? " " : "",
-                  option->value_name != NULL ? option->value_name : "");
+    if (option->parent != NULL) {
+        (void)fprintf(stream, "  %s=%s\n", option->name, option->value_name);
+    } else {
+        const bool has_short = option->short_name != NULL;
+        const bool has_value = option->value_name != NULL;
+        (void)fprintf(stream, "  -%s%s%s%s%s\n", option->name, has_short ? ", -" : "",
+                      has_short ? option->short_name : "", has_value ? " " : "",
+                      has_value ? option->value_name : "");
+    }
     if (option->default_value != NULL) {
-        (void)snprintf(text, sizeof(text), "%s (default %s)", option->help, option->default_value);
+        (void)snprintf(text, sizeof(text), "%s Default: %s.", option->help, option->default_value);
     } else {
         (void)snprintf(text, sizeof(text), "%s", option->help);
     }

@@ -1,12 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * options.h - the command line of our programs: one table from which parsing, exact errors and
- * --help come.
+ * options.h - table-driven command line parser. One table gives parsing, errors and -help.
  *
- * An option is written -name or --name; its value is the next argument or follows '='. Options and
- * other arguments may come in any order; "--" ends the options, "-" is no option. A flag may be
- * given =true or =false, an option twice: the last counts, unless it makes a list. So does Go's
- * flag package, but that it stops at the first argument that is no option.
+ * An option is written -name or --name. Its value is the next argument, or follows '='. Options and
+ * positional arguments may be mixed; "--" ends the options, and "-" is positional. A flag accepts
+ * =true and =false. Repeating an option is an error, unless it is a list.
  */
 #ifndef RF_TOOLS_COMMON_OPTIONS_H
 #define RF_TOOLS_COMMON_OPTIONS_H
@@ -19,93 +17,123 @@
 #include "core/base/error.h"
 
 enum {
-    RF_OPTIONS_MAX = 64,       /* of one table: they are told by bits */
-    RF_OPTION_LIST_MAX = 1000, /* times that one option may be given: 8 KiB */
+    RF_OPTION_LIST_MAX = 1000, /* repetitions of a TEXT_LIST option */
+    RF_OPTION_NAME_SIZE = 64,
 };
 
+/* Each comment names the field of struct rf_option that receives the value. */
 enum rf_option_type {
     RF_OPTION_FLAG,       /* `flag` */
-    RF_OPTION_TEXT,       /* `text`: at least one byte, no control characters */
-    RF_OPTION_TEXT_LIST,  /* `list`: the same, one more each time that it is given */
+    RF_OPTION_TEXT,       /* `text`: not empty, no control characters */
+    RF_OPTION_TEXT_LIST,  /* `list`: as TEXT; each repetition adds an entry */
     RF_OPTION_NUMBER,     /* `number`: decimal, min..max */
+    RF_OPTION_DURATION,   /* `number`: written with a unit; value, min and max are milliseconds */
     RF_OPTION_CHOICE,     /* `text`: one of `choices` */
-    RF_OPTION_HOST_PORT,  /* `text`: what rf_host_port_parse takes, checked and left as it is */
-    RF_OPTION_BIND,       /* `text`: the same with port 0 allowed: any free one */
-    RF_OPTION_HOST_PORTS, /* `text`: the same, one or more with commas between */
+    RF_OPTION_HOST_PORT,  /* `text`: validated by rf_host_port_parse, stored as written */
+    RF_OPTION_BIND,       /* `text`: as HOST_PORT, but port 0 (any free port) is allowed */
+    RF_OPTION_HOST_PORTS, /* `text`: comma-separated HOST_PORTs; repetitions are joined by commas */
+    RF_OPTION_NESTED,     /* NAME=VALUE,...: sets the rows whose `parent` is this option */
 };
 
-/* Empty before the command line is parsed. */
+/* Zero it before parsing. */
 struct rf_option_list {
-    const char *texts[RF_OPTION_LIST_MAX]; /* [count], borrowed arguments, in their order */
+    const char *texts[RF_OPTION_LIST_MAX]; /* [count], in order; borrowed from argv */
     size_t count;
 };
 
 struct rf_option {
     const char *name;       /* without dashes */
-    const char *value_name; /* in --help, as "HOST:PORT"; NULL for flags */
-    const char *help;       /* one sentence or some, without a line break */
+    const char *value_name; /* placeholder in -help, such as "HOST:PORT"; NULL for flags */
+    const char *help;       /* complete sentences, without line breaks */
     enum rf_option_type type;
-    uint16_t port_default;      /* HOST_PORT(S): may be left out then; 0: it may not */
-    uint32_t scope;             /* bits the program gives a meaning, as commands; 0: all */
+    uint16_t port_default;      /* for addresses; 0: the port is required */
+    uint32_t scope;             /* bit mask defined by the program, such as commands; 0: all */
     uint64_t min, max;          /* inclusive */
-    const char *const *choices; /* ends with NULL */
-    const char *default_value;  /* what the command line would say; NULL: the value stays unset */
-    bool *flag;                 /* where the value goes: the one that `type` names */
-    const char **text;          /* borrows the argument */
+    const char *const *choices; /* NULL-terminated */
+    const char *default_value;  /* as on the command line; NULL: the destination is not written */
+    const char *short_name;     /* may be NULL */
+    const char *parent;         /* name of the NESTED option that sets this one; usually NULL */
+    bool *flag;
+    const char **text;
     uint64_t *number;
-    uint32_t *number32;          /* instead of `number`, or for a CHOICE its index in `choices` */
-    struct rf_option_list *list; /* has no default_value */
-    bool *is_given;              /* set if the option is given; may be NULL */
-    bool may_be_empty; /* of addresses: "", or a list without entries, means the default */
-    bool is_secret;    /* of a TEXT: its value is never printed */
+    uint32_t *number32;          /* instead of `number`; for a CHOICE, receives the index */
+    struct rf_option_list *list; /* cannot have a default_value */
+    bool *is_given;              /* set to true if the option is given; may be NULL */
+    bool may_be_empty;           /* "" or an empty address list selects the default */
+    bool is_secret;              /* for a TEXT: the value is never printed */
 };
 
+/* An option may have several rows that differ only in scope and help. */
 struct rf_options {
     const struct rf_option *table;
-    size_t count; /* at most RF_OPTIONS_MAX */
+    size_t count;
 };
 
 /*
- * Sets every value to its default, then reads argv[1] and on. The arguments that are no options
- * are moved to the front of `argv`, in order: argv[0] .. argv[n - 1] is what this returns n for.
- * Bit i of *ret_given is set if table[i] was given.
- *
- * Errors: -EINVAL: "unknown option '-adr', perhaps -addr", "option -n: 'abc': not a number,
- * allowed 1..65535", "port '99999' in -s: allowed 1..65535", ... A mistake in the table's own
- * defaults ends the process.
+ * The options that one source, such as the command line, has set. Zero it before use. It owns the
+ * strings that the `text` destinations point to, so it must outlive them.
  */
-RF_NODISCARD int rf_options_parse(const struct rf_options *options, int argc, char **argv,
-                                  uint64_t *ret_given, struct rf_error *err);
+struct rf_options_given {
+    struct rf_option_value {
+        char *text; /* NULL: not given */
+        int line;
+    } * values; /* [count], indexed like the table; allocated with the first value */
+    size_t count;
+    int line; /* set by the reader of a file, and recorded with each value; otherwise 0 */
+};
+
+void rf_options_given_fini(struct rf_options_given *given);
+
+/* The value given for table[index] ("true" for a bare flag), or NULL. */
+static inline const char *rf_options_given_text(const struct rf_options_given *given, size_t index)
+{
+    return index < given->count ? given->values[index].text : NULL;
+}
 
 /*
- * As rf_options_parse, for a program that has more sources of options. texts[i] becomes the last
- * value given for table[i], also an empty one, or "true" for a bare flag. Other entries stay.
+ * Applies the defaults, then parses argv[1] onwards. Moves the positional arguments to the front of
+ * `argv`, in order, and returns their number. Finalize `given` afterwards, also after an error.
+ *
+ * Errors: -EINVAL, with a message such as "unknown option '-adr', perhaps -addr"; -ENOMEM. An
+ * invalid default in the table aborts the process.
  */
-RF_NODISCARD int rf_options_parse_texts(const struct rf_options *options, int argc, char **argv,
-                                        const char *texts[RF_OPTIONS_MAX], struct rf_error *err);
+RF_NODISCARD int rf_options_parse(const struct rf_options *options, int argc, char **argv,
+                                  struct rf_options_given *given, struct rf_error *err);
 
-/* Sets one option as -name=value would. It borrows `value`. Errors: -EINVAL. */
+/* Handles one -name=value, as rf_options_parse does. Errors: -EINVAL, -ENOMEM. */
+RF_NODISCARD int rf_options_assign(const struct rf_options *options, const struct rf_option *option,
+                                   const char *value, struct rf_options_given *given,
+                                   struct rf_error *err);
+
+/* Validates and stores a value, replacing any earlier one. Borrows `value`. Not for NESTED options.
+ * Errors: -EINVAL. */
 RF_NODISCARD int rf_options_set(const struct rf_option *option, const char *value,
                                 struct rf_error *err);
 
-/* The option that "-name", "--name" or "-name=value" names, or NULL; *ret_value is what follows
- * '=', or NULL. */
+/* Looks up "-name", "--name" or "-name=value"; NULL if unknown. *ret_value is the text after '=',
+ * or NULL. */
 const struct rf_option *rf_options_find(const struct rf_options *options, const char *argument,
                                         const char **ret_value);
 
-/* The first option in `given` whose scope has none of the bits in `scope`, or NULL. An option
- * may have several rows that differ only in scope and help. */
-const struct rf_option *rf_options_out_of_scope(const struct rf_options *options, uint64_t given,
+/* The option whose name is most similar to `name`, or NULL. It may have a parent. */
+const struct rf_option *rf_options_suggest(const struct rf_options *options, const char *name);
+
+/* "-name", or "-parent name" for a nested option. Returns `ret_name`. */
+const char *rf_option_display_name(const struct rf_option *option,
+                                   char ret_name[RF_OPTION_NAME_SIZE]);
+
+/* The first given option that has no row in `scope`, or NULL. */
+const struct rf_option *rf_options_out_of_scope(const struct rf_options *options,
+                                                const struct rf_options_given *given,
                                                 uint32_t scope);
 
-/* Prints the options of that scope (UINT32_MAX: all), with defaults, at most 80 columns wide. */
+/* Prints the options in `scope` (UINT32_MAX: all) with their defaults, 80 columns wide. */
 void rf_options_print(const struct rf_options *options, uint32_t scope, FILE *stream);
 
-/* Prints a text at an indent, its lines broken at spaces. */
+/* Prints indented text, wrapped at 80 columns. */
 void rf_options_print_text(const char *text, int indent, FILE *stream);
 
-/* One number by itself, as RF_OPTION_NUMBER checks it. `name` is said in the error: "NAME '0':
- * allowed 1..65535". */
+/* Parses a number as RF_OPTION_NUMBER does. Errors: -EINVAL, "NAME '0': allowed 1..65535". */
 RF_NODISCARD int rf_options_parse_number(const char *name, const char *text, uint64_t min,
                                          uint64_t max, uint64_t *ret_number, struct rf_error *err);
 

@@ -8,7 +8,7 @@ regfast-bench - measures a registry, or what this machine can do
 
 *regfast* *bench* _BENCHMARK_ [_OPTION_]...
 
-*regfast* *bench* *load* [*-s* _HOST:PORT_] [*-group* _GROUP_] [_OPTION_]...
+*regfast* *bench* *load* [*-registries* _HOST:PORT_] [*-group* _GROUP_] [_OPTION_]...
 
 # DESCRIPTION
 
@@ -23,7 +23,7 @@ A registry:
 
 *members*
 	Adds a group of many fake members to a running registry and answers the registry's probes for all of them. Stop it
-	with a signal. With *-churn* _MS_ members fail and come back.
+	with a signal. With *-churn* _DURATION_ members fail and come back.
 
 The machine:
 
@@ -118,7 +118,7 @@ Measure the latency of a registry at 200 000 requests a second, as JSON:
 
 Compare the binary protocol with its peers, and draw a picture:
 
-	regfast bench compare -duration 3 -plot compare.svg
+	regfast bench compare -duration 3s -plot compare.svg
 
 Compare gRPC with grpc-go and HTTP with nginx, in speed and in memory:
 

@@ -2,26 +2,31 @@ registry(1)
 
 # NAME
 
-registry - knows which services run, and which one has a key
+registry - service registry that maps keys to members by consistent hashing
 
 # SYNOPSIS
 
 *registry* [_OPTION_]...
 
+# DESCRIPTION
+
+The registry tracks the members of each group by gossip (the Serf protocol), and assigns every key, such as a user name,
+to one member of a group. When a member joins or leaves, only its own keys move.
+
+Clients connect to *-addr*, port 9800, which serves the binary protocol of *regfast*(3), HTTP, gRPC, _/metrics_ and the
+web UI. Members and other registries gossip with *-bind*, port 7370.
+
 # EXAMPLES
 
-Try it on this machine. Start a registry, register a service in a second terminal, and ask for a key in a
-third:
+Start a registry on this host, register a service in a second terminal, and look up a key in a third:
 
 ```
 registry -addr 127.0.0.1 -bind 127.0.0.1
-regfast register -group web -id web-1 -addr 127.0.0.1:8081 \\
-    -registries 127.0.0.1
+regfast register -group web -id web-1 -addr 127.0.0.1:8081
 regfast match web alice
 ```
 
-A cluster of three, encrypted. Make the file with the key once and copy it to each machine. Then run the same command
-on each:
+An encrypted cluster of three. Create the keyring once, copy it to each host, and run the same command on each:
 
 ```
 (umask 077; echo "[\\"$(head -c 32 /dev/urandom | base64)\\"]" >registry.keys)
@@ -29,335 +34,220 @@ registry -registries 10.0.0.1,10.0.0.2,10.0.0.3 \\
     -data-dir /var/lib/registry -keyring-file registry.keys
 ```
 
-In a container, or behind NAT, where others reach the registry at 10.0.0.4. The ports 9800 (TCP) and 7370 (TCP and UDP)
-have to be published:
+# OPTIONS
 
-```
-registry -registries 10.0.0.1 \\
-    -advertise 10.0.0.4:9800 -bind-advertise 10.0.0.4:7370
-```
+Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Options may also be set in the file of
+*-config* and by variables such as *REGFAST_LOG_LEVEL*; see _docs/reference/configuration.md_.
 
-In place of the Go registry that this one replaces, with the same answers:
+; begin generated registry-options: edit tools/registry/config.c, then run tools/generate-reference
 
-```
-registry -registries 10.0.0.1 -placement crc32
-```
+## Common options
 
-# DESCRIPTION
+*-registries*, *-s* HOST:PORT,...
+	Join the cluster through these registries. A host without a port means 7370. May be repeated. Default: start a new
+	cluster.
 
-Services that do the same job form a _group_. Each service is a _member_ of its group. The registry keeps the list of
-all members and gives every key, for example a user's name, to one member of a group. When a member comes or goes, only
-its own keys move.
+*-data-dir* DIR
+	Directory for the member snapshot, used to rejoin the cluster after a restart, and for the admin socket.
 
-Clients ask at *-addr*. That one port speaks the binary protocol of *regfast*(3), gRPC, and HTTP with JSON, for example
-_/v1/match/GROUP/KEY_. It also has _/metrics_ for Prometheus, and _/livez_ and _/readyz_ for health checks. _net/api/HTTP.md_ in the
-documentation lists all routes.
+*-keyring-file* FILE
+	Encrypt gossip with the keys in this file, a JSON array of base64 keys. SIGHUP reloads it.
 
-Members and registries find each other by _gossip_: each tells a few others what it knows. The protocol is that of Serf, so a
-member can be a program that uses the library *regfast*(3), *regfast register*, or any Serf agent. What a member offers is in
-its tags:
+*-addr* HOST:PORT
+	Listen address for clients: binary protocol, HTTP and gRPC. Default: :9800.
 
-*group*
-	Name of the group. A member without this tag offers no service.
+*-bind* HOST:PORT
+	Listen address for gossip, UDP and TCP. Default: :7370.
 
-*addr*
-	Address of the service, HOST:PORT. Clients are given it as it is.
+*-advertise* HOST:PORT
+	Client address to advertise if it differs from -addr, as behind NAT or in a container.
 
-*replicas*
-	Weight from 1 to 65535; a member with twice the weight gets twice the keys. Default: 1000. With 0 the member drains:
-	it gets no new keys.
+*-bind-advertise* HOST:PORT
+	Gossip address to advertise if it differs from -bind.
 
-*placement*
-	The rule that gives the group's keys to its members; see *-placement*, which is the default. If living members disagree,
-	most votes win, then the smaller name, and the registry warns once (_placement\_disputed_).
+*-id* NAME
+	Node name, unique in the cluster. Default: the host name and the gossip port.
 
-*weight*, *hash-key*
-	For all placements but _v1_ and _crc32_: the weight (default: 1), and the text that is hashed (default: *addr*).
+## Gossip security
 
-If *group*, *addr* or *replicas* make no sense, the registry logs the reason and leaves the member out. A bad *placement*,
-*weight* or *hash-key* is logged (_tag\_ignored_) and counts as absent.
+*-encrypt* KEY
+	Encrypt gossip with this key: 16, 24 or 32 bytes in base64. Other users can see it in the process list, so prefer
+	\-keyring-file.
 
-A registry has two addresses. Clients connect to *-addr*, port 9800. Members and other registries gossip with *-bind*, port
-7370. Every registry is a member of the group _registry-group_, with the weight 10000. Its tag *default-placement* names its
-*-placement*.
-
-# MOST USED OPTIONS
-
-An option has one dash or two. Its value follows after a space or "=". An empty *-registries*, *-bind*, *-advertise* or
-*-bind-advertise* means the default. Empty entries of a list are skipped.
-
-*-registries* _HOST:PORT_,...
-	Addresses of other registries, to join their cluster: where they gossip, or where clients connect. Any other member will do
-	too. The registry tries each address until it has answered once, and may name itself. At most 64. Default: start a new cluster.
-
-*-data-dir* _DIR_
-	Folder in which this registry remembers the cluster, to find it again after a restart. Each registry needs its own. The
-	last part of the path is created if it is missing. Default: it remembers nothing. See *RESTARTS*.
-
-*-keyring-file* _FILE_
-	Encrypt gossip with the keys in this file, a JSON array of base64 strings of 16, 24 or 32 bytes. The first key encrypts, all
-	of them decrypt. Only its owner may read the file (mode 0600). When the cluster changes its keys, see *regfast keys*, the
-	registry writes them to the file. SIGHUP reads the file again.
-
-*-addr* _HOST:PORT_
-	Clients connect here. Without a host: all IPv4 addresses; [::] is all addresses. Port 0 is any free port; the log says which.
-	Default: _:9800_.
-
-*-bind* _HOST:PORT_
-	Registries and services gossip here, by UDP and TCP. Hosts and ports are written as for *-addr*. Default: _:7370_.
-
-*-advertise* _HOST:PORT_
-	Where clients reach this registry, if not at *-addr*. Default: *-addr*. If that has no host, the registry
-	takes the address that this machine uses towards the first of *-registries*, or otherwise towards other networks. The log
-	names it. When the machine gets another address, the registry tells the others.
-
-*-bind-advertise* _HOST:PORT_
-	Where other members reach this registry, if not at *-bind*. Default: *-bind*; without a host it is chosen as for
-	*-advertise*.
-
-*-id* _NAME_
-	Name of this registry, unique in the cluster: at most 128 bytes of printable UTF-8. Default: the name of the host, "-"
-	and the port of *-bind*.
-
-# WHO MAY JOIN
-
-*-encrypt* _KEY_
-	Encrypt gossip with this key, base64 of 16, 24 or 32 bytes. Other users of this machine can read it in the list of
-	processes: *-keyring-file* is safer. Only one of the two options can be given.
-
-*-label* _NAME_
-	Name of the cluster, 1 to 255 bytes. Members with another label, or without one, are ignored. Serf agents have none.
+*-label* NAME
+	Cluster label. Gossip with a different label or with none is ignored. Serf agents send no label.
 
 *-insecure-gossip*
 	Do not warn that gossip is not encrypted.
 
-# KEYS
+## Placement
 
-*-placement* _RULE_
-	How keys are given to members. _crc32_ answers like the Go registry. All registries need the same rule. A registry
-	warns once (_placement\_differs_) of each registry that has another rule. The rules _nginx_, _ketama_, _ring\_hash_ and
-	_haproxy_ answer like other programs. The tag *placement* of members comes before this option. Default: _v1_.
+*-placement* RULE
+	Placement for members that do not specify one: v1, crc32 (the Go registry's), nginx, ketama, ring\_hash or haproxy. Must
+	be the same on all registries. Default: v1.
 
-# CLIENTS
+## Clients
 
-*regfast info* counts what these options do. *registry -list-metrics* explains the counters.
+*-dns* HOST:PORT
+	Listen address for DNS, UDP and TCP. Serves GROUP.regfast and KEY.GROUP.regfast. Default: DNS is off.
 
-*-dns* _HOST:PORT_
-	Answer DNS here, over UDP and TCP. Without a port: 8600. Default: no DNS. _GROUP_.regfast has the members of a group, and
-	_KEY_._GROUP_.regfast the owner of a key, as A, AAAA and SRV records. A key may have a-z, 0-9, - and \_. HAProxy's
-	server-template asks for \_GROUP.\_tcp.regfast. Try it with *dig @127.0.0.1 -p 8600 registry-group.regfast SRV*.
-	_net/protocol/dns/DNS.md_ in the documentation has recipes for proxies and resolvers.
+*-max-connections* N
+	Maximum number of client connections. Further connections are refused. SIGHUP reloads it. Default: 65536.
 
-*-connections* _N_
-	Clients that may be connected at the same time, at most 4194304. More are refused (_connections_refused_). Default: _65536_.
-	With a low limit of open files they are fewer, because gossip and files need some: the log says how many
-	(_connections_limited_).
+*-idle-timeout* DURATION
+	Close a connection that sends nothing for this long. 0 disables the timeout. Default: 0.
 
-*-idle-timeout-ms* _MS_
-	Close a client that sends nothing for this long (_connections_closed_idle_). Default: _0_, never.
-	Clients of HTTP/2 and gRPC stay, and so do long polls and streams of events.
+*-stall-timeout* DURATION
+	Close a connection that leaves its replies unread, or a request incomplete, for this long. Default: 10s.
 
-*-stall-timeout-ms* _MS_
-	Close a client that reads nothing for this long although replies wait for it (_connections_closed_slow_). While memory is
-	short, also close a client whose request is not complete after this time (_connections_closed_memory_). A request of
-	HTTP or gRPC must always be complete within this time. Default: _10000_.
+*-protocol-detect-timeout* DURATION
+	Close a new connection that has not sent enough to identify its protocol within this time. Default: 30s.
 
-*-first-bytes-timeout-ms* _MS_
-	Close a new connection if after this time its protocol is not known yet (_connections_closed_idle_). Default: _30000_.
-
-*-buffers-mib* _MIB_
-	Memory for requests and replies of slow clients, all together. A client that needs more is closed
-	(_connections_closed_memory_). Each worker may use at least 8 MiB. Default: _1024_.
+*-buffers-mib* MIB
+	Total memory for the buffers of slow clients, in MiB. A connection that exceeds it is closed. Each worker gets at least
+	8 MiB. Default: 1024.
 
 *-http-write*
-	Let programs register by HTTP. _PUT /v1/groups/GROUP/members/ID_ with _{"addr":"HOST:PORT","ttl":30}_ adds a member, or
-	renews it for _ttl_ seconds. _DELETE_ ends it. Further fields are _weight_, _check_, _placement_ and _point_. With the
-	header _Accept: text/event-stream_, the member is renewed while the connection is open. Any registry with this option takes
-	these requests. There is no password: anyone who reaches *-addr* can write, but a web page cannot.
+	Allow registration over HTTP. Anyone who can reach -addr can then add, change and remove leased members.
 
-*-http-hosts* _NAME,..._
-	Host names of this registry that the URL of a write may have. Other names are refused, against DNS rebinding. IP
-	addresses, _localhost_ and the host of *-advertise* are always allowed.
+*-http-hosts* NAME,...
+	Host names accepted in the Host header of writes. IP addresses, localhost and -advertise are always accepted.
 
-*-workers* _N_
-	Threads that serve clients, at most 256. Default: _0_, one for each core that this process may use.
+*-workers* N
+	Number of worker threads. 0 means one per available CPU. Default: 0.
 
-*-io* auto|uring|epoll
-	How to serve clients. Default: _auto_, which is io_uring if the system has and allows it, and epoll if not, or if the limit
-	of locked memory is too low for io_uring. The log and *regfast info* say which, and why.
+*-io* ENGINE
+	I/O engine: uring, epoll or auto, which uses io\_uring where it is available and permitted. Default: auto.
 
-*-busy-poll* _USEC_|adaptive
-	How long a worker polls for the next request before it sleeps, in microseconds, at most 1000000; _0_: never. Polling answers
-	some tens of microseconds faster and takes a whole core. Default: _adaptive_, which polls for 100 microseconds after a
-	request, and only while requests come more often than that.
+*-busy-poll* DURATION
+	How long a worker polls for the next request before it sleeps: a duration such as 50us, 0 for never, or adaptive to poll
+	only under load. Polling lowers latency but occupies a CPU. SIGHUP reloads it. Default: adaptive.
 
-# OPERATION
+## Operation
 
-*-config* _FILE_|none
-	Read options from this file; see *CONFIGURATION FILE*. Default: the variable *REGFAST_CONFIG*, otherwise
-	_/etc/regfast/registry.conf_ if it exists.
+*-config* FILE
+	Configuration file with lines NAME = VALUE, or none. Variables such as REGFAST\_LOG\_LEVEL override the file, and the
+	command line overrides both. Default: /etc/regfast/registry.conf, if it exists.
 
 *-check-config*
-	Check all options and the keyring file, and exit with 0 or 2. An error names its line or variable. No port is opened,
-	so a registry may be running.
+	Validate the options and the keyring file, and exit.
 
 *-print-config*
-	Print the value of each option and where it comes from, and exit. The key of *-encrypt* is not shown.
+	Print the effective value and the source of each option, and exit.
 
-*-admin* _PATH_
-	Socket for *regfast -admin*, at most 107 bytes. It can change the cluster, and only the user who runs the registry may open
-	it. Default: _admin.sock_ in *-data-dir*; if that cannot be, the registry warns and goes on without. Without *-data-dir*
-	there is none.
+*-admin* PATH
+	Path of the admin socket, which only the user of the registry can open. Default: admin.sock in -data-dir, or no socket
+	without -data-dir.
 
-*-log-level* error|warn|info|debug
-	How much to log on standard error. Default: _info_. If nobody reads the log for a while, the registry goes on and leaves
-	lines out. Later it says how many (_log_lines_left_out_).
+*-log-level* LEVEL
+	Level of the log on standard error: error, warn, info or debug. SIGHUP reloads it. Default: info.
 
 *-list-metrics*
-	Print what each counter of *regfast info* means, and exit. Each line has, with tabs between: the name; _total_ since the start,
-	or _now_; the unit; the meaning.
+	Print all metrics with their descriptions, and exit.
 
-*-version*, *-help*, *-h*, *-help-all*
-	Print and exit. *-help* has the most used options, *-help-all* has all.
+*-version*
+	Print the version and exit.
 
-# TIMING OF GOSSIP
+*-help*, *-h*
+	Print the common options and examples, and exit.
 
-These options are rarely needed. All members of a cluster should have the same.
+*-help-all*
+	Print all options and exit.
 
-*-profile* lan|wan|local
-	Sets all options below: _lan_ for one site, _wan_ for several sites, _local_ for one machine. Default: _lan_.
+## Gossip timing
 
-*-probe-interval-ms* _MS_
-	How often one of the other members is probed. More than *-probe-timeout-ms*. Default: lan 1000, wan 5000, local 1000.
+*-profile* PROFILE
+	Timing preset: lan for one site, wan for several sites, local for one host. Use the same timing on all members. Default:
+	lan.
 
-*-probe-timeout-ms* _MS_
-	How long a member may take to answer a probe. After that, other members are asked to probe it too. Well above a round
-	trip. Default: lan 500, wan 3000, local 200.
+*-gossip-option* NAME=VALUE
+	Override one value of the profile; the names follow. May be repeated, or hold several pairs separated by commas.
 
-*-gossip-interval-ms* _MS_
-	How often news is sent to other members. Default: lan 200, wan 500, local 100.
+*-pause-threshold* DURATION
+	If a timer fires this late, the node assumes that it was paused, and extends its timeouts before it declares any member
+	failed. 0 disables this. Range: 0 to 1h. Default: lan 250ms, wan 1500ms, local 100ms.
 
-*-gossip-nodes* _N_
-	How many members get the news each time. Default: lan 3, wan 4, local 3.
+## Gossip options
 
-*-gossip-to-the-dead-ms* _MS_
-	How long a failed member still gets the news, so that it can object if it is alive. Default: lan 30000, wan 60000,
-	local 15000.
+*probe-interval*=DURATION
+	Interval between failure detection probes. Must be longer than probe-timeout. Range: 10ms to 1h. Default: lan 1s, wan
+	5s, local 1s.
 
-*-push-pull-interval-ms* _MS_
-	How often the whole list of members is exchanged with one member, by TCP. Less often from 33 members on. Default: lan
-	30000, wan 60000, local 15000.
+*probe-timeout*=DURATION
+	Time to wait for the ack of a probe before probing indirectly. Should be well above the round-trip time. Range: 1ms to
+	1h. Default: lan 500ms, wan 3s, local 200ms.
 
-*-indirect-checks* _N_
-	How many other members are asked to probe a member that did not answer. Default: lan 3, wan 3, local 1.
+*gossip-interval*=DURATION
+	Interval between rounds of gossip. Range: 10ms to 1m. Default: lan 200ms, wan 500ms, local 100ms.
 
-*-retransmit-mult* _N_
-	How many times each piece of news is sent, multiplied by the decimal logarithm of the cluster's size. Default: lan 4,
-	wan 4, local 2.
+*gossip-nodes*=N
+	Number of members that receive each round of gossip. Range: 1 to 32. Default: lan 3, wan 4, local 3.
 
-*-suspicion-mult* _N_
-	How many probe intervals a suspected member has at least to object, multiplied by the decimal logarithm of the
-	cluster's size. Then it has failed. Default: lan 4, wan 6, local 3.
+*gossip-to-the-dead*=DURATION
+	How long a failed member still receives gossip, so that it can refute its failure. Range: 1ms to 24h. Default: lan 30s,
+	wan 1m, local 15s.
 
-*-suspicion-max-timeout-mult* _N_
-	How many times longer it has as long as only one member suspects it. Default: lan 6, wan 6, local 6.
+*push-pull-interval*=DURATION
+	Interval between full state exchanges with one member, over TCP. Scaled up in clusters of more than 32 members. Range:
+	100ms to 24h. Default: lan 30s, wan 1m, local 15s.
 
-*-awareness-max-mult* _N_
-	How many times slower this node probes, at most, while it seems to be slow itself. Default: lan 8, wan 8, local 8.
+*indirect-checks*=N
+	Number of members that are asked to probe a member that did not answer. Range: 0 to 32. Default: lan 3, wan 3, local 1.
 
-*-tcp-timeout-ms* _MS_
-	How long one exchange by TCP may take. Default: lan 10000, wan 30000, local 1000.
+*retransmit-mult*=N
+	Multiplier for the number of transmissions of a broadcast, which grows with log10 of the cluster size. Range: 1 to 1000.
+	Default: lan 4, wan 4, local 2.
 
-*-late-bound-ms* _MS_
-	If a timer fires this late, the node assumes that it was suspended itself, and gives all others new time before it
-	declares anyone dead. 0: never. Default: lan 250, wan 1500, local 100.
+*suspicion-mult*=N
+	Multiplier for the suspicion timeout, which is this value times probe-interval times log10 of the cluster size. Range: 1
+	to 1000. Default: lan 4, wan 6, local 3.
 
-*-dead-node-reclaim-ms* _MS_
-	How long a member must have failed before a node with its name and another address may replace it. 0: as long as
-	*-gossip-to-the-dead-ms*, which is the longest. Default: lan 0, wan 0, local 0.
+*suspicion-max-timeout-mult*=N
+	Multiplier for the suspicion timeout while a suspicion is unconfirmed. Range: 1 to 1000. Default: lan 6, wan 6, local 6.
 
-*-reap-interval-ms* _MS_
-	How often expired members are removed. Default: lan 15000, wan 15000, local 15000.
+*awareness-max-mult*=N
+	Largest factor by which this node slows down its probes while its own health is degraded. Range: 1 to 1000. Default: lan
+	8, wan 8, local 8.
 
-*-reconnect-interval-ms* _MS_
-	How often this node tries to reach a failed member. Default: lan 30000, wan 30000, local 30000.
+*tcp-timeout*=DURATION
+	Timeout for one exchange over TCP. Range: 10ms to 1h. Default: lan 10s, wan 30s, local 1s.
 
-*-reconnect-timeout-ms* _MS_
-	When a failed member is removed. At least *-reconnect-interval-ms*. Default: lan 86400000, wan 86400000, local
-	86400000.
+*dead-node-reclaim*=DURATION
+	How long a member must have been failed before its name may move to another address. 0 means gossip-to-the-dead, which
+	is also the upper bound. Range: 0 to 168h. Default: lan 0, wan 0, local 0.
 
-*-tombstone-timeout-ms* _MS_
-	When a member that left is removed. Default: lan 86400000, wan 86400000, local 86400000.
+*reap-interval*=DURATION
+	Interval between removals of expired members. Range: 10ms to 24h. Default: lan 15s, wan 15s, local 15s.
 
-*-recent-intent-timeout-ms* _MS_
-	How long to remember that a node joined or left if that is all that is known of it. Default: lan 300000, wan 300000,
-	local 300000.
+*reconnect-interval*=DURATION
+	Interval between attempts to reconnect to a failed member. Range: 10ms to 24h. Default: lan 30s, wan 30s, local 30s.
 
-*-broadcast-timeout-ms* _MS_
-	How long this node waits at most, twice, until the others know that it leaves. Default: lan 5000, wan 5000, local
-	5000.
+*reconnect-timeout*=DURATION
+	Time after which a failed member is removed. Must be at least reconnect-interval. Range: 10ms to 8760h. Default: lan
+	24h, wan 24h, local 24h.
 
-*-leave-propagate-ms* _MS_
-	How long this node still answers after it has left. Default: lan 1000, wan 1000, local 1000.
+*tombstone-timeout*=DURATION
+	Time after which a member that left is removed. Range: 10ms to 8760h. Default: lan 24h, wan 24h, local 24h.
 
-# CONFIGURATION FILE
+*recent-intent-timeout*=DURATION
+	How long a join or leave intent for an unknown member is kept. Range: 1s to 24h. Default: lan 5m, wan 5m, local 5m.
 
-The registry reads its options from the file, then from the environment, then from the command line. The last value counts.
+*broadcast-timeout*=DURATION
+	Timeout for each of the two broadcasts that announce a graceful leave. Range: 10ms to 1m. Default: lan 5s, wan 5s, local
+	5s.
 
-```
-# /etc/regfast/registry.conf
-registries = 10.0.0.1, 10.0.0.2
-registries = 10.0.0.3
-log-level = warn    # a comment
-insecure-gossip = true
-```
+*leave-propagate*=DURATION
+	How long this node keeps answering after it has announced its leave. Range: 0 to 1m. Default: lan 1s, wan 1s, local 1s.
 
-A name is an option without its leading dash. There are no sections and no quotes. A comment begins with "#" or ";", at the
-start of a line or after a space. A line has at most 198 bytes without its comment. Only *registries* may be repeated; its lines
-add up.
-
-# ENVIRONMENT
-
-Each option of the file has a variable: *-bind-advertise* is *REGFAST_BIND_ADVERTISE*. An empty variable counts as not set.
-The exception is *REGFAST_ADMIN*, which only *regfast*(1) reads. Other variables are ignored, for example *REGFAST_PORT*
-from Kubernetes. The registry warns of one that looks mistyped.
-
-Under systemd the registry reports when it is ready, feeds the watchdog, keeps its port open during a restart, and logs with
-priorities. See _tools/packaging/systemd/README.md_ in the documentation.
-
-# WEB PAGE
-
-Open *-addr* in a browser, for example _http://localhost:9800/_. The page shows groups, members, the latest changes, and the owner
-of a key. It only reads. While it is open, the registry connects to the *-advertise* address of each other registry once a second,
-to show whether all of them agree.
-
-# RESTARTS
-
-With *-data-dir* the registry writes all members that are alive or failed to the file _members.snapshot_, at most twice a
-second. After a restart it calls some of them and its *-registries*, and goes on until one answers. It does so too after it
-has left the cluster in order, because a registry that is stopped is usually started again. Remove the file to start without
-a past.
-
-Until a member answers, the registry says "unavailable" for a group that it does not know. Without *-registries* it does so for
-up to 4 seconds.
-
-Without *-data-dir* a registry remembers nobody. Members that use *regfast register* or libregfast call it within seconds after
-its restart. Serf agents never call a registry that has left: they need its *-data-dir*, or another registry in *-registries*.
-
-A damaged file costs only the damaged records (_snapshot_damaged_ in the log). When the disk is full, the registry goes on
-without the file (_snapshot_failed_) and writes it again when it can (_snapshot_resumed_). If there is not enough memory to read
-the file, the registry does not start, because it would overwrite a file that may be sound.
+; end generated
 
 # SIGNALS
 
-*SIGTERM*, *SIGINT* (Ctrl-C)
-	Report "not ready", leave the cluster, answer open requests, and exit with 0. This takes a few seconds, at most 17 unless
-	*-broadcast-timeout-ms* says otherwise, and 5 more for each of *-data-dir* and *-keyring-file* whose disk does not answer.
-	A second signal: exit at once with 1.
+*SIGTERM*, *SIGINT*
+	Report "not ready", leave the cluster, answer pending requests, and exit. A second signal exits immediately.
 
 *SIGHUP*
-	Read *-config* and *-keyring-file* again, and take over the keys, *-log-level*, *-connections* and *-busy-poll*. If one of
-	the files has an error, or if another option has changed, nothing is taken over, and the log says why.
+	Reload *-config* and *-keyring-file*.
 
 # EXIT STATUS
 
@@ -365,12 +255,11 @@ the file, the registry does not start, because it would overwrite a file that ma
 	The registry was stopped.
 
 *1*
-	It could not start, and says why: for example, a port is in use. Or a second signal came. Or another node has the same name:
-	start the registry with another *-id*.
+	It failed to start, got a second signal, or lost a name conflict with another node.
 
 *2*
-	Wrong usage, or an error in the configuration.
+	Usage or configuration error.
 
 # SEE ALSO
 
-*regfast*(1), *regfast-bench*(1), *regfast*(3)
+*regfast*(1), *regfast-bench*(1), *regfast*(3), and the manual, which starts at _docs/README.md_.

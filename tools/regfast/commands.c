@@ -73,11 +73,9 @@ static const struct cli_command commands[] = {
         .name = "groups",
         .arguments = "",
         .summary = "which groups there are",
-        .help =
-            "Prints each group with the number of its members that get keys (IN RING), that\n"
-            "are unhealthy, and that failed. -all adds groups without living members.\n"
-            "In a pipe all groups are printed, with the columns\n"
-            "NAME, MEMBERS, IN RING, VERSION, DIGEST and PLACEMENT.",
+        .help = "Prints each group with the number of its members that get keys (IN RING), that\n"
+                "are unhealthy, and that failed. -all adds empty groups. In a pipe\n"
+                "all groups are printed: NAME, MEMBERS, IN RING, VERSION, DIGEST and PLACEMENT.",
         .example = "$ regfast groups\n"
                    "GROUP           IN RING  UNHEALTHY  FAILED  PLACEMENT\n"
                    "registry-group        3          0       0  v1\n"
@@ -120,7 +118,7 @@ static const struct cli_command commands[] = {
     },
     {
         .name = "register",
-        .arguments = "-group GROUP -id ID -addr ADDR -registries ADDR,...",
+        .arguments = "-group GROUP -id ID -addr HOST:PORT",
         .summary = "keep a service in a group while this command runs",
         .help = "Joins the cluster as a member of the group, and leaves on Ctrl-C or SIGTERM.\n"
                 "Run it beside a service that cannot register itself. With -check the member\n"
@@ -225,12 +223,12 @@ static const struct cli_command commands[] = {
         .scope = CLI_SCOPE_ASK,
     },
     {
-        .name = "forget",
+        .name = "force-leave",
         .arguments = "NAME",
         .summary = "give up a member that failed",
         .help = "Declares that a failed member has left: nobody tries to reach it any more.\n"
                 "Fails if the member is alive.",
-        .example = "$ regfast forget web-3\n"
+        .example = "$ regfast force-leave web-3\n"
                    "MEMBER  STATE\n"
                    "web-3   left",
         .run = rf_cli_forget,
@@ -240,14 +238,14 @@ static const struct cli_command commands[] = {
         .scope = CLI_SCOPE_ADMIN | CLI_SCOPE_FORGET,
     },
     {
-        .name = "keys",
+        .name = "keyring",
         .arguments = "list | install KEY | use KEY | remove KEY",
         .summary = "list or change the keys that encrypt gossip",
         .help = "Changes the keys that encrypt the cluster's gossip, on every node. To replace a\n"
                 "key: install the new one, use it, remove the old one. Wait for each step to\n"
                 "succeed. NODES is how many nodes have a key, IN USE how many encrypt with it.\n"
                 "Exits with 0 if every node has done it.",
-        .example = "$ regfast keys list\n"
+        .example = "$ regfast keyring list\n"
                    "KEY                       NODES  IN USE\n"
                    "pUqJrVyVRj5jsiYEkM/tFQ==      3       3",
         .run = rf_cli_keys,
@@ -343,24 +341,20 @@ static const struct rf_option table[] = {
      "failed checks the member gets no keys, until one passes. tcp does not notice a service that "
      "hangs. Default: tcp for run, none for register.",
      RF_OPTION_TEXT, .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.check},
-    {"check-interval", "MS", "Time from one check to the next. A check fails after half of it.",
-     RF_OPTION_NUMBER, .min = 10, .max = 3600 * 1000, .scope = CLI_SCOPE_REGISTER,
-     .default_value = "1000", .number32 = &rf_cli_values.check_interval_ms},
+    {"check-interval", "DURATION",
+     "Time from one check to the next. A check fails after half of it.", RF_OPTION_DURATION,
+     .min = 10, .max = 3600 * 1000, .scope = CLI_SCOPE_REGISTER, .default_value = "1s",
+     .number32 = &rf_cli_values.check_interval_ms},
     {"restart", NULL, "Start the program again when it ends: after 1 s, 2 s, 4 s, up to 60 s.",
      RF_OPTION_FLAG, .scope = CLI_SCOPE_RUN, .flag = &rf_cli_values.restart},
-    {"grace", "MS", "Time that the program gets to end, before it is killed.", RF_OPTION_NUMBER,
-     .max = 24 * 3600 * 1000, .scope = CLI_SCOPE_RUN, .default_value = "5000",
+    {"grace", "DURATION", "Time that the program gets to end, before it is killed.",
+     RF_OPTION_DURATION, .max = 24 * 3600 * 1000, .scope = CLI_SCOPE_RUN, .default_value = "5s",
      .number32 = &rf_cli_values.grace_ms},
     {"id", "ID", "The member's name, unique in the cluster. Default for run: HOSTNAME-PORT.",
      RF_OPTION_TEXT, .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.registration.id},
     {"addr", "HOST:PORT",
      "The service's address, which clients are given. Default for run: this machine, with -port.",
      RF_OPTION_HOST_PORT, .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.registration.addr},
-    {"registries", "HOST:PORT,...",
-     "Addresses of registries, for gossip or for clients. They are tried until one answers. "
-     "Default for run: " CLI_SERVER_DEFAULT ".",
-     RF_OPTION_HOST_PORTS, .port_default = 7370, .scope = CLI_SCOPE_REGISTER,
-     .text = &rf_cli_values.registration.registries},
     {"bind", "HOST:PORT",
      "Own gossip address, UDP and TCP. Port 0 takes any free one. Default: all addresses, any "
      "port; 127.0.0.1 in a cluster on loopback.",
@@ -384,10 +378,10 @@ static const struct rf_option table[] = {
     {"profile", "PROFILE", "Timing of gossip, equal on all nodes: lan, wan or local.",
      RF_OPTION_CHOICE, .choices = profile_choices, .scope = CLI_SCOPE_REGISTER,
      .default_value = "lan", .text = &rf_cli_values.registration.profile},
-    {"drain", "MS",
+    {"drain", "DURATION",
      "Finish for this long before leaving: the member gets no new keys, and ends what it has "
-     "begun. Default: 2000 for run, 0 for register.",
-     RF_OPTION_NUMBER, .max = 24 * 3600 * 1000, .scope = CLI_SCOPE_REGISTER,
+     "begun. Default: 2s for run, 0 for register.",
+     RF_OPTION_DURATION, .max = 24 * 3600 * 1000, .scope = CLI_SCOPE_REGISTER,
      .is_given = &rf_cli_values.has_drain, .number32 = &rf_cli_values.drain_ms},
     {"weight", "N",
      "Twice the weight, twice as many keys. Default: 1000; 10000 beside a Go registry, or if most "
@@ -413,13 +407,12 @@ static const struct rf_option table[] = {
      "Whose file it is: nginx, haproxy or twemproxy. Default: what it looks like.",
      RF_OPTION_CHOICE, .choices = format_choices, .scope = CLI_SCOPE_IMPORT,
      .text = &rf_cli_values.format},
-    {"relay", "N", "Let this many other nodes repeat each answer, in case one is lost.",
+    {"relay-factor", "N", "Let this many other nodes repeat each answer, in case one is lost.",
      RF_OPTION_NUMBER, .max = 5, .scope = CLI_SCOPE_KEYS, .default_value = "0",
      .number = &rf_cli_values.relay},
-    {"wait", "SECONDS",
-     "Retry for up to this many seconds while registries differ or do not answer.",
-     RF_OPTION_NUMBER, .max = 3600, .scope = CLI_SCOPE_VERIFY, .default_value = "5",
-     .number = &rf_cli_values.wait_s},
+    {"wait", "DURATION", "Retry for up to this long while registries differ or do not answer.",
+     RF_OPTION_DURATION, .max = 3600 * 1000, .scope = CLI_SCOPE_VERIFY, .default_value = "5s",
+     .number = &rf_cli_values.wait_ms},
     {"remove", "ID", "A member that goes. May be repeated.", RF_OPTION_TEXT_LIST,
      .scope = CLI_SCOPE_WHAT_IF, .list = &rf_cli_values.remove},
     {"add", "ID[:WEIGHT][@HASH_KEY]",
@@ -428,15 +421,19 @@ static const struct rf_option table[] = {
      RF_OPTION_TEXT_LIST, .scope = CLI_SCOPE_WHAT_IF, .list = &rf_cli_values.add},
     {"weight", "ID=N", "A member whose weight changes to N. May be repeated.", RF_OPTION_TEXT_LIST,
      .scope = CLI_SCOPE_WHAT_IF, .list = &rf_cli_values.weight},
-    {"s", "HOST:PORT,...", "Registries to ask, in this order.", RF_OPTION_HOST_PORTS,
-     .port_default = 9800, .scope = CLI_SCOPE_ASK | CLI_SCOPE_COMMON,
-     .default_value = CLI_SERVER_DEFAULT, .text = &rf_cli_values.server},
-    {"timeout", "MS", "Longest wait for an answer, in milliseconds.", RF_OPTION_NUMBER, .min = 1,
+    {"registries", "HOST:PORT,...",
+     "Registries to contact, in order. A host without a port means 9800. May be repeated, or set "
+     "by REGFAST_REGISTRIES.",
+     RF_OPTION_HOST_PORTS, .short_name = "s", .port_default = CLI_PORT_DEFAULT,
+     .scope = CLI_SCOPE_ASK | CLI_SCOPE_REGISTER | CLI_SCOPE_COMMON,
+     .default_value = CLI_SERVER_DEFAULT, .text = &rf_cli_values.server,
+     .is_given = &rf_cli_values.has_server},
+    {"timeout", "DURATION", "Longest wait for an answer.", RF_OPTION_DURATION, .min = 1,
      .max = 3600000, .scope = CLI_SCOPE_ASK | CLI_SCOPE_ADMIN | CLI_SCOPE_COMMON,
      .number = &rf_cli_values.timeout_ms},
     {"json", NULL, "Print JSON.", RF_OPTION_FLAG, .flag = &rf_cli_values.json},
-    {"help", NULL, "Print this help.", RF_OPTION_FLAG, .flag = &rf_cli_values.help},
-    {"h", NULL, "Short for -help.", RF_OPTION_FLAG, .flag = &rf_cli_values.help},
+    {"help", NULL, "Print this help.", RF_OPTION_FLAG, .short_name = "h",
+     .flag = &rf_cli_values.help},
     {"version", NULL, "Print the program's version.", RF_OPTION_FLAG,
      .flag = &rf_cli_values.version},
 };

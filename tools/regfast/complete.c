@@ -39,7 +39,7 @@ static bool is_prefix(const char *prefix, const char *text)
 
 static void read_value(struct line *line, const struct rf_option *option, const char *value)
 {
-    if (strcmp(option->name, "s") == 0) {
+    if (strcmp(option->name, "registries") == 0) {
         line->server = value;
     }
 }
@@ -98,9 +98,14 @@ static void print_options(const struct line *line, const char *word)
     }
     for (size_t i = 0; i < line->program->options->count; i++) {
         const struct rf_option *option = &line->program->options->table[i];
-        if ((option->scope == 0 || (option->scope & scope) != 0) &&
-            is_prefix(prefix, option->name)) {
+        if (option->scope != 0 && (option->scope & scope) == 0) {
+            continue;
+        }
+        if (is_prefix(prefix, option->name)) {
             print_described(dashes, option->name, option->help);
+        }
+        if (option->short_name != NULL && is_prefix(prefix, option->short_name)) {
+            print_described(dashes, option->short_name, option->help);
         }
     }
 }
@@ -260,7 +265,10 @@ static void print_candidates(const struct line *line, const char *word)
 
 int rf_cli_complete(const struct cli_options *options)
 {
-    struct line line = {.program = options->program, .server = CLI_SERVER_DEFAULT};
+    const char *variable = getenv(CLI_REGISTRIES_VARIABLE);
+    struct line line = {.program = options->program,
+                        .server = variable != NULL && variable[0] != '\0' ? variable
+                                                                          : CLI_SERVER_DEFAULT};
     for (int i = 1; i + 1 < options->arguments_count; i++) { /* the first one is -- */
         read_word(&line, options->arguments[i]);
     }

@@ -21,7 +21,9 @@ static void print_options(const struct cli_program *program, uint32_t scope)
             continue;
         }
         bool has_value = option->value_name != NULL;
-        rf_table_add(&table, "  -%s%s%s", option->name, has_value ? " " : "",
+        bool has_short = option->short_name != NULL;
+        rf_table_add(&table, "  -%s%s%s%s%s", option->name, has_short ? ", -" : "",
+                     has_short ? option->short_name : "", has_value ? " " : "",
                      has_value ? option->value_name : "");
         if (option->default_value != NULL) {
             rf_table_add(&table, "%s Default: %s.", option->help, option->default_value);
@@ -39,7 +41,7 @@ static void print_section(const struct cli_program *program, enum cli_section se
     struct rf_table table = {RF_TABLE(columns)};
     for (size_t i = 0; i < program->commands_count; i++) {
         if (program->commands[i].section == section) {
-            rf_table_add(&table, "  %-8s", program->commands[i].name);
+            rf_table_add(&table, "  %-11s", program->commands[i].name);
             rf_table_add(&table, "%s", program->commands[i].summary);
         }
     }

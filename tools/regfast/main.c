@@ -7,24 +7,29 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/value/address.h"
+#include "core/value/entries.h"
 #include "core/value/member.h"
 #include "tools/common/options.h"
 #include "tools/common/standard_fds.h"
 #include "tools/regfast/commands.h"
 
 enum {
+    SEEDS_TEXT_SIZE = 16 * 1024, /* what regfast_register accepts */
     ASK_TIMEOUT_MS = 3000,
     OVERVIEW_TIMEOUT_MS = 600, /* perhaps there is no registry yet: that is said within a second */
     ADMIN_TIMEOUT_MS = 60000,  /* the registry asks all other nodes meanwhile */
 };
 
+static struct rf_options_given given; /* owns the values of the options */
+
 /* ---- command line ---- */
 
 /* Whether the command can be run with what was given. */
-static int check_usage(const struct cli_command *command, int arguments_count, uint64_t given)
+static int check_usage(const struct cli_command *command, int arguments_count)
 {
     const struct rf_option *stray =
-        rf_options_out_of_scope(rf_cli_program.options, given, command->scope);
+        rf_options_out_of_scope(rf_cli_program.options, &given, command->scope);
     if (stray != NULL && command->name == NULL) {
         return rf_cli_fail(-EINVAL, "option -%s needs a command; see regfast help", stray->name);
     }
@@ -48,19 +53,55 @@ static uint64_t default_timeout_ms(const struct cli_command *command)
     return (command->scope & CLI_SCOPE_ASK) != 0 ? ASK_TIMEOUT_MS : ADMIN_TIMEOUT_MS;
 }
 
-/* For what-if -weight is a list of changes. For a member it is a number, and the last one counts.
- */
+/* -weight is a list of changes for what-if, but a single number for register and run. */
 static int read_own_weight(void)
 {
-    for (size_t i = 0; i < rf_cli_values.weight.count; i++) {
-        struct rf_error err;
-        uint64_t weight;
-        if (rf_options_parse_number("-weight", rf_cli_values.weight.texts[i], 1, RF_REPLICAS_MAX,
-                                    &weight, &err) < 0) {
-            return rf_cli_fail(-EINVAL, "%s", err.text);
-        }
-        rf_cli_values.registration.weight = (uint32_t)weight;
+    const struct rf_option_list *list = &rf_cli_values.weight;
+    struct rf_error err;
+    uint64_t weight = 0;
+    if (list->count > 1) {
+        return rf_cli_fail(-EINVAL, "option -weight is given twice; remove one of the two");
     }
+    if (list->count == 1 &&
+        rf_options_parse_number("-weight", list->texts[0], 1, RF_REPLICAS_MAX, &weight, &err) < 0) {
+        return rf_cli_fail(-EINVAL, "%s", err.text);
+    }
+    rf_cli_values.registration.weight = (uint32_t)weight;
+    return CLI_OK;
+}
+
+static int read_registries_variable(void)
+{
+    const char *value = getenv(CLI_REGISTRIES_VARIABLE);
+    const char *unused;
+    struct rf_error err;
+    if (!rf_cli_values.has_server && value != NULL && value[0] != '\0' &&
+        rf_options_set(rf_options_find(rf_cli_program.options, "-registries", &unused), value,
+                       &err) < 0) {
+        return rf_cli_fail(-EINVAL, CLI_REGISTRIES_VARIABLE ": %s", err.text);
+    }
+    return CLI_OK;
+}
+
+/* Writes out the port of each registry, because libregfast would default to the gossip port. */
+static int set_seeds(void)
+{
+    static char seeds[SEEDS_TEXT_SIZE];
+    struct rf_entries entries = rf_entries(rf_cli_values.server);
+    const char *entry;
+    size_t size;
+    size_t used = 0;
+    while (rf_entries_next(&entries, &entry, &size, NULL) == 1) {
+        const bool has_port = entry[size - 1] != ']' && memchr(entry, ':', size) != NULL;
+        used +=
+            (size_t)snprintf(seeds + used, sizeof(seeds) - used, "%s%.*s%s", used == 0 ? "" : ",",
+                             (int)size, entry, has_port ? "" : ":" CLI_PORT_DEFAULT_TEXT);
+        if (used >= sizeof(seeds)) {
+            return rf_cli_fail(-EINVAL, "-registries is too long: allowed %zu bytes",
+                               sizeof(seeds) - 1);
+        }
+    }
+    rf_cli_values.registration.registries = seeds;
     return CLI_OK;
 }
 
@@ -77,8 +118,15 @@ static void take_key(struct regfast_register_options *registration)
 
 static int run_command(const struct cli_command *command, int arguments_count, char **arguments)
 {
-    if ((command->scope & CLI_SCOPE_REGISTER) != 0 && read_own_weight() != CLI_OK) {
+    if ((command->scope & (CLI_SCOPE_ASK | CLI_SCOPE_REGISTER)) != 0 &&
+        read_registries_variable() != CLI_OK) {
         return CLI_USAGE;
+    }
+    if ((command->scope & CLI_SCOPE_REGISTER) != 0) {
+        const int status = read_own_weight() != CLI_OK ? CLI_USAGE : set_seeds();
+        if (status != CLI_OK) {
+            return status;
+        }
     }
     take_key(&rf_cli_values.registration);
     rf_cli_values.arguments = arguments;
@@ -124,7 +172,7 @@ static int run_taking_all(int argc, char **argv)
         rf_cli_print_help(&rf_cli_program, command);
         return CLI_OK;
     }
-    int status = check_usage(command, argc - 2, 0);
+    int status = check_usage(command, argc - 2);
     return status != CLI_OK ? status : run_command(command, argc - 2, argv + 2);
 }
 
@@ -143,7 +191,6 @@ static int run(int argc, char **argv)
     /* What regfast does without a command. */
     static const struct cli_command overview = {.run = rf_cli_overview, .scope = CLI_SCOPE_ASK};
     struct rf_error err = {0};
-    uint64_t given;
     int status = run_taking_all(argc, argv);
     if (status >= 0) {
         return status;
@@ -171,7 +218,7 @@ static int run(int argc, char **argv)
         return CLI_OK;
     }
     int arguments_count = count > 0 ? count - 1 : 0;
-    status = check_usage(command, arguments_count, given);
+    status = check_usage(command, arguments_count);
     return status != CLI_OK ? status : run_command(command, arguments_count, argv + 1);
 }
 

@@ -24,7 +24,11 @@ enum {
     CLI_UNAVAILABLE = 4, /* no registry answers in time */
 };
 
-#define CLI_SERVER_DEFAULT "127.0.0.1:9800"
+enum { CLI_PORT_DEFAULT = 9800 };
+
+#define CLI_PORT_DEFAULT_TEXT "9800"
+#define CLI_SERVER_DEFAULT "127.0.0.1:" CLI_PORT_DEFAULT_TEXT
+#define CLI_REGISTRIES_VARIABLE "REGFAST_REGISTRIES"
 #define CLI_REGISTRY_GROUP "registry-group" /* in which each registry is a member */
 
 /* What a command is given. */
@@ -33,8 +37,9 @@ struct cli_options {
     struct regfast_client *client;     /* NULL for commands that ask no registry */
     char **arguments;                  /* after the command's name */
     int arguments_count;
-    int literals_count;  /* words after "--" */
-    const char *server;  /* HOST:PORT,... */
+    int literals_count; /* words after "--" */
+    const char *server; /* HOST:PORT,... */
+    bool has_server;
     uint64_t timeout_ms; /* 0 until a command's own default is put here */
     const char *admin;   /* path of a registry's admin socket; NULL: none is known */
     bool json;
@@ -63,7 +68,7 @@ struct cli_options {
     /* Of forget. */
     bool prune;
     /* Of verify. */
-    uint64_t wait_s;
+    uint64_t wait_ms;
     /* Of what-if. */
     struct rf_option_list remove;
     struct rf_option_list add;

@@ -18,17 +18,17 @@
 
 enum {
     CLIENT_PORT = 9800,
-    MIB_MAX = 1024 * 1024,             /* 1 TiB: more is a slip of the hand */
+    MIB_MAX = 1024 * 1024,             /* 1 TiB; more is probably a typo */
     TIMEOUT_MS_MAX = 24 * 3600 * 1000, /* a day */
     ID_HOST_SIZE_MAX =
         RF_GOSSIP_OWN_NAME_SIZE_MAX - sizeof("-4294967295"), /* port or pid follows */
 };
 
-/* What the table below writes to; a configuration is a copy of it. */
+/* Destination of the option table. A configuration is a copy of it. */
 static struct rf_registry_config values;
-static const char *removed; /* the value of an option that is no more */
+static char setting_help[RF_GOSSIP_SETTINGS_COUNT][512]; /* filled before it is printed */
 
-/* By their values, since a row of the table stores the index. */
+/* Indexed by enum value, because the parser stores the index. */
 static const char *const io_choices[] = {
     [RF_IO_AUTO] = "auto", [RF_IO_URING] = "uring", [RF_IO_EPOLL] = "epoll", NULL};
 static const char *const log_level_choices[] = {[RF_LOG_ERROR] = "error",
@@ -37,7 +37,7 @@ static const char *const log_level_choices[] = {[RF_LOG_ERROR] = "error",
                                                 [RF_LOG_DEBUG] = "debug",
                                                 NULL};
 
-/* What --help says: the options that people need, then by what they are about. */
+/* Sections of -help-all. -help shows only the first. */
 enum {
     HELP_FIRST = 1 << 0,
     HELP_ENCRYPTION = 1 << 1,
@@ -45,46 +45,45 @@ enum {
     HELP_CLIENTS = 1 << 3,
     HELP_OPERATION = 1 << 4,
     HELP_TIMING = 1 << 5,
-    HELP_NONE = 1 << 6, /* another name of an option above, or an option that is no more */
+    HELP_GOSSIP_OPTIONS = 1 << 6,
 };
 
-enum { RELOADABLE = 1 << 27 }; /* in the scope of an option that SIGHUP takes over */
+enum { RELOADABLE = 1 << 27 }; /* scope flag: SIGHUP applies a new value */
 
 static const struct {
     uint32_t scope;
     const char *title;
 } help_groups[] = {
-    {HELP_FIRST, "Most used"},
-    {HELP_ENCRYPTION, "Who may join"},
-    {HELP_KEYS, "Keys"},
+    {HELP_FIRST, "Common options"},
+    {HELP_ENCRYPTION, "Gossip security"},
+    {HELP_KEYS, "Placement"},
     {HELP_CLIENTS, "Clients"},
     {HELP_OPERATION, "Operation"},
-    {HELP_TIMING, "Timing of gossip (rarely needed; the same on all members)"},
+    {HELP_TIMING, "Gossip timing"},
+    {HELP_GOSSIP_OPTIONS, "Gossip options"},
 };
 
-/* Old command lines and unit files may still have it, and are told more than that it is unknown. */
-#define REMOVED(option)                                                                       \
-    {                                                                                         \
-        .name = option, .type = RF_OPTION_TEXT, .scope = HELP_NONE | RF_SOURCES_COMMAND_ONLY, \
-        .text = &removed                                                                      \
-    }
-
-/* A row of the table of gossip's settings as an option. */
-#define SETTING(kind, name, option, lan, wan, local, least, most, meaning) \
-    {option,                                                               \
-     RF_SETTING_VALUE_##kind,                                              \
-     RF_SETTING_HELP(lan, wan, local, meaning),                            \
-     RF_OPTION_NUMBER,                                                     \
-     .scope = HELP_TIMING,                                                 \
-     .min = least,                                                         \
-     .max = most,                                                          \
-     .number = &values.gossip.settings.values[RF_SETTING_##name],          \
-     .is_given = &values.gossip.settings.is_set[RF_SETTING_##name]},
+/* Gossip settings are values of -gossip-option, except for -pause-threshold. */
+#define IS_NESTED(name) (RF_SETTING_##name != RF_SETTING_pause_threshold)
+#define SETTING_TYPE_NS "DURATION", .type = RF_OPTION_DURATION
+#define SETTING_TYPE_NUMBER "N", .type = RF_OPTION_NUMBER
+#define SETTING(kind, id, option, lan, wan, local, least, most, meaning) \
+    {.name = option,                                                     \
+     .value_name = SETTING_TYPE_##kind,                                  \
+     .help = setting_help[RF_SETTING_##id],                              \
+     .parent = IS_NESTED(id) ? "gossip-option" : NULL,                   \
+     .scope = IS_NESTED(id) ? HELP_GOSSIP_OPTIONS : HELP_TIMING,         \
+     .min = least,                                                       \
+     .max = most,                                                        \
+     .number = &values.gossip.settings.values[RF_SETTING_##id],          \
+     .is_given = &values.gossip.settings.is_set[RF_SETTING_##id]},
 
 static const struct rf_option table[] = {
     {.name = "registries",
+     .short_name = "s",
      .value_name = "HOST:PORT,...",
-     .help = "Join the registries at these addresses. Default: start a new cluster.",
+     .help = "Join the cluster through these registries. A host without a port means 7370. May be "
+             "repeated. Default: start a new cluster.",
      .type = RF_OPTION_HOST_PORTS,
      .port_default = RF_GOSSIP_PORT_DEFAULT,
      .scope = HELP_FIRST,
@@ -92,19 +91,21 @@ static const struct rf_option table[] = {
      .text = &values.registries},
     {.name = "data-dir",
      .value_name = "DIR",
-     .help = "Remember the cluster in this folder, to find it again after a restart.",
+     .help = "Directory for the member snapshot, used to rejoin the cluster after a restart, and "
+             "for the admin socket.",
      .type = RF_OPTION_TEXT,
      .scope = HELP_FIRST,
      .text = &values.data_dir},
     {.name = "keyring-file",
      .value_name = "FILE",
-     .help = "Encrypt gossip with the keys in this file; registry(1) shows an example.",
+     .help = "Encrypt gossip with the keys in this file, a JSON array of base64 keys. SIGHUP "
+             "reloads it.",
      .type = RF_OPTION_TEXT,
      .scope = HELP_FIRST,
      .text = &values.gossip.keyring_file},
     {.name = "addr",
      .value_name = "HOST:PORT",
-     .help = "Clients connect here.",
+     .help = "Listen address for clients: binary protocol, HTTP and gRPC.",
      .type = RF_OPTION_BIND,
      .port_default = CLIENT_PORT,
      .scope = HELP_FIRST,
@@ -112,7 +113,7 @@ static const struct rf_option table[] = {
      .text = &values.server.addr},
     {.name = "bind",
      .value_name = "HOST:PORT",
-     .help = "Registries and services find each other here by gossip, UDP and TCP.",
+     .help = "Listen address for gossip, UDP and TCP.",
      .type = RF_OPTION_BIND,
      .port_default = RF_GOSSIP_PORT_DEFAULT,
      .scope = HELP_FIRST,
@@ -121,7 +122,8 @@ static const struct rf_option table[] = {
      .text = &values.gossip.bind},
     {.name = "advertise",
      .value_name = "HOST:PORT",
-     .help = "Where clients reach this registry, if not at -addr: NAT, containers.",
+     .help =
+         "Client address to advertise if it differs from -addr, as behind NAT or in a container.",
      .type = RF_OPTION_BIND,
      .port_default = CLIENT_PORT,
      .scope = HELP_FIRST,
@@ -129,7 +131,7 @@ static const struct rf_option table[] = {
      .text = &values.advertise},
     {.name = "bind-advertise",
      .value_name = "HOST:PORT",
-     .help = "Where other members reach this registry, if not at -bind.",
+     .help = "Gossip address to advertise if it differs from -bind.",
      .type = RF_OPTION_BIND,
      .port_default = RF_GOSSIP_PORT_DEFAULT,
      .scope = HELP_FIRST,
@@ -137,22 +139,22 @@ static const struct rf_option table[] = {
      .text = &values.gossip.advertise},
     {.name = "id",
      .value_name = "NAME",
-     .help = "Unique name. Default: the name of the host and the gossip port.",
+     .help = "Node name, unique in the cluster. Default: the host name and the gossip port.",
      .type = RF_OPTION_TEXT,
      .scope = HELP_FIRST,
      .text = &values.gossip.name},
     {.name = "encrypt",
      .value_name = "KEY",
-     .help = "Encrypt gossip with this key, base64 of 16, 24 or 32 bytes. Other users of this "
-             "machine can read it in the list of processes: -keyring-file is safer.",
+     .help = "Encrypt gossip with this key: 16, 24 or 32 bytes in base64. Other users can see it "
+             "in the process list, so prefer -keyring-file.",
      .type = RF_OPTION_TEXT,
      .scope = HELP_ENCRYPTION,
      .is_secret = true,
      .text = &values.encrypt},
     {.name = "label",
      .value_name = "NAME",
-     .help = "Name of the cluster. Members with another label, or without one, are ignored; Serf "
-             "agents have none.",
+     .help = "Cluster label. Gossip with a different label or with none is ignored. Serf agents "
+             "send no label.",
      .type = RF_OPTION_TEXT,
      .scope = HELP_ENCRYPTION,
      .text = &values.gossip.label},
@@ -163,59 +165,62 @@ static const struct rf_option table[] = {
      .flag = &values.insecure_gossip},
     {.name = "placement",
      .value_name = "RULE",
-     .help = "How keys are given to members that name no rule: v1, crc32 to answer like the Go "
-             "registry that this one replaces, nginx, ketama, ring_hash or haproxy. All registries "
-             "need the same rule.",
+     .help = "Placement for members that do not specify one: v1, crc32 (the Go registry's), nginx, "
+             "ketama, ring_hash or haproxy. Must be the same on all registries.",
      .type = RF_OPTION_TEXT,
      .scope = HELP_KEYS,
      .default_value = "v1",
      .text = &values.placement},
     {.name = "dns",
      .value_name = "HOST:PORT",
-     .help = "Answer DNS here, UDP and TCP: GROUP.regfast and KEY.GROUP.regfast. Default: no DNS.",
+     .help = "Listen address for DNS, UDP and TCP. Serves GROUP.regfast and KEY.GROUP.regfast. "
+             "Default: DNS is off.",
      .type = RF_OPTION_BIND,
      .port_default = RF_DNS_PORT_DEFAULT,
      .scope = HELP_CLIENTS,
      .text = &values.dns},
-    {.name = "connections",
+    {.name = "max-connections",
      .value_name = "N",
-     .help = "Clients that may be connected at the same time. More are refused.",
+     .help = "Maximum number of client connections. Further connections are refused. SIGHUP "
+             "reloads it.",
      .type = RF_OPTION_NUMBER,
      .scope = HELP_CLIENTS | RELOADABLE,
      .min = 1,
      .max = RF_CONNECTIONS_MAX,
      .default_value = "65536",
      .number32 = &values.server.connections_max},
-    {.name = "idle-timeout-ms",
-     .value_name = "MS",
-     .help = "Close a client that sends nothing for this long; 0: never.",
-     .type = RF_OPTION_NUMBER,
+    {.name = "idle-timeout",
+     .value_name = "DURATION",
+     .help = "Close a connection that sends nothing for this long. 0 disables the timeout.",
+     .type = RF_OPTION_DURATION,
      .scope = HELP_CLIENTS,
      .max = TIMEOUT_MS_MAX,
      .default_value = "0",
      .number32 = &values.server.idle_timeout_ms},
-    {.name = "stall-timeout-ms",
-     .value_name = "MS",
-     .help = "Close a client that reads nothing for this long although replies wait for it.",
-     .type = RF_OPTION_NUMBER,
+    {.name = "stall-timeout",
+     .value_name = "DURATION",
+     .help = "Close a connection that leaves its replies unread, or a request incomplete, for this "
+             "long.",
+     .type = RF_OPTION_DURATION,
      .scope = HELP_CLIENTS,
      .min = 1,
      .max = TIMEOUT_MS_MAX,
-     .default_value = "10000",
+     .default_value = "10s",
      .number32 = &values.server.stall_timeout_ms},
-    {.name = "first-bytes-timeout-ms",
-     .value_name = "MS",
-     .help = "Close a new connection if after this time its protocol is not known yet.",
-     .type = RF_OPTION_NUMBER,
+    {.name = "protocol-detect-timeout",
+     .value_name = "DURATION",
+     .help = "Close a new connection that has not sent enough to identify its protocol within this "
+             "time.",
+     .type = RF_OPTION_DURATION,
      .scope = HELP_CLIENTS,
      .min = 1,
      .max = TIMEOUT_MS_MAX,
-     .default_value = "30000",
+     .default_value = "30s",
      .number32 = &values.server.detect_timeout_ms},
     {.name = "buffers-mib",
      .value_name = "MIB",
-     .help = "Memory for requests and replies of slow clients, all together; a client that needs "
-             "more is closed. Each worker may use at least 8.",
+     .help = "Total memory for the buffers of slow clients, in MiB. A connection that exceeds it "
+             "is closed. Each worker gets at least 8 MiB.",
      .type = RF_OPTION_NUMBER,
      .scope = HELP_CLIENTS,
      .min = 1,
@@ -223,22 +228,22 @@ static const struct rf_option table[] = {
      .default_value = "1024",
      .number = &values.buffers_mib},
     {.name = "http-write",
-     .help = "Let programs register by HTTP. Anyone who reaches -addr can then add members, and "
-             "change those that were added so.",
+     .help = "Allow registration over HTTP. Anyone who can reach -addr can then add, change and "
+             "remove leased members.",
      .type = RF_OPTION_FLAG,
      .scope = HELP_CLIENTS,
      .flag = &values.http_write},
     {.name = "http-hosts",
      .value_name = "NAME,...",
-     .help = "Host names of this registry that a URL may have for -http-write. IP addresses, "
-             "localhost and -advertise are always allowed.",
+     .help = "Host names accepted in the Host header of writes. IP addresses, localhost and "
+             "-advertise are always accepted.",
      .type = RF_OPTION_TEXT,
      .scope = HELP_CLIENTS,
      .may_be_empty = true,
      .text = &values.http_hosts},
     {.name = "workers",
      .value_name = "N",
-     .help = "Threads that serve clients; 0: one for each core that this process may use.",
+     .help = "Number of worker threads. 0 means one per available CPU.",
      .type = RF_OPTION_NUMBER,
      .scope = HELP_CLIENTS,
      .max = RF_WORKERS_MAX,
@@ -246,50 +251,51 @@ static const struct rf_option table[] = {
      .number32 = &values.server.workers},
     {.name = "io",
      .value_name = "ENGINE",
-     .help = "How to serve clients: uring, epoll, or auto, which is io_uring if the system has and "
-             "allows it.",
+     .help = "I/O engine: uring, epoll or auto, which uses io_uring where it is available and "
+             "permitted.",
      .type = RF_OPTION_CHOICE,
      .scope = HELP_CLIENTS,
      .choices = io_choices,
      .default_value = "auto",
      .number32 = &values.server.io},
     {.name = "busy-poll",
-     .value_name = "USEC",
-     .help = "How long a worker polls for the next request before it sleeps: microseconds, 0 for "
-             "never, or adaptive, which polls only while requests come quickly. Polling answers "
-             "faster and takes a whole core.",
+     .value_name = "DURATION",
+     .help = "How long a worker polls for the next request before it sleeps: a duration such as "
+             "50us, 0 for never, or adaptive to poll only under load. Polling lowers latency but "
+             "occupies a CPU. SIGHUP reloads it.",
      .type = RF_OPTION_TEXT,
      .scope = HELP_CLIENTS | RELOADABLE,
      .default_value = "adaptive",
      .text = &values.busy_poll},
     {.name = "config",
      .value_name = "FILE",
-     .help = "Read options from this file, as lines NAME = VALUE; none: from no file. Variables "
-             "like REGFAST_LOG_LEVEL override it, and the command line overrides both. "
-             "Default: " RF_SOURCES_PATH_DEFAULT ", if it exists.",
+     .help =
+         "Configuration file with lines NAME = VALUE, or none. Variables such as REGFAST_LOG_LEVEL "
+         "override the file, and the command line overrides both. Default: " RF_SOURCES_PATH_DEFAULT
+         ", if it exists.",
      .type = RF_OPTION_TEXT,
      .scope = HELP_OPERATION | RF_SOURCES_COMMAND_ONLY,
      .text = &values.path},
     {.name = "check-config",
-     .help = "Check all options and the keyring file, and exit.",
+     .help = "Validate the options and the keyring file, and exit.",
      .type = RF_OPTION_FLAG,
      .scope = HELP_OPERATION | RF_SOURCES_COMMAND_ONLY,
      .flag = &values.check_config},
     {.name = "print-config",
-     .help = "Print the value of each option and where it comes from, and exit.",
+     .help = "Print the effective value and the source of each option, and exit.",
      .type = RF_OPTION_FLAG,
      .scope = HELP_OPERATION | RF_SOURCES_COMMAND_ONLY,
      .flag = &values.print_config},
     {.name = "admin",
      .value_name = "PATH",
-     .help = "Socket for regfast -admin; it can change the cluster, and only this user may open "
-             "it. Default: admin.sock in -data-dir. Without -data-dir there is none.",
+     .help = "Path of the admin socket, which only the user of the registry can open. Default: "
+             "admin.sock in -data-dir, or no socket without -data-dir.",
      .type = RF_OPTION_TEXT,
      .scope = HELP_OPERATION | RF_SOURCES_NO_VARIABLE, /* REGFAST_ADMIN is for regfast */
      .text = &values.admin},
     {.name = "log-level",
      .value_name = "LEVEL",
-     .help = "How much to log on standard error: error, warn, info or debug.",
+     .help = "Level of the log on standard error: error, warn, info or debug. SIGHUP reloads it.",
      .type = RF_OPTION_CHOICE,
      .scope = HELP_OPERATION | RELOADABLE,
      .choices = log_level_choices,
@@ -306,36 +312,36 @@ static const struct rf_option table[] = {
      .scope = HELP_OPERATION | RF_SOURCES_COMMAND_ONLY,
      .flag = &values.version},
     {.name = "help",
-     .help = "Print the most used options and examples, and exit.",
+     .short_name = "h",
+     .help = "Print the common options and examples, and exit.",
      .type = RF_OPTION_FLAG,
      .scope = HELP_OPERATION | RF_SOURCES_COMMAND_ONLY,
      .flag = &values.help},
-    {.name = "h",
-     .type = RF_OPTION_FLAG,
-     .scope = HELP_NONE | RF_SOURCES_COMMAND_ONLY,
-     .flag = &values.help},
     {.name = "help-all",
-     .help = "Print this text and exit.",
+     .help = "Print all options and exit.",
      .type = RF_OPTION_FLAG,
      .scope = HELP_OPERATION | RF_SOURCES_COMMAND_ONLY,
      .flag = &values.help_all},
     {.name = "profile",
      .value_name = "PROFILE",
-     .help = "Sets all options below: lan for one site, wan for several sites, local for one "
-             "machine.",
+     .help = "Timing preset: lan for one site, wan for several sites, local for one host. Use the "
+             "same timing on all members.",
      .type = RF_OPTION_CHOICE,
      .scope = HELP_TIMING,
      .choices = rf_gossip_profile_names,
      .default_value = "lan",
      .number32 = &values.gossip.profile},
-    REMOVED("flap-hold"),
-    REMOVED("protect"),
-    REMOVED("protect-min"),
+    {.name = "gossip-option",
+     .value_name = "NAME=VALUE",
+     .help = "Override one value of the profile; the names follow. May be repeated, or hold "
+             "several pairs separated by commas.",
+     .type = RF_OPTION_NESTED,
+     .scope = HELP_TIMING},
     RF_GOSSIP_SETTINGS(SETTING)};
 
 static const struct rf_options options = {table, sizeof(table) / sizeof(table[0])};
 
-/* Only characters that every Serf peer accepts, also one that validates names. */
+/* Uses only characters that Serf accepts when it validates node names. */
 static void default_id(const char *bind, char ret_id[RF_GOSSIP_OWN_NAME_SIZE_MAX + 1])
 {
     char host[HOST_NAME_MAX + 1] = "";
@@ -349,7 +355,7 @@ static void default_id(const char *bind, char ret_id[RF_GOSSIP_OWN_NAME_SIZE_MAX
     if (used == 0) {
         used = (size_t)snprintf(ret_id, RF_GOSSIP_OWN_NAME_SIZE_MAX + 1, "registry");
     }
-    /* Several on one machine differ by their port; one that takes any port, by its process. */
+    /* The port distinguishes registries on one host; with port 0, the process id does. */
     struct rf_host_port host_port;
     unsigned number = (unsigned)getpid();
     if (rf_host_port_parse_bind(bind, RF_GOSSIP_PORT_DEFAULT, &host_port, NULL) == 0 &&
@@ -384,9 +390,9 @@ static int set_key(struct rf_registry_config *config, struct rf_error *err)
         return 0;
     }
     if (config->gossip.keyring_file != NULL) {
-        return rf_error_set(err, -EINVAL,
-                            "options -encrypt and -keyring-file: only one of them, the file has "
-                            "all keys");
+        return rf_error_set(
+            err, -EINVAL,
+            "options -encrypt and -keyring-file exclude each other; put all keys in the file");
     }
     int size = rf_key_parse(config->encrypt, strlen(config->encrypt), config->key_bytes, err);
     if (size < 0) {
@@ -416,7 +422,7 @@ static int set_seeds(struct rf_registry_config *config, struct rf_error *err)
     return 0;
 }
 
-/* That it can be parsed with a default port the table has seen. */
+/* Appends the default port to -addr, which the option parser has validated. */
 static int set_addr(struct rf_registry_config *config, struct rf_error *err)
 {
     struct rf_host_port host_port;
@@ -431,14 +437,14 @@ static int set_addr(struct rf_registry_config *config, struct rf_error *err)
     return 0;
 }
 
-/* Whether a socket for `host` takes those for `other` too. [::] has both kinds of addresses. */
+/* Whether binding `host` also binds `other`. [::] covers both IPv4 and IPv6. */
 static bool covers(const char *host, const char *other)
 {
     return strcmp(host, other) == 0 ||
            (rf_host_is_any(host) && (strchr(host, ':') != NULL || strchr(other, ':') == NULL));
 }
 
-/* Without this the error would be that the port is in use, and not by whom. */
+/* Gives a clearer error than EADDRINUSE. */
 static int check_ports(const struct rf_registry_config *config, struct rf_error *err)
 {
     struct rf_host_port bind;
@@ -457,7 +463,6 @@ static int check_ports(const struct rf_registry_config *config, struct rf_error 
     return ret;
 }
 
-/* Where the admin socket is unless it is said. */
 static int set_admin(struct rf_registry_config *config, struct rf_error *err)
 {
     if (config->admin != NULL || config->data_dir == NULL) {
@@ -478,8 +483,8 @@ static int set_limits(struct rf_registry_config *config, struct rf_error *err)
     return ret < 0 ? rf_error_prefix(err, ret, "option -busy-poll") : 0;
 }
 
-/* There is no argument but "help". This may be an option without its dash, or with the long dash
- * that web pages make of it, or the rest of a list. */
+/* The only valid argument is "help". Anything else may be an option without its dash, one with a
+ * typographic dash copied from a web page, or the rest of a list. */
 static int refuse_argument(const char *argument, struct rf_error *err)
 {
     char quoted[RF_QUOTE_SIZE];
@@ -490,7 +495,8 @@ static int refuse_argument(const char *argument, struct rf_error *err)
     }
     const size_t size = strcspn(name, "=");
     for (size_t i = 0; i < options.count; i++) {
-        if (strlen(table[i].name) == size && memcmp(table[i].name, name, size) == 0) {
+        if (table[i].parent == NULL && strlen(table[i].name) == size &&
+            memcmp(table[i].name, name, size) == 0) {
             return rf_error_set(err, -EINVAL, "unexpected argument %s (did you mean -%s?)", quoted,
                                 table[i].name);
         }
@@ -498,7 +504,7 @@ static int refuse_argument(const char *argument, struct rf_error *err)
     const bool is_address = strpbrk(argument, ".:") != NULL;
     return rf_error_set(err, -EINVAL, "unexpected argument %s%s", quoted,
                         values.registries != NULL && is_address
-                            ? " (addresses of -registries have a comma between them)"
+                            ? " (separate the addresses of -registries with commas)"
                             : "");
 }
 
@@ -506,23 +512,20 @@ int rf_registry_config_init(struct rf_registry_config *config, int argc, char **
                             struct rf_error *err)
 {
     values = (struct rf_registry_config){.sources.options = &options};
-    removed = NULL;
-    int ret = rf_options_parse_texts(&options, argc, argv, values.sources.arguments, err);
-    if (ret < 0) {
-        return ret;
-    }
-    *config = values;
-    config->help = values.help || (ret == 1 && strcmp(argv[0], "help") == 0);
-    if (config->help || config->help_all || config->version || config->list_metrics) {
-        return 0;
-    }
+    int ret = rf_options_parse(&options, argc, argv, &values.sources.arguments, err);
+    values.help |= ret == 1 && strcmp(argv[0], "help") == 0;
+    const bool only_prints =
+        values.help || values.help_all || values.version || values.list_metrics;
     if (ret > 0) {
-        return refuse_argument(argv[0], err);
+        ret = only_prints ? 0 : refuse_argument(argv[0], err);
     }
-    if (removed != NULL) {
-        return rf_error_set(err, -EINVAL,
-                            "options -flap-hold, -protect and -protect-min are no more: a member "
-                            "has keys as long as it is alive; remove them");
+    if (ret < 0 || only_prints) {
+        rf_sources_fini(&values.sources);
+        *config = (struct rf_registry_config){.help = values.help,
+                                              .help_all = values.help_all,
+                                              .version = values.version,
+                                              .list_metrics = values.list_metrics};
+        return ret;
     }
     ret = rf_sources_read(&values.sources, values.path, err);
     *config = values;
@@ -573,26 +576,24 @@ int rf_registry_config_check_change(const struct rf_registry_config *config,
         if ((table[i].scope & RELOADABLE) == 0 &&
             strcmp(rf_sources_value(&config->sources, i), rf_sources_value(&next->sources, i)) !=
                 0) {
+            char name[RF_OPTION_NAME_SIZE];
             (void)rf_error_set(err, -EPERM,
-                               "option -%s has changed: restart the registry, or undo that change",
-                               table[i].name);
+                               "option %s has changed: restart the registry, or undo that change",
+                               rf_option_display_name(&table[i], name));
             return rf_sources_locate(&next->sources, -EPERM, err);
         }
     }
     return 0;
 }
 
-#define SETTING_DEFAULTS(kind, name, option, lan, wan, local, least, most, meaning) \
-    {[RF_GOSSIP_LAN] = #lan, [RF_GOSSIP_WAN] = #wan, [RF_GOSSIP_LOCAL] = #local},
-
-/* A default that depends on other options, or NULL. */
+/* A default that depends on other options, or NULL. May return `text`. */
 static const char *derived_default(const struct rf_registry_config *config,
-                                   const struct rf_option *option)
+                                   const struct rf_option *option, char text[RF_DURATION_TEXT_SIZE])
 {
-    static const char *const of_profile[][3] = {RF_GOSSIP_SETTINGS(SETTING_DEFAULTS)};
-    for (size_t i = 0; i < sizeof(of_profile) / sizeof(of_profile[0]); i++) {
+    for (size_t i = 0; i < RF_GOSSIP_SETTINGS_COUNT; i++) {
         if (option->number == &values.gossip.settings.values[i]) {
-            return of_profile[i][config->gossip.profile];
+            const struct rf_gossip_setting_info *info = &rf_gossip_settings_info[i];
+            return rf_setting_format(info, info->defaults[config->gossip.profile], text);
         }
     }
     if (option->text == &values.gossip.name) {
@@ -604,46 +605,64 @@ static const char *derived_default(const struct rf_registry_config *config,
 void rf_registry_config_print(const struct rf_registry_config *config, FILE *stream)
 {
     for (size_t i = 0; i < options.count; i++) {
-        if ((table[i].scope & RF_SOURCES_NO_FILE) == 0) {
-            rf_sources_print(&config->sources, i, derived_default(config, &table[i]), stream);
+        if ((table[i].scope & RF_SOURCES_NO_FILE) == 0 && table[i].type != RF_OPTION_NESTED) {
+            char text[RF_DURATION_TEXT_SIZE];
+            rf_sources_print(&config->sources, i, derived_default(config, &table[i], text), stream);
         }
     }
 }
 
 static const char usage[] =
     "usage: registry [OPTION]...\n\n"
-    "Knows which services run. Clients ask it which of them has a key, for example\n"
-    "a user's name.\n";
+    "Runs a service registry. It tracks the members of each group by gossip, and maps\n"
+    "keys to members by consistent hashing.\n";
 
 void rf_registry_config_print_help(FILE *stream)
 {
-    (void)fprintf(stream, "%s\nOptions:\n", usage); /* main looks at the stream's error flag */
+    (void)fprintf(stream, "%s\nOptions:\n", usage); /* the caller checks ferror */
     rf_options_print(&options, HELP_FIRST, stream);
     fputs("\nExamples:\n"
-          "  Try it on this machine:\n"
+          "  A single registry on this host:\n"
           "    registry -addr 127.0.0.1 -bind 127.0.0.1\n\n"
-          "  A cluster of three, encrypted; the same command on each machine:\n"
+          "  An encrypted cluster of three; run the same command on each host:\n"
           "    registry -registries 10.0.0.1,10.0.0.2,10.0.0.3 \\\n"
           "        -data-dir /var/lib/registry -keyring-file /etc/registry.keys\n\n"
-          "  In a container that publishes its ports at the address 10.0.0.4:\n"
+          "  In a container whose ports are published at 10.0.0.4:\n"
           "    registry -registries 10.0.0.1 \\\n"
           "        -advertise 10.0.0.4:9800 -bind-advertise 10.0.0.4:7370\n\n"
-          "registry --help-all has all options, registry(1) the manual.\n",
+          "registry -help-all lists all options. See also registry(1).\n",
           stream);
+}
+
+static void describe_settings(void)
+{
+    for (size_t i = 0; i < RF_GOSSIP_SETTINGS_COUNT; i++) {
+        const struct rf_gossip_setting_info *info = &rf_gossip_settings_info[i];
+        char texts[5][RF_DURATION_TEXT_SIZE];
+        (void)snprintf(setting_help[i], sizeof(setting_help[i]),
+                       "%s Range: %s to %s. Default: lan %s, wan %s, local %s.", info->meaning,
+                       rf_setting_format(info, info->least, texts[0]),
+                       rf_setting_format(info, info->most, texts[1]),
+                       rf_setting_format(info, info->defaults[RF_GOSSIP_LAN], texts[2]),
+                       rf_setting_format(info, info->defaults[RF_GOSSIP_WAN], texts[3]),
+                       rf_setting_format(info, info->defaults[RF_GOSSIP_LOCAL], texts[4]));
+    }
 }
 
 void rf_registry_config_print_help_all(FILE *stream)
 {
+    describe_settings();
     (void)fputs(usage, stream);
     for (size_t i = 0; i < sizeof(help_groups) / sizeof(help_groups[0]); i++) {
         (void)fprintf(stream, "\n%s:\n", help_groups[i].title);
         rf_options_print(&options, help_groups[i].scope, stream);
     }
-    fputs("\nAn option has one dash or two. Its value follows after a space or '='.\n\n"
-          "SIGTERM or SIGINT (Ctrl-C): leave the cluster, answer open requests, and exit.\n"
-          "A second one: exit at once. SIGHUP: read -config and -keyring-file again.\n\n"
-          "Exit codes: 0 stopped; 1 cannot start, or another node has this name; 2 wrong\n"
-          "usage.\n",
+    fputs("\nOptions take one dash or two. A value follows a space or '='. A DURATION needs a\n"
+          "unit: 500ms, 30s, 5m, 1h.\n\n"
+          "SIGTERM or SIGINT: leave the cluster, answer pending requests, and exit. A\n"
+          "second signal exits immediately. SIGHUP: reload -config and -keyring-file.\n\n"
+          "Exit codes: 0 stopped; 1 failed to start, or lost a name conflict;\n"
+          "2 usage error.\n",
           stream);
 }
 

@@ -278,10 +278,11 @@ static int open_admin(struct registry *registry, struct rf_error *err)
     };
     int code = rf_admin_new(&admin_config, &registry->admin, &why);
     if (code < 0 && registry->config.admin_text != NULL) {
-        rf_log(&registry->log, RF_LOG_WARN,
-               "no_admin_socket error=\"%s\" text=\"regfast forget and keys cannot reach this "
-               "registry\"",
-               why.text);
+        rf_log(
+            &registry->log, RF_LOG_WARN,
+            "no_admin_socket error=\"%s\" text=\"regfast force-leave and keyring cannot reach this "
+            "registry\"",
+            why.text);
         return 0;
     }
     return code < 0 ? rf_error_set(err, code, "%s", why.text) : 0;
@@ -394,7 +395,7 @@ static void take_over(struct registry *registry, struct rf_registry_config *next
     atomic_store(&registry->log_level, next->log_level);
     if (next->sources.path != NULL) {
         rf_log(&registry->log, RF_LOG_INFO,
-               "signal=SIGHUP: reloaded file=%s log_level=%s connections=%u busy_poll=%s",
+               "signal=SIGHUP: reloaded file=%s log_level=%s max_connections=%u busy_poll=%s",
                next->sources.path, rf_log_level_name(next->log_level), next->server.connections_max,
                next->busy_poll);
     } else if (next->gossip.keyring_file == NULL) {

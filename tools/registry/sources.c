@@ -8,27 +8,19 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "tools/common/suggest.h"
-
 #define PREFIX "REGFAST_"
 #define NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyz0123456789-_"
 
 enum {
-    NAME_SIZE = 64,
-    PLACE_SIZE = 128,
+    ORIGIN_SIZE = 128,
     LINES_MAX = 10000, /* bounds the memory of lists */
     SOURCE_COLUMN = 44,
 };
 
-static const char *closest(const struct rf_options *options, const char *name)
-{
-    return rf_suggest(name, options->table, options->count, sizeof(options->table[0]));
-}
-
 static const struct rf_option *find(const struct rf_options *options, const char *name)
 {
     for (size_t i = 0; i < options->count; i++) {
-        if (strcmp(options->table[i].name, name) == 0) {
+        if (options->table[i].parent == NULL && strcmp(options->table[i].name, name) == 0) {
             return &options->table[i];
         }
     }
@@ -41,11 +33,11 @@ struct reader {
     struct rf_sources *sources;
     FILE *file;
     int line;
-    struct rf_error error; /* the first one ends the reading */
+    struct rf_error error; /* reading stops at the first error */
 };
 
-/* Gives inih a line without its comment and indentation. Otherwise inih would append an indented
- * line to the one before, cut a long one silently, and take "# text" for a part of the value. */
+/* Passes inih a line without its comment and indentation. inih would otherwise join an indented
+ * line to the previous one, truncate a long line silently, and keep "# text" in the value. */
 static char *next_line(char *text, int size, void *context)
 {
     struct reader *reader = context;
@@ -90,49 +82,40 @@ static int refuse_name(const struct rf_options *options, const char *name, struc
             err, -EINVAL,
             "expected NAME = VALUE; NAME is an option in lower case, without the leading dash");
     }
-    const char *meant = closest(options, name);
-    return meant != NULL
-               ? rf_error_set(err, -EINVAL, "unknown option '%s', perhaps %s", name, meant)
-               : rf_error_set(err, -EINVAL, "unknown option '%s'; -help-all lists all", name);
+    const struct rf_option *similar = rf_options_suggest(options, name);
+    if (similar == NULL) {
+        return rf_error_set(err, -EINVAL, "unknown option '%s'; -help-all lists all", name);
+    }
+    return similar->parent != NULL
+               ? rf_error_set(err, -EINVAL, "unknown option '%s', perhaps %s = %s=VALUE", name,
+                              similar->parent, similar->name)
+               : rf_error_set(err, -EINVAL, "unknown option '%s', perhaps %s", name, similar->name);
 }
 
 static int add_setting(struct reader *reader, const struct rf_option *option, const char *value)
 {
     struct rf_sources *sources = reader->sources;
     struct rf_error *err = &reader->error;
-    const ptrdiff_t index = option - sources->options->table;
-    char *before = sources->settings[index];
     if ((option->scope & RF_SOURCES_NO_FILE) != 0) {
         return rf_error_set(err, -EINVAL, "%s cannot be set in a file; remove the line",
                             option->name);
     }
-    if (before != NULL && option->type != RF_OPTION_HOST_PORTS) {
-        return rf_error_set(err, -EINVAL, "%s is already set in line %d; remove one of the two",
-                            option->name, sources->lines[index]);
-    }
     if (value[0] == '"' || value[0] == '\'') {
         return rf_error_set(err, -EINVAL, "%s: write the value without quotes", option->name);
     }
-    char *text;
-    if ((before != NULL ? asprintf(&text, "%s,%s", before, value) : asprintf(&text, "%s", value)) <
-        0) {
-        return rf_error_set(err, -ENOMEM, "out of memory");
-    }
-    free(before);
-    sources->settings[index] = text;
-    sources->lines[index] = reader->line;
-    return rf_options_set(option, text, err);
+    sources->settings.line = reader->line;
+    return rf_options_assign(sources->options, option, value, &sources->settings, err);
 }
 
 static int on_setting(void *context, const char *section, const char *name, const char *value)
 {
-    (void)section; /* next_line refuses them */
+    (void)section; /* next_line rejects sections */
     struct reader *reader = context;
     const struct rf_options *options = reader->sources->options;
     const struct rf_option *option = find(options, name);
     reader->error.code = option != NULL ? add_setting(reader, option, value)
                                         : refuse_name(options, name, &reader->error);
-    return 1; /* so inih reports only its own errors */
+    return 1; /* inih reports only its own syntax errors */
 }
 
 static int refuse_file(const char *path, int code, struct rf_error *err)
@@ -140,7 +123,7 @@ static int refuse_file(const char *path, int code, struct rf_error *err)
     return rf_error_set(err, code, "cannot read %s: %s; %s", path, rf_strerror(code),
                         code == -EACCES
                             ? "make it readable (chmod 644), and keep keys in -keyring-file"
-                            : "name another file with -config");
+                            : "select another file with -config");
 }
 
 static int read_file(struct rf_sources *sources, const char *path, bool may_be_missing,
@@ -168,9 +151,10 @@ static int read_file(struct rf_sources *sources, const char *path, bool may_be_m
 
 /* ---- the environment ---- */
 
-static const char *variable_of(const char *option_name, char name[NAME_SIZE])
+static const char *variable_of(const struct rf_option *option, char name[RF_OPTION_NAME_SIZE])
 {
-    (void)snprintf(name, NAME_SIZE, PREFIX "%s", option_name);
+    (void)snprintf(name, RF_OPTION_NAME_SIZE, PREFIX "%s",
+                   option->parent != NULL ? option->parent : option->name);
     for (char *at = name; *at != '\0'; at++) {
         *at = (char)(*at == '-' ? '_' : toupper((unsigned char)*at));
     }
@@ -187,42 +171,42 @@ static const char *get_variable(const char *name)
 static int read_variable(struct rf_sources *sources, size_t index, struct rf_error *err)
 {
     const struct rf_option *option = &sources->options->table[index];
-    char name[NAME_SIZE];
-    const char *value = get_variable(variable_of(option->name, name));
-    if (value == NULL || (option->scope & RF_SOURCES_NO_VARIABLE) != 0) {
+    char name[RF_OPTION_NAME_SIZE];
+    const char *value = get_variable(variable_of(option, name));
+    if (value == NULL || option->parent != NULL || (option->scope & RF_SOURCES_NO_VARIABLE) != 0) {
         return 0;
     }
-    sources->variables[index] = value;
-    int code = rf_options_set(option, value, err);
+    int code = rf_options_assign(sources->options, option, value, &sources->variables, err);
     return code < 0 ? rf_error_prefix(err, code, "%s", name) : 0;
 }
 
-/* The option that `entry` of the environment misses narrowly, or NULL. */
-static const char *option_meant(const struct rf_options *options, const char *entry)
+/* The option of which the environment entry looks like a misspelling, or NULL. */
+static const struct rf_option *misspelled_option(const struct rf_options *options,
+                                                 const char *entry)
 {
     if (strncmp(entry, PREFIX, strlen(PREFIX)) != 0) {
         return NULL;
     }
-    char whole[NAME_SIZE];
-    (void)snprintf(whole, sizeof(whole), "%.*s", (int)strcspn(entry, "="), entry);
-    if (strstr(whole, "_PORT") != NULL || strstr(whole, "_SERVICE_") != NULL) {
+    char variable[RF_OPTION_NAME_SIZE];
+    (void)snprintf(variable, sizeof(variable), "%.*s", (int)strcspn(entry, "="), entry);
+    if (strstr(variable, "_PORT") != NULL || strstr(variable, "_SERVICE_") != NULL) {
         return NULL; /* Kubernetes sets these for each service whose name begins with regfast */
     }
-    char *name = whole + strlen(PREFIX);
+    char *name = variable + strlen(PREFIX);
     for (char *at = name; *at != '\0'; at++) {
         *at = (char)(*at == '_' ? '-' : tolower((unsigned char)*at));
     }
-    return find(options, name) == NULL ? closest(options, name) : NULL;
+    return find(options, name) == NULL ? rf_options_suggest(options, name) : NULL;
 }
 
 bool rf_sources_find_typo(const struct rf_sources *sources, struct rf_error *hint)
 {
     for (char **entry = environ; *entry != NULL; entry++) {
-        const char *meant = option_meant(sources->options, *entry);
-        if (meant != NULL) {
-            char name[NAME_SIZE];
+        const struct rf_option *option = misspelled_option(sources->options, *entry);
+        if (option != NULL) {
+            char name[RF_OPTION_NAME_SIZE];
             (void)rf_error_set(hint, -EINVAL, "the variable %.*s is ignored, perhaps %s",
-                               (int)strcspn(*entry, "="), *entry, variable_of(meant, name));
+                               (int)strcspn(*entry, "="), *entry, variable_of(option, name));
             return true;
         }
     }
@@ -242,8 +226,11 @@ int rf_sources_read(struct rf_sources *sources, const char *path, struct rf_erro
     }
     for (size_t i = 0; code == 0 && i < sources->options->count; i++) {
         code = read_variable(sources, i, err);
-        if (code == 0 && sources->arguments[i] != NULL) {
-            code = rf_options_set(&sources->options->table[i], sources->arguments[i], err);
+    }
+    for (size_t i = 0; code == 0 && i < sources->options->count; i++) {
+        const char *argument = rf_options_given_text(&sources->arguments, i);
+        if (argument != NULL) {
+            code = rf_options_set(&sources->options->table[i], argument, err);
         }
     }
     return code;
@@ -251,17 +238,18 @@ int rf_sources_read(struct rf_sources *sources, const char *path, struct rf_erro
 
 void rf_sources_fini(struct rf_sources *sources)
 {
-    for (size_t i = 0; i < RF_OPTIONS_MAX; i++) {
-        free(sources->settings[i]);
-        sources->settings[i] = NULL;
-    }
+    rf_options_given_fini(&sources->arguments);
+    rf_options_given_fini(&sources->variables);
+    rf_options_given_fini(&sources->settings);
 }
 
 const char *rf_sources_value(const struct rf_sources *sources, size_t index)
 {
     const struct rf_option *option = &sources->options->table[index];
-    const char *const values[] = {sources->arguments[index], sources->variables[index],
-                                  sources->settings[index], option->default_value};
+    const char *const values[] = {rf_options_given_text(&sources->arguments, index),
+                                  rf_options_given_text(&sources->variables, index),
+                                  rf_options_given_text(&sources->settings, index),
+                                  option->default_value};
     for (size_t i = 0; i < sizeof(values) / sizeof(values[0]); i++) {
         if (values[i] != NULL) {
             return values[i];
@@ -270,27 +258,31 @@ const char *rf_sources_value(const struct rf_sources *sources, size_t index)
     return option->type == RF_OPTION_FLAG ? "false" : "";
 }
 
-/* The variable or line whose value counts. NULL: the command line or the default counts. */
-static const char *place_of(const struct rf_sources *sources, size_t index, char place[PLACE_SIZE])
+/* The variable or line that gives the effective value; NULL for the command line and defaults. */
+static const char *origin_of(const struct rf_sources *sources, size_t index,
+                             char origin[ORIGIN_SIZE])
 {
-    if (sources->arguments[index] != NULL) {
+    if (rf_options_given_text(&sources->arguments, index) != NULL) {
         return NULL;
     }
-    if (sources->variables[index] != NULL) {
-        return variable_of(sources->options->table[index].name, place);
+    if (rf_options_given_text(&sources->variables, index) != NULL) {
+        return variable_of(&sources->options->table[index], origin);
     }
-    if (sources->settings[index] == NULL) {
+    if (rf_options_given_text(&sources->settings, index) == NULL) {
         return NULL;
     }
-    (void)snprintf(place, PLACE_SIZE, "%s:%d", sources->path, sources->lines[index]);
-    return place;
+    (void)snprintf(origin, ORIGIN_SIZE, "%s:%d", sources->path,
+                   sources->settings.values[index].line);
+    return origin;
 }
 
-static bool names_option(const char *text, const char *name)
+/* Whether `text` contains "-name" as a word, or "name" for a nested option. */
+static bool mentions(const char *text, const struct rf_option *option)
 {
-    for (const char *at = text; (at = strchr(at, '-')) != NULL; at++) {
-        if ((at == text || at[-1] == ' ') && strspn(at + 1, NAME_CHARACTERS) == strlen(name) &&
-            strncmp(at + 1, name, strlen(name)) == 0) {
+    char word[RF_OPTION_NAME_SIZE];
+    (void)snprintf(word, sizeof(word), "%s%s", option->parent != NULL ? "" : "-", option->name);
+    for (const char *at = text; (at = strstr(at, word)) != NULL; at++) {
+        if ((at == text || at[-1] == ' ') && strspn(at, NAME_CHARACTERS) == strlen(word)) {
             return true;
         }
     }
@@ -300,10 +292,10 @@ static bool names_option(const char *text, const char *name)
 int rf_sources_locate(const struct rf_sources *sources, int code, struct rf_error *err)
 {
     for (size_t i = 0; err != NULL && i < sources->options->count; i++) {
-        char place[PLACE_SIZE];
-        if (names_option(err->text, sources->options->table[i].name) &&
-            place_of(sources, i, place) != NULL) {
-            (void)rf_error_prefix(err, code, "%s", place);
+        char origin[ORIGIN_SIZE];
+        if (mentions(err->text, &sources->options->table[i]) &&
+            origin_of(sources, i, origin) != NULL) {
+            (void)rf_error_prefix(err, code, "%s", origin);
         }
     }
     return code;
@@ -317,13 +309,16 @@ void rf_sources_print(const struct rf_sources *sources, size_t index, const char
     if (value[0] == '\0' && effective != NULL) {
         value = effective;
     }
-    char place[PLACE_SIZE];
-    const char *source = place_of(sources, index, place);
+    char origin[ORIGIN_SIZE];
+    const char *source = origin_of(sources, index, origin);
     if (source == NULL) {
-        source = sources->arguments[index] != NULL ? "command line" : "default";
+        source =
+            rf_options_given_text(&sources->arguments, index) != NULL ? "command line" : "default";
     }
-    int used = fprintf(stream, "%s%s = %s", value[0] == '\0' ? "#" : "", option->name,
-                       option->is_secret && value[0] != '\0' ? "(secret)" : value);
+    const int used = option->parent != NULL
+                         ? fprintf(stream, "%s = %s=%s", option->parent, option->name, value)
+                         : fprintf(stream, "%s%s = %s", value[0] == '\0' ? "#" : "", option->name,
+                                   option->is_secret && value[0] != '\0' ? "(secret)" : value);
     (void)fprintf(stream, "%*s # %s\n", used < SOURCE_COLUMN ? SOURCE_COLUMN - used : 0, "",
                   source);
 }

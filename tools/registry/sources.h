@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * sources.h - where the values of options come from: a file, the environment, the command line.
+ * sources.h - option values from the configuration file, the environment and the command line.
  *
- * Each of the three overrides the one before. All use the same table of options: -log-level is
- * "log-level = ..." in the file, and REGFAST_LOG_LEVEL in the environment.
+ * Each source overrides the one before it, option by option. All use the same table: -log-level is
+ * "log-level = ..." in the file and REGFAST_LOG_LEVEL in the environment.
  */
 #ifndef RF_TOOLS_REGISTRY_SOURCES_H
 #define RF_TOOLS_REGISTRY_SOURCES_H
@@ -12,49 +12,45 @@
 
 #define RF_SOURCES_PATH_DEFAULT "/etc/regfast/registry.conf"
 
-/* Bits in the scope of an option. */
+/* Flags in rf_option.scope. */
 enum {
     RF_SOURCES_NO_FILE = 1 << 28,
     RF_SOURCES_NO_VARIABLE = 1 << 29,
     RF_SOURCES_COMMAND_ONLY = RF_SOURCES_NO_FILE | RF_SOURCES_NO_VARIABLE,
 };
 
-/* The arrays have an entry for each option; NULL: that source does not set it. */
 struct rf_sources {
     const struct rf_options *options;
-    const char *arguments[RF_OPTIONS_MAX]; /* as rf_options_parse_texts gives them */
-    const char *variables[RF_OPTIONS_MAX];
-    char *settings[RF_OPTIONS_MAX]; /* of the file; owned */
-    int lines[RF_OPTIONS_MAX];
-    const char *path; /* of the file; NULL: there is none */
+    struct rf_options_given arguments;
+    struct rf_options_given variables;
+    struct rf_options_given settings; /* from the file */
+    const char *path;                 /* of the file; NULL if none was read */
 };
 
 /*
- * Reads the file and the environment, and sets the options. The caller has zeroed `sources`, and
- * has set `options` and `arguments`. `path` NULL: the file that REGFAST_CONFIG names, otherwise the
- * default one, which may be missing. "none" is no file. A value is checked even if another source
- * overrides it.
+ * Reads the file and the environment, and sets the options. The caller zeroes `sources`, then sets
+ * `options` and `arguments`. If `path` is NULL, the file is REGFAST_CONFIG or else the default one,
+ * which may be missing. The path "none" disables the file. Overridden values are validated too.
  *
- * Ownership: the options borrow from `sources`. End it with rf_sources_fini, also after an error.
- * Errors:    -EINVAL, the text names the line or the variable; -errno of the file; -ENOMEM.
+ * Ownership: the option values point into `sources`. Call rf_sources_fini, also after an error.
+ * Errors:    -EINVAL, naming the line or variable; -errno from reading the file; -ENOMEM.
  */
 RF_NODISCARD int rf_sources_read(struct rf_sources *sources, const char *path,
                                  struct rf_error *err);
 void rf_sources_fini(struct rf_sources *sources);
 
-/* The value that counts for an option, or its default, or "". */
+/* The effective value of table[index]: from a source, else the default, else "". */
 const char *rf_sources_value(const struct rf_sources *sources, size_t index);
 
-/* For each option that `err` names as "-name", puts its line or variable in front. Returns `code`.
- */
+/* Prefixes `err` with the line or variable of each option that it mentions. Returns `code`. */
 int rf_sources_locate(const struct rf_sources *sources, int code, struct rf_error *err);
 
-/* Prints "name = value  # source". `effective` stands for a value that is ""; it may be NULL. */
+/* Prints "name = value  # source". `effective`, unless NULL, replaces an empty value. */
 void rf_sources_print(const struct rf_sources *sources, size_t index, const char *effective,
                       FILE *stream);
 
-/* Whether a variable looks like a mistyped option; `hint` names the first one then. Unknown
- * variables are no error: clients and Kubernetes use the prefix, too. */
+/* Returns true and fills `hint` if a variable looks like a mistyped option. Unknown variables are
+ * not an error, because clients and Kubernetes use the same prefix. */
 bool rf_sources_find_typo(const struct rf_sources *sources, struct rf_error *hint);
 
 #endif

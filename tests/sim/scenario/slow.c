@@ -51,7 +51,7 @@ static void be_plain(struct rf_swim_config *config)
 {
     config->awareness_max = 1;
     config->suspicion_max_timeout_mult = 1;
-    config->late_bound_ns = 0;
+    config->pause_threshold_ns = 0;
 }
 
 struct cell {

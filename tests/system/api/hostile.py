@@ -28,14 +28,14 @@ def start_registry(cluster, *options, **process_options):
     """With one worker, and with OWNER in the group "web"."""
     # The address sanitizer would keep 256 MiB of freed memory.
     env = {"ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":quarantine_size_mb=2"}
-    registry = cluster.registry("-workers", "1", "-leave-propagate-ms", "1", *options, env=env, **process_options)
+    registry = cluster.registry("-workers", "1", "-gossip-option", "leave-propagate=1ms", *options, env=env, **process_options)
     registry.service("web", "web-1", "10.0.0.1:80")
     return registry
 
 
 class Hostile:
     """The tests of a subclass share a registry with these `options`."""
-    options = ("-stall-timeout-ms", "300000")
+    options = ("-stall-timeout", "300s")
 
     @pytest.fixture(scope="class")
     def shared(self, build, engine, tmp_path_factory):

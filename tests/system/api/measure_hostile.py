@@ -120,7 +120,7 @@ def test_latency(cluster, kind):
     cpus = sorted(os.sched_getaffinity(0))
     cluster.defer(os.sched_setaffinity, 0, cpus)
     os.sched_setaffinity(0, cpus[:1])
-    registry = cluster.registry("-workers", "1", "-stall-timeout-ms", "60000")
+    registry = cluster.registry("-workers", "1", "-stall-timeout", "60s")
     os.sched_setaffinity(0, cpus[-1:])
     registry.service("web", "web-1", "10.0.0.1:80")
     client = raw.Http1(registry.port)

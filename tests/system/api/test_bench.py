@@ -12,7 +12,7 @@ pytestmark = pytest.mark.full
 
 def compare(cluster, *options, **environment):
     need("go", "nginx")
-    return cluster.regfast("bench", "compare", "-rounds", "1", "-warmup", "0", "-duration", "0.5", "-grid", "2x8",
+    return cluster.regfast("bench", "compare", "-rounds", "1", "-warmup", "0", "-duration", "0.5s", "-grid", "2x8",
                            "-members", "5", "-cpu", "none", "-server-cpu", "none", "-json", *options, code=None, timeout=600,
                            env={"GOCACHE": cluster.build.dir / "go-cache", **environment})  # shared with the Go client
 
@@ -56,7 +56,7 @@ def test_a_peer_that_does_not_compile_is_an_error(cluster):
 
 
 def test_connections_that_the_server_closes_give_no_figure(cluster):
-    run = compare(cluster, "-protocols", "http", "-idle", "20", "-registry-args", "-idle-timeout-ms 100")
+    run = compare(cluster, "-protocols", "http", "-idle", "20", "-registry-args", "-idle-timeout 100ms")
     assert run.returncode == 1
     assert re.search("registry-http: .*idle connection", run.stderr)
 

@@ -26,7 +26,8 @@ class TestReading:
     def values(self, text, *options, **variables):
         done = self.registry(text, "--print-config", *options, **variables)
         assert (done.returncode, done.stderr) == (0, "")
-        return {name: (value, source) for name, value, source in re.findall(r"([\w-]+) = (.*?) *# (.*)", done.stdout)}
+        text = re.sub(r"gossip-option = ([\w-]+)=", r"\1 = ", done.stdout)
+        return {name: (value, source) for name, value, source in re.findall(r"([\w-]+) = (.*?) *# (.*)", text)}
 
     def refusal(self, text, *options, **variables):
         done = self.registry(text, "--check-config", *options, **variables)
@@ -43,7 +44,18 @@ class TestReading:
         # These follow from the values that really count.
         assert re.search("-1$", values["id"][0])
         assert values["admin"] == ("variable/admin.sock", "default")
-        assert values["probe-timeout-ms"] == ("200", "default")
+        assert values["probe-timeout"] == ("200ms", "default")
+
+    def test_gossip_options_are_overridden_one_by_one(self):
+        values = self.values("gossip-option = gossip-nodes=1, tcp-timeout=1s\ngossip-option = reap-interval=1s\n",
+                             "-gossip-option", "gossip-nodes=3", REGFAST_GOSSIP_OPTION="gossip-nodes=2,tcp-timeout=2s")
+        assert values["gossip-nodes"] == ("3", "command line")
+        assert values["tcp-timeout"] == ("2s", "REGFAST_GOSSIP_OPTION")
+        assert values["reap-interval"] == ("1s", "r.conf:2")
+        assert "already set in line 1" in self.refusal("gossip-option = gossip-nodes=1\n" * 2)
+
+    def test_a_list_grows_within_one_source_and_is_replaced_by_the_next(self):
+        assert self.values("registries = a", "-registries", "b", "-s", "c")["registries"] == ("b,c", "command line")
 
     def test_comments_indentation_and_lists(self):
         values = self.values(f"\ufeffid = a#b # why\r\n# {'long ' * 99}\n\n  registries = a, b\n\tregistries = [::1]:7")
@@ -56,8 +68,10 @@ class TestReading:
             "workers = many": "allowed 0..256",
             "addr = 9800": "a port needs a colon",
             "addr = :7370": "need a port each",
-            "probe-timeout-ms = 5000": "probe-interval-ms",
-            "busy-poll = yes": "allowed are adaptive",
+            "gossip-option = probe-timeout=5s": "probe-interval=1s",
+            "probe-timeout = 5s": "perhaps gossip-option = probe-timeout=VALUE",
+            "idle-timeout = 500": "needs a unit",
+            "busy-poll = yes": "expected adaptive",
             "id = b": "already set in line 1",
             'label = "a"': "without quotes",
             "insecure-gossip": "NAME = true",
@@ -104,11 +118,11 @@ def test_a_reload_applies_all_or_nothing(cluster):
         return int(re.search(rf"(?m)^{name}\s+(\d+)", registry.regfast("info").stdout)[1])
 
     def installed_keys():
-        return cluster.regfast("-admin", cluster.dir / "admin.sock", "keys", "list").stdout
+        return cluster.regfast("-admin", cluster.dir / "admin.sock", "keyring", "list").stdout
 
-    write("connections = 9\nbusy-poll = 0", f'["{KEY}"]')
+    write("max-connections = 9\nbusy-poll = 0", f'["{KEY}"]')
     registry = cluster.registry("-config", file, "-data-dir", cluster.dir, "-workers", "1")
-    change, keys = "connections = 3\nbusy-poll = 20000\nlog-level = debug\n", f'["{OTHER_KEY}"]'
+    change, keys = "max-connections = 3\nbusy-poll = 20ms\nlog-level = debug\n", f'["{OTHER_KEY}"]'
     reload(change + "io = fast", keys, "r.conf:5: -io 'fast'")
     reload(change + "label = new", keys, "r.conf:5: option -label has changed: restart")
     reload(change, "[]", "no key in it")

@@ -53,7 +53,7 @@ class Group:
         return [owner for line in lines for owner in line["owners"]]
 
     def owners_by_binary_protocol(self):
-        table = self.registry.regfast("-timeout", "30000", "match", "web", *KEYS).stdout
+        table = self.registry.regfast("-timeout", "30s", "match", "web", *KEYS).stdout
         rows = [line.split("\t") for line in table.splitlines()]
         return [{"id": name, "group": "web", "addr": addr} for _, name, addr in rows]
 

@@ -276,8 +276,8 @@ class TestLife:
                 return change
 
     def test_watch_from_before_a_group_exists_until_the_registry_stops(self, clients, cluster):
-        own = cluster.registry("-idle-timeout-ms", "1000", "-tombstone-timeout-ms", "500",
-                               "-reap-interval-ms", "100")
+        own = cluster.registry("-idle-timeout", "1s", "-gossip-option", "tombstone-timeout=500ms",
+                               "-gossip-option", "reap-interval=100ms")
         channels = clients.all_channels(cluster, own.addr)
         until(lambda: own.states("registry-group"), "the registry lists itself")
         healths = [channel.start(HEALTH + "Watch", {}) for channel in channels]
@@ -317,7 +317,7 @@ class TestLife:
         port = cluster.reserve_port()
 
         def start():
-            own = cluster.registry(*NO_PROBES, "-idle-timeout-ms", "1000", "-addr", f"127.0.0.1:{port}")
+            own = cluster.registry(*NO_PROBES, "-idle-timeout", "1s", "-addr", f"127.0.0.1:{port}")
             announce(own, ONE)
             return own
 
@@ -372,8 +372,8 @@ class TestLife:
             assert channel.ask("/R/Match", {"group": "nope"}) == Status("UNKNOWN", "group not found")
 
     def test_a_registry_that_is_cut_off_marks_its_answers(self, clients, cluster):
-        own = cluster.registry("-probe-interval-ms", "200", "-probe-timeout-ms", "100",
-                               "-tcp-timeout-ms", "1000", "-leave-propagate-ms", "1")
+        own = cluster.registry("-gossip-option", "probe-interval=200ms", "-gossip-option", "probe-timeout=100ms",
+                               "-gossip-option", "tcp-timeout=1s", "-gossip-option", "leave-propagate=1ms")
         with contextlib.ExitStack() as pauses:
             for service in [own.service(*member) for member in ONE + WEB[:2]]:
                 pauses.enter_context(service.paused())

@@ -15,7 +15,7 @@ CURL = ["curl", "-qsSgN", "--noproxy", "*"]
 VERSIONS = ["--http1.1", "--http2-prior-knowledge"]
 KEY = base64.b64encode(bytes(range(32))).decode()
 OWN_HOST = "127.0.14.1"  # no other test uses it, so a free port stays free
-WRITE = ["-http-write", "-workers", "1", "-leave-propagate-ms", "1"]
+WRITE = ["-http-write", "-workers", "1", "-gossip-option", "leave-propagate=1ms"]
 
 
 def curl(registry, method, name, *arguments, group="web"):

@@ -152,7 +152,7 @@ class TestFloods(Hostile):
 
 
 class TestSlow(Hostile):
-    options = ("-stall-timeout-ms", "200")
+    options = ("-stall-timeout", "200ms")
 
     @cases("first, more", inputs.HTTP1_SLOW)
     def test_http1(self, first, more):

@@ -129,7 +129,7 @@ class TestPatient(Hostile):
 
 class TestImpatient(Hostile):
     """The registry resets a stream whose client does not finish its request."""
-    options = ("-stall-timeout-ms", "1000")
+    options = ("-stall-timeout", "1s")
 
     def test_streams_that_stay_open_after_their_trailers_are_released(self):
         client = self.http2(b"".join(headers(grpc_block(), stream, 0) for stream in streams(STREAMS_MAX)))
@@ -151,7 +151,7 @@ class TestImpatient(Hostile):
 @pytest.mark.both_engines
 @pytest.mark.parametrize("stall_ms", [1000, 300000])
 def test_a_registry_stops_although_a_zero_window_holds_back_trailers(cluster, stall_ms):
-    registry = start_registry(cluster, "-stall-timeout-ms", stall_ms)
+    registry = start_registry(cluster, "-stall-timeout", f"{stall_ms}ms")
     client = start_watch(raw.Http2(registry.port).settle())
     cluster.defer(client.close)
     client.send(NO_WINDOW)

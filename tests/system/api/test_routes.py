@@ -122,10 +122,10 @@ def curl(registry, target, *arguments):
 
 @pytest.fixture(scope="module")
 def registry(module_cluster):
-    registry = module_cluster.registry("-leave-propagate-ms", "1")
+    registry = module_cluster.registry("-gossip-option", "leave-propagate=1ms")
     for i in (1, 2):
         registry.service("web", f"web-{i}", f"10.0.0.{i}:80")
-    registry.service("idle", "idle-1", "10.0.0.9:80", "-drain", "600000").popen.terminate()
+    registry.service("idle", "idle-1", "10.0.0.9:80", "-drain", "600s").popen.terminate()
     registry.await_state("idle", "idle-1", "draining")
     return registry
 
@@ -181,7 +181,7 @@ def start_curl(cluster, target, *arguments):
 
 
 def test_polls_and_streams_outlast_time_limits_hear_of_a_member_and_end_with_the_registry(cluster):
-    registry = cluster.registry("-idle-timeout-ms", "1000", "-stall-timeout-ms", "1000")
+    registry = cluster.registry("-idle-timeout", "1s", "-stall-timeout", "1s")
     absent = registry.get("/v1/groups")["version"][:17] + "0"
     polls = start_curl(cluster, f"{registry.addr}/v1/match/web/k?since={absent}&wait=5m")
     streams = start_curl(cluster, f"{registry.addr}/v1/groups/web", "-H", "Accept: text/event-stream")
@@ -215,7 +215,7 @@ def test_the_default_checks_of_haproxy_pass_and_are_no_errors(cluster):
 
 
 def test_a_registry_that_leaves_is_not_ready_and_still_answers(cluster):
-    registry = cluster.registry("-leave-propagate-ms", "10000")
+    registry = cluster.registry("-gossip-option", "leave-propagate=10s")
     registry.service("web", "web-1", "10.0.0.1:80")
     registry.popen.terminate()
     until(lambda: curl(registry, "/readyz") == error(503, "unavailable", "this registry is leaving"), "not ready")

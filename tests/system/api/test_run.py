@@ -10,10 +10,10 @@ import time
 from pathlib import Path
 
 import pytest
-from harness import Process, until
+from harness import Process, override, until
 
-INTERVAL_MS = os.environ.get("CHECK_INTERVAL_MS", "500")
-FOR_EVER = "3600000"
+INTERVAL = os.environ.get("CHECK_INTERVAL", "500ms")
+FOR_EVER = "1h"
 KEYS = [f"key-{i}" for i in range(100)]
 
 
@@ -59,9 +59,9 @@ class TestServices:
         return [sys.executable, "-S", Path(__file__).with_name("service.py"), str(self.port), *habits]
 
     def start(self, program, *options, before=()):
-        return self.regfast("run", "-group", "web", "-id", "it", "-port", str(self.port),
-                            "-bind", "127.0.0.1:0", "-registries", self.registry.addr, "-check-interval", INTERVAL_MS,
-                            "-drain", "0", "-grace", FOR_EVER, *options, "--", *program, before=before)
+        defaults = ("-group", "web", "-id", "it", "-port", self.port, "-bind", "127.0.0.1:0", "-registries", self.registry.addr,
+                    "-check-interval", INTERVAL, "-drain", "0", "-grace", FOR_EVER)
+        return self.regfast("run", *override(defaults, options), "--", *program, before=before)
 
     def joined(self, program, *options, **more):
         run = self.start(program, *options, **more)
@@ -131,7 +131,7 @@ class TestServices:
 
     def test_workers_that_still_answer_end_with_their_crashed_parent(self):
         self.other()
-        run = self.joined(self.service("forks"), "-grace", "300")
+        run = self.joined(self.service("forks"), "-grace", "300ms")
         self.loses_keys(run.pids(3)[0], signal.SIGKILL, "draining", "left")
         assert run.wait() == 137
         assert "killing what the program has left behind" in run.output()
@@ -200,7 +200,7 @@ class TestServices:
             self.start([program], before=("env", "-C", folder, "PATH=/usr/bin")).says(text)
 
     def test_a_path_as_check_is_a_command_that_is_not_found(self):
-        for interval in ("200", "1000", "5000"):  # on a busy machine the shell may be too slow
+        for interval in ("200ms", "1s", "5s"):  # on a busy machine the shell may be too slow
             run = self.regfast("register", "-group", "web", "-id", interval, "-addr", "10.0.0.2:80",
                                "-bind", "127.0.0.1:0", "-registries", self.registry.addr, "-check", "/health", "-check-interval", interval)
             run.says("unhealthy after 3 failed checks")
@@ -244,9 +244,9 @@ class TestServices:
     def test_if_all_are_unhealthy_all_keep_their_keys_also_at_a_new_registry(self):
         script = self.cluster.dir / "check"
         script.write_text("true")
-        other = self.other("-check", f". {script}", "-check-interval", "1000")  # a shell starts slowly under load
+        other = self.other("-check", f". {script}", "-check-interval", "1s")  # a shell starts slowly under load
         self.regfast("register", "-group", "web", "-id", "it", "-addr", f"localhost:{self.port}",
-                     "-bind", "127.0.0.1:0", "-registries", self.registry.addr, "-check", "tcp", "-check-interval", INTERVAL_MS)
+                     "-bind", "127.0.0.1:0", "-registries", self.registry.addr, "-check", "tcp", "-check-interval", INTERVAL)
         self.becomes("unhealthy")
         watch = self.regfast("-s", self.registry.addr, "watch", "web")
         watch.says("unhealthy")

@@ -58,7 +58,7 @@ class Manager:
         script = f'JOURNAL_STREAM=$(stat -Lc %d:%i /proc/$$/fd/2) LISTEN_PID=$$ WATCHDOG_PID=$$ exec "$@" {moves}'
         variables = {"NOTIFY_SOCKET": self.path, "LISTEN_FDS": len(store), "LISTEN_FDNAMES": ":".join(store),
                      "WATCHDOG_USEC": 5000000}
-        registry = cluster.registry("-busy-poll", "0", "-leave-propagate-ms", "200", *options, name="registry-1",
+        registry = cluster.registry("-busy-poll", "0", "-gossip-option", "leave-propagate=200ms", *options, name="registry-1",
                                     wrapper=["bash", "-c", script, "-"], pass_fds=list(store.values()), env=variables)
         self.wait_for("READY=1")
         registry.dns_port = int(registry.wait_for(r"dns addr=\S+:(\d+)")[1])

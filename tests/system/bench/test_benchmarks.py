@@ -13,7 +13,7 @@ import pytest
 from harness import need, refuses, run, until
 
 BENCHMARKS = ("load", "ceiling", "compare", "members", "respond", "ring", "local")
-SHORT = ("--warmup", "0.05", "--duration", "0.3", "--cpu", "none")
+SHORT = ("--warmup", "0.05s", "--duration", "0.3s", "--cpu", "none")
 SHORT_OWN_SERVER = (*SHORT, "--server-cpu", "none")
 FIGURES = ("requests_per_second", "p50_us", "p99_us", "p999_us", "max_us")
 
@@ -118,7 +118,7 @@ def test_output_that_cannot_be_written_is_an_error(bench, arguments):
     ("grid", ["load", "--grid", "1x1"]),
     ("quick", ["load", "--quick"]),
     *(("zipf", ["load", "--distribution", value]) for value in ("zipf:x", "pareto", "zipf: 1")),
-    *(("duration", ["load", "--duration", value]) for value in ("0", "1s", " 1", "0x1")),
+    *(("duration", ["load", "--duration", value]) for value in ("0", "1", " 1s", "0x1s")),
     ("cpu", ["load", "--cpu", "1,x"]),
     ("connections", ["load", "--connections", "0"]),
     ("csv", ["load", "--csv", "--json"]),
@@ -204,7 +204,7 @@ def test_answers_of_each_kind_are_checked(bench, cluster, engines):
 def test_the_load_follows_a_group_that_changes(cluster):
     """Answers of the new version are skipped until its ring is built, and are then checked again."""
     registry = start_group(cluster, "a", "b")
-    load = start_load(cluster, registry, 1000, "--duration", "8", "--depth", "4")
+    load = start_load(cluster, registry, 1000, "--duration", "8s", "--depth", "4")
     registry.service("web", "c", "c:80", "-weight", "100")
     assert load.wait() == 0
     assert measured(load.output())[0]["skipped"] > 0
@@ -213,7 +213,7 @@ def test_the_load_follows_a_group_that_changes(cluster):
 @pytest.mark.parametrize("requests, options", [(1000, ""), (1, "--rate 1 --connections 1 --warmup 0")], ids=["busy", "idle"])
 def test_a_lost_connection_is_an_error(cluster, requests, options):
     registry = start_group(cluster, "a")
-    load = start_load(cluster, registry, requests, "--duration", "600", *options.split())
+    load = start_load(cluster, registry, requests, "--duration", "600s", *options.split())
     registry.kill()
     assert load.wait() == 1
     assert "connection lost" in load.log()
@@ -225,7 +225,7 @@ def test_late_answers_count_for_the_latency_only(build, bench, cluster):
     server = cluster.start(build.regfast, "bench", "respond", "--io", "epoll", "--connections", "1")
     proxy = cluster.start(sys.executable, "-c", SLOW_PROXY, address_of(server).split(":")[1], "0.02")
     [result] = results(bench("load", "-s", address_of(proxy), "--protocol", "ceiling", "--io", "epoll", "--connections", "1",
-                             "--depth", "1", "--rate", "100", "--warmup", "0", "--duration", "0.5", "--cpu", "none",
+                             "--depth", "1", "--rate", "100", "--warmup", "0", "--duration", "0.5s", "--cpu", "none",
                              "--json").stdout)
     assert (result["requests"], result["errors"]) == (50, 0)
     assert 0 < result["requests_per_second"] < 60
@@ -236,7 +236,7 @@ def test_late_answers_count_for_the_latency_only(build, bench, cluster):
 def test_an_open_loop_measures_exactly_the_requests_that_are_due(bench):
     """The threads come late to the beginning and the end: one round of theirs takes longer than the measurement."""
     for _ in range(5):
-        [result] = results(bench("ceiling", "--io", "epoll", "--rate", "5000000", "--warmup", "0.002", "--duration", "0.002",
+        [result] = results(bench("ceiling", "--io", "epoll", "--rate", "5000000", "--warmup", "0.002s", "--duration", "0.002s",
                                  "--connections", "500", "--threads", "2", "--cpu", "none", "--server-cpu", "none",
                                  "--json").stdout)
         assert (result["requests"], result["errors"]) == (10_000, 0)
@@ -247,7 +247,7 @@ def test_an_open_loop_measures_exactly_the_requests_that_are_due(bench):
 def test_fake_members(build, bench, cluster, churn_ms):
     registry = cluster.registry()
     cluster.start(build.regfast, "bench", "members", "--gossip", registry.gossip, "--members", "30", "--weight", "50",
-                  "--churn", churn_ms)
+                  "--churn", f"{churn_ms}ms")
     for count in (29, 30) if churn_ms else (30,):
         until(lambda: len(registry.alive("web")) == count, f"{count} are alive")
     assert len(registry.members("web")) == 30
@@ -295,12 +295,12 @@ def test_compare_draws_a_picture(bench, engines, tmp_path):
 @pytest.mark.realtime
 def test_a_picture_that_cannot_be_written_is_an_error(build, bench, tmp_path):
     need("gnuplot")
-    refuses(1, "no-folder", build.regfast, "bench", "ceiling", "--duration", "600", "--plot", tmp_path / "no-folder/plot.svg")
+    refuses(1, "no-folder", build.regfast, "bench", "ceiling", "--duration", "600s", "--plot", tmp_path / "no-folder/plot.svg")
     assert "-plot /dev/full: " in bench("ceiling", "--io", "epoll", *SHORT_OWN_SERVER, "--plot", "/dev/full", code=1).stderr
 
 
 def test_missing_gnuplot_is_reported_before_the_measurement(build, tmp_path):
-    refuses(1, "apt install gnuplot-nox", build.regfast, "bench", "ceiling", "--duration", "600",
+    refuses(1, "apt install gnuplot-nox", build.regfast, "bench", "ceiling", "--duration", "600s",
             "--plot", tmp_path / "plot.svg", env={"PATH": tmp_path})
 
 

@@ -30,7 +30,7 @@ KEYS = [f"user-{number}" for number in range(3000)]
 
 @pytest.fixture
 def registry(cluster):
-    registry = cluster.registry("-addr", cluster.ip, "-leave-propagate-ms", 1)
+    registry = cluster.registry("-addr", cluster.ip, "-gossip-option", "leave-propagate=1ms")
     registry.await_alive(registry.id)
     return registry
 

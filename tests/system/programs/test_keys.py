@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Encrypted clusters: regfast keys, SIGHUP, options, regfast register."""
+"""Encrypted clusters: regfast keyring, SIGHUP, options, regfast register."""
 import json
 import re
 import signal
@@ -38,7 +38,7 @@ def encrypted(cluster, name, initial, *options, **keywords):
 
 
 def keys(registry, *arguments, code=0):
-    result = registry.cluster.regfast("-admin", f"{registry.id}.sock", "keys", *arguments, code=code)
+    result = registry.cluster.regfast("-admin", f"{registry.id}.sock", "keyring", *arguments, code=code)
     assert not any(key in result.stderr for key in (A, B, C))
     assert code != 0 or result.stderr == ""
     return result
@@ -122,18 +122,18 @@ def test_a_failure_on_one_node_is_reported_and_can_be_retried(cluster, pair):
 
 def test_wrong_usage_ends_with_2_and_a_missing_socket_with_4(build, cluster):
     a = encrypted(cluster, "a", [A])
-    command = (build.regfast, "-admin", "a.sock", "keys")
-    for arguments, text in (("", "keys"),
+    command = (build.regfast, "-admin", "a.sock", "keyring")
+    for arguments, text in (("", "keyring"),
                             ("install", "install, use or remove and a KEY"),
                             (f"list {A}", "install, use or remove and a KEY"),
                             (f"burn {A}", "allowed list, install, use, remove"),
                             ("install short", "base64 of 16, 24 or 32 bytes"),
                             ("use Zm9vYmFy", "base64 of 16, 24 or 32 bytes"),
-                            ("list -relay 6", "0..5")):
+                            ("list -relay-factor 6", "0..5")):
         refuses(2, text, *command, *arguments.split())
-    refuses(2, "REGFAST_ADMIN", build.regfast, "keys", "list")
-    refuses(4, "none.sock", build.regfast, "-admin", "none.sock", "keys", "list")
-    cluster.regfast("keys", "list", env={"REGFAST_ADMIN": "a.sock"})
+    refuses(2, "REGFAST_ADMIN", build.regfast, "keyring", "list")
+    refuses(4, "none.sock", build.regfast, "-admin", "none.sock", "keyring", "list")
+    cluster.regfast("keyring", "list", env={"REGFAST_ADMIN": "a.sock"})
     a.kill()
     refuses(4, "no registry serves it", *command, "list")
 
@@ -185,7 +185,7 @@ def test_bad_keys_and_labels_are_refused_at_the_start(cluster):
             (2, "option -encrypt: key of 16 characters that is not base64", "-encrypt", "!not base64 !!!!"),
             (2, "option -encrypt: key of 8 characters, expected base64 of 16, 24 or 32 bytes", "-encrypt", "Zm9vYmFy"),
             (2, "-encrypt", "-encrypt", ""),
-            (2, "only one of them", "-encrypt", A, "-keyring-file", keyring),
+            (2, "exclude each other", "-encrypt", A, "-keyring-file", keyring),
             (1, "label of 256 bytes, allowed 0..255", "-label", "l" * 256)):
         refuses(code, text, *cluster.registry_command(*options))
     for spoil, text in ((lambda: keyring.chmod(0o640), "mode 0640 lets other users read it, expected 0600"),
@@ -233,7 +233,7 @@ def test_key_and_label_admit_a_service_or_keep_it_out(build, cluster):
 
 def test_a_stuck_disk_delays_neither_sighup_nor_the_end(build, cluster):
     a = encrypted(cluster, "a", [A], "-profile", "local", wrapper=cluster.stuck_disk())
-    cluster.start(build.regfast, "-admin", "a.sock", "keys", "install", B)
+    cluster.start(build.regfast, "-admin", "a.sock", "keyring", "install", B)
     until(Path("a.keys.tmp").exists)
     reload(a, "signal=SIGHUP: the keys stay as they are until their file can be read")
     a.stop()

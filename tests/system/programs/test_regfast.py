@@ -75,9 +75,9 @@ def start_pair(cluster, *options_of_b):
 def test_verify_succeeds_if_all_agree(cluster):
     _, b = start_pair(cluster)
     register(b, 1, 10)
-    result = b.regfast("verify", "-wait", 50)
+    result = b.regfast("verify", "-wait", "50s")
     assert (result.stdout.count("agrees\n"), result.stderr) == (2, "")
-    report = ask(b, "verify", "-wait", 50)
+    report = ask(b, "verify", "-wait", "50s")
     assert report["equal"] and (report["agree"], report["differ"], report["unavailable"]) == (2, 0, 0)
     assert [row["id"] for row in report["registries"]] == ["a", "b"] and report["differences"] == []
     assert report["registries"][0]["digest"] == report["registries"][1]["digest"]
@@ -211,7 +211,7 @@ def test_watch_goes_on_over_restarts_of_registries(cluster):
 
 def test_watch_waits_for_a_registry(cluster):
     addr = f"{cluster.ip}:9800"
-    watcher = watch(cluster, addr, "-timeout", 500)
+    watcher = watch(cluster, addr, "-timeout", "500ms")
     watcher.wait_for(f"regfast: watch 'web': stale: .*{addr}: cannot connect: Connection refused")
     registry = cluster.registry(*LOCAL, "-addr", addr)
     watcher.wait_for(f"regfast: watch 'web': live: {addr}")
@@ -228,8 +228,8 @@ def test_waits_while_the_backlog_of_the_admin_socket_is_full(build, cluster):
         listener.bind(path)
         listener.listen(0)
         first.connect(path)  # Linux queues one more than the backlog
-        refuses(4, "no reply within 300 ms", build.regfast, "-admin", path, "-timeout", 300, "forget", "x")
-        waiting = cluster.start(build.regfast, "-admin", path, "-timeout", 60000, "forget", "x")
+        refuses(4, "no reply within 300 ms", build.regfast, "-admin", path, "-timeout", "300ms", "force-leave", "x")
+        waiting = cluster.start(build.regfast, "-admin", path, "-timeout", "60s", "force-leave", "x")
         time.sleep(0.3)
         listener.accept()[0].close()
         with listener.accept()[0] as client, client.makefile() as requests:

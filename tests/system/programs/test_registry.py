@@ -17,7 +17,7 @@ TOO_LONG = "x" * 120  # for the path of a Unix socket
 
 def options_in(help_text):
     """{name: description}"""
-    return dict(re.findall(r"^  -([a-z-]+)(.*?)(?=^  -|\Z)", help_text, re.MULTILINE | re.DOTALL))
+    return dict(re.findall(r"^  (?:-|(?=[a-z-]+=))([a-z-]+)(.*?)(?=^  \S|\Z)", help_text, re.MULTILINE | re.DOTALL))
 
 
 def test_help_and_version(build):
@@ -35,10 +35,14 @@ def test_the_manual_has_every_option_and_the_defaults_of_gossip(build):
     options = options_in(run(build.registry, "--help-all").stdout)
     assert len(options) > 40
     for name, description in options.items():
-        entry = re.search(rf"(?:^|, )\*-{name}\*(?:.*\n){{1,7}}", manual, re.MULTILINE)
-        assert entry, f"the manual lacks -{name}"
-        if defaults := re.search(r"lan \d+, wan \d+, local \d+", " ".join(description.split())):
+        entry = re.search(rf"(?:^|, )\*-?{name}\*(?:.*\n){{1,7}}", manual, re.MULTILINE)
+        assert entry, f"the manual lacks {name}"
+        if defaults := re.search(r"lan \w+, wan \w+, local \w+", " ".join(description.split())):
             assert f"Default: {defaults[0]}." in " ".join(entry[0].split())
+
+
+def test_the_generated_references_are_up_to_date(build):
+    run(TOP / "tools/generate-reference", "--check", build.dir)
 
 
 def test_every_metric_is_listed(build, cluster):
@@ -81,9 +85,16 @@ def test_fails_if_its_output_cannot_be_written(build, option):
 
 
 @pytest.mark.parametrize("arguments, text", [
-    ("-probe-timeout-ms 1000", "allowed is less than -probe-interval-ms, which is 1000"),
-    ("-reconnect-timeout-ms 1000", "-reconnect-interval-ms"),
-    ("-gossip-interval-ms 9", "10..60000"),
+    ("-gossip-option probe-timeout=1s", "probe-timeout=1s must be less than probe-interval=1s"),
+    ("-gossip-option reconnect-timeout=1s", "reconnect-interval=30s"),
+    ("-gossip-option gossip-interval=9ms", "-gossip-option gossip-interval '9ms': allowed 10ms..1m"),
+    ("-gossip-option gossip-interval=90", "needs a unit, as in 90ms or 90s"),
+    ("-gossip-option gossip-interval", "expected NAME=VALUE"),
+    ("-gossip-option workers=1", "perhaps -workers"),
+    ("-gossip-option gossip-nodes=1 -gossip-option gossip-nodes=2", "-gossip-option gossip-nodes is given twice"),
+    ("-probe-interval 1s", "perhaps -gossip-option probe-interval=VALUE"),
+    ("-pause-threshold 2h", "allowed 0..1h"),
+    ("-id a -id b", "option -id is given twice"),
     ("-profile moon", "moon"),
     ("-bogus", "bogus"),
     ("-bogus", "--help"),
@@ -95,7 +106,7 @@ def test_fails_if_its_output_cannot_be_written(build, option):
     ("serve", "unexpected argument 'serve'; see registry --help"),
     ("bind=:7370", "unexpected argument 'bind=:7370' (did you mean -bind?)"),
     ("–bind :7370", "unexpected argument '–bind' (did you mean -bind?)"),
-    ("-registries 10.0.0.1 10.0.0.2", "have a comma between them"),
+    ("-registries 10.0.0.1 10.0.0.2", "of -registries with commas"),
     ("-bind :9800", "-bind and -addr both have port 9800"),
     ("-addr", "addr"),
 ])
@@ -160,7 +171,7 @@ def test_the_admin_socket_is_private_and_removed_at_the_end(cluster):
     a = cluster.registry("-admin", admin)
     assert admin.stat().st_mode == stat.S_IFSOCK | 0o600
     refuses(1, "another process serves it", *cluster.registry_command("-admin", admin))
-    assert "no member 'nobody'" in cluster.regfast("forget", "nobody", env={"REGFAST_ADMIN": admin}, code=3).stderr
+    assert "no member 'nobody'" in cluster.regfast("force-leave", "nobody", env={"REGFAST_ADMIN": admin}, code=3).stderr
     a.kill()
     assert admin.is_socket()
     cluster.registry("-admin", admin).stop()
@@ -299,8 +310,8 @@ def test_notifies_a_watcher_of_joins_and_failures(build, cluster):
 def test_notifies_a_watcher_of_draining_and_leaving(build, cluster):
     registry = cluster.registry(*LOCAL)
     watcher = cluster.start(build.dir / "tests/watch_group", registry.addr, "web")
-    brief = registry.service("web", "web-1", "10.0.0.1:80", *LOCAL, "-drain", 3000)
-    endless = registry.service("web", "web-2", "10.0.0.2:80", *LOCAL, "-drain", 3600000)
+    brief = registry.service("web", "web-1", "10.0.0.1:80", *LOCAL, "-drain", "3s")
+    endless = registry.service("web", "web-2", "10.0.0.2:80", *LOCAL, "-drain", "1h")
     watcher.wait_for("(?m)^web-1 0$")
     watcher.wait_for("(?m)^web-2 0$")
     brief.send_signal(signal.SIGTERM)
@@ -339,7 +350,7 @@ def test_an_isolated_registry_keeps_its_answers_and_marks_them_stale(cluster):
 
 @pytest.mark.parametrize("count", [1, 3])
 def test_a_killed_service_is_detected_by_its_closed_port(cluster, count):
-    registries = cluster.registries(count, "-suspicion-mult", 1000)  # silence alone would take an hour
+    registries = cluster.registries(count, "-gossip-option", "suspicion-mult=1000")  # silence alone would take an hour
     service = registries[-1].service("web", "web-1", "10.0.0.1:80")
     until(lambda: all(registry.request("GET", "/v1/match/web/key").status == 200 for registry in registries))
     service.kill()

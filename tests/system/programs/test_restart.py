@@ -12,7 +12,7 @@ import pytest
 from harness import refuses, until
 
 # Slow enough for a sanitized build on a busy machine, fast enough to detect a failure soon.
-FAST = ("-profile", "local", "-gossip-interval-ms", 50, "-probe-interval-ms", 500)
+FAST = ("-profile", "local", "-gossip-option", "gossip-interval=50ms", "-gossip-option", "probe-interval=500ms")
 
 
 @pytest.fixture

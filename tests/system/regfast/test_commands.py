@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from harness import TOP, run
 
-COMMANDS = "match owners members groups info ping explain what-if import watch verify run register forget keys".split()
+COMMANDS = "match owners members groups info ping explain what-if import watch verify run register force-leave keyring".split()
 NO_GROUP = "{addr} has no group 'nowhere'; its groups are 'gone' and 'web'"
 NOBODY_ALIVE = "group 'gone' has no living member; regfast members gone shows who was in it"
 
@@ -155,11 +155,15 @@ def test_what_if_at_the_extremes(ask):
     ("-group web", 2, "option -group needs a command; see regfast help"),
     ("match web", 2, "match: 1 argument, expected GROUP KEY...; see regfast match --help"),
     ("ping now", 2, "ping: 1 argument, expected none; see regfast ping --help"),
-    ("-s 127.0.0.1:99999 ping", 2, "port '99999' in -s: allowed 1..65535"),
+    ("-s 127.0.0.1:99999 ping", 2, "port '99999' in -registries: allowed 1..65535"),
     ("ping --nope", 2, "unknown option '--nope'"),
-    ("ping -s", 2, "option -s needs a value: HOST:PORT,..."),
+    ("ping -s", 2, "option -registries needs a value: HOST:PORT,..."),
     ("ping -group web", 2, "option -group is not for 'ping'; see regfast ping --help"),
-    ("register -group web -id a -addr h:1", 2, "register: -registries is missing; see regfast register --help"),
+    ("register -group web -id a", 2, "register: -addr is missing; see regfast register --help"),
+    ("register -group a -group b", 2, "option -group is given twice; remove one of the two"),
+    ("register -group web -weight 1 -weight 2", 2, "option -weight is given twice; remove one of the two"),
+    ("register -drain 30", 2, "-drain '30': a duration needs a unit, as in 30ms or 30s"),
+    ("register -check-interval 5ms", 2, "-check-interval '5ms': allowed 10ms..1h"),
     ("register -group web -id a -addr h:1 -registries x:1 -weight 70000", 2, "-weight '70000': allowed 1..65535"),
     ("register -group web -id a\udcffb -addr h:1 -registries 127.0.0.1:1", 2,
      r"id: node name 'a\xffb': only printable characters are allowed"),
@@ -191,13 +195,13 @@ def test_what_if_at_the_extremes(ask):
     ("-s {addr} what-if web -add web-1", 1, "group 'web': member 'web-1' has keys already; -weight web-1=N changes how many"),
     ("-s {addr} what-if nowhere -add a", 3, NO_GROUP),
 
-    ("forget web-1", 2, "this command needs a registry's admin socket: give -admin PATH, or set REGFAST_ADMIN; "
+    ("force-leave web-1", 2, "this command needs a registry's admin socket: give -admin PATH, or set REGFAST_ADMIN; "
                         "the socket is admin.sock in the registry's -data-dir"),
-    ("-admin /none forget a", 4, "admin socket '/none': no registry serves it (No such file or directory); "
+    ("-admin /none force-leave a", 4, "admin socket '/none': no registry serves it (No such file or directory); "
                                  "it is admin.sock in the registry's -data-dir, or its -admin PATH"),
-    ("-admin /none forget", 2, "forget: 0 arguments, expected NAME; see regfast forget --help"),
-    ("-admin /none forget a b c", 2, "forget: 3 arguments, expected NAME; see regfast forget --help"),
-    ("-admin /none keys -prune list", 2, "option -prune is not for 'keys'; see regfast keys --help"),
+    ("-admin /none force-leave", 2, "force-leave: 0 arguments, expected NAME; see regfast force-leave --help"),
+    ("-admin /none force-leave a b c", 2, "force-leave: 3 arguments, expected NAME; see regfast force-leave --help"),
+    ("-admin /none keyring -prune list", 2, "option -prune is not for 'keyring'; see regfast keyring --help"),
     ("-s {addr} match -admin /none web a", 2, "option -admin is not for 'match'; see regfast match --help"),
 ], ids=lambda value: str(value)[:60])
 def test_an_error_is_one_line(build, addr, command, code, error):
@@ -206,11 +210,29 @@ def test_an_error_is_one_line(build, addr, command, code, error):
 
 
 def test_refuses_an_admin_path_that_is_too_long(build):
-    run(build.regfast, "-admin", "/" + "x" * 120, "forget", "a", code=1)
+    run(build.regfast, "-admin", "/" + "x" * 120, "force-leave", "a", code=1)
 
 
 def test_tries_the_next_registry(say, addr):
     say("-s", f"127.0.0.1:1,{addr}", "match", "web", "k")
+    say("-registries", addr, "-s", "127.0.0.1:1", "match", "web", "k")
+
+
+def test_the_variable_names_the_registries_unless_the_option_does(build, say, addr):
+    assert say("ping", env={"REGFAST_REGISTRIES": f"127.0.0.1:1,{addr}"}).startswith(addr)
+    assert say("complete", "--", "members", "w", env={"REGFAST_REGISTRIES": addr}) == "web\n"
+    say("-s", addr, "ping", env={"REGFAST_REGISTRIES": "9800"})
+    result = run(build.regfast, "ping", env={"REGFAST_REGISTRIES": "9800"}, code=2)
+    assert result.stderr.startswith("regfast: REGFAST_REGISTRIES: -registries '9800': a port needs a colon")
+
+
+def test_a_bare_host_means_the_client_port_also_for_register(build, cluster):
+    registry = cluster.registry("-addr", f"{cluster.ip}:9800")  # gossip is on a random port
+    env = {"REGFAST_REGISTRIES": cluster.ip}
+    cluster.start(build.regfast, "register", "-group", "web", "-id", "a", "-addr", "10.0.0.1:80", "-bind", f"{cluster.ip}:0",
+                  env=env)
+    registry.await_alive("a", group="web")
+    assert cluster.regfast("members", "web", env=env).stdout.startswith("a\t")
 
 
 def test_help_and_version(say):

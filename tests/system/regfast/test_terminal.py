@@ -175,7 +175,8 @@ def test_completion_knows_what_help_says(build, addr):
     assert len(commands) > 10
     assert offered("") == sorted(commands)
     for command in commands:
-        options = re.findall(r"^  -([a-z-]+)", output(command, "--help").partition("Options:")[2], re.M)
+        options = re.findall(r"(?:^  |, )-([a-z-]+)", "\n".join(re.findall(
+            r"^  -[a-z-]+(?:, -[a-z])?", output(command, "--help").partition("Options:")[2], re.M)), re.M)
         assert offered(command, "--") == sorted("--" + name for name in options), command
         assert offered(command, "-") == offered(command, "--"), command
         assert offered(command, "x", "-je") == [], command
@@ -191,6 +192,6 @@ def test_completion_knows_what_help_says(build, addr):
     assert offered("-s", "127.0.0.1:1", "members", "") == []  # nobody is there
     assert offered("nonsense", "") == []
     assert offered("bench", "l") == ["load", "local"]
-    assert offered("keys", "") == ["install", "list", "remove", "use"]
+    assert offered("keyring", "") == ["install", "list", "remove", "use"]
     assert output("complete", "--", "register", "-keyring-file", "") == "\tfiles\n"
     assert offered("-s", addr, "what-if", "web", "-add", "web-1") == ["web-1"]

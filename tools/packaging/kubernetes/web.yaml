@@ -27,7 +27,7 @@ spec:
             # Keys follow the id. Use a StatefulSet if a new pod must get the keys of the pod that it replaces.
             - -id=$(POD_NAME)
             - -addr=$(POD_IP):8081
-            - -registries=regfast-gossip
+            - -registries=regfast-gossip:7370
             - --
             - /service
           env:

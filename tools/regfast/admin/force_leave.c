@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * force_leave.c - regfast forget: a member that failed counts as left, or is forgotten.
+ * force_leave.c - regfast force-leave: a member that failed counts as left, or is forgotten.
  */
 #include <string.h>
 

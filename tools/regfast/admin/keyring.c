@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * keyring.c - regfast keys: the keys of an encrypted cluster, on all of its nodes.
+ * keyring.c - regfast keyring: the keys of an encrypted cluster, on all of its nodes.
  */
 #include <errno.h>
 #include <inttypes.h>

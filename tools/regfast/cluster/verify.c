@@ -353,7 +353,7 @@ static int fail_check(const struct check *check)
 
 int rf_cli_verify(const struct cli_options *options)
 {
-    uint64_t end_ns = rf_clock_ns() + options->wait_s * 1000 * RF_MS;
+    uint64_t end_ns = rf_clock_ns() + options->wait_ms * RF_MS;
     struct check check = {.options = options};
     int status = check_once(&check);
     while (status == CLI_OK && check.differ_count + check.silent_count > 0 &&

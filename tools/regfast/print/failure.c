@@ -12,7 +12,6 @@
 enum {
     GROUPS_NAMED_MAX = 5, /* more do not help */
     NAMES_SIZE = 256,
-    CLIENT_PORT = 9800,
     PLACE_SIZE = RF_HOST_SIZE_MAX + 16, /* HOST:PORT */
 };
 
@@ -84,7 +83,7 @@ static enum cli_listener find_gossip(const char *servers, char ret_place[PLACE_S
     while (listener != CLI_LISTENER_GOSSIP && rf_entries_next(&entries, &entry, &size, NULL) == 1) {
         struct rf_host_port host_port;
         (void)snprintf(ret_place, PLACE_SIZE, "%.*s", (int)size, entry); /* long enough */
-        listener = rf_host_port_parse(ret_place, CLIENT_PORT, &host_port, NULL) < 0
+        listener = rf_host_port_parse(ret_place, CLI_PORT_DEFAULT, &host_port, NULL) < 0
                        ? CLI_LISTENER_UNKNOWN
                        : rf_cli_find_listener(&host_port);
     }
@@ -99,7 +98,7 @@ static int fail_registry(const struct cli_options *options, int code, const char
         return rf_cli_fail(
             REGFAST_EUNAVAILABLE,
             "%s is a gossip address; clients ask port %d, or the port of the registry's -addr",
-            place, CLIENT_PORT);
+            place, CLI_PORT_DEFAULT);
     case CLI_LISTENER_NONE:
         return rf_cli_fail(
             code,

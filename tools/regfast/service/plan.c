@@ -71,9 +71,6 @@ int rf_cli_plan_init(struct cli_plan *plan, const struct cli_options *options, s
     own->arguments[own->arguments_count] = NULL; /* they are a part of main's argv */
     own->check = own->check != NULL ? own->check : "tcp";
     own->drain_ms = own->has_drain ? own->drain_ms : DRAIN_MS;
-    if (own->registration.registries == NULL) {
-        own->registration.registries = CLI_SERVER_DEFAULT;
-    }
     int code;
     if ((code = check_usage(options, err)) < 0 || (code = name_member(plan, err)) < 0) {
         return code;

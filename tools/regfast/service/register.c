@@ -17,8 +17,7 @@ static int check_required(const struct cli_options *options)
         const char *value;
     } required[] = {{"group", options->registration.group},
                     {"id", options->registration.id},
-                    {"addr", options->registration.addr},
-                    {"registries", options->registration.registries}};
+                    {"addr", options->registration.addr}};
     for (size_t i = 0; i < sizeof(required) / sizeof(required[0]); i++) {
         if (required[i].value == NULL) {
             return rf_cli_fail(-EINVAL, "register: -%s is missing; see regfast register --help",

@@ -117,8 +117,8 @@ static void settings_that_do_not_go_together_are_refused(void **state)
     struct rf_serf_config config = {.members_max = 77};
     rf_gossip_set(&settings, RF_SETTING_probe_timeout, 1000);
     assert_int_equal(rf_gossip_settings_apply(&settings, RF_GOSSIP_LAN, &config, &err), -EINVAL);
-    assert_string_equal(err.text, "-probe-timeout-ms 1000: allowed is less than "
-                                  "-probe-interval-ms, which is 1000");
+    assert_string_equal(err.text,
+                        "gossip option probe-timeout=1s must be less than probe-interval=1s");
     assert_int_equal(config.members_max, 77); /* untouched */
     assert_int_equal(config.reap_interval_ns, 0);
     assert_int_equal(rf_gossip_settings_check(&settings, RF_GOSSIP_WAN, &err), 0);
@@ -126,8 +126,9 @@ static void settings_that_do_not_go_together_are_refused(void **state)
     settings = (struct rf_gossip_settings){0};
     rf_gossip_set(&settings, RF_SETTING_reconnect_timeout, 29999);
     assert_int_equal(rf_gossip_settings_check(&settings, RF_GOSSIP_LAN, &err), -EINVAL);
-    assert_string_equal(err.text, "-reconnect-timeout-ms 29999: allowed from "
-                                  "-reconnect-interval-ms on, which is 30000");
+    assert_string_equal(
+        err.text,
+        "gossip option reconnect-timeout=29999ms must be at least reconnect-interval=30s");
 }
 
 static void profiles_are_told_by_name(void **state)

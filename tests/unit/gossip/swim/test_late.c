@@ -105,7 +105,7 @@ static void lateness_below_the_bound_or_without_one_changes_nothing(void **state
     tick_at(deadline_ns + 250 * MS);
     assert_int_equal(node("a")->state, RF_NODE_DEAD);
     assert_int_equal(swim->stats.pauses, 0);
-    swim->config.late_bound_ns = 0;
+    swim->config.pause_threshold_ns = 0;
     hear_alive("a", 2);
     hear_suspect("a", 2, "b");
     deadline_ns = node("a")->suspicion->deadline_ns;

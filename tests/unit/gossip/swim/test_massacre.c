@@ -94,7 +94,7 @@ static void extra_probes_without_any_answer_accuse_nobody(void **state)
     assert_int_equal(node->state, RF_NODE_ALIVE);
 }
 
-/* Where the dead are forgotten at once: -gossip-to-the-dead-ms 1. */
+/* Where the dead are forgotten at once: gossip-to-the-dead=1ms. */
 static void a_node_that_is_forgotten_is_not_probed_any_more(void **state)
 {
     (void)state;

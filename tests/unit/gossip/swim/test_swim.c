@@ -572,7 +572,7 @@ static void the_dead_are_told_of_it_until_they_are_forgotten(void **state)
     hear_dead("a", 1, "b");
     uint64_t dead_ns = now_ns;
     drain_queue();
-    swim->config.late_bound_ns = 0;
+    swim->config.pause_threshold_ns = 0;
     swim->gossip_at_ns = swim->push_pull_at_ns = swim->catch_up_at_ns = UINT64_MAX;
     size_t told_count = 0;
     for (int i = 0; i < 200 && node("a") != NULL; i++) {

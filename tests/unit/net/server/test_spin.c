@@ -78,10 +78,10 @@ static void busy_poll_is_parsed_or_refused_by_name(void **state)
     assert_int_equal(us, RF_BUSY_POLL_ADAPTIVE);
     assert_int_equal(rf_busy_poll_parse("0", &us, &err), 0);
     assert_int_equal(us, 0);
-    assert_int_equal(rf_busy_poll_parse("1000000", &us, &err), 0);
+    assert_int_equal(rf_busy_poll_parse("1s", &us, &err), 0);
     assert_int_equal(us, 1000000);
     const char *const wrong[] = {
-        "", "1000001", "-1", "1x", "x", " 1", "99999999999999999999", "4294967295"};
+        "", "1000001us", "50", "-1", "1x", "x", " 1", "99999999999999999999us", "4294967295us"};
     for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
         assert_true(rf_busy_poll_parse(wrong[i], &us, &err) < 0);
         assert_int_equal(us, 1000000);

@@ -15,7 +15,7 @@ enum { SCOPE_MATCH = 1, SCOPE_REGISTER = 2, ARGUMENTS_MAX = 16 };
 static const char *const engines[] = {"auto", "uring", "epoll", NULL};
 static bool verbose;
 static const char *server, *group, *engine, *registries, *own_address;
-static uint64_t replicas;
+static uint64_t replicas, drain_ms;
 static uint32_t workers, level;
 static bool has_workers;
 static struct rf_option_list removed;
@@ -28,7 +28,8 @@ static const struct rf_option table[] = {
     {"io", "ENGINE", "engine", RF_OPTION_CHOICE, .text = &engine, .choices = engines},
     {"replicas", "N", "weight", RF_OPTION_NUMBER, .number = &replicas, .min = 1, .max = 65535,
      .scope = SCOPE_REGISTER, .default_value = "1000"},
-    {"registries", "LIST", "whom to join", RF_OPTION_HOST_PORTS, .text = &registries},
+    {"registries", "LIST", "whom to join", RF_OPTION_HOST_PORTS, .text = &registries,
+     .short_name = "r"},
     {"bind", "HOST:PORT", "own address", RF_OPTION_BIND, .text = &own_address,
      .port_default = 7370},
     {"remove", "ID", "who goes", RF_OPTION_TEXT_LIST, .list = &removed},
@@ -36,11 +37,12 @@ static const struct rf_option table[] = {
      .is_given = &has_workers, .default_value = "1"},
     {"level", "ENGINE", "engine by its index", RF_OPTION_CHOICE, .number32 = &level,
      .choices = engines, .default_value = "uring"},
+    {"drain", "DURATION", "time", RF_OPTION_DURATION, .number = &drain_ms, .max = 60000},
 };
 static const struct rf_options options = {table, sizeof(table) / sizeof(table[0])};
 static struct rf_error err;
 static char *arguments[ARGUMENTS_MAX];
-static uint64_t given;
+static struct rf_options_given given;
 
 /* Parses the words of `line`. */
 static int parse(const char *line)
@@ -55,6 +57,7 @@ static int parse(const char *line)
     }
     group = engine = registries = NULL;
     removed.count = 0;
+    rf_options_given_fini(&given);
     err = (struct rf_error){0};
     return rf_options_parse(&options, argc, arguments, &given, &err);
 }
@@ -76,7 +79,9 @@ static void options_may_have_one_dash_or_two_and_stand_anywhere(void **state)
     assert_string_equal(server, "h:1");
     assert_string_equal(group, "a");
     assert_true(verbose);
-    assert_int_equal(given, 1 | 2 | 4);
+    for (size_t i = 0; i < options.count; i++) {
+        assert_int_equal(rf_options_given_text(&given, i) != NULL, i < 3);
+    }
     assert_int_equal(parse("--s=h2:2 --group b match -v=false"), 1);
     assert_string_equal(server, "h2:2");
     assert_string_equal(group, "b");
@@ -90,7 +95,7 @@ static void options_end_at_two_dashes_and_one_dash_is_none(void **state)
     assert_string_equal(arguments[1], "-");
     assert_string_equal(arguments[2], "-v");
     assert_string_equal(arguments[3], "--s");
-    assert_int_equal(given, 0);
+    assert_null(given.values);
 }
 
 static void options_not_given_have_their_defaults(void **state)
@@ -102,7 +107,7 @@ static void options_not_given_have_their_defaults(void **state)
     assert_int_equal(replicas, 1000);
     assert_false(verbose);
     assert_null(engine);
-    assert_int_equal(given, 0);
+    assert_null(given.values);
 }
 
 static void options_fill_fields_of_32_bits_and_say_that_they_were_given(void **state)
@@ -119,11 +124,13 @@ static void options_fill_fields_of_32_bits_and_say_that_they_were_given(void **s
     refused("-workers 4294967296", "-workers '4294967296': allowed 0..4294967295");
 }
 
-static void options_given_twice_count_the_last_time(void **state)
+static void options_given_twice_are_refused_unless_they_are_lists(void **state)
 {
     (void)state;
-    assert_int_equal(parse("-replicas 1 -replicas=2"), 0);
-    assert_int_equal(replicas, 2);
+    refused("-replicas 1 -replicas=2", "option -replicas is given twice; remove one of the two");
+    refused("-v --v=false", "option -v is given twice; remove one of the two");
+    assert_int_equal(parse("-registries a:1 -r b:2,c:3"), 0);
+    assert_string_equal(registries, "a:1,b:2,c:3");
 }
 
 static void options_that_make_a_list_may_be_given_again_and_again(void **state)
@@ -151,9 +158,9 @@ static void options_refuse_what_is_no_option_or_lacks_its_value(void **state)
     refused("---s h", "unknown option '---s'");
     refused("-=3", "unknown option '-=3'");
     refused("match -s", "option -s needs a value: HOST:PORT");
-    refused("-v=yes", "-v='yes': allowed are true and false");
+    refused("-v=yes", "-v='yes': expected true or false");
     refused("-group=", "-group '': empty, expected NAME");
-    refused("-group=a\x01", "-group 'a\\x01': has control characters");
+    refused("-group=a\x01", "-group 'a\\x01': contains control characters");
 }
 
 static void options_numbers_are_decimal_and_within_their_range(void **state)
@@ -175,7 +182,7 @@ static void options_choices_are_named_when_none_fits(void **state)
     (void)state;
     assert_int_equal(parse("-io epoll"), 0);
     assert_string_equal(engine, "epoll");
-    refused("-io kqueue", "-io 'kqueue': allowed are auto, uring, epoll");
+    refused("-io kqueue", "-io 'kqueue': expected one of auto, uring, epoll");
 }
 
 static void options_addresses_are_checked_and_left_as_written(void **state)
@@ -194,8 +201,8 @@ static void options_addresses_are_checked_and_left_as_written(void **state)
     refused("-s [::1]:x", "port 'x' in -s: allowed 1..65535");
     refused("-s 9800", "-s '9800': a port needs a colon before it, :9800");
     refused("-bind 7370", "-bind '7370': a port needs a colon before it, :7370");
-    refused("-bind -v", "-bind '-v': this option is no flag, it needs HOST:PORT");
-    refused("-bind true", "-bind 'true': this option is no flag, it needs HOST:PORT");
+    refused("-bind -v", "-bind '-v': this option is not a flag, expected HOST:PORT");
+    refused("-bind true", "-bind 'true': this option is not a flag, expected HOST:PORT");
     refused("-s 10.0.0.1.80", "-s '10.0.0.1.80': expected an IPv4 address as in 10.0.0.1:80");
     refused("-s 10.0..1:80", "-s '10.0..1:80': expected an IPv4 address as in 10.0.0.1:80");
     assert_int_equal(parse("-s 127.1 -bind 10.0.0.1.example"), 0);
@@ -233,8 +240,8 @@ static void options_know_the_commands_they_are_for(void **state)
 {
     (void)state;
     assert_int_equal(parse("-s h:1 -group a"), 0);
-    assert_null(rf_options_out_of_scope(&options, given, SCOPE_REGISTER));
-    assert_string_equal(rf_options_out_of_scope(&options, given, SCOPE_MATCH)->name, "group");
+    assert_null(rf_options_out_of_scope(&options, &given, SCOPE_REGISTER));
+    assert_string_equal(rf_options_out_of_scope(&options, &given, SCOPE_MATCH)->name, "group");
 }
 
 static void options_help_names_values_and_defaults_within_80_columns(void **state)
@@ -253,7 +260,7 @@ static void options_help_names_values_and_defaults_within_80_columns(void **stat
     rf_options_print(&options, SCOPE_MATCH, stream);
     assert_int_equal(fclose(stream), 0);
     assert_non_null(strstr(text, "  -s HOST:PORT\n        A sentence"));
-    assert_non_null(strstr(text, "(default h:1)\n"));
+    assert_non_null(strstr(text, "Default: h:1.\n"));
     assert_non_null(strstr(text, "  -v\n"));
     assert_null(strstr(text, "-group"));
     for (const char *line = text; *line != '\0'; line += strcspn(line, "\n") + 1) {
@@ -262,14 +269,41 @@ static void options_help_names_values_and_defaults_within_80_columns(void **stat
     free(text);
 }
 
+static void durations_need_a_unit_and_are_stored_in_milliseconds(void **state)
+{
+    (void)state;
+    refused("-drain 5", "-drain '5': a duration needs a unit, as in 5ms or 5s");
+    refused("-drain 61s", "-drain '61s': allowed 0..1m");
+    refused("-drain 1500us", "-drain '1500us': must be a multiple of 1ms");
+    assert_int_equal(parse("-drain 1.5s"), 0);
+    assert_int_equal(drain_ms, 1500);
+}
+
+static void a_table_may_have_any_number_of_options(void **state)
+{
+    (void)state;
+    static struct rf_option many[200];
+    for (size_t i = 0; i < 200; i++) {
+        many[i] = (struct rf_option){
+            .name = i == 199 ? "last" : "other", .scope = SCOPE_REGISTER, .flag = &verbose};
+    }
+    char *argv[] = {(char *)"program", (char *)"-last"};
+    const struct rf_options large = {many, 200};
+    rf_options_given_fini(&given);
+    assert_int_equal(rf_options_parse(&large, 2, argv, &given, &err), 0);
+    assert_ptr_equal(rf_options_out_of_scope(&large, &given, SCOPE_MATCH), &many[199]);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_table_may_have_any_number_of_options),
+        cmocka_unit_test(durations_need_a_unit_and_are_stored_in_milliseconds),
         cmocka_unit_test(options_may_have_one_dash_or_two_and_stand_anywhere),
         cmocka_unit_test(options_end_at_two_dashes_and_one_dash_is_none),
         cmocka_unit_test(options_not_given_have_their_defaults),
         cmocka_unit_test(options_fill_fields_of_32_bits_and_say_that_they_were_given),
-        cmocka_unit_test(options_given_twice_count_the_last_time),
+        cmocka_unit_test(options_given_twice_are_refused_unless_they_are_lists),
         cmocka_unit_test(options_that_make_a_list_may_be_given_again_and_again),
         cmocka_unit_test(options_refuse_what_is_no_option_or_lacks_its_value),
         cmocka_unit_test(options_numbers_are_decimal_and_within_their_range),

@@ -95,9 +95,9 @@ static void config_takes_empty_addresses_as_not_given(void **state)
     (void)state;
     struct rf_registry_config config;
     struct rf_error err;
-    assert_int_equal(parse(&config, &err, "-bind=:1", "-bind=", "-registries=", "-advertise", "",
-                           "-bind-advertise=", NULL),
-                     0);
+    assert_int_equal(
+        parse(&config, &err, "-bind=", "-registries=", "-advertise", "", "-bind-advertise=", NULL),
+        0);
     assert_string_equal(config.gossip.bind, ":7370");
     assert_null(config.gossip.advertise);
     assert_null(config.advertise);
@@ -136,9 +136,9 @@ static void config_limits_of_the_server_are_options(void **state)
     (void)state;
     struct rf_registry_config config;
     struct rf_error err;
-    assert_int_equal(parse(&config, &err, "-busy-poll", "50", "-connections", "7", "-buffers-mib",
-                           "16", "-first-bytes-timeout-ms=1", "-stall-timeout-ms=2",
-                           "-idle-timeout-ms=3", NULL),
+    assert_int_equal(parse(&config, &err, "-busy-poll", "50us", "-max-connections", "7",
+                           "-buffers-mib", "16", "-protocol-detect-timeout=1ms",
+                           "-stall-timeout=2ms", "-idle-timeout=3ms", NULL),
                      0);
     assert_int_equal(config.server.busy_poll_us, 50);
     assert_int_equal(config.server.connections_max, 7);
@@ -151,10 +151,10 @@ static void config_limits_of_the_server_are_options(void **state)
     assert_int_equal(parse(&config, &err, "-busy-poll", "often", NULL), -EINVAL);
     assert_non_null(strstr(err.text, "-busy-poll"));
     assert_non_null(strstr(err.text, "often"));
-    assert_int_equal(parse(&config, &err, "-connections", "0", NULL), -EINVAL);
-    assert_int_equal(parse(&config, &err, "-stall-timeout-ms", "0", NULL), -EINVAL);
-    assert_int_equal(parse(&config, &err, "-idle-timeout-ms", "86400001", NULL), -EINVAL);
-    assert_non_null(strstr(err.text, "86400000"));
+    assert_int_equal(parse(&config, &err, "-max-connections", "0", NULL), -EINVAL);
+    assert_int_equal(parse(&config, &err, "-stall-timeout", "0", NULL), -EINVAL);
+    assert_int_equal(parse(&config, &err, "-idle-timeout", "86400001ms", NULL), -EINVAL);
+    assert_non_null(strstr(err.text, "0..24h"));
 }
 
 static void config_errors_name_the_option_and_what_is_allowed(void **state)
@@ -277,24 +277,10 @@ static void advertised_address_is_made_of_advertise_addr_and_the_bound_port(void
     }
 }
 
-static void options_that_are_no_more_are_refused_with_the_reason(void **state)
-{
-    (void)state;
-    static const char *const removed[] = {"-flap-hold", "-protect", "-protect-min"};
-    for (size_t i = 0; i < sizeof(removed) / sizeof(removed[0]); i++) {
-        struct rf_registry_config config;
-        struct rf_error err = {0};
-        assert_int_equal(parse(&config, &err, removed[i], "0", NULL), -EINVAL);
-        assert_non_null(strstr(err.text, removed[i]));
-        assert_non_null(strstr(err.text, "are no more: a member has keys as long as it is alive"));
-    }
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(config_defaults_are_those_of_the_go_registry),
-        cmocka_unit_test(options_that_are_no_more_are_refused_with_the_reason),
         cmocka_unit_test(config_takes_one_or_two_dashes_and_both_forms_of_value),
         cmocka_unit_test(config_takes_empty_addresses_as_not_given),
         cmocka_unit_test(config_takes_any_printable_id),
