@@ -6,7 +6,7 @@
 
 #include "client/regfast.h"
 
-/* The gossip address that a registry names. Returns how many addresses that has. */
+/* Resolves the gossip address that a registry reports. Returns the number of addresses. */
 static int read_gossip(const struct regfast_info_list *info, const struct rf_host_port *registry,
                        struct rf_address *addresses, int addresses_max, struct rf_error *err)
 {
@@ -17,7 +17,7 @@ static int read_gossip(const struct regfast_info_list *info, const struct rf_hos
         }
     }
     if (text == NULL) {
-        return rf_error_set(err, -EAGAIN, "this registry does not tell its gossip address yet");
+        return rf_error_set(err, -EAGAIN, "the registry has no gossip address yet");
     }
     struct rf_host_port gossip;
     int code = rf_host_port_parse(text, 0, &gossip, err);
@@ -28,8 +28,8 @@ static int read_gossip(const struct regfast_info_list *info, const struct rf_hos
     if (!rf_address_is_loopback(&addresses[0]) && !rf_address_is_wildcard(&addresses[0])) {
         return count;
     }
-    /* A registry that knows no address of its machine is there where it has answered. Here its
-     * loopback address would lead to another registry. */
+    /* The registry has no external address to report, and its loopback address would lead to
+     * another process here. Use the host at which it was reached. */
     struct rf_host_port same_host = *registry;
     struct rf_address reached;
     same_host.port = gossip.port;
@@ -58,7 +58,7 @@ int rf_client_find_gossip(const struct rf_host_port *registry, struct rf_address
         code = read_gossip(info, registry, addresses, addresses_max, err);
         regfast_info_list_free(info);
     } else if (code == RF_EUNAVAILABLE || code == RF_EMALFORMED || code == -ETIMEDOUT) {
-        code = rf_error_set(err, RF_ENOTFOUND, "no registry answers clients at %s", text);
+        code = rf_error_set(err, RF_ENOTFOUND, "no registry serves clients at %s", text);
     }
     regfast_close(client);
     return code;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * find_gossip.h - the gossip address of a registry whose address for clients is known.
+ * find_gossip.h - finds a registry's gossip address from its client address.
  */
 #ifndef RF_CLIENT_CALLS_FIND_GOSSIP_H
 #define RF_CLIENT_CALLS_FIND_GOSSIP_H
@@ -9,11 +9,10 @@
 #include "core/value/address.h"
 
 /*
- * Asks what listens at `registry`. Returns how many addresses it has for gossip: this is
- * rf_gossip_config.find_gossip.
- * Errors:  RF_ENOTFOUND no registry answers clients there; others, and the text says why it did not
- *          tell its gossip address.
- * Threads: any. Blocks for the time that a call may take.
+ * Queries `registry` for its gossip address, and returns the number of resolved addresses.
+ * Implements rf_gossip_config.find_gossip.
+ * Errors: RF_ENOTFOUND no registry serves clients there; for other codes see the message.
+ * Threads: any. Blocks for up to the default call timeout.
  */
 RF_NODISCARD int rf_client_find_gossip(const struct rf_host_port *registry,
                                        struct rf_address *addresses, int addresses_max,

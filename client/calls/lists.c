@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * lists.c - the calls of regfast.h whose answers are lists: read page by page, handed out in one
+ * lists.c - the public calls that return lists. A list is read page by page, and returned in one
  * allocation.
  */
 #include <errno.h>
@@ -12,10 +12,10 @@
 #include "core/catalog/catalog.h"
 
 enum {
-    RESTARTS_MAX = 8, /* a group that changes within every few pages would be read for ever */
+    RESTARTS_MAX = 8, /* bounds the retries for a list that keeps changing */
 };
 
-/* Entries of all pages as they came, one after the other: the iterators of wire.h read them. */
+/* The concatenated entries of all pages, in wire format. */
 struct pages {
     uint8_t *data;
     size_t size;
@@ -23,10 +23,10 @@ struct pages {
     uint32_t count;
     uint64_t version;
     uint64_t digest;
-    char placement[RF_NAME_SIZE_MAX + 1]; /* of a list of members */
+    char placement[RF_NAME_SIZE_MAX + 1]; /* member lists only */
 };
 
-/* What pages of members and of groups have in common. */
+/* The fields common to pages of members and of groups. */
 struct page {
     uint64_t version;
     uint64_t digest;
@@ -38,10 +38,10 @@ struct page {
     struct rf_slice placement; /* empty in a page of groups */
 };
 
-/* How to read one kind of list. */
+/* Describes a list type. */
 struct kind {
     int (*decode)(struct rf_slice payload, struct page *ret_page, struct rf_error *err);
-    uint32_t count_max; /* no registry holds more: bounds what a lying one makes us hold */
+    uint32_t count_max; /* the registry's own limit; bounds memory if the peer misbehaves */
 };
 
 static int append(struct pages *pages, const void *data, size_t size)
@@ -68,14 +68,14 @@ struct page_call {
     const struct kind *kind;
     const struct regfast_client *client;
     struct pages *pages;
-    uint64_t serial;             /* of the connection that the pages are from; 0: none yet */
-    bool is_changed;             /* since the page before */
-    bool more;                   /* pages */
-    char last[RF_NAME_SIZE_MAX]; /* name that this page comes after */
+    uint64_t serial;             /* of the connection that the pages came from; 0: none yet */
+    bool is_changed;             /* since the previous page */
+    bool more;                   /* another page follows */
+    char last[RF_NAME_SIZE_MAX]; /* pagination cursor */
     size_t last_size;
 };
 
-/* Keeps a page. */
+/* Appends a page. */
 static int take_page(struct rf_call *call, const uint8_t *payload, size_t size,
                      struct rf_error *err)
 {
@@ -86,7 +86,7 @@ static int take_page(struct rf_call *call, const uint8_t *payload, size_t size,
     if (code < 0) {
         return code;
     }
-    /* Versions of two registries, or of one before and after a restart, say nothing. */
+    /* Versions are comparable only within one connection. */
     page_call->is_changed =
         page_call->serial != 0 &&
         (page_call->serial != page_call->client->serial || page.version != pages->version);
@@ -96,7 +96,7 @@ static int take_page(struct rf_call *call, const uint8_t *payload, size_t size,
     page_call->serial = page_call->client->serial;
     if (page.count > 0 &&
         rf_slice_compare(page.first, rf_slice(page_call->last, page_call->last_size)) <= 0) {
-        return rf_error_set(err, RF_EMALFORMED, "a page of the list begins too early");
+        return rf_error_set(err, RF_EMALFORMED, "a page of the list overlaps the previous one");
     }
     if (page.count > page_call->kind->count_max - pages->count) {
         return rf_error_set(err, RF_EMALFORMED, "more than %u entries", page_call->kind->count_max);
@@ -118,7 +118,7 @@ static int take_page(struct rf_call *call, const uint8_t *payload, size_t size,
     return 0;
 }
 
-/* Reads all pages at one version. Returns 1 if it changed in between. */
+/* Reads all pages. Returns 1 if the version changed between two of them. */
 static int read_once(struct rf_request *request, const struct kind *kind, struct pages *pages,
                      struct rf_error *err)
 {
@@ -156,8 +156,7 @@ static int read_pages(struct rf_request *request, const struct kind *kind, struc
     return code;
 }
 
-/* Room for `count` entries after a head, then for all strings with their NULs. The head is itself
- * aligned for anything; entries hold pointers and 64-bit numbers. */
+/* Allocates a header, `count` entries, and the strings with their NULs. */
 static void *allocate(size_t head_size, size_t entry_size, size_t count, size_t strings_size)
 {
     return malloc(head_size + entry_size * count + strings_size);
@@ -197,7 +196,7 @@ static int decode_members(struct rf_slice payload, struct page *ret_page, struct
 
 static struct regfast_member_list *make_members(const struct pages *pages)
 {
-    /* Each string takes as many bytes as on the wire: a NUL for the size. */
+    /* A string needs as many bytes as on the wire: the NUL replaces the length prefix. */
     struct regfast_member_list *list =
         allocate(sizeof(*list), sizeof(struct regfast_member), pages->count,
                  pages->size + rf_text_size(pages->placement));
@@ -325,7 +324,7 @@ void regfast_group_list_free(struct regfast_group_list *list)
 
 /* ---- info ---- */
 
-/* Entries of types that we do not know are left out. */
+/* Skips entries of unknown types. */
 static struct regfast_info_list *make_info(const struct rf_wire_info_reply *reply,
                                            size_t payload_size)
 {

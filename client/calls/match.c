@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * match.c - the calls of regfast.h whose answers have a known size.
+ * match.c - the blocking lookups, and ping.
  */
 #include <string.h>
 
@@ -60,7 +60,7 @@ int rf_owners_take(struct rf_call *call, const uint8_t *payload, size_t size, st
         return code;
     }
     if (reply.count < owners->count_min || reply.count > owners->count_max) {
-        return rf_error_set(err, RF_EMALFORMED, "%u owners in the reply: %zu..%zu were asked for",
+        return rf_error_set(err, RF_EMALFORMED, "%u owners in the reply: %zu..%zu were requested",
                             reply.count, owners->count_min, owners->count_max);
     }
     for (size_t i = 0; rf_wire_owners_next(&reply.owners, &owner); i++) {
@@ -126,7 +126,7 @@ static int take_ping(struct rf_call *call, const uint8_t *payload, size_t size,
 {
     struct ping_call *ping = (struct ping_call *)call;
     if (size != sizeof(ping->sent) || memcmp(payload, ping->sent, size) != 0) {
-        return rf_error_set(err, RF_EMALFORMED, "ping reply is not what was sent");
+        return rf_error_set(err, RF_EMALFORMED, "the ping reply differs from the request");
     }
     ping->time_ns = rf_clock_ns() - call->sent_ns;
     return 0;
@@ -138,7 +138,7 @@ int regfast_ping(struct regfast_client *client, uint64_t *ret_time_ns, char *err
     struct ping_call ping = {.call.take = take_ping};
     struct rf_request request = {
         .op = RF_WIRE_PING, .client = client, .ret = &ping, .key = {ping.sent, sizeof(ping.sent)}};
-    rf_store_le64(ping.sent, rf_clock_ns()); /* any bytes that another ping has not */
+    rf_store_le64(ping.sent, rf_clock_ns()); /* a unique payload */
     int code = rf_request_do(&request, &ping.call, errbuf, errbuf_size);
     if (code == 0 && ret_time_ns != NULL) {
         *ret_time_ns = ping.time_ns;

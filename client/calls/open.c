@@ -15,14 +15,14 @@ enum {
 };
 
 static_assert((int)REGFAST_EMALFORMED == (int)RF_EMALFORMED, "public codes are the internal ones");
-static_assert((int)REGFAST_EVERSION == (int)RF_EVERSION, "as above");
-static_assert((int)REGFAST_ELIMIT == (int)RF_ELIMIT, "as above");
-static_assert((int)REGFAST_ENOTFOUND == (int)RF_ENOTFOUND, "as above");
-static_assert((int)REGFAST_EUNAVAILABLE == (int)RF_EUNAVAILABLE, "as above");
-static_assert((int)REGFAST_EUNSUPPORTED == (int)RF_EUNSUPPORTED, "as above");
+static_assert((int)REGFAST_EVERSION == (int)RF_EVERSION, "must match the internal value");
+static_assert((int)REGFAST_ELIMIT == (int)RF_ELIMIT, "must match the internal value");
+static_assert((int)REGFAST_ENOTFOUND == (int)RF_ENOTFOUND, "must match the internal value");
+static_assert((int)REGFAST_EUNAVAILABLE == (int)RF_EUNAVAILABLE, "must match the internal value");
+static_assert((int)REGFAST_EUNSUPPORTED == (int)RF_EUNSUPPORTED, "must match the internal value");
 static_assert((int)REGFAST_ERROR_SIZE == (int)RF_ERROR_TEXT_SIZE, "an errbuf holds any text");
 static_assert((int)REGFAST_NAME_SIZE == (int)RF_NAME_SIZE_MAX + 1, "an owner holds any name");
-static_assert((int)REGFAST_OWNERS_MAX == (int)RF_WIRE_OWNERS_MAX, "as above");
+static_assert((int)REGFAST_OWNERS_MAX == (int)RF_WIRE_OWNERS_MAX, "must match the internal value");
 static_assert((int)REGFAST_KEY_SIZE_MAX ==
                   RF_WIRE_REQUEST_SIZE_MAX - RF_WIRE_HEADER_SIZE - 1 - RF_NAME_SIZE_MAX - 2 - 2,
               "a key of the largest size fits MATCH_MANY with the longest group name");
@@ -54,7 +54,7 @@ const char *regfast_health_name(enum regfast_health health)
                : "unknown";
 }
 
-/* Copies the options, and fills in what is unset. */
+/* Copies the options and applies the defaults. */
 static int read_options(const struct regfast_options *options, struct regfast_options *ret,
                         struct rf_error *err)
 {
@@ -109,7 +109,7 @@ static int client_init(struct regfast_client *client, const char *registries,
     return code;
 }
 
-/* So that it can be freed, whatever it has of what client_init gives it. */
+/* The result can be closed at any stage of client_init. */
 static struct regfast_client *client_new(void)
 {
     struct regfast_client *client = calloc(1, sizeof(*client));
@@ -158,8 +158,8 @@ void regfast_close(struct regfast_client *client)
     }
     if (client->lock != NULL) {
         if (is_inherited) {
-            /* The thread was anywhere when the process was copied: nothing but the numbers of
-             * descriptors is sure to be whole. */
+            /* The fork may have interrupted the background thread anywhere, so only the
+             * descriptor numbers can be trusted. */
             return;
         }
         rf_client_stop_thread(client);

@@ -22,30 +22,30 @@
 #include "gossip/gossip.h"
 
 enum {
-    REGISTRIES_TEXT_MAX = 16 * 1024, /* RF_GOSSIP_SEEDS_MAX names of full length */
-    WAIT_STEP_MS = 10,               /* how late a wait may notice the join */
+    REGISTRIES_TEXT_MAX = 16 * 1024, /* RF_GOSSIP_SEEDS_MAX names of maximum length */
+    WAIT_STEP_MS = 10,               /* poll interval while waiting for the join */
     NAME_SIZE = RF_NAME_SIZE_MAX + 1,
     WEIGHT_SIZE = 16,
     TAGS_MAX = 6,
 };
 
-/* A registry, or another service, may be on this machine: take a port that is free. */
+/* Use a free port: a registry or another service may run on the same host. */
 #define BIND_DEFAULT ":0"
 #define BIND_LOCAL "127.0.0.1:0"
 
 struct regfast_registration {
     struct rf_gossip *gossip; /* NULL once it has left */
     atomic_int state;         /* enum regfast_registration_state */
-    int state_fd;             /* eventfd: it has changed */
+    int state_fd;             /* eventfd, signaled when the state changes */
     void (*on_state)(void *context, int state);
     void *on_state_context;
-    char addr[NAME_SIZE];            /* as given */
-    char advertised_addr[NAME_SIZE]; /* as clients are told: with a host */
+    char addr[NAME_SIZE];            /* as configured */
+    char advertised_addr[NAME_SIZE]; /* as advertised, with the host filled in */
     char group[NAME_SIZE];
-    char placement[NAME_SIZE]; /* "": not given, as in the next two */
+    char placement[NAME_SIZE]; /* "": unset, also in the next two */
     char hash_key[NAME_SIZE];
     char weight[WEIGHT_SIZE];
-    struct rf_gossip_tag tags[TAGS_MAX]; /* what gossip is given: see tags_list */
+    struct rf_gossip_tag tags[TAGS_MAX]; /* see tags_list */
 };
 
 /* ---- state ---- */
@@ -73,7 +73,8 @@ int regfast_registration_state(struct regfast_registration *registration)
         return -EINVAL;
     }
     eventfd_t count;
-    (void)eventfd_read(registration->state_fd, &count); /* first: a change from now on shows */
+    (void)eventfd_read(registration->state_fd,
+                       &count); /* first, so that no later change is missed */
     return atomic_load(&registration->state);
 }
 
@@ -84,7 +85,7 @@ int regfast_registration_fd(const struct regfast_registration *registration)
 
 /* ---- options ---- */
 
-/* What clients are given: verbatim, but gossip puts the machine's address for an empty host. */
+/* The address is advertised verbatim, except that gossip fills in an empty host. */
 static int addr_set(const char *addr, char *ret_addr, struct rf_error *err)
 {
     struct rf_host_port host_port;
@@ -119,8 +120,7 @@ static int check_id(const char *id, struct rf_error *err)
     return code < 0 ? rf_error_prefix(err, code, "id") : 0;
 }
 
-/* Keeps the values of the tags. What registries would not take must not go out: they could not tell
- * the caller why. */
+/* Validates and stores the tag values. A registry could not report a rejected tag to the caller. */
 static int tags_set(struct regfast_registration *registration,
                     const struct regfast_register_options *options, struct rf_error *err)
 {
@@ -150,8 +150,10 @@ static int tags_set(struct regfast_registration *registration,
     return 0;
 }
 
-/* Fills registration->tags, and returns their number. A default weight is in `replicas` alone: it
- * must not become a weight of nginx. */
+/*
+ * Fills registration->tags and returns their number. A default weight goes into `replicas` only, so
+ * that it does not become an nginx weight.
+ */
 static size_t tags_list(struct regfast_registration *registration)
 {
     const char *weight = registration->weight;
@@ -172,7 +174,10 @@ static size_t tags_list(struct regfast_registration *registration)
     return count;
 }
 
-/* Also notes which address clients are told. Errors: as rf_gossip_get_status. */
+/*
+ * Also updates the advertised address.
+ * Errors: as for rf_gossip_get_status.
+ */
 static int get_status(struct regfast_registration *registration,
                       struct rf_gossip_status *ret_status)
 {
@@ -183,7 +188,7 @@ static int get_status(struct regfast_registration *registration,
     return code;
 }
 
-/* All but the seeds and the key. */
+/* Fills in everything but the seeds and the key. */
 static int configure(struct regfast_registration *registration,
                      const struct regfast_register_options *options,
                      struct rf_gossip_config *ret_config, struct rf_error *err)
@@ -265,7 +270,7 @@ static int start(struct regfast_registration *registration,
     if (code == 0) {
         struct rf_gossip_status status;
         strcpy(registration->advertised_addr, registration->addr);
-        (void)get_status(registration, &status); /* sets it; if not now, the next call does */
+        (void)get_status(registration, &status); /* on failure, a later call updates the address */
     }
     return code;
 }
@@ -290,7 +295,7 @@ void regfast_registration_free(struct regfast_registration *registration)
 {
     if (registration != NULL) {
         rf_gossip_free(registration->gossip);
-        (void)close(registration->state_fd); /* an eventfd */
+        (void)close(registration->state_fd);
         free(registration);
     }
 }
@@ -356,7 +361,7 @@ static int check_open(const struct regfast_registration *registration, struct rf
     return 0;
 }
 
-/* 0: joined; negative: not, and `err` says why. */
+/* Returns 0 if joined, otherwise a negative code with the reason in `err`. */
 static int check_joined(struct regfast_registration *registration, struct rf_error *err)
 {
     int code = check_open(registration, err);
@@ -366,15 +371,15 @@ static int check_joined(struct regfast_registration *registration, struct rf_err
     struct rf_gossip_status status;
     code = get_status(registration, &status);
     if (code < 0) {
-        return rf_error_set(err, code, "the gossip thread does not answer: %s", rf_strerror(code));
+        return rf_error_set(err, code, "the gossip thread does not respond: %s", rf_strerror(code));
     }
     if (status.refusal.code < 0) {
         return rf_error_set(err, status.refusal.code, "%s", status.refusal.text);
     }
     if (status.state == RF_GOSSIP_WAITING) {
-        return rf_error_set(err, -EEXIST,
-                            "another member has this id: waiting until it is gone; if it is to "
-                            "stay, register with another id");
+        return rf_error_set(
+            err, -EEXIST,
+            "another member has this id: waiting until it is gone; to run both, use different ids");
     }
     if (status.alive_count > 1) {
         return 0;
@@ -392,13 +397,15 @@ int regfast_registration_wait(struct regfast_registration *registration, uint32_
     while (((code = check_joined(registration, &err)) == -ETIMEDOUT || code == -EEXIST) &&
            rf_clock_ns() < deadline_ns) {
         const struct timespec step = {.tv_nsec = WAIT_STEP_MS * RF_MS};
-        (void)nanosleep(&step, NULL); /* cut short by a signal: looks again earlier */
+        (void)nanosleep(&step, NULL); /* a signal only makes it poll earlier */
     }
     return code < 0 ? rf_client_report(code, &err, errbuf, errbuf_size) : 0;
 }
 
-/* Changes the weight. Nothing is changed on failure, but that the thread may still do it when it
- * did not answer in time. */
+/*
+ * Advertises a new weight. A failure changes nothing, except that after a timeout the gossip thread
+ * may still apply the change.
+ */
 static int announce(struct regfast_registration *registration, uint32_t weight,
                     struct rf_error *err)
 {
@@ -457,7 +464,7 @@ int regfast_leave(struct regfast_registration *registration, uint32_t timeout_ms
     return code;
 }
 
-/* Signals do not cut it short. */
+/* Sleeps without being interrupted by signals. */
 static void wait_ms(uint32_t time_ms)
 {
     const struct timespec end = rf_clock_timespec(rf_clock_ns() + time_ms * RF_MS);
@@ -475,11 +482,12 @@ int regfast_drain(struct regfast_registration *registration, uint32_t drain_ms,
         return 0;
     }
     if (check_joined(registration, NULL) == -EPERM) {
-        return regfast_leave(registration, leave_timeout_ms); /* refused: it never had a key */
+        return regfast_leave(registration,
+                             leave_timeout_ms); /* it was rejected, so it never had keys */
     }
     int code = announce(registration, 0, NULL);
     if (code == -EPERM) {
-        /* A Go registry knows no weight 0: only leaving takes the keys away. */
+        /* The Go registry does not support weight 0, so only leaving moves the keys. */
         code = regfast_leave(registration, leave_timeout_ms);
         wait_ms(drain_ms);
         return code;

@@ -51,7 +51,7 @@ static int check(const struct rf_request *request, struct rf_error *err)
     if (request->client == NULL) {
         return rf_error_set(err, -EINVAL, "the client is NULL");
     }
-    /* Without keys there need be no place for their owners, as an empty vector has none. */
+    /* An empty batch needs no result array: an empty vector may have a NULL pointer. */
     if (request->ret == NULL && !(op == RF_WIRE_MATCH_MANY && request->count == 0)) {
         return rf_error_set(err, -EINVAL, "the pointer to the result is NULL");
     }

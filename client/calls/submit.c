@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * submit.c - the calls of regfast.h that do not wait, and what an event loop needs.
+ * submit.c - the asynchronous calls and event loop integration.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -11,26 +11,26 @@
 #include "core/base/assert.h"
 
 enum {
-    SUBMITTED_SIZE_MAX = 16 * 1024 * 1024, /* of all requests: some hundred of the largest */
+    SUBMITTED_SIZE_MAX = 16 * 1024 * 1024, /* of all requests together */
 };
 
 static_assert(SUBMITTED_SIZE_MAX / REGFAST_SUBMITTED_MAX >= 4096, "a usual request always fits");
 
-/* What takes the answer. */
+/* The call struct that decodes the reply. */
 union answer {
     struct rf_call call;
     struct rf_match_call match;
     struct rf_owners_call owners;
 };
 
-/* One allocation for a request and what is known of it. */
+/* A submitted request and its frame, in one allocation. */
 struct submission {
     union answer as;
     void *user;
     uint8_t frame[];
 };
 
-/* Makes a submission of the request in the client's buffer. */
+/* Creates a submission from the request in the client's buffer. */
 static int submission_new(const struct regfast_client *client, size_t frame_size,
                           const union answer *answer, void *user,
                           struct submission **ret_submission, struct rf_error *err)
@@ -39,7 +39,7 @@ static int submission_new(const struct regfast_client *client, size_t frame_size
     if (all->count == REGFAST_SUBMITTED_MAX || frame_size > SUBMITTED_SIZE_MAX - all->size) {
         return rf_error_set(
             err, -EAGAIN,
-            "%zu requests of %zu bytes are submitted and not yet taken: at most %d, of "
+            "%zu requests of %zu bytes are submitted and not yet collected: at most %d, of "
             "%d bytes",
             all->count, all->size, REGFAST_SUBMITTED_MAX, SUBMITTED_SIZE_MAX);
     }
@@ -57,7 +57,7 @@ static int submission_new(const struct regfast_client *client, size_t frame_size
     return 0;
 }
 
-/* Submits a request that has begun. */
+/* Call after rf_request_begin. */
 static int submit(const struct rf_request *request, const union answer *answer, void *user,
                   struct rf_error *err)
 {
@@ -72,7 +72,7 @@ static int submit(const struct rf_request *request, const union answer *answer, 
     client->submissions.count++;
     client->submissions.size += size;
     submission->as.call.deadline_ns = request->deadline_ns;
-    if (is_empty) { /* there is nothing to ask: done, without a registry */
+    if (is_empty) { /* completes without a registry */
         submission->as.call.is_done = true;
         rf_calls_append(&client->done, &submission->as.call);
     } else {
@@ -100,7 +100,7 @@ int regfast_submit_match(struct regfast_client *client, const char *group, const
     return rf_client_report(code, &err, errbuf, errbuf_size);
 }
 
-/* Returns 0: the completion of a submitted call tells no count. */
+/* Returns 0 on success: a completion has no count. */
 static int take_all_owners(struct rf_call *call, const uint8_t *payload, size_t size,
                            struct rf_error *err)
 {
@@ -138,7 +138,7 @@ int regfast_submit_match_many(struct regfast_client *client, const char *group,
 
 /* ---- completions ---- */
 
-/* Those that wait longest come first. */
+/* Removes the oldest call. */
 static struct rf_call *take_first(struct rf_calls *calls)
 {
     struct rf_call *call = rf_calls_first(calls);
@@ -177,7 +177,7 @@ void rf_client_drop_submissions(struct regfast_client *client)
     RF_ASSERT(client->submissions.count == client->calls.count + client->done.count);
     struct rf_call *call;
     while ((call = take_first(&client->calls)) != NULL) {
-        RF_ASSERT(call->is_submitted); /* no thread is in a call now */
+        RF_ASSERT(call->is_submitted); /* no thread is in a blocking call now */
         free(call);
     }
     while ((call = take_first(&client->done)) != NULL) {
@@ -203,7 +203,7 @@ int regfast_timeout_ms(struct regfast_client *client)
         return -1;
     }
     if (rf_client_enter(client, rf_client_deadline_ns(client), NULL) < 0) {
-        return 0; /* regfast_process says why */
+        return 0; /* regfast_process reports the error */
     }
     uint64_t next_ns = client->done.count > 0 ? 0 : rf_client_next_ns(client);
     rf_client_leave(client);

@@ -9,7 +9,7 @@
 #include "core/base/text.h"
 
 enum {
-    /* Heartbeats that may be missing before what is known counts as stale: a reply may be late. */
+    /* The copy becomes stale after this many heartbeat intervals, which allows for a late reply. */
     STALE_HEARTBEATS = 2,
 };
 
@@ -34,14 +34,14 @@ void regfast_watch_close(struct regfast_watch *watch)
     }
     struct regfast_client *client = watch->client;
     if (rf_client_enter(client, UINT64_MAX, NULL) < 0) {
-        return; /* in a child of the process that has the thread: all of the client is lost there */
+        return; /* a background client is unusable in a forked child */
     }
     rf_client_watch_end(watch);
     rf_client_leave(client);
     rf_client_watch_free(watch);
 }
 
-/* ---- asking ---- */
+/* ---- queries ---- */
 
 static void get_status(struct regfast_watch *watch, struct regfast_watch_status *ret_status)
 {
@@ -90,7 +90,7 @@ static uint64_t count_updates(struct regfast_watch *watch)
     return status.updates;
 }
 
-/* The client is the caller's. */
+/* The caller holds the client's lock. */
 static int report_timeout(const struct regfast_watch *watch, struct rf_error *err)
 {
     const struct rf_error *failure = &watch->client->failure;
@@ -120,12 +120,12 @@ static int wait_for_update(struct regfast_watch *watch, uint64_t updates_seen, u
         code = is_changed ? 0 : report_timeout(watch, err);
         rf_client_leave(client);
     } else if (code == -ETIMEDOUT && is_changed) {
-        code = 0; /* for which nobody needs the client */
+        code = 0; /* reading the status needs no lock */
     }
     return code;
 }
 
-/* It looks at the watch also while another thread has the client. */
+/* Holds a reference, because the watch is also read while another thread has the lock. */
 static int wait_in_use(struct regfast_watch *watch, uint64_t updates_seen, uint64_t deadline_ns,
                        struct rf_error *err)
 {

@@ -10,15 +10,15 @@
 #include "core/base/text.h"
 
 enum {
-    ATTEMPTS_MAX = 2, /* sent to, not counting registries that cannot be reached */
+    ATTEMPTS_MAX = 2, /* requests sent; unreachable registries do not count */
 };
 
-/* A firewall or balancer may have forgotten a connection that was silent for so long. */
+/* After this idle time a firewall or load balancer may have dropped the connection. */
 static const uint64_t idle_timeout_ns = 1000 * RF_MS;
 
-/* ---- the end of a call ---- */
+/* ---- completion ---- */
 
-/* Names the group in a text that says that it was not found. */
+/* Prefixes a "not found" message with the group's name. */
 static void name_group(const struct rf_call *call, struct rf_error *err)
 {
     char group[RF_NAME_SIZE_MAX + 1];
@@ -39,7 +39,7 @@ static void name_group(const struct rf_call *call, struct rf_error *err)
     case RF_WIRE_INFO:
     case RF_WIRE_PING:
     case RF_WIRE_WATCH:
-        break; /* they name none */
+        break; /* these have no group */
     }
 }
 
@@ -69,15 +69,13 @@ void rf_call_finish(struct regfast_client *client, struct rf_call *call, int cod
     }
 }
 
-/* Whether it is worth trying again, with another registry or with the same one: this one has gone
- * or is about to go. */
+/* Whether the error means that the registry is gone or shutting down, so a retry may succeed. */
 static bool is_lost(int code)
 {
     return code == RF_EUNAVAILABLE ||
            (code > RF_EMALFORMED && code != -EREMOTEIO && !rf_dial_is_local(code));
 }
 
-/* The connection that had its request is lost. */
 void rf_call_lost(struct regfast_client *client, struct rf_call *call, int code, uint64_t now_ns,
                   const struct rf_error *err)
 {
@@ -89,13 +87,12 @@ void rf_call_lost(struct regfast_client *client, struct rf_call *call, int code,
     if (!is_lost(code)) {
         rf_call_finish(client, call, code, err);
     } else if (call->attempts == ATTEMPTS_MAX || now_ns >= call->deadline_ns) {
-        /* Another call may have run out of time, while this one has some left. */
+        /* The timeout may be another call's, while this one has time left. */
         bool is_late = code == -ETIMEDOUT && now_ns >= call->deadline_ns;
         rf_call_finish(client, call, is_late ? code : RF_EUNAVAILABLE, err);
     }
 }
 
-/* The call has waited for a registry that cannot be reached. */
 void rf_call_missed(struct regfast_client *client, struct rf_call *call, int code, uint64_t now_ns,
                     const struct rf_error *err)
 {
@@ -112,7 +109,7 @@ void rf_call_missed(struct regfast_client *client, struct rf_call *call, int cod
     }
     code = now_ns >= call->deadline_ns ? -ETIMEDOUT : RF_EUNAVAILABLE;
     if (client->registries.count > 1) {
-        (void)rf_error_prefix(&all, code, "no registry answers; the last");
+        (void)rf_error_prefix(&all, code, "no registry answers; last error");
     }
     rf_call_finish(client, call, code, &all);
 }
@@ -129,7 +126,7 @@ void rf_client_end_calls(struct regfast_client *client, const struct rf_error *e
     RF_ASSERT(client->calls.count == 0);
 }
 
-/* ---- turns ---- */
+/* ---- attempt deadlines ---- */
 
 static void set_attempt_deadline(struct regfast_client *client, struct rf_call *call,
                                  bool has_another, uint64_t now_ns)
@@ -143,7 +140,6 @@ static void set_attempt_deadline(struct regfast_client *client, struct rf_call *
     }
 }
 
-/* The call begins to wait for a connection to this registry. */
 void rf_call_wait(struct regfast_client *client, struct rf_call *call, uint64_t now_ns)
 {
     RF_ASSERT(client->up_ns == 0 && !call->is_sent);
@@ -166,7 +162,7 @@ void rf_call_send(struct regfast_client *client, struct rf_call *call, uint64_t 
     set_attempt_deadline(client, call, call->attempts + 1 < ATTEMPTS_MAX && has_another, now_ns);
 }
 
-/* The first of the calls whose turn is over; NULL: none. Sets when to look again. */
+/* Returns the first call whose attempt has expired. If there is none, updates the next deadline. */
 static struct rf_call *find_expired(struct regfast_client *client, uint64_t now_ns)
 {
     uint64_t attempt_deadline_ns = UINT64_MAX;
@@ -184,10 +180,9 @@ static struct rf_call *find_expired(struct regfast_client *client, uint64_t now_
 }
 
 /*
- * Ends calls whose time is up, but whose registry others have to judge: such as were asked for the
- * second time, and had here what another had left them. If each of them took the connection
- * along, one pause of a registry would be the end of all that were asked in the meantime, one by
- * one, within moments. Returns whether the turn of one that is left is over.
+ * Times out expired retries without closing the connection. A retry has only what was left of its
+ * time, so its expiry says little about the registry. If each one closed the connection, a single
+ * pause of a registry would fail all pending calls in a cascade.
  */
 bool rf_calls_expire(struct regfast_client *client, uint64_t now_ns)
 {

@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * call.h - the calls of a client that are under way: how long each may have the registry of the
- * moment, and how it ends.
+ * call.h - pending calls: their deadlines, retries and completion.
  *
- * Either a call's request is on the connection that is up, or the call waits for one. Its turn is
- * how long it has with the current connection: half of the time that it has left while there is
- * another registry to go to, or if the connection was idle and may be dead.
+ * A call has either been sent on the current connection, or is waiting for a connection. An attempt
+ * gets half of the call's remaining time if there is another registry to try, or if the connection
+ * was idle and may be dead. Otherwise it gets all of it.
  */
 #ifndef RF_CLIENT_CONNECTION_CALL_H
 #define RF_CLIENT_CONNECTION_CALL_H
@@ -20,28 +19,26 @@
 
 struct regfast_client;
 
-/*
- * One request until it is answered. Embedded in what knows where the answer goes.
- */
+/* One request until it completes. Embedded in a struct that says where the result goes. */
 struct rf_call {
-    struct rf_list_link link; /* in the list of those under way, or done */
-    pthread_cond_t *waiter;   /* signalled when the call is done; NULL: no thread waits */
-    const uint8_t *frame;     /* borrowed until it is done */
+    struct rf_list_link link; /* in the pending or the completed list */
+    pthread_cond_t *waiter;   /* signaled on completion; NULL: no thread is waiting */
+    const uint8_t *frame;     /* borrowed until completion */
     size_t frame_size;
-    /* Decodes the payload of an RF_WIRE_OK reply, which is gone afterwards. */
+    /* Decodes a successful reply. The payload is valid only during the callback. */
     int (*take)(struct rf_call *call, const uint8_t *payload, size_t size, struct rf_error *err);
-    uint64_t deadline_ns;         /* of the call */
-    uint64_t attempt_deadline_ns; /* of this registry's turn */
+    uint64_t deadline_ns;         /* of the entire call */
+    uint64_t attempt_deadline_ns; /* of the current attempt */
     uint64_t sent_ns;
     size_t misses;     /* registries that could not be reached */
-    uint32_t attempts; /* that were lost */
-    bool has_stale;    /* an answer that may be old was taken, and counts if no better one comes */
-    int stale_code;    /* of that */
-    bool is_sent;      /* on the connection that is up */
+    uint32_t attempts; /* attempts that failed after sending */
+    bool has_stale;    /* a stale reply was decoded; it is returned unless a better one arrives */
+    int stale_code;    /* the result of that reply */
+    bool is_sent;      /* on the current connection */
     bool is_done;
-    bool is_submitted;   /* goes into the list of those done */
-    int code;            /* when done */
-    struct rf_error err; /* says why, if `code` < 0 */
+    bool is_submitted;   /* asynchronous: moves to the completed list */
+    int code;            /* the result */
+    struct rf_error err; /* set if `code` < 0 */
 };
 
 struct rf_calls {
@@ -71,32 +68,28 @@ static inline void rf_calls_remove(struct rf_calls *calls, struct rf_call *call)
     calls->count--;
 }
 
-/* The call begins to wait for a connection to the next registry. */
+/* Starts waiting for a connection to the next registry. */
 void rf_call_wait(struct regfast_client *client, struct rf_call *call, uint64_t now_ns);
 
-/* Sends its request on the connection that is up. Ends the call if there is no memory. */
+/* Sends the request on the current connection. Fails the call if out of memory. */
 void rf_call_send(struct regfast_client *client, struct rf_call *call, uint64_t now_ns);
 
-/* Ends a call that is under way. `err` says why if `code` < 0. */
+/* Completes a pending call. `err` is required if `code` < 0. */
 void rf_call_finish(struct regfast_client *client, struct rf_call *call, int code,
                     const struct rf_error *err);
 
-/* The connection that had its request is lost: ends the call, or it waits for another one. */
+/* The connection was lost after the request was sent. Fails the call or leaves it to be retried. */
 void rf_call_lost(struct regfast_client *client, struct rf_call *call, int code, uint64_t now_ns,
                   const struct rf_error *err);
 
-/* The call has waited for a registry that cannot be reached: ends it, or it waits for another one.
- */
+/* The registry could not be reached. Fails the call or leaves it waiting for the next registry. */
 void rf_call_missed(struct regfast_client *client, struct rf_call *call, int code, uint64_t now_ns,
                     const struct rf_error *err);
 
-/*
- * Ends calls whose time is up, but whose registry others have to judge. Returns whether the turn of
- * one that is left is over.
- */
+/* Times out expired retries. Returns whether the attempt of a remaining call has expired. */
 bool rf_calls_expire(struct regfast_client *client, uint64_t now_ns);
 
-/* Ends all calls with this error. */
+/* Fails all pending calls with `err`. */
 void rf_client_end_calls(struct regfast_client *client, const struct rf_error *err);
 
 #endif

@@ -9,10 +9,10 @@
 #include "core/base/clock.h"
 #include "core/base/thread.h"
 
-/* In a child of the process that had it, each goes on with a connection of its own. */
+/* Gives a forked child its own connection. */
 static int reopen_in_child(struct regfast_client *client, struct rf_error *err)
 {
-    RF_ASSERT(client->lock == NULL); /* only a client without a thread is whole in a child */
+    RF_ASSERT(client->lock == NULL); /* only a client without a thread is consistent after a fork */
     int code = rf_link_after_fork(&client->link, err);
     if (code == 0) {
         client->process = getpid();
@@ -29,16 +29,15 @@ uint64_t rf_client_deadline_ns(const struct regfast_client *client)
 int rf_client_enter(struct regfast_client *client, uint64_t deadline_ns, struct rf_error *err)
 {
     if (client->process != getpid()) {
-        return client->lock == NULL
-                   ? reopen_in_child(client, err)
-                   : rf_error_set(err, -EINVAL,
-                                  "this client has a thread, which a child process does not get: "
-                                  "open another client");
+        return client->lock == NULL ? reopen_in_child(client, err)
+                                    : rf_error_set(err, -EINVAL,
+                                                   "a background client cannot be used in a child "
+                                                   "process: open another client");
     }
     return client->lock != NULL ? rf_lock_acquire(client->lock, deadline_ns, err) : 0;
 }
 
-/* The client may have to do something earlier than its thread means to look. */
+/* Wakes the background thread if work is due before its next wakeup. */
 static void wake_if_earlier(const struct regfast_client *client)
 {
     if (rf_client_next_ns(client) < client->wake_ns) {
@@ -66,7 +65,7 @@ int rf_client_wait_change(struct regfast_client *client, uint64_t deadline_ns, s
     return 0;
 }
 
-/* ---- the library's thread ---- */
+/* ---- the background thread ---- */
 
 static void *run(void *context)
 {
@@ -77,7 +76,7 @@ static void *run(void *context)
         client->wake_ns = rf_client_next_ns(client);
         int timeout_ms = rf_client_timeout_ms(client->wake_ns);
         rf_lock_release(client->lock);
-        (void)poll(&entry, 1, timeout_ms); /* returns early: looks early */
+        (void)poll(&entry, 1, timeout_ms); /* an early return is harmless */
     }
     return NULL;
 }
@@ -104,11 +103,11 @@ void rf_client_stop_thread(struct regfast_client *client)
     struct rf_error err;
     rf_lock_close(client->lock);
     int code = rf_lock_check(client->lock, &err);
-    RF_ASSERT(code == -ESHUTDOWN); /* which the calls of other threads now end with */
+    RF_ASSERT(code == -ESHUTDOWN); /* the error for other threads' calls */
     rf_client_end_calls(client, &err);
     rf_lock_drain(client->lock);
     rf_link_wake(&client->link);
-    (void)pthread_join(client->thread, NULL); /* it is ours, and ends */
+    (void)pthread_join(client->thread, NULL); /* cannot fail */
     rf_lock_free(client->lock);
     client->lock = NULL;
 }

@@ -34,7 +34,7 @@ void rf_dial_start(struct rf_dial *dial, int epoll_fd, uint64_t timeout_ns,
     }
 }
 
-/* Returns the descriptor of an attempt that has begun. */
+/* Starts a connection attempt and returns its descriptor. */
 static int begin_attempt(const struct rf_dial *dial, const struct rf_address *address)
 {
     struct sockaddr_storage peer;
@@ -43,10 +43,10 @@ static int begin_attempt(const struct rf_dial *dial, const struct rf_address *ad
     if (fd < 0) {
         return -errno;
     }
-    int on = 1; /* without it requests still arrive, some later */
+    int on = 1; /* failure only adds latency */
     (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
     struct epoll_event event = {.events = EPOLLIN | EPOLLOUT, .data.fd = fd};
-    /* Interrupted, it goes on in the background just as when it is in progress. */
+    /* After EINTR the connection continues in the background, as after EINPROGRESS. */
     if ((connect(fd, (const struct sockaddr *)&peer, peer_size) < 0 && errno != EINPROGRESS &&
          errno != EINTR) ||
         epoll_ctl(dial->epoll_fd, EPOLL_CTL_ADD, fd, &event) < 0) {
@@ -57,7 +57,7 @@ static int begin_attempt(const struct rf_dial *dial, const struct rf_address *ad
     return fd;
 }
 
-/* Returns 1 if it is connected, 0 if that is not known yet. */
+/* Returns 1 if connected, 0 if still in progress, or -errno. */
 static int poll_attempt(int fd)
 {
     struct sockaddr_storage peer;
@@ -81,7 +81,7 @@ static void end_attempt(struct rf_dial *dial, int index)
     RF_ASSERT(index < dial->attempts_count);
     int *fd = &dial->attempts[index].fd;
     if (*fd >= 0) {
-        /* A child process may have it still: then it would stay in the set, and connected. */
+        /* A forked child may share the socket, so close() alone would not end it. */
         (void)epoll_ctl(dial->epoll_fd, EPOLL_CTL_DEL, *fd, NULL);
         (void)shutdown(*fd, SHUT_RDWR); /* it may not be connected */
         (void)close(*fd);               /* nothing was sent */
@@ -89,7 +89,7 @@ static void end_attempt(struct rf_dial *dial, int index)
     }
 }
 
-/* Looks at all attempts. Returns the index of one that is connected; -1: none is. */
+/* Polls all attempts. Returns the index of a connected one, or -1. */
 static int poll_attempts(struct rf_dial *dial, uint64_t now_ns)
 {
     for (int i = 0; i < dial->attempts_count; i++) {
@@ -112,7 +112,7 @@ static int poll_attempts(struct rf_dial *dial, uint64_t now_ns)
     return -1;
 }
 
-/* When the first of the attempts ends that are under way; UINT64_MAX: none is. */
+/* The earliest deadline of the pending attempts, or UINT64_MAX. */
 static uint64_t end_ns(const struct rf_dial *dial)
 {
     for (int i = 0; i < dial->attempts_count; i++) {
@@ -123,7 +123,7 @@ static uint64_t end_ns(const struct rf_dial *dial)
     return UINT64_MAX;
 }
 
-/* Begins the next attempt. Without a descriptor for it, those under way go on alone. */
+/* Starts the next attempt. If descriptors run out, the pending attempts continue without it. */
 static int begin_next(struct rf_dial *dial, uint64_t now_ns)
 {
     RF_ASSERT(dial->attempts_count < dial->addresses_count);
@@ -139,7 +139,8 @@ static int begin_next(struct rf_dial *dial, uint64_t now_ns)
     dial->attempts[dial->attempts_count].fd = fd < 0 ? -1 : fd;
     dial->attempts[dial->attempts_count].deadline_ns = now_ns + dial->timeout_ns;
     dial->attempts_count++;
-    /* If time runs out now: the last attempt had the least of it, but a single one had it all. */
+    /* After a timeout, resume with the last address, which had the least time, unless it was the
+     * only one tried. */
     dial->resume = dial->attempts_count == 1 ? 1 % dial->addresses_count : dial->attempts_count - 1;
     return 0;
 }

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: MIT
  *
- * dial.h - connects to one of several addresses, by RFC 8305 ("Happy Eyeballs"), section 5.
+ * dial.h - connects to one of several addresses, following RFC 8305 ("Happy Eyeballs"), section 5.
  *
- * A name may have addresses where nobody answers. So attempts run side by side: the next one begins
- * 250 ms after the last one, or at once when an attempt fails. The first address that answers wins.
+ * Attempts overlap: each starts 250 ms after the previous one, or at once if that fails. The first
+ * connection wins.
  *
- * The addresses are a circle. The next dial begins at the address that answered. If time ran out
- * before one answered, it goes on where this one ended: so even short calls reach every address.
+ * The next dial starts at the address that succeeded. After a timeout it resumes where this one
+ * stopped, so that even short calls eventually try every address.
  *
- * Deadlines are of CLOCK_MONOTONIC, in nanoseconds.
+ * Deadlines are CLOCK_MONOTONIC nanoseconds.
  */
 #ifndef RF_CLIENT_CONNECTION_DIAL_H
 #define RF_CLIENT_CONNECTION_DIAL_H
@@ -24,7 +24,7 @@ enum {
     RF_DIAL_DELAY_MS = 250, /* the Connection Attempt Delay that RFC 8305 recommends */
 };
 
-/* Caller's storage; private to dial.c. All 0: there is nothing to dial. */
+/* The caller provides the storage; the fields are private. A zeroed struct is idle. */
 struct rf_dial {
     int epoll_fd;
     uint64_t timeout_ns;
@@ -35,37 +35,39 @@ struct rf_dial {
         uint64_t deadline_ns;
     } attempts[RF_LOOKUP_ADDRESSES_MAX]; /* to addresses[0], addresses[1], ... */
     int attempts_count;
-    uint64_t next_ns; /* when the next attempt begins */
-    int failure;      /* the code of the attempt that failed last */
-    int resume;       /* index of the address at which the next dial begins */
+    uint64_t next_ns; /* when the next attempt starts */
+    int failure;      /* the error of the last failed attempt */
+    int resume;       /* index of the address at which the next dial starts */
 };
 
-/* Whether a code says that our own process lacks something: no other address can help. */
+/* Whether `code` is a local resource error, which another address cannot fix. */
 bool rf_dial_is_local(int code);
 
 /*
- * Begins to connect to one of `count` addresses, each for at most `timeout_ns`. `first` is what
- * rf_dial_resume returned for the same name; it need not be one of the addresses.
- * Lifetime: the sockets are in the set `epoll_fd`, for input and output, until they are closed.
+ * Starts connecting to `count` addresses, each for at most `timeout_ns`. `first` is the result of
+ * rf_dial_resume for the same name, and need not be in `addresses`. The sockets stay registered in
+ * `epoll_fd`, for input and output, until they are closed.
  */
 void rf_dial_start(struct rf_dial *dial, int epoll_fd, uint64_t timeout_ns,
                    const struct rf_address *addresses, int count, const struct rf_address *first,
                    uint64_t now_ns);
 
-/* Returns 1 when an address has answered: *ret_fd is the caller's. Returns 0 before that.
- * Errors: every address has failed, and this is the last failure; or rf_dial_is_local. */
+/*
+ * Returns 1 once connected, and the caller then owns *ret_fd. Returns 0 while in progress.
+ * Errors: the last failure once all addresses have failed, or a local error (rf_dial_is_local).
+ */
 RF_NODISCARD int rf_dial_step(struct rf_dial *dial, uint64_t now_ns, int *ret_fd);
 
-/* When rf_dial_step has something to do though nothing happens. */
+/* When rf_dial_step is next due without an event. */
 uint64_t rf_dial_deadline_ns(const struct rf_dial *dial);
 
-/* Ends all attempts. */
+/* Aborts all attempts. */
 void rf_dial_stop(struct rf_dial *dial);
 
-/* The address that answered is of no use: the next dial begins after it. */
+/* Rejects the address that connected: the next dial starts after it. */
 void rf_dial_reject(struct rf_dial *dial);
 
-/* Where the next dial begins. There must be addresses. */
+/* The address at which the next dial starts. Requires at least one address. */
 const struct rf_address *rf_dial_resume(const struct rf_dial *dial);
 
 #endif

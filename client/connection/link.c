@@ -13,7 +13,7 @@
 
 /* ---- the epoll set ---- */
 
-/* Both descriptors, or neither. */
+/* Opens both descriptors or neither. */
 static int open_descriptors(int *ret_epoll_fd, int *ret_event_fd, struct rf_error *err)
 {
     struct epoll_event event = {.events = EPOLLIN};
@@ -28,10 +28,10 @@ static int open_descriptors(int *ret_epoll_fd, int *ret_event_fd, struct rf_erro
     }
     if (code < 0) {
         if (epoll_fd >= 0) {
-            (void)close(epoll_fd); /* nothing is in it */
+            (void)close(epoll_fd);
         }
         if (event_fd >= 0) {
-            (void)close(event_fd); /* as above */
+            (void)close(event_fd);
         }
         return rf_error_set(err, code, "no descriptor for a client: %s", rf_strerror(code));
     }
@@ -51,14 +51,14 @@ void rf_link_fini(struct rf_link *link)
 {
     rf_link_close(link);
     if (link->epoll_fd >= 0) {
-        (void)close(link->epoll_fd); /* nobody waits for it any more */
-        (void)close(link->event_fd); /* as above */
+        (void)close(link->epoll_fd);
+        (void)close(link->event_fd);
         link->epoll_fd = -1;
         link->event_fd = -1;
     }
 }
 
-/* Whether the number of the connection's socket still means that socket. */
+/* Whether link->fd still refers to the connection's socket. */
 static bool has_socket(const struct rf_link *link)
 {
     uint64_t cookie;
@@ -67,11 +67,11 @@ static bool has_socket(const struct rf_link *link)
            cookie == link->cookie;
 }
 
-/* Nothing tells whether the numbers of the other descriptors still mean them: they stay open. */
+/* The other descriptors cannot be identified, so they are left open. */
 void rf_link_drop(struct rf_link *link)
 {
     if (has_socket(link)) {
-        (void)close(link->fd); /* not taken out of the set: that is the parent's too */
+        (void)close(link->fd); /* no EPOLL_CTL_DEL: the parent shares the epoll set */
     }
     *link = (struct rf_link){
         .epoll_fd = -1, .event_fd = -1, .fd = -1, .connect_timeout_ns = link->connect_timeout_ns};
@@ -89,7 +89,7 @@ static void set_up(struct rf_link *link)
     RF_ASSERT(!link->is_waiting_to_send);
     socklen_t size = sizeof(link->cookie);
     link->state = RF_LINK_UP;
-    link->cookie = 0; /* a kernel that tells none tells none later */
+    link->cookie = 0; /* stays 0 if the kernel lacks SO_COOKIE */
     (void)getsockopt(link->fd, SOL_SOCKET, SO_COOKIE, &link->cookie, &size);
 }
 
@@ -103,7 +103,7 @@ static void change_socket(struct rf_link *link, uint32_t events)
 {
     struct epoll_event event = {.events = events, .data.fd = link->fd};
     int code = epoll_ctl(link->epoll_fd, EPOLL_CTL_MOD, link->fd, &event);
-    RF_ASSERT(code == 0); /* it is in the set, and changing takes no memory */
+    RF_ASSERT(code == 0); /* the socket is registered, and EPOLL_CTL_MOD does not allocate */
 }
 
 void rf_link_wait(struct rf_link *link, int timeout_ms)
@@ -111,10 +111,11 @@ void rf_link_wait(struct rf_link *link, int timeout_ms)
     enum { EVENTS_MAX = 2 };
     struct epoll_event events[EVENTS_MAX];
     int count = epoll_wait(link->epoll_fd, events, EVENTS_MAX, timeout_ms);
-    for (int i = 0; i < count; i++) { /* interrupted by a signal: nothing */
+    for (int i = 0; i < count; i++) { /* count is -1 after a signal */
         if (events[i].data.fd == link->event_fd) {
             uint64_t value;
-            (void)!read(link->event_fd, &value, sizeof(value)); /* fails if another was faster */
+            (void)!read(link->event_fd, &value,
+                        sizeof(value)); /* fails if another thread read it first */
         } else if (events[i].data.fd == link->fd) {
             link->is_readable = link->is_readable || (events[i].events & ~(uint32_t)EPOLLOUT) != 0;
             if ((events[i].events & EPOLLOUT) != 0 && link->is_waiting_to_send) {
@@ -128,19 +129,22 @@ void rf_link_wait(struct rf_link *link, int timeout_ms)
 void rf_link_wake(const struct rf_link *link)
 {
     const uint64_t one = 1;
-    (void)!write(link->event_fd, &one, sizeof(one)); /* fails only when it is readable already */
+    (void)!write(link->event_fd, &one, sizeof(one)); /* fails only if it is readable already */
 }
 
 /* ---- connecting ---- */
 
-/* A child process may have the socket still: as long as it has, the set would tell of it, and the
- * registry would serve it. */
+/*
+ * A forked child may share the socket. close() alone would then leave it connected and in the epoll
+ * set.
+ */
 static void close_socket(struct rf_link *link)
 {
     if (link->fd >= 0) {
-        (void)epoll_ctl(link->epoll_fd, EPOLL_CTL_DEL, link->fd, NULL); /* it may not be in it */
-        (void)shutdown(link->fd, SHUT_RDWR);                            /* or not connected */
-        (void)close(link->fd); /* nothing is unsent that anybody waits for */
+        (void)epoll_ctl(link->epoll_fd, EPOLL_CTL_DEL, link->fd,
+                        NULL);               /* it may not be registered */
+        (void)shutdown(link->fd, SHUT_RDWR); /* it may not be connected */
+        (void)close(link->fd);
         link->fd = -1;
     }
 }
@@ -216,7 +220,7 @@ uint64_t rf_link_deadline_ns(const struct rf_link *link)
 
 void rf_link_reject(struct rf_link *link)
 {
-    if (link->dial.addresses_count > 0) { /* none, if the socket was adopted */
+    if (link->dial.addresses_count > 0) { /* 0 for an adopted socket */
         rf_dial_reject(&link->dial);
     }
 }
@@ -243,7 +247,7 @@ int rf_link_adopt(struct rf_link *link, int fd, struct rf_error *err)
     return 0;
 }
 
-/* ---- bytes ---- */
+/* ---- I/O ---- */
 
 ssize_t rf_link_receive(struct rf_link *link, uint8_t *data, size_t size)
 {
@@ -255,7 +259,7 @@ ssize_t rf_link_receive(struct rf_link *link, uint8_t *data, size_t size)
     if (count < 0 && errno != EAGAIN && errno != EINTR) {
         return -errno;
     }
-    link->is_readable = count == (ssize_t)size; /* less: there was no more */
+    link->is_readable = count == (ssize_t)size; /* a short read drained the socket */
     return count < 0 ? 0 : count;
 }
 

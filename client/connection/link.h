@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * link.h - a socket to one registry at a time: resolves its name, connects, sends and receives,
- * and never waits but in rf_link_wait. Everything it waits for is in one epoll set, which
- * somebody else's event loop can poll.
+ * link.h - a non-blocking socket to one registry at a time: name resolution, connecting and I/O.
+ * Only rf_link_wait blocks. All events arrive through one epoll descriptor, which an application's
+ * event loop can poll.
  *
- * Deadlines are of CLOCK_MONOTONIC, in nanoseconds.
+ * Deadlines are CLOCK_MONOTONIC nanoseconds.
  */
 #ifndef RF_CLIENT_CONNECTION_LINK_H
 #define RF_CLIENT_CONNECTION_LINK_H
@@ -29,14 +29,14 @@ enum rf_link_state {
 struct rf_link {
     enum rf_link_state state;
     int epoll_fd;
-    int event_fd;    /* a name is resolved, or rf_link_wake */
+    int event_fd;    /* signaled by the resolver and by rf_link_wake */
     int fd;          /* -1: none */
-    uint64_t cookie; /* the kernel's number of this socket, which no other socket has */
+    uint64_t cookie; /* SO_COOKIE, which uniquely identifies the socket */
     bool is_readable;
-    bool is_waiting_to_send; /* the socket's buffer is full */
+    bool is_waiting_to_send; /* the send buffer is full */
     uint64_t connect_timeout_ns;
     struct rf_lookup *lookup;
-    struct rf_address first; /* address to begin with, until the name is resolved */
+    struct rf_address first; /* the address to try first once the name is resolved */
     struct rf_dial dial;
 };
 
@@ -46,52 +46,67 @@ RF_NODISCARD int rf_link_init(struct rf_link *link, uint64_t connect_timeout_ns,
 void rf_link_fini(struct rf_link *link);
 
 /*
- * In a child of the process that had it, which may have been in the middle of anything: forgets the
- * parent's descriptors. The program may have closed them and have files of its own under their
- * numbers. So only the socket is closed, and only if it is still there.
+ * In a forked child: drops the parent's descriptors. The application may have closed them and
+ * reused their numbers, so only the socket is closed, and only if it can be identified.
  */
 void rf_link_drop(struct rf_link *link);
 
-/* In a child of the process that had it: as rf_link_drop, and the child gets new descriptors.
- * Errors: as rf_link_init; it can be called again. */
+/*
+ * In a forked child: calls rf_link_drop and opens new descriptors.
+ * Errors: as for rf_link_init; the call may be repeated.
+ */
 RF_NODISCARD int rf_link_after_fork(struct rf_link *link, struct rf_error *err);
 
-/* Begins to resolve and connect; rf_link_step goes on. `first` is what rf_link_resume returned
- * after the last connection to this name; at first all 0. Errors: as rf_lookup_start; it is closed.
+/*
+ * Starts resolving and connecting; rf_link_step continues. `first` is the result of rf_link_resume
+ * after the last connection to this name, or zeroed.
+ * Errors: as for rf_lookup_start; the link stays closed.
  */
 RF_NODISCARD int rf_link_start(struct rf_link *link, const struct rf_host_port *host_port,
                                const struct rf_address *first, struct rf_error *err);
 
-/* The address that answered is of no use: the next connection to this name begins after it. */
+/* Rejects the connected address: the next connection to this name starts after it. */
 void rf_link_reject(struct rf_link *link);
 
-/* The address of the name to begin with next time: the one that answered. */
+/* The address to try first next time, normally the one that connected. */
 struct rf_address rf_link_resume(const struct rf_link *link);
 
-/* Returns 1 once it is up, 0 while it is not. Errors: it is closed: every address has failed, and
- * this is the last one's failure. */
+/*
+ * Returns 1 once connected, or 0 while in progress.
+ * Errors: the last failure once all addresses have failed; the link is then closed.
+ */
 RF_NODISCARD int rf_link_step(struct rf_link *link, uint64_t now_ns, struct rf_error *err);
 
-/* When rf_link_step has something to do though nothing happens; UINT64_MAX: never. */
+/* When rf_link_step is next due without an event, or UINT64_MAX. */
 uint64_t rf_link_deadline_ns(const struct rf_link *link);
 
-/* Takes over a connected stream socket. Errors: -ENOMEM, -ENOSPC of epoll; `fd` is closed. */
+/*
+ * Adopts a connected stream socket.
+ * Errors: -ENOMEM, -ENOSPC from epoll; `fd` is then closed.
+ */
 RF_NODISCARD int rf_link_adopt(struct rf_link *link, int fd, struct rf_error *err);
 
 void rf_link_close(struct rf_link *link);
 
-/* How many bytes were received; 0: none are there. Errors: -ECONNRESET also if the peer has closed
- * in good order; other -errno. */
+/*
+ * Returns the number of bytes received, or 0 if it would block.
+ * Errors: -ECONNRESET, also for an orderly EOF; other -errno.
+ */
 RF_NODISCARD ssize_t rf_link_receive(struct rf_link *link, uint8_t *data, size_t size);
 
-/* How many bytes were sent; 0: none for now. Errors: -errno. */
+/*
+ * Returns the number of bytes sent, or 0 if it would block.
+ * Errors: -errno.
+ */
 RF_NODISCARD ssize_t rf_link_send(struct rf_link *link, const uint8_t *data, size_t size);
 
-/* Waits until something has happened: then is_readable says whether there is something to receive.
- * May return earlier. `timeout_ms` is as for poll. */
+/* Waits for an event and updates is_readable. `timeout_ms` is as for poll(2). May return early. */
 void rf_link_wait(struct rf_link *link, int timeout_ms);
 
-/* Makes somebody who waits for the epoll set look again. Threads: any. */
+/*
+ * Wakes a thread that is polling the epoll descriptor.
+ * Threads: any.
+ */
 void rf_link_wake(const struct rf_link *link);
 
 #endif

@@ -9,13 +9,15 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 
-/* How long a thread whose time is up still waits for the gate: others hold it for less, unless the
- * machine does not let them go on. */
+/*
+ * Extra time to reacquire the lock after a wait has timed out. Other threads hold it for less,
+ * unless they are descheduled.
+ */
 static const uint64_t late_ns = 100 * RF_MS;
 
 /*
- * That a thread holds the gate is a flag and not a mutex, so that waiting for it can end in time.
- * The mutex is held for some instructions only.
+ * The lock is a flag rather than the mutex itself, so that waiting for it can time out. The mutex
+ * is held only briefly.
  */
 struct rf_lock {
     pthread_mutex_t mutex;
@@ -23,7 +25,7 @@ struct rf_lock {
     pthread_cond_t is_changed;
     bool is_held;
     bool is_closed;
-    unsigned users_count; /* threads between entering and leaving, or beginning and ending a use */
+    unsigned users_count; /* threads that hold, await or reference the lock */
 };
 
 static void wait_until(struct rf_lock *lock, pthread_cond_t *condition, uint64_t deadline_ns)
@@ -32,11 +34,11 @@ static void wait_until(struct rf_lock *lock, pthread_cond_t *condition, uint64_t
     if (deadline_ns == UINT64_MAX) {
         (void)pthread_cond_wait(condition, &lock->mutex); /* cannot fail */
     } else {
-        (void)pthread_cond_timedwait(condition, &lock->mutex, &deadline); /* callers look */
+        (void)pthread_cond_timedwait(condition, &lock->mutex, &deadline); /* callers recheck */
     }
 }
 
-/* This and the next three: with the mutex locked. */
+/* This function and the next three require the mutex. */
 static void hold(struct rf_lock *lock)
 {
     while (lock->is_held) {
@@ -58,7 +60,7 @@ static int hold_until(struct rf_lock *lock, uint64_t deadline_ns)
     if (code == 0) {
         lock->is_held = true;
     } else if (!lock->is_held) {
-        pthread_cond_signal(&lock->is_free); /* it may have been for us */
+        pthread_cond_signal(&lock->is_free); /* pass on a wakeup that was meant for us */
     }
     return code;
 }
@@ -67,7 +69,7 @@ static void release(struct rf_lock *lock)
 {
     RF_ASSERT(lock->is_held);
     lock->is_held = false;
-    if (lock->is_closed) { /* rf_lock_drain waits too, and need not be the next one */
+    if (lock->is_closed) { /* rf_lock_drain waits too, and must not be skipped */
         pthread_cond_broadcast(&lock->is_free);
     } else {
         pthread_cond_signal(&lock->is_free);
@@ -88,8 +90,9 @@ static int explain(int code, struct rf_error *err)
     return code == 0
                ? 0
                : rf_error_set(err, code,
-                              code == -ESHUTDOWN ? "another thread closes the client"
-                                                 : "other threads used the client all the time");
+                              code == -ESHUTDOWN
+                                  ? "another thread is closing the client"
+                                  : "timed out waiting for other threads to release the client");
 }
 
 int rf_lock_ref(struct rf_lock *lock, struct rf_error *err)

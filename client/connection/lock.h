@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * lock.h - lets one thread at a time hold what several threads use. It knows no client.
+ * lock.h - a lock with timeouts and shutdown, for a client that several threads share.
  *
- * Nobody waits for a registry while holding the gate: rf_lock_wait lets others in meanwhile.
+ * No thread waits for the network while it holds the lock: rf_lock_wait releases it.
  */
 #ifndef RF_CLIENT_CONNECTION_LOCK_H
 #define RF_CLIENT_CONNECTION_LOCK_H
@@ -17,41 +17,53 @@ struct rf_lock;
 /* Errors: -ENOMEM. */
 RF_NODISCARD int rf_lock_new(struct rf_lock **ret_gate, struct rf_error *err);
 
-/* Nobody uses it any more. NULL is allowed. */
+/* No thread may be using the lock. NULL is allowed. */
 void rf_lock_free(struct rf_lock *lock);
 
-/* The caller holds the gate until rf_lock_release.
- * Errors: -ETIMEDOUT other threads held it all the time; -ESHUTDOWN it is closed. */
+/*
+ * Acquires the lock.
+ * Errors: -ETIMEDOUT the deadline passed; -ESHUTDOWN the lock is closed.
+ */
 RF_NODISCARD int rf_lock_acquire(struct rf_lock *lock, uint64_t deadline_ns, struct rf_error *err);
 void rf_lock_release(struct rf_lock *lock);
 
-/* The gate exists until the caller's rf_lock_unref, also while the caller does not hold it.
- * Errors: -ESHUTDOWN. */
+/*
+ * Keeps the lock from being freed until rf_lock_unref, without holding it.
+ * Errors: -ESHUTDOWN.
+ */
 RF_NODISCARD int rf_lock_ref(struct rf_lock *lock, struct rf_error *err);
 void rf_lock_unref(struct rf_lock *lock);
 
-/* For a thread that holds the gate: whether it is still open. Errors: -ESHUTDOWN. */
+/*
+ * Checks that the lock is still open. The caller holds it.
+ * Errors: -ESHUTDOWN.
+ */
 RF_NODISCARD int rf_lock_check(const struct rf_lock *lock, struct rf_error *err);
 
-/* For rf_lock_wait. */
+/* Initializes a condition variable for rf_lock_wait. */
 void rf_lock_condition_init(pthread_cond_t *condition);
 
-/* Leaves, waits until the thread that holds the gate signals `condition`, or until `deadline_ns`,
- * and enters again, however long that takes. May return early. */
+/*
+ * Releases the lock, waits for `condition` or until `deadline_ns`, and reacquires the lock without
+ * a timeout. May wake up spuriously.
+ */
 void rf_lock_wait(struct rf_lock *lock, pthread_cond_t *condition, uint64_t deadline_ns);
 
-/* Leaves, waits for rf_lock_notify_change or until `deadline_ns`, and enters again. May return
- * early. Errors: as rf_lock_acquire, and the caller does not hold the gate then. */
+/*
+ * Releases the lock, waits for rf_lock_notify_change or until `deadline_ns`, and reacquires it. May
+ * wake up spuriously.
+ * Errors: as for rf_lock_acquire; the caller then does not hold the lock.
+ */
 RF_NODISCARD int rf_lock_wait_change(struct rf_lock *lock, uint64_t deadline_ns,
                                      struct rf_error *err);
 
-/* Wakes all threads in rf_lock_wait_change. The caller holds the gate. */
+/* Wakes all threads in rf_lock_wait_change. The caller holds the lock. */
 void rf_lock_notify_change(struct rf_lock *lock);
 
-/* Takes the gate. After that, no thread can enter. */
+/* Acquires the lock and makes all later attempts to acquire it fail. */
 void rf_lock_close(struct rf_lock *lock);
 
-/* After rf_lock_close: leaves, and waits until all other threads have left. */
+/* After rf_lock_close: releases the lock, and waits until no other thread uses it. */
 void rf_lock_drain(struct rf_lock *lock);
 
 #endif

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * loop.c - what drives a client: picks registries, connects, sends, receives, and goes elsewhere
- * when one fails.
+ * loop.c - the client's event loop: selects a registry, connects, sends, receives and fails over.
  *
- * When the connection is lost because of something that is watched, or of a heartbeat, the calls on
- * it are just lost: they are asked again elsewhere.
+ * If a watch or a heartbeat fails the connection, the pending calls are not at fault, and are
+ * retried.
  */
 #include <errno.h>
 #include <limits.h>
@@ -18,12 +17,12 @@
 #include "core/base/clock.h"
 
 enum {
-    RECEIVES_MAX = 16, /* in a row, before deadlines are looked at */
+    RECEIVES_MAX = 16, /* consecutive reads before deadlines are checked */
 };
 
-static const uint64_t idle_ns = 1 * RF_MS; /* the end of a silent connection may have come */
+static const uint64_t idle_ns = 1 * RF_MS; /* after this, check for EOF before sending */
 
-/* What holds between any two steps: there is a registry as long as the link is open. */
+/* Invariants that hold between steps. */
 static void check(const struct regfast_client *client)
 {
     const enum rf_link_state state = client->link.state;
@@ -52,7 +51,7 @@ static void disconnect(struct regfast_client *client, int code, struct rf_error 
     check(client);
 }
 
-/* Looks for a registry that knows better. For calls under way that is no failure. */
+/* Switches to another registry in search of better data. Pending calls do not lose an attempt. */
 static void switch_registry(struct regfast_client *client, struct rf_error *err)
 {
     disconnect(client, RF_EUNAVAILABLE, err, rf_clock_ns());
@@ -63,14 +62,16 @@ static void switch_registry(struct regfast_client *client, struct rf_error *err)
     }
 }
 
-/* Whether the connection is lost because the peer is no registry: then the registry counts as one
- * that cannot be reached. A single one is asked again, as its name may have another address. */
+/*
+ * Whether the peer is not a registry, in which case it counts as unreachable. If it is the only
+ * entry it is retried, because its name may have another address.
+ */
 static bool is_foreign_peer(const struct regfast_client *client, int code)
 {
     return code == RF_EUNAVAILABLE && !client->session.has_received && client->registries.count > 1;
 }
 
-/* Ends the connection, or the attempt to connect, because of `err`. */
+/* Fails the connection or connection attempt with `err`. */
 static void fail_connection(struct regfast_client *client, int code, struct rf_error *err)
 {
     uint64_t now_ns = rf_clock_ns();
@@ -90,7 +91,7 @@ static void fail_connection(struct regfast_client *client, int code, struct rf_e
     }
 }
 
-/* Gives up the registry whose turn is over. */
+/* Fails the connection if a deadline has passed. */
 static void expire(struct regfast_client *client, uint64_t now_ns)
 {
     struct rf_error err;
@@ -119,8 +120,7 @@ static void expire(struct regfast_client *client, uint64_t now_ns)
 
 /* ---- connecting ---- */
 
-/* From when on a connection is wanted; UINT64_MAX: not. A call does not wait until the registry has
- * rested. */
+/* When a connection is next needed, or UINT64_MAX. Calls ignore the backoff; watches honor it. */
 static uint64_t wanted_ns(const struct regfast_client *client)
 {
     if (client->calls.count > 0) {
@@ -130,7 +130,7 @@ static uint64_t wanted_ns(const struct regfast_client *client)
                                      : UINT64_MAX;
 }
 
-/* Sends calls before watches, so that replies do not wait for pages of a watch. */
+/* Sends calls before watches, so that their replies are not queued behind watch pages. */
 static void begin_session(struct regfast_client *client, uint64_t now_ns)
 {
     RF_ASSERT(client->link.state == RF_LINK_UP && client->up_ns == 0);
@@ -171,8 +171,10 @@ static void begin_connecting(struct regfast_client *client, uint64_t now_ns)
     }
 }
 
-/* Goes on until it is connected, or has to wait for something. Each failure is a miss for every
- * call, and a rest for the registry, so this ends. */
+/*
+ * Tries registries until one connects or an attempt would block. It terminates because each failure
+ * counts against every call and starts the registry's backoff.
+ */
 static void connect_registry(struct regfast_client *client)
 {
     struct rf_error err;
@@ -239,10 +241,10 @@ static void flush(struct regfast_client *client)
     }
 }
 
-/* An answer that may be old. Another registry may have a better one. */
+/* Handles a stale reply. Another registry may have a current one. */
 static void take_stale(struct regfast_client *client, struct rf_call *call, int code)
 {
-    RF_ASSERT(code >= 0); /* else there is no answer */
+    RF_ASSERT(code >= 0);
     if (!rf_registries_mark_stale(client->registry, rf_clock_ns())) {
         rf_call_finish(client, call, code, NULL);
         return;
@@ -250,7 +252,7 @@ static void take_stale(struct regfast_client *client, struct rf_call *call, int 
     struct rf_error err;
     call->has_stale = true;
     call->stale_code = code;
-    (void)rf_error_set(&err, RF_EUNAVAILABLE, "this registry does not hear the others");
+    (void)rf_error_set(&err, RF_EUNAVAILABLE, "this registry is isolated from the cluster");
     switch_registry(client, &err);
 }
 
@@ -270,7 +272,7 @@ static void take_reply(struct regfast_client *client, const struct rf_session_ev
             (void)rf_error_prefix(&err, code, "%s", client->server);
             rf_call_finish(client, call, code, &err);
         } else {
-            fail_connection(client, code, &err); /* nothing that comes after it can be trusted */
+            fail_connection(client, code, &err); /* the stream can no longer be trusted */
         }
         return;
     }
@@ -282,12 +284,12 @@ static void take_reply(struct regfast_client *client, const struct rf_session_ev
     struct rf_error own = err;
     (void)rf_error_prefix(&own, code, "%s", client->server);
     rf_call_finish(client, call, code, &own);
-    if (code == RF_EMALFORMED) { /* the registry closes; for others it is just lost */
+    if (code == RF_EMALFORMED) { /* the registry will close; other calls are retried */
         fail_connection(client, -ECONNRESET, &err);
     }
 }
 
-/* Takes all that the session has. */
+/* Dispatches all events of the session. */
 static void take_events(struct regfast_client *client)
 {
     uint64_t now_ns = rf_clock_ns();
@@ -312,7 +314,8 @@ static void take_events(struct regfast_client *client)
             if (code == RF_EUNAVAILABLE) {
                 switch_registry(client, &err);
             } else if (code < 0) {
-                fail_connection(client, -ECONNRESET, &err); /* calls are tried again elsewhere */
+                fail_connection(client, -ECONNRESET,
+                                &err); /* calls are retried on another registry */
             }
             break;
         }
@@ -324,10 +327,9 @@ static void fail_receive(struct regfast_client *client, int code)
     struct rf_error err;
     const char *reason = rf_strerror(code);
     /* The gossip port closes a connection that speaks another protocol. */
-    const char *hint =
-        client->session.has_received
-            ? ""
-            : "; is this a registry's port for clients (9800 by default), or its gossip port?";
+    const char *hint = client->session.has_received ? ""
+                                                    : "; check that this is a registry's client "
+                                                      "port (9800 by default), not its gossip port";
     if (rf_session_is_within_reply(&client->session)) {
         (void)rf_error_set(&err, code, "connection lost within a reply: %s%s", reason, hint);
     } else if (client->calls.count > 0) {
@@ -357,10 +359,9 @@ void rf_client_receive(struct regfast_client *client)
     }
 }
 
-/* ---- driving ---- */
+/* ---- the loop ---- */
 
-/* A reply is late. If the program has not read for some time, the reply may have arrived: read
- * first. */
+/* Whether a deadline has passed. The reply may have arrived unread, so the caller reads first. */
 static bool is_overdue(const struct regfast_client *client, uint64_t now_ns)
 {
     return client->registry != NULL &&
@@ -412,7 +413,7 @@ uint64_t rf_client_next_ns(const struct regfast_client *client)
     return other_ns < next_ns ? other_ns : next_ns;
 }
 
-/* Milliseconds for poll, rounded up: rounded down, the last millisecond would be a busy loop. */
+/* Rounds up, to avoid busy-waiting during the last millisecond. */
 int rf_client_timeout_ms(uint64_t deadline_ns)
 {
     if (deadline_ns == UINT64_MAX) {
@@ -443,7 +444,7 @@ void rf_client_start(struct regfast_client *client, struct rf_call *call)
     }
 }
 
-/* Until it is worth a look. With a thread of the library's, that one waits for the socket. */
+/* Waits for progress. With a background thread, that thread polls the socket. */
 static void wait_for(struct regfast_client *client, const struct rf_call *call)
 {
     if (call->waiter == NULL) {
@@ -456,7 +457,8 @@ static void wait_for(struct regfast_client *client, const struct rf_call *call)
 static void run_call(struct regfast_client *client, struct rf_call *call)
 {
     if (client->up_ns != 0 && rf_clock_ns() - client->session.received_ns > idle_ns) {
-        rf_link_wait(&client->link, 0); /* an end that has come already costs no attempt */
+        rf_link_wait(&client->link,
+                     0); /* an EOF that has already arrived must not cost an attempt */
         rf_client_receive(client);
     }
     rf_client_start(client, call);
@@ -469,7 +471,7 @@ static void run_call(struct regfast_client *client, struct rf_call *call)
     }
 }
 
-/* While this call waits, other threads use the client, and client->out for their requests. */
+/* Copies the frame, because other threads reuse client->out while this call waits. */
 static int run_shared_call(struct regfast_client *client, struct rf_call *call,
                            struct rf_error *err)
 {

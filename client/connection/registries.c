@@ -10,7 +10,7 @@
 #include "core/value/entries.h"
 
 enum {
-    SERVER_PORT_DEFAULT = 9800, /* of the registry program */
+    SERVER_PORT_DEFAULT = 9800, /* the registry's default client port */
     BACKOFF_DOUBLINGS_MAX = 6,  /* 50 ms << 6 is above the limit */
 };
 
@@ -37,7 +37,7 @@ static void entry_add(struct rf_registries *registries, const struct rf_registry
     entry->rank =
         registries->in_order ? registries->ranked++ : rf_random_next(&registries->random) >> 1;
     if (!entry->is_configured) {
-        entry->rank |= UINT64_C(1) << 63; /* after all that are given */
+        entry->rank |= UINT64_C(1) << 63; /* after all configured registries */
     }
 }
 
@@ -88,7 +88,7 @@ void rf_registries_discovery_add(struct rf_registries *registries, const char *t
         if (known->port == discovered.host_port.port &&
             strcmp(known->host, discovered.host_port.host) == 0) {
             registries->entries[i].is_discovered =
-                true; /* if in other words: without the port, say */
+                true; /* the spelling may differ, e.g. without the port */
             return;
         }
     }
@@ -118,8 +118,8 @@ struct rf_registry *rf_registries_discovery_end(struct rf_registries *registries
             *to = *from;
         }
     }
-    RF_ASSERT((ret == NULL) == (current == NULL)); /* the one in use stays */
-    RF_ASSERT(registries->count > 0);              /* the given ones stay too */
+    RF_ASSERT((ret == NULL) == (current == NULL)); /* the current entry is kept */
+    RF_ASSERT(registries->count > 0);              /* configured entries are kept too */
     return ret;
 }
 
@@ -175,7 +175,7 @@ void rf_registries_postpone_unproven(struct rf_registries *registries, uint64_t 
     for (size_t i = 0; i < registries->count; i++) {
         struct rf_registry *entry = &registries->entries[i];
         if (!entry->is_configured && !entry->has_answered) {
-            entry->failed_ns = now_ns + 1; /* after the one that fails now */
+            entry->failed_ns = now_ns + 1; /* after the registry that is failing now */
         }
     }
 }

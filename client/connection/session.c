@@ -9,11 +9,11 @@
 #include "core/base/text.h"
 
 enum {
-    IN_CAPACITY_FIRST = 16 * 1024, /* some hundred replies at once */
+    IN_CAPACITY_FIRST = 16 * 1024, /* several hundred replies */
     OUT_CAPACITY_FIRST = 4096,
-    OUT_CAPACITY_KEPT = 256 * 1024, /* a larger one is freed when it is empty */
+    OUT_CAPACITY_KEPT = 256 * 1024, /* a larger buffer is freed once it is empty */
     EXPECTED_CAPACITY_FIRST = 16,
-    SILENCE_HEARTBEATS = 2, /* without an answer, and the registry is taken for gone */
+    SILENCE_HEARTBEATS = 2, /* intervals without a reply before the registry is considered down */
 };
 
 void rf_session_init(struct rf_session *session, uint64_t heartbeat_ns)
@@ -144,8 +144,7 @@ void rf_session_cancel(struct rf_session *session, const void *token)
     }
 }
 
-/* Asks the registry whether it is there. The session itself is the token:
- * nobody else's can be that. */
+/* Sends a heartbeat. The session itself is the token, which no caller can use. */
 static int send_heartbeat(struct rf_session *session, uint64_t now_ns, struct rf_error *err)
 {
     RF_ASSERT(!session->is_heartbeat_pending); /* one at a time */
@@ -177,7 +176,7 @@ int rf_session_watch(struct rf_session *session, uint64_t now_ns,
                                                session->watches_begun, request);
     RF_ASSERT(size > 0);
     session->out_size += size;
-    if (session->watches_begun == 0) { /* its reply is the first heartbeat */
+    if (session->watches_begun == 0) { /* its reply counts as the first heartbeat */
         session->is_heartbeat_pending = true;
         session->heartbeat_sent_ns = now_ns;
     }
@@ -229,7 +228,7 @@ uint8_t *rf_session_input_buffer(struct rf_session *session, size_t *ret_size)
         memmove(session->in, session->in + session->in_at, session->in_size);
         session->in_at = 0;
     }
-    RF_ASSERT(session->in_size < session->in_capacity); /* take_frame sees to it */
+    RF_ASSERT(session->in_size < session->in_capacity); /* guaranteed by take_frame */
     *ret_size = session->in_capacity - session->in_size;
     return session->in + session->in_size;
 }
@@ -251,7 +250,7 @@ int rf_session_read_error(const struct rf_wire_header *header, const uint8_t *pa
     char text[RF_WIRE_ERROR_TEXT_SIZE_MAX + 1];
     size_t size = header->payload_size < sizeof(text) ? header->payload_size : sizeof(text) - 1;
     int code = rf_wire_code_of(header->status);
-    for (size_t i = 0; i < size; i++) { /* it ends up in terminals and logs */
+    for (size_t i = 0; i < size; i++) { /* the message ends up in terminals and logs */
         text[i] = (char)(payload[i] < 0x20 || payload[i] == 0x7f ? '?' : payload[i]);
     }
     text[size] = '\0';
@@ -261,7 +260,7 @@ int rf_session_read_error(const struct rf_wire_header *header, const uint8_t *pa
     return rf_error_set(err, code, "%s", size > 0 ? text : rf_wire_status_name(header->status));
 }
 
-/* The first bytes of a connection are not of this protocol: shows them, if they are a text. */
+/* Reports that the peer speaks another protocol, quoting its first bytes if they are text. */
 static int reject_foreign_peer(const uint8_t *frame, struct rf_error *err)
 {
     char first[RF_WIRE_HEADER_SIZE + 1] = "";
@@ -269,12 +268,12 @@ static int reject_foreign_peer(const uint8_t *frame, struct rf_error *err)
     memcpy(first, frame, RF_WIRE_HEADER_SIZE);
     const bool is_text = first[0] >= ' ';
     return rf_error_set(err, RF_EUNAVAILABLE,
-                        "what listens there is no regfast registry%s%s; give the address that a "
-                        "registry has for clients, usually port 9800",
-                        is_text ? ": it says " : "", is_text ? rf_text_quote(first, quoted) : "");
+                        "the peer is not a regfast registry%s%s; use a registry's client address, "
+                        "usually port 9800",
+                        is_text ? ": it sent " : "", is_text ? rf_text_quote(first, quoted) : "");
 }
 
-/* Whether a frame that begins so may come now. */
+/* Checks that a frame with this header is expected. */
 static int check_header(const struct rf_session *session, const uint8_t *frame,
                         const struct rf_wire_header *header, struct rf_error *err)
 {
@@ -323,7 +322,7 @@ static int reserve_in(struct rf_session *session, size_t frame_size, struct rf_e
     return 0;
 }
 
-/* Returns 1 if a whole frame is there, and takes it; 0 if more bytes must come. */
+/* Consumes a complete frame and returns 1, or returns 0 if more input is needed. */
 static int take_frame(struct rf_session *session, struct rf_wire_header *ret_header,
                       const uint8_t **ret_payload, struct rf_error *err)
 {
@@ -354,7 +353,7 @@ static void note_answer(struct rf_session *session, uint64_t now_ns)
     session->heartbeat_sent_ns = now_ns;
 }
 
-/* A reply to what the session itself has asked. */
+/* Handles the reply to a heartbeat. */
 static int take_heartbeat(struct rf_session *session, uint64_t now_ns,
                           struct rf_session_event *event, struct rf_error *err)
 {
@@ -366,7 +365,7 @@ static int take_heartbeat(struct rf_session *session, uint64_t now_ns,
                : rf_session_read_error(&event->header, event->payload, err);
 }
 
-/* A page of a watch. Returns whether the watch goes on. */
+/* Handles a watch page. Returns false if the watch has been closed. */
 static bool take_update(struct rf_session *session, uint64_t now_ns, struct rf_session_event *event)
 {
     if (!session->has_update) {
@@ -400,7 +399,7 @@ int rf_session_next(struct rf_session *session, uint64_t now_ns, struct rf_sessi
             *ret_event = event;
             return 1;
         }
-        RF_ASSERT(session->expected_count > 0); /* check_header sees to it */
+        RF_ASSERT(session->expected_count > 0); /* guaranteed by check_header */
         event.token = session->expected[session->expected_first].token;
         session->expected_first = (session->expected_first + 1) & (session->expected_capacity - 1);
         session->expected_count--;

@@ -9,7 +9,7 @@
 #include "core/base/clock.h"
 #include "core/base/text.h"
 
-/* Registries are members of it (tools/registry), with the address for clients. */
+/* Each registry is a member of this group, with its client address. */
 #define REGISTRIES_GROUP "registry-group"
 
 static struct regfast_watch *first(const struct regfast_client *client)
@@ -71,7 +71,7 @@ static void set_discovered(struct regfast_client *client, const struct regfast_m
     client->registry = rf_registries_discovery_end(&client->registries, client->registry);
 }
 
-/* The registries' group has changed. Without memory it is taken with the next heartbeat. */
+/* Applies the registry group. If memory runs out, the next heartbeat retries. */
 static void take_registries(struct regfast_client *client)
 {
     struct regfast_member_list *list;
@@ -81,11 +81,10 @@ static void take_registries(struct regfast_client *client)
         return;
     }
     set_discovered(client, list);
-    set_discovered(client, list); /* again: the first round has made room for more */
+    set_discovered(client, list); /* the first pass may have freed entries */
     regfast_member_list_free(list);
 }
 
-/* The copy of the group has changed. */
 static void on_changed(struct regfast_watch *watch)
 {
     watch->client->is_changed = true;
@@ -94,12 +93,12 @@ static void on_changed(struct regfast_watch *watch)
     }
 }
 
-/* The registry has said that it does not hear the others. */
+/* The registry reports that it is isolated. */
 static int on_stale(struct regfast_client *client, uint64_t now_ns, struct rf_error *err)
 {
     client->is_stale = true;
     return rf_registries_mark_stale(client->registry, now_ns)
-               ? rf_error_set(err, RF_EUNAVAILABLE, "this registry does not hear the others")
+               ? rf_error_set(err, RF_EUNAVAILABLE, "this registry is isolated from the cluster")
                : 0;
 }
 
@@ -130,14 +129,13 @@ static int on_page(struct regfast_watch *watch, const struct rf_session_event *e
     }
     client->is_changed = true;
     if (code == RF_EUNAVAILABLE) {
-        /* This registry knows fewer members than we do. Try the others before believing it. */
+        /* This registry is missing members. Try the others before accepting its view. */
         return rf_registries_mark_incomplete(&client->registries, client->registry, now_ns) ? code
                                                                                             : 0;
     }
     return code;
 }
 
-/* A heartbeat was answered. */
 static int on_heartbeat(struct regfast_client *client, const struct rf_session_event *event,
                         uint64_t now_ns, struct rf_error *err)
 {
@@ -149,7 +147,7 @@ static int on_heartbeat(struct regfast_client *client, const struct rf_session_e
     }
     if (client->is_stale) {
         return rf_error_set(err, RF_EUNAVAILABLE,
-                            "this registry hears the others again: the copy starts again");
+                            "this registry is no longer isolated: resynchronizing");
     }
     for (struct regfast_watch *watch = first(client); watch != NULL; watch = next(watch)) {
         if (rf_replica_heartbeat(watch->replica, now_ns)) {
@@ -187,7 +185,7 @@ int rf_client_watches_event(struct regfast_client *client, const struct rf_sessi
     return code;
 }
 
-/* ---- beginning and ending ---- */
+/* ---- opening and closing ---- */
 
 int rf_client_watch_new(struct regfast_client *client, const char *group,
                         struct regfast_watch **ret_watch, struct rf_error *err)
@@ -213,7 +211,7 @@ int rf_client_watch_new(struct regfast_client *client, const char *group,
         struct rf_error unused;
         uint64_t now_ns = rf_clock_ns();
         if (begin(watch, now_ns, &unused) < 0) {
-            client->watches.is_incomplete = true; /* with a new connection, then */
+            client->watches.is_incomplete = true; /* forces a reconnect */
         }
     }
     *ret_watch = watch;

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * bounded.c - begins a thousand requests for one key, and prints how many of them each member of
- * the group gets: at most its share and a quarter more.
+ * bounded.c - starts a thousand requests for one key, and prints how many each member receives: at
+ * most 1.25 times its share.
  *
- *     bounded 10.0.0.1:9800,10.0.0.2:9800 web alice
+ *   bounded 10.0.0.1:9800,10.0.0.2:9800 web alice
  *
  * Shown in regfast_match_bounded(3).
  */
@@ -24,7 +24,7 @@ static int run_lookups(struct regfast_reader *reader, const char *key)
     int code = 0;
     int in_flight = 0;
     for (; in_flight < REQUESTS_COUNT && code == 0; in_flight += code == 0) {
-        /* Your program sends the request to owners[under_way].addr now. */
+        /* Your program would now send the request to owners[in_flight].addr. */
         code = regfast_match_bounded(reader, key, strlen(key), 0, &owners[in_flight],
                                      &loads[in_flight]);
     }
@@ -41,7 +41,7 @@ static int run_lookups(struct regfast_reader *reader, const char *key)
         }
     }
     for (int i = 0; i < in_flight; i++) {
-        regfast_load_done(reader, &loads[i]); /* call it when the request has ended */
+        regfast_load_done(reader, &loads[i]); /* call it when the request has completed */
     }
     return code;
 }
@@ -67,7 +67,7 @@ int main(int argc, char **argv)
     }
     if (code < 0) {
         fprintf(stderr, "bounded: %s\n", error);
-        regfast_close(client); /* ends the watch too */
+        regfast_close(client); /* also closes the watch */
         return 1;
     }
     code = regfast_reader_new(watch, &reader);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * event_loop.c - asks for many keys at the same time, from the event loop of the program:
+ * event_loop.c - looks up many keys concurrently from the program's own event loop:
  *
- *     event_loop 10.0.0.1:9800,10.0.0.2:9800 web alice bob carol
+ *   event_loop 10.0.0.1:9800,10.0.0.2:9800 web alice bob carol
  *
  * Shown in regfast_fd(3).
  */
@@ -36,7 +36,7 @@ int main(int argc, char **argv)
                                     error, sizeof(error));
     }
     while (code >= 0 && left > 0) {
-        /* Your program's other sockets and timers belong here too. */
+        /* Poll your program's other descriptors here too. */
         struct pollfd entry = {.fd = regfast_fd(client), .events = POLLIN};
         poll(&entry, 1, regfast_timeout_ms(client));
         code = regfast_process(client, error, sizeof(error));

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * info.c - asks a registry about itself, for at most five seconds:
+ * info.c - prints a registry's status, with a timeout of five seconds:
  *
- *     info 10.0.0.1:9800,10.0.0.2:9800
+ *   info 10.0.0.1:9800,10.0.0.2:9800
  *
  * Shown in regfast_open(3), regfast_info(3), regfast_strerror(3).
  */
@@ -12,8 +12,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* The text is for people: it says what is wrong. The code is for the program: is it worth another
- * try? */
+/* Show the message to the user, and use the code to decide whether to retry. */
 static void fail(int code, const char *error)
 {
     fprintf(stderr, "info: %s\n", error);

@@ -16,7 +16,7 @@ static int print_members(struct regfast_client *client, const char *group)
     struct regfast_member_list *list;
     int code = regfast_members(client, group, &list, error, sizeof(error));
     if (code == REGFAST_ENOTFOUND) {
-        return 0; /* gone since the groups were listed */
+        return 0; /* removed since the groups were listed */
     }
     if (code < 0) {
         fprintf(stderr, "list: %s\n", error);

@@ -85,6 +85,6 @@ int main(int argc, char **argv)
             printf("%d threads got %d answers each\n", THREADS_COUNT, KEYS_COUNT);
         }
     }
-    regfast_close(client); /* ends the watch too */
+    regfast_close(client); /* also closes the watch */
     return code < 0;
 }

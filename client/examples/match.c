@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * match.c - prints which member of a group has each key:
+ * match.c - prints the owner of each key:
  *
- *     match 10.0.0.1:9800,10.0.0.2:9800 web alice bob
+ *   match 10.0.0.1:9800,10.0.0.2:9800 web alice bob
  *
  * Shown in regfast(3).
  */

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * owners.c - prints where to keep the data of each key: on the member that has the key, and a copy
- * on the member that gets the key if the first one stops:
+ * owners.c - prints where to store each key's data: on its owner, with a copy on the member that
+ * takes over if the owner stops:
  *
- *     owners 10.0.0.1:9800 db alice bob
+ *   owners 10.0.0.1:9800 db alice bob
  *
  * Shown in regfast_match(3).
  */

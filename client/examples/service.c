@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: MIT
  *
- * service.c - a web server that is a member of a group for as long as it runs:
+ * service.c - a web server that registers itself as a member of a group:
  *
- *     service web web-1 10.0.3.7:8080 10.0.0.1:9800,10.0.0.2:9800
+ *   service web web-1 10.0.3.7:8080 10.0.0.1:9800,10.0.0.2:9800
  *
- * It answers requests before it registers, so that clients never find it too early. With port 0 it
- * takes a free port. At SIGTERM or SIGINT it stops in this order: it gives its keys to the others,
- * answers the last requests, leaves the group and ends.
+ * It starts serving before it registers, so that clients never reach it too early. Port 0 selects a
+ * free port. On SIGTERM or SIGINT it drains, answers the remaining requests, leaves the group and
+ * exits.
  *
  * Shown in regfast_register(3).
  */
@@ -22,9 +22,9 @@
 #include <unistd.h>
 
 enum {
-    DRAIN_MS = 1500, /* clients know after about a second that other members have the keys */
+    DRAIN_MS = 1500, /* clients see the change within about a second */
     LEAVE_TIMEOUT_MS = 12 * 1000,
-    REQUEST_TIMEOUT_S = 2, /* a slow client must not block the others: they are served in turn */
+    REQUEST_TIMEOUT_S = 2, /* requests are served serially, so a slow client blocks others */
     REQUEST_SIZE_MAX = 8192,
     HOST_SIZE = 200,
 };
@@ -102,7 +102,7 @@ struct service {
     char body[2 * REGFAST_NAME_SIZE];
 };
 
-/* Runs in a thread: answers requests until main shuts the listener down. */
+/* The server thread. It runs until main shuts down the listener. */
 static void *serve(void *argument)
 {
     const struct service *service = argument;
@@ -116,7 +116,7 @@ static void *serve(void *argument)
     return NULL;
 }
 
-/* Called by the library when this service joins, and when another member has its id. */
+/* Called by the library when the registration's state changes. */
 static void print_state(void *context, int state)
 {
     const char *id = context;
@@ -156,7 +156,7 @@ int main(int argc, char **argv)
         fprintf(stderr, "usage: service GROUP ID HOST:PORT REGISTRIES [BIND]\n");
         return 2;
     }
-    /* Block the signals before any thread starts: each thread inherits that. */
+    /* Block the signals before starting threads, which inherit the mask. */
     sigset_t set;
     sigemptyset(&set);
     sigaddset(&set, SIGTERM);

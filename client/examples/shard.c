@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: MIT
  *
- * shard.c - workers that keep a number for each key in memory, and a router that finds them:
+ * shard.c - workers that keep a counter per key in memory, and a router that finds them:
  *
- *     for i in 1 2 3 4 5 6; do shard 127.0.0.1:9800 w$i 127.0.0.1 & done    # the workers
- *     echo alice 5 | shard 127.0.0.1:9800                                   # adds 5 to alice
+ *   for i in 1 2 3 4 5 6; do shard 127.0.0.1:9800 w$i 127.0.0.1 & done    # the workers
+ *   echo alice 5 | shard 127.0.0.1:9800                                   # adds 5 to alice
  *
- * The number follows its key when a worker joins, drains (SIGTERM) or dies. The rules are those of
- * regfast_local_replica_set(3). They work for any state: nothing here merges two numbers.
+ * A counter follows its key when a worker joins, drains (SIGTERM) or crashes. The numbered rules
+ * are those of regfast_local_replica_set(3). They work for any state, because values are never
+ * merged.
  *
  * Shown in regfast_local_replica_set(3).
  */
@@ -29,7 +30,7 @@
 
 enum {
     ANSWER_TIMEOUT_S = 5,
-    RETRY_S = 30, /* longer than the cluster needs to notice a dead worker */
+    RETRY_S = 30, /* longer than the cluster needs to detect a failed worker */
     PAUSE_MS_MAX = 200,
     LEAVE_TIMEOUT_MS = 12000,
     BUCKETS = 65536,
@@ -38,18 +39,18 @@ enum {
 static struct regfast_watch *watch;
 static struct regfast_reader *reader;
 
-/* Guards the reader and all state. A thread holds it except while it waits. */
+/* Guards the reader and all state. A thread releases it only while it waits. */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 
-/* ---- messages: one line and its answer on each connection ---- */
+/* ---- messages: one request line and one reply line per connection ---- */
 
 enum kind {
-    ADD = 'A',     /* to the owner: add `value` */
-    GET = 'G',     /* from the owner: show your copy */
-    PUT = 'P',     /* from the owner: keep this copy */
-    DONE = 'D',    /* answer: with `revision` and `value` */
-    REFUSED = 'R', /* answer: nothing has changed, try again */
-    UNKNOWN = 'U', /* there was no answer: it may have been done or not */
+    ADD = 'A',     /* to the primary: add `value` */
+    GET = 'G',     /* from the primary: return your copy */
+    PUT = 'P',     /* from the primary: store this copy */
+    DONE = 'D',    /* reply: success, with `revision` and `value` */
+    REFUSED = 'R', /* reply: nothing has changed, retry */
+    UNKNOWN = 'U', /* no reply: the outcome is unknown */
 };
 
 struct message {
@@ -123,7 +124,7 @@ static struct message call_worker(const char *addr, enum kind kind, struct messa
 
 /* ---- the router ---- */
 
-/* Rule 5: sends ADD to the key's owner, and looks the owner up again after each refusal. */
+/* Rule 5: sends ADD to the key's primary, and repeats the lookup after each refusal. */
 static struct message route(struct message request, struct regfast_replica_set *replicas)
 {
     const time_t deadline = time(NULL) + RETRY_S;
@@ -135,7 +136,7 @@ static struct message route(struct message request, struct regfast_replica_set *
         request.digest = replicas->digest;
         answer = call_worker(replicas->primary.addr, ADD, request);
         if (answer.kind == DONE || (answer.kind == UNKNOWN && request.value != 0)) {
-            break; /* only 0 may be added twice */
+            break; /* only adding 0 is safe to retry */
         }
         pthread_mutex_unlock(&lock);
         usleep(pause_ms * 1000);
@@ -170,8 +171,8 @@ static void run_router(void)
 
 struct entry {
     struct entry *next;
-    struct message copy; /* with the digest under which we took the key over, or 0 */
-    bool is_busy;        /* an ADD is under way */
+    struct message copy; /* its digest is that of our takeover, or 0 */
+    bool is_busy;        /* an ADD is in progress */
 };
 
 static struct entry *table[BUCKETS];
@@ -197,7 +198,7 @@ static struct entry *find(const char *key, bool may_create)
     return *link;
 }
 
-/* Rule 2: a change counts when the backup has it. */
+/* Rule 2: a change is committed once the backup has it. */
 static char store(struct entry *entry, struct message copy,
                   const struct regfast_replica_set *replicas)
 {
@@ -214,7 +215,7 @@ static char store(struct entry *entry, struct message copy,
     return result;
 }
 
-/* Rule 3: asks every running worker, and goes on with the newest copy. */
+/* Rule 3: queries every running worker, and continues with the newest copy. */
 static bool take_over(struct entry *entry, const struct regfast_replica_set *replicas)
 {
     struct regfast_member_list *list;
@@ -249,7 +250,7 @@ static char add(struct entry *entry, uint64_t amount, const struct regfast_repli
     return store(entry, changed, replicas);
 }
 
-/* Returns the kind of the answer, and puts this worker's copy into `message`. */
+/* Returns the kind of the reply, and puts this worker's copy into `message`. */
 static char handle(struct message *message)
 {
     struct regfast_replica_set replicas;
@@ -282,7 +283,7 @@ static char handle(struct message *message)
     return result;
 }
 
-/* Rule 4: adds 0 to each key that we have. That renews the copies of its owner and its backup. */
+/* Rule 4: adds 0 to each local key, which refreshes the copies on its primary and backup. */
 static bool hand_over(void)
 {
     for (size_t i = 0; i < BUCKETS; i++) {
@@ -342,13 +343,13 @@ static void *serve(void *listener)
     return NULL;
 }
 
-/* Rule 7: a new port changes the digest, so the others learn that our memory is empty. */
+/* Rule 7: a new port changes the digest, so the other workers notice the restart. */
 static void listen_on(const char *host)
 {
     struct sockaddr_in address;
     socklen_t size = sizeof(address);
     if (!parse_address(host, &address) || address.sin_port != 0) {
-        errx(2, "'%s': expected an IPv4 address of this machine, without a port", host);
+        errx(2, "'%s': expected an IPv4 address of this host, without a port", host);
     }
     const int fd = socket(AF_INET, SOCK_STREAM, 0);
     if (fd < 0 || bind(fd, (struct sockaddr *)&address, size) < 0 || listen(fd, SOMAXCONN) < 0 ||
@@ -402,7 +403,7 @@ static void run_worker(const char *registries, const char *id, const char *host)
     }
     follow(id);
 
-    /* Rule 6: give the keys away, then the state, and leave last. */
+    /* Rule 6: give up the keys, hand over the state, then leave. */
     is_stopping = true;
     if (regfast_set_weight(registration, 0, error, sizeof(error)) < 0) {
         errx(1, "%s", error);

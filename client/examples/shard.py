@@ -21,17 +21,17 @@ import regfast
 
 GROUP = "shard"
 ANSWER_TIMEOUT_S = 5
-RETRY_S = 30  # longer than the cluster needs to notice a dead worker
+RETRY_S = 30  # longer than the cluster needs to detect a failed worker
 PAUSE_S_MAX = 0.2
 
-# ---- messages: one line and its answer on each connection ----
+# ---- messages: one request line and one reply line per connection ----
 
-ADD = b"A"  # to the owner: add `value`
-GET = b"G"  # from the owner: show your copy
-PUT = b"P"  # from the owner: keep this copy
-DONE = b"D"  # answer: with `revision` and `value`
-REFUSED = b"R"  # answer: nothing has changed, try again
-UNKNOWN = b"U"  # there was no answer: it may have been done or not
+ADD = b"A"  # to the primary: add `value`
+GET = b"G"  # from the primary: return your copy
+PUT = b"P"  # from the primary: store this copy
+DONE = b"D"  # reply: success, with `revision` and `value`
+REFUSED = b"R"  # reply: nothing has changed, retry
+UNKNOWN = b"U"  # no reply: the outcome is unknown
 
 
 class Copy(NamedTuple):
@@ -66,14 +66,14 @@ async def call_worker(addr, kind, key, digest, copy=Copy()):
 
 
 async def route(group, key, amount):
-    """Rule 5: sends ADD to the key's owner, and looks the owner up again after each refusal."""
+    """Rule 5: sends ADD to the key's primary, and repeats the lookup after each refusal."""
     deadline = time.monotonic() + RETRY_S
     pause = 0.001
     with suppress(regfast.NotFoundError):  # no worker is left
         while time.monotonic() < deadline:
             replicas = group.replica_set(key)
             result, copy = await call_worker(replicas.primary.addr, ADD, key, replicas.digest, Copy(0, amount))
-            if result == DONE or (result == UNKNOWN and amount != 0):  # only 0 may be added twice
+            if result == DONE or (result == UNKNOWN and amount != 0):  # only adding 0 is safe to retry
                 return result, copy.value, replicas.primary.id
             await asyncio.sleep(pause)
             pause = min(2 * pause, PAUSE_S_MAX)
@@ -100,11 +100,11 @@ class Worker:
         self.addr = None
         self.copies = {}
         self.taken = {}  # key: the digest under which we took it over
-        self.busy = set()  # keys with an ADD under way
+        self.busy = set()  # keys with an ADD in progress
         self.stopping = asyncio.Event()
 
     async def store(self, key, copy, replicas):
-        """Rule 2: a change counts when the backup has it."""
+        """Rule 2: a change is committed once the backup has it."""
         result = DONE
         self.taken.pop(key, None)
         if replicas.backup:
@@ -114,7 +114,7 @@ class Worker:
         return result
 
     async def take_over(self, key, replicas):
-        """Rule 3: asks every running worker, and goes on with the newest copy."""
+        """Rule 3: queries every running worker, and continues with the newest copy."""
         members = self.group.members()
         if members.digest != replicas.digest:
             return False
@@ -155,7 +155,7 @@ class Worker:
         return DONE
 
     async def hand_over(self):
-        """Rule 4: adds 0 to each key that we have. That renews the copies of owner and backup."""
+        """Rule 4: adds 0 to each local key, which refreshes its primary and backup."""
         for key, before in list(self.copies.items()):
             result, _, _ = await route(self.group, key, 0)
             if result != DONE:
@@ -180,7 +180,7 @@ class Worker:
     async def run(self, registries, name, host):
         for number in (signal.SIGTERM, signal.SIGINT):
             asyncio.get_running_loop().add_signal_handler(number, self.stopping.set)
-        # Rule 7: a new port changes the digest, so the others learn that our memory is empty.
+        # Rule 7: a new port changes the digest, so the other workers notice the restart.
         server = await asyncio.start_server(self.serve, host, 0)
         self.addr = f"{host}:{server.sockets[0].getsockname()[1]}"
         async with server, regfast.register(

@@ -62,6 +62,6 @@ int main(int argc, char **argv)
     if (is_failed) {
         fprintf(stderr, "watch: %s\n", error);
     }
-    regfast_close(client); /* ends the watch too */
+    regfast_close(client); /* also closes the watch */
     return is_failed;
 }

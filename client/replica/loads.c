@@ -14,7 +14,7 @@ void rf_loads_init(struct rf_loads *loads)
     atomic_init(&loads->total, 0);
     loads->cells = NULL;
     loads->count = 0;
-    loads->round = 1; /* cells that are in no publication yet have 0, which is none before it */
+    loads->round = 1; /* round 0 marks cells that were never published */
 }
 
 void rf_loads_fini(struct rf_loads *loads)
@@ -40,8 +40,10 @@ static struct rf_load_cell *make_cell(const char *id)
     return cell;
 }
 
-/* Merges the members that have a slot with the cells that there are, both by id. places[i] is where
- * the cell of members[i] goes, or NULL. A cell of round 0 is new. */
+/*
+ * Merges the members that have a slot with the existing cells; both are sorted by id. targets[i]
+ * receives the cell of members[i], or is NULL. New cells have round 0.
+ */
 static int merge_cells(const struct rf_loads *loads, const struct rf_group *group,
                        struct rf_load_cell ***targets, struct rf_loads_next *next)
 {
@@ -69,11 +71,11 @@ static int merge_cells(const struct rf_loads *loads, const struct rf_group *grou
     return 0;
 }
 
-/* Throws away what was prepared. */
+/* Undoes a failed rf_loads_prepare. */
 static void discard(struct rf_loads_next *next)
 {
     for (size_t i = 0; i < next->count; i++) {
-        if (next->cells[i]->round == 0) { /* in no publication yet: made for this one */
+        if (next->cells[i]->round == 0) { /* created by this call */
             free(next->cells[i]);
         }
     }
@@ -106,7 +108,7 @@ int rf_loads_prepare(struct rf_loads *loads, const struct rf_group *group,
     return code;
 }
 
-/* The total first, so that it is never too small. */
+/* Adds a cell to the total before marking it present, so that the total is never too small. */
 static void count_in(struct rf_loads *loads, struct rf_load_cell *cell)
 {
     uint64_t word = atomic_load(&cell->word);
@@ -124,7 +126,7 @@ static void count_in(struct rf_loads *loads, struct rf_load_cell *cell)
 void rf_loads_enter(struct rf_loads *loads, const struct rf_group *group,
                     struct rf_load_cell *const *by_slot, const struct rf_loads_next *next)
 {
-    RF_ASSERT(next->count >= loads->count); /* only a sweep takes cells away */
+    RF_ASSERT(next->count >= loads->count); /* only a sweep removes cells */
     const size_t slots_count =
         group == NULL || group->ring == NULL ? 0 : rf_ring_slots_count(group->ring);
     loads->round++;
@@ -160,7 +162,7 @@ void rf_loads_sweep(struct rf_loads *loads)
     for (size_t i = 0; i < loads->count; i++) {
         struct rf_load_cell *cell = loads->cells[i];
         if (atomic_load_explicit(&cell->word, memory_order_acquire) == ABSENT) {
-            RF_ASSERT(cell->round < loads->round); /* the published view does not have it */
+            RF_ASSERT(cell->round < loads->round); /* the published view does not refer to it */
             free(cell);
         } else {
             loads->cells[kept_count++] = cell;
@@ -169,14 +171,14 @@ void rf_loads_sweep(struct rf_loads *loads)
     loads->count = kept_count;
 }
 
-/* ---- anybody's ---- */
+/* ---- for any thread ---- */
 
 bool rf_load_add(struct rf_loads *loads, struct rf_load_cell *cell, uint64_t count_seen)
 {
     uint64_t word = atomic_load_explicit(&cell->word, memory_order_relaxed);
     while (word / ONE == count_seen) {
         if (atomic_compare_exchange_weak(&cell->word, &word, word + ONE)) {
-            if ((word & ABSENT) != 0) { /* gone in between: not in the total */
+            if ((word & ABSENT) != 0) { /* removed concurrently: exclude it from the total */
                 atomic_fetch_sub(&loads->total, 1);
             }
             return true;

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * local.c - answers from the ring in this process: the calls of regfast.h that a reader makes.
+ * local.c - lookups in the local copy of a group.
  *
- * A lookup in a large ring waits for memory, and costs what the processor can overlap: as many keys
- * as fit its window. So the path is short, without a fence, and what it copies is prepared by
- * view.c.
+ * A lookup in a large ring is bound by memory latency, and the CPU overlaps as many lookups as fit
+ * its reorder window. The path is therefore short and has no fence, and view.c precomputes the
+ * results.
  */
 #include <errno.h>
 #include <math.h>
@@ -15,8 +15,8 @@
 #include "core/ring/inline.h"
 
 enum {
-    BATCH = 64,          /* keys looked for at once: as far as rf_ring_owner_batch prefetches */
-    KEY_SIZE_SHORT = 16, /* up to which XXH3 is some instructions */
+    BATCH = 64,          /* keys per batch: the prefetch distance of rf_ring_owner_batch */
+    KEY_SIZE_SHORT = 16, /* up to this size XXH3 takes only a few instructions */
 };
 
 struct regfast_reader {
@@ -51,7 +51,7 @@ static inline const struct rf_view *enter(const struct regfast_reader *reader)
     return rf_view_of(rf_hazard_enter(&reader->replica->hazard, reader->record));
 }
 
-/* Why a view has no answers. */
+/* The error for lookups in this view, or 0. */
 static int code_of(const struct rf_view *view)
 {
     return view->kind == RF_VIEW_UNKNOWN ? -EAGAIN
@@ -64,7 +64,7 @@ static inline bool is_bad_key(const void *key, size_t key_size)
     return key_size > REGFAST_KEY_SIZE_MAX || (key == NULL && key_size > 0);
 }
 
-/* ---- answers ---- */
+/* ---- lookups ---- */
 
 __attribute__((noinline, cold)) static void copy_long(const struct rf_view *view, uint16_t slot,
                                                       struct regfast_owner *ret_owner)
@@ -98,7 +98,7 @@ __attribute__((noinline)) static uint64_t hash_any(const struct rf_view *view, c
     return rf_placement_spec_hash_inline(view->spec, key, key_size);
 }
 
-/* Whatever the view and the key. */
+/* The general path, for any view and key. */
 __attribute__((noinline)) static int match_any(struct regfast_reader *reader, const void *key,
                                                size_t key_size, struct regfast_owner *ret_owner)
 {
@@ -115,7 +115,7 @@ __attribute__((noinline)) static int match_any(struct regfast_reader *reader, co
     return code;
 }
 
-/* Goes on, in the section, where the line of the ring could not tell the owner. */
+/* Finishes a lookup, inside the open section, if the ring's line was ambiguous. */
 __attribute__((noinline, cold)) static int match_exact(struct regfast_reader *reader, uint64_t hash,
                                                        struct regfast_owner *ret_owner)
 {
@@ -126,11 +126,9 @@ __attribute__((noinline, cold)) static int match_exact(struct regfast_reader *re
 }
 
 /*
- * The usual case: a key of 1 to 16 bytes, readers that do not fence, a view that is as usual, a
- * line that can tell. All else leaves by a jump, so that there is no call in it and no register
- * to be saved: each instruction less lets the processor look further ahead, to where the next
- * lookup begins to wait for its memory. (flatten: the hash is inlined, and of it only what keys of
- * that size need.)
+ * The fast path: a key of 1 to 16 bytes, unfenced readers, a v1 view with short names, and an
+ * unambiguous line. Everything else leaves by a tail call, so this path makes no calls and saves no
+ * registers. `flatten` inlines the part of the hash that such keys need.
  */
 __attribute__((flatten)) int regfast_local_match(struct regfast_reader *reader, const void *key,
                                                  size_t key_size, struct regfast_owner *ret_owner)
@@ -157,7 +155,7 @@ __attribute__((flatten)) int regfast_local_match(struct regfast_reader *reader, 
     return 0;
 }
 
-/* Up to BATCH of them. (flatten: as above.) */
+/* Looks up at most BATCH keys. */
 __attribute__((flatten)) static int match_batch(const struct rf_view *view,
                                                 const struct regfast_key *keys, size_t count,
                                                 struct regfast_owner *ret_owners)
@@ -245,11 +243,12 @@ static const double factor_default = 1.25;
 
 struct bound {
     const struct rf_view *view;
-    double loads_per_point; /* a member of n points may have fewer requests than this times n */
-    uint64_t count_seen;    /* of the member that was accepted last */
+    double loads_per_point; /* a member with n points accepts a request while it has fewer than n
+                               times this */
+    uint64_t count_seen;    /* of the member checked last */
 };
 
-/* A whole number is below ceil(x) if it is below x. */
+/* An integer is below ceil(x) exactly if it is below x. */
 static bool has_capacity(void *user, uint16_t slot)
 {
     struct bound *bound = user;
@@ -258,11 +257,11 @@ static bool has_capacity(void *user, uint16_t slot)
            bound->loads_per_point * rf_ring_member(bound->view->ring, slot)->replicas;
 }
 
-/* One try: false if nobody has room, or he who had has not any more, since others are at it too. */
+/* One attempt. Returns false if concurrent requests left no member with spare capacity. */
 static bool assign(struct rf_replica *replica, const struct rf_view *view, uint64_t hash,
                    double factor, uint16_t *ret_slot)
 {
-    const uint64_t total = atomic_load(&replica->loads.total); /* with this one */
+    const uint64_t total = atomic_load(&replica->loads.total); /* includes this request */
     struct bound bound = {
         .view = view,
         .loads_per_point = factor * (double)total / (double)rf_ring_points_count(view->ring),
@@ -270,7 +269,7 @@ static bool assign(struct rf_replica *replica, const struct rf_view *view, uint6
     uint16_t slot = rf_ring_owner_inline(view->ring, hash);
     bool is_found = has_capacity(&bound, slot);
     if (!is_found && rf_ring_owner_where(view->ring, hash, has_capacity, &bound, &slot)) {
-        is_found = has_capacity(&bound, slot); /* others were asked about since */
+        is_found = has_capacity(&bound, slot); /* refreshes count_seen */
     }
     if (!is_found || !rf_load_add(&replica->loads, view->cells[slot], bound.count_seen)) {
         return false;
@@ -291,10 +290,10 @@ int regfast_match_bounded(struct regfast_reader *reader, const void *key, size_t
     struct rf_replica *replica = reader->replica;
     int code = 0;
     bool is_assigned = false;
-    (void)atomic_fetch_add(&replica->loads.total, 1); /* before the cell's: see loads.h */
-    /* The capacities of all members are more than all requests, so somebody has room, unless
-     * others begin and end some while this one looks round; then it looks again. Each time in the
-     * view of that time, whose members the total counts. */
+    (void)atomic_fetch_add(&replica->loads.total, 1); /* before the cell: see loads.h */
+    /* Total capacity exceeds the total load, so some member accepts the request unless other
+     * threads race with this one. Each retry uses the current view, whose members the total
+     * covers. */
     while (code == 0 && !is_assigned) {
         const struct rf_view *view = enter(reader);
         code = code_of(view);

@@ -9,8 +9,10 @@
 #include "core/base/clock.h"
 #include "core/base/text.h"
 
-/* How long a registry that knows few of those in the ring is taken for one that has just started:
- * twice what Serf needs to find a member again that it has lost, half a minute. */
+/*
+ * How long a registry that is missing most members is assumed to be starting up: twice Serf's
+ * reconnect interval of 30 s.
+ */
 static const uint64_t startup_grace_ns = 60 * RF_S;
 
 int rf_replica_new(const char *group, struct rf_replica **ret_replica, struct rf_error *err)
@@ -58,10 +60,9 @@ static void reset_received(struct rf_replica *replica)
 }
 
 /*
- * What was half told is void. Of changes nothing needs to be undone: those that come on the
- * next connection, since the last complete update, name every member again that was changed since.
- * A whole that is not complete has taken members away and left others, and only another whole
- * mends that.
+ * Abandons a partly received update. A partial delta needs no rollback, because the next delta
+ * starts from the same version and repeats every changed member. A partial snapshot can only be
+ * repaired by another snapshot.
  */
 static void abandon_update(struct rf_replica *replica)
 {
@@ -93,7 +94,7 @@ void rf_replica_resume(const struct rf_replica *replica, uint64_t *ret_instance,
     *ret_version = replica->version;
 }
 
-/* ---- what is told ---- */
+/* ---- received state ---- */
 
 static const char *copy_name(char name[RF_NAME_SIZE_MAX + 1], struct rf_slice bytes)
 {
@@ -103,19 +104,20 @@ static const char *copy_name(char name[RF_NAME_SIZE_MAX + 1], struct rf_slice by
     return name;
 }
 
-/* The registry has held the vote: here all members want the group's rule. */
+/* The registry has resolved the placement vote, so all members here use the group's placement. */
 static int take_placement(struct rf_replica *replica, const struct rf_wire_watch_head *head,
                           struct rf_error *err)
 {
     char text[RF_NAME_SIZE_MAX + 1];
     struct rf_placement_spec spec;
     if (rf_placement_spec_parse(copy_name(text, head->placement), &spec, NULL) < 0) {
-        return rf_error_set(err, RF_EMALFORMED, "placement %s is unknown here: update libregfast",
+        return rf_error_set(err, RF_EMALFORMED,
+                            "placement %s is unknown to this library: update libregfast",
                             RF_QUOTED(text));
     }
     if (rf_placement_spec_compare(spec, replica->spec) != 0) {
         replica->is_updating = false;
-        reset_received(replica); /* so only a whole update is taken now */
+        reset_received(replica); /* only a snapshot is accepted now */
         replica->spec = spec;
     }
     return 0;
@@ -134,7 +136,7 @@ static int begin_update(struct rf_replica *replica, const struct rf_wire_watch_h
         }
         rf_member_table_mark(replica->table);
     } else if (replica->instance == 0 || head->instance != replica->instance) {
-        return rf_error_set(err, RF_EMALFORMED, "changes to what instance %llx knew: it was %llx",
+        return rf_error_set(err, RF_EMALFORMED, "delta from instance %llx, expected instance %llx",
                             (unsigned long long)head->instance,
                             (unsigned long long)replica->instance);
     } else if (head->version < replica->version) {
@@ -142,7 +144,7 @@ static int begin_update(struct rf_replica *replica, const struct rf_wire_watch_h
                             (unsigned long long)head->version,
                             (unsigned long long)replica->version);
     }
-    RF_ASSERT(replica->table != NULL); /* it is there as long as there is an instance */
+    RF_ASSERT(replica->table != NULL); /* it exists while `instance` is set */
     replica->is_updating = true;
     replica->is_snapshot = head->is_snapshot;
     replica->updating_instance = head->instance;
@@ -175,18 +177,18 @@ static int apply_change(struct rf_replica *replica, const struct rf_wire_change 
     };
     int code = rf_member_table_put(replica->table, &member, err);
     if (code == RF_ELIMIT && replica->is_snapshot && rf_member_table_sweep(replica->table) > 0) {
-        /* Those known before may have stood in its way, and are void. Usually they are kept until
-         * the end, so that who is told again keeps its slot. */
+        /* Members from before the snapshot may be using up the limit. They are normally kept
+         * until the end, so that unchanged members keep their slots. */
         code = rf_member_table_put(replica->table, &member, err);
     }
     return code == -EINVAL ? RF_EMALFORMED : code;
 }
 
-/* ---- what is published ---- */
+/* ---- published state ---- */
 
 /*
- * Whether all who are in the published ring are gone, as far as was told since. Only asked while
- * nobody is in the ring that was told: who is not known any more counts as what it was last.
+ * Called while the received ring is empty. Returns whether each member of the published ring was
+ * reported out of the ring since. A member that was later removed keeps its last reported status.
  */
 static bool are_all_gone(struct rf_replica *replica, const struct rf_view *view)
 {
@@ -222,13 +224,15 @@ static void swap_view(struct rf_replica *replica, struct rf_view *view, uint64_t
     (void)pthread_mutex_unlock(&replica->mutex);
 }
 
-/* The next catalog to show, or NULL: the one that is shown. One that could not be shown for want of
- * memory waits in the replica, as the member table does not make it again. */
+/*
+ * Commits the received state into replica->committed, unless nothing changed. The catalog stays
+ * there until it is published, because the table would not create it again.
+ */
 static int commit(struct rf_replica *replica, struct rf_error *err)
 {
-    RF_ASSERT(!replica->is_updating); /* readers never see half an update */
+    RF_ASSERT(!replica->is_updating); /* readers never see a partial update */
     struct rf_catalog *catalog = NULL;
-    (void)rf_hazard_reclaim(&replica->hazard); /* the next ring takes the memory of an old one */
+    (void)rf_hazard_reclaim(&replica->hazard); /* lets the next ring reuse an old ring's memory */
     int code = rf_member_table_commit(replica->table, &catalog, err);
     if (code == 0 && catalog != NULL) {
         rf_catalog_free(replica->committed);
@@ -260,7 +264,7 @@ static int publish(struct rf_replica *replica, uint64_t now_ns, struct rf_error 
                                           .before = before};
     code = rf_view_new(&source, &replica->loads, &view, &next);
     if (code < 0) {
-        return rf_error_set(err, code, "no memory for a state of group '%s'", replica->group);
+        return rf_error_set(err, code, "no memory for a view of group '%s'", replica->group);
     }
     replica->committed = NULL;
     rf_loads_enter(&replica->loads, view->group, view->cells, &next);
@@ -285,8 +289,10 @@ static int refuse(struct rf_replica *replica, const char *why, struct rf_error *
     return rf_error_set(err, RF_EUNAVAILABLE, "%s", replica->refusal);
 }
 
-/* Whether the registry, which is not the one that told the published state, has never heard of more
- * than half of those in the ring. */
+/*
+ * Whether a registry other than the source of the published state is missing more than half of the
+ * members in the ring.
+ */
 static bool is_missing_members(const struct rf_replica *replica, const struct rf_view *view)
 {
     size_t known_count = 0;
@@ -303,8 +309,7 @@ static bool is_missing_members(const struct rf_replica *replica, const struct rf
     return replica->instance != view->instance && unknown_count > known_count;
 }
 
-/* What was told is complete, and has the digest that the registry said: publishes it, unless there
- * is reason to doubt that the registry knows the group. */
+/* Publishes a complete, verified update, unless the registry seems to be missing members. */
 static int publish_if_plausible(struct rf_replica *replica, uint64_t now_ns, struct rf_error *err)
 {
     RF_ASSERT(!replica->is_disconnected && !replica->is_updating);
@@ -312,8 +317,7 @@ static int publish_if_plausible(struct rf_replica *replica, uint64_t now_ns, str
     if (view->ring != NULL &&
         rf_member_table_sums(replica->table, replica->group).in_ring_count == 0 &&
         !are_all_gone(replica, view)) {
-        return refuse(replica,
-                      "has no member with keys there, and what became of them is not known", err);
+        return refuse(replica, "has an empty ring there, and its members are unaccounted for", err);
     }
     if (view->ring != NULL && is_missing_members(replica, view)) {
         replica->refuse_until_ns =
@@ -347,7 +351,7 @@ bool rf_replica_heartbeat(struct rf_replica *replica, uint64_t now_ns)
     if (replica->refuse_until_ns != 0 && now_ns >= replica->refuse_until_ns &&
         !replica->is_disconnected && !replica->is_updating && replica->instance != 0) {
         is_published =
-            publish_if_plausible(replica, now_ns, NULL) == 0; /* without memory: the next time */
+            publish_if_plausible(replica, now_ns, NULL) == 0; /* retried later if out of memory */
     }
     if (replica->is_current && !replica->is_updating) {
         (void)pthread_mutex_lock(&replica->mutex);
@@ -379,7 +383,7 @@ static int end_update(struct rf_replica *replica, const struct rf_wire_watch_hea
 {
     RF_ASSERT(replica->is_updating && !replica->is_disconnected);
     if (replica->is_snapshot) {
-        (void)rf_member_table_sweep(replica->table); /* those that were not told again */
+        (void)rf_member_table_sweep(replica->table); /* members that the snapshot omitted */
     }
     const struct rf_member_table_sums sums = rf_member_table_sums(replica->table, replica->group);
     replica->is_updating = false;
@@ -398,7 +402,7 @@ static int take_page(struct rf_replica *replica, const struct rf_wire_watch_repl
     struct rf_wire_cursor changes = page->changes;
     struct rf_wire_change change;
     if (replica->is_disconnected) {
-        return rf_error_set(err, RF_EMALFORMED, "a page on a connection that was given up");
+        return rf_error_set(err, RF_EMALFORMED, "a page arrived on an abandoned connection");
     }
     int code = take_placement(replica, &page->head, err);
     if (code < 0) {
@@ -433,7 +437,7 @@ void rf_replica_mark_stale(struct rf_replica *replica)
     replica->is_current = false;
     (void)pthread_mutex_lock(&replica->mutex);
     (void)snprintf(replica->refusal, sizeof(replica->refusal),
-                   "%s: this registry does not hear the others", replica->server);
+                   "%s: this registry is isolated from the cluster", replica->server);
     (void)pthread_mutex_unlock(&replica->mutex);
 }
 

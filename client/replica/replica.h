@@ -1,17 +1,16 @@
 /* SPDX-License-Identifier: MIT
  *
- * replica.h - a copy of one group in this process, from which lookups are answered.
+ * replica.h - the local copy of one group, which serves lookups without the network.
  *
- * The pages of WATCH (core/wire/WIRE.md) come in order and build up the *told* state. When an
- * update is complete and has the registry's digest, it becomes the *published* state, which readers
- * see. An update that looks wrong is refused, and the published state stays: one without any member
- * with keys from a registry that does not know what became of them, and for a minute one from a
- * registry that has just started and does not know most members yet.
+ * WATCH pages (docs/reference/binary-protocol.md) are applied in order to the *received* state.
+ * When an update is complete and matches the registry's digest, it becomes the *published* state
+ * that readers see. Two kinds of update are refused, leaving the published state in place: one that
+ * empties the ring without accounting for its members, and, for one minute, one from another
+ * registry that is missing most members.
  *
- * Threads: one thread at a time writes: rf_replica_connected and the functions for pages. Status,
- *          members and readers: any.
- * Memory:  the limits of a member table (core/catalog/catalog.h), twice while an update is
- * published.
+ * Threads: one writer at a time handles connections and pages. Status, members and readers are
+ * thread-safe. Memory is bounded by the limits in core/catalog/catalog.h, twice over during a
+ * publication.
  */
 #ifndef RF_CLIENT_REPLICA_REPLICA_H
 #define RF_CLIENT_REPLICA_REPLICA_H
@@ -29,63 +28,73 @@ struct rf_replica;
 RF_NODISCARD int rf_replica_new(const char *group, struct rf_replica **ret_replica,
                                 struct rf_error *err);
 
-/* No reader is left. NULL is allowed. */
+/* All readers must have been freed. NULL is allowed. */
 void rf_replica_free(struct rf_replica *replica);
 
-/* A new connection is up, to a registry that is called `server`. What was half told is void. */
+/* Call for each new connection, with the registry's address. Abandons any partial update. */
 void rf_replica_connected(struct rf_replica *replica, const char *server);
 
-/* It is lost, or given up. */
+/* Call when the connection is lost or closed. */
 void rf_replica_disconnected(struct rf_replica *replica);
 
-/* What to ask WATCH for, once connected. */
+/* The instance and version to send in the WATCH request. */
 void rf_replica_resume(const struct rf_replica *replica, uint64_t *ret_instance,
                        uint64_t *ret_version);
 
 /*
- * One page. Returns 1 if an update is complete, and what is published is what the registry knows; 0
- * if more pages follow.
+ * Applies one page. Returns 1 if it completed an update that is now published, or 0 if more pages
+ * follow. On failure the published state is unchanged.
  *
- * Errors: RF_EUNAVAILABLE a complete update is refused, because the registry knows none of the
- *         members in the ring, or for a minute hardly any. The connection is good, but another
- *         registry may know more. After all other errors the connection is of no use, and its pages
- *         are refused: RF_EMALFORMED, also for an unknown placement; RF_EDIGEST the members give
- *         another digest, and all are asked for again; RF_ELIMIT more than a member table holds;
- * -ENOMEM. What is published stays.
+ * Errors: RF_EUNAVAILABLE the update was refused because the registry is missing members; the
+ * connection is still usable, but another registry may be better. All other errors make the
+ * connection unusable: RF_EMALFORMED a protocol violation or an unknown placement; RF_EDIGEST a
+ * digest mismatch, after which a snapshot is requested; RF_ELIMIT too many members or points;
+ * -ENOMEM.
  */
 RF_NODISCARD int rf_replica_page(struct rf_replica *replica, const struct rf_wire_watch_reply *page,
                                  uint64_t now_ns, struct rf_error *err);
 
 /*
- * One page of a registry that does not hear the others. It counts only where there is nothing
- * better: nothing is published yet, or what is published came from this registry. Either way the
- * copy is stale then. Returns and errors: as rf_replica_page.
+ * Applies a page from an isolated registry, but only if nothing is published yet or the published
+ * state came from the same registry. The copy becomes stale either way. Returns as rf_replica_page.
  */
 RF_NODISCARD int rf_replica_stale_page(struct rf_replica *replica,
                                        const struct rf_wire_watch_reply *page, uint64_t now_ns,
                                        struct rf_error *err);
 
-/* The registry does not hear the others any more: the copy is stale until the next page. */
+/* The registry has become isolated: the copy is stale until the next page. */
 void rf_replica_mark_stale(struct rf_replica *replica);
 
-/* The registry has replied to a PING on this connection: what it told is current. Also frees what
- * waited for readers. Returns whether an update was published that had been refused. */
+/*
+ * Call when a heartbeat is answered, which confirms the copy. Also reclaims retired views. Returns
+ * whether a previously refused update was published.
+ */
 bool rf_replica_heartbeat(struct rf_replica *replica, uint64_t now_ns);
 
-/* Why the last update was refused, and whose it was; "": it was not. Threads: the writer. Borrowed
- * until the next page. */
+/*
+ * Why the last update was refused, with the registry's address, or "". Valid until the next page.
+ * Threads: the writer.
+ */
 const char *rf_replica_refusal(const struct rf_replica *replica);
 
-/* All but `size` of the status. It is stale if nothing was proved for `stale_after_ns`, or while
- * the last update was refused. */
+/*
+ * Fills in everything but `size`. The copy is stale if it has not been confirmed for
+ * `stale_after_ns`, or if the last update was refused.
+ */
 void rf_replica_status(struct rf_replica *replica, uint64_t now_ns, uint64_t stale_after_ns,
                        struct regfast_watch_status *ret_status);
 
-/* What is published, for regfast_member_list_free. Errors: -EAGAIN nothing yet; -ENOMEM. */
+/*
+ * Lists the published members. Free the list with regfast_member_list_free.
+ * Errors: -EAGAIN nothing is published yet; -ENOMEM.
+ */
 RF_NODISCARD int rf_replica_members(struct rf_replica *replica,
                                     struct regfast_member_list **ret_list, struct rf_error *err);
 
-/* regfast_reader_new. Errors: -ENOMEM. */
+/*
+ * Implements regfast_reader_new.
+ * Errors: -ENOMEM.
+ */
 RF_NODISCARD int rf_replica_reader_new(struct rf_replica *replica,
                                        struct regfast_reader **ret_reader);
 

@@ -11,8 +11,10 @@ static_assert(offsetof(struct rf_view, hazard) == 0, "a view is what is publishe
 static_assert(offsetof(struct rf_view, kind) + sizeof(enum rf_view_kind) <= 64,
               "a lookup reads one line of a view");
 
-/* One state may be told by several registries, each with a version of its own. The count is a plain
- * number: only the writer makes and frees views. */
+/*
+ * Views from different registries can share one catalog under different versions. Only the writer
+ * creates and frees views, so the count is not atomic.
+ */
 struct rf_shared_catalog {
     struct rf_catalog *catalog;
     size_t refs;
@@ -67,7 +69,7 @@ struct rf_view *rf_view_new_unknown(void)
     return view;
 }
 
-/* Returns whether it is short. */
+/* Returns false if the id or address is too long. */
 static bool fill_owner(struct rf_view_owner *owner, const struct rf_member *member)
 {
     const size_t id_size = strlen(member->id);
@@ -92,12 +94,12 @@ static struct rf_shared_catalog *share(const struct rf_view_source *source)
         }
         *shared = (struct rf_shared_catalog){.catalog = source->catalog};
     }
-    RF_ASSERT(shared != NULL); /* the first commit always makes a catalog */
+    RF_ASSERT(shared != NULL); /* the first commit always creates a catalog */
     shared->refs++;
     return shared;
 }
 
-/* Undoes share: the catalog is the caller's again. */
+/* Undoes share(), returning the catalog to the caller. */
 static void unshare(const struct rf_view_source *source, struct rf_shared_catalog *shared)
 {
     if (shared != NULL && source->catalog != NULL) {
@@ -133,11 +135,11 @@ int rf_view_new(const struct rf_view_source *source, struct rf_loads *loads,
         if (group->by_slot[slot] != NULL) {
             is_short &= fill_owner(owner, group->by_slot[slot]);
         } else {
-            memset(owner, 0, sizeof(*owner)); /* a free slot, which no key has */
+            memset(owner, 0, sizeof(*owner)); /* a free slot */
         }
     }
     view->ring = ring;
-    view->spec = catalog->default_spec; /* in a copy it is the rule of the only group */
+    view->spec = catalog->default_spec; /* the placement of the only group */
     view->version = source->version;
     view->kind = ring == NULL                                 ? RF_VIEW_EMPTY
                  : rf_ring_placement(ring) == RF_PLACEMENT_V1 ? RF_VIEW_V1

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * view.h - what readers of a replica see: one state of a group, immutable, with the answers made
- * beforehand.
+ * view.h - what a replica's readers see: an immutable state of one group, with precomputed results.
  */
 #ifndef RF_CLIENT_REPLICA_VIEW_H
 #define RF_CLIENT_REPLICA_VIEW_H
@@ -17,63 +16,62 @@
 
 enum { RF_VIEW_TEXT_SIZE = 32 };
 
-/* An answer as it is copied out: two moves of one known size, without a branch on lengths. */
+/* A precomputed result, copied with two fixed-size moves and no branch on lengths. */
 struct rf_view_owner {
-    alignas(64) char id[RF_VIEW_TEXT_SIZE]; /* NULs to the end */
-    char addr[RF_VIEW_TEXT_SIZE];           /* the same; [31] is not NUL: one of the two is too
-                                               long, see by_slot of the group */
+    alignas(64) char id[RF_VIEW_TEXT_SIZE]; /* NUL-padded */
+    char addr[RF_VIEW_TEXT_SIZE]; /* NUL-padded; if [31] is not NUL, a name is too long: use the
+                                     group's by_slot */
 };
 
 static_assert(sizeof(struct rf_view_owner) == 64, "an answer is a cache line");
 
 enum rf_view_kind {
-    RF_VIEW_UNKNOWN, /* nothing is known yet */
-    RF_VIEW_EMPTY,   /* nobody is in the ring */
-    RF_VIEW_V1,      /* a ring of that placement */
-    RF_VIEW_OTHER,   /* of any other */
+    RF_VIEW_UNKNOWN, /* no update has been published yet */
+    RF_VIEW_EMPTY,   /* the ring is empty */
+    RF_VIEW_V1,      /* a ring with placement v1 */
+    RF_VIEW_OTHER,   /* a ring with another placement */
 };
 
 struct rf_shared_catalog; /* private to view.c */
 
-/* The first line is all that a lookup needs of it; it is unusual unless it has a ring of placement
- * v1 and only short answers. */
+/* A lookup reads only the first cache line. The fast path requires a v1 ring and short names. */
 struct rf_view {
     alignas(64) struct rf_hazard_value hazard;
-    const struct rf_ring *ring;         /* NULL: nobody */
+    const struct rf_ring *ring;         /* NULL: empty */
     const struct rf_view_owner *owners; /* by slot */
-    uint64_t version;                   /* of the group, on the registry that told it */
+    uint64_t version;                   /* of the group, on the registry that sent it */
     enum rf_view_kind kind;
     struct rf_placement_spec spec;
 
-    const struct rf_group *group;      /* NULL: nobody is known */
+    const struct rf_group *group;      /* NULL: no members */
     struct rf_load_cell *const *cells; /* by slot */
     uint64_t instance;
     struct rf_shared_catalog *shared;
-    uint8_t *is_gone; /* by slot; the writer's own: who is told to be gone since */
+    uint8_t *is_gone; /* by slot; writer only: reported out of the ring since */
     size_t size;      /* of the allocation */
 };
 
-/* The published value as a view. */
+/* Casts a published value to its view. */
 static inline struct rf_view *rf_view_of(struct rf_hazard_value *value)
 {
-    return (void *)value; /* its first member */
+    return (void *)value;
 }
 
-/* A view of nothing. NULL: no memory. */
+/* The initial view, before any update. Returns NULL if out of memory. */
 struct rf_view *rf_view_new_unknown(void);
 
-/* What a view is made of. */
+/* The inputs of a view. */
 struct rf_view_source {
     const char *group;
     uint64_t instance;
     uint64_t version;
-    /* A catalog that was just committed, or NULL: that of `before`, which may still be in use. */
+    /* A newly committed catalog, or NULL to share that of `before`. */
     struct rf_catalog *catalog;
     const struct rf_view *before;
 };
 
 /*
- * Takes source->catalog if it succeeds. Cells are found or made in `loads`.
+ * On success, takes ownership of source->catalog. Finds or creates the cells in `loads`.
  * Errors: -ENOMEM; nothing has changed.
  */
 RF_NODISCARD int rf_view_new(const struct rf_view_source *source, struct rf_loads *loads,

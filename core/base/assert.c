@@ -10,7 +10,7 @@ enum { TIMEOUT_MS = 200 };
 
 _Noreturn void rf_assert_failed(const char *condition, const char *file, int line)
 {
-    /* A program that has to end must not wait for the reader of standard error. */
+    /* Do not block if nothing reads standard error. */
     struct pollfd ready = {.fd = STDERR_FILENO, .events = POLLOUT};
     if (poll(&ready, 1, TIMEOUT_MS) > 0) {
         (void)fprintf(stderr, "%s:%d: assertion failed: %s\n", file, line, condition);

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * assert.h - our own mistakes end the process at the place where they show.
+ * assert.h - assertions.
  *
- * RF_ASSERT stays on in release builds: preconditions, what was just computed, states that cannot
- * be. Never on input. RF_DEBUG_CHECK runs a whole-structure check in debug builds (-DRF_DEBUG).
+ * RF_ASSERT is also active in release builds. Use it for preconditions and invariants, never to
+ * validate input. RF_DEBUG_CHECK runs an expensive consistency check in debug builds only
+ * (-DRF_DEBUG).
  */
 #ifndef RF_CORE_BASE_ASSERT_H
 #define RF_CORE_BASE_ASSERT_H

@@ -4,7 +4,7 @@
 static uint64_t read_clock(clockid_t clock)
 {
     struct timespec now;
-    (void)clock_gettime(clock, &now); /* cannot fail for the clocks of Linux */
+    (void)clock_gettime(clock, &now); /* cannot fail for these clocks */
     return (uint64_t)now.tv_sec * RF_S + (uint64_t)now.tv_nsec;
 }
 

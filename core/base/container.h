@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: MIT
  *
- * container.h - from a link that is embedded in a thing to the thing: for list.h and table.h.
+ * container.h - container_of, for intrusive lists and hash tables.
  */
 #ifndef RF_CORE_BASE_CONTAINER_H
 #define RF_CORE_BASE_CONTAINER_H
 
 #include <stddef.h>
 
-/* The `type` whose member `member` is at `link`, which is not NULL. */
+/* Returns the `type` whose field `member` is at `link`. `link` must not be NULL. */
 #define RF_CONTAINER(link, type, member) ((type *)(void *)((char *)(link)-offsetof(type, member)))
 
 #endif

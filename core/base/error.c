@@ -14,8 +14,7 @@ int rf_error_set_text(struct rf_error *err, int code, const char *format, ...)
         va_list args;
         va_start(args, format);
         err->code = code;
-        (void)vsnprintf(err->text, sizeof(err->text), format,
-                        args); /* a cut text is still a text */
+        (void)vsnprintf(err->text, sizeof(err->text), format, args); /* truncation is acceptable */
         va_end(args);
     }
     return code;
@@ -47,9 +46,9 @@ const char *rf_strerror(int code)
     case RF_EMALFORMED:
         return "malformed message";
     case RF_EMORE:
-        return "message is cut";
+        return "incomplete message";
     case RF_EVERSION:
-        return "version not spoken";
+        return "unsupported protocol version";
     case RF_ELIMIT:
         return "limit reached";
     case RF_EAUTH:
@@ -65,7 +64,7 @@ const char *rf_strerror(int code)
     default:
         break;
     }
-    /* strerrordesc_np is thread-safe and its texts are static, unlike strerror's. */
+    /* Unlike strerror, strerrordesc_np is thread-safe and returns static strings. */
     const char *text = code < 0 ? strerrordesc_np(-code) : NULL;
     return text != NULL ? text : "unknown error";
 }

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: MIT
  *
- * error.h - how a cold path says what went wrong.
+ * error.h - error codes and messages.
  *
- * What can fail returns int: 0 (or a count), or a negative code: -errno, or one of the RF_E...
- * below for what only regfast can say (they start at -5000, since the kernel's end at -4095).
- * Cold paths also take a `struct rf_error *`, which may be NULL, and leave a text in it that names
- * the thing, its value and what would be right.
+ * A function that can fail returns 0 or a count on success, and -errno or an RF_E... code on
+ * failure. RF_E... codes start at -5000, below the kernel's range (-4095). Functions outside the
+ * hot path also take a `struct rf_error *`, which may be NULL. Its message names the object, the
+ * offending value and the remedy.
  */
 #ifndef RF_CORE_BASE_ERROR_H
 #define RF_CORE_BASE_ERROR_H
@@ -17,50 +17,56 @@
     __attribute__((format(printf, format_index, first_index)))
 
 enum {
-    RF_EMALFORMED = -5000,   /* bytes that are not what the protocol says */
-    RF_EMORE = -5001,        /* a message is cut: more bytes are needed to decide */
-    RF_EVERSION = -5002,     /* a peer speaks a version that we do not */
-    RF_ELIMIT = -5003,       /* a limit of ours is reached; the text names it */
-    RF_EAUTH = -5004,        /* no key opens it, or it should have been encrypted */
+    RF_EMALFORMED = -5000,   /* protocol violation */
+    RF_EMORE = -5001,        /* incomplete message: more input is needed */
+    RF_EVERSION = -5002,     /* unsupported protocol version */
+    RF_ELIMIT = -5003,       /* a limit was reached; the message names it */
+    RF_EAUTH = -5004,        /* no key decrypts the message, or it is not encrypted */
     RF_ENOTFOUND = -5005,    /* no such group, or it has no members */
-    RF_EUNAVAILABLE = -5006, /* no registry answered, or none that could know */
-    RF_EUNSUPPORTED = -5007, /* the peer does not know this operation */
-    RF_EDIGEST = -5008,      /* what was told is not what the digest says */
+    RF_EUNAVAILABLE = -5006, /* no registry is reachable and synchronized */
+    RF_EUNSUPPORTED = -5007, /* the peer does not support the operation */
+    RF_EDIGEST = -5008,      /* the members received do not match the digest */
 };
 
 enum { RF_ERROR_TEXT_SIZE = 256 };
 
 struct rf_error {
-    int code;                      /* 0: none yet */
-    char text[RF_ERROR_TEXT_SIZE]; /* NUL-terminated, cut if longer, no newline */
+    int code;                      /* 0: no error */
+    char text[RF_ERROR_TEXT_SIZE]; /* NUL-terminated, truncated if necessary, no newline */
 };
 
 /*
- * Sets `err` (may be NULL) and returns `code`, which is negative, so that `return
- * rf_error_set(...)` reads well: rf_error_set(err, -EINVAL, "port %u: allowed 1..65535", port).
+ * Fills `err` (may be NULL) and returns `code`, which must be negative:
+ *
+ *   return rf_error_set(err, -EINVAL, "port %u: allowed 1..65535", port);
  */
 #define rf_error_set(...) rf_error_is_negative(rf_error_set_text(__VA_ARGS__))
 
-/* Puts "<prefix>: " before the text in `err` (may be NULL) and returns `code`, which is negative.
+/*
+ * Prepends "<prefix>: " to the message in `err` (may be NULL). Returns `code`, which is negative.
  */
 #define rf_error_prefix(...) rf_error_is_negative(rf_error_prefix_text(__VA_ARGS__))
 
-/* What the two are made of. */
+/* Use the macros above instead of these functions. */
 int rf_error_set_text(struct rf_error *err, int code, const char *format, ...) RF_PRINTF(3, 4);
 int rf_error_prefix_text(struct rf_error *err, int code, const char *format, ...) RF_PRINTF(3, 4);
 
-/* Compilers and analyzers must see that what failed is not 0: they take what a failed call leaves
- * alone for unset otherwise. */
+/*
+ * Lets compilers and analyzers see that the result is negative. Otherwise they report the outputs
+ * of a failed call as uninitialized.
+ */
 static inline int rf_error_is_negative(int code)
 {
     if (code >= 0) {
-        __builtin_unreachable(); /* asserted by the two above */
+        __builtin_unreachable(); /* asserted by the two functions above */
     }
     return code;
 }
 
-/* A short text for a code of this project or a negative errno. Threads: any; static storage or
- * thread-local, valid until the thread's next call. */
+/*
+ * Describes an RF_E... code or a negative errno.
+ * Threads: any. The string is valid until the thread's next call.
+ */
 const char *rf_strerror(int code);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * grow.h - an array that grows one item at a time, in memory that doubles.
+ * grow.h - a dynamic array that doubles its capacity.
  */
 #ifndef RF_CORE_BASE_GROW_H
 #define RF_CORE_BASE_GROW_H
@@ -11,9 +11,8 @@
 #include <string.h>
 
 /*
- * Makes room for one more behind the `count` items of an array. `items` is the variable that points
- * to them, NULL before the first, and `capacity` the one that says how many have room, a size_t.
- * False: out of memory, and nothing has changed.
+ * Ensures capacity for one more item. `items` is the array's pointer variable, initially NULL, and
+ * `capacity` is its size_t capacity variable. Returns false and changes nothing if out of memory.
  */
 #define RF_GROW(items, count, capacity) rf_grow(&(items), (count), &(capacity), sizeof((items)[0]))
 
@@ -24,7 +23,7 @@ static inline bool rf_grow(void *items, size_t count, size_t *capacity, size_t i
     }
     size_t larger = *capacity == 0 ? 16 : 2 * *capacity;
     void *old;
-    memcpy(&old, items, sizeof(old)); /* a pointer of some type */
+    memcpy(&old, items, sizeof(old)); /* `items` may point to any pointer type */
     void *moved = realloc(old, larger * item_size);
     if (moved == NULL) {
         return false;

@@ -19,7 +19,7 @@ static void push(struct rf_hash_table *table, struct rf_hash_table_link *link)
     *bucket = link;
 }
 
-/* Without memory the table stays as it is. */
+/* Leaves the table unchanged if out of memory. */
 static void resize(struct rf_hash_table *table, size_t buckets_count)
 {
     RF_ASSERT(buckets_count >= BUCKETS_MIN && (buckets_count & (buckets_count - 1)) == 0);
@@ -76,7 +76,7 @@ void rf_hash_table_remove(struct rf_hash_table *table, struct rf_hash_table_link
     table->count--;
 }
 
-/* Well below half full, so that a table does not grow and shrink in turn. */
+/* The threshold is far below half full, to avoid alternating between growing and shrinking. */
 void rf_hash_table_shrink(struct rf_hash_table *table)
 {
     if (table->buckets_count > BUCKETS_MIN && table->count < table->buckets_count / 8) {

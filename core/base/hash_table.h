@@ -1,19 +1,17 @@
 /* SPDX-License-Identifier: MIT
  *
- * hash_table.h - a hash table whose links are embedded in the things: it finds things by a hash,
- * and the caller, who knows the keys, picks the right one of those that share it. A table of zeroes
- * is empty.
+ * hash_table.h - an intrusive chained hash table. It stores hashes only; the caller compares keys.
+ * A zeroed table is empty.
  *
  *   struct rf_hash_table_link *link = rf_hash_table_find(&table, hash);
- *   while (link != NULL && !is_the_one(RF_CONTAINER(link, struct thing, link), key)) {
+ *   while (link != NULL && !matches(RF_CONTAINER(link, struct item, link), key)) {
  *       link = rf_hash_table_next(link);
  *   }
  *
- * Whoever takes keys from the network hashes them with a secret seed, so that strangers cannot aim
- * for one bucket.
+ * Hash untrusted keys with a secret seed, to prevent hash flooding.
  *
- * Ownership: things are the caller's; a table borrows them until they are removed.
- * Cost:      8 bytes a thing beside its link; each operation looks at one or two things.
+ * Ownership: the caller owns the items; the table borrows them until they are removed.
+ * Cost: 8 bytes per item in addition to its link; an operation visits one or two items.
  */
 #ifndef RF_CORE_BASE_HASH_TABLE_H
 #define RF_CORE_BASE_HASH_TABLE_H
@@ -25,39 +23,44 @@
 #include "core/base/container.h"
 
 struct rf_hash_table_link {
-    struct rf_hash_table_link *next; /* in the bucket */
+    struct rf_hash_table_link *next; /* in the same bucket */
     uint64_t hash;
 };
 
 struct rf_hash_table {
-    struct rf_hash_table_link **buckets; /* a power of two of them; NULL before the first reserve */
+    struct rf_hash_table_link *
+        *buckets; /* NULL before the first reserve; count is a power of two */
     size_t buckets_count;
-    size_t count; /* of things */
+    size_t count; /* number of items */
 };
 
-/* Frees the table's own memory and leaves it empty; the things stay. */
+/* Frees the buckets and leaves the table empty. The items are not freed. */
 void rf_hash_table_fini(struct rf_hash_table *table);
 
-/* Makes room for one more thing. False: out of memory. (A table that has buckets always has room:
- * if it cannot grow, it becomes slower.) */
+/*
+ * Reserves capacity for one more item. Returns false if the first buckets cannot be allocated. If a
+ * later allocation fails, the table only becomes slower.
+ */
 bool rf_hash_table_reserve(struct rf_hash_table *table);
 
-/* Puts in a thing, for which there is room, under `hash`. Things may share a hash. */
+/* Inserts an item after rf_hash_table_reserve. Items may share a hash. */
 void rf_hash_table_insert(struct rf_hash_table *table, struct rf_hash_table_link *link,
                           uint64_t hash);
 
-/* Takes out a thing that is in the table. Allocates nothing. */
+/* Removes an item that is in the table. Does not allocate. */
 void rf_hash_table_remove(struct rf_hash_table *table, struct rf_hash_table_link *link);
 
-/* Gives memory back after many removals. */
+/* Releases memory after many removals. */
 void rf_hash_table_shrink(struct rf_hash_table *table);
 
-/* The first thing of that hash, and the next one of the same hash; NULL: there is none. */
+/* The first item with a hash, and the next item with the same hash, or NULL. */
 struct rf_hash_table_link *rf_hash_table_find(const struct rf_hash_table *table, uint64_t hash);
 struct rf_hash_table_link *rf_hash_table_next(const struct rf_hash_table_link *link);
 
-/* Calls `visit` for each thing, in no order to rely on. It may remove the thing that it is given,
- * and changes nothing else in the table. */
+/*
+ * Calls `visit` for each item, in unspecified order. `visit` may remove the current item, but must
+ * not otherwise modify the table.
+ */
 void rf_hash_table_visit(struct rf_hash_table *table,
                          void (*visit)(struct rf_hash_table_link *link, void *context),
                          void *context);

@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * list.h - a doubly linked list whose links are embedded in the things: no memory of its own, and
- * a thing is taken out without a search. A list of zeroes is empty.
+ * list.h - an intrusive doubly linked list. A zeroed list is empty.
  *
- *   RF_LIST_EACH(thing, &list, struct thing, link) {
+ *   RF_LIST_EACH(item, &list, struct item, link) {
  *
- * Ownership: things are the caller's; a list borrows them until they are removed.
+ * Ownership: the caller owns the items; the list borrows them until they are removed.
  */
 #ifndef RF_CORE_BASE_LIST_H
 #define RF_CORE_BASE_LIST_H
@@ -21,18 +20,17 @@ struct rf_list {
     struct rf_list_link *first, *last; /* NULL: empty */
 };
 
-/* The first thing of a list, and the one that follows a thing; NULL: there is none. `member` is the
- * link in `type`. */
+/* The first item of a list, and the successor of an item, or NULL. `member` is the link field. */
 #define RF_LIST_FIRST(list, type, member) RF_LIST_ITEM((list)->first, type, member)
 #define RF_LIST_NEXT(item, type, member) RF_LIST_ITEM((item)->member.next, type, member)
 #define RF_LIST_ITEM(link, type, member) ((link) == NULL ? NULL : RF_CONTAINER(link, type, member))
 
-/* A loop over all things, from the first. It may not take out the thing that it is at. */
+/* Iterates from the first item. The body must not remove the current item. */
 #define RF_LIST_EACH(item, list, type, member)                           \
     for (type *item = RF_LIST_FIRST(list, type, member); (item) != NULL; \
          (item) = RF_LIST_NEXT(item, type, member))
 
-/* Puts a link, which is in no list, at the end. */
+/* `link` must not be in any list. */
 static inline void rf_list_append(struct rf_list *list, struct rf_list_link *link)
 {
     *link = (struct rf_list_link){.previous = list->last};
@@ -44,7 +42,7 @@ static inline void rf_list_append(struct rf_list *list, struct rf_list_link *lin
     list->last = link;
 }
 
-/* Takes out a link that is in this list. */
+/* `link` must be in `list`. */
 static inline void rf_list_remove(struct rf_list *list, struct rf_list_link *link)
 {
     if (link->previous == NULL) {

@@ -8,7 +8,7 @@
 
 #include "core/base/text.h"
 
-enum { LINE_SIZE = 1024 }; /* longer lines are cut: a name and an address of 255 bytes each fit */
+enum { LINE_SIZE = 1024 }; /* longer lines are truncated; a 255-byte name and address fit */
 
 static const char *const level_names[] = {"error", "warn", "info", "debug"};
 
@@ -26,9 +26,9 @@ void rf_log(const struct rf_log *log, enum rf_log_level level, const char *forma
     char line[LINE_SIZE];
     va_list args;
     va_start(args, format);
-    (void)vsnprintf(line, sizeof(line), format, args); /* a cut line is still a line */
+    (void)vsnprintf(line, sizeof(line), format, args); /* truncation is acceptable */
     va_end(args);
-    rf_text_clean(line); /* others' texts may be in it, and must not make lines of their own */
+    rf_text_clean(line); /* prevents log injection by untrusted strings */
     log->write(log->context, level, line);
 }
 

@@ -10,7 +10,7 @@ uint64_t rf_random_seed(void)
 {
     uint64_t seed;
     if (getrandom(&seed, sizeof(seed), GRND_NONBLOCK) != (ssize_t)sizeof(seed)) {
-        /* The kernel has no randomness yet, early at boot: an address is random, too. */
+        /* Early in boot the entropy pool is not ready. Use the clock, ASLR and the pid. */
         seed = rf_clock_boot_ns() ^ (uintptr_t)&seed << 16 ^ (uint64_t)getpid() << 48;
     }
     return seed;

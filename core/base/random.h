@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * random.h - seeded pseudo-random numbers for machines and tests: same seed, same run.
+ * random.h - a seeded pseudo-random generator, for reproducible state machines and tests.
  *
- * Method: SplitMix64 ("Fast Splittable Pseudorandom Number Generators", OOPSLA 2014). Not for
- * secrets: nonces come from the operating system.
+ * Method: SplitMix64 ("Fast Splittable Pseudorandom Number Generators", OOPSLA 2014). It is not
+ * cryptographic: take keys and nonces from the operating system.
  */
 #ifndef RF_CORE_BASE_RANDOM_H
 #define RF_CORE_BASE_RANDOM_H
@@ -11,11 +11,13 @@
 #include <stdint.h>
 
 struct rf_random {
-    uint64_t state; /* any value is a seed */
+    uint64_t state; /* any value is a valid seed */
 };
 
-/* A seed that others cannot guess, for hash tables, and that no two nodes share. Not for keys and
- * nonces. Threads: any. */
+/*
+ * Returns an unpredictable seed, for hash tables and jitter. Not for keys or nonces.
+ * Threads: any.
+ */
 uint64_t rf_random_seed(void);
 
 static inline uint64_t rf_random_next(struct rf_random *random)
@@ -26,7 +28,7 @@ static inline uint64_t rf_random_next(struct rf_random *random)
     return z ^ (z >> 31);
 }
 
-/* Uniform in [0, bound), `bound` >= 1, by multiplication: a bias below bound / 2^64. */
+/* Uniform in [0, bound), for `bound` >= 1. The bias is below bound / 2^64. */
 static inline uint64_t rf_random_below(struct rf_random *random, uint64_t bound)
 {
     return (uint64_t)(((unsigned __int128)rf_random_next(random) * bound) >> 64);

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * sanitizer.h - RF_HAS_TSAN: whether the thread sanitizer watches, which must be told what it
- * cannot see, or given what it can. RF_ASAN_FORBID, RF_ASAN_ALLOW: tell the address sanitizer that
- * memory must not be touched from now on, or may be again; without it they do nothing.
+ * sanitizer.h - sanitizer detection and annotations.
+ *
+ * RF_HAS_TSAN and RF_HAS_ASAN are 1 under ThreadSanitizer and AddressSanitizer. RF_ASAN_FORBID and
+ * RF_ASAN_ALLOW poison and unpoison memory; without AddressSanitizer they do nothing.
  */
 #ifndef RF_CORE_BASE_SANITIZER_H
 #define RF_CORE_BASE_SANITIZER_H

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * slice.h - bytes that somebody else owns: how decoded strings and payloads are handed around
- * without a copy. Not NUL-terminated, and may hold any byte.
+ * slice.h - a borrowed byte string, for passing decoded data without a copy. It is not
+ * NUL-terminated and may contain any byte.
  */
 #ifndef RF_CORE_BASE_SLICE_H
 #define RF_CORE_BASE_SLICE_H
@@ -11,7 +11,7 @@
 #include <stdint.h>
 #include <string.h>
 
-/* data == NULL (then size is 0) means absent or nil where a protocol tells that from empty. */
+/* data == NULL (with size 0) means absent, for protocols that distinguish that from empty. */
 struct rf_slice {
     const uint8_t *data;
     size_t size;

@@ -41,8 +41,7 @@ bool rf_text_is_clean(const char *text)
     return true;
 }
 
-/* Whether a terminal obeys it, or it makes a text look like another one: controls, ends of lines,
- * and what turns the direction of writing. */
+/* Control characters, line separators and bidirectional formatting characters. */
 static bool is_unsafe(uint32_t character)
 {
     return character < 0x20 || (character >= 0x7f && character < 0xa0) || character == 0x61c ||
@@ -53,7 +52,7 @@ static bool is_unsafe(uint32_t character)
 
 size_t rf_text_character(const char *text, uint32_t *ret_character)
 {
-    static const uint32_t least[] = {0, 0, 0x80, 0x800, 0x10000}; /* that needs so many bytes */
+    static const uint32_t least[] = {0, 0, 0x80, 0x800, 0x10000}; /* by encoded size */
     const unsigned char first = (unsigned char)text[0];
     if (first < 0x80) {
         *ret_character = first;
@@ -75,8 +74,7 @@ size_t rf_text_character(const char *text, uint32_t *ret_character)
     return size;
 }
 
-/* How many bytes the character at `text` has, if it may be shown as it is. 0: it may not, or is no
- * UTF-8. */
+/* The size of the character at `text`, or 0 if it is unsafe or not valid UTF-8. */
 static size_t plain_size(const char *text)
 {
     uint32_t character;
@@ -107,8 +105,10 @@ void rf_text_clean(char *text)
 
 enum { ESCAPE_SIZE = 4 }; /* \xNN */
 
-/* Writes the character at *text, or the escape of its first byte, to `into`, which has room for
- * ESCAPE_SIZE bytes and a zero. Moves *text on, and returns how many bytes were written. */
+/*
+ * Writes the character at *text, or the escape of its first byte, to `into`, which holds
+ * ESCAPE_SIZE + 1 bytes. Advances *text and returns the number of bytes written.
+ */
 static size_t put_next(const char **text, const char *escaped, char *into)
 {
     size_t size = strchr(escaped, **text) != NULL ? 0 : plain_size(*text);

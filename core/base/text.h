@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * text.h - strings that others sent: whether they may be kept, and how to show those that may not.
+ * text.h - validation, escaping and copying of untrusted strings.
  */
 #ifndef RF_CORE_BASE_TEXT_H
 #define RF_CORE_BASE_TEXT_H
@@ -10,46 +10,51 @@
 #include <stdint.h>
 
 enum {
-    RF_QUOTE_SIZE = 64, /* enough to recognise a text by; an error text holds three of them */
+    RF_QUOTE_SIZE = 64, /* long enough to recognize a string; three fit in an error message */
 };
 
-/* Whether there are no bytes below 0x20 and no 0x7f: nothing that could forge a line of a log. */
+/* Whether `text` has no ASCII control characters (below 0x20, and 0x7f). */
 bool rf_text_is_clean(const char *text);
 
-/* For many texts in one allocation: the room that a text needs, and its copy at *at, which moves
- * on. NULL needs no room, and its copy is NULL. */
+/*
+ * For packing strings into one allocation. rf_text_size returns the size including the NUL.
+ * rf_text_put copies the string to *at, advances *at and returns the copy. NULL has size 0, and its
+ * copy is NULL.
+ */
 size_t rf_text_size(const char *text);
 const char *rf_text_put(char **at, const char *text);
 
-/* Whether two texts are equal. NULL is equal only to NULL. */
+/* Compares two strings. NULL equals only NULL. */
 bool rf_text_is_equal(const char *a, const char *b);
 
-/* Decodes the first character of `text`. Returns its size, 1..4 bytes; 0 if it is no UTF-8. */
+/* Decodes the first character of `text`. Returns its size, 1..4 bytes, or 0 for invalid UTF-8. */
 size_t rf_text_character(const char *text, uint32_t *ret_character);
 
 /*
- * These functions keep away from a terminal or a log what it would obey: control characters, also
- * U+0080 to U+009F; ends of lines; what turns the direction of writing, as U+202E; and bytes that
- * are no UTF-8.
+ * The functions below keep unsafe characters out of terminals and logs: control characters
+ * (including U+0080 to U+009F), line separators, bidirectional formatting characters such as
+ * U+202E, and invalid UTF-8.
  */
 
-/* Whether the text has none of them. */
+/* Whether `text` has no unsafe characters. */
 bool rf_text_is_printable(const char *text);
 
-/* Replaces each of their bytes by '?'. */
+/* Replaces each byte of an unsafe character with '?'. */
 void rf_text_clean(char *text);
 
-/* A copy in which each of their bytes is \xNN, but for the characters in `kept`. The caller frees
- * it. NULL: out of memory. */
+/*
+ * Returns a copy with unsafe bytes escaped as \xNN, except for the characters in `kept`. The caller
+ * frees it. Returns NULL if out of memory.
+ */
 char *rf_text_escape(const char *text, const char *kept);
 
 /*
- * Puts `text` between single quotes into `quoted`: those bytes, the quote and the backslash
- * become \xNN, and what does not fit becomes "...". Returns `quoted`. NULL gives "(none)".
+ * Writes `text` in single quotes to `quoted`, and returns `quoted`. Unsafe bytes, quotes and
+ * backslashes are escaped as \xNN. Long strings are truncated with "...". NULL becomes "(none)".
  */
 const char *rf_text_quote(const char *text, char quoted[RF_QUOTE_SIZE]);
 
-/* The same in memory of its own, which lasts until the end of the block around it. */
+/* rf_text_quote into a buffer that lives until the end of the enclosing block. */
 #define RF_QUOTED(text) rf_text_quote((text), (char[RF_QUOTE_SIZE]){""})
 
 #endif

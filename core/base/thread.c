@@ -8,8 +8,8 @@ int rf_thread_start(pthread_t *ret_thread, void *(*run)(void *), void *context)
 {
     sigset_t all;
     sigset_t before;
-    (void)sigfillset(&all);                            /* nor can the others fail for valid sets */
-    (void)pthread_sigmask(SIG_SETMASK, &all, &before); /* which the new thread inherits */
+    (void)sigfillset(&all);                            /* these calls cannot fail for valid sets */
+    (void)pthread_sigmask(SIG_SETMASK, &all, &before); /* inherited by the new thread */
     int error = pthread_create(ret_thread, NULL, run, context);
     (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
     return -error;
@@ -17,7 +17,7 @@ int rf_thread_start(pthread_t *ret_thread, void *(*run)(void *), void *context)
 
 void rf_thread_each(void *(*run)(void *item), void *items, size_t count, size_t size)
 {
-    enum { AT_ONCE = 64 }; /* as many stacks are little memory */
+    enum { AT_ONCE = 64 }; /* bounds the memory for stacks */
     pthread_t threads[AT_ONCE];
     bool has_thread[AT_ONCE];
     for (size_t first = 0; first < count; first += AT_ONCE) {
@@ -28,9 +28,9 @@ void rf_thread_each(void *(*run)(void *item), void *items, size_t count, size_t 
         }
         for (size_t i = 0; i < now; i++) {
             if (has_thread[i]) {
-                (void)pthread_join(threads[i], NULL); /* cannot fail for ours */
+                (void)pthread_join(threads[i], NULL); /* cannot fail for a joinable thread */
             } else {
-                (void)run(item + i * size); /* what it returns is nothing */
+                (void)run(item + i * size);
             }
         }
     }

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * thread.h - starts a thread that takes no signals: they are for the program's own threads. With
- * SIGXFSZ blocked too, a file that becomes too large is an error of write(2) and ends no process.
+ * thread.h - threads with all signals blocked, so that signals go to the program's own threads.
+ * SIGXFSZ is blocked too: exceeding the file size limit fails write(2) instead of killing the
+ * process.
  */
 #ifndef RF_CORE_BASE_THREAD_H
 #define RF_CORE_BASE_THREAD_H
@@ -10,13 +11,15 @@
 
 #include "core/base/error.h"
 
-/* Ownership: the caller joins or detaches *ret_thread. Errors: -EAGAIN the system has no more
- * threads, or no memory for one. */
+/*
+ * Ownership: the caller joins or detaches *ret_thread.
+ * Errors: -EAGAIN the thread limit was reached, or out of memory.
+ */
 RF_NODISCARD int rf_thread_start(pthread_t *ret_thread, void *(*run)(void *), void *context);
 
 /*
- * Calls run(item) for each of `count` items of `size` bytes, many at once, each in a thread of its
- * own, and returns when all have returned. Where there can be no thread, the caller's does it.
+ * Calls run(item) for each of `count` items of `size` bytes, in parallel threads, and waits for all
+ * of them. If a thread cannot be created, the item runs on the calling thread.
  */
 void rf_thread_each(void *(*run)(void *item), void *items, size_t count, size_t size);
 

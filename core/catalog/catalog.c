@@ -113,7 +113,7 @@ void rf_catalog_free(struct rf_catalog *catalog)
     }
     const size_t size = sizeof(*catalog) + catalog->groups_count * sizeof(catalog->groups[0]);
     for (size_t i = 0; i < catalog->groups_count; i++) {
-        /* Every group of a catalog is the head of a block (asserted above). */
+        /* A group is the first field of its block (asserted above). */
         rf_group_block_unref((struct rf_group_block *)(void *)catalog->groups[i]);
     }
     rf_catalog_index_unref(catalog->index);
@@ -154,7 +154,7 @@ static void check_slots(const struct rf_group *group)
     RF_ASSERT(rf_ring_members_count(group->ring) == used_count);
 }
 
-/* What deltas are made from (rf_group.since). */
+/* Checks the data that deltas are built from (see rf_group.since). */
 static void check_changes(const struct rf_group *group)
 {
     uint64_t newest = 0;
@@ -167,7 +167,8 @@ static void check_changes(const struct rf_group *group)
         RF_ASSERT(i == 0 || group->tombstones[i - 1].version <= group->tombstones[i].version);
         newest = group->tombstones[i].version > newest ? group->tombstones[i].version : newest;
     }
-    RF_ASSERT(newest <= group->version); /* who came and went between commits left no trace */
+    RF_ASSERT(newest <=
+              group->version); /* members added and removed between commits leave no trace */
 }
 
 void rf_group_check(const struct rf_group *group)

@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: MIT
  *
- * catalog.h - all groups and their members at one moment: what the publisher publishes and the
- * workers read. Immutable; groups that did not change are shared with the catalog before.
+ * catalog.h - the catalog, an immutable snapshot of all groups and their members, and the member
+ * table from which catalogs are committed.
  *
- * The member table is the writer's side: a mutable table of members from which the next catalog is
- * committed. One thread (the publisher) owns the member table and frees retired catalogs: what
- * catalogs share is counted without atomics. Versions, digests and lifetimes are explained in
- * core/catalog/CATALOG.md.
+ * Workers read catalogs. Consecutive catalogs share their unchanged groups. One writer thread owns
+ * the mutable member table and frees retired catalogs, so the reference counts of shared parts are
+ * not atomic. docs/internals/ring.md explains versions, digests and lifetimes.
  */
 #ifndef RF_CORE_CATALOG_CATALOG_H
 #define RF_CORE_CATALOG_CATALOG_H
@@ -22,43 +21,43 @@
 #include "core/wire/wire.h"
 
 enum {
-    RF_GROUPS_MAX = 65536,   /* bounds the name table; a group costs at least one gossip member */
-    RF_MEMBERS_MAX = 262144, /* of all groups, remembered ones included: four full rings */
-    RF_POINTS_MAX = 4 * RF_RING_POINTS_MAX, /* of all rings: four full ones, about 3 GB */
-    /* Forgotten ids that a group remembers. All of them fit a page of the binary protocol; who
-     * missed more is given the whole list. */
+    RF_GROUPS_MAX = 65536,                  /* bounds the name index */
+    RF_MEMBERS_MAX = 262144,                /* in all groups, including left and failed members */
+    RF_POINTS_MAX = 4 * RF_RING_POINTS_MAX, /* in all rings: about 3 GB */
+    /* Tombstones per group. They all fit one page of the binary protocol. A watcher that has
+     * missed more removals gets a snapshot. */
     RF_TOMBSTONES_MAX = 128,
-    /* Rules that the living members of one group want. A change of the placement needs two. */
+    /* Distinct placement specs requested in one group. Changing the placement needs two. */
     RF_GROUP_SPECS_MAX = 8,
 };
 
-/* A member that is not remembered any more; it may have come back since. */
+/* Records the removal of a member, which may have been added again since. */
 struct rf_tombstone {
     const char *id;
-    uint64_t version; /* in which it was gone */
+    uint64_t version; /* the version that removed it */
 };
 
-/* One group at one moment. */
+/* An immutable snapshot of one group. */
 struct rf_group {
     const char *name;
-    size_t name_size; /* bytes, without the NUL */
-    uint64_t version; /* of the catalog in which it last changed, on this node */
-    uint64_t digest;  /* order-independent, of its members in the ring: equal on all nodes */
+    size_t name_size;              /* bytes, without the NUL */
+    uint64_t version;              /* the catalog version of its last change; local to this node */
+    uint64_t digest;               /* of the members in the ring; equal on all nodes that agree */
     const struct rf_ring *ring;    /* NULL: no member is in the ring */
-    struct rf_placement_spec spec; /* its placement: hash keys with it */
-    /* Sorted by id; those left or failed are among them. Their tags are resolved by the rule:
-     * `replicas` and `weight` both have the weight that counts, `point` is the text that is hashed
-     * or NULL for the id, and `placement` is NULL. */
+    struct rf_placement_spec spec; /* hash keys with this */
+    /* Sorted by id, including left and failed members. Tags are resolved for the placement:
+     * `replicas` and `weight` both hold the effective weight, `hash_key` is the hashed string or
+     * NULL for the id, and `placement` is NULL. */
     const struct rf_member *members;
     size_t members_count;
-    size_t in_ring_count; /* in the ring; one that the rule gives no points has no slot there */
+    size_t in_ring_count;                   /* includes members with 0 points, which have no slot */
     const struct rf_member *const *by_slot; /* slot of the ring -> member; NULL for free slots */
-    /* slot -> its member, encoded for replies to MATCH, and for the lists of the others; size 0 for
-     * free slots and for members too long */
+    /* Pre-encoded members by slot: `owners` for MATCH replies, `entries` for list replies. The
+     * size is 0 for free slots and for members that are too long. */
     const struct rf_wire_owner_short *owners;
     const struct rf_wire_owner_short *entries;
-    /* What has changed after version v, for v >= since: the members whose `changed` is greater
-     * than v, and the forgotten ones whose `version` is. A new rule ends the past. */
+    /* For v >= since, the delta after version v consists of the members whose `changed` and the
+     * tombstones whose `version` is greater than v. A new placement resets the history. */
     uint64_t since;
     const uint64_t *changed;               /* [i]: the version in which members[i] last changed */
     const struct rf_tombstone *tombstones; /* by version, ascending */
@@ -66,55 +65,57 @@ struct rf_group {
     uint32_t state_counts[RF_MEMBER_STATES_COUNT]; /* members in each state */
     size_t unhealthy_count;                        /* running members whose health check fails */
     bool is_panic; /* no active member is healthy, so the unhealthy ones are in the ring */
-    /* [i]: the part of all keys that members[i] owns, 0..1. */
+    /* shares[i] is the fraction of all keys that members[i] owns, 0..1. */
     const float *shares;
     float share_max;
     char spec_text[RF_PLACEMENT_SPEC_TEXT_SIZE];
-    size_t spec_conflicts_count; /* living members that want another rule */
+    size_t spec_conflicts_count; /* running members that request another placement */
 };
 
-/* Whether a registry hears the cluster whose members it lists. */
+/* The state of a registry's connection to the gossip cluster. */
 enum rf_cluster_state {
     RF_CLUSTER_CONNECTED = 0,
-    RF_CLUSTER_JOINING,  /* it has joined none of the registries that it was told: may know few */
-    RF_CLUSTER_ISOLATED, /* hardly any member answers it: this is what was so before */
-    RF_CLUSTER_UNAVAILABLE, /* the same, for so long that it is of no use any more */
+    RF_CLUSTER_JOINING,     /* has not joined any of its seeds; may be missing members */
+    RF_CLUSTER_ISOLATED,    /* almost no member responds; the catalog may be stale */
+    RF_CLUSTER_UNAVAILABLE, /* isolated for so long that the catalog is unusable */
 };
 
 /* "connected", "joining", "isolated", "unavailable". */
 const char *rf_cluster_state_name(enum rf_cluster_state cluster_state);
 
 struct rf_catalog {
-    struct rf_published published; /* first: a catalog is what is published */
-    uint64_t version;              /* counts up on this node, from 1 */
-    uint64_t digest; /* of placement and all members in rings: equal digests mean equal answers */
-    struct rf_placement_spec
-        default_spec; /* for members without the tag; keys need their group's */
+    struct rf_published published; /* must be first */
+    uint64_t version;              /* starts at 1; local to this node */
+    uint64_t digest; /* of the default placement and all rings: equal digests mean equal answers */
+    struct rf_placement_spec default_spec; /* for members without a placement tag */
     enum rf_cluster_state cluster_state;
     const struct rf_group *const *groups; /* sorted by name */
     size_t groups_count;
-    size_t members_count; /* all groups, remembered ones included */
+    size_t members_count; /* in all groups, including left and failed members */
     size_t in_ring_count;
     struct rf_catalog_index *index; /* private: name -> group */
 };
 
-/* The group of that name, or NULL. Lifetime: the epoch section's. Never allocates or blocks. */
+/*
+ * Finds a group by name, or returns NULL. Does not allocate or block.
+ * Lifetime: that of the catalog.
+ */
 const struct rf_group *rf_catalog_group(const struct rf_catalog *catalog, const void *name,
                                         size_t name_size);
 
-/* The member that owns `hash`, or NULL if the group has none in its ring. */
+/* The member that owns `hash`, or NULL if the group's ring is empty. */
 static inline const struct rf_member *rf_group_owner(const struct rf_group *group, uint64_t hash)
 {
     return group->ring == NULL ? NULL : group->by_slot[rf_ring_owner(group->ring, hash)];
 }
 
-/* Whether `changed` and `forgotten` tell all that has happened after `version`. */
+/* Whether `changed` and `tombstones` cover all changes after `version`. */
 static inline bool rf_group_has_delta_since(const struct rf_group *group, uint64_t version)
 {
     return version >= group->since && version <= group->version;
 }
 
-/* The published value as a catalog. */
+/* Casts a published value to its catalog. */
 static inline const struct rf_catalog *rf_catalog_of(const struct rf_published *published)
 {
     return (const struct rf_catalog *)published;
@@ -123,33 +124,34 @@ static inline const struct rf_catalog *rf_catalog_of(const struct rf_published *
 /* Frees a catalog that was never published; NULL is allowed. Threads: the writer's. */
 void rf_catalog_free(struct rf_catalog *catalog);
 
-/* Asserts every invariant of `catalog`, digests included, but not those of its rings. O(members):
- * for tests and debug builds. Threads: any, in a section. */
+/*
+ * Asserts all invariants, including digests but not those of the rings, in O(members). For tests
+ * and debug builds.
+ * Threads: any, inside a read section.
+ */
 void rf_catalog_check(const struct rf_catalog *catalog);
 void rf_group_check(const struct rf_group *group);
 
-struct rf_member_table; /* private to table.c */
+struct rf_member_table;
 
-/* A member without a `placement` wants `default_spec`. */
+/* Creates an empty table. `default_spec` applies to members without a `placement`. */
 RF_NODISCARD int rf_member_table_new(struct rf_placement_spec default_spec,
                                      struct rf_member_table **ret_member_table,
                                      struct rf_error *err);
-void rf_member_table_free(struct rf_member_table *table); /* catalogs live on */
+void rf_member_table_free(struct rf_member_table *table); /* its catalogs stay valid */
 
 /*
- * Inserts or replaces the member of that id, in whatever group it was. Strings are copied.
- * Returns 1 if something changed, 0 if it was so already.
- * Errors: RF_ELIMIT a limit above, or the ring's; -EINVAL a member that rf_member_check refuses, or
- *         whose placement is unknown; -ENOMEM. The member table is as before: a member that was
- * known stays what it was.
+ * Inserts a member, or replaces the member with the same id, even in another group. Strings are
+ * copied. Returns 1 if anything changed, otherwise 0.
+ * Errors: RF_ELIMIT a limit above or of the ring; -EINVAL rf_member_check fails, or the placement
+ * is unknown; -ENOMEM. On failure the table is unchanged.
  */
 RF_NODISCARD int rf_member_table_put(struct rf_member_table *table, const struct rf_member *member,
                                      struct rf_error *err);
 
 /*
- * Gives the member of that id another state. Returns 1 if something changed, 0 if it was so already
- * or there is no such member. Errors: RF_ELIMIT as rf_member_table_put; the member table is as
- * before.
+ * Changes a member's state. Returns 1 if it changed, or 0 if it did not or the id is unknown.
+ * Errors: RF_ELIMIT, -EINVAL as for a put; the table is unchanged.
  */
 RF_NODISCARD int rf_member_table_set_state(struct rf_member_table *table, const char *id,
                                            enum rf_member_state state, struct rf_error *err);
@@ -167,35 +169,37 @@ typedef void rf_member_table_on_panic(void *context, const char *group, bool is_
 void rf_member_table_update_panic(struct rf_member_table *table,
                                   rf_member_table_on_panic *on_change, void *context);
 
-/* What the next catalogs say; RF_CLUSTER_CONNECTED at first. Returns whether it was another. */
+/* Sets the cluster state of future catalogs (initially connected). Returns whether it changed. */
 bool rf_member_table_set_cluster_state(struct rf_member_table *table,
                                        enum rf_cluster_state cluster_state);
 
-/* Forgets the member of that id. Returns 1 if there was one, else 0. */
+/* Removes a member. Returns 1 if it existed, otherwise 0. */
 int rf_member_table_remove(struct rf_member_table *table, const char *id);
 
-/* Members in it, remembered ones included. */
+/* The number of members, including left and failed ones. */
 size_t rf_member_table_members_count(const struct rf_member_table *table);
 
-/* The member of that id, in whatever state. False if there is none. Lifetime: until the member
- * table changes. */
+/*
+ * Finds a member in any state.
+ * Lifetime: its strings are valid until the table changes.
+ */
 bool rf_member_table_find(const struct rf_member_table *table, const char *id,
                           struct rf_member *ret_member);
 
-/* What the next commit will say of a group; zeros if nobody is in it. */
+/* The totals that the next commit will give a group; zeros if it has no members. */
 struct rf_member_table_sums {
     uint64_t digest;
     size_t members_count;
-    size_t in_ring_count; /* in the ring */
+    size_t in_ring_count;
 };
 
 struct rf_member_table_sums rf_member_table_sums(const struct rf_member_table *table,
                                                  const char *group);
 
 /*
- * For resync: forgets every member that no rf_member_table_put has named since
- * rf_member_table_mark; one that was refused for a limit or for want of memory has named it too.
- * rf_member_table_sweep returns how many were forgotten.
+ * Mark and sweep, for a resync. The sweep removes every member that has not been put since the
+ * mark, and returns their number. A put that failed with RF_ELIMIT or -ENOMEM also keeps the
+ * member.
  */
 void rf_member_table_mark(struct rf_member_table *table);
 size_t rf_member_table_sweep(struct rf_member_table *table);
@@ -211,35 +215,35 @@ size_t rf_member_table_sweep_from(struct rf_member_table *table, uint8_t source)
 int rf_member_table_source(const struct rf_member_table *table, const char *id);
 
 /*
- * Makes the next catalog: groups touched since the last commit are rebuilt, the others shared. The
- * ring of a touched group is updated from the one before if a member or a weight in it changed,
- * and shared if only addresses or states did. *ret_catalog is NULL if nothing changed. The first
- * commit always makes one. Returns 0; or 1 if there was no memory for some of the touched groups,
- * the last of which `err` names: they are in the catalog as they were before, and their changes
- * stay pending.
+ * Creates the next catalog. Groups changed since the last commit are rebuilt, and the others are
+ * shared. A changed group also shares its ring, unless the ring's members or weights changed.
+ * *ret_catalog is NULL if nothing changed; the first commit always creates a catalog.
  *
- * Ownership: the caller owns it and hands it to rf_publish. It may outlive the member table.
- * Errors:    -ENOMEM no catalog; all changes stay pending, a later commit may succeed.
- * Cost:      O(groups), plus O(members) and a copy of the ring for each touched group.
+ * Returns 0, or 1 if memory ran out for some groups. `err` then names the last of them. They keep
+ * their previous contents, and their changes stay pending.
+ *
+ * Ownership: the caller owns the catalog, and usually passes it to rf_publish. It may outlive the
+ * table.
+ * Errors: -ENOMEM no catalog was created; all changes stay pending.
+ * Cost: O(groups), plus O(members) and a copy of the ring for each changed group.
  */
 RF_NODISCARD int rf_member_table_commit(struct rf_member_table *table,
                                         struct rf_catalog **ret_catalog, struct rf_error *err);
 
 /*
- * Large groups. The ring of 65 million points takes seconds to make, and the other groups shall not
- * wait for it. After rf_member_table_set_large a commit leaves a touched group with so many points
- * or more as it was, if its ring has to change. Then another thread may make it:
+ * Large groups. Building a ring of 65 million points takes seconds, which must not delay other
+ * groups. Once a threshold is set, a commit defers any group with at least that many points whose
+ * ring has to change. Another thread can then build it:
  *
- *   struct rf_large_group *large = rf_large_group_take(member table);
- *   rf_large_group_build(large);                     on any thread; the member table may change
- * meanwhile code = rf_large_group_end(member table, large, err);  the next commit has the group as
- * it was taken
+ *   struct rf_large_group *large = rf_large_group_take(table);
+ *   rf_large_group_build(large);                    on any thread; the table may change meanwhile
+ *   code = rf_large_group_end(table, large, err);   the next commit has the group as it was taken
  *
- * take: the one whose turn it is; NULL: none waits, or there is no memory. One group at a time.
- *       A group is passed over until the catalogs with its older rings are freed. So it never has
- *       more than two rings.
- * end:  frees `large`. Errors: those of rf_member_table_commit; the group stays as it was, and
- * waits.
+ * rf_large_group_take returns deferred groups one at a time, in round-robin order. It returns NULL
+ * if none is waiting or if out of memory. It skips a group until catalogs with its older rings are
+ * freed, so a group never has more than two rings.
+ *
+ * rf_large_group_end frees `large`. It fails like a commit, and the group then stays deferred.
  */
 struct rf_large_group;
 
@@ -249,8 +253,10 @@ void rf_large_group_build(struct rf_large_group *large);
 RF_NODISCARD int rf_large_group_end(struct rf_member_table *table, struct rf_large_group *large,
                                     struct rf_error *err);
 
-/* Gives back the memory that freed rings have left for the next ones: see rf_ring_free. To be
- * called when there has been no change for RF_MEMBER_TABLE_TRIM_AFTER_MS, so that none wants it. */
+/*
+ * Releases the spare ring memory (see rf_ring_free). Call it after the table has been unchanged for
+ * the time below.
+ */
 enum { RF_MEMBER_TABLE_TRIM_AFTER_MS = 1000 };
 void rf_member_table_trim(struct rf_member_table *table);
 

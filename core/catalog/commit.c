@@ -10,11 +10,11 @@
 #include "core/ring/arcs.h"
 
 /*
- * A commit first makes everything that can fail, beside what is there: for each touched group the
- * sorted entries, the ring and the block, then the catalog. Only then does it change the member
- * table, and nothing of that can fail. A group that there was no memory for stays as it was, so
- * that one large group does not keep all others from changing; a failure of the rest throws the new
- * parts away.
+ * A commit has two phases. The first does everything that can fail, without modifying the table: it
+ * builds the sorted entries, ring and block of each changed group, and then the catalog. The second
+ * installs the results and cannot fail. If memory runs out for one group, that group keeps its
+ * previous contents, so that it does not block the others. Any other failure discards the first
+ * phase.
  */
 
 static int compare_entries(const void *a, const void *b)
@@ -24,7 +24,7 @@ static int compare_entries(const void *a, const void *b)
     return strcmp((*entry_a)->id, (*entry_b)->id);
 }
 
-/* The members of a group now, sorted by id: what is left of those before, merged with the fresh. */
+/* The current members sorted by id: the remaining committed entries merged with the fresh ones. */
 static struct rf_member_table_entry **collect_entries(const struct rf_member_table_group *group)
 {
     struct rf_member_table_entry **entries = calloc(group->members_count, sizeof(entries[0]));
@@ -61,30 +61,30 @@ static struct rf_member_table_entry **collect_entries(const struct rf_member_tab
 
 /* ---- rings ---- */
 
-/* What the next ring of a group has less and more than the last one. */
+/* The difference between a group's previous and next ring. */
 struct ring_change {
     uint16_t *removed_slots;
     size_t removed_count;
     struct rf_ring_member *added;
     uint16_t *added_slots;
     size_t added_count;
-    size_t points_count; /* of the whole next ring */
+    size_t points_count; /* total of the next ring */
 };
 
-/* A member as the next catalog lists it. */
+/* A member with its tags resolved, as the next catalog lists it. */
 static struct rf_member resolved(const struct rf_member_table_group *group,
                                  const struct rf_member_table_entry *entry)
 {
     return rf_member_resolve(group->totals.spec, entry->member);
 }
 
-/* The weight of a listed member for the ring. */
+/* A resolved member's weight in the ring, or 0 if it is not in the ring. */
 static uint32_t ring_weight(const struct rf_member *member)
 {
     return rf_member_is_in_ring(member) ? member->weight : 0;
 }
 
-/* Sets `points` of all next entries: in some placements one member changes those of all. */
+/* Sets `points` in all entries: in some placements a change to one member affects all counts. */
 static int count_points(const struct rf_member_table_group *group)
 {
     const size_t count = group->members_count;
@@ -107,7 +107,7 @@ static int count_points(const struct rf_member_table_group *group)
     return code;
 }
 
-/* Whether a member has the same points in the next ring as in the last one. */
+/* Whether a member has the same points in the previous and the next ring. */
 static bool stays_in_ring(const struct rf_member_table_group *group,
                           const struct rf_member_table_entry *entry)
 {
@@ -156,7 +156,7 @@ static int ring_change_init(struct ring_change *change, const struct rf_member_t
     return 0;
 }
 
-/* *ret_shared is NULL if nobody is in the ring, else referred to once more. */
+/* Returns a new reference in *ret_shared, or NULL if the ring is empty. */
 static int make_ring(const struct rf_member_table_group *group, struct ring_change *change,
                      struct rf_shared_ring **ret_shared, struct rf_error *err)
 {
@@ -195,10 +195,10 @@ static int make_ring(const struct rf_member_table_group *group, struct ring_chan
     return 0;
 }
 
-/* ---- what was forgotten ---- */
+/* ---- tombstones ---- */
 
 struct tombstones {
-    struct rf_tombstone list[RF_TOMBSTONES_MAX]; /* the youngest; ids are borrowed */
+    struct rf_tombstone list[RF_TOMBSTONES_MAX]; /* the most recent; ids are borrowed */
     size_t count;
     uint64_t since; /* as rf_group.since */
 };
@@ -220,14 +220,14 @@ static bool has_new_spec(const struct rf_member_table_group *group)
            rf_placement_spec_compare(group->committed->group.spec, group->totals.spec) != 0;
 }
 
-/* What the next commit will say was forgotten. */
+/* Collects the tombstones for the next commit. */
 static void collect_tombstones(const struct rf_member_table *table,
                                const struct rf_member_table_group *group,
                                struct tombstones *tombstones)
 {
     const uint64_t version = table->version + 1;
     *tombstones = (struct tombstones){.since = version};
-    /* A new rule may change the weight and the point of every member. */
+    /* A new placement may change the weight and hash key of every member. */
     if (group->committed == NULL || has_new_spec(group)) {
         return;
     }
@@ -259,7 +259,7 @@ static size_t strings_size(const struct rf_member_table_group *group,
     return size;
 }
 
-/* For a block whose members and slots are filled. */
+/* The block's members and slots must be filled already. */
 static void fill_shares(struct rf_group_block *block, float *shares, size_t slots_count)
 {
     struct rf_group *group = &block->group;
@@ -326,7 +326,7 @@ static void fill_block(struct rf_group_block *block, const struct rf_member_tabl
     fill_shares(block, shares, slots_count);
 }
 
-/* Takes `shared` if it succeeds. */
+/* On success, takes over the reference to `shared`. */
 static struct rf_group_block *make_block(const struct rf_member_table *table,
                                          const struct rf_member_table_group *group,
                                          const struct ring_change *change,
@@ -429,7 +429,7 @@ void rf_member_table_entries_set_slots(struct rf_member_table_entry **entries,
     }
 }
 
-/* The member table takes over what was made for a group with members. Cannot fail. */
+/* Installs the prepared block of a non-empty group. Cannot fail. */
 static void accept_group(struct rf_member_table_group *group)
 {
     const struct rf_group *next = &group->next->group;
@@ -469,7 +469,7 @@ uint64_t rf_member_table_group_points(const struct rf_member_table_group *group)
     return now > before ? now : before;
 }
 
-/* Whether something has changed that the ring is made of. */
+/* Whether any input of the ring has changed. */
 static bool changes_ring(const struct rf_member_table_group *group)
 {
     for (size_t i = 0; i < group->entries_count; i++) {
@@ -499,8 +499,10 @@ bool rf_member_table_group_is_deferred(const struct rf_member_table *table,
 
 /* ---- catalogs ---- */
 
-/* What the next catalog has of a group; NULL: nothing. A touched group that memory was short for,
- * or that is left out, is as it was. */
+/*
+ * A group's block in the next catalog, or NULL if it has none. A group that was deferred or could
+ * not be allocated keeps its previous block.
+ */
 static const struct rf_group_block *next_block(const struct rf_member_table_group *group)
 {
     if (group->is_deferred) {
@@ -512,7 +514,7 @@ static const struct rf_group_block *next_block(const struct rf_member_table_grou
     return group->next != NULL ? group->next : group->committed;
 }
 
-/* Refers to nothing yet, so that it can be thrown away by free. */
+/* The result holds no references yet, so free() is enough to discard it. */
 static struct rf_catalog *make_catalog(const struct rf_member_table *table)
 {
     const struct rf_group **groups = NULL;
@@ -555,13 +557,13 @@ static struct rf_catalog *make_catalog(const struct rf_member_table *table)
     return catalog;
 }
 
-/* The member table takes over all that was made; groups that were not stay touched. Cannot fail. */
+/* Installs everything that was prepared; other groups stay dirty. Cannot fail. */
 static void accept_catalog(struct rf_member_table *table, struct rf_catalog *catalog)
 {
     RF_ASSERT(catalog->version == table->version + 1);
     if (catalog->index != table->index) {
         rf_catalog_index_unref(table->index);
-        table->index = catalog->index; /* made with one reference: the member table's */
+        table->index = catalog->index; /* created with one reference, which the table takes */
     }
     catalog->index->refs++;
     size_t kept_count = 0;
@@ -588,8 +590,7 @@ static void accept_catalog(struct rf_member_table *table, struct rf_catalog *cat
     table->version = catalog->version;
 }
 
-/* Prepares every touched group, as far as there is memory. Returns 0, 1 if some of what has changed
- * is not prepared, or the code if nothing is. */
+/* Prepares all changed groups. Returns 0, or 1 if some failed, or an error if all failed. */
 static int prepare_groups(const struct rf_member_table *table, struct rf_error *err)
 {
     bool is_any_ready = false;

@@ -11,7 +11,7 @@ enum {
     MEMBER_SIZE_MAX = 4 * FIELD_SIZE_MAX + 4,
 };
 
-/* Length first, so that no two lists of fields give the same bytes. */
+/* The length prefix makes the encoding unambiguous. */
 static uint8_t *put_text(uint8_t *at, const char *text)
 {
     const size_t size = strlen(text);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * large.c - groups whose rings take long to make. Another thread works on a copy of the group and
- * its entries, so the member table can change meanwhile. The entries that were copied are marked as
- * taken: one that goes meanwhile is kept, because the ring that is being made has it.
+ * large.c - builds large groups in the background. The other thread works on a copy of the group,
+ * so the table can change meanwhile. Copied entries are marked as taken. If one is removed during
+ * the build it stays allocated, because the new ring includes it.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -11,8 +11,7 @@
 #include "core/catalog/member_table_private.h"
 
 struct rf_large_group {
-    struct rf_member_table
-        settings; /* what rf_member_table_group_prepare reads of the member table */
+    struct rf_member_table settings; /* the fields that preparing a group reads */
     struct rf_member_table_group *group;
     struct rf_member_table_group *copy;
     int code;
@@ -45,13 +44,13 @@ static struct rf_member_table_entry *copy_entry(struct rf_member_table_entry *en
 
 static void free_copy(struct rf_member_table_group *copy)
 {
-    copy->committed = NULL; /* is the group's */
+    copy->committed = NULL; /* owned by the original group */
     rf_member_table_group_free(copy);
 }
 
 static struct rf_member_table_group *copy_group(const struct rf_member_table_group *group)
 {
-    RF_ASSERT(group->next == NULL); /* no commit is under way */
+    RF_ASSERT(group->next == NULL); /* no commit is in progress */
     const size_t size = sizeof(*group) + group->name_size + 1;
     struct rf_member_table_group *copy = malloc(size);
     struct rf_member_table_entry **entries = calloc(group->entries_count + 1, sizeof(entries[0]));
@@ -83,8 +82,9 @@ static struct rf_member_table_group *copy_group(const struct rf_member_table_gro
     return copy;
 }
 
-/* Large groups take turns, so that one that changes all the time does not keep the others. Of new
- * ones the smallest is first. */
+/*
+ * Round robin, so that a constantly changing group cannot starve others. Smaller groups win ties.
+ */
 static bool is_before(const struct rf_member_table_group *a, const struct rf_member_table_group *b)
 {
     return a->turn != b->turn ? a->turn < b->turn
@@ -110,7 +110,7 @@ static struct rf_member_table_group *find_next(const struct rf_member_table *tab
     return next;
 }
 
-/* Marks the members of the group, or undoes it. */
+/* Sets or clears `is_taken` on the original entries. */
 static void mark_taken(const struct rf_member_table_group *copy, bool is_taken)
 {
     for (size_t i = 0; i < copy->entries_count; i++) {
@@ -149,7 +149,7 @@ void rf_large_group_build(struct rf_large_group *large)
     large->code = rf_member_table_group_prepare(&large->settings, large->copy, &large->err);
 }
 
-/* ---- the end ---- */
+/* ---- completion ---- */
 
 static void unlink_fresh(struct rf_member_table_group *group, struct rf_member_table_entry *entry)
 {
@@ -161,13 +161,13 @@ static void unlink_fresh(struct rf_member_table_group *group, struct rf_member_t
     }
 }
 
-/* The group is as if it had not been taken. */
+/* Undoes rf_large_group_take. */
 static void undo_take(struct rf_member_table *table, struct rf_member_table_group *group,
                       const struct rf_member_table_group *copy)
 {
     mark_taken(copy, false);
     RF_LIST_EACH(entry, &copy->fresh, struct rf_member_table_entry, fresh) {
-        if (entry->origin->is_removed) { /* no commit has seen it */
+        if (entry->origin->is_removed) { /* it was never committed */
             unlink_fresh(group, entry->origin);
             rf_member_table_entry_free(entry->origin);
         }
@@ -178,8 +178,8 @@ static void undo_take(struct rf_member_table *table, struct rf_member_table_grou
 }
 
 /*
- * The group takes over what was made, as a commit does. This has a version of its own, before that
- * of the next catalog: what has changed meanwhile is newer.
+ * Installs the result like a commit. It gets its own version, below that of the next catalog,
+ * because changes made during the build are newer.
  */
 static void accept(struct rf_member_table *table, struct rf_member_table_group *group,
                    struct rf_member_table_group *copy)
@@ -191,7 +191,7 @@ static void accept(struct rf_member_table *table, struct rf_member_table_group *
     block->group.version = ++table->version;
     mark_taken(copy, false);
     for (size_t i = 0; i < group->entries_count; i++) {
-        if (copy->entries[i]->is_removed) { /* it was gone before */
+        if (copy->entries[i]->is_removed) { /* removed before the group was taken */
             rf_member_table_entry_free(group->entries[i]);
         }
     }
@@ -208,7 +208,7 @@ static void accept(struct rf_member_table *table, struct rf_member_table_group *
         entry->changed = table->version + 1;
     }
     rf_member_table_entries_set_slots(entries, &block->group);
-    if (group->committed == NULL) { /* the index of names lacks it */
+    if (group->committed == NULL) { /* a new group: the name index must be rebuilt */
         block->group.since = table->version;
         rf_catalog_index_unref(table->index);
         table->index = NULL;
@@ -227,7 +227,7 @@ int rf_large_group_end(struct rf_member_table *table, struct rf_large_group *lar
                        struct rf_error *err)
 {
     RF_ASSERT(large->group->is_taken);
-    RF_ASSERT(large->group->committed == large->copy->committed); /* commits left it out */
+    RF_ASSERT(large->group->committed == large->copy->committed); /* commits deferred it */
     const int code = large->code;
     if (code < 0) {
         (void)rf_error_set(err, code, "%s", large->err.text);

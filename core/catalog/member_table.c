@@ -18,10 +18,9 @@ int rf_member_table_new(struct rf_placement_spec default_spec,
         return rf_error_set(err, -ENOMEM, "member table");
     }
     table->default_spec = default_spec;
-    /* Names come from others, who shall not know which of them share a bucket. Nothing that can be
-     * seen depends on it. */
+    /* Names are untrusted, so the seed is secret. No output depends on it. */
     table->hash_seed = rf_random_seed();
-    table->is_dirty = true; /* the first commit makes a catalog, if an empty one */
+    table->is_dirty = true; /* the first commit always creates a catalog */
     *ret_member_table = table;
     return 0;
 }
@@ -125,7 +124,7 @@ bool rf_member_table_find(const struct rf_member_table *table, const char *id,
 
 /* ---- groups by name ---- */
 
-/* The position of the group of that name, or the one where it belongs. */
+/* The position of the named group, or where it would be inserted. */
 static size_t group_position(const struct rf_member_table *table, const char *name)
 {
     size_t low = 0;
@@ -196,7 +195,7 @@ void rf_member_table_group_drop_if_unused(struct rf_member_table *table,
     rf_member_table_group_free(group);
 }
 
-/* ---- sums ---- */
+/* ---- totals ---- */
 
 static void touch(struct rf_member_table *table, struct rf_member_table_group *group)
 {
@@ -218,7 +217,7 @@ static void sums_add(struct rf_member_table *table, struct rf_member_table_entry
     }
     table->points_count -= rf_totals_points(&group->totals);
     const bool is_added = rf_totals_add(&group->totals, &entry->member, entry->vote);
-    RF_ASSERT(is_added); /* check_limits came first */
+    RF_ASSERT(is_added); /* guaranteed by check_limits */
     table->points_count += rf_totals_points(&group->totals);
     touch(table, group);
 }
@@ -244,8 +243,10 @@ static void sums_subtract(struct rf_member_table *table, const struct rf_member_
 
 /* ---- changes ---- */
 
-/* The points of all rings without the member `before`, which may be NULL. *tally is that of
- * `group`, and loses the member too. */
+/*
+ * The points of all rings without the member `before` (may be NULL). If `before` is in `group`, it
+ * is also subtracted from *totals, which are that group's.
+ */
 static uint64_t points_without(const struct rf_member_table *table,
                                const struct rf_member_table_entry *before,
                                const struct rf_member_table_group *group, struct rf_totals *totals)
@@ -261,7 +262,7 @@ static uint64_t points_without(const struct rf_member_table *table,
     return table->points_count - rf_totals_points(&before->group->totals) + rf_totals_points(&rest);
 }
 
-/* Tries the change on a copy of the group's tally. */
+/* Tries the change on a copy of the group's totals. */
 static int check_totals(const struct rf_member_table *table,
                         const struct rf_member_table_entry *before,
                         const struct rf_member_table_group *group, const struct rf_member *member,
@@ -271,9 +272,10 @@ static int check_totals(const struct rf_member_table *table,
     uint64_t other_groups = points_without(table, before, group, &totals);
     other_groups -= rf_totals_points(&totals);
     if (!rf_totals_add(&totals, member, vote)) {
-        return rf_error_set(err, RF_ELIMIT,
-                            "member %s: the members of group %s want %d other placements, the most",
-                            RF_QUOTED(member->id), RF_QUOTED(member->group), RF_GROUP_SPECS_MAX);
+        return rf_error_set(
+            err, RF_ELIMIT,
+            "member %s: group %s already has the maximum of %d different placements",
+            RF_QUOTED(member->id), RF_QUOTED(member->group), RF_GROUP_SPECS_MAX);
     }
     const unsigned long long points = rf_totals_points(&totals);
     if (points > RF_RING_POINTS_MAX) {
@@ -299,28 +301,28 @@ static int check_limits(const struct rf_member_table *table,
     char name[RF_QUOTE_SIZE];
     const struct rf_member_table_group *group = find_group(table, member->group);
     if (before == NULL && table->members_count >= RF_MEMBERS_MAX) {
-        return rf_error_set(err, RF_ELIMIT, "member %s: there are %d members, the most",
+        return rf_error_set(err, RF_ELIMIT, "member %s: the limit of %d members is reached",
                             rf_text_quote(member->id, id), RF_MEMBERS_MAX);
     }
     const bool is_first = group == NULL || group->members_count == 0;
     const bool frees_one = before != NULL && before->group->members_count == 1;
     if (is_first && table->groups_used - frees_one >= RF_GROUPS_MAX) {
-        return rf_error_set(err, RF_ELIMIT, "member %s: group %s: there are %d groups, the most",
-                            rf_text_quote(member->id, id), rf_text_quote(member->group, name),
-                            RF_GROUPS_MAX);
+        return rf_error_set(
+            err, RF_ELIMIT, "member %s: group %s: the limit of %d groups is reached",
+            rf_text_quote(member->id, id), rf_text_quote(member->group, name), RF_GROUPS_MAX);
     }
     const bool has_slot =
         before != NULL && before->group == group && rf_member_is_in_ring(&before->member);
     if (rf_member_is_in_ring(member) && !has_slot && group != NULL &&
         group->in_ring_count >= RF_RING_SLOTS_MAX) {
         return rf_error_set(
-            err, RF_ELIMIT, "member %s: group %s has %d members in its ring, the most",
+            err, RF_ELIMIT, "member %s: group %s has reached the limit of %d members in its ring",
             rf_text_quote(member->id, id), rf_text_quote(member->group, name), RF_RING_SLOTS_MAX);
     }
     return check_totals(table, before, group, member, vote, err);
 }
 
-/* Allocates nothing, so that forgetting a member cannot fail. */
+/* Does not allocate, so removing a member cannot fail. */
 static void remove_entry(struct rf_member_table *table, struct rf_member_table_entry *entry)
 {
     RF_ASSERT(!entry->is_removed);
@@ -345,14 +347,14 @@ static bool has_texts(const struct rf_member_table_entry *entry, const struct rf
            rf_text_is_equal(entry->member.placement, member->placement);
 }
 
-/* Needs memory only for new texts. */
+/* Allocates only if a string has changed. */
 static int change_entry(struct rf_member_table *table, struct rf_member_table_entry *entry,
                         const struct rf_member *member, struct rf_placement_spec vote,
                         struct rf_error *err)
 {
     const struct rf_member_table_entry before = *entry;
     if (!has_texts(entry, member) && !rf_member_table_entry_set(entry, member)) {
-        return rf_error_set(err, -ENOMEM, "address of a member");
+        return rf_error_set(err, -ENOMEM, "out of memory for a member's address");
     }
     sums_subtract(table, &before);
     if (before.texts != entry->texts) {
@@ -385,7 +387,7 @@ static struct rf_member_table_entry *make_entry(struct rf_member_table_group *gr
     return entry;
 }
 
-/* `before`, if any, is the member of that id in another group. */
+/* `before` is the member with the same id in another group, or NULL. */
 static int insert_entry(struct rf_member_table *table, uint8_t source,
                         struct rf_member_table_entry *before, const struct rf_member *member,
                         struct rf_placement_spec vote, struct rf_error *err)
@@ -393,13 +395,13 @@ static int insert_entry(struct rf_member_table *table, uint8_t source,
     struct rf_member_table_group *group = find_group(table, member->group);
     group = group != NULL ? group : add_group(table, member->group);
     if (group == NULL) {
-        return rf_error_set(err, -ENOMEM, "one more group");
+        return rf_error_set(err, -ENOMEM, "out of memory for a new group");
     }
     struct rf_member_table_entry *entry =
         rf_hash_table_reserve(&table->entries) ? make_entry(group, member) : NULL;
     if (entry == NULL) {
         rf_member_table_group_drop_if_unused(table, group);
-        return rf_error_set(err, -ENOMEM, "one more member");
+        return rf_error_set(err, -ENOMEM, "out of memory for a new member");
     }
     RF_ASSERT(before == NULL || before->group != group);
     entry->vote = vote;
@@ -468,7 +470,7 @@ int rf_member_table_set_state(struct rf_member_table *table, const char *id,
     struct rf_member member = entry->member;
     member.state = state;
     member.in_panic = member.in_panic && rf_member_state_is_active(state);
-    int code = rf_member_check(&member, err); /* who drains has no weight for the ring */
+    int code = rf_member_check(&member, err); /* a draining member has no weight */
     code = code != 0 ? code : check_limits(table, entry, &member, entry->vote, err);
     return code != 0 ? code : change_entry(table, entry, &member, entry->vote, err);
 }
@@ -500,7 +502,6 @@ void rf_member_table_mark(struct rf_member_table *table)
     table->generation++;
 }
 
-/* What a sweep does with each entry. */
 struct sweep {
     struct rf_member_table *table;
     uint8_t source;

@@ -12,7 +12,7 @@ struct rf_member rf_member_resolve(struct rf_placement_spec spec, struct rf_memb
         member.hash_key = NULL;
     } else {
         member.hash_key = member.hash_key != NULL ? member.hash_key : member.addr;
-        if (member.replicas > 0) { /* 0 drains under every rule */
+        if (member.replicas > 0) { /* 0 means draining in every placement */
             member.replicas = member.weight > 0 ? member.weight : 1;
         }
     }
@@ -23,7 +23,7 @@ struct rf_member rf_member_resolve(struct rf_placement_spec spec, struct rf_memb
 
 /* ---- the vote ---- */
 
-/* The ballot of a rule, otherwise a free one, otherwise NULL. */
+/* The ballot for `spec`, otherwise a free one, otherwise NULL. */
 static struct rf_ballot *find_ballot(struct rf_totals *totals, struct rf_placement_spec spec)
 {
     struct rf_ballot *unused = NULL;
@@ -59,11 +59,13 @@ static void elect(struct rf_totals *totals)
 
 /* ---- the sums ---- */
 
-/* The points of a member that is alone in its group. In ketama that is also the mean of any group.
- * A ring of ring_hash has some thousand points in all. */
+/*
+ * The points that a member would have alone in its group. For ketama this is also the mean in any
+ * group. A ring_hash ring has only a few thousand points in total.
+ */
 static uint32_t points_alone(enum rf_placement placement, const struct rf_member *member)
 {
-    if (placement == RF_PLACEMENT_RING_HASH) { /* counting them would need memory */
+    if (placement == RF_PLACEMENT_RING_HASH) { /* an exact count would allocate */
         return RING_HASH_POINTS_ALONE;
     }
     const struct rf_placement_spec spec = {.placement = placement};
@@ -81,7 +83,7 @@ static uint64_t digest_under(enum rf_placement placement, const struct rf_member
     return rf_digest_member(&resolved);
 }
 
-/* `sign` is 1 or -1. All sums are unsigned, and wrap. */
+/* `sign` is 1 or -1. All sums are unsigned and wrap around. */
 static bool count_member(struct rf_totals *totals, const struct rf_member *member,
                          struct rf_placement_spec vote, int sign)
 {

@@ -1,19 +1,19 @@
 /* SPDX-License-Identifier: MIT
  *
- * totals.h - the sums over the members of one group: the vote on its placement, its points and its
- * digest. One member can turn the vote, so the sums are kept for every placement.
+ * totals.h - running totals over a group's members: the placement vote, the points and the digest.
+ * One member can change the vote's outcome, so totals are kept for every placement.
  *
- * A tally is a plain value: a copy can try a change. No function here allocates.
+ * Totals are a plain value, so a change can be tried on a copy. No function allocates.
  */
 #ifndef RF_CORE_CATALOG_TOTALS_H
 #define RF_CORE_CATALOG_TOTALS_H
 
 #include "core/catalog/catalog.h"
 
-/* Starts as {.rule = the default}. */
+/* Initialize with {.spec = the default}. */
 struct rf_totals {
-    struct rf_placement_spec spec; /* the winner; without a living member, the last one */
-    size_t spec_conflicts_count;   /* living members that want another rule */
+    struct rf_placement_spec spec; /* the winner; unchanged while no member is running */
+    size_t spec_conflicts_count;   /* running members that request another placement */
     struct rf_ballot {
         struct rf_placement_spec spec;
         uint32_t count; /* 0: the ballot is free */
@@ -23,10 +23,10 @@ struct rf_totals {
     uint64_t digest_by_hash_key;
 };
 
-/* A member as a catalog lists it under this rule: see rf_group.members. Borrows its strings. */
+/* Resolves a member's tags for `spec`, as described at rf_group.members. Borrows its strings. */
 struct rf_member rf_member_resolve(struct rf_placement_spec spec, struct rf_member member);
 
-/* Counts a member that wants the rule `vote`. False: no ballot is free, and nothing changes. */
+/* Adds a member that requests `vote`. Returns false and changes nothing if no ballot is free. */
 RF_NODISCARD bool rf_totals_add(struct rf_totals *totals, const struct rf_member *member,
                                 struct rf_placement_spec vote);
 
@@ -34,11 +34,13 @@ RF_NODISCARD bool rf_totals_add(struct rf_totals *totals, const struct rf_member
 void rf_totals_subtract(struct rf_totals *totals, const struct rf_member *member,
                         struct rf_placement_spec vote);
 
-/* The points that count for the limits: those of the largest ring that a living member wants. So
- * the number never grows when a member goes, whichever rule wins then. */
+/*
+ * The points that count toward the limits: those of the largest ring that any running member
+ * requests. Removing a member therefore never increases it, whichever placement then wins.
+ */
 uint64_t rf_totals_points(const struct rf_totals *totals);
 
-/* The digest of the group under the winner. */
+/* The group's digest under the winning placement. */
 uint64_t rf_totals_digest(const struct rf_totals *totals);
 
 #endif

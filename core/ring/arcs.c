@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * arcs.c - walks over the points of one ring, or of two at once.
+ * arcs.c - computes shares and differences by walking the points of rings.
  *
- * An arc is what lies behind one point up to and including the next: all of it has one owner. The
- * points of two rings together cut the circle into arcs that have one owner in each.
+ * An arc runs from just after one point up to and including the next, and has one owner. The points
+ * of two rings together divide the circle into arcs that have one owner in each ring.
  */
 #include "core/ring/arcs.h"
 
@@ -16,10 +16,10 @@
 
 enum {
     PAIRS_CAPACITY_MIN = 64,
-    CHUNK_POINTS = 256, /* hashed at a time, on the stack */
+    CHUNK_POINTS = 256, /* hashed per batch, on the stack */
 };
 
-/* Pairs and how much moves, in a hash table that is never more than half full. */
+/* Moved positions by (from, to) pair, in a hash table that is at most half full. */
 struct pairs {
     struct rf_ring_move *moves; /* [capacity]; positions == 0: free */
     size_t capacity;            /* a power of two */
@@ -30,7 +30,7 @@ struct pairs {
 
 static size_t find_pair(const struct pairs *pairs, uint16_t from, uint16_t to)
 {
-    /* Fibonacci hashing: the upper bits of the product are those that all lower ones reach. */
+    /* Fibonacci hashing: the upper bits of the product depend on all lower bits. */
     uint64_t key = (uint64_t)from << 16 | to;
     size_t at = (size_t)(key * UINT64_C(0x9e3779b97f4a7c15) >> 32) & (pairs->capacity - 1);
     while (pairs->moves[at].positions != 0 &&
@@ -84,7 +84,7 @@ static int compare_moves(const void *a, const void *b)
     return x->from != y->from ? (int)x->from - y->from : (int)x->to - y->to;
 }
 
-/* The used ones to the front, in order. */
+/* Compacts and sorts the used entries. */
 static void sort_pairs(struct pairs *pairs)
 {
     size_t used = 0;
@@ -99,7 +99,7 @@ static void sort_pairs(struct pairs *pairs)
     }
 }
 
-/* ---- who is who ---- */
+/* ---- matching members by id ---- */
 
 static int compare_members(const void *a, const void *b)
 {
@@ -108,7 +108,7 @@ static int compare_members(const void *a, const void *b)
     return strcmp((*x)->id, (*y)->id);
 }
 
-/* The members by id; NULL: no memory. */
+/* The members sorted by id, or NULL if out of memory. */
 static const struct rf_ring_member **sort_members(const struct rf_ring *ring)
 {
     const struct rf_ring_member **members = malloc(ring->members_count * sizeof(const void *));
@@ -124,7 +124,7 @@ static const struct rf_ring_member **sort_members(const struct rf_ring *ring)
     return members;
 }
 
-/* Fills ret_slots[slot after] with that member's slot before, or RF_RING_NO_SLOT. */
+/* Maps each slot of `after` to the same member's slot in `before`, or to RF_RING_NO_SLOT. */
 static bool map_slots(const struct rf_ring *before, const struct rf_ring *after,
                       uint16_t *ret_slots)
 {
@@ -149,12 +149,12 @@ static bool map_slots(const struct rf_ring *before, const struct rf_ring *after,
 
 /* ---- walking ---- */
 
-/* A place among the points of a ring, which may be absent. */
+/* An iterator over the points of a ring, which may be NULL. */
 struct walk {
     const struct rf_ring *ring;
     struct rf_ring_cursor at;
-    size_t left;   /* points, with this one */
-    uint64_t last; /* the last position that `slot` owns from here; after all points UINT64_MAX */
+    size_t left;   /* remaining points, including this one */
+    uint64_t last; /* the last position of the current arc; UINT64_MAX after the last point */
     uint16_t slot;
 };
 
@@ -182,7 +182,7 @@ static void pass(struct walk *walk, uint64_t position)
     }
 }
 
-/* Adds up what differs. `same` tells for each slot after which one it was before. */
+/* Sums the arcs whose owner differs. `same` maps slots of `after` to slots of `before`. */
 static bool find_moves(const struct rf_ring *before, const struct rf_ring *after,
                        const uint16_t *same, struct pairs *pairs)
 {
@@ -208,7 +208,7 @@ static bool find_moves(const struct rf_ring *before, const struct rf_ring *after
 unsigned __int128 rf_ring_share(const struct rf_ring *ring, uint16_t slot)
 {
     RF_ASSERT(slot < ring->slots_count);
-    /* The owner of position 0 has at least that one, so its 0 stands for 2^64. */
+    /* The owner of position 0 owns at least one position, so its share of 0 means 2^64. */
     const bool has_all = ring->shares[slot] == 0 && slot == ring->lines[0].slots[0];
     return has_all ? RF_RING_POSITIONS : ring->shares[slot];
 }
@@ -236,8 +236,10 @@ int rf_ring_diff(const struct rf_ring *before, const struct rf_ring *after,
     return 0;
 }
 
-/* Finds the owner's point that the ring stores at `stored`. It lies there, or it is the last one
- * before: see rf_ring_takes_nearest. */
+/*
+ * Finds the owner's point that is stored at `stored`: the point at that position, or the last one
+ * before it (see rf_ring_takes_nearest).
+ */
 static void find_point(const struct rf_ring *ring, uint64_t stored,
                        struct rf_ring_location *location)
 {

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: MIT
  *
- * build.c - a ring from nothing.
+ * build.c - builds a ring from scratch.
  *
- * To drop each point into its line would cost a cache miss for each. So points go first into
- * sectors: runs of lines that fit a processor's own cache. Then each sector is sorted and written.
- * Meanwhile the points wait in the ring's own lines, so a build needs little memory beside it.
+ * Inserting each point directly into its line would cost one cache miss per point. Points are
+ * therefore first partitioned into sectors, runs of lines that fit the per-core cache, and each
+ * sector is then sorted and written. The partitioned points are kept in the ring's own lines, so a
+ * build needs little extra memory.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -13,17 +14,17 @@
 #include "core/ring/points.h"
 
 enum {
-    SECTOR_LINES = 1024, /* two copies of their points take 256 KiB */
-    RADIX_BITS = 9,      /* of a residue are sorted by counting; the rest seldom matters */
-    RECORDS_AHEAD = 16,  /* are prefetched: more than a cache line */
+    SECTOR_LINES = 1024, /* two copies of a sector's points take 256 KiB */
+    RADIX_BITS = 9,      /* residue bits that are radix-sorted; the rest rarely matter */
+    RECORDS_AHEAD = 16,  /* prefetch distance: more than a cache line */
 };
 
 static_assert((uint64_t)RF_RING_POINTS_MAX * RF_RING_ENTRY_WORDS <= UINT32_MAX, "32-bit offsets");
 static_assert(RF_RING_SLOTS_MAX <= UINT16_MAX, "a slot is 16 bits");
 
-/* A point that waits in its sector. */
+/* A point that has been assigned to its sector. */
 struct __attribute__((packed, may_alias)) record {
-    uint32_t value; /* a position of 32 bits, or else the point's number */
+    uint32_t value; /* a 32-bit position, or else the point's number */
     uint16_t slot;
 };
 
@@ -32,10 +33,10 @@ struct build {
     uint64_t lines_count;
     size_t sectors_count;
     uint32_t *starts; /* [lines_count + 1]: the number of points before each line */
-    uint32_t *nexts;  /* [sectors_count], in the memory of `starts`: where the next record goes */
-    uint64_t *hashes; /* room for those of any one member */
+    uint32_t *nexts;  /* [sectors_count], allocated with `starts`: index of the next record */
+    uint64_t *hashes; /* scratch space for the points of one member */
     struct rf_ring_point *moved;  /* all points, if rf_ring_takes_nearest */
-    struct rf_ring_point *points; /* room for those of any one sector, twice */
+    struct rf_ring_point *points; /* scratch space for the points of one sector, twice */
     struct record *records;       /* in the ring's lines, or in `own_records` */
     struct record *own_records;
     struct rf_ring *ring;
@@ -117,7 +118,7 @@ static uint64_t sector_end(const struct build *build, uint64_t first_line)
     return end < build->lines_count ? end : build->lines_count;
 }
 
-/* Sums up the counts, and allocates by them. False: no memory. */
+/* Computes prefix sums of the counts and allocates the ring. Returns false if out of memory. */
 static bool allocate_ring(struct build *build)
 {
     uint32_t *starts = build->starts;
@@ -126,8 +127,8 @@ static bool allocate_ring(struct build *build)
         cold_count += rf_ring_cold_count(starts[k + 1]);
         starts[k + 1] += starts[k];
     }
-    /* Sectors are written from the last to the first. None may overwrite the records of those
-     * before it. That holds unless the points are spread very unevenly. */
+    /* Sectors are written last to first, and must not overwrite the records of earlier sectors.
+     * That holds unless the points are very unevenly distributed. */
     const size_t records_size = (build->plan->points_count + RECORDS_AHEAD) * sizeof(struct record);
     bool fits_in_lines = records_size <= build->lines_count * RF_RING_LINE_SIZE;
     size_t count_max = 1;
@@ -154,8 +155,10 @@ static size_t digit_of(const struct rf_ring *ring, uint64_t hash)
     return hash * ring->lines_count >> (64 - RADIX_BITS);
 }
 
-/* Puts the points of lines [first, end) into build->points, by line and nearly sorted. It is a
- * radix sort, which has no branch that the processor could get wrong. */
+/*
+ * Loads the points of lines [first, end) into build->points, grouped by line and nearly sorted. A
+ * radix sort avoids branch mispredictions.
+ */
 __attribute__((flatten)) static void read_sector(const struct build *build, uint64_t first,
                                                  uint64_t end)
 {
@@ -189,12 +192,12 @@ __attribute__((flatten)) static void read_sector(const struct build *build, uint
     }
 }
 
-/* From the last line to the first, so that each knows its follower. */
+/* Writes lines last to first, so that each line's follower is known. */
 static int write_lines(struct build *build, struct rf_error *err)
 {
     struct rf_ring *ring = build->ring;
     const uint32_t *starts = build->starts;
-    uint16_t follower = 0; /* not known for the last line, and mended at the end */
+    uint16_t follower = 0; /* unknown for the last line; fixed at the end */
     for (size_t sector = build->sectors_count; sector-- > 0;) {
         const uint64_t first = sector * SECTOR_LINES;
         const uint64_t end = sector_end(build, first);

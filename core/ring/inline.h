@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: MIT
  *
- * inline.h - one lookup, inlined into its caller: for loops over single keys.
+ * inline.h - inline versions of rf_placement_hash and rf_ring_owner, for loops over single keys.
  *
- * Answers as rf_placement_hash and rf_ring_owner do. What a lookup costs in a big ring is how few
- * instructions are between one wait for memory and the next, since the CPU overlaps the lookups of
- * as many keys as its window holds; without the two calls more of them fit (regfast bench ring
- * measures this form). In SSE2, which every x86-64 has: AVX2 code is not inlined into functions
- * that are not AVX2 themselves, and where memory is waited for it is no faster.
+ * Lookups in a large ring are bound by memory latency. The CPU overlaps as many of them as fit its
+ * reorder window, so removing two calls makes them faster (`regfast bench ring` measures this
+ * version). It uses SSE2, which every x86-64 CPU has: AVX2 code cannot be inlined into other
+ * functions, and is no faster while waiting for memory.
  */
 #ifndef RF_CORE_RING_INLINE_H
 #define RF_CORE_RING_INLINE_H
@@ -46,7 +45,7 @@ static inline uint64_t rf_placement_spec_hash_inline(struct rf_placement_spec sp
     return rf_placement_spec_hash(spec, key, key_size);
 }
 
-/* A point of placement v1 follows from its member's seed and its number. */
+/* A v1 point is computed from its member's seed and its number. */
 static inline uint64_t rf_placement_v1_seed(const char *id)
 {
     return XXH3_64bits(id, strlen(id));
@@ -59,8 +58,7 @@ __attribute__((flatten)) static inline uint64_t rf_placement_v1_point(uint64_t s
     return XXH3_64bits(input, sizeof(input));
 }
 
-/* How many of the fifteen residues are below `residue`: four steps of a binary search, as 15 is
- * 2^4 - 1; the compiler makes them free of branches. */
+/* Counts the residues below `residue` with a branch-free binary search: four steps for 15. */
 static inline unsigned rf_ring_before_scalar(const struct rf_ring_line *line, uint16_t residue)
 {
     unsigned count = line->residues[7] < residue ? 8 : 0;
@@ -71,8 +69,10 @@ static inline unsigned rf_ring_before_scalar(const struct rf_ring_line *line, ui
 }
 
 #if RF_RING_HAS_X86
-/* The same. A saturating subtraction leaves zero where the point is not below; the bit set by hand
- * stands for the sixteenth lane, which is no point. */
+/*
+ * The SSE2 version. A saturating subtraction gives zero where the point is not below the key. The
+ * extra mask bit covers the sixteenth lane, which is not a point.
+ */
 static inline unsigned rf_ring_before_sse2(const struct rf_ring_line *line, uint16_t residue)
 {
     const __m128i *halves = (const void *)line;
@@ -84,7 +84,7 @@ static inline unsigned rf_ring_before_sse2(const struct rf_ring_line *line, uint
 }
 #endif
 
-/* The same, in the best form that any caller can inline. */
+/* The fastest version that any caller can inline. */
 static inline unsigned rf_ring_before(const struct rf_ring_line *line, uint16_t residue)
 {
 #if RF_RING_HAS_X86
@@ -94,8 +94,10 @@ static inline unsigned rf_ring_before(const struct rf_ring_line *line, uint16_t 
 #endif
 }
 
-/* Whether a line cannot tell the owner, given how many of its points are before the residue: the
- * key's residue is that of a point, or is behind the fifteenth. */
+/*
+ * Whether the line alone cannot determine the owner: the key's residue equals that of a point, or
+ * lies after the fifteenth point. `before_count` is the result of rf_ring_before.
+ */
 static inline bool rf_ring_line_is_ambiguous(const struct rf_ring_line *line, uint16_t residue,
                                              unsigned before_count)
 {
@@ -103,8 +105,7 @@ static inline bool rf_ring_line_is_ambiguous(const struct rf_ring_line *line, ui
                        line->residues[before_count] == residue);
 }
 
-/* rf_ring_owner, if the line can tell it: for who has another way, so that there is no call here.
- */
+/* The fast path of rf_ring_owner. Returns false if the line alone cannot decide. Makes no calls. */
 static inline bool rf_ring_owner_of_line(const struct rf_ring *ring, uint64_t hash,
                                          uint16_t *ret_slot)
 {

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: MIT
  *
- * line.c - the points of a line, with their full hashes.
+ * line.c - reads and writes the points of a line, with their full hashes.
  *
- * A member's share is the sum of the arcs that end at its points. An arc is its end minus its
- * start. So each point adds its hash to its own member, and takes it from the member of the next
- * point. A line knows both for all its points, and a change of one line needs no look at another.
+ * A member's share is the sum of the arcs that end at its points, and an arc is its end minus its
+ * start. So each point adds its hash to its own member's share, and subtracts it from that of the
+ * next point's member. A line stores both members for all its points, so it can be changed on its
+ * own.
  */
 #include "core/ring/line.h"
 
@@ -34,7 +35,7 @@ static inline uint64_t hash_of(const struct rf_ring *ring, uint64_t k, struct rf
     if (ring->position_bits == 64) {
         return rf_ring_hash_of_number(ring, entry.slot, entry.mark);
     }
-    /* At most 2^16 positions have this line and residue. The mark tells them apart. */
+    /* At most 2^16 positions have this line and residue. The mark distinguishes them. */
     const uint64_t product = k << 32 | (uint64_t)entry.residue << 16;
     const uint64_t lowest = (product + ring->lines_count - 1) / ring->lines_count;
     return (lowest + (uint16_t)(entry.mark - lowest)) << 32;
@@ -46,7 +47,7 @@ static inline struct rf_ring_point point_at(const struct rf_ring *ring, uint64_t
     return (struct rf_ring_point){hash_of(ring, k, entry), entry.slot, entry.mark};
 }
 
-/* The same as rf_ring_line_count, but nearly always without a second cache line. */
+/* Equivalent to rf_ring_line_count, but almost never loads a second cache line. */
 static inline size_t count_of(const struct rf_ring *ring, uint64_t k)
 {
     const size_t count = ring->lines[k].points_count;
@@ -134,8 +135,10 @@ static inline bool is_before(const struct rf_ring *ring, uint64_t k, size_t at, 
     return entry.residue != residue ? entry.residue < residue : hash_of(ring, k, entry) < hash;
 }
 
-/* How many points of its line are before `hash`, where the line is unsure. `first` of them are
- * known to be. A line may have any number of points, so this is a binary search. */
+/*
+ * Counts the points of an ambiguous line that are before `hash`, given that the first `first` are.
+ * A line may have any number of points, so this is a binary search.
+ */
 static inline size_t count_before(const struct rf_ring *ring, uint64_t hash, size_t first)
 {
     uint16_t residue;
@@ -167,7 +170,7 @@ __attribute__((flatten)) uint16_t rf_ring_owner_exact(const struct rf_ring *ring
 
 /* ---- walking ---- */
 
-/* The first line after line k that has a point, wrapping. Any number of lines may be empty. */
+/* The first non-empty line after line k, wrapping around. */
 static uint64_t next_line(const struct rf_ring *ring, uint64_t k)
 {
     if (RF_LIKELY(k + 1 < ring->lines_count && ring->lines[k + 1].points_count > 0)) {
@@ -176,7 +179,7 @@ static uint64_t next_line(const struct rf_ring *ring, uint64_t k)
     const uint32_t offset = ring->offsets[k + 1] % ring->offsets[ring->lines_count];
     uint64_t low = 0;
     uint64_t high = ring->lines_count;
-    while (high - low > 1) { /* it is the last line that starts at this offset */
+    while (high - low > 1) { /* find the last line that starts at this offset */
         const uint64_t middle = low + (high - low) / 2;
         if (ring->offsets[middle] <= offset) {
             low = middle;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * line.h - reads and writes the points of a ring's lines, and walks over them. Only for this room.
+ * line.h - access to the points of a ring's lines. Private to core/ring.
  */
 #ifndef RF_CORE_RING_LINE_H
 #define RF_CORE_RING_LINE_H
@@ -9,7 +9,7 @@
 
 enum { RF_RING_ENTRY_WORDS = sizeof(struct rf_ring_entry) / sizeof(uint16_t) };
 
-/* How many words of the cold array a line with so many points has. */
+/* The number of words in the cold array for a line with `points_count` points. */
 static inline size_t rf_ring_cold_count(size_t points_count)
 {
     return points_count <= RF_RING_LINE_POINTS
@@ -44,19 +44,21 @@ static inline uint64_t rf_ring_hash_of_number(const struct rf_ring *ring, uint16
     return hash;
 }
 
-/* Gives the points of line k, and returns their number. */
+/* Copies out the points of line k, and returns their number. */
 size_t rf_ring_line_read(const struct rf_ring *ring, uint64_t k, struct rf_ring_point *ret_points);
 
-/* Stores sorted points as line k, whose offsets are set, and adds them to the shares. */
+/* Stores sorted points as line k, whose offsets must be set, and adds them to the shares. */
 void rf_ring_line_write(struct rf_ring *ring, uint64_t k, const struct rf_ring_point *points,
                         size_t count, uint16_t follower);
 
-/* Takes from the shares what rf_ring_line_write added for the same points and follower. */
+/* Subtracts from the shares what rf_ring_line_write added for the same points and follower. */
 void rf_ring_line_unshare(struct rf_ring *ring, const struct rf_ring_point *points, size_t count,
                           uint16_t follower);
 
-/* Mends the followers of the lines before line k, and with them the shares. It goes round the
- * circle, so all lines must be written. */
+/*
+ * Updates the followers of the lines before line k, and the shares accordingly. It wraps around, so
+ * all lines must have been written.
+ */
 void rf_ring_line_update_followers(struct rf_ring *ring, uint64_t k);
 
 /* ---- walking ---- */

@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: MIT
  *
- * lookup.c - from hash to owner. One cache line answers all but about one lookup in 700.
+ * lookup.c - maps a hash to its owner. One cache line resolves all but about one lookup in 700.
  *
- * A form of search counts the points of a line that are before the residue of the key. Points
- * ascend, so that is the place of the first lane that is not, which needs no instruction beyond
- * the form's own. The choice of form is a field of the ring, hence in a register or a line that is
- * needed anyway, and a branch that is always predicted; a pointer to a function would be an
- * indirect call.
+ * Each form (scalar, SSE2, AVX2) counts the points of a line that are below the key's residue.
+ * Points are sorted, so the count is the index of the first lane that is not below. The form is
+ * selected by a well-predicted branch on a field of the ring, which is cheaper than an indirect
+ * call.
  */
 #include <errno.h>
 #include <string.h>
@@ -18,9 +17,8 @@
 #endif
 
 enum {
-    /* Lines on their way. The level 1 cache can await fewer, but prefetches queue at the next
-     * level: of 8 to 64, the last was fastest on a ring larger than the caches and no slower on
-     * others. */
+    /* Prefetch distance in lines. Of 8 to 64, 64 was fastest on rings larger than the caches and
+     * no slower on others: prefetches beyond the L1 limit queue at the next level. */
     BATCH_AHEAD = 64,
 };
 
@@ -40,7 +38,7 @@ AVX2 static inline unsigned rf_ring_before_avx2(const struct rf_ring_line *line,
 }
 #endif
 
-/* One lookup and a batch in each form, as a form's instructions must be inlined to be worth it. */
+/* Defines the single and batch lookups for one form, so that its instructions are inlined. */
 #define DEFINE_FORM(form, target)                                                              \
     target static inline uint16_t owner_##form(const struct rf_ring *ring, uint64_t hash)      \
     {                                                                                          \
@@ -123,7 +121,7 @@ static bool has_form(enum rf_ring_form form)
     case RF_RING_SSE2:
         return true; /* every x86-64 has it */
     case RF_RING_AVX2:
-        return __builtin_cpu_supports("avx2"); /* and the kernel saves its registers */
+        return __builtin_cpu_supports("avx2"); /* also checks kernel support */
 #else
     case RF_RING_SSE2:
     case RF_RING_AVX2:

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * memory.c - the block that a ring lies in: its layout, and where it comes from.
+ * memory.c - layout and allocation of a ring's memory block.
  */
 #include <errno.h>
 #include <pthread.h>
@@ -15,15 +15,15 @@
 #include "core/value/member.h"
 
 enum {
-    HUGE_PAGE_SIZE = 2 * 1024 * 1024, /* of x86-64 and AArch64; elsewhere only an alignment */
+    HUGE_PAGE_SIZE = 2 * 1024 * 1024, /* on x86-64 and AArch64; elsewhere only an alignment */
     HUGE_SIZE_MIN = HUGE_PAGE_SIZE,
-    UNUSED_SHARE_MAX = 32, /* as a divisor: what may be unused at the end of a large block */
+    UNUSED_SHARE_MAX = 32, /* at most 1/32 of a large block may be unused */
 };
 
 /*
- * What rings that were made from one another share. To fill fresh memory costs twice the time that
- * it takes to copy a large ring: the kernel clears it first. So the block of the last one that was
- * freed is kept for the next. One thread may make a ring while another frees older ones.
+ * Shared by all versions of a ring. Fresh memory costs twice as much as copying a large ring,
+ * because the kernel clears it first, so the last freed block is kept for the next version. One
+ * thread may build a version while another frees older ones.
  */
 struct rf_ring_pool {
     pthread_mutex_t mutex; /* guards the rest */
@@ -51,12 +51,12 @@ static void pool_free(struct rf_ring_pool *pool)
 
 /* ---- layout ---- */
 
-/* Where the arrays of a ring lie in its block, in bytes from its start. */
+/* Byte offsets of a ring's arrays in its block. */
 struct layout {
     size_t lines, offsets, cold, seeds, shares, members, texts, size;
 };
 
-/* Reserves room at the end. The limits of a ring keep all sizes far from an overflow. */
+/* Appends an array. The ring limits rule out overflow. */
 static size_t layout_add(struct layout *layout, size_t size)
 {
     const size_t offset = (layout->size + 7) & ~(size_t)7;
@@ -94,9 +94,10 @@ static struct layout layout_of(const struct rf_ring_plan *plan, uint64_t lines_c
 
 /* ---- blocks ---- */
 
-/* Large blocks have sizes that lie 1/64 to 1/32 apart, up to 2 MiB: so the spare one fits although
- * a ring is a little larger than the last, and most end with a whole huge page instead of some
- * hundred small ones. */
+/*
+ * Rounds large sizes up by 1/64 to 1/32, in steps of at most 2 MiB. The spare block then fits a
+ * slightly larger ring, and most blocks end on a huge page boundary.
+ */
 static size_t block_size(size_t size)
 {
     size_t step = HUGE_PAGE_SIZE;
@@ -109,8 +110,10 @@ static size_t block_size(size_t size)
     return (size + step - 1) / step * step;
 }
 
-/* Large rings lie in huge pages if the system has any to give: a lookup then rarely misses the
- * TLB, and a new ring costs a page fault for each 2 MiB. */
+/*
+ * Large rings use transparent huge pages if available, which avoids TLB misses in lookups and most
+ * page faults in builds.
+ */
 static char *block_new(size_t size)
 {
     const bool is_huge = size >= HUGE_SIZE_MIN;
@@ -119,7 +122,7 @@ static char *block_new(size_t size)
         return NULL;
     }
     if (is_huge) {
-        (void)madvise(block, size, MADV_HUGEPAGE); /* it is as right without */
+        (void)madvise(block, size, MADV_HUGEPAGE); /* only a hint */
     }
     return block;
 }
@@ -133,7 +136,7 @@ static void drop_spare(struct rf_ring_pool *pool)
     }
 }
 
-/* The spare one, if it is large enough and not too large. */
+/* Returns the spare block if its size is suitable, otherwise frees it and returns NULL. */
 static char *take_spare(struct rf_ring_pool *pool, size_t size, size_t *ret_size)
 {
     pthread_mutex_lock(&pool->mutex);
@@ -198,7 +201,7 @@ int rf_ring_plan_count(struct rf_ring_plan *plan, struct rf_error *err)
             return rf_error_set(err, -ERANGE, "member '%s': %u replicas, allowed are 1..%d",
                                 member->id, member->replicas, RF_REPLICAS_MAX);
         }
-        points_count += member->replicas; /* below 2^32: see the limits */
+        points_count += member->replicas; /* the limits keep it below 2^32 */
     }
     if (points_count > RF_RING_POINTS_MAX) {
         return rf_error_set(err, -ERANGE, "ring of %zu points: allowed are 1..%d", points_count,
@@ -262,7 +265,7 @@ void rf_ring_free(struct rf_ring *ring)
     }
     struct rf_ring_pool *pool = ring->pool;
     const size_t size = ring->size;
-    rf_poison(ring, size); /* readers of a catalog see it until the grace period ends */
+    rf_poison(ring, size); /* exposes readers that outlive the grace period */
     pthread_mutex_lock(&pool->mutex);
     RF_ASSERT(pool->rings_count > 0);
     if (size >= HUGE_SIZE_MIN && pool->rings_count > 1) {

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * owners.c - the first n distinct members at and after a hash.
+ * owners.c - finds the first n distinct members at or after a hash.
  *
- * Walking round the ring finds them after some points for each, unless weights are uneven: a member
- * of one point among millions may be at the very end. So the walk is bounded, and who it has not
- * met is found from their own points, of which such members have few.
+ * Walking the ring finds each member within a few points, unless weights are very uneven: a member
+ * with one point among millions may come last. The walk is therefore bounded. Members that it
+ * misses have few points, and are located by hashing those points.
  */
 #include <string.h>
 
@@ -13,11 +13,11 @@
 #include "core/value/member.h"
 
 enum {
-    SCAN_MAX = 32,        /* wanted members up to which all before are compared, without a set */
-    WALK_PER_MEMBER = 64, /* points; of even weights, 1024 of 1024 members take 8 for each */
-    REST_MAX = 1024,      /* members found from their own points: 16 KiB of stack */
-    CHUNK_POINTS = 256,   /* hashed at a time, on the stack */
-    WALK_WHERE = 4096,    /* who is not met by then has few points, and is found by them */
+    SCAN_MAX = 32,        /* up to this many results, duplicates are found by linear search */
+    WALK_PER_MEMBER = 64, /* points; with equal weights, 1024 of 1024 members take 8 each */
+    REST_MAX = 1024,      /* members located by hashing their points: 16 KiB of stack */
+    CHUNK_POINTS = 256,   /* hashed per batch, on the stack */
+    WALK_WHERE = 4096,    /* members not found within this many points are located by hashing */
 };
 
 struct search {
@@ -51,7 +51,7 @@ static void add_found(struct search *search, uint16_t slot)
     search->slots[search->found++] = slot;
 }
 
-/* Goes over at most `points_max` points. */
+/* Visits at most `points_max` points. */
 static void walk(struct search *search, size_t points_max)
 {
     const struct rf_ring *ring = search->ring;
@@ -67,9 +67,9 @@ static void walk(struct search *search, size_t points_max)
     }
 }
 
-/* ---- the rest ---- */
+/* ---- members that the walk missed ---- */
 
-/* A member's first point at or after the hash. Its `hash` is the distance, upwards and round. */
+/* A member's first point at or after `hash`. The result's `hash` is the clockwise distance. */
 static struct rf_ring_point first_point(const struct rf_ring *ring, uint64_t hash, uint16_t slot)
 {
     const struct rf_ring_member *member = &ring->members[slot];
@@ -80,7 +80,7 @@ static struct rf_ring_point first_point(const struct rf_ring *ring, uint64_t has
         uint32_t count = left < CHUNK_POINTS ? left : CHUNK_POINTS;
         rf_placement_points(ring->placement, rf_ring_member_hash_key(member), done, count, points);
         for (uint32_t i = 0; i < count; i++) {
-            uint64_t each = points[i] - hash; /* modulo 2^64, which is going round */
+            uint64_t each = points[i] - hash; /* wraps modulo 2^64 */
             distance = each < distance ? each : distance;
         }
     }
@@ -93,7 +93,7 @@ static bool is_nearer(const struct rf_ring *ring, const struct rf_ring_point *a,
     return rf_ring_point_compare(ring->members, a, b) < 0;
 }
 
-/* Keeps the nearest of those not found, in order. */
+/* Appends the nearest members not yet found, in order. */
 static void find_rest(struct search *search)
 {
     struct rf_ring_point nearest[REST_MAX];
@@ -127,13 +127,13 @@ size_t rf_ring_owners(const struct rf_ring *ring, uint64_t hash, size_t count, u
     search.wanted = count < ring->members_count ? count : ring->members_count;
     search.found = 0;
     search.slots = ret_slots;
-    search.has_seen = search.wanted > SCAN_MAX; /* 8 KiB, not worth clearing for a few */
+    search.has_seen = search.wanted > SCAN_MAX; /* 8 KiB, not worth clearing for a few results */
     if (search.has_seen) {
         memset(search.seen, 0, (ring->slots_count / 64 + 1) * sizeof(search.seen[0]));
     }
     walk(&search, search.wanted * WALK_PER_MEMBER);
     if (search.wanted - search.found > REST_MAX) {
-        walk(&search, ring->points_count); /* so many members: their points are everywhere */
+        walk(&search, ring->points_count); /* too many to hash: walk the entire ring */
     }
     if (search.found < search.wanted) {
         find_rest(&search);
@@ -142,9 +142,9 @@ size_t rf_ring_owners(const struct rf_ring *ring, uint64_t hash, size_t count, u
     return search.found;
 }
 
-/* ---- the first of some ---- */
+/* ---- the first member that a filter accepts ---- */
 
-/* The nearest of all that are accepted. */
+/* Finds the nearest accepted member by hashing the points of all accepted members. */
 static bool find_where(const struct rf_ring *ring, uint64_t hash,
                        bool (*accepts)(void *user, uint16_t slot), void *user, uint16_t *ret_slot)
 {

@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: MIT
  *
- * placement.c - where keys and the points of members lie: the only part of a ring that other
- * languages must copy bit by bit. The definitions are RING.md and PLACEMENTS.md.
+ * placement.c - positions of keys and of members' points. This is the only part of a ring that
+ * other implementations must reproduce exactly; see docs/reference/placements.md.
  *
- * A position is 64 bits and the owner is the first point at or after the key. The Go
- * registry's rule, the greatest point not above the key, becomes that one when every crc is
- * replaced by its complement; the complement is the upper half of the position, so that the
- * multiplication in private.h spreads 32-bit values over all lines.
+ * A position has 64 bits, and the first point at or after a key owns it. The Go registry uses the
+ * greatest point not above the key instead, which is equivalent after complementing each CRC. The
+ * complement goes in the upper half of the position, so that 32-bit values spread over all lines.
  */
 #include "core/ring/placement.h"
 
@@ -56,8 +55,10 @@ static uint64_t point_crc32(const char *id, size_t id_size, uint32_t number)
     return (uint64_t)~rf_crc32_append(crc, id, id_size) << 32;
 }
 
-/* A crc is linear: another last digit flips the same bits, whatever digits come before it. So one
- * crc gives ten points. */
+/*
+ * A CRC is linear: changing the last digit flips the same bits regardless of the preceding digits.
+ * One CRC therefore gives ten points.
+ */
 static void points_crc32(const char *id, uint32_t first, size_t count, uint64_t *ret_points)
 {
     const size_t id_size = strlen(id);
@@ -95,7 +96,7 @@ static uint32_t nginx_next(uint32_t start, uint32_t point)
     return rf_crc32_append(start, &bytes, sizeof(bytes));
 }
 
-/* The product of two polynomials modulo that of the crc. The highest bit stands for 1. */
+/* Multiplies two polynomials modulo the CRC polynomial. The highest bit is the constant term. */
 static uint32_t crc_multiply(uint32_t a, uint32_t b)
 {
     uint32_t product = 0;
@@ -106,8 +107,11 @@ static uint32_t crc_multiply(uint32_t a, uint32_t b)
     return product;
 }
 
-/* The point after so many steps from 0. A step is point * factor + term, and two steps have that
- * form again. Without this, reading a member's points in pieces would take quadratic time. */
+/*
+ * The point after `steps_count` steps from 0. A step is the affine map point * factor + term, so
+ * steps compose by repeated squaring. Otherwise reading points in batches would take quadratic
+ * time.
+ */
 static uint32_t nginx_skip(uint32_t start, uint32_t steps_count)
 {
     uint32_t point = 0;
@@ -137,7 +141,7 @@ static void points_haproxy(const char *text, uint32_t first, size_t count, uint6
 {
     size_t digits_count = strspn(text, DIGITS);
     if (digits_count == 0 || digits_count > 10 || text[digits_count] != '\0') {
-        /* A number made of the text would not do: only 20 bits count, so members would collide. */
+        /* Do not derive a server id from the string: only 20 bits count, so ids would collide. */
         points_v1(text, first, count, ret_points);
         for (size_t i = 0; i < count; i++) {
             ret_points[i] = ret_points[i] >> 32 << 32;
@@ -150,7 +154,7 @@ static void points_haproxy(const char *text, uint32_t first, size_t count, uint6
     }
 }
 
-/* A member's text, a separator, and room for the number of a point. */
+/* A member's hash key and a separator, followed by space for a point number. */
 struct label {
     char text[RF_NAME_SIZE_MAX + sizeof(":0-4294967295")];
     size_t stem_size;
@@ -162,7 +166,7 @@ static void label_init(struct label *label, const char *text, size_t size, const
     label->stem_size = (size_t)(stpcpy(end, separator) - label->text);
 }
 
-/* Clients of memcached leave its usual port out, and give a socket the port 0. */
+/* memcached clients omit the default port, and give Unix sockets port 0. */
 static void label_init_memcached(struct label *label, const char *text)
 {
     const char *port = strrchr(text, ':');
@@ -171,7 +175,7 @@ static void label_init_memcached(struct label *label, const char *text)
                port == NULL && text[0] == '/' ? ":0-" : "-");
 }
 
-/* Writes the number, and returns the size of the whole label. */
+/* Appends the number, and returns the label's total size. */
 static size_t label_number(struct label *label, size_t number)
 {
     return label->stem_size + format_decimal((uint32_t)number, label->text + label->stem_size);
@@ -190,7 +194,7 @@ static void points_ketama(const char *text, uint32_t first, size_t count, uint64
     }
 }
 
-/* A point lies where its label would lie as a key. */
+/* A point's position is its label hashed as a key. */
 static void hash_labels(enum rf_placement placement, struct label *label, uint32_t first,
                         size_t count, uint64_t *ret_points)
 {
@@ -214,7 +218,7 @@ static void points_ketama_plain(const char *text, uint32_t first, size_t count,
     hash_labels(RF_PLACEMENT_KETAMA_PLAIN, &label, first, count, ret_points);
 }
 
-/* In uhashring a point does not own the key that lies on it, so our points lie one lower. */
+/* In uhashring a point does not own a key at its exact position, so subtract one. */
 static void points_uhashring(const char *text, uint32_t first, size_t count, uint64_t *ret_points)
 {
     struct label label;
@@ -240,7 +244,7 @@ static uint64_t key_nginx(const void *key, size_t size)
     return (uint64_t)rf_crc32(key, size) << 32;
 }
 
-/* twemproxy does not hash the empty key, and memcached has no such key. */
+/* twemproxy does not hash the empty key, and memcached does not allow it. */
 static uint64_t key_ketama(const void *key, size_t size)
 {
     return size == 0 ? 0 : (uint64_t)rf_hash_md5(key, size) << 32;

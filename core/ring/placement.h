@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: MIT
  *
- * placement.h - where keys and the points of members lie, and how many points a member has.
+ * placement.h - positions of keys and of members' points, and the number of points per member.
  *
- * A placement is a kind of points; that is all a ring knows. A rule is a placement with its
- * settings, as a tag writes it: "nginx", "ketama:fnv1a_64:tag={}". A position has 64 bits. One of
- * 32 bits stands in the upper half, and the lower half is zero.
- * Definitions: core/ring/RING.md for v1 and crc32, core/ring/PLACEMENTS.md for the others.
+ * A placement is an algorithm for positioning points, which is all that a ring needs. A placement
+ * spec adds the settings, as written in a member's tag: "nginx", "ketama:fnv1a_64:tag={}". A
+ * position has 64 bits; a 32-bit position occupies the upper half. docs/reference/placements.md
+ * defines each placement.
  *
  * Threads: any. Only rf_placement_spec_count_points allocates.
  */
@@ -36,13 +36,18 @@ enum {
     RF_PLACEMENT_SPEC_TEXT_SIZE = 32, /* the longest is "ketama:one_at_a_time:npm:tag={}" */
 };
 
-/* "v1", "crc32", "nginx" ...; parse: -EINVAL names what is allowed. */
+/*
+ * Convert to and from "v1", "crc32", "nginx", ...
+ * Errors: -EINVAL lists the valid names.
+ */
 const char *rf_placement_name(enum rf_placement placement);
 RF_NODISCARD int rf_placement_parse(const char *name, enum rf_placement *ret_placement,
                                     struct rf_error *err);
 
-/* True: points come from a member's id and its tag `replicas`. False: they come from its tag
- * `point`, or its address, and its tag `weight`. */
+/*
+ * True if points derive from a member's id and `replicas` tag. False if they derive from its hash
+ * key (by default its address) and `weight` tag.
+ */
 static inline bool rf_placement_is_by_id(enum rf_placement placement)
 {
     return placement == RF_PLACEMENT_V1 || placement == RF_PLACEMENT_CRC32;
@@ -51,30 +56,28 @@ static inline bool rf_placement_is_by_id(enum rf_placement placement)
 /* The width of a position: 32 or 64. */
 unsigned rf_placement_bits(enum rf_placement placement);
 
-/* A position as the placement's definition writes it: 8 or 16 hexadecimal digits. */
+/* Formats a position as the placement defines it: 8 or 16 hexadecimal digits. */
 void rf_placement_format(enum rf_placement placement, uint64_t position,
                          char ret_text[RF_POSITION_TEXT_SIZE]);
 
 /*
- * The points `first`..`first` + `count` - 1 of the member with this text. Every text has points.
- * Two points may be equal, also of one member. For haproxy the text is the server's number; any
- * other text gets the upper halves of its v1 points.
+ * Computes points `first` to `first` + `count` - 1 for the hash key `text`, which may be any
+ * string. Points may coincide, even within one member. For haproxy the hash key is the server id;
+ * other strings get the upper halves of their v1 points.
  * Cost: O(count); for nginx O(log first + count).
  */
 void rf_placement_points(enum rf_placement placement, const char *text, uint32_t first,
                          size_t count, uint64_t *ret_points);
 
-/* The position of a key under a placement without settings. A group's keys need
- * rf_placement_spec_hash. */
+/* The position of a key without settings. For a group's keys use rf_placement_spec_hash. */
 uint64_t rf_placement_hash(enum rf_placement placement, const void *key, size_t key_size);
 
-/* ---- rules ---- */
+/* ---- placement specs ---- */
 
-/* {.placement = P} is P without settings, so {0} is v1. Only rf_placement_spec_parse sets other
- * fields. */
+/* {.placement = P} is P with default settings, and {0} is v1. Only the parser sets other fields. */
 struct rf_placement_spec {
     enum rf_placement placement;
-    uint8_t function; /* that hashes keys: a row of rule.c; 0: the placement's own */
+    uint8_t function; /* key hash function: an index into the table in spec.c; 0: the default */
     bool is_npm;      /* ketama: points are counted in double precision */
     char hash_tag[2]; /* ketama: only the part of a key between these is hashed; or zeros */
 };
@@ -83,30 +86,31 @@ struct rf_placement_spec {
 #define RF_PLACEMENT_SPEC(kind) ((struct rf_placement_spec){.placement = (kind)})
 
 /*
- * Reads PLACEMENT, ketama[:FUNCTION][:npm][:tag=XY] or haproxy[:FUNCTION[:avalanche]].
- * Errors: -EINVAL names what is allowed. `text` need not be trusted.
+ * Parses PLACEMENT, ketama[:FUNCTION][:npm][:tag=XY] or haproxy[:FUNCTION[:avalanche]]. `text` may
+ * be untrusted.
+ * Errors: -EINVAL lists the valid values.
  */
 RF_NODISCARD int rf_placement_spec_parse(const char *text, struct rf_placement_spec *ret_spec,
                                          struct rf_error *err);
 
-/* The one text of a rule, without defaults: "ketama:md5" gives "ketama". Returns `ret_text`. */
+/* Formats the canonical form, without defaults: "ketama:md5" gives "ketama". Returns `ret_text`. */
 const char *rf_placement_spec_format(struct rf_placement_spec spec,
                                      char ret_text[RF_PLACEMENT_SPEC_TEXT_SIZE]);
 
-/* That text in memory of its own, which lasts until the end of the block around it. */
+/* The canonical form in a buffer that lives until the end of the enclosing block. */
 #define RF_PLACEMENT_SPEC_TEXT(spec) \
     rf_placement_spec_format((spec), (char[RF_PLACEMENT_SPEC_TEXT_SIZE]){""})
 
-/* Orders rules as strcmp orders their texts. Equal rules are compared fast. */
+/* Orders specs by their canonical form, like strcmp. Comparing equal specs is fast. */
 int rf_placement_spec_compare(struct rf_placement_spec a, struct rf_placement_spec b);
 
-/* The position of a key. Cannot fail or block. core/ring/inline.h has it inline. */
+/* The position of a key. Cannot fail or block. core/ring/inline.h has an inline version. */
 uint64_t rf_placement_spec_hash(struct rf_placement_spec spec, const void *key, size_t key_size);
 
 struct rf_weighted_member {
     const char *id;
-    const char *hash_key; /* the text of its points; NULL: the id */
-    uint32_t weight;      /* any number; for a placement by id: the replicas */
+    const char *hash_key; /* NULL: the id */
+    uint32_t weight;      /* any value; for placements by id, the number of points */
 };
 
 /* Whether a member's number of points depends on the other members: ketama and ring_hash. */
@@ -116,9 +120,9 @@ static inline bool rf_placement_counts_by_group(enum rf_placement placement)
 }
 
 /*
- * How many points each member of a group has: 0..RF_REPLICAS_MAX; a greater number is cut. The
- * order of `members` has no effect. A member of weight 0 counts as absent. A light member among
- * heavy ones may get 0 points, but if any member has a weight, some member has points.
+ * Computes each member's number of points, capped at RF_REPLICAS_MAX. The order of `members` is
+ * irrelevant, and members of weight 0 are ignored. A light member among heavy ones may get 0
+ * points, but if any member has a weight, at least one has points.
  * Errors: -ENOMEM, for ring_hash only.
  */
 RF_NODISCARD int rf_placement_spec_count_points(struct rf_placement_spec spec,

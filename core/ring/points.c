@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { INSERTION_STEPS_MAX = 32 }; /* for one point; about where qsort gets faster */
+enum { INSERTION_STEPS_MAX = 32 }; /* per point; roughly where qsort becomes faster */
 
 int rf_ring_point_compare(const struct rf_ring_member *members, const struct rf_ring_point *a,
                           const struct rf_ring_point *b)
@@ -13,7 +13,7 @@ int rf_ring_point_compare(const struct rf_ring_member *members, const struct rf_
     if (RF_LIKELY(a->hash != b->hash)) {
         return a->hash < b->hash ? -1 : 1;
     }
-    /* strcmp is memcmp, then length: ids hold no NUL, and it compares bytes as unsigned. */
+    /* Ids contain no NUL, so strcmp orders them by unsigned bytes, then by length. */
     return strcmp(members[a->slot].id, members[b->slot].id);
 }
 
@@ -22,7 +22,7 @@ static int compare(const void *a, const void *b, void *members)
     return rf_ring_point_compare(members, a, b);
 }
 
-/* Points are nearly always close to their places already. False: they are not. */
+/* Points are almost always nearly sorted. Gives up and returns false if they are not. */
 static bool sort_by_insertion(const struct rf_ring_member *members, struct rf_ring_point *points,
                               size_t count)
 {
@@ -52,7 +52,7 @@ int rf_ring_points_sort(const struct rf_ring_member *members, struct rf_ring_poi
     for (size_t i = 1; i < count; i++) {
         if (RF_UNLIKELY(rf_ring_point_compare(members, &points[i], &points[i - 1]) == 0) &&
             points[i].slot != points[i - 1].slot) {
-            return rf_error_set(err, -EEXIST, "member '%s' twice: an id is unique in its ring",
+            return rf_error_set(err, -EEXIST, "duplicate member '%s': ids must be unique in a ring",
                                 members[points[i].slot].id);
         }
     }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * ring.c - what a ring says about itself, and its invariants.
+ * ring.c - accessors and invariant checks.
  */
 #include "core/ring/ring.h"
 
@@ -8,7 +8,7 @@
 #include "core/ring/points.h"
 #include "core/value/member.h"
 
-enum { CHUNK_POINTS = 1024 }; /* hashed at a time, on the stack */
+enum { CHUNK_POINTS = 1024 }; /* hashed per batch, on the stack */
 
 enum rf_placement rf_ring_placement(const struct rf_ring *ring)
 {
@@ -42,11 +42,13 @@ const struct rf_ring_member *rf_ring_member(const struct rf_ring *ring, uint16_t
 
 /* ---- invariants ---- */
 
-/* Sums that the members and the lines must agree on. They spare the check any memory of its own. */
+/*
+ * Checksums that must agree between members and lines. They let the check run without allocating.
+ */
 struct sums {
     size_t points_count;
-    uint64_t points; /* of hashes, each times the factor of its slot */
-    uint64_t shares; /* the same of arcs */
+    uint64_t points; /* sum of hashes, each multiplied by its slot's factor */
+    uint64_t shares; /* the same sum over arcs */
 };
 
 static uint64_t factor_of(size_t slot)
@@ -72,7 +74,7 @@ static void check_member(const struct rf_ring *ring, size_t slot, struct sums *s
     sums->shares += ring->shares[slot] * factor_of(slot);
 }
 
-/* `last` is the point before the line, and becomes its last one. */
+/* `last` is the point before the line on entry, and the line's last point on return. */
 static void check_line(const struct rf_ring *ring, uint64_t k, struct rf_ring_point *last,
                        struct sums *sums)
 {

@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: MIT
  *
- * ring.h - consistent-hash ring: which member owns a key. The definition is core/ring/RING.md.
+ * ring.h - a consistent hash ring, which maps a key to its owner.
  *
- * A ring is an immutable value: built once, published inside a catalog, read by every worker
- * without a lock, retired as a whole. New membership is a new ring, usually made from the old one
- * by rf_ring_update. A lookup touches one cache line.
+ * A ring is immutable: it is built once, published in a catalog, and read by all workers without
+ * locks. A membership change creates a new ring, usually with rf_ring_update. A lookup reads one
+ * cache line.
  *
- * Members are named by slot: a small number that a member keeps as long as it is in the ring and
- * its successors by rf_ring_update, so that lines can be copied unchanged. Slots say nothing about
- * order and differ between nodes; ids decide ties.
- * Method: "Consistent Hashing and Random Trees", STOC 1997, section 4; the layout is our own, see
- * core/ring/RING.md.
+ * A member is identified by its slot, a small number that stays the same across rf_ring_update so
+ * that lines can be copied unchanged. Slots have no order and differ between nodes; ties are broken
+ * by id.
+ *
+ * Method: "Consistent Hashing and Random Trees", STOC 1997, section 4. The memory layout is
+ * described in docs/internals/ring.md.
  */
 #ifndef RF_CORE_RING_RING_H
 #define RF_CORE_RING_RING_H
@@ -23,16 +24,17 @@
 #include "core/ring/placement.h"
 
 enum {
-    RF_RING_SLOTS_MAX = 65535,             /* members of one ring: a slot is 16 bits */
-    RF_RING_POINTS_MAX = 64 * 1024 * 1024, /* of one ring, in all: about 700 MB */
+    RF_RING_SLOTS_MAX = 65535,             /* members per ring: a slot has 16 bits */
+    RF_RING_POINTS_MAX = 64 * 1024 * 1024, /* points per ring: about 700 MB */
 };
 
-struct rf_ring; /* private to ring*.c */
+struct rf_ring;
 
 struct rf_ring_member {
-    const char *id;       /* unique in the ring, NUL-terminated, not empty */
-    uint32_t replicas;    /* 1..RF_REPLICAS_MAX */
-    const char *hash_key; /* the text of its points, which members may share; NULL: the id */
+    const char *id;    /* unique in the ring, NUL-terminated, not empty */
+    uint32_t replicas; /* 1..RF_REPLICAS_MAX */
+    const char
+        *hash_key; /* the string hashed for its points, not necessarily unique; NULL: the id */
 };
 
 static inline const char *rf_ring_member_hash_key(const struct rf_ring_member *member)
@@ -41,28 +43,28 @@ static inline const char *rf_ring_member_hash_key(const struct rf_ring_member *m
 }
 
 /*
- * Builds the ring of `members`, in any order, of which there is at least one; member i gets slot i.
+ * Builds a ring from one or more members in any order. Member i gets slot i.
  *
- * Ownership: texts are copied. The caller owns *ret_ring, ended by rf_ring_free; untouched on
- *            failure.
- * Errors:    -ERANGE too many members or points, or replicas out of range; -EEXIST an id twice
- *            with the same `point`; -ENOMEM.
- * Cost:      O(P) for P points, plus the sort of each line: not hot-path.
+ * Ownership: strings are copied. Free *ret_ring with rf_ring_free; it is unchanged on failure.
+ * Errors: -ERANGE too many members or points, or replicas out of range; -EEXIST two members have
+ * the same id and hash key; -ENOMEM.
+ * Cost: O(points), plus sorting each line.
  */
 RF_NODISCARD int rf_ring_build(enum rf_placement placement, const struct rf_ring_member *members,
                                size_t members_count, struct rf_ring **ret_ring,
                                struct rf_error *err);
 
 /*
- * Makes a new ring, without the members in `removed_slots` and with the members in `added`. It
- * copies the lines and patches where needed. It rebuilds the ring if that is faster, or if the mean
- * line would have under 6.75 or over 11 points. At least one member must remain.
- * `ring` is not changed. A member whose weight changes is removed and added. ret_slots[i]
- * (added_count of them, may be NULL if there are none) is the slot of added[i]; slots of the others
- * are kept, also by a rebuild.
+ * Creates a copy of `ring` without the members in `removed_slots`, which must be in use, and with
+ * those in `added`. At least one member must remain. To change a weight, remove and add the member.
+ * ret_slots[i] receives the slot of added[i], and may be NULL if nothing is added. All other
+ * members keep their slots.
  *
- * Errors: as rf_ring_build; a removed slot that is not in use is the caller's mistake.
- * Cost:   one copy of the ring and O(points added and removed). A ring of haproxy is rebuilt.
+ * It patches the affected lines, or rebuilds the ring if that is faster or the mean line would have
+ * fewer than 6.75 or more than 11 points. A haproxy ring is always rebuilt.
+ *
+ * Errors: as for rf_ring_build.
+ * Cost: one copy of the ring, plus O(points added and removed).
  */
 RF_NODISCARD int rf_ring_update(const struct rf_ring *ring, const uint16_t *removed_slots,
                                 size_t removed_count, const struct rf_ring_member *added,
@@ -70,32 +72,31 @@ RF_NODISCARD int rf_ring_update(const struct rf_ring *ring, const uint16_t *remo
                                 struct rf_error *err);
 
 /*
- * The slot of the owner of `hash`.
- * Threads: any, as long as the ring lives. Cannot fail, allocate or block.
- * Cost:    one cache line; in one lookup of about 700 two more.
+ * Returns the slot that owns `hash`. Cannot fail, allocate or block.
+ * Threads: any.
+ * Cost: one cache line; two more in about one lookup in 700.
  */
 uint16_t rf_ring_owner(const struct rf_ring *ring, uint64_t hash);
 
-/* The same for many: lines are prefetched ahead, so it is faster from about 4 on. */
+/* The batch version. It prefetches lines, and is faster from about four hashes. */
 void rf_ring_owner_batch(const struct rf_ring *ring, const uint64_t *hashes, size_t count,
                          uint16_t *ret_slots);
 
-/* Starts loading the line that `hash` will need. */
+/* Prefetches the line for `hash`. */
 void rf_ring_prefetch(const struct rf_ring *ring, uint64_t hash);
 
 /*
- * The first `count` distinct members at and after `hash`, the owner first. Returns how many there
- * are: `count`, or the number of members if that is less.
- * Cost: at most 64 points for each that is wanted are walked over; who has not been met by then is
- *       found by hashing its points again, which are few. From 1024 such members on, all points.
+ * Finds the first `count` distinct members at or after `hash`, starting with the owner. Returns
+ * `count`, or the number of members if that is smaller.
+ * Cost: walks at most 64 points per requested member, then hashes the points of the members not
+ * found. If more than 1024 are missing, it walks the entire ring.
  */
 size_t rf_ring_owners(const struct rf_ring *ring, uint64_t hash, size_t count, uint16_t *ret_slots);
 
 /*
- * The first member at and after `hash` that `accepts`, which is asked with `user` and a slot,
- * perhaps several times of one. Returns whether there is one. Cost: a step of at most 4096 over
- * points, then, if it met none, who else is accepted is found by hashing the points of all such
- * members.
+ * Finds the first member at or after `hash` for which accepts(user, slot) is true, and returns
+ * whether there is one. `accepts` may be called more than once for a slot.
+ * Cost: walks at most 4096 points, then hashes the points of all accepted members.
  */
 bool rf_ring_owner_where(const struct rf_ring *ring, uint64_t hash,
                          bool (*accepts)(void *user, uint16_t slot), void *user,
@@ -105,12 +106,12 @@ enum rf_placement rf_ring_placement(const struct rf_ring *ring);
 size_t rf_ring_members_count(const struct rf_ring *ring);
 size_t rf_ring_points_count(const struct rf_ring *ring);
 size_t rf_ring_slots_count(const struct rf_ring *ring); /* slots are below this; some may be free */
-size_t rf_ring_size(const struct rf_ring *ring);        /* bytes of memory, all told */
+size_t rf_ring_size(const struct rf_ring *ring);        /* total bytes of memory */
 
 /* The member in a slot, or NULL if it is free. Lifetime: the ring's. */
 const struct rf_ring_member *rf_ring_member(const struct rf_ring *ring, uint16_t slot);
 
-/* How a line is searched. Answers are equal; a ring takes the last one that the CPU can run. */
+/* The instruction set used to search a line. A ring uses the last one that the CPU supports. */
 enum rf_ring_form { RF_RING_SCALAR, RF_RING_SSE2, RF_RING_AVX2 };
 
 /* "scalar", "sse2", "avx2". */
@@ -118,23 +119,27 @@ const char *rf_ring_form_name(enum rf_ring_form form);
 enum rf_ring_form rf_ring_form_best(void);
 enum rf_ring_form rf_ring_form(const struct rf_ring *ring);
 
-/* For tests and benches, before other threads see `ring`: makes it use `form`. False, and nothing
- * changes, if this CPU or build has it not. */
+/*
+ * Selects a form, for tests and benchmarks. Call it before other threads can see `ring`. Returns
+ * false if the CPU or the build does not support the form.
+ */
 RF_NODISCARD bool rf_ring_force_form(struct rf_ring *ring, enum rf_ring_form form);
 
 /*
- * Frees a ring that no thread can see; NULL is allowed. While there are rings that were made from
- * it, or it from them, the block of a large one (from 2 MiB on) is kept for the next of them; one
- * block at most, until rf_ring_trim.
- * Threads: any, also while another makes a ring from one that stays.
+ * Frees a ring that no thread can see. NULL is allowed. While other versions of the ring exist, one
+ * freed block of 2 MiB or more is kept for the next update; rf_ring_trim releases it.
+ * Threads: any, even while another thread updates a different version.
  */
 void rf_ring_free(struct rf_ring *ring);
 void rf_ring_trim(const struct rf_ring *ring);
 
-/* Whether a ring that it was made from, or one made from it, is not freed yet. Threads: any. */
+/*
+ * Whether an earlier or later version of the ring is still allocated.
+ * Threads: any.
+ */
 bool rf_ring_has_other_versions(const struct rf_ring *ring);
 
-/* Asserts every invariant of `ring`. O(P): for tests and debug builds. */
+/* Asserts all invariants of `ring` in O(points). For tests and debug builds. */
 void rf_ring_check(const struct rf_ring *ring);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * spec.c - a placement with its settings: its text, the hash of a key, the numbers of points.
+ * spec.c - placement specs: parsing, key hashing and point counts.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -19,10 +19,10 @@ enum {
     RING_HASH_SIZE_MAX = 4096,
 };
 
-/* A name stands before a shorter name with which it begins. */
+/* A name must come before any other name that is a prefix of it. */
 static const struct function {
     const char *name;
-    uint32_t (*hash)(const void *key, size_t size); /* NULL: the placement's own */
+    uint32_t (*hash)(const void *key, size_t size); /* NULL: the placement's default */
     enum rf_placement placement;
     bool has_avalanche;
 } functions[] = {
@@ -51,7 +51,7 @@ static const struct function {
 
 /* ---- text ---- */
 
-/* Steps over ":WORD", if *rest begins with it. */
+/* Consumes ":WORD" if *rest starts with it. */
 static bool take(const char **rest, const char *word)
 {
     if (**rest != ':' || strncmp(*rest + 1, word, strlen(word)) != 0) {
@@ -145,7 +145,7 @@ int rf_placement_spec_compare(struct rf_placement_spec a, struct rf_placement_sp
 
 /* ---- keys ---- */
 
-/* Narrows a key to the text in its first hash tag, unless that text is empty. */
+/* Narrows a key to the contents of its first hash tag, unless that is empty. */
 static void narrow_to_tag(const char tag[2], const char **key, size_t *size)
 {
     const char *start = memchr(*key, tag[0], *size);
@@ -180,7 +180,7 @@ __attribute__((noinline)) static uint64_t hash_long_v1(const void *key, size_t k
     return XXH3_64bits(key, key_size);
 }
 
-/* Only short keys are hashed in here, so that they pay for no saved register. */
+/* Only short keys are hashed inline, so that their path saves no registers. */
 __attribute__((flatten)) uint64_t rf_placement_spec_hash(struct rf_placement_spec spec,
                                                          const void *key, size_t key_size)
 {
@@ -195,7 +195,7 @@ __attribute__((flatten)) uint64_t rf_placement_spec_hash(struct rf_placement_spe
 
 /* ---- numbers of points ---- */
 
-/* Of the members that have a weight. */
+/* Statistics of the non-zero weights. */
 struct weights {
     size_t count;
     uint64_t sum;
@@ -215,7 +215,7 @@ static struct weights weigh(const struct rf_weighted_member *members, size_t mem
     return weights;
 }
 
-/* The rounding of each step is part of the rule: 25 equal servers have 156 points, not 160. */
+/* The rounding of each step is part of the definition: 25 equal servers get 156 points, not 160. */
 static uint64_t count_ketama(bool is_npm, uint32_t weight, const struct weights *all)
 {
     if (is_npm) {
@@ -262,8 +262,10 @@ static uint32_t round_up(double value)
     return integer + (integer < value);
 }
 
-/* Fractions of points pass from each member to the next, so the order counts. A group has no
- * order; we sort by address, as gRPC for Go does. */
+/*
+ * Fractional points carry over to the next member, so order matters. Members are sorted by hash
+ * key, as gRPC for Go sorts by address.
+ */
 static int count_ring_hash(const struct rf_weighted_member *members, size_t members_count,
                            const struct weights *all, uint32_t *ret_counts, struct rf_error *err)
 {

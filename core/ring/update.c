@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * update.c - the ring after a change of membership, made from the one before.
+ * update.c - derives the next version of a ring after a membership change.
  *
- * The number of lines stays, so a point that stays keeps its line. Lines with an added or removed
- * point are written again, and the others are copied. At the end the followers are mended.
+ * The number of lines is unchanged, so each remaining point keeps its line. Lines with added or
+ * removed points are rewritten, the others are copied, and finally the followers are updated.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -13,21 +13,20 @@
 #include "core/ring/points.h"
 
 enum {
-    /* The mean points of a line at which the ring gets another number of lines, in quarters: below,
-     * it takes more than 13 bytes a point; above, more than one line in ten is over-full. */
+    /* Bounds on the mean points per line, in quarters, outside which the ring is rebuilt. Below
+     * them a point takes more than 13 bytes; above them more than one line in ten overflows. */
     MEAN_QUARTERS_MIN = 27,
     MEAN_QUARTERS_MAX = 44,
-    /* Of the old points or the new ones, as a divisor: where more change, about every line does,
-     * and building from nothing is faster. */
+    /* If more than 1/8 of the old or new points change, almost every line changes, and a rebuild
+     * is faster. */
     CHANGED_SHARE_MAX = 8,
-    STREAM_LINES_MIN = 256 * 1024, /* 16 MiB: two such rings fill a usual last-level cache */
+    STREAM_LINES_MIN = 256 * 1024, /* 16 MiB: two such rings fill a typical last-level cache */
 };
 
-/* What is to change, worked out before the new ring is made. */
+/* The membership change, computed before the new ring is allocated. */
 struct change {
     const struct rf_ring *old;
-    struct rf_ring_member
-        *members; /* the next ring's, [slots_count]; those added borrow their id */
+    struct rf_ring_member *members; /* of the new ring, [slots_count]; strings are borrowed */
     size_t slots_count;
     uint16_t *added_slots;
     uint64_t is_removed[RF_RING_SLOTS_MAX / 64 + 1]; /* a bit for each slot of `old` */
@@ -64,7 +63,7 @@ static void assign_slots(struct change *change, const struct rf_ring_member *add
     }
 }
 
-/* Works out who is in the next ring and in which slot. */
+/* Computes the members and slots of the new ring. */
 static int change_members(struct change *change, const uint16_t *removed_slots,
                           size_t removed_count, const struct rf_ring_member *added,
                           size_t added_count, struct rf_error *err)
@@ -77,7 +76,7 @@ static int change_members(struct change *change, const uint16_t *removed_slots,
         return rf_error_set(err, -ERANGE, "%zu members added to %zu: allowed are 1..%d together",
                             added_count, kept_count, RF_RING_SLOTS_MAX);
     }
-    /* As many free slots as are added, whichever are free now; + 1: no request for nothing. */
+    /* Enough even if no slot is reused. The + 1 below avoids a zero-size allocation. */
     size_t capacity = old->slots_count + added_count;
     change->members = calloc(capacity, sizeof(change->members[0]));
     change->added_slots = malloc((added_count + 1) * sizeof(change->added_slots[0]));
@@ -113,11 +112,11 @@ struct patch {
     size_t removed_count, added_count;
     struct edit *edits; /* by line */
     size_t edits_count;
-    struct rf_ring_point *points; /* room for those of any edit */
+    struct rf_ring_point *points; /* scratch space for the points of one edit */
     struct rf_ring *ring;
 };
 
-/* The line of a point; after the last point, one that no ring has. */
+/* The line of points[at], or UINT32_MAX past the end. */
 static uint32_t line_at(const struct rf_ring *ring, const struct rf_ring_point *points, size_t at,
                         size_t count)
 {
@@ -150,7 +149,7 @@ static void list_edits(struct patch *patch)
     }
 }
 
-/* Makes the edits, and the ring with room for them. False: no memory. */
+/* Lists the edits and allocates the new ring. Returns false if out of memory. */
 static bool prepare(struct patch *patch, const struct rf_ring_plan *plan)
 {
     const struct rf_ring *old = patch->change->old;
@@ -173,8 +172,10 @@ static bool prepare(struct patch *patch, const struct rf_ring_plan *plan)
     return patch->points != NULL && patch->ring != NULL;
 }
 
-/* The lines of a large ring are stored past the caches. Ordinary stores would first read each line
- * that they overwrite, and drive out what lookups need. */
+/*
+ * Large rings are copied with non-temporal stores. Ordinary stores would first read each target
+ * line, and would evict the lines that lookups need.
+ */
 static void copy_hot(struct rf_ring *ring, const struct rf_ring *old, uint64_t from, uint64_t to)
 {
     const size_t size = (to - from) * sizeof(ring->lines[0]);
@@ -257,7 +258,8 @@ static int apply_edits(struct patch *patch, struct rf_error *err)
         done = edit->line + 1;
     }
     copy_lines(ring, old, done, ring->lines_count);
-    for (size_t i = patch->edits_count; i-- > 0;) { /* backwards: empty lines are mended once */
+    for (size_t i = patch->edits_count;
+         i-- > 0;) { /* backwards, so that empty lines are updated once */
         if (patch->edits[i].has_new_first) {
             rf_ring_line_update_followers(ring, patch->edits[i].line);
         }
@@ -266,12 +268,12 @@ static int apply_edits(struct patch *patch, struct rf_error *err)
     return 0;
 }
 
-/* Whether the lines of the old ring are still a good number, and few of them change. */
+/* Whether the old number of lines still suits the ring, and few lines change. */
 static bool is_worth_patching(const struct rf_ring_plan *plan, size_t changed_count)
 {
     const struct rf_ring *old = plan->previous_ring;
     const size_t quarters = 4 * plan->points_count;
-    /* One line is right for whatever fits in it, however little that is. */
+    /* A ring cannot have fewer than one line. */
     bool is_enough = quarters >= MEAN_QUARTERS_MIN * old->lines_count || old->lines_count == 1;
     return is_enough && quarters <= MEAN_QUARTERS_MAX * old->lines_count &&
            changed_count <= old->points_count / CHANGED_SHARE_MAX &&
@@ -288,7 +290,7 @@ static int make_next(const struct change *change, const struct rf_ring_plan *pla
         .removed_count = rf_ring_points_sum(old->members, removed_slots, removed_count),
         .added_count = rf_ring_points_sum(change->members, change->added_slots, added_count),
     };
-    if (rf_ring_takes_nearest(plan->placement) || /* points that stay would have to move */
+    if (rf_ring_takes_nearest(plan->placement) || /* remaining points would have to move */
         !is_worth_patching(plan, patch.removed_count + patch.added_count)) {
         return rf_ring_plan_build(plan, ret_ring, err);
     }

@@ -10,14 +10,13 @@
 #include "core/base/sanitizer.h"
 
 /*
- * Why a value that no line names may be freed. The writer has swapped the pointer and then run a
- * fence on each processor of the process. A reader whose store of the old value came before that
- * fence is seen by the scan after it. One whose store came later looks again later still, finds
- * the new value, and tries with that. In between, between store and second look, both are true.
- * A reader that fences by itself does the same with its own fence instead.
+ * Why a value that no record holds can be freed: the writer swaps the pointer, and then runs a
+ * fence on every CPU of the process. If a reader stored the old value before that fence, the scan
+ * sees it. If the reader stored it later, its second load sees the new value and it retries.
+ * Readers that execute their own fence get the same guarantee.
  *
- * The tag travels with the pointer: who sees a tagged pointer fences. So the choice can change
- * at a publication, and needs no second word that might be seen too early or too late.
+ * The "readers must fence" flag is a tag in the pointer. It therefore changes atomically with a
+ * publication, without a second word that would need ordering.
  */
 
 static struct rf_hazard_value *value_of(uintptr_t word)
@@ -30,7 +29,7 @@ static bool fence_all(void)
     return syscall(SYS_membarrier, MEMBARRIER_CMD_PRIVATE_EXPEDITED, 0, 0) == 0;
 }
 
-/* Registering is the process's, and doing it again does no harm; a child may have to. */
+/* Registration is per process and idempotent. A forked child may have to repeat it. */
 static bool register_fences(void)
 {
     return syscall(SYS_membarrier, MEMBARRIER_CMD_REGISTER_PRIVATE_EXPEDITED, 0, 0) == 0 &&
@@ -51,7 +50,7 @@ static void store_current(struct rf_hazard *hazard, struct rf_hazard_value *valu
 void rf_hazard_init(struct rf_hazard *hazard, struct rf_hazard_value *first)
 {
     RF_ASSERT(first != NULL && first->free != NULL);
-    /* The thread sanitizer knows nothing of membarrier; atomics with fences it understands. */
+    /* ThreadSanitizer understands fenced atomics, but not membarrier. */
     hazard->is_fenced = RF_HAS_TSAN || !register_fences();
     hazard->retired = NULL;
     hazard->retired_count = 0;
@@ -73,7 +72,7 @@ struct rf_hazard_value *rf_hazard_current(const struct rf_hazard *hazard)
     return value_of(atomic_load_explicit(&hazard->current, memory_order_relaxed));
 }
 
-/* membarrier has failed after it worked. Who has seen any of these may have done so unseen. */
+/* membarrier has stopped working. Unfenced readers may hold any existing value, so leak them. */
 static void begin_fencing(struct rf_hazard *hazard)
 {
     RF_ASSERT(!hazard->is_fenced);
@@ -99,7 +98,7 @@ void rf_hazard_publish(struct rf_hazard *hazard, struct rf_hazard_value *next)
     if (!hazard->is_fenced && !fence_all() && !register_fences()) {
         begin_fencing(hazard);
     }
-    (void)rf_hazard_reclaim(hazard); /* what waits does so until the next time */
+    (void)rf_hazard_reclaim(hazard); /* the rest is reclaimed later */
 }
 
 static bool is_held(const struct rf_hazard *hazard, const struct rf_hazard_value *value)
@@ -148,7 +147,7 @@ void rf_hazard_fini(struct rf_hazard *hazard)
              atomic_load_explicit(&hazard->records, memory_order_acquire);
          record != NULL; record = next) {
         next = record->next;
-        /* What its last section read comes before what is freed. */
+        /* Orders the reads of the last section before the frees. */
         (void)atomic_load_explicit(&record->held, memory_order_acquire);
         free(record);
     }
@@ -186,7 +185,8 @@ struct rf_hazard_record *rf_hazard_record_acquire(struct rf_hazard *hazard)
 void rf_hazard_record_release(struct rf_hazard_record *record)
 {
     RF_ASSERT(atomic_load_explicit(&record->is_taken, memory_order_relaxed));
-    if (record->process != getpid()) { /* it may name what a thread of the parent was about */
+    if (record->process !=
+        getpid()) { /* a thread of the parent may have held a value at the fork */
         atomic_store_explicit(&record->held, 0, memory_order_release);
     }
     RF_ASSERT(atomic_load_explicit(&record->held, memory_order_relaxed) == 0);

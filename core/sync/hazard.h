@@ -1,20 +1,20 @@
 /* SPDX-License-Identifier: MIT
  *
- * hazard.h - one immutable value, seen by many readers, replaced by one writer, for readers that
- * count nanoseconds: entering and leaving a section are plain stores to a line of the reader's own.
+ * hazard.h - hazard pointers with asymmetric fences: one immutable value, one writer, many readers.
+ * Entering and leaving a read section are plain stores to the reader's own cache line.
  *
- * A reader says in its line which value it is about to use, and looks whether that is still the
- * current one; the writer frees what no line names ("Hazard Pointers: Safe Memory Reclamation for
- * Lock-Free Objects", IEEE TPDS 2004). Between the reader's store and its second look there must be
- * a full fence, the price of which is about that of a lookup, and which keeps the processor from
- * overlapping lookups. The writer, which is rare, pays instead: the system call membarrier runs
- * that fence on all of the process's processors. Where the kernel forbids or lacks it, readers
- * fence; the current pointer's lowest bit tells them. The bit above it is the value's own
- * (needs_slow_path), so that a reader in a hurry needs no look at the value to know that it must
- * not be.
+ * A reader stores the value's address in its record, and then verifies that the value is still
+ * current. The writer frees only values that no record holds ("Hazard Pointers: Safe Memory
+ * Reclamation for Lock-Free Objects", IEEE TPDS 2004). The store and the verification need a full
+ * fence between them, which would cost as much as a lookup and prevent lookups from overlapping.
+ * The writer runs that fence for all readers instead, with membarrier(2).
  *
- * publish.h is for readers that hold sections of many lookups; its sections cost a locked
- * instruction, and it needs no line to be scanned.
+ * The current pointer carries two tag bits. RF_HAZARD_FENCED makes readers fence themselves, where
+ * membarrier is unavailable. RF_HAZARD_SLOW mirrors `needs_slow_path`, so that the fast path can
+ * bail out without loading the value.
+ *
+ * For sections that span many lookups use publish.h, which costs one locked instruction per
+ * section.
  */
 #ifndef RF_CORE_SYNC_HAZARD_H
 #define RF_CORE_SYNC_HAZARD_H
@@ -35,79 +35,88 @@ enum {
     RF_HAZARD_TAGS = RF_HAZARD_FENCED | RF_HAZARD_SLOW,
 };
 
-/* Embedded as the first member of what is published. Nothing can fail after the swap: this is all
- * that retiring needs. The owner of the value fills `free`. */
+/*
+ * The first field of a published value. It holds everything that retiring needs, so nothing can
+ * fail after the swap. The value's owner sets `free`.
+ */
 struct rf_hazard_value {
     void (*free)(struct rf_hazard_value *value); /* called by the writer */
-    struct rf_hazard_value *next;                /* private: retired ones */
+    struct rf_hazard_value *next;                /* private: list of retired values */
     bool is_kept;                                /* private: see rf_hazard_publish */
-    bool needs_slow_path; /* rf_hazard_try_enter passes it by; set before it is published */
+    bool needs_slow_path; /* makes rf_hazard_try_enter fail; set before publishing */
 };
 
-/* A reader's line: what it uses now. Lines are never given back before rf_hazard_fini, but used
- * again by the next reader. */
+/* One reader's hazard pointer. Records are reused, and freed only by rf_hazard_fini. */
 struct rf_hazard_record {
     alignas(64) _Atomic(uintptr_t) held; /* 0: not in a section */
     struct rf_hazard_record *next;
     atomic_bool is_taken;
-    pid_t process; /* that has taken it */
+    pid_t process; /* the process that acquired it */
 };
 
 static_assert(alignof(struct rf_hazard_value) > RF_HAZARD_TAGS, "tags are where addresses are 0");
 static_assert(sizeof(struct rf_hazard_record) == 64, "a cache line of its own");
 
-/* Caller's storage; its address must not change. One thread at a time writes. The first line is
- * what readers load in every section; it changes only with a publication. */
+/*
+ * The caller provides the storage, and must not move it. Only one thread at a time may write.
+ * Readers load only the first cache line, which changes only on publication.
+ */
 struct rf_hazard {
     alignas(64) _Atomic(uintptr_t) current; /* with tags */
     alignas(64) _Atomic(struct rf_hazard_record *) records;
     struct rf_hazard_value *retired; /* not freed yet */
     size_t retired_count;
-    bool is_fenced; /* membarrier is not there: readers fence */
+    bool is_fenced; /* membarrier is unavailable: readers fence */
 };
 
-/* Starts with `first` published (taken, not NULL). Tries membarrier. */
+/* Publishes `first` (not NULL) and takes ownership of it. Registers for membarrier if possible. */
 void rf_hazard_init(struct rf_hazard *hazard, struct rf_hazard_value *first);
 
-/* For tests and benches, before any reader: as if membarrier were not there. */
+/* Behaves as if membarrier were unavailable. For tests and benchmarks, before the first reader. */
 void rf_hazard_force_fences(struct rf_hazard *hazard);
 
 /*
- * Publishes `next` (taken), and frees the value before it and others retired before, as far as no
- * reader is in a section with them: at most one for each reader waits.
+ * Publishes `next` and takes ownership of it. Frees all earlier values that no reader holds, so at
+ * most one per reader remains.
  *
- * If membarrier, which was there, is not any more (a process may forbid it to itself), readers
- * fence from now on. Values that were seen by readers that did not are then kept to the end: one,
- * and those that were waiting.
+ * If membarrier stops working (after a seccomp filter is installed, for example), readers fence
+ * from then on. Values that unfenced readers may have seen are kept until rf_hazard_fini.
  */
 void rf_hazard_publish(struct rf_hazard *hazard, struct rf_hazard_value *next);
 
-/* Frees what waited for readers and does not have to any more. Returns whether some still wait.
- * Never blocks, no system call. */
+/*
+ * Frees retired values that no reader holds any more. Returns whether some remain. Does not block
+ * or make system calls.
+ */
 bool rf_hazard_reclaim(struct rf_hazard *hazard);
 
 /* The current value, for the writer. */
 struct rf_hazard_value *rf_hazard_current(const struct rf_hazard *hazard);
 
-/* Frees everything. No reader is in a section, and nothing is called for readers any more. (Lines
- * are not asked: in a child of fork they name what the parent's threads were about.) */
+/*
+ * Frees everything. All readers must have finished. Held values are ignored, because in a forked
+ * child they belong to the parent's threads.
+ */
 void rf_hazard_fini(struct rf_hazard *hazard);
 
-/* A line for a reader, or NULL: no memory. Threads: any, at any time. */
+/*
+ * Returns a record for a new reader, or NULL if out of memory.
+ * Threads: any.
+ */
 struct rf_hazard_record *rf_hazard_record_acquire(struct rf_hazard *hazard);
 
-/* Not in a section, but for one that a thread of the parent process was in at the fork. */
+/* The record must be outside a section, unless it was inherited across a fork. */
 void rf_hazard_record_release(struct rf_hazard_record *record);
 
-/* The loop of rf_hazard_enter with fences. */
+/* The fenced variant of rf_hazard_enter. */
 struct rf_hazard_value *rf_hazard_enter_fenced(struct rf_hazard *hazard,
                                                struct rf_hazard_record *record);
 
 /*
- * Opens a section and returns the current value, valid until rf_hazard_leave. Sections of a line do
- * not nest, and open and close in one function.
- * Threads: the line's own. No lock, system call or allocation; lock-free, as it looks again only if
- *          something was published in between.
+ * Opens a read section and returns the current value, which is valid until rf_hazard_leave.
+ * Sections do not nest, and open and close in the same function. Lock-free: it retries only after a
+ * concurrent publication.
+ * Threads: the record's owner.
  */
 static inline struct rf_hazard_value *rf_hazard_enter(struct rf_hazard *hazard,
                                                       struct rf_hazard_record *record)
@@ -119,7 +128,7 @@ static inline struct rf_hazard_value *rf_hazard_enter(struct rf_hazard *hazard,
         }
         const uintptr_t value = seen & ~(uintptr_t)RF_HAZARD_TAGS;
         atomic_store_explicit(&record->held, value, memory_order_relaxed);
-        /* The compiler keeps the order, membarrier makes the processor have kept it. */
+        /* A compiler barrier. The writer's membarrier supplies the CPU fence. */
         atomic_signal_fence(memory_order_seq_cst);
         const uintptr_t again = atomic_load_explicit(&hazard->current, memory_order_acquire);
         if (RF_LIKELY(again == seen)) {
@@ -129,9 +138,11 @@ static inline struct rf_hazard_value *rf_hazard_enter(struct rf_hazard *hazard,
     }
 }
 
-/* The same, but false, and the caller must leave, if readers have to fence, the value is unusual,
- * or something was published just now: for who has another way, so that there is no loop and no
- * call. */
+/*
+ * The fast path of rf_hazard_enter, without loops or calls. Returns false if readers must fence,
+ * the value needs the slow path, or it was replaced concurrently. Call rf_hazard_leave in either
+ * case.
+ */
 static inline bool rf_hazard_try_enter(struct rf_hazard *hazard, struct rf_hazard_record *record,
                                        struct rf_hazard_value **ret_value)
 {
@@ -143,7 +154,7 @@ static inline bool rf_hazard_try_enter(struct rf_hazard *hazard, struct rf_hazar
     return RF_LIKELY((seen & RF_HAZARD_TAGS) == 0) && RF_LIKELY(again == seen);
 }
 
-/* In a section: its value. */
+/* The value of the open section. */
 static inline struct rf_hazard_value *rf_hazard_held(const struct rf_hazard_record *record)
 {
     return (struct rf_hazard_value *)atomic_load_explicit(&record->held, memory_order_relaxed);

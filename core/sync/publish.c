@@ -10,12 +10,12 @@
 #include "core/base/sanitizer.h"
 
 /*
- * The thread sanitizer sees the pointer's release and acquire, but neither a record's "active"
- * word nor the reclaimer's scan of it, both of which are ck's assembly. So it is told the one edge
- * that those make: what a reader did before it left comes before what is freed after a scan. A
- * reader that is still in its section has not told anything, hence a free under its feet is still
- * reported. Records change hands in the same way. The edge goes by the address of the writer's
- * record: that of an atomic would not do, since storing to one forgets what others told by it.
+ * ThreadSanitizer sees the release and acquire of the pointer, but not ck's assembly, which marks
+ * records active and scans them. These annotations add the missing edge: a reader's accesses before
+ * it leaves happen before the frees after a scan. A reader inside a section has not released
+ * anything, so a premature free is still reported. Record reuse is annotated in the same way. The
+ * edge uses the address of the writer's record, because a store to an atomic would reset its
+ * history.
  */
 #if RF_HAS_TSAN
 #include <sanitizer/tsan_interface.h>
@@ -28,8 +28,8 @@
 
 enum {
     POISON = 0xdb,
-    /* An object retired in epoch e is safe when all are seen in e + 1: one poll ticks, the next
-     * one frees. A third finds nothing that they left. */
+    /* An object retired in epoch e is safe once all readers are in e + 1: one poll advances the
+     * epoch, and the next one frees. */
     POLLS_MAX = 2,
 };
 
@@ -54,7 +54,7 @@ void rf_publisher_init(struct rf_publisher *publisher, struct rf_published *firs
     atomic_init(&publisher->current, first);
 }
 
-/* Never called: rf_publisher_reclaim takes retired values out by ck_epoch_poll_deferred. */
+/* Never called: rf_publisher_reclaim collects retired values with ck_epoch_poll_deferred. */
 static void dispatch_unexpectedly(ck_epoch_entry_t *entry)
 {
     RF_ASSERT(entry == NULL);
@@ -81,11 +81,10 @@ static void free_value(struct rf_published *published)
 }
 
 /*
- * ck 0.7.1 hands out the entries of epoch - 2 before it has looked at the readers, which is wrong
- * where several threads retire and poll. It is right here, where one thread does both: only its own
- * poll advances the epoch, and the poll that does so from e to e + 1 has put a full fence after the
- * swap of everything filed under e. What is handed out in e + 1 was therefore invisible to all who
- * entered in e + 1, and the scan has found nobody still in e.
+ * This relies on one thread doing both the retiring and the polling. Only its own poll advances the
+ * epoch, and the poll from e to e + 1 puts a full fence after the swap of everything retired in e.
+ * Entries returned in e + 1 were therefore invisible to readers that entered in e + 1, and the scan
+ * found no reader still in e.
  */
 bool rf_publisher_reclaim(struct rf_publisher *publisher)
 {
@@ -160,8 +159,8 @@ const struct rf_published *rf_reader_enter(struct rf_reader *reader)
 {
     RF_ASSERT(reader->seen == NULL);
     ck_epoch_begin(reader->record, NULL);
-    /* ck 0.7.1 lacks this fence, needed where loads may pass loads: a section must not load a
-     * pointer older than the epoch that it claims. On x86 it is no instruction. */
+    /* A section must not load a pointer older than its epoch. The fence is needed where loads
+     * can be reordered; on x86 it compiles to nothing. */
     ck_pr_fence_load();
     reader->seen = atomic_load_explicit(&reader->publisher->current, memory_order_acquire);
     return reader->seen;
@@ -171,18 +170,18 @@ void rf_reader_leave(struct rf_reader *reader)
 {
     RF_ASSERT(reader->seen != NULL);
 #ifdef RF_DEBUG
-    RF_ASSERT(reader->seen->magic == magic_live); /* freed under a reader's feet */
+    RF_ASSERT(reader->seen->magic == magic_live); /* detects a premature free */
 #endif
     reader->seen = NULL;
     TSAN_RELEASE(&reader->publisher->record);
-    (void)ck_epoch_end(reader->record, NULL); /* whether it was the last: sections do not nest */
+    (void)ck_epoch_end(reader->record, NULL); /* sections do not nest */
 }
 
 void rf_poison(void *memory, size_t size)
 {
 #ifdef RF_DEBUG
     memset(memory, POISON, size);
-    /* The compiler knows that nobody may read what is freed next, and would drop the stores. */
+    /* Keeps the compiler from removing the stores as dead before free(). */
     __asm__ volatile("" : : "r"(memory) : "memory");
 #else
     (void)memory;

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * publish.h - one immutable value, seen by many readers, replaced by one writer, freed when no
- * reader can see it any more.
+ * publish.h - one immutable value with one writer and many readers, freed once no reader can see
+ * it.
  *
- * Epoch-based reclamation with ck_epoch ("Practical Lock-Freedom", Fraser 2004, chapter 5). The
- * thread sanitizer cannot see ck's assembly; what it must be told is told in this module alone.
+ * Method: epoch-based reclamation with ck_epoch ("Practical Lock-Freedom", Fraser 2004, chapter 5).
+ * All ThreadSanitizer annotations for ck are in this module.
  */
 #ifndef RF_CORE_SYNC_PUBLISH_H
 #define RF_CORE_SYNC_PUBLISH_H
@@ -17,77 +17,81 @@
 #include "core/base/error.h"
 
 /*
- * Embedded as the first member of what is published. Nothing can fail after the swap: this is all
- * that retiring needs. The publisher fills `entry` and `magic`, the owner of the value `free`.
+ * The first field of a published value. It holds everything that retiring needs, so nothing can
+ * fail after the swap. The value's owner sets `free`.
  */
 struct rf_published {
     ck_epoch_entry_t entry; /* private */
-    uint64_t magic;         /* private: tells live values from freed ones in debug builds */
+    uint64_t magic;         /* private: detects use after free in debug builds */
     void (*free)(struct rf_published *published); /* called on the writer's thread */
 };
 
 /*
- * Caller's storage, cache-line aligned; its address must not change. One thread writes. The first
- * line is what every reader loads in every section; it changes only with a publication.
+ * The caller provides cache-line aligned storage, and must not move it. Only one thread may write.
+ * Readers load only the first cache line, which changes only on publication.
  */
 struct rf_publisher {
     _Atomic(struct rf_published *) current;
     ck_epoch_t epoch;
     ck_epoch_record_t record; /* the writer's own; cache-line aligned */
-    size_t retired_count;     /* published before, not freed yet */
-    size_t retired_peak;      /* the most there ever were */
+    size_t retired_count;     /* replaced, but not freed yet */
+    size_t retired_peak;      /* high-water mark of retired_count */
 };
 
 /*
- * One for each reading thread, in a cache line that no other thread writes. ck can never take a
- * record out of its list, so records belong to the publisher and are used again by the next reader;
- * this is only the thread's hold on one.
+ * One per reading thread, in a cache line that no other thread writes. ck cannot unlink a record,
+ * so the publisher owns the records and reuses them.
  */
 struct rf_reader {
     struct rf_publisher *publisher;
     ck_epoch_record_t *record;
-    const struct rf_published *seen; /* in a section: its value, else NULL */
+    const struct rf_published *seen; /* the value of the open section, or NULL */
 };
 
-/* Starts with `first` published (taken, not NULL). */
+/* Publishes `first` (not NULL) and takes ownership of it. */
 void rf_publisher_init(struct rf_publisher *publisher, struct rf_published *first);
 
-/* Publishes `next` (taken) and retires the value before it, which is freed by a later
- * rf_publisher_reclaim once every reader has left the section in which it may have seen it. */
+/*
+ * Publishes `next`, takes ownership of it, and retires the previous value. rf_publisher_reclaim
+ * frees that value once all readers have left the sections in which they could see it.
+ */
 void rf_publish(struct rf_publisher *publisher, struct rf_published *next);
 
-/* Frees what can be; never blocks. Returns whether something is still waiting. Call after each
- * publish and again after some milliseconds while it returns true. */
+/*
+ * Frees retired values without blocking, and returns whether some remain. Call it after each
+ * rf_publish, and again every few milliseconds while it returns true.
+ */
 bool rf_publisher_reclaim(struct rf_publisher *publisher);
 
 /* The current value, for the writer's own thread. */
 struct rf_published *rf_publisher_current(const struct rf_publisher *publisher);
 
-/* Frees everything. No reader may be in a section. Readers may still be registered, but nothing may
- * be called for them any more, rf_reader_fini included. */
+/*
+ * Frees everything. No reader may be in a section. Readers may still be registered, but must not be
+ * used again, not even for rf_reader_fini.
+ */
 void rf_publisher_fini(struct rf_publisher *publisher);
 
 /*
- * Registers a reader for life or until rf_reader_fini. Threads: any, at any time.
- * Errors: -ENOMEM; only if there were never as many readers at once before.
+ * Registers a reader.
+ * Threads: any.
+ * Errors: -ENOMEM, only if no record can be reused.
  */
 RF_NODISCARD int rf_reader_init(struct rf_reader *reader, struct rf_publisher *publisher);
 
-/* Not in a section. The reader's storage is the caller's again. NULL publisher: does nothing. */
+/* Unregisters a reader that is outside a section. Does nothing for a zeroed reader. */
 void rf_reader_fini(struct rf_reader *reader);
 
 /*
- * Opens a section and returns the current value, valid until rf_reader_leave. Sections do not
- * nest, open and close in one function and never span a wait.
- * Threads: the reader's own. Cost: one locked instruction; no lock, system call or allocation.
+ * Opens a read section and returns the current value, which is valid until rf_reader_leave.
+ * Sections do not nest, open and close in the same function, and never block.
+ * Threads: the reader's own.
+ * Cost: one locked instruction; no lock, system call or allocation.
  */
 const struct rf_published *rf_reader_enter(struct rf_reader *reader);
 void rf_reader_leave(struct rf_reader *reader);
 
-/*
- * For `free` callbacks: in debug builds overwrites memory that is about to be freed, so that a
- * reader that should not be there any more does not find what it expects. Else does nothing.
- */
+/* In debug builds, overwrites memory that is about to be freed, to expose late readers. */
 void rf_poison(void *memory, size_t size);
 
 #endif

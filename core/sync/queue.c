@@ -11,21 +11,20 @@
 enum { LINE_SIZE = 64 };
 
 /*
- * Not ck_ring: that copies slots by plain accesses ordered in assembly, which the thread sanitizer
- * cannot see and which cannot be told from outside without telling too much. These two indices in
- * C11 atomics are as fast, need no annotation, and every test run checks them.
+ * This uses C11 atomics rather than ck_ring, whose assembly ThreadSanitizer cannot check. The speed
+ * is the same.
  *
- * Indices count up for ever; head - tail is the number of items. Each side writes one line.
+ * The indices never wrap; head - tail is the number of items. Each side writes one cache line.
  */
 struct rf_queue {
     size_t capacity;
     void **slots;
 
-    /* The producer's line. */
+    /* The producer's cache line. */
     _Alignas(LINE_SIZE) _Atomic(uint64_t) head; /* items ever pushed */
     uint64_t tail_seen;
 
-    /* The consumer's line. */
+    /* The consumer's cache line. */
     _Alignas(LINE_SIZE) _Atomic(uint64_t) tail; /* items ever popped */
     uint64_t head_seen;
 };

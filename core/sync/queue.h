@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * queue.h - a bounded queue of pointers from one thread to another.
+ * queue.h - a bounded, wait-free, single-producer single-consumer queue of pointers.
  *
- * Neither side ever waits. When the queue is full the item is not taken, and the producer knows.
- * Method: Lamport's single-producer single-consumer ring ("Specifying Concurrent Program
- * Modules", TOPLAS 1983), each side keeping the other's index as it last saw it.
+ * Method: Lamport's ring buffer ("Specifying Concurrent Program Modules", TOPLAS 1983). Each side
+ * caches the other side's index.
  */
 #ifndef RF_CORE_SYNC_QUEUE_H
 #define RF_CORE_SYNC_QUEUE_H
@@ -19,22 +18,25 @@ enum { RF_QUEUE_CAPACITY_MAX = 1 << 20 }; /* 8 MiB of pointers; a longer queue o
 struct rf_queue; /* private to queue.c */
 
 /*
- * An empty queue for `capacity` items: a power of two, 1..RF_QUEUE_CAPACITY_MAX.
- * Errors: -EINVAL another capacity; -ENOMEM. *ret_queue is untouched then.
+ * Creates an empty queue. `capacity` is a power of two, 1..RF_QUEUE_CAPACITY_MAX.
+ * Errors: -EINVAL invalid capacity; -ENOMEM. *ret_queue is unchanged on failure.
  */
 RF_NODISCARD int rf_queue_new(size_t capacity, struct rf_queue **ret_queue, struct rf_error *err);
 
-/* Both sides must have stopped. Items still in it are the caller's: pop them first. NULL: nothing.
- */
+/* Both sides must have stopped. Remaining items are not freed: pop them first. NULL is allowed. */
 void rf_queue_free(struct rf_queue *queue);
 
 /*
- * Appends `item` (not NULL), and everything written to it before is seen by who pops it. Returns
- * false if the queue is full: the item stays the caller's. Threads: the producer.
+ * Appends `item` (not NULL) with release semantics. Returns false if the queue is full; the caller
+ * then keeps the item.
+ * Threads: the producer.
  */
 bool rf_queue_push(struct rf_queue *queue, void *item);
 
-/* Takes the oldest item, or NULL if there is none. Threads: the consumer. */
+/*
+ * Removes and returns the oldest item, or NULL if the queue is empty.
+ * Threads: the consumer.
+ */
 void *rf_queue_pop(struct rf_queue *queue);
 
 #endif

@@ -13,7 +13,7 @@ enum { IPV4_SIZE = 4, IPV6_SIZE = 16, PORT_MAX = 65535 };
 
 static const uint8_t mapped_prefix[12] = {[10] = 0xff, [11] = 0xff}; /* RFC 4291, 2.5.5.2 */
 
-/* The four bytes of an IPv4 address in either form, or NULL. */
+/* The four bytes of a plain or IPv4-mapped address, or NULL. */
 static const uint8_t *ipv4_of(const struct rf_address *address)
 {
     if (address->ip_size == IPV4_SIZE) {
@@ -111,7 +111,7 @@ void rf_address_from_sockaddr(const struct sockaddr *sockaddr, struct rf_address
     *ret_address = address;
 }
 
-/* What is between "[...]" or before the colon, and what follows it. */
+/* The host and port substrings of an address. */
 struct parts {
     const char *host;
     size_t host_size;
@@ -176,12 +176,11 @@ static int check_host(const char *text, const struct parts *parts, const char *h
     char quoted[RF_QUOTE_SIZE];
     struct in6_addr in6;
     if (parts->is_bracketed && inet_pton(AF_INET6, host, &in6) != 1) {
-        return rf_error_set(err, -EINVAL, "address %s: what is in the brackets is no IPv6 address",
+        return rf_error_set(err, -EINVAL, "address %s: the brackets must contain an IPv6 address",
                             rf_text_quote(text, quoted));
     }
     if (!rf_text_is_clean(host) || strpbrk(host, " []/@") != NULL) {
-        return rf_error_set(err, -EINVAL,
-                            "address %s: the host has characters that no host name has",
+        return rf_error_set(err, -EINVAL, "address %s: invalid characters in the host name",
                             rf_text_quote(text, quoted));
     }
     return 0;

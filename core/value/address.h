@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * address.h - an IP address with a port, and its text forms.
+ * address.h - IP addresses with ports, and HOST:PORT strings.
  *
- * The bytes are kept as they came: an IPv4 address in 4 bytes and the same one in its mapped
- * 16-byte form are different values, since Serf peers compare byte for byte.
+ * Addresses are not normalized: a 4-byte IPv4 address and its 16-byte mapped form are different
+ * values, because Serf peers compare the bytes.
  */
 #ifndef RF_CORE_VALUE_ADDRESS_H
 #define RF_CORE_VALUE_ADDRESS_H
@@ -29,23 +29,27 @@ struct rf_address {
 
 bool rf_address_equal(const struct rf_address *a, const struct rf_address *b);
 
-/* The same place in its shortest form: a mapped IPv4 address becomes one of 4 bytes. For finding
- * who is where; what others announced is passed on as it came. */
+/*
+ * Converts an IPv4-mapped address to 4 bytes. Use it for comparisons only: addresses that peers
+ * advertised are forwarded unchanged.
+ */
 struct rf_address rf_address_unmapped(const struct rf_address *address);
 
-/* Those who share one owner, as far as an address tells: an IPv4 address in either form, or an IPv6
- * network of 64 bits, which is the least that one gets. Without a port. */
+/*
+ * The prefix that identifies one client for rate limits: an IPv4 address (plain or mapped), or an
+ * IPv6 /64. The port is 0.
+ */
 struct rf_address rf_address_site(const struct rf_address *address);
 
 /* "10.0.0.1:80", "[::1]:80"; "-" for no address. Returns `text`. */
 const char *rf_address_format(const struct rf_address *address, char text[RF_ADDRESS_TEXT_SIZE]);
 
-/* 0.0.0.0 or ::, which say "every interface" and cannot be advertised. */
+/* Whether it is 0.0.0.0 or ::, which mean all interfaces and cannot be advertised. */
 bool rf_address_is_wildcard(const struct rf_address *address);
 
 /*
- * To and from what the system calls take. A mapped IPv4 address becomes a sockaddr_in; what is not
- * AF_INET or AF_INET6 becomes no address, and no address gives size 0, which the calls refuse.
+ * Convert to and from socket addresses. An IPv4-mapped address becomes a sockaddr_in. An empty
+ * address gives size 0. A family other than AF_INET and AF_INET6 gives an empty address.
  */
 socklen_t rf_address_to_sockaddr(const struct rf_address *address, struct sockaddr_storage *ret);
 void rf_address_from_sockaddr(const struct sockaddr *sockaddr, struct rf_address *ret_address);
@@ -56,40 +60,41 @@ struct rf_host_port {
 };
 
 /*
- * Splits "HOST:PORT", ":PORT", "[V6]:PORT"; with `default_port` > 0 also "HOST" and "[V6]".
- * Errors: -EINVAL; the text quotes `text` and says which part is wrong, and what would be right.
+ * Parses "HOST:PORT", ":PORT" and "[V6]:PORT"; with `default_port` > 0 also "HOST" and "[V6]".
+ * Errors: -EINVAL; the message quotes `text` and names the invalid part.
  */
 RF_NODISCARD int rf_host_port_parse(const char *text, uint16_t default_port,
                                     struct rf_host_port *ret, struct rf_error *err);
 
-/* The same for an address to bind, where port 0 is allowed too: any that is free. */
+/* The same for a bind address, which may also have port 0 (any free port). */
 RF_NODISCARD int rf_host_port_parse_bind(const char *text, uint16_t default_port,
                                          struct rf_host_port *ret, struct rf_error *err);
 
-/* "HOST:PORT", "[V6]:PORT": what rf_host_port_parse reads. Returns `text`. */
+/* Formats "HOST:PORT" or "[V6]:PORT". Returns `text`. */
 const char *rf_host_port_format(const struct rf_host_port *host_port,
                                 char text[RF_HOST_PORT_TEXT_SIZE]);
 
-/* Whether a host is an IPv4 or IPv6 address, and not a name. */
+/* Whether `host` is an IPv4 or IPv6 literal. */
 bool rf_host_is_ip(const char *host);
 
-/* Whether a host says "every interface": it is empty, or a wildcard address in any of its forms. */
+/* Whether `host` means all interfaces: it is empty, or a wildcard address in any notation. */
 bool rf_host_is_any(const char *host);
 
 /*
- * Resolves to at most `addresses_max` addresses by getaddrinfo: it may block for seconds, so never
- * on the gossip or a worker thread. An empty host gives 0.0.0.0.
- * Returns the count, >= 1. Errors: -EHOSTUNREACH with the resolver's words.
+ * Resolves a host with getaddrinfo, to at most `addresses_max` addresses. An empty host gives
+ * 0.0.0.0. Returns the count, at least 1. It may block for seconds: never call it on a gossip or
+ * worker thread.
+ * Errors: -EHOSTUNREACH with the resolver's message.
  */
 RF_NODISCARD int rf_host_port_resolve(const struct rf_host_port *host_port,
                                       struct rf_address *addresses, int addresses_max,
                                       struct rf_error *err);
 
-/* The type of rf_host_port_resolve, and of functions that can stand in for it. */
+/* The type of rf_host_port_resolve, for substituting another resolver. */
 typedef int rf_resolve(const struct rf_host_port *host_port, struct rf_address *addresses,
                        int addresses_max, struct rf_error *err);
 
-/* Whether an address reaches no other machine: 127.0.0.0/8, ::1, also in the mapped form. */
+/* Whether it is in 127.0.0.0/8 (plain or mapped) or is ::1. */
 bool rf_address_is_loopback(const struct rf_address *address);
 
 #endif

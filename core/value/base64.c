@@ -28,8 +28,8 @@ int rf_base64_decode(const char *text, size_t text_size, void *ret_data, size_t 
     if (size > ret_size_max) {
         return -ENOBUFS;
     }
-    /* libcrypto accepts '=' anywhere, skips white space at both ends, and writes whole groups of
-     * three bytes. */
+    /* libcrypto accepts '=' anywhere, skips surrounding white space, and always writes three
+     * bytes per group. */
     if (memchr(text, '=', text_size - padding) != NULL) {
         return -EINVAL;
     }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * bytes.h - little-endian integers at any address: what the binary protocol and the placement
- * use. The compiler makes one move of each.
+ * bytes.h - unaligned integer loads and stores. The binary protocol and placements are
+ * little-endian.
  */
 #ifndef RF_CORE_VALUE_BYTES_H
 #define RF_CORE_VALUE_BYTES_H

@@ -9,7 +9,7 @@
 
 enum { HTTP_PORT = 80, HTTPS_PORT = 443 };
 
-/* Other bytes could end the request line, and add headers or a second request. */
+/* Other bytes could inject headers or a second request. */
 static bool is_visible_ascii(const char *text)
 {
     for (const unsigned char *c = (const unsigned char *)text; *c != '\0'; c++) {
@@ -72,7 +72,7 @@ int rf_check_target_parse_untrusted(const char *text, const struct rf_host_port 
 {
     const int code = rf_check_target_parse(text, service, ret_target, err);
     if (code == 0 && strcasecmp(ret_target->address.host, service->host) != 0) {
-        return rf_error_set(err, -EINVAL, "check %s: it may go only to the host of addr, %s",
+        return rf_error_set(err, -EINVAL, "check %s: it must use the host of addr, %s",
                             RF_QUOTED(text), RF_QUOTED(service->host));
     }
     return code;

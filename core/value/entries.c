@@ -35,7 +35,7 @@ int rf_entries_next(struct rf_entries *entries, const char **ret_entry, size_t *
 int rf_entries_split(char *list, size_t max, const char **ret_entries, struct rf_error *err)
 {
     struct rf_entries entries = rf_entries(list);
-    char *end = NULL; /* of the entry before, which ends there once the list has been read on */
+    char *end = NULL; /* of the previous entry; terminated once the parser has passed it */
     const char *entry;
     size_t size;
     int code;
@@ -52,7 +52,7 @@ int rf_entries_split(char *list, size_t max, const char **ret_entries, struct rf
     if (code < 0) {
         return code;
     }
-    RF_ASSERT(end != NULL); /* an empty list has failed */
+    RF_ASSERT(end != NULL); /* an empty list is an error */
     *end = '\0';
     return (int)entries.count;
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * entries.h - the entries of "A,B,C", as options have them. Spaces around one are not of it.
- * Empty entries are skipped: scripts that build a list often leave a comma too many.
+ * entries.h - parses comma-separated option values. Spaces around an entry are trimmed. Empty
+ * entries are skipped, because generated lists often have an extra comma.
  */
 #ifndef RF_CORE_VALUE_ENTRIES_H
 #define RF_CORE_VALUE_ENTRIES_H
@@ -13,32 +13,29 @@
 
 struct rf_entries {
     const char *list; /* borrowed */
-    const char *rest; /* behind the entry that was taken last */
-    size_t count;     /* that were taken */
+    const char *rest; /* the unparsed remainder */
+    size_t count;     /* entries returned so far */
 };
 
-/* Starts before the first entry of `list`. */
+/* Returns an iterator over `list`. */
 struct rf_entries rf_entries(const char *list);
 
 /*
- * Takes the next one: *ret_entry points into the list and has *ret_size bytes, without a NUL.
- * Returns 1, or 0: none is left.
- *
- * Errors: -EINVAL the list has no entry at all: "" or ",".
+ * Returns 1 and the next entry, or 0 at the end. *ret_entry points into the list, has *ret_size
+ * bytes and is not NUL-terminated.
+ * Errors: -EINVAL the list has no entries, as in "" or ",".
  */
 RF_NODISCARD int rf_entries_next(struct rf_entries *entries, const char **ret_entry,
                                  size_t *ret_size, struct rf_error *err);
 
 /*
- * Cuts `list` into its entries, at most `max`: ret_entries[0..] point into it.
- * Returns how many there are.
- *
- * Errors: as above; RF_ELIMIT there are more. The list is cut all the same.
+ * Splits `list` in place into at most `max` entries, and returns their number.
+ * Errors: -EINVAL no entries; RF_ELIMIT too many. `list` is modified on failure too.
  */
 RF_NODISCARD int rf_entries_split(char *list, size_t max, const char **ret_entries,
                                   struct rf_error *err);
 
-/* Whether an entry, or the first one of a list, is written as a loopback address. */
+/* Whether an entry, or the first entry of a list, is spelled as a loopback address. */
 bool rf_entry_is_loopback(const char *entry);
 
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "core/value/hashes.h"
 
-/* The successor of MD5_Init, EVP, allocates, takes locks, and refuses MD5 in FIPS mode. */
+/* The replacement for MD5_Init, EVP, allocates, takes locks, and rejects MD5 in FIPS mode. */
 #define OPENSSL_SUPPRESS_DEPRECATED
 #include <openssl/md5.h>
 
@@ -17,7 +17,7 @@ static uint32_t signed_byte_at(const void *key, size_t at)
     return (byte_at(key, at) ^ 0x80) - 0x80;
 }
 
-/* Four bytes, little end first. Bytes behind the key are zero. */
+/* A little-endian word, zero-padded past the end of the key. */
 static uint32_t word_at(const void *key, size_t size, size_t at)
 {
     uint32_t word = 0;

@@ -85,7 +85,7 @@ int rf_member_check(const struct rf_member *member, struct rf_error *err)
     return 0;
 }
 
-/* Only digits: no sign, no blank. As many as a tag can hold, so the sum is capped on the way. */
+/* Accepts digits only. Caps the value while parsing, so any length is safe. */
 static bool parse_replicas(const char *text, uint32_t *ret_replicas, bool *ret_capped)
 {
     uint32_t replicas = 0;
@@ -132,7 +132,7 @@ int rf_member_from_tags(const char *id, const char *group, const char *addr, con
     if (replicas != NULL && !parse_replicas(replicas, &member.replicas, &is_capped)) {
         char id_quoted[RF_QUOTE_SIZE];
         char replicas_quoted[RF_QUOTE_SIZE];
-        return rf_error_set(err, -EINVAL, "member %s: replicas %s: a number from 0 to %d expected",
+        return rf_error_set(err, -EINVAL, "member %s: replicas %s: expected a number from 0 to %d",
                             rf_text_quote(id, id_quoted), rf_text_quote(replicas, replicas_quoted),
                             RF_REPLICAS_MAX);
     }

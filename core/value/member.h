@@ -10,20 +10,20 @@
 
 #include "core/base/error.h"
 
-#define RF_REGISTRY_GROUP "registry-group" /* whose members are the registries */
-/* Our registries announce their -placement in this tag. A Go registry does not have it. */
+#define RF_REGISTRY_GROUP "registry-group" /* the group of the registries */
+/* A registry advertises its -placement in this tag. The Go registry does not. */
 #define RF_PLACEMENT_TAG "default-placement"
 #define RF_REPLICAS_DEFAULT_TEXT "1000" /* RF_REPLICAS_DEFAULT as a tag */
 #define RF_REPLICAS_GO_TEXT "10000"     /* RF_REPLICAS_GO as a tag */
-/* A member whose check fails has the tag check=failed. Other values mean nothing. */
+/* An unhealthy member has the tag check=failed. Other values are ignored. */
 #define RF_CHECK_TAG "check"
 #define RF_CHECK_FAILED "failed"
 
 enum {
     RF_NAME_SIZE_MAX = 255,     /* bytes of an id, group or address: one length byte on the wire */
-    RF_REPLICAS_MAX = 65535,    /* points of a member: a ring of 65535 members counts in 32 bits */
-    RF_REPLICAS_DEFAULT = 1000, /* the tag is absent */
-    RF_REPLICAS_GO = 10000,     /* what the Go registry and all its services announce */
+    RF_REPLICAS_MAX = 65535,    /* points per member; keeps a ring's total within 32 bits */
+    RF_REPLICAS_DEFAULT = 1000, /* if the tag is absent */
+    RF_REPLICAS_GO = 10000,     /* what the Go registry and its services advertise */
 };
 
 /* The values are those of the binary protocol. */
@@ -41,16 +41,16 @@ enum { RF_MEMBER_STATES_COUNT = RF_MEMBER_DRAINING + 1 };
 struct rf_member {
     const char *id;
     const char *group;
-    const char *addr;  /* what clients are given, verbatim: usually HOST:PORT */
-    uint32_t replicas; /* the weight in v1 and crc32, 1..RF_REPLICAS_MAX; out of the ring also 0 */
+    const char *addr;  /* returned to clients verbatim; usually HOST:PORT */
+    uint32_t replicas; /* the weight in v1 and crc32, 1..RF_REPLICAS_MAX; may be 0 unless active */
     enum rf_member_state state;
     bool is_unhealthy; /* its health check fails, as last reported */
     bool in_panic;     /* unhealthy and active, but kept in the ring by its group's panic mode */
 
-    /* The tags for the placements of other programs. 0 and NULL: absent. */
-    uint32_t weight;       /* counts there in place of `replicas`: up to RF_REPLICAS_MAX */
-    const char *hash_key;  /* is hashed there in place of `addr` */
-    const char *placement; /* the one that the member wants for its group */
+    /* Tags for the placements of other programs. 0 or NULL if absent. */
+    uint32_t weight;       /* replaces `replicas`; up to RF_REPLICAS_MAX */
+    const char *hash_key;  /* hashed instead of `addr` */
+    const char *placement; /* the member's vote for its group's placement */
 };
 
 /* "alive", "leaving", "left", "failed" or "draining". */
@@ -81,28 +81,33 @@ static inline bool rf_member_is_in_ring(const struct rf_member *member)
 }
 
 /*
- * Makes a member of the tags that a node gossips. `group`, `addr`, `replicas` are tag values or
- * NULL where the tag is absent. An absent `replicas` is RF_REPLICAS_DEFAULT, one above
- * RF_REPLICAS_MAX is capped; *ret_capped (may be NULL) says so. Who is alive or leaving with a
- * `replicas` of 0 is RF_MEMBER_DRAINING.
+ * Creates a member from gossip tags. `group`, `addr` and `replicas` are tag values, or NULL if
+ * absent. `replicas` defaults to RF_REPLICAS_DEFAULT and is capped at RF_REPLICAS_MAX, which sets
+ * *ret_capped (may be NULL). An alive or leaving member with `replicas` 0 becomes
+ * RF_MEMBER_DRAINING.
  *
  * Ownership: *ret_member borrows the strings.
- * Errors:    -ENOENT no group: an ordinary gossip member that offers no service, no fault;
- *            -EINVAL an id, group or addr that is absent, empty, too long or has control
- *            characters; a replicas that is no decimal number.
+ * Errors: -ENOENT no group, which is normal for a node that offers no service; -EINVAL the id,
+ * group or addr is missing, empty, too long or has control characters, or `replicas` is not a
+ * decimal number.
  */
 RF_NODISCARD int rf_member_from_tags(const char *id, const char *group, const char *addr,
                                      const char *replicas, enum rf_member_state state,
                                      struct rf_member *ret_member, bool *ret_capped,
                                      struct rf_error *err);
 
-/* Reads the tag `weight`, and caps it at RF_REPLICAS_MAX. False: it is no decimal number. */
+/*
+ * Parses the `weight` tag, capped at RF_REPLICAS_MAX. Returns false if it is not a decimal number.
+ */
 bool rf_member_parse_weight(const char *text, uint32_t *ret_weight);
 
-/* Whether all fields are equal, texts by their content. */
+/* Compares all fields, including the contents of strings. */
 bool rf_member_is_equal(const struct rf_member *a, const struct rf_member *b);
 
-/* Whether `member` is as the struct says. Errors: -EINVAL names the first field that is not. */
+/*
+ * Validates a member.
+ * Errors: -EINVAL names the first invalid field.
+ */
 RF_NODISCARD int rf_member_check(const struct rf_member *member, struct rf_error *err);
 
 #endif

@@ -8,15 +8,15 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { PORT_ANY = 9 }; /* nothing is sent there, but some kernels refuse port 0 */
+enum { PORT_ANY = 9 }; /* nothing is sent, but some kernels reject port 0 */
 
-/* Addresses for documentation (RFC 5737, RFC 3849): only the default route leads there. */
+/* Documentation addresses (RFC 5737, RFC 3849), which only the default route matches. */
 static const struct rf_address remote_addresses[] = {
     {.ip = {192, 0, 2, 1}, .ip_size = 4, .port = PORT_ANY},
     {.ip = {0x20, 0x01, 0x0d, 0xb8, [15] = 1}, .ip_size = 16, .port = PORT_ANY},
 };
 
-/* Whether another machine can use this address. */
+/* Whether another host can use this address. */
 static bool is_usable(const struct rf_address *address)
 {
     bool is_link_local =
@@ -25,7 +25,7 @@ static bool is_usable(const struct rf_address *address)
            !rf_address_is_wildcard(address);
 }
 
-/* The address that the kernel would use towards `peer`. */
+/* The source address that the kernel would use to reach `peer`. */
 static bool find_by_route(const struct rf_address *peer, struct rf_address *ret_address)
 {
     struct sockaddr_storage sockaddr;
@@ -35,8 +35,7 @@ static bool find_by_route(const struct rf_address *peer, struct rf_address *ret_
         return false;
     }
     if (sockaddr.ss_family == AF_INET6) {
-        /* Temporary addresses (RFC 8981) end after some days. If this fails, one is better than
-         * none. */
+        /* Prefer a stable address: temporary ones (RFC 8981) expire. Failure is harmless. */
         int preference = IPV6_PREFER_SRC_PUBLIC;
         (void)setsockopt(fd, IPPROTO_IPV6, IPV6_ADDR_PREFERENCES, &preference, sizeof(preference));
     }
@@ -99,7 +98,7 @@ struct rf_address rf_first_peer(const char *const *peers, size_t peers_count)
         struct rf_host_port host_port;
         struct rf_address address = {.port = PORT_ANY};
         if (rf_host_port_parse(peers[i], PORT_ANY, &host_port, NULL) < 0) {
-            continue; /* the joiner says what is wrong */
+            continue; /* reported when joining */
         }
         if (inet_pton(AF_INET, host_port.host, address.ip) == 1) {
             address.ip_size = 4;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * reply.c - the replies of wire.h: lists written by a server, everything read by a client.
+ * reply.c - encodes list replies for servers, and decodes all replies for clients.
  */
 #include <errno.h>
 
@@ -10,9 +10,9 @@ enum {
     OWNERS_HEAD_SIZE = 8 + 2,            /* version, count */
     PAGE_HEAD_SIZE = 8 + 8 + 1 + 2,      /* of members or groups: version, digest, more, count */
     INFO_HEAD_SIZE = 2,                  /* count */
-    WATCH_HEAD_SIZE = 3 * 8 + 1 + 1 + 2, /* instance, version, digest, whole, more, count */
-    MEMBER_TAIL_SIZE = 3,                /* replicas, state */
-    GROUP_TAIL_SIZE = 24,                /* members, alive, version, digest */
+    WATCH_HEAD_SIZE = 3 * 8 + 1 + 1 + 2, /* instance, version, digest, snapshot, more, count */
+    MEMBER_TAIL_SIZE = 3,                /* replicas, status */
+    GROUP_TAIL_SIZE = 24,                /* members, in ring, flags, version, digest */
     INFO_VALUE_HEAD_SIZE = 3,            /* type, size */
 };
 
@@ -35,7 +35,7 @@ int rf_wire_reply_header_check(const struct rf_wire_header *header, struct rf_er
     return 0;
 }
 
-/* id and addr, each with its size in a byte before it; that of addr only if `has_addr_size`. */
+/* Encodes id and addr with one-byte length prefixes; that of addr only if `has_addr_size`. */
 static void encode_short(struct rf_wire_owner_short *owner, const char *id, const char *addr,
                          bool has_addr_size)
 {
@@ -74,7 +74,7 @@ static uint8_t *put_name(uint8_t *at, struct rf_slice name)
     return at + 1 + name.size;
 }
 
-/* It stands between the head and the first member. */
+/* The placement follows the list's head. */
 static int add_placement(struct rf_wire_list *list, struct rf_slice placement)
 {
     if (1 + placement.size > list->size_max - list->size) {
@@ -84,7 +84,7 @@ static int add_placement(struct rf_wire_list *list, struct rf_slice placement)
     return 0;
 }
 
-/* Sets up a list whose head ends with its count, and before that, in a page, the flag. */
+/* Starts a list. Its head ends with the count, preceded in a page by the `more` flag. */
 static int begin(struct rf_wire_list *list, uint8_t *out, size_t out_size, enum rf_wire_op op,
                  uint32_t request_id, size_t head_size, bool has_more, uint32_t count_max)
 {
@@ -165,7 +165,7 @@ int rf_wire_watch_reply_begin(struct rf_wire_list *list, uint8_t *out, size_t ou
     return code;
 }
 
-/* Room for one more entry of that size, or NULL. */
+/* Reserves space for one entry. Returns NULL if it does not fit. */
 static uint8_t *grow(struct rf_wire_list *list, size_t entry_size)
 {
     if (list->count == list->count_max || entry_size > list->size_max - list->size) {
@@ -183,7 +183,7 @@ int rf_wire_owners_reply_add(struct rf_wire_list *list, const struct rf_wire_own
     if (at == NULL) {
         return -ENOBUFS;
     }
-    (void)put_name(put_name(at, owner->id), owner->addr); /* the end is known */
+    (void)put_name(put_name(at, owner->id), owner->addr);
     return 0;
 }
 
@@ -337,13 +337,15 @@ size_t rf_wire_list_end(struct rf_wire_list *list, bool more)
 
 /* ---- reading ---- */
 
-/* What is left of a payload. */
+/* The unread part of a payload. */
 struct input {
     const uint8_t *at;
     const uint8_t *end;
 };
 
-/* Texts end up in terminals and C strings. Of UTF-8 and what else there may be nothing is known. */
+/*
+ * Rejects control characters, since names end up in terminals and C strings. UTF-8 is not checked.
+ */
 static bool is_clean(const uint8_t *text, size_t size)
 {
     for (size_t i = 0; i < size; i++) {
@@ -354,7 +356,7 @@ static bool is_clean(const uint8_t *text, size_t size)
     return true;
 }
 
-/* Takes a name of 1..255 clean bytes. */
+/* Reads a name of 1..255 bytes without control characters. */
 static bool take_name(struct input *input, struct rf_slice *ret_name)
 {
     if (input->at == input->end || *input->at == 0 || input->end - input->at - 1 < *input->at ||
@@ -442,29 +444,29 @@ static bool take_info(struct input *input, void *ret_info)
 
 static int reject_head(const char *what, size_t size, struct rf_error *err)
 {
-    return rf_error_set(err, RF_EMALFORMED, "%s reply of %zu bytes is cut", what, size);
+    return rf_error_set(err, RF_EMALFORMED, "%s reply of %zu bytes is truncated", what, size);
 }
 
-/* The flag and the count that end the head of a page. */
+/* Validates the `more` flag and the count of a page. */
 static int check_page(uint8_t more, unsigned count, struct rf_error *err)
 {
     if (more > 1) {
         return rf_error_set(err, RF_EMALFORMED, "flag 'more' is %u: must be 0 or 1", more);
     }
     if (more == 1 && count == 0) {
-        return rf_error_set(err, RF_EMALFORMED, "an empty page says that there is more");
+        return rf_error_set(err, RF_EMALFORMED, "an empty page has the flag 'more'");
     }
     return 0;
 }
 
-/* A kind of list: its head ends with the count, and before that, in a page, the flag. */
+/* Describes a list type. Its head ends with the count, preceded in a page by the `more` flag. */
 struct list {
     const char *name;
     const char *entry_name;
     size_t head_size;
-    bool (*take)(struct input *input, void *ret_entry); /* checks one and passes over it */
-    bool is_page;                                       /* its entries ascend by their names */
-    uint16_t count_max;                                 /* of 1 or more; 0: any number will do */
+    bool (*take)(struct input *input, void *ret_entry); /* validates and consumes one entry */
+    bool is_page;                                       /* entries are sorted by name */
+    uint16_t count_max; /* the count must be 1..count_max; 0: any count */
 };
 
 static const struct list lists[] = {
@@ -475,13 +477,13 @@ static const struct list lists[] = {
     [RF_WIRE_WATCH] = {"watch", "change", WATCH_HEAD_SIZE, take_change, false, 0},
 };
 
-/* Checks all of a list, head and entries. `ret_placement` is NULL if the list has none. */
+/* Validates a list's head and entries. `ret_placement` is NULL if the list has no placement. */
 static int decode_list(const struct list *list, const uint8_t *payload, size_t size,
                        struct rf_slice *ret_placement, struct rf_wire_cursor *ret_entries,
                        struct rf_error *err)
 {
     union {
-        struct rf_slice name; /* of a member or group, too */
+        struct rf_slice name; /* also the first field of a member or group */
         struct rf_wire_owner owner;
         struct rf_wire_member member;
         struct rf_wire_group group;
@@ -500,13 +502,13 @@ static int decode_list(const struct list *list, const uint8_t *payload, size_t s
     int code = list->is_page ? check_page(input.at[-3], count, err) : 0;
     if (code == 0 && ret_placement != NULL && !take_name(&input, ret_placement)) {
         return rf_error_set(err, RF_EMALFORMED,
-                            "the placement is cut, empty or has control characters");
+                            "the placement is truncated, empty or has control characters");
     }
     const uint8_t *first = input.at;
     struct rf_slice before = {NULL, 0};
     for (unsigned i = 0; code == 0 && i < count; i++) {
         if (!list->take(&input, &entry)) {
-            return rf_error_set(err, RF_EMALFORMED, "%s %u of %u is cut or out of range",
+            return rf_error_set(err, RF_EMALFORMED, "%s %u of %u is truncated or out of range",
                                 list->entry_name, i, count);
         }
         if (list->is_page) {
@@ -536,12 +538,14 @@ int rf_wire_match_reply_decode(const uint8_t *payload, size_t size, struct rf_wi
     struct input input = {payload + 8, payload + size};
     struct rf_wire_owner owner;
     if (!take_name(&input, &owner.id)) {
-        return rf_error_set(err, RF_EMALFORMED, "the id is cut, empty or has control characters");
+        return rf_error_set(err, RF_EMALFORMED,
+                            "the id is truncated, empty or has control characters");
     }
     owner.addr = rf_slice(input.at, (size_t)(input.end - input.at));
     if (owner.addr.size < 1 || owner.addr.size > RF_NAME_SIZE_MAX ||
         !is_clean(owner.addr.data, owner.addr.size)) {
-        return rf_error_set(err, RF_EMALFORMED, "address of %zu bytes: 1..%d clean ones expected",
+        return rf_error_set(err, RF_EMALFORMED,
+                            "address of %zu bytes: expected 1..%d, without control characters",
                             owner.addr.size, RF_NAME_SIZE_MAX);
     }
     ret->version = rf_load_le64(payload);
@@ -601,7 +605,8 @@ int rf_wire_watch_reply_decode(const uint8_t *payload, size_t size, struct rf_wi
                                struct rf_error *err)
 {
     if (size >= WATCH_HEAD_SIZE && (payload[24] > 1 || payload[25] > 1)) {
-        return rf_error_set(err, RF_EMALFORMED, "flags 'whole' and 'more' are %u and %u: 0 or 1",
+        return rf_error_set(err, RF_EMALFORMED,
+                            "flags 'snapshot' and 'more' are %u and %u: must be 0 or 1",
                             payload[24], payload[25]);
     }
     struct rf_slice placement;
@@ -622,9 +627,11 @@ int rf_wire_watch_reply_decode(const uint8_t *payload, size_t size, struct rf_wi
     return code;
 }
 
-/* ---- iterating ----
+/*
+ * ---- iterating ----
  *
- * The decoders have checked the sizes, so these only walk. */
+ * The decoders have already validated all sizes.
+ */
 
 static struct rf_slice next_name(struct rf_wire_cursor *cursor)
 {

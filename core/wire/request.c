@@ -9,8 +9,10 @@ enum {
     WATCH_TAIL_SIZE = 16, /* after the group: instance, version */
 };
 
-/* 'RFB' after a byte that is neither a letter (HTTP), nor 'P' of HTTP/2, nor 0x16 (TLS), so that
- * the first byte of a connection tells the protocols apart; then the version. */
+/*
+ * The first byte is neither a letter (HTTP/1.1, HTTP/2) nor 0x16 (TLS), so it identifies the
+ * protocol. "RFB" and the version follow.
+ */
 const uint8_t rf_wire_preface[RF_WIRE_PREFACE_SIZE] = {0xab, 'R', 'F', 'B', RF_WIRE_VERSION};
 
 enum { PREFACE_VERSION_OFFSET = 4 };
@@ -70,10 +72,10 @@ int rf_wire_preface_check(const uint8_t *data, size_t size, struct rf_error *err
 {
     size_t name_size = size < PREFACE_VERSION_OFFSET ? size : PREFACE_VERSION_OFFSET;
     if (memcmp(data, rf_wire_preface, name_size) != 0) {
-        return rf_error_set(err, RF_EMALFORMED, "not the binary protocol's preface");
+        return rf_error_set(err, RF_EMALFORMED, "invalid preface for the binary protocol");
     }
     if (size > PREFACE_VERSION_OFFSET && data[PREFACE_VERSION_OFFSET] != RF_WIRE_VERSION) {
-        return rf_error_set(err, RF_EVERSION, "protocol version %u: spoken here is %d",
+        return rf_error_set(err, RF_EVERSION, "protocol version %u: expected %d",
                             data[PREFACE_VERSION_OFFSET], RF_WIRE_VERSION);
     }
     size_t checked = size < RF_WIRE_PREFACE_SIZE ? size : RF_WIRE_PREFACE_SIZE;
@@ -83,13 +85,13 @@ int rf_wire_preface_check(const uint8_t *data, size_t size, struct rf_error *err
     return checked < RF_WIRE_PREFACE_SIZE ? RF_EMORE : 0;
 }
 
-/* ---- checks of requests ---- */
+/* ---- request validation ---- */
 
 int rf_wire_reject_request_header(const struct rf_wire_header *header, struct rf_error *err)
 {
     if (header->op == RF_WIRE_NONE) {
         return rf_error_set(err, RF_EMALFORMED,
-                            "operation 0 in a request: it is for replies alone");
+                            "operation 0 in a request: it is valid only in replies");
     }
     if (header->status != 0) {
         return rf_error_set(err, RF_EMALFORMED, "status %u in a request: must be 0",
@@ -112,7 +114,7 @@ int rf_wire_reject_group(const uint8_t *payload, size_t size, struct rf_error *e
     if (payload[0] == 0) {
         return rf_error_set(err, RF_EMALFORMED, "empty group name");
     }
-    return rf_error_set(err, RF_EMALFORMED, "group name of %u bytes, %zu are there", payload[0],
+    return rf_error_set(err, RF_EMALFORMED, "group name of %u bytes, but %zu remain", payload[0],
                         size - 1);
 }
 
@@ -163,8 +165,8 @@ int rf_wire_match_many_request_decode(const uint8_t *payload, size_t size,
     struct rf_wire_cursor keys = many.keys;
     while (keys.left > 0) {
         if (!rf_wire_keys_take(&keys, many.keys_end, &key)) {
-            return rf_error_set(err, RF_EMALFORMED, "key %u of %u is cut", many.count - keys.left,
-                                many.count);
+            return rf_error_set(err, RF_EMALFORMED, "key %u of %u is truncated",
+                                many.count - keys.left, many.count);
         }
     }
     if (keys.at != many.keys_end) {
@@ -198,7 +200,7 @@ int rf_wire_owners_request_decode(const uint8_t *payload, size_t size,
     return 0;
 }
 
-/* A cursor, which is all that is left of a payload. */
+/* Decodes a pagination cursor, which must end the payload. */
 static int decode_after(const uint8_t *payload, size_t size, struct rf_slice *ret_after,
                         struct rf_error *err)
 {
@@ -206,7 +208,7 @@ static int decode_after(const uint8_t *payload, size_t size, struct rf_slice *re
         return rf_error_set(err, RF_EMALFORMED, "no cursor");
     }
     if (size != (size_t)payload[0] + 1) {
-        return rf_error_set(err, RF_EMALFORMED, "cursor of %u bytes, %zu are there", payload[0],
+        return rf_error_set(err, RF_EMALFORMED, "cursor of %u bytes, but %zu remain", payload[0],
                             size - 1);
     }
     *ret_after = rf_slice(payload + 1, payload[0]);
@@ -272,7 +274,7 @@ int rf_wire_watch_request_decode(const uint8_t *payload, size_t size,
 
 /* ---- encoding of requests ---- */
 
-/* Where the payload goes, or NULL if the frame is too large. */
+/* Writes the header. Returns the payload's address, or NULL if the frame is too large. */
 static uint8_t *begin(uint8_t *out, size_t out_size, size_t frame_size_max, enum rf_wire_op op,
                       uint32_t request_id, size_t payload_size)
 {

@@ -1,18 +1,18 @@
 /* SPDX-License-Identifier: MIT
  *
- * wire.h - the binary protocol, version 1: decoders and encoders of both sides. The definition,
- * with test vectors, is core/wire/WIRE.md.
+ * wire.h - encoders and decoders for version 1 of the binary protocol, which is specified with test
+ * vectors in docs/reference/binary-protocol.md.
  *
- * Decoders check everything, copy nothing: what they return points into the payload. Encoders
- * write whole frames into the caller's buffer and never past it. Nothing here allocates, blocks or
- * keeps state; any thread may call anything.
+ * Decoders validate everything and copy nothing: their results point into the payload. Encoders
+ * write complete frames into the caller's buffer, and never past its end. No function allocates,
+ * blocks or keeps state, so all are thread-safe.
  *
- * A server's loop over received bytes is
- *     rf_wire_preface_check            once
- *     rf_wire_header_load              12 bytes are there
- *     rf_wire_request_header_check     refused: error reply, close
- *     rf_wire_<op>_request_decode      the payload is there too
- *     rf_wire_<op>_reply_encode, or a list: rf_wire_<op>_reply_begin, _add, rf_wire_list_end
+ * A server processes its input with:
+ *   rf_wire_preface_check              once per connection
+ *   rf_wire_header_load                when 12 bytes have arrived
+ *   rf_wire_request_header_check       on failure: send an error reply and close
+ *   rf_wire_<op>_request_decode        when the payload has arrived
+ *   rf_wire_<op>_reply_encode          for lists: _reply_begin, _reply_add, rf_wire_list_end
  */
 #ifndef RF_CORE_WIRE_WIRE_H
 #define RF_CORE_WIRE_WIRE_H
@@ -32,24 +32,22 @@ enum {
     RF_WIRE_VERSION = 1,
     RF_WIRE_PREFACE_SIZE = 8,
     RF_WIRE_HEADER_SIZE = 12,
-    RF_WIRE_REQUEST_SIZE_MAX = 64 * 1024, /* a frame, header included: bounds what a server keeps
-                                             of a slow sender */
-    RF_WIRE_REPLY_SIZE_MAX = 1024 * 1024, /* a frame; the largest is MATCH_MANY: 513 KiB */
-    RF_WIRE_PAGE_SIZE_MAX = 64 * 1024,    /* a frame of MEMBERS or GROUPS, as servers make them:
-                                             no page holds up a worker or another connection */
-    RF_WIRE_KEYS_MAX = 1024,              /* of MATCH_MANY: bounds one epoch section */
-    RF_WIRE_OWNERS_MAX = 1024,            /* of OWNERS: a reply is no larger than for keys */
-    RF_WIRE_PING_SIZE_MAX = 1024,         /* payload of PING */
-    RF_WIRE_INFO_TEXT_SIZE_MAX = 1024,    /* a text value of INFO */
-    RF_WIRE_ERROR_TEXT_SIZE_MAX = 255,    /* fits struct rf_error */
+    RF_WIRE_REQUEST_SIZE_MAX = 64 * 1024, /* including the header; bounds the input buffer */
+    RF_WIRE_REPLY_SIZE_MAX = 1024 * 1024, /* including the header; the largest reply has 513 KiB */
+    RF_WIRE_PAGE_SIZE_MAX =
+        64 * 1024,                /* a MEMBERS or GROUPS frame; bounds a worker's time per reply */
+    RF_WIRE_KEYS_MAX = 1024,      /* per MATCH_MANY: bounds one epoch section */
+    RF_WIRE_OWNERS_MAX = 1024,    /* per OWNERS: the same reply size as MATCH_MANY */
+    RF_WIRE_PING_SIZE_MAX = 1024, /* payload of PING */
+    RF_WIRE_INFO_TEXT_SIZE_MAX = 1024,                   /* a text value of INFO */
+    RF_WIRE_ERROR_TEXT_SIZE_MAX = 255,                   /* fits struct rf_error */
     RF_WIRE_OWNER_SIZE_MAX = 2 * (1 + RF_NAME_SIZE_MAX), /* an entry of MATCH_MANY or OWNERS */
     RF_WIRE_MATCH_REPLY_SIZE_MAX = RF_WIRE_HEADER_SIZE + 9 + 2 * RF_NAME_SIZE_MAX, /* a frame */
-    RF_WIRE_OWNER_SHORT_SIZE_MAX =
-        62, /* of an encoded owner: with its size it fills a cache line */
+    RF_WIRE_OWNER_SHORT_SIZE_MAX = 62, /* an encoded owner and its size fill a cache line */
     RF_WIRE_MATCH_REPLY_SHORT_CAPACITY = RF_WIRE_HEADER_SIZE + 8 + RF_WIRE_OWNER_SHORT_SIZE_MAX,
 };
 
-/* Size of the largest frame of an owners reply with `count` entries: MATCH_MANY and OWNERS. */
+/* The maximum frame size of a MATCH_MANY or OWNERS reply with `count` entries. */
 #define RF_WIRE_OWNERS_REPLY_SIZE_MAX(count) \
     (RF_WIRE_HEADER_SIZE + 10 + (size_t)(count)*RF_WIRE_OWNER_SIZE_MAX)
 
@@ -60,7 +58,7 @@ static_assert((int)RF_WIRE_OWNERS_MAX <= (int)RF_WIRE_KEYS_MAX, "OWNERS replies 
 static_assert((int)RF_WIRE_ERROR_TEXT_SIZE_MAX == (int)RF_ERROR_TEXT_SIZE - 1, "texts fit");
 
 enum rf_wire_op {
-    RF_WIRE_NONE = 0, /* of errors about the connection, which is closed; never of a request */
+    RF_WIRE_NONE = 0, /* replies only: a connection error, after which the server closes */
     RF_WIRE_MATCH = 1,
     RF_WIRE_MATCH_MANY = 2,
     RF_WIRE_OWNERS = 3,
@@ -73,16 +71,16 @@ enum rf_wire_op {
 
 enum rf_wire_status {
     RF_WIRE_OK = 0,
-    RF_WIRE_NOT_FOUND = 1, /* no such group, or nothing in its ring */
-    RF_WIRE_MALFORMED = 2, /* not what core/wire/WIRE.md says; the server closes after this reply */
-    RF_WIRE_UNSUPPORTED = 3, /* unknown operation; the connection goes on */
-    RF_WIRE_TOO_LARGE = 4,   /* a limit, the text names it; closes only if the frame is too large */
-    RF_WIRE_UNAVAILABLE = 5, /* this registry cannot know, or is shutting down: ask another */
-    RF_WIRE_INTERNAL = 6,    /* the server's own fault, as no memory; the connection goes on */
-    RF_WIRE_STALE = 7,       /* a payload as with RF_WIRE_OK, but it may be old: ask another too */
+    RF_WIRE_NOT_FOUND = 1,   /* no such group, or its ring is empty */
+    RF_WIRE_MALFORMED = 2,   /* protocol violation; the server closes after this reply */
+    RF_WIRE_UNSUPPORTED = 3, /* unknown operation; the connection stays open */
+    RF_WIRE_TOO_LARGE = 4,   /* a limit was exceeded; closes only if the frame is too large */
+    RF_WIRE_UNAVAILABLE = 5, /* not synchronized, or shutting down: retry on another registry */
+    RF_WIRE_INTERNAL = 6,    /* server error, such as out of memory; the connection stays open */
+    RF_WIRE_STALE = 7,       /* like RF_WIRE_OK, but possibly outdated: try another registry too */
 };
 
-/* Whether the payload is what was asked for, and not an error text. */
+/* Whether the payload is a result rather than an error message. */
 static inline bool rf_wire_is_answer(uint8_t status)
 {
     return status == RF_WIRE_OK || status == RF_WIRE_STALE;
@@ -90,13 +88,13 @@ static inline bool rf_wire_is_answer(uint8_t status)
 
 struct rf_wire_header {
     uint32_t payload_size;
-    uint8_t op;        /* enum rf_wire_op, or one we do not know */
+    uint8_t op;        /* enum rf_wire_op, or an unknown value */
     uint8_t status;    /* enum rf_wire_status; 0 in requests */
     uint16_t reserved; /* 0 */
     uint32_t request_id;
 };
 
-/* What is left of a list that a decoder has checked. */
+/* An iterator over a list that a decoder has validated. */
 struct rf_wire_cursor {
     const uint8_t *at;
     uint32_t left; /* entries */
@@ -107,24 +105,25 @@ struct rf_wire_cursor {
 /* "ok", "not found", ...; "unknown status". */
 const char *rf_wire_status_name(uint8_t status);
 
-/* The status that tells `code`, 0 or a negative one, to a client: RF_EMALFORMED and -EINVAL are
- * MALFORMED, RF_ELIMIT is TOO_LARGE, what no client can mend is INTERNAL. No errno goes on the
- * wire. */
+/*
+ * Maps 0 or a negative code to a status. RF_EMALFORMED and -EINVAL become MALFORMED, RF_ELIMIT
+ * becomes TOO_LARGE, and errors that a client cannot fix become INTERNAL. No errno is ever sent.
+ */
 enum rf_wire_status rf_wire_status_of(int code);
 
-/* The reverse: 0 or RF_E...; -EREMOTEIO for INTERNAL and for statuses we do not know. */
+/* Maps a status to 0 or an RF_E... code. INTERNAL and unknown statuses become -EREMOTEIO. */
 int rf_wire_code_of(uint8_t status);
 
 /* ---- preface ---- */
 
-/* What a client sends first. */
+/* The first bytes that a client sends. */
 extern const uint8_t rf_wire_preface[RF_WIRE_PREFACE_SIZE];
 
 /*
- * Looks at the first bytes of a connection; `size` may be less than the preface.
- * Errors: RF_EMORE right so far; RF_EMALFORMED another protocol: close without a word (or let
- *         that protocol have the bytes); RF_EVERSION ours, of another version: reply with
- *         RF_WIRE_NONE, RF_WIRE_UNSUPPORTED, request id 0 and the text in `err`, close.
+ * Validates the first bytes of a connection. `size` may be less than the size of the preface.
+ * Errors: RF_EMORE valid so far; RF_EMALFORMED another protocol: close silently, or hand the
+ * connection to that protocol; RF_EVERSION unsupported version: reply with RF_WIRE_NONE,
+ * RF_WIRE_UNSUPPORTED, request id 0 and the message in `err`, then close.
  */
 RF_NODISCARD int rf_wire_preface_check(const uint8_t *data, size_t size, struct rf_error *err);
 
@@ -152,20 +151,21 @@ static inline void rf_wire_header_store(uint8_t data[RF_WIRE_HEADER_SIZE], enum 
     rf_store_le32(data + 8, request_id);
 }
 
-/* Of a frame that is written already. */
+/* Changes the status of an encoded frame. */
 static inline void rf_wire_set_status(uint8_t *frame, enum rf_wire_status status)
 {
     frame[5] = (uint8_t)status;
 }
 
-/* The cold halves of the checks below: name what is wrong. */
+/* Out-of-line error paths of the checks below. */
 int rf_wire_reject_request_header(const struct rf_wire_header *header, struct rf_error *err);
 int rf_wire_reject_group(const uint8_t *payload, size_t size, struct rf_error *err);
 
 /*
- * Whether a server may go on with a frame, before its payload has arrived.
- * Errors: RF_EMALFORMED operation 0, status or reserved bits; RF_ELIMIT the frame is too large.
- *         Either way: error reply with the header's op and request id, then close.
+ * Validates a request header before its payload has arrived. On failure, send an error reply with
+ * the header's op and request id, then close.
+ * Errors: RF_EMALFORMED operation 0, or non-zero status or reserved bits; RF_ELIMIT the frame is
+ * too large.
  */
 RF_NODISCARD static inline int rf_wire_request_header_check(const struct rf_wire_header *header,
                                                             struct rf_error *err)
@@ -177,15 +177,19 @@ RF_NODISCARD static inline int rf_wire_request_header_check(const struct rf_wire
     return 0;
 }
 
-/* The client's counterpart. Errors: RF_EMALFORMED reserved bits; RF_ELIMIT the frame is larger
- * than any reply. The connection is of no use any more. */
+/*
+ * Validates a reply header. On failure the connection is unusable.
+ * Errors: RF_EMALFORMED non-zero reserved bits; RF_ELIMIT the frame is too large.
+ */
 RF_NODISCARD int rf_wire_reply_header_check(const struct rf_wire_header *header,
                                             struct rf_error *err);
 
-/* ---- requests: decoders ----
+/*
+ * ---- requests: decoders ----
  *
- * All return 0, or RF_EMALFORMED (reply, then close) or RF_ELIMIT (a count above its limit: reply,
- * the connection goes on). `err` may be NULL; its text is what the error reply says. */
+ * Each returns 0, RF_EMALFORMED (reply, then close) or RF_ELIMIT (a count is too large: reply, and
+ * keep the connection). `err` may be NULL; its message is the payload of the error reply.
+ */
 
 struct rf_wire_match_request {
     struct rf_slice group; /* 1..RF_NAME_SIZE_MAX bytes of any value */
@@ -209,20 +213,20 @@ struct rf_wire_match_many_request {
     struct rf_slice group;
     uint16_t count; /* 1..RF_WIRE_KEYS_MAX */
     struct rf_wire_cursor keys;
-    const uint8_t *keys_end; /* of the payload: where the last key must end */
+    const uint8_t *keys_end; /* the end of the payload */
 };
 
-/* Checks all but the keys: for who checks them while taking them by rf_wire_keys_take. */
+/* Validates everything but the keys, for callers that read them with rf_wire_keys_take. */
 RF_NODISCARD int rf_wire_match_many_head_decode(const uint8_t *payload, size_t size,
                                                 struct rf_wire_match_many_request *ret,
                                                 struct rf_error *err);
 
-/* Checks all keys, so that iterating cannot fail. */
+/* Also validates all keys, so that iterating cannot fail. */
 RF_NODISCARD int rf_wire_match_many_request_decode(const uint8_t *payload, size_t size,
                                                    struct rf_wire_match_many_request *ret,
                                                    struct rf_error *err);
 
-/* The next key, false after the last. */
+/* Returns the next key of a validated request, or false at the end. */
 static inline bool rf_wire_keys_next(struct rf_wire_cursor *keys, struct rf_slice *ret_key)
 {
     if (keys->left == 0) {
@@ -235,7 +239,7 @@ static inline bool rf_wire_keys_next(struct rf_wire_cursor *keys, struct rf_slic
     return true;
 }
 
-/* The next key, checked; false if it is cut. There is one left. */
+/* Validates and returns the next key, or false if it is truncated. keys->left must not be 0. */
 static inline bool rf_wire_keys_take(struct rf_wire_cursor *keys, const uint8_t *end,
                                      struct rf_slice *ret_key)
 {
@@ -264,31 +268,33 @@ RF_NODISCARD int rf_wire_members_request_decode(const uint8_t *payload, size_t s
                                                 struct rf_wire_members_request *ret,
                                                 struct rf_error *err);
 
-/* GROUPS: *ret_after is the name after which to go on, empty: from the start. */
+/* GROUPS: the page starts after the name *ret_after, or at the beginning if that is empty. */
 RF_NODISCARD int rf_wire_groups_request_decode(const uint8_t *payload, size_t size,
                                                struct rf_slice *ret_after, struct rf_error *err);
 
 /* INFO has no payload. */
 RF_NODISCARD int rf_wire_info_request_decode(size_t size, struct rf_error *err);
 
-/* PING has any payload up to its limit; the reply is rf_wire_frame_encode with the same. */
+/* PING may have any payload up to its limit. Echo it with rf_wire_frame_encode. */
 RF_NODISCARD int rf_wire_ping_request_decode(size_t size, struct rf_error *err);
 
 struct rf_wire_watch_request {
     struct rf_slice group;
-    uint64_t instance; /* of the server that the version is of; 0: nothing is known */
-    uint64_t version;  /* of the group, as last told by that server */
+    uint64_t instance; /* the server instance that `version` came from; 0: none */
+    uint64_t version;  /* the group version last received from that instance */
 };
 
 RF_NODISCARD int rf_wire_watch_request_decode(const uint8_t *payload, size_t size,
                                               struct rf_wire_watch_request *ret,
                                               struct rf_error *err);
 
-/* ---- requests: encoders ----
+/*
+ * ---- requests: encoders ----
  *
- * Each returns the size of the frame, or 0 if it does not fit `out_size` or is larger than
- * RF_WIRE_REQUEST_SIZE_MAX. Names of the wrong size (group: 1..RF_NAME_SIZE_MAX, after:
- * 0..RF_NAME_SIZE_MAX) and counts out of range are the caller's mistake. */
+ * Each returns the frame size, or 0 if the frame exceeds `out_size` or RF_WIRE_REQUEST_SIZE_MAX.
+ * The caller must pass valid counts and name sizes (group: 1..RF_NAME_SIZE_MAX, after:
+ * 0..RF_NAME_SIZE_MAX).
+ */
 
 size_t rf_wire_match_request_encode(uint8_t *out, size_t out_size, uint32_t request_id,
                                     struct rf_slice group, struct rf_slice key);
@@ -307,13 +313,14 @@ size_t rf_wire_watch_request_encode(uint8_t *out, size_t out_size, uint32_t requ
 
 /* ---- any frame ---- */
 
-/* A frame of a payload as it is: PING both ways. Returns its size, or 0 if it does not fit. */
+/* Encodes a frame with a raw payload, as for PING. Returns its size, or 0 if it does not fit. */
 size_t rf_wire_frame_encode(uint8_t *out, size_t out_size, enum rf_wire_op op,
                             enum rf_wire_status status, uint32_t request_id,
                             struct rf_slice payload);
 
-/* An error reply of at most RF_WIRE_HEADER_SIZE + RF_WIRE_ERROR_TEXT_SIZE_MAX bytes. `op` is the
- * request's, known or not; `text` is cut at the limit. Returns its size, or 0 if it does not fit.
+/*
+ * Encodes an error reply. `op` is that of the request, even if unknown. `text` is truncated to
+ * RF_WIRE_ERROR_TEXT_SIZE_MAX bytes. Returns the frame size, or 0 if it does not fit.
  */
 size_t rf_wire_error_encode(uint8_t *out, size_t out_size, uint8_t op, enum rf_wire_status status,
                             uint32_t request_id, const char *text);
@@ -333,21 +340,21 @@ enum {
 
 struct rf_wire_member {
     struct rf_wire_owner owner;
-    uint16_t replicas; /* the weight: 1..RF_REPLICAS_MAX; out of the ring also 0 */
+    uint16_t replicas; /* the weight: 1..RF_REPLICAS_MAX; may be 0 if not in the ring */
     enum rf_member_state state;
-    struct rf_slice hash_key; /* the text of its points; empty: the id */
+    struct rf_slice hash_key; /* empty: the id */
     uint8_t flags;
 };
 
 /* Whether the member can own keys. */
 bool rf_wire_member_is_in_ring(const struct rf_wire_member *member);
 
-/* A member of a catalog as an entry. Borrows its strings. */
+/* Converts a catalog member to a list entry. Borrows its strings. */
 struct rf_wire_member rf_wire_member_of(const struct rf_member *member);
 
 struct rf_wire_group {
     struct rf_slice name;
-    uint32_t members_count; /* remembered ones included */
+    uint32_t members_count; /* including left and failed members */
     uint32_t in_ring_count; /* in the ring */
     uint64_t version;
     uint64_t digest;
@@ -362,12 +369,11 @@ enum rf_wire_info_type {
 
 struct rf_wire_info {
     struct rf_slice name;  /* lower case, digits, '_' */
-    uint8_t type;          /* enum rf_wire_info_type; clients skip the ones they do not know */
+    uint8_t type;          /* enum rf_wire_info_type; clients skip unknown types */
     struct rf_slice value; /* as on the wire: a text, or 8 bytes little-endian */
 };
 
-/* Returns the size of the frame, or 0 if it does not fit `out_size`: at most
- * RF_WIRE_MATCH_REPLY_SIZE_MAX. */
+/* Returns the frame size, at most RF_WIRE_MATCH_REPLY_SIZE_MAX, or 0 if it exceeds `out_size`. */
 static inline size_t rf_wire_match_reply_encode(uint8_t *out, size_t out_size, uint32_t request_id,
                                                 uint64_t version, const struct rf_wire_owner *owner)
 {
@@ -386,25 +392,28 @@ static inline size_t rf_wire_match_reply_encode(uint8_t *out, size_t out_size, u
     return RF_WIRE_HEADER_SIZE + payload_size;
 }
 
-/* An owner encoded once for many replies: what follows the version in those to MATCH (the size of
- * its id in a byte, id, addr), or an entry of those to MATCH_MANY and OWNERS (and the size of addr
- * before that). */
+/*
+ * A pre-encoded owner. For MATCH it holds the id's length, the id and the address. For MATCH_MANY
+ * and OWNERS the address has a length prefix too.
+ */
 struct rf_wire_owner_short {
-    _Alignas(64) uint16_t size;                  /* of bytes; 0: it does not fit */
+    _Alignas(64) uint16_t size;                  /* 0: the owner is too long */
     uint8_t bytes[RF_WIRE_OWNER_SHORT_SIZE_MAX]; /* zeros from `size` on */
 };
 
 static_assert(sizeof(struct rf_wire_owner_short) == 64, "an owner is a cache line");
 
-/* Encodes an owner with an id and an address of 1..RF_NAME_SIZE_MAX bytes for MATCH. */
+/* Pre-encodes an owner for MATCH. `id` and `addr` have 1..RF_NAME_SIZE_MAX bytes. */
 void rf_wire_owner_short_init(struct rf_wire_owner_short *owner, const char *id, const char *addr);
 
 /* The same for the lists of MATCH_MANY and OWNERS. */
 void rf_wire_entry_short_init(struct rf_wire_owner_short *entry, const char *id, const char *addr);
 
-/* As rf_wire_match_reply_encode, of an owner that fits. There is room for
- * RF_WIRE_MATCH_REPLY_SHORT_CAPACITY bytes; those after the frame are overwritten too: copies of
- * one known size are a few moves, without a branch. */
+/*
+ * Like rf_wire_match_reply_encode, for a pre-encoded owner. `out` must hold
+ * RF_WIRE_MATCH_REPLY_SHORT_CAPACITY bytes. Bytes after the frame are overwritten too, because a
+ * fixed-size copy needs no branch.
+ */
 static inline size_t rf_wire_match_reply_short(uint8_t *out, uint32_t request_id, uint64_t version,
                                                const struct rf_wire_owner_short *owner)
 {
@@ -416,22 +425,22 @@ static inline size_t rf_wire_match_reply_short(uint8_t *out, uint32_t request_id
     return RF_WIRE_HEADER_SIZE + payload_size;
 }
 
-/* A reply with a list, being written. Caller's storage; private to the functions below. */
+/* A list reply under construction. The caller provides the storage; the fields are private. */
 struct rf_wire_list {
     uint8_t *frame;
     size_t size;     /* written so far, header included */
     size_t size_max; /* of the caller's buffer */
     size_t count_offset;
-    size_t more_offset; /* 0: this list has no such flag */
+    size_t more_offset; /* 0: the list has no `more` flag */
     uint32_t count;
     uint32_t count_max;
 };
 
 /*
- * Begins a reply at `out`. Every reply begins with -ENOBUFS instead of 0 if not even an empty list
- * fits: 300 bytes are enough for any. For a page of MEMBERS or GROUPS let `out_size` be at most
- * RF_WIRE_PAGE_SIZE_MAX and add until -ENOBUFS; for an owners reply (`op` is RF_WIRE_MATCH_MANY or
- * RF_WIRE_OWNERS) RF_WIRE_OWNERS_REPLY_SIZE_MAX is always enough.
+ * These start a list reply at `out`. They return -ENOBUFS if even an empty list does not fit; 300
+ * bytes are always enough for that. For MEMBERS and GROUPS, limit `out_size` to
+ * RF_WIRE_PAGE_SIZE_MAX and add entries until -ENOBUFS. An owners reply (`op` is RF_WIRE_MATCH_MANY
+ * or RF_WIRE_OWNERS) always fits RF_WIRE_OWNERS_REPLY_SIZE_MAX.
  */
 RF_NODISCARD int rf_wire_owners_reply_begin(struct rf_wire_list *list, uint8_t *out,
                                             size_t out_size, enum rf_wire_op op,
@@ -445,20 +454,23 @@ RF_NODISCARD int rf_wire_groups_reply_begin(struct rf_wire_list *list, uint8_t *
 RF_NODISCARD int rf_wire_info_reply_begin(struct rf_wire_list *list, uint8_t *out, size_t out_size,
                                           uint32_t request_id);
 
-/* What heads each page of what a watcher is told. */
+/* The head of each page of a watch update. */
 struct rf_wire_watch_head {
-    uint64_t instance; /* of the server: another one counts versions anew */
-    uint64_t version;  /* of the group; those of the last page hold for what all pages make */
+    uint64_t instance; /* identifies the server process; versions are per instance */
+    uint64_t version;  /* of the group; the last page's version and digest apply to the update */
     uint64_t digest;
-    bool is_snapshot;          /* what was known before is void: all members follow */
-    struct rf_slice placement; /* of the group; a new one comes with `is_whole` */
+    bool is_snapshot;          /* discard all known members: the complete group follows */
+    struct rf_slice placement; /* of the group; changes only with a snapshot */
 };
 
 RF_NODISCARD int rf_wire_watch_reply_begin(struct rf_wire_list *list, uint8_t *out, size_t out_size,
                                            uint32_t request_id,
                                            const struct rf_wire_watch_head *head);
 
-/* Appends one entry. Errors: -ENOBUFS it does not fit, the list is as before. */
+/*
+ * These append one entry.
+ * Errors: -ENOBUFS it does not fit, and the list is unchanged.
+ */
 RF_NODISCARD int rf_wire_owners_reply_add(struct rf_wire_list *list,
                                           const struct rf_wire_owner *owner);
 RF_NODISCARD int rf_wire_members_reply_add(struct rf_wire_list *list,
@@ -474,10 +486,9 @@ RF_NODISCARD int rf_wire_watch_reply_add_member(struct rf_wire_list *list,
 RF_NODISCARD int rf_wire_watch_reply_add_removed(struct rf_wire_list *list, struct rf_slice id);
 
 /*
- * Appends entries[slots[0]], entries[slots[1]], ... of rf_wire_entry_short_init to an owners reply.
- * Returns how many, less than `count` before one that does not fit its cache line, or that might
- * not fit the room: rf_wire_owners_reply_add knows. Copies of one known size are a few moves,
- * without a branch; they overwrite what follows the list, within its room.
+ * Appends the pre-encoded entries[slots[0]], entries[slots[1]], ... to an owners reply, and returns
+ * how many were added. It stops at an entry that is too long or might not fit; add that one with
+ * rf_wire_owners_reply_add. The fixed-size copies overwrite buffer space after the list.
  */
 static inline size_t rf_wire_owners_reply_add_short(struct rf_wire_list *list,
                                                     const struct rf_wire_owner_short *entries,
@@ -500,14 +511,15 @@ static inline size_t rf_wire_owners_reply_add_short(struct rf_wire_list *list,
     return i;
 }
 
-/* Completes the frame and returns its size. `more`: the page is not the last; false for lists that
- * have no pages. */
+/* Completes the frame and returns its size. `more` is true if another page follows. */
 size_t rf_wire_list_end(struct rf_wire_list *list, bool more);
 
-/* ---- replies: decoders ----
+/*
+ * ---- replies: decoders ----
  *
- * Of the payload of an RF_WIRE_OK reply. All return 0 or RF_EMALFORMED, and check all entries, so
- * that iterating cannot fail: sizes, ranges, trailing bytes, names without control characters. */
+ * Each decodes the payload of a successful reply, and returns 0 or RF_EMALFORMED. All entries are
+ * validated (sizes, ranges, control characters, trailing bytes), so iterating cannot fail.
+ */
 
 struct rf_wire_match_reply {
     uint64_t version; /* of the group */
@@ -517,7 +529,7 @@ struct rf_wire_match_reply {
 RF_NODISCARD int rf_wire_match_reply_decode(const uint8_t *payload, size_t size,
                                             struct rf_wire_match_reply *ret, struct rf_error *err);
 
-/* MATCH_MANY: one owner a key, in order; OWNERS: distinct ones, the owner first. */
+/* MATCH_MANY: one owner per key, in order. OWNERS: distinct members, starting with the owner. */
 struct rf_wire_owners_reply {
     uint64_t version; /* of the group */
     uint16_t count;   /* 1..RF_WIRE_KEYS_MAX */
@@ -532,7 +544,7 @@ bool rf_wire_owners_next(struct rf_wire_cursor *owners, struct rf_wire_owner *re
 struct rf_wire_members_reply {
     uint64_t version; /* of the group; if it differs between pages, start again */
     uint64_t digest;  /* of the group */
-    bool more;        /* ask again after the last id; never set on an empty page */
+    bool more;        /* request the page after the last id; never set on an empty page */
     uint16_t count;
     struct rf_wire_cursor members; /* ids strictly ascending: memcmp, then size */
     struct rf_slice placement;     /* of the group */
@@ -565,15 +577,15 @@ RF_NODISCARD int rf_wire_info_reply_decode(const uint8_t *payload, size_t size,
                                            struct rf_wire_info_reply *ret, struct rf_error *err);
 bool rf_wire_info_next(struct rf_wire_cursor *entries, struct rf_wire_info *ret_entry);
 
-/* A page of what a watcher is told. */
+/* One page of a watch update. */
 struct rf_wire_watch_reply {
     struct rf_wire_watch_head head;
-    bool more; /* the next reply of this watch goes on */
+    bool more; /* the update continues in the next reply of this watch */
     uint16_t count;
     struct rf_wire_cursor changes;
 };
 
-/* One member that is new or has changed, or that is to be forgotten: then only its id is set. */
+/* An added or changed member, or a removed member, of which only the id is set. */
 struct rf_wire_change {
     bool is_removed;
     struct rf_wire_member member;

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Ask a regfast registry which server has a key.
+"""Client for regfast, a service registry that maps keys to servers.
 
     import regfast
 
@@ -7,21 +7,21 @@
         owner = client.match("web", "alice")
         print(owner.id, owner.addr)
 
-"web" is a group: servers that do the same work, each with a part of the data. "alice" is a key. A
-key belongs to one member of the group, and every registry gives the same answer.
+"web" is a group: the instances of one service, each of which holds part of the data. "alice" is a
+key. Each key is owned by one member of the group.
 
-If you look up many keys, keep a copy of the group. Lookups then need no network:
+For frequent lookups, keep a local copy of the group, which needs no network round trip:
 
     with regfast.Client("10.0.0.1:9800", background=True) as client, client.watch("web") as watch:
         watch.wait()
         print(watch.match("alice").addr)
 
-A server becomes a member of a group with regfast.register. A program with asyncio follows a group
-with regfast.watch.
+Use regfast.register to make a server a member of a group, and regfast.watch to follow a group's
+changes with asyncio.
 
-A key is bytes or str; a str is encoded as UTF-8. A call that fails raises regfast.Error, whose text
-says what is wrong. The wheel carries the library libregfast.so.0; otherwise the module uses the
-system's. To use another one, set the environment variable REGFAST_LIBRARY to its path.
+A key is bytes or str; a str is encoded as UTF-8. Failed calls raise regfast.Error. The wheel
+includes libregfast.so.0; other installations use the system's copy. To use a different one, set the
+environment variable REGFAST_LIBRARY to its path.
 """
 
 from ._changes import Change, Changes, watch

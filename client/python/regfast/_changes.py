@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
-"""The changes of a group for asyncio. A thread does all the waiting, and keeps only the newest
-member list: a slow consumer costs no memory, and a cancelled one loses nothing."""
+"""Watches for asyncio. A thread does all the blocking and keeps only the latest member list, so
+a slow consumer uses no extra memory and a canceled one loses nothing."""
 
 import asyncio
 import math
@@ -19,17 +19,17 @@ from ._watch import SLICE_S, WatchState
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """How the group differs from the change before. In the first one all members have joined."""
+    """The difference from the previous change. In the first change, all members have joined."""
 
-    members: MemberList  # all of them, as they are now
-    joined: tuple[Member, ...]  # are running, and were not before
-    changed: tuple[Member, ...]  # are still running, with another address, weight or state
-    gone: tuple[Member, ...]  # have left or failed; each as it was before
-    is_stale: bool  # no registry confirms the list: it may be old
+    members: MemberList  # the complete current list
+    joined: tuple[Member, ...]  # running now, but not before
+    changed: tuple[Member, ...]  # still running, with another address, weight, state or health
+    gone: tuple[Member, ...]  # left or failed; with their previous values
+    is_stale: bool  # no registry has confirmed the list recently
 
 
 def change_of(before: Change | None, members: MemberList, is_stale: bool) -> Change | None:
-    """None if there is nothing to tell, as when another registry sends the same members."""
+    """Returns None if nothing differs, as after a failover to an identical registry."""
     old = {m.id: m for m in before.members if m.is_running} if before else {}
     new = {m.id: m for m in members if m.is_running}
     if before and (old, before.members.digest, before.is_stale) == (new, members.digest, is_stale):
@@ -44,7 +44,7 @@ def change_of(before: Change | None, members: MemberList, is_stale: bool) -> Cha
 
 
 class Follower(threading.Thread):
-    """Owns the client. It has no reference to its Changes, so that dropping that ends it."""
+    """Owns the client. It holds no reference to its Changes, so dropping that stops it."""
 
     def __init__(self, client: Client, group: str, timeout: float) -> None:
         super().__init__(name=f"regfast.watch {group}", daemon=True)
@@ -84,7 +84,7 @@ class Follower(threading.Thread):
                 waker()
 
     async def until(self, condition: Callable[[], bool]) -> None:
-        """Also returns when it is closed."""
+        """Waits until `condition` holds or the watch is closed."""
         loop, event = asyncio.get_running_loop(), asyncio.Event()
         self.wakers.add(waker := lambda: loop.call_soon_threadsafe(event.set))
         try:
@@ -98,10 +98,10 @@ class Follower(threading.Thread):
 
 
 class Changes:
-    """What regfast.watch returns: an asynchronous iterator of Change, for one consumer.
+    """The result of regfast.watch: an asynchronous iterator of Change, for one consumer.
 
-    It also has the lookups of Watch: match, match_many, owners, replicas and members. They never
-    wait, and use the newest copy of the group, which may be ahead of the last Change.
+    It also has the lookups of Watch: match, match_many, owners, replica_set and members. They
+    never block, and use the latest copy of the group, which may be ahead of the last Change.
     """
 
     def __init__(self, follower: Follower) -> None:
@@ -150,16 +150,17 @@ class Changes:
 
 
 def watch(group: str, *, registries: str, timeout: float | None = 30, **options: Any) -> Changes:
-    """Follows a group, without ever blocking the event loop:
+    """Watches a group without blocking the event loop:
 
         async for change in regfast.watch("web", registries="10.0.0.1:9800"):
             print(change.joined, change.gone)
 
-    `async with` waits for the first copy of the group, and closes the watch at its end. Without it
-    the watch ends with its last reference.
+    `async with` waits for the first copy of the group, and closes the watch on exit. Otherwise
+    the watch is closed when its last reference is dropped.
 
-    Waiting for the first copy raises UnavailableError after `timeout` seconds; None waits for ever.
-    After that the watch outlives any registry. `options` are those of Client.
+    Waiting for the first copy raises UnavailableError after `timeout` seconds; None waits
+    indefinitely. After that the watch survives any registry outage. `options` are those of
+    Client.
     """
     client = Client(registries, background=True, **options)
     return Changes(Follower(client, group, math.inf if timeout is None else timeout))

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Ask registries: regfast_open(3), regfast_match(3), regfast_members(3), regfast_groups(3)."""
+"""The client: regfast_open(3), regfast_match(3), regfast_members(3), regfast_groups(3)."""
 
 import ctypes
 from collections.abc import Iterator, Sequence
@@ -16,23 +16,23 @@ from ._watch import Watch
 
 
 class Client:
-    """A client of the registries "HOST:PORT,HOST:PORT,...".
+    """A client for the registries "HOST:PORT,HOST:PORT,...".
 
-    It connects at the first call, to a registry that answers. If the connection breaks, the call is
-    tried once more with another registry. Close the client, or use it in a `with` statement.
+    It connects on the first call. If the connection breaks, the call is retried once on another
+    registry. Close the client, or use it in a `with` statement.
 
-    Options; times are in seconds, and None is the library's default:
+    Times are in seconds, and None selects the library's default:
 
-    connect_timeout  longest time to connect to one address
-    call_timeout     longest time of a call
-    in_order         try the registries in the given order; otherwise begin with a random one
+    connect_timeout  timeout for connecting to one address
+    call_timeout     timeout of a call, including retries
+    in_order         try the registries in the given order instead of a random one
     discover         also use registries that are not in the list
-    background       keep watched groups current all the time, and not only during calls
-    heartbeat        while a group is watched, check this often that the registry still answers
+    background       update watches continuously instead of only during calls
+    heartbeat        heartbeat interval while a group is watched
 
-    Any thread may use the client; without `background` the threads take turns. After os.fork the
-    child process gets its own connection. It can only close a client that has `background`, or that
-    another thread was using at that moment.
+    The client is thread-safe; without `background`, calls are serialized. After os.fork the
+    child gets its own connection. The child can only close a client that has `background`, or
+    that another thread was using during the fork.
     """
 
     def __init__(
@@ -76,8 +76,8 @@ class Client:
             self.close()
 
     def close(self) -> None:
-        """Closes the connection and all watches, after the calls that other threads have begun. A
-        second call does nothing."""
+        """Waits for calls in other threads, then closes the connection and all watches.
+        Idempotent."""
         self._guard.close(self._end)
 
     def _end(self) -> None:
@@ -94,14 +94,14 @@ class Client:
 
     @property
     def server(self) -> str:
-        """The registry that gave the last answer; "" before the first answer."""
+        """The registry that sent the last reply, or "" before the first reply."""
         with self._open() as handle:
             return text_of(lib.regfast_server(handle))
 
     def match(self, group: str, key: bytes | str) -> Owner:
-        """Finds the member of the group that has the key.
+        """Finds the owner of a key.
 
-        Raises NotFoundError if there is no such group, or none of its members can get keys.
+        Raises NotFoundError if the group does not exist or its ring is empty.
         """
         owner = _library.COwner()
         data = key_of(key)
@@ -120,8 +120,8 @@ class Client:
         return [owner_of(owner) for owner in owners]
 
     def owners(self, group: str, key: bytes | str, count: int) -> list[Owner]:
-        """Finds the owner of the key and the next members in line, `count` in all: the members on
-        which to keep copies of the key's data. Returns fewer if the group is smaller."""
+        """Finds the owner of a key and its successors on the ring, `count` members in total: the
+        members on which to replicate the key's data. Returns fewer if the ring is smaller."""
         owners = owners_of_count(count)
         data = key_of(key)
         with self._open() as handle:
@@ -137,7 +137,7 @@ class Client:
         return [owner_of(owner) for owner in owners[:found]]
 
     def members(self, group: str) -> MemberList:
-        """Lists the members of the group. Members that left or failed stay in the list for a time."""
+        """Lists the members of the group, including those that recently left or failed."""
         c_list = ctypes.POINTER(_library.CMemberList)()
         with self._open() as handle:
             call("regfast_members", handle, bytes_of(group, "group"), ctypes.byref(c_list))
@@ -167,8 +167,7 @@ class Client:
             lib.regfast_group_list_free(c_list)
 
     def info(self) -> dict[str, str | int]:
-        """Asks the registry about itself: its version, its gossip address, its counters and
-        more."""
+        """Returns the registry's status: its version, gossip address, counters and more."""
         c_list = ctypes.POINTER(_library.CInfoList)()
         with self._open() as handle:
             call("regfast_info", handle, ctypes.byref(c_list))
@@ -182,12 +181,12 @@ class Client:
             lib.regfast_info_list_free(c_list)
 
     def watch(self, group: str) -> Watch:
-        """Begins to keep a copy of the group in this process. Does not wait for the copy:
-        Watch.wait does. The group need not exist yet."""
+        """Starts keeping a local copy of the group, which need not exist yet. Use Watch.wait to
+        wait for the first copy."""
         return Watch(self, group)
 
     def ping(self) -> float:
-        """Checks that a registry answers. Returns the seconds that it took."""
+        """Checks that a registry responds. Returns the round-trip time in seconds."""
         time_ns = ctypes.c_uint64()
         with self._open() as handle:
             call("regfast_ping", handle, ctypes.byref(time_ns))
@@ -195,7 +194,7 @@ class Client:
 
 
 def milliseconds(seconds: float | None, what: str) -> int:
-    """For an option whose default is 0."""
+    """Converts a timeout option. None becomes 0, which selects the default."""
     if seconds is None:
         return 0
     if not 0.001 <= seconds <= 86400:

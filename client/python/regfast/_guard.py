@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Handles of the library that threads share."""
+"""Guards for library handles that threads share."""
 
 import os
 import threading
@@ -11,7 +11,7 @@ from typing import Protocol
 
 class HasLocks(Protocol):
     def _renew(self) -> None:
-        """In a child process: who had a lock, or was inside, is a thread of the parent's."""
+        """Resets locks in a forked child, where the parent's other threads do not exist."""
 
 
 _having_locks: "weakref.WeakSet[HasLocks]" = weakref.WeakSet()
@@ -30,24 +30,24 @@ os.register_at_fork(after_in_child=_renew_all)
 
 
 class Guard:
-    """Of what is closed while other threads may use it: nobody enters any more, and closing waits
-    for who is inside. `is_exclusive`: one at a time. A signal's handler runs in the middle of what
-    its thread does, and must not wait for that."""
+    """Protects a handle that may be closed while other threads use it: closing rejects new users
+    and waits for current ones. `is_exclusive` allows one user at a time. A signal handler
+    interrupts its own thread, so it never waits for that thread."""
 
     def __init__(self, what: str, *, is_exclusive: bool) -> None:
         self._what = what
         self._changed = threading.Condition()
         self._is_exclusive = is_exclusive
-        self._inside: list[int] = []  # threads
+        self._inside: list[int] = []  # thread ids
         self._is_closed = False
-        self._end: Callable[[], None] | None = None  # left to the last one inside
+        self._end: Callable[[], None] | None = None  # deferred to the last user
         renew_in_children(self)
 
     def _renew(self) -> None:
         ours = [thread for thread in self._inside if thread == threading.get_ident()]
         self._changed = threading.Condition()
         if self._is_exclusive and self._inside != ours:
-            self._is_closed = True  # it is in the middle of something for ever: left as it is
+            self._is_closed = True  # the fork interrupted a call, so the handle is unusable
         self._inside = ours
 
     @contextmanager
@@ -76,8 +76,8 @@ class Guard:
             end()
 
     def close(self, end: Callable[[], None]) -> None:
-        """Calls `end` when nobody is inside: that may be later, if this thread is. The first time
-        only."""
+        """Calls `end` once there are no users, which is later if this thread is one. Only the
+        first call has an effect."""
         with self._changed:
             is_inside = threading.get_ident() in self._inside
             is_first = not self._is_closed

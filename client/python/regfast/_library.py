@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
-"""libregfast by ctypes: regfast.h as Python sees it, and its errors. The tests hold every struct
-and constant here to what a C compiler makes of the header."""
+"""The ctypes declarations of regfast.h, and its errors. A test compares every struct and
+constant with the header."""
 
 import ctypes
 import errno
@@ -203,7 +203,7 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
 
 
 def load() -> ctypes.CDLL:
-    bundled = os.path.join(os.path.dirname(__file__), SONAME)  # by a wheel
+    bundled = os.path.join(os.path.dirname(__file__), SONAME)  # in a wheel
     name = os.environ.get("REGFAST_LIBRARY") or (bundled if os.path.exists(bundled) else SONAME)
     try:
         return ctypes.CDLL(name)
@@ -224,14 +224,14 @@ def declare(library: ctypes.CDLL, prefix: str) -> None:
 
 lib = load()
 declare(lib, "regfast_")
-# Calls that never wait, without letting go of the interpreter, which would cost more than they do.
+# Non-blocking calls keep the GIL: releasing it would cost more than the call.
 local = ctypes.PyDLL(None, handle=lib._handle)
 declare(local, "regfast_local_")
 
 
 class Error(Exception):
-    """A call has failed. The text says what is wrong. `code` is a negative errno or a REGFAST_E...
-    of regfast_strerror(3), and `name` its name."""
+    """A failed call. `code` is a negative errno or a REGFAST_E... code (see
+    regfast_strerror(3)), and `name` is its name."""
 
     def __init__(self, code: int, text: str) -> None:
         super().__init__(text)
@@ -247,11 +247,11 @@ class Error(Exception):
 
 
 class NotFoundError(Error, LookupError):
-    """There is no such group, or none of its members can get keys."""
+    """The group does not exist, or its ring is empty."""
 
 
 class UnavailableError(Error, ConnectionError):
-    """No registry answers in time."""
+    """No registry responded in time."""
 
 
 NAMES = {
@@ -273,7 +273,7 @@ def error_of(code: int, text: str) -> Error:
 
 
 def call(function: str, *arguments: object) -> int:
-    """Calls what has an errbuf as its last parameters; raises Error."""
+    """Calls a function whose last parameters are an error buffer. Raises Error on failure."""
     errbuf = ctypes.create_string_buffer(ERROR_SIZE)
     code: int = getattr(lib, function)(*arguments, errbuf, ERROR_SIZE)
     if code < 0:
@@ -282,7 +282,7 @@ def call(function: str, *arguments: object) -> int:
 
 
 def text_of(data: bytes | None) -> str:
-    """Names are any bytes; what is no UTF-8 comes back as it was by bytes_of."""
+    """Decodes a name. Invalid UTF-8 survives a round trip through bytes_of."""
     return (data or b"").decode("utf-8", "surrogateescape")
 
 
@@ -295,7 +295,7 @@ def bytes_of(text: str, what: str) -> bytes:
 def key_of(key: bytes | str) -> bytes:
     if isinstance(key, str):
         return key.encode("utf-8", "surrogateescape")
-    return bytes(memoryview(key))  # by way of one, since bytes(5) are five zeros
+    return bytes(memoryview(key))  # memoryview rejects an int, which bytes() would accept
 
 
 def version() -> str:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""A registration for the time of a block, with or without asyncio."""
+"""A registration as a context manager, with or without asyncio."""
 
 import asyncio
 import math
@@ -16,7 +16,7 @@ from ._register import SLICE_S, Registration
 
 
 class Membership:
-    """What regfast.register returns: a context manager for one `with` or `async with`."""
+    """The result of regfast.register: a context manager for one `with` or `async with`."""
 
     def __init__(self, start: Callable[[], Registration], drain: float, timeout: float) -> None:
         self._start = start
@@ -24,7 +24,7 @@ class Membership:
         self._timeout = timeout
         self._registration: Registration | None = None
         self._is_cancelled = threading.Event()
-        # One thread of its own: leaving comes after joining, and never waits for a busy pool.
+        # A dedicated thread orders the leave after the join, and never waits for a busy pool.
         self._thread = ThreadPoolExecutor(1, "regfast.register")
 
     def __enter__(self) -> Registration:
@@ -63,7 +63,7 @@ class Membership:
 
     def _leave(self, drain: float) -> None:
         if self._registration is not None:
-            with suppress(Error):  # it has left all the same; do not hide the block's exception
+            with suppress(Error):  # the registration has ended anyway; do not mask an exception
                 self._registration.leave(drain)
 
     def _leave_in_thread(self, drain: float) -> Future[None]:
@@ -83,17 +83,17 @@ def register(
     timeout: float | None = 30,
     **options: Any,
 ) -> Membership:
-    """Makes this process a member of the group during a `with` or `async with` block:
+    """Registers this process as a member of the group for a `with` or `async with` block:
 
         with regfast.register("web", id="web-1", addr="10.0.3.7:80", registries="10.0.0.1:9800"):
             wait_for_sigterm()
 
-    The block gets the Registration, and begins when this process has joined. If that takes more
-    than `timeout` seconds, an Error says why. None waits for ever. With 0 the block begins at once,
-    and the library joins when it can.
+    The block receives the Registration, and starts once the process has joined. If that takes
+    more than `timeout` seconds, Error is raised. None waits indefinitely. With 0 the block
+    starts at once, and the library joins in the background.
 
-    At the end of the block this process gets no new keys for `drain` seconds, and then leaves. Keep
-    answering requests during that time. The other arguments are those of Registration.
+    At the end of the block the member drains for `drain` seconds, and then leaves. Keep serving
+    requests during that time. The other arguments are those of Registration.
     """
     if not 0 <= drain <= 86400:
         raise ValueError(f"drain {drain} s: allowed 0..86400")

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Making this process a member of a group: regfast_register(3)."""
+"""Registration of this process as a member: regfast_register(3)."""
 
 import ctypes
 import enum
@@ -14,32 +14,31 @@ from . import _library
 from ._guard import Guard, renew_in_children
 from ._library import bytes_of, call, error_of, lib, text_of
 
-SLICE_S = 0.5  # longest wait in the library: Python handles signals in between
+SLICE_S = 0.5  # maximum time in one blocking call, so that Python can handle signals
 
 
 class RegistrationState(enum.IntEnum):
-    """What has become of a registration."""
+    """The state of a registration."""
 
     JOINING = 0  # it has not reached a registry or another member yet
     JOINED = 1  # this process is a member of its group
     WAITING = 2  # another member has this id; the library waits until that member is gone
-    LEFT = 3  # it has left, or its weight was refused
+    LEFT = 3  # it has left, or its weight was rejected
 
 
 class Registration:
-    """Makes this process a member of a group, until it leaves.
+    """Registers this process as a member of a group, until it leaves.
 
-    regfast.register makes one for the time of a block, waits for the join, and drains at the end.
+    regfast.register wraps this in a block that waits for the join and drains at the end.
 
-    `addr` is the address at which clients reach this process. `registries` are addresses of
-    registries, "HOST:PORT,...": those for clients or those for gossip.
-    Without a `weight` the library chooses, usually 1000. The other options are those of
-    regfast_register(3).
+    `addr` is the address at which clients reach this process. `registries` lists client or
+    gossip addresses of registries: "HOST:PORT,...". The default `weight` is usually 1000. The
+    other options are those of regfast_register(3).
 
-    The registries need not run yet: the library tries them until one answers. `wait` waits for
-    that. At the end of the `with` block the process leaves the group.
+    The registries need not be running yet: the library retries until one responds, and `wait`
+    waits for that. At the end of a `with` block the process leaves the group.
 
-    Any thread may use it. It belongs to the process that made it: a child process cannot use it.
+    It is thread-safe, but cannot be used in a forked child.
     """
 
     def __init__(
@@ -119,17 +118,17 @@ class Registration:
 
     @property
     def state(self) -> RegistrationState:
-        """What has become of it. That can change at any time."""
+        """The current state, which can change at any time."""
         with self._open() as handle:
             return RegistrationState(lib.regfast_registration_state(handle))
 
     def wait(self, timeout: float = 10.0) -> None:
         """Waits until this process has joined.
 
-        Raises UnavailableError if it has not joined after `timeout` seconds; the text says why.
-        Raises Error with the name "EEXIST" if another member still has the same id then. The library
-        goes on waiting until the id is free.
-        Raises Error with the name "EPERM" if the weight is not allowed beside a Go registry.
+        Raises UnavailableError, with the reason, if it has not joined after `timeout` seconds.
+        Raises Error with the name "EEXIST" if another member still has the same id; the library
+        keeps waiting for the id. Raises Error with the name "EPERM" if the weight is not allowed
+        beside a Go registry.
         """
         deadline = time.monotonic() + timeout
         while True:
@@ -143,23 +142,22 @@ class Registration:
                     raise
 
     def set_weight(self, weight: int) -> None:
-        """Changes the weight, 0..65535. With 0 this process gets no new keys."""
+        """Sets the weight, 0..65535. With 0 the member drains: it is removed from the ring."""
         if not 0 <= weight <= 65535:
             raise ValueError(f"weight {weight}: allowed 0..65535")
         with self._open() as handle:
             call("regfast_set_weight", handle, weight)
 
     def set_healthy(self, is_healthy: bool) -> None:
-        """A member that is not healthy gets no keys, unless its group has no healthy member."""
+        """Sets the health. An unhealthy member is removed from the ring, except in panic mode."""
         with self._open() as handle:
             call("regfast_set_healthy", handle, bool(is_healthy))
 
     def leave(self, drain: float = 0.0, timeout: float = 12.0) -> None:
-        """Leaves the group. With `drain` this process first gets no new keys for so many seconds,
-        in which it can finish its work: 1.5 is a good value.
+        """Leaves the group, after draining for `drain` seconds; 1.5 is a good value.
 
-        Raises UnavailableError if some of the others may not know it after `timeout` seconds. This
-        process has left all the same.
+        Raises UnavailableError if some members may not have been notified within `timeout`
+        seconds. The registration has ended in any case.
         """
         self._guard.close(lambda: self._end(drain, timeout))
         if self._code < 0:

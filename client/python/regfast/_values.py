@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The values that calls return, and how they are made from the library's structs."""
+"""Result types, and their conversion from the library's structs."""
 
 import ctypes
 import enum
@@ -14,10 +14,10 @@ class MemberState(enum.IntEnum):
     """ALIVE and LEAVING members are in the ring while they are healthy."""
 
     ALIVE = 0
-    LEAVING = 1  # is about to leave
+    LEAVING = 1  # has announced that it will leave
     LEFT = 2
     FAILED = 3
-    DRAINING = 4  # finishes its work and gets no new keys
+    DRAINING = 4  # has weight 0, and finishes its work
     UNKNOWN = -1  # a state of a newer library
 
     @classmethod
@@ -34,7 +34,7 @@ class Health(enum.IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Owner:
-    """The member that has a key."""
+    """The member that owns a key."""
 
     id: str
     addr: str  # the address that the member registered, usually HOST:PORT
@@ -43,11 +43,11 @@ class Owner:
 
 @dataclass(frozen=True, slots=True)
 class ReplicaSet:
-    """The members that hold the state of a key: see regfast_local_replica_set(3)."""
+    """The members that store the state of a key: see regfast_local_replica_set(3)."""
 
-    digest: int  # of the group: processes with equal digests find the same replicas
+    digest: int  # of the group: processes with equal digests find the same replica set
     primary: Owner
-    backup: Owner | None  # the next in line; None if only one member has keys
+    backup: Owner | None  # the next member on the ring; None if the ring has only one
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,11 +58,11 @@ class Member:
     state: MemberState
     health: Health
     in_ring: bool  # it can own keys
-    hash_key: str | None = None  # the text that the group's placement hashes; None: the id
+    hash_key: str | None = None  # the string that the placement hashes; None: the id
 
     @property
     def is_running(self) -> bool:
-        """It has neither left nor failed. It may have no keys, for example while it drains."""
+        """Whether it has neither left nor failed. A running member need not be in the ring."""
         return self.state not in (MemberState.LEFT, MemberState.FAILED)
 
 
@@ -73,7 +73,7 @@ class MemberList:
     version: int
     digest: int  # equal on all registries that agree
     members: tuple[Member, ...]
-    placement: str = "v1"  # the rule that gives keys to members
+    placement: str = "v1"  # the algorithm that maps keys to members
     panic: bool = False  # panic mode: the ring has only unhealthy members
 
     def __len__(self) -> int:
@@ -86,8 +86,8 @@ class MemberList:
 @dataclass(frozen=True, slots=True)
 class Group:
     name: str
-    members_count: int  # with those that have left or failed
-    in_ring_count: int  # members that have keys
+    members_count: int  # including left and failed members
+    in_ring_count: int  # members in the ring
     version: int
     digest: int
     placement: str
@@ -136,7 +136,7 @@ def member_list_of(c_list: "ctypes._Pointer[_library.CMemberList]") -> MemberLis
 
 
 def owners_of_count(count: int) -> "ctypes.Array[_library.COwner]":
-    """Room for `count` owners. If `count` is out of range the library refuses the call."""
+    """An array for `count` owners. The library rejects a `count` that is out of range."""
     return (_library.COwner * min(max(count, 1), _library.OWNERS_MAX))()
 
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Keep a copy of a group and look up keys in it: regfast_watch(3), regfast_local_match(3)."""
+"""Local copies of groups: regfast_watch(3), regfast_local_match(3)."""
 
 import ctypes
 import enum
@@ -21,7 +21,7 @@ from ._values import c_keys_of, member_list_of, owner_of, owners_of_count
 if TYPE_CHECKING:
     from ._client import Client
 
-SLICE_S = 0.5  # longest wait in the library: Python handles signals in between
+SLICE_S = 0.5  # maximum time in one blocking call, so that Python can handle signals
 
 
 class WatchState(enum.IntEnum):
@@ -32,33 +32,33 @@ class WatchState(enum.IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class WatchStatus:
-    """How current the copy of a watch is."""
+    """The freshness of a watch's copy."""
 
     state: WatchState
     version: int  # of the group, counted by `server`
     digest: int
     age: float  # seconds since a registry last confirmed the copy
-    updates: int  # how often the copy has changed
-    resyncs: int  # how often the digests differed and the whole group was copied again
-    refused: int  # updates that were not applied because they looked wrong: see regfast_watch(3)
-    members_count: int  # with those that have left or failed
-    in_ring_count: int  # members that have keys
+    updates: int  # number of changes to the copy
+    resyncs: int  # number of digest mismatches, each of which forces a new snapshot
+    refused: int  # updates refused because the registry was missing members
+    members_count: int  # including left and failed members
+    in_ring_count: int  # members in the ring
     server: str  # the registry that sent the copy; "" if there is none
 
 
 class Watch:
-    """A copy of a group, made by Client.watch.
+    """A local copy of a group, created by Client.watch.
 
-    match, match_many and owners need no network. They also answer when no registry can be reached:
-    `status` tells how old the copy is. Any thread may use the watch.
+    Lookups need no network, and keep working while no registry is reachable; `status` reports
+    the age of the copy. The watch is thread-safe.
 
-    Close it, or use it in a `with` statement. Closing the client closes it too.
+    Close it, or use it in a `with` statement. Closing the client also closes it.
     """
 
     def __init__(self, client: "Client", group: str) -> None:
         self._client = client
         self._guard = Guard("the watch", is_exclusive=False)
-        self._lock = threading.RLock()  # of the reader: of one thread, and handlers within it
+        self._lock = threading.RLock()  # guards the reader; reentrant for signal handlers
         self._handle = ctypes.c_void_p()
         self._reader = ctypes.c_void_p()
         self.group = group
@@ -86,8 +86,7 @@ class Watch:
         self.close()
 
     def close(self) -> None:
-        """Closes the watch, after the calls that other threads have begun. A second call does
-        nothing."""
+        """Waits for calls in other threads, then closes the watch. Idempotent."""
         self._guard.close(self._end)
 
     def _end(self) -> None:
@@ -98,10 +97,10 @@ class Watch:
                 lib.regfast_watch_close(handle)
                 self._client._watches.discard(self)
         except (ValueError, RuntimeError):
-            pass  # its client is closed, and it with that; or interrupted, and it ends with that
+            pass  # the client is closed or was interrupted; the watch ends with it
 
     def _free_reader(self) -> None:
-        """Before its handle ends."""
+        """Call before the watch's handle is closed."""
         with self._lock:
             lib.regfast_reader_free(self._reader)
             self._reader = ctypes.c_void_p()
@@ -166,9 +165,9 @@ class Watch:
         return code
 
     def match(self, key: bytes | str) -> Owner:
-        """Finds the member that has the key.
+        """Finds the owner of a key.
 
-        Raises NotFoundError if no member can get keys, and Error with the name "EAGAIN" if there is
+        Raises NotFoundError if the ring is empty, and Error with the name "EAGAIN" if there is
         no copy yet: call `wait` first.
         """
         owner = _library.COwner()
@@ -184,14 +183,14 @@ class Watch:
         return [owner_of(owner) for owner in owners]
 
     def owners(self, key: bytes | str, count: int) -> list[Owner]:
-        """Finds the owner of the key and the next members in line, as Client.owners does."""
+        """Finds the owner of a key and its successors on the ring, like Client.owners."""
         owners = owners_of_count(count)
         data = key_of(key)
         found = self._lookup("regfast_local_owners", data, len(data), max(count, 0), owners)
         return [owner_of(owner) for owner in owners[:found]]
 
     def replica_set(self, key: bytes | str) -> ReplicaSet:
-        """Finds the key's owner and backup, with the digest of the same version of the group."""
+        """Finds the key's primary and backup, with the digest of the same version of the group."""
         found = _library.CReplicaSet()
         data = key_of(key)
         self._lookup("regfast_local_replica_set", data, len(data), found)

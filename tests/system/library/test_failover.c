@@ -728,7 +728,7 @@ static int refuse_in_child(void)
     struct regfast_watch *none;
     int code = regfast_match(client, "web", "k", 1, &owner, error, sizeof(error));
     bool is_refused = code == -EINVAL &&
-                      strstr(error, "which a child process does not get") != NULL &&
+                      strstr(error, "cannot be used in a child process") != NULL &&
                       regfast_watch(client, "web", &none, NULL, 0) == -EINVAL &&
                       regfast_process(client, NULL, 0) == -EINVAL;
     regfast_watch_close(inherited);

@@ -276,7 +276,7 @@ static int tell_version(unsigned index, const struct rf_wire_header *request, ui
     const struct rf_wire_header none = {.op = RF_WIRE_NONE};
     (void)index;
     (void)request;
-    return put_error(&none, RF_WIRE_UNSUPPORTED, "protocol version 1: spoken here is 2", out) |
+    return put_error(&none, RF_WIRE_UNSUPPORTED, "protocol version 1: expected 2", out) |
            CLOSE_AFTER;
 }
 
@@ -321,7 +321,7 @@ static void lies_of_lost_connections_are_asked_again_once(void **state)
     (void)state;
     refused(tell_half, REGFAST_EUNAVAILABLE, "connection lost within a reply", 2);
     refused(tell_goodbye, REGFAST_EUNAVAILABLE, "connection lost before the reply", 2);
-    refused(tell_goodbye, REGFAST_EUNAVAILABLE, "; is this a registry's port for clients", 2);
+    refused(tell_goodbye, REGFAST_EUNAVAILABLE, "; check that this is a registry's client port", 2);
     refused(tell_shutdown, REGFAST_EUNAVAILABLE, "shutting down", 2);
     start(tell_goodbye_once);
     assert_int_equal(ask(), 0);
@@ -332,7 +332,7 @@ static void lies_of_lost_connections_are_asked_again_once(void **state)
 static void lies_of_servers_are_told_from_the_client(void **state)
 {
     (void)state;
-    refused(tell_version, REGFAST_EVERSION, "protocol version 1: spoken here is 2", 1);
+    refused(tell_version, REGFAST_EVERSION, "protocol version 1: expected 2", 1);
     refused(tell_internal, -EREMOTEIO, "bell ? and?line", 1);
     refused(tell_unknown_status, -EREMOTEIO, "unknown status", 1);
 }
@@ -514,10 +514,9 @@ static void lies_of_other_servers_count_as_registries_that_are_not_there(void **
     (void)state;
     static lie *const tells[] = {tell_html, tell_http2};
     refused(tell_html, REGFAST_EUNAVAILABLE,
-            "what listens there is no regfast registry: it says 'HTTP/1.1 400'; give the address",
-            2);
+            "the peer is not a regfast registry: it sent 'HTTP/1.1 400'; use a registry's", 2);
     refused(tell_http2, REGFAST_EUNAVAILABLE,
-            "what listens there is no regfast registry; give the address", 2);
+            "the peer is not a regfast registry; use a registry's", 2);
     for (size_t i = 0; i < sizeof(tells) / sizeof(tells[0]); i++) {
         char three[60];
         start(tells[i]);
@@ -632,7 +631,7 @@ static void lies_in_pages_do_not_make_a_client_read_for_ever(void **state)
     struct regfast_member_list *list = NULL;
     start(tell_same_page);
     assert_int_equal(regfast_members(client, "web", &list, error, sizeof(error)), RF_EMALFORMED);
-    assert_non_null(strstr(error, "begins too early"));
+    assert_non_null(strstr(error, "overlaps the previous one"));
     stop_server();
     start(tell_new_versions);
     assert_int_equal(regfast_members(client, "web", &list, error, sizeof(error)), -EAGAIN);

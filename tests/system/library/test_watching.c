@@ -283,7 +283,7 @@ static void watch_is_not_emptied_by_a_registry_that_knows_less(void **state)
     char expected[REGFAST_ERROR_SIZE];
     (void)snprintf(expected, sizeof(expected),
                    "watch of group 'web': no update in time; not applied: %s: group 'web' has "
-                   "no member with keys there, and what became of them is not known",
+                   "an empty ring there, and its members are unaccounted for",
                    second.addr);
     assert_string_equal(error, expected);
     served_put_standard(&second);

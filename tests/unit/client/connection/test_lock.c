@@ -49,7 +49,7 @@ static void a_thread_waits_for_the_gate_no_longer_than_it_wants(void **state)
     (void)state;
     assert_int_equal(rf_lock_acquire(lock, in_ms(1000), &err), 0);
     assert_int_equal(rf_lock_acquire(lock, in_ms(1), &err), -ETIMEDOUT);
-    assert_string_equal(err.text, "other threads used the client all the time");
+    assert_string_equal(err.text, "timed out waiting for other threads to release the client");
     rf_lock_release(lock);
     assert_int_equal(rf_lock_acquire(lock, in_ms(1000), &err), 0);
     rf_lock_release(lock);
@@ -98,7 +98,7 @@ static void a_closed_gate_ends_all_waiting_and_lets_nobody_in(void **state)
     assert_int_equal(code, -ESHUTDOWN);
     assert_int_equal(rf_lock_acquire(lock, in_ms(1000), &err), -ESHUTDOWN);
     assert_int_equal(rf_lock_ref(lock, &err), -ESHUTDOWN);
-    assert_string_equal(err.text, "another thread closes the client");
+    assert_string_equal(err.text, "another thread is closing the client");
 }
 
 int main(void)

@@ -329,9 +329,9 @@ static void session_ends_at_an_error_about_the_whole_connection(void **state)
 {
     (void)state;
     ask(RF_WIRE_MATCH, &tokens[0]);
-    put_error(RF_WIRE_NONE, RF_WIRE_UNSUPPORTED, 0, "protocol version 1: spoken here is 2");
+    put_error(RF_WIRE_NONE, RF_WIRE_UNSUPPORTED, 0, "protocol version 1: expected 2");
     receive_all();
-    fails(RF_EVERSION, "spoken here is 2");
+    fails(RF_EVERSION, "expected 2");
     assert_int_equal(rf_session_begin(&session, now_ns, &err), 0);
     put_error(RF_WIRE_NONE, RF_WIRE_UNAVAILABLE, 0, "bell \a");
     receive_all();

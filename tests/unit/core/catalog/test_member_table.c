@@ -362,8 +362,8 @@ static void a_full_ring_refuses_one_member_more_and_stays_as_it_was(void **state
     struct rf_error err = {0};
     put_many(table, "web", 0, RF_RING_SLOTS_MAX, 1, RF_MEMBER_ALIVE);
     assert_int_equal(put(table, "web", "more", 1, RF_MEMBER_ALIVE, &err), RF_ELIMIT);
-    assert_string_equal(err.text,
-                        "member 'more': group 'web' has 65535 members in its ring, the most");
+    assert_string_equal(
+        err.text, "member 'more': group 'web' has reached the limit of 65535 members in its ring");
     assert_int_equal(put(table, "web", "more", 1, RF_MEMBER_LEFT, NULL), 1);
     assert_int_equal(put(table, "web", "more", 1, RF_MEMBER_ALIVE, NULL), RF_ELIMIT);
     assert_int_equal(put(table, "web", "7", 2, RF_MEMBER_ALIVE, NULL), 1); /* one of them may */
@@ -414,7 +414,7 @@ static void the_member_after_the_last_is_refused(void **state)
     struct rf_error err = {0};
     put_many(table, "web", 0, RF_MEMBERS_MAX, 1, RF_MEMBER_LEFT);
     assert_int_equal(put(table, "web", "x", 1, RF_MEMBER_LEFT, &err), RF_ELIMIT);
-    assert_string_equal(err.text, "member 'x': there are 262144 members, the most");
+    assert_string_equal(err.text, "member 'x': the limit of 262144 members is reached");
     assert_int_equal(put(table, "db", "0", 1, RF_MEMBER_ALIVE, NULL), 1); /* known: may change */
     assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
     assert_int_equal(catalog->members_count, RF_MEMBERS_MAX);
@@ -436,7 +436,7 @@ static void the_group_after_the_last_is_refused(void **state)
         put_many(table, name, i, 1, 1, RF_MEMBER_LEFT);
     }
     assert_int_equal(put(table, "more", "x", 1, RF_MEMBER_ALIVE, &err), RF_ELIMIT);
-    assert_string_equal(err.text, "member 'x': group 'more': there are 65536 groups, the most");
+    assert_string_equal(err.text, "member 'x': group 'more': the limit of 65536 groups is reached");
     assert_int_equal(put(table, "g7", "x", 1, RF_MEMBER_ALIVE, NULL), 1);
     assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
     assert_int_equal(catalog->groups_count, RF_GROUPS_MAX);

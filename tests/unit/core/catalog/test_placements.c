@@ -313,7 +313,7 @@ static void copy_refuses_an_unknown_rule_and_a_new_one_without_all_members(void 
     struct rf_wire_watch_reply page = next_page(commit());
     page.head.placement = rf_slice("v9", 2);
     assert_int_equal(rf_replica_page(replica, &page, 1, &err), RF_EMALFORMED);
-    assert_string_equal(err.text, "placement 'v9' is unknown here: update libregfast");
+    assert_string_equal(err.text, "placement 'v9' is unknown to this library: update libregfast");
     rf_replica_connected(replica, "r");
     page.head.placement = rf_slice("v1", 2);
     assert_int_equal(rf_replica_page(replica, &page, 1, NULL), RF_EMALFORMED);

@@ -379,7 +379,7 @@ static void ring_refuses_one_id_twice(void **state)
     struct rf_ring *ring = NULL;
     struct rf_error err = {0};
     assert_int_equal(rf_ring_build(RF_PLACEMENT_V1, members, 3, &ring, &err), -EEXIST);
-    assert_string_equal(err.text, "member 'a' twice: an id is unique in its ring");
+    assert_string_equal(err.text, "duplicate member 'a': ids must be unique in a ring");
     assert_int_equal(rf_ring_build(RF_PLACEMENT_CRC32, members, 3, &ring, &err), -EEXIST);
     assert_null(ring);
 
@@ -390,7 +390,7 @@ static void ring_refuses_one_id_twice(void **state)
     /* One is there already; both come at once; one that makes the ring be built anew. */
     assert_int_equal(rf_ring_update(two, NULL, 0, &members[2], 1, slots, &ring, &err), -EEXIST);
     assert_int_equal(rf_ring_update(two, NULL, 0, twins, 2, slots, &ring, &err), -EEXIST);
-    assert_string_equal(err.text, "member 'c' twice: an id is unique in its ring");
+    assert_string_equal(err.text, "duplicate member 'c': ids must be unique in a ring");
     assert_int_equal(rf_ring_update(two, NULL, 0, &heavy, 1, slots, &ring, &err), -EEXIST);
     assert_null(ring);
     assert_int_equal(slots[0], 99);

@@ -177,12 +177,12 @@ static void host_and_port_refusals_say_which_part_is_wrong(void **state)
         {"::1:80", 0, "address '::1:80': an IPv6 address goes in brackets: [IPV6]:PORT"},
         {"[::1", 0, "address '[::1': expected [IPV6]:PORT"},
         {"[::1]80", 0, "address '[::1]80': expected [IPV6]:PORT"},
-        {"[]:80", 0, "address '[]:80': what is in the brackets is no IPv6 address"},
-        {"[h]:80", 0, "address '[h]:80': what is in the brackets is no IPv6 address"},
+        {"[]:80", 0, "address '[]:80': the brackets must contain an IPv6 address"},
+        {"[h]:80", 0, "address '[h]:80': the brackets must contain an IPv6 address"},
         {"http://h:80", 0, "address 'http://h:80': expected HOST:PORT, not a URL"},
-        {"a b:80", 0, "address 'a b:80': the host has characters that no host name has"},
-        {"a\nb:80", 0, "address 'a\\x0ab:80': the host has characters that no host name has"},
-        {"http//h:80", 0, "address 'http//h:80': the host has characters that no host name has"},
+        {"a b:80", 0, "address 'a b:80': invalid characters in the host name"},
+        {"a\nb:80", 0, "address 'a\\x0ab:80': invalid characters in the host name"},
+        {"http//h:80", 0, "address 'http//h:80': invalid characters in the host name"},
     };
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         struct rf_host_port host_port = {.port = 4711};
