@@ -5,7 +5,8 @@
 #ifndef RF_CORE_RING_LINE_H
 #define RF_CORE_RING_LINE_H
 
-#include "core/ring/inline.h"
+#include "core/ring/search.h"
+#include "core/ring/v1.h"
 
 enum { RF_RING_ENTRY_WORDS = sizeof(struct rf_ring_entry) / sizeof(uint16_t) };
 

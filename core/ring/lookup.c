@@ -10,7 +10,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "core/ring/inline.h"
+#include "core/ring/search.h"
 
 #if RF_RING_HAS_X86
 #include <immintrin.h>

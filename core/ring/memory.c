@@ -10,7 +10,8 @@
 
 #include "core/base/assert.h"
 #include "core/base/sanitizer.h"
-#include "core/ring/inline.h"
+#include "core/ring/private.h"
+#include "core/ring/v1.h"
 #include "core/sync/publish.h"
 #include "core/value/member.h"
 

@@ -18,7 +18,7 @@
 #include <strings.h>
 
 #include "core/base/text.h"
-#include "core/ring/inline.h"
+#include "core/ring/v1.h"
 #include "core/value/crc32.h"
 #include "core/value/hashes.h"
 #include "core/value/member.h"

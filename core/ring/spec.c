@@ -7,8 +7,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/base/assert.h"
 #include "core/base/text.h"
-#include "core/ring/inline.h"
+#include "core/ring/placement.h"
+#include "core/ring/v1.h"
 #include "core/value/crc32.h"
 #include "core/value/hashes.h"
 #include "core/value/member.h"

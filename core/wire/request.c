@@ -1,7 +1,8 @@
-/* SPDX-License-Identifier: MIT */
+/* SPDX-License-Identifier: MIT
+ *
+ * request.c - decodes and encodes requests, and encodes raw frames.
+ */
 #include "core/wire/wire.h"
-
-#include <errno.h>
 
 enum {
     MATCH_MANY_HEAD_SIZE = 2, /* after the group: the count */
@@ -9,114 +10,7 @@ enum {
     WATCH_TAIL_SIZE = 16, /* after the group: instance, version */
 };
 
-/*
- * The first byte is neither a letter (HTTP/1.1, HTTP/2) nor 0x16 (TLS), so it identifies the
- * protocol. "RFB" and the version follow.
- */
-const uint8_t rf_wire_preface[RF_WIRE_PREFACE_SIZE] = {0xab, 'R', 'F', 'B', RF_WIRE_VERSION};
-
-enum { PREFACE_VERSION_OFFSET = 4 };
-
-const char *rf_wire_status_name(uint8_t status)
-{
-    static const char *const names[] = {"ok",        "not found",   "malformed", "unsupported",
-                                        "too large", "unavailable", "internal",  "stale"};
-    return status < sizeof(names) / sizeof(names[0]) ? names[status] : "unknown status";
-}
-
-enum rf_wire_status rf_wire_status_of(int code)
-{
-    RF_ASSERT(code <= 0);
-    switch (code) {
-    case 0:
-        return RF_WIRE_OK;
-    case RF_ENOTFOUND:
-        return RF_WIRE_NOT_FOUND;
-    case RF_EMALFORMED:
-    case -EINVAL:
-        return RF_WIRE_MALFORMED;
-    case RF_EUNSUPPORTED:
-    case RF_EVERSION:
-        return RF_WIRE_UNSUPPORTED;
-    case RF_ELIMIT:
-        return RF_WIRE_TOO_LARGE;
-    case RF_EUNAVAILABLE:
-        return RF_WIRE_UNAVAILABLE;
-    default:
-        return RF_WIRE_INTERNAL;
-    }
-}
-
-int rf_wire_code_of(uint8_t status)
-{
-    switch (status) {
-    case RF_WIRE_OK:
-    case RF_WIRE_STALE:
-        return 0;
-    case RF_WIRE_NOT_FOUND:
-        return RF_ENOTFOUND;
-    case RF_WIRE_MALFORMED:
-        return RF_EMALFORMED;
-    case RF_WIRE_UNSUPPORTED:
-        return RF_EUNSUPPORTED;
-    case RF_WIRE_TOO_LARGE:
-        return RF_ELIMIT;
-    case RF_WIRE_UNAVAILABLE:
-        return RF_EUNAVAILABLE;
-    default:
-        return -EREMOTEIO;
-    }
-}
-
-int rf_wire_preface_check(const uint8_t *data, size_t size, struct rf_error *err)
-{
-    size_t name_size = size < PREFACE_VERSION_OFFSET ? size : PREFACE_VERSION_OFFSET;
-    if (memcmp(data, rf_wire_preface, name_size) != 0) {
-        return rf_error_set(err, RF_EMALFORMED, "invalid preface for the binary protocol");
-    }
-    if (size > PREFACE_VERSION_OFFSET && data[PREFACE_VERSION_OFFSET] != RF_WIRE_VERSION) {
-        return rf_error_set(err, RF_EVERSION, "protocol version %u: expected %d",
-                            data[PREFACE_VERSION_OFFSET], RF_WIRE_VERSION);
-    }
-    size_t checked = size < RF_WIRE_PREFACE_SIZE ? size : RF_WIRE_PREFACE_SIZE;
-    if (memcmp(data, rf_wire_preface, checked) != 0) {
-        return rf_error_set(err, RF_EMALFORMED, "the preface does not end in three zero bytes");
-    }
-    return checked < RF_WIRE_PREFACE_SIZE ? RF_EMORE : 0;
-}
-
-/* ---- request validation ---- */
-
-int rf_wire_reject_request_header(const struct rf_wire_header *header, struct rf_error *err)
-{
-    if (header->op == RF_WIRE_NONE) {
-        return rf_error_set(err, RF_EMALFORMED,
-                            "operation 0 in a request: it is valid only in replies");
-    }
-    if (header->status != 0) {
-        return rf_error_set(err, RF_EMALFORMED, "status %u in a request: must be 0",
-                            header->status);
-    }
-    if (header->reserved != 0) {
-        return rf_error_set(err, RF_EMALFORMED, "reserved bits 0x%04x: must be 0",
-                            header->reserved);
-    }
-    return rf_error_set(err, RF_ELIMIT, "request of %llu bytes: allowed %d",
-                        (unsigned long long)header->payload_size + RF_WIRE_HEADER_SIZE,
-                        RF_WIRE_REQUEST_SIZE_MAX);
-}
-
-int rf_wire_reject_group(const uint8_t *payload, size_t size, struct rf_error *err)
-{
-    if (size == 0) {
-        return rf_error_set(err, RF_EMALFORMED, "no payload");
-    }
-    if (payload[0] == 0) {
-        return rf_error_set(err, RF_EMALFORMED, "empty group name");
-    }
-    return rf_error_set(err, RF_EMALFORMED, "group name of %u bytes, but %zu remain", payload[0],
-                        size - 1);
-}
+/* ---- decoding of requests ---- */
 
 static int check_count(unsigned count, unsigned count_max, const char *what, struct rf_error *err)
 {

@@ -7,19 +7,16 @@ import errno
 import threading
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
 from types import TracebackType
-from typing import TYPE_CHECKING, Self
+from typing import Protocol, Self
 
 from . import _library
 from ._guard import Guard, renew_in_children
 from ._library import bytes_of, call, error_of, key_of, lib, local, text_of
 from ._values import ReplicaSet, MemberList, Owner
 from ._values import c_keys_of, member_list_of, owner_of, owners_of_count
-
-if TYPE_CHECKING:
-    from ._client import Client
 
 SLICE_S = 0.5  # maximum time in one blocking call, so that Python can handle signals
 
@@ -46,6 +43,14 @@ class WatchStatus:
     server: str  # the registry that sent the copy; "" if there is none
 
 
+class WatchOwner(Protocol):
+    """The part of a Client that a Watch uses."""
+
+    _watches: set["Watch"]
+
+    def _open(self) -> AbstractContextManager[ctypes.c_void_p]: ...
+
+
 class Watch:
     """A local copy of a group, created by Client.watch.
 
@@ -55,7 +60,7 @@ class Watch:
     Close it, or use it in a `with` statement. Closing the client also closes it.
     """
 
-    def __init__(self, client: "Client", group: str) -> None:
+    def __init__(self, client: WatchOwner, group: str) -> None:
         self._client = client
         self._guard = Guard("the watch", is_exclusive=False)
         self._lock = threading.RLock()  # guards the reader; reentrant for signal handlers

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * ring.c - accessors and invariant checks.
+ * inspect.c - accessors and invariant checks.
  */
 #include "core/ring/ring.h"
 
