@@ -12,45 +12,7 @@
 #ifndef RF_BENCH_LOAD_LOAD_H
 #define RF_BENCH_LOAD_LOAD_H
 
-#include <stdbool.h>
-#include <stdint.h>
-#include <stdio.h>
-#include <sys/types.h>
-
-#include "bench/io/io.h"
-#include "bench/load/oracle.h"
-#include "bench/load/result.h"
-#include "bench/load/workload.h"
-#include "core/base/error.h"
-#include "core/value/address.h"
-
-enum {
-    RF_BENCH_CONNECTIONS_MAX = 65536,
-    RF_BENCH_DEPTH_MAX = 65536,
-    RF_BENCH_THREADS_MAX = 256,
-    RF_BENCH_CPUS_MAX = 256,
-    RF_BENCH_DRAIN_MS = 2000, /* for the last replies; what is missing then is an error */
-};
-
-struct rf_bench_load_config {
-    const char *server; /* "HOST:PORT" */
-    pid_t server_pid;   /* to read its processor time; 0: not known */
-    const struct rf_bench_workload *workload;
-    enum rf_bench_engine engine;
-    uint32_t connections; /* 1..RF_BENCH_CONNECTIONS_MAX, at least as many as threads */
-    uint32_t depth;       /* 1..RF_BENCH_DEPTH_MAX */
-    uint32_t threads;     /* 1..RF_BENCH_THREADS_MAX */
-    uint64_t rate;        /* requests a second; 0: closed loop */
-    uint64_t warmup_ns, duration_ns;
-    bool busy_poll;
-    uint32_t cpus[RF_BENCH_CPUS_MAX]; /* thread i runs on cpus[i % cpus_count] */
-    uint32_t cpus_count;              /* 0: wherever the kernel likes */
-    /* What is right. For the registry it is fetched again when the group changes, if there is a
-     * client to do so; NULL: answers are not checked. Borrowed. */
-    struct rf_bench_oracle *oracle;
-    struct regfast_client *client;
-    FILE *progress; /* NULL: none */
-};
+#include "bench/load/config.h"
 
 /*
  * Runs it, in threads of its own, and waits. `*ret_result` gets what is measured and how; its name

@@ -8,7 +8,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-#include "bench/load/load.h"
+#include "bench/load/config.h"
 #include "bench/load/replies.h"
 #include "core/metrics/histogram.h"
 

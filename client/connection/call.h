@@ -1,10 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * call.h - pending calls: their deadlines, retries and completion.
- *
- * A call has either been sent on the current connection, or is waiting for a connection. An attempt
- * gets half of the call's remaining time if there is another registry to try, or if the connection
- * was idle and may be dead. Otherwise it gets all of it.
+ * call.h - one request to a registry, and lists of such calls.
  */
 #ifndef RF_CLIENT_CONNECTION_CALL_H
 #define RF_CLIENT_CONNECTION_CALL_H
@@ -16,8 +12,6 @@
 
 #include "core/base/error.h"
 #include "core/base/list.h"
-
-struct regfast_client;
 
 /* One request until it completes. Embedded in a struct that says where the result goes. */
 struct rf_call {
@@ -67,29 +61,5 @@ static inline void rf_calls_remove(struct rf_calls *calls, struct rf_call *call)
     rf_list_remove(&calls->list, &call->link);
     calls->count--;
 }
-
-/* Starts waiting for a connection to the next registry. */
-void rf_call_wait(struct regfast_client *client, struct rf_call *call, uint64_t now_ns);
-
-/* Sends the request on the current connection. Fails the call if out of memory. */
-void rf_call_send(struct regfast_client *client, struct rf_call *call, uint64_t now_ns);
-
-/* Completes a pending call. `err` is required if `code` < 0. */
-void rf_call_finish(struct regfast_client *client, struct rf_call *call, int code,
-                    const struct rf_error *err);
-
-/* The connection was lost after the request was sent. Fails the call or leaves it to be retried. */
-void rf_call_lost(struct regfast_client *client, struct rf_call *call, int code, uint64_t now_ns,
-                  const struct rf_error *err);
-
-/* The registry could not be reached. Fails the call or leaves it waiting for the next registry. */
-void rf_call_missed(struct regfast_client *client, struct rf_call *call, int code, uint64_t now_ns,
-                    const struct rf_error *err);
-
-/* Times out expired retries. Returns whether the attempt of a remaining call has expired. */
-bool rf_calls_expire(struct regfast_client *client, uint64_t now_ns);
-
-/* Fails all pending calls with `err`. */
-void rf_client_end_calls(struct regfast_client *client, const struct rf_error *err);
 
 #endif

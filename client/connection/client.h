@@ -104,6 +104,9 @@ RF_NODISCARD int rf_client_call(struct regfast_client *client, struct rf_call *c
 /* Resets the connection state after the link was closed externally. Pending calls are resent. */
 void rf_client_reset_link(struct regfast_client *client);
 
+/* Fails all pending calls with `err` (pending.c). */
+void rf_client_end_calls(struct regfast_client *client, const struct rf_error *err);
+
 /* ---- locking (client.c) ---- */
 
 /* The deadline of a call that starts now. */

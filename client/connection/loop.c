@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "client/connection/client.h"
+#include "client/connection/pending.h"
 #include "client/connection/watches.h"
 #include "core/base/assert.h"
 #include "core/base/clock.h"

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: MIT */
-#include "client/connection/call.h"
+#include "client/connection/pending.h"
 
 #include <errno.h>
 #include <string.h>
 
-#include "client/connection/client.h"
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
