@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Rules for the source tree."""
+import json
 import re
 
 import pytest
@@ -17,8 +18,32 @@ def test_the_include_check_finds_exactly_the_wrong_lines():
     assert re.sub(": .*", "", found) == (HERE / "fixture/expected").read_text()
 
 
-def test_source_files_call_each_other_in_no_cycle(build):
-    run(HERE / "circles", build.dir)
+def test_modules_have_no_dependency_cycle(build):
+    run(HERE / "cycles", TOP, build.dir)
+
+
+CYCLES = {
+    "include": {"a.h": "", "a.c": '#include "core/b.h"', "b.h": '#include "core/a.h"'},
+    "private header": {"a.h": "", "a.c": '#include "core/private.h"', "private.h": '#include "core/b.h"',
+                       "b.h": '#include "core/a.h"'},
+    "inline function": {"a.h": "void b(void);\nstatic inline void a(void)\n{\n    b();\n}",
+                        "b.c": '#include "core/a.h"\nvoid b(void) {}'},
+    "call": {"a.c": "void b(void); void a(void) { b(); }", "b.c": "void a(void); void b(void) { a(); }"},
+    "import": {"__init__.py": "", "a.py": "from . import b", "b.py": "if False:\n    from .a import A"},
+}
+
+
+@pytest.mark.parametrize("kind", CYCLES)
+def test_the_cycle_check_finds(kind, build, tmp_path):
+    (tmp_path / "core").mkdir()
+    for name, text in {"other.c": "int other = 1;", **CYCLES[kind]}.items():
+        (tmp_path / "core" / name).write_text(text + "\n")
+    commands = []
+    for source in tmp_path.glob("core/*.c"):
+        run(build.cache["CMAKE_C_COMPILER"], "-I", tmp_path, "-o", source.with_suffix(".o"), "-c", source)
+        commands.append({"directory": str(source.parent), "file": str(source), "command": f"cc -o {source.stem}.o"})
+    (tmp_path / "compile_commands.json").write_text(json.dumps(commands))
+    assert run(HERE / "cycles", tmp_path, tmp_path, code=1).stdout == "cycle: core/a core/b\n"
 
 
 def test_format():

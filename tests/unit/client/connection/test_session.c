@@ -294,7 +294,7 @@ static void session_refuses_what_is_no_reply(void **state)
     put_match(0);
     stream[6] = 1;
     receive_all();
-    fails(RF_EUNAVAILABLE, "no regfast registry");
+    fails(RF_EUNAVAILABLE, "not a regfast registry");
 
     begin_again();
     ask(RF_WIRE_MATCH, &tokens[0]);

@@ -84,7 +84,7 @@ static void replicas_that_are_no_number_are_refused(void **state)
     struct rf_error err = {0};
     uint32_t replicas;
     assert_int_equal(parse("abc", &replicas, NULL, &err), -EINVAL);
-    assert_string_equal(err.text, "member 'a': replicas 'abc': a number from 0 to 65535 expected");
+    assert_string_equal(err.text, "member 'a': replicas 'abc': expected a number from 0 to 65535");
 }
 
 static void who_has_no_weight_drains_unless_it_is_gone(void **state)

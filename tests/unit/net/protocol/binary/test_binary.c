@@ -724,7 +724,7 @@ static void binary_malformed_key_behind_many_good_ones_gets_one_reply(void **sta
             converse_whole();
             assert_int_equal(replies.status, RF_PROTOCOL_CLOSE);
             assert_text(only_reply(RF_WIRE_MALFORMED),
-                        wrong == 0 ? "key 200 of 201 is cut" : "9 bytes after the last key");
+                        wrong == 0 ? "key 200 of 201 is truncated" : "9 bytes after the last key");
             assert_int_equal(rf_counter_get(&counters.keys_matched), 0);
         }
     }
