@@ -6,33 +6,33 @@
  * cached objects. A regfast registry tracks which servers are running, and maps each key to one of
  * them.
  *
- *   struct regfast_client *client;
- *   struct regfast_owner owner;
- *   char error[REGFAST_ERROR_SIZE];
- *   if (regfast_open("10.0.0.1:9800,10.0.0.2:9800", NULL, &client, error, sizeof(error)) < 0) {
- *       errx(1, "%s", error);
- *   }
- *   if (regfast_match(client, "web", "alice", 5, &owner, error, sizeof(error)) == 0) {
- *       printf("%s at %s\n", owner.id, owner.addr);
- *   }
- *   regfast_close(client);
+ *     struct regfast_client *client;
+ *     struct regfast_owner owner;
+ *     char error[REGFAST_ERROR_SIZE];
+ *     if (regfast_open("10.0.0.1:9800,10.0.0.2:9800", NULL, &client, error, sizeof(error)) < 0) {
+ *         errx(1, "%s", error);
+ *     }
+ *     if (regfast_match(client, "web", "alice", 5, &owner, error, sizeof(error)) == 0) {
+ *         printf("%s at %s\n", owner.id, owner.addr);
+ *     }
+ *     regfast_close(client);
  *
  * When a server stops, its keys move to the others, and all other keys stay in place. Registries
  * that see the same members give the same answers.
  *
  * Terms used in these pages:
  *
- *   key       what you look up: any bytes, such as a user name
- *   member    one service instance, with an id and an address
- *   group     the members of one service, such as "web"
- *   ring      the consistent hash ring of a group; only members in the ring own keys
- *   owner     the member to which a key is mapped
- *   registry  the server that tracks members and answers lookups
- *   gossip    the protocol by which registries and members discover and monitor each other
- *   cluster   all registries and members connected by gossip
- *   weight    a member with twice the weight owns twice as many keys
- *   version   a counter that a registry increments when a group changes
- *   digest    a checksum of a group: equal digests mean equal answers
+ *     key       what you look up: any bytes, such as a user name
+ *     member    one service instance, with an id and an address
+ *     group     the members of one service, such as "web"
+ *     ring      the consistent hash ring of a group; only members in the ring own keys
+ *     owner     the member to which a key is mapped
+ *     registry  the server that tracks members and answers lookups
+ *     gossip    the protocol by which registries and members discover and monitor each other
+ *     cluster   all registries and members connected by gossip
+ *     weight    a member with twice the weight owns twice as many keys
+ *     version   a counter that a registry increments when a group changes
+ *     digest    a checksum of a group: equal digests mean equal answers
  *
  * Errors: Functions return 0 or a count on success. On failure they return -errno or a negative
  * REGFAST_E... code, write a message to `errbuf`, which may be NULL, and leave the output
