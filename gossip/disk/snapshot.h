@@ -30,8 +30,8 @@
 
 #include "core/base/error.h"
 #include "gossip/codec/message.h"
-#include "gossip/table/contacts.h"
-#include "gossip/table/guests.h"
+#include "gossip/table/leased.h"
+#include "gossip/table/previous_nodes.h"
 
 enum {
     /* head, the longest payload but a guest's (a member with 16 bytes of ip), CRC */

@@ -7,7 +7,7 @@
 #include "gossip/node/config.h"
 #include "gossip/node/member_list.h"
 #include "gossip/node/node.h"
-#include "gossip/table/census.h"
+#include "gossip/table/weight_stats.h"
 
 enum {
     LOOK_MS = 20, /* how late the end of spreading is seen */

@@ -14,7 +14,7 @@
 #include "gossip/serf/private.h"
 
 /* Rounds of gossip that the news of a leave is ahead of it. Where so much else is to be told that
- * it takes longer, it goes with the farewell: gossip/swim/farewell.c. */
+ * it takes longer, it goes with the farewell: gossip/swim/leave_ack.c. */
 enum { INTENT_ROUNDS = 5 };
 
 static const struct rf_serf_config profiles[] = {

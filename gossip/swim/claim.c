@@ -13,7 +13,7 @@
  *
  * A node whose name is claimed looks likewise. If the other place refuses connections that was its
  * own life before this one, and the votes of those who know only that one do not end it
- * (gossip/serf/query/contest.c).
+ * (gossip/serf/query/conflict.c).
  */
 #include <errno.h>
 #include <stdlib.h>

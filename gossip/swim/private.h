@@ -8,9 +8,9 @@
 #define RF_GOSSIP_SWIM_PRIVATE_H
 
 #include "gossip/swim/swim.h"
-#include "gossip/table/heard.h"
+#include "gossip/table/probe_schedule.h"
+#include "gossip/table/recent_senders.h"
 #include "gossip/table/suspects.h"
-#include "gossip/table/turns.h"
 
 enum {
     RF_SWIM_RELAYS_MAX = 512,      /* indirect pings in flight: 3 helpers a probe, 500 ms each */

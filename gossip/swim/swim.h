@@ -30,7 +30,7 @@
 #include "gossip/codec/message.h"
 #include "gossip/envelope/stream.h"
 #include "gossip/table/broadcast.h"
-#include "gossip/table/guests.h"
+#include "gossip/table/leased.h"
 #include "gossip/table/nodes.h"
 
 enum {

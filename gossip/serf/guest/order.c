@@ -7,7 +7,7 @@
 
 #include "core/base/text.h"
 #include "gossip/serf/private.h"
-#include "gossip/table/census.h"
+#include "gossip/table/weight_stats.h"
 
 enum { NUMBER_SIZE = sizeof("4294967295"), CENSUS_GUESTS_MAX = 512 };
 

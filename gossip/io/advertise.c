@@ -1,0 +1,212 @@
+/* SPDX-License-Identifier: MIT */
+#include "gossip/io/advertise.h"
+
+#include <string.h>
+
+#include "gossip/codec/tags.h"
+
+static void log_chosen(const struct rf_place_host *host, const char *what, const char *option,
+                       const struct rf_log *log)
+{
+    static const char *const sources[] = {
+        [RF_OWN_LOOPBACK] = "loopback",
+        [RF_OWN_INTERFACE] = "interface",
+        [RF_OWN_ROUTE] = "route",
+    };
+    char text[RF_ADDRESS_TEXT_SIZE];
+    rf_address_format(&host->address, text);
+    if (host->source == RF_OWN_LOOPBACK) {
+        rf_log(log, RF_LOG_WARN,
+               "address_is_loopback for=%s address=%s text=\"this machine has no %saddress but "
+               "loopback, so others cannot reach it: connect its network, or set %s\"",
+               what, text, host->ipv4_only ? "IPv4 " : "", option);
+    } else {
+        rf_log(
+            log, RF_LOG_INFO,
+            "address_chosen for=%s address=%s source=%s text=\"no host was given, so the machine's "
+            "address stands for it; %s sets another one\"",
+            what, text, sources[host->source], option);
+    }
+}
+
+static void log_gossip(const struct rf_place *place, const struct rf_log *log)
+{
+    log_chosen(&place->gossip, "gossip", "-bind-advertise", log);
+}
+
+static void log_clients(const struct rf_place *place, const struct rf_log *log)
+{
+    log_chosen(&place->clients, "clients", "-advertise", log);
+}
+
+static void choose(struct rf_place_host *host, const struct rf_address *peer)
+{
+    const uint16_t port = host->address.port;
+    host->source = rf_own_address(peer, host->ipv4_only, &host->address);
+    host->address.port = port;
+}
+
+void rf_place_open_gossip(struct rf_place *place, uint16_t port, bool ipv4_only,
+                          const struct rf_log *log)
+{
+    place->gossip =
+        (struct rf_place_host){.is_open = true, .ipv4_only = ipv4_only, .address = {.port = port}};
+    choose(&place->gossip, &place->peer);
+    log_gossip(place, log);
+}
+
+/* ---- the tag `addr` ---- */
+
+/* Whether the value is an address without a host. */
+static bool parse_open(struct rf_slice value, struct rf_host_port *ret)
+{
+    char text[RF_HOST_PORT_TEXT_SIZE];
+    if (value.size == 0 || value.size >= sizeof(text)) {
+        return false;
+    }
+    memcpy(text, value.data, value.size);
+    text[value.size] = '\0';
+    return rf_host_port_parse(text, 0, ret, NULL) == 0 && rf_host_is_any(ret->host);
+}
+
+static struct rf_place_host clients_of(const struct rf_place *place, struct rf_slice meta)
+{
+    struct rf_slice value;
+    struct rf_host_port host_port;
+    struct rf_place_host clients = {0};
+    if (!rf_tags_find(meta, rf_slice_text("addr"), &value) || !parse_open(value, &host_port)) {
+        return clients;
+    }
+    /* Who listens at ":80" may do so at IPv4 addresses only. */
+    clients = (struct rf_place_host){.is_open = true,
+                                     .ipv4_only = strchr(host_port.host, ':') == NULL,
+                                     .address = {.port = host_port.port}};
+    choose(&clients, &place->peer);
+    if (clients.source == RF_OWN_LOOPBACK && clients.ipv4_only) {
+        clients.ipv4_only = false;
+        choose(&clients, &place->peer);
+    }
+    return clients;
+}
+
+/* The tags with the machine's address in the tag `addr`. */
+static int complete(struct rf_slice meta, const struct rf_place_host *clients,
+                    uint8_t ret_meta[RF_META_SIZE_MAX], struct rf_error *err)
+{
+    char text[RF_ADDRESS_TEXT_SIZE];
+    rf_address_format(&clients->address, text);
+    struct rf_packer packer = rf_packer(ret_meta, RF_META_SIZE_MAX);
+    int size = rf_tags_replace(meta, "addr", rf_slice_text(text), &packer);
+    return size >= 0 ? size
+                     : rf_error_set(err, RF_ELIMIT,
+                                    "gossip: tags of %zu bytes: with addr=%s they do not fit into "
+                                    "the allowed %d bytes",
+                                    meta.size, text, RF_META_SIZE_MAX);
+}
+
+int rf_place_set_tags(struct rf_place *place, struct rf_slice meta,
+                      uint8_t ret_meta[RF_META_SIZE_MAX], const struct rf_log *log,
+                      struct rf_error *err)
+{
+    const struct rf_place_host clients = clients_of(place, meta);
+    int size = (int)meta.size;
+    if (clients.is_open) {
+        size = complete(meta, &clients, ret_meta, err);
+    } else {
+        memcpy(ret_meta, meta.data, meta.size);
+    }
+    if (size < 0) {
+        return size;
+    }
+    const bool is_news =
+        clients.is_open && !rf_address_equal(&clients.address, &place->clients.address);
+    place->clients = clients;
+    memcpy(place->meta, meta.data, meta.size);
+    place->meta_size = meta.size;
+    if (is_news) {
+        log_clients(place, log);
+    }
+    return size;
+}
+
+/* ---- changes ---- */
+
+/* Whether the machine still has an address that the kernel chose. */
+static bool is_there(const struct rf_place_host *host)
+{
+    struct rf_address found;
+    bool is_found = host->source == RF_OWN_ROUTE &&
+                    rf_own_address(&host->address, host->ipv4_only, &found) == RF_OWN_ROUTE;
+    found.port = host->address.port;
+    return is_found && rf_address_equal(&found, &host->address);
+}
+
+static bool look(struct rf_place_host *host, const struct rf_address *peer, bool is_peer_new)
+{
+    if (!host->is_open) {
+        return false;
+    }
+    struct rf_place_host found = *host;
+    choose(&found, peer);
+    /* A device that is down keeps its addresses: so this comes before is_there. */
+    host->is_lost = found.source == RF_OWN_LOOPBACK && host->source != RF_OWN_LOOPBACK;
+    /* While a network is away others may be left that lead nowhere, a bridge for one. */
+    if (found.source < host->source || rf_address_equal(&found.address, &host->address) ||
+        (!is_peer_new && is_there(host))) {
+        return false;
+    }
+    found.is_lost = false;
+    *host = found;
+    return true;
+}
+
+static void log_lost(const struct rf_place *place, const struct rf_log *log)
+{
+    char text[RF_ADDRESS_TEXT_SIZE];
+    const struct rf_place_host *host = place->gossip.is_lost ? &place->gossip : &place->clients;
+    rf_log(log, RF_LOG_WARN,
+           "address_lost address=%s text=\"no network of this machine is up any more but loopback, "
+           "so others cannot reach it: connect its network\"",
+           rf_address_format(&host->address, text));
+}
+
+bool rf_place_look(struct rf_place *place, const struct rf_address *peer,
+                   uint8_t ret_meta[RF_META_SIZE_MAX], size_t *ret_meta_size,
+                   const struct rf_log *log)
+{
+    const bool was_lost = place->gossip.is_lost || place->clients.is_lost;
+    const bool is_peer_new = peer->ip_size > 0 && !rf_address_equal(peer, &place->peer);
+    if (is_peer_new) {
+        place->peer = *peer;
+    }
+    const struct rf_place before = *place;
+    const bool has_moved = look(&place->gossip, &place->peer, is_peer_new);
+    const bool has_other_tag = look(&place->clients, &place->peer, is_peer_new);
+    if (!was_lost && (place->gossip.is_lost || place->clients.is_lost)) {
+        log_lost(place, log);
+    }
+    if (!has_moved && !has_other_tag) {
+        return false;
+    }
+    const struct rf_slice meta = rf_slice(place->meta, place->meta_size);
+    int size = (int)meta.size;
+    if (place->clients.is_open) {
+        struct rf_error err = {0};
+        size = complete(meta, &place->clients, ret_meta, &err);
+        if (size < 0) { /* a longer address does not fit any more: the old one stays */
+            rf_log(log, RF_LOG_ERROR, "address_refused error=\"%s\"", err.text);
+            *place = before;
+            return false;
+        }
+    } else {
+        memcpy(ret_meta, meta.data, meta.size);
+    }
+    *ret_meta_size = (size_t)size;
+    if (has_moved) {
+        log_gossip(place, log);
+    }
+    if (has_other_tag) {
+        log_clients(place, log);
+    }
+    return true;
+}

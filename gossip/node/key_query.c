@@ -1,0 +1,385 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * key_query.c - what we ask of the cluster about its keys. The gossip thread only notes who was
+ * asked and what came; the thread that asked makes a report of it.
+ */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/base/assert.h"
+#include "core/base/clock.h"
+#include "core/base/text.h"
+#include "gossip/codec/serf_message.h"
+#include "gossip/node/node.h"
+
+enum {
+    MESSAGE_SIZE_MAX = 255,      /* of a node's own words; the rest is cut */
+    LATE_MS = 5000,              /* how late the gossip thread may notice the end */
+    ASK_TIMEOUT_MS = 120 * 1000, /* serf's own for 65536 nodes is 16 s on a LAN, 40 s on a WAN */
+};
+
+static_assert((int)RF_GOSSIP_KEYS_RELAYS_MAX == (int)RF_SERF_RELAY_FACTOR_MAX, "one limit");
+static_assert((int)RF_GOSSIP_KEY_TEXT_SIZE == (RF_KEY_SIZE_MAX + 2) / 3 * 4 + 1, "base64");
+
+/* In this order a later one says more of the same node. */
+enum record_kind { RECORD_ASKED, RECORD_ACK, RECORD_ANSWER };
+
+struct rf_key_record {
+    enum record_kind kind;
+    size_t name_size;
+    size_t payload_size;
+    char *bytes; /* name, NUL, payload; owned */
+};
+
+/* A question and what was heard: the argument of the call that waits for the answers. */
+struct rf_ask {
+    uint64_t id;
+    const char *query_name;
+    uint8_t payload[64]; /* the encoded key request */
+    size_t payload_size;
+    uint64_t timeout_ns;
+    uint8_t relay_factor;
+    struct rf_key_record *records; /* owned */
+    size_t records_count;
+    size_t records_capacity;
+};
+
+static void drop_ask(void *argument)
+{
+    struct rf_ask *ask = argument;
+    for (size_t i = 0; i < ask->records_count; i++) {
+        free(ask->records[i].bytes);
+    }
+    free(ask->records);
+    explicit_bzero(ask->payload, sizeof(ask->payload));
+}
+
+/* ---- the gossip thread's side ---- */
+
+static int note(struct rf_ask *ask, enum record_kind kind, struct rf_slice name,
+                struct rf_slice payload)
+{
+    if (ask->records_count == ask->records_capacity) {
+        size_t capacity = ask->records_capacity == 0 ? 64 : 2 * ask->records_capacity;
+        struct rf_key_record *records = realloc(ask->records, capacity * sizeof(records[0]));
+        if (records == NULL) {
+            return -ENOMEM;
+        }
+        ask->records = records;
+        ask->records_capacity = capacity;
+    }
+    struct rf_key_record record = {.kind = kind,
+                                   .name_size = name.size,
+                                   .payload_size = payload.size,
+                                   .bytes = malloc(name.size + 1 + payload.size)};
+    if (record.bytes == NULL) {
+        return -ENOMEM;
+    }
+    memcpy(record.bytes, name.data, name.size); /* names are never empty */
+    record.bytes[name.size] = '\0';
+    if (payload.size > 0) {
+        memcpy(record.bytes + name.size + 1, payload.data, payload.size);
+    }
+    ask->records[ask->records_count++] = record;
+    return 0;
+}
+
+/* Who is to answer: so that those who do not can be named, also if they are gone by then. */
+static int note_asked(struct rf_gossip *gossip, struct rf_ask *ask)
+{
+    size_t cursor = 0;
+    struct rf_serf_member_view member;
+    int code = 0;
+    while (code == 0 && rf_serf_member_next(gossip->serf, &cursor, &member)) {
+        if (!member.is_guest &&
+            (member.status == RF_SERF_ALIVE || member.status == RF_SERF_LEAVING)) {
+            code =
+                note(ask, RECORD_ASKED, rf_slice(member.name, member.name_size), rf_slice(NULL, 0));
+        }
+    }
+    return code;
+}
+
+static int ask_begin(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
+                     struct rf_error *err)
+{
+    struct rf_ask *ask = argument;
+    if (!gossip->is_open || gossip->is_leaving) {
+        return rf_error_set(err, -ESHUTDOWN, "gossip: the node has left");
+    }
+    if (note_asked(gossip, ask) < 0) {
+        return rf_error_set(err, -ENOMEM, "gossip: memory for the answers");
+    }
+    const struct rf_serf_question question = {
+        .name = ask->query_name,
+        .payload = rf_slice(ask->payload, ask->payload_size),
+        .timeout_ns = ask->timeout_ns,
+        .relay_factor = ask->relay_factor,
+    };
+    int code = rf_serf_ask(gossip->serf, now_ns, &question, &ask->id, err);
+    if (code < 0) {
+        return rf_error_prefix(err, code, "gossip");
+    }
+    size_t place = 0;
+    while (gossip->asks[place] != NULL) {
+        place++;
+        RF_ASSERT(place < RF_SERF_ASKS_MAX); /* the machine has no more of them at a time */
+    }
+    gossip->asks[place] = ask;
+    return RF_DRIVER_LATER;
+}
+
+static struct rf_ask **find(struct rf_gossip *gossip, uint64_t ask_id)
+{
+    for (size_t i = 0; i < RF_SERF_ASKS_MAX; i++) {
+        if (gossip->asks[i] != NULL && gossip->asks[i]->id == ask_id) {
+            return &gossip->asks[i];
+        }
+    }
+    return NULL;
+}
+
+void rf_driver_ask_answer(struct rf_gossip *gossip, const struct rf_output *output)
+{
+    struct rf_ask **place = find(gossip, output->ask_id);
+    RF_ASSERT(place != NULL); /* the machine tells of its end, once */
+    /* Without memory it is as if it had been lost on the way. */
+    (void)note(*place, output->is_ack ? RECORD_ACK : RECORD_ANSWER,
+               rf_slice(output->name, output->name_size),
+               rf_slice(output->bytes, output->is_ack ? 0 : output->bytes_size));
+}
+
+void rf_driver_ask_done(struct rf_gossip *gossip, const struct rf_output *output)
+{
+    struct rf_ask **place = find(gossip, output->ask_id);
+    RF_ASSERT(place != NULL);
+    struct rf_ask *ask = *place;
+    *place = NULL;
+    rf_driver_call_end(ask, 0, NULL); /* who has not answered is in the report, whatever the code */
+}
+
+void rf_driver_asks_close(struct rf_gossip *gossip)
+{
+    for (size_t i = 0; i < RF_SERF_ASKS_MAX; i++) {
+        struct rf_ask *ask = gossip->asks[i];
+        gossip->asks[i] = NULL;
+        if (ask != NULL) {
+            struct rf_error err;
+            int code =
+                rf_error_set(&err, -ESHUTDOWN, "gossip: the node has left before all had answered");
+            rf_driver_call_end(ask, code, &err);
+        }
+    }
+}
+
+/* ---- the caller's side ---- */
+
+/* Checks a request and makes a question of it. */
+static int prepare(const struct rf_gossip_keys_request *request, struct rf_ask *ask,
+                   struct rf_error *err)
+{
+    static const char *const names[] = {
+        [RF_GOSSIP_KEYS_LIST] = "_serf_list-keys",
+        [RF_GOSSIP_KEYS_INSTALL] = "_serf_install-key",
+        [RF_GOSSIP_KEYS_USE] = "_serf_use-key",
+        [RF_GOSSIP_KEYS_REMOVE] = "_serf_remove-key",
+    };
+    if (request->timeout_ms > RF_GOSSIP_KEYS_TIMEOUT_MS_MAX ||
+        request->relay_factor > RF_GOSSIP_KEYS_RELAYS_MAX) {
+        return rf_error_set(err, -EINVAL,
+                            "keys: timeout %u ms, relay factor %u: allowed 0..%d and 0..%d",
+                            request->timeout_ms, request->relay_factor,
+                            RF_GOSSIP_KEYS_TIMEOUT_MS_MAX, RF_GOSSIP_KEYS_RELAYS_MAX);
+    }
+    uint8_t key[RF_KEY_SIZE_MAX];
+    int key_size = 0;
+    if ((request->key == NULL) != (request->op == RF_GOSSIP_KEYS_LIST)) {
+        return rf_error_set(err, -EINVAL,
+                            request->key == NULL ? "keys: no key given, expected one"
+                                                 : "keys: a list takes no key");
+    }
+    if (request->key != NULL) {
+        key_size = rf_key_parse(request->key, strlen(request->key), key, err);
+        if (key_size < 0) {
+            return rf_error_prefix(err, key_size, "keys");
+        }
+    }
+    struct rf_packer packer = rf_packer(ask->payload, sizeof(ask->payload));
+    const struct rf_serf_message message = {.type = RF_SERF_KEY_REQUEST,
+                                            .key_request = {rf_slice(key, (size_t)key_size)}};
+    int size = rf_serf_message_encode(&message, &packer);
+    RF_ASSERT(size > 0);
+    explicit_bzero(key, sizeof(key));
+    ask->query_name = names[request->op];
+    ask->payload_size = (size_t)size;
+    ask->timeout_ns = (uint64_t)request->timeout_ms * RF_MS;
+    ask->relay_factor = request->relay_factor;
+    return 0;
+}
+
+/* By name, and of one name the record that says most last. */
+static int compare_records(const void *a, const void *b)
+{
+    const struct rf_key_record *first = a;
+    const struct rf_key_record *second = b;
+    int order = strcmp(first->bytes, second->bytes);
+    return order != 0 ? order : (int)first->kind - (int)second->kind;
+}
+
+static int compare_keys(const void *a, const void *b)
+{
+    const struct rf_gossip_keys_key *first = a;
+    const struct rf_gossip_keys_key *second = b;
+    if (first->nodes_count != second->nodes_count) {
+        return first->nodes_count > second->nodes_count ? -1 : 1;
+    }
+    return strcmp(first->text, second->text);
+}
+
+/* What a report is made in: one piece of memory, to be freed as one. */
+struct report {
+    struct rf_gossip_keys_report head;
+    struct rf_gossip_keys_key keys[RF_GOSSIP_KEYS_TOLD_MAX];
+    struct rf_gossip_keys_node nodes[];
+};
+
+static struct rf_gossip_keys_key *key_find(struct report *report, struct rf_slice text)
+{
+    char kept[RF_GOSSIP_KEY_TEXT_SIZE];
+    if (text.size == 0 || text.size >= sizeof(kept) || memchr(text.data, 0, text.size) != NULL) {
+        return NULL; /* no key */
+    }
+    memcpy(kept, text.data, text.size);
+    kept[text.size] = '\0';
+    rf_text_clean(kept);
+    for (size_t i = 0; i < report->head.keys_count; i++) {
+        if (strcmp(report->keys[i].text, kept) == 0) {
+            return &report->keys[i];
+        }
+    }
+    if (report->head.keys_count == RF_GOSSIP_KEYS_TOLD_MAX) {
+        return NULL;
+    }
+    struct rf_gossip_keys_key *key = &report->keys[report->head.keys_count++];
+    *key = (struct rf_gossip_keys_key){0};
+    memcpy(key->text, kept, sizeof(kept));
+    return key;
+}
+
+/* Serf before 0.9.4 does not say which key is the primary one; then nobody is counted for it. */
+static void count_keys(struct report *report, const struct rf_serf_key_response *response)
+{
+    struct rf_cursor cursor = rf_cursor_array(response->keys);
+    struct rf_slice text;
+    while (rf_cursor_next_raw(&cursor, &text)) {
+        struct rf_gossip_keys_key *key = key_find(report, text);
+        if (key != NULL) {
+            key->nodes_count++;
+            key->primary_count += rf_slice_equal(text, response->primary_key);
+        }
+    }
+}
+
+/* Reads the answer of a record into `node`; `text` has room for its message. */
+static void read_answer(struct report *report, const struct rf_key_record *record, bool is_list,
+                        char *text, struct rf_gossip_keys_node *node)
+{
+    struct rf_serf_message message;
+    struct rf_slice payload = rf_slice(record->bytes + record->name_size + 1, record->payload_size);
+    struct rf_slice words = rf_slice_text("its answer is not one about keys");
+    node->state = RF_GOSSIP_KEYS_FAILED;
+    if (rf_serf_message_decode(payload, &message) == 0 && message.type == RF_SERF_KEY_RESPONSE) {
+        words = message.key_response.message;
+        node->state = message.key_response.result ? RF_GOSSIP_KEYS_DONE : RF_GOSSIP_KEYS_FAILED;
+        if (is_list && message.key_response.result) {
+            count_keys(report, &message.key_response);
+        }
+    }
+    size_t size = words.size < MESSAGE_SIZE_MAX ? words.size : MESSAGE_SIZE_MAX;
+    if (size > 0) {
+        memcpy(text, words.data, size);
+    }
+    text[size] = '\0';
+    rf_text_clean(text);
+    node->message = text;
+    report->head.answers_count++;
+    report->head.errors_count += node->state == RF_GOSSIP_KEYS_FAILED;
+}
+
+/* Adds the node that `record` says most of. Returns how much of `texts` it took. */
+static size_t add_node(struct report *report, const struct rf_key_record *record, bool is_list,
+                       char *texts)
+{
+    struct rf_gossip_keys_node *node = &report->nodes[report->head.nodes_count++];
+    *node = (struct rf_gossip_keys_node){.name = texts, .message = ""};
+    memcpy(texts, record->bytes, record->name_size + 1);
+    rf_text_clean(texts);
+    size_t used = record->name_size + 1;
+    switch (record->kind) {
+    case RECORD_ASKED:
+        node->state = RF_GOSSIP_KEYS_NO_ANSWER;
+        break;
+    case RECORD_ACK:
+        node->state = RF_GOSSIP_KEYS_NO_RESULT;
+        break;
+    case RECORD_ANSWER:
+        read_answer(report, record, is_list, texts + used, node);
+        used += strlen(texts + used) + 1;
+        break;
+    }
+    return used;
+}
+
+/* Makes a report of what was heard. */
+static int make_report(const struct rf_ask *ask, bool is_list,
+                       struct rf_gossip_keys_report **ret_report)
+{
+    size_t count = ask->records_count;
+    size_t texts_size = 0;
+    for (size_t i = 0; i < count; i++) {
+        texts_size += ask->records[i].name_size + 1 + MESSAGE_SIZE_MAX + 1;
+    }
+    size_t nodes_size = count * sizeof(struct rf_gossip_keys_node);
+    struct report *report = malloc(sizeof(*report) + nodes_size + texts_size);
+    if (report == NULL) {
+        return -ENOMEM;
+    }
+    report->head = (struct rf_gossip_keys_report){.nodes = report->nodes, .keys = report->keys};
+    char *texts = (char *)&report->nodes[count];
+    qsort(ask->records, count, sizeof(ask->records[0]), compare_records);
+    for (size_t i = 0; i < count; i++) {
+        if (i + 1 == count || strcmp(ask->records[i].bytes, ask->records[i + 1].bytes) != 0) {
+            texts += add_node(report, &ask->records[i], is_list, texts);
+        }
+    }
+    qsort(report->keys, report->head.keys_count, sizeof(report->keys[0]), compare_keys);
+    *ret_report = &report->head;
+    return 0;
+}
+
+int rf_gossip_keys_ask(struct rf_gossip *gossip, const struct rf_gossip_keys_request *request,
+                       struct rf_gossip_keys_report **ret_report, struct rf_error *err)
+{
+    struct rf_ask ask = {0};
+    const uint32_t timeout_ms = request->timeout_ms == 0 ? ASK_TIMEOUT_MS : request->timeout_ms;
+    int code = prepare(request, &ask, err);
+    if (code == 0) {
+        code = rf_driver_call_long(gossip, ask_begin, drop_ask, &ask, sizeof(ask),
+                                   timeout_ms + LATE_MS, err);
+    }
+    if (code == 0 && make_report(&ask, request->op == RF_GOSSIP_KEYS_LIST, ret_report) < 0) {
+        code = rf_error_set(err, -ENOMEM, "gossip: memory for the report");
+    }
+    drop_ask(&ask);
+    return code;
+}
+
+void rf_gossip_keys_report_free(struct rf_gossip_keys_report *report)
+{
+    if (report != NULL) {
+        struct report *all = (struct report *)report; /* its head is first */
+        explicit_bzero(all->keys, sizeof(all->keys));
+        free(all);
+    }
+}

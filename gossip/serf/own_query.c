@@ -1,0 +1,78 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * own_query.c - asks all members a query of our own.
+ */
+#include <errno.h>
+
+#include "gossip/serf/private.h"
+
+/* Makes the query's message; returns its size. */
+static int encode(const struct rf_serf *serf, const struct rf_serf_question *question,
+                  const struct rf_ask *ask, struct rf_serf_message *ret_message,
+                  struct rf_packer *packer)
+{
+    *ret_message =
+        (struct rf_serf_message){.type = RF_SERF_QUERY,
+                                 .query = {.ltime = ask->ltime,
+                                           .id = ask->query_id,
+                                           .address = rf_swim_self(serf->swim)->address,
+                                           .source_node = rf_swim_self(serf->swim)->link.name,
+                                           .flags = RF_SERF_QUERY_ACK,
+                                           .relay_factor = question->relay_factor,
+                                           .timeout_ns = ask->deadline_ns - serf->now_ns,
+                                           .name = rf_slice_text(question->name),
+                                           .payload = question->payload}};
+    return rf_serf_message_encode(ret_message, packer);
+}
+
+static int check(struct rf_serf *serf, const struct rf_serf_question *question,
+                 struct rf_error *err)
+{
+    if (serf->leave_step != RF_LEAVE_NOT) {
+        return rf_error_set(err, -ESHUTDOWN, "query: this node is leaving");
+    }
+    if (question->relay_factor > RF_SERF_RELAY_FACTOR_MAX) {
+        return rf_error_set(err, -EINVAL, "query: relay factor %u, allowed 0..%d",
+                            question->relay_factor, RF_SERF_RELAY_FACTOR_MAX);
+    }
+    if (!rf_serf_can_ask(serf)) {
+        return rf_error_set(err, RF_ELIMIT, "query: %d are in flight already, try again later",
+                            RF_SERF_ASKS_MAX);
+    }
+    return 0;
+}
+
+int rf_serf_ask(struct rf_serf *serf, uint64_t now_ns, const struct rf_serf_question *question,
+                uint64_t *ret_ask_id, struct rf_error *err)
+{
+    int code = check(serf, question, err);
+    if (code < 0) {
+        return code;
+    }
+    rf_serf_begin(serf, now_ns);
+    uint64_t timeout_ns =
+        question->timeout_ns != 0 ? question->timeout_ns : rf_serf_query_timeout_ns(serf);
+    struct rf_ask ask = {.id = serf->ask_id + 1,
+                         .ltime = serf->query_time,
+                         .query_id =
+                             (uint32_t)rf_random_below(rf_swim_random(serf->swim), 1u << 31),
+                         .deadline_ns = now_ns + timeout_ns,
+                         .expected_count = rf_serf_askable_count(serf)};
+    uint8_t bytes[RF_QUERY_SIZE_MAX];
+    struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
+    struct rf_serf_message message;
+    if (encode(serf, question, &ask, &message, &packer) < 0) {
+        rf_serf_end(serf);
+        return rf_error_set(err, RF_ELIMIT, "query '%s': more than the allowed %d bytes",
+                            question->name, RF_QUERY_SIZE_MAX);
+    }
+    if (!rf_serf_expect_answers(serf, &ask)) { /* before our own answer comes */
+        rf_serf_end(serf);
+        return rf_error_set(err, -ENOMEM, "query '%s': out of memory", question->name);
+    }
+    (void)rf_serf_on_query(serf, &message.query, rf_packer_slice(&packer));
+    /* not passed on for want of memory: nobody answers, which is told */
+    rf_serf_end(serf);
+    *ret_ask_id = ask.id;
+    return 0;
+}

@@ -1,0 +1,342 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * conflict.c - whose our name is, when another node has it too.
+ *
+ * First the others vote, as with serf. A majority of the members that are alive here decides. Where
+ * there is none, the older node keeps the name: with two nodes alone, or for a newcomer,
+ * whom our nodes do not answer because its address is no member's. One node asks, in a TCP ping
+ * that has its age, and the other one answers with its own: so both judge by the same two numbers.
+ * The node with the greater address asks at once, the other one only if it is not asked in time:
+ * an answer is a moment older than its question, and of equal ages the smaller address stays.
+ * The younger node ends, but only once it has heard the other one answer. A node that has a
+ * majority gives the greatest age there is.
+ *
+ * A Serf agent passes over the age and answers without one. It ends by itself when it has no votes,
+ * so it counts as the younger, unless this node is a newcomer whom no member knows by this name.
+ */
+#include <stdlib.h>
+
+#include "core/base/assert.h"
+#include "core/base/clock.h"
+#include "gossip/serf/private.h"
+
+enum {
+    CONFLICT_NOTICE_S = 10, /* between notices: conflicts come with every gossip */
+    PATIENCE = 3,           /* probe timeouts that the other node has to answer */
+    ASKS_LATER = 2,         /* probe intervals after its vote, if its address is the smaller */
+};
+
+/* An IPv4 address and its mapped form count as equal here, and only here. */
+static bool is_same_place(const struct rf_address *a, const struct rf_address *b)
+{
+    static const uint8_t mapped[12] = {[10] = 0xff, [11] = 0xff};
+    const struct rf_address *both[2] = {a, b};
+    const uint8_t *ips[2];
+    size_t sizes[2];
+    for (int i = 0; i < 2; i++) {
+        bool is_mapped = both[i]->ip_size == 16 && memcmp(both[i]->ip, mapped, sizeof(mapped)) == 0;
+        ips[i] = both[i]->ip + (is_mapped ? sizeof(mapped) : 0);
+        sizes[i] = is_mapped ? 4 : both[i]->ip_size;
+    }
+    return a->port == b->port && sizes[0] == sizes[1] && memcmp(ips[0], ips[1], sizes[0]) == 0;
+}
+
+/* ---- who is younger ---- */
+
+static uint64_t age_ms(const struct rf_serf *serf)
+{
+    return (serf->now_ns - serf->start_ns) / RF_MS + 1; /* 0 stands for none */
+}
+
+/* The order of addresses: shorter ones first, then by their bytes, then by port. */
+static bool is_address_smaller(const struct rf_address *a, const struct rf_address *b)
+{
+    struct rf_address x = rf_address_unmapped(a);
+    struct rf_address y = rf_address_unmapped(b);
+    int order = x.ip_size != y.ip_size ? x.ip_size - y.ip_size : memcmp(x.ip, y.ip, x.ip_size);
+    return order != 0 ? order < 0 : x.port < y.port;
+}
+
+static bool is_younger(const struct rf_serf *serf, uint64_t own_ms, uint64_t other_ms)
+{
+    return own_ms != other_ms
+               ? own_ms < other_ms
+               : is_address_smaller(&serf->contest.rival, &rf_swim_self(serf->swim)->address);
+}
+
+static void name_lost(struct rf_serf *serf, const char *why)
+{
+    if (serf->config.waits_for_name) {
+        rf_serf_wait_for_name(serf);
+        return;
+    }
+    struct rf_output output = {.type = RF_OUTPUT_NAME_LOST,
+                               .name = rf_swim_self(serf->swim)->name,
+                               .name_size = rf_swim_self(serf->swim)->link.name.size,
+                               .address = serf->contest.rival,
+                               .text = why};
+    (void)rf_output_put(&serf->out, &output); /* the conflict will show again */
+}
+
+/* Calls the other node: to ask for its age, or to hear that it is there before this one ends. */
+static void call_rival(struct rf_serf *serf, uint64_t own_ms)
+{
+    struct rf_contest *contest = &serf->contest;
+    RF_ASSERT(!contest->is_running); /* the vote comes first */
+    uint64_t timeout_ns = PATIENCE * serf->config.swim.probe_timeout_ns;
+    contest->asked_ms = own_ms;
+    contest->call_until_ns = serf->now_ns + timeout_ns;
+    contest->call_id = rf_swim_ping_with_age(serf->swim, &contest->rival, own_ms,
+                                             contest->call_until_ns); /* 0: too many streams */
+}
+
+static bool is_calling(const struct rf_serf *serf)
+{
+    return serf->contest.call_id != 0 && serf->now_ns < serf->contest.call_until_ns;
+}
+
+/* Nobody has a majority. */
+static void compare_ages(struct rf_serf *serf)
+{
+    struct rf_contest *contest = &serf->contest;
+    RF_ASSERT(!contest->is_running && contest->deadline_ns == UINT64_MAX);
+    contest->is_undecided = true;
+    if (contest->is_younger) {
+        call_rival(serf, 0);
+    } else if (!contest->is_asked) {
+        bool is_first = is_address_smaller(&contest->rival, &rf_swim_self(serf->swim)->address);
+        contest->deadline_ns =
+            serf->now_ns + (is_first ? 0 : ASKS_LATER * serf->config.swim.probe_interval_ns);
+    }
+}
+
+void rf_serf_age_heard(struct rf_serf *serf, uint64_t exchange_id, const struct rf_ack *ack)
+{
+    struct rf_contest *contest = &serf->contest;
+    if (contest->call_id == 0 || contest->call_id != exchange_id) {
+        return;
+    }
+    contest->call_id = 0;
+    if (ack == NULL || serf->leave_step != RF_LEAVE_NOT || !contest->is_undecided) {
+        return; /* it does not answer: this node stays */
+    }
+    uint64_t other_ms = 0;
+    struct rf_unpacker unpacker = rf_unpacker(ack->payload);
+    bool has_age = ack->payload.size > 0 && rf_unpack_uint(&unpacker, UINT64_MAX, &other_ms) == 0;
+    bool is_newcomer = contest->votes_all > 0 && rf_swim_named_ns(serf->swim) == 0;
+    bool ends = has_age ? is_younger(serf, contest->asked_ms, other_ms) : is_newcomer;
+    if (contest->asked_ms == 0 || ends) {
+        contest->is_undecided = false;
+        name_lost(serf, "another node had this name first");
+    }
+}
+
+/* ---- the vote ---- */
+
+static bool is_majority(const struct rf_contest *contest, uint32_t votes)
+{
+    return 2 * votes > contest->votes_all;
+}
+
+/* Members at one address have one vote together: the first of them that is there has it. */
+static bool has_vote(const struct rf_serf *serf, const struct rf_node *node)
+{
+    if (node == rf_swim_self(serf->swim) || !rf_node_is_there(node)) {
+        return false;
+    }
+    const struct rf_node *other = NULL;
+    for (int i = 0; i < RF_NODES_AT_MAX; i++) {
+        other = rf_node_table_at(rf_swim_nodes(serf->swim), &node->address, other);
+        if (rf_node_is_there(other)) { /* `node` itself at the latest */
+            return other == node;
+        }
+    }
+    return false;
+}
+
+static uint32_t votes_count(const struct rf_serf *serf)
+{
+    const struct rf_node_table *table = rf_swim_nodes(serf->swim);
+    uint32_t count = 0;
+    for (size_t i = 0; i < table->count && count < RF_SERF_VOTERS_MAX; i++) {
+        count += has_vote(serf, table->list[i]);
+    }
+    return count;
+}
+
+static void vote_end(struct rf_contest *contest)
+{
+    RF_ASSERT(contest->is_running);
+    contest->is_running = false;
+    free(contest->voters);
+    contest->voters = NULL;
+}
+
+static void vote_start(struct rf_serf *serf, const struct rf_address *other)
+{
+    struct rf_contest *contest = &serf->contest;
+    RF_ASSERT(!contest->is_running && contest->voters == NULL);
+    RF_ASSERT(serf->leave_step == RF_LEAVE_NOT && !serf->is_waiting);
+    uint64_t *voters = calloc(RF_SERF_VOTERS_MAX, sizeof(voters[0]));
+    if (voters == NULL) {
+        serf->stats.serf_dropped_memory++;
+        return; /* the conflict will show again */
+    }
+    uint64_t timeout_ns = rf_serf_query_timeout_ns(serf);
+    *contest =
+        (struct rf_contest){.is_running = true,
+                            .rival = *other,
+                            .votes_all = votes_count(serf),
+                            .ltime = serf->query_time,
+                            .id = (uint32_t)rf_random_below(rf_swim_random(serf->swim), 1u << 31),
+                            .start_ns = serf->now_ns,
+                            .deadline_ns = serf->now_ns + timeout_ns,
+                            .voters = voters};
+    struct rf_serf_message message = {.type = RF_SERF_QUERY,
+                                      .query = {.ltime = contest->ltime,
+                                                .id = contest->id,
+                                                .address = rf_swim_self(serf->swim)->address,
+                                                .source_node = rf_swim_self(serf->swim)->link.name,
+                                                .timeout_ns = timeout_ns,
+                                                .name = rf_slice_text("_serf_conflict"),
+                                                .payload = rf_swim_self(serf->swim)->link.name}};
+    uint8_t bytes[RF_QUERY_SIZE_MAX];
+    struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
+    int size = rf_serf_message_encode(&message, &packer);
+    RF_ASSERT(size > 0); /* our name is at most 128 bytes */
+    if (!rf_serf_query_new(serf, contest->ltime, contest->id) ||
+        !rf_swim_queue_user(serf->swim, RF_QUEUE_QUERIES, rf_packer_slice(&packer),
+                            RF_BROADCAST_QUIET)) {
+        vote_end(contest); /* no memory: the conflict will show again */
+        contest->deadline_ns = UINT64_MAX;
+    }
+}
+
+/* A conflict shows again and again: one is decided before the next is looked at. */
+static bool is_deciding(const struct rf_serf *serf)
+{
+    return serf->contest.deadline_ns != UINT64_MAX || is_calling(serf);
+}
+
+void rf_serf_on_conflict(struct rf_serf *serf, struct rf_slice name, const struct rf_address *other)
+{
+    bool is_ours = rf_swim_is_self(serf->swim, name);
+    if (serf->now_ns >= serf->conflict_notice_ns) {
+        serf->conflict_notice_ns = serf->now_ns + CONFLICT_NOTICE_S * RF_S;
+        rf_output_notice(&serf->out, is_ours ? RF_NOTICE_NAME_CONTEST : RF_NOTICE_CONFLICT, name,
+                         other, NULL);
+    }
+    if (!is_ours || serf->leave_step != RF_LEAVE_NOT) {
+        return;
+    }
+    if (serf->config.waits_for_name && rf_swim_named_ns(serf->swim) == 0) {
+        rf_serf_wait_for_name(serf); /* no member knows us yet, so there is nothing to vote about */
+    } else if (!is_deciding(serf) && !serf->is_waiting) {
+        vote_start(serf, other);
+    }
+}
+
+static bool is_new_voter(struct rf_serf *serf, struct rf_slice from)
+{
+    struct rf_contest *contest = &serf->contest;
+    RF_ASSERT(contest->is_running);
+    const struct rf_node *node = rf_node_table_find(rf_swim_nodes(serf->swim), from);
+    if (node == NULL || !has_vote(serf, node)) {
+        return false;
+    }
+    uint64_t hash = rf_name_hash(serf->members.seed, from);
+    for (uint32_t i = 0; i < contest->voters_count; i++) {
+        if (contest->voters[i] == hash) {
+            return false;
+        }
+    }
+    if (contest->voters_count == RF_SERF_VOTERS_MAX) {
+        serf->stats.serf_dropped_limit++;
+        return false;
+    }
+    contest->voters[contest->voters_count++] = hash;
+    return true;
+}
+
+void rf_serf_on_vote(struct rf_serf *serf, const struct rf_serf_query_response *response)
+{
+    struct rf_contest *contest = &serf->contest;
+    if (!contest->is_running || response->ltime != contest->ltime || response->id != contest->id ||
+        (response->flags & RF_SERF_RESPONSE_ACK) != 0 || !is_new_voter(serf, response->from)) {
+        return;
+    }
+    struct rf_serf_message message;
+    if (rf_serf_message_decode(response->payload, &message) < 0 ||
+        message.type != RF_SERF_CONFLICT_RESPONSE) {
+        serf->stats.serf_dropped_malformed++;
+        return;
+    }
+    if (!message.member.is_nil) { /* otherwise it knows neither */
+        bool is_for_us = is_same_place(&message.member.address, &rf_swim_self(serf->swim)->address);
+        contest->votes_for_us += is_for_us;
+        contest->votes_for_others += !is_for_us;
+    }
+    RF_ASSERT(contest->votes_for_us + contest->votes_for_others <= contest->voters_count);
+}
+
+void rf_serf_contest_tick(struct rf_serf *serf)
+{
+    struct rf_contest *contest = &serf->contest;
+    RF_ASSERT((contest->voters != NULL) == contest->is_running);
+    if (serf->now_ns < contest->deadline_ns) {
+        return;
+    }
+    contest->deadline_ns = UINT64_MAX;
+    if (!contest->is_running) {
+        call_rival(serf, age_ms(serf));
+        return;
+    }
+    vote_end(contest);
+    contest->votes_all = votes_count(serf); /* a newcomer may have met the others since */
+    uint64_t seen_ns =
+        rf_swim_rival_gone_ns(serf->swim); /* ours: gossip/swim/claim.c looks once a second */
+    if (is_majority(contest, contest->votes_for_us)) {
+        if (contest->is_younger) { /* it was told so before the votes were there */
+            call_rival(serf, UINT64_MAX);
+        }
+        return;
+    }
+    if (seen_ns != 0 && seen_ns + serf->config.swim.probe_interval_ns >= contest->start_ns) {
+        rf_output_notice(&serf->out, RF_NOTICE_NAME_KEPT, rf_swim_self(serf->swim)->link.name, NULL,
+                         NULL);
+    } else if (is_majority(contest, contest->votes_for_others)) {
+        name_lost(serf, "most members know another node by this name");
+    } else {
+        compare_ages(serf);
+    }
+}
+
+/* ---- the other node asks ---- */
+
+uint64_t rf_serf_answer_age(struct rf_serf *serf, const struct rf_ping *ping)
+{
+    struct rf_contest *contest = &serf->contest;
+    if (ping->age_ms == 0) {
+        return 0;
+    }
+    if (!is_same_place(&ping->source, &contest->rival)) {
+        rf_serf_on_conflict(serf, rf_swim_self(serf->swim)->link.name,
+                            &ping->source); /* news to us */
+    }
+    if (serf->is_waiting) {
+        return 0; /* a node that waits for its name has no claim to it */
+    }
+    uint64_t own_ms = is_majority(contest, contest->votes_for_us) ? UINT64_MAX : age_ms(serf);
+    if (!is_same_place(&ping->source, &contest->rival)) {
+        return own_ms; /* another contest is running */
+    }
+    contest->is_asked = true;
+    contest->is_younger = is_younger(serf, own_ms, ping->age_ms);
+    if (!contest->is_running) {
+        contest->deadline_ns = UINT64_MAX; /* no need to ask */
+    }
+    if (contest->is_undecided && contest->is_younger && !is_calling(serf)) {
+        call_rival(serf, 0);
+    }
+    return own_ms;
+}

@@ -1,0 +1,91 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * name_wait.c - a node that waits for its name. Ours, not serf's, whose newcomer ends.
+ *
+ * A service that crashed may come back at another address while its old place still counts as
+ * alive, as a container that is replaced does. So a registration does not end when another node has
+ * its name. It tells the registries once in a probe interval where it is. They look, and as soon as
+ * the other node is gone they give it the name (gossip/swim/claim.c). It knows that they have when
+ * a node pings it by its name: before, all pings for that name went to the other node.
+ *
+ * That ping speaks for one member only, which may never have heard of the other node. A registry
+ * that still has the name elsewhere looks again when it is told, by a ping on a stream. So this
+ * node goes on telling until no such ping comes any more.
+ */
+#include "core/base/assert.h"
+#include "core/value/member.h"
+#include "gossip/serf/private.h"
+
+enum {
+    TOLD_MAX = 8,   /* registries that are told in a probe interval */
+    AFTERWARDS = 5, /* probe intervals without a look, after which all registries agree */
+};
+
+static bool is_registry(const struct rf_node *node)
+{
+    struct rf_slice group;
+    return node->state == RF_NODE_ALIVE &&
+           rf_tags_find(rf_slice(node->meta, node->meta_size), rf_slice_text("group"), &group) &&
+           rf_slice_equal_text(group, RF_REGISTRY_GROUP);
+}
+
+/* Without a registry any member is told: Serf's agents take a name over when they have forgotten
+ * the node that had it. */
+static void tell(struct rf_serf *serf)
+{
+    const struct rf_node_table *table = rf_swim_nodes(serf->swim);
+    const struct rf_node *self = rf_swim_self(serf->swim);
+    struct rf_random *random = rf_swim_random(serf->swim);
+    size_t start = rf_random_below(random, table->count);
+    size_t told_count = 0;
+    for (size_t i = 0; i < table->count && told_count < TOLD_MAX; i++) {
+        const struct rf_node *node = table->list[(start + i) % table->count];
+        if (node != self && is_registry(node)) {
+            rf_swim_tell_place(serf->swim, rf_node_place(node));
+            told_count++;
+        }
+    }
+    struct rf_node *other;
+    if (told_count == 0 &&
+        rf_node_table_pick(table, random, rf_node_is_alive_other, self, &other, 1) == 1) {
+        rf_swim_tell_place(serf->swim, rf_node_place(other));
+    }
+}
+
+void rf_serf_wait_for_name(struct rf_serf *serf)
+{
+    RF_ASSERT(serf->config.waits_for_name);
+    if (!serf->is_waiting) {
+        serf->is_waiting = true;
+        serf->waiting_since_ns = serf->now_ns;
+        serf->tell_at_ns = serf->now_ns;
+    }
+}
+
+void rf_serf_keep_telling(struct rf_serf *serf)
+{
+    serf->tell_until_ns = serf->now_ns + AFTERWARDS * serf->config.swim.probe_interval_ns;
+}
+
+void rf_serf_waiting_tick(struct rf_serf *serf)
+{
+    if (serf->now_ns < serf->tell_at_ns) {
+        return;
+    }
+    if (serf->is_waiting && rf_swim_named_ns(serf->swim) > serf->waiting_since_ns) {
+        serf->is_waiting = false;
+        rf_serf_keep_telling(serf);
+    }
+    if (serf->leave_step != RF_LEAVE_NOT ||
+        (!serf->is_waiting && serf->now_ns >= serf->tell_until_ns)) {
+        serf->tell_at_ns = UINT64_MAX;
+        return;
+    }
+    tell(serf);
+    serf->tell_at_ns = serf->now_ns + serf->config.swim.probe_interval_ns;
+}
+
+bool rf_serf_is_waiting(const struct rf_serf *serf)
+{
+    return serf->is_waiting;
+}

@@ -1,0 +1,90 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * broadcasts.c - messages about nodes that wait until gossip takes them along.
+ */
+#include "core/base/assert.h"
+#include "gossip/swim/private.h"
+
+static bool queue(struct rf_broadcast_queue *into, struct rf_slice name,
+                  const struct rf_message *message, enum rf_broadcast_notice notice)
+{
+    uint8_t bytes[RF_SWIM_MESSAGE_SIZE_MAX];
+    struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
+    int size = rf_message_encode(message, &packer);
+    RF_ASSERT(size > 0); /* two names of 255, Meta of 512 and field names are below the buffer */
+    return rf_broadcast_queue(into, name, rf_packer_slice(&packer), notice);
+}
+
+void rf_swim_queue_about(struct rf_swim *swim, struct rf_slice name,
+                         const struct rf_message *message)
+{
+    (void)queue(&swim->guest_queue, name, message,
+                RF_BROADCAST_QUIET); /* a push/pull mends a loss */
+}
+
+/* Queues what is new about a node. If memory is short, the queue counts the loss. We try our
+ * own news again later, because no other node can repeat it. */
+void rf_swim_queue_news(struct rf_swim *swim, const struct rf_node *node,
+                        const struct rf_message *message, enum rf_broadcast_notice notice)
+{
+    rf_broadcast_cancel(&swim->guest_queue, node->link.name);
+    bool is_queued = queue(&swim->queue, node->link.name, message, notice);
+    if (node == swim->self) {
+        swim->is_untold = !is_queued;
+    }
+}
+
+struct rf_message rf_swim_alive_message(const struct rf_node *node)
+{
+    struct rf_message message = {.type = RF_MESSAGE_ALIVE,
+                                 .alive = {.incarnation = node->incarnation,
+                                           .node = node->link.name,
+                                           .address = node->address,
+                                           .meta = rf_slice(node->meta, node->meta_size)}};
+    memcpy(message.alive.vsn, node->vsn, RF_VSN_SIZE);
+    return message;
+}
+
+struct rf_message rf_swim_accusation(const struct rf_swim *swim, const struct rf_node *node)
+{
+    return (struct rf_message){.type = RF_MESSAGE_SUSPECT,
+                               .suspect = {.incarnation = node->incarnation,
+                                           .node = node->link.name,
+                                           .from = swim->self->link.name}};
+}
+
+bool rf_swim_is_accuser(const struct rf_swim *swim, const struct rf_node *node)
+{
+    return node->suspicion != NULL &&
+           rf_suspicion_has_accuser(node->suspicion,
+                                    rf_name_hash(swim->nodes.names.seed, swim->self->link.name));
+}
+
+void rf_swim_queue_alive(struct rf_swim *swim, const struct rf_node *node)
+{
+    RF_ASSERT(node->state == RF_NODE_ALIVE);
+    if (node == swim->self && swim->move.rounds_left > 0) {
+        return; /* others are still told that it has left its former address: move.c */
+    }
+    const struct rf_message message = rf_swim_alive_message(node);
+    rf_swim_queue_news(swim, node, &message, RF_BROADCAST_QUIET);
+}
+
+void rf_swim_queue_dead(struct rf_swim *swim, const struct rf_node *node, struct rf_slice from)
+{
+    RF_ASSERT(node != swim->self || swim->is_leaving);
+    struct rf_message message = {
+        .type = RF_MESSAGE_DEAD,
+        .dead = {.incarnation = node->incarnation, .node = node->link.name, .from = from}};
+    rf_swim_queue_news(swim, node, &message,
+                       node == swim->self ? RF_BROADCAST_LEAVE : RF_BROADCAST_QUIET);
+}
+
+void rf_swim_retry_own_news(struct rf_swim *swim)
+{
+    if (swim->is_untold && swim->is_leaving) {
+        rf_swim_queue_dead(swim, swim->self, swim->self->link.name);
+    } else if (swim->is_untold) {
+        rf_swim_queue_alive(swim, swim->self);
+    }
+}

@@ -1,0 +1,180 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * mass_failure.c - many members die at once, with their machines or alone: when do the registries
+ * know of all?
+ */
+#include <math.h>
+
+#include "core/base/assert.h"
+#include "tests/sim/scenario/scenarios.h"
+
+enum {
+    REGISTRIES = 3, /* the first members; they live */
+    LIMIT_S = 400,
+    REFUSED_AIM_S = 15,
+    SILENT_AIM_S = 45,
+    LEAVE_LIMIT_S = 20,
+    LEAVE_AIM_S = 3,
+};
+
+struct massacre {
+    size_t registries_count;
+    size_t alive_count; /* the first members, registries among them; the others die */
+    uint64_t known;     /* deaths that registries have seen */
+    uint64_t false_deaths;
+};
+
+static void on_member(struct rf_sim *sim, size_t observer, const struct rf_output *output,
+                      void *context)
+{
+    struct massacre *massacre = context;
+    if (output->change == RF_MEMBER_CHANGE_FAILED) {
+        bool is_dead = rf_sim_index(sim, output->name, output->name_size) >= massacre->alive_count;
+        massacre->false_deaths += !is_dead;
+        massacre->known += is_dead && observer < massacre->registries_count;
+    }
+}
+
+static void begin(struct rf_run *run, struct rf_sim *sim, size_t seed_index, size_t members,
+                  struct massacre *massacre)
+{
+    rf_run_begin(run, sim, rf_run_seed(run, seed_index));
+    sim->registries_count = massacre->registries_count;
+    rf_run_formed(sim, members);
+    rf_sim_run(sim, rf_random_below(&sim->random, 60 * RF_SIM_S));
+    sim->on_member = on_member;
+    sim->on_member_context = massacre;
+}
+
+static void end_many(struct rf_sim *sim, size_t first, bool is_refused)
+{
+    for (size_t i = first; i < sim->nodes_count; i++) {
+        if (is_refused) {
+            rf_sim_kill(sim, i);
+        } else {
+            rf_sim_crash(sim, i);
+        }
+    }
+}
+
+static double seconds_since(const struct rf_sim *sim, uint64_t start_ns)
+{
+    return (double)(sim->now_ns - start_ns) / (double)RF_SIM_S;
+}
+
+/* Seconds until all registries know of all deaths; INFINITY: they do not. */
+static double kill_many(struct rf_run *run, size_t seed_index, size_t members, bool is_refused,
+                        struct massacre *massacre)
+{
+    struct rf_sim sim;
+    begin(run, &sim, seed_index, members, massacre);
+    const uint64_t start_ns = sim.now_ns;
+    const uint64_t wanted = massacre->registries_count * (members - massacre->alive_count);
+    end_many(&sim, massacre->alive_count, is_refused);
+    massacre->known = 0;
+    while (massacre->known < wanted && sim.now_ns - start_ns < LIMIT_S * RF_SIM_S) {
+        rf_sim_run(&sim, 100 * RF_SIM_MS);
+    }
+    double result = massacre->known >= wanted ? seconds_since(&sim, start_ns) : (double)INFINITY;
+    rf_run_end(run, &sim);
+    return result;
+}
+
+static void report_deaths(struct rf_run *run, size_t members, size_t registries_count,
+                          size_t alive_count, uint64_t *false_deaths)
+{
+    for (int is_refused = 1; is_refused >= 0; is_refused--) {
+        struct rf_samples samples = {0};
+        for (size_t i = 0; i < run->seeds; i++) {
+            struct massacre massacre = {.registries_count = registries_count,
+                                        .alive_count = alive_count};
+            rf_run_progress(run, i, run->seeds, "%zu of %zu", members - alive_count, members);
+            rf_samples_add(&samples, kill_many(run, i, members, is_refused == 1, &massacre));
+            *false_deaths += massacre.false_deaths;
+        }
+        rf_run_at_most(run, rf_samples_percentile(&samples, 100), "s",
+                       is_refused == 1 ? REFUSED_AIM_S : SILENT_AIM_S,
+                       "%zu of %zu %s, %zu registries know all, worst", members - alive_count,
+                       members, is_refused == 1 ? "refuse" : "are silent", registries_count);
+        rf_samples_fini(&samples);
+    }
+}
+
+/* The last of those that live leaves up to 20 s after the others' deaths. */
+struct leave {
+    double known_s;    /* until the others that live know; INFINITY: they do not */
+    double returned_s; /* until it knows how it went */
+    bool is_heard;     /* what it says of that */
+};
+
+static struct leave leave_among_dead(struct rf_run *run, size_t seed_index, size_t members,
+                                     size_t alive_count)
+{
+    struct rf_sim sim;
+    struct massacre massacre = {.registries_count = REGISTRIES, .alive_count = alive_count};
+    begin(run, &sim, seed_index, members, &massacre);
+    end_many(&sim, alive_count, false);
+    rf_sim_run(&sim, rf_random_below(&sim.random, 20 * RF_SIM_S));
+    const size_t leaver = alive_count - 1;
+    const uint64_t start_ns = sim.now_ns;
+    struct leave leave = {.known_s = (double)INFINITY, .returned_s = (double)INFINITY};
+    rf_sim_leave(&sim, leaver);
+    while (sim.now_ns - start_ns < LEAVE_LIMIT_S * RF_SIM_S) {
+        rf_sim_run(&sim, 50 * RF_SIM_MS);
+        size_t known_count = rf_sim_seen_as(&sim, leaver, RF_SERF_LEFT) +
+                             rf_sim_seen_as(&sim, leaver, RF_SERF_FAILED);
+        if (isinf(leave.known_s) && known_count == alive_count - 1) {
+            leave.known_s = seconds_since(&sim, start_ns);
+        }
+        if (sim.nodes[leaver].serf != NULL && sim.nodes[leaver].has_left) {
+            leave.returned_s = seconds_since(&sim, start_ns);
+            leave.is_heard = sim.nodes[leaver].leave_code == 0;
+            rf_sim_kill(&sim, leaver);
+        }
+    }
+    rf_run_end(run, &sim);
+    return leave;
+}
+
+static void report_leaves(struct rf_run *run, size_t members, size_t alive_count)
+{
+    struct rf_samples known = {0};
+    struct rf_samples returned = {0};
+    double unheard = 0;
+    for (size_t i = 0; i < run->seeds; i++) {
+        rf_run_progress(run, i, run->seeds, "a leave among %zu dead", members - alive_count);
+        struct leave leave = leave_among_dead(run, i, members, alive_count);
+        rf_samples_add(&returned, leave.returned_s);
+        unheard += !leave.is_heard;
+        if (leave.is_heard) {
+            rf_samples_add(&known, leave.known_s);
+        }
+    }
+    rf_run_at_most(run, rf_samples_percentile(&known, 100), "s", LEAVE_AIM_S,
+                   "a leave among %zu silent dead of %zu is known to all, worst",
+                   members - alive_count, members);
+    rf_run_figure(run, rf_samples_percentile(&returned, 100), "s", "... and is done, worst");
+    rf_run_figure(run, unheard, "", "... of which the member said that nobody heard it");
+    rf_samples_fini(&known);
+    rf_samples_fini(&returned);
+}
+
+void rf_scenario_massacre(struct rf_run *run)
+{
+    static const size_t sizes[] = {64, 303, 1000};
+    uint64_t false_deaths = 0;
+    RF_ASSERT(run->members > 2 * REGISTRIES);
+    for (size_t i = 0; i < (run->has_members ? 1 : sizeof(sizes) / sizeof(sizes[0])); i++) {
+        const size_t members = run->has_members ? run->members : sizes[i];
+        const size_t twentieth = members / 20 > REGISTRIES ? members / 20 : REGISTRIES;
+        report_deaths(run, members, REGISTRIES, members / 2, &false_deaths);
+        report_deaths(run, members, REGISTRIES, twentieth, &false_deaths);
+        if (twentieth > REGISTRIES) {
+            report_deaths(run, members, REGISTRIES, REGISTRIES, &false_deaths);
+        }
+        report_deaths(run, members, 2, 2, &false_deaths);
+        report_leaves(run, members, members / 3);
+        report_leaves(run, members, REGISTRIES + 1);
+    }
+    rf_run_at_most(run, (double)false_deaths, "", 0, "members that run declared failed");
+}

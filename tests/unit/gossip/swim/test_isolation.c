@@ -1,0 +1,259 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * test_cutoff.c - a registry finds out whether it is cut off before it declares a silent member
+ * dead: gossip/swim/isolation.c.
+ */
+#include "tests/support/swim_trace.h"
+
+#include <errno.h>
+
+enum { SUSPICION_MS = 4000, ROUND_MS = 1500 };
+
+static bool is_registry(struct rf_slice ours, struct rf_slice theirs)
+{
+    (void)ours;
+    return rf_slice_equal(theirs, rf_slice_text("registry"));
+}
+
+static int setup_registry(void **state)
+{
+    int code = setup(state);
+    swim->config.is_registry = is_registry;
+    return code;
+}
+
+static void hear_registry(const char *name)
+{
+    struct rf_message message = alive(name, 1);
+    message.alive.meta = rf_slice_text("registry");
+    receive(&message);
+}
+
+/* What the layer above does. */
+static void tick_all_at(uint64_t at_ns)
+{
+    now_ns = at_ns;
+    rf_swim_tick(swim, now_ns);
+    struct rf_swim_exchange expired;
+    (void)rf_swim_exchange_take(swim, rf_swim_exchange_expired(swim, now_ns), &expired);
+}
+
+/* Time passes until then, in which the machine does nothing but what this is about. */
+static void run_until(uint64_t at_ns)
+{
+    for (;;) {
+        swim->probe_at_ns = swim->gossip_at_ns = swim->push_pull_at_ns = UINT64_MAX;
+        swim->catch_up_at_ns = UINT64_MAX;
+        uint64_t deadline_ns = rf_swim_deadline_ns(swim);
+        if (deadline_ns >= at_ns) {
+            break;
+        }
+        tick_all_at(deadline_ns > now_ns ? deadline_ns : now_ns);
+    }
+    tick_all_at(at_ns);
+}
+
+/* This process does nothing for so long, though something is due. */
+static void be_stopped(uint64_t duration_ns)
+{
+    swim->probe_at_ns = now_ns;
+    now_ns += duration_ns;
+    (void)rf_swim_time(swim, now_ns);
+}
+
+/* `count` members "a", "b" ..., the first of which falls silent. Returns when it is to die. */
+static uint64_t suspect_first(size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        const char name[] = {(char)('a' + i), 0};
+        if (node(name) == NULL) {
+            hear_alive(name, 1);
+        }
+    }
+    drain_queue();
+    hear_suspect("a", 1, "b");
+    hear_suspect("a", 1, "c");
+    hear_suspect("a", 1, "d"); /* as many as count */
+    drain_queue();
+    return node("a")->suspicion->deadline_ns;
+}
+
+/* The node at that address answers the call by UDP. */
+static void answer(const char *name)
+{
+    const struct rf_address address = address_of(name);
+    for (uint32_t i = 0; i < swim->cutoff.calls_count; i++) {
+        if (rf_address_equal(&swim->cutoff.calls[i].address, &address)) {
+            struct rf_message ack = {.type = RF_MESSAGE_ACK,
+                                     .ack = {.seq_no = swim->cutoff.first_seq_no + i}};
+            receive(&ack);
+            run_until(now_ns);
+            return;
+        }
+    }
+    fail_msg("%s was not called", name);
+}
+
+static void a_silent_member_dies_in_time_if_another_answers(void **state)
+{
+    (void)state;
+    uint64_t death_ns = suspect_first(3);
+    run_until(death_ns - ROUND_MS * MS - 1);
+    assert_string_equal(outputs(), "");
+    run_until(death_ns - ROUND_MS * MS);
+    const char *calls = outputs();
+    assert_true(strncmp(calls, "ping>a ", 7) == 0); /* the silent one is among them */
+    assert_non_null(strstr(calls, "ping>b"));
+    assert_non_null(strstr(calls, "ping>c"));
+    answer("b");
+    run_until(death_ns);
+    assert_string_equal(outputs(), "leave:a");
+    assert_int_equal(rf_swim_deadline_ns(swim), UINT64_MAX); /* and nothing else is to be done */
+}
+
+static void who_is_no_registry_calls_nobody(void **state)
+{
+    (void)state;
+    swim->config.is_registry = NULL;
+    run_until(suspect_first(3));
+    assert_string_equal(outputs(), "leave:a");
+}
+
+static void nobody_dies_while_nobody_answers(void **state)
+{
+    (void)state;
+    uint64_t death_ns = suspect_first(3);
+    run_until(death_ns - 1);
+    assert_int_equal(swim->cutoff.since_ns, 0);
+    run_until(death_ns);
+    assert_int_equal(swim->cutoff.since_ns, death_ns);
+    run_until(death_ns + 600000 * MS);
+    assert_int_equal(swim->cutoff.since_ns, death_ns);
+    assert_int_equal(node("a")->state, RF_NODE_SUSPECT);
+    assert_uint_in_range(swim->stats.isolation_checks, 1 + 600000 / ROUND_MS,
+                         2 + 600000 / ROUND_MS);
+    assert_null(strstr(outputs(), "leave"));
+    answer("c");
+    assert_int_equal(swim->cutoff.since_ns, 0);
+    /* The suspect has the time of a new suspicion to answer, and then others are called again. */
+    uint64_t fair_ns = now_ns + SUSPICION_MS * MS;
+    assert_int_equal(node("a")->suspicion->deadline_ns, fair_ns);
+    run_until(fair_ns - 1);
+    assert_int_equal(node("a")->state, RF_NODE_SUSPECT);
+    answer("b");
+    run_until(fair_ns);
+    assert_int_equal(node("a")->state, RF_NODE_DEAD);
+}
+
+static void the_time_after_a_cut_is_fair_also_after_a_pause(void **state)
+{
+    (void)state;
+    uint64_t death_ns = suspect_first(3);
+    run_until(death_ns - 2000 * MS);
+    be_stopped(60000 * MS); /* a machine wakes, and its network does not yet */
+    assert_int_equal(swim->stats.pauses, 1);
+    run_until(now_ns + 20000 * MS);
+    assert_int_not_equal(swim->cutoff.since_ns, 0);
+    answer("b");
+    assert_int_equal(node("a")->suspicion->deadline_ns, now_ns + SUSPICION_MS * MS);
+}
+
+static void a_refused_connection_is_an_answer(void **state)
+{
+    (void)state;
+    uint64_t death_ns = suspect_first(1);
+    run_until(death_ns - ROUND_MS * MS);
+    assert_string_equal(outputs(), "ping>a");
+    run_until(death_ns - ROUND_MS * MS + 500 * MS);
+    assert_string_equal(outputs(), "tcp-ping>a");
+    uint64_t exchange_id = swim->cutoff.calls[0].exchange_id;
+    rf_swim_cutoff_heard(swim, exchange_id, -EHOSTUNREACH); /* our own machine says so */
+    run_until(now_ns);
+    assert_int_equal(swim->cutoff.calls_count, 1);
+    rf_swim_cutoff_heard(swim, exchange_id, -ECONNREFUSED);
+    run_until(now_ns);
+    assert_int_equal(swim->cutoff.calls_count, 0);
+    assert_int_equal(swim->exchanges_count, 0);
+    run_until(death_ns);
+    assert_string_equal(outputs(), "leave:a");
+}
+
+/* The first of those that are no registries answer, as many as `count`. */
+static void answer_some(size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        const char name[] = {(char)swim->cutoff.calls[RF_SWIM_CALLS_MAX - 1 - i].address.ip[3], 0};
+        answer(name);
+    }
+}
+
+static void a_quarter_of_the_nodes_called_is_enough(void **state)
+{
+    (void)state;
+    uint64_t death_ns = suspect_first(25);
+    run_until(death_ns - ROUND_MS * MS);
+    assert_int_equal(swim->cutoff.calls_count, RF_SWIM_CALLS_MAX);
+    answer_some(3);
+    run_until(death_ns);
+    assert_int_equal(swim->cutoff.since_ns, death_ns);
+    answer_some(4);
+    assert_int_equal(swim->cutoff.since_ns, 0);
+}
+
+static void one_registry_is_enough_and_all_are_called(void **state)
+{
+    (void)state;
+    hear_registry("q");
+    hear_registry("r");
+    uint64_t death_ns = suspect_first(25);
+    run_until(death_ns - ROUND_MS * MS);
+    assert_int_equal(swim->cutoff.calls_count, RF_SWIM_CALLS_MAX);
+    answer("r");
+    assert_int_equal(swim->cutoff.calls_count, 0);
+    run_until(death_ns);
+    assert_int_equal(node("a")->state, RF_NODE_DEAD);
+}
+
+static void what_others_say_of_the_dead_is_believed(void **state)
+{
+    (void)state;
+    run_until(suspect_first(2));
+    assert_int_not_equal(swim->cutoff.since_ns, 0);
+    hear_dead("a", 1, "b");
+    assert_int_equal(node("a")->state, RF_NODE_DEAD);
+    hear_dead("b", 1, "b"); /* it leaves, and nobody is left who could be silent */
+    run_until(now_ns + 2 * ROUND_MS * MS);
+    assert_int_equal(swim->cutoff.since_ns, 0);
+    assert_int_equal(rf_swim_deadline_ns(swim), UINT64_MAX);
+}
+
+static void a_pause_in_a_round_cuts_nobody_off(void **state)
+{
+    (void)state;
+    uint64_t death_ns = suspect_first(3);
+    run_until(death_ns - 1000 * MS);
+    be_stopped(10000 * MS);
+    answer("b"); /* the answer has waited in the socket */
+    run_until(now_ns);
+    assert_int_equal(swim->stats.pauses, 1);
+    assert_int_equal(swim->cutoff.since_ns, 0);
+    assert_int_equal(node("a")->state, RF_NODE_SUSPECT);
+}
+
+#define REGISTRY_CASE(name) cmocka_unit_test_setup_teardown(name, setup_registry, teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        REGISTRY_CASE(a_silent_member_dies_in_time_if_another_answers),
+        REGISTRY_CASE(who_is_no_registry_calls_nobody),
+        REGISTRY_CASE(nobody_dies_while_nobody_answers),
+        REGISTRY_CASE(the_time_after_a_cut_is_fair_also_after_a_pause),
+        REGISTRY_CASE(a_refused_connection_is_an_answer),
+        REGISTRY_CASE(a_quarter_of_the_nodes_called_is_enough),
+        REGISTRY_CASE(one_registry_is_enough_and_all_are_called),
+        REGISTRY_CASE(what_others_say_of_the_dead_is_believed),
+        REGISTRY_CASE(a_pause_in_a_round_cuts_nobody_off),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
