@@ -92,12 +92,13 @@ struct rf_gossip_config {
     bool has_consumer; /* events are queued for rf_gossip_event_next; else they are not made */
     /* This node answers clients out of its member list. Before it takes a silent member for failed
      * it finds out whether it is cut off itself. While it is, it declares no member failed:
-     * RF_GOSSIP_EVENT_CUT_OFF. The members whose tag `group` is this node's are registries too. */
+     * RF_GOSSIP_EVENT_ISOLATION. The members whose tag `group` is this node's are registries too.
+     */
     bool is_registry;
     /* `bind` is on loopback. When a member turns out to be elsewhere, this node moves to a free
      * port on all addresses. Do not use rf_gossip_bound then. */
     bool widens_bind;
-    bool takes_guests; /* it carries out the orders that other registries pass on to it */
+    bool hosts_leased; /* it carries out the orders that other registries pass on to it */
     /*
      * If another node has this node's name, it waits until that is free, where it would else close
      * its sockets (RF_GOSSIP_EVENT_NAME_LOST). While it waits it is no member, and the others keep
@@ -223,12 +224,12 @@ void rf_gossip_members_free(struct rf_gossip_members *members);
 
 enum rf_gossip_event_kind {
     RF_GOSSIP_EVENT_MEMBER,    /* items[0] is new, or its state, address or tags changed */
-    RF_GOSSIP_EVENT_FORGOT,    /* items[0] is no longer remembered (reaped or pruned) */
+    RF_GOSSIP_EVENT_REAPED,    /* items[0] is no longer remembered (reaped or pruned) */
     RF_GOSSIP_EVENT_RESYNC,    /* these are all members; whoever is not among them is forgotten */
     RF_GOSSIP_EVENT_NAME_LOST, /* another node owns our name, by the cluster's vote or because it is
                                   older: this node has closed its sockets; the program should end,
                                   saying so */
-    RF_GOSSIP_EVENT_CUT_OFF,   /* `cut_off_ns` has changed */
+    RF_GOSSIP_EVENT_ISOLATION, /* `isolated_ns` has changed */
     /*
      * This node knows the members of its cluster: those that it was told when it joined came before
      * this event. It stays true for the node's life, also when it is cut off later. The event comes
@@ -244,7 +245,7 @@ struct rf_gossip_event {
     struct rf_gossip_members members; /* of MEMBER and FORGOT one, of others none */
     /* Since when this node, a registry, is cut off (rf_clock_boot_ns): no other registry answers,
      * and fewer than a quarter of up to 16 members do. 0: it is not. True of every event. */
-    uint64_t cut_off_ns;
+    uint64_t isolated_ns;
 };
 
 /*
@@ -265,7 +266,7 @@ struct rf_gossip_event *rf_gossip_event_next(struct rf_gossip *gossip);
 void rf_gossip_event_free(struct rf_gossip_event *event);
 
 /* What became of a member that was to be forgotten. */
-struct rf_gossip_forgotten {
+struct rf_gossip_force_leave_result {
     bool is_known;              /* false: it is no longer remembered here */
     enum rf_member_state state; /* if it is: LEFT; LEAVING until it is found dead; ALIVE: it lives
                                  * and has refuted */
@@ -284,8 +285,9 @@ struct rf_gossip_forgotten {
  *         -ENOMEM likewise, if it had begun.
  * Threads: any. Blocks the caller for at most 15 s.
  */
-RF_NODISCARD int rf_gossip_forget(struct rf_gossip *gossip, const char *name, bool prune,
-                                  struct rf_gossip_forgotten *ret_forgotten, struct rf_error *err);
+RF_NODISCARD int rf_gossip_force_leave(struct rf_gossip *gossip, const char *name, bool prune,
+                                       struct rf_gossip_force_leave_result *ret_result,
+                                       struct rf_error *err);
 
 /* ---- guests: serf/guest/README.md. Lists and events have them like other members. ---- */
 
@@ -297,16 +299,16 @@ RF_NODISCARD int rf_gossip_forget(struct rf_gossip *gossip, const char *name, bo
  *          delete; RF_ELIMIT too many guests; -ESHUTDOWN; -ETIMEDOUT; -ENOMEM.
  * Threads: any; waits for the gossip thread like rf_gossip_members.
  */
-RF_NODISCARD int rf_gossip_guest_order(struct rf_gossip *gossip, struct rf_guest_order *order,
-                                       struct rf_error *err);
+RF_NODISCARD int rf_gossip_leased_request(struct rf_gossip *gossip, struct rf_guest_order *order,
+                                          struct rf_error *err);
 
 /* As rf_gossip_members, but only this node's guests that have the tag RF_GUEST_CHECK_TAG. */
-RF_NODISCARD int rf_gossip_guests_to_check(struct rf_gossip *gossip,
+RF_NODISCARD int rf_gossip_leased_to_check(struct rf_gossip *gossip,
                                            struct rf_gossip_members **ret_members);
 
 /* Announces the health of such a guest. Other names are ignored.
  * Errors: -ESHUTDOWN; -ETIMEDOUT; -ENOMEM. Threads: any. */
-int rf_gossip_guest_set_unhealthy(struct rf_gossip *gossip, const char *name, bool is_unhealthy);
+int rf_gossip_leased_set_unhealthy(struct rf_gossip *gossip, const char *name, bool is_unhealthy);
 
 /* ---- keys ---- */
 
@@ -365,10 +367,10 @@ struct rf_gossip_keys_report {
  * answer. That nodes do not answer is no error here. Threads:   any. Blocks for up to the time-out,
  * without keeping others from their calls.
  */
-RF_NODISCARD int rf_gossip_keys_ask(struct rf_gossip *gossip,
-                                    const struct rf_gossip_keys_request *request,
-                                    struct rf_gossip_keys_report **ret_report,
-                                    struct rf_error *err);
+RF_NODISCARD int rf_gossip_keys_query(struct rf_gossip *gossip,
+                                      const struct rf_gossip_keys_request *request,
+                                      struct rf_gossip_keys_report **ret_report,
+                                      struct rf_error *err);
 void rf_gossip_keys_report_free(struct rf_gossip_keys_report *report);
 
 /*

@@ -21,10 +21,10 @@ enum {
     RF_GOSSIP_ADDRESS_STREAMS_MAX = 32, /* accepted: a quarter, and all of 32 nodes behind it */
     RF_GOSSIP_ADDRESS_STREAM_BYTES_MAX = 48 << 20,  /* the largest state there can be, packed and
                                                        unpacked; what is left serves thousands */
-    RF_GOSSIP_KEYS_TIMEOUT_MS_MAX = 10 * 60 * 1000, /* of rf_gossip_keys_ask */
+    RF_GOSSIP_KEYS_TIMEOUT_MS_MAX = 10 * 60 * 1000, /* of rf_gossip_keys_query */
     RF_GOSSIP_KEYS_RELAYS_MAX = 5,
-    RF_GOSSIP_KEYS_TOLD_MAX = 256, /* different keys in a report; further ones are not told */
-    RF_GOSSIP_KEY_TEXT_SIZE = 45,  /* base64 of 32 bytes, and a NUL */
+    RF_GOSSIP_KEYS_REPORTED_MAX = 256, /* different keys in a report; further ones are not told */
+    RF_GOSSIP_KEY_TEXT_SIZE = 45,      /* base64 of 32 bytes, and a NUL */
 };
 
 #endif

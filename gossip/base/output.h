@@ -25,8 +25,8 @@ enum rf_output_type {
     RF_OUTPUT_RESYNC,      /* outputs were lost for want of memory: read the whole member list */
     RF_OUTPUT_KEY_REQUEST, /* change or list our keys: `key_op`, `bytes` the key, `name` who asks;
                               then rf_serf_key_done with `request_id` */
-    RF_OUTPUT_ANSWER,      /* `name` has answered our query `ask_id`: `bytes`, or `is_ack` */
-    RF_OUTPUT_ASK_DONE,    /* our query `ask_id` is over: `code` 0 all have answered, -ETIMEDOUT */
+    RF_OUTPUT_RESPONSE,    /* `name` has answered our query `ask_id`: `bytes`, or `is_ack` */
+    RF_OUTPUT_QUERY_DONE,  /* our query `ask_id` is over: `code` 0 all have answered, -ETIMEDOUT */
 };
 
 /* Which reply ends an exchange. */
@@ -47,7 +47,7 @@ enum rf_member_change {
 
 enum rf_notice {
     RF_NOTICE_CONFLICT,       /* a node claims a known name with another address */
-    RF_NOTICE_NAME_CONTEST,   /* a node claims our name: we ask the others whose it is */
+    RF_NOTICE_OWN_CONFLICT,   /* a node claims our name: we ask the others whose it is */
     RF_NOTICE_NAME_KEPT,      /* they say another's, and nobody is left there */
     RF_NOTICE_MOVED,          /* a name has moved to another address */
     RF_NOTICE_WILDCARD,       /* a node announces a wildcard address; it was found all the same */
@@ -56,7 +56,7 @@ enum rf_notice {
     RF_NOTICE_SUSPECT,        /* a node is suspected, by us or by others */
     RF_NOTICE_DEAD,           /* a node is declared dead: by `text` */
     RF_NOTICE_PUSH_PULL_FAIL, /* a periodic push/pull or a reconnect failed; `text` says why */
-    RF_NOTICE_LATE,           /* this node did nothing for a time: `text` says for how long */
+    RF_NOTICE_PAUSED,         /* this node did nothing for a time: `text` says for how long */
     RF_NOTICE_LIMIT,          /* limits of ours turned something away in the last minute: `text` */
 };
 
@@ -88,7 +88,7 @@ struct rf_output {
             uint64_t status_ltime;
             enum rf_member_change change;
             uint8_t status;              /* enum rf_serf_status */
-            bool is_guest;               /* `address` is that of its host */
+            bool is_leased;              /* `address` is that of its host */
             uint32_t hosted_incarnation; /* of a living guest of this node; otherwise 0 */
         };
         struct { /* RF_OUTPUT_JOIN_RESULT */
@@ -100,8 +100,8 @@ struct rf_output {
             uint64_t request_id;
             enum rf_key_op key_op;
         };
-        struct { /* RF_OUTPUT_ANSWER, RF_OUTPUT_ASK_DONE */
-            uint64_t ask_id;
+        struct { /* RF_OUTPUT_RESPONSE, RF_OUTPUT_QUERY_DONE */
+            uint64_t own_query_id;
             bool is_ack;
         };
     };

@@ -40,7 +40,7 @@ enum rf_serf_type {
 };
 
 /* Not Serf's: the type of a message between our registries (gossip/serf/guest/forward.c). */
-enum { RF_SERF_GUEST_NOTE = 0x67 };
+enum { RF_SERF_LEASED_NOTE = 0x67 };
 
 /* "leave", "join", ...; NULL for a type that is none of the above. */
 const char *rf_serf_type_name(uint8_t type);

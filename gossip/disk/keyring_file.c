@@ -324,17 +324,17 @@ static int write_new(const char *path, const struct rf_keyring *keyring)
 }
 
 /* A rename, or a new file, is on the disk only when its folder is. */
-static int sync_folder(const char *path)
+static int sync_directory(const char *path)
 {
-    char folder[PATH_MAX];
+    char directory[PATH_MAX];
     const char *slash = strrchr(path, '/');
     size_t size = slash == NULL ? 0 : slash == path ? 1 : (size_t)(slash - path);
-    if (size >= sizeof(folder)) {
+    if (size >= sizeof(directory)) {
         return -ENAMETOOLONG;
     }
-    memcpy(folder, path, size);
-    folder[size] = '\0';
-    int fd = open(size == 0 ? "." : folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    memcpy(directory, path, size);
+    directory[size] = '\0';
+    int fd = open(size == 0 ? "." : directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0) {
         return -errno;
     }
@@ -359,7 +359,7 @@ static int save(const char *path, const struct rf_keyring *keyring)
         (void)unlink(temporary); /* likewise */
         return code;
     }
-    return sync_folder(path);
+    return sync_directory(path);
 }
 
 int rf_keyring_file_save(const char *path, const struct rf_keyring *keyring, struct rf_error *err)

@@ -12,25 +12,25 @@ enum {
     MARKER = 0xd7, /* any byte that is rare in names, addresses and small numbers */
     HEAD_SIZE = 4,
     CRC_SIZE = 4,
-    PAYLOAD_SIZE_MAX = RF_SNAPSHOT_GUEST_SIZE_MAX - HEAD_SIZE - CRC_SIZE,
+    PAYLOAD_SIZE_MAX = RF_SNAPSHOT_LEASED_SIZE_MAX - HEAD_SIZE - CRC_SIZE,
     CLOCKS_SIZE = 24,
     MEMBER_HEAD_SIZE = 4, /* state, port, ip size */
-    GUEST_HEAD_SIZE = 5,  /* incarnation, name size */
+    LEASED_HEAD_SIZE = 5, /* incarnation, name size */
 };
 
 enum record_type {
     RECORD_SELF = 1,
     RECORD_CLOCKS = 2,
     RECORD_MEMBER = 3,
-    RECORD_FORGET = 4,
-    RECORD_GUEST = 5,
+    RECORD_REMOVE = 4,
+    RECORD_LEASED = 5,
     RECORD_RUNNING = 6,
 };
 
 static_assert(HEAD_SIZE + MEMBER_HEAD_SIZE + 16 + RF_GOSSIP_NAME_SIZE_MAX + CRC_SIZE ==
                   RF_SNAPSHOT_RECORD_SIZE_MAX,
               "the longest member");
-static_assert(GUEST_HEAD_SIZE + RF_GOSSIP_NAME_SIZE_MAX + RF_META_SIZE_MAX == PAYLOAD_SIZE_MAX,
+static_assert(LEASED_HEAD_SIZE + RF_GOSSIP_NAME_SIZE_MAX + RF_META_SIZE_MAX == PAYLOAD_SIZE_MAX,
               "the longest");
 
 /* ---- writing ---- */
@@ -83,24 +83,24 @@ size_t rf_snapshot_put_member(uint8_t at[RF_SNAPSHOT_RECORD_SIZE_MAX], struct rf
     return record_end(at, RECORD_MEMBER, head_size + name.size);
 }
 
-size_t rf_snapshot_put_forget(uint8_t at[RF_SNAPSHOT_RECORD_SIZE_MAX], struct rf_slice name)
+size_t rf_snapshot_put_remove(uint8_t at[RF_SNAPSHOT_RECORD_SIZE_MAX], struct rf_slice name)
 {
     check_name(name);
     memcpy(at + HEAD_SIZE, name.data, name.size);
-    return record_end(at, RECORD_FORGET, name.size);
+    return record_end(at, RECORD_REMOVE, name.size);
 }
 
-size_t rf_snapshot_put_guest(uint8_t at[RF_SNAPSHOT_GUEST_SIZE_MAX], struct rf_slice name,
-                             struct rf_slice meta, uint32_t incarnation)
+size_t rf_snapshot_put_leased(uint8_t at[RF_SNAPSHOT_LEASED_SIZE_MAX], struct rf_slice name,
+                              struct rf_slice meta, uint32_t incarnation)
 {
     check_name(name);
     RF_ASSERT(meta.size > 0 && meta.size <= RF_META_SIZE_MAX);
     uint8_t *payload = at + HEAD_SIZE;
     rf_store_le32(payload, incarnation);
     payload[4] = (uint8_t)name.size;
-    memcpy(payload + GUEST_HEAD_SIZE, name.data, name.size);
-    memcpy(payload + GUEST_HEAD_SIZE + name.size, meta.data, meta.size);
-    return record_end(at, RECORD_GUEST, GUEST_HEAD_SIZE + name.size + meta.size);
+    memcpy(payload + LEASED_HEAD_SIZE, name.data, name.size);
+    memcpy(payload + LEASED_HEAD_SIZE + name.size, meta.data, meta.size);
+    return record_end(at, RECORD_LEASED, LEASED_HEAD_SIZE + name.size + meta.size);
 }
 
 size_t rf_snapshot_put_running(uint8_t at[RF_SNAPSHOT_RECORD_SIZE_MAX], uint64_t wall_s)
@@ -114,14 +114,14 @@ size_t rf_snapshot_put_running(uint8_t at[RF_SNAPSHOT_RECORD_SIZE_MAX], uint64_t
 void rf_snapshot_init(struct rf_snapshot *snapshot, uint64_t seed)
 {
     memset(snapshot, 0, sizeof(*snapshot));
-    rf_contacts_init(&snapshot->contacts, seed);
-    rf_name_table_init(&snapshot->guests.names, seed);
+    rf_previous_nodes_init(&snapshot->previous, seed);
+    rf_name_table_init(&snapshot->leased_table.names, seed);
 }
 
 void rf_snapshot_fini(struct rf_snapshot *snapshot)
 {
-    rf_contacts_fini(&snapshot->contacts);
-    rf_guests_fini(&snapshot->guests);
+    rf_previous_nodes_fini(&snapshot->previous);
+    rf_leased_table_fini(&snapshot->leased_table);
 }
 
 static bool is_name(struct rf_slice name)
@@ -141,7 +141,7 @@ static void read_self(struct rf_snapshot *snapshot, struct rf_slice payload)
     snapshot->incarnation = rf_load_le32(payload.data);
     memcpy(snapshot->name, name.data, name.size);
     snapshot->name[name.size] = '\0';
-    rf_contacts_remove(&snapshot->contacts, name);
+    rf_previous_nodes_remove(&snapshot->previous, name);
 }
 
 static void read_clocks(struct rf_snapshot *snapshot, struct rf_slice payload)
@@ -154,28 +154,29 @@ static void read_clocks(struct rf_snapshot *snapshot, struct rf_slice payload)
     }
 }
 
-static void forget_guest(struct rf_snapshot *snapshot, struct rf_slice name)
+static void remove_leased(struct rf_snapshot *snapshot, struct rf_slice name)
 {
-    rf_guests_remove(&snapshot->guests, rf_guests_find(&snapshot->guests, name));
+    rf_leased_table_remove(&snapshot->leased_table,
+                           rf_leased_table_find(&snapshot->leased_table, name));
 }
 
-static int read_guest(struct rf_snapshot *snapshot, struct rf_slice payload)
+static int read_leased(struct rf_snapshot *snapshot, struct rf_slice payload)
 {
-    if (payload.size < GUEST_HEAD_SIZE || payload.size - GUEST_HEAD_SIZE < payload.data[4]) {
+    if (payload.size < LEASED_HEAD_SIZE || payload.size - LEASED_HEAD_SIZE < payload.data[4]) {
         return 0;
     }
-    const struct rf_slice name = rf_slice(payload.data + GUEST_HEAD_SIZE, payload.data[4]);
-    const struct rf_slice meta = rf_slice_after(payload, GUEST_HEAD_SIZE + name.size);
-    forget_guest(snapshot, name);
-    if (!is_name(name) || meta.size > RF_META_SIZE_MAX || !rf_guest_is_meta(meta) ||
-        snapshot->guests.count == RF_GUESTS_HOSTED_MAX) {
+    const struct rf_slice name = rf_slice(payload.data + LEASED_HEAD_SIZE, payload.data[4]);
+    const struct rf_slice meta = rf_slice_after(payload, LEASED_HEAD_SIZE + name.size);
+    remove_leased(snapshot, name);
+    if (!is_name(name) || meta.size > RF_META_SIZE_MAX || !rf_leased_is_meta(meta) ||
+        snapshot->leased_table.count == RF_GUESTS_HOSTED_MAX) {
         return 0;
     }
-    struct rf_guest *guest = rf_guests_add(&snapshot->guests, name, meta);
-    if (guest == NULL) {
+    struct rf_leased *leased = rf_leased_table_add(&snapshot->leased_table, name, meta);
+    if (leased == NULL) {
         return -ENOMEM;
     }
-    guest->incarnation = rf_load_le32(payload.data);
+    leased->incarnation = rf_load_le32(payload.data);
     return 0;
 }
 
@@ -196,8 +197,8 @@ static int read_member(struct rf_snapshot *snapshot, struct rf_slice payload)
     if (rf_slice_equal_text(name, snapshot->name)) {
         return 0;
     }
-    forget_guest(snapshot, name);
-    int code = rf_contacts_put(&snapshot->contacts, name, &address, payload.data[0] == 1);
+    remove_leased(snapshot, name);
+    int code = rf_previous_nodes_put(&snapshot->previous, name, &address, payload.data[0] == 1);
     if (code == RF_ELIMIT) {
         snapshot->dropped_count++;
         return 0;
@@ -216,12 +217,12 @@ static int read_record(struct rf_snapshot *snapshot, uint8_t type, struct rf_sli
         return 0;
     case RECORD_MEMBER:
         return read_member(snapshot, payload);
-    case RECORD_FORGET:
-        rf_contacts_remove(&snapshot->contacts, payload);
-        forget_guest(snapshot, payload);
+    case RECORD_REMOVE:
+        rf_previous_nodes_remove(&snapshot->previous, payload);
+        remove_leased(snapshot, payload);
         return 0;
-    case RECORD_GUEST:
-        return read_guest(snapshot, payload);
+    case RECORD_LEASED:
+        return read_leased(snapshot, payload);
     case RECORD_RUNNING:
         snapshot->running_s = payload.size == sizeof(uint64_t) ? rf_load_le64(payload.data) : 0;
         return 0;
@@ -231,7 +232,7 @@ static int read_record(struct rf_snapshot *snapshot, uint8_t type, struct rf_sli
 }
 
 /* The size of the record at the start of `bytes`, or 0: there is none, or not a sound one. */
-static size_t sound_size(struct rf_slice bytes)
+static size_t valid_size(struct rf_slice bytes)
 {
     if (bytes.size < HEAD_SIZE + CRC_SIZE || bytes.data[0] != MARKER) {
         return 0;
@@ -248,7 +249,7 @@ static size_t sound_size(struct rf_slice bytes)
 int rf_snapshot_read(struct rf_snapshot *snapshot, struct rf_slice bytes)
 {
     while (bytes.size > 0) {
-        size_t size = sound_size(bytes);
+        size_t size = valid_size(bytes);
         if (size == 0) {
             snapshot->skipped_size++;
             bytes = rf_slice_after(bytes, 1);

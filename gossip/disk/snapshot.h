@@ -36,8 +36,9 @@
 enum {
     /* head, the longest payload but a guest's (a member with 16 bytes of ip), CRC */
     RF_SNAPSHOT_RECORD_SIZE_MAX = 4 + 20 + RF_GOSSIP_NAME_SIZE_MAX + 4,
-    RF_SNAPSHOT_GUEST_SIZE_MAX = 4 + 5 + RF_GOSSIP_NAME_SIZE_MAX + RF_META_SIZE_MAX + 4,
-    /* What is read at most: twice a whole snapshot of RF_CONTACTS_MAX, and what follows it. */
+    RF_SNAPSHOT_LEASED_SIZE_MAX = 4 + 5 + RF_GOSSIP_NAME_SIZE_MAX + RF_META_SIZE_MAX + 4,
+    /* What is read at most: twice a whole snapshot of RF_PREVIOUS_NODES_MAX, and what follows it.
+     */
     RF_SNAPSHOT_SIZE_MAX = 64 << 20,
 };
 
@@ -52,12 +53,13 @@ struct rf_snapshot {
     char name[RF_GOSSIP_NAME_SIZE_MAX + 1]; /* of the node that wrote it; empty: not known */
     uint32_t incarnation;                   /* the last one that node used; 0: not known */
     struct rf_snapshot_clocks clocks;
-    struct rf_contacts contacts; /* members that were alive or had failed; not the node itself */
-    struct rf_guests guests;     /* that the node spoke for: names, tags and incarnations */
-    uint64_t running_s;          /* when it last did so, by the wall clock */
-    size_t records_count;        /* sound ones */
-    size_t skipped_size;         /* bytes that were in none */
-    size_t dropped_count;        /* members beyond RF_CONTACTS_MAX */
+    struct rf_previous_nodes
+        previous; /* members that were alive or had failed; not the node itself */
+    struct rf_leased_table leased_table; /* that the node spoke for: names, tags and incarnations */
+    uint64_t running_s;                  /* when it last did so, by the wall clock */
+    size_t records_count;                /* sound ones */
+    size_t skipped_size;                 /* bytes that were in none */
+    size_t dropped_count;                /* members beyond RF_PREVIOUS_NODES_MAX */
 };
 
 /* Empty: nothing is known. Ends by fini. */
@@ -66,7 +68,7 @@ void rf_snapshot_fini(struct rf_snapshot *snapshot);
 
 /*
  * Applies the records in `bytes`, in order; any bytes will do. More is taken of no more than
- * RF_CONTACTS_MAX members. Borrowed for the call.
+ * RF_PREVIOUS_NODES_MAX members. Borrowed for the call.
  * Errors: -ENOMEM: what came before is applied. Cost: O(size).
  */
 RF_NODISCARD int rf_snapshot_read(struct rf_snapshot *snapshot, struct rf_slice bytes);
@@ -81,9 +83,9 @@ size_t rf_snapshot_put_clocks(uint8_t at[RF_SNAPSHOT_RECORD_SIZE_MAX],
                               const struct rf_snapshot_clocks *clocks);
 size_t rf_snapshot_put_member(uint8_t at[RF_SNAPSHOT_RECORD_SIZE_MAX], struct rf_slice name,
                               const struct rf_address *address, bool is_alive);
-size_t rf_snapshot_put_forget(uint8_t at[RF_SNAPSHOT_RECORD_SIZE_MAX], struct rf_slice name);
-size_t rf_snapshot_put_guest(uint8_t at[RF_SNAPSHOT_GUEST_SIZE_MAX], struct rf_slice name,
-                             struct rf_slice meta, uint32_t incarnation);
+size_t rf_snapshot_put_remove(uint8_t at[RF_SNAPSHOT_RECORD_SIZE_MAX], struct rf_slice name);
+size_t rf_snapshot_put_leased(uint8_t at[RF_SNAPSHOT_LEASED_SIZE_MAX], struct rf_slice name,
+                              struct rf_slice meta, uint32_t incarnation);
 size_t rf_snapshot_put_running(uint8_t at[RF_SNAPSHOT_RECORD_SIZE_MAX], uint64_t wall_s);
 
 #endif

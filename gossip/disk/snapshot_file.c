@@ -29,25 +29,25 @@ struct rf_snapshot_file {
     /* between threads */
     sem_t wake;
     atomic_bool stop_wanted;
-    atomic_bool wants_whole;
+    atomic_bool wants_full;
     _Atomic(struct rf_snapshot_batch *) slot;
     /* the writing thread's */
     int fd; /* -1: there is no file to append to */
     uint64_t size;
-    uint64_t whole_size; /* when it was last written as a whole */
-    bool is_failing;     /* nothing but a whole one is written */
-    uint32_t pause_ms;   /* after the next failure */
-    uint64_t retry_ms;   /* when a whole one is asked for */
+    uint64_t full_size; /* when it was last written as a whole */
+    bool is_failing;    /* nothing but a whole one is written */
+    uint32_t pause_ms;  /* after the next failure */
+    uint64_t retry_ms;  /* when a whole one is asked for */
 };
 
-struct rf_snapshot_batch *rf_snapshot_batch_new(uint8_t *bytes, size_t size, bool is_whole)
+struct rf_snapshot_batch *rf_snapshot_batch_new(uint8_t *bytes, size_t size, bool is_full)
 {
     struct rf_snapshot_batch *batch = bytes == NULL ? NULL : malloc(sizeof(*batch));
     if (batch == NULL) {
         free(bytes);
         return NULL;
     }
-    *batch = (struct rf_snapshot_batch){.is_whole = is_whole, .size = size, .bytes = bytes};
+    *batch = (struct rf_snapshot_batch){.is_full = is_full, .size = size, .bytes = bytes};
     return batch;
 }
 
@@ -107,7 +107,7 @@ static int write_temporary(const struct rf_snapshot_file *file, int fd,
 /* The old file is whole until the new one is, and then gone at once. */
 static int replace(struct rf_snapshot_file *file, const struct rf_snapshot_batch *batch)
 {
-    RF_ASSERT(batch->is_whole);
+    RF_ASSERT(batch->is_full);
     int fd = openat(file->dir_fd, TEMPORARY_NAME,
                     O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
     if (fd < 0) {
@@ -124,7 +124,7 @@ static int replace(struct rf_snapshot_file *file, const struct rf_snapshot_batch
     }
     file->fd = fd;
     file->size = batch->size;
-    file->whole_size = batch->size;
+    file->full_size = batch->size;
     return fsync(file->dir_fd) < 0 ? -errno : 0;
 }
 
@@ -148,26 +148,26 @@ static void succeeded(struct rf_snapshot_file *file)
     file->is_failing = false;
     file->pause_ms = PAUSE_MIN_MS;
     rf_counter_set(&file->counters->snapshot_size, file->size);
-    uint64_t limit = 2 * file->whole_size;
+    uint64_t limit = 2 * file->full_size;
     if (file->size > (limit > RF_SNAPSHOT_COMPACT_SIZE ? limit : RF_SNAPSHOT_COMPACT_SIZE)) {
-        atomic_store_explicit(&file->wants_whole, true, memory_order_relaxed);
+        atomic_store_explicit(&file->wants_full, true, memory_order_relaxed);
     }
 }
 
 static void batch_write(struct rf_snapshot_file *file, const struct rf_snapshot_batch *batch)
 {
-    if (!batch->is_whole && (file->is_failing || file->fd < 0)) {
+    if (!batch->is_full && (file->is_failing || file->fd < 0)) {
         return; /* the whole one that is asked for will have it */
     }
-    int code = batch->is_whole ? replace(file, batch) : append(file, batch);
+    int code = batch->is_full ? replace(file, batch) : append(file, batch);
     if (!rf_disk_thread_lock_owner(&file->thread)) {
         return; /* nobody cares any more */
     }
     if (code < 0) {
         failed(file, code);
     } else {
-        rf_counter_add(batch->is_whole ? &file->counters->snapshot_compactions
-                                       : &file->counters->snapshot_writes,
+        rf_counter_add(batch->is_full ? &file->counters->snapshot_compactions
+                                      : &file->counters->snapshot_writes,
                        1);
         succeeded(file);
     }
@@ -201,7 +201,7 @@ static void wait_for_work(struct rf_snapshot_file *file)
     }
     if (rf_clock_ns() / RF_MS >= file->retry_ms) {
         file->retry_ms = UINT64_MAX; /* asked */
-        atomic_store_explicit(&file->wants_whole, true, memory_order_relaxed);
+        atomic_store_explicit(&file->wants_full, true, memory_order_relaxed);
     }
 }
 
@@ -238,21 +238,21 @@ static void *run(void *context)
 
 /* ---- what the gossip thread does ---- */
 
-bool rf_snapshot_file_has_room(const struct rf_snapshot_file *file)
+bool rf_snapshot_file_is_ready(const struct rf_snapshot_file *file)
 {
     return atomic_load_explicit(&file->slot, memory_order_acquire) == NULL;
 }
 
-bool rf_snapshot_file_wants_whole(const struct rf_snapshot_file *file)
+bool rf_snapshot_file_wants_full(const struct rf_snapshot_file *file)
 {
-    return atomic_load_explicit(&file->wants_whole, memory_order_relaxed);
+    return atomic_load_explicit(&file->wants_full, memory_order_relaxed);
 }
 
-void rf_snapshot_file_give(struct rf_snapshot_file *file, struct rf_snapshot_batch *batch)
+void rf_snapshot_file_submit(struct rf_snapshot_file *file, struct rf_snapshot_batch *batch)
 {
     RF_ASSERT(!atomic_load_explicit(&file->stop_wanted, memory_order_relaxed));
-    if (batch->is_whole) { /* before it is seen: what is asked for from then on is another */
-        atomic_store_explicit(&file->wants_whole, false, memory_order_relaxed);
+    if (batch->is_full) { /* before it is seen: what is asked for from then on is another */
+        atomic_store_explicit(&file->wants_full, false, memory_order_relaxed);
     }
     struct rf_snapshot_batch *before =
         atomic_exchange_explicit(&file->slot, batch, memory_order_acq_rel);
@@ -296,8 +296,8 @@ static int read_all(int fd, uint8_t **ret_bytes, size_t *ret_size)
     return 0;
 }
 
-static void tell_loaded(const struct rf_snapshot_file *file, const struct rf_snapshot *snapshot,
-                        size_t size, int code)
+static void log_loaded(const struct rf_snapshot_file *file, const struct rf_snapshot *snapshot,
+                       size_t size, int code)
 {
     if (code < 0) {
         rf_log(file->log, RF_LOG_WARN, "snapshot_unreadable file=%s error=\"%s\"", FILE_NAME,
@@ -308,7 +308,7 @@ static void tell_loaded(const struct rf_snapshot_file *file, const struct rf_sna
     }
     rf_log(file->log, RF_LOG_INFO,
            "snapshot_read file=%s size=%zu records=%zu members=%zu incarnation=%u time=%llu",
-           FILE_NAME, size, snapshot->records_count, snapshot->contacts.count,
+           FILE_NAME, size, snapshot->records_count, snapshot->previous.count,
            snapshot->incarnation, (unsigned long long)snapshot->clocks.member_time);
 }
 
@@ -335,7 +335,7 @@ static int load(const struct rf_snapshot_file *file, struct rf_snapshot *snapsho
     if (code == -ENOMEM || code == -EMFILE || code == -ENFILE) {
         return rf_error_set(err, code, "snapshot %s: %s", FILE_NAME, rf_strerror(code));
     }
-    tell_loaded(file, snapshot, size, code);
+    log_loaded(file, snapshot, size, code);
     return 0;
 }
 
@@ -361,7 +361,7 @@ int rf_snapshot_file_open(const struct rf_data_dir *dir, const struct rf_log *lo
     file->fd = -1;
     file->pause_ms = PAUSE_MIN_MS;
     file->retry_ms = UINT64_MAX;
-    atomic_init(&file->wants_whole, true); /* so that each start ends with a sound and small file */
+    atomic_init(&file->wants_full, true); /* so that each start ends with a sound and small file */
     sem_init(&file->wake, 0, 0);
     rf_snapshot_init(ret_snapshot, seed);
     int code = load(file, ret_snapshot, err);

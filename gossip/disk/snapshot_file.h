@@ -30,7 +30,7 @@ enum {
 
 /* Records on their way to the file. */
 struct rf_snapshot_batch {
-    bool is_whole; /* replaces the file */
+    bool is_full; /* replaces the file */
     size_t size;
     uint8_t *bytes; /* owned */
 };
@@ -60,14 +60,14 @@ RF_NODISCARD int rf_snapshot_file_open(const struct rf_data_dir *dir, const stru
 void rf_snapshot_file_close(struct rf_snapshot_file *file, struct rf_snapshot_batch *last);
 
 /* Whether a batch may be given now, and whether it is to be a whole one. Threads: the giver's. */
-bool rf_snapshot_file_has_room(const struct rf_snapshot_file *file);
-bool rf_snapshot_file_wants_whole(const struct rf_snapshot_file *file);
+bool rf_snapshot_file_is_ready(const struct rf_snapshot_file *file);
+bool rf_snapshot_file_wants_full(const struct rf_snapshot_file *file);
 
 /* Gives a batch, which is taken; there is room. Never blocks. Threads: the giver's. */
-void rf_snapshot_file_give(struct rf_snapshot_file *file, struct rf_snapshot_batch *batch);
+void rf_snapshot_file_submit(struct rf_snapshot_file *file, struct rf_snapshot_batch *batch);
 
 /* Takes `bytes`, also on failure (NULL: out of memory). */
-struct rf_snapshot_batch *rf_snapshot_batch_new(uint8_t *bytes, size_t size, bool is_whole);
+struct rf_snapshot_batch *rf_snapshot_batch_new(uint8_t *bytes, size_t size, bool is_full);
 void rf_snapshot_batch_free(struct rf_snapshot_batch *batch); /* NULL is allowed */
 
 #endif

@@ -24,14 +24,14 @@ enum {
  */
 static_assert((RF_LZW_TABLE_SIZE & (RF_LZW_TABLE_SIZE - 1)) == 0, "probing wraps by mask");
 
-static uint32_t *place_of(uint32_t *table, uint32_t pair)
+static uint32_t *slot_of(uint32_t *table, uint32_t pair)
 {
-    uint32_t place = (pair * 0x9e3779b1u) >> 19; /* golden ratio, upper 13 bits */
+    uint32_t slot = (pair * 0x9e3779b1u) >> 19; /* golden ratio, upper 13 bits */
     static_assert(RF_LZW_TABLE_SIZE == 1 << 13, "hash of 13 bits");
-    while (table[place] != 0 && table[place] >> 12 != pair) {
-        place = (place + 1) & (RF_LZW_TABLE_SIZE - 1);
+    while (table[slot] != 0 && table[slot] >> 12 != pair) {
+        slot = (slot + 1) & (RF_LZW_TABLE_SIZE - 1);
     }
-    return &table[place];
+    return &table[slot];
 }
 
 struct encoder {
@@ -101,16 +101,16 @@ int rf_lzw_encode(struct rf_lzw_workspace *workspace, struct rf_slice input, uin
     uint32_t string = input.size > 0 ? input.data[0] : 0;
     for (size_t i = 1; i < input.size && !encoder.is_full; i++) {
         uint32_t pair = string << 8 | input.data[i];
-        uint32_t *place = place_of(table, pair);
-        if (*place != 0) {
-            string = *place & CODE_LAST;
+        uint32_t *slot = slot_of(table, pair);
+        if (*slot != 0) {
+            string = *slot & CODE_LAST;
             continue;
         }
         put_code(&encoder, string);
         if (step(&encoder)) {
             memset(table, 0, sizeof(workspace->table));
         } else {
-            *place = pair << 12 | encoder.top;
+            *slot = pair << 12 | encoder.top;
         }
         string = input.data[i];
     }

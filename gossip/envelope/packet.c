@@ -230,8 +230,8 @@ static int put_message(bool compress, struct rf_lzw_workspace *workspace, struct
                        uint8_t *ret_data, size_t ret_size_max)
 {
     if (compress) {
-        size_t room = message.size - 1 < ret_size_max ? message.size - 1 : ret_size_max;
-        int size = rf_compress_encode(workspace, message, ret_data, room);
+        size_t available = message.size - 1 < ret_size_max ? message.size - 1 : ret_size_max;
+        int size = rf_compress_encode(workspace, message, ret_data, available);
         if (size >= 0) {
             return size;
         }

@@ -74,7 +74,7 @@ static uint8_t *allocate(struct rf_stream_parser *parser, size_t size, int *ret_
 }
 
 /* No room is our trouble, not the peer's fault: nothing is said. */
-static int no_room(struct rf_stream_parser *parser, int code)
+static int refuse_for_memory(struct rf_stream_parser *parser, int code)
 {
     return refuse(parser, RF_STREAM_REFUSAL_SILENT, code);
 }
@@ -98,7 +98,7 @@ static struct rf_slice message_bytes(const struct rf_stream_parser *parser)
 static int wait_for_field(struct rf_stream_parser *parser)
 {
     size_t left = message_bytes(parser).size - parser->offset;
-    if (parser->is_whole || left > RF_STREAM_FIELD_MAX) {
+    if (parser->is_complete || left > RF_STREAM_FIELD_MAX) {
         return malformed(parser, RF_EMALFORMED);
     }
     return 0;
@@ -125,7 +125,7 @@ static void replace_bytes(struct rf_stream_parser *parser, uint8_t *inside, size
     parser->bytes_capacity = size;
     parser->start = 0;
     parser->offset = 0;
-    parser->is_whole = true;
+    parser->is_complete = true;
 }
 
 /* ---- layers: each step returns 1 to go on, 0 to wait, or an error ---- */
@@ -181,7 +181,7 @@ static int step_first_byte(struct rf_stream_parser *parser)
 
 static int step_frame(struct rf_stream_parser *parser)
 {
-    RF_ASSERT(!parser->is_whole); /* encryption is the outer layer */
+    RF_ASSERT(!parser->is_complete); /* encryption is the outer layer */
     struct rf_slice bytes = message_bytes(parser);
     if (bytes.size < FRAME_HEADER_SIZE) {
         return 0;
@@ -202,7 +202,7 @@ static int step_frame(struct rf_stream_parser *parser)
     int code;
     uint8_t *plain = allocate(parser, frame_size, &code);
     if (plain == NULL) {
-        return no_room(parser, code);
+        return refuse_for_memory(parser, code);
     }
     struct rf_slice blob = rf_slice(bytes.data + FRAME_HEADER_SIZE, frame_size);
     struct rf_crypt_data data = {.first = rf_slice(bytes.data, FRAME_HEADER_SIZE),
@@ -290,7 +290,7 @@ static int read_compress_field(struct rf_stream_parser *parser, struct rf_unpack
     if (rc == 0) {
         parser->buf_size = buf.size;
         parser->buf_offset = unpacker->offset - buf.size;
-    } else if (rc == RF_EMORE && !parser->is_whole) {
+    } else if (rc == RF_EMORE && !parser->is_complete) {
         return 1; /* however long: it is the only field that may be */
     }
     if (rc == 0) {
@@ -344,7 +344,7 @@ static int step_inflate(struct rf_stream_parser *parser)
     int code;
     uint8_t *inflated = allocate(parser, (size_t)size, &code);
     if (inflated == NULL) {
-        return no_room(parser, code);
+        return refuse_for_memory(parser, code);
     }
     int inflated_size = rf_compress_inflate(&compress, inflated, (size_t)size);
     RF_ASSERT(inflated_size == size);
@@ -378,9 +378,9 @@ static bool is_expected_type(enum rf_stream_role role, uint8_t type)
 static bool is_plausible(const struct rf_stream_parser *parser, uint64_t nodes_count,
                          uint64_t tail_size)
 {
-    size_t room = parser->is_whole ? message_bytes(parser).size - parser->offset
-                                   : (size_t)RF_STREAM_PLAIN_MAX;
-    return nodes_count * RF_STREAM_NODE_SIZE_MIN + tail_size <= room;
+    size_t available = parser->is_complete ? message_bytes(parser).size - parser->offset
+                                           : (size_t)RF_STREAM_PLAIN_MAX;
+    return nodes_count * RF_STREAM_NODE_SIZE_MIN + tail_size <= available;
 }
 
 static int read_push_pull_header(struct rf_stream_parser *parser, struct rf_unpacker *unpacker)
@@ -491,7 +491,7 @@ static int step_tail(struct rf_stream_parser *parser)
     struct rf_slice bytes = message_bytes(parser);
     RF_ASSERT(parser->nodes_left == 0 && parser->offset <= bytes.size);
     if (bytes.size - parser->offset < size) {
-        return parser->is_whole ? malformed(parser, RF_EMALFORMED) : 0;
+        return parser->is_complete ? malformed(parser, RF_EMALFORMED) : 0;
     }
     struct rf_slice tail = rf_slice(bytes.data + parser->offset, size);
     if (is_user) {
@@ -539,7 +539,7 @@ static int step(struct rf_stream_parser *parser)
 
 static int append(struct rf_stream_parser *parser, const uint8_t *data, size_t size)
 {
-    RF_ASSERT(!parser->is_whole); /* a whole message is taken or refused at once */
+    RF_ASSERT(!parser->is_complete); /* a whole message is taken or refused at once */
     if (size > parser->bytes_capacity - parser->bytes_size) {
         /* Doubled at most: memory stays in proportion to what has arrived. */
         size_t capacity = 2 * parser->bytes_capacity;
@@ -579,7 +579,7 @@ int rf_stream_parser_feed(struct rf_stream_parser *parser, const uint8_t *data, 
     }
     int rc = append(parser, data, size);
     if (rc < 0) {
-        return no_room(parser, rc);
+        return refuse_for_memory(parser, rc);
     }
     do {
         rc = step(parser);

@@ -91,7 +91,7 @@ struct rf_stream_parser {
     size_t bytes_capacity;
     size_t bytes_wanted; /* as soon as that is known: no more are needed; else 0 */
     size_t start;        /* of the message in `bytes` */
-    bool is_whole;       /* nothing of the message is still to come */
+    bool is_complete;    /* nothing of the message is still to come */
     size_t offset;       /* in the message: what is before it has been looked at */
     size_t nodes_offset;
     uint32_t nodes_left;

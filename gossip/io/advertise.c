@@ -5,7 +5,7 @@
 
 #include "gossip/codec/tags.h"
 
-static void log_chosen(const struct rf_place_host *host, const char *what, const char *option,
+static void log_chosen(const struct rf_advertise_host *host, const char *what, const char *option,
                        const struct rf_log *log)
 {
     static const char *const sources[] = {
@@ -29,36 +29,36 @@ static void log_chosen(const struct rf_place_host *host, const char *what, const
     }
 }
 
-static void log_gossip(const struct rf_place *place, const struct rf_log *log)
+static void log_gossip(const struct rf_advertise *advertise, const struct rf_log *log)
 {
-    log_chosen(&place->gossip, "gossip", "-bind-advertise", log);
+    log_chosen(&advertise->gossip, "gossip", "-bind-advertise", log);
 }
 
-static void log_clients(const struct rf_place *place, const struct rf_log *log)
+static void log_clients(const struct rf_advertise *advertise, const struct rf_log *log)
 {
-    log_chosen(&place->clients, "clients", "-advertise", log);
+    log_chosen(&advertise->clients, "clients", "-advertise", log);
 }
 
-static void choose(struct rf_place_host *host, const struct rf_address *peer)
+static void choose(struct rf_advertise_host *host, const struct rf_address *peer)
 {
     const uint16_t port = host->address.port;
     host->source = rf_own_address(peer, host->ipv4_only, &host->address);
     host->address.port = port;
 }
 
-void rf_place_open_gossip(struct rf_place *place, uint16_t port, bool ipv4_only,
-                          const struct rf_log *log)
+void rf_advertise_auto_gossip(struct rf_advertise *advertise, uint16_t port, bool ipv4_only,
+                              const struct rf_log *log)
 {
-    place->gossip =
-        (struct rf_place_host){.is_open = true, .ipv4_only = ipv4_only, .address = {.port = port}};
-    choose(&place->gossip, &place->peer);
-    log_gossip(place, log);
+    advertise->gossip = (struct rf_advertise_host){
+        .is_auto = true, .ipv4_only = ipv4_only, .address = {.port = port}};
+    choose(&advertise->gossip, &advertise->peer);
+    log_gossip(advertise, log);
 }
 
 /* ---- the tag `addr` ---- */
 
 /* Whether the value is an address without a host. */
-static bool parse_open(struct rf_slice value, struct rf_host_port *ret)
+static bool parse_hostless(struct rf_slice value, struct rf_host_port *ret)
 {
     char text[RF_HOST_PORT_TEXT_SIZE];
     if (value.size == 0 || value.size >= sizeof(text)) {
@@ -69,28 +69,29 @@ static bool parse_open(struct rf_slice value, struct rf_host_port *ret)
     return rf_host_port_parse(text, 0, ret, NULL) == 0 && rf_host_is_any(ret->host);
 }
 
-static struct rf_place_host clients_of(const struct rf_place *place, struct rf_slice meta)
+static struct rf_advertise_host clients_of(const struct rf_advertise *advertise,
+                                           struct rf_slice meta)
 {
     struct rf_slice value;
     struct rf_host_port host_port;
-    struct rf_place_host clients = {0};
-    if (!rf_tags_find(meta, rf_slice_text("addr"), &value) || !parse_open(value, &host_port)) {
+    struct rf_advertise_host clients = {0};
+    if (!rf_tags_find(meta, rf_slice_text("addr"), &value) || !parse_hostless(value, &host_port)) {
         return clients;
     }
     /* Who listens at ":80" may do so at IPv4 addresses only. */
-    clients = (struct rf_place_host){.is_open = true,
-                                     .ipv4_only = strchr(host_port.host, ':') == NULL,
-                                     .address = {.port = host_port.port}};
-    choose(&clients, &place->peer);
+    clients = (struct rf_advertise_host){.is_auto = true,
+                                         .ipv4_only = strchr(host_port.host, ':') == NULL,
+                                         .address = {.port = host_port.port}};
+    choose(&clients, &advertise->peer);
     if (clients.source == RF_OWN_LOOPBACK && clients.ipv4_only) {
         clients.ipv4_only = false;
-        choose(&clients, &place->peer);
+        choose(&clients, &advertise->peer);
     }
     return clients;
 }
 
 /* The tags with the machine's address in the tag `addr`. */
-static int complete(struct rf_slice meta, const struct rf_place_host *clients,
+static int complete(struct rf_slice meta, const struct rf_advertise_host *clients,
                     uint8_t ret_meta[RF_META_SIZE_MAX], struct rf_error *err)
 {
     char text[RF_ADDRESS_TEXT_SIZE];
@@ -104,13 +105,13 @@ static int complete(struct rf_slice meta, const struct rf_place_host *clients,
                                     meta.size, text, RF_META_SIZE_MAX);
 }
 
-int rf_place_set_tags(struct rf_place *place, struct rf_slice meta,
-                      uint8_t ret_meta[RF_META_SIZE_MAX], const struct rf_log *log,
-                      struct rf_error *err)
+int rf_advertise_set_tags(struct rf_advertise *advertise, struct rf_slice meta,
+                          uint8_t ret_meta[RF_META_SIZE_MAX], const struct rf_log *log,
+                          struct rf_error *err)
 {
-    const struct rf_place_host clients = clients_of(place, meta);
+    const struct rf_advertise_host clients = clients_of(advertise, meta);
     int size = (int)meta.size;
-    if (clients.is_open) {
+    if (clients.is_auto) {
         size = complete(meta, &clients, ret_meta, err);
     } else {
         memcpy(ret_meta, meta.data, meta.size);
@@ -118,13 +119,13 @@ int rf_place_set_tags(struct rf_place *place, struct rf_slice meta,
     if (size < 0) {
         return size;
     }
-    const bool is_news =
-        clients.is_open && !rf_address_equal(&clients.address, &place->clients.address);
-    place->clients = clients;
-    memcpy(place->meta, meta.data, meta.size);
-    place->meta_size = meta.size;
-    if (is_news) {
-        log_clients(place, log);
+    const bool is_changed =
+        clients.is_auto && !rf_address_equal(&clients.address, &advertise->clients.address);
+    advertise->clients = clients;
+    memcpy(advertise->meta, meta.data, meta.size);
+    advertise->meta_size = meta.size;
+    if (is_changed) {
+        log_clients(advertise, log);
     }
     return size;
 }
@@ -132,7 +133,7 @@ int rf_place_set_tags(struct rf_place *place, struct rf_slice meta,
 /* ---- changes ---- */
 
 /* Whether the machine still has an address that the kernel chose. */
-static bool is_there(const struct rf_place_host *host)
+static bool is_still_assigned(const struct rf_advertise_host *host)
 {
     struct rf_address found;
     bool is_found = host->source == RF_OWN_ROUTE &&
@@ -141,18 +142,19 @@ static bool is_there(const struct rf_place_host *host)
     return is_found && rf_address_equal(&found, &host->address);
 }
 
-static bool look(struct rf_place_host *host, const struct rf_address *peer, bool is_peer_new)
+static bool poll_host(struct rf_advertise_host *host, const struct rf_address *peer,
+                      bool is_peer_new)
 {
-    if (!host->is_open) {
+    if (!host->is_auto) {
         return false;
     }
-    struct rf_place_host found = *host;
+    struct rf_advertise_host found = *host;
     choose(&found, peer);
     /* A device that is down keeps its addresses: so this comes before is_there. */
     host->is_lost = found.source == RF_OWN_LOOPBACK && host->source != RF_OWN_LOOPBACK;
     /* While a network is away others may be left that lead nowhere, a bridge for one. */
     if (found.source < host->source || rf_address_equal(&found.address, &host->address) ||
-        (!is_peer_new && is_there(host))) {
+        (!is_peer_new && is_still_assigned(host))) {
         return false;
     }
     found.is_lost = false;
@@ -160,42 +162,43 @@ static bool look(struct rf_place_host *host, const struct rf_address *peer, bool
     return true;
 }
 
-static void log_lost(const struct rf_place *place, const struct rf_log *log)
+static void log_lost(const struct rf_advertise *advertise, const struct rf_log *log)
 {
     char text[RF_ADDRESS_TEXT_SIZE];
-    const struct rf_place_host *host = place->gossip.is_lost ? &place->gossip : &place->clients;
+    const struct rf_advertise_host *host =
+        advertise->gossip.is_lost ? &advertise->gossip : &advertise->clients;
     rf_log(log, RF_LOG_WARN,
            "address_lost address=%s text=\"no network of this machine is up any more but loopback, "
            "so others cannot reach it: connect its network\"",
            rf_address_format(&host->address, text));
 }
 
-bool rf_place_look(struct rf_place *place, const struct rf_address *peer,
-                   uint8_t ret_meta[RF_META_SIZE_MAX], size_t *ret_meta_size,
-                   const struct rf_log *log)
+bool rf_advertise_poll(struct rf_advertise *advertise, const struct rf_address *peer,
+                       uint8_t ret_meta[RF_META_SIZE_MAX], size_t *ret_meta_size,
+                       const struct rf_log *log)
 {
-    const bool was_lost = place->gossip.is_lost || place->clients.is_lost;
-    const bool is_peer_new = peer->ip_size > 0 && !rf_address_equal(peer, &place->peer);
+    const bool was_lost = advertise->gossip.is_lost || advertise->clients.is_lost;
+    const bool is_peer_new = peer->ip_size > 0 && !rf_address_equal(peer, &advertise->peer);
     if (is_peer_new) {
-        place->peer = *peer;
+        advertise->peer = *peer;
     }
-    const struct rf_place before = *place;
-    const bool has_moved = look(&place->gossip, &place->peer, is_peer_new);
-    const bool has_other_tag = look(&place->clients, &place->peer, is_peer_new);
-    if (!was_lost && (place->gossip.is_lost || place->clients.is_lost)) {
-        log_lost(place, log);
+    const struct rf_advertise before = *advertise;
+    const bool has_moved = poll_host(&advertise->gossip, &advertise->peer, is_peer_new);
+    const bool has_other_tag = poll_host(&advertise->clients, &advertise->peer, is_peer_new);
+    if (!was_lost && (advertise->gossip.is_lost || advertise->clients.is_lost)) {
+        log_lost(advertise, log);
     }
     if (!has_moved && !has_other_tag) {
         return false;
     }
-    const struct rf_slice meta = rf_slice(place->meta, place->meta_size);
+    const struct rf_slice meta = rf_slice(advertise->meta, advertise->meta_size);
     int size = (int)meta.size;
-    if (place->clients.is_open) {
+    if (advertise->clients.is_auto) {
         struct rf_error err = {0};
-        size = complete(meta, &place->clients, ret_meta, &err);
+        size = complete(meta, &advertise->clients, ret_meta, &err);
         if (size < 0) { /* a longer address does not fit any more: the old one stays */
             rf_log(log, RF_LOG_ERROR, "address_refused error=\"%s\"", err.text);
-            *place = before;
+            *advertise = before;
             return false;
         }
     } else {
@@ -203,10 +206,10 @@ bool rf_place_look(struct rf_place *place, const struct rf_address *peer,
     }
     *ret_meta_size = (size_t)size;
     if (has_moved) {
-        log_gossip(place, log);
+        log_gossip(advertise, log);
     }
     if (has_other_tag) {
-        log_clients(place, log);
+        log_clients(advertise, log);
     }
     return true;
 }

@@ -100,18 +100,18 @@ static void site_measure(const struct rf_streams *streams, const struct rf_addre
 }
 
 /* What a stream may come to hold beside what it holds, by its site's limit and by that of all. */
-static size_t room_for(const struct rf_streams *streams, const struct stream *stream,
-                       bool *ret_is_site)
+static size_t available_size(const struct rf_streams *streams, const struct stream *stream,
+                             bool *ret_is_site)
 {
     size_t accepted_count;
     size_t site_size;
     site_measure(streams, &stream->site, &accepted_count, &site_size);
     RF_ASSERT(site_size <= RF_GOSSIP_ADDRESS_STREAM_BYTES_MAX);
     RF_ASSERT(site_size <= streams->buffered_size);
-    size_t site_room = RF_GOSSIP_ADDRESS_STREAM_BYTES_MAX - site_size;
-    size_t room = RF_GOSSIP_STREAM_BYTES_MAX - streams->buffered_size;
-    *ret_is_site = site_room < room;
-    return site_room < room ? site_room : room;
+    size_t site_available = RF_GOSSIP_ADDRESS_STREAM_BYTES_MAX - site_size;
+    size_t available = RF_GOSSIP_STREAM_BYTES_MAX - streams->buffered_size;
+    *ret_is_site = site_available < available;
+    return site_available < available ? site_available : available;
 }
 
 static void count_refused(struct rf_streams *streams, bool is_site)
@@ -234,7 +234,7 @@ static int output_set(struct rf_streams *streams, struct stream *stream, const u
     struct rf_stream_options options = {.is_reply = stream->is_accepted, .compress = true};
     size_t size_max = rf_stream_sealed_size_max(streams->config.envelope, &options, size);
     bool is_site;
-    if (size_max > room_for(streams, stream, &is_site)) {
+    if (size_max > available_size(streams, stream, &is_site)) {
         return RF_ELIMIT;
     }
     note_peak(streams, stream, stream->accounted_size + size_max);
@@ -404,7 +404,7 @@ static struct rf_stream_result reject(struct rf_streams *streams, int slot, int 
 /* ---- reading ---- */
 
 /* A peer says nothing to another label, so that strangers learn nothing. */
-static const char *cut_answer_text(const struct stream *stream)
+static const char *closed_early_text(const struct stream *stream)
 {
     return stream->has_received ? "the peer closed before its message was whole"
                                 : "the peer closed without an answer: is its label another one?";
@@ -427,7 +427,7 @@ static struct rf_stream_result feed(struct rf_streams *streams, int slot, size_t
     RF_ASSERT(stream->output_size <= stream->accounted_size);
     struct rf_stream_parser *parser = &stream->parser;
     bool is_site;
-    parser->memory_max = stream->accounted_size + room_for(streams, stream, &is_site) -
+    parser->memory_max = stream->accounted_size + available_size(streams, stream, &is_site) -
                          stream->output_size; /* the output is held beside it */
     parser->memory_peak = 0;
     int code = rf_stream_parser_feed(parser, streams->read_buffer, size);
@@ -474,11 +474,11 @@ static struct rf_stream_result read_message(struct rf_streams *streams, int slot
                 return no_result;
             }
             return fail(streams, slot, -errno,
-                        errno == ECONNRESET ? cut_answer_text(stream)
+                        errno == ECONNRESET ? closed_early_text(stream)
                                             : "reading the answer failed");
         }
         if (size == 0) {
-            return fail(streams, slot, -ECONNRESET, cut_answer_text(stream));
+            return fail(streams, slot, -ECONNRESET, closed_early_text(stream));
         }
         stream->has_received = true;
         rf_counter_add(&streams->config.counters->stream_bytes_received, (uint64_t)size);

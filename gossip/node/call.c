@@ -83,7 +83,7 @@ static bool wait_for(sem_t *semaphore, uint32_t timeout_ms)
 
 /* While the gossip thread hangs, other callers may take the mutex again and again. This uses the
  * wall clock because ThreadSanitizer does not know pthread_mutex_clocklock. */
-static bool wait_for_turn(struct rf_gossip *gossip)
+static bool lock_call_mutex(struct rf_gossip *gossip)
 {
     struct timespec deadline;
     (void)clock_gettime(CLOCK_REALTIME, &deadline); /* cannot fail for this clock */
@@ -95,7 +95,7 @@ static bool wait_for_turn(struct rf_gossip *gossip)
  * whether it is done. */
 static bool call_do(struct rf_gossip *gossip, struct rf_call *call, uint32_t later_ms)
 {
-    if (!wait_for_turn(gossip)) {
+    if (!lock_call_mutex(gossip)) {
         return false;
     }
     atomic_fetch_add_explicit(&call->refs, 1, memory_order_relaxed);
@@ -226,7 +226,7 @@ int rf_gossip_members(struct rf_gossip *gossip, struct rf_gossip_members **ret_m
     return get_members(gossip, false, ret_members);
 }
 
-int rf_gossip_guests_to_check(struct rf_gossip *gossip, struct rf_gossip_members **ret_members)
+int rf_gossip_leased_to_check(struct rf_gossip *gossip, struct rf_gossip_members **ret_members)
 {
     return get_members(gossip, true, ret_members);
 }
@@ -255,7 +255,7 @@ static int get_status(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
         .state = rf_driver_state(gossip),
         .name_lost = gossip->has_lost_name,
         .advertised = gossip->advertised,
-        .addr = gossip->place.clients.address,
+        .addr = gossip->advertise.clients.address,
         .members_count = rf_serf_members_count(gossip->serf),
         .alive_count = alive_count,
         .join_tries_count = gossip->joiner.tries_count,
@@ -302,9 +302,9 @@ int rf_gossip_event_fd(const struct rf_gossip *gossip)
 
 struct rf_gossip_event *rf_gossip_event_next(struct rf_gossip *gossip)
 {
-    bool asks = false;
-    struct rf_gossip_event *event = rf_events_take(&gossip->events, &asks);
-    if (asks) {
+    bool needs_wake = false;
+    struct rf_gossip_event *event = rf_events_take(&gossip->events, &needs_wake);
+    if (needs_wake) {
         rf_driver_wake(gossip);
     }
     return event;

@@ -42,7 +42,7 @@ void rf_events_fini(struct rf_events *events)
 
 void rf_events_put(struct rf_events *events, struct rf_gossip_event *event)
 {
-    events->has_news = true;
+    events->needs_wakeup = true;
     if (event != NULL && !atomic_load_explicit(&events->is_overflown, memory_order_relaxed) &&
         rf_queue_push(events->queue, event)) {
         return;
@@ -65,19 +65,19 @@ void rf_events_put_list(struct rf_events *events, struct rf_gossip_event *event)
     struct rf_gossip_event *before =
         atomic_exchange_explicit(&events->list, event, memory_order_acq_rel);
     RF_ASSERT(before == NULL);
-    events->has_news = true;
+    events->needs_wakeup = true;
 }
 
 void rf_events_announce(struct rf_events *events)
 {
-    if (events->has_news) {
-        events->has_news = false;
+    if (events->needs_wakeup) {
+        events->needs_wakeup = false;
         uint64_t one = 1;
         (void)!write(events->event_fd, &one, sizeof(one)); /* fails only if readable already */
     }
 }
 
-static struct rf_gossip_event *take(struct rf_events *events, bool *ret_asks)
+static struct rf_gossip_event *take(struct rf_events *events, bool *ret_wake)
 {
     if (events->awaits_list) {
         /* Whatever is queued meanwhile is younger than the list: the list goes first. */
@@ -92,19 +92,19 @@ static struct rf_gossip_event *take(struct rf_events *events, bool *ret_asks)
     if (event == NULL && is_overflown) {
         events->awaits_list = true;
         atomic_store_explicit(&events->list_wanted, true, memory_order_release);
-        *ret_asks = true;
+        *ret_wake = true;
     }
     return event;
 }
 
-struct rf_gossip_event *rf_events_take(struct rf_events *events, bool *ret_asks)
+struct rf_gossip_event *rf_events_take(struct rf_events *events, bool *ret_wake)
 {
-    struct rf_gossip_event *event = take(events, ret_asks);
+    struct rf_gossip_event *event = take(events, ret_wake);
     if (event == NULL) {
         /* Quiet the descriptor, then look again: what came in between would else go unnoticed. */
         uint64_t count;
         (void)!read(events->event_fd, &count, sizeof(count)); /* fails only if it is quiet */
-        event = take(events, ret_asks);
+        event = take(events, ret_wake);
     }
     return event;
 }

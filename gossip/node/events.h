@@ -21,7 +21,7 @@ struct rf_events {
     struct rf_queue *queue;
     int event_fd; /* readable: the consumer has something to look at */
     /* producer */
-    bool has_news; /* not announced by event_fd yet */
+    bool needs_wakeup; /* not announced by event_fd yet */
     /* consumer */
     bool awaits_list;
     /* both */
@@ -54,6 +54,6 @@ void rf_events_announce(struct rf_events *events);
  * The next event, or NULL. *ret_asks is set if the gossip thread has to be woken, since the list
  * was asked for just now.
  */
-struct rf_gossip_event *rf_events_take(struct rf_events *events, bool *ret_asks);
+struct rf_gossip_event *rf_events_take(struct rf_events *events, bool *ret_wake);
 
 #endif

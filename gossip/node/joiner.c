@@ -190,7 +190,7 @@ static void seed_is_own(struct rf_joiner *joiner, struct rf_seed *seed)
 }
 
 /* Whether a living member is wherever the seed has let us join. */
-static bool is_in_order(const struct rf_joiner *joiner, const struct rf_seed *seed)
+static bool is_connected(const struct rf_joiner *joiner, const struct rf_seed *seed)
 {
     for (size_t i = 0; i < seed->joined_count; i++) {
         if (!rf_serf_is_alive_at(joiner->serf, &seed->joined[i])) {
@@ -219,7 +219,7 @@ static void seed_begin(struct rf_joiner *joiner, struct rf_seed *seed)
 }
 
 /* What listens at the seed is not what we took it for: tries the other way, if it was not yet. */
-static void seed_mistaken(struct rf_joiner *joiner, struct rf_seed *seed)
+static void seed_try_other_protocol(struct rf_joiner *joiner, struct rf_seed *seed)
 {
     RF_ASSERT(seed->state != RF_SEED_IDLE);
     if (joiner->find_gossip == NULL) {
@@ -256,11 +256,11 @@ static size_t seed_pick(struct rf_joiner *joiner, struct rf_seed *seed,
         if (is_own(joiner, &found[i])) {
             continue;
         }
-        bool is_there = joiner->is_settled && rf_serf_is_alive_at(joiner->serf, &found[i]);
-        if (is_there || has_address(seed->joined, seed->joined_count, &found[i])) {
+        bool is_live = joiner->is_settled && rf_serf_is_alive_at(joiner->serf, &found[i]);
+        if (is_live || has_address(seed->joined, seed->joined_count, &found[i])) {
             joined[joined_count++] = found[i];
         }
-        if (!is_there) {
+        if (!is_live) {
             ret_addresses[count++] = found[i];
         }
     }
@@ -283,7 +283,7 @@ static void seed_resolved(struct rf_joiner *joiner, struct rf_seed *seed)
     rf_lookup_free(seed->lookup);
     seed->lookup = NULL;
     if (found_count == RF_ENOTFOUND && seed->is_asked) {
-        seed_mistaken(joiner, seed);
+        seed_try_other_protocol(joiner, seed);
         return;
     }
     if (found_count < 0) {
@@ -317,7 +317,7 @@ static void count_try(struct rf_joiner *joiner)
 static void seed_due(struct rf_joiner *joiner, struct rf_seed *seed)
 {
     RF_ASSERT(seed->state == RF_SEED_IDLE);
-    if (joiner->is_settled && is_in_order(joiner, seed)) {
+    if (joiner->is_settled && is_connected(joiner, seed)) {
         seed->is_failing = false;
         seed->next_ns = joiner->now_ns + RF_JOIN_PAUSE_MAX_NS;
         return;
@@ -490,7 +490,7 @@ static void seed_done(struct rf_joiner *joiner, struct rf_seed *seed)
     } else if (seed->why[0] == '\0') {
         seed_is_own(joiner, seed);
     } else if (seed->is_foreign && !seed->is_asked) {
-        seed_mistaken(joiner, seed);
+        seed_try_other_protocol(joiner, seed);
     } else {
         seed_failed(joiner, seed, seed->why);
     }
@@ -579,7 +579,7 @@ void rf_joiner_lost(struct rf_joiner *joiner, uint64_t now_ns)
         struct rf_seed *seed = &joiner->seeds[i];
         if (seed->state == RF_SEED_JOINING) {
             seed_failed(joiner, seed, "out of memory");
-        } else if (!seed->is_failing && !is_in_order(joiner, seed)) {
+        } else if (!seed->is_failing && !is_connected(joiner, seed)) {
             seed_lost(joiner, seed);
         }
     }

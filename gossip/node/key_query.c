@@ -14,16 +14,16 @@
 #include "gossip/node/node.h"
 
 enum {
-    MESSAGE_SIZE_MAX = 255,      /* of a node's own words; the rest is cut */
-    LATE_MS = 5000,              /* how late the gossip thread may notice the end */
-    ASK_TIMEOUT_MS = 120 * 1000, /* serf's own for 65536 nodes is 16 s on a LAN, 40 s on a WAN */
+    MESSAGE_SIZE_MAX = 255,        /* of a node's own words; the rest is cut */
+    SLACK_MS = 5000,               /* how late the gossip thread may notice the end */
+    QUERY_TIMEOUT_MS = 120 * 1000, /* serf's own for 65536 nodes is 16 s on a LAN, 40 s on a WAN */
 };
 
 static_assert((int)RF_GOSSIP_KEYS_RELAYS_MAX == (int)RF_SERF_RELAY_FACTOR_MAX, "one limit");
 static_assert((int)RF_GOSSIP_KEY_TEXT_SIZE == (RF_KEY_SIZE_MAX + 2) / 3 * 4 + 1, "base64");
 
 /* In this order a later one says more of the same node. */
-enum record_kind { RECORD_ASKED, RECORD_ACK, RECORD_ANSWER };
+enum record_kind { RECORD_EXPECTED, RECORD_ACK, RECORD_ANSWER };
 
 struct rf_key_record {
     enum record_kind kind;
@@ -33,7 +33,7 @@ struct rf_key_record {
 };
 
 /* A question and what was heard: the argument of the call that waits for the answers. */
-struct rf_ask {
+struct rf_key_query {
     uint64_t id;
     const char *query_name;
     uint8_t payload[64]; /* the encoded key request */
@@ -45,29 +45,29 @@ struct rf_ask {
     size_t records_capacity;
 };
 
-static void drop_ask(void *argument)
+static void drop_query(void *argument)
 {
-    struct rf_ask *ask = argument;
-    for (size_t i = 0; i < ask->records_count; i++) {
-        free(ask->records[i].bytes);
+    struct rf_key_query *query = argument;
+    for (size_t i = 0; i < query->records_count; i++) {
+        free(query->records[i].bytes);
     }
-    free(ask->records);
-    explicit_bzero(ask->payload, sizeof(ask->payload));
+    free(query->records);
+    explicit_bzero(query->payload, sizeof(query->payload));
 }
 
 /* ---- the gossip thread's side ---- */
 
-static int note(struct rf_ask *ask, enum record_kind kind, struct rf_slice name,
+static int note(struct rf_key_query *query, enum record_kind kind, struct rf_slice name,
                 struct rf_slice payload)
 {
-    if (ask->records_count == ask->records_capacity) {
-        size_t capacity = ask->records_capacity == 0 ? 64 : 2 * ask->records_capacity;
-        struct rf_key_record *records = realloc(ask->records, capacity * sizeof(records[0]));
+    if (query->records_count == query->records_capacity) {
+        size_t capacity = query->records_capacity == 0 ? 64 : 2 * query->records_capacity;
+        struct rf_key_record *records = realloc(query->records, capacity * sizeof(records[0]));
         if (records == NULL) {
             return -ENOMEM;
         }
-        ask->records = records;
-        ask->records_capacity = capacity;
+        query->records = records;
+        query->records_capacity = capacity;
     }
     struct rf_key_record record = {.kind = kind,
                                    .name_size = name.size,
@@ -81,94 +81,95 @@ static int note(struct rf_ask *ask, enum record_kind kind, struct rf_slice name,
     if (payload.size > 0) {
         memcpy(record.bytes + name.size + 1, payload.data, payload.size);
     }
-    ask->records[ask->records_count++] = record;
+    query->records[query->records_count++] = record;
     return 0;
 }
 
 /* Who is to answer: so that those who do not can be named, also if they are gone by then. */
-static int note_asked(struct rf_gossip *gossip, struct rf_ask *ask)
+static int note_expected(struct rf_gossip *gossip, struct rf_key_query *query)
 {
     size_t cursor = 0;
     struct rf_serf_member_view member;
     int code = 0;
     while (code == 0 && rf_serf_member_next(gossip->serf, &cursor, &member)) {
-        if (!member.is_guest &&
+        if (!member.is_leased &&
             (member.status == RF_SERF_ALIVE || member.status == RF_SERF_LEAVING)) {
-            code =
-                note(ask, RECORD_ASKED, rf_slice(member.name, member.name_size), rf_slice(NULL, 0));
+            code = note(query, RECORD_EXPECTED, rf_slice(member.name, member.name_size),
+                        rf_slice(NULL, 0));
         }
     }
     return code;
 }
 
-static int ask_begin(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
-                     struct rf_error *err)
+static int query_begin(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
+                       struct rf_error *err)
 {
-    struct rf_ask *ask = argument;
+    struct rf_key_query *query = argument;
     if (!gossip->is_open || gossip->is_leaving) {
         return rf_error_set(err, -ESHUTDOWN, "gossip: the node has left");
     }
-    if (note_asked(gossip, ask) < 0) {
+    if (note_expected(gossip, query) < 0) {
         return rf_error_set(err, -ENOMEM, "gossip: memory for the answers");
     }
-    const struct rf_serf_question question = {
-        .name = ask->query_name,
-        .payload = rf_slice(ask->payload, ask->payload_size),
-        .timeout_ns = ask->timeout_ns,
-        .relay_factor = ask->relay_factor,
+    const struct rf_serf_query_params params = {
+        .name = query->query_name,
+        .payload = rf_slice(query->payload, query->payload_size),
+        .timeout_ns = query->timeout_ns,
+        .relay_factor = query->relay_factor,
     };
-    int code = rf_serf_ask(gossip->serf, now_ns, &question, &ask->id, err);
+    int code = rf_serf_send_query(gossip->serf, now_ns, &params, &query->id, err);
     if (code < 0) {
         return rf_error_prefix(err, code, "gossip");
     }
-    size_t place = 0;
-    while (gossip->asks[place] != NULL) {
-        place++;
-        RF_ASSERT(place < RF_SERF_ASKS_MAX); /* the machine has no more of them at a time */
+    size_t slot = 0;
+    while (gossip->key_queries[slot] != NULL) {
+        slot++;
+        RF_ASSERT(slot < RF_SERF_OWN_QUERIES_MAX); /* the machine has no more of them at a time */
     }
-    gossip->asks[place] = ask;
+    gossip->key_queries[slot] = query;
     return RF_DRIVER_LATER;
 }
 
-static struct rf_ask **find(struct rf_gossip *gossip, uint64_t ask_id)
+static struct rf_key_query **find(struct rf_gossip *gossip, uint64_t own_query_id)
 {
-    for (size_t i = 0; i < RF_SERF_ASKS_MAX; i++) {
-        if (gossip->asks[i] != NULL && gossip->asks[i]->id == ask_id) {
-            return &gossip->asks[i];
+    for (size_t i = 0; i < RF_SERF_OWN_QUERIES_MAX; i++) {
+        if (gossip->key_queries[i] != NULL && gossip->key_queries[i]->id == own_query_id) {
+            return &gossip->key_queries[i];
         }
     }
     return NULL;
 }
 
-void rf_driver_ask_answer(struct rf_gossip *gossip, const struct rf_output *output)
+void rf_driver_key_query_response(struct rf_gossip *gossip, const struct rf_output *output)
 {
-    struct rf_ask **place = find(gossip, output->ask_id);
-    RF_ASSERT(place != NULL); /* the machine tells of its end, once */
+    struct rf_key_query **slot = find(gossip, output->own_query_id);
+    RF_ASSERT(slot != NULL); /* the machine tells of its end, once */
     /* Without memory it is as if it had been lost on the way. */
-    (void)note(*place, output->is_ack ? RECORD_ACK : RECORD_ANSWER,
+    (void)note(*slot, output->is_ack ? RECORD_ACK : RECORD_ANSWER,
                rf_slice(output->name, output->name_size),
                rf_slice(output->bytes, output->is_ack ? 0 : output->bytes_size));
 }
 
-void rf_driver_ask_done(struct rf_gossip *gossip, const struct rf_output *output)
+void rf_driver_key_query_done(struct rf_gossip *gossip, const struct rf_output *output)
 {
-    struct rf_ask **place = find(gossip, output->ask_id);
-    RF_ASSERT(place != NULL);
-    struct rf_ask *ask = *place;
-    *place = NULL;
-    rf_driver_call_end(ask, 0, NULL); /* who has not answered is in the report, whatever the code */
+    struct rf_key_query **slot = find(gossip, output->own_query_id);
+    RF_ASSERT(slot != NULL);
+    struct rf_key_query *query = *slot;
+    *slot = NULL;
+    rf_driver_call_end(query, 0,
+                       NULL); /* who has not answered is in the report, whatever the code */
 }
 
-void rf_driver_asks_close(struct rf_gossip *gossip)
+void rf_driver_key_queries_close(struct rf_gossip *gossip)
 {
-    for (size_t i = 0; i < RF_SERF_ASKS_MAX; i++) {
-        struct rf_ask *ask = gossip->asks[i];
-        gossip->asks[i] = NULL;
-        if (ask != NULL) {
+    for (size_t i = 0; i < RF_SERF_OWN_QUERIES_MAX; i++) {
+        struct rf_key_query *query = gossip->key_queries[i];
+        gossip->key_queries[i] = NULL;
+        if (query != NULL) {
             struct rf_error err;
             int code =
                 rf_error_set(&err, -ESHUTDOWN, "gossip: the node has left before all had answered");
-            rf_driver_call_end(ask, code, &err);
+            rf_driver_call_end(query, code, &err);
         }
     }
 }
@@ -176,7 +177,7 @@ void rf_driver_asks_close(struct rf_gossip *gossip)
 /* ---- the caller's side ---- */
 
 /* Checks a request and makes a question of it. */
-static int prepare(const struct rf_gossip_keys_request *request, struct rf_ask *ask,
+static int prepare(const struct rf_gossip_keys_request *request, struct rf_key_query *query,
                    struct rf_error *err)
 {
     static const char *const names[] = {
@@ -205,16 +206,16 @@ static int prepare(const struct rf_gossip_keys_request *request, struct rf_ask *
             return rf_error_prefix(err, key_size, "keys");
         }
     }
-    struct rf_packer packer = rf_packer(ask->payload, sizeof(ask->payload));
+    struct rf_packer packer = rf_packer(query->payload, sizeof(query->payload));
     const struct rf_serf_message message = {.type = RF_SERF_KEY_REQUEST,
                                             .key_request = {rf_slice(key, (size_t)key_size)}};
     int size = rf_serf_message_encode(&message, &packer);
     RF_ASSERT(size > 0);
     explicit_bzero(key, sizeof(key));
-    ask->query_name = names[request->op];
-    ask->payload_size = (size_t)size;
-    ask->timeout_ns = (uint64_t)request->timeout_ms * RF_MS;
-    ask->relay_factor = request->relay_factor;
+    query->query_name = names[request->op];
+    query->payload_size = (size_t)size;
+    query->timeout_ns = (uint64_t)request->timeout_ms * RF_MS;
+    query->relay_factor = request->relay_factor;
     return 0;
 }
 
@@ -240,7 +241,7 @@ static int compare_keys(const void *a, const void *b)
 /* What a report is made in: one piece of memory, to be freed as one. */
 struct report {
     struct rf_gossip_keys_report head;
-    struct rf_gossip_keys_key keys[RF_GOSSIP_KEYS_TOLD_MAX];
+    struct rf_gossip_keys_key keys[RF_GOSSIP_KEYS_REPORTED_MAX];
     struct rf_gossip_keys_node nodes[];
 };
 
@@ -258,7 +259,7 @@ static struct rf_gossip_keys_key *key_find(struct report *report, struct rf_slic
             return &report->keys[i];
         }
     }
-    if (report->head.keys_count == RF_GOSSIP_KEYS_TOLD_MAX) {
+    if (report->head.keys_count == RF_GOSSIP_KEYS_REPORTED_MAX) {
         return NULL;
     }
     struct rf_gossip_keys_key *key = &report->keys[report->head.keys_count++];
@@ -287,18 +288,18 @@ static void read_answer(struct report *report, const struct rf_key_record *recor
 {
     struct rf_serf_message message;
     struct rf_slice payload = rf_slice(record->bytes + record->name_size + 1, record->payload_size);
-    struct rf_slice words = rf_slice_text("its answer is not one about keys");
+    struct rf_slice reason = rf_slice_text("its answer is not one about keys");
     node->state = RF_GOSSIP_KEYS_FAILED;
     if (rf_serf_message_decode(payload, &message) == 0 && message.type == RF_SERF_KEY_RESPONSE) {
-        words = message.key_response.message;
+        reason = message.key_response.message;
         node->state = message.key_response.result ? RF_GOSSIP_KEYS_DONE : RF_GOSSIP_KEYS_FAILED;
         if (is_list && message.key_response.result) {
             count_keys(report, &message.key_response);
         }
     }
-    size_t size = words.size < MESSAGE_SIZE_MAX ? words.size : MESSAGE_SIZE_MAX;
+    size_t size = reason.size < MESSAGE_SIZE_MAX ? reason.size : MESSAGE_SIZE_MAX;
     if (size > 0) {
-        memcpy(text, words.data, size);
+        memcpy(text, reason.data, size);
     }
     text[size] = '\0';
     rf_text_clean(text);
@@ -317,7 +318,7 @@ static size_t add_node(struct report *report, const struct rf_key_record *record
     rf_text_clean(texts);
     size_t used = record->name_size + 1;
     switch (record->kind) {
-    case RECORD_ASKED:
+    case RECORD_EXPECTED:
         node->state = RF_GOSSIP_KEYS_NO_ANSWER;
         break;
     case RECORD_ACK:
@@ -332,13 +333,13 @@ static size_t add_node(struct report *report, const struct rf_key_record *record
 }
 
 /* Makes a report of what was heard. */
-static int make_report(const struct rf_ask *ask, bool is_list,
+static int make_report(const struct rf_key_query *query, bool is_list,
                        struct rf_gossip_keys_report **ret_report)
 {
-    size_t count = ask->records_count;
+    size_t count = query->records_count;
     size_t texts_size = 0;
     for (size_t i = 0; i < count; i++) {
-        texts_size += ask->records[i].name_size + 1 + MESSAGE_SIZE_MAX + 1;
+        texts_size += query->records[i].name_size + 1 + MESSAGE_SIZE_MAX + 1;
     }
     size_t nodes_size = count * sizeof(struct rf_gossip_keys_node);
     struct report *report = malloc(sizeof(*report) + nodes_size + texts_size);
@@ -347,10 +348,10 @@ static int make_report(const struct rf_ask *ask, bool is_list,
     }
     report->head = (struct rf_gossip_keys_report){.nodes = report->nodes, .keys = report->keys};
     char *texts = (char *)&report->nodes[count];
-    qsort(ask->records, count, sizeof(ask->records[0]), compare_records);
+    qsort(query->records, count, sizeof(query->records[0]), compare_records);
     for (size_t i = 0; i < count; i++) {
-        if (i + 1 == count || strcmp(ask->records[i].bytes, ask->records[i + 1].bytes) != 0) {
-            texts += add_node(report, &ask->records[i], is_list, texts);
+        if (i + 1 == count || strcmp(query->records[i].bytes, query->records[i + 1].bytes) != 0) {
+            texts += add_node(report, &query->records[i], is_list, texts);
         }
     }
     qsort(report->keys, report->head.keys_count, sizeof(report->keys[0]), compare_keys);
@@ -358,20 +359,20 @@ static int make_report(const struct rf_ask *ask, bool is_list,
     return 0;
 }
 
-int rf_gossip_keys_ask(struct rf_gossip *gossip, const struct rf_gossip_keys_request *request,
-                       struct rf_gossip_keys_report **ret_report, struct rf_error *err)
+int rf_gossip_keys_query(struct rf_gossip *gossip, const struct rf_gossip_keys_request *request,
+                         struct rf_gossip_keys_report **ret_report, struct rf_error *err)
 {
-    struct rf_ask ask = {0};
-    const uint32_t timeout_ms = request->timeout_ms == 0 ? ASK_TIMEOUT_MS : request->timeout_ms;
-    int code = prepare(request, &ask, err);
+    struct rf_key_query query = {0};
+    const uint32_t timeout_ms = request->timeout_ms == 0 ? QUERY_TIMEOUT_MS : request->timeout_ms;
+    int code = prepare(request, &query, err);
     if (code == 0) {
-        code = rf_driver_call_long(gossip, ask_begin, drop_ask, &ask, sizeof(ask),
-                                   timeout_ms + LATE_MS, err);
+        code = rf_driver_call_long(gossip, query_begin, drop_query, &query, sizeof(query),
+                                   timeout_ms + SLACK_MS, err);
     }
-    if (code == 0 && make_report(&ask, request->op == RF_GOSSIP_KEYS_LIST, ret_report) < 0) {
+    if (code == 0 && make_report(&query, request->op == RF_GOSSIP_KEYS_LIST, ret_report) < 0) {
         code = rf_error_set(err, -ENOMEM, "gossip: memory for the report");
     }
-    drop_ask(&ask);
+    drop_query(&query);
     return code;
 }
 

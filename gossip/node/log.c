@@ -20,7 +20,7 @@ static uint32_t lines_max(enum rf_driver_topic topic)
     case RF_TOPIC_SUSPECT:
     case RF_TOPIC_REFUTE:
     case RF_TOPIC_PUSH_PULL:
-    case RF_TOPIC_LATE:
+    case RF_TOPIC_PAUSED:
     case RF_TOPIC_CONFLICT:
         return 10;
     case RF_TOPIC_PACKET_REJECTED:
@@ -29,7 +29,7 @@ static uint32_t lines_max(enum rf_driver_topic topic)
     case RF_TOPIC_STREAM_REJECTED:
     case RF_TOPIC_ACCEPT_FAILED:
     case RF_TOPIC_RESYNC:
-    case RF_TOPIC_NAME_CONTEST:
+    case RF_TOPIC_OWN_CONFLICT:
     case RF_TOPIC_UDP_BROKEN:
     case RF_TOPIC_LIMIT:
     case RF_TOPICS_COUNT:
@@ -39,21 +39,21 @@ static uint32_t lines_max(enum rf_driver_topic topic)
 }
 
 /* Whether a line may be written; *ret_suppressed_count is how many were not, before it. */
-static bool gate_opens(struct rf_driver_gate *gate, enum rf_driver_topic topic,
-                       uint32_t *ret_suppressed_count)
+static bool limit_allows(struct rf_driver_log_limit *limit, enum rf_driver_topic topic,
+                         uint32_t *ret_suppressed_count)
 {
     uint64_t now_ns = rf_clock_boot_ns();
-    if (now_ns >= gate->window_end_ns) {
-        gate->window_end_ns = now_ns + WINDOW_NS;
-        gate->count = 0;
+    if (now_ns >= limit->window_end_ns) {
+        limit->window_end_ns = now_ns + WINDOW_NS;
+        limit->count = 0;
     }
-    if (gate->count >= lines_max(topic)) {
-        gate->suppressed_count++;
+    if (limit->count >= lines_max(topic)) {
+        limit->suppressed_count++;
         return false;
     }
-    gate->count++;
-    *ret_suppressed_count = gate->suppressed_count;
-    gate->suppressed_count = 0;
+    limit->count++;
+    *ret_suppressed_count = limit->suppressed_count;
+    limit->suppressed_count = 0;
     return true;
 }
 
@@ -62,7 +62,7 @@ void rf_driver_log(struct rf_gossip *gossip, enum rf_driver_topic topic, enum rf
 {
     uint32_t suppressed_count = 0;
     if (!rf_log_wants(&gossip->log, level) ||
-        !gate_opens(&gossip->gates[topic], topic, &suppressed_count)) {
+        !limit_allows(&gossip->log_limits[topic], topic, &suppressed_count)) {
         return;
     }
     char line[512];
@@ -121,15 +121,15 @@ void rf_driver_log_notice(struct rf_gossip *gossip, const struct rf_output *outp
                       "name\"",
                       name, address);
         break;
-    case RF_NOTICE_NAME_CONTEST:
-        rf_driver_log(gossip, RF_TOPIC_NAME_CONTEST, RF_LOG_WARN,
+    case RF_NOTICE_OWN_CONFLICT:
+        rf_driver_log(gossip, RF_TOPIC_OWN_CONFLICT, RF_LOG_WARN,
                       "name_contested name=%s address=%s text=\"another node uses the name of "
                       "this one: asking the others which of the two may keep it\"",
                       name, address);
         break;
     case RF_NOTICE_NAME_KEPT:
         rf_driver_log(
-            gossip, RF_TOPIC_NAME_CONTEST, RF_LOG_INFO,
+            gossip, RF_TOPIC_OWN_CONFLICT, RF_LOG_INFO,
             "name_kept name=%s text=\"the others knew this name at an old address, which no "
             "longer answers: this node keeps the name\"",
             name);
@@ -178,8 +178,8 @@ void rf_driver_log_notice(struct rf_gossip *gossip, const struct rf_output *outp
         rf_driver_log(gossip, RF_TOPIC_PUSH_PULL, RF_LOG_INFO,
                       "push_pull_failed address=%s error=\"%s\"", address, text);
         break;
-    case RF_NOTICE_LATE:
-        rf_driver_log(gossip, RF_TOPIC_LATE, RF_LOG_WARN,
+    case RF_NOTICE_PAUSED:
+        rf_driver_log(gossip, RF_TOPIC_PAUSED, RF_LOG_WARN,
                       "paused text=\"%s: this process was suspended or got no processor time, so "
                       "members that do not answer get more time\"",
                       text);

@@ -10,7 +10,7 @@
 #include "gossip/table/weight_stats.h"
 
 enum {
-    LOOK_MS = 20, /* how late the end of spreading is seen */
+    POLL_MS = 20, /* how late the end of spreading is seen */
     /* For a member that lives to hear of it and to be heard: two gossip rounds each in a large
      * cluster, and the WAN profile's are half a second. */
     REFUTE_MS = 4000,
@@ -29,35 +29,36 @@ static int copy_name(const char *name, char ret_name[RF_GOSSIP_NAME_SIZE_MAX + 1
 
 /* ---- forgetting ---- */
 
-struct forget_argument {
+struct force_leave_argument {
     char name[RF_GOSSIP_NAME_SIZE_MAX + 1];
     bool prune;
-    enum rf_serf_forget_state state;
-    struct rf_gossip_forgotten forgotten;
+    enum rf_serf_force_leave_state state;
+    struct rf_gossip_force_leave_result result;
 };
 
-static int forget_begin(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
-                        struct rf_error *err)
+static int force_leave_begin(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
+                             struct rf_error *err)
 {
-    const struct forget_argument *forget = argument;
+    const struct force_leave_argument *force_leave = argument;
     if (!gossip->is_open) {
         return rf_error_set(err, -ESHUTDOWN, "this node has left");
     }
-    return rf_serf_forget(gossip->serf, now_ns, forget->name, forget->prune, err);
+    return rf_serf_force_leave(gossip->serf, now_ns, force_leave->name, force_leave->prune, err);
 }
 
-static int forget_look(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
-                       struct rf_error *err)
+static int force_leave_poll(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
+                            struct rf_error *err)
 {
-    struct forget_argument *forget = argument;
+    struct force_leave_argument *force_leave = argument;
     struct rf_serf_member_view member;
     (void)now_ns; /* nothing is changed, and nothing can fail */
     (void)err;
-    forget->state = gossip->is_open ? rf_serf_forget_state(gossip->serf) : RF_SERF_FORGET_LATE;
-    forget->forgotten.is_known =
-        rf_serf_member_find(gossip->serf, forget->name, strlen(forget->name), &member);
-    if (forget->forgotten.is_known) {
-        forget->forgotten.state = rf_member_state_of(member.status);
+    force_leave->state =
+        gossip->is_open ? rf_serf_force_leave_state(gossip->serf) : RF_SERF_FORCE_LEAVE_TIMED_OUT;
+    force_leave->result.is_known =
+        rf_serf_member_find(gossip->serf, force_leave->name, strlen(force_leave->name), &member);
+    if (force_leave->result.is_known) {
+        force_leave->result.state = rf_member_state_of(member.status);
     }
     return 0;
 }
@@ -69,61 +70,62 @@ static void pause_ms(unsigned ms)
 }
 
 /* Spread, and either gone or with time to refute; the machine bounds the spreading. */
-static int forget_wait(struct rf_gossip *gossip, struct forget_argument *forget,
-                       struct rf_error *err)
+static int force_leave_wait(struct rf_gossip *gossip, struct force_leave_argument *force_leave,
+                            struct rf_error *err)
 {
     for (unsigned refute_ms = 0;;) {
-        int code = rf_driver_call(gossip, forget_look, forget, sizeof(*forget), err);
+        int code = rf_driver_call(gossip, force_leave_poll, force_leave, sizeof(*force_leave), err);
         if (code < 0) {
             return code;
         }
         bool is_leaving =
-            forget->forgotten.is_known && forget->forgotten.state == RF_MEMBER_LEAVING;
-        if (forget->state != RF_SERF_FORGET_SPREADING && (!is_leaving || refute_ms >= REFUTE_MS)) {
+            force_leave->result.is_known && force_leave->result.state == RF_MEMBER_LEAVING;
+        if (force_leave->state != RF_SERF_FORCE_LEAVE_PENDING &&
+            (!is_leaving || refute_ms >= REFUTE_MS)) {
             break;
         }
-        refute_ms += forget->state == RF_SERF_FORGET_SPREADING ? 0 : LOOK_MS;
-        pause_ms(LOOK_MS);
+        refute_ms += force_leave->state == RF_SERF_FORCE_LEAVE_PENDING ? 0 : POLL_MS;
+        pause_ms(POLL_MS);
     }
-    if (forget->state == RF_SERF_FORGET_LATE) {
+    if (force_leave->state == RF_SERF_FORCE_LEAVE_TIMED_OUT) {
         return rf_error_set(err, -ETIMEDOUT,
                             "member '%.128s': done here, but the others were not told in time",
-                            forget->name);
+                            force_leave->name);
     }
     return 0;
 }
 
-int rf_gossip_forget(struct rf_gossip *gossip, const char *name, bool prune,
-                     struct rf_gossip_forgotten *ret_forgotten, struct rf_error *err)
+int rf_gossip_force_leave(struct rf_gossip *gossip, const char *name, bool prune,
+                          struct rf_gossip_force_leave_result *ret_result, struct rf_error *err)
 {
-    struct forget_argument forget = {.prune = prune};
-    int code = copy_name(name, forget.name, err);
+    struct force_leave_argument force_leave = {.prune = prune};
+    int code = copy_name(name, force_leave.name, err);
     if (code < 0) {
         return code;
     }
-    code = rf_driver_call(gossip, forget_begin, &forget, sizeof(forget), err);
-    code = code < 0 ? code : forget_wait(gossip, &forget, err);
+    code = rf_driver_call(gossip, force_leave_begin, &force_leave, sizeof(force_leave), err);
+    code = code < 0 ? code : force_leave_wait(gossip, &force_leave, err);
     if (code == 0) {
-        *ret_forgotten = forget.forgotten;
+        *ret_result = force_leave.result;
     }
     return code;
 }
 
 /* ---- guests ---- */
 
-static int order_guest(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
-                       struct rf_error *err)
+static int apply_leased_request(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
+                                struct rf_error *err)
 {
     if (!gossip->is_open) {
         return rf_error_set(err, -ESHUTDOWN, "this registry has left; ask another one");
     }
-    return rf_serf_guest_order(gossip->serf, now_ns, argument, err);
+    return rf_serf_leased_request(gossip->serf, now_ns, argument, err);
 }
 
-int rf_gossip_guest_order(struct rf_gossip *gossip, struct rf_guest_order *order,
-                          struct rf_error *err)
+int rf_gossip_leased_request(struct rf_gossip *gossip, struct rf_guest_order *order,
+                             struct rf_error *err)
 {
-    return rf_driver_call(gossip, order_guest, order, sizeof(*order), err);
+    return rf_driver_call(gossip, apply_leased_request, order, sizeof(*order), err);
 }
 
 struct health_argument {
@@ -131,22 +133,22 @@ struct health_argument {
     bool is_unhealthy;
 };
 
-static int set_guest_unhealthy(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
-                               struct rf_error *err)
+static int set_leased_unhealthy(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
+                                struct rf_error *err)
 {
     const struct health_argument *health = argument;
     if (!gossip->is_open) {
         return rf_error_set(err, -ESHUTDOWN, "gossip: the node has left");
     }
-    rf_serf_guest_set_unhealthy(gossip->serf, now_ns, health->name, health->is_unhealthy);
+    rf_serf_leased_set_unhealthy(gossip->serf, now_ns, health->name, health->is_unhealthy);
     return 0;
 }
 
-int rf_gossip_guest_set_unhealthy(struct rf_gossip *gossip, const char *name, bool is_unhealthy)
+int rf_gossip_leased_set_unhealthy(struct rf_gossip *gossip, const char *name, bool is_unhealthy)
 {
     struct health_argument health = {.is_unhealthy = is_unhealthy};
     memcpy(health.name, name, strnlen(name, RF_NAME_SIZE_MAX));
-    return rf_driver_call(gossip, set_guest_unhealthy, &health, sizeof(health), NULL);
+    return rf_driver_call(gossip, set_leased_unhealthy, &health, sizeof(health), NULL);
 }
 
 /* ---- this member's tags ---- */
@@ -154,14 +156,14 @@ int rf_gossip_guest_set_unhealthy(struct rf_gossip *gossip, const char *name, bo
 static int announce(struct rf_gossip *gossip, uint64_t now_ns, struct rf_slice tags,
                     struct rf_error *err)
 {
-    const struct rf_place before = gossip->place;
+    const struct rf_advertise before = gossip->advertise;
     uint8_t meta[RF_META_SIZE_MAX];
-    int code = rf_place_set_tags(&gossip->place, tags, meta, &gossip->log, err);
+    int code = rf_advertise_set_tags(&gossip->advertise, tags, meta, &gossip->log, err);
     if (code >= 0) {
         code = rf_serf_set_meta(gossip->serf, now_ns, meta, (size_t)code, err);
     }
     if (code < 0) {
-        gossip->place = before;
+        gossip->advertise = before;
         return code;
     }
     return 0;
@@ -183,16 +185,16 @@ static struct rf_gossip_tag check_tag(bool is_unhealthy)
 
 static int check_weight(const struct rf_serf *serf, struct rf_slice tags, struct rf_error *err)
 {
-    struct rf_census census = rf_census(tags);
+    struct rf_weight_stats weights = rf_weight_stats(tags);
     struct rf_serf_member_view member;
     size_t cursor = 0;
     while (rf_serf_member_next(serf, &cursor, &member)) {
         if (rf_member_state_is_active(rf_member_state_of(member.status))) {
-            rf_census_add(&census, rf_slice(member.name, member.name_size),
-                          rf_slice(member.meta, member.meta_size));
+            rf_weight_stats_add(&weights, rf_slice(member.name, member.name_size),
+                                rf_slice(member.meta, member.meta_size));
         }
     }
-    return rf_census_check(&census, err);
+    return rf_weight_stats_check(&weights, err);
 }
 
 static int fail_gone(const struct rf_gossip *gossip, struct rf_error *err)
@@ -242,7 +244,7 @@ static int set_unhealthy(struct rf_gossip *gossip, uint64_t now_ns, void *argume
                          struct rf_error *err)
 {
     const bool is_unhealthy = *(const bool *)argument;
-    const struct rf_slice tags = rf_slice(gossip->place.meta, gossip->place.meta_size);
+    const struct rf_slice tags = rf_slice(gossip->advertise.meta, gossip->advertise.meta_size);
     if (!gossip->is_open || gossip->is_leaving) {
         return fail_gone(gossip, err);
     }
@@ -275,7 +277,7 @@ static int take_go_weight(struct rf_gossip *gossip, uint64_t now_ns, struct rf_s
 /* Returns whether the list tells anything. The list of another hidden node is empty, and a seed
  * may be this node itself. */
 static bool count_list(const struct rf_gossip *gossip, struct rf_slice list,
-                       struct rf_census *census)
+                       struct rf_weight_stats *weights)
 {
     bool has_others = false;
     struct rf_push_node_state node;
@@ -284,7 +286,7 @@ static bool count_list(const struct rf_gossip *gossip, struct rf_slice list,
         has_others |= !rf_slice_equal_text(node.name, gossip->name) ||
                       !rf_address_equal(&node.address, &gossip->advertised);
         if (node.state == RF_NODE_ALIVE || node.state == RF_NODE_SUSPECT) {
-            rf_census_add(census, node.name, node.meta);
+            rf_weight_stats_add(weights, node.name, node.meta);
         }
     }
     return has_others;
@@ -296,14 +298,14 @@ int rf_driver_settle_weight(struct rf_gossip *gossip, uint64_t now_ns,
     if (!rf_serf_is_hidden(gossip->serf) || message->type != RF_MESSAGE_PUSH_PULL) {
         return 0;
     }
-    const struct rf_slice tags = rf_slice(gossip->place.meta, gossip->place.meta_size);
-    struct rf_census census = rf_census(tags);
-    if (!count_list(gossip, message->push_pull.nodes, &census)) {
+    const struct rf_slice tags = rf_slice(gossip->advertise.meta, gossip->advertise.meta_size);
+    struct rf_weight_stats weights = rf_weight_stats(tags);
+    if (!count_list(gossip, message->push_pull.nodes, &weights)) {
         return 0;
     }
-    int code = gossip->chooses_weight && rf_census_wants_go_weight(&census)
+    int code = gossip->chooses_weight && rf_weight_stats_wants_go_weight(&weights)
                    ? take_go_weight(gossip, now_ns, tags, err)
-                   : rf_census_check(&census, err);
+                   : rf_weight_stats_check(&weights, err);
     if (code == 0) {
         rf_serf_show(gossip->serf);
     }

@@ -47,18 +47,18 @@ enum rf_driver_topic {
     RF_TOPIC_RESYNC,
     RF_TOPIC_MEMBER,
     RF_TOPIC_CONFLICT,
-    RF_TOPIC_NAME_CONTEST,
+    RF_TOPIC_OWN_CONFLICT,
     RF_TOPIC_UDP_BROKEN,
     RF_TOPIC_REFUTE,
     RF_TOPIC_SUSPECT,
     RF_TOPIC_PUSH_PULL,
-    RF_TOPIC_LATE,
+    RF_TOPIC_PAUSED,
     RF_TOPIC_LIMIT,
     RF_TOPIC_KEYS,
     RF_TOPICS_COUNT,
 };
 
-struct rf_driver_gate {
+struct rf_driver_log_limit {
     uint64_t window_end_ns;
     uint32_t count; /* of lines in this window */
     uint32_t suppressed_count;
@@ -131,15 +131,15 @@ struct rf_gossip {
     struct rf_key_job key_jobs[RF_KEY_JOBS_MAX]; /* in order; while the thread is busy, with [0] */
     size_t key_jobs_count;
     bool is_keyring_busy;
-    struct rf_ask *asks[RF_SERF_ASKS_MAX]; /* ask.c */
+    struct rf_key_query *key_queries[RF_SERF_OWN_QUERIES_MAX]; /* ask.c */
     struct rf_envelope envelope;
     struct rf_serf *serf;
     struct rf_streams *streams;
     struct rf_replay packets_replay; /* nonces seen: apart, so that packets do not push out */
     struct rf_replay streams_replay; /* the rarer ones of streams */
     struct rf_joiner joiner;
-    struct rf_place place;
-    uint64_t place_at_ns; /* it is looked at again; UINT64_MAX: both addresses were given */
+    struct rf_advertise advertise;
+    uint64_t advertise_at_ns; /* it is looked at again; UINT64_MAX: both addresses were given */
     struct rf_address advertised;
     struct rf_driver_snapshot snapshot;
     struct rf_error refusal; /* of its weight, before it joined; code 0: none */
@@ -151,13 +151,13 @@ struct rf_gossip {
     bool has_left;
     bool has_lost_name;
     enum rf_gossip_state state; /* as last told to on_state */
-    bool has_told_joined;       /* the consumer was given RF_GOSSIP_EVENT_JOINED */
-    uint64_t cut_off_ns;        /* as last told to the consumer: rf_serf_cut_off_ns */
+    bool has_sent_joined;       /* the consumer was given RF_GOSSIP_EVENT_JOINED */
+    uint64_t isolated_ns;       /* as last told to the consumer: rf_serf_isolated_ns */
     bool close_wanted;
     uint64_t lost_at_ns;       /* the system's count of lost packets is looked at again */
     uint64_t accept_resume_ns; /* UINT64_MAX: the listener is watched */
     uint64_t resync_retry_ns;  /* UINT64_MAX: no list is owed for want of memory */
-    struct rf_driver_gate gates[RF_TOPICS_COUNT];
+    struct rf_driver_log_limit log_limits[RF_TOPICS_COUNT];
     struct rf_driver_failure failures[RF_SWIM_EXCHANGES_MAX];
     size_t failures_count;
     struct rf_lzw_workspace workspace;
@@ -243,9 +243,9 @@ void rf_driver_keys_fini(struct rf_gossip *gossip);
 
 /* ---- ask.c; threads: the gossip thread's ---- */
 
-void rf_driver_ask_answer(struct rf_gossip *gossip, const struct rf_output *output);
-void rf_driver_ask_done(struct rf_gossip *gossip, const struct rf_output *output);
-void rf_driver_asks_close(struct rf_gossip *gossip);
+void rf_driver_key_query_response(struct rf_gossip *gossip, const struct rf_output *output);
+void rf_driver_key_query_done(struct rf_gossip *gossip, const struct rf_output *output);
+void rf_driver_key_queries_close(struct rf_gossip *gossip);
 
 /* remember.c. Harmless without a data folder. Threads: the gossip thread's; end: after it.
  */

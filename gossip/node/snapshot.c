@@ -37,7 +37,7 @@ static void put(struct rf_gossip *gossip, const uint8_t *record, size_t size)
         rf_counter_add(&gossip->counters.snapshot_records_dropped, 1);
         return;
     }
-    RF_ASSERT(size > 0 && size <= RF_SNAPSHOT_GUEST_SIZE_MAX);
+    RF_ASSERT(size > 0 && size <= RF_SNAPSHOT_LEASED_SIZE_MAX);
     memcpy(snapshot->bytes + snapshot->size, record, size);
     snapshot->size += size;
 }
@@ -48,18 +48,18 @@ void rf_driver_snapshot_member(struct rf_gossip *gossip, const struct rf_output 
     if (gossip->snapshot.file == NULL || rf_slice_equal_text(name, gossip->name)) {
         return;
     }
-    uint8_t record[RF_SNAPSHOT_GUEST_SIZE_MAX];
+    uint8_t record[RF_SNAPSHOT_LEASED_SIZE_MAX];
     if (output->hosted_incarnation != 0) {
         const struct rf_slice meta = rf_slice(output->bytes, output->bytes_size);
-        put(gossip, record, rf_snapshot_put_guest(record, name, meta, output->hosted_incarnation));
+        put(gossip, record, rf_snapshot_put_leased(record, name, meta, output->hosted_incarnation));
         return;
     }
     enum rf_serf_status status = (enum rf_serf_status)output->status;
-    bool is_here = status == RF_SERF_ALIVE || status == RF_SERF_LEAVING;
+    bool is_live = status == RF_SERF_ALIVE || status == RF_SERF_LEAVING;
     bool is_gone =
-        output->is_guest || output->change == RF_MEMBER_CHANGE_REAP || status == RF_SERF_LEFT;
-    size_t size = is_gone ? rf_snapshot_put_forget(record, name)
-                          : rf_snapshot_put_member(record, name, &output->address, is_here);
+        output->is_leased || output->change == RF_MEMBER_CHANGE_REAP || status == RF_SERF_LEFT;
+    size_t size = is_gone ? rf_snapshot_put_remove(record, name)
+                          : rf_snapshot_put_member(record, name, &output->address, is_live);
     put(gossip, record, size);
 }
 
@@ -96,7 +96,7 @@ static struct rf_snapshot_batch *batch_next(struct rf_gossip *gossip)
 {
     struct rf_driver_snapshot *snapshot = &gossip->snapshot;
     put_clocks(gossip);
-    if (!snapshot->is_lost && !rf_snapshot_file_wants_whole(snapshot->file)) {
+    if (!snapshot->is_lost && !rf_snapshot_file_wants_full(snapshot->file)) {
         struct rf_snapshot_batch *batch =
             snapshot->size == 0 ? NULL
                                 : rf_snapshot_batch_new(snapshot->bytes, snapshot->size, false);
@@ -125,12 +125,12 @@ void rf_driver_snapshot_tick(struct rf_gossip *gossip, uint64_t now_ns)
         return;
     }
     snapshot->next_ns = now_ns + HANDOVER_NS;
-    if (!rf_snapshot_file_has_room(snapshot->file)) {
+    if (!rf_snapshot_file_is_ready(snapshot->file)) {
         return;
     }
     struct rf_snapshot_batch *batch = batch_next(gossip);
     if (batch != NULL) {
-        rf_snapshot_file_give(snapshot->file, batch);
+        rf_snapshot_file_submit(snapshot->file, batch);
     }
 }
 

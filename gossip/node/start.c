@@ -115,21 +115,21 @@ static int advertised_set(struct rf_gossip *gossip, const struct rf_gossip_confi
         }
     }
     if (rf_address_is_wildcard(&address)) {
-        rf_place_open_gossip(&gossip->place, address.port, gossip->bound.ip_size == 4,
-                             &gossip->log);
-        address = gossip->place.gossip.address;
+        rf_advertise_auto_gossip(&gossip->advertise, address.port, gossip->bound.ip_size == 4,
+                                 &gossip->log);
+        address = gossip->advertise.gossip.address;
     }
     gossip->advertised = address;
-    gossip->place_at_ns =
-        gossip->place.gossip.is_open || gossip->place.clients.is_open ? 0 : UINT64_MAX;
+    gossip->advertise_at_ns =
+        gossip->advertise.gossip.is_auto || gossip->advertise.clients.is_auto ? 0 : UINT64_MAX;
     return 0;
 }
 
 /* ---- start and end ---- */
 
-static int machine_start(struct rf_gossip *gossip, const struct rf_gossip_config *config,
-                         const uint8_t *meta, size_t meta_size, const struct rf_snapshot *restore,
-                         struct rf_error *err)
+static int serf_start(struct rf_gossip *gossip, const struct rf_gossip_config *config,
+                      const uint8_t *meta, size_t meta_size, const struct rf_snapshot *restore,
+                      struct rf_error *err)
 {
     uint64_t now_ns = rf_clock_boot_ns();
     struct rf_serf_config serf_config;
@@ -146,7 +146,7 @@ static int machine_start(struct rf_gossip *gossip, const struct rf_gossip_config
     serf_config.swim.wall_ns = rf_clock_wall_ns();
     serf_config.is_encrypted = rf_keyring_count(gossip->keyring) > 0;
     serf_config.is_registry = config->is_registry;
-    serf_config.takes_guests = config->takes_guests;
+    serf_config.hosts_leased = config->hosts_leased;
     serf_config.waits_for_name = config->waits_for_name;
     serf_config.starts_hidden = config->checks_weight;
     serf_config.restore = restore;
@@ -174,11 +174,11 @@ static int machine_start(struct rf_gossip *gossip, const struct rf_gossip_config
 }
 
 /* The machine, with what it knew before if there is a folder that says so. */
-static int machine_restore(struct rf_gossip *gossip, const struct rf_gossip_config *config,
-                           const uint8_t *meta, size_t meta_size, struct rf_error *err)
+static int serf_restore(struct rf_gossip *gossip, const struct rf_gossip_config *config,
+                        const uint8_t *meta, size_t meta_size, struct rf_error *err)
 {
     if (config->data_dir == NULL) {
-        return machine_start(gossip, config, meta, meta_size, NULL, err);
+        return serf_start(gossip, config, meta, meta_size, NULL, err);
     }
     struct rf_snapshot restore;
     int code = rf_snapshot_file_open(config->data_dir, &gossip->log, &gossip->counters,
@@ -186,7 +186,7 @@ static int machine_restore(struct rf_gossip *gossip, const struct rf_gossip_conf
     if (code < 0) {
         return rf_error_prefix(err, code, "gossip");
     }
-    code = machine_start(gossip, config, meta, meta_size, &restore, err);
+    code = serf_start(gossip, config, meta, meta_size, &restore, err);
     rf_snapshot_fini(&restore);
     return code;
 }
@@ -287,11 +287,11 @@ static int start(struct rf_gossip *gossip, const struct rf_gossip_config *config
         return rf_error_prefix(err, code, "gossip");
     }
     strcpy(gossip->name, config->name);
-    gossip->place.peer = rf_first_peer(config->seeds, config->seeds_count);
+    gossip->advertise.peer = rf_first_peer(config->seeds, config->seeds_count);
     int meta_size = first_tags(config, given, err);
     if (meta_size >= 0) {
-        meta_size = rf_place_set_tags(&gossip->place, rf_slice(given, (size_t)meta_size), meta,
-                                      &gossip->log, err);
+        meta_size = rf_advertise_set_tags(&gossip->advertise, rf_slice(given, (size_t)meta_size),
+                                          meta, &gossip->log, err);
     }
     if (meta_size < 0) {
         return meta_size;
@@ -303,7 +303,7 @@ static int start(struct rf_gossip *gossip, const struct rf_gossip_config *config
         (code = keyring_thread_start(gossip, config, err)) < 0 ||
         (code = sockets_open(gossip, config, err)) < 0 ||
         (code = advertised_set(gossip, config, err)) < 0 ||
-        (code = machine_restore(gossip, config, meta, (size_t)meta_size, err)) < 0) {
+        (code = serf_restore(gossip, config, meta, (size_t)meta_size, err)) < 0) {
         return code;
     }
     gossip->fork_guard =
@@ -357,7 +357,7 @@ void rf_gossip_free(struct rf_gossip *gossip)
     rf_replay_fini(&gossip->packets_replay);
     rf_replay_fini(&gossip->streams_replay);
     rf_driver_keys_close(gossip); /* callers are gone, but calls that they gave up are ours */
-    rf_driver_asks_close(gossip);
+    rf_driver_key_queries_close(gossip);
     rf_driver_keys_fini(gossip);
     rf_events_fini(&gossip->events);
     if (gossip->wake_fd >= 0) {

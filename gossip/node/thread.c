@@ -23,7 +23,7 @@ enum {
 #define DUE_MAX_NS UINT64_C(100000000) /* what reading them may take: a fifth of a probe's time */
 #define LOST_EVERY_NS UINT64_C(1000000000) /* looks at the system's count of lost packets */
 
-#define PLACE_EVERY_NS UINT64_C(1000000000) /* looks at the machine's addresses: 10 us each */
+#define ADVERTISE_EVERY_NS UINT64_C(1000000000) /* looks at the machine's addresses: 10 us each */
 #define ACCEPT_PAUSE_NS UINT64_C(100000000) /* without descriptors: their owners need some time */
 #define RESYNC_PAUSE_NS UINT64_C(100000000) /* without memory: likewise */
 
@@ -101,7 +101,7 @@ static void event_put(struct rf_gossip *gossip, struct rf_gossip_event *event)
 {
     RF_ASSERT(gossip->has_consumer);
     if (event != NULL) {
-        event->cut_off_ns = gossip->cut_off_ns;
+        event->isolated_ns = gossip->isolated_ns;
     }
     rf_events_put(&gossip->events, event);
 }
@@ -111,7 +111,7 @@ static void member_changed(struct rf_gossip *gossip, uint64_t now_ns,
 {
     rf_driver_log_member(gossip, output);
     rf_driver_snapshot_member(gossip, output);
-    if (!output->is_guest &&
+    if (!output->is_leased &&
         (output->change == RF_MEMBER_CHANGE_LEAVE || output->change == RF_MEMBER_CHANGE_FAILED ||
          output->change == RF_MEMBER_CHANGE_REAP)) {
         rf_joiner_gone(&gossip->joiner, now_ns, &output->address);
@@ -128,7 +128,7 @@ static void member_changed(struct rf_gossip *gossip, uint64_t now_ns,
         .status = (enum rf_serf_status)output->status,
     };
     event_put(gossip,
-              rf_member_event_new(output->change == RF_MEMBER_CHANGE_REAP ? RF_GOSSIP_EVENT_FORGOT
+              rf_member_event_new(output->change == RF_MEMBER_CHANGE_REAP ? RF_GOSSIP_EVENT_REAPED
                                                                           : RF_GOSSIP_EVENT_MEMBER,
                                   &member));
 }
@@ -184,11 +184,11 @@ static void output_do(struct rf_gossip *gossip, uint64_t now_ns, const struct rf
     case RF_OUTPUT_KEY_REQUEST:
         rf_driver_key_request(gossip, now_ns, output);
         break;
-    case RF_OUTPUT_ANSWER:
-        rf_driver_ask_answer(gossip, output);
+    case RF_OUTPUT_RESPONSE:
+        rf_driver_key_query_response(gossip, output);
         break;
-    case RF_OUTPUT_ASK_DONE:
-        rf_driver_ask_done(gossip, output);
+    case RF_OUTPUT_QUERY_DONE:
+        rf_driver_key_query_done(gossip, output);
         break;
     case RF_OUTPUT_RESYNC:
         rf_joiner_lost(&gossip->joiner, now_ns);
@@ -200,7 +200,7 @@ static void output_do(struct rf_gossip *gossip, uint64_t now_ns, const struct rf
     }
 }
 
-static void state_look(struct rf_gossip *gossip)
+static void poll_state(struct rf_gossip *gossip)
 {
     enum rf_gossip_state state = rf_driver_state(gossip);
     if (gossip->state != state) {
@@ -213,14 +213,14 @@ static void state_look(struct rf_gossip *gossip)
 }
 
 /* After the outputs: who was heard last says what is true of the events to come. */
-static void cut_off_look(struct rf_gossip *gossip)
+static void poll_isolation(struct rf_gossip *gossip)
 {
-    uint64_t cut_off_ns = rf_serf_cut_off_ns(gossip->serf);
-    if (gossip->cut_off_ns == cut_off_ns) {
+    uint64_t isolated_ns = rf_serf_isolated_ns(gossip->serf);
+    if (gossip->isolated_ns == isolated_ns) {
         return;
     }
-    gossip->cut_off_ns = cut_off_ns;
-    if (cut_off_ns != 0) {
+    gossip->isolated_ns = isolated_ns;
+    if (isolated_ns != 0) {
         rf_log(&gossip->log, RF_LOG_WARN,
                "cut_off text=\"no other registry answers, and hardly any member does: this node's "
                "network may be at fault, so silent members stay in the list\"");
@@ -228,7 +228,7 @@ static void cut_off_look(struct rf_gossip *gossip)
         rf_log(&gossip->log, RF_LOG_INFO, "cut_off_over text=\"others answer again\"");
     }
     if (gossip->has_consumer) {
-        event_put(gossip, rf_member_event_bare_new(RF_GOSSIP_EVENT_CUT_OFF));
+        event_put(gossip, rf_member_event_bare_new(RF_GOSSIP_EVENT_ISOLATION));
     }
 }
 
@@ -245,7 +245,7 @@ static void node_close(struct rf_gossip *gossip)
     rf_gossip_sockets_close(&gossip->sockets);
     gossip->accept_resume_ns = UINT64_MAX;
     rf_driver_keys_close(gossip);
-    rf_driver_asks_close(gossip);
+    rf_driver_key_queries_close(gossip);
     sem_post(&gossip->left);
 }
 
@@ -271,7 +271,7 @@ static void outputs_do(struct rf_gossip *gossip, uint64_t now_ns)
         }
         break;
     } while (true);
-    cut_off_look(gossip);
+    poll_isolation(gossip);
     if (gossip->close_wanted) {
         node_close(gossip);
     }
@@ -316,21 +316,23 @@ static void widen_bind(struct rf_gossip *gossip, uint64_t now_ns)
     if (rf_gossip_sockets_open(&(struct rf_address){.ip_size = 4}, &sockets, NULL) < 0) {
         return;
     }
-    struct rf_place place = gossip->place;
-    rf_place_open_gossip(&place, sockets.bound.port, true, &gossip->log);
+    struct rf_advertise advertise = gossip->advertise;
+    rf_advertise_auto_gossip(&advertise, sockets.bound.port, true, &gossip->log);
     uint8_t meta[RF_META_SIZE_MAX];
-    const int size = rf_place_set_tags(&place, rf_slice(gossip->place.meta, place.meta_size), meta,
-                                       &gossip->log, NULL);
+    const int size =
+        rf_advertise_set_tags(&advertise, rf_slice(gossip->advertise.meta, advertise.meta_size),
+                              meta, &gossip->log, NULL);
     if (size < 0 || watch_sockets(gossip, &sockets) < 0 ||
-        rf_serf_move(gossip->serf, now_ns, &place.gossip.address, meta, (size_t)size, NULL) < 0) {
+        rf_serf_move(gossip->serf, now_ns, &advertise.gossip.address, meta, (size_t)size, NULL) <
+            0) {
         rf_gossip_sockets_close(&sockets);
         return;
     }
     rf_fork_guard_replace(&gossip->fork_guard, &sockets);
     gossip->widens_bind = false;
-    gossip->place = place;
-    gossip->place_at_ns = now_ns;
-    gossip->advertised = gossip->joiner.own[0] = place.gossip.address;
+    gossip->advertise = advertise;
+    gossip->advertise_at_ns = now_ns;
+    gossip->advertised = gossip->joiner.own[0] = advertise.gossip.address;
     gossip->bound = gossip->joiner.own[1] = sockets.bound;
 }
 
@@ -521,7 +523,7 @@ static int timeout_ms(const struct rf_gossip *gossip)
         deadline_ns = earlier(deadline_ns, rf_streams_deadline_ns(gossip->streams));
         deadline_ns = earlier(deadline_ns, gossip->accept_resume_ns);
         if (!gossip->is_leaving) {
-            deadline_ns = earlier(deadline_ns, gossip->place_at_ns);
+            deadline_ns = earlier(deadline_ns, gossip->advertise_at_ns);
             deadline_ns = earlier(deadline_ns, rf_joiner_deadline_ns(&gossip->joiner));
         }
     }
@@ -555,28 +557,29 @@ static void leave_begin(struct rf_gossip *gossip, uint64_t now_ns)
 }
 
 /* Addresses of the machine come late at boot, and change. */
-static void place_look(struct rf_gossip *gossip, uint64_t now_ns)
+static void poll_advertise(struct rf_gossip *gossip, uint64_t now_ns)
 {
     RF_ASSERT(gossip->is_open && !gossip->is_leaving);
     uint8_t meta[RF_META_SIZE_MAX];
     size_t meta_size = 0;
     /* Who is joined at boot is to be told an address that leads back. */
-    if (now_ns < gossip->place_at_ns &&
-        (gossip->place_at_ns == UINT64_MAX || now_ns < rf_joiner_deadline_ns(&gossip->joiner))) {
+    if (now_ns < gossip->advertise_at_ns && (gossip->advertise_at_ns == UINT64_MAX ||
+                                             now_ns < rf_joiner_deadline_ns(&gossip->joiner))) {
         return;
     }
-    gossip->place_at_ns = now_ns + PLACE_EVERY_NS;
-    const struct rf_place before = gossip->place;
-    if (!rf_place_look(&gossip->place, &gossip->joiner.first, meta, &meta_size, &gossip->log)) {
+    gossip->advertise_at_ns = now_ns + ADVERTISE_EVERY_NS;
+    const struct rf_advertise before = gossip->advertise;
+    if (!rf_advertise_poll(&gossip->advertise, &gossip->joiner.first, meta, &meta_size,
+                           &gossip->log)) {
         return;
     }
     const struct rf_address *advertised =
-        gossip->place.gossip.is_open ? &gossip->place.gossip.address : &gossip->advertised;
+        gossip->advertise.gossip.is_auto ? &gossip->advertise.gossip.address : &gossip->advertised;
     struct rf_error err = {0};
     if (rf_serf_move(gossip->serf, now_ns, advertised, meta, meta_size, &err) < 0) {
         rf_log(&gossip->log, RF_LOG_ERROR, "address_not_changed error=\"%s\" next=\"again in 1 s\"",
                err.text);
-        gossip->place = before;
+        gossip->advertise = before;
         return;
     }
     gossip->advertised = *advertised;
@@ -606,7 +609,7 @@ static void time_passed(struct rf_gossip *gossip)
         stream_result(gossip, now_ns, &result);
     }
     if (gossip->is_open && !gossip->is_leaving) {
-        place_look(gossip, now_ns);
+        poll_advertise(gossip, now_ns);
         rf_joiner_tick(&gossip->joiner, now_ns);
         outputs_do(gossip, now_ns);
     }
@@ -624,7 +627,7 @@ static void call_serve(struct rf_gossip *gossip, uint64_t now_ns)
     struct rf_call *call = rf_driver_call_run(gossip, now_ns);
     outputs_do(gossip, now_ns);
     if (call != NULL) {
-        state_look(gossip); /* on_state is never behind a status that the caller got */
+        poll_state(gossip); /* on_state is never behind a status that the caller got */
         rf_driver_call_answer(call);
     }
 }
@@ -640,16 +643,16 @@ static void consumer_serve(struct rf_gossip *gossip)
             rf_counter_add(&gossip->counters.resyncs, 1);
             rf_driver_log(gossip, RF_TOPIC_RESYNC, RF_LOG_INFO, "resync members=%zu",
                           list->members.count);
-            list->cut_off_ns = gossip->cut_off_ns;
+            list->isolated_ns = gossip->isolated_ns;
             rf_events_put_list(&gossip->events, list);
-            gossip->has_told_joined = false; /* no list tells it, and it may be what did not fit */
+            gossip->has_sent_joined = false; /* no list tells it, and it may be what did not fit */
             if (gossip->has_lost_name) {     /* no list tells that either */
                 event_put(gossip, rf_member_event_bare_new(RF_GOSSIP_EVENT_NAME_LOST));
             }
         }
     }
-    if (gossip->joiner.has_joined && !gossip->has_told_joined) {
-        gossip->has_told_joined = true;
+    if (gossip->joiner.has_joined && !gossip->has_sent_joined) {
+        gossip->has_sent_joined = true;
         event_put(gossip, rf_member_event_bare_new(RF_GOSSIP_EVENT_JOINED));
     }
     rf_events_announce(&gossip->events);
@@ -692,7 +695,7 @@ void *rf_driver_run(void *context)
         }
         rf_driver_snapshot_tick(gossip, rf_clock_boot_ns());
         gauges_set(gossip);
-        state_look(gossip);
+        poll_state(gossip);
         struct epoll_event events[EVENTS_MAX];
         int count = epoll_wait(gossip->epoll_fd, events, EVENTS_MAX, timeout_ms(gossip));
         RF_ASSERT(count >= 0 || errno == EINTR);

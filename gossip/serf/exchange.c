@@ -10,10 +10,10 @@
 #include "gossip/serf/private.h"
 
 /* Nodes first, then the state, which is about their members. */
-static int merge(struct rf_serf *serf, const struct rf_address *peer, bool has_called_us,
+static int merge(struct rf_serf *serf, const struct rf_address *peer, bool is_inbound,
                  const struct rf_stream_message *message, struct rf_error *err)
 {
-    int code = rf_swim_merge(serf->swim, serf->now_ns, peer, has_called_us, message, err);
+    int code = rf_swim_merge(serf->swim, serf->now_ns, peer, is_inbound, message, err);
     if (code < 0) {
         return code;
     }
@@ -55,7 +55,7 @@ static bool accept_ping(struct rf_serf *serf, const struct rf_ping *ping, const 
                         size_t *ret_reply_size)
 {
     enum { ACK_SIZE_MAX = 64 };
-    rf_serf_keep_telling(serf); /* the ping may be the look of a registry: waiting.c */
+    rf_serf_keep_announcing(serf); /* the ping may be the look of a registry: waiting.c */
     uint8_t *bytes = malloc(ACK_SIZE_MAX);
     if (bytes == NULL) {
         serf->stats.serf_dropped_memory++;
@@ -146,14 +146,14 @@ static bool is_own_state(const struct rf_serf *serf, const struct rf_stream_mess
 }
 
 /* The peer has answered an empty list, and does not know this node yet. */
-static void look_done(struct rf_serf *serf, const struct rf_swim_exchange *look)
+static void preview_done(struct rf_serf *serf, const struct rf_swim_exchange *preview)
 {
     if (serf->is_hidden) {
-        push_pull_done(serf, look, RF_EMALFORMED, "a reply without members");
+        push_pull_done(serf, preview, RF_EMALFORMED, "a reply without members");
         return;
     }
-    uint64_t exchange_id =
-        rf_swim_push_pull(serf->swim, serf->now_ns, &look->address, look->purpose, look->join_id);
+    uint64_t exchange_id = rf_swim_push_pull(serf->swim, serf->now_ns, &preview->address,
+                                             preview->purpose, preview->join_id);
     RF_ASSERT(exchange_id != 0); /* the place of the look is free */
 }
 
@@ -165,7 +165,7 @@ static void exchange_done(struct rf_serf *serf, uint64_t exchange_id, int code, 
     const struct rf_ack *ack = is_ack ? &reply->ack : NULL;
     bool is_push_pull =
         rf_swim_exchange_done(serf->swim, serf->now_ns, exchange_id, code, ack, &exchange);
-    rf_serf_age_heard(serf, exchange_id, ack);
+    rf_serf_on_age_reply(serf, exchange_id, ack);
     if (!is_push_pull) {
         return;
     }
@@ -174,8 +174,8 @@ static void exchange_done(struct rf_serf *serf, uint64_t exchange_id, int code, 
         is_own_state(serf, reply)) {
         code = rf_error_set(&err, -ELOOP, "it is this node itself");
     } else if (code == 0 && reply != NULL && reply->type == RF_MESSAGE_PUSH_PULL) {
-        if (exchange_id <= serf->last_look_id) {
-            look_done(serf, &exchange);
+        if (exchange_id <= serf->last_preview_id) {
+            preview_done(serf, &exchange);
             return;
         }
         code = merge(serf, &exchange.address, false, reply, &err);

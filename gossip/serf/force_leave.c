@@ -17,7 +17,7 @@ static int check_target(const struct rf_serf *serf, struct rf_slice name, bool p
     if (name.size == 0 || name.size > RF_GOSSIP_NAME_SIZE_MAX) {
         return rf_error_set(err, RF_ENOTFOUND, "no member has a name of %zu bytes", name.size);
     }
-    if (rf_guests_find(serf->guests, name) != NULL) {
+    if (rf_leased_table_find(serf->leased_table, name) != NULL) {
         return rf_error_set(err, -EINVAL,
                             "member %s was registered by HTTP: end it with DELETE. It is forgotten "
                             "five minutes after its end",
@@ -40,14 +40,14 @@ static int check_target(const struct rf_serf *serf, struct rf_slice name, bool p
     if (serf->leave_step != RF_LEAVE_NOT) {
         return rf_error_set(err, -ESHUTDOWN, "this node is leaving");
     }
-    if (serf->forget_until_ns != UINT64_MAX) {
+    if (serf->force_leave_until_ns != UINT64_MAX) {
         return rf_error_set(err, -EBUSY, "another member is being forgotten just now");
     }
     return 0;
 }
 
-int rf_serf_forget(struct rf_serf *serf, uint64_t now_ns, const char *name, bool prune,
-                   struct rf_error *err)
+int rf_serf_force_leave(struct rf_serf *serf, uint64_t now_ns, const char *name, bool prune,
+                        struct rf_error *err)
 {
     struct rf_slice target = rf_slice_text(name);
     int code = check_target(serf, target, prune, err);
@@ -61,27 +61,27 @@ int rf_serf_forget(struct rf_serf *serf, uint64_t now_ns, const char *name, bool
     (void)rf_serf_leave_intent(serf, ltime, target, prune); /* broadcast here, with a notice */
     if (rf_serf_others_alive(serf) > 0) {
         /* One before that was late may have been spread since: that was not this one. */
-        (void)rf_swim_has_spread(serf->swim, RF_QUEUE_INTENTS, RF_BROADCAST_FORGET);
-        if (!rf_serf_queue_intent(serf, &message, RF_BROADCAST_FORGET)) {
+        (void)rf_swim_broadcast_finished(serf->swim, RF_QUEUE_INTENTS, RF_BROADCAST_FORCE_LEAVE);
+        if (!rf_serf_queue_intent(serf, &message, RF_BROADCAST_FORCE_LEAVE)) {
             char quoted[RF_QUOTE_SIZE];
             rf_serf_end(serf);
             return rf_error_set(err, -ENOMEM,
                                 "member %s: done here, but there is no memory to tell the others",
                                 rf_text_quote(name, quoted));
         }
-        RF_ASSERT(serf->forget_until_ns == UINT64_MAX);
-        serf->forget_until_ns = now_ns + serf->config.broadcast_timeout_ns;
+        RF_ASSERT(serf->force_leave_until_ns == UINT64_MAX);
+        serf->force_leave_until_ns = now_ns + serf->config.broadcast_timeout_ns;
     }
-    serf->is_forget_late = false;
+    serf->force_leave_timed_out = false;
     serf->stats.force_leaves++;
     rf_serf_end(serf);
     return 0;
 }
 
-enum rf_serf_forget_state rf_serf_forget_state(const struct rf_serf *serf)
+enum rf_serf_force_leave_state rf_serf_force_leave_state(const struct rf_serf *serf)
 {
-    if (serf->forget_until_ns != UINT64_MAX) {
-        return RF_SERF_FORGET_SPREADING;
+    if (serf->force_leave_until_ns != UINT64_MAX) {
+        return RF_SERF_FORCE_LEAVE_PENDING;
     }
-    return serf->is_forget_late ? RF_SERF_FORGET_LATE : RF_SERF_FORGET_SPREAD;
+    return serf->force_leave_timed_out ? RF_SERF_FORCE_LEAVE_TIMED_OUT : RF_SERF_FORCE_LEAVE_SENT;
 }

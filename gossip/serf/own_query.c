@@ -7,72 +7,73 @@
 #include "gossip/serf/private.h"
 
 /* Makes the query's message; returns its size. */
-static int encode(const struct rf_serf *serf, const struct rf_serf_question *question,
-                  const struct rf_ask *ask, struct rf_serf_message *ret_message,
+static int encode(const struct rf_serf *serf, const struct rf_serf_query_params *params,
+                  const struct rf_own_query *own_query, struct rf_serf_message *ret_message,
                   struct rf_packer *packer)
 {
     *ret_message =
         (struct rf_serf_message){.type = RF_SERF_QUERY,
-                                 .query = {.ltime = ask->ltime,
-                                           .id = ask->query_id,
+                                 .query = {.ltime = own_query->ltime,
+                                           .id = own_query->query_id,
                                            .address = rf_swim_self(serf->swim)->address,
                                            .source_node = rf_swim_self(serf->swim)->link.name,
                                            .flags = RF_SERF_QUERY_ACK,
-                                           .relay_factor = question->relay_factor,
-                                           .timeout_ns = ask->deadline_ns - serf->now_ns,
-                                           .name = rf_slice_text(question->name),
-                                           .payload = question->payload}};
+                                           .relay_factor = params->relay_factor,
+                                           .timeout_ns = own_query->deadline_ns - serf->now_ns,
+                                           .name = rf_slice_text(params->name),
+                                           .payload = params->payload}};
     return rf_serf_message_encode(ret_message, packer);
 }
 
-static int check(struct rf_serf *serf, const struct rf_serf_question *question,
+static int check(struct rf_serf *serf, const struct rf_serf_query_params *params,
                  struct rf_error *err)
 {
     if (serf->leave_step != RF_LEAVE_NOT) {
         return rf_error_set(err, -ESHUTDOWN, "query: this node is leaving");
     }
-    if (question->relay_factor > RF_SERF_RELAY_FACTOR_MAX) {
+    if (params->relay_factor > RF_SERF_RELAY_FACTOR_MAX) {
         return rf_error_set(err, -EINVAL, "query: relay factor %u, allowed 0..%d",
-                            question->relay_factor, RF_SERF_RELAY_FACTOR_MAX);
+                            params->relay_factor, RF_SERF_RELAY_FACTOR_MAX);
     }
-    if (!rf_serf_can_ask(serf)) {
+    if (!rf_serf_can_query(serf)) {
         return rf_error_set(err, RF_ELIMIT, "query: %d are in flight already, try again later",
-                            RF_SERF_ASKS_MAX);
+                            RF_SERF_OWN_QUERIES_MAX);
     }
     return 0;
 }
 
-int rf_serf_ask(struct rf_serf *serf, uint64_t now_ns, const struct rf_serf_question *question,
-                uint64_t *ret_ask_id, struct rf_error *err)
+int rf_serf_send_query(struct rf_serf *serf, uint64_t now_ns,
+                       const struct rf_serf_query_params *params, uint64_t *ret_query_id,
+                       struct rf_error *err)
 {
-    int code = check(serf, question, err);
+    int code = check(serf, params, err);
     if (code < 0) {
         return code;
     }
     rf_serf_begin(serf, now_ns);
     uint64_t timeout_ns =
-        question->timeout_ns != 0 ? question->timeout_ns : rf_serf_query_timeout_ns(serf);
-    struct rf_ask ask = {.id = serf->ask_id + 1,
-                         .ltime = serf->query_time,
-                         .query_id =
-                             (uint32_t)rf_random_below(rf_swim_random(serf->swim), 1u << 31),
-                         .deadline_ns = now_ns + timeout_ns,
-                         .expected_count = rf_serf_askable_count(serf)};
+        params->timeout_ns != 0 ? params->timeout_ns : rf_serf_query_timeout_ns(serf);
+    struct rf_own_query own_query = {
+        .id = serf->own_query_id + 1,
+        .ltime = serf->query_time,
+        .query_id = (uint32_t)rf_random_below(rf_swim_random(serf->swim), 1u << 31),
+        .deadline_ns = now_ns + timeout_ns,
+        .expected_count = rf_serf_responders_count(serf)};
     uint8_t bytes[RF_QUERY_SIZE_MAX];
     struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
     struct rf_serf_message message;
-    if (encode(serf, question, &ask, &message, &packer) < 0) {
+    if (encode(serf, params, &own_query, &message, &packer) < 0) {
         rf_serf_end(serf);
         return rf_error_set(err, RF_ELIMIT, "query '%s': more than the allowed %d bytes",
-                            question->name, RF_QUERY_SIZE_MAX);
+                            params->name, RF_QUERY_SIZE_MAX);
     }
-    if (!rf_serf_expect_answers(serf, &ask)) { /* before our own answer comes */
+    if (!rf_serf_expect_responses(serf, &own_query)) { /* before our own answer comes */
         rf_serf_end(serf);
-        return rf_error_set(err, -ENOMEM, "query '%s': out of memory", question->name);
+        return rf_error_set(err, -ENOMEM, "query '%s': out of memory", params->name);
     }
     (void)rf_serf_on_query(serf, &message.query, rf_packer_slice(&packer));
     /* not passed on for want of memory: nobody answers, which is told */
     rf_serf_end(serf);
-    *ret_ask_id = ask.id;
+    *ret_query_id = own_query.id;
     return 0;
 }

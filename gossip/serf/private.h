@@ -56,16 +56,16 @@ struct rf_intent {
     char name[];
 };
 
-static inline bool rf_member_entry_is_there(const struct rf_member_entry *member)
+static inline bool rf_member_entry_is_live(const struct rf_member_entry *member)
 {
     return member->status == RF_SERF_ALIVE || member->status == RF_SERF_LEAVING;
 }
 
-static inline enum rf_serf_status rf_guest_status(const struct rf_guest *guest)
+static inline enum rf_serf_status rf_leased_status(const struct rf_leased *leased)
 {
-    return guest->state == RF_NODE_ALIVE  ? RF_SERF_ALIVE
-           : guest->state == RF_NODE_LEFT ? RF_SERF_LEFT
-                                          : RF_SERF_FAILED;
+    return leased->state == RF_NODE_ALIVE  ? RF_SERF_ALIVE
+           : leased->state == RF_NODE_LEFT ? RF_SERF_LEFT
+                                           : RF_SERF_FAILED;
 }
 
 static inline bool rf_node_is_registry(const struct rf_node *node)
@@ -95,7 +95,7 @@ struct rf_query_slot {
 };
 
 /* Whose our name is: query/contest.c. */
-struct rf_contest {
+struct rf_name_conflict {
     bool is_running;         /* the others are asked */
     struct rf_address rival; /* where the other node of our name is */
     uint64_t ltime;
@@ -110,23 +110,24 @@ struct rf_contest {
     bool is_undecided; /* neither has a majority: the older node keeps the name */
     bool is_asked;     /* the other node has asked for our age */
     bool is_younger;   /* this node is, by the ages that the other one has asked with */
-    uint64_t call_id;  /* exchange with the other node; 0: none */
-    uint64_t call_until_ns;
-    uint64_t asked_ms; /* the age that it was told then; 0: none, it has only to answer */
+    uint64_t ping_id;  /* exchange with the other node; 0: none */
+    uint64_t ping_until_ns;
+    uint64_t sent_age_ms; /* the age that it was told then; 0: none, it has only to answer */
 };
 
 /* A query of our own. */
-struct rf_ask {
+struct rf_own_query {
     uint64_t id; /* 0: a free place */
     uint64_t ltime;
     uint32_t query_id;
     uint64_t deadline_ns;
     size_t expected_count;
     size_t answers_count;
-    int code;        /* of the output that ends it; 1: it goes on */
-    uint64_t *heard; /* a set of hashes, of who has answered and who has acknowledged; 0: free */
-    size_t heard_capacity; /* a power of two, at least twice heard_count */
-    size_t heard_count;
+    int code; /* of the output that ends it; 1: it goes on */
+    uint64_t
+        *responders; /* a set of hashes, of who has answered and who has acknowledged; 0: free */
+    size_t responders_capacity; /* a power of two, at least twice heard_count */
+    size_t responders_count;
 };
 
 /* A key query that waits for the driver: what its answer needs. */
@@ -164,13 +165,14 @@ struct rf_serf {
     size_t members_capacity;
     size_t status_counts[5]; /* by enum rf_serf_status */
 
-    struct rf_guests *guests; /* rf_swim_guests; no name is both here and in `members` */
-    uint64_t guests_at_ns;    /* the next look at all of them; UINT64_MAX: none is needed */
-    bool is_holding_guests;   /* at the last look this node seemed to be cut off */
+    struct rf_leased_table
+        *leased_table;          /* rf_swim_leased; no name is both here and in `members` */
+    uint64_t leased_scan_at_ns; /* the next look at all of them; UINT64_MAX: none is needed */
+    bool are_leases_frozen;     /* at the last look this node seemed to be cut off */
 
-    struct rf_contacts contacts; /* from before the restart, and no members yet */
-    size_t contacts_next;        /* of the list: whom rf_serf_rejoin_pick gives next */
-    uint64_t contacts_until_ns;  /* forgotten then, unless we are alone */
+    struct rf_previous_nodes previous; /* from before the restart, and no members yet */
+    size_t previous_next;              /* of the list: whom rf_serf_rejoin_pick gives next */
+    uint64_t previous_until_ns;        /* forgotten then, unless we are alone */
 
     struct rf_name_table intents; /* member/recent.c */
 
@@ -182,26 +184,26 @@ struct rf_serf {
     struct rf_query_slot *query_slots; /* likewise */
 
     enum rf_leave_step leave_step;
-    int leave_code;           /* 0: the others have heard it, as far as this node knows */
-    uint64_t leave_at_ns;     /* end of the step; UINT64_MAX: none */
-    uint64_t forget_until_ns; /* the intent is being spread; UINT64_MAX: none is */
-    bool is_forget_late;      /* the last one was not spread in time */
-    uint64_t intent_at_ns;    /* our own is queued then, for want of memory; UINT64_MAX: it is */
+    int leave_code;                /* 0: the others have heard it, as far as this node knows */
+    uint64_t leave_at_ns;          /* end of the step; UINT64_MAX: none */
+    uint64_t force_leave_until_ns; /* the intent is being spread; UINT64_MAX: none is */
+    bool force_leave_timed_out;    /* the last one was not spread in time */
+    uint64_t intent_at_ns; /* our own is queued then, for want of memory; UINT64_MAX: it is */
     uint64_t resync_at_ns; /* members are compared with nodes then; UINT64_MAX: nothing is amiss */
     uint64_t reap_at_ns;
     uint64_t reconnect_at_ns;
     uint64_t conflict_notice_ns; /* no notice about conflicts before */
     uint64_t limits_at_ns;       /* when drops by limits are looked at again */
     uint64_t limits_seen[4];     /* drops by each kind of limit, as of then */
-    struct rf_contest contest;
-    uint64_t last_look_id; /* push/pulls up to this exchange were sent hidden */
-    bool is_hidden;        /* see rf_serf_show */
-    bool is_waiting;       /* another node has our name: query/waiting.c */
+    struct rf_name_conflict conflict;
+    uint64_t last_preview_id; /* push/pulls up to this exchange were sent hidden */
+    bool is_hidden;           /* see rf_serf_show */
+    bool is_waiting;          /* another node has our name: query/waiting.c */
     uint64_t waiting_since_ns;
-    uint64_t tell_at_ns;    /* the registries are told next where we are; UINT64_MAX: not again */
-    uint64_t tell_until_ns; /* once we have the name */
-    struct rf_ask asks[RF_SERF_ASKS_MAX];
-    uint64_t ask_id; /* last one used */
+    uint64_t announce_at_ns; /* the registries are told next where we are; UINT64_MAX: not again */
+    uint64_t announce_until_ns; /* once we have the name */
+    struct rf_own_query own_queries[RF_SERF_OWN_QUERIES_MAX];
+    uint64_t own_query_id; /* last one used */
     struct rf_key_request key_requests[RF_SERF_KEY_REQUESTS_MAX];
     uint64_t key_request_id; /* last one used */
     uint64_t join_id;        /* last one used */
@@ -211,7 +213,7 @@ struct rf_serf {
 };
 
 /* Whether a time that came from outside may move `clock`. */
-static inline bool rf_ltime_is_absurd(uint64_t clock, uint64_t ltime)
+static inline bool rf_ltime_is_out_of_range(uint64_t clock, uint64_t ltime)
 {
     return ltime >= RF_SERF_LTIME_TRUSTED && ltime > clock &&
            ltime - clock > RF_SERF_LTIME_STEP_MAX;
@@ -272,16 +274,16 @@ bool rf_serf_queue_intent(struct rf_serf *serf, const struct rf_serf_message *me
                           enum rf_broadcast_notice notice);
 /* Our last intent, encoded into `bytes`: that we have joined, or leave. */
 struct rf_slice rf_serf_own_intent(const struct rf_serf *serf,
-                                   uint8_t bytes[RF_SWIM_FAREWELL_SIZE_MAX]);
+                                   uint8_t bytes[RF_SWIM_INTENT_SIZE_MAX]);
 /* Has our last intent spread: of a join, or of the leave once that has begun. */
-void rf_serf_spread_own_intent(struct rf_serf *serf);
+void rf_serf_broadcast_own_intent(struct rf_serf *serf);
 void rf_serf_announce_join(struct rf_serf *serf);
 /* Applies a leave intent of ours with the clock's time, and has it spread. */
 void rf_serf_announce_leave(struct rf_serf *serf);
 /* The Lamport time for an intent on behalf of another member. It moves the clock. */
 uint64_t rf_serf_proxy_ltime(struct rf_serf *serf);
 /* Tells Serf's agents that a guest has joined or left. Our nodes need no intents for guests. */
-void rf_serf_announce_guest_intent(struct rf_serf *serf, struct rf_guest *guest);
+void rf_serf_announce_leased_intent(struct rf_serf *serf, struct rf_leased *leased);
 /* Both return whether the intent is to be rebroadcast. */
 bool rf_serf_join_intent(struct rf_serf *serf, uint64_t ltime, struct rf_slice name);
 bool rf_serf_leave_intent(struct rf_serf *serf, uint64_t ltime, struct rf_slice name, bool prune);
@@ -289,8 +291,8 @@ bool rf_serf_leave_intent(struct rf_serf *serf, uint64_t ltime, struct rf_slice 
 /* member/rejoin.c */
 int rf_serf_restore(struct rf_serf *serf, const struct rf_snapshot *snapshot);
 void rf_serf_reconnect(struct rf_serf *serf);
-void rf_serf_contacts_tick(struct rf_serf *serf);
-void rf_serf_contacts_check(const struct rf_serf *serf);
+void rf_serf_previous_tick(struct rf_serf *serf);
+void rf_serf_previous_check(const struct rf_serf *serf);
 
 /* member/events.c; both return whether the message is new and to be handled. */
 bool rf_serf_event_new(struct rf_serf *serf, uint64_t ltime, struct rf_slice name,
@@ -311,83 +313,85 @@ void rf_serf_open_push_pull(struct rf_serf *serf, const struct rf_swim_event *du
 
 /* guest/record.c */
 /* Whether a process that gossips has that name. Then no guest can have it. */
-bool rf_serf_is_node_there(const struct rf_serf *serf, struct rf_slice name);
+bool rf_serf_is_node_live(const struct rf_serf *serf, struct rf_slice name);
 /* The other node that speaks for the guest; NULL: there is none. */
-const struct rf_node *rf_serf_guest_host(const struct rf_serf *serf, const struct rf_guest *guest);
+const struct rf_node *rf_serf_leased_host(const struct rf_serf *serf,
+                                          const struct rf_leased *leased);
 /* Tell the state of a guest: by gossip; to one node; by gossip and to each registry. */
-void rf_serf_guest_gossip(struct rf_serf *serf, const struct rf_guest *guest);
-void rf_serf_guest_tell(struct rf_serf *serf, const struct rf_guest *guest,
-                        const struct rf_node *to);
-void rf_serf_guest_announce(struct rf_serf *serf, const struct rf_guest *guest);
+void rf_serf_leased_gossip(struct rf_serf *serf, const struct rf_leased *leased);
+void rf_serf_leased_notify(struct rf_serf *serf, const struct rf_leased *leased,
+                           const struct rf_node *to);
+void rf_serf_leased_announce(struct rf_serf *serf, const struct rf_leased *leased);
 /* The guest is as `alive` says. The caller sets its `end_ns`. NULL: no room, or out of memory. */
-struct rf_guest *rf_serf_guest_accept(struct rf_serf *serf, const struct rf_alive *alive,
-                                      bool is_hosted);
+struct rf_leased *rf_serf_leased_accept(struct rf_serf *serf, const struct rf_alive *alive,
+                                        bool is_hosted);
 /* Sets its `end_ns`, from now. */
-void rf_serf_guest_keep(struct rf_serf *serf, struct rf_guest *guest, uint32_t seconds);
-void rf_serf_guest_end(struct rf_serf *serf, struct rf_guest *guest, enum rf_node_state_type state);
-void rf_serf_guest_forget(struct rf_serf *serf, struct rf_guest *guest);
-void rf_serf_guests_check(const struct rf_serf *serf);
+void rf_serf_leased_keep(struct rf_serf *serf, struct rf_leased *leased, uint32_t seconds);
+void rf_serf_leased_end(struct rf_serf *serf, struct rf_leased *leased,
+                        enum rf_node_state_type state);
+void rf_serf_leased_reap(struct rf_serf *serf, struct rf_leased *leased);
+void rf_serf_leased_check(const struct rf_serf *serf);
 
 /* guest/host.c */
 /* Carries out an order here, whichever node was the host. Only a put needs `meta`, and only a put
  * may name an unknown guest. Errors: -EINVAL the tags do not fit; RF_ELIMIT; -ENOMEM. */
 RF_NODISCARD int rf_serf_host_do(struct rf_serf *serf, enum rf_guest_op op, struct rf_slice name,
                                  struct rf_slice meta);
-void rf_serf_host_delete(struct rf_serf *serf, struct rf_guest *guest);
-void rf_serf_host_set_unhealthy(struct rf_serf *serf, const struct rf_guest *guest,
+void rf_serf_host_delete(struct rf_serf *serf, struct rf_leased *leased);
+void rf_serf_host_set_unhealthy(struct rf_serf *serf, const struct rf_leased *leased,
                                 bool is_unhealthy);
 /* Gossips the guest at this node's address, with an incarnation above `accused`. */
-void rf_serf_host_refute(struct rf_serf *serf, struct rf_guest *guest, uint32_t accused);
+void rf_serf_host_refute(struct rf_serf *serf, struct rf_leased *leased, uint32_t accused);
 
 /* guest/rules.c */
-void rf_serf_on_guest(struct rf_serf *serf, struct rf_slice name, struct rf_slice bytes);
-void rf_serf_guests_restore(struct rf_serf *serf, const struct rf_snapshot *snapshot);
-void rf_serf_guests_look_soon(struct rf_serf *serf); /* a host may have come or gone */
-void rf_serf_guests_shift(struct rf_serf *serf, uint64_t late_ns);
-void rf_serf_guests_tick(struct rf_serf *serf);
+void rf_serf_on_leased(struct rf_serf *serf, struct rf_slice name, struct rf_slice bytes);
+void rf_serf_leased_restore(struct rf_serf *serf, const struct rf_snapshot *snapshot);
+void rf_serf_leased_scan_soon(struct rf_serf *serf); /* a host may have come or gone */
+void rf_serf_leased_shift(struct rf_serf *serf, uint64_t pause_ns);
+void rf_serf_leased_tick(struct rf_serf *serf);
 
 /* guest/forward.c */
 /* Returns -EINPROGRESS, or -EHOSTUNREACH: the host is gone, is silent, or has refused. */
 int rf_serf_forward(struct rf_serf *serf, struct rf_guest_order *order,
-                    const struct rf_guest *guest, struct rf_slice meta);
-void rf_serf_on_guest_note(struct rf_serf *serf, struct rf_slice bytes);
+                    const struct rf_leased *leased, struct rf_slice meta);
+void rf_serf_on_leased_note(struct rf_serf *serf, struct rf_slice bytes);
 
 /* query/waiting.c */
-void rf_serf_wait_for_name(struct rf_serf *serf); /* also if it waits already */
-void rf_serf_keep_telling(struct rf_serf *serf);  /* no effect if it does not tell now */
+void rf_serf_wait_for_name(struct rf_serf *serf);   /* also if it waits already */
+void rf_serf_keep_announcing(struct rf_serf *serf); /* no effect if it does not tell now */
 void rf_serf_waiting_tick(struct rf_serf *serf);
 
 /* query/contest.c */
 /* Another node was seen with a name, which may be ours. */
 void rf_serf_on_conflict(struct rf_serf *serf, struct rf_slice name,
                          const struct rf_address *other);
-void rf_serf_contest_tick(struct rf_serf *serf);
+void rf_serf_conflict_tick(struct rf_serf *serf);
 /* An answer that is not for answers.c: it may be a vote. */
 void rf_serf_on_vote(struct rf_serf *serf, const struct rf_serf_query_response *response);
 /* The answer to a ping by our name: this node's age in ms; 0: none is told. */
 uint64_t rf_serf_answer_age(struct rf_serf *serf, const struct rf_ping *ping);
 /* An exchange has ended; `ack` NULL: without an answer. */
-void rf_serf_age_heard(struct rf_serf *serf, uint64_t exchange_id, const struct rf_ack *ack);
+void rf_serf_on_age_reply(struct rf_serf *serf, uint64_t exchange_id, const struct rf_ack *ack);
 
 /* query/answers.c */
-bool rf_serf_can_ask(const struct rf_serf *serf);
+bool rf_serf_can_query(const struct rf_serf *serf);
 /* Waits for the answers to `ask`, whose id follows serf->ask_id. There must be a place for it.
  * False: out of memory. */
-bool rf_serf_expect_answers(struct rf_serf *serf, const struct rf_ask *ask);
+bool rf_serf_expect_responses(struct rf_serf *serf, const struct rf_own_query *own_query);
 /* An answer to a query of ours. */
 void rf_serf_on_response(struct rf_serf *serf, const struct rf_serf_query_response *response);
-bool rf_serf_is_asking(const struct rf_serf *serf, uint64_t ltime, uint32_t query_id);
-void rf_serf_asks_tick(struct rf_serf *serf);
-uint64_t rf_serf_asks_deadline_ns(const struct rf_serf *serf);
-void rf_serf_asks_fini(struct rf_serf *serf);
-void rf_serf_asks_check(const struct rf_serf *serf);
+bool rf_serf_is_own_query(const struct rf_serf *serf, uint64_t ltime, uint32_t query_id);
+void rf_serf_own_queries_tick(struct rf_serf *serf);
+uint64_t rf_serf_own_queries_deadline_ns(const struct rf_serf *serf);
+void rf_serf_own_queries_fini(struct rf_serf *serf);
+void rf_serf_own_queries_check(const struct rf_serf *serf);
 
 /* query/respond.c */
 /* Errors: -ENOBUFS the payload is too large for an answer, which was not sent. */
 RF_NODISCARD int rf_serf_respond(struct rf_serf *serf, const struct rf_serf_query *query,
                                  uint32_t flags, struct rf_slice payload);
 /* Sends that answer in the name of each hosted guest, if a Serf agent asks. */
-void rf_serf_respond_for_guests(struct rf_serf *serf, const struct rf_serf_query *query,
+void rf_serf_respond_for_leased(struct rf_serf *serf, const struct rf_serf_query *query,
                                 struct rf_slice payload);
 
 /* query/keys.c */

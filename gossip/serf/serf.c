@@ -76,19 +76,19 @@ static void start(struct rf_serf *serf, const struct rf_serf_config *config, uin
     serf->event_time = 1;
     serf->query_time = 1;
     serf->start_ns = now_ns;
-    serf->contest.deadline_ns = UINT64_MAX;
-    serf->tell_at_ns = UINT64_MAX;
+    serf->conflict.deadline_ns = UINT64_MAX;
+    serf->announce_at_ns = UINT64_MAX;
     serf->leave_at_ns = UINT64_MAX;
-    serf->forget_until_ns = UINT64_MAX;
+    serf->force_leave_until_ns = UINT64_MAX;
     serf->intent_at_ns = UINT64_MAX;
     serf->resync_at_ns = UINT64_MAX;
-    serf->guests = rf_swim_guests(serf->swim);
-    serf->guests_at_ns = UINT64_MAX;
+    serf->leased_table = rf_swim_leased(serf->swim);
+    serf->leased_scan_at_ns = UINT64_MAX;
     serf->reap_at_ns = now_ns + config->reap_interval_ns;
     serf->reconnect_at_ns = now_ns + config->reconnect_interval_ns;
     rf_name_table_init(&serf->members, rf_random_next(rf_swim_random(serf->swim)));
     rf_name_table_init(&serf->intents, rf_random_next(rf_swim_random(serf->swim)));
-    rf_contacts_init(&serf->contacts, serf->intents.seed);
+    rf_previous_nodes_init(&serf->previous, serf->intents.seed);
 }
 
 int rf_serf_new(const struct rf_serf_config *config, uint64_t seed, uint64_t now_ns,
@@ -122,7 +122,7 @@ int rf_serf_new(const struct rf_serf_config *config, uint64_t seed, uint64_t now
         return rf_error_set(err, -ENOMEM, "node '%s': out of memory", config->swim.name);
     }
     if (config->restore != NULL) {
-        rf_serf_guests_restore(serf, config->restore);
+        rf_serf_leased_restore(serf, config->restore);
     }
     *ret_serf = serf;
     return 0;
@@ -134,12 +134,12 @@ void rf_serf_free(struct rf_serf *serf)
         return;
     }
     rf_serf_members_fini(serf);
-    rf_contacts_fini(&serf->contacts);
+    rf_previous_nodes_fini(&serf->previous);
     rf_serf_events_fini(serf);
     rf_swim_free(serf->swim);
     rf_records_fini(&serf->out);
-    rf_serf_asks_fini(serf);
-    free(serf->contest.voters);
+    rf_serf_own_queries_fini(serf);
+    free(serf->conflict.voters);
     free(serf->reply);
     free(serf);
 }
@@ -147,15 +147,15 @@ void rf_serf_free(struct rf_serf *serf)
 /* ---- every input is handled between these two ---- */
 
 /* Answers that wait in our sockets count, however late we are to read them. */
-static void late(struct rf_serf *serf, uint64_t late_ns)
+static void shift_timers(struct rf_serf *serf, uint64_t pause_ns)
 {
-    if (serf->contest.deadline_ns != UINT64_MAX) {
-        serf->contest.deadline_ns += late_ns;
+    if (serf->conflict.deadline_ns != UINT64_MAX) {
+        serf->conflict.deadline_ns += pause_ns;
     }
     if (serf->leave_at_ns != UINT64_MAX) {
-        serf->leave_at_ns += late_ns;
+        serf->leave_at_ns += pause_ns;
     }
-    rf_serf_guests_shift(serf, late_ns);
+    rf_serf_leased_shift(serf, pause_ns);
 }
 
 void rf_serf_begin(struct rf_serf *serf, uint64_t now_ns)
@@ -163,7 +163,7 @@ void rf_serf_begin(struct rf_serf *serf, uint64_t now_ns)
     RF_ASSERT(now_ns >= serf->now_ns && !serf->is_in_input);
     serf->is_in_input = true;
     serf->now_ns = now_ns;
-    late(serf, rf_swim_time(serf->swim, now_ns));
+    shift_timers(serf, rf_swim_time(serf->swim, now_ns));
     if (serf->out.count == 0 && !serf->out.is_lost) {
         rf_records_clear(&serf->out);
     }
@@ -173,17 +173,17 @@ void rf_serf_begin(struct rf_serf *serf, uint64_t now_ns)
 
 static void leave_step(struct rf_serf *serf);
 
-static void forget_step(struct rf_serf *serf)
+static void force_leave_step(struct rf_serf *serf)
 {
-    if (serf->forget_until_ns == UINT64_MAX) {
+    if (serf->force_leave_until_ns == UINT64_MAX) {
         return;
     }
-    if (rf_swim_has_spread(serf->swim, RF_QUEUE_INTENTS, RF_BROADCAST_FORGET)) {
-        serf->forget_until_ns = UINT64_MAX;
-        serf->is_forget_late = false;
-    } else if (serf->forget_until_ns <= serf->now_ns) {
-        serf->forget_until_ns = UINT64_MAX;
-        serf->is_forget_late = true;
+    if (rf_swim_broadcast_finished(serf->swim, RF_QUEUE_INTENTS, RF_BROADCAST_FORCE_LEAVE)) {
+        serf->force_leave_until_ns = UINT64_MAX;
+        serf->force_leave_timed_out = false;
+    } else if (serf->force_leave_until_ns <= serf->now_ns) {
+        serf->force_leave_until_ns = UINT64_MAX;
+        serf->force_leave_timed_out = true;
     }
 }
 
@@ -191,7 +191,7 @@ void rf_serf_end(struct rf_serf *serf)
 {
     rf_serf_drain(serf);
     leave_step(serf);
-    forget_step(serf);
+    force_leave_step(serf);
     rf_serf_drain(serf);
     RF_ASSERT((rf_swim_self(serf->swim)->state == RF_NODE_LEFT) ==
               (serf->leave_step >= RF_LEAVE_SWIM));
@@ -229,8 +229,8 @@ static void on_relay(struct rf_serf *serf, const struct rf_serf_relay *relay)
 
 void rf_serf_on_user(struct rf_serf *serf, struct rf_slice bytes)
 {
-    if (bytes.size > 0 && bytes.data[0] == RF_SERF_GUEST_NOTE) {
-        rf_serf_on_guest_note(serf, bytes);
+    if (bytes.size > 0 && bytes.data[0] == RF_SERF_LEASED_NOTE) {
+        rf_serf_on_leased_note(serf, bytes);
         return;
     }
     struct rf_serf_message message;
@@ -292,11 +292,11 @@ static void on_node(struct rf_serf *serf, const struct rf_swim_event *event)
     }
 }
 
-static void on_swim_left(struct rf_serf *serf, bool is_heard)
+static void on_swim_left(struct rf_serf *serf, bool is_confirmed)
 {
     RF_ASSERT(serf->leave_step >= RF_LEAVE_SWIM);
     if (serf->leave_step == RF_LEAVE_SWIM) {
-        serf->leave_code = is_heard ? 0 : -EHOSTUNREACH;
+        serf->leave_code = is_confirmed ? 0 : -EHOSTUNREACH;
         serf->leave_step = RF_LEAVE_PROPAGATE;
         serf->leave_at_ns = serf->now_ns + serf->config.leave_propagate_ns;
     }
@@ -313,10 +313,10 @@ void rf_serf_drain(struct rf_serf *serf)
         case RF_SWIM_EVENT_LEAVE:
         case RF_SWIM_EVENT_UPDATE:
             on_node(serf, &event);
-            rf_serf_guests_look_soon(serf);
+            rf_serf_leased_scan_soon(serf);
             break;
-        case RF_SWIM_EVENT_GUEST:
-            rf_serf_on_guest(serf, event.name, event.bytes);
+        case RF_SWIM_EVENT_LEASED:
+            rf_serf_on_leased(serf, event.name, event.bytes);
             break;
         case RF_SWIM_EVENT_CONFLICT:
             rf_serf_on_conflict(serf, event.name, &event.address);
@@ -325,7 +325,7 @@ void rf_serf_drain(struct rf_serf *serf)
             rf_serf_on_user(serf, event.bytes);
             break;
         case RF_SWIM_EVENT_LEFT:
-            on_swim_left(serf, event.is_heard);
+            on_swim_left(serf, event.is_confirmed);
             break;
         case RF_SWIM_EVENT_PUSH_PULL:
             rf_serf_open_push_pull(serf, &event);
@@ -335,7 +335,7 @@ void rf_serf_drain(struct rf_serf *serf)
             break;
         case RF_SWIM_EVENT_LOST:
             rf_serf_resync_nodes(serf);
-            rf_serf_guests_look_soon(serf);
+            rf_serf_leased_scan_soon(serf);
             break;
         }
     }
@@ -399,7 +399,7 @@ int rf_serf_move(struct rf_serf *serf, uint64_t now_ns, const struct rf_address 
     rf_serf_begin(serf, now_ns);
     int code = rf_swim_move(serf->swim, now_ns, address, rf_slice(meta, meta_size));
     if (code == 0 && serf->is_hidden) {
-        rf_swim_move_forget(serf->swim); /* its leave could hit another node of this name */
+        rf_swim_move_silently(serf->swim); /* its leave could hit another node of this name */
     }
     rf_serf_end(serf);
     return code < 0 ? rf_error_set(err, code, "address: %s", rf_strerror(code)) : 0;
@@ -412,7 +412,7 @@ static void leave_swim(struct rf_serf *serf)
     RF_ASSERT(serf->leave_step == RF_LEAVE_INTENT);
     serf->leave_step = RF_LEAVE_SWIM;
     serf->leave_at_ns = UINT64_MAX; /* the SWIM machine keeps the time of this step */
-    uint8_t bytes[RF_SWIM_FAREWELL_SIZE_MAX];
+    uint8_t bytes[RF_SWIM_INTENT_SIZE_MAX];
     rf_swim_leave(serf->swim, serf->now_ns, rf_serf_own_intent(serf, bytes),
                   serf->config.broadcast_timeout_ns);
 }
@@ -421,7 +421,7 @@ static void leave_swim(struct rf_serf *serf)
 static void leave_step(struct rf_serf *serf)
 {
     if (serf->leave_step == RF_LEAVE_INTENT &&
-        (rf_swim_has_spread(serf->swim, RF_QUEUE_INTENTS, RF_BROADCAST_LEAVE) ||
+        (rf_swim_broadcast_finished(serf->swim, RF_QUEUE_INTENTS, RF_BROADCAST_LEAVE) ||
          serf->leave_at_ns <= serf->now_ns)) {
         leave_swim(serf);
     } else if (serf->leave_step == RF_LEAVE_PROPAGATE && serf->leave_at_ns <= serf->now_ns) {
@@ -466,9 +466,9 @@ void rf_serf_get_stats(const struct rf_serf *serf, struct rf_serf_stats *ret_sta
     ret_stats->members = serf->members.table.count;
     ret_stats->members_failed = serf->status_counts[RF_SERF_FAILED];
     ret_stats->members_left = serf->status_counts[RF_SERF_LEFT];
-    ret_stats->snapshot_peers = serf->contacts.count;
-    ret_stats->leased_members = serf->guests->count;
-    ret_stats->leases_held = serf->guests->hosted_count;
+    ret_stats->snapshot_peers = serf->previous.count;
+    ret_stats->leased_members = serf->leased_table->count;
+    ret_stats->leases_held = serf->leased_table->hosted_count;
     ret_stats->intents = serf->intents.table.count;
     ret_stats->intent_queue_depth = rf_swim_queue_count(serf->swim, RF_QUEUE_INTENTS);
     ret_stats->query_queue_depth = rf_swim_queue_count(serf->swim, RF_QUEUE_QUERIES);
@@ -484,12 +484,12 @@ void rf_serf_check(const struct rf_serf *serf)
 {
     rf_swim_check(serf->swim);
     rf_serf_members_check(serf);
-    rf_serf_guests_check(serf);
-    rf_serf_contacts_check(serf);
+    rf_serf_leased_check(serf);
+    rf_serf_previous_check(serf);
     rf_serf_events_check(serf);
-    rf_serf_asks_check(serf);
+    rf_serf_own_queries_check(serf);
     RF_ASSERT(!rf_swim_has_events(serf->swim));
-    RF_ASSERT((serf->contest.voters != NULL) == serf->contest.is_running);
+    RF_ASSERT((serf->conflict.voters != NULL) == serf->conflict.is_running);
     RF_ASSERT((rf_swim_self(serf->swim)->state == RF_NODE_LEFT) ==
               (serf->leave_step >= RF_LEAVE_SWIM));
 }

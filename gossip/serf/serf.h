@@ -41,8 +41,8 @@ enum {
     RF_SERF_EVENT_BYTES_MAX = 1 << 20, /* recent user events kept for push/pull: 512 of 2 KiB */
     RF_SERF_JOIN_ADDRESSES_MAX = 16,   /* tried at the same time by one join */
     RF_SERF_SLOT_EVENTS_MAX = 256,     /* user events, or queries, of one Lamport time */
-    RF_SERF_VOTERS_MAX = 1024, /* answers counted in a contest for our name: more add nothing */
-    RF_SERF_ASKS_MAX = 4,      /* queries of our own in flight: people ask, one or two at once */
+    RF_SERF_VOTERS_MAX = 1024,   /* answers counted in a contest for our name: more add nothing */
+    RF_SERF_OWN_QUERIES_MAX = 4, /* queries of our own in flight: people ask, one or two at once */
     RF_SERF_KEY_REQUESTS_MAX = 16,      /* not done yet: each waits for a disk; more are refused */
     RF_SERF_RELAY_FACTOR_MAX = 5,       /* of a query of ours: members that relay each answer */
     RF_SERF_FILTER_EXPR_SIZE_MAX = 256, /* longer regular expressions are not tried: no match */
@@ -72,7 +72,7 @@ struct rf_serf_config {
     size_t intents_max;
     bool is_registry;    /* keeps silent members while it is cut off; the nodes with its tag `group`
                             are registries too */
-    bool takes_guests;   /* carries out the orders that other registries pass on */
+    bool hosts_leased;   /* carries out the orders that other registries pass on */
     bool waits_for_name; /* if another node has its name it waits until that is free, where else
                             RF_OUTPUT_NAME_LOST would end it: rf_serf_is_waiting */
     bool starts_hidden;  /* see rf_serf_show */
@@ -195,8 +195,8 @@ RF_NODISCARD int rf_serf_move(struct rf_serf *serf, uint64_t now_ns,
 
 /*
  * All that is to be remembered, as the records of a whole snapshot: the node itself, its clocks,
- * members that are alive or have failed, and contacts; RF_CONTACTS_MAX of them, the alive first.
- * Ownership: the caller frees *ret_bytes. Errors: -ENOMEM. Cost: O(members).
+ * members that are alive or have failed, and contacts; RF_PREVIOUS_NODES_MAX of them, the alive
+ * first. Ownership: the caller frees *ret_bytes. Errors: -ENOMEM. Cost: O(members).
  */
 RF_NODISCARD int rf_serf_snapshot(const struct rf_serf *serf, uint8_t **ret_bytes,
                                   size_t *ret_size);
@@ -221,25 +221,25 @@ size_t rf_serf_rejoin_count(const struct rf_serf *serf);
  * and nobody tries to reach it any more. With `prune` it is forgotten too. A member that leaves
  * just now is as left when it is gone. One that is alive refutes, and is alive again.
  *
- * The others are told by gossip; rf_serf_forget_state says how far that is. Gossip may miss one of
- * them, so a member that is not known here any more may be pruned once more.
- * Errors: RF_ENOTFOUND no such member, without `prune`; -EINVAL it is this node, or alive and to be
- * pruned: Serf's own agents would erase it from their lists although it lives; -ESHUTDOWN we are
- * leaving; -EBUSY another is being spread; -ENOMEM it is done here, but the others are not told.
+ * The others are told by gossip; rf_serf_force_leave_state says how far that is. Gossip may miss
+ * one of them, so a member that is not known here any more may be pruned once more. Errors:
+ * RF_ENOTFOUND no such member, without `prune`; -EINVAL it is this node, or alive and to be pruned:
+ * Serf's own agents would erase it from their lists although it lives; -ESHUTDOWN we are leaving;
+ * -EBUSY another is being spread; -ENOMEM it is done here, but the others are not told.
  */
-RF_NODISCARD int rf_serf_forget(struct rf_serf *serf, uint64_t now_ns, const char *name, bool prune,
-                                struct rf_error *err);
+RF_NODISCARD int rf_serf_force_leave(struct rf_serf *serf, uint64_t now_ns, const char *name,
+                                     bool prune, struct rf_error *err);
 
-enum rf_serf_forget_state {
-    RF_SERF_FORGET_SPREAD,    /* the last one was sent to as many as gossip sends it to */
-    RF_SERF_FORGET_SPREADING, /* not yet */
-    RF_SERF_FORGET_LATE,      /* it was not within broadcast_timeout_ns; it may still be */
+enum rf_serf_force_leave_state {
+    RF_SERF_FORCE_LEAVE_SENT,      /* the last one was sent to as many as gossip sends it to */
+    RF_SERF_FORCE_LEAVE_PENDING,   /* not yet */
+    RF_SERF_FORCE_LEAVE_TIMED_OUT, /* it was not within broadcast_timeout_ns; it may still be */
 };
 
-enum rf_serf_forget_state rf_serf_forget_state(const struct rf_serf *serf);
+enum rf_serf_force_leave_state rf_serf_force_leave_state(const struct rf_serf *serf);
 /* ---- queries of our own ---- */
 
-struct rf_serf_question {
+struct rf_serf_query_params {
     const char *name;        /* "_serf_list-keys" */
     struct rf_slice payload; /* borrowed for the call */
     uint64_t timeout_ns;  /* 0: serf's, by the number of members: 3.2 s up to 9 of them on a LAN */
@@ -248,18 +248,18 @@ struct rf_serf_question {
 };
 
 /*
- * Asks all members, this one included. Each one's acknowledgement and answer is an RF_OUTPUT_ANSWER
- * with *ret_ask_id, once; then RF_OUTPUT_ASK_DONE comes: when as many have answered as were alive
- * or suspect at the start, or when the time is up. Errors: RF_ELIMIT RF_SERF_ASKS_MAX are in
- * flight, or it is larger than RF_QUERY_SIZE_MAX; -EINVAL relay_factor; -ESHUTDOWN we are leaving;
- * -ENOMEM.
+ * Asks all members, this one included. Each one's acknowledgement and answer is an
+ * RF_OUTPUT_RESPONSE with *ret_ask_id, once; then RF_OUTPUT_QUERY_DONE comes: when as many have
+ * answered as were alive or suspect at the start, or when the time is up. Errors: RF_ELIMIT
+ * RF_SERF_OWN_QUERIES_MAX are in flight, or it is larger than RF_QUERY_SIZE_MAX; -EINVAL
+ * relay_factor; -ESHUTDOWN we are leaving; -ENOMEM.
  */
-RF_NODISCARD int rf_serf_ask(struct rf_serf *serf, uint64_t now_ns,
-                             const struct rf_serf_question *question, uint64_t *ret_ask_id,
-                             struct rf_error *err);
+RF_NODISCARD int rf_serf_send_query(struct rf_serf *serf, uint64_t now_ns,
+                                    const struct rf_serf_query_params *params,
+                                    uint64_t *ret_query_id, struct rf_error *err);
 
 /* How many nodes an ask that starts now would wait for: alive or suspect, this one included. */
-size_t rf_serf_askable_count(const struct rf_serf *serf);
+size_t rf_serf_responders_count(const struct rf_serf *serf);
 
 struct rf_serf_key_result {
     bool is_done;        /* else `message` says why not */
@@ -287,7 +287,7 @@ struct rf_serf_member_view {
     uint8_t vsn[RF_VSN_SIZE];
     enum rf_serf_status status;
     uint64_t status_ltime;
-    bool is_guest;
+    bool is_leased;
     bool is_hosted; /* a guest of this node */
 };
 
@@ -311,15 +311,15 @@ size_t rf_serf_alive_count(const struct rf_serf *serf);   /* alive or leaving, t
 /* For the snapshot: the time of the last input, in seconds since 1970. 0: it hosts no guest. */
 uint64_t rf_serf_hosting_s(const struct rf_serf *serf);
 
-/* As rf_gossip_guest_order and rf_gossip_guest_set_unhealthy in gossip.h. Both are inputs. */
-RF_NODISCARD int rf_serf_guest_order(struct rf_serf *serf, uint64_t now_ns,
-                                     struct rf_guest_order *order, struct rf_error *err);
-void rf_serf_guest_set_unhealthy(struct rf_serf *serf, uint64_t now_ns, const char *name,
-                                 bool is_unhealthy);
+/* As rf_gossip_leased_request and rf_gossip_leased_set_unhealthy in gossip.h. Both are inputs. */
+RF_NODISCARD int rf_serf_leased_request(struct rf_serf *serf, uint64_t now_ns,
+                                        struct rf_guest_order *order, struct rf_error *err);
+void rf_serf_leased_set_unhealthy(struct rf_serf *serf, uint64_t now_ns, const char *name,
+                                  bool is_unhealthy);
 
 /* Since when this node, a registry, is cut off: no other registry answers, nor do others, so that
  * it keeps silent members. 0: it is not, as far as it knows. */
-uint64_t rf_serf_cut_off_ns(const struct rf_serf *serf);
+uint64_t rf_serf_isolated_ns(const struct rf_serf *serf);
 
 /* Whether another node has this node's name: then this one is no member, and must not announce a
  * leave, which would be the other's. Only with config.waits_for_name. */

@@ -43,7 +43,7 @@ static void limits_tick(struct rf_serf *serf)
 static void members_tick(struct rf_serf *serf)
 {
     if (serf->intent_at_ns <= serf->now_ns) {
-        rf_serf_spread_own_intent(serf);
+        rf_serf_broadcast_own_intent(serf);
     }
     if (serf->resync_at_ns <= serf->now_ns) {
         serf->resync_at_ns = UINT64_MAX;
@@ -52,7 +52,7 @@ static void members_tick(struct rf_serf *serf)
     if (serf->reap_at_ns <= serf->now_ns) {
         serf->reap_at_ns = serf->now_ns + serf->config.reap_interval_ns;
         rf_serf_reap(serf);
-        rf_serf_contacts_tick(serf);
+        rf_serf_previous_tick(serf);
     }
     if (serf->reconnect_at_ns <= serf->now_ns) {
         serf->reconnect_at_ns = serf->now_ns + serf->config.reconnect_interval_ns;
@@ -66,11 +66,11 @@ void rf_serf_tick(struct rf_serf *serf, uint64_t now_ns)
     rf_swim_tick(serf->swim, now_ns);
     rf_serf_drain(serf);
     rf_serf_exchanges_tick(serf);
-    rf_serf_contest_tick(serf);
+    rf_serf_conflict_tick(serf);
     rf_serf_waiting_tick(serf);
-    rf_serf_asks_tick(serf);
+    rf_serf_own_queries_tick(serf);
     members_tick(serf);
-    rf_serf_guests_tick(serf);
+    rf_serf_leased_tick(serf);
     limits_tick(serf);
     rf_serf_end(serf);
 }
@@ -79,13 +79,13 @@ uint64_t rf_serf_deadline_ns(const struct rf_serf *serf)
 {
     uint64_t deadline_ns = rf_swim_deadline_ns(serf->swim);
     deadline_ns = rf_earlier(deadline_ns, serf->leave_at_ns);
-    deadline_ns = rf_earlier(deadline_ns, serf->tell_at_ns);
-    deadline_ns = rf_earlier(deadline_ns, serf->forget_until_ns);
+    deadline_ns = rf_earlier(deadline_ns, serf->announce_at_ns);
+    deadline_ns = rf_earlier(deadline_ns, serf->force_leave_until_ns);
     deadline_ns = rf_earlier(deadline_ns, serf->intent_at_ns);
     deadline_ns = rf_earlier(deadline_ns, serf->resync_at_ns);
     deadline_ns = rf_earlier(deadline_ns, serf->reap_at_ns);
-    deadline_ns = rf_earlier(deadline_ns, serf->guests_at_ns);
+    deadline_ns = rf_earlier(deadline_ns, serf->leased_scan_at_ns);
     deadline_ns = rf_earlier(deadline_ns, serf->reconnect_at_ns);
-    deadline_ns = rf_earlier(deadline_ns, rf_serf_asks_deadline_ns(serf));
-    return rf_earlier(deadline_ns, serf->contest.deadline_ns);
+    deadline_ns = rf_earlier(deadline_ns, rf_serf_own_queries_deadline_ns(serf));
+    return rf_earlier(deadline_ns, serf->conflict.deadline_ns);
 }

@@ -22,18 +22,18 @@
 #include "core/base/clock.h"
 #include "gossip/swim/private.h"
 
-enum { PATIENCE = 3 }; /* probe timeouts: a lost SYN is sent again after a second */
+enum { TIMEOUT_MULT = 3 }; /* probe timeouts: a lost SYN is sent again after a second */
 
 struct rf_swim_claim {
     bool is_open;      /* else a free place */
     bool is_gone;      /* its former place refuses connections, or its node is declared dead */
     bool has_answered; /* who claims it answers under that name */
     uint32_t seq_no;
-    uint64_t settle_ns;   /* not before: an ack may be on its way from where the name was */
-    uint64_t deadline_ns; /* given up then */
-    uint64_t place_id;    /* exchange with where the name was */
-    uint64_t claimant_id; /* with who claims it; 0 if the name is ours: we know who we are */
-    struct rf_address place;
+    uint64_t settle_ns;       /* not before: an ack may be on its way from where the name was */
+    uint64_t deadline_ns;     /* given up then */
+    uint64_t old_exchange_id; /* exchange with where the name was */
+    uint64_t claimant_id;     /* with who claims it; 0 if the name is ours: we know who we are */
+    struct rf_address old_address;
     struct rf_alive alive; /* of the claim; name and metadata are in `bytes` */
     uint8_t bytes[RF_GOSSIP_NAME_SIZE_MAX + RF_META_SIZE_MAX];
 };
@@ -42,12 +42,12 @@ static void claim_close(struct rf_swim *swim, struct rf_swim_claim *claim)
 {
     RF_ASSERT(claim->is_open);
     struct rf_swim_exchange exchange;
-    (void)rf_swim_exchange_take(swim, claim->place_id, &exchange);
+    (void)rf_swim_exchange_take(swim, claim->old_exchange_id, &exchange);
     (void)rf_swim_exchange_take(swim, claim->claimant_id, &exchange);
     claim->is_open = false;
 }
 
-static struct rf_swim_claim *free_place(struct rf_swim *swim)
+static struct rf_swim_claim *free_slot(struct rf_swim *swim)
 {
     if (swim->claims == NULL) {
         swim->claims = calloc(RF_SWIM_CLAIMS_MAX, sizeof(swim->claims[0]));
@@ -77,13 +77,14 @@ void rf_swim_claim(struct rf_swim *swim, uint64_t now_ns, struct rf_node *node,
                    const struct rf_alive *alive)
 {
     RF_ASSERT(rf_slice_equal(node->link.name, alive->node));
-    struct rf_address places[2] = {rf_address_unmapped(&node->address),
-                                   rf_address_unmapped(&alive->address)};
-    bool is_same_place = rf_address_equal(&places[0], &places[1]); /* told in another form */
-    if (swim->is_leaving || is_same_place || node->claim_at_ns > now_ns) {
+    struct rf_address addresses[2] = {rf_address_unmapped(&node->address),
+                                      rf_address_unmapped(&alive->address)};
+    bool is_same_address =
+        rf_address_equal(&addresses[0], &addresses[1]); /* told in another form */
+    if (swim->is_leaving || is_same_address || node->claim_at_ns > now_ns) {
         return;
     }
-    struct rf_swim_claim *claim = free_place(swim);
+    struct rf_swim_claim *claim = free_slot(swim);
     if (claim == NULL) {
         swim->stats.name_checks_dropped++;
         return; /* it will be claimed again */
@@ -97,18 +98,18 @@ void rf_swim_claim(struct rf_swim *swim, uint64_t now_ns, struct rf_node *node,
         .has_answered = is_self,
         .seq_no = ++swim->seq_no,
         .settle_ns = now_ns + (is_self ? 0 : swim->config.probe_timeout_ns),
-        .deadline_ns = now_ns + PATIENCE * swim->config.probe_timeout_ns,
-        .place = is_self ? alive->address : node->address,
+        .deadline_ns = now_ns + TIMEOUT_MULT * swim->config.probe_timeout_ns,
+        .old_address = is_self ? alive->address : node->address,
     };
     copy_alive(claim, alive);
-    claim->place_id = rf_swim_ping_by_tcp(swim, &claim->place, node->link.name, claim->seq_no,
-                                          claim->deadline_ns);
+    claim->old_exchange_id = rf_swim_ping_by_tcp(swim, &claim->old_address, node->link.name,
+                                                 claim->seq_no, claim->deadline_ns);
     if (!is_self) {
         claim->claimant_id = rf_swim_ping_by_tcp(swim, &alive->address, node->link.name,
                                                  claim->seq_no, claim->deadline_ns);
-        rf_swim_ping_alone(swim, &claim->place, node->link.name, claim->seq_no);
+        rf_swim_ping_direct(swim, &claim->old_address, node->link.name, claim->seq_no);
     }
-    if (claim->place_id == 0 || (!is_self && claim->claimant_id == 0)) {
+    if (claim->old_exchange_id == 0 || (!is_self && claim->claimant_id == 0)) {
         claim_close(swim, claim); /* too many streams */
     }
 }
@@ -130,7 +131,7 @@ static void settle(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_claim *
         if (claim->alive.incarnation >= swim->incarnation) {
             rf_swim_raise_incarnation(swim, claim->alive.incarnation);
         }
-    } else if (rf_address_equal(&node->address, &claim->place)) {
+    } else if (rf_address_equal(&node->address, &claim->old_address)) {
         swim->stats.address_changes++;
         rf_swim_probe_abandon(swim, node);
         rf_swim_accept(swim, now_ns, node, &claim->alive);
@@ -148,19 +149,19 @@ void rf_swim_claims_acked(struct rf_swim *swim, uint32_t seq_no)
     }
 }
 
-void rf_swim_claims_heard(struct rf_swim *swim, uint64_t now_ns, uint64_t exchange_id, int code)
+void rf_swim_claims_tcp_done(struct rf_swim *swim, uint64_t now_ns, uint64_t exchange_id, int code)
 {
     for (size_t i = 0; i < RF_SWIM_CLAIMS_MAX && swim->claims != NULL; i++) {
         struct rf_swim_claim *claim = &swim->claims[i];
         if (!claim->is_open) {
             continue;
         }
-        if (claim->place_id == exchange_id &&
+        if (claim->old_exchange_id == exchange_id &&
             (code == -ECONNREFUSED || (claim->is_gone && code < 0))) {
             claim->is_gone = true;
         } else if (claim->claimant_id == exchange_id && code == 0) {
             claim->has_answered = true;
-        } else if (claim->place_id == exchange_id || claim->claimant_id == exchange_id) {
+        } else if (claim->old_exchange_id == exchange_id || claim->claimant_id == exchange_id) {
             claim_close(swim, claim);
             continue;
         }
@@ -195,10 +196,10 @@ uint64_t rf_swim_claims_deadline_ns(const struct rf_swim *swim)
     return deadline_ns;
 }
 
-void rf_swim_claims_shift(struct rf_swim *swim, uint64_t late_ns)
+void rf_swim_claims_shift(struct rf_swim *swim, uint64_t pause_ns)
 {
     for (size_t i = 0; i < RF_SWIM_CLAIMS_MAX && swim->claims != NULL; i++) {
-        swim->claims[i].settle_ns += late_ns;
-        swim->claims[i].deadline_ns += late_ns;
+        swim->claims[i].settle_ns += pause_ns;
+        swim->claims[i].deadline_ns += pause_ns;
     }
 }

@@ -5,7 +5,7 @@
 #include "core/base/assert.h"
 #include "gossip/swim/private.h"
 
-bool rf_swim_tell(struct rf_swim *swim, const struct rf_swim_event *event)
+bool rf_swim_emit(struct rf_swim *swim, const struct rf_swim_event *event)
 {
     RF_ASSERT(event->type != RF_SWIM_EVENT_LOST);
     const struct rf_slice strings[RF_RECORD_STRINGS] = {event->name, event->bytes,
@@ -13,11 +13,11 @@ bool rf_swim_tell(struct rf_swim *swim, const struct rf_swim_event *event)
     return rf_records_put(&swim->events, event, sizeof(*event), strings);
 }
 
-void rf_swim_tell_node(struct rf_swim *swim, enum rf_swim_event_type type,
+void rf_swim_emit_node(struct rf_swim *swim, enum rf_swim_event_type type,
                        const struct rf_node *node)
 {
     const struct rf_swim_event event = {.type = type, .name = node->link.name};
-    if (!rf_swim_tell(swim, &event)) {
+    if (!rf_swim_emit(swim, &event)) {
         swim->stats.dropped_memory++; /* RF_SWIM_EVENT_LOST follows */
     }
 }
@@ -30,7 +30,7 @@ void rf_swim_notice(struct rf_swim *swim, enum rf_notice notice, const struct rf
                                         .name = node->link.name,
                                         .address = node->address,
                                         .text = text};
-    (void)rf_swim_tell(swim, &event); /* only for people */
+    (void)rf_swim_emit(swim, &event); /* only for people */
 }
 
 bool rf_swim_has_events(const struct rf_swim *swim)

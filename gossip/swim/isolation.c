@@ -18,99 +18,100 @@
 #include "gossip/swim/private.h"
 
 enum {
-    PATIENCE = 3,       /* probe timeouts that a round takes: a lost SYN is sent again after 1 s */
+    TIMEOUT_MULT = 3,   /* probe timeouts that a round takes: a lost SYN is sent again after 1 s */
     REGISTRIES_MAX = 8, /* called in a round; others tell whether only registries are gone */
 };
 
 static uint64_t round_ns(const struct rf_swim *swim)
 {
-    return PATIENCE * swim->config.probe_timeout_ns;
+    return TIMEOUT_MULT * swim->config.probe_timeout_ns;
 }
 
 /* ---- a round ---- */
 
-static bool is_callable(const struct rf_node *node, const void *context)
+static bool is_target(const struct rf_node *node, const void *context)
 {
     const struct rf_swim *swim = context;
-    const struct rf_swim_cutoff *cutoff = &swim->cutoff;
-    for (size_t i = 0; i < cutoff->calls_count; i++) {
-        if (rf_address_equal(&cutoff->calls[i].address, rf_node_place(node))) {
+    const struct rf_swim_isolation *isolation = &swim->isolation;
+    for (size_t i = 0; i < isolation->targets_count; i++) {
+        if (rf_address_equal(&isolation->targets[i].address, rf_node_destination(node))) {
             return false;
         }
     }
-    return node != swim->self && rf_node_is_there(node);
+    return node != swim->self && rf_node_is_live(node);
 }
 
-static void call(struct rf_swim *swim, const struct rf_node *node)
+static void add_target(struct rf_swim *swim, const struct rf_node *node)
 {
-    struct rf_swim_cutoff *cutoff = &swim->cutoff;
-    RF_ASSERT(cutoff->calls_count < RF_SWIM_CALLS_MAX);
+    struct rf_swim_isolation *isolation = &swim->isolation;
+    RF_ASSERT(isolation->targets_count < RF_SWIM_ISOLATION_TARGETS_MAX);
     RF_ASSERT(node != swim->self);
-    cutoff->calls[cutoff->calls_count++] = (struct rf_swim_call){
-        .address = *rf_node_place(node), .is_registry = rf_swim_is_registry(swim, node)};
-    rf_swim_ping_alone(swim, rf_node_place(node), rf_slice(NULL, 0), ++swim->seq_no);
-    RF_ASSERT(swim->seq_no - cutoff->first_seq_no == cutoff->calls_count - 1);
+    isolation->targets[isolation->targets_count++] = (struct rf_swim_isolation_target){
+        .address = *rf_node_destination(node), .is_registry = rf_swim_is_registry(swim, node)};
+    rf_swim_ping_direct(swim, rf_node_destination(node), rf_slice(NULL, 0), ++swim->seq_no);
+    RF_ASSERT(swim->seq_no - isolation->first_seq_no == isolation->targets_count - 1);
 }
 
 /* The member whose time ends next, other registries, and any others. */
 static void round_begin(struct rf_swim *swim, uint64_t now_ns)
 {
-    struct rf_swim_cutoff *cutoff = &swim->cutoff;
+    struct rf_swim_isolation *isolation = &swim->isolation;
     const struct rf_node_table *table = &swim->nodes;
-    RF_ASSERT(cutoff->calls_count == 0);
-    cutoff->first_seq_no = swim->seq_no + 1;
-    cutoff->streams_at_ns = now_ns + swim->config.probe_timeout_ns;
-    cutoff->end_ns = now_ns + round_ns(swim);
+    RF_ASSERT(isolation->targets_count == 0);
+    isolation->first_seq_no = swim->seq_no + 1;
+    isolation->streams_at_ns = now_ns + swim->config.probe_timeout_ns;
+    isolation->end_ns = now_ns + round_ns(swim);
     if (swim->suspects.count > 0) {
-        call(swim, swim->suspects.list[0]);
+        add_target(swim, swim->suspects.list[0]);
     }
     size_t start = rf_random_below(&swim->random, table->count);
-    for (size_t i = 0; i < table->count && cutoff->calls_count < 1 + REGISTRIES_MAX; i++) {
+    for (size_t i = 0; i < table->count && isolation->targets_count < 1 + REGISTRIES_MAX; i++) {
         const struct rf_node *node = table->list[(start + i) % table->count];
-        if (is_callable(node, swim) && rf_swim_is_registry(swim, node)) {
-            call(swim, node);
+        if (is_target(node, swim) && rf_swim_is_registry(swim, node)) {
+            add_target(swim, node);
         }
     }
-    struct rf_node *others[RF_SWIM_CALLS_MAX];
-    size_t others_count = rf_node_table_pick(table, &swim->random, is_callable, swim, others,
-                                             RF_SWIM_CALLS_MAX - cutoff->calls_count);
+    struct rf_node *others[RF_SWIM_ISOLATION_TARGETS_MAX];
+    size_t others_count =
+        rf_node_table_pick(table, &swim->random, is_target, swim, others,
+                           RF_SWIM_ISOLATION_TARGETS_MAX - isolation->targets_count);
     for (size_t i = 0; i < others_count; i++) {
-        call(swim, others[i]);
+        add_target(swim, others[i]);
     }
-    swim->stats.isolation_checks += cutoff->calls_count > 0;
+    swim->stats.isolation_checks += isolation->targets_count > 0;
 }
 
 /* Those that are silent by UDP: the connection is refused where only the process is gone. */
-static void call_by_tcp(struct rf_swim *swim)
+static void ping_silent_by_tcp(struct rf_swim *swim)
 {
-    struct rf_swim_cutoff *cutoff = &swim->cutoff;
-    RF_ASSERT(cutoff->streams_at_ns != UINT64_MAX); /* once in a round */
-    cutoff->streams_at_ns = UINT64_MAX;
-    for (uint32_t i = 0; i < cutoff->calls_count; i++) {
-        if (!cutoff->calls[i].has_answered) {
-            cutoff->calls[i].exchange_id = /* 0: too many streams, this call goes without */
-                rf_swim_ping_by_tcp(swim, &cutoff->calls[i].address, rf_slice(NULL, 0),
-                                    cutoff->first_seq_no + i, cutoff->end_ns);
+    struct rf_swim_isolation *isolation = &swim->isolation;
+    RF_ASSERT(isolation->streams_at_ns != UINT64_MAX); /* once in a round */
+    isolation->streams_at_ns = UINT64_MAX;
+    for (uint32_t i = 0; i < isolation->targets_count; i++) {
+        if (!isolation->targets[i].has_answered) {
+            isolation->targets[i].exchange_id = /* 0: too many streams, this call goes without */
+                rf_swim_ping_by_tcp(swim, &isolation->targets[i].address, rf_slice(NULL, 0),
+                                    isolation->first_seq_no + i, isolation->end_ns);
         }
     }
 }
 
 static void round_end(struct rf_swim *swim)
 {
-    struct rf_swim_cutoff *cutoff = &swim->cutoff;
-    RF_ASSERT(cutoff->calls_count > 0);
-    for (size_t i = 0; i < cutoff->calls_count; i++) {
+    struct rf_swim_isolation *isolation = &swim->isolation;
+    RF_ASSERT(isolation->targets_count > 0);
+    for (size_t i = 0; i < isolation->targets_count; i++) {
         struct rf_swim_exchange exchange;
-        (void)rf_swim_exchange_take(swim, cutoff->calls[i].exchange_id, &exchange);
+        (void)rf_swim_exchange_take(swim, isolation->targets[i].exchange_id, &exchange);
     }
-    cutoff->calls_count = 0;
+    isolation->targets_count = 0;
 }
 
 /* ---- what it tells ---- */
 
 /* Nobody could hear what the suspects are accused of, nor we their answer: they get as much time as
  * a new suspicion gives at least, whatever they had before. */
-static void be_fair(struct rf_swim *swim, uint64_t now_ns)
+static void extend_suspicions(struct rf_swim *swim, uint64_t now_ns)
 {
     uint64_t least_ns = 0;
     for (size_t i = 0; i < swim->suspects.count; i++) {
@@ -122,46 +123,46 @@ static void be_fair(struct rf_swim *swim, uint64_t now_ns)
 }
 
 /* Whether as many have answered as it takes. */
-static bool is_answered(const struct rf_swim_cutoff *cutoff)
+static bool is_answered(const struct rf_swim_isolation *isolation)
 {
     size_t answers_count = 0;
-    for (size_t i = 0; i < cutoff->calls_count; i++) {
-        const struct rf_swim_call *call = &cutoff->calls[i];
-        if (call->has_answered && call->is_registry) {
+    for (size_t i = 0; i < isolation->targets_count; i++) {
+        const struct rf_swim_isolation_target *target = &isolation->targets[i];
+        if (target->has_answered && target->is_registry) {
             return true;
         }
-        answers_count += call->has_answered;
+        answers_count += target->has_answered;
     }
-    return cutoff->calls_count > 0 && 4 * answers_count >= cutoff->calls_count;
+    return isolation->targets_count > 0 && 4 * answers_count >= isolation->targets_count;
 }
 
-static void be_reached(struct rf_swim *swim, uint64_t now_ns)
+static void on_reachable(struct rf_swim *swim, uint64_t now_ns)
 {
-    struct rf_swim_cutoff *cutoff = &swim->cutoff;
+    struct rf_swim_isolation *isolation = &swim->isolation;
     round_end(swim);
     /* Longer than a round lasts, so that what it was begun for is covered. */
-    cutoff->reached_until_ns = now_ns + 2 * round_ns(swim);
-    if (cutoff->since_ns != 0) {
-        cutoff->since_ns = 0;
-        be_fair(swim, now_ns);
+    isolation->reached_until_ns = now_ns + 2 * round_ns(swim);
+    if (isolation->since_ns != 0) {
+        isolation->since_ns = 0;
+        extend_suspicions(swim, now_ns);
         rf_swim_catch_up(swim, now_ns, true);
     }
 }
 
-void rf_swim_cutoff_acked(struct rf_swim *swim, uint32_t seq_no)
+void rf_swim_isolation_acked(struct rf_swim *swim, uint32_t seq_no)
 {
-    uint32_t index = seq_no - swim->cutoff.first_seq_no;
-    if (index < swim->cutoff.calls_count) {
-        swim->cutoff.calls[index].has_answered = true;
+    uint32_t index = seq_no - swim->isolation.first_seq_no;
+    if (index < swim->isolation.targets_count) {
+        swim->isolation.targets[index].has_answered = true;
     }
 }
 
-void rf_swim_cutoff_heard(struct rf_swim *swim, uint64_t exchange_id, int code)
+void rf_swim_isolation_tcp_done(struct rf_swim *swim, uint64_t exchange_id, int code)
 {
-    struct rf_swim_cutoff *cutoff = &swim->cutoff;
-    for (size_t i = 0; i < cutoff->calls_count; i++) {
-        if (cutoff->calls[i].exchange_id == exchange_id) {
-            cutoff->calls[i].has_answered |= code == 0 || code == -ECONNREFUSED;
+    struct rf_swim_isolation *isolation = &swim->isolation;
+    for (size_t i = 0; i < isolation->targets_count; i++) {
+        if (isolation->targets[i].exchange_id == exchange_id) {
+            isolation->targets[i].has_answered |= code == 0 || code == -ECONNREFUSED;
         }
     }
 }
@@ -171,7 +172,7 @@ void rf_swim_cutoff_heard(struct rf_swim *swim, uint64_t exchange_id, int code)
 /* When a round is to begin, if none is under way; UINT64_MAX: none is needed. */
 static uint64_t due_ns(const struct rf_swim *swim, uint64_t now_ns)
 {
-    if (swim->cutoff.since_ns != 0) {
+    if (swim->isolation.since_ns != 0) {
         return now_ns;
     }
     if (swim->suspects.count == 0) {
@@ -186,52 +187,53 @@ static uint64_t due_ns(const struct rf_swim *swim, uint64_t now_ns)
 
 static void round_tick(struct rf_swim *swim, uint64_t now_ns)
 {
-    struct rf_swim_cutoff *cutoff = &swim->cutoff;
-    if (is_answered(cutoff)) {
-        be_reached(swim, now_ns);
-    } else if (cutoff->end_ns <= now_ns) {
+    struct rf_swim_isolation *isolation = &swim->isolation;
+    if (is_answered(isolation)) {
+        on_reachable(swim, now_ns);
+    } else if (isolation->end_ns <= now_ns) {
         round_end(swim);
-        cutoff->since_ns = cutoff->since_ns == 0 ? now_ns : cutoff->since_ns;
-    } else if (cutoff->streams_at_ns <= now_ns) {
-        call_by_tcp(swim);
+        isolation->since_ns = isolation->since_ns == 0 ? now_ns : isolation->since_ns;
+    } else if (isolation->streams_at_ns <= now_ns) {
+        ping_silent_by_tcp(swim);
     }
 }
 
-void rf_swim_cutoff_tick(struct rf_swim *swim, uint64_t now_ns)
+void rf_swim_isolation_tick(struct rf_swim *swim, uint64_t now_ns)
 {
-    struct rf_swim_cutoff *cutoff = &swim->cutoff;
+    struct rf_swim_isolation *isolation = &swim->isolation;
     if (swim->config.is_registry == NULL) {
         return;
     }
-    if (cutoff->calls_count > 0) {
+    if (isolation->targets_count > 0) {
         round_tick(swim, now_ns);
     }
-    if (cutoff->calls_count == 0 && due_ns(swim, now_ns) <= now_ns) {
+    if (isolation->targets_count == 0 && due_ns(swim, now_ns) <= now_ns) {
         round_begin(swim, now_ns);
-        if (cutoff->calls_count == 0) {
-            cutoff->since_ns = 0; /* others left, or died by the word of others: none is missed */
+        if (isolation->targets_count == 0) {
+            isolation->since_ns =
+                0; /* others left, or died by the word of others: none is missed */
         }
     }
 }
 
-uint64_t rf_swim_cutoff_deadline_ns(const struct rf_swim *swim)
+uint64_t rf_swim_isolation_deadline_ns(const struct rf_swim *swim)
 {
-    const struct rf_swim_cutoff *cutoff = &swim->cutoff;
+    const struct rf_swim_isolation *isolation = &swim->isolation;
     if (swim->config.is_registry == NULL) {
         return UINT64_MAX;
     }
-    if (cutoff->calls_count == 0) {
+    if (isolation->targets_count == 0) {
         return due_ns(swim, swim->seen_ns);
     }
-    if (is_answered(cutoff)) {
+    if (is_answered(isolation)) {
         return swim->seen_ns;
     }
-    return rf_earlier(cutoff->streams_at_ns, cutoff->end_ns);
+    return rf_earlier(isolation->streams_at_ns, isolation->end_ns);
 }
 
-void rf_swim_cutoff_shift(struct rf_swim *swim, uint64_t late_ns)
+void rf_swim_isolation_shift(struct rf_swim *swim, uint64_t pause_ns)
 {
-    struct rf_swim_cutoff *cutoff = &swim->cutoff;
-    cutoff->end_ns += late_ns;
-    cutoff->streams_at_ns += cutoff->streams_at_ns == UINT64_MAX ? 0 : late_ns;
+    struct rf_swim_isolation *isolation = &swim->isolation;
+    isolation->end_ns += pause_ns;
+    isolation->streams_at_ns += isolation->streams_at_ns == UINT64_MAX ? 0 : pause_ns;
 }

@@ -93,17 +93,17 @@ static void merge_node(struct rf_swim *swim, uint64_t now_ns,
         .incarnation = state->incarnation, .node = state->name, .from = swim->self->link.name};
     struct rf_dead dead = {
         .incarnation = state->incarnation, .node = state->name, .from = state->name};
-    if (state->state != RF_NODE_ALIVE && rf_guest_is_meta(state->meta) &&
-        rf_guests_find(&swim->guests, state->name) == NULL) {
+    if (state->state != RF_NODE_ALIVE && rf_leased_is_meta(state->meta) &&
+        rf_leased_table_find(&swim->leased_table, state->name) == NULL) {
         return; /* the end of a guest says nothing about a node that has its name now */
     }
     switch (state->state) {
     case RF_NODE_ALIVE:
         if (rf_address_is_wildcard(&alive.address)) {
             const struct rf_node *node = rf_node_table_find(&swim->nodes, state->name);
-            bool was_here = node != NULL && node->state == RF_NODE_ALIVE;
+            bool was_live = node != NULL && node->state == RF_NODE_ALIVE;
             rf_swim_alive(swim, now_ns, &alive, false);
-            rf_swim_wildcard_merged(swim, state->name, was_here);
+            rf_swim_wildcard_merged(swim, state->name, was_live);
         } else {
             rf_swim_alive(swim, now_ns, &alive, false);
         }
@@ -122,17 +122,17 @@ static void merge_node(struct rf_swim *swim, uint64_t now_ns,
 }
 
 int rf_swim_merge(struct rf_swim *swim, uint64_t now_ns, const struct rf_address *peer,
-                  bool has_called_us, const struct rf_stream_message *message, struct rf_error *err)
+                  bool is_inbound, const struct rf_stream_message *message, struct rf_error *err)
 {
     RF_ASSERT(message->type == RF_MESSAGE_PUSH_PULL);
-    RF_ASSERT(swim->speaker.ip_size == 0 && swim->caller.ip_size == 0);
+    RF_ASSERT(swim->outbound_peer.ip_size == 0 && swim->inbound_peer.ip_size == 0);
     int code = check_versions(swim, message, err);
     if (code < 0) {
         return code;
     }
-    swim->speaker = has_called_us ? (struct rf_address){0} : *peer;
-    swim->caller = has_called_us ? *peer : (struct rf_address){0};
-    swim->caller_looks = 0;
+    swim->outbound_peer = is_inbound ? (struct rf_address){0} : *peer;
+    swim->inbound_peer = is_inbound ? *peer : (struct rf_address){0};
+    swim->inbound_scans = 0;
     struct rf_push_node_state state;
     struct rf_unpacker nodes = rf_unpacker(message->push_pull.nodes);
     uint32_t dropped_count = 0;
@@ -143,23 +143,23 @@ int rf_swim_merge(struct rf_swim *swim, uint64_t now_ns, const struct rf_address
         }
         merge_node(swim, now_ns, &state);
     }
-    swim->speaker = (struct rf_address){0};
-    swim->caller = (struct rf_address){0};
+    swim->outbound_peer = (struct rf_address){0};
+    swim->inbound_peer = (struct rf_address){0};
     swim->stats.dropped_malformed += dropped_count;
     swim->stats.push_pulls++;
-    if (message->push_pull.header.nodes_count != swim->nodes.count + swim->guests.count) {
-        rf_swim_catch_up_doubt(swim);
+    if (message->push_pull.header.nodes_count != swim->nodes.count + swim->leased_table.count) {
+        rf_swim_catch_up_mismatch(swim);
     }
     return 0;
 }
 
-static int guest_encode(const struct rf_guest *guest, struct rf_packer *packer)
+static int leased_encode(const struct rf_leased *leased, struct rf_packer *packer)
 {
-    struct rf_push_node_state state = {.name = guest->link.name,
-                                       .address = guest->address,
-                                       .meta = guest->meta,
-                                       .incarnation = guest->incarnation,
-                                       .state = guest->state};
+    struct rf_push_node_state state = {.name = leased->link.name,
+                                       .address = leased->address,
+                                       .meta = leased->meta,
+                                       .incarnation = leased->incarnation,
+                                       .state = leased->state};
     memcpy(state.vsn, rf_vsn_ours, RF_VSN_SIZE);
     return rf_push_node_state_encode(&state, packer);
 }
@@ -168,7 +168,8 @@ int rf_swim_state_encode(const struct rf_swim *swim, bool join, struct rf_slice 
                          struct rf_packer *packer)
 {
     size_t start = packer->size;
-    struct rf_push_pull_header header = {.nodes_count = swim->nodes.count + swim->guests.count,
+    struct rf_push_pull_header header = {.nodes_count =
+                                             swim->nodes.count + swim->leased_table.count,
                                          .user_state_size = user_state.size,
                                          .join = join};
     int code = rf_push_pull_header_encode(&header, packer);
@@ -182,8 +183,8 @@ int rf_swim_state_encode(const struct rf_swim *swim, bool join, struct rf_slice 
         memcpy(state.vsn, node->vsn, RF_VSN_SIZE);
         code = rf_push_node_state_encode(&state, packer);
     }
-    for (size_t i = 0; i < swim->guests.count && code >= 0; i++) {
-        code = guest_encode(swim->guests.list[i], packer);
+    for (size_t i = 0; i < swim->leased_table.count && code >= 0; i++) {
+        code = leased_encode(swim->leased_table.list[i], packer);
     }
     rf_pack_bytes(packer, user_state);
     return rf_packer_end(packer, start);
@@ -202,10 +203,10 @@ static uint64_t push_pull_interval_ns(const struct rf_swim *swim)
 }
 
 /* Whether the others know of the leave: by gossip, or each by a farewell of its own. */
-static bool is_told(const struct rf_swim *swim, uint64_t now_ns)
+static bool is_leave_delivered(const struct rf_swim *swim, uint64_t now_ns)
 {
-    return (swim->has_gossiped_leave || swim->farewell.turns > 0) &&
-           rf_swim_farewell_is_over(swim, now_ns);
+    return (swim->has_gossiped_leave || swim->leave_ack.passes > 0) &&
+           rf_swim_leave_ack_is_over(swim, now_ns);
 }
 
 static uint64_t left_deadline_ns(const struct rf_swim *swim)
@@ -214,20 +215,20 @@ static uint64_t left_deadline_ns(const struct rf_swim *swim)
         return UINT64_MAX;
     }
     uint64_t next_ns = UINT64_MAX; /* gossip has deadlines of its own */
-    if (!rf_swim_farewell_is_over(swim, swim->seen_ns)) {
-        next_ns = swim->farewell.round_at_ns;
-    } else if (is_told(swim, swim->seen_ns)) {
+    if (!rf_swim_leave_ack_is_over(swim, swim->seen_ns)) {
+        next_ns = swim->leave_ack.round_at_ns;
+    } else if (is_leave_delivered(swim, swim->seen_ns)) {
         next_ns = swim->seen_ns;
     }
     return rf_earlier(next_ns, swim->leave_deadline_ns);
 }
 
-static void tell_left(struct rf_swim *swim)
+static void emit_left(struct rf_swim *swim)
 {
     RF_ASSERT(swim->is_leaving);
     const struct rf_swim_event event = {.type = RF_SWIM_EVENT_LEFT,
-                                        .is_heard = rf_swim_farewell_is_heard(swim)};
-    if (rf_swim_tell(swim, &event)) {
+                                        .is_confirmed = rf_swim_leave_ack_is_confirmed(swim)};
+    if (rf_swim_emit(swim, &event)) {
         swim->leave_deadline_ns = UINT64_MAX; /* else the next tick tries again */
     }
 }
@@ -240,7 +241,8 @@ void rf_swim_sync_tick(struct rf_swim *swim, uint64_t now_ns)
         struct rf_node *partner = NULL;
         if (rf_node_table_pick(&swim->nodes, &swim->random, rf_node_is_alive_other, swim->self,
                                &partner, 1) == 1) {
-            (void)rf_swim_push_pull(swim, now_ns, rf_node_place(partner), RF_EXCHANGE_PERIODIC, 0);
+            (void)rf_swim_push_pull(swim, now_ns, rf_node_destination(partner),
+                                    RF_EXCHANGE_PERIODIC, 0);
             /* with all streams in use the next interval will do */
         }
     }
@@ -248,15 +250,15 @@ void rf_swim_sync_tick(struct rf_swim *swim, uint64_t now_ns)
         return;
     }
     swim->has_gossiped_leave |= rf_broadcast_finished(&swim->queue, RF_BROADCAST_LEAVE);
-    rf_swim_farewell_tick(swim, now_ns);
-    if (swim->leave_deadline_ns <= now_ns || is_told(swim, now_ns)) {
-        tell_left(swim);
+    rf_swim_leave_ack_tick(swim, now_ns);
+    if (swim->leave_deadline_ns <= now_ns || is_leave_delivered(swim, now_ns)) {
+        emit_left(swim);
     }
 }
 
-void rf_swim_sync_shift(struct rf_swim *swim, uint64_t late_ns)
+void rf_swim_sync_shift(struct rf_swim *swim, uint64_t pause_ns)
 {
-    swim->leave_deadline_ns += swim->leave_deadline_ns == UINT64_MAX ? 0 : late_ns;
+    swim->leave_deadline_ns += swim->leave_deadline_ns == UINT64_MAX ? 0 : pause_ns;
 }
 
 uint64_t rf_swim_sync_deadline_ns(const struct rf_swim *swim)
@@ -267,7 +269,7 @@ uint64_t rf_swim_sync_deadline_ns(const struct rf_swim *swim)
 
 /* ---- leaving and updating ---- */
 
-void rf_swim_leave(struct rf_swim *swim, uint64_t now_ns, struct rf_slice words,
+void rf_swim_leave(struct rf_swim *swim, uint64_t now_ns, struct rf_slice intent,
                    uint64_t timeout_ns)
 {
     if (swim->is_leaving) {
@@ -282,9 +284,9 @@ void rf_swim_leave(struct rf_swim *swim, uint64_t now_ns, struct rf_slice words,
     rf_swim_dead(swim, now_ns, &dead);
     RF_ASSERT(swim->self->state == RF_NODE_LEFT);
     swim->leave_deadline_ns = now_ns + timeout_ns;
-    rf_swim_farewell_begin(swim, now_ns, words);
-    if (rf_node_table_there_count(&swim->nodes) == 0) {
-        tell_left(swim);
+    rf_swim_leave_ack_begin(swim, now_ns, intent);
+    if (rf_node_table_live_count(&swim->nodes) == 0) {
+        emit_left(swim);
     }
 }
 
@@ -326,10 +328,10 @@ int rf_swim_move(struct rf_swim *swim, uint64_t now_ns, const struct rf_address 
     if (swim->self->incarnation != alive.incarnation) {
         return -ENOMEM;
     }
-    swim->move.formers[swim->move.count++ % RF_SWIM_FORMERS_MAX] = former;
+    swim->move.old_addresses[swim->move.count++ % RF_SWIM_OLD_ADDRESSES_MAX] = former;
     swim->move.incarnation = swim->incarnation;
     swim->incarnation = alive.incarnation;
     swim->config.address = *address;
-    rf_swim_move_tell(swim);
+    rf_swim_move_announce(swim);
     return 0;
 }

@@ -34,7 +34,7 @@ struct rf_message rf_swim_move_message(const struct rf_swim *swim)
         .dead = {.incarnation = swim->move.incarnation, .node = name, .from = name}};
 }
 
-void rf_swim_move_tell(struct rf_swim *swim)
+void rf_swim_move_announce(struct rf_swim *swim)
 {
     RF_ASSERT(swim->move.count > 0 && !swim->is_leaving);
     const struct rf_slice name = swim->self->link.name;
@@ -47,7 +47,7 @@ void rf_swim_move_tell(struct rf_swim *swim)
     swim->move.rounds_left = rounds_count(swim); /* also if memory was short: it says more */
 }
 
-void rf_swim_move_forget(struct rf_swim *swim)
+void rf_swim_move_silently(struct rf_swim *swim)
 {
     swim->move.count = 0;
     swim->move.rounds_left = 0;
@@ -56,8 +56,8 @@ void rf_swim_move_forget(struct rf_swim *swim)
 
 bool rf_swim_was_at(const struct rf_swim *swim, const struct rf_address *address)
 {
-    for (uint32_t i = 0; i < swim->move.count && i < RF_SWIM_FORMERS_MAX; i++) {
-        if (rf_address_equal(&swim->move.formers[i], address)) {
+    for (uint32_t i = 0; i < swim->move.count && i < RF_SWIM_OLD_ADDRESSES_MAX; i++) {
+        if (rf_address_equal(&swim->move.old_addresses[i], address)) {
             return true;
         }
     }
@@ -74,6 +74,6 @@ void rf_swim_move_round(struct rf_swim *swim)
 {
     RF_ASSERT(swim->move.rounds_left == 0 || !swim->is_leaving);
     if (swim->move.rounds_left > 0 && --swim->move.rounds_left == 0) {
-        swim->is_untold = true; /* rf_swim_retry_own_news is next */
+        swim->needs_own_broadcast = true; /* rf_swim_retry_own_broadcast is next */
     }
 }

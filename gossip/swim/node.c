@@ -13,7 +13,7 @@ bool rf_swim_is_self(const struct rf_swim *swim, struct rf_slice name)
 bool rf_swim_answers_to(const struct rf_swim *swim, struct rf_slice name)
 {
     return name.size == 0 || rf_swim_is_self(swim, name) ||
-           rf_guests_find_hosted(&swim->guests, name) != NULL;
+           rf_leased_table_find_hosted(&swim->leased_table, name) != NULL;
 }
 
 void rf_swim_awareness_add(struct rf_swim *swim, int64_t add)
@@ -48,7 +48,7 @@ void rf_swim_refute(struct rf_swim *swim, uint32_t accused)
 /* Nodes other than us that are there. */
 static size_t others_count(const struct rf_swim *swim)
 {
-    return rf_node_table_there_count(&swim->nodes) - rf_node_is_there(swim->self);
+    return rf_node_table_live_count(&swim->nodes) - rf_node_is_live(swim->self);
 }
 
 void rf_swim_accept(struct rf_swim *swim, uint64_t now_ns, struct rf_node *node,
@@ -76,9 +76,9 @@ void rf_swim_accept(struct rf_swim *swim, uint64_t now_ns, struct rf_node *node,
     RF_ASSERT(swim->suspects.count == swim->nodes.state_counts[RF_NODE_SUSPECT]);
     rf_swim_queue_alive(swim, node);
     if (old_state == RF_NODE_DEAD || old_state == RF_NODE_LEFT) {
-        rf_swim_tell_node(swim, RF_SWIM_EVENT_JOIN, node);
+        rf_swim_emit_node(swim, RF_SWIM_EVENT_JOIN, node);
     } else if (is_updated) {
-        rf_swim_tell_node(swim, RF_SWIM_EVENT_UPDATE, node);
+        rf_swim_emit_node(swim, RF_SWIM_EVENT_UPDATE, node);
     }
 }
 
@@ -86,7 +86,7 @@ void rf_swim_purge(struct rf_swim *swim, uint64_t now_ns)
 {
     for (size_t i = swim->nodes.count; i-- > 0;) {
         struct rf_node *node = swim->nodes.list[i];
-        if (!rf_node_is_there(node) && node != swim->self &&
+        if (!rf_node_is_live(node) && node != swim->self &&
             now_ns - node->state_change_ns > swim->config.gossip_to_the_dead_ns) {
             rf_swim_probe_abandon(swim, node);
             rf_node_table_remove(&swim->nodes, node);

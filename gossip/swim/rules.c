@@ -7,7 +7,7 @@
 #include "gossip/swim/private.h"
 
 enum {
-    GONE_LATELY = 2,    /* times gossip_to_the_dead_ns: as long as the dead are told of it */
+    RECENTLY_DEAD = 2,  /* times gossip_to_the_dead_ns: as long as the dead are told of it */
     ACCUSED_AGAIN = 64, /* in a probe interval: two or three packets */
 };
 
@@ -18,7 +18,7 @@ static uint64_t accuser_hash(const struct rf_swim *swim, struct rf_slice from)
     return rf_name_hash(swim->nodes.names.seed, from);
 }
 
-static bool is_absurd(struct rf_swim *swim, uint32_t known, uint32_t incarnation)
+static bool is_out_of_range(struct rf_swim *swim, uint32_t known, uint32_t incarnation)
 {
     bool result = incarnation >= RF_SWIM_INCARNATION_TRUSTED && incarnation > known &&
                   incarnation - known > RF_SWIM_INCARNATION_STEP_MAX;
@@ -29,11 +29,11 @@ static bool is_absurd(struct rf_swim *swim, uint32_t known, uint32_t incarnation
 }
 
 /* The rules for guests are those of the machine above. */
-static void tell_of_guest(struct rf_swim *swim, struct rf_slice name, uint32_t incarnation,
-                          const struct rf_message *message)
+static void emit_leased(struct rf_swim *swim, struct rf_slice name, uint32_t incarnation,
+                        const struct rf_message *message)
 {
-    const struct rf_guest *guest = rf_guests_find(&swim->guests, name);
-    if (is_absurd(swim, guest == NULL ? 0 : guest->incarnation, incarnation)) {
+    const struct rf_leased *leased = rf_leased_table_find(&swim->leased_table, name);
+    if (is_out_of_range(swim, leased == NULL ? 0 : leased->incarnation, incarnation)) {
         return;
     }
     uint8_t bytes[RF_SWIM_MESSAGE_SIZE_MAX];
@@ -41,14 +41,15 @@ static void tell_of_guest(struct rf_swim *swim, struct rf_slice name, uint32_t i
     int size = rf_message_encode(message, &packer);
     RF_ASSERT(size > 0);
     const struct rf_swim_event event = {
-        .type = RF_SWIM_EVENT_GUEST, .name = name, .bytes = rf_packer_slice(&packer)};
-    swim->stats.dropped_memory += !rf_swim_tell(swim, &event);
+        .type = RF_SWIM_EVENT_LEASED, .name = name, .bytes = rf_packer_slice(&packer)};
+    swim->stats.dropped_memory += !rf_swim_emit(swim, &event);
 }
 
 /* `node` has that name, or is NULL. A node that is there comes before a guest. */
-static bool is_guest(const struct rf_swim *swim, const struct rf_node *node, struct rf_slice name)
+static bool is_leased(const struct rf_swim *swim, const struct rf_node *node, struct rf_slice name)
 {
-    return (node == NULL || !rf_node_is_there(node)) && rf_guests_find(&swim->guests, name) != NULL;
+    return (node == NULL || !rf_node_is_live(node)) &&
+           rf_leased_table_find(&swim->leased_table, name) != NULL;
 }
 
 /* ---- alive ---- */
@@ -108,7 +109,7 @@ static void report_conflict(struct rf_swim *swim, uint64_t now_ns, struct rf_nod
     }
     const struct rf_swim_event event = {
         .type = RF_SWIM_EVENT_CONFLICT, .address = *other, .name = node->link.name};
-    (void)rf_swim_tell(swim, &event); /* a lost one comes again with the next alive */
+    (void)rf_swim_emit(swim, &event); /* a lost one comes again with the next alive */
 }
 
 /*
@@ -117,16 +118,16 @@ static void report_conflict(struct rf_swim *swim, uint64_t now_ns, struct rf_nod
  * until some push/pull. So it is told, alone, what we believe of it: it refutes with a higher
  * incarnation at once. To a node that is truly dead this is a lost packet, one for each late alive.
  */
-static void tell_the_dead(struct rf_swim *swim, uint64_t now_ns, struct rf_node *node)
+static void notify_dead(struct rf_swim *swim, uint64_t now_ns, struct rf_node *node)
 {
-    RF_ASSERT(!rf_node_is_there(node));
+    RF_ASSERT(!rf_node_is_live(node));
     struct rf_message message = {
         .type = RF_MESSAGE_DEAD,
         .dead = {.incarnation = node->incarnation,
                  .node = node->link.name,
                  .from = node->state == RF_NODE_LEFT ? node->link.name : swim->self->link.name}};
-    if (node != swim->self && rf_swim_is_first(&node->told_ns, now_ns)) {
-        rf_swim_send_alone(swim, &node->address, &message);
+    if (node != swim->self && rf_swim_is_first(&node->notified_ns, now_ns)) {
+        rf_swim_send_direct(swim, &node->address, &message);
     }
 }
 
@@ -139,15 +140,15 @@ static void tell_the_dead(struct rf_swim *swim, uint64_t now_ns, struct rf_node 
 void rf_swim_notify_one_dead(struct rf_swim *swim, uint64_t now_ns)
 {
     const struct rf_node_table *table = &swim->nodes;
-    if (rf_node_table_there_count(table) == table->count || swim->is_leaving) {
+    if (rf_node_table_live_count(table) == table->count || swim->is_leaving) {
         return;
     }
     size_t start = rf_random_below(&swim->random, table->count);
     for (size_t i = 0; i < table->count; i++) {
         struct rf_node *node = table->list[(start + i) % table->count];
-        if (!rf_node_is_there(node) &&
-            now_ns - node->state_change_ns <= GONE_LATELY * swim->config.gossip_to_the_dead_ns) {
-            tell_the_dead(swim, now_ns, node);
+        if (!rf_node_is_live(node) &&
+            now_ns - node->state_change_ns <= RECENTLY_DEAD * swim->config.gossip_to_the_dead_ns) {
+            notify_dead(swim, now_ns, node);
             return;
         }
     }
@@ -157,16 +158,16 @@ void rf_swim_notify_one_dead(struct rf_swim *swim, uint64_t now_ns)
  * Somebody has not heard that this node has another address. If both have got one, neither knows
  * where the other is: so whom we have called is told there, and not only where it was.
  */
-static void tell_of_move(struct rf_swim *swim, uint32_t incarnation)
+static void repeat_move(struct rf_swim *swim, uint32_t incarnation)
 {
     if (!rf_swim_move_is_missed(swim, incarnation)) {
         return;
     }
-    rf_swim_move_tell(swim);
-    if (swim->speaker.ip_size > 0) {
+    rf_swim_move_announce(swim);
+    if (swim->outbound_peer.ip_size > 0) {
         const struct rf_message has_left = rf_swim_move_message(swim);
-        rf_swim_send_alone(swim, &swim->speaker, &has_left);
-        rf_swim_tell_place(swim, &swim->speaker);
+        rf_swim_send_direct(swim, &swim->outbound_peer, &has_left);
+        rf_swim_send_alive(swim, &swim->outbound_peer);
     }
 }
 
@@ -174,29 +175,30 @@ static void tell_of_move(struct rf_swim *swim, uint32_t incarnation)
  * Ours. Somebody says of a node what only the node itself can make believable, so we call it: what
  * it answers is its word. Few calls, and never all streams: anybody can say such things.
  */
-static void ask_itself(struct rf_swim *swim, uint64_t now_ns, const struct rf_address *address)
+static void verify_with_node(struct rf_swim *swim, uint64_t now_ns,
+                             const struct rf_address *address)
 {
-    if (swim->ask_at_ns > now_ns || rf_swim_exchanges_count(swim) >= RF_SWIM_EXCHANGES_MAX / 4 ||
+    if (swim->verify_at_ns > now_ns || rf_swim_exchanges_count(swim) >= RF_SWIM_EXCHANGES_MAX / 4 ||
         swim->is_leaving) {
         return; /* it will be said again */
     }
-    swim->ask_at_ns = now_ns + swim->config.gossip_interval_ns;
+    swim->verify_at_ns = now_ns + swim->config.gossip_interval_ns;
     (void)rf_swim_push_pull(swim, now_ns, address, RF_EXCHANGE_PERIODIC, 0);
 }
 
 /* What somebody says of this node. `is_bootstrap`: we say it ourselves. */
-static void hear_of_self(struct rf_swim *swim, uint64_t now_ns, const struct rf_alive *alive,
-                         bool is_bootstrap)
+static void on_alive_self(struct rf_swim *swim, uint64_t now_ns, const struct rf_alive *alive,
+                          bool is_bootstrap)
 {
     struct rf_node *self = swim->self;
-    bool is_its_word = rf_address_equal(&alive->address, &swim->speaker);
+    bool is_first_hand = rf_address_equal(&alive->address, &swim->outbound_peer);
     if (swim->is_leaving ||
-        (!is_its_word && is_absurd(swim, self->incarnation, alive->incarnation))) {
+        (!is_first_hand && is_out_of_range(swim, self->incarnation, alive->incarnation))) {
         return;
     }
     if (!rf_address_equal(&self->address, &alive->address)) {
         if (rf_swim_was_at(swim, &alive->address)) {
-            tell_of_move(swim, alive->incarnation);
+            repeat_move(swim, alive->incarnation);
             return;
         }
         report_conflict(swim, now_ns, self, &alive->address);
@@ -213,7 +215,7 @@ static void hear_of_self(struct rf_swim *swim, uint64_t now_ns, const struct rf_
     }
 }
 
-static void hear_of_other(struct rf_swim *swim, uint64_t now_ns, const struct rf_alive *alive)
+static void on_alive_other(struct rf_swim *swim, uint64_t now_ns, const struct rf_alive *alive)
 {
     if (!vsn_suits(swim->config.vsn, alive->vsn)) {
         swim->stats.dropped_version++;
@@ -221,14 +223,15 @@ static void hear_of_other(struct rf_swim *swim, uint64_t now_ns, const struct rf
     }
     struct rf_node *node = rf_node_table_find(&swim->nodes, alive->node);
     RF_ASSERT(node != swim->self);
-    bool is_same_place = node == NULL || rf_address_equal(&node->address, &alive->address);
+    bool is_same_address = node == NULL || rf_address_equal(&node->address, &alive->address);
     /* Its own word, over a connection to its address that we made, counts: whom somebody has had
      * refute a forged accusation just below the limit would else be dead for all others, for ever.
      */
-    bool is_its_word = rf_address_equal(&alive->address, &swim->speaker);
-    if (!is_its_word && is_absurd(swim, node == NULL ? 0 : node->incarnation, alive->incarnation)) {
-        if (is_same_place) {
-            ask_itself(swim, now_ns, &alive->address);
+    bool is_first_hand = rf_address_equal(&alive->address, &swim->outbound_peer);
+    if (!is_first_hand &&
+        is_out_of_range(swim, node == NULL ? 0 : node->incarnation, alive->incarnation)) {
+        if (is_same_address) {
+            verify_with_node(swim, now_ns, &alive->address);
         }
         return;
     }
@@ -236,7 +239,7 @@ static void hear_of_other(struct rf_swim *swim, uint64_t now_ns, const struct rf
     if (node == NULL) {
         return;
     }
-    if (!is_same_place && !is_reclaimable(swim, node, now_ns)) {
+    if (!is_same_address && !is_reclaimable(swim, node, now_ns)) {
         report_conflict(swim, now_ns, node, &alive->address);
         rf_swim_claim(swim, now_ns, node, alive);
         return;
@@ -244,15 +247,16 @@ static void hear_of_other(struct rf_swim *swim, uint64_t now_ns, const struct rf
     /* At the end of 32 bits there is no refutation any more but to answer who calls. */
     bool is_at_end = node->state != RF_NODE_ALIVE && node->incarnation == UINT32_MAX &&
                      alive->incarnation == UINT32_MAX;
-    if (alive->incarnation > node->incarnation || !is_same_place || (is_at_end && is_its_word)) {
+    if (alive->incarnation > node->incarnation || !is_same_address ||
+        (is_at_end && is_first_hand)) {
         rf_swim_accept(swim, now_ns, node, alive);
         return;
     }
     if (is_at_end) {
-        ask_itself(swim, now_ns, &node->address);
+        verify_with_node(swim, now_ns, &node->address);
     }
-    if (!rf_node_is_there(node)) {
-        tell_the_dead(swim, now_ns, node);
+    if (!rf_node_is_live(node)) {
+        notify_dead(swim, now_ns, node);
     }
 }
 
@@ -263,14 +267,14 @@ void rf_swim_alive(struct rf_swim *swim, uint64_t now_ns, const struct rf_alive 
     if (alive.address.port == 0) {
         alive.address.port = swim->config.address.port;
     }
-    if (!is_bootstrap && rf_guest_is_meta(alive.meta)) {
-        tell_of_guest(swim, alive.node, alive.incarnation,
-                      &(struct rf_message){.type = RF_MESSAGE_ALIVE, .alive = alive});
+    if (!is_bootstrap && rf_leased_is_meta(alive.meta)) {
+        emit_leased(swim, alive.node, alive.incarnation,
+                    &(struct rf_message){.type = RF_MESSAGE_ALIVE, .alive = alive});
     } else if (rf_swim_is_self(swim, alive.node)) {
-        hear_of_self(swim, now_ns, &alive, is_bootstrap);
+        on_alive_self(swim, now_ns, &alive, is_bootstrap);
     } else {
         RF_ASSERT(!is_bootstrap);
-        hear_of_other(swim, now_ns, &alive);
+        on_alive_other(swim, now_ns, &alive);
     }
 }
 
@@ -310,19 +314,19 @@ static void keep_open(const struct rf_swim *swim, uint64_t now_ns, struct rf_sus
 void rf_swim_suspect(struct rf_swim *swim, uint64_t now_ns, const struct rf_suspect *suspect)
 {
     struct rf_node *node = rf_node_table_find(&swim->nodes, suspect->node);
-    if (is_guest(swim, node, suspect->node)) {
-        tell_of_guest(swim, suspect->node, suspect->incarnation,
-                      &(struct rf_message){.type = RF_MESSAGE_SUSPECT, .suspect = *suspect});
+    if (is_leased(swim, node, suspect->node)) {
+        emit_leased(swim, suspect->node, suspect->incarnation,
+                    &(struct rf_message){.type = RF_MESSAGE_SUSPECT, .suspect = *suspect});
         return;
     }
     if (node == NULL || suspect->incarnation < node->incarnation) {
         if (node == swim->self) {
             rf_swim_answer_accuser(swim, now_ns, suspect->from);
-            tell_of_move(swim, suspect->incarnation);
+            repeat_move(swim, suspect->incarnation);
         }
         return;
     }
-    if (is_absurd(swim, node->incarnation, suspect->incarnation)) {
+    if (is_out_of_range(swim, node->incarnation, suspect->incarnation)) {
         return;
     }
     RF_ASSERT((node->suspicion != NULL) == (node->state == RF_NODE_SUSPECT));
@@ -331,8 +335,8 @@ void rf_swim_suspect(struct rf_swim *swim, uint64_t now_ns, const struct rf_susp
         uint64_t deadline_ns = node->suspicion->deadline_ns;
         if (rf_suspicion_confirm(node->suspicion, accuser_hash(swim, suspect->from))) {
             keep_open(swim, now_ns, node->suspicion, deadline_ns);
-            rf_suspects_hurry(&swim->suspects, node);
-            rf_swim_queue_news(swim, node, &message, RF_BROADCAST_QUIET);
+            rf_suspects_decrease(&swim->suspects, node);
+            rf_swim_queue_broadcast(swim, node, &message, RF_BROADCAST_QUIET);
         }
         return;
     }
@@ -347,7 +351,7 @@ void rf_swim_suspect(struct rf_swim *swim, uint64_t now_ns, const struct rf_susp
     suspicion_start(swim, now_ns, node, suspect->from);
     if (node->state == RF_NODE_SUSPECT) {
         node->incarnation = suspect->incarnation;
-        rf_swim_queue_news(swim, node, &message, RF_BROADCAST_QUIET);
+        rf_swim_queue_broadcast(swim, node, &message, RF_BROADCAST_QUIET);
     }
 }
 
@@ -358,7 +362,7 @@ void rf_swim_accuse_again(struct rf_swim *swim)
         const struct rf_node *node = suspects->list[swim->accused_next++ % suspects->count];
         if (rf_swim_is_accuser(swim, node)) {
             const struct rf_message message = rf_swim_accusation(swim, node);
-            rf_swim_queue_news(swim, node, &message, RF_BROADCAST_QUIET);
+            rf_swim_queue_broadcast(swim, node, &message, RF_BROADCAST_QUIET);
         }
     }
 }
@@ -392,8 +396,7 @@ uint64_t rf_swim_suspicions_deadline_ns(const struct rf_swim *swim)
 
 /* ---- dead ---- */
 
-static void tell_who_declared(struct rf_swim *swim, const struct rf_node *node,
-                              struct rf_slice from)
+static void log_dead(struct rf_swim *swim, const struct rf_node *node, struct rf_slice from)
 {
     char by[RF_GOSSIP_NAME_SIZE_MAX + 1];
     size_t size = from.size < sizeof(by) ? from.size : sizeof(by) - 1;
@@ -407,21 +410,21 @@ static void tell_who_declared(struct rf_swim *swim, const struct rf_node *node,
 void rf_swim_dead(struct rf_swim *swim, uint64_t now_ns, const struct rf_dead *dead)
 {
     struct rf_node *node = rf_node_table_find(&swim->nodes, dead->node);
-    if (is_guest(swim, node, dead->node)) {
-        tell_of_guest(swim, dead->node, dead->incarnation,
-                      &(struct rf_message){.type = RF_MESSAGE_DEAD, .dead = *dead});
+    if (is_leased(swim, node, dead->node)) {
+        emit_leased(swim, dead->node, dead->incarnation,
+                    &(struct rf_message){.type = RF_MESSAGE_DEAD, .dead = *dead});
         return;
     }
     if (node == NULL || dead->incarnation < node->incarnation) {
         if (node == swim->self) {
             rf_swim_answer_accuser(swim, now_ns, dead->from);
             if (!rf_slice_equal(dead->from, dead->node)) { /* else it is our own word */
-                tell_of_move(swim, dead->incarnation);
+                repeat_move(swim, dead->incarnation);
             }
         }
         return;
     }
-    if (is_absurd(swim, node->incarnation, dead->incarnation)) {
+    if (is_out_of_range(swim, node->incarnation, dead->incarnation)) {
         return;
     }
     bool has_left = rf_slice_equal(dead->from, dead->node);
@@ -431,7 +434,7 @@ void rf_swim_dead(struct rf_swim *swim, uint64_t now_ns, const struct rf_dead *d
         rf_swim_queue_dead(swim, node, dead->from);
         return;
     }
-    if (!rf_node_is_there(node)) {
+    if (!rf_node_is_live(node)) {
         return;
     }
     if (node == swim->self && !swim->is_leaving) {
@@ -446,7 +449,7 @@ void rf_swim_dead(struct rf_swim *swim, uint64_t now_ns, const struct rf_dead *d
     if (!has_left) {
         swim->died++;
         node->claim_at_ns = 0; /* the next claim of its name has another answer: look at once */
-        tell_who_declared(swim, node, dead->from);
+        log_dead(swim, node, dead->from);
     }
-    rf_swim_tell_node(swim, RF_SWIM_EVENT_LEAVE, node);
+    rf_swim_emit_node(swim, RF_SWIM_EVENT_LEAVE, node);
 }

@@ -107,20 +107,20 @@ static int check_config(const struct rf_swim_config *config, struct rf_error *er
 static void start(struct rf_swim *swim, const struct rf_swim_config *config, uint64_t now_ns)
 {
     rf_node_table_init(&swim->nodes, config->nodes_max, rf_random_next(&swim->random));
-    rf_name_table_init(&swim->guests.names, swim->nodes.names.seed);
+    rf_name_table_init(&swim->leased_table.names, swim->nodes.names.seed);
     uint64_t queue_seed = rf_random_next(&swim->random);
     /* what a packet that carries nothing else has room for */
     size_t size_max = config->packet_size - 2 - config->packet_overhead - 2;
     rf_broadcast_init(&swim->queue, config->queue_max, size_max, queue_seed);
-    rf_broadcast_init(&swim->guest_queue, config->queue_max, size_max, queue_seed);
+    rf_broadcast_init(&swim->leased_queue, config->queue_max, size_max, queue_seed);
     for (size_t i = 0; i < RF_SWIM_USER_QUEUES; i++) {
         rf_broadcast_init(&swim->user_queues[i], RF_SWIM_USER_QUEUE_MAX, size_max - 1, queue_seed);
     }
     /* Without a clock we have a phase of our own. */
     swim->clock_offset_ns =
         config->wall_ns == 0 ? rf_random_next(&swim->random) / 2 : config->wall_ns - now_ns;
-    swim->turn_moment = rf_random_next(&swim->random);
-    swim->probe_at_ns = rf_swim_next_turn_ns(swim, now_ns);
+    swim->probe_phase = rf_random_next(&swim->random);
+    swim->probe_at_ns = rf_swim_next_probe_ns(swim, now_ns);
     swim->gossip_at_ns = now_ns + rf_random_below(&swim->random, config->gossip_interval_ns);
     swim->push_pull_at_ns = now_ns + rf_random_below(&swim->random, config->push_pull_interval_ns);
 }
@@ -157,10 +157,10 @@ int rf_swim_new(const struct rf_swim_config *config, struct rf_records *out, uin
         .out = out,
         .leave_deadline_ns = UINT64_MAX,
         .catch_up_at_ns = UINT64_MAX,
-        .calls_back_left = RF_SWIM_CALLS_BACK_MAX,
+        .reverse_syncs_left = RF_SWIM_REVERSE_SYNCS_MAX,
         .seen_ns = now_ns,
-        .heard = {.last = {{.at_ns =
-                                now_ns}}}, /* others have time to be heard for the first time */
+        .recent_senders =
+            {.last = {{.at_ns = now_ns}}}, /* others have time to be heard for the first time */
         .user_members_count = 1,
         /* The last one is kept for a refutation. */
         .incarnation = config->incarnation < UINT32_MAX - 1 ? config->incarnation : UINT32_MAX - 2,
@@ -183,14 +183,14 @@ void rf_swim_free(struct rf_swim *swim)
         return;
     }
     rf_node_table_fini(&swim->nodes);
-    rf_guests_fini(&swim->guests);
+    rf_leased_table_fini(&swim->leased_table);
     rf_broadcast_fini(&swim->queue);
-    rf_broadcast_fini(&swim->guest_queue);
+    rf_broadcast_fini(&swim->leased_queue);
     for (size_t i = 0; i < RF_SWIM_USER_QUEUES; i++) {
         rf_broadcast_fini(&swim->user_queues[i]);
     }
     rf_records_fini(&swim->events);
-    rf_turns_fini(&swim->turns);
+    rf_probe_schedule_fini(&swim->schedule);
     rf_suspects_fini(&swim->suspects);
     free(swim->relays);
     free(swim->claims);
@@ -202,7 +202,7 @@ void rf_swim_free(struct rf_swim *swim)
 static void on_user(struct rf_swim *swim, struct rf_slice body)
 {
     const struct rf_swim_event event = {.type = RF_SWIM_EVENT_USER, .bytes = body};
-    if (!rf_swim_tell(swim, &event)) {
+    if (!rf_swim_emit(swim, &event)) {
         swim->stats.dropped_memory++;
     }
 }
@@ -220,8 +220,8 @@ static void on_ack(struct rf_swim *swim, const struct rf_ack *ack)
 {
     if (!rf_swim_probe_acked(swim, ack) && !rf_swim_relay_acked(swim, ack->seq_no)) {
         rf_swim_claims_acked(swim, ack->seq_no);
-        rf_swim_cutoff_acked(swim, ack->seq_no);
-        rf_swim_farewell_acked(swim, ack->seq_no);
+        rf_swim_isolation_acked(swim, ack->seq_no);
+        rf_swim_leave_ack_received(swim, ack->seq_no);
     }
 }
 
@@ -305,7 +305,7 @@ void rf_swim_receive(struct rf_swim *swim, uint64_t now_ns, const struct rf_addr
         }
         return;
     }
-    rf_heard_add(&swim->heard, &swim->nodes, from, now_ns);
+    rf_recent_senders_add(&swim->recent_senders, &swim->nodes, from, now_ns);
     handle(swim, now_ns, from, &message);
 }
 
@@ -325,9 +325,9 @@ bool rf_swim_exchange_done(struct rf_swim *swim, uint64_t now_ns, uint64_t excha
     } else if (code == -ECONNREFUSED) {
         rf_swim_ping_refused(swim, now_ns, exchange_id);
     }
-    int heard = ack != NULL || code < 0 ? code : RF_EMALFORMED;
-    rf_swim_claims_heard(swim, now_ns, exchange_id, heard);
-    rf_swim_cutoff_heard(swim, exchange_id, heard);
+    int result = ack != NULL || code < 0 ? code : RF_EMALFORMED;
+    rf_swim_claims_tcp_done(swim, now_ns, exchange_id, result);
+    rf_swim_isolation_tcp_done(swim, exchange_id, result);
     return rf_swim_exchange_take(swim, exchange_id, ret_exchange) &&
            ret_exchange->purpose != RF_EXCHANGE_PING;
 }
@@ -344,9 +344,9 @@ const struct rf_node_table *rf_swim_nodes(const struct rf_swim *swim)
     return &swim->nodes;
 }
 
-struct rf_guests *rf_swim_guests(struct rf_swim *swim)
+struct rf_leased_table *rf_swim_leased(struct rf_swim *swim)
 {
-    return &swim->guests;
+    return &swim->leased_table;
 }
 
 struct rf_random *rf_swim_random(struct rf_swim *swim)
@@ -364,23 +364,24 @@ uint64_t rf_swim_rival_gone_ns(const struct rf_swim *swim)
     return swim->rival_gone_ns;
 }
 
-bool rf_swim_may_be_cut_off(const struct rf_swim *swim, uint64_t now_ns)
+bool rf_swim_may_be_isolated(const struct rf_swim *swim, uint64_t now_ns)
 {
-    const size_t there_count = swim->nodes.state_counts[RF_NODE_ALIVE] + swim->suspects.count;
-    const uint64_t heard_ns = swim->heard.last[swim->heard.newest].at_ns;
-    return rf_swim_cut_off_ns(swim) != 0 ||
-           (there_count > 1 && heard_ns < rf_swim_heard_since_ns(swim, now_ns, RF_SWIM_SURELY));
+    const size_t live_count = swim->nodes.state_counts[RF_NODE_ALIVE] + swim->suspects.count;
+    const uint64_t last_packet_ns = swim->recent_senders.last[swim->recent_senders.newest].at_ns;
+    return rf_swim_isolated_ns(swim) != 0 ||
+           (live_count > 1 &&
+            last_packet_ns < rf_swim_intervals_ago_ns(swim, now_ns, RF_SWIM_RECENT_INTERVALS));
 }
 
-uint64_t rf_swim_cut_off_ns(const struct rf_swim *swim)
+uint64_t rf_swim_isolated_ns(const struct rf_swim *swim)
 {
-    return swim->cutoff.since_ns;
+    return swim->isolation.since_ns;
 }
 
 void rf_swim_get_stats(const struct rf_swim *swim, struct rf_swim_stats *ret_stats)
 {
     *ret_stats = swim->stats;
-    ret_stats->broadcasts_dropped = swim->queue.dropped + swim->guest_queue.dropped;
+    ret_stats->broadcasts_dropped = swim->queue.dropped + swim->leased_queue.dropped;
     for (size_t i = 0; i < RF_SWIM_USER_QUEUES; i++) {
         ret_stats->broadcasts_dropped += swim->user_queues[i].dropped;
     }
@@ -396,7 +397,7 @@ void rf_swim_check(const struct rf_swim *swim)
 {
     rf_node_table_check(&swim->nodes);
     rf_broadcast_check(&swim->queue);
-    rf_broadcast_check(&swim->guest_queue);
+    rf_broadcast_check(&swim->leased_queue);
     for (size_t i = 0; i < RF_SWIM_USER_QUEUES; i++) {
         rf_broadcast_check(&swim->user_queues[i]);
     }

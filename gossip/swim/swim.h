@@ -43,7 +43,7 @@ enum {
     RF_SWIM_OWN_NAME_SIZE_MAX = 128, /* what Go peers that validate names accept */
     RF_SWIM_USER_QUEUES = 3,         /* intents, queries, events of the machine above */
     RF_SWIM_USER_QUEUE_MAX = 4096,   /* serf's MaxQueueDepth */
-    RF_SWIM_FAREWELL_SIZE_MAX = 512, /* a name of 255 bytes and three fields */
+    RF_SWIM_INTENT_SIZE_MAX = 512,   /* a name of 255 bytes and three fields */
 };
 
 struct rf_swim_config {
@@ -103,7 +103,7 @@ enum rf_swim_event_type {
     RF_SWIM_EVENT_UPDATE,    /* its address or metadata is another one */
     RF_SWIM_EVENT_CONFLICT,  /* somebody says that `name` is at `address` */
     RF_SWIM_EVENT_USER,      /* `bytes`: the body of a user message, without its type byte */
-    RF_SWIM_EVENT_GUEST,     /* `bytes`: an alive, suspect or dead message about the guest `name` */
+    RF_SWIM_EVENT_LEASED,    /* `bytes`: an alive, suspect or dead message about the guest `name` */
     RF_SWIM_EVENT_LEFT,      /* the others were told that we leave, or time is up */
     RF_SWIM_EVENT_PUSH_PULL, /* due with `address`: `exchange_id`, `deadline_ns`, `is_join` */
     RF_SWIM_EVENT_NOTICE,    /* worth a line in the log: `notice`, `name`, `address`, `text` */
@@ -117,7 +117,7 @@ struct rf_swim_event {
     struct rf_slice bytes;
     const char *text; /* for people; NULL: none */
     union {
-        bool is_heard;         /* RF_SWIM_EVENT_LEFT: false: no other member was heard */
+        bool is_confirmed;     /* RF_SWIM_EVENT_LEFT: false: no other member was heard */
         enum rf_notice notice; /* RF_SWIM_EVENT_NOTICE */
         struct {               /* RF_SWIM_EVENT_PUSH_PULL */
             uint64_t exchange_id;
@@ -175,8 +175,8 @@ bool rf_swim_may_send_to(struct rf_swim *swim, const struct rf_address *address)
 bool rf_swim_take_answer(struct rf_swim *swim);
 
 /* Sends a message without piggyback. */
-void rf_swim_send_alone(struct rf_swim *swim, const struct rf_address *to,
-                        const struct rf_message *message);
+void rf_swim_send_direct(struct rf_swim *swim, const struct rf_address *to,
+                         const struct rf_message *message);
 
 /* Gossips a message about a guest. It replaces older news of that name, unless `name` is empty. */
 void rf_swim_queue_about(struct rf_swim *swim, struct rf_slice name,
@@ -193,7 +193,8 @@ bool rf_swim_queue_user(struct rf_swim *swim, size_t queue_index, struct rf_slic
                         enum rf_broadcast_notice notice);
 
 /* Whether a message that was queued with that notice has been spread since the last call. */
-bool rf_swim_has_spread(struct rf_swim *swim, size_t queue_index, enum rf_broadcast_notice notice);
+bool rf_swim_broadcast_finished(struct rf_swim *swim, size_t queue_index,
+                                enum rf_broadcast_notice notice);
 size_t rf_swim_queue_count(const struct rf_swim *swim, size_t queue_index); /* that wait there */
 
 /* How many members user messages are spread to. */
@@ -255,16 +256,16 @@ RF_NODISCARD int rf_swim_state_encode(const struct rf_swim *swim, bool join,
  * Errors: RF_EVERSION: nothing was merged; the text names the node.
  */
 RF_NODISCARD int rf_swim_merge(struct rf_swim *swim, uint64_t now_ns, const struct rf_address *peer,
-                               bool has_called_us, const struct rf_stream_message *message,
+                               bool is_inbound, const struct rf_stream_message *message,
                                struct rf_error *err);
 
 /* ---- leaving and updating ---- */
 
 /*
  * RF_SWIM_EVENT_LEFT comes when the others were told, at the latest after the timeout. `words`: a
- * user message for them that says the same, 1 to RF_SWIM_FAREWELL_SIZE_MAX bytes.
+ * user message for them that says the same, 1 to RF_SWIM_INTENT_SIZE_MAX bytes.
  */
-void rf_swim_leave(struct rf_swim *swim, uint64_t now_ns, struct rf_slice words,
+void rf_swim_leave(struct rf_swim *swim, uint64_t now_ns, struct rf_slice intent,
                    uint64_t timeout_ns);
 
 /* Replaces the metadata and announces it. Errors: -ENOMEM. */
@@ -276,7 +277,7 @@ uint64_t rf_swim_ping_with_age(struct rf_swim *swim, const struct rf_address *ad
                                uint64_t age_ms, uint64_t deadline_ns);
 
 /* Tells who is at `to` where this node is, alone: for one whose name another node has. */
-void rf_swim_tell_place(struct rf_swim *swim, const struct rf_address *to);
+void rf_swim_send_alive(struct rf_swim *swim, const struct rf_address *to);
 
 /* This node is at another address from now on, and has this metadata. The others see it as failed
  * for about half a second, in a large cluster for two. Errors: -ENOMEM; RF_ELIMIT no higher
@@ -285,7 +286,7 @@ RF_NODISCARD int rf_swim_move(struct rf_swim *swim, uint64_t now_ns,
                               const struct rf_address *address, struct rf_slice meta);
 
 /* After rf_swim_move, if no other node has heard of this one: the old address is not mentioned. */
-void rf_swim_move_forget(struct rf_swim *swim);
+void rf_swim_move_silently(struct rf_swim *swim);
 
 /* ---- what it knows ---- */
 
@@ -295,7 +296,7 @@ const struct rf_node_table *rf_swim_nodes(const struct rf_swim *swim); /* this o
 
 /* The machine above keeps this table. This one lists it in push/pulls, and answers pings for hosted
  * guests. Lifetime: as long as the machine's. */
-struct rf_guests *rf_swim_guests(struct rf_swim *swim);
+struct rf_leased_table *rf_swim_leased(struct rf_swim *swim);
 
 /* Both machines draw from it, so that equal seeds give equal runs. */
 struct rf_random *rf_swim_random(struct rf_swim *swim);
@@ -305,9 +306,9 @@ uint64_t rf_swim_named_ns(const struct rf_swim *swim);
 /* When no other node was found that has our name; 0: never. */
 uint64_t rf_swim_rival_gone_ns(const struct rf_swim *swim);
 /* Since when this node, a registry, is cut off from all others; 0: it is not. */
-uint64_t rf_swim_cut_off_ns(const struct rf_swim *swim);
+uint64_t rf_swim_isolated_ns(const struct rf_swim *swim);
 /* It is cut off, or all others have just fallen silent. To be sure takes half a minute. */
-bool rf_swim_may_be_cut_off(const struct rf_swim *swim, uint64_t now_ns);
+bool rf_swim_may_be_isolated(const struct rf_swim *swim, uint64_t now_ns);
 
 /* Whether that is this node's name. */
 bool rf_swim_is_self(const struct rf_swim *swim, struct rf_slice name);

@@ -28,24 +28,24 @@ static uint64_t due_ns(const struct rf_swim *swim)
 
 uint64_t rf_swim_deadline_ns(const struct rf_swim *swim)
 {
-    return rf_earlier(due_ns(swim), rf_swim_cutoff_deadline_ns(swim));
+    return rf_earlier(due_ns(swim), rf_swim_isolation_deadline_ns(swim));
 }
 
 /* ---- lateness ---- */
 
 /* The time since something was due, of that in which there was no input either. */
-static uint64_t lateness_ns(const struct rf_swim *swim, uint64_t now_ns)
+static uint64_t pause_length_ns(const struct rf_swim *swim, uint64_t now_ns)
 {
     uint64_t since_ns = due_ns(swim);
     since_ns = since_ns > swim->seen_ns ? since_ns : swim->seen_ns;
     return now_ns > since_ns ? now_ns - since_ns : 0;
 }
 
-static void tell_people(struct rf_swim *swim, uint64_t late_ns)
+static void log_pause(struct rf_swim *swim, uint64_t pause_ns)
 {
     char text[64];
-    (void)snprintf(text, sizeof(text), "nothing was done for %" PRIu64 " ms", late_ns / RF_MS);
-    rf_swim_notice(swim, RF_NOTICE_LATE, swim->self, text);
+    (void)snprintf(text, sizeof(text), "nothing was done for %" PRIu64 " ms", pause_ns / RF_MS);
+    rf_swim_notice(swim, RF_NOTICE_PAUSED, swim->self, text);
 }
 
 /*
@@ -53,27 +53,27 @@ static void tell_people(struct rf_swim *swim, uint64_t late_ns)
  * get the shortest time that a suspicion takes, even if theirs was about to end: their refutation
  * may have been dropped by a full socket, and the push/pull that follows tells it.
  */
-static void make_up_for(struct rf_swim *swim, uint64_t now_ns, uint64_t late_ns)
+static void compensate(struct rf_swim *swim, uint64_t now_ns, uint64_t pause_ns)
 {
-    RF_ASSERT(late_ns <= now_ns - swim->seen_ns); /* no pause counts twice */
+    RF_ASSERT(pause_ns <= now_ns - swim->seen_ns); /* no pause counts twice */
     struct rf_suspicion_params params =
         rf_suspicion_params(swim->config.suspicion_mult, swim->config.suspicion_max_timeout_mult,
                             swim->config.probe_interval_ns, swim->nodes.count);
-    uint64_t grace_ns = late_ns < params.min_ns ? late_ns : params.min_ns;
-    rf_suspects_shift(&swim->suspects, late_ns, now_ns + grace_ns);
-    rf_swim_probe_shift(swim, late_ns);
-    rf_swim_claims_shift(swim, late_ns);
-    rf_swim_cutoff_shift(swim, late_ns);
-    rf_swim_exchanges_shift(swim, late_ns);
-    rf_swim_sync_shift(swim, late_ns);
-    rf_swim_awareness_add(swim, 1 + (int64_t)(late_ns / swim->config.probe_interval_ns));
+    uint64_t grace_ns = pause_ns < params.min_ns ? pause_ns : params.min_ns;
+    rf_suspects_shift(&swim->suspects, pause_ns, now_ns + grace_ns);
+    rf_swim_probe_shift(swim, pause_ns);
+    rf_swim_claims_shift(swim, pause_ns);
+    rf_swim_isolation_shift(swim, pause_ns);
+    rf_swim_exchanges_shift(swim, pause_ns);
+    rf_swim_sync_shift(swim, pause_ns);
+    rf_swim_awareness_add(swim, 1 + (int64_t)(pause_ns / swim->config.probe_interval_ns));
     swim->stats.pauses++;
-    swim->stats.pauses_ms += late_ns / RF_MS;
-    if (late_ns >= swim->config.probe_interval_ns) {
-        tell_people(swim, late_ns);
+    swim->stats.pauses_ms += pause_ns / RF_MS;
+    if (pause_ns >= swim->config.probe_interval_ns) {
+        log_pause(swim, pause_ns);
     }
     /* In less nobody can have died, ourselves included, and what was said waits in the socket. */
-    if (late_ns >= params.min_ns) {
+    if (pause_ns >= params.min_ns) {
         rf_swim_catch_up(swim, now_ns, true);
     }
 }
@@ -82,22 +82,22 @@ uint64_t rf_swim_time(struct rf_swim *swim, uint64_t now_ns)
 {
     RF_ASSERT(now_ns >= swim->seen_ns);
     uint64_t bound_ns = swim->config.pause_threshold_ns;
-    uint64_t late_ns = 0;
+    uint64_t pause_ns = 0;
     if (bound_ns > 0 && now_ns - swim->seen_ns > bound_ns) {
-        late_ns = lateness_ns(swim, now_ns);
-        late_ns = late_ns > bound_ns ? late_ns : 0;
+        pause_ns = pause_length_ns(swim, now_ns);
+        pause_ns = pause_ns > bound_ns ? pause_ns : 0;
     }
-    if (late_ns > 0) {
-        make_up_for(swim, now_ns, late_ns);
+    if (pause_ns > 0) {
+        compensate(swim, now_ns, pause_ns);
     }
     swim->seen_ns = now_ns;
-    return late_ns;
+    return pause_ns;
 }
 
 void rf_swim_tick(struct rf_swim *swim, uint64_t now_ns)
 {
     (void)rf_swim_time(swim, now_ns);
-    rf_swim_cutoff_tick(swim, now_ns);
+    rf_swim_isolation_tick(swim, now_ns);
     rf_swim_probe_tick(swim, now_ns);
     rf_swim_claims_tick(swim, now_ns);
     rf_swim_suspicions_tick(swim, now_ns);

@@ -14,9 +14,9 @@ void rf_address_index_fini(struct rf_address_index *index)
     rf_hash_table_fini(&index->table);
 }
 
-static uint64_t hash_of(const struct rf_address_index *index, const struct rf_address *place)
+static uint64_t hash_of(const struct rf_address_index *index, const struct rf_address *key)
 {
-    return rf_name_hash(index->seed ^ place->port, rf_slice(place->ip, place->ip_size));
+    return rf_name_hash(index->seed ^ key->port, rf_slice(key->ip, key->ip_size));
 }
 
 bool rf_address_index_reserve(struct rf_address_index *index)
@@ -26,9 +26,9 @@ bool rf_address_index_reserve(struct rf_address_index *index)
 
 void rf_address_index_remove(struct rf_address_index *index, struct rf_address_link *link)
 {
-    if (link->place.ip_size > 0) {
+    if (link->key.ip_size > 0) {
         rf_hash_table_remove(&index->table, &link->link);
-        link->place = (struct rf_address){0};
+        link->key = (struct rf_address){0};
     }
 }
 
@@ -37,20 +37,20 @@ void rf_address_index_move(struct rf_address_index *index, struct rf_address_lin
 {
     rf_address_index_remove(index, link);
     RF_ASSERT(address->ip_size > 0);
-    link->place = rf_address_unmapped(address);
-    rf_hash_table_insert(&index->table, &link->link, hash_of(index, &link->place));
+    link->key = rf_address_unmapped(address);
+    rf_hash_table_insert(&index->table, &link->link, hash_of(index, &link->key));
 }
 
 struct rf_address_link *rf_address_index_find(const struct rf_address_index *index,
                                               const struct rf_address *address,
                                               const struct rf_address_link *after)
 {
-    struct rf_address place = rf_address_unmapped(address);
-    struct rf_hash_table_link *link =
-        after == NULL ? rf_hash_table_find(&index->table, hash_of(index, &place))
-                      : rf_hash_table_next(&after->link);
+    struct rf_address key = rf_address_unmapped(address);
+    struct rf_hash_table_link *link = after == NULL
+                                          ? rf_hash_table_find(&index->table, hash_of(index, &key))
+                                          : rf_hash_table_next(&after->link);
     while (link != NULL &&
-           !rf_address_equal(&RF_CONTAINER(link, struct rf_address_link, link)->place, &place)) {
+           !rf_address_equal(&RF_CONTAINER(link, struct rf_address_link, link)->key, &key)) {
         link = rf_hash_table_next(link);
     }
     return link == NULL ? NULL : RF_CONTAINER(link, struct rf_address_link, link);

@@ -18,7 +18,7 @@
 /* Part of the thing that is found; what is in it is the index's while the thing is there. */
 struct rf_address_link {
     struct rf_hash_table_link link;
-    struct rf_address place; /* unmapped; no address while it is not in an index */
+    struct rf_address key; /* unmapped; no address while it is not in an index */
 };
 
 struct rf_address_index {

@@ -171,8 +171,8 @@ static void copy_out(const struct rf_broadcast *item, struct rf_broadcast_sink *
 static uint32_t limit_of(const struct rf_broadcast *item, const struct rf_broadcast_limits *limits)
 {
     bool is_awaited = item->notice != RF_BROADCAST_QUIET;
-    return is_awaited || limits->transmit_limit > limits->transmit_least ? limits->transmit_limit
-                                                                         : limits->transmit_least;
+    return is_awaited || limits->transmit_limit > limits->transmit_min ? limits->transmit_limit
+                                                                       : limits->transmit_min;
 }
 
 /* Puts what was taken from the places in `taken` (ascending) back, one transmission older. */

@@ -20,7 +20,7 @@
 enum rf_broadcast_notice {
     RF_BROADCAST_QUIET = 0,
     RF_BROADCAST_LEAVE = 1 << 0,
-    RF_BROADCAST_FORGET = 1 << 1,
+    RF_BROADCAST_FORCE_LEAVE = 1 << 1,
 };
 
 struct rf_broadcast; /* private */
@@ -43,7 +43,7 @@ struct rf_broadcast_limits {
     size_t overhead;         /* of each message */
     size_t count;            /* messages at most */
     uint32_t transmit_limit; /* a message is finished when it has been sent this often */
-    uint32_t transmit_least; /* the same for messages of RF_BROADCAST_QUIET, if it is higher */
+    uint32_t transmit_min;   /* the same for messages of RF_BROADCAST_QUIET, if it is higher */
 };
 
 /* Where taken messages are copied to, one after the other. */

@@ -22,16 +22,16 @@ static uint32_t ttl_of(struct rf_slice meta)
     return ttl_s;
 }
 
-bool rf_guest_is_meta(struct rf_slice meta)
+bool rf_leased_is_meta(struct rf_slice meta)
 {
-    if (!rf_slice_equal_text(rf_tags_value(meta, RF_GUEST_MARK_TAG), RF_GUEST_MARK)) {
+    if (!rf_slice_equal_text(rf_tags_value(meta, RF_LEASED_MARK_TAG), RF_LEASED_MARK)) {
         return false;
     }
     const size_t via_size = rf_tags_value(meta, "via").size;
     return via_size > 0 && via_size <= RF_NAME_SIZE_MAX && ttl_of(meta) > 0;
 }
 
-bool rf_guest_set_meta(struct rf_guest *guest, struct rf_slice meta)
+bool rf_leased_set_meta(struct rf_leased *leased, struct rf_slice meta)
 {
     RF_ASSERT(meta.size > 0 && meta.size <= RF_META_SIZE_MAX);
     uint8_t *copy = malloc(meta.size);
@@ -39,74 +39,80 @@ bool rf_guest_set_meta(struct rf_guest *guest, struct rf_slice meta)
         return false;
     }
     memcpy(copy, meta.data, meta.size);
-    free((void *)guest->meta.data);
-    guest->meta = (struct rf_slice){.data = copy, .size = meta.size};
-    guest->via = rf_tags_value(guest->meta, "via");
-    guest->ttl_s = ttl_of(guest->meta);
+    free((void *)leased->meta.data);
+    leased->meta = (struct rf_slice){.data = copy, .size = meta.size};
+    leased->via = rf_tags_value(leased->meta, "via");
+    leased->ttl_s = ttl_of(leased->meta);
     return true;
 }
 
-struct rf_guest *rf_guests_find(const struct rf_guests *guests, struct rf_slice name)
+struct rf_leased *rf_leased_table_find(const struct rf_leased_table *leased_table,
+                                       struct rf_slice name)
 {
-    return guests->count == 0 ? NULL : (struct rf_guest *)rf_name_table_find(&guests->names, name);
+    return leased_table->count == 0
+               ? NULL
+               : (struct rf_leased *)rf_name_table_find(&leased_table->names, name);
 }
 
-struct rf_guest *rf_guests_find_hosted(const struct rf_guests *guests, struct rf_slice name)
+struct rf_leased *rf_leased_table_find_hosted(const struct rf_leased_table *leased_table,
+                                              struct rf_slice name)
 {
-    struct rf_guest *guest = rf_guests_find(guests, name);
-    return guest != NULL && guest->is_hosted ? guest : NULL;
+    struct rf_leased *leased = rf_leased_table_find(leased_table, name);
+    return leased != NULL && leased->is_hosted ? leased : NULL;
 }
 
-static void guest_free(struct rf_guest *guest)
+static void leased_free(struct rf_leased *leased)
 {
-    free((void *)guest->meta.data);
-    free(guest);
+    free((void *)leased->meta.data);
+    free(leased);
 }
 
-struct rf_guest *rf_guests_add(struct rf_guests *guests, struct rf_slice name, struct rf_slice meta)
+struct rf_leased *rf_leased_table_add(struct rf_leased_table *leased_table, struct rf_slice name,
+                                      struct rf_slice meta)
 {
-    RF_ASSERT(guests->count < RF_GUESTS_MAX);
-    struct rf_guest *guest = calloc(1, sizeof(*guest) + name.size + 1);
-    if (guest == NULL) {
+    RF_ASSERT(leased_table->count < RF_GUESTS_MAX);
+    struct rf_leased *leased = calloc(1, sizeof(*leased) + name.size + 1);
+    if (leased == NULL) {
         return NULL;
     }
-    memcpy(guest->name, name.data, name.size);
-    guest->link.name = rf_slice(guest->name, name.size);
-    if (!rf_guest_set_meta(guest, meta) ||
-        !RF_GROW(guests->list, guests->count, guests->capacity) ||
-        !rf_name_table_insert(&guests->names, &guest->link)) {
-        guest_free(guest);
+    memcpy(leased->name, name.data, name.size);
+    leased->link.name = rf_slice(leased->name, name.size);
+    if (!rf_leased_set_meta(leased, meta) ||
+        !RF_GROW(leased_table->list, leased_table->count, leased_table->capacity) ||
+        !rf_name_table_insert(&leased_table->names, &leased->link)) {
+        leased_free(leased);
         return NULL;
     }
-    guest->state = RF_NODE_DEAD;
-    guest->list_index = guests->count;
-    guests->list[guests->count++] = guest;
-    return guest;
+    leased->state = RF_NODE_DEAD;
+    leased->list_index = leased_table->count;
+    leased_table->list[leased_table->count++] = leased;
+    return leased;
 }
 
-void rf_guests_remove(struct rf_guests *guests, struct rf_guest *guest)
+void rf_leased_table_remove(struct rf_leased_table *leased_table, struct rf_leased *leased)
 {
-    if (guest == NULL) {
+    if (leased == NULL) {
         return;
     }
-    rf_guests_set_hosted(guests, guest, false);
-    guests->list[guest->list_index] = guests->list[--guests->count];
-    guests->list[guest->list_index]->list_index = guest->list_index;
-    rf_name_table_remove(&guests->names, &guest->link);
-    guest_free(guest);
+    rf_leased_table_set_hosted(leased_table, leased, false);
+    leased_table->list[leased->list_index] = leased_table->list[--leased_table->count];
+    leased_table->list[leased->list_index]->list_index = leased->list_index;
+    rf_name_table_remove(&leased_table->names, &leased->link);
+    leased_free(leased);
 }
 
-void rf_guests_set_hosted(struct rf_guests *guests, struct rf_guest *guest, bool is_hosted)
+void rf_leased_table_set_hosted(struct rf_leased_table *leased_table, struct rf_leased *leased,
+                                bool is_hosted)
 {
-    guests->hosted_count = guests->hosted_count + is_hosted - guest->is_hosted;
-    guest->is_hosted = is_hosted;
+    leased_table->hosted_count = leased_table->hosted_count + is_hosted - leased->is_hosted;
+    leased->is_hosted = is_hosted;
 }
 
-void rf_guests_fini(struct rf_guests *guests)
+void rf_leased_table_fini(struct rf_leased_table *leased_table)
 {
-    for (size_t i = 0; i < guests->count; i++) {
-        guest_free(guests->list[i]);
+    for (size_t i = 0; i < leased_table->count; i++) {
+        leased_free(leased_table->list[i]);
     }
-    free(guests->list);
-    rf_name_table_fini(&guests->names);
+    free(leased_table->list);
+    rf_name_table_fini(&leased_table->names);
 }

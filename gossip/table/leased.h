@@ -13,10 +13,10 @@
 #include "gossip/table/names.h"
 
 /* An ordinary node may have the tags `via` and `ttl` too. This third tag makes a guest. */
-#define RF_GUEST_MARK_TAG "registered-by"
-#define RF_GUEST_MARK "http"
+#define RF_LEASED_MARK_TAG "registered-by"
+#define RF_LEASED_MARK "http"
 
-struct rf_guest {
+struct rf_leased {
     struct rf_name_link link; /* first */
     size_t list_index;
     struct rf_address address; /* of its host */
@@ -43,32 +43,35 @@ struct rf_guest {
 };
 
 /* Zeroed, with rf_name_table_init for `names`: empty. */
-struct rf_guests {
+struct rf_leased_table {
     struct rf_name_table names;
-    struct rf_guest **list;
+    struct rf_leased **list;
     size_t count;
     size_t capacity;
     size_t hosted_count;
 };
 
 /* Whether these are the tags of a guest. */
-bool rf_guest_is_meta(struct rf_slice meta);
+bool rf_leased_is_meta(struct rf_slice meta);
 
 /* Copies the tags of a guest. False: out of memory, the old ones stay. */
-bool rf_guest_set_meta(struct rf_guest *guest, struct rf_slice meta);
+bool rf_leased_set_meta(struct rf_leased *leased, struct rf_slice meta);
 
 /* NULL: there is none of that name. */
-struct rf_guest *rf_guests_find(const struct rf_guests *guests, struct rf_slice name);
-struct rf_guest *rf_guests_find_hosted(const struct rf_guests *guests, struct rf_slice name);
+struct rf_leased *rf_leased_table_find(const struct rf_leased_table *leased_table,
+                                       struct rf_slice name);
+struct rf_leased *rf_leased_table_find_hosted(const struct rf_leased_table *leased_table,
+                                              struct rf_slice name);
 
 /* Adds a guest that is dead, with incarnation 0. NULL: out of memory. */
-struct rf_guest *rf_guests_add(struct rf_guests *guests, struct rf_slice name,
-                               struct rf_slice meta);
+struct rf_leased *rf_leased_table_add(struct rf_leased_table *leased_table, struct rf_slice name,
+                                      struct rf_slice meta);
 
 /* Frees a guest; NULL is allowed. The last one of the list takes its place. */
-void rf_guests_remove(struct rf_guests *guests, struct rf_guest *guest);
+void rf_leased_table_remove(struct rf_leased_table *leased_table, struct rf_leased *leased);
 
-void rf_guests_set_hosted(struct rf_guests *guests, struct rf_guest *guest, bool is_hosted);
-void rf_guests_fini(struct rf_guests *guests);
+void rf_leased_table_set_hosted(struct rf_leased_table *leased_table, struct rf_leased *leased,
+                                bool is_hosted);
+void rf_leased_table_fini(struct rf_leased_table *leased_table);
 
 #endif

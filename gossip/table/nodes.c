@@ -105,7 +105,7 @@ void rf_node_table_set_address(struct rf_node_table *table, struct rf_node *node
 {
     RF_ASSERT(table->list[node->list_index] == node);
     if (!rf_address_equal(&node->address, address)) {
-        node->place = (struct rf_address){0};
+        node->real_address = (struct rf_address){0};
     }
     node->address = *address;
     rf_address_index_move(&table->addresses, &node->address_link, address);

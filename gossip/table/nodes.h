@@ -22,8 +22,9 @@ struct rf_node {
     size_t list_index;
     struct rf_address address; /* as announced, never normalised; rf_node_table_set_address */
     struct rf_address_link address_link;
-    struct rf_address place; /* where it is, if it announces a wildcard; no address: unknown */
-    uint8_t *meta;           /* own copy, as announced; NULL when empty */
+    struct rf_address
+        real_address; /* where it is, if it announces a wildcard; no address: unknown */
+    uint8_t *meta;    /* own copy, as announced; NULL when empty */
     uint16_t meta_size;
     uint8_t vsn[RF_VSN_SIZE];
     uint32_t incarnation;
@@ -32,7 +33,7 @@ struct rf_node {
     struct rf_suspicion *suspicion; /* runs while suspect, else NULL */
     uint64_t claim_at_ns;           /* not before is looked again whose the name is */
     uint64_t conflict_ns;           /* of the last input in which its name was at two addresses */
-    uint64_t told_ns;               /* of the last in which it was told something alone */
+    uint64_t notified_ns;           /* of the last in which it was told something alone */
     char name[];
 };
 
@@ -42,15 +43,15 @@ static inline struct rf_node *rf_node_of(struct rf_name_link *link)
 }
 
 /* Alive, or only suspected. */
-static inline bool rf_node_is_there(const struct rf_node *node)
+static inline bool rf_node_is_live(const struct rf_node *node)
 {
     return node->state == RF_NODE_ALIVE || node->state == RF_NODE_SUSPECT;
 }
 
 /* Where to send what is for a node. */
-static inline const struct rf_address *rf_node_place(const struct rf_node *node)
+static inline const struct rf_address *rf_node_destination(const struct rf_node *node)
 {
-    return node->place.ip_size > 0 ? &node->place : &node->address;
+    return node->real_address.ip_size > 0 ? &node->real_address : &node->address;
 }
 
 /* So many names are looked at for one address: anybody can invent names. */
@@ -68,7 +69,7 @@ struct rf_node_table {
 };
 
 /* How many nodes are alive or suspect. */
-static inline size_t rf_node_table_there_count(const struct rf_node_table *table)
+static inline size_t rf_node_table_live_count(const struct rf_node_table *table)
 {
     return table->state_counts[RF_NODE_ALIVE] + table->state_counts[RF_NODE_SUSPECT];
 }

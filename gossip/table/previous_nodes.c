@@ -9,114 +9,118 @@
 #include "core/base/grow.h"
 #include "gossip/codec/message.h"
 
-void rf_contacts_init(struct rf_contacts *contacts, uint64_t seed)
+void rf_previous_nodes_init(struct rf_previous_nodes *previous, uint64_t seed)
 {
-    *contacts = (struct rf_contacts){0};
-    rf_name_table_init(&contacts->names, seed);
+    *previous = (struct rf_previous_nodes){0};
+    rf_name_table_init(&previous->names, seed);
 }
 
-void rf_contacts_clear(struct rf_contacts *contacts)
+void rf_previous_nodes_clear(struct rf_previous_nodes *previous)
 {
-    uint64_t seed = contacts->names.seed;
-    rf_contacts_fini(contacts);
-    rf_contacts_init(contacts, seed);
+    uint64_t seed = previous->names.seed;
+    rf_previous_nodes_fini(previous);
+    rf_previous_nodes_init(previous, seed);
 }
 
-void rf_contacts_fini(struct rf_contacts *contacts)
+void rf_previous_nodes_fini(struct rf_previous_nodes *previous)
 {
-    for (size_t i = 0; i < contacts->count; i++) {
-        free(contacts->list[i]);
+    for (size_t i = 0; i < previous->count; i++) {
+        free(previous->list[i]);
     }
-    free(contacts->list);
-    rf_name_table_fini(&contacts->names);
-    *contacts = (struct rf_contacts){0};
+    free(previous->list);
+    rf_name_table_fini(&previous->names);
+    *previous = (struct rf_previous_nodes){0};
 }
 
-struct rf_contact *rf_contacts_find(const struct rf_contacts *contacts, struct rf_slice name)
+struct rf_previous_node *rf_previous_nodes_find(const struct rf_previous_nodes *previous,
+                                                struct rf_slice name)
 {
-    return (struct rf_contact *)rf_name_table_find(&contacts->names, name);
+    return (struct rf_previous_node *)rf_name_table_find(&previous->names, name);
 }
 
-static struct rf_contact *contact_add(struct rf_contacts *contacts, struct rf_slice name)
+static struct rf_previous_node *previous_node_add(struct rf_previous_nodes *previous,
+                                                  struct rf_slice name)
 {
-    struct rf_contact *contact = calloc(1, sizeof(*contact) + name.size + 1);
-    if (contact == NULL || !RF_GROW(contacts->list, contacts->count, contacts->capacity)) {
-        free(contact);
+    struct rf_previous_node *previous_node = calloc(1, sizeof(*previous_node) + name.size + 1);
+    if (previous_node == NULL || !RF_GROW(previous->list, previous->count, previous->capacity)) {
+        free(previous_node);
         return NULL;
     }
-    memcpy(contact->name, name.data, name.size);
-    contact->link.name = rf_slice(contact->name, name.size);
-    if (!rf_name_table_insert(&contacts->names, &contact->link)) {
-        free(contact);
+    memcpy(previous_node->name, name.data, name.size);
+    previous_node->link.name = rf_slice(previous_node->name, name.size);
+    if (!rf_name_table_insert(&previous->names, &previous_node->link)) {
+        free(previous_node);
         return NULL;
     }
-    contact->list_index = contacts->count;
-    contacts->list[contacts->count++] = contact;
-    RF_ASSERT(contacts->count == contacts->names.table.count);
-    return contact;
+    previous_node->list_index = previous->count;
+    previous->list[previous->count++] = previous_node;
+    RF_ASSERT(previous->count == previous->names.table.count);
+    return previous_node;
 }
 
-int rf_contacts_put(struct rf_contacts *contacts, struct rf_slice name,
-                    const struct rf_address *address, bool was_alive)
+int rf_previous_nodes_put(struct rf_previous_nodes *previous, struct rf_slice name,
+                          const struct rf_address *address, bool was_alive)
 {
     RF_ASSERT(name.size > 0 && name.size <= RF_GOSSIP_NAME_SIZE_MAX);
-    struct rf_contact *contact = rf_contacts_find(contacts, name);
-    if (contact == NULL && contacts->count >= RF_CONTACTS_MAX) {
+    struct rf_previous_node *previous_node = rf_previous_nodes_find(previous, name);
+    if (previous_node == NULL && previous->count >= RF_PREVIOUS_NODES_MAX) {
         return RF_ELIMIT;
     }
-    if (contact == NULL) {
-        contact = contact_add(contacts, name);
+    if (previous_node == NULL) {
+        previous_node = previous_node_add(previous, name);
     }
-    if (contact == NULL) {
+    if (previous_node == NULL) {
         return -ENOMEM;
     }
-    contact->address = *address;
-    contact->was_alive = was_alive;
+    previous_node->address = *address;
+    previous_node->was_alive = was_alive;
     return 0;
 }
 
-void rf_contacts_remove(struct rf_contacts *contacts, struct rf_slice name)
+void rf_previous_nodes_remove(struct rf_previous_nodes *previous, struct rf_slice name)
 {
-    struct rf_contact *contact = rf_contacts_find(contacts, name);
-    if (contact == NULL) {
+    struct rf_previous_node *previous_node = rf_previous_nodes_find(previous, name);
+    if (previous_node == NULL) {
         return;
     }
-    RF_ASSERT(contacts->list[contact->list_index] == contact);
-    rf_name_table_remove(&contacts->names, &contact->link);
-    struct rf_contact *last = contacts->list[--contacts->count];
-    contacts->list[contact->list_index] = last;
-    last->list_index = contact->list_index;
-    free(contact);
+    RF_ASSERT(previous->list[previous_node->list_index] == previous_node);
+    rf_name_table_remove(&previous->names, &previous_node->link);
+    struct rf_previous_node *last = previous->list[--previous->count];
+    previous->list[previous_node->list_index] = last;
+    last->list_index = previous_node->list_index;
+    free(previous_node);
 }
 
-static void swap(struct rf_contacts *contacts, size_t a, size_t b)
+static void swap(struct rf_previous_nodes *previous, size_t a, size_t b)
 {
-    RF_ASSERT(a < contacts->count && b < contacts->count);
-    struct rf_contact *contact = contacts->list[a];
-    contacts->list[a] = contacts->list[b];
-    contacts->list[b] = contact;
-    contacts->list[a]->list_index = a;
-    contacts->list[b]->list_index = b;
+    RF_ASSERT(a < previous->count && b < previous->count);
+    struct rf_previous_node *previous_node = previous->list[a];
+    previous->list[a] = previous->list[b];
+    previous->list[b] = previous_node;
+    previous->list[a]->list_index = a;
+    previous->list[b]->list_index = b;
 }
 
-void rf_contacts_shuffle(struct rf_contacts *contacts, struct rf_random *random)
+void rf_previous_nodes_shuffle(struct rf_previous_nodes *previous, struct rf_random *random)
 {
-    for (size_t i = contacts->count; i > 1; i--) {
-        swap(contacts, i - 1, rf_random_below(random, i));
+    for (size_t i = previous->count; i > 1; i--) {
+        swap(previous, i - 1, rf_random_below(random, i));
     }
     size_t alive_count = 0;
-    for (size_t i = 0; i < contacts->count; i++) {
-        if (contacts->list[i]->was_alive) {
-            swap(contacts, i, alive_count++);
+    for (size_t i = 0; i < previous->count; i++) {
+        if (previous->list[i]->was_alive) {
+            swap(previous, i, alive_count++);
         }
     }
 }
 
-void rf_contacts_check(const struct rf_contacts *contacts)
+void rf_previous_nodes_check(const struct rf_previous_nodes *previous)
 {
-    RF_ASSERT(contacts->count == contacts->names.table.count && contacts->count <= RF_CONTACTS_MAX);
-    for (size_t i = 0; i < contacts->count; i++) {
-        RF_ASSERT(contacts->list[i]->list_index == i);
-        RF_ASSERT(rf_contacts_find(contacts, contacts->list[i]->link.name) == contacts->list[i]);
+    RF_ASSERT(previous->count == previous->names.table.count &&
+              previous->count <= RF_PREVIOUS_NODES_MAX);
+    for (size_t i = 0; i < previous->count; i++) {
+        RF_ASSERT(previous->list[i]->list_index == i);
+        RF_ASSERT(rf_previous_nodes_find(previous, previous->list[i]->link.name) ==
+                  previous->list[i]);
     }
 }

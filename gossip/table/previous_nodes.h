@@ -16,9 +16,9 @@
 #include "core/value/address.h"
 #include "gossip/table/names.h"
 
-enum { RF_CONTACTS_MAX = 65536 /* far more than are needed to find one that is up */ };
+enum { RF_PREVIOUS_NODES_MAX = 65536 /* far more than are needed to find one that is up */ };
 
-struct rf_contact {
+struct rf_previous_node {
     struct rf_name_link link; /* first; the name, NUL-terminated, lies behind the struct */
     size_t list_index;
     struct rf_address address;
@@ -26,34 +26,35 @@ struct rf_contact {
     char name[];
 };
 
-struct rf_contacts {
+struct rf_previous_nodes {
     struct rf_name_table names;
-    struct rf_contact **list;
+    struct rf_previous_node **list;
     size_t count;
     size_t capacity;
 };
 
 /* `seed` is of the hash: see names.h. */
-void rf_contacts_init(struct rf_contacts *contacts, uint64_t seed);
-void rf_contacts_fini(struct rf_contacts *contacts);
+void rf_previous_nodes_init(struct rf_previous_nodes *previous, uint64_t seed);
+void rf_previous_nodes_fini(struct rf_previous_nodes *previous);
 
-struct rf_contact *rf_contacts_find(const struct rf_contacts *contacts, struct rf_slice name);
+struct rf_previous_node *rf_previous_nodes_find(const struct rf_previous_nodes *previous,
+                                                struct rf_slice name);
 
 /*
  * Adds a contact, or replaces what is known of it. `name` is copied: 1..RF_GOSSIP_NAME_SIZE_MAX.
- * Errors: RF_ELIMIT there are RF_CONTACTS_MAX others; -ENOMEM. Then nothing has changed.
+ * Errors: RF_ELIMIT there are RF_PREVIOUS_NODES_MAX others; -ENOMEM. Then nothing has changed.
  */
-RF_NODISCARD int rf_contacts_put(struct rf_contacts *contacts, struct rf_slice name,
-                                 const struct rf_address *address, bool was_alive);
+RF_NODISCARD int rf_previous_nodes_put(struct rf_previous_nodes *previous, struct rf_slice name,
+                                       const struct rf_address *address, bool was_alive);
 
 /* Forgets a contact, if there is one of that name; the last of the list takes its place. */
-void rf_contacts_remove(struct rf_contacts *contacts, struct rf_slice name);
-void rf_contacts_clear(struct rf_contacts *contacts);
+void rf_previous_nodes_remove(struct rf_previous_nodes *previous, struct rf_slice name);
+void rf_previous_nodes_clear(struct rf_previous_nodes *previous);
 
 /* Random order, but first all that were alive. */
-void rf_contacts_shuffle(struct rf_contacts *contacts, struct rf_random *random);
+void rf_previous_nodes_shuffle(struct rf_previous_nodes *previous, struct rf_random *random);
 
 /* Asserts that list and names agree. O(n). */
-void rf_contacts_check(const struct rf_contacts *contacts);
+void rf_previous_nodes_check(const struct rf_previous_nodes *previous);
 
 #endif

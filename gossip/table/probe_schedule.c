@@ -8,7 +8,7 @@
 #include "core/base/random.h"
 
 /* Where in the circle a node stands. */
-struct rf_turn {
+struct rf_probe_position {
     uint64_t hash;
     struct rf_node *node;
 };
@@ -17,8 +17,8 @@ enum { NAME_HASH_SEED = 0x7377696d /* any that all agree on */ };
 
 static int compare(const void *a, const void *b)
 {
-    const struct rf_turn *left = a;
-    const struct rf_turn *right = b;
+    const struct rf_probe_position *left = a;
+    const struct rf_probe_position *right = b;
     if (left->hash != right->hash) {
         return left->hash < right->hash ? -1 : 1;
     }
@@ -31,40 +31,40 @@ static int compare(const void *a, const void *b)
 }
 
 /* Brings the circle up to date. False: out of memory, or we do not stand in it. */
-static bool refresh(struct rf_turns *turns, const struct rf_node_table *table,
+static bool refresh(struct rf_probe_schedule *schedule, const struct rf_node_table *table,
                     const struct rf_node *self)
 {
-    if (turns->version == table->version && turns->count > 0) {
+    if (schedule->version == table->version && schedule->count > 0) {
         return true;
     }
-    size_t count = rf_node_table_there_count(table);
-    if (count > turns->capacity) {
-        struct rf_turn *circle = realloc(turns->circle, 2 * count * sizeof(circle[0]));
+    size_t count = rf_node_table_live_count(table);
+    if (count > schedule->capacity) {
+        struct rf_probe_position *circle = realloc(schedule->circle, 2 * count * sizeof(circle[0]));
         if (circle == NULL) {
             return false;
         }
-        turns->circle = circle;
-        turns->capacity = 2 * count;
+        schedule->circle = circle;
+        schedule->capacity = 2 * count;
     }
-    turns->count = 0;
+    schedule->count = 0;
     for (size_t i = 0; i < table->count; i++) {
         struct rf_node *node = table->list[i];
-        if (rf_node_is_there(node)) {
-            turns->circle[turns->count++] =
-                (struct rf_turn){rf_name_hash(NAME_HASH_SEED, node->link.name), node};
+        if (rf_node_is_live(node)) {
+            schedule->circle[schedule->count++] =
+                (struct rf_probe_position){rf_name_hash(NAME_HASH_SEED, node->link.name), node};
         }
     }
-    RF_ASSERT(turns->count == count);
-    if (!rf_node_is_there(self)) { /* we are leaving */
-        turns->count = 0;
+    RF_ASSERT(schedule->count == count);
+    if (!rf_node_is_live(self)) { /* we are leaving */
+        schedule->count = 0;
         return false;
     }
-    qsort(turns->circle, count, sizeof(turns->circle[0]), compare);
-    turns->self_index = 0;
-    while (turns->circle[turns->self_index].node != self) {
-        turns->self_index++;
+    qsort(schedule->circle, count, sizeof(schedule->circle[0]), compare);
+    schedule->self_index = 0;
+    while (schedule->circle[schedule->self_index].node != self) {
+        schedule->self_index++;
     }
-    turns->version = table->version;
+    schedule->version = table->version;
     return true;
 }
 
@@ -96,20 +96,21 @@ static uint64_t distance(uint64_t interval, uint64_t others)
     return 1 + (start + interval % others * step) % others;
 }
 
-struct rf_node *rf_turns_target(struct rf_turns *turns, const struct rf_node_table *nodes,
-                                const struct rf_node *self, uint64_t interval)
+struct rf_node *rf_probe_schedule_target(struct rf_probe_schedule *schedule,
+                                         const struct rf_node_table *nodes,
+                                         const struct rf_node *self, uint64_t interval)
 {
-    if (!refresh(turns, nodes, self) || turns->count < 2) {
+    if (!refresh(schedule, nodes, self) || schedule->count < 2) {
         return NULL;
     }
-    uint64_t place = turns->self_index + distance(interval, turns->count - 1);
-    struct rf_node *node = turns->circle[place % turns->count].node;
-    RF_ASSERT(node != self && rf_node_is_there(node));
+    uint64_t position = schedule->self_index + distance(interval, schedule->count - 1);
+    struct rf_node *node = schedule->circle[position % schedule->count].node;
+    RF_ASSERT(node != self && rf_node_is_live(node));
     return node;
 }
 
-void rf_turns_fini(struct rf_turns *turns)
+void rf_probe_schedule_fini(struct rf_probe_schedule *schedule)
 {
-    free(turns->circle);
-    *turns = (struct rf_turns){0};
+    free(schedule->circle);
+    *schedule = (struct rf_probe_schedule){0};
 }

@@ -20,8 +20,8 @@
 #include "gossip/table/nodes.h"
 
 /* Zeroed: nobody stands in the circle yet. */
-struct rf_turns {
-    struct rf_turn *circle; /* those alive or suspect, in its order; private */
+struct rf_probe_schedule {
+    struct rf_probe_position *circle; /* those alive or suspect, in its order; private */
     size_t count;
     size_t capacity;
     size_t self_index;
@@ -30,9 +30,10 @@ struct rf_turns {
 
 /* Whom `self` probes in that interval. NULL: nobody else is there, `self` is leaving, or memory is
  * short. Lifetime: as the node's. */
-struct rf_node *rf_turns_target(struct rf_turns *turns, const struct rf_node_table *nodes,
-                                const struct rf_node *self, uint64_t interval);
+struct rf_node *rf_probe_schedule_target(struct rf_probe_schedule *schedule,
+                                         const struct rf_node_table *nodes,
+                                         const struct rf_node *self, uint64_t interval);
 
-void rf_turns_fini(struct rf_turns *turns);
+void rf_probe_schedule_fini(struct rf_probe_schedule *schedule);
 
 #endif

@@ -8,28 +8,28 @@
 
 #include "gossip/table/nodes.h"
 
-enum { RF_HEARD_MAX = 16 };
+enum { RF_RECENT_SENDERS_MAX = 16 };
 
 /* Zeroed: none was heard. */
-struct rf_heard {
+struct rf_recent_senders {
     struct {
         struct rf_address address;
         uint64_t at_ns;
-    } last[RF_HEARD_MAX];
+    } last[RF_RECENT_SENDERS_MAX];
     size_t newest;
 };
 
 /* A packet came from there. Ignored if no member has that address. */
-void rf_heard_add(struct rf_heard *heard, const struct rf_node_table *nodes,
-                  const struct rf_address *from, uint64_t now_ns);
+void rf_recent_senders_add(struct rf_recent_senders *recent, const struct rf_node_table *nodes,
+                           const struct rf_address *from, uint64_t now_ns);
 
 /*
  * Members that were heard at `since_ns` or later and for which `is_wanted` holds, the newest first:
- * at most `picks_max`, which is at most RF_HEARD_MAX. Returns how many.
+ * at most `picks_max`, which is at most RF_RECENT_SENDERS_MAX. Returns how many.
  */
-size_t rf_heard_pick(const struct rf_heard *heard, const struct rf_node_table *nodes,
-                     uint64_t since_ns,
-                     bool (*is_wanted)(const struct rf_node *node, const void *context),
-                     const void *context, struct rf_node **ret_picks, size_t picks_max);
+size_t rf_recent_senders_pick(const struct rf_recent_senders *recent,
+                              const struct rf_node_table *nodes, uint64_t since_ns,
+                              bool (*is_wanted)(const struct rf_node *node, const void *context),
+                              const void *context, struct rf_node **ret_picks, size_t picks_max);
 
 #endif

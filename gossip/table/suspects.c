@@ -12,7 +12,7 @@ static bool fires_before(const struct rf_node *a, const struct rf_node *b)
     return a->suspicion->deadline_ns < b->suspicion->deadline_ns;
 }
 
-static void place(struct rf_suspects *suspects, size_t index, struct rf_node *node)
+static void put_at(struct rf_suspects *suspects, size_t index, struct rf_node *node)
 {
     RF_ASSERT(index < suspects->count);
     suspects->list[index] = node;
@@ -23,10 +23,10 @@ static void move_up(struct rf_suspects *suspects, size_t index)
 {
     struct rf_node *node = suspects->list[index];
     while (index > 0 && fires_before(node, suspects->list[(index - 1) / 2])) {
-        place(suspects, index, suspects->list[(index - 1) / 2]);
+        put_at(suspects, index, suspects->list[(index - 1) / 2]);
         index = (index - 1) / 2;
     }
-    place(suspects, index, node);
+    put_at(suspects, index, node);
 }
 
 static void move_down(struct rf_suspects *suspects, size_t index)
@@ -41,10 +41,10 @@ static void move_down(struct rf_suspects *suspects, size_t index)
         if (child >= suspects->count || !fires_before(suspects->list[child], node)) {
             break;
         }
-        place(suspects, index, suspects->list[child]);
+        put_at(suspects, index, suspects->list[child]);
         index = child;
     }
-    place(suspects, index, node);
+    put_at(suspects, index, node);
 }
 
 void rf_suspects_fini(struct rf_suspects *suspects)
@@ -78,7 +78,7 @@ void rf_suspects_remove(struct rf_suspects *suspects, struct rf_node *node)
     RF_ASSERT(index < suspects->count && suspects->list[index] == node);
     struct rf_node *last = suspects->list[--suspects->count];
     if (last != node) {
-        place(suspects, index, last);
+        put_at(suspects, index, last);
         move_up(suspects, index);
         move_down(suspects, last->suspicion->heap_index);
     }
@@ -86,16 +86,16 @@ void rf_suspects_remove(struct rf_suspects *suspects, struct rf_node *node)
     node->suspicion = NULL;
 }
 
-void rf_suspects_hurry(struct rf_suspects *suspects, struct rf_node *node)
+void rf_suspects_decrease(struct rf_suspects *suspects, struct rf_node *node)
 {
     RF_ASSERT(suspects->list[node->suspicion->heap_index] == node);
     move_up(suspects, node->suspicion->heap_index);
 }
 
-void rf_suspects_shift(struct rf_suspects *suspects, uint64_t late_ns, uint64_t floor_ns)
+void rf_suspects_shift(struct rf_suspects *suspects, uint64_t pause_ns, uint64_t floor_ns)
 {
     for (size_t i = 0; i < suspects->count; i++) {
-        rf_suspicion_shift(suspects->list[i]->suspicion, late_ns, floor_ns);
+        rf_suspicion_shift(suspects->list[i]->suspicion, pause_ns, floor_ns);
     }
     for (size_t i = 1; i < suspects->count; i++) {
         move_up(suspects, i); /* floors of several pauses may have changed the order */

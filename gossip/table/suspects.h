@@ -25,10 +25,10 @@ bool rf_suspects_add(struct rf_suspects *suspects, struct rf_node *node,
 void rf_suspects_remove(struct rf_suspects *suspects, struct rf_node *node);
 
 /* To be called after the deadline of `node` has come nearer. */
-void rf_suspects_hurry(struct rf_suspects *suspects, struct rf_node *node);
+void rf_suspects_decrease(struct rf_suspects *suspects, struct rf_node *node);
 
 /* rf_suspicion_shift for all of them. */
-void rf_suspects_shift(struct rf_suspects *suspects, uint64_t late_ns, uint64_t floor_ns);
+void rf_suspects_shift(struct rf_suspects *suspects, uint64_t pause_ns, uint64_t floor_ns);
 
 /* Asserts that places and order are right. O(n). */
 void rf_suspects_check(const struct rf_suspects *suspects);

@@ -75,9 +75,9 @@ bool rf_suspicion_confirm(struct rf_suspicion *suspicion, uint64_t accuser_hash)
     return true;
 }
 
-void rf_suspicion_shift(struct rf_suspicion *suspicion, uint64_t late_ns, uint64_t floor_ns)
+void rf_suspicion_shift(struct rf_suspicion *suspicion, uint64_t pause_ns, uint64_t floor_ns)
 {
-    suspicion->floor_ns = suspicion->floor_ns == 0 ? floor_ns : suspicion->floor_ns + late_ns;
-    suspicion->start_ns += late_ns;
-    set_deadline(suspicion, suspicion->deadline_ns + late_ns);
+    suspicion->floor_ns = suspicion->floor_ns == 0 ? floor_ns : suspicion->floor_ns + pause_ns;
+    suspicion->start_ns += pause_ns;
+    set_deadline(suspicion, suspicion->deadline_ns + pause_ns);
 }

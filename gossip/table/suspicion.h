@@ -55,7 +55,7 @@ bool rf_suspicion_has_accuser(const struct rf_suspicion *suspicion, uint64_t acc
  * before, and until `floor_ns` at least, since what it said meanwhile may be lost. The floor of the
  * first time stays: with pause after pause nobody could die.
  */
-void rf_suspicion_shift(struct rf_suspicion *suspicion, uint64_t late_ns, uint64_t floor_ns);
+void rf_suspicion_shift(struct rf_suspicion *suspicion, uint64_t pause_ns, uint64_t floor_ns);
 
 /* The time that c confirmations leave in all. */
 uint64_t rf_suspicion_timeout_ns(const struct rf_suspicion_params *params, uint32_t confirmations);

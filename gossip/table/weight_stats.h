@@ -16,7 +16,7 @@
 #include "core/base/slice.h"
 
 /* It borrows all names and tags that it is given. */
-struct rf_census {
+struct rf_weight_stats {
     struct rf_slice group;       /* of the service */
     struct rf_slice replicas;    /* of the service */
     struct rf_slice go_registry; /* the name of one; empty: there is none */
@@ -25,16 +25,17 @@ struct rf_census {
 };
 
 /* Starts the count for a service with these tags. */
-struct rf_census rf_census(struct rf_slice meta);
+struct rf_weight_stats rf_weight_stats(struct rf_slice meta);
 
 /* Counts a living member. */
-void rf_census_add(struct rf_census *census, struct rf_slice name, struct rf_slice meta);
+void rf_weight_stats_add(struct rf_weight_stats *weights, struct rf_slice name,
+                         struct rf_slice meta);
 
 /* Whether a service without a given weight takes 10000: there is a Go registry, or most members of
  * the group have that weight. */
-bool rf_census_wants_go_weight(const struct rf_census *census);
+bool rf_weight_stats_wants_go_weight(const struct rf_weight_stats *weights);
 
 /* Errors: -EPERM there is a Go registry, and the weight of the service is not 10000. */
-RF_NODISCARD int rf_census_check(const struct rf_census *census, struct rf_error *err);
+RF_NODISCARD int rf_weight_stats_check(const struct rf_weight_stats *weights, struct rf_error *err);
 
 #endif

@@ -76,7 +76,7 @@ static struct rf_slice meta_of(unsigned choice)
 static void make_guest_note(struct fuzz *fuzz, struct rf_packer *packer)
 {
     rf_pack_byte(packer, RF_MESSAGE_USER);
-    rf_pack_byte(packer, RF_SERF_GUEST_NOTE);
+    rf_pack_byte(packer, RF_SERF_LEASED_NOTE);
     for (int i = 0; i < 3; i++) { /* kind, operation, id */
         rf_pack_uint(packer, take(fuzz, 1) % 4);
     }
@@ -119,8 +119,9 @@ static int make_serf_message(struct fuzz *fuzz, struct rf_packer *packer)
             .payload = choice > 100 ? rf_slice_text("\x07\x81\xa3Key\xa1k") : take_name(fuzz)};
         break;
     default: {
-        const struct rf_ask *ask = &fuzz->serfs[0]->asks[choice % RF_SERF_ASKS_MAX];
-        const struct rf_contest *contest = &fuzz->serfs[0]->contest;
+        const struct rf_own_query *ask =
+            &fuzz->serfs[0]->own_queries[choice % RF_SERF_OWN_QUERIES_MAX];
+        const struct rf_name_conflict *contest = &fuzz->serfs[0]->conflict;
         message.type = RF_SERF_QUERY_RESPONSE;
         message.query_response =
             (struct rf_serf_query_response){.ltime = ask->id != 0 ? ask->ltime : contest->ltime,
@@ -149,7 +150,7 @@ static int make_node_message(struct fuzz *fuzz, struct rf_packer *packer)
             .address = {.ip = {10, 0, 0, name.data[0]}, .ip_size = 4, .port = 7946}};
         message.alive.address.ip[3] += choice > 230; /* now and then a conflict */
         message.alive.meta = meta_of(choice / 4U);
-        if (rf_guest_is_meta(message.alive.meta) && choice <= 230) {
+        if (rf_leased_is_meta(message.alive.meta) && choice <= 230) {
             message.alive.address.ip[3] = rf_tags_value(message.alive.meta, "via").data[0];
         }
         memcpy(message.alive.vsn, rf_vsn_ours, RF_VSN_SIZE);
@@ -264,11 +265,11 @@ static void local_call(struct fuzz *fuzz)
         } else if (choice < 200) {
             codes[i] = rf_serf_set_meta(fuzz->serfs[i], fuzz->now_ns, &choice, 1, NULL);
         } else if (choice < 220) {
-            const struct rf_serf_question question = {.name = "_serf_list-keys",
-                                                      .payload = rf_slice_text("\x07\x80"),
-                                                      .relay_factor = choice % 4};
+            const struct rf_serf_query_params question = {.name = "_serf_list-keys",
+                                                          .payload = rf_slice_text("\x07\x80"),
+                                                          .relay_factor = choice % 4};
             uint64_t ask_id;
-            codes[i] = rf_serf_ask(fuzz->serfs[i], fuzz->now_ns, &question, &ask_id, NULL);
+            codes[i] = rf_serf_send_query(fuzz->serfs[i], fuzz->now_ns, &question, &ask_id, NULL);
         } else if (choice < 240) {
             codes[i] = 0;
             rf_serf_exchange_done(fuzz->serfs[i], fuzz->now_ns, fuzz->exchange_id, -ECONNREFUSED,
@@ -290,8 +291,9 @@ static void guest_order(struct fuzz *fuzz)
         fuzz->order.id[0] = (char)take_name(fuzz).data[0];
     }
     struct rf_guest_order twin = fuzz->order;
-    fuzz->order_code = rf_serf_guest_order(fuzz->serfs[0], fuzz->now_ns, &fuzz->order, NULL);
-    RF_ASSERT(rf_serf_guest_order(fuzz->serfs[1], fuzz->now_ns, &twin, NULL) == fuzz->order_code);
+    fuzz->order_code = rf_serf_leased_request(fuzz->serfs[0], fuzz->now_ns, &fuzz->order, NULL);
+    RF_ASSERT(rf_serf_leased_request(fuzz->serfs[1], fuzz->now_ns, &twin, NULL) ==
+              fuzz->order_code);
 }
 
 static void one_event(struct fuzz *fuzz)
@@ -382,7 +384,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     uint64_t seed = take(&fuzz, 2);
     config.is_encrypted = seed % 2 != 0;
     config.is_registry = seed % 4 < 2;
-    config.takes_guests = config.is_registry;
+    config.hosts_leased = config.is_registry;
     for (int i = 0; i < MACHINES; i++) {
         int code = rf_serf_new(&config, seed, fuzz.now_ns, &fuzz.serfs[i], NULL);
         RF_ASSERT(code == 0);

@@ -20,8 +20,8 @@ static void read_snapshot(struct rf_snapshot *snapshot, struct rf_slice bytes)
     int code = rf_snapshot_read(snapshot, bytes);
     RF_ASSERT(code == 0);
     RF_ASSERT(snapshot->skipped_size <= bytes.size);
-    rf_contacts_check(&snapshot->contacts);
-    RF_ASSERT(rf_contacts_find(&snapshot->contacts, rf_slice_text(snapshot->name)) == NULL);
+    rf_previous_nodes_check(&snapshot->previous);
+    RF_ASSERT(rf_previous_nodes_find(&snapshot->previous, rf_slice_text(snapshot->name)) == NULL);
 }
 
 static struct rf_serf *restored(const struct rf_snapshot *snapshot)
@@ -50,11 +50,12 @@ static void round_trip(struct rf_slice bytes)
     RF_ASSERT(code == 0);
     struct rf_snapshot again;
     read_snapshot(&again, rf_slice(whole, whole_size));
-    RF_ASSERT(again.skipped_size == 0 && again.contacts.count <= snapshot.contacts.count);
+    RF_ASSERT(again.skipped_size == 0 && again.previous.count <= snapshot.previous.count);
     RF_ASSERT(again.clocks.member_time >= snapshot.clocks.member_time);
-    for (size_t i = 0; i < again.contacts.count; i++) {
-        const struct rf_contact *now = again.contacts.list[i];
-        const struct rf_contact *then = rf_contacts_find(&snapshot.contacts, now->link.name);
+    for (size_t i = 0; i < again.previous.count; i++) {
+        const struct rf_previous_node *now = again.previous.list[i];
+        const struct rf_previous_node *then =
+            rf_previous_nodes_find(&snapshot.previous, now->link.name);
         RF_ASSERT(then != NULL && rf_address_equal(&then->address, &now->address) &&
                   then->was_alive == now->was_alive);
     }

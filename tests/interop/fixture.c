@@ -581,23 +581,23 @@ static void starvation_end(void)
     pthread_join(starvation.thread, NULL);
 }
 
-static bool is_quiet_for_a_minute(struct quiet_look (*look)(void *context), void *context,
+static bool is_quiet_for_a_minute(struct quiet_check (*look)(void *context), void *context,
                                   size_t complaints)
 {
     uint64_t end_ms = now_ms() + QUIET_MS;
     while (now_ms() < end_ms) {
         sleep_ms(QUIET_LOOK_MS);
-        struct quiet_look now = look(context);
-        if (!now.is_whole || now.complaints != complaints) {
-            fprintf(stderr, "not quiet: %s, %zu complaints\n", now.is_whole ? "whole" : "not whole",
-                    now.complaints);
+        struct quiet_check now = look(context);
+        if (!now.is_complete || now.complaints != complaints) {
+            fprintf(stderr, "not quiet: %s, %zu complaints\n",
+                    now.is_complete ? "whole" : "not whole", now.complaints);
             return false;
         }
     }
     return true;
 }
 
-void assert_quiet_minute(struct quiet_look (*look)(void *context), void *context)
+void assert_quiet_minute(struct quiet_check (*look)(void *context), void *context)
 {
     size_t complaints = 0;
     atomic_store(&starvation.is_over, false);

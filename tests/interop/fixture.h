@@ -132,8 +132,8 @@ size_t agent_warnings_count(const struct agent *agent);
 unsigned failure_bound_ms(unsigned members);
 
 /* What a cluster looks like at the moment. */
-struct quiet_look {
-    bool is_whole;     /* everybody sees everybody alive */
+struct quiet_check {
+    bool is_complete;  /* everybody sees everybody alive */
     size_t complaints; /* warnings and the like, since the start */
 };
 
@@ -143,7 +143,7 @@ struct quiet_look {
  * from running for so long that others could not have been answered in time, another minute is
  * tried, three in all.
  */
-void assert_quiet_minute(struct quiet_look (*look)(void *context), void *context);
+void assert_quiet_minute(struct quiet_check (*look)(void *context), void *context);
 
 /* Fails, showing all of `output`, unless `text` is in it. */
 void assert_contains(const char *output, const char *text);

@@ -947,10 +947,10 @@ static uint64_t wait_for_cut_off(const struct node *node, enum rf_gossip_event_k
         struct rf_gossip_event *event = event_wait(node, FIXTURE_EVENTUALLY_MS);
         assert_non_null(event);
         bool is_it = event->kind == kind;
-        uint64_t cut_off_ns = event->cut_off_ns;
+        uint64_t isolated_ns = event->isolated_ns;
         rf_gossip_event_free(event);
         if (is_it) {
-            return cut_off_ns;
+            return isolated_ns;
         }
     }
 }
@@ -979,7 +979,7 @@ SCENARIO(a_registry_that_nobody_answers_tells_that_it_is_cut_off)
     assert_true(wait_for_cut_off(&a, RF_GOSSIP_EVENT_RESYNC) > 0);
     assert_true(node_sees(&a, "silent", RF_MEMBER_ALIVE));
     close(silent); /* from now on its machine refuses connections: it can be reached */
-    assert_int_equal(wait_for_cut_off(&a, RF_GOSSIP_EVENT_CUT_OFF), 0);
+    assert_int_equal(wait_for_cut_off(&a, RF_GOSSIP_EVENT_ISOLATION), 0);
     assert_event(&a, "silent", RF_MEMBER_FAILED);
     node_kill(&a);
 }

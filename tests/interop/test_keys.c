@@ -130,7 +130,7 @@ static struct rf_gossip_keys_report *ask(const struct node *node, enum rf_gossip
     const struct rf_gossip_keys_request request = {.op = op, .key = key, .relay_factor = 1};
     struct rf_gossip_keys_report *report = NULL;
     struct rf_error err = {0};
-    if (rf_gossip_keys_ask(node->gossip, &request, &report, &err) < 0) {
+    if (rf_gossip_keys_query(node->gossip, &request, &report, &err) < 0) {
         fail_msg("%s: %s", node->name, err.text);
     }
     return report;
@@ -293,7 +293,7 @@ SCENARIO(a_request_that_cannot_be_is_refused_before_anybody_is_asked)
     for (size_t i = 0; i < sizeof(requests) / sizeof(requests[0]); i++) {
         struct rf_gossip_keys_report *report = NULL;
         struct rf_error err = {0};
-        assert_int_equal(rf_gossip_keys_ask(a.gossip, &requests[i], &report, &err), -EINVAL);
+        assert_int_equal(rf_gossip_keys_query(a.gossip, &requests[i], &report, &err), -EINVAL);
         assert_true(err.text[0] != '\0');
         assert_null(strstr(err.text, KEY_A));
         assert_null(report);
@@ -445,10 +445,10 @@ SCENARIO(who_asks_is_told_when_the_node_leaves_meanwhile)
     struct rf_gossip_keys_report *report = NULL;
     struct rf_error err = {0};
     thread_start(leave_soon, a.gossip);
-    assert_int_equal(rf_gossip_keys_ask(a.gossip, &request, &report, &err), -ESHUTDOWN);
+    assert_int_equal(rf_gossip_keys_query(a.gossip, &request, &report, &err), -ESHUTDOWN);
     assert_contains(err.text, "the node has left before all had answered");
     assert_int_equal((intptr_t)threads_join(), 0);
-    assert_int_equal(rf_gossip_keys_ask(a.gossip, &request, &report, &err), -ESHUTDOWN);
+    assert_int_equal(rf_gossip_keys_query(a.gossip, &request, &report, &err), -ESHUTDOWN);
     assert_string_equal(err.text, "gossip: the node has left");
     node_kill(&a);
 }
@@ -461,7 +461,7 @@ static void *ask_list(void *context)
 {
     const struct rf_gossip_keys_request request = {.op = RF_GOSSIP_KEYS_LIST, .timeout_ms = 2500};
     struct rf_gossip_keys_report *report = NULL;
-    int code = rf_gossip_keys_ask(context, &request, &report, NULL);
+    int code = rf_gossip_keys_query(context, &request, &report, NULL);
     bool is_right = code == 0 && report->nodes_count == 2 && report->answers_count == 1;
     rf_gossip_keys_report_free(report);
     atomic_fetch_add(&lists_done, is_right);

@@ -47,9 +47,9 @@ static struct node node_at(const char *name, const char *seed)
 
 static enum rf_member_state forget(const struct node *node, const char *name)
 {
-    struct rf_gossip_forgotten forgotten = {0};
+    struct rf_gossip_force_leave_result forgotten = {0};
     struct rf_error err = {0};
-    if (rf_gossip_forget(node->gossip, name, false, &forgotten, &err) < 0) {
+    if (rf_gossip_force_leave(node->gossip, name, false, &forgotten, &err) < 0) {
         fail_msg("%s", err.text);
     }
     assert_true(forgotten.is_known);
@@ -58,9 +58,9 @@ static enum rf_member_state forget(const struct node *node, const char *name)
 
 static void forget_and_prune(const struct node *node, const char *name)
 {
-    struct rf_gossip_forgotten forgotten = {.is_known = true};
+    struct rf_gossip_force_leave_result forgotten = {.is_known = true};
     struct rf_error err = {0};
-    if (rf_gossip_forget(node->gossip, name, true, &forgotten, &err) < 0) {
+    if (rf_gossip_force_leave(node->gossip, name, true, &forgotten, &err) < 0) {
         fail_msg("%s", err.text);
     }
     assert_false(forgotten.is_known);
@@ -147,21 +147,22 @@ SCENARIO(what_cannot_be_forgotten_is_said)
     struct node node = node_at("node", NULL);
     struct agent agent = agent_at("agent", node.address);
     assert_soon(node_sees(&node, "agent", RF_MEMBER_ALIVE));
-    struct rf_gossip_forgotten forgotten;
+    struct rf_gossip_force_leave_result forgotten;
     struct rf_error err = {0};
-    assert_int_equal(rf_gossip_forget(node.gossip, "nobody", false, &forgotten, &err),
+    assert_int_equal(rf_gossip_force_leave(node.gossip, "nobody", false, &forgotten, &err),
                      RF_ENOTFOUND);
     assert_string_equal(err.text, "no member 'nobody'");
-    assert_int_equal(rf_gossip_forget(node.gossip, "node", false, &forgotten, &err), -EINVAL);
-    assert_int_equal(rf_gossip_forget(node.gossip, "agent", true, &forgotten, &err), -EINVAL);
-    assert_int_equal(rf_gossip_forget(node.gossip, "", true, &forgotten, &err), RF_ENOTFOUND);
+    assert_int_equal(rf_gossip_force_leave(node.gossip, "node", false, &forgotten, &err), -EINVAL);
+    assert_int_equal(rf_gossip_force_leave(node.gossip, "agent", true, &forgotten, &err), -EINVAL);
+    assert_int_equal(rf_gossip_force_leave(node.gossip, "", true, &forgotten, &err), RF_ENOTFOUND);
     assert_true(agent_sees(&agent, "agent", "alive"));
     /* And what an agent says of a name that nobody has changes nothing. */
     free(agent_run(&agent, ARGUMENTS("force-leave", "nobody")));
     sleep_ms(1000);
     assert_int_equal(node_members_count(&node), 2);
     assert_int_equal(rf_gossip_leave(node.gossip, 15000), 0);
-    assert_int_equal(rf_gossip_forget(node.gossip, "agent", false, &forgotten, &err), -ESHUTDOWN);
+    assert_int_equal(rf_gossip_force_leave(node.gossip, "agent", false, &forgotten, &err),
+                     -ESHUTDOWN);
     node_kill(&node);
 }
 

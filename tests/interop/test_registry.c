@@ -626,15 +626,15 @@ struct quiet_cluster {
     const struct agent *agents[2];
 };
 
-static struct quiet_look look_at_quiet_cluster(void *context)
+static struct quiet_check look_at_quiet_cluster(void *context)
 {
     const struct quiet_cluster *cluster = context;
     const struct registry *first = cluster->registries[0];
-    struct quiet_look look = {.is_whole = matches(first, "web", "k", "a", NULL) ||
-                                          matches(first, "web", "k", "b", NULL) ||
-                                          matches(first, "web", "k", "library", NULL)};
+    struct quiet_check look = {.is_complete = matches(first, "web", "k", "a", NULL) ||
+                                              matches(first, "web", "k", "b", NULL) ||
+                                              matches(first, "web", "k", "library", NULL)};
     for (int i = 0; i < 2; i++) {
-        look.is_whole &= agent_members_count(cluster->agents[i], "alive") == 5;
+        look.is_complete &= agent_members_count(cluster->agents[i], "alive") == 5;
         look.complaints += agent_warnings_count(cluster->agents[i]) +
                            registry_warnings_count(cluster->registries[i]);
     }

@@ -289,19 +289,19 @@ struct quiet_cluster {
     const struct agent *agents[3];
 };
 
-static struct quiet_look look_at_quiet_cluster(void *context)
+static struct quiet_check look_at_quiet_cluster(void *context)
 {
     const struct quiet_cluster *cluster = context;
-    struct quiet_look look = {.is_whole = true};
+    struct quiet_check look = {.is_complete = true};
     for (int i = 0; i < 3; i++) {
-        look.is_whole &= agent_members_count(cluster->agents[i], "alive") == 5;
+        look.is_complete &= agent_members_count(cluster->agents[i], "alive") == 5;
         look.complaints += agent_warnings_count(cluster->agents[i]);
     }
     for (int i = 0; i < 2; i++) {
         const struct node *node = cluster->nodes[i];
         struct rf_serf_stats stats = {0};
         assert_int_equal(rf_gossip_get_serf_stats(node->gossip, &stats), 0);
-        look.is_whole &= node_status(node).alive_count == 5;
+        look.is_complete &= node_status(node).alive_count == 5;
         look.complaints += log_count(node->name, " warn ") + log_count(node->name, " error ") +
                            stats.swim.probes_failed + stats.swim.suspicions;
     }

@@ -705,7 +705,7 @@ static void replaced_before_all_knew(struct rf_sim *sim)
     rf_sim_run(sim, 20 * RF_SIM_S);
     assert_int_equal(sim->nodes[0].changes[RF_MEMBER_CHANGE_FAILED], 1);
     assert_false(rf_serf_is_waiting(sim->nodes[3].serf));
-    assert_int_equal(sim->nodes[3].serf->tell_at_ns, UINT64_MAX); /* it has stopped telling */
+    assert_int_equal(sim->nodes[3].serf->announce_at_ns, UINT64_MAX); /* it has stopped telling */
 }
 
 static void a_service_that_one_member_pings_still_gets_its_name_at_the_registry(void **state)

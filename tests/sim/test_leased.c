@@ -25,7 +25,7 @@ static void count_ends(struct rf_sim *cluster, size_t observer, const struct rf_
 {
     (void)cluster;
     (void)context;
-    ends_count += observer < REGISTRIES && output->is_guest && output->status != RF_SERF_ALIVE;
+    ends_count += observer < REGISTRIES && output->is_leased && output->status != RF_SERF_ALIVE;
 }
 
 static int start(void **state)
@@ -33,7 +33,7 @@ static int start(void **state)
     (void)state;
     rf_sim_init(&sim, seed);
     sim.registries_count = REGISTRIES;
-    sim.config.takes_guests = true;
+    sim.config.hosts_leased = true;
     sim.on_member = count_ends;
     ends_count = 0;
     rf_sim_start(&sim, NODES);
@@ -99,7 +99,7 @@ static size_t seen_as(enum rf_serf_status status)
         size_t cursor = 0;
         while (sim.nodes[i].serf != NULL &&
                rf_serf_member_next(sim.nodes[i].serf, &cursor, &member)) {
-            count += member.is_guest && member.status == status;
+            count += member.is_leased && member.status == status;
         }
     }
     return count;
@@ -125,7 +125,7 @@ static void a_guest_leaves_when_its_time_ends_and_is_forgotten(void **state)
     assert_int_equal(seen_as(RF_SERF_LEFT), 3);
     assert_int_equal(ask(1, RF_GUEST_RENEW, 0), RF_ENOTFOUND);
     run_s(340);
-    assert_int_equal(RF_SIM_SUM(&sim, guests), 0);
+    assert_int_equal(RF_SIM_SUM(&sim, leased_members), 0);
 }
 
 static void renewals_at_any_registry_keep_it_though_packets_are_lost(void **state)
@@ -161,7 +161,7 @@ static void hundreds_are_taken_over_and_disturb_no_probe(void **state)
     assert_int_equal(seen_as(RF_SERF_ALIVE), 2 * MANY);
     assert_int_equal(ends_count, 0);
     assert_uint_in_range(RF_SIM_SUM(&sim, swim.suspicions), 1, NODES - 1);
-    assert_int_equal(rf_serf_cut_off_ns(sim.nodes[2].serf), 0);
+    assert_int_equal(rf_serf_isolated_ns(sim.nodes[2].serf), 0);
     assert_int_equal(rf_serf_rejoin_count(sim.nodes[2].serf), 1);
 }
 
@@ -233,7 +233,7 @@ static void a_host_that_takes_no_orders_hands_it_over(void **state)
 {
     (void)state;
     settle_one();
-    sim.config.takes_guests = false;
+    sim.config.hosts_leased = false;
     rf_sim_restart(&sim, 0);
     rf_sim_join(&sim, 0, 1);
     run_s(5);
@@ -250,7 +250,7 @@ static void restart_from_snapshot(uint64_t away_s)
     rf_snapshot_init(&snapshot, 1);
     assert_int_equal(rf_serf_snapshot(sim.nodes[0].serf, &bytes, &size), 0);
     assert_int_equal(rf_snapshot_read(&snapshot, rf_slice(bytes, size)), 0);
-    assert_int_equal(snapshot.guests.count, 1);
+    assert_int_equal(snapshot.leased_table.count, 1);
     free(bytes);
     rf_sim_kill(&sim, 0);
     run_s(away_s);
@@ -378,7 +378,7 @@ static void a_node_comes_before_a_guest_of_its_name(void **state)
     rf_sim_join(&sim, 4, 1);
     run_s(40);
     assert_true(rf_sim_is_converged(&sim));
-    assert_int_equal(RF_SIM_SUM(&sim, guests), 0);
+    assert_int_equal(RF_SIM_SUM(&sim, leased_members), 0);
     assert_int_equal(ends_count, 0);
 }
 
@@ -390,7 +390,7 @@ static void a_full_host_refuses_new_guests_and_renews_its_own(void **state)
     for (int i = 0; i <= RF_GUESTS_HOSTED_MAX; i++) {
         struct rf_guest_order order = order_of(RF_GUEST_PUT, i);
         order.has_weight = true;
-        assert_int_equal(rf_serf_guest_order(serf, sim.now_ns, &order, NULL),
+        assert_int_equal(rf_serf_leased_request(serf, sim.now_ns, &order, NULL),
                          i < RF_GUESTS_HOSTED_MAX ? 0 : RF_ELIMIT);
     }
     assert_int_equal(ask(0, RF_GUEST_PUT, 7), 0);

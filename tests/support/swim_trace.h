@@ -45,7 +45,7 @@ static inline int setup(void **state)
     config.address = address_of("m");
     now_ns = 1000 * MS;
     assert_int_equal(rf_swim_new(&config, &out, 5, now_ns, &swim, NULL), 0);
-    swim->calls_back_left = 0; /* messages come from a stranger here */
+    swim->reverse_syncs_left = 0; /* messages come from a stranger here */
     rf_records_clear(&swim->events);
     return 0;
 }
@@ -83,7 +83,7 @@ static inline const char *outputs(void)
         [RF_SWIM_EVENT_JOIN] = "join",     [RF_SWIM_EVENT_LEAVE] = "leave",
         [RF_SWIM_EVENT_UPDATE] = "update", [RF_SWIM_EVENT_CONFLICT] = "conflict",
         [RF_SWIM_EVENT_USER] = "user",     [RF_SWIM_EVENT_LEFT] = "left",
-        [RF_SWIM_EVENT_GUEST] = "guest",   [RF_SWIM_EVENT_PUSH_PULL] = "pushPull"};
+        [RF_SWIM_EVENT_LEASED] = "guest",  [RF_SWIM_EVENT_PUSH_PULL] = "pushPull"};
     trace[0] = 0;
     struct rf_swim_event event;
     while (rf_swim_next(swim, &event)) {

@@ -233,7 +233,7 @@ static int start_gossip(struct registry *registry, struct rf_error *err)
     gossip_config.log = registry->log;
     gossip_config.has_consumer = true;
     gossip_config.is_registry = true;
-    gossip_config.takes_guests = config->http_write;
+    gossip_config.hosts_leased = config->http_write;
     int ret = rf_gossip_start(&gossip_config, &registry->gossip, err);
     if (ret < 0) {
         return ret;

@@ -15,7 +15,7 @@ enum {
 
 enum { ORDER, DONE, REFUSED };
 
-/* On the wire: the byte RF_SERF_GUEST_NOTE, then these values in msgpack. */
+/* On the wire: the byte RF_SERF_LEASED_NOTE, then these values in msgpack. */
 struct note {
     uint64_t kind;
     uint64_t op;
@@ -29,7 +29,7 @@ static void send_note(struct rf_serf *serf, const struct rf_node *to, const stru
 {
     uint8_t bytes[NOTE_SIZE_MAX];
     struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
-    rf_pack_byte(&packer, RF_SERF_GUEST_NOTE);
+    rf_pack_byte(&packer, RF_SERF_LEASED_NOTE);
     rf_pack_uint(&packer, note->kind);
     rf_pack_uint(&packer, note->op);
     rf_pack_uint(&packer, note->id);
@@ -38,7 +38,7 @@ static void send_note(struct rf_serf *serf, const struct rf_node *to, const stru
     rf_pack_raw(&packer, note->meta);
     int size = rf_packer_end(&packer, 0);
     RF_ASSERT(size > 0);
-    rf_swim_send_user(serf->swim, rf_node_place(to), rf_packer_slice(&packer));
+    rf_swim_send_user(serf->swim, rf_node_destination(to), rf_packer_slice(&packer));
 }
 
 static bool decode_note(struct rf_slice bytes, struct note *note)
@@ -55,20 +55,20 @@ static bool decode_note(struct rf_slice bytes, struct note *note)
 /* The guest goes first: the sender then knows the result, or the host to ask instead. */
 static void answer(struct rf_serf *serf, const struct rf_node *sender, const struct note *order)
 {
-    struct rf_guest *guest = rf_guests_find(serf->guests, order->guest);
+    struct rf_leased *guest = rf_leased_table_find(serf->leased_table, order->guest);
     const bool is_done =
-        guest != NULL && guest->is_hosted && serf->config.takes_guests &&
+        guest != NULL && guest->is_hosted && serf->config.hosts_leased &&
         serf->leave_step == RF_LEAVE_NOT &&
         rf_serf_host_do(serf, (enum rf_guest_op)order->op, order->guest, order->meta) == 0;
     if (guest != NULL) {
-        rf_serf_guest_tell(serf, guest, sender);
+        rf_serf_leased_notify(serf, guest, sender);
     }
     const struct note note = {
         .kind = is_done ? DONE : REFUSED, .op = order->op, .id = order->id, .guest = order->guest};
     send_note(serf, sender, &note);
 }
 
-void rf_serf_on_guest_note(struct rf_serf *serf, struct rf_slice bytes)
+void rf_serf_on_leased_note(struct rf_serf *serf, struct rf_slice bytes)
 {
     struct note note;
     if (!decode_note(bytes, &note)) {
@@ -76,7 +76,7 @@ void rf_serf_on_guest_note(struct rf_serf *serf, struct rf_slice bytes)
         return;
     }
     const struct rf_node *sender = rf_node_table_find(rf_swim_nodes(serf->swim), note.sender);
-    struct rf_guest *guest = rf_guests_find(serf->guests, note.guest);
+    struct rf_leased *guest = rf_leased_table_find(serf->leased_table, note.guest);
     if (sender == NULL || !rf_node_is_registry(sender)) {
         serf->stats.serf_dropped_unknown++;
     } else if (note.kind == ORDER && rf_swim_take_answer(serf->swim)) {
@@ -89,10 +89,10 @@ void rf_serf_on_guest_note(struct rf_serf *serf, struct rf_slice bytes)
 }
 
 int rf_serf_forward(struct rf_serf *serf, struct rf_guest_order *order,
-                    const struct rf_guest *guest, struct rf_slice meta)
+                    const struct rf_leased *guest, struct rf_slice meta)
 {
     struct rf_guest_forward *forward = &order->forward;
-    const struct rf_node *host = rf_serf_guest_host(serf, guest);
+    const struct rf_node *host = rf_serf_leased_host(serf, guest);
     if (host == NULL) {
         return -EHOSTUNREACH;
     }

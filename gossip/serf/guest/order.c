@@ -19,12 +19,12 @@ static const char *text_of(struct rf_slice slice, char text[RF_NAME_SIZE_MAX + 1
 
 /* In this file `guest` is the living guest that has the order's id, or NULL. */
 static int check(const struct rf_serf *serf, const struct rf_guest_order *order,
-                 const struct rf_guest *guest, struct rf_error *err)
+                 const struct rf_leased *guest, struct rf_error *err)
 {
     if (serf->leave_step != RF_LEAVE_NOT) {
         return rf_error_set(err, -ESHUTDOWN, "this registry is leaving; ask another one");
     }
-    if (rf_serf_is_node_there(serf, rf_slice_text(order->id))) {
+    if (rf_serf_is_node_live(serf, rf_slice_text(order->id))) {
         return rf_error_set(
             err, -EEXIST,
             "id %s belongs to a process that gossips itself; stop it, or choose another id",
@@ -46,7 +46,7 @@ static int check(const struct rf_serf *serf, const struct rf_guest_order *order,
 
 /* The rules of a service that joins (census.h). A renewal keeps what was chosen. */
 static int choose_replicas(const struct rf_serf *serf, const struct rf_guest_order *order,
-                           const struct rf_guest *guest, struct rf_slice *replicas,
+                           const struct rf_leased *guest, struct rf_slice *replicas,
                            struct rf_error *err)
 {
     if (guest != NULL && rf_slice_equal(rf_tags_value(guest->meta, "weight"),
@@ -54,21 +54,21 @@ static int choose_replicas(const struct rf_serf *serf, const struct rf_guest_ord
         *replicas = rf_tags_value(guest->meta, "replicas");
         return 0;
     }
-    struct rf_census census = {.group = rf_slice_text(order->group), .replicas = *replicas};
+    struct rf_weight_stats census = {.group = rf_slice_text(order->group), .replicas = *replicas};
     struct rf_serf_member_view member;
     /* Guests come last in the list. Some are enough: thousands may register at once. */
     const size_t end = rf_serf_members_count(serf) + (order->has_weight ? 0 : CENSUS_GUESTS_MAX);
     for (size_t cursor = 0; cursor < end && rf_serf_member_next(serf, &cursor, &member);) {
         if (member.status == RF_SERF_ALIVE) {
-            rf_census_add(&census, rf_slice(member.name, member.name_size),
-                          rf_slice(member.meta, member.meta_size));
+            rf_weight_stats_add(&census, rf_slice(member.name, member.name_size),
+                                rf_slice(member.meta, member.meta_size));
         }
     }
-    if (!order->has_weight && rf_census_wants_go_weight(&census)) {
+    if (!order->has_weight && rf_weight_stats_wants_go_weight(&census)) {
         *replicas = rf_slice_text(RF_REPLICAS_GO_TEXT);
         return 0;
     }
-    return rf_census_check(&census, err);
+    return rf_weight_stats_check(&census, err);
 }
 
 static int explain(int code, const struct rf_guest_order *order, struct rf_error *err)
@@ -90,7 +90,7 @@ static int explain(int code, const struct rf_guest_order *order, struct rf_error
 
 /* Encodes the guest's tags. The host adds its own later. */
 static int encode(const struct rf_serf *serf, const struct rf_guest_order *order,
-                  const struct rf_guest *guest, struct rf_packer *packer, struct rf_error *err)
+                  const struct rf_leased *guest, struct rf_packer *packer, struct rf_error *err)
 {
     char ttl[NUMBER_SIZE];
     char weight[NUMBER_SIZE];
@@ -105,7 +105,7 @@ static int encode(const struct rf_serf *serf, const struct rf_guest_order *order
         {"hash-key", order->hash_key},
         {"ttl", ttl},
         {RF_GUEST_CHECK_TAG, order->check},
-        {RF_GUEST_MARK_TAG, RF_GUEST_MARK},
+        {RF_LEASED_MARK_TAG, RF_LEASED_MARK},
     };
     enum { ROWS_COUNT = sizeof(rows) / sizeof(rows[0]) };
     struct rf_tag tags[1 + ROWS_COUNT] = {{rf_slice_text("replicas"), rf_slice_text(weight)}};
@@ -121,7 +121,7 @@ static int encode(const struct rf_serf *serf, const struct rf_guest_order *order
 }
 
 static int carry_out(struct rf_serf *serf, struct rf_guest_order *order,
-                     const struct rf_guest *guest, struct rf_error *err)
+                     const struct rf_leased *guest, struct rf_error *err)
 {
     uint8_t bytes[RF_META_SIZE_MAX];
     struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
@@ -143,22 +143,23 @@ static int carry_out(struct rf_serf *serf, struct rf_guest_order *order,
 }
 
 /* A later order of the same kind stands for this one: it would have overwritten it. */
-static bool is_done_by_host(const struct rf_guest_order *order, const struct rf_guest *known)
+static bool is_done_by_host(const struct rf_guest_order *order, const struct rf_leased *known)
 {
     return order->forward.id != 0 && known != NULL &&
            (known->done_ids[order->op] >= order->forward.id ||
             (order->op == RF_GUEST_DELETE && known->state != RF_NODE_ALIVE));
 }
 
-int rf_serf_guest_order(struct rf_serf *serf, uint64_t now_ns, struct rf_guest_order *order,
-                        struct rf_error *err)
+int rf_serf_leased_request(struct rf_serf *serf, uint64_t now_ns, struct rf_guest_order *order,
+                           struct rf_error *err)
 {
     rf_serf_begin(serf, now_ns);
-    const struct rf_guest *known = rf_guests_find(serf->guests, rf_slice_text(order->id));
-    const struct rf_guest *guest = known != NULL && known->state == RF_NODE_ALIVE ? known : NULL;
+    const struct rf_leased *known =
+        rf_leased_table_find(serf->leased_table, rf_slice_text(order->id));
+    const struct rf_leased *guest = known != NULL && known->state == RF_NODE_ALIVE ? known : NULL;
     int code = is_done_by_host(order, known) ? 0 : carry_out(serf, order, guest, err);
     if (code == 0) {
-        known = rf_guests_find(serf->guests, rf_slice_text(order->id));
+        known = rf_leased_table_find(serf->leased_table, rf_slice_text(order->id));
         order->ttl_s = known->ttl_s;
         (void)text_of(known->via, order->via);
     }
@@ -166,11 +167,12 @@ int rf_serf_guest_order(struct rf_serf *serf, uint64_t now_ns, struct rf_guest_o
     return code;
 }
 
-void rf_serf_guest_set_unhealthy(struct rf_serf *serf, uint64_t now_ns, const char *name,
-                                 bool is_unhealthy)
+void rf_serf_leased_set_unhealthy(struct rf_serf *serf, uint64_t now_ns, const char *name,
+                                  bool is_unhealthy)
 {
     rf_serf_begin(serf, now_ns);
-    const struct rf_guest *guest = rf_guests_find_hosted(serf->guests, rf_slice_text(name));
+    const struct rf_leased *guest =
+        rf_leased_table_find_hosted(serf->leased_table, rf_slice_text(name));
     if (guest != NULL && rf_tags_value(guest->meta, RF_GUEST_CHECK_TAG).size > 0) {
         rf_serf_host_set_unhealthy(serf, guest, is_unhealthy);
     }

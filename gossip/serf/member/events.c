@@ -30,7 +30,7 @@ static void slot_clear(struct rf_serf *serf, struct rf_event_slot *slot)
  * Frees the oldest slots until `size` more bytes are allowed. What they held is still being
  * gossiped, and would be news again each time it comes: from now on it is too old.
  */
-static void make_room(struct rf_serf *serf, size_t size)
+static void evict_events(struct rf_serf *serf, size_t size)
 {
     while (serf->event_bytes + size > RF_SERF_EVENT_BYTES_MAX && serf->event_bytes > 0) {
         struct rf_event_slot *oldest = NULL;
@@ -86,7 +86,7 @@ static struct rf_event *event_make(struct rf_slice name, struct rf_slice payload
 bool rf_serf_event_new(struct rf_serf *serf, uint64_t ltime, struct rf_slice name,
                        struct rf_slice payload)
 {
-    if (rf_ltime_is_absurd(serf->event_time, ltime)) {
+    if (rf_ltime_is_out_of_range(serf->event_time, ltime)) {
         serf->stats.serf_dropped_out_of_range++;
         return false;
     }
@@ -122,7 +122,7 @@ bool rf_serf_event_new(struct rf_serf *serf, uint64_t ltime, struct rf_slice nam
         free(event);
         return false;
     }
-    make_room(serf, event_size(event));
+    evict_events(serf, event_size(event));
     event->next = slot->first;
     slot->first = event;
     slot->count++;
@@ -162,12 +162,12 @@ uint64_t rf_serf_query_timeout_ns(const struct rf_serf *serf)
     enum { QUERY_TIMEOUT_MULT = 16 }; /* serf's QueryTimeoutMult */
     return serf->config.swim.gossip_interval_ns *
            rf_broadcast_transmit_limit(QUERY_TIMEOUT_MULT,
-                                       rf_node_table_there_count(rf_swim_nodes(serf->swim)));
+                                       rf_node_table_live_count(rf_swim_nodes(serf->swim)));
 }
 
 bool rf_serf_query_new(struct rf_serf *serf, uint64_t ltime, uint32_t id)
 {
-    if (rf_ltime_is_absurd(serf->query_time, ltime)) {
+    if (rf_ltime_is_out_of_range(serf->query_time, ltime)) {
         serf->stats.serf_dropped_out_of_range++;
         return false;
     }

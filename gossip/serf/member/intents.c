@@ -15,9 +15,9 @@ size_t rf_serf_others_alive(const struct rf_serf *serf)
 }
 
 static struct rf_slice encode(const struct rf_serf_message *message,
-                              uint8_t bytes[RF_SWIM_FAREWELL_SIZE_MAX])
+                              uint8_t bytes[RF_SWIM_INTENT_SIZE_MAX])
 {
-    struct rf_packer packer = rf_packer(bytes, RF_SWIM_FAREWELL_SIZE_MAX);
+    struct rf_packer packer = rf_packer(bytes, RF_SWIM_INTENT_SIZE_MAX);
     int size = rf_serf_message_encode(message, &packer);
     RF_ASSERT(size > 0);
     return rf_packer_slice(&packer);
@@ -26,12 +26,12 @@ static struct rf_slice encode(const struct rf_serf_message *message,
 bool rf_serf_queue_intent(struct rf_serf *serf, const struct rf_serf_message *message,
                           enum rf_broadcast_notice notice)
 {
-    uint8_t bytes[RF_SWIM_FAREWELL_SIZE_MAX];
+    uint8_t bytes[RF_SWIM_INTENT_SIZE_MAX];
     return rf_swim_queue_user(serf->swim, RF_QUEUE_INTENTS, encode(message, bytes), notice);
 }
 
 struct rf_slice rf_serf_own_intent(const struct rf_serf *serf,
-                                   uint8_t bytes[RF_SWIM_FAREWELL_SIZE_MAX])
+                                   uint8_t bytes[RF_SWIM_INTENT_SIZE_MAX])
 {
     const struct rf_member_entry *self = rf_serf_member(serf, rf_swim_self(serf->swim)->link.name);
     RF_ASSERT(self != NULL && self->status_ltime <= serf->member_time);
@@ -49,9 +49,9 @@ struct rf_slice rf_serf_own_intent(const struct rf_serf *serf,
  * leave may have forgotten us until then; and of a leave they would hear from nobody. So where
  * memory is short it is tried again.
  */
-void rf_serf_spread_own_intent(struct rf_serf *serf)
+void rf_serf_broadcast_own_intent(struct rf_serf *serf)
 {
-    uint8_t bytes[RF_SWIM_FAREWELL_SIZE_MAX];
+    uint8_t bytes[RF_SWIM_INTENT_SIZE_MAX];
     bool is_queued = rf_swim_queue_user(
         serf->swim, RF_QUEUE_INTENTS, rf_serf_own_intent(serf, bytes),
         serf->leave_step == RF_LEAVE_INTENT ? RF_BROADCAST_LEAVE : RF_BROADCAST_QUIET);
@@ -72,7 +72,7 @@ void rf_serf_announce_join(struct rf_serf *serf)
     struct rf_slice name = rf_swim_self(serf->swim)->link.name;
     rf_clock_witness(&serf->member_time, ltime);
     (void)rf_serf_join_intent(serf, ltime, name); /* broadcast in any case */
-    rf_serf_spread_own_intent(serf);
+    rf_serf_broadcast_own_intent(serf);
 }
 
 void rf_serf_announce_leave(struct rf_serf *serf)
@@ -83,7 +83,7 @@ void rf_serf_announce_leave(struct rf_serf *serf)
     struct rf_slice name = rf_swim_self(serf->swim)->link.name;
     (void)rf_serf_leave_intent(serf, ltime, name, false); /* broadcast here, with a notice */
     if (rf_serf_others_alive(serf) > 0) {                 /* there is somebody to be told */
-        rf_serf_spread_own_intent(serf);
+        rf_serf_broadcast_own_intent(serf);
     }
 }
 
@@ -103,16 +103,16 @@ uint64_t rf_serf_proxy_ltime(struct rf_serf *serf)
     return ltime;
 }
 
-void rf_serf_announce_guest_intent(struct rf_serf *serf, struct rf_guest *guest)
+void rf_serf_announce_leased_intent(struct rf_serf *serf, struct rf_leased *leased)
 {
     const uint64_t ltime = rf_serf_proxy_ltime(serf);
     struct rf_serf_message message = {.type = RF_SERF_JOIN,
-                                      .join = {.ltime = ltime, .node = guest->link.name}};
-    if (guest->state != RF_NODE_ALIVE) {
+                                      .join = {.ltime = ltime, .node = leased->link.name}};
+    if (leased->state != RF_NODE_ALIVE) {
         message = (struct rf_serf_message){.type = RF_SERF_LEAVE,
-                                           .leave = {.ltime = ltime, .node = guest->link.name}};
+                                           .leave = {.ltime = ltime, .node = leased->link.name}};
     }
-    guest->intent_ltime = ltime;
+    leased->intent_ltime = ltime;
     if (rf_serf_others_alive(serf) > 0) {
         (void)rf_serf_queue_intent(serf, &message, RF_BROADCAST_QUIET); /* counted if dropped */
     }
@@ -126,7 +126,7 @@ static bool witness(struct rf_serf *serf, uint64_t ltime, struct rf_slice name)
         serf->stats.serf_dropped_malformed++;
         return false;
     }
-    if (rf_ltime_is_absurd(serf->member_time, ltime)) {
+    if (rf_ltime_is_out_of_range(serf->member_time, ltime)) {
         serf->stats.serf_dropped_out_of_range++;
         return false;
     }
@@ -163,7 +163,7 @@ static void prune(struct rf_serf *serf, struct rf_member_entry *member)
     if (rf_swim_is_self(serf->swim, member->link.name)) {
         return; /* we forget the others when we are gone, not ourselves */
     }
-    if (!rf_member_entry_is_there(member)) {
+    if (!rf_member_entry_is_live(member)) {
         rf_serf_member_erase(serf, member);
     } else {
         member->prune_at_ns =
@@ -199,15 +199,15 @@ bool rf_serf_leave_intent(struct rf_serf *serf, uint64_t ltime, struct rf_slice 
     if (!witness(serf, ltime, name)) {
         return false;
     }
-    struct rf_guest *guest = rf_guests_find_hosted(serf->guests, name);
-    if (guest != NULL && ltime > guest->intent_ltime) {
+    struct rf_leased *leased = rf_leased_table_find_hosted(serf->leased_table, name);
+    if (leased != NULL && ltime > leased->intent_ltime) {
         serf->stats.refuted_leaves++;
-        rf_serf_announce_guest_intent(serf, guest);
+        rf_serf_announce_leased_intent(serf, leased);
         return false;
     }
     struct rf_member_entry *member = rf_serf_member(serf, name);
     if (member == NULL) {
-        rf_contacts_remove(&serf->contacts, name); /* it left while we were away */
+        rf_previous_nodes_remove(&serf->previous, name); /* it left while we were away */
         return rf_serf_recent_put(serf, name, true, ltime);
     }
     if (ltime <= member->status_ltime && !is_late_prune(serf, member, ltime, has_prune)) {

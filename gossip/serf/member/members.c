@@ -64,7 +64,7 @@ void rf_serf_member_change(struct rf_serf *serf, struct rf_member_entry *member,
     RF_ASSERT(status != RF_SERF_NONE && serf->status_counts[member->status] > 0);
     RF_ASSERT(serf->members_list[member->list_index] == member);
     RF_ASSERT(may_become(member->status, status));
-    bool was_there = rf_member_entry_is_there(member);
+    bool was_live = rf_member_entry_is_live(member);
     serf->status_counts[member->status]--;
     serf->status_counts[status]++;
     member->status = status;
@@ -74,7 +74,7 @@ void rf_serf_member_change(struct rf_serf *serf, struct rf_member_entry *member,
         member->prune_at_ns = UINT64_MAX;
     } else if (status == RF_SERF_LEAVING) {
         member->leaving_ns = serf->now_ns;
-    } else if (was_there) {
+    } else if (was_live) {
         member->leave_ns = serf->now_ns;
     }
     emit(serf, member, change);
@@ -142,7 +142,7 @@ static bool evict(struct rf_serf *serf)
     for (int i = 0; i < DRAWS; i++) {
         size_t index = rf_random_below(rf_swim_random(serf->swim), serf->members.table.count);
         struct rf_member_entry *member = serf->members_list[index];
-        if (!rf_member_entry_is_there(member) && !rf_swim_is_self(serf->swim, member->link.name) &&
+        if (!rf_member_entry_is_live(member) && !rf_swim_is_self(serf->swim, member->link.name) &&
             (oldest == NULL || member->leave_ns < oldest->leave_ns)) {
             oldest = member;
         }
@@ -173,8 +173,9 @@ static struct rf_member_entry *member_add(struct rf_serf *serf, const struct rf_
     if (!rf_name_table_insert(&serf->members, &member->link)) {
         goto fail;
     }
-    rf_contacts_remove(&serf->contacts, name);
-    rf_guests_remove(serf->guests, rf_guests_find(serf->guests, name)); /* it loses the name */
+    rf_previous_nodes_remove(&serf->previous, name);
+    rf_leased_table_remove(serf->leased_table,
+                           rf_leased_table_find(serf->leased_table, name)); /* it loses the name */
     member->list_index = serf->members.table.count - 1;
     serf->members_list[member->list_index] = member;
     serf->status_counts[RF_SERF_ALIVE]++;
@@ -226,7 +227,7 @@ void rf_serf_on_leave(struct rf_serf *serf, struct rf_slice name)
     }
 }
 
-static bool is_as_told(const struct rf_member_entry *member, const struct rf_node *node)
+static bool matches_node(const struct rf_member_entry *member, const struct rf_node *node)
 {
     return rf_slice_equal(rf_slice(member->meta, member->meta_size),
                           rf_slice(node->meta, node->meta_size)) &&
@@ -239,16 +240,16 @@ void rf_serf_resync_nodes(struct rf_serf *serf)
 {
     for (size_t i = 0; i < rf_swim_nodes(serf->swim)->count; i++) {
         const struct rf_node *node = rf_swim_nodes(serf->swim)->list[i];
-        bool is_here = rf_node_is_there(node);
+        bool is_live = rf_node_is_live(node);
         const struct rf_member_entry *member = rf_serf_member(serf, node->link.name);
-        bool was_here = member != NULL && rf_member_entry_is_there(member);
-        if (is_here && was_here) {
-            if (!is_as_told(member, node)) {
+        bool was_live = member != NULL && rf_member_entry_is_live(member);
+        if (is_live && was_live) {
+            if (!matches_node(member, node)) {
                 rf_serf_on_update(serf, node);
             }
-        } else if (is_here) {
+        } else if (is_live) {
             rf_serf_on_join(serf, node);
-        } else if (was_here) {
+        } else if (was_live) {
             rf_serf_on_leave(serf, node->link.name);
         }
     }
@@ -256,14 +257,14 @@ void rf_serf_resync_nodes(struct rf_serf *serf)
 
 /* ---- reaping and reconnecting ---- */
 
-uint64_t rf_serf_cut_off_ns(const struct rf_serf *serf)
+uint64_t rf_serf_isolated_ns(const struct rf_serf *serf)
 {
-    return rf_swim_cut_off_ns(serf->swim);
+    return rf_swim_isolated_ns(serf->swim);
 }
 
 bool rf_serf_is_alone(const struct rf_serf *serf)
 {
-    return rf_serf_alive_count(serf) <= 1 || rf_serf_cut_off_ns(serf) != 0;
+    return rf_serf_alive_count(serf) <= 1 || rf_serf_isolated_ns(serf) != 0;
 }
 
 static bool is_reapable(const struct rf_serf *serf, const struct rf_member_entry *member)
@@ -312,16 +313,16 @@ static void view(const struct rf_member_entry *member, struct rf_serf_member_vie
     memcpy(ret_member->vsn, member->vsn, RF_VSN_SIZE);
 }
 
-static void view_guest(const struct rf_guest *guest, struct rf_serf_member_view *ret_member)
+static void view_leased(const struct rf_leased *leased, struct rf_serf_member_view *ret_member)
 {
-    *ret_member = (struct rf_serf_member_view){.name = guest->name,
-                                               .name_size = guest->link.name.size,
-                                               .address = guest->address,
-                                               .meta = guest->meta.data,
-                                               .meta_size = guest->meta.size,
-                                               .status = rf_guest_status(guest),
-                                               .is_guest = true,
-                                               .is_hosted = guest->is_hosted};
+    *ret_member = (struct rf_serf_member_view){.name = leased->name,
+                                               .name_size = leased->link.name.size,
+                                               .address = leased->address,
+                                               .meta = leased->meta.data,
+                                               .meta_size = leased->meta.size,
+                                               .status = rf_leased_status(leased),
+                                               .is_leased = true,
+                                               .is_hosted = leased->is_hosted};
     memcpy(ret_member->vsn, rf_vsn_ours, RF_VSN_SIZE);
 }
 
@@ -329,13 +330,13 @@ bool rf_serf_member_next(const struct rf_serf *serf, size_t *cursor,
                          struct rf_serf_member_view *ret_member)
 {
     const size_t members_count = serf->members.table.count;
-    if (*cursor >= members_count + serf->guests->count) {
+    if (*cursor >= members_count + serf->leased_table->count) {
         return false;
     }
     if (*cursor < members_count) {
         view(serf->members_list[*cursor], ret_member);
     } else {
-        view_guest(serf->guests->list[*cursor - members_count], ret_member);
+        view_leased(serf->leased_table->list[*cursor - members_count], ret_member);
     }
     (*cursor)++;
     return true;

@@ -28,41 +28,41 @@ static void restore_clocks(struct rf_serf *serf, const struct rf_snapshot_clocks
 
 int rf_serf_restore(struct rf_serf *serf, const struct rf_snapshot *snapshot)
 {
-    RF_ASSERT(serf->members.table.count == 1 && serf->contacts.count == 0); /* a new machine */
+    RF_ASSERT(serf->members.table.count == 1 && serf->previous.count == 0); /* a new machine */
     restore_clocks(serf, &snapshot->clocks);
     const struct rf_node *self = rf_swim_self(serf->swim);
-    for (size_t i = 0; i < snapshot->contacts.count; i++) {
-        const struct rf_contact *contact = snapshot->contacts.list[i];
+    for (size_t i = 0; i < snapshot->previous.count; i++) {
+        const struct rf_previous_node *previous_node = snapshot->previous.list[i];
         /* Under another name that we had before, it would be us. */
-        if (rf_slice_equal(contact->link.name, self->link.name) ||
-            rf_address_equal(&contact->address, &self->address)) {
+        if (rf_slice_equal(previous_node->link.name, self->link.name) ||
+            rf_address_equal(&previous_node->address, &self->address)) {
             continue;
         }
-        int code = rf_contacts_put(&serf->contacts, contact->link.name, &contact->address,
-                                   contact->was_alive);
+        int code = rf_previous_nodes_put(&serf->previous, previous_node->link.name,
+                                         &previous_node->address, previous_node->was_alive);
         if (code < 0) {
             return code;
         }
     }
-    rf_contacts_shuffle(&serf->contacts, rf_swim_random(serf->swim));
-    serf->contacts_until_ns = serf->now_ns + serf->config.reconnect_timeout_ns;
+    rf_previous_nodes_shuffle(&serf->previous, rf_swim_random(serf->swim));
+    serf->previous_until_ns = serf->now_ns + serf->config.reconnect_timeout_ns;
     return 0;
 }
 
 /* As long as failed members are remembered; whoever is alone keeps all it has. */
-void rf_serf_contacts_tick(struct rf_serf *serf)
+void rf_serf_previous_tick(struct rf_serf *serf)
 {
-    if (serf->contacts.count > 0 && serf->contacts_until_ns <= serf->now_ns &&
+    if (serf->previous.count > 0 && serf->previous_until_ns <= serf->now_ns &&
         !rf_serf_is_alone(serf)) {
-        rf_contacts_clear(&serf->contacts);
+        rf_previous_nodes_clear(&serf->previous);
     }
 }
 
-void rf_serf_contacts_check(const struct rf_serf *serf)
+void rf_serf_previous_check(const struct rf_serf *serf)
 {
-    rf_contacts_check(&serf->contacts);
-    for (size_t i = 0; i < serf->contacts.count; i++) {
-        RF_ASSERT(rf_serf_member(serf, serf->contacts.list[i]->link.name) == NULL);
+    rf_previous_nodes_check(&serf->previous);
+    for (size_t i = 0; i < serf->previous.count; i++) {
+        RF_ASSERT(rf_serf_member(serf, serf->previous.list[i]->link.name) == NULL);
     }
 }
 
@@ -80,77 +80,76 @@ void rf_serf_get_clocks(const struct rf_serf *serf, struct rf_snapshot_clocks *r
 uint64_t rf_serf_hosting_s(const struct rf_serf *serf)
 {
     const uint64_t wall_ns = serf->config.swim.wall_ns + (serf->now_ns - serf->start_ns);
-    return serf->guests->hosted_count > 0 ? wall_ns / RF_S : 0;
+    return serf->leased_table->hosted_count > 0 ? wall_ns / RF_S : 0;
 }
 
-struct whole {
+struct dump {
     uint8_t *bytes;
     size_t size;
     size_t records_left; /* members that there is room for */
 };
 
-static void whole_put(struct whole *whole, struct rf_slice name, const struct rf_address *address,
-                      bool is_alive)
+static void dump_put(struct dump *dump, struct rf_slice name, const struct rf_address *address,
+                     bool is_alive)
 {
-    if (whole->records_left > 0) {
-        whole->records_left--;
-        whole->size += rf_snapshot_put_member(whole->bytes + whole->size, name, address, is_alive);
+    if (dump->records_left > 0) {
+        dump->records_left--;
+        dump->size += rf_snapshot_put_member(dump->bytes + dump->size, name, address, is_alive);
     }
 }
 
-static void put_members(const struct rf_serf *serf, struct whole *whole, bool is_alive)
+static void put_members(const struct rf_serf *serf, struct dump *dump, bool is_alive)
 {
     for (size_t i = 0; i < serf->members.table.count; i++) {
         const struct rf_member_entry *member = serf->members_list[i];
-        bool was_alive = rf_member_entry_is_there(member);
+        bool was_alive = rf_member_entry_is_live(member);
         bool is_wanted = was_alive || member->status == RF_SERF_FAILED;
         if (is_wanted && was_alive == is_alive && !rf_swim_is_self(serf->swim, member->link.name)) {
-            whole_put(whole, member->link.name, &member->address, is_alive);
+            dump_put(dump, member->link.name, &member->address, is_alive);
         }
     }
-    for (size_t i = 0; i < serf->contacts.count; i++) {
-        const struct rf_contact *contact = serf->contacts.list[i];
-        if (contact->was_alive == is_alive) {
-            whole_put(whole, contact->link.name, &contact->address, is_alive);
+    for (size_t i = 0; i < serf->previous.count; i++) {
+        const struct rf_previous_node *previous_node = serf->previous.list[i];
+        if (previous_node->was_alive == is_alive) {
+            dump_put(dump, previous_node->link.name, &previous_node->address, is_alive);
         }
     }
 }
 
-static void put_guests(const struct rf_serf *serf, struct whole *whole)
+static void put_leased(const struct rf_serf *serf, struct dump *dump)
 {
-    for (size_t i = 0; i < serf->guests->count; i++) {
-        const struct rf_guest *guest = serf->guests->list[i];
-        if (guest->is_hosted) {
-            whole->size += rf_snapshot_put_guest(whole->bytes + whole->size, guest->link.name,
-                                                 guest->meta, guest->incarnation);
+    for (size_t i = 0; i < serf->leased_table->count; i++) {
+        const struct rf_leased *leased = serf->leased_table->list[i];
+        if (leased->is_hosted) {
+            dump->size += rf_snapshot_put_leased(dump->bytes + dump->size, leased->link.name,
+                                                 leased->meta, leased->incarnation);
         }
     }
-    if (serf->guests->hosted_count > 0) {
-        whole->size += rf_snapshot_put_running(whole->bytes + whole->size, rf_serf_hosting_s(serf));
+    if (serf->leased_table->hosted_count > 0) {
+        dump->size += rf_snapshot_put_running(dump->bytes + dump->size, rf_serf_hosting_s(serf));
     }
 }
 
 int rf_serf_snapshot(const struct rf_serf *serf, uint8_t **ret_bytes, size_t *ret_size)
 {
-    size_t records_max = serf->members.table.count + serf->contacts.count;
-    records_max = records_max < RF_CONTACTS_MAX ? records_max : RF_CONTACTS_MAX;
-    struct whole whole = {.records_left = records_max};
-    whole.bytes = malloc((records_max + 3) * RF_SNAPSHOT_RECORD_SIZE_MAX +
-                         serf->guests->hosted_count * RF_SNAPSHOT_GUEST_SIZE_MAX);
-    if (whole.bytes == NULL) {
+    size_t records_max = serf->members.table.count + serf->previous.count;
+    records_max = records_max < RF_PREVIOUS_NODES_MAX ? records_max : RF_PREVIOUS_NODES_MAX;
+    struct dump dump = {.records_left = records_max};
+    dump.bytes = malloc((records_max + 3) * RF_SNAPSHOT_RECORD_SIZE_MAX +
+                        serf->leased_table->hosted_count * RF_SNAPSHOT_LEASED_SIZE_MAX);
+    if (dump.bytes == NULL) {
         return -ENOMEM;
     }
     struct rf_snapshot_clocks clocks;
     uint32_t incarnation;
     rf_serf_get_clocks(serf, &clocks, &incarnation);
-    whole.size =
-        rf_snapshot_put_self(whole.bytes, rf_swim_self(serf->swim)->link.name, incarnation);
-    whole.size += rf_snapshot_put_clocks(whole.bytes + whole.size, &clocks);
-    put_members(serf, &whole, true);
-    put_members(serf, &whole, false);
-    put_guests(serf, &whole);
-    *ret_bytes = whole.bytes;
-    *ret_size = whole.size;
+    dump.size = rf_snapshot_put_self(dump.bytes, rf_swim_self(serf->swim)->link.name, incarnation);
+    dump.size += rf_snapshot_put_clocks(dump.bytes + dump.size, &clocks);
+    put_members(serf, &dump, true);
+    put_members(serf, &dump, false);
+    put_leased(serf, &dump);
+    *ret_bytes = dump.bytes;
+    *ret_size = dump.size;
     return 0;
 }
 
@@ -158,21 +157,21 @@ int rf_serf_snapshot(const struct rf_serf *serf, uint8_t **ret_bytes, size_t *re
 
 size_t rf_serf_rejoin_count(const struct rf_serf *serf)
 {
-    return serf->contacts.count + serf->status_counts[RF_SERF_FAILED];
+    return serf->previous.count + serf->status_counts[RF_SERF_FAILED];
 }
 
 size_t rf_serf_rejoin_pick(struct rf_serf *serf, struct rf_address *ret_addresses,
                            size_t addresses_max, bool *ret_is_last)
 {
     size_t count = 0;
-    while (count < addresses_max && serf->contacts_next < serf->contacts.count) {
-        ret_addresses[count++] = serf->contacts.list[serf->contacts_next++]->address;
+    while (count < addresses_max && serf->previous_next < serf->previous.count) {
+        ret_addresses[count++] = serf->previous.list[serf->previous_next++]->address;
     }
-    *ret_is_last = serf->contacts_next >= serf->contacts.count;
+    *ret_is_last = serf->previous_next >= serf->previous.count;
     if (!*ret_is_last) {
         return count;
     }
-    serf->contacts_next = 0;
+    serf->previous_next = 0;
     size_t start = rf_random_below(rf_swim_random(serf->swim), serf->members.table.count);
     for (size_t i = 0; i < serf->members.table.count && count < addresses_max; i++) {
         const struct rf_member_entry *member =
@@ -186,10 +185,10 @@ size_t rf_serf_rejoin_pick(struct rf_serf *serf, struct rf_address *ret_addresse
 
 static const struct rf_address *absent_address(const struct rf_serf *serf, size_t index)
 {
-    if (index < serf->contacts.count) {
-        return &serf->contacts.list[index]->address;
+    if (index < serf->previous.count) {
+        return &serf->previous.list[index]->address;
     }
-    index -= serf->contacts.count;
+    index -= serf->previous.count;
     for (size_t i = 0; i < serf->members.table.count; i++) {
         const struct rf_member_entry *member = serf->members_list[i];
         if (member->status == RF_SERF_FAILED && index-- == 0) {

@@ -41,7 +41,8 @@ static uint32_t used_slots(const struct rf_serf *serf)
  * that the member has not sent, made of an old tombstone: told as it is, it comes to the member,
  * which then sees that it is outbid.
  */
-static uint64_t status_ltime_told(const struct rf_serf *serf, const struct rf_member_entry *member)
+static uint64_t status_ltime_to_send(const struct rf_serf *serf,
+                                     const struct rf_member_entry *member)
 {
     uint64_t leave_max_ns =
         2 * serf->config.broadcast_timeout_ns + 2 * serf->config.leave_propagate_ns;
@@ -73,7 +74,8 @@ static int pack_state(const struct rf_serf *serf, struct rf_packer *packer)
     rf_serf_push_pull_status_ltimes(&writer, (uint32_t)serf->members.table.count);
     for (size_t i = 0; i < serf->members.table.count; i++) {
         const struct rf_member_entry *member = serf->members_list[i];
-        rf_serf_push_pull_status_ltime(&writer, member->link.name, status_ltime_told(serf, member));
+        rf_serf_push_pull_status_ltime(&writer, member->link.name,
+                                       status_ltime_to_send(serf, member));
     }
     return rf_serf_push_pull_end(&writer);
 }
@@ -105,8 +107,8 @@ int rf_serf_make_push_pull(struct rf_serf *serf, bool join, uint8_t **ret_bytes,
     if (bytes == NULL) {
         goto fail;
     }
-    struct rf_packer whole = rf_packer(bytes, (size_t)code);
-    int size = rf_swim_state_encode(serf->swim, join, rf_packer_slice(&packer), &whole);
+    struct rf_packer message = rf_packer(bytes, (size_t)code);
+    int size = rf_swim_state_encode(serf->swim, join, rf_packer_slice(&packer), &message);
     RF_ASSERT(size == code);
     free(state);
     *ret_bytes = bytes;
@@ -135,19 +137,19 @@ static bool collect_left(struct rf_slice left_members, struct rf_name_table *tab
 {
     struct rf_cursor cursor = rf_cursor_array(left_members);
     struct left_name *names = cursor.left == 0 ? NULL : calloc(cursor.left, sizeof(*names));
-    bool is_whole = names != NULL || cursor.left == 0;
+    bool is_complete = names != NULL || cursor.left == 0;
     size_t count = 0;
     struct rf_slice name;
-    while (names != NULL && is_whole && rf_cursor_next_raw(&cursor, &name)) {
+    while (names != NULL && is_complete && rf_cursor_next_raw(&cursor, &name)) {
         names[count].link.name = name;
         if (rf_name_table_find(table, name) == NULL) {
-            is_whole = rf_name_table_insert(table, &names[count].link);
+            is_complete = rf_name_table_insert(table, &names[count].link);
             count++;
         }
     }
     *ret_names = names;
     *ret_count = count;
-    return is_whole;
+    return is_complete;
 }
 
 /*
@@ -174,7 +176,7 @@ static bool is_outbid(const struct rf_serf *serf, struct rf_slice name, uint64_t
 {
     const struct rf_member_entry *self = rf_serf_member(serf, rf_swim_self(serf->swim)->link.name);
     return serf->leave_step == RF_LEAVE_NOT && rf_slice_equal(name, self->link.name) &&
-           ltime > self->status_ltime && !rf_ltime_is_absurd(serf->member_time, ltime);
+           ltime > self->status_ltime && !rf_ltime_is_out_of_range(serf->member_time, ltime);
 }
 
 static void merge_intents(struct rf_serf *serf, struct rf_slice status_ltimes,
@@ -232,7 +234,7 @@ static void merge_clock(struct rf_serf *serf, uint64_t *clock, uint64_t ltime)
     if (ltime == 0) {
         return;
     }
-    if (rf_ltime_is_absurd(*clock, ltime - 1)) {
+    if (rf_ltime_is_out_of_range(*clock, ltime - 1)) {
         serf->stats.serf_dropped_out_of_range++;
         return;
     }
@@ -293,20 +295,20 @@ static void put_exchange(struct rf_serf *serf, const struct rf_swim_event *due,
 }
 
 /* A push/pull without nodes and without state. */
-static void open_look(struct rf_serf *serf, const struct rf_swim_event *due)
+static void open_preview(struct rf_serf *serf, const struct rf_swim_event *due)
 {
     uint8_t bytes[64];
     struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
     int size = rf_push_pull_header_encode(&(struct rf_push_pull_header){0}, &packer);
     RF_ASSERT(size > 0);
-    serf->last_look_id = due->exchange_id;
+    serf->last_preview_id = due->exchange_id;
     put_exchange(serf, due, rf_packer_slice(&packer));
 }
 
 void rf_serf_open_push_pull(struct rf_serf *serf, const struct rf_swim_event *due)
 {
     if (serf->is_hidden) {
-        open_look(serf, due);
+        open_preview(serf, due);
         return;
     }
     uint8_t *bytes = NULL;

@@ -22,12 +22,12 @@
 
 enum {
     CONFLICT_NOTICE_S = 10, /* between notices: conflicts come with every gossip */
-    PATIENCE = 3,           /* probe timeouts that the other node has to answer */
-    ASKS_LATER = 2,         /* probe intervals after its vote, if its address is the smaller */
+    TIMEOUT_MULT = 3,       /* probe timeouts that the other node has to answer */
+    AGE_QUERY_DELAY = 2,    /* probe intervals after its vote, if its address is the smaller */
 };
 
 /* An IPv4 address and its mapped form count as equal here, and only here. */
-static bool is_same_place(const struct rf_address *a, const struct rf_address *b)
+static bool is_same_address(const struct rf_address *a, const struct rf_address *b)
 {
     static const uint8_t mapped[12] = {[10] = 0xff, [11] = 0xff};
     const struct rf_address *both[2] = {a, b};
@@ -61,7 +61,7 @@ static bool is_younger(const struct rf_serf *serf, uint64_t own_ms, uint64_t oth
 {
     return own_ms != other_ms
                ? own_ms < other_ms
-               : is_address_smaller(&serf->contest.rival, &rf_swim_self(serf->swim)->address);
+               : is_address_smaller(&serf->conflict.rival, &rf_swim_self(serf->swim)->address);
 }
 
 static void name_lost(struct rf_serf *serf, const char *why)
@@ -73,81 +73,81 @@ static void name_lost(struct rf_serf *serf, const char *why)
     struct rf_output output = {.type = RF_OUTPUT_NAME_LOST,
                                .name = rf_swim_self(serf->swim)->name,
                                .name_size = rf_swim_self(serf->swim)->link.name.size,
-                               .address = serf->contest.rival,
+                               .address = serf->conflict.rival,
                                .text = why};
     (void)rf_output_put(&serf->out, &output); /* the conflict will show again */
 }
 
 /* Calls the other node: to ask for its age, or to hear that it is there before this one ends. */
-static void call_rival(struct rf_serf *serf, uint64_t own_ms)
+static void ping_rival(struct rf_serf *serf, uint64_t own_ms)
 {
-    struct rf_contest *contest = &serf->contest;
-    RF_ASSERT(!contest->is_running); /* the vote comes first */
-    uint64_t timeout_ns = PATIENCE * serf->config.swim.probe_timeout_ns;
-    contest->asked_ms = own_ms;
-    contest->call_until_ns = serf->now_ns + timeout_ns;
-    contest->call_id = rf_swim_ping_with_age(serf->swim, &contest->rival, own_ms,
-                                             contest->call_until_ns); /* 0: too many streams */
+    struct rf_name_conflict *conflict = &serf->conflict;
+    RF_ASSERT(!conflict->is_running); /* the vote comes first */
+    uint64_t timeout_ns = TIMEOUT_MULT * serf->config.swim.probe_timeout_ns;
+    conflict->sent_age_ms = own_ms;
+    conflict->ping_until_ns = serf->now_ns + timeout_ns;
+    conflict->ping_id = rf_swim_ping_with_age(serf->swim, &conflict->rival, own_ms,
+                                              conflict->ping_until_ns); /* 0: too many streams */
 }
 
-static bool is_calling(const struct rf_serf *serf)
+static bool is_pinging(const struct rf_serf *serf)
 {
-    return serf->contest.call_id != 0 && serf->now_ns < serf->contest.call_until_ns;
+    return serf->conflict.ping_id != 0 && serf->now_ns < serf->conflict.ping_until_ns;
 }
 
 /* Nobody has a majority. */
 static void compare_ages(struct rf_serf *serf)
 {
-    struct rf_contest *contest = &serf->contest;
-    RF_ASSERT(!contest->is_running && contest->deadline_ns == UINT64_MAX);
-    contest->is_undecided = true;
-    if (contest->is_younger) {
-        call_rival(serf, 0);
-    } else if (!contest->is_asked) {
-        bool is_first = is_address_smaller(&contest->rival, &rf_swim_self(serf->swim)->address);
-        contest->deadline_ns =
-            serf->now_ns + (is_first ? 0 : ASKS_LATER * serf->config.swim.probe_interval_ns);
+    struct rf_name_conflict *conflict = &serf->conflict;
+    RF_ASSERT(!conflict->is_running && conflict->deadline_ns == UINT64_MAX);
+    conflict->is_undecided = true;
+    if (conflict->is_younger) {
+        ping_rival(serf, 0);
+    } else if (!conflict->is_asked) {
+        bool is_first = is_address_smaller(&conflict->rival, &rf_swim_self(serf->swim)->address);
+        conflict->deadline_ns =
+            serf->now_ns + (is_first ? 0 : AGE_QUERY_DELAY * serf->config.swim.probe_interval_ns);
     }
 }
 
-void rf_serf_age_heard(struct rf_serf *serf, uint64_t exchange_id, const struct rf_ack *ack)
+void rf_serf_on_age_reply(struct rf_serf *serf, uint64_t exchange_id, const struct rf_ack *ack)
 {
-    struct rf_contest *contest = &serf->contest;
-    if (contest->call_id == 0 || contest->call_id != exchange_id) {
+    struct rf_name_conflict *conflict = &serf->conflict;
+    if (conflict->ping_id == 0 || conflict->ping_id != exchange_id) {
         return;
     }
-    contest->call_id = 0;
-    if (ack == NULL || serf->leave_step != RF_LEAVE_NOT || !contest->is_undecided) {
+    conflict->ping_id = 0;
+    if (ack == NULL || serf->leave_step != RF_LEAVE_NOT || !conflict->is_undecided) {
         return; /* it does not answer: this node stays */
     }
     uint64_t other_ms = 0;
     struct rf_unpacker unpacker = rf_unpacker(ack->payload);
     bool has_age = ack->payload.size > 0 && rf_unpack_uint(&unpacker, UINT64_MAX, &other_ms) == 0;
-    bool is_newcomer = contest->votes_all > 0 && rf_swim_named_ns(serf->swim) == 0;
-    bool ends = has_age ? is_younger(serf, contest->asked_ms, other_ms) : is_newcomer;
-    if (contest->asked_ms == 0 || ends) {
-        contest->is_undecided = false;
+    bool is_newcomer = conflict->votes_all > 0 && rf_swim_named_ns(serf->swim) == 0;
+    bool ends = has_age ? is_younger(serf, conflict->sent_age_ms, other_ms) : is_newcomer;
+    if (conflict->sent_age_ms == 0 || ends) {
+        conflict->is_undecided = false;
         name_lost(serf, "another node had this name first");
     }
 }
 
 /* ---- the vote ---- */
 
-static bool is_majority(const struct rf_contest *contest, uint32_t votes)
+static bool is_majority(const struct rf_name_conflict *conflict, uint32_t votes)
 {
-    return 2 * votes > contest->votes_all;
+    return 2 * votes > conflict->votes_all;
 }
 
 /* Members at one address have one vote together: the first of them that is there has it. */
 static bool has_vote(const struct rf_serf *serf, const struct rf_node *node)
 {
-    if (node == rf_swim_self(serf->swim) || !rf_node_is_there(node)) {
+    if (node == rf_swim_self(serf->swim) || !rf_node_is_live(node)) {
         return false;
     }
     const struct rf_node *other = NULL;
     for (int i = 0; i < RF_NODES_AT_MAX; i++) {
         other = rf_node_table_at(rf_swim_nodes(serf->swim), &node->address, other);
-        if (rf_node_is_there(other)) { /* `node` itself at the latest */
+        if (rf_node_is_live(other)) { /* `node` itself at the latest */
             return other == node;
         }
     }
@@ -164,18 +164,18 @@ static uint32_t votes_count(const struct rf_serf *serf)
     return count;
 }
 
-static void vote_end(struct rf_contest *contest)
+static void vote_end(struct rf_name_conflict *conflict)
 {
-    RF_ASSERT(contest->is_running);
-    contest->is_running = false;
-    free(contest->voters);
-    contest->voters = NULL;
+    RF_ASSERT(conflict->is_running);
+    conflict->is_running = false;
+    free(conflict->voters);
+    conflict->voters = NULL;
 }
 
 static void vote_start(struct rf_serf *serf, const struct rf_address *other)
 {
-    struct rf_contest *contest = &serf->contest;
-    RF_ASSERT(!contest->is_running && contest->voters == NULL);
+    struct rf_name_conflict *conflict = &serf->conflict;
+    RF_ASSERT(!conflict->is_running && conflict->voters == NULL);
     RF_ASSERT(serf->leave_step == RF_LEAVE_NOT && !serf->is_waiting);
     uint64_t *voters = calloc(RF_SERF_VOTERS_MAX, sizeof(voters[0]));
     if (voters == NULL) {
@@ -183,18 +183,18 @@ static void vote_start(struct rf_serf *serf, const struct rf_address *other)
         return; /* the conflict will show again */
     }
     uint64_t timeout_ns = rf_serf_query_timeout_ns(serf);
-    *contest =
-        (struct rf_contest){.is_running = true,
-                            .rival = *other,
-                            .votes_all = votes_count(serf),
-                            .ltime = serf->query_time,
-                            .id = (uint32_t)rf_random_below(rf_swim_random(serf->swim), 1u << 31),
-                            .start_ns = serf->now_ns,
-                            .deadline_ns = serf->now_ns + timeout_ns,
-                            .voters = voters};
+    *conflict = (struct rf_name_conflict){
+        .is_running = true,
+        .rival = *other,
+        .votes_all = votes_count(serf),
+        .ltime = serf->query_time,
+        .id = (uint32_t)rf_random_below(rf_swim_random(serf->swim), 1u << 31),
+        .start_ns = serf->now_ns,
+        .deadline_ns = serf->now_ns + timeout_ns,
+        .voters = voters};
     struct rf_serf_message message = {.type = RF_SERF_QUERY,
-                                      .query = {.ltime = contest->ltime,
-                                                .id = contest->id,
+                                      .query = {.ltime = conflict->ltime,
+                                                .id = conflict->id,
                                                 .address = rf_swim_self(serf->swim)->address,
                                                 .source_node = rf_swim_self(serf->swim)->link.name,
                                                 .timeout_ns = timeout_ns,
@@ -204,18 +204,18 @@ static void vote_start(struct rf_serf *serf, const struct rf_address *other)
     struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
     int size = rf_serf_message_encode(&message, &packer);
     RF_ASSERT(size > 0); /* our name is at most 128 bytes */
-    if (!rf_serf_query_new(serf, contest->ltime, contest->id) ||
+    if (!rf_serf_query_new(serf, conflict->ltime, conflict->id) ||
         !rf_swim_queue_user(serf->swim, RF_QUEUE_QUERIES, rf_packer_slice(&packer),
                             RF_BROADCAST_QUIET)) {
-        vote_end(contest); /* no memory: the conflict will show again */
-        contest->deadline_ns = UINT64_MAX;
+        vote_end(conflict); /* no memory: the conflict will show again */
+        conflict->deadline_ns = UINT64_MAX;
     }
 }
 
 /* A conflict shows again and again: one is decided before the next is looked at. */
 static bool is_deciding(const struct rf_serf *serf)
 {
-    return serf->contest.deadline_ns != UINT64_MAX || is_calling(serf);
+    return serf->conflict.deadline_ns != UINT64_MAX || is_pinging(serf);
 }
 
 void rf_serf_on_conflict(struct rf_serf *serf, struct rf_slice name, const struct rf_address *other)
@@ -223,7 +223,7 @@ void rf_serf_on_conflict(struct rf_serf *serf, struct rf_slice name, const struc
     bool is_ours = rf_swim_is_self(serf->swim, name);
     if (serf->now_ns >= serf->conflict_notice_ns) {
         serf->conflict_notice_ns = serf->now_ns + CONFLICT_NOTICE_S * RF_S;
-        rf_output_notice(&serf->out, is_ours ? RF_NOTICE_NAME_CONTEST : RF_NOTICE_CONFLICT, name,
+        rf_output_notice(&serf->out, is_ours ? RF_NOTICE_OWN_CONFLICT : RF_NOTICE_CONFLICT, name,
                          other, NULL);
     }
     if (!is_ours || serf->leave_step != RF_LEAVE_NOT) {
@@ -238,31 +238,32 @@ void rf_serf_on_conflict(struct rf_serf *serf, struct rf_slice name, const struc
 
 static bool is_new_voter(struct rf_serf *serf, struct rf_slice from)
 {
-    struct rf_contest *contest = &serf->contest;
-    RF_ASSERT(contest->is_running);
+    struct rf_name_conflict *conflict = &serf->conflict;
+    RF_ASSERT(conflict->is_running);
     const struct rf_node *node = rf_node_table_find(rf_swim_nodes(serf->swim), from);
     if (node == NULL || !has_vote(serf, node)) {
         return false;
     }
     uint64_t hash = rf_name_hash(serf->members.seed, from);
-    for (uint32_t i = 0; i < contest->voters_count; i++) {
-        if (contest->voters[i] == hash) {
+    for (uint32_t i = 0; i < conflict->voters_count; i++) {
+        if (conflict->voters[i] == hash) {
             return false;
         }
     }
-    if (contest->voters_count == RF_SERF_VOTERS_MAX) {
+    if (conflict->voters_count == RF_SERF_VOTERS_MAX) {
         serf->stats.serf_dropped_limit++;
         return false;
     }
-    contest->voters[contest->voters_count++] = hash;
+    conflict->voters[conflict->voters_count++] = hash;
     return true;
 }
 
 void rf_serf_on_vote(struct rf_serf *serf, const struct rf_serf_query_response *response)
 {
-    struct rf_contest *contest = &serf->contest;
-    if (!contest->is_running || response->ltime != contest->ltime || response->id != contest->id ||
-        (response->flags & RF_SERF_RESPONSE_ACK) != 0 || !is_new_voter(serf, response->from)) {
+    struct rf_name_conflict *conflict = &serf->conflict;
+    if (!conflict->is_running || response->ltime != conflict->ltime ||
+        response->id != conflict->id || (response->flags & RF_SERF_RESPONSE_ACK) != 0 ||
+        !is_new_voter(serf, response->from)) {
         return;
     }
     struct rf_serf_message message;
@@ -272,39 +273,40 @@ void rf_serf_on_vote(struct rf_serf *serf, const struct rf_serf_query_response *
         return;
     }
     if (!message.member.is_nil) { /* otherwise it knows neither */
-        bool is_for_us = is_same_place(&message.member.address, &rf_swim_self(serf->swim)->address);
-        contest->votes_for_us += is_for_us;
-        contest->votes_for_others += !is_for_us;
+        bool is_for_us =
+            is_same_address(&message.member.address, &rf_swim_self(serf->swim)->address);
+        conflict->votes_for_us += is_for_us;
+        conflict->votes_for_others += !is_for_us;
     }
-    RF_ASSERT(contest->votes_for_us + contest->votes_for_others <= contest->voters_count);
+    RF_ASSERT(conflict->votes_for_us + conflict->votes_for_others <= conflict->voters_count);
 }
 
-void rf_serf_contest_tick(struct rf_serf *serf)
+void rf_serf_conflict_tick(struct rf_serf *serf)
 {
-    struct rf_contest *contest = &serf->contest;
-    RF_ASSERT((contest->voters != NULL) == contest->is_running);
-    if (serf->now_ns < contest->deadline_ns) {
+    struct rf_name_conflict *conflict = &serf->conflict;
+    RF_ASSERT((conflict->voters != NULL) == conflict->is_running);
+    if (serf->now_ns < conflict->deadline_ns) {
         return;
     }
-    contest->deadline_ns = UINT64_MAX;
-    if (!contest->is_running) {
-        call_rival(serf, age_ms(serf));
+    conflict->deadline_ns = UINT64_MAX;
+    if (!conflict->is_running) {
+        ping_rival(serf, age_ms(serf));
         return;
     }
-    vote_end(contest);
-    contest->votes_all = votes_count(serf); /* a newcomer may have met the others since */
+    vote_end(conflict);
+    conflict->votes_all = votes_count(serf); /* a newcomer may have met the others since */
     uint64_t seen_ns =
         rf_swim_rival_gone_ns(serf->swim); /* ours: gossip/swim/claim.c looks once a second */
-    if (is_majority(contest, contest->votes_for_us)) {
-        if (contest->is_younger) { /* it was told so before the votes were there */
-            call_rival(serf, UINT64_MAX);
+    if (is_majority(conflict, conflict->votes_for_us)) {
+        if (conflict->is_younger) { /* it was told so before the votes were there */
+            ping_rival(serf, UINT64_MAX);
         }
         return;
     }
-    if (seen_ns != 0 && seen_ns + serf->config.swim.probe_interval_ns >= contest->start_ns) {
+    if (seen_ns != 0 && seen_ns + serf->config.swim.probe_interval_ns >= conflict->start_ns) {
         rf_output_notice(&serf->out, RF_NOTICE_NAME_KEPT, rf_swim_self(serf->swim)->link.name, NULL,
                          NULL);
-    } else if (is_majority(contest, contest->votes_for_others)) {
+    } else if (is_majority(conflict, conflict->votes_for_others)) {
         name_lost(serf, "most members know another node by this name");
     } else {
         compare_ages(serf);
@@ -315,28 +317,28 @@ void rf_serf_contest_tick(struct rf_serf *serf)
 
 uint64_t rf_serf_answer_age(struct rf_serf *serf, const struct rf_ping *ping)
 {
-    struct rf_contest *contest = &serf->contest;
+    struct rf_name_conflict *conflict = &serf->conflict;
     if (ping->age_ms == 0) {
         return 0;
     }
-    if (!is_same_place(&ping->source, &contest->rival)) {
+    if (!is_same_address(&ping->source, &conflict->rival)) {
         rf_serf_on_conflict(serf, rf_swim_self(serf->swim)->link.name,
                             &ping->source); /* news to us */
     }
     if (serf->is_waiting) {
         return 0; /* a node that waits for its name has no claim to it */
     }
-    uint64_t own_ms = is_majority(contest, contest->votes_for_us) ? UINT64_MAX : age_ms(serf);
-    if (!is_same_place(&ping->source, &contest->rival)) {
+    uint64_t own_ms = is_majority(conflict, conflict->votes_for_us) ? UINT64_MAX : age_ms(serf);
+    if (!is_same_address(&ping->source, &conflict->rival)) {
         return own_ms; /* another contest is running */
     }
-    contest->is_asked = true;
-    contest->is_younger = is_younger(serf, own_ms, ping->age_ms);
-    if (!contest->is_running) {
-        contest->deadline_ns = UINT64_MAX; /* no need to ask */
+    conflict->is_asked = true;
+    conflict->is_younger = is_younger(serf, own_ms, ping->age_ms);
+    if (!conflict->is_running) {
+        conflict->deadline_ns = UINT64_MAX; /* no need to ask */
     }
-    if (contest->is_undecided && contest->is_younger && !is_calling(serf)) {
-        call_rival(serf, 0);
+    if (conflict->is_undecided && conflict->is_younger && !is_pinging(serf)) {
+        ping_rival(serf, 0);
     }
     return own_ms;
 }

@@ -38,7 +38,7 @@ static int respond(struct rf_serf *serf, const struct rf_serf_query *query,
     struct rf_serf_message message = {.type = RF_SERF_KEY_RESPONSE, .key_response = *response};
     int code = rf_serf_message_encode(&message, &packer);
     if (code >= 0 && response->result) {
-        rf_serf_respond_for_guests(serf, query, rf_packer_slice(&packer));
+        rf_serf_respond_for_leased(serf, query, rf_packer_slice(&packer));
     }
     return code < 0 ? code : rf_serf_respond(serf, query, 0, rf_packer_slice(&packer));
 }
@@ -153,10 +153,10 @@ void rf_serf_on_key_query(struct rf_serf *serf, const struct rf_serf_query *quer
 void rf_serf_answer_key_request(struct rf_serf *serf, uint64_t request_id,
                                 const struct rf_serf_key_result *result)
 {
-    struct rf_key_request *place = find(serf, request_id);
-    RF_ASSERT(request_id != 0 && place != NULL);
-    const struct rf_key_request request = *place;
-    *place = (struct rf_key_request){0};
+    struct rf_key_request *slot = find(serf, request_id);
+    RF_ASSERT(request_id != 0 && slot != NULL);
+    const struct rf_key_request request = *slot;
+    *slot = (struct rf_key_request){0};
     const struct rf_serf_query query = {.ltime = request.ltime,
                                         .id = request.query_id,
                                         .address = request.address,

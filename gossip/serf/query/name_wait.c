@@ -17,8 +17,8 @@
 #include "gossip/serf/private.h"
 
 enum {
-    TOLD_MAX = 8,   /* registries that are told in a probe interval */
-    AFTERWARDS = 5, /* probe intervals without a look, after which all registries agree */
+    ANNOUNCE_MAX = 8,    /* registries that are told in a probe interval */
+    QUIET_INTERVALS = 5, /* probe intervals without a look, after which all registries agree */
 };
 
 static bool is_registry(const struct rf_node *node)
@@ -31,24 +31,24 @@ static bool is_registry(const struct rf_node *node)
 
 /* Without a registry any member is told: Serf's agents take a name over when they have forgotten
  * the node that had it. */
-static void tell(struct rf_serf *serf)
+static void notify(struct rf_serf *serf)
 {
     const struct rf_node_table *table = rf_swim_nodes(serf->swim);
     const struct rf_node *self = rf_swim_self(serf->swim);
     struct rf_random *random = rf_swim_random(serf->swim);
     size_t start = rf_random_below(random, table->count);
-    size_t told_count = 0;
-    for (size_t i = 0; i < table->count && told_count < TOLD_MAX; i++) {
+    size_t sent_count = 0;
+    for (size_t i = 0; i < table->count && sent_count < ANNOUNCE_MAX; i++) {
         const struct rf_node *node = table->list[(start + i) % table->count];
         if (node != self && is_registry(node)) {
-            rf_swim_tell_place(serf->swim, rf_node_place(node));
-            told_count++;
+            rf_swim_send_alive(serf->swim, rf_node_destination(node));
+            sent_count++;
         }
     }
     struct rf_node *other;
-    if (told_count == 0 &&
+    if (sent_count == 0 &&
         rf_node_table_pick(table, random, rf_node_is_alive_other, self, &other, 1) == 1) {
-        rf_swim_tell_place(serf->swim, rf_node_place(other));
+        rf_swim_send_alive(serf->swim, rf_node_destination(other));
     }
 }
 
@@ -58,31 +58,31 @@ void rf_serf_wait_for_name(struct rf_serf *serf)
     if (!serf->is_waiting) {
         serf->is_waiting = true;
         serf->waiting_since_ns = serf->now_ns;
-        serf->tell_at_ns = serf->now_ns;
+        serf->announce_at_ns = serf->now_ns;
     }
 }
 
-void rf_serf_keep_telling(struct rf_serf *serf)
+void rf_serf_keep_announcing(struct rf_serf *serf)
 {
-    serf->tell_until_ns = serf->now_ns + AFTERWARDS * serf->config.swim.probe_interval_ns;
+    serf->announce_until_ns = serf->now_ns + QUIET_INTERVALS * serf->config.swim.probe_interval_ns;
 }
 
 void rf_serf_waiting_tick(struct rf_serf *serf)
 {
-    if (serf->now_ns < serf->tell_at_ns) {
+    if (serf->now_ns < serf->announce_at_ns) {
         return;
     }
     if (serf->is_waiting && rf_swim_named_ns(serf->swim) > serf->waiting_since_ns) {
         serf->is_waiting = false;
-        rf_serf_keep_telling(serf);
+        rf_serf_keep_announcing(serf);
     }
     if (serf->leave_step != RF_LEAVE_NOT ||
-        (!serf->is_waiting && serf->now_ns >= serf->tell_until_ns)) {
-        serf->tell_at_ns = UINT64_MAX;
+        (!serf->is_waiting && serf->now_ns >= serf->announce_until_ns)) {
+        serf->announce_at_ns = UINT64_MAX;
         return;
     }
-    tell(serf);
-    serf->tell_at_ns = serf->now_ns + serf->config.swim.probe_interval_ns;
+    notify(serf);
+    serf->announce_at_ns = serf->now_ns + serf->config.swim.probe_interval_ns;
 }
 
 bool rf_serf_is_waiting(const struct rf_serf *serf)

@@ -32,7 +32,7 @@ static void relay_response(struct rf_serf *serf, const struct rf_serf_query *que
     size_t relays_count = rf_node_table_pick(rf_swim_nodes(serf->swim), rf_swim_random(serf->swim),
                                              is_relay, rf_swim_self(serf->swim), relays, wanted);
     for (size_t i = 0; i < relays_count; i++) {
-        rf_swim_send_user(serf->swim, rf_node_place(relays[i]), rf_packer_slice(&packer));
+        rf_swim_send_user(serf->swim, rf_node_destination(relays[i]), rf_packer_slice(&packer));
     }
 }
 
@@ -61,7 +61,7 @@ int rf_serf_respond(struct rf_serf *serf, const struct rf_serf_query *query, uin
     }
     /* Our own query: what we answer need not go out and come back, and is not lost that way. */
     if (rf_swim_is_self(serf->swim, query->source_node) &&
-        rf_serf_is_asking(serf, query->ltime, query->id)) {
+        rf_serf_is_own_query(serf, query->ltime, query->id)) {
         rf_serf_on_response(serf, &message.query_response);
         return 0;
     }
@@ -71,24 +71,25 @@ int rf_serf_respond(struct rf_serf *serf, const struct rf_serf_query *query, uin
 }
 
 /* An agent takes a change of keys for failed unless each member answers. Ours ask no guests. */
-void rf_serf_respond_for_guests(struct rf_serf *serf, const struct rf_serf_query *query,
+void rf_serf_respond_for_leased(struct rf_serf *serf, const struct rf_serf_query *query,
                                 struct rf_slice payload)
 {
-    const struct rf_node *asker = rf_node_table_find(rf_swim_nodes(serf->swim), query->source_node);
-    if (asker == NULL || rf_node_is_registry(asker)) {
+    const struct rf_node *origin =
+        rf_node_table_find(rf_swim_nodes(serf->swim), query->source_node);
+    if (origin == NULL || rf_node_is_registry(origin)) {
         return;
     }
-    for (size_t i = 0; i < serf->guests->count; i++) {
-        const struct rf_guest *guest = serf->guests->list[i];
+    for (size_t i = 0; i < serf->leased_table->count; i++) {
+        const struct rf_leased *leased = serf->leased_table->list[i];
         const struct rf_serf_message message = {.type = RF_SERF_QUERY_RESPONSE,
                                                 .query_response = {.ltime = query->ltime,
                                                                    .id = query->id,
-                                                                   .from = guest->link.name,
+                                                                   .from = leased->link.name,
                                                                    .payload = payload}};
         uint8_t bytes[RF_QUERY_RESPONSE_SIZE_MAX];
         struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
-        if (guest->is_hosted && rf_serf_message_encode(&message, &packer) > 0) {
-            rf_swim_send_user(serf->swim, rf_node_place(asker), rf_packer_slice(&packer));
+        if (leased->is_hosted && rf_serf_message_encode(&message, &packer) > 0) {
+            rf_swim_send_user(serf->swim, rf_node_destination(origin), rf_packer_slice(&packer));
         }
     }
 }

@@ -8,7 +8,7 @@
 #include "core/base/assert.h"
 #include "gossip/serf/private.h"
 
-enum { HEARD_CAPACITY_MIN = 64, ASK_GOES_ON = 1 };
+enum { RESPONDERS_CAPACITY_MIN = 64, QUERY_PENDING = 1 };
 
 /* Told apart from the answer of the same name by this. */
 #define ACK_MARK UINT64_C(0x5bd1e9955bd1e995)
@@ -16,127 +16,133 @@ enum { HEARD_CAPACITY_MIN = 64, ASK_GOES_ON = 1 };
 /* ---- who was heard ---- */
 
 /* The place of a hash in the set, or the free one where it belongs. */
-static uint64_t *heard_find(const struct rf_ask *ask, uint64_t hash)
+static uint64_t *responders_find(const struct rf_own_query *own_query, uint64_t hash)
 {
-    RF_ASSERT(ask->heard_count < ask->heard_capacity); /* so the search ends */
-    size_t i = (size_t)hash & (ask->heard_capacity - 1);
-    while (ask->heard[i] != 0 && ask->heard[i] != hash) {
-        i = (i + 1) & (ask->heard_capacity - 1);
+    RF_ASSERT(own_query->responders_count <
+              own_query->responders_capacity); /* so the search ends */
+    size_t i = (size_t)hash & (own_query->responders_capacity - 1);
+    while (own_query->responders[i] != 0 && own_query->responders[i] != hash) {
+        i = (i + 1) & (own_query->responders_capacity - 1);
     }
-    return &ask->heard[i];
+    return &own_query->responders[i];
 }
 
-static bool heard_grow(struct rf_ask *ask)
+static bool responders_grow(struct rf_own_query *own_query)
 {
-    struct rf_ask grown = *ask;
-    grown.heard_capacity = ask->heard_capacity == 0 ? HEARD_CAPACITY_MIN : 2 * ask->heard_capacity;
-    grown.heard = calloc(grown.heard_capacity, sizeof(grown.heard[0]));
-    if (grown.heard == NULL) {
+    struct rf_own_query grown = *own_query;
+    grown.responders_capacity = own_query->responders_capacity == 0
+                                    ? RESPONDERS_CAPACITY_MIN
+                                    : 2 * own_query->responders_capacity;
+    grown.responders = calloc(grown.responders_capacity, sizeof(grown.responders[0]));
+    if (grown.responders == NULL) {
         return false;
     }
-    for (size_t i = 0; i < ask->heard_capacity; i++) {
-        if (ask->heard[i] != 0) {
-            *heard_find(&grown, ask->heard[i]) = ask->heard[i];
+    for (size_t i = 0; i < own_query->responders_capacity; i++) {
+        if (own_query->responders[i] != 0) {
+            *responders_find(&grown, own_query->responders[i]) = own_query->responders[i];
         }
     }
-    free(ask->heard);
-    *ask = grown;
+    free(own_query->responders);
+    *own_query = grown;
     return true;
 }
 
 /* Whether this is the first answer, or acknowledgement, of that name. */
-static bool is_news(struct rf_serf *serf, struct rf_ask *ask, struct rf_slice from, bool is_ack)
+static bool is_new_responder(struct rf_serf *serf, struct rf_own_query *own_query,
+                             struct rf_slice from, bool is_ack)
 {
-    RF_ASSERT(ask->id != 0 && ask->code == ASK_GOES_ON);
+    RF_ASSERT(own_query->id != 0 && own_query->code == QUERY_PENDING);
     uint64_t hash = rf_name_hash(serf->members.seed, from) ^ (is_ack ? ACK_MARK : 0);
     hash += hash == 0;
     /* Names come and go in the table while we wait; twice as many as it holds is enough for all. */
-    if (ask->heard_count >= 4 * serf->config.swim.nodes_max) {
+    if (own_query->responders_count >= 4 * serf->config.swim.nodes_max) {
         serf->stats.serf_dropped_limit++;
         return false;
     }
-    if (2 * (ask->heard_count + 1) > ask->heard_capacity && !heard_grow(ask)) {
+    if (2 * (own_query->responders_count + 1) > own_query->responders_capacity &&
+        !responders_grow(own_query)) {
         serf->stats.serf_dropped_memory++;
         return false;
     }
-    uint64_t *place = heard_find(ask, hash);
-    if (*place != 0) {
+    uint64_t *slot = responders_find(own_query, hash);
+    if (*slot != 0) {
         return false;
     }
-    *place = hash;
-    ask->heard_count++;
+    *slot = hash;
+    own_query->responders_count++;
     return true;
 }
 
 /* ---- waiting for answers ---- */
 
-static struct rf_ask *find(struct rf_serf *serf, uint64_t ltime, uint32_t query_id)
+static struct rf_own_query *find(struct rf_serf *serf, uint64_t ltime, uint32_t query_id)
 {
-    for (size_t i = 0; i < RF_SERF_ASKS_MAX; i++) {
-        struct rf_ask *ask = &serf->asks[i];
-        if (ask->id != 0 && ask->ltime == ltime && ask->query_id == query_id) {
-            return ask;
+    for (size_t i = 0; i < RF_SERF_OWN_QUERIES_MAX; i++) {
+        struct rf_own_query *own_query = &serf->own_queries[i];
+        if (own_query->id != 0 && own_query->ltime == ltime && own_query->query_id == query_id) {
+            return own_query;
         }
     }
     return NULL;
 }
 
-static struct rf_ask *find_free(struct rf_serf *serf)
+static struct rf_own_query *find_free(struct rf_serf *serf)
 {
-    for (size_t i = 0; i < RF_SERF_ASKS_MAX; i++) {
-        if (serf->asks[i].id == 0) {
-            return &serf->asks[i];
+    for (size_t i = 0; i < RF_SERF_OWN_QUERIES_MAX; i++) {
+        if (serf->own_queries[i].id == 0) {
+            return &serf->own_queries[i];
         }
     }
     return NULL;
 }
 
-bool rf_serf_can_ask(const struct rf_serf *serf)
+bool rf_serf_can_query(const struct rf_serf *serf)
 {
     return find_free((struct rf_serf *)serf) != NULL;
 }
 
-bool rf_serf_expect_answers(struct rf_serf *serf, const struct rf_ask *ask)
+bool rf_serf_expect_responses(struct rf_serf *serf, const struct rf_own_query *own_query)
 {
-    struct rf_ask *place = find_free(serf);
-    RF_ASSERT(place != NULL && ask->id == serf->ask_id + 1);
-    struct rf_ask begun = *ask;
-    begun.code = ASK_GOES_ON;
-    if (!heard_grow(&begun)) {
+    struct rf_own_query *slot = find_free(serf);
+    RF_ASSERT(slot != NULL && own_query->id == serf->own_query_id + 1);
+    struct rf_own_query begun = *own_query;
+    begun.code = QUERY_PENDING;
+    if (!responders_grow(&begun)) {
         return false;
     }
-    serf->ask_id = ask->id;
-    *place = begun;
+    serf->own_query_id = own_query->id;
+    *slot = begun;
     return true;
 }
 
-bool rf_serf_is_asking(const struct rf_serf *serf, uint64_t ltime, uint32_t query_id)
+bool rf_serf_is_own_query(const struct rf_serf *serf, uint64_t ltime, uint32_t query_id)
 {
     return find((struct rf_serf *)serf, ltime, query_id) != NULL;
 }
 
-size_t rf_serf_askable_count(const struct rf_serf *serf)
+size_t rf_serf_responders_count(const struct rf_serf *serf)
 {
-    return rf_node_table_there_count(rf_swim_nodes(serf->swim));
+    return rf_node_table_live_count(rf_swim_nodes(serf->swim));
 }
 
 /* Its end may find no memory, and is tried again with the next input. */
-static void end(struct rf_serf *serf, struct rf_ask *ask)
+static void end(struct rf_serf *serf, struct rf_own_query *own_query)
 {
-    RF_ASSERT(ask->id != 0 && ask->code != ASK_GOES_ON);
-    struct rf_output output = {.type = RF_OUTPUT_ASK_DONE, .ask_id = ask->id, .code = ask->code};
+    RF_ASSERT(own_query->id != 0 && own_query->code != QUERY_PENDING);
+    struct rf_output output = {
+        .type = RF_OUTPUT_QUERY_DONE, .own_query_id = own_query->id, .code = own_query->code};
     if (rf_output_put(&serf->out, &output)) {
-        free(ask->heard);
-        *ask = (struct rf_ask){0};
+        free(own_query->responders);
+        *own_query = (struct rf_own_query){0};
     } else {
-        ask->deadline_ns = serf->now_ns + 1;
+        own_query->deadline_ns = serf->now_ns + 1;
     }
 }
 
 void rf_serf_on_response(struct rf_serf *serf, const struct rf_serf_query_response *response)
 {
-    struct rf_ask *ask = find(serf, response->ltime, response->id);
-    if (ask == NULL) {
+    struct rf_own_query *own_query = find(serf, response->ltime, response->id);
+    if (own_query == NULL) {
         rf_serf_on_vote(serf, response);
         return;
     }
@@ -146,62 +152,63 @@ void rf_serf_on_response(struct rf_serf *serf, const struct rf_serf_query_respon
         serf->stats.serf_dropped_unknown++;
         return;
     }
-    if (ask->code != ASK_GOES_ON || !is_news(serf, ask, response->from, is_ack)) {
+    if (own_query->code != QUERY_PENDING ||
+        !is_new_responder(serf, own_query, response->from, is_ack)) {
         return;
     }
-    struct rf_output output = {.type = RF_OUTPUT_ANSWER,
-                               .ask_id = ask->id,
+    struct rf_output output = {.type = RF_OUTPUT_RESPONSE,
+                               .own_query_id = own_query->id,
                                .is_ack = is_ack,
                                .name = node->name,
                                .name_size = node->link.name.size,
                                .bytes = response->payload.data,
                                .bytes_size = response->payload.size};
     (void)rf_output_put(&serf->out, &output); /* lost: as if on the way */
-    RF_ASSERT(ask->answers_count < ask->expected_count);
-    ask->answers_count += !is_ack;
-    if (ask->answers_count >= ask->expected_count) {
-        ask->code = 0;
-        end(serf, ask);
+    RF_ASSERT(own_query->answers_count < own_query->expected_count);
+    own_query->answers_count += !is_ack;
+    if (own_query->answers_count >= own_query->expected_count) {
+        own_query->code = 0;
+        end(serf, own_query);
     }
 }
 
-void rf_serf_asks_tick(struct rf_serf *serf)
+void rf_serf_own_queries_tick(struct rf_serf *serf)
 {
-    for (size_t i = 0; i < RF_SERF_ASKS_MAX; i++) {
-        struct rf_ask *ask = &serf->asks[i];
-        if (ask->id != 0 && serf->now_ns >= ask->deadline_ns) {
-            ask->code = ask->code == ASK_GOES_ON ? -ETIMEDOUT : ask->code;
-            end(serf, ask);
+    for (size_t i = 0; i < RF_SERF_OWN_QUERIES_MAX; i++) {
+        struct rf_own_query *own_query = &serf->own_queries[i];
+        if (own_query->id != 0 && serf->now_ns >= own_query->deadline_ns) {
+            own_query->code = own_query->code == QUERY_PENDING ? -ETIMEDOUT : own_query->code;
+            end(serf, own_query);
         }
     }
 }
 
-uint64_t rf_serf_asks_deadline_ns(const struct rf_serf *serf)
+uint64_t rf_serf_own_queries_deadline_ns(const struct rf_serf *serf)
 {
     uint64_t deadline_ns = UINT64_MAX;
-    for (size_t i = 0; i < RF_SERF_ASKS_MAX; i++) {
-        const struct rf_ask *ask = &serf->asks[i];
-        if (ask->id != 0 && ask->deadline_ns < deadline_ns) {
-            deadline_ns = ask->deadline_ns;
+    for (size_t i = 0; i < RF_SERF_OWN_QUERIES_MAX; i++) {
+        const struct rf_own_query *own_query = &serf->own_queries[i];
+        if (own_query->id != 0 && own_query->deadline_ns < deadline_ns) {
+            deadline_ns = own_query->deadline_ns;
         }
     }
     return deadline_ns;
 }
 
-void rf_serf_asks_fini(struct rf_serf *serf)
+void rf_serf_own_queries_fini(struct rf_serf *serf)
 {
-    for (size_t i = 0; i < RF_SERF_ASKS_MAX; i++) {
-        free(serf->asks[i].heard);
+    for (size_t i = 0; i < RF_SERF_OWN_QUERIES_MAX; i++) {
+        free(serf->own_queries[i].responders);
     }
 }
 
-void rf_serf_asks_check(const struct rf_serf *serf)
+void rf_serf_own_queries_check(const struct rf_serf *serf)
 {
-    for (size_t i = 0; i < RF_SERF_ASKS_MAX; i++) {
-        const struct rf_ask *ask = &serf->asks[i];
-        RF_ASSERT((ask->heard != NULL) == (ask->id != 0));
-        RF_ASSERT(ask->id <= serf->ask_id);
-        RF_ASSERT(2 * ask->heard_count <= ask->heard_capacity);
-        RF_ASSERT(ask->answers_count <= ask->heard_count);
+    for (size_t i = 0; i < RF_SERF_OWN_QUERIES_MAX; i++) {
+        const struct rf_own_query *own_query = &serf->own_queries[i];
+        RF_ASSERT((own_query->responders != NULL) == (own_query->id != 0));
+        RF_ASSERT(own_query->id <= serf->own_query_id);
+        RF_ASSERT(2 * own_query->responders_count <= own_query->responders_capacity);
+        RF_ASSERT(own_query->answers_count <= own_query->responders_count);
     }
 }

@@ -8,7 +8,9 @@
  */
 #include "gossip/swim/private.h"
 
-enum { LATELY = 10 }; /* probe intervals in which some other member is heard, if any lives */
+enum {
+    SILENCE_INTERVALS = 10
+}; /* probe intervals in which some other member is heard, if any lives */
 
 struct helper_context {
     const struct rf_node *self;
@@ -21,31 +23,32 @@ static bool is_helper(const struct rf_node *node, const void *context)
     return node->state == RF_NODE_ALIVE && node != helper->self && node != helper->target;
 }
 
-bool rf_swim_hears_nobody(const struct rf_swim *swim, uint64_t now_ns)
+bool rf_swim_all_peers_silent(const struct rf_swim *swim, uint64_t now_ns)
 {
-    return swim->heard.last[swim->heard.newest].at_ns <
-           rf_swim_heard_since_ns(swim, now_ns, LATELY);
+    return swim->recent_senders.last[swim->recent_senders.newest].at_ns <
+           rf_swim_intervals_ago_ns(swim, now_ns, SILENCE_INTERVALS);
 }
 
 /* Another registry, one in each interval; NULL: we are none, or know no other that is alive. */
-static struct rf_node *find_fellow(struct rf_swim *swim, uint64_t now_ns)
+static struct rf_node *find_peer_registry(struct rf_swim *swim, uint64_t now_ns)
 {
     const struct rf_node_table *table = &swim->nodes;
     if (swim->config.is_registry == NULL) {
         return NULL;
     }
-    if (swim->fellow_at_ns <= now_ns) {
-        swim->fellow_at_ns = now_ns + swim->config.probe_interval_ns;
-        swim->fellow = (struct rf_address){0};
+    if (swim->peer_registry_at_ns <= now_ns) {
+        swim->peer_registry_at_ns = now_ns + swim->config.probe_interval_ns;
+        swim->peer_registry = (struct rf_address){0};
         size_t start = rf_random_below(&swim->random, table->count);
-        for (size_t i = 0; i < table->count && swim->fellow.ip_size == 0; i++) {
+        for (size_t i = 0; i < table->count && swim->peer_registry.ip_size == 0; i++) {
             const struct rf_node *node = table->list[(start + i) % table->count];
             if (rf_node_is_alive_other(node, swim->self) && rf_swim_is_registry(swim, node)) {
-                swim->fellow = node->address;
+                swim->peer_registry = node->address;
             }
         }
     }
-    return swim->fellow.ip_size == 0 ? NULL : rf_node_table_at(table, &swim->fellow, NULL);
+    return swim->peer_registry.ip_size == 0 ? NULL
+                                            : rf_node_table_at(table, &swim->peer_registry, NULL);
 }
 
 static bool is_among(struct rf_node *const *nodes, size_t count, const struct rf_node *node)
@@ -72,21 +75,22 @@ static size_t add_helpers(struct rf_node **helpers, size_t count, size_t wanted,
 
 size_t rf_swim_choose_helpers(struct rf_swim *swim, uint64_t now_ns, const struct rf_node *target,
                               struct rf_node *helpers[RF_SWIM_GOSSIP_NODES_MAX + 1],
-                              uint32_t *ret_heard)
+                              uint32_t *ret_recent)
 {
     struct helper_context context = {swim->self, target};
     const size_t wanted = swim->config.indirect_checks;
-    size_t count = rf_heard_pick(&swim->heard, &swim->nodes,
-                                 rf_swim_heard_since_ns(swim, now_ns, RF_SWIM_SURELY), is_helper,
-                                 &context, helpers, wanted < RF_HEARD_MAX ? wanted : RF_HEARD_MAX);
-    *ret_heard = (uint32_t)count;
+    size_t count = rf_recent_senders_pick(
+        &swim->recent_senders, &swim->nodes,
+        rf_swim_intervals_ago_ns(swim, now_ns, RF_SWIM_RECENT_INTERVALS), is_helper, &context,
+        helpers, wanted < RF_RECENT_SENDERS_MAX ? wanted : RF_RECENT_SENDERS_MAX);
+    *ret_recent = (uint32_t)count;
     struct rf_node *more[RF_SWIM_GOSSIP_NODES_MAX];
     size_t more_count = rf_node_table_pick(&swim->nodes, &swim->random, is_helper, &context, more,
                                            count < wanted ? wanted : 0);
     count = add_helpers(helpers, count, wanted, more, more_count);
-    struct rf_node *fellow = find_fellow(swim, now_ns);
-    if (fellow != NULL && is_helper(fellow, &context)) {
-        count = add_helpers(helpers, count, count + 1, &fellow, 1);
+    struct rf_node *peer_registry = find_peer_registry(swim, now_ns);
+    if (peer_registry != NULL && is_helper(peer_registry, &context)) {
+        count = add_helpers(helpers, count, count + 1, &peer_registry, 1);
     }
     return count;
 }

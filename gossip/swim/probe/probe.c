@@ -9,20 +9,21 @@
 /* ---- our probes ---- */
 
 enum {
-    TURNS_PART = 10,  /* of an interval, in which all nodes begin their regular probes */
+    PHASE_PART = 10,  /* of an interval, in which all nodes begin their regular probes */
     EXTRA_PROBES = 2, /* for each that failed: while most fail, they grow in number */
     EXTRA_STEPS = 64, /* in the list of nodes, until a node for an extra probe is found */
-    CALLS_MAX = RF_SWIM_EXCHANGES_MAX / 2, /* streams that leave room for push/pulls and joins */
-    LOOK_AROUND = 10, /* probe intervals in which all are probed after many have died */
-    MANY = 8,         /* extra probes that failed in an interval, and */
-    MOST_PART = 3,    /* at least a third of all did: most members may be dead */
-    CALLS_PAUSE = 50, /* part of a probe interval, after which a call looks for a stream again */
+    TCP_PINGS_MAX =
+        RF_SWIM_EXCHANGES_MAX / 2, /* streams that leave room for push/pulls and joins */
+    SWEEP_INTERVALS = 10,  /* probe intervals in which all are probed after many have died */
+    MASS_FAILURE_MIN = 8,  /* extra probes that failed in an interval, and */
+    MASS_FAILURE_PART = 3, /* at least a third of all did: most members may be dead */
+    TCP_RETRY_PART = 50, /* part of a probe interval, after which a call looks for a stream again */
 };
 
 /* Sends the ping. The caller has set the moments of what follows. */
 static void probe_start(struct rf_swim *swim, struct rf_swim_probe *probe, struct rf_node *node)
 {
-    RF_ASSERT(!probe->is_active && node != swim->self && rf_node_is_there(node));
+    RF_ASSERT(!probe->is_active && node != swim->self && rf_node_is_live(node));
     probe->is_active = true;
     probe->node = node;
     probe->seq_no = ++swim->seq_no;
@@ -30,12 +31,12 @@ static void probe_start(struct rf_swim *swim, struct rf_swim_probe *probe, struc
     struct rf_message ping = {.type = RF_MESSAGE_PING,
                               .ping = rf_swim_make_ping(swim, probe->seq_no, node->link.name)};
     if (probe->is_extra && node->state == RF_NODE_ALIVE) {
-        rf_swim_send_alone(swim, rf_node_place(node),
-                           &ping); /* news would be lost on most of them */
+        rf_swim_send_direct(swim, rf_node_destination(node),
+                            &ping); /* news would be lost on most of them */
         return;
     }
     if (node->state == RF_NODE_ALIVE) {
-        rf_swim_send(swim, rf_node_place(node), &ping);
+        rf_swim_send(swim, rf_node_destination(node), &ping);
         return;
     }
     /* A suspect is told what it is suspected of, so that it can refute at once. */
@@ -47,7 +48,7 @@ static void start_regular(struct rf_swim *swim, uint64_t now_ns, struct rf_node 
 {
     RF_ASSERT(!swim->probe.is_active);
     const struct rf_swim_config *config = &swim->config;
-    swim->probe = (struct rf_swim_probe){.call_ns = now_ns + config->probe_timeout_ns / 2,
+    swim->probe = (struct rf_swim_probe){.tcp_ping_ns = now_ns + config->probe_timeout_ns / 2,
                                          .timeout_ns = now_ns + config->probe_timeout_ns,
                                          .expiry_ns = now_ns + config->probe_interval_ns *
                                                                    (swim->awareness + 1)};
@@ -60,20 +61,21 @@ static void start_regular(struct rf_swim *swim, uint64_t now_ns, struct rf_node 
  * not reach it after a probe timeout of their own, so they are asked that much before the second
  * call, which comes a probe interval after the first refusal.
  */
-static void start_second_look(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_probe *look,
-                              const struct rf_swim_probe *refused)
+static void start_recheck(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_probe *recheck,
+                          const struct rf_swim_probe *refused)
 {
-    RF_ASSERT(!look->is_active && refused->is_refused);
+    RF_ASSERT(!recheck->is_active && refused->is_refused);
     const struct rf_swim_config *config = &swim->config;
-    uint64_t call_ns = refused->refused_ns + config->probe_interval_ns;
-    *look = (struct rf_swim_probe){
-        .is_second = true, .call_ns = call_ns > now_ns ? call_ns : now_ns, .timeout_ns = now_ns};
-    look->expiry_ns = look->call_ns + config->probe_timeout_ns;
-    probe_start(swim, look, refused->node);
+    uint64_t tcp_ping_ns = refused->refused_ns + config->probe_interval_ns;
+    *recheck = (struct rf_swim_probe){.is_recheck = true,
+                                      .tcp_ping_ns = tcp_ping_ns > now_ns ? tcp_ping_ns : now_ns,
+                                      .timeout_ns = now_ns};
+    recheck->expiry_ns = recheck->tcp_ping_ns + config->probe_timeout_ns;
+    probe_start(swim, recheck, refused->node);
 }
 
 /* Asks other members to ping the node. */
-static void probe_ask_others(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_probe *probe)
+static void probe_indirect(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_probe *probe)
 {
     RF_ASSERT(probe->is_active && !probe->is_indirect);
     struct rf_node *helpers[RF_SWIM_GOSSIP_NODES_MAX + 1];
@@ -90,35 +92,36 @@ static void probe_ask_others(struct rf_swim *swim, uint64_t now_ns, struct rf_sw
                                                        .source = swim->config.address,
                                                        .source_node = swim->self->link.name}};
         probe->nacks_expected += nack;
-        rf_swim_send(swim, rf_node_place(helpers[i]), &message);
+        rf_swim_send(swim, rf_node_destination(helpers[i]), &message);
     }
 }
 
 /* Pings by TCP too: UDP may be broken, and a host where the process has ended refuses. */
-static void probe_call(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_probe *probe)
+static void probe_tcp_ping(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_probe *probe)
 {
-    RF_ASSERT(probe->is_active && !probe->has_called);
-    if (probe != &swim->probe && rf_swim_exchanges_count(swim) >= CALLS_MAX) {
-        probe->call_ns = now_ns + swim->config.probe_interval_ns / CALLS_PAUSE;
+    RF_ASSERT(probe->is_active && !probe->has_tcp_ping);
+    if (probe != &swim->probe && rf_swim_exchanges_count(swim) >= TCP_PINGS_MAX) {
+        probe->tcp_ping_ns = now_ns + swim->config.probe_interval_ns / TCP_RETRY_PART;
         return;
     }
-    probe->has_called = true;
+    probe->has_tcp_ping = true;
     if (swim->config.tcp_pings && probe->node->vsn[RF_VSN_PMAX] >= 3) {
         probe->exchange_id = /* 0: too many streams, this probe goes without */
-            rf_swim_ping_by_tcp(swim, rf_node_place(probe->node), probe->node->link.name,
+            rf_swim_ping_by_tcp(swim, rf_node_destination(probe->node), probe->node->link.name,
                                 probe->seq_no, probe->expiry_ns);
     }
-    if (probe->is_second) { /* it may be back since the first ping */
-        rf_swim_ping_alone(swim, rf_node_place(probe->node), probe->node->link.name, probe->seq_no);
+    if (probe->is_recheck) { /* it may be back since the first ping */
+        rf_swim_ping_direct(swim, rf_node_destination(probe->node), probe->node->link.name,
+                            probe->seq_no);
     }
 }
 
-void rf_swim_probe_shift(struct rf_swim *swim, uint64_t late_ns)
+void rf_swim_probe_shift(struct rf_swim *swim, uint64_t pause_ns)
 {
-    swim->probe.call_ns += late_ns;
-    swim->probe.timeout_ns += late_ns;
-    swim->probe.refused_ns += late_ns;
-    swim->probe.expiry_ns += late_ns;
+    swim->probe.tcp_ping_ns += pause_ns;
+    swim->probe.timeout_ns += pause_ns;
+    swim->probe.refused_ns += pause_ns;
+    swim->probe.expiry_ns += pause_ns;
     for (size_t i = 1; i < rf_swim_probes_end(swim); i++) {
         if (rf_swim_probe_at(swim, i)->is_active) {
             rf_swim_probe_end(
@@ -166,7 +169,7 @@ static void count_failure(struct rf_swim *swim, const struct rf_swim_probe *prob
 /* Whether an extra probe may tell something new of it. */
 static bool is_worth_a_probe(struct rf_swim *swim, const struct rf_node *node)
 {
-    if (node == swim->self || !rf_node_is_there(node) || rf_swim_is_accuser(swim, node)) {
+    if (node == swim->self || !rf_node_is_live(node) || rf_swim_is_accuser(swim, node)) {
         return false;
     }
     for (size_t i = 0; i < rf_swim_probes_end(swim); i++) {
@@ -200,17 +203,17 @@ static struct rf_node *extra_target(struct rf_swim *swim)
 static void start_extra(struct rf_swim *swim, uint64_t now_ns, size_t count)
 {
     const struct rf_swim_config *config = &swim->config;
-    if (swim->nodes.count <= MANY) {
+    if (swim->nodes.count <= MASS_FAILURE_MIN) {
         return; /* all have their turn within seconds */
     }
     for (size_t i = 0; i < count; i++) {
         struct rf_node *node = extra_target(swim);
-        struct rf_swim_probe *probe = node == NULL ? NULL : rf_swim_probe_place(swim);
+        struct rf_swim_probe *probe = node == NULL ? NULL : rf_swim_probe_slot(swim);
         if (probe == NULL) {
             break;
         }
         *probe = (struct rf_swim_probe){.is_extra = true,
-                                        .call_ns = now_ns + config->probe_timeout_ns / 2,
+                                        .tcp_ping_ns = now_ns + config->probe_timeout_ns / 2,
                                         .timeout_ns = now_ns + config->probe_timeout_ns,
                                         .expiry_ns = now_ns + 5 * config->probe_timeout_ns / 2};
         swim->stats.probes++;
@@ -223,19 +226,19 @@ static void start_extra(struct rf_swim *swim, uint64_t now_ns, size_t count)
  * probes would find those late. So for some seconds all members are probed, whether the probes fail
  * or not.
  */
-static void look_around(struct rf_swim *swim, uint64_t now_ns)
+static void sweep_after_mass_failure(struct rf_swim *swim, uint64_t now_ns)
 {
     RF_ASSERT(swim->extra_failed <= swim->extra_ended);
-    bool has_failed =
-        swim->extra_failed >= MANY && MOST_PART * swim->extra_failed >= swim->extra_ended;
-    if (has_failed || swim->died >= MANY) {
-        swim->many_dead_until_ns = now_ns + LOOK_AROUND * swim->config.probe_interval_ns;
+    bool has_failed = swim->extra_failed >= MASS_FAILURE_MIN &&
+                      MASS_FAILURE_PART * swim->extra_failed >= swim->extra_ended;
+    if (has_failed || swim->died >= MASS_FAILURE_MIN) {
+        swim->mass_failure_until_ns = now_ns + SWEEP_INTERVALS * swim->config.probe_interval_ns;
     }
     swim->extra_ended = 0;
     swim->extra_failed = 0;
     swim->died = 0;
-    if (now_ns < swim->many_dead_until_ns) {
-        start_extra(swim, now_ns, 1 + swim->nodes.count / LOOK_AROUND);
+    if (now_ns < swim->mass_failure_until_ns) {
+        start_extra(swim, now_ns, 1 + swim->nodes.count / SWEEP_INTERVALS);
         rf_swim_accuse_again(swim);
     }
 }
@@ -253,15 +256,15 @@ static void probe_expire(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_p
     }
     count_failure(swim, &probe);
     rf_swim_probe_end(swim, expired);
-    struct rf_swim_probe *look = probe.is_refused ? rf_swim_probe_place(swim) : NULL;
-    if ((look == NULL || probe.is_second) && (!probe.is_extra || is_certain(&probe))) {
+    struct rf_swim_probe *recheck = probe.is_refused ? rf_swim_probe_slot(swim) : NULL;
+    if ((recheck == NULL || probe.is_recheck) && (!probe.is_extra || is_certain(&probe))) {
         struct rf_suspect suspect = {.incarnation = probe.incarnation,
                                      .node = probe.node->link.name,
                                      .from = swim->self->link.name};
         rf_swim_suspect(swim, now_ns, &suspect);
     }
-    if (look != NULL && rf_node_is_there(probe.node)) {
-        start_second_look(swim, now_ns, look, &probe);
+    if (recheck != NULL && rf_node_is_live(probe.node)) {
+        start_recheck(swim, now_ns, recheck, &probe);
     }
 }
 
@@ -269,14 +272,14 @@ static void probe_expire(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_p
  * The host refuses: nobody listens there. So helpers are asked at once, and the probe ends in time
  * for the second look.
  */
-static void hurry(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_probe *probe)
+static void on_refused(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_probe *probe)
 {
-    RF_ASSERT(probe->is_refused && !probe->is_second);
+    RF_ASSERT(probe->is_refused && !probe->is_recheck);
     uint64_t end_ns = now_ns + swim->config.probe_interval_ns - swim->config.probe_timeout_ns;
     end_ns = end_ns > probe->timeout_ns ? end_ns : probe->timeout_ns;
     probe->expiry_ns = rf_earlier(probe->expiry_ns, end_ns);
     if (!probe->is_indirect) {
-        probe_ask_others(swim, now_ns, probe);
+        probe_indirect(swim, now_ns, probe);
     }
 }
 
@@ -288,17 +291,17 @@ static void hurry(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_probe *p
 static bool has_ended(const struct rf_swim *swim, uint64_t now_ns,
                       const struct rf_swim_probe *probe)
 {
-    if (!probe->is_second || !probe->is_refused) {
+    if (!probe->is_recheck || !probe->is_refused) {
         return false;
     }
     return probe->nacks == probe->nacks_expected ||
            (probe->nacks > 0 && probe->nacks >= probe->nacks_needed) ||
-           rf_swim_hears_nobody(swim, now_ns);
+           rf_swim_all_peers_silent(swim, now_ns);
 }
 
 static void declare_dead(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_probe *probe)
 {
-    RF_ASSERT(probe->is_second && probe->is_refused); /* one refusal is not enough */
+    RF_ASSERT(probe->is_recheck && probe->is_refused); /* one refusal is not enough */
     struct rf_dead dead = {.incarnation = probe->incarnation,
                            .node = probe->node->link.name,
                            .from = swim->self->link.name};
@@ -311,15 +314,15 @@ static void declare_dead(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_p
 static void probe_step(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_probe *probe)
 {
     RF_ASSERT(swim->nodes.list[probe->node->list_index] == probe->node);
-    if (probe->is_second && !rf_node_is_there(probe->node)) {
+    if (probe->is_recheck && !rf_node_is_live(probe->node)) {
         rf_swim_probe_end(swim, probe); /* others were faster */
         return;
     }
     if (!probe->is_indirect && probe->timeout_ns <= now_ns) {
-        probe_ask_others(swim, now_ns, probe);
+        probe_indirect(swim, now_ns, probe);
     }
-    if (!probe->has_called && probe->call_ns <= now_ns) {
-        probe_call(swim, now_ns, probe);
+    if (!probe->has_tcp_ping && probe->tcp_ping_ns <= now_ns) {
+        probe_tcp_ping(swim, now_ns, probe);
     }
     if (has_ended(swim, now_ns, probe)) {
         declare_dead(swim, now_ns, probe);
@@ -332,7 +335,7 @@ static uint64_t probe_step_ns(const struct rf_swim *swim, const struct rf_swim_p
 {
     uint64_t step_ns = has_ended(swim, swim->seen_ns, probe) ? 0 : probe->expiry_ns;
     step_ns = probe->is_indirect ? step_ns : rf_earlier(step_ns, probe->timeout_ns);
-    return probe->has_called ? step_ns : rf_earlier(step_ns, probe->call_ns);
+    return probe->has_tcp_ping ? step_ns : rf_earlier(step_ns, probe->tcp_ping_ns);
 }
 
 /* ---- timers ---- */
@@ -345,17 +348,17 @@ struct rf_node *rf_swim_probe_target(struct rf_swim *swim, uint64_t now_ns)
         swim->round = round;
         rf_swim_purge(swim, now_ns);
     }
-    return rf_turns_target(&swim->turns, &swim->nodes, swim->self, interval);
+    return rf_probe_schedule_target(&swim->schedule, &swim->nodes, swim->self, interval);
 }
 
 /*
  * All nodes take their turns in the first tenth of an interval by the wall clock, each at a moment
  * of its own: so who is probed by one node now is probed by the next an interval later, not two.
  */
-uint64_t rf_swim_next_turn_ns(const struct rf_swim *swim, uint64_t now_ns)
+uint64_t rf_swim_next_probe_ns(const struct rf_swim *swim, uint64_t now_ns)
 {
     uint64_t interval_ns = swim->config.probe_interval_ns;
-    uint64_t moment_ns = swim->turn_moment % (interval_ns / TURNS_PART);
+    uint64_t moment_ns = swim->probe_phase % (interval_ns / PHASE_PART);
     uint64_t since_ns = (now_ns + swim->clock_offset_ns - moment_ns) % interval_ns;
     return now_ns + interval_ns - since_ns;
 }
@@ -369,14 +372,14 @@ void rf_swim_probe_tick(struct rf_swim *swim, uint64_t now_ns)
         }
     }
     if (swim->probe_at_ns <= now_ns && swim->probe.is_active &&
-        swim->probe.expiry_ns - now_ns < swim->config.probe_interval_ns / TURNS_PART) {
+        swim->probe.expiry_ns - now_ns < swim->config.probe_interval_ns / PHASE_PART) {
         swim->probe_at_ns = swim->probe.expiry_ns; /* it began a moment late, and is nearly over */
     }
     if (swim->probe_at_ns <= now_ns) {
-        swim->probe_at_ns = rf_swim_next_turn_ns(swim, now_ns);
-        rf_swim_appeals(swim);
+        swim->probe_at_ns = rf_swim_next_probe_ns(swim, now_ns);
+        rf_swim_notify_suspects(swim);
         rf_swim_notify_one_dead(swim, now_ns);
-        look_around(swim, now_ns);
+        sweep_after_mass_failure(swim, now_ns);
         struct rf_node *target = swim->probe.is_active ? NULL : rf_swim_probe_target(swim, now_ns);
         if (target != NULL) {
             start_regular(swim, now_ns, target);
@@ -413,7 +416,7 @@ void rf_swim_on_nack(struct rf_swim *swim, uint64_t now_ns, const struct rf_nack
     struct rf_swim_probe *probe = rf_swim_probe_find(swim, nack->seq_no);
     if (probe != NULL && probe->nacks < probe->nacks_expected) {
         probe->nacks++;
-        if (probe->nacks == 1 && !probe->is_refused && !probe->is_second) {
+        if (probe->nacks == 1 && !probe->is_refused && !probe->is_recheck) {
             start_extra(swim, now_ns, EXTRA_PROBES);
         }
     }
@@ -434,8 +437,8 @@ void rf_swim_ping_refused(struct rf_swim *swim, uint64_t now_ns, uint64_t exchan
         if (probe->is_active && probe->exchange_id == exchange_id) {
             probe->is_refused = true;
             probe->refused_ns = now_ns;
-            if (!probe->is_second) {
-                hurry(swim, now_ns, probe);
+            if (!probe->is_recheck) {
+                on_refused(swim, now_ns, probe);
                 start_extra(swim, now_ns, EXTRA_PROBES);
             }
         }

@@ -82,7 +82,7 @@ void rf_swim_on_ping(struct rf_swim *swim, uint64_t now_ns, const struct rf_addr
     rf_swim_wildcard_pinged(swim, from, ping->source_node);
     if (ping->node.size > 0) {
         swim->named_ns = now_ns;
-        rf_swim_call_back(swim, now_ns, from);
+        rf_swim_reverse_sync(swim, now_ns, from);
     }
 }
 
@@ -123,5 +123,5 @@ void rf_swim_on_indirect_ping(struct rf_swim *swim, uint64_t now_ns, const struc
                               .ping = rf_swim_make_ping(swim, relay->seq_no, indirect_ping->node)};
     const struct rf_node *node = rf_node_table_find(&swim->nodes, indirect_ping->node);
     bool is_wildcard = rf_address_is_wildcard(&target) && node != NULL;
-    rf_swim_send(swim, is_wildcard ? rf_node_place(node) : &target, &ping);
+    rf_swim_send(swim, is_wildcard ? rf_node_destination(node) : &target, &ping);
 }

@@ -26,7 +26,7 @@ struct rf_swim_probe *rf_swim_probe_find(struct rf_swim *swim, uint32_t seq_no)
     return NULL;
 }
 
-struct rf_swim_probe *rf_swim_probe_place(struct rf_swim *swim)
+struct rf_swim_probe *rf_swim_probe_slot(struct rf_swim *swim)
 {
     size_t i = 0;
     while (i < swim->more_probes_end && swim->more_probes[i].is_active) {

@@ -18,19 +18,19 @@ static bool queue(struct rf_broadcast_queue *into, struct rf_slice name,
 void rf_swim_queue_about(struct rf_swim *swim, struct rf_slice name,
                          const struct rf_message *message)
 {
-    (void)queue(&swim->guest_queue, name, message,
+    (void)queue(&swim->leased_queue, name, message,
                 RF_BROADCAST_QUIET); /* a push/pull mends a loss */
 }
 
 /* Queues what is new about a node. If memory is short, the queue counts the loss. We try our
  * own news again later, because no other node can repeat it. */
-void rf_swim_queue_news(struct rf_swim *swim, const struct rf_node *node,
-                        const struct rf_message *message, enum rf_broadcast_notice notice)
+void rf_swim_queue_broadcast(struct rf_swim *swim, const struct rf_node *node,
+                             const struct rf_message *message, enum rf_broadcast_notice notice)
 {
-    rf_broadcast_cancel(&swim->guest_queue, node->link.name);
+    rf_broadcast_cancel(&swim->leased_queue, node->link.name);
     bool is_queued = queue(&swim->queue, node->link.name, message, notice);
     if (node == swim->self) {
-        swim->is_untold = !is_queued;
+        swim->needs_own_broadcast = !is_queued;
     }
 }
 
@@ -67,7 +67,7 @@ void rf_swim_queue_alive(struct rf_swim *swim, const struct rf_node *node)
         return; /* others are still told that it has left its former address: move.c */
     }
     const struct rf_message message = rf_swim_alive_message(node);
-    rf_swim_queue_news(swim, node, &message, RF_BROADCAST_QUIET);
+    rf_swim_queue_broadcast(swim, node, &message, RF_BROADCAST_QUIET);
 }
 
 void rf_swim_queue_dead(struct rf_swim *swim, const struct rf_node *node, struct rf_slice from)
@@ -76,15 +76,15 @@ void rf_swim_queue_dead(struct rf_swim *swim, const struct rf_node *node, struct
     struct rf_message message = {
         .type = RF_MESSAGE_DEAD,
         .dead = {.incarnation = node->incarnation, .node = node->link.name, .from = from}};
-    rf_swim_queue_news(swim, node, &message,
-                       node == swim->self ? RF_BROADCAST_LEAVE : RF_BROADCAST_QUIET);
+    rf_swim_queue_broadcast(swim, node, &message,
+                            node == swim->self ? RF_BROADCAST_LEAVE : RF_BROADCAST_QUIET);
 }
 
-void rf_swim_retry_own_news(struct rf_swim *swim)
+void rf_swim_retry_own_broadcast(struct rf_swim *swim)
 {
-    if (swim->is_untold && swim->is_leaving) {
+    if (swim->needs_own_broadcast && swim->is_leaving) {
         rf_swim_queue_dead(swim, swim->self, swim->self->link.name);
-    } else if (swim->is_untold) {
+    } else if (swim->needs_own_broadcast) {
         rf_swim_queue_alive(swim, swim->self);
     }
 }

@@ -18,7 +18,7 @@ static const uint64_t catch_up_pauses[] = {0, 1, 2, 4, 4, 3, 3, 3, 3, 3};
 enum {
     CATCH_UP_UNIT = 30,
     CATCH_UP_ALWAYS = 4,
-    CATCH_UP_DOUBTS = 2, /* push/pulls in a row that must find the same number of nodes */
+    CATCH_UP_RECHECKS = 2, /* push/pulls in a row that must find the same number of nodes */
     CATCH_UP_STEPS = sizeof(catch_up_pauses) / sizeof(catch_up_pauses[0])
 };
 
@@ -65,15 +65,15 @@ void rf_swim_catch_up_tick(struct rf_swim *swim, uint64_t now_ns)
         return;
     }
     if (swim->catch_up_step >= CATCH_UP_ALWAYS && swim->catch_up_nodes == swim->nodes.count &&
-        swim->catch_up_doubts == 0) {
+        swim->catch_up_rechecks == 0) {
         swim->catch_up_at_ns = UINT64_MAX;
         return;
     }
     swim->catch_up_nodes = swim->nodes.count;
-    swim->catch_up_doubts -= swim->catch_up_doubts > 0;
+    swim->catch_up_rechecks -= swim->catch_up_rechecks > 0;
     struct rf_node *partner = swim->is_leaving ? NULL : catch_up_partner(swim);
-    if (partner != NULL &&
-        rf_swim_push_pull(swim, now_ns, rf_node_place(partner), RF_EXCHANGE_PERIODIC, 0) != 0) {
+    if (partner != NULL && rf_swim_push_pull(swim, now_ns, rf_node_destination(partner),
+                                             RF_EXCHANGE_PERIODIC, 0) != 0) {
         swim->stats.push_pulls_early++; /* with all streams in use the next one will do */
     }
     RF_ASSERT(swim->catch_up_step < CATCH_UP_STEPS);
@@ -83,9 +83,9 @@ void rf_swim_catch_up_tick(struct rf_swim *swim, uint64_t now_ns)
                                : catch_up_at_ns(swim, now_ns, swim->catch_up_step);
 }
 
-void rf_swim_catch_up_doubt(struct rf_swim *swim)
+void rf_swim_catch_up_mismatch(struct rf_swim *swim)
 {
-    swim->catch_up_doubts = CATCH_UP_DOUBTS;
+    swim->catch_up_rechecks = CATCH_UP_RECHECKS;
 }
 
 uint64_t rf_swim_catch_up_deadline_ns(const struct rf_swim *swim)

@@ -9,13 +9,13 @@ uint64_t rf_swim_exchange_open(struct rf_swim *swim, const struct rf_swim_exchan
 {
     RF_ASSERT(exchange->purpose != RF_EXCHANGE_NONE);
     for (size_t i = 0; i < RF_SWIM_EXCHANGES_MAX; i++) {
-        struct rf_swim_exchange *place = &swim->exchanges[i];
-        if (place->purpose == RF_EXCHANGE_NONE) {
+        struct rf_swim_exchange *slot = &swim->exchanges[i];
+        if (slot->purpose == RF_EXCHANGE_NONE) {
             RF_ASSERT(swim->exchanges_count < RF_SWIM_EXCHANGES_MAX);
-            *place = *exchange;
-            place->id = ++swim->exchange_id;
+            *slot = *exchange;
+            slot->id = ++swim->exchange_id;
             swim->exchanges_count++;
-            return place->id;
+            return slot->id;
         }
     }
     RF_ASSERT(swim->exchanges_count == RF_SWIM_EXCHANGES_MAX);
@@ -26,11 +26,11 @@ bool rf_swim_exchange_take(struct rf_swim *swim, uint64_t exchange_id,
                            struct rf_swim_exchange *ret_exchange)
 {
     for (size_t i = 0; i < RF_SWIM_EXCHANGES_MAX && exchange_id != 0; i++) {
-        struct rf_swim_exchange *place = &swim->exchanges[i];
-        if (place->purpose != RF_EXCHANGE_NONE && place->id == exchange_id) {
+        struct rf_swim_exchange *slot = &swim->exchanges[i];
+        if (slot->purpose != RF_EXCHANGE_NONE && slot->id == exchange_id) {
             RF_ASSERT(swim->exchanges_count > 0);
-            *ret_exchange = *place;
-            *place = (struct rf_swim_exchange){0};
+            *ret_exchange = *slot;
+            *slot = (struct rf_swim_exchange){0};
             swim->exchanges_count--;
             return true;
         }
@@ -42,9 +42,9 @@ uint64_t rf_swim_exchanges_deadline_ns(const struct rf_swim *swim)
 {
     uint64_t deadline_ns = UINT64_MAX;
     for (size_t i = 0; i < RF_SWIM_EXCHANGES_MAX && swim->exchanges_count > 0; i++) {
-        const struct rf_swim_exchange *place = &swim->exchanges[i];
-        if (place->purpose != RF_EXCHANGE_NONE && place->deadline_ns < deadline_ns) {
-            deadline_ns = place->deadline_ns;
+        const struct rf_swim_exchange *slot = &swim->exchanges[i];
+        if (slot->purpose != RF_EXCHANGE_NONE && slot->deadline_ns < deadline_ns) {
+            deadline_ns = slot->deadline_ns;
         }
     }
     return deadline_ns;
@@ -53,27 +53,27 @@ uint64_t rf_swim_exchanges_deadline_ns(const struct rf_swim *swim)
 void rf_swim_exchanges_tick(struct rf_swim *swim, uint64_t now_ns)
 {
     for (size_t i = 0; i < RF_SWIM_EXCHANGES_MAX && swim->exchanges_count > 0; i++) {
-        const struct rf_swim_exchange *place = &swim->exchanges[i];
-        if (place->purpose == RF_EXCHANGE_PING && place->deadline_ns <= now_ns) {
+        const struct rf_swim_exchange *slot = &swim->exchanges[i];
+        if (slot->purpose == RF_EXCHANGE_PING && slot->deadline_ns <= now_ns) {
             struct rf_swim_exchange expired;
-            (void)rf_swim_exchange_take(swim, place->id, &expired);
+            (void)rf_swim_exchange_take(swim, slot->id, &expired);
         }
     }
 }
 
-void rf_swim_exchanges_shift(struct rf_swim *swim, uint64_t late_ns)
+void rf_swim_exchanges_shift(struct rf_swim *swim, uint64_t pause_ns)
 {
     for (size_t i = 0; i < RF_SWIM_EXCHANGES_MAX; i++) {
-        swim->exchanges[i].deadline_ns += late_ns; /* of a free place it means nothing */
+        swim->exchanges[i].deadline_ns += pause_ns; /* of a free place it means nothing */
     }
 }
 
 uint64_t rf_swim_exchange_expired(const struct rf_swim *swim, uint64_t now_ns)
 {
     for (size_t i = 0; i < RF_SWIM_EXCHANGES_MAX && swim->exchanges_count > 0; i++) {
-        const struct rf_swim_exchange *place = &swim->exchanges[i];
-        if (place->purpose != RF_EXCHANGE_NONE && place->deadline_ns <= now_ns) {
-            return place->id;
+        const struct rf_swim_exchange *slot = &swim->exchanges[i];
+        if (slot->purpose != RF_EXCHANGE_NONE && slot->deadline_ns <= now_ns) {
+            return slot->id;
         }
     }
     return 0;
@@ -95,7 +95,7 @@ uint64_t rf_swim_push_pull(struct rf_swim *swim, uint64_t now_ns, const struct r
                                             .exchange_id = exchange_id,
                                             .deadline_ns = exchange.deadline_ns,
                                             .is_join = purpose != RF_EXCHANGE_PERIODIC};
-        (void)rf_swim_tell(swim, &event); /* lost: it runs into its deadline */
+        (void)rf_swim_emit(swim, &event); /* lost: it runs into its deadline */
     }
     return exchange_id;
 }

@@ -77,7 +77,7 @@ static void builder_fill(struct rf_swim *swim, struct builder *builder, size_t b
     struct rf_broadcast_limits limits = {.bytes = bytes,
                                          .overhead = PART_OVERHEAD,
                                          .count = RF_COMPOUND_PARTS_MAX - sink->count,
-                                         .transmit_least = RF_SWIM_TRANSMITS_MIN,
+                                         .transmit_min = RF_SWIM_TRANSMITS_MIN,
                                          .transmit_limit = rf_broadcast_transmit_limit(
                                              swim->config.retransmit_mult, swim->nodes.count)};
     limits.bytes -= rf_broadcast_take(&swim->queue, &limits, sink);
@@ -92,12 +92,12 @@ static void builder_fill(struct rf_swim *swim, struct builder *builder, size_t b
     sink->prefix = -1;
     limits.overhead = PART_OVERHEAD;
     limits.count = RF_COMPOUND_PARTS_MAX - sink->count;
-    (void)rf_broadcast_take(&swim->guest_queue, &limits, sink); /* the packet is complete */
+    (void)rf_broadcast_take(&swim->leased_queue, &limits, sink); /* the packet is complete */
 }
 
 static bool has_broadcasts(const struct rf_swim *swim)
 {
-    size_t count = swim->queue.count + swim->guest_queue.count;
+    size_t count = swim->queue.count + swim->leased_queue.count;
     for (size_t i = 0; i < RF_SWIM_USER_QUEUES; i++) {
         count += swim->user_queues[i].count;
     }
@@ -122,8 +122,8 @@ void rf_swim_send(struct rf_swim *swim, const struct rf_address *to,
     builder_send(swim, &builder, to, false);
 }
 
-void rf_swim_send_alone(struct rf_swim *swim, const struct rf_address *to,
-                        const struct rf_message *message)
+void rf_swim_send_direct(struct rf_swim *swim, const struct rf_address *to,
+                         const struct rf_message *message)
 {
     struct builder builder;
     builder_init(&builder);
@@ -131,10 +131,10 @@ void rf_swim_send_alone(struct rf_swim *swim, const struct rf_address *to,
     builder_send(swim, &builder, to, false);
 }
 
-void rf_swim_tell_place(struct rf_swim *swim, const struct rf_address *to)
+void rf_swim_send_alive(struct rf_swim *swim, const struct rf_address *to)
 {
     const struct rf_message message = rf_swim_alive_message(swim->self);
-    rf_swim_send_alone(swim, to, &message);
+    rf_swim_send_direct(swim, to, &message);
 }
 
 bool rf_swim_send_bounded(struct rf_swim *swim, const struct rf_address *to,
@@ -164,7 +164,7 @@ void rf_swim_send_together(struct rf_swim *swim, const struct rf_node *to,
     for (size_t i = 0; i < count; i++) {
         builder_add(&builder, &messages[i]);
     }
-    builder_send(swim, &builder, rf_node_place(to), takes_crc(to));
+    builder_send(swim, &builder, rf_node_destination(to), takes_crc(to));
 }
 
 void rf_swim_send_user(struct rf_swim *swim, const struct rf_address *to, struct rf_slice body)
@@ -190,7 +190,8 @@ bool rf_swim_queue_user(struct rf_swim *swim, size_t queue_index, struct rf_slic
     return rf_broadcast_queue(&swim->user_queues[queue_index], rf_slice(NULL, 0), body, notice);
 }
 
-bool rf_swim_has_spread(struct rf_swim *swim, size_t queue_index, enum rf_broadcast_notice notice)
+bool rf_swim_broadcast_finished(struct rf_swim *swim, size_t queue_index,
+                                enum rf_broadcast_notice notice)
 {
     RF_ASSERT(queue_index < RF_SWIM_USER_QUEUES);
     return rf_broadcast_finished(&swim->user_queues[queue_index], notice);
@@ -232,17 +233,18 @@ static bool is_gossip_target(const struct rf_node *node, const void *context)
  * After many have died at once, members at random are mostly dead. So two of three targets are
  * replaced by members that were heard a moment ago.
  */
-static void prefer_heard(struct rf_swim *swim, uint64_t now_ns, struct rf_node **targets,
-                         size_t targets_count)
+static void prefer_recent(struct rf_swim *swim, uint64_t now_ns, struct rf_node **targets,
+                          size_t targets_count)
 {
-    struct rf_node *heard[RF_HEARD_MAX];
-    size_t heard_count = rf_heard_pick(&swim->heard, &swim->nodes,
-                                       rf_swim_heard_since_ns(swim, now_ns, RF_SWIM_SURELY),
-                                       rf_node_is_alive_other, swim->self, heard, RF_HEARD_MAX);
-    size_t next = heard_count == 0 ? 0 : rf_random_below(&swim->random, heard_count);
-    for (size_t i = 0, left = heard_count; i < targets_count && left > 0; i++) {
+    struct rf_node *recent[RF_RECENT_SENDERS_MAX];
+    size_t recent_count =
+        rf_recent_senders_pick(&swim->recent_senders, &swim->nodes,
+                               rf_swim_intervals_ago_ns(swim, now_ns, RF_SWIM_RECENT_INTERVALS),
+                               rf_node_is_alive_other, swim->self, recent, RF_RECENT_SENDERS_MAX);
+    size_t next = recent_count == 0 ? 0 : rf_random_below(&swim->random, recent_count);
+    for (size_t i = 0, left = recent_count; i < targets_count && left > 0; i++) {
         if (i % 3 != 0) {
-            targets[i] = heard[next++ % heard_count];
+            targets[i] = recent[next++ % recent_count];
             left--;
         }
     }
@@ -250,7 +252,7 @@ static void prefer_heard(struct rf_swim *swim, uint64_t now_ns, struct rf_node *
 
 static bool has_something_to_do(const struct rf_swim *swim)
 {
-    return swim->is_untold || swim->move.rounds_left > 0 || has_broadcasts(swim);
+    return swim->needs_own_broadcast || swim->move.rounds_left > 0 || has_broadcasts(swim);
 }
 
 /*
@@ -266,13 +268,13 @@ void rf_swim_gossip_tick(struct rf_swim *swim, uint64_t now_ns)
     }
     swim->gossip_at_ns = now_ns + swim->config.gossip_interval_ns;
     rf_swim_move_round(swim);
-    rf_swim_retry_own_news(swim);
+    rf_swim_retry_own_broadcast(swim);
     struct gossip_context context = {swim, now_ns};
     struct rf_node *targets[RF_SWIM_GOSSIP_NODES_MAX];
     size_t targets_count = rf_node_table_pick(&swim->nodes, &swim->random, is_gossip_target,
                                               &context, targets, swim->config.gossip_nodes);
-    if (now_ns < swim->many_dead_until_ns) {
-        prefer_heard(swim, now_ns, targets, targets_count);
+    if (now_ns < swim->mass_failure_until_ns) {
+        prefer_recent(swim, now_ns, targets, targets_count);
     }
     for (size_t i = 0; i < targets_count && has_broadcasts(swim); i++) {
         struct builder builder;
@@ -281,7 +283,7 @@ void rf_swim_gossip_tick(struct rf_swim *swim, uint64_t now_ns)
         if (builder.sink.count == 0) {
             break;
         }
-        builder_send(swim, &builder, rf_node_place(targets[i]), takes_crc(targets[i]));
+        builder_send(swim, &builder, rf_node_destination(targets[i]), takes_crc(targets[i]));
     }
 }
 

@@ -53,10 +53,10 @@ uint64_t rf_swim_ping_with_age(struct rf_swim *swim, const struct rf_address *ad
     return ping_by_tcp(swim, address, &ping, deadline_ns);
 }
 
-void rf_swim_ping_alone(struct rf_swim *swim, const struct rf_address *address,
-                        struct rf_slice name, uint32_t seq_no)
+void rf_swim_ping_direct(struct rf_swim *swim, const struct rf_address *address,
+                         struct rf_slice name, uint32_t seq_no)
 {
     struct rf_message ping = {.type = RF_MESSAGE_PING,
                               .ping = rf_swim_make_ping(swim, seq_no, name)};
-    rf_swim_send_alone(swim, address, &ping);
+    rf_swim_send_direct(swim, address, &ping);
 }

@@ -30,9 +30,9 @@ static const struct rf_address *choose(const struct rf_swim *swim, const struct 
     if (claimed->ip_size == 0 || claimed->port == 0 || rf_address_is_wildcard(claimed)) {
         return from;
     }
-    struct rf_address places[2] = {rf_address_unmapped(from), rf_address_unmapped(claimed)};
+    struct rf_address addresses[2] = {rf_address_unmapped(from), rf_address_unmapped(claimed)};
     bool is_trusted =
-        rf_address_equal(&places[0], &places[1]) || rf_swim_is_member_address(swim, claimed);
+        rf_address_equal(&addresses[0], &addresses[1]) || rf_swim_is_member_address(swim, claimed);
     return is_trusted ? claimed : from;
 }
 
@@ -70,14 +70,14 @@ void rf_swim_answer(struct rf_swim *swim, const struct rf_address *from,
  * knows us, and is asked for what it knows. Ours, not memberlist's. Only the first few times, and
  * one each probe interval: the sender may be forged, and who has been here for long has been told.
  */
-void rf_swim_call_back(struct rf_swim *swim, uint64_t now_ns, const struct rf_address *from)
+void rf_swim_reverse_sync(struct rf_swim *swim, uint64_t now_ns, const struct rf_address *from)
 {
-    if (swim->calls_back_left == 0 || now_ns < swim->call_back_at_ns || swim->is_leaving ||
+    if (swim->reverse_syncs_left == 0 || now_ns < swim->reverse_sync_at_ns || swim->is_leaving ||
         rf_swim_is_member_address(swim, from) ||
         rf_swim_push_pull(swim, now_ns, from, RF_EXCHANGE_RECONNECT, 0) == 0) {
         return;
     }
-    swim->calls_back_left--;
-    swim->call_back_at_ns = now_ns + swim->config.probe_interval_ns;
+    swim->reverse_syncs_left--;
+    swim->reverse_sync_at_ns = now_ns + swim->config.probe_interval_ns;
     swim->stats.unknown_peer_syncs++;
 }

@@ -11,9 +11,11 @@
  */
 #include "gossip/swim/private.h"
 
-enum { APPEALS_MAX = 4 }; /* in each interval: of a node that suspects everybody it is the fault */
+enum {
+    NOTIFICATIONS_MAX = 4
+}; /* in each interval: of a node that suspects everybody it is the fault */
 
-void rf_swim_appeals(struct rf_swim *swim)
+void rf_swim_notify_suspects(struct rf_swim *swim)
 {
     const struct rf_suspects *suspects = &swim->suspects;
     if (suspects->count == 0) {
@@ -21,13 +23,13 @@ void rf_swim_appeals(struct rf_swim *swim)
     }
     size_t first = rf_random_below(&swim->random, suspects->count);
     int sent = 0;
-    for (size_t i = 0; i < suspects->count && sent < APPEALS_MAX; i++) {
+    for (size_t i = 0; i < suspects->count && sent < NOTIFICATIONS_MAX; i++) {
         const struct rf_node *node = suspects->list[(first + i) % suspects->count];
         if (!rf_swim_is_accuser(swim, node)) {
             continue;
         }
         const struct rf_message message = rf_swim_accusation(swim, node);
-        rf_swim_send_alone(swim, rf_node_place(node), &message);
+        rf_swim_send_direct(swim, rf_node_destination(node), &message);
         swim->stats.suspect_notifications++;
         sent++;
     }
@@ -37,7 +39,7 @@ void rf_swim_answer_accuser(struct rf_swim *swim, uint64_t now_ns, struct rf_sli
 {
     struct rf_node *node = rf_node_table_find(&swim->nodes, accuser);
     if (node != NULL && node != swim->self && !swim->is_leaving &&
-        rf_swim_is_first(&node->told_ns, now_ns)) {
-        rf_swim_tell_place(swim, rf_node_place(node));
+        rf_swim_is_first(&node->notified_ns, now_ns)) {
+        rf_swim_send_alive(swim, rf_node_destination(node));
     }
 }

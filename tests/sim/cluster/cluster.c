@@ -335,7 +335,7 @@ void rf_sim_set_meta(struct rf_sim *sim, size_t index, const char *role)
 int rf_sim_guest_order(struct rf_sim *sim, size_t index, struct rf_guest_order *order)
 {
     struct rf_sim_node *node = &sim->nodes[index];
-    int code = rf_serf_guest_order(node->serf, rf_sim_local_ns(sim, node), order, NULL);
+    int code = rf_serf_leased_request(node->serf, rf_sim_local_ns(sim, node), order, NULL);
     settle(sim, (uint32_t)index);
     return code;
 }
@@ -482,7 +482,7 @@ void rf_sim_acquaint_some(struct rf_sim *sim, size_t common_count, size_t known_
         size_t size = 0;
         uint8_t *bytes = encode_state(sim, list, known_max, &size);
         tell(sim, i, i + 1, bytes, size);
-        sim->nodes[i].serf->swim->calls_back_left = 0; /* strangers are to stay strangers */
+        sim->nodes[i].serf->swim->reverse_syncs_left = 0; /* strangers are to stay strangers */
     }
     free(list);
 }

@@ -37,7 +37,7 @@ static double seconds(uint64_t ns)
 static double wait_for(struct rf_sim *sim, bool is_cut_off, uint64_t limit_ns)
 {
     const uint64_t start_ns = sim->now_ns;
-    while ((rf_serf_cut_off_ns(sim->nodes[0].serf) != 0) != is_cut_off) {
+    while ((rf_serf_isolated_ns(sim->nodes[0].serf) != 0) != is_cut_off) {
         if (sim->now_ns - start_ns >= limit_ns) {
             return (double)INFINITY;
         }
@@ -104,7 +104,7 @@ static void silence(struct rf_run *run, size_t i, size_t part, struct account *a
            sim.now_ns - start_ns < DEATHS_LIMIT_S * RF_SIM_S) {
         rf_sim_run(&sim, 100 * RF_SIM_MS);
         for (size_t registry = 0; registry < REGISTRIES; registry++) {
-            account->false_cuts += rf_serf_cut_off_ns(sim.nodes[registry].serf) != 0;
+            account->false_cuts += rf_serf_isolated_ns(sim.nodes[registry].serf) != 0;
         }
     }
     rf_samples_add(&account->dead, massacre.known == REGISTRIES * dead_count

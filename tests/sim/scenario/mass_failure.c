@@ -104,7 +104,7 @@ static void report_deaths(struct rf_run *run, size_t members, size_t registries_
 struct leave {
     double known_s;    /* until the others that live know; INFINITY: they do not */
     double returned_s; /* until it knows how it went */
-    bool is_heard;     /* what it says of that */
+    bool is_confirmed; /* what it says of that */
 };
 
 static struct leave leave_among_dead(struct rf_run *run, size_t seed_index, size_t members,
@@ -128,7 +128,7 @@ static struct leave leave_among_dead(struct rf_run *run, size_t seed_index, size
         }
         if (sim.nodes[leaver].serf != NULL && sim.nodes[leaver].has_left) {
             leave.returned_s = seconds_since(&sim, start_ns);
-            leave.is_heard = sim.nodes[leaver].leave_code == 0;
+            leave.is_confirmed = sim.nodes[leaver].leave_code == 0;
             rf_sim_kill(&sim, leaver);
         }
     }
@@ -145,8 +145,8 @@ static void report_leaves(struct rf_run *run, size_t members, size_t alive_count
         rf_run_progress(run, i, run->seeds, "a leave among %zu dead", members - alive_count);
         struct leave leave = leave_among_dead(run, i, members, alive_count);
         rf_samples_add(&returned, leave.returned_s);
-        unheard += !leave.is_heard;
-        if (leave.is_heard) {
+        unheard += !leave.is_confirmed;
+        if (leave.is_confirmed) {
             rf_samples_add(&known, leave.known_s);
         }
     }

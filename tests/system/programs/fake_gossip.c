@@ -114,11 +114,11 @@ void fake_gossip_push_resync(struct rf_gossip *gossip, unsigned count)
 }
 
 void fake_gossip_push_bare(struct rf_gossip *gossip, enum rf_gossip_event_kind kind,
-                           uint64_t cut_off_ns)
+                           uint64_t isolated_ns)
 {
     struct fake_event *fake = calloc(1, sizeof(*fake));
     RF_ASSERT(fake != NULL);
-    fake->event = (struct rf_gossip_event){.kind = kind, .cut_off_ns = cut_off_ns};
+    fake->event = (struct rf_gossip_event){.kind = kind, .isolated_ns = isolated_ns};
     queue(gossip, fake);
 }
 

@@ -21,9 +21,9 @@ void fake_gossip_push_resync(struct rf_gossip *gossip, unsigned count);
 /* Queues `count` members of group "large", with the largest weight there is. */
 void fake_gossip_push_large(struct rf_gossip *gossip, unsigned count);
 
-/* Queues an event without members. `cut_off_ns`: since when the node is cut off; 0: it is not. */
+/* Queues an event without members. `isolated_ns`: since when the node is cut off; 0: it is not. */
 void fake_gossip_push_bare(struct rf_gossip *gossip, enum rf_gossip_event_kind kind,
-                           uint64_t cut_off_ns);
+                           uint64_t isolated_ns);
 
 /* How often the list was asked for, which is not to be had. */
 unsigned fake_gossip_lists_asked(struct rf_gossip *gossip);

@@ -118,7 +118,7 @@ static void reconciler_thread_publishes_what_events_say(void **state)
     wait_for_alive(reader, 3);
     fake_gossip_push(fixture->gossip, RF_GOSSIP_EVENT_MEMBER, 0, RF_MEMBER_FAILED);
     wait_for_alive(reader, 2);
-    fake_gossip_push(fixture->gossip, RF_GOSSIP_EVENT_FORGOT, 1, RF_MEMBER_ALIVE);
+    fake_gossip_push(fixture->gossip, RF_GOSSIP_EVENT_REAPED, 1, RF_MEMBER_ALIVE);
     wait_for_alive(reader, 1);
     fake_gossip_push_resync(fixture->gossip, 100);
     wait_for_alive(reader, 100);
@@ -155,16 +155,16 @@ static void reconciler_thread_says_how_well_the_registry_hears_the_others(void *
     wait_for_cluster_state(reader, RF_CLUSTER_JOINING);
     fake_gossip_push_bare(gossip, RF_GOSSIP_EVENT_JOINED, 0);
     wait_for_cluster_state(reader, RF_CLUSTER_CONNECTED);
-    fake_gossip_push_bare(gossip, RF_GOSSIP_EVENT_CUT_OFF, rf_clock_boot_ns());
+    fake_gossip_push_bare(gossip, RF_GOSSIP_EVENT_ISOLATION, rf_clock_boot_ns());
     wait_for_cluster_state(reader, RF_CLUSTER_ISOLATED);
-    fake_gossip_push_bare(gossip, RF_GOSSIP_EVENT_CUT_OFF, 0);
+    fake_gossip_push_bare(gossip, RF_GOSSIP_EVENT_ISOLATION, 0);
     wait_for_cluster_state(reader, RF_CLUSTER_CONNECTED);
     /* Nothing more happens but that the time is over. */
-    fake_gossip_push_bare(gossip, RF_GOSSIP_EVENT_CUT_OFF,
+    fake_gossip_push_bare(gossip, RF_GOSSIP_EVENT_ISOLATION,
                           rf_clock_boot_ns() - five_minutes_ns + 2 * RF_S);
     wait_for_cluster_state(reader, RF_CLUSTER_ISOLATED);
     wait_for_cluster_state(reader, RF_CLUSTER_UNAVAILABLE);
-    fake_gossip_push_bare(gossip, RF_GOSSIP_EVENT_CUT_OFF, 0);
+    fake_gossip_push_bare(gossip, RF_GOSSIP_EVENT_ISOLATION, 0);
     wait_for_cluster_state(reader, RF_CLUSTER_CONNECTED);
     free_reader(reader);
 }
@@ -189,12 +189,12 @@ static void the_least_fresh_of_two_sources_sets_the_cluster_state(void **state)
     wait_for_cluster_state(reader, RF_CLUSTER_CONNECTED);
     wait_for_alive(reader, 4);
 
-    fake_gossip_push_bare(second, RF_GOSSIP_EVENT_CUT_OFF, rf_clock_boot_ns());
+    fake_gossip_push_bare(second, RF_GOSSIP_EVENT_ISOLATION, rf_clock_boot_ns());
     wait_for_cluster_state(reader, RF_CLUSTER_ISOLATED);
-    fake_gossip_push(first, RF_GOSSIP_EVENT_FORGOT, 9, RF_MEMBER_ALIVE);
+    fake_gossip_push(first, RF_GOSSIP_EVENT_REAPED, 9, RF_MEMBER_ALIVE);
     wait_for_alive(reader, 3);
     wait_for_cluster_state(reader, RF_CLUSTER_ISOLATED);
-    fake_gossip_push_bare(second, RF_GOSSIP_EVENT_CUT_OFF, 0);
+    fake_gossip_push_bare(second, RF_GOSSIP_EVENT_ISOLATION, 0);
     wait_for_cluster_state(reader, RF_CLUSTER_CONNECTED);
 
     free_reader(reader);
@@ -308,7 +308,7 @@ static void reconciler_thread_shows_readers_whole_catalogs_under_churn(void **st
             (enum rf_member_state)rf_random_below(&random, RF_MEMBER_FAILED + 1);
         const bool is_forgotten = rf_random_below(&random, 8) == 0;
         fake_gossip_push(fixture->gossip,
-                         is_forgotten ? RF_GOSSIP_EVENT_FORGOT : RF_GOSSIP_EVENT_MEMBER, number,
+                         is_forgotten ? RF_GOSSIP_EVENT_REAPED : RF_GOSSIP_EVENT_MEMBER, number,
                          member_state);
         (void)usleep(100); /* else the thread takes them all in a few steps */
     }

@@ -26,8 +26,8 @@ static int forget(void *context, json_t *request, json_t **ret_result, struct rf
     if (code < 0) {
         return code;
     }
-    struct rf_gossip_forgotten forgotten;
-    code = rf_gossip_forget(context, name, prune != 0, &forgotten, err);
+    struct rf_gossip_force_leave_result forgotten;
+    code = rf_gossip_force_leave(context, name, prune != 0, &forgotten, err);
     if (code < 0) {
         return rf_error_prefix(err, code, "forget");
     }

@@ -93,7 +93,7 @@ int rf_admin_keys(void *context, json_t *request, json_t **ret_result, struct rf
     keys_request.key = key;
     keys_request.relay_factor = (uint8_t)relay;
     struct rf_gossip_keys_report *report;
-    code = rf_gossip_keys_ask(context, &keys_request, &report, err);
+    code = rf_gossip_keys_query(context, &keys_request, &report, err);
     if (code < 0) {
         return code;
     }

@@ -111,15 +111,15 @@ static void take_member(struct rf_checks *checks, size_t sorted_count,
     }
     (*place)->is_listed = true;
     if ((*place)->check.health.is_unhealthy != is_unhealthy) {
-        (void)rf_gossip_guest_set_unhealthy(checks->gossip, member->name,
-                                            !is_unhealthy); /* or next time */
+        (void)rf_gossip_leased_set_unhealthy(checks->gossip, member->name,
+                                             !is_unhealthy); /* or next time */
     }
 }
 
 static void take_list(struct rf_checks *checks)
 {
     struct rf_gossip_members *members = NULL;
-    if (rf_gossip_guests_to_check(checks->gossip, &members) < 0) {
+    if (rf_gossip_leased_to_check(checks->gossip, &members) < 0) {
         return; /* it is tried again */
     }
     const size_t sorted_count = checks->count;
@@ -192,8 +192,8 @@ static void step(struct rf_checks *checks, struct rf_checked *guest)
         return;
     }
     const bool is_unhealthy = guest->check.health.is_unhealthy;
-    (void)rf_gossip_guest_set_unhealthy(checks->gossip, guest->id,
-                                        is_unhealthy); /* see take_member */
+    (void)rf_gossip_leased_set_unhealthy(checks->gossip, guest->id,
+                                         is_unhealthy); /* see take_member */
     if (is_unhealthy) {
         rf_log(&checks->log, RF_LOG_WARN, "check_failed id=%s reason=\"%s\"", RF_QUOTED(guest->id),
                guest->check.reason);

@@ -30,7 +30,7 @@ static uint64_t carry_out(struct rf_clerk *clerk)
         next = RF_LIST_NEXT(ticket, struct rf_pending_write, link);
         if (ticket->retry_ns <= rf_clock_ns()) {
             ticket->result.code =
-                rf_gossip_guest_order(clerk->gossip, &ticket->order, &ticket->result);
+                rf_gossip_leased_request(clerk->gossip, &ticket->order, &ticket->result);
             ticket->retry_ns = rf_pending_write_next_poll_ns(ticket, rf_clock_ns());
         }
         if (ticket->result.code == -EINPROGRESS) {

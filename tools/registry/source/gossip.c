@@ -66,12 +66,12 @@ static int next(struct rf_source *source, struct rf_source_event *ret_event)
     if (self->event == NULL) {
         return 0;
     }
-    self->freshness.stale_since_ns = self->event->cut_off_ns;
+    self->freshness.stale_since_ns = self->event->isolated_ns;
 
     /* An event without members becomes an empty upsert. */
     enum rf_source_event_kind kind = RF_SOURCE_UPSERT;
     switch (self->event->kind) {
-    case RF_GOSSIP_EVENT_FORGOT:
+    case RF_GOSSIP_EVENT_REAPED:
         kind = RF_SOURCE_REMOVE;
         break;
     case RF_GOSSIP_EVENT_RESYNC:
@@ -84,7 +84,7 @@ static int next(struct rf_source *source, struct rf_source_event *ret_event)
         (void)kill(getpid(), RF_SIGNAL_NAME_LOST); /* a process may always signal itself */
         break;
     case RF_GOSSIP_EVENT_MEMBER:
-    case RF_GOSSIP_EVENT_CUT_OFF:
+    case RF_GOSSIP_EVENT_ISOLATION:
         break;
     }
     const int code = convert(self, kind, &self->event->members, ret_event);

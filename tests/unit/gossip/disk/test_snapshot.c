@@ -49,7 +49,7 @@ static void sample(struct file *file)
     added(file, rf_snapshot_put_clocks(file->bytes + file->size, &clocks));
     added(file, rf_snapshot_put_member(file->bytes + file->size, rf_slice_text("a"), &a, true));
     added(file, rf_snapshot_put_member(file->bytes + file->size, rf_slice_text("b"), &b, false));
-    added(file, rf_snapshot_put_forget(file->bytes + file->size, rf_slice_text("a")));
+    added(file, rf_snapshot_put_remove(file->bytes + file->size, rf_slice_text("a")));
     clocks.member_time = 12;
     added(file, rf_snapshot_put_clocks(file->bytes + file->size, &clocks));
 }
@@ -67,8 +67,9 @@ static void snapshot_gives_back_what_was_put(void **state)
     assert_int_equal(snapshot.clocks.member_time, 12);
     assert_int_equal(snapshot.clocks.event_time, 22);
     assert_int_equal(snapshot.clocks.query_time, 33);
-    assert_int_equal(snapshot.contacts.count, 1); /* "a" was forgotten again */
-    const struct rf_contact *b = rf_contacts_find(&snapshot.contacts, rf_slice_text("b"));
+    assert_int_equal(snapshot.previous.count, 1); /* "a" was forgotten again */
+    const struct rf_previous_node *b =
+        rf_previous_nodes_find(&snapshot.previous, rf_slice_text("b"));
     assert_non_null(b);
     assert_false(b->was_alive);
     assert_int_equal(b->address.port, 1);
@@ -109,7 +110,7 @@ static void a_cut_file_costs_only_the_record_that_is_cut(void **state)
         assert_int_equal(snapshot.skipped_size,
                          cut - (whole_count == 0 ? 0 : file.ends[whole_count - 1]));
         assert_int_equal(snapshot.incarnation, whole_count >= 1 ? 7 : 0);
-        assert_int_equal(snapshot.contacts.count, (size_t)(whole_count == 3 || whole_count >= 5) +
+        assert_int_equal(snapshot.previous.count, (size_t)(whole_count == 3 || whole_count >= 5) +
                                                       2 * (size_t)(whole_count == 4));
         rf_snapshot_fini(&snapshot);
         free(copy);
@@ -145,7 +146,7 @@ static void a_record_that_makes_no_sense_is_passed_over(void **state)
     struct rf_snapshot snapshot;
     struct rf_address address = address_of("a");
     uint8_t bytes[3 * RF_SNAPSHOT_RECORD_SIZE_MAX];
-    size_t size = rf_snapshot_put_forget(bytes, rf_slice_text("a name that is not there"));
+    size_t size = rf_snapshot_put_remove(bytes, rf_slice_text("a name that is not there"));
     bytes[1] = 77; /* of a program to come */
     size -= 4;
     uint32_t crc = rf_crc32(bytes, size);
@@ -156,7 +157,7 @@ static void a_record_that_makes_no_sense_is_passed_over(void **state)
     assert_int_equal(rf_snapshot_read(&snapshot, rf_slice(bytes, size)), 0);
     assert_int_equal(snapshot.records_count, 2);
     assert_int_equal(snapshot.skipped_size, 0);
-    assert_int_equal(snapshot.contacts.count, 1);
+    assert_int_equal(snapshot.previous.count, 1);
     rf_snapshot_fini(&snapshot);
 }
 
@@ -166,16 +167,16 @@ static void no_more_than_the_allowed_members_are_read(void **state)
     struct rf_snapshot snapshot;
     struct rf_address address = address_of("a");
     rf_snapshot_init(&snapshot, 1);
-    for (unsigned i = 0; i < RF_CONTACTS_MAX + 3; i++) {
+    for (unsigned i = 0; i < RF_PREVIOUS_NODES_MAX + 3; i++) {
         uint8_t record[RF_SNAPSHOT_RECORD_SIZE_MAX];
         char name[16];
         (void)snprintf(name, sizeof(name), "n%u", i);
         size_t size = rf_snapshot_put_member(record, rf_slice_text(name), &address, true);
         assert_int_equal(rf_snapshot_read(&snapshot, rf_slice(record, size)), 0);
     }
-    assert_int_equal(snapshot.contacts.count, RF_CONTACTS_MAX);
+    assert_int_equal(snapshot.previous.count, RF_PREVIOUS_NODES_MAX);
     assert_int_equal(snapshot.dropped_count, 3);
-    rf_contacts_check(&snapshot.contacts);
+    rf_previous_nodes_check(&snapshot.previous);
     rf_snapshot_fini(&snapshot);
 }
 
@@ -340,9 +341,9 @@ static void members_alive_and_failed_are_saved_and_become_contacts(void **state)
     dead.dead = (struct rf_dead){1, rf_slice_text("gone"), rf_slice_text("gone")};
     hear(serf, S, &dead);
     save(serf);
-    assert_int_equal(saved.contacts.count, 2);
-    assert_true(rf_contacts_find(&saved.contacts, rf_slice_text("alive"))->was_alive);
-    assert_false(rf_contacts_find(&saved.contacts, rf_slice_text("failed"))->was_alive);
+    assert_int_equal(saved.previous.count, 2);
+    assert_true(rf_previous_nodes_find(&saved.previous, rf_slice_text("alive"))->was_alive);
+    assert_false(rf_previous_nodes_find(&saved.previous, rf_slice_text("failed"))->was_alive);
 
     serf = node_new("me", &saved);
     drain(serf);
@@ -359,7 +360,7 @@ static void members_alive_and_failed_are_saved_and_become_contacts(void **state)
 
     rf_snapshot_fini(&saved);
     save(serf); /* and survive another restart without having been met */
-    assert_int_equal(saved.contacts.count, 2);
+    assert_int_equal(saved.previous.count, 2);
 }
 
 static void a_contact_ends_as_a_member_or_by_leaving(void **state)

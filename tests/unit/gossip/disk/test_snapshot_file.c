@@ -95,18 +95,18 @@ static void what_was_given_is_read_at_the_next_start(void **state)
     (void)state;
     struct stat status;
     assert_int_equal(loaded.records_count, 0);
-    assert_true(rf_snapshot_file_wants_whole(file)); /* first of all */
-    rf_snapshot_file_give(file, members(0, 3, true));
-    assert_false(rf_snapshot_file_wants_whole(file));
+    assert_true(rf_snapshot_file_wants_full(file)); /* first of all */
+    rf_snapshot_file_submit(file, members(0, 3, true));
+    assert_false(rf_snapshot_file_wants_full(file));
     assert_true(reaches(&counters.snapshot_compactions, 1));
-    assert_true(rf_snapshot_file_has_room(file));
-    rf_snapshot_file_give(file, members(3, 2, false));
+    assert_true(rf_snapshot_file_is_ready(file));
+    rf_snapshot_file_submit(file, members(3, 2, false));
     close_file(members(5, 1, false));
     assert_int_equal(fstatat(dir.fd, "members.snapshot", &status, 0), 0);
     assert_int_equal(status.st_mode & 0777, 0600);
     assert_int_equal(faccessat(dir.fd, "members.snapshot.new", F_OK, 0), -1);
     open_file();
-    assert_int_equal(loaded.contacts.count, 6);
+    assert_int_equal(loaded.previous.count, 6);
     assert_int_equal(loaded.skipped_size, 0);
 }
 
@@ -114,20 +114,20 @@ static void a_file_that_has_doubled_is_written_anew(void **state)
 {
     (void)state;
     uint64_t writes = 0;
-    rf_snapshot_file_give(file, members(0, 10, true));
+    rf_snapshot_file_submit(file, members(0, 10, true));
     assert_true(reaches(&counters.snapshot_compactions, 1));
-    while (!rf_snapshot_file_wants_whole(file)) {
-        rf_snapshot_file_give(file, members(0, 500, false));
+    while (!rf_snapshot_file_wants_full(file)) {
+        rf_snapshot_file_submit(file, members(0, 500, false));
         assert_true(reaches(&counters.snapshot_writes, ++writes));
         assert_true(writes < 100);
     }
     assert_uint_in_range(rf_counter_get(&counters.snapshot_size), RF_SNAPSHOT_COMPACT_SIZE,
                          RF_SNAPSHOT_COMPACT_SIZE + RF_SNAPSHOT_BATCH_SIZE);
-    rf_snapshot_file_give(file, members(0, 10, true));
+    rf_snapshot_file_submit(file, members(0, 10, true));
     assert_true(reaches(&counters.snapshot_compactions, 2));
     close_file(NULL);
     open_file();
-    assert_int_equal(loaded.contacts.count, 10);
+    assert_int_equal(loaded.previous.count, 10);
     assert_int_equal(loaded.records_count, 10);
 }
 
@@ -136,19 +136,19 @@ static void no_room_is_counted_and_a_whole_one_follows_when_there_is(void **stat
     (void)state;
     struct rlimit before;
     assert_int_equal(getrlimit(RLIMIT_FSIZE, &before), 0);
-    rf_snapshot_file_give(file, members(0, 3, true));
+    rf_snapshot_file_submit(file, members(0, 3, true));
     assert_true(reaches(&counters.snapshot_compactions, 1));
     const struct rlimit small = {.rlim_cur = 100, .rlim_max = before.rlim_max};
     assert_int_equal(setrlimit(RLIMIT_FSIZE, &small), 0);
-    rf_snapshot_file_give(file, members(3, 3, false));
+    rf_snapshot_file_submit(file, members(3, 3, false));
     bool has_failed = reaches(&counters.snapshot_errors, 1);
-    bool wants_soon = rf_snapshot_file_wants_whole(file); /* after a pause, not at once */
-    rf_snapshot_file_give(file, members(6, 1, false));    /* is passed over */
+    bool wants_soon = rf_snapshot_file_wants_full(file); /* after a pause, not at once */
+    rf_snapshot_file_submit(file, members(6, 1, false)); /* is passed over */
     const struct timespec step = {.tv_nsec = 10000000};
-    for (int i = 0; i < 500 && !rf_snapshot_file_wants_whole(file); i++) {
+    for (int i = 0; i < 500 && !rf_snapshot_file_wants_full(file); i++) {
         (void)nanosleep(&step, NULL);
     }
-    rf_snapshot_file_give(file, members(0, 7, true));
+    rf_snapshot_file_submit(file, members(0, 7, true));
     bool has_failed_again = reaches(&counters.snapshot_errors, 2);
     assert_int_equal(setrlimit(RLIMIT_FSIZE, &before), 0);
     assert_true(has_failed && has_failed_again);
@@ -158,23 +158,23 @@ static void no_room_is_counted_and_a_whole_one_follows_when_there_is(void **stat
     close_file(members(7, 1, false)); /* at the end no more than before can be written */
 
     open_file();
-    assert_int_equal(loaded.contacts.count, 3); /* the old file is whole */
+    assert_int_equal(loaded.previous.count, 3); /* the old file is whole */
     assert_int_equal(loaded.skipped_size, 0);
-    rf_snapshot_file_give(file, members(0, 7, true));
+    rf_snapshot_file_submit(file, members(0, 7, true));
     assert_true(reaches(&counters.snapshot_compactions, 1));
 }
 
 static void what_is_behind_the_largest_size_is_not_read(void **state)
 {
     (void)state;
-    rf_snapshot_file_give(file, members(0, 3, true));
+    rf_snapshot_file_submit(file, members(0, 3, true));
     close_file(NULL);
     int fd = openat(dir.fd, "members.snapshot", O_WRONLY | O_CLOEXEC);
     assert_true(fd >= 0);
     assert_int_equal(ftruncate(fd, (off_t)1 << 40), 0); /* a hole takes no room */
     close(fd);
     open_file();
-    assert_int_equal(loaded.contacts.count, 3);
+    assert_int_equal(loaded.previous.count, 3);
     assert_uint_in_range(loaded.skipped_size, 1, RF_SNAPSHOT_SIZE_MAX);
 }
 

@@ -48,7 +48,7 @@ static void what_there_is_no_memory_to_read_is_not_taken_for_nothing(void **stat
         has_failed = failing_alloc_in == 0;
         failing_alloc_in = 0;
         if (code == 0) {
-            assert_int_equal(loaded.contacts.count, 1);
+            assert_int_equal(loaded.previous.count, 1);
             rf_snapshot_file_close(file, NULL);
             rf_snapshot_fini(&loaded);
         } else {

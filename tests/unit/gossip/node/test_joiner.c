@@ -36,8 +36,8 @@ static void begin(const char *const *seeds, size_t seeds_count, unsigned known_c
         struct rf_address address = {.ip = {10, 0, 1, (uint8_t)i}, .ip_size = 4, .port = 7946};
         char name[16];
         (void)snprintf(name, sizeof(name), "n%u", i);
-        assert_int_equal(rf_contacts_put(&snapshot.contacts, rf_slice_text(name), &address, true),
-                         0);
+        assert_int_equal(
+            rf_previous_nodes_put(&snapshot.previous, rf_slice_text(name), &address, true), 0);
     }
     struct rf_serf_config config;
     rf_serf_config_init(&config, RF_GOSSIP_LAN);

@@ -81,8 +81,8 @@ static struct {
 
 static bool matters(const struct rf_output *output)
 {
-    return output->type == RF_OUTPUT_KEY_REQUEST || output->type == RF_OUTPUT_ANSWER ||
-           output->type == RF_OUTPUT_ASK_DONE ||
+    return output->type == RF_OUTPUT_KEY_REQUEST || output->type == RF_OUTPUT_RESPONSE ||
+           output->type == RF_OUTPUT_QUERY_DONE ||
            (output->type == RF_OUTPUT_PACKET && output->address.ip[3] == 'q');
 }
 
@@ -350,20 +350,20 @@ static uint64_t ask_list(uint8_t relay_factor)
     struct rf_packer packer = rf_packer(payload, sizeof(payload));
     const struct rf_serf_message request = {.type = RF_SERF_KEY_REQUEST};
     assert_true(rf_serf_message_encode(&request, &packer) > 0);
-    const struct rf_serf_question question = {.name = "_serf_list-keys",
-                                              .payload = rf_packer_slice(&packer),
-                                              .relay_factor = relay_factor};
+    const struct rf_serf_query_params question = {.name = "_serf_list-keys",
+                                                  .payload = rf_packer_slice(&packer),
+                                                  .relay_factor = relay_factor};
     uint64_t id = 0;
-    assert_int_equal(rf_serf_ask(serf, now_ns, &question, &id, NULL), 0);
+    assert_int_equal(rf_serf_send_query(serf, now_ns, &question, &id, NULL), 0);
     look();
     return id;
 }
 
 static void answer(uint64_t ask_id, const char *from, bool is_ack)
 {
-    const struct rf_ask *ask = NULL;
-    for (size_t i = 0; i < RF_SERF_ASKS_MAX; i++) {
-        ask = serf->asks[i].id == ask_id ? &serf->asks[i] : ask;
+    const struct rf_own_query *ask = NULL;
+    for (size_t i = 0; i < RF_SERF_OWN_QUERIES_MAX; i++) {
+        ask = serf->own_queries[i].id == ask_id ? &serf->own_queries[i] : ask;
     }
     static uint64_t ltime;
     static uint32_t query_id;
@@ -383,18 +383,18 @@ static void alone_we_answer_ourselves_without_the_network(void **state)
 {
     (void)state;
     uint64_t id = ask_list(0);
-    assert_int_equal(seen_count(RF_OUTPUT_ANSWER), 1); /* our acknowledgement */
-    assert_true(seen_first(RF_OUTPUT_ANSWER)->is_ack);
+    assert_int_equal(seen_count(RF_OUTPUT_RESPONSE), 1); /* our acknowledgement */
+    assert_true(seen_first(RF_OUTPUT_RESPONSE)->is_ack);
     struct rf_slice key = rf_slice(key_16, 16);
     struct rf_serf_key_result result = {.is_done = true, .keys = &key, .keys_count = 1};
     rf_serf_key_done(serf, now_ns, seen_first(RF_OUTPUT_KEY_REQUEST)->request_id, &result);
     look();
     assert_int_equal(seen.count, 2);
-    assert_int_equal(seen.items[0].type, RF_OUTPUT_ANSWER);
+    assert_int_equal(seen.items[0].type, RF_OUTPUT_RESPONSE);
     assert_int_equal(seen.items[0].bytes[0], RF_SERF_KEY_RESPONSE);
     assert_string_equal(own_name, "me");
-    assert_int_equal(seen.items[1].type, RF_OUTPUT_ASK_DONE);
-    assert_int_equal(seen.items[1].ask_id, id);
+    assert_int_equal(seen.items[1].type, RF_OUTPUT_QUERY_DONE);
+    assert_int_equal(seen.items[1].own_query_id, id);
     assert_int_equal(seen.items[1].code, 0);
 }
 
@@ -403,11 +403,11 @@ static void an_ask_ends_when_all_have_answered(void **state)
     (void)state;
     hear_alive("a");
     hear_alive("b");
-    assert_int_equal(rf_serf_askable_count(serf), 3);
+    assert_int_equal(rf_serf_responders_count(serf), 3);
     uint64_t id = ask_list(0); /* unencrypted: our own answer is in */
-    assert_int_equal(seen_count(RF_OUTPUT_ANSWER), 2);
+    assert_int_equal(seen_count(RF_OUTPUT_RESPONSE), 2);
     answer(id, "a", true);
-    assert_true(seen_first(RF_OUTPUT_ANSWER)->is_ack);
+    assert_true(seen_first(RF_OUTPUT_RESPONSE)->is_ack);
     answer(id, "a", false);
     assert_int_equal(seen.count, 1);
     assert_false(seen.items[0].is_ack);
@@ -418,7 +418,7 @@ static void an_ask_ends_when_all_have_answered(void **state)
     assert_int_equal(seen.count, 0);
     answer(id, "b", false);
     assert_int_equal(seen.count, 2);
-    assert_int_equal(seen.items[1].type, RF_OUTPUT_ASK_DONE);
+    assert_int_equal(seen.items[1].type, RF_OUTPUT_QUERY_DONE);
     assert_int_equal(seen.items[1].code, 0);
     answer(id, "b", true); /* too late for anybody */
     assert_int_equal(seen.count, 0);
@@ -429,20 +429,20 @@ static void an_ask_ends_when_its_time_is_up(void **state)
     (void)state;
     hear_alive("a");
     uint64_t id = ask_list(0);
-    uint64_t deadline_ns = rf_serf_asks_deadline_ns(serf);
+    uint64_t deadline_ns = rf_serf_own_queries_deadline_ns(serf);
     assert_int_equal(deadline_ns - now_ns, 16 * S / 5); /* 200 ms x 16 */
     assert_true(rf_serf_deadline_ns(serf) <= deadline_ns);
     now_ns = deadline_ns - 1;
     rf_serf_tick(serf, now_ns);
     look();
-    assert_int_equal(seen_count(RF_OUTPUT_ASK_DONE), 0);
+    assert_int_equal(seen_count(RF_OUTPUT_QUERY_DONE), 0);
     now_ns = deadline_ns;
     rf_serf_tick(serf, now_ns);
     look();
-    assert_int_equal(seen_count(RF_OUTPUT_ASK_DONE), 1);
-    assert_int_equal(seen_first(RF_OUTPUT_ASK_DONE)->ask_id, id);
-    assert_int_equal(seen_first(RF_OUTPUT_ASK_DONE)->code, -ETIMEDOUT);
-    assert_int_equal(rf_serf_asks_deadline_ns(serf), UINT64_MAX);
+    assert_int_equal(seen_count(RF_OUTPUT_QUERY_DONE), 1);
+    assert_int_equal(seen_first(RF_OUTPUT_QUERY_DONE)->own_query_id, id);
+    assert_int_equal(seen_first(RF_OUTPUT_QUERY_DONE)->code, -ETIMEDOUT);
+    assert_int_equal(rf_serf_own_queries_deadline_ns(serf), UINT64_MAX);
 }
 
 static void a_query_of_ours_says_where_to_answer_and_wants_acknowledgements(void **state)
@@ -470,28 +470,28 @@ static void asks_beyond_the_limit_or_while_leaving_are_refused(void **state)
 {
     (void)state;
     hear_alive("a");
-    for (int i = 0; i < RF_SERF_ASKS_MAX; i++) {
+    for (int i = 0; i < RF_SERF_OWN_QUERIES_MAX; i++) {
         (void)ask_list(0);
     }
     struct rf_error err = {0};
     uint64_t id;
-    struct rf_serf_question question = {.name = "_serf_ping"};
-    assert_int_equal(rf_serf_ask(serf, now_ns, &question, &id, &err), RF_ELIMIT);
+    struct rf_serf_query_params question = {.name = "_serf_ping"};
+    assert_int_equal(rf_serf_send_query(serf, now_ns, &question, &id, &err), RF_ELIMIT);
     assert_string_equal(err.text, "query: 4 are in flight already, try again later");
     now_ns += 4 * S;
     rf_serf_tick(serf, now_ns);
     look();
-    assert_int_equal(seen_count(RF_OUTPUT_ASK_DONE), RF_SERF_ASKS_MAX);
+    assert_int_equal(seen_count(RF_OUTPUT_QUERY_DONE), RF_SERF_OWN_QUERIES_MAX);
     question.relay_factor = RF_SERF_RELAY_FACTOR_MAX + 1;
-    assert_int_equal(rf_serf_ask(serf, now_ns, &question, &id, &err), -EINVAL);
+    assert_int_equal(rf_serf_send_query(serf, now_ns, &question, &id, &err), -EINVAL);
     question.relay_factor = 0;
     static uint8_t large[RF_QUERY_SIZE_MAX];
     question.payload = rf_slice(large, sizeof(large));
-    assert_int_equal(rf_serf_ask(serf, now_ns, &question, &id, &err), RF_ELIMIT);
+    assert_int_equal(rf_serf_send_query(serf, now_ns, &question, &id, &err), RF_ELIMIT);
     question.payload = rf_slice(NULL, 0);
     assert_int_equal(rf_serf_leave(serf, now_ns, NULL), 0);
     look();
-    assert_int_equal(rf_serf_ask(serf, now_ns, &question, &id, &err), -ESHUTDOWN);
+    assert_int_equal(rf_serf_send_query(serf, now_ns, &question, &id, &err), -ESHUTDOWN);
 }
 
 static void answers_of_a_thousand_are_told_apart(void **state)
@@ -520,15 +520,15 @@ static void answers_of_a_thousand_are_told_apart(void **state)
         char name[16];
         snprintf(name, sizeof(name), "n%03d", i);
         answer(id, name, true);
-        assert_int_equal(seen_count(RF_OUTPUT_ANSWER), 1);
+        assert_int_equal(seen_count(RF_OUTPUT_RESPONSE), 1);
         answer(id, name, false);
-        assert_int_equal(seen_count(RF_OUTPUT_ANSWER), 1);
-        assert_int_equal(seen_count(RF_OUTPUT_ASK_DONE), i == 998);
+        assert_int_equal(seen_count(RF_OUTPUT_RESPONSE), 1);
+        assert_int_equal(seen_count(RF_OUTPUT_QUERY_DONE), i == 998);
         answer(id, name, false);
         assert_int_equal(seen.count, 0);
-        rf_serf_asks_check(serf);
+        rf_serf_own_queries_check(serf);
     }
-    assert_int_equal(rf_serf_asks_deadline_ns(serf), UINT64_MAX); /* ended by the last */
+    assert_int_equal(rf_serf_own_queries_deadline_ns(serf), UINT64_MAX); /* ended by the last */
 }
 
 #define encrypted_test(name) cmocka_unit_test_setup_teardown(name, setup, teardown)

@@ -243,14 +243,14 @@ static void who_has_another_forgotten_hears_if_the_others_are_not_told(void **st
         pass(serf, 6 * S);
         has_said_intent = false;
         failing_alloc_in = number;
-        int code = rf_serf_forget(serf, serf->now_ns, "a", true, NULL);
+        int code = rf_serf_force_leave(serf, serf->now_ns, "a", true, NULL);
         has_failed = failing_alloc_in == 0;
         failing_alloc_in = 0;
         take_outputs(serf);
         if (code != 0) {
             assert_int_equal(code, -ENOMEM);
-            assert_int_equal(rf_serf_forget_state(serf), RF_SERF_FORGET_SPREAD);
-            assert_int_equal(rf_serf_forget(serf, serf->now_ns, "a", true, NULL), 0);
+            assert_int_equal(rf_serf_force_leave_state(serf), RF_SERF_FORCE_LEAVE_SENT);
+            assert_int_equal(rf_serf_force_leave(serf, serf->now_ns, "a", true, NULL), 0);
         }
         pass(serf, serf->now_ns + 2 * S);
         assert_true(has_said_intent);

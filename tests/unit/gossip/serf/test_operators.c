@@ -133,18 +133,18 @@ static void a_failed_member_that_is_forgotten_has_left_and_others_are_told(void 
     hear_dead("b", "a");
     assert_status("b", RF_SERF_FAILED);
     uint64_t time_before = serf->member_time;
-    assert_int_equal(rf_serf_forget(serf, now_ns, "b", false, &err), 0);
+    assert_int_equal(rf_serf_force_leave(serf, now_ns, "b", false, &err), 0);
     assert_status("b", RF_SERF_LEFT);
     assert_true(serf->member_time > time_before);
-    assert_int_equal(rf_serf_forget_state(serf), RF_SERF_FORGET_SPREADING);
-    assert_int_equal(rf_serf_forget(serf, now_ns, "b", true, &err), -EBUSY);
+    assert_int_equal(rf_serf_force_leave_state(serf), RF_SERF_FORCE_LEAVE_PENDING);
+    assert_int_equal(rf_serf_force_leave(serf, now_ns, "b", true, &err), -EBUSY);
     wait_until(now_ns + 2 * S);
-    assert_int_equal(rf_serf_forget_state(serf), RF_SERF_FORGET_SPREAD);
-    assert_int_equal(rf_serf_forget(serf, now_ns, "b", true, &err), 0);
+    assert_int_equal(rf_serf_force_leave_state(serf), RF_SERF_FORCE_LEAVE_SENT);
+    assert_int_equal(rf_serf_force_leave(serf, now_ns, "b", true, &err), 0);
     assert_false(is_known("b"));
     wait_until(now_ns + 2 * S);
-    assert_int_equal(rf_serf_forget(serf, now_ns, "b", true, &err), 0); /* once more */
-    assert_int_equal(rf_serf_forget_state(serf), RF_SERF_FORGET_SPREADING);
+    assert_int_equal(rf_serf_force_leave(serf, now_ns, "b", true, &err), 0); /* once more */
+    assert_int_equal(rf_serf_force_leave_state(serf), RF_SERF_FORCE_LEAVE_PENDING);
 }
 
 static void without_others_a_member_is_forgotten_at_once(void **state)
@@ -152,9 +152,9 @@ static void without_others_a_member_is_forgotten_at_once(void **state)
     (void)state;
     hear_alive("b", 1);
     hear_dead("b", "b2");
-    assert_int_equal(rf_serf_forget(serf, now_ns, "b", true, NULL), 0);
+    assert_int_equal(rf_serf_force_leave(serf, now_ns, "b", true, NULL), 0);
     assert_false(is_known("b"));
-    assert_int_equal(rf_serf_forget_state(serf), RF_SERF_FORGET_SPREAD);
+    assert_int_equal(rf_serf_force_leave_state(serf), RF_SERF_FORCE_LEAVE_SENT);
 }
 
 static void an_intent_that_nobody_can_be_sent_is_late_after_the_time_it_has(void **state)
@@ -166,11 +166,11 @@ static void an_intent_that_nobody_can_be_sent_is_late_after_the_time_it_has(void
     serf->swim->config.gossip_interval_ns = 3600 * S;
     serf->swim->gossip_at_ns = now_ns + 3600 * S;
     serf->swim->probe_at_ns = now_ns + 3600 * S;
-    assert_int_equal(rf_serf_forget(serf, now_ns, "b", false, NULL), 0);
+    assert_int_equal(rf_serf_force_leave(serf, now_ns, "b", false, NULL), 0);
     wait_until(now_ns + 5 * S - 1);
-    assert_int_equal(rf_serf_forget_state(serf), RF_SERF_FORGET_SPREADING);
+    assert_int_equal(rf_serf_force_leave_state(serf), RF_SERF_FORCE_LEAVE_PENDING);
     wait_until(now_ns + 1);
-    assert_int_equal(rf_serf_forget_state(serf), RF_SERF_FORGET_LATE);
+    assert_int_equal(rf_serf_force_leave_state(serf), RF_SERF_FORCE_LEAVE_TIMED_OUT);
     assert_status("b", RF_SERF_LEFT);
 }
 
@@ -178,7 +178,7 @@ static void a_member_that_refutes_is_alive_again(void **state)
 {
     (void)state;
     hear_alive("a", 1);
-    assert_int_equal(rf_serf_forget(serf, now_ns, "a", false, NULL), 0);
+    assert_int_equal(rf_serf_force_leave(serf, now_ns, "a", false, NULL), 0);
     assert_status("a", RF_SERF_LEAVING);
     hear_join_intent("a", serf->member_time);
     assert_status("a", RF_SERF_ALIVE);
@@ -189,7 +189,7 @@ static void a_member_found_dead_after_it_was_forgotten_has_left(void **state)
     (void)state;
     hear_alive("a", 1);
     hear_alive("b", 1);
-    assert_int_equal(rf_serf_forget(serf, now_ns, "b", false, NULL), 0);
+    assert_int_equal(rf_serf_force_leave(serf, now_ns, "b", false, NULL), 0);
     hear_dead("b", "a");
     assert_status("b", RF_SERF_LEFT);
 }
@@ -200,16 +200,16 @@ static void what_cannot_be_forgotten_is_named_and_changes_nothing(void **state)
     struct rf_error err = {0};
     hear_alive("a", 1);
     uint64_t time_before = serf->member_time;
-    assert_int_equal(rf_serf_forget(serf, now_ns, "nobody", false, &err), RF_ENOTFOUND);
+    assert_int_equal(rf_serf_force_leave(serf, now_ns, "nobody", false, &err), RF_ENOTFOUND);
     assert_string_equal(err.text, "no member 'nobody'");
-    assert_int_equal(rf_serf_forget(serf, now_ns, "", true, &err), RF_ENOTFOUND);
-    assert_int_equal(rf_serf_forget(serf, now_ns, "me", false, &err), -EINVAL);
-    assert_int_equal(rf_serf_forget(serf, now_ns, "a", true, &err), -EINVAL);
+    assert_int_equal(rf_serf_force_leave(serf, now_ns, "", true, &err), RF_ENOTFOUND);
+    assert_int_equal(rf_serf_force_leave(serf, now_ns, "me", false, &err), -EINVAL);
+    assert_int_equal(rf_serf_force_leave(serf, now_ns, "a", true, &err), -EINVAL);
     assert_status("a", RF_SERF_ALIVE);
     assert_int_equal(serf->member_time, time_before);
     assert_int_equal(rf_serf_leave(serf, now_ns, NULL), 0);
     drain();
-    assert_int_equal(rf_serf_forget(serf, now_ns, "a", false, &err), -ESHUTDOWN);
+    assert_int_equal(rf_serf_force_leave(serf, now_ns, "a", false, &err), -ESHUTDOWN);
 }
 
 /* ---- acks ---- */

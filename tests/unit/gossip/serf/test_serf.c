@@ -686,7 +686,7 @@ static void name_is_contested(void)
         .alive = {.incarnation = 9, .node = rf_slice_text("me"), .address = address_of("x")}};
     memcpy(other.alive.vsn, rf_vsn_ours, RF_VSN_SIZE);
     hear_node(&other);
-    assert_true(serf->contest.is_running);
+    assert_true(serf->conflict.is_running);
 }
 
 /* `from` says that our name is at the address of `place`. */
@@ -700,8 +700,8 @@ static void hear_vote(const char *from, const char *place)
     assert_true(rf_serf_message_encode(&vote, &packer) > 0);
     const struct rf_serf_message response = {
         .type = RF_SERF_QUERY_RESPONSE,
-        .query_response = {.ltime = serf->contest.ltime,
-                           .id = serf->contest.id,
+        .query_response = {.ltime = serf->conflict.ltime,
+                           .id = serf->conflict.id,
                            .from = rf_slice_text(from),
                            .payload = rf_packer_slice(&packer)}};
     deliver(&response);
@@ -709,7 +709,7 @@ static void hear_vote(const char *from, const char *place)
 
 static size_t names_lost(void)
 {
-    return wait_until(serf->contest.deadline_ns, RF_OUTPUT_NAME_LOST);
+    return wait_until(serf->conflict.deadline_ns, RF_OUTPUT_NAME_LOST);
 }
 
 static void contest_among_two(void)
@@ -758,7 +758,7 @@ static void only_living_members_vote_and_one_for_each_address(void **state)
     hear_vote("zzzz", "x");
     hear_vote("c", "x");
     hear_vote("stranger", "x");
-    assert_int_equal(serf->contest.votes_for_others, 1);
+    assert_int_equal(serf->conflict.votes_for_others, 1);
     assert_int_equal(names_lost(), 0); /* one of three */
 }
 
@@ -789,14 +789,14 @@ static void a_forgetting_that_was_late_does_not_end_the_next(void **state)
     for (char name[] = "a"; name[0] <= 'k'; name[0]++) {
         hear_alive(name, 1);
     }
-    assert_int_equal(rf_serf_forget(serf, now_ns, "a", false, NULL), 0);
+    assert_int_equal(rf_serf_force_leave(serf, now_ns, "a", false, NULL), 0);
     now_ns += 10 * S; /* paused */
     rf_serf_tick(serf, now_ns);
-    assert_int_equal(rf_serf_forget_state(serf), RF_SERF_FORGET_LATE);
+    assert_int_equal(rf_serf_force_leave_state(serf), RF_SERF_FORCE_LEAVE_TIMED_OUT);
     (void)wait_until(now_ns + 5 * S, RF_OUTPUT_PACKET);
     assert_int_equal(queued(RF_QUEUE_INTENTS), 0);
-    assert_int_equal(rf_serf_forget(serf, now_ns, "b", false, NULL), 0);
-    assert_int_equal(rf_serf_forget_state(serf), RF_SERF_FORGET_SPREADING);
+    assert_int_equal(rf_serf_force_leave(serf, now_ns, "b", false, NULL), 0);
+    assert_int_equal(rf_serf_force_leave_state(serf), RF_SERF_FORCE_LEAVE_PENDING);
 }
 
 /* A node of its own, for what has two sides. */

@@ -107,7 +107,7 @@ static void hear_alive(const char *name, char where, uint32_t incarnation)
 static void stream_ends(uint64_t exchange_id, int code)
 {
     struct rf_swim_exchange exchange;
-    rf_swim_claims_heard(swim, now_ns, exchange_id, code);
+    rf_swim_claims_tcp_done(swim, now_ns, exchange_id, code);
     (void)rf_swim_exchange_take(swim, exchange_id, &exchange);
     take_outputs();
 }

@@ -82,10 +82,10 @@ static uint64_t suspect_first(size_t count)
 static void answer(const char *name)
 {
     const struct rf_address address = address_of(name);
-    for (uint32_t i = 0; i < swim->cutoff.calls_count; i++) {
-        if (rf_address_equal(&swim->cutoff.calls[i].address, &address)) {
+    for (uint32_t i = 0; i < swim->isolation.targets_count; i++) {
+        if (rf_address_equal(&swim->isolation.targets[i].address, &address)) {
             struct rf_message ack = {.type = RF_MESSAGE_ACK,
-                                     .ack = {.seq_no = swim->cutoff.first_seq_no + i}};
+                                     .ack = {.seq_no = swim->isolation.first_seq_no + i}};
             receive(&ack);
             run_until(now_ns);
             return;
@@ -124,17 +124,17 @@ static void nobody_dies_while_nobody_answers(void **state)
     (void)state;
     uint64_t death_ns = suspect_first(3);
     run_until(death_ns - 1);
-    assert_int_equal(swim->cutoff.since_ns, 0);
+    assert_int_equal(swim->isolation.since_ns, 0);
     run_until(death_ns);
-    assert_int_equal(swim->cutoff.since_ns, death_ns);
+    assert_int_equal(swim->isolation.since_ns, death_ns);
     run_until(death_ns + 600000 * MS);
-    assert_int_equal(swim->cutoff.since_ns, death_ns);
+    assert_int_equal(swim->isolation.since_ns, death_ns);
     assert_int_equal(node("a")->state, RF_NODE_SUSPECT);
     assert_uint_in_range(swim->stats.isolation_checks, 1 + 600000 / ROUND_MS,
                          2 + 600000 / ROUND_MS);
     assert_null(strstr(outputs(), "leave"));
     answer("c");
-    assert_int_equal(swim->cutoff.since_ns, 0);
+    assert_int_equal(swim->isolation.since_ns, 0);
     /* The suspect has the time of a new suspicion to answer, and then others are called again. */
     uint64_t fair_ns = now_ns + SUSPICION_MS * MS;
     assert_int_equal(node("a")->suspicion->deadline_ns, fair_ns);
@@ -153,7 +153,7 @@ static void the_time_after_a_cut_is_fair_also_after_a_pause(void **state)
     be_stopped(60000 * MS); /* a machine wakes, and its network does not yet */
     assert_int_equal(swim->stats.pauses, 1);
     run_until(now_ns + 20000 * MS);
-    assert_int_not_equal(swim->cutoff.since_ns, 0);
+    assert_int_not_equal(swim->isolation.since_ns, 0);
     answer("b");
     assert_int_equal(node("a")->suspicion->deadline_ns, now_ns + SUSPICION_MS * MS);
 }
@@ -166,13 +166,13 @@ static void a_refused_connection_is_an_answer(void **state)
     assert_string_equal(outputs(), "ping>a");
     run_until(death_ns - ROUND_MS * MS + 500 * MS);
     assert_string_equal(outputs(), "tcp-ping>a");
-    uint64_t exchange_id = swim->cutoff.calls[0].exchange_id;
-    rf_swim_cutoff_heard(swim, exchange_id, -EHOSTUNREACH); /* our own machine says so */
+    uint64_t exchange_id = swim->isolation.targets[0].exchange_id;
+    rf_swim_isolation_tcp_done(swim, exchange_id, -EHOSTUNREACH); /* our own machine says so */
     run_until(now_ns);
-    assert_int_equal(swim->cutoff.calls_count, 1);
-    rf_swim_cutoff_heard(swim, exchange_id, -ECONNREFUSED);
+    assert_int_equal(swim->isolation.targets_count, 1);
+    rf_swim_isolation_tcp_done(swim, exchange_id, -ECONNREFUSED);
     run_until(now_ns);
-    assert_int_equal(swim->cutoff.calls_count, 0);
+    assert_int_equal(swim->isolation.targets_count, 0);
     assert_int_equal(swim->exchanges_count, 0);
     run_until(death_ns);
     assert_string_equal(outputs(), "leave:a");
@@ -182,7 +182,8 @@ static void a_refused_connection_is_an_answer(void **state)
 static void answer_some(size_t count)
 {
     for (size_t i = 0; i < count; i++) {
-        const char name[] = {(char)swim->cutoff.calls[RF_SWIM_CALLS_MAX - 1 - i].address.ip[3], 0};
+        const char name[] = {
+            (char)swim->isolation.targets[RF_SWIM_ISOLATION_TARGETS_MAX - 1 - i].address.ip[3], 0};
         answer(name);
     }
 }
@@ -192,12 +193,12 @@ static void a_quarter_of_the_nodes_called_is_enough(void **state)
     (void)state;
     uint64_t death_ns = suspect_first(25);
     run_until(death_ns - ROUND_MS * MS);
-    assert_int_equal(swim->cutoff.calls_count, RF_SWIM_CALLS_MAX);
+    assert_int_equal(swim->isolation.targets_count, RF_SWIM_ISOLATION_TARGETS_MAX);
     answer_some(3);
     run_until(death_ns);
-    assert_int_equal(swim->cutoff.since_ns, death_ns);
+    assert_int_equal(swim->isolation.since_ns, death_ns);
     answer_some(4);
-    assert_int_equal(swim->cutoff.since_ns, 0);
+    assert_int_equal(swim->isolation.since_ns, 0);
 }
 
 static void one_registry_is_enough_and_all_are_called(void **state)
@@ -207,9 +208,9 @@ static void one_registry_is_enough_and_all_are_called(void **state)
     hear_registry("r");
     uint64_t death_ns = suspect_first(25);
     run_until(death_ns - ROUND_MS * MS);
-    assert_int_equal(swim->cutoff.calls_count, RF_SWIM_CALLS_MAX);
+    assert_int_equal(swim->isolation.targets_count, RF_SWIM_ISOLATION_TARGETS_MAX);
     answer("r");
-    assert_int_equal(swim->cutoff.calls_count, 0);
+    assert_int_equal(swim->isolation.targets_count, 0);
     run_until(death_ns);
     assert_int_equal(node("a")->state, RF_NODE_DEAD);
 }
@@ -218,12 +219,12 @@ static void what_others_say_of_the_dead_is_believed(void **state)
 {
     (void)state;
     run_until(suspect_first(2));
-    assert_int_not_equal(swim->cutoff.since_ns, 0);
+    assert_int_not_equal(swim->isolation.since_ns, 0);
     hear_dead("a", 1, "b");
     assert_int_equal(node("a")->state, RF_NODE_DEAD);
     hear_dead("b", 1, "b"); /* it leaves, and nobody is left who could be silent */
     run_until(now_ns + 2 * ROUND_MS * MS);
-    assert_int_equal(swim->cutoff.since_ns, 0);
+    assert_int_equal(swim->isolation.since_ns, 0);
     assert_int_equal(rf_swim_deadline_ns(swim), UINT64_MAX);
 }
 
@@ -236,7 +237,7 @@ static void a_pause_in_a_round_cuts_nobody_off(void **state)
     answer("b"); /* the answer has waited in the socket */
     run_until(now_ns);
     assert_int_equal(swim->stats.pauses, 1);
-    assert_int_equal(swim->cutoff.since_ns, 0);
+    assert_int_equal(swim->isolation.since_ns, 0);
     assert_int_equal(node("a")->state, RF_NODE_SUSPECT);
 }
 

@@ -16,7 +16,7 @@ static void know(size_t count)
 
 static void ack(void)
 {
-    rf_swim_farewell_acked(swim, swim->farewell.seq_no);
+    rf_swim_leave_ack_received(swim, swim->leave_ack.seq_no);
 }
 
 /* Leaves; `answers`: of so many pings in each round an ack comes. Returns whether it
@@ -31,15 +31,15 @@ static bool leave(uint32_t answers, uint64_t *ret_duration_ns)
             if (event.type == RF_SWIM_EVENT_LEFT) {
                 *ret_duration_ns = now_ns - start_ns;
                 outputs();
-                return event.is_heard;
+                return event.is_confirmed;
             }
         }
         outputs();
-        uint32_t calls = swim->farewell.calls;
+        uint32_t calls = swim->leave_ack.pings;
         uint64_t deadline_ns = rf_swim_deadline_ns(swim);
         assert_true(deadline_ns <= start_ns + 5000 * MS);
         tick_at(deadline_ns > now_ns ? deadline_ns : now_ns);
-        for (uint32_t i = 0; i < answers && calls + i < swim->farewell.calls; i++) {
+        for (uint32_t i = 0; i < answers && calls + i < swim->leave_ack.pings; i++) {
             ack();
         }
     }
@@ -53,7 +53,7 @@ static void a_leave_that_nobody_answers_is_unheard(void **state)
     tick_at(now_ns +
             4000 * MS); /* a node that has just started has heard nobody, and yet is not cut off */
     assert_false(leave(0, &duration_ns));
-    assert_int_equal(swim->farewell.calls, 3);
+    assert_int_equal(swim->leave_ack.pings, 3);
     assert_true(duration_ns < 1000 * MS);
 }
 
@@ -65,10 +65,10 @@ static void whom_all_others_have_left_behind_is_not_cut_off(void **state)
     know(1);
     tick_at(now_ns + 4000 * MS);
     const struct rf_address place = address_of("a");
-    rf_heard_add(&swim->heard, &swim->nodes, &place, now_ns);
+    rf_recent_senders_add(&swim->recent_senders, &swim->nodes, &place, now_ns);
     tick_at(now_ns + 2000 * MS);
     assert_true(leave(0, &duration_ns));
-    assert_int_equal(swim->farewell.calls, 3);
+    assert_int_equal(swim->leave_ack.pings, 3);
 }
 
 static void one_answer_of_the_only_other_member_is_enough(void **state)
@@ -77,7 +77,7 @@ static void one_answer_of_the_only_other_member_is_enough(void **state)
     uint64_t duration_ns;
     know(1);
     assert_true(leave(1, &duration_ns));
-    assert_int_equal(swim->farewell.calls, 1);
+    assert_int_equal(swim->leave_ack.pings, 1);
 }
 
 static void where_most_answer_gossip_does_the_rest(void **state)
@@ -86,7 +86,7 @@ static void where_most_answer_gossip_does_the_rest(void **state)
     uint64_t duration_ns;
     know(26);
     assert_true(leave(14, &duration_ns));
-    assert_int_equal(swim->farewell.calls, 16);
+    assert_int_equal(swim->leave_ack.pings, 16);
 }
 
 static void where_few_answer_each_member_is_told(void **state)
@@ -95,7 +95,7 @@ static void where_few_answer_each_member_is_told(void **state)
     uint64_t duration_ns;
     know(26);
     assert_true(leave(2, &duration_ns));
-    assert_int_equal(swim->farewell.calls, 3 * 26);
+    assert_int_equal(swim->leave_ack.pings, 3 * 26);
     assert_true(duration_ns < 2000 * MS);
 }
 

@@ -77,7 +77,7 @@ static void silence_may_be_our_own_fault(void **state)
     run_ms(10000);
     assert_true(swim->stats.probes_failed > 0);
     assert_int_equal(extra_probes(), 0);
-    assert_int_equal(swim->many_dead_until_ns, 0);
+    assert_int_equal(swim->mass_failure_until_ns, 0);
 }
 
 /* An extra probe alone accuses nobody. */
@@ -141,7 +141,7 @@ static void members_heard_last_are_told_first(void **state)
     hear("X");
     drain_queue();
     for (int i = 0; i < 10; i++) {
-        swim->many_dead_until_ns = now_ns + 1;
+        swim->mass_failure_until_ns = now_ns + 1;
         hear_alive("X", 2 + (uint32_t)i);
         outputs();
         swim->gossip_at_ns = now_ns;

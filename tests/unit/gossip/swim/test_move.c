@@ -191,7 +191,7 @@ static void who_is_called_is_told_where_it_was_called(void **state)
     const struct rf_address called = {.ip = {10, 0, 0, 9}, .ip_size = 4, .port = 7370};
     assert_int_equal(rf_swim_move(mover, now_ns, &new_place, rf_slice(NULL, 0)), 0);
     mover->move.rounds_left = 0; /* all were told, and nobody has heard it */
-    mover->speaker = called;
+    mover->outbound_peer = called;
     hear_alive(mover, "mover", old_place, 1);
     struct rf_output output;
     int count = 0;

@@ -205,8 +205,8 @@ static void more_than_there_is_room_for_are_suspected(void **state)
     swim->more_probes_end = RF_SWIM_MORE_PROBES_MAX;
     for (size_t i = 0; i < RF_SWIM_MORE_PROBES_MAX; i++) {
         swim->more_probes[i] = (struct rf_swim_probe){.is_active = true,
-                                                      .is_second = true,
-                                                      .has_called = true,
+                                                      .is_recheck = true,
+                                                      .has_tcp_ping = true,
                                                       .is_indirect = true,
                                                       .node = node("b"),
                                                       .expiry_ns = UINT64_MAX};

@@ -213,14 +213,14 @@ static void an_accuser_tells_the_accused_in_each_interval(void **state)
     hear_suspect("a", 1, "me");
     hear_suspect("b", 1, "a"); /* that is not ours to tell */
     drain_queue();
-    rf_swim_appeals(swim);
+    rf_swim_notify_suspects(swim);
     assert_string_equal(outputs(), "suspect>a");
-    rf_swim_appeals(swim);
+    rf_swim_notify_suspects(swim);
     assert_string_equal(outputs(), "suspect>a");
     assert_int_equal(swim->stats.suspect_notifications, 2);
     hear_alive("a", 2);
     drain_queue();
-    rf_swim_appeals(swim);
+    rf_swim_notify_suspects(swim);
     assert_string_equal(outputs(), "");
 }
 
@@ -417,8 +417,8 @@ static void strangers_that_know_our_name_are_called_back_a_few_times(void **stat
     struct rf_message ping = {
         .type = RF_MESSAGE_PING,
         .ping = {.seq_no = 5, .node = rf_slice_text("me"), .source = anywhere}};
-    swim->calls_back_left = RF_SWIM_CALLS_BACK_MAX;
-    for (int i = 0; i < RF_SWIM_CALLS_BACK_MAX; i++) {
+    swim->reverse_syncs_left = RF_SWIM_REVERSE_SYNCS_MAX;
+    for (int i = 0; i < RF_SWIM_REVERSE_SYNCS_MAX; i++) {
         assert_non_null(strstr(receive(&ping), "pushPull"));
         assert_null(strstr(receive(&ping), "pushPull")); /* not again in this interval */
         now_ns += swim->config.probe_interval_ns;
@@ -427,7 +427,7 @@ static void strangers_that_know_our_name_are_called_back_a_few_times(void **stat
         assert_null(strstr(receive(&nobody), "pushPull"));
     }
     assert_null(strstr(receive(&ping), "pushPull"));
-    assert_int_equal(swim->stats.unknown_peer_syncs, RF_SWIM_CALLS_BACK_MAX);
+    assert_int_equal(swim->stats.unknown_peer_syncs, RF_SWIM_REVERSE_SYNCS_MAX);
 }
 
 static void members_are_not_called_back(void **state)
@@ -438,7 +438,7 @@ static void members_are_not_called_back(void **state)
                               .ping = {.seq_no = 5, .node = rf_slice_text("me")}};
     hear_alive("s", 1);
     drain_queue();
-    swim->calls_back_left = RF_SWIM_CALLS_BACK_MAX;
+    swim->reverse_syncs_left = RF_SWIM_REVERSE_SYNCS_MAX;
     assert_string_equal(receive_from(&member, &ping), "ack>s");
     assert_int_equal(swim->stats.unknown_peer_syncs, 0);
 }
@@ -632,7 +632,7 @@ static void leave_is_done_when_the_others_were_told(void **state)
     assert_int_equal(swim->self->state, RF_NODE_LEFT);
     tick_at(now_ns + 200 * MS);
     assert_string_equal(outputs(), "dead>a ping>a user>a dead>a");
-    struct rf_message ack = {.type = RF_MESSAGE_ACK, .ack = {.seq_no = swim->farewell.seq_no}};
+    struct rf_message ack = {.type = RF_MESSAGE_ACK, .ack = {.seq_no = swim->leave_ack.seq_no}};
     receive(&ack);
     tick_at(now_ns + 200 * MS);
     assert_string_equal(outputs(), "left: dead>a");

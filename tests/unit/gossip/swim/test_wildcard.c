@@ -72,7 +72,7 @@ static void hear_ping(const char *name, struct rf_address from)
 
 static struct rf_address place_of(const char *name)
 {
-    return *rf_node_place(rf_node_table_find(&swim->nodes, rf_slice_text(name)));
+    return *rf_node_destination(rf_node_table_find(&swim->nodes, rf_slice_text(name)));
 }
 
 /* How often it was said that a node announces a wildcard. */
@@ -121,11 +121,11 @@ static void a_stream_tells_the_place_of_its_sender_only(void **state)
     const struct rf_address expected = address_of('s', 7946);
     hear_alive("other", address_of('o', 7370));
     hear_alive("s", wildcard);
-    swim->caller = address_of('o', 50000);
+    swim->inbound_peer = address_of('o', 50000);
     rf_swim_wildcard_merged(swim, rf_slice_text("s"), false);
     struct rf_address place = place_of("s");
     assert_true(rf_address_equal(&place, &wildcard));
-    swim->caller = address_of('s', 50000);
+    swim->inbound_peer = address_of('s', 50000);
     rf_swim_wildcard_merged(swim, rf_slice_text("s"), false);
     place = place_of("s");
     assert_true(rf_address_equal(&place, &expected));
@@ -139,13 +139,13 @@ static void a_state_of_many_wildcards_costs_few_looks(void **state)
     char name[16];
     hear_alive("other", address_of('o', 7370));
     hear_alive("s", wildcard);
-    swim->caller = address_of('o', 50000);
+    swim->inbound_peer = address_of('o', 50000);
     for (int i = 0; i < 100; i++) {
         (void)snprintf(name, sizeof(name), "invented-%d", i);
         hear_alive(name, wildcard);
         rf_swim_wildcard_merged(swim, rf_slice_text(name), false);
     }
-    swim->caller = address_of('s', 50000);
+    swim->inbound_peer = address_of('s', 50000);
     rf_swim_wildcard_merged(swim, rf_slice_text("s"), false);
     struct rf_address place = place_of("s");
     assert_true(rf_address_equal(&place, &wildcard)); /* no more looks for this state */

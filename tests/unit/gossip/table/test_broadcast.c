@@ -104,7 +104,7 @@ static void broadcast_that_nobody_waits_for_is_sent_more_often_in_a_small_cluste
 {
     (void)state;
     struct rf_broadcast_limits limits = {
-        .bytes = 100, .overhead = 2, .count = 127, .transmit_limit = 2, .transmit_least = 3};
+        .bytes = 100, .overhead = 2, .count = 127, .transmit_limit = 2, .transmit_min = 3};
     put("n", "news");
     assert_true(
         rf_broadcast_queue(&queue, rf_slice_text("m"), rf_slice_text("bye"), RF_BROADCAST_LEAVE));

@@ -48,7 +48,7 @@ static void the_first_to_die_stands_in_front(void **state)
             assert_true(rf_suspects_add(&suspects, node, &suspicion));
         } else if (rf_random_below(&random, 2) == 0) {
             node->suspicion->deadline_ns /= 2;
-            rf_suspects_hurry(&suspects, node);
+            rf_suspects_decrease(&suspects, node);
         } else {
             rf_suspects_remove(&suspects, node);
             rf_suspects_remove(&suspects, node); /* it is none any more */
