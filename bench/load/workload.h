@@ -25,7 +25,7 @@ enum {
 
 /* What is spoken, and with which server. */
 enum rf_bench_protocol {
-    RF_BENCH_REGISTRY,      /* core/wire/WIRE.md: MATCH or MATCH_MANY */
+    RF_BENCH_REGISTRY,      /* docs/reference/binary-protocol.md: MATCH or MATCH_MANY */
     RF_BENCH_CEILING,       /* the same, but the responder's bytes do not depend on the request */
     RF_BENCH_REDIS,         /* RESP: GET */
     RF_BENCH_MEMCACHED,     /* meta get: mg KEY v */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * ring_reference.h - the definition of core/ring/RING.md, word by word, as slow as it may be: a
- * sorted array that every form and history of a ring is held to. It shares no code with
+ * ring_reference.h - the definition of docs/reference/placements.md, word by word, as slow as it
+ * may be: a sorted array that every form and history of a ring is held to. It shares no code with
  * core/ring*.c; the crc is done bit by bit, and its rule is the greatest point not above, without
  * complements.
  */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * binary.h - the server's side of the binary protocol (core/wire/WIRE.md).
+ * binary.h - the server's side of the binary protocol (docs/reference/binary-protocol.md).
  */
 #ifndef RF_NET_PROTOCOL_BINARY_BINARY_H
 #define RF_NET_PROTOCOL_BINARY_BINARY_H

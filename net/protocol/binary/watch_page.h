@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * watch_page.h - what a watcher does not know yet, as pages of WATCH (core/wire/WIRE.md): a pure
- * machine.
+ * watch_page.h - what a watcher does not know yet, as pages of WATCH
+ * (docs/reference/binary-protocol.md): a pure machine.
  *
  * A watcher is where it is, and whatever the group is now brings it up to date: so nothing is
  * queued for it, however slowly it reads. While the pages of one update are on their way the group

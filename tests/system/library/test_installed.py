@@ -92,7 +92,7 @@ def test_cmake_package(installed, tmp_path):
 
 
 def test_what_the_documents_name_is_installed(installed):
-    docs = installed.find("share/doc/*/core/wire/WIRE.md").parents[2]
+    docs = installed.find("share/doc/*/docs/reference/binary-protocol.md").parents[2]
     for page in docs.rglob("*.md"):
         for name in re.findall(r"(?:\.\./)*[A-Za-z_/]*[A-Za-z_]+\.md\b|(?:client/)?examples/[a-z_]+\.c\b", page.read_text()):
             assert Path(f"{docs}/{name}").exists() or Path(f"{page.parent}/{name}").exists(), f"{page} names {name}"

@@ -42,7 +42,8 @@ static const char *visit_text(struct reader *reader, int index)
     return node != NULL ? rf_pools_text(reader->pools, "%s", node->data.scalar.value) : NULL;
 }
 
-/* The text from which ketama makes the points that twemproxy makes: PLACEMENTS.md. */
+/* The text from which ketama makes the points that twemproxy makes: docs/reference/placements.md.
+ */
 static const char *hash_key_of(struct pools *pools, const char *addr, const char *name)
 {
     if (name == NULL) {

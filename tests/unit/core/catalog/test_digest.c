@@ -17,7 +17,7 @@ static struct rf_member member_of(const char *group, const char *id, const char 
     return (struct rf_member){.id = id, .group = group, .addr = addr, .replicas = replicas};
 }
 
-/* The table of core/catalog/CATALOG.md. */
+/* The table of docs/reference/binary-protocol.md. */
 static void digests_are_those_of_the_document(void **state)
 {
     (void)state;

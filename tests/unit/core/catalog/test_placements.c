@@ -259,7 +259,8 @@ static void digest_covers_rule_weight_and_point(void **state)
                                .hash_key = "cache1:80",
                                .placement = "nginx"};
     assert_int_equal(rf_member_table_put(table, &member, NULL), 1);
-    assert_int_equal(commit()->digest, 0x25a17699ff0b46f1); /* both are in CATALOG.md */
+    assert_int_equal(commit()->digest,
+                     0x25a17699ff0b46f1); /* both are in docs/reference/binary-protocol.md */
     member.placement = NULL;
     assert_int_equal(rf_member_table_put(table, &member, NULL), 1);
     assert_int_equal(commit()->digest, 0xc4244781227e1089);

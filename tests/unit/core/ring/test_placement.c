@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * Holds the code to the vectors of core/ring/RING.md, which other languages are held to as well.
+ * Holds the code to the vectors of docs/reference/placements.md, which other languages are held to
+ * as well.
  */
 #include <errno.h>
 #include <setjmp.h>
@@ -51,7 +52,7 @@ static size_t parse_key(const char *word, char ret_key[KEY_SIZE])
     return size;
 }
 
-/* The hash as core/ring/RING.md writes it, as lookups take it. */
+/* The hash as docs/reference/placements.md writes it, as lookups take it. */
 static uint64_t parse_hash(enum rf_placement placement, const char *word)
 {
     char *end;
@@ -138,7 +139,7 @@ static void check_owners(const struct named_set *set, char *rest)
 static void placement_gives_the_vectors_of_the_document(void **state)
 {
     (void)state;
-    FILE *file = fopen(RF_TESTS_DIR "/../core/ring/RING.md", "re");
+    FILE *file = fopen(RF_TESTS_DIR "/../docs/reference/placements.md", "re");
     assert_non_null(file);
     struct named_set set = {0};
     struct counts counts = {0};

@@ -55,7 +55,7 @@ static int read_document(void **state)
     (void)state;
     char line[512];
     struct vector *vector = NULL;
-    FILE *file = fopen(RF_TESTS_DIR "/../core/wire/WIRE.md", "r");
+    FILE *file = fopen(RF_TESTS_DIR "/../docs/reference/binary-protocol.md", "r");
     assert_non_null(file);
     while (fgets(line, sizeof(line), file) != NULL) {
         if (strncmp(line, "```", 3) != 0) {

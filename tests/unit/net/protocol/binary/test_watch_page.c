@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * Pages of a watch, applied as core/wire/WIRE.md says, make what the group is, whatever happens
- * between two.
+ * Pages of a watch, applied as docs/reference/binary-protocol.md says, make what the group is,
+ * whatever happens between two.
  */
 #include <errno.h>
 #include <setjmp.h>
