@@ -194,7 +194,7 @@ void rf_lock_condition_init(pthread_cond_t *condition)
     pthread_condattr_destroy(&attributes);
 }
 
-int rf_lock_new(struct rf_lock **ret_gate, struct rf_error *err)
+int rf_lock_new(struct rf_lock **ret_lock, struct rf_error *err)
 {
     struct rf_lock *lock = calloc(1, sizeof(*lock));
     if (lock == NULL) {
@@ -203,7 +203,7 @@ int rf_lock_new(struct rf_lock **ret_gate, struct rf_error *err)
     pthread_mutex_init(&lock->mutex, NULL);
     rf_lock_condition_init(&lock->is_free);
     rf_lock_condition_init(&lock->is_changed);
-    *ret_gate = lock;
+    *ret_lock = lock;
     return 0;
 }
 

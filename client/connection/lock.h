@@ -15,7 +15,7 @@
 struct rf_lock;
 
 /* Errors: -ENOMEM. */
-RF_NODISCARD int rf_lock_new(struct rf_lock **ret_gate, struct rf_error *err);
+RF_NODISCARD int rf_lock_new(struct rf_lock **ret_lock, struct rf_error *err);
 
 /* No thread may be using the lock. NULL is allowed. */
 void rf_lock_free(struct rf_lock *lock);

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-# Small whole programs, built as a user's are: with the installed header and the shared library.
+# Complete programs, built as a user's are: with the installed header and the shared library.
 file(GLOB sources CONFIGURE_DEPENDS *.c)
 foreach(source ${sources})
     get_filename_component(name ${source} NAME_WE)

@@ -446,9 +446,9 @@ int rf_replica_stale_page(struct rf_replica *replica, const struct rf_wire_watch
 {
     const struct rf_view *view = rf_replica_view(replica);
     const bool has_better = view->kind != RF_VIEW_UNKNOWN && view->instance != page->head.instance;
-    const bool tells_nobody = page->changes.left == 0 && page->head.digest == 0;
+    const bool is_empty = page->changes.left == 0 && page->head.digest == 0;
     int code = 0;
-    if (replica->is_updating || (!has_better && !tells_nobody)) {
+    if (replica->is_updating || (!has_better && !is_empty)) {
         code = rf_replica_page(replica, page, now_ns, err);
     }
     if (code >= 0) {

@@ -14,7 +14,7 @@
 #include "core/catalog/totals.h"
 
 /*
- * A member's current values, and its place in the last committed ring, from which the next ring is
+ * A member's current values, and its slot in the last committed ring, from which the next ring is
  * derived. A removed entry stays in its group's `entries` until the next commit, which needs its
  * slot.
  */

@@ -15,8 +15,8 @@ set(serf_message_inputs ${vectors_dir})
 # libFuzzer sees new branches because the code counts them, and that makes it two to three times slower.
 # So the fuzzers have a library of their own, of the directories that they reach, and no other test counts.
 if(RF_FUZZ)
-    foreach(folder core gossip net client tools/common tools/regfast/import tests/support)
-        file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/${folder}/*.c)
+    foreach(directory core gossip net client tools/common tools/regfast/import tests/support)
+        file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/${directory}/*.c)
         list(APPEND counting_sources ${sources})
     endforeach()
     list(FILTER counting_sources EXCLUDE REGEX

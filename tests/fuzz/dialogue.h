@@ -2,7 +2,7 @@
  *
  * dialogue.h - plays a worker and one connection for a protocol of HTTP, as a fuzzer's input says.
  *
- * The input begins with DIALOGUE_PLAN_SIZE bytes: the size of a piece, the room for output, and six
+ * The input begins with DIALOGUE_PLAN_SIZE bytes: the size of a piece, the output capacity, and six
  * events, of which one follows each piece in turn. The rest is what the client sends. After it the
  * client stays silent, and the server stops. The protocol must then close by itself.
  */
@@ -42,7 +42,7 @@ struct dialogue {
     size_t catalog_index;
     uint64_t others_size;       /* of the pool */
     const uint8_t *in, *in_end; /* has come, and is not consumed */
-    size_t room;
+    size_t capacity;
     uint64_t deadline_ns;
     unsigned idle_feeds_count;
     bool is_closed; /* by the protocol */
@@ -78,18 +78,18 @@ static const struct rf_catalog *dialogue_catalog(size_t index)
 }
 
 /* Both buffers end where the sanitizer sees a byte too far. */
-static enum rf_protocol_status dialogue_call(struct dialogue *d, size_t room,
+static enum rf_protocol_status dialogue_call(struct dialogue *d, size_t capacity,
                                              struct rf_protocol_result *ret_result)
 {
     static uint8_t buffer[RF_BUFFER_LARGE_SIZE];
     const size_t size = (size_t)(d->in_end - d->in);
     uint8_t *in = malloc(1 + size);
-    RF_ASSERT(in != NULL && room <= sizeof(buffer));
-    uint8_t *out = buffer + sizeof(buffer) - room;
+    RF_ASSERT(in != NULL && capacity <= sizeof(buffer));
+    uint8_t *out = buffer + sizeof(buffer) - capacity;
     const enum rf_protocol_status status = d->protocol->feed(
-        &d->peer, &d->context, memcpy(in + 1, d->in, size), size, out, room, ret_result);
+        &d->peer, &d->context, memcpy(in + 1, d->in, size), size, out, capacity, ret_result);
     free(in);
-    RF_ASSERT(ret_result->consumed <= size && ret_result->written <= room);
+    RF_ASSERT(ret_result->consumed <= size && ret_result->written <= capacity);
     memcpy(d->output + d->output_size, out, ret_result->written);
     d->output_size += ret_result->written;
     d->in += ret_result->consumed;
@@ -106,9 +106,9 @@ static bool dialogue_is_open(const struct dialogue *d)
 
 static void dialogue_feed(struct dialogue *d)
 {
-    for (size_t room = d->room; dialogue_is_open(d);) {
+    for (size_t capacity = d->capacity; dialogue_is_open(d);) {
         struct rf_protocol_result result;
-        const enum rf_protocol_status status = dialogue_call(d, room, &result);
+        const enum rf_protocol_status status = dialogue_call(d, capacity, &result);
         d->idle_feeds_count = result.consumed + result.written > 0 ? 0 : d->idle_feeds_count + 1;
         RF_ASSERT(d->idle_feeds_count <= DIALOGUE_IDLE_FEEDS_MAX);
         RF_ASSERT(!result.is_turn_over || status == RF_PROTOCOL_ROOM);
@@ -118,7 +118,7 @@ static void dialogue_feed(struct dialogue *d)
             RF_ASSERT(d->in_end - d->in <= DIALOGUE_HELD_MAX);
             return;
         }
-        room = result.need > d->room ? result.need : d->room;
+        capacity = result.need > d->capacity ? result.need : d->capacity;
     }
 }
 
@@ -135,7 +135,7 @@ static void dialogue_run_writes(struct rf_write_queue *writes)
     }
 }
 
-/* The end of a worker's round: watchers are told, and deadlines are kept. */
+/* The end of a worker's round: watchers are notified, and deadlines are kept. */
 static void dialogue_round(struct dialogue *d)
 {
     rf_watches_look(d->context.watches, d->context.catalog, d->context.now_ns);
@@ -251,7 +251,7 @@ static struct dialogue dialogue_run(const struct rf_protocol *protocol, const ui
                     .timeout_ns = 10 * RF_S},
         .in = data,
         .in_end = data,
-        .room = 1 + (size_t)plan[1] * plan[1],
+        .capacity = 1 + (size_t)plan[1] * plan[1],
         .output = output,
     };
     dialogue_play(&d, plan, data + size);

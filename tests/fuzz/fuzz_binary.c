@@ -2,8 +2,9 @@
  *
  * fuzz_binary.c - events into the server's side of a binary connection.
  *
- * The first two bytes say how the rest arrives: in pieces of which size, with how much room for
- * replies. Whatever comes, replies must be whole frames, and the same as when all arrives at once.
+ * The first two bytes say how the rest arrives: in pieces of which size, with how much buffer space
+ * for replies. Whatever comes, replies must be complete frames, and the same as when all arrives at
+ * once.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -48,15 +49,16 @@ static struct rf_watches watches;
 static struct replies at_once;
 static struct replies in_pieces;
 
-/* Tells a client all that its watches are due, in pages that are whole frames. */
-static void tell_all(struct rf_peer *peer, const struct rf_service_context *context, size_t room)
+/* Sends a client all pending watch updates, in pages that are complete frames. */
+static void send_all(struct rf_peer *peer, const struct rf_service_context *context,
+                     size_t capacity)
 {
     static uint8_t page[RF_WIRE_PAGE_SIZE_MAX];
     while (rf_watcher_first(&peer->watcher) != NULL) {
         struct rf_protocol_result result;
-        if (rf_binary_protocol.tell(peer, context, page, room, &result) == RF_PROTOCOL_ROOM) {
-            RF_ASSERT(result.written == 0 && result.need > room && result.need <= sizeof(page));
-            room = result.need;
+        if (rf_binary_protocol.tell(peer, context, page, capacity, &result) == RF_PROTOCOL_ROOM) {
+            RF_ASSERT(result.written == 0 && result.need > capacity && result.need <= sizeof(page));
+            capacity = result.need;
             continue;
         }
         const struct rf_wire_header header = rf_wire_header_load(page);
@@ -67,7 +69,7 @@ static void tell_all(struct rf_peer *peer, const struct rf_service_context *cont
 }
 
 static void converse(struct replies *out, const uint8_t *data, size_t size, size_t piece,
-                     size_t room)
+                     size_t capacity)
 {
     struct rf_peer peer = {0};
     const struct rf_service_context context = {
@@ -80,19 +82,19 @@ static void converse(struct replies *out, const uint8_t *data, size_t size, size
     size_t end = 0;
     while (end < size && out->status != RF_PROTOCOL_CLOSE && !out->is_full) {
         end = size - end < piece ? size : end + piece;
-        size_t room_now = room;
+        size_t capacity_now = capacity;
         do {
-            if (REPLIES_SIZE - out->size < room_now) {
+            if (REPLIES_SIZE - out->size < capacity_now) {
                 out->is_full = true;
                 break;
             }
             struct rf_protocol_result result;
             uint8_t *in = malloc(end - begin + 1); /* the sanitizer sees a byte too far */
-            uint8_t *reply = malloc(room_now);
+            uint8_t *reply = malloc(capacity_now);
             RF_ASSERT(in != NULL && reply != NULL);
             memcpy(in, data + begin, end - begin);
-            out->status =
-                rf_binary_protocol.feed(&peer, &context, in, end - begin, reply, room_now, &result);
+            out->status = rf_binary_protocol.feed(&peer, &context, in, end - begin, reply,
+                                                  capacity_now, &result);
             memcpy(out->data + out->size, reply, result.written);
             free(in);
             free(reply);
@@ -103,11 +105,11 @@ static void converse(struct replies *out, const uint8_t *data, size_t size, size
                 RF_ASSERT(result.need > end - begin && result.need <= RF_BINARY_NEED_MAX);
             } else if (out->status == RF_PROTOCOL_ROOM) {
                 RF_ASSERT(result.need <= RF_BINARY_ROOM_MAX);
-                room_now = result.need;
+                capacity_now = result.need;
             }
         } while (out->status == RF_PROTOCOL_ROOM);
     }
-    tell_all(&peer, &context, room < RF_WIRE_PAGE_SIZE_MAX ? room : RF_WIRE_PAGE_SIZE_MAX);
+    send_all(&peer, &context, capacity < RF_WIRE_PAGE_SIZE_MAX ? capacity : RF_WIRE_PAGE_SIZE_MAX);
     rf_watches_end(&watches, &peer.watcher);
 }
 
@@ -134,10 +136,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return 0;
     }
     size_t piece = (size_t)data[0] + 1;
-    size_t room = ((size_t)data[1] + 1) * 16;
+    size_t capacity = ((size_t)data[1] + 1) * 16;
     data += 2;
     size -= 2;
-    converse(&in_pieces, data, size, piece, room);
+    converse(&in_pieces, data, size, piece, capacity);
     check_frames(&in_pieces);
     converse(&at_once, data, size, size, RF_BINARY_ROOM_MAX / 2);
     check_frames(&at_once);

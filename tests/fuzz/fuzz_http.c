@@ -2,8 +2,8 @@
  *
  * fuzz_http.c - events into the server's side of HTTP/1.1. dialogue.h explains the input.
  *
- * Whatever comes, the output must be whole replies. Without events, it must be the same as when all
- * input arrives at once.
+ * Whatever comes, the output must be complete replies. Without events, it must be the same as when
+ * all input arrives at once.
  */
 #include <jansson.h>
 
@@ -94,7 +94,7 @@ static void check_replies(struct dialogue dialogue, bool may_be_head)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static uint8_t outputs[2][DIALOGUE_OUTPUT_SIZE];
-    /* With more input behind it, a stream is cut off. */
+    /* With more input behind it, a stream is truncated. */
     if (size <= DIALOGUE_PLAN_SIZE || size > DIALOGUE_HELD_MAX) {
         return 0;
     }
@@ -105,12 +105,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     const uint8_t plans[2][DIALOGUE_PLAN_SIZE] = {{data[0], UINT8_MAX}, {0, UINT8_MAX}};
     const struct dialogue cut = dialogue_run(&rf_http_protocol, plans[0], in, size, outputs[0]);
-    const struct dialogue whole = dialogue_run(&rf_http_protocol, plans[1], in, size, outputs[1]);
-    /* The sizes of chunks depend on the room that is left. */
-    if (!cut.is_gone && !whole.is_gone &&
+    const struct dialogue complete =
+        dialogue_run(&rf_http_protocol, plans[1], in, size, outputs[1]);
+    /* The sizes of chunks depend on the remaining capacity. */
+    if (!cut.is_gone && !complete.is_gone &&
         memmem(cut.output, cut.output_size, ": chunked\r", 10) == NULL) {
-        RF_ASSERT(cut.output_size == whole.output_size);
-        RF_ASSERT(memcmp(cut.output, whole.output, cut.output_size) == 0);
+        RF_ASSERT(cut.output_size == complete.output_size);
+        RF_ASSERT(memcmp(cut.output, complete.output, cut.output_size) == 0);
     }
     return 0;
 }

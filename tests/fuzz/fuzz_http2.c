@@ -2,8 +2,8 @@
  *
  * fuzz_http2.c - events into the server's side of HTTP/2. dialogue.h explains the input.
  *
- * Whatever comes, the output must be whole frames from SETTINGS to GOAWAY. Headers must decode, and
- * each reply must have its parts in order, with a body of the size that it announced.
+ * Whatever comes, the output must be complete frames from SETTINGS to GOAWAY. Headers must decode,
+ * and each reply must have its parts in order, with a body of the size that it announced.
  */
 #include <nghttp2/nghttp2.h>
 

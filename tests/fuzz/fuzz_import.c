@@ -12,11 +12,11 @@
 #include "tools/regfast/import/list.h"
 #include "tools/regfast/import/moves.h"
 
-enum { ROOM = 32 << 10 /* so little that it is often used up */, LIST_SIZE_MAX = 40 };
+enum { CAPACITY = 32 << 10 /* so little that it is often used up */, LIST_SIZE_MAX = 40 };
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static void check_rule(struct rf_placement_spec spec)
+static void check_spec(struct rf_placement_spec spec)
 {
     struct rf_placement_spec again = {0};
     int code = rf_placement_spec_parse(RF_PLACEMENT_SPEC_TEXT(spec), &again, NULL);
@@ -31,14 +31,14 @@ static void check_pool(struct pools *pools, const struct pool *pool)
         count++;
     }
     RF_ASSERT(count == pool->servers_count);
-    check_rule(pool->spec);
+    check_spec(pool->spec);
     const double share = rf_pool_moves(pools, pool).share;
     RF_ASSERT(pool->has_problems ? share < 0 : share <= 1);
 }
 
 static void read_file(const char *format, const char *text)
 {
-    struct pools pools = {.room = ROOM, .line = {.file = ""}};
+    struct pools pools = {.room = CAPACITY, .line = {.file = ""}};
     rf_pool_format(format, text)->read(&pools, text);
     RF_ASSERT(pools.is_full || pools.open == NULL);
     for (const struct pool *pool = pools.first; pool != NULL && !pools.is_full; pool = pool->next) {
@@ -53,7 +53,7 @@ static void read_list(char *text)
     if (rf_placement_spec_parse(strsep(&text, "\n"), &spec, NULL) < 0 || text == NULL) {
         return;
     }
-    check_rule(spec);
+    check_spec(spec);
     const uint64_t hash = rf_placement_spec_hash(spec, text, strlen(text));
     struct rf_ring *ring;
     if (strlen(text) <= LIST_SIZE_MAX && rf_server_list_build(spec, text, &ring, NULL) == 0) {

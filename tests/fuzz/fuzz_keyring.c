@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * fuzz_keyring.c - the input as a keyring file. What is taken must be whole and, written and read
- * again, the same; what is refused says why, without giving a key away.
+ * fuzz_keyring.c - the input as a keyring file. What is taken must be complete and, written and
+ * read again, the same; what is refused says why, without giving a key away.
  */
 #include <errno.h>
 #include <stdlib.h>

@@ -18,7 +18,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     static struct rf_lzw_workspace workspace;
     struct rf_slice input = rf_slice(data, size);
 
-    /* Measuring and decoding agree; exactly enough room is enough, less is not. */
+    /* Measuring and decoding agree; exactly enough space is enough, less is not. */
     int plain_size = rf_lzw_decode(input, plain, sizeof(plain));
     RF_ASSERT(rf_lzw_decode(input, NULL, sizeof(plain)) == plain_size);
     if (plain_size > 0) {

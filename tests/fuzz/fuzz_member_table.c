@@ -2,7 +2,7 @@
  *
  * fuzz_member_table.c - any sequence of changes, resyncs and commits: every catalog is consistent,
  * also the older ones while they are held, and the last one equals that of a member table which was
- * told the same members at once.
+ * given the same members at once.
  *
  * Input: one byte says what to do, up to five more say with whom; texts end with a NUL.
  */
@@ -59,7 +59,7 @@ static void put_known(struct rf_member_table *table, struct input *input)
     RF_ASSERT(code == 0 || code == 1);
 }
 
-/* Whatever a node may gossip. Absurd weights are as good as any and only slow. */
+/* Whatever a node may gossip. Very large weights add no coverage and are slow. */
 static void put_gossiped(struct rf_member_table *table, struct input *input)
 {
     char texts[4][TEXT_SIZE];
@@ -89,31 +89,31 @@ static struct rf_catalog *commit(struct rf_member_table *table)
     return catalog;
 }
 
-static void check_retold(const struct rf_catalog *told)
+static void check_resent(const struct rf_catalog *received)
 {
     struct rf_member_table *table = NULL;
-    const int code = rf_member_table_new(told->default_spec, &table, NULL);
+    const int code = rf_member_table_new(received->default_spec, &table, NULL);
     RF_ASSERT(code == 0);
-    for (size_t i = 0; i < told->groups_count; i++) {
-        const struct rf_group *group = told->groups[i];
+    for (size_t i = 0; i < received->groups_count; i++) {
+        const struct rf_group *group = received->groups[i];
         for (size_t j = group->members_count; j-- > 0;) {
             const int put_code = rf_member_table_put(table, &group->members[j], NULL);
             RF_ASSERT(put_code == 1);
         }
     }
-    struct rf_catalog *retold = commit(table);
-    RF_ASSERT(retold != NULL && retold->digest == told->digest);
-    RF_ASSERT(retold->groups_count == told->groups_count);
-    for (size_t i = 0; i < told->groups_count; i++) {
+    struct rf_catalog *resent = commit(table);
+    RF_ASSERT(resent != NULL && resent->digest == received->digest);
+    RF_ASSERT(resent->groups_count == received->groups_count);
+    for (size_t i = 0; i < received->groups_count; i++) {
         for (uint64_t key = 0; key < 4; key++) {
             const uint64_t hash = key << 62;
-            const struct rf_member *a = rf_group_owner(told->groups[i], hash);
-            const struct rf_member *b = rf_group_owner(retold->groups[i], hash);
+            const struct rf_member *a = rf_group_owner(received->groups[i], hash);
+            const struct rf_member *b = rf_group_owner(resent->groups[i], hash);
             RF_ASSERT((a == NULL) == (b == NULL));
             RF_ASSERT(a == NULL || strcmp(a->id, b->id) == 0);
         }
     }
-    rf_catalog_free(retold);
+    rf_catalog_free(resent);
     rf_member_table_free(table);
 }
 
@@ -171,7 +171,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct rf_catalog *catalog = commit(table);
     rf_member_table_free(table);
     if (catalog != NULL) {
-        check_retold(catalog);
+        check_resent(catalog);
     }
     for (size_t i = 0; i < HELD_COUNT; i++) {
         rf_catalog_free(held[i]);

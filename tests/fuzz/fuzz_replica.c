@@ -30,7 +30,7 @@ static uint8_t next_byte(struct input *input)
     return input->at < input->end ? *input->at++ : 0;
 }
 
-/* What the replica was told, as if this page were the last one: so that its digest is right. */
+/* What the replica has received, as if this page were the last one: so that its digest is right. */
 static uint64_t digest_with(const struct rf_replica *replica, struct rf_wire_cursor changes,
                             const struct rf_wire_watch_head *head)
 {
@@ -107,7 +107,7 @@ static void check_view(struct rf_replica *replica, struct regfast_reader *reader
     }
 }
 
-/* Absurd weights are as good as any and only slow. */
+/* Very large weights add no coverage and are slow. */
 static bool is_light(struct rf_wire_cursor changes)
 {
     struct rf_wire_change change;

@@ -4,8 +4,8 @@
  * is cut, and the time. Each byte is a step; a step that receives takes its bytes from what
  * follows.
  *
- * Every request is answered once at most and in order; nothing is told of what is not watched;
- * output is whole frames in their order, however it is sent.
+ * Every request is answered once at most and in order; nothing is delivered for what is not
+ * watched; output is complete frames in their order, however it is sent.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -117,11 +117,11 @@ static bool take(void)
 static bool receive(const uint8_t *data, size_t size)
 {
     while (size > 0) {
-        size_t room_size;
-        uint8_t *room = rf_session_input_buffer(&session, &room_size);
-        require(room_size > 0);
-        size_t taken = size < room_size ? size : room_size;
-        memcpy(room, data, taken);
+        size_t buffer_size;
+        uint8_t *capacity = rf_session_input_buffer(&session, &buffer_size);
+        require(buffer_size > 0);
+        size_t taken = size < buffer_size ? size : buffer_size;
+        memcpy(capacity, data, taken);
         rf_session_received(&session, taken);
         data += taken;
         size -= taken;

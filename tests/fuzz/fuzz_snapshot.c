@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * fuzz_snapshot.c - the input as a snapshot: read, a machine restored from it, saved by it, and
- * read again to the same. CRCs are hard to guess, so the input is also taken as a list of records
- * without CRC, which are then given theirs.
+ * fuzz_snapshot.c - the input as a snapshot: read, a state machine restored from it, saved by it,
+ * and read again to the same. CRCs are hard to guess, so the input is also taken as a list of
+ * records without CRC, which are then given theirs.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -44,12 +44,12 @@ static void round_trip(struct rf_slice bytes)
     struct rf_snapshot snapshot;
     read_snapshot(&snapshot, bytes);
     struct rf_serf *serf = restored(&snapshot);
-    uint8_t *whole;
-    size_t whole_size;
-    int code = rf_serf_snapshot(serf, &whole, &whole_size);
+    uint8_t *complete;
+    size_t snapshot_size;
+    int code = rf_serf_snapshot(serf, &complete, &snapshot_size);
     RF_ASSERT(code == 0);
     struct rf_snapshot again;
-    read_snapshot(&again, rf_slice(whole, whole_size));
+    read_snapshot(&again, rf_slice(complete, snapshot_size));
     RF_ASSERT(again.skipped_size == 0 && again.previous.count <= snapshot.previous.count);
     RF_ASSERT(again.clocks.member_time >= snapshot.clocks.member_time);
     for (size_t i = 0; i < again.previous.count; i++) {
@@ -60,7 +60,7 @@ static void round_trip(struct rf_slice bytes)
                   then->was_alive == now->was_alive);
     }
     rf_snapshot_fini(&again);
-    free(whole);
+    free(complete);
     rf_serf_free(serf);
     rf_snapshot_fini(&snapshot);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * fuzz_stream.c - the input as a stream, in every role, to nodes with and without keys and label:
- * whole and in pieces it gives the same verdict.
+ * at once and in pieces it gives the same verdict.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -14,7 +14,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-/* A number that tells one message from another. */
+/* A number that identifies a message. */
 static uint64_t walk(const struct rf_stream_message *message)
 {
     if (message->type != RF_MESSAGE_PUSH_PULL) {
@@ -67,14 +67,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct cluster *all = clusters_all();
     for (int i = 0; i < 4; i++) {
         for (int role = RF_STREAM_REQUEST; role <= RF_STREAM_REPLY_PING; role++) {
-            uint64_t walk_whole = 0;
+            uint64_t walk_unsplit = 0;
             uint64_t walk_pieces = 0;
-            int whole = feed(&all[i].envelope, (enum rf_stream_role)role, data, size, SIZE_MAX / 2,
-                             &walk_whole);
+            int complete = feed(&all[i].envelope, (enum rf_stream_role)role, data, size,
+                                SIZE_MAX / 2, &walk_unsplit);
             int pieces = feed(&all[i].envelope, (enum rf_stream_role)role, data, size,
                               size > 4096 ? 997 : 7, &walk_pieces);
-            RF_ASSERT((whole < 0) == (pieces < 0) && (whole == 1) == (pieces == 1));
-            RF_ASSERT(walk_whole == walk_pieces);
+            RF_ASSERT((complete < 0) == (pieces < 0) && (complete == 1) == (pieces == 1));
+            RF_ASSERT(walk_unsplit == walk_pieces);
         }
     }
     return 0;

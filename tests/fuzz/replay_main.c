@@ -2,9 +2,10 @@
  *
  * replay_main.c - runs a fuzz target over files, as an ordinary test of every build.
  *
- * replay_<thing> [--write DIR] PATH...   each PATH a file or a folder, whose files are taken in the
- * order of their names. A file called NAME.hex holds hexadecimal text: its bytes are what counts.
- * With --write, the inputs are also written to DIR as they are, for libFuzzer to start from.
+ * replay_<thing> [--write DIR] PATH...   each PATH a file or a directory, whose files are taken in
+ * the order of their names. A file called NAME.hex holds hexadecimal text: its bytes are what
+ * counts. With --write, the inputs are also written to DIR as they are, for libFuzzer to start
+ * from.
  */
 #include <ctype.h>
 #include <dirent.h>

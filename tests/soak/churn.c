@@ -2,7 +2,7 @@
  *
  * churn.c - readers on all cores against a writer that changes a member every millisecond.
  *
- * Every section checks that what it sees is one catalog, whole: digests recomputed from members
+ * Every section checks that what it sees is one consistent catalog: digests recomputed from members
  * equal those that the catalog names, owners are members of its own groups, one owner in each
  * section is recomputed from the definition, addresses name the id and the weight that they
  * were committed with, versions never go back. Debug builds overwrite what they free, so a catalog
@@ -217,7 +217,7 @@ static void run_section(struct reader *self, struct rf_reader *reader, struct rf
         }
     }
     if (is_long) {
-        check_catalog(catalog); /* still whole at the end */
+        check_catalog(catalog); /* still consistent at the end */
     }
     rf_reader_leave(reader);
     self->lookups_count += (uint64_t)lookups_count;

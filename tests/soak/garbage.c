@@ -7,7 +7,7 @@
  *   garbage [SECONDS [PACKETS_PER_SECOND [KEYED]]]
  *
  * By default short and slow enough for every run; by hand: garbage 30 100000. KEYED, any text: the
- * cluster is encrypted. Exit code 77: there is no serf agent on this machine.
+ * cluster is encrypted. Exit code 77: there is no serf agent on this host.
  */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -60,7 +60,7 @@ enum {
     READERS = 2,
     READ_PAUSE_MS = 5,
     AGE_STALE_MS = 5000, /* all registries are away for longer than that at times, in long runs */
-    EQUAL_MS = 2000,     /* after the churn; in short runs, beside other tests, it is only told */
+    EQUAL_MS = 2000, /* after the churn; in short runs, beside other tests, it is only reported */
     EQUAL_MS_MAX = 60000,
     LONG_SECONDS = 60,
 };
@@ -96,7 +96,7 @@ static void read_answers(struct reader *reader, struct regfast_reader *local)
     }
     const uint64_t asked_ms = now_ms();
     const struct regfast_watch_status before = status_of(reader->watch);
-    const uint64_t told_ms = now_ms();
+    const uint64_t update_ms = now_ms();
     const int code = regfast_local_match_many(local, keys, ANSWERS_MAX, owners);
     const struct regfast_watch_status after = status_of(reader->watch);
     reader->answers += ANSWERS_MAX;
@@ -112,7 +112,7 @@ static void read_answers(struct reader *reader, struct regfast_reader *local)
         .registry = registry_of(before.server),
         .version = owners[0].version,
         .said_after_ms = asked_ms - before.age_ms - 1,
-        .said_before_ms = told_ms - before.age_ms,
+        .said_before_ms = update_ms - before.age_ms,
         .first_key = reader->first_key,
     };
     bool is_strange = before.version != owners[0].version;

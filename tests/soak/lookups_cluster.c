@@ -23,7 +23,7 @@ enum {
     REPLICAS = 100,
     RUNS_MAX = 4096, /* of one registry */
     LEAVE_TIMEOUT_MS = 12000,
-    KNOWN_MS = 60000, /* the machine may be busy */
+    KNOWN_MS = 60000, /* the host may be busy */
 };
 
 struct registry {

@@ -14,7 +14,7 @@
 
 enum { ANSWERS_MAX = 64 };
 
-/* Owners of the keys first_key, first_key + 1 ..., each 8 bytes as this machine has them. */
+/* Owners of the keys first_key, first_key + 1 ..., each 8 bytes as this host has them. */
 struct answers {
     int registry;
     uint64_t version;

@@ -156,7 +156,7 @@ static void client_lists_members_with_their_states(void **state)
     assert_int_equal(regfast_match(client, "gone", "k", 1, &owner, NULL, 0), REGFAST_ENOTFOUND);
 }
 
-static void client_lists_of_many_pages_are_whole_and_in_order(void **state)
+static void client_lists_of_many_pages_are_complete_and_in_order(void **state)
 {
     (void)state;
     enum { MEMBERS_COUNT = 3000 };
@@ -397,7 +397,7 @@ int main(int argc, char **argv)
         cmocka_unit_test_setup_teardown(client_owners_are_distinct_and_begin_with_the_match, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(client_lists_members_with_their_states, setup, teardown),
-        cmocka_unit_test_setup_teardown(client_lists_of_many_pages_are_whole_and_in_order, setup,
+        cmocka_unit_test_setup_teardown(client_lists_of_many_pages_are_complete_and_in_order, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(client_info_says_what_the_document_promises, setup,
                                         teardown),

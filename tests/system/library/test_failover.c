@@ -34,7 +34,7 @@ enum {
 };
 
 static struct served registries[REGISTRIES_COUNT];
-static struct served truth; /* knows the same, and stays: what is right is asked of its catalog */
+static struct served oracle; /* knows the same, and stays: what is right is asked of its catalog */
 static char all[REGISTRIES_COUNT * 40];
 static struct regfast_client *client;
 static char error[REGFAST_ERROR_SIZE];
@@ -42,7 +42,7 @@ static char error[REGFAST_ERROR_SIZE];
 static void open_client(const struct regfast_options *options)
 {
     all[0] = '\0';
-    served_begin(&truth, NULL);
+    served_begin(&oracle, NULL);
     for (int i = 0; i < REGISTRIES_COUNT; i++) {
         served_begin(&registries[i], NULL);
         (void)snprintf(all + strlen(all), sizeof(all) - strlen(all), "%s%s", i > 0 ? "," : "",
@@ -57,7 +57,7 @@ static void close_client(void)
     for (int i = 0; i < REGISTRIES_COUNT; i++) {
         served_stop(&registries[i]);
     }
-    served_stop(&truth);
+    served_stop(&oracle);
 }
 
 static void match_is_right(const void *key, size_t key_size)
@@ -66,7 +66,7 @@ static void match_is_right(const void *key, size_t key_size)
     if (regfast_match(client, "web", key, key_size, &owner, error, sizeof(error)) < 0) {
         fail_msg("%s", error);
     }
-    assert_string_equal(owner.id, served_owner(&truth, "web", key, key_size));
+    assert_string_equal(owner.id, served_owner(&oracle, "web", key, key_size));
 }
 
 /* The index of the registry that answered last. */
@@ -246,7 +246,7 @@ static void take(int count)
             assert_false(has_update[index]);
             has_update[index] = true;
             assert_string_equal(owners[index].id,
-                                served_owner(&truth, "web", &index, sizeof(index)));
+                                served_owner(&oracle, "web", &index, sizeof(index)));
             count--;
         }
     }
@@ -318,7 +318,7 @@ static void submitted_requests_mix_with_calls_that_wait(void **state)
     assert_ptr_equal(done.user, many);
     assert_int_equal(done.code, 0);
     for (int i = 0; i < KEYS_COUNT; i++) {
-        assert_string_equal(many[i].id, served_owner(&truth, "web", keys[i].data, keys[i].size));
+        assert_string_equal(many[i].id, served_owner(&oracle, "web", keys[i].data, keys[i].size));
     }
     assert_int_equal(regfast_next(client, &done), 1);
     assert_ptr_equal(done.user, owners);
@@ -581,7 +581,7 @@ static void client_goes_on_in_parent_and_child(void **state)
     served_publish(&registries[current()]);
     assert_int_equal(regfast_watch_wait(inherited, 1, TIMEOUT_MS, error, sizeof(error)), 0);
     assert_int_equal(regfast_watch_status(inherited, &status), 0);
-    assert_int_equal(status.updates, 2); /* on the same connection: nothing was told again */
+    assert_int_equal(status.updates, 2); /* on the same connection: nothing was resent */
     close_client();
 }
 
@@ -699,7 +699,7 @@ static void client_is_quiet_about_a_connection_that_only_a_child_has_still(void 
     end_idle_child(child, ends);
 }
 
-static void registry_hears_of_the_end_of_a_connection_that_a_child_has_still(void **state)
+static void registry_notices_the_end_of_a_connection_that_a_child_has_still(void **state)
 {
     (void)state;
     struct regfast_owner owner;
@@ -770,7 +770,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(client_goes_on_in_parent_and_child),
         cmocka_unit_test(client_leaves_the_files_of_a_daemon_alone),
         cmocka_unit_test(client_is_quiet_about_a_connection_that_only_a_child_has_still),
-        cmocka_unit_test(registry_hears_of_the_end_of_a_connection_that_a_child_has_still),
+        cmocka_unit_test(registry_notices_the_end_of_a_connection_that_a_child_has_still),
         cmocka_unit_test(client_with_a_thread_stays_with_its_process),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

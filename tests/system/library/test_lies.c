@@ -40,7 +40,7 @@ enum {
 typedef int lie(unsigned index, const struct rf_wire_header *request, uint8_t *out);
 
 struct liar {
-    lie *tell;
+    lie *transmit;
     int listener;
     char addr[32];
     pthread_t thread;
@@ -85,7 +85,7 @@ static void converse(int fd)
         if (!read_all(fd, in + RF_WIRE_HEADER_SIZE, request.payload_size)) {
             return;
         }
-        int size = liar.tell(liar.requests_count++, &request, out);
+        int size = liar.transmit(liar.requests_count++, &request, out);
         ssize_t sent = send(fd, out, (size_t)(size & ~CLOSE_AFTER), MSG_NOSIGNAL);
         if (sent < 0 || (size & CLOSE_AFTER) != 0) {
             return;
@@ -115,10 +115,10 @@ static void open_client(const char *registries, uint32_t call_timeout_ms)
     assert_int_equal(regfast_open(registries, &options, &client, error, sizeof(error)), 0);
 }
 
-static void start_with(lie *tell, uint32_t call_timeout_ms)
+static void start_with(lie *transmit, uint32_t call_timeout_ms)
 {
     uint16_t port;
-    liar.tell = tell;
+    liar.transmit = transmit;
     liar.requests_count = 0;
     atomic_store(&liar.is_done, false);
     atomic_store(&liar.accepted_count, 0);
@@ -128,9 +128,9 @@ static void start_with(lie *tell, uint32_t call_timeout_ms)
     open_client(liar.addr, call_timeout_ms);
 }
 
-static void start(lie *tell)
+static void start(lie *transmit)
 {
-    start_with(tell, TIMEOUT_MS);
+    start_with(transmit, TIMEOUT_MS);
 }
 
 static void stop_server(void)
@@ -147,10 +147,10 @@ static int ask(void)
     return regfast_match(client, "web", "k", 1, &owner, error, sizeof(error));
 }
 
-/* A server that tells this gives that code, and this in the text; after `connections_count`. */
-static void refused(lie *tell, int code, const char *text, unsigned connections_count)
+/* A server that sends this gives that code, and this in the text; after `connections_count`. */
+static void refused(lie *transmit, int code, const char *text, unsigned connections_count)
 {
-    start(tell);
+    start(transmit);
     assert_int_equal(ask(), code);
     if (strstr(error, text) == NULL || strstr(error, liar.addr) == NULL) {
         fail_msg("'%s' does not say '%s' and the server", error, text);
@@ -160,9 +160,9 @@ static void refused(lie *tell, int code, const char *text, unsigned connections_
 }
 
 /* As above, but only its second reply is wrong: by then the client knows that it is a registry. */
-static void refused_after_an_answer(lie *tell, int code, const char *text)
+static void refused_after_an_answer(lie *transmit, int code, const char *text)
 {
-    start(tell);
+    start(transmit);
     assert_int_equal(ask(), 0);
     assert_int_equal(ask(), code);
     assert_non_null(strstr(error, text));
@@ -184,7 +184,7 @@ static int put_error(const struct rf_wire_header *request, uint8_t status, const
 
 /* ---- lies ---- */
 
-static int tell_html(unsigned index, const struct rf_wire_header *request, uint8_t *out)
+static int send_html(unsigned index, const struct rf_wire_header *request, uint8_t *out)
 {
     (void)index;
     (void)request;
@@ -192,7 +192,7 @@ static int tell_html(unsigned index, const struct rf_wire_header *request, uint8
 }
 
 /* What a gRPC server says first: an HTTP/2 frame SETTINGS. */
-static int tell_http2(unsigned index, const struct rf_wire_header *request, uint8_t *out)
+static int send_http2(unsigned index, const struct rf_wire_header *request, uint8_t *out)
 {
     static const uint8_t settings[] = {0, 0, 6, 4, 0, 0, 0, 0, 0, 0, 5, 0, 0, 64, 0};
     (void)index;
@@ -201,7 +201,7 @@ static int tell_http2(unsigned index, const struct rf_wire_header *request, uint
     return sizeof(settings);
 }
 
-static int tell_oversize(unsigned index, const struct rf_wire_header *request, uint8_t *out)
+static int send_oversize(unsigned index, const struct rf_wire_header *request, uint8_t *out)
 {
     if (index == 0) {
         return put_owner(request, out);
@@ -210,7 +210,7 @@ static int tell_oversize(unsigned index, const struct rf_wire_header *request, u
     return RF_WIRE_HEADER_SIZE;
 }
 
-static int tell_other_id(unsigned index, const struct rf_wire_header *request, uint8_t *out)
+static int send_other_id(unsigned index, const struct rf_wire_header *request, uint8_t *out)
 {
     (void)index;
     struct rf_wire_header other = *request;
@@ -218,7 +218,7 @@ static int tell_other_id(unsigned index, const struct rf_wire_header *request, u
     return put_owner(&other, out);
 }
 
-static int tell_other_op(unsigned index, const struct rf_wire_header *request, uint8_t *out)
+static int send_other_op(unsigned index, const struct rf_wire_header *request, uint8_t *out)
 {
     int size = put_owner(request, out);
     (void)index;
@@ -226,14 +226,14 @@ static int tell_other_op(unsigned index, const struct rf_wire_header *request, u
     return size;
 }
 
-static int tell_reserved(unsigned index, const struct rf_wire_header *request, uint8_t *out)
+static int send_reserved(unsigned index, const struct rf_wire_header *request, uint8_t *out)
 {
     int size = put_owner(request, out);
     out[6] = index > 0;
     return size;
 }
 
-static int tell_too_much(unsigned index, const struct rf_wire_header *request, uint8_t *out)
+static int send_too_much(unsigned index, const struct rf_wire_header *request, uint8_t *out)
 {
     (void)index;
     int size = put_owner(request, out);
@@ -241,7 +241,7 @@ static int tell_too_much(unsigned index, const struct rf_wire_header *request, u
     return size + 1;
 }
 
-static int tell_control_characters(unsigned index, const struct rf_wire_header *request,
+static int send_control_characters(unsigned index, const struct rf_wire_header *request,
                                    uint8_t *out)
 {
     (void)index;
@@ -249,13 +249,13 @@ static int tell_control_characters(unsigned index, const struct rf_wire_header *
     return (int)rf_wire_match_reply_encode(out, OUT_SIZE, request->request_id, 7, &owner);
 }
 
-static int tell_half(unsigned index, const struct rf_wire_header *request, uint8_t *out)
+static int send_half(unsigned index, const struct rf_wire_header *request, uint8_t *out)
 {
     (void)index;
     return (put_owner(request, out) / 2) | CLOSE_AFTER;
 }
 
-static int tell_goodbye(unsigned index, const struct rf_wire_header *request, uint8_t *out)
+static int send_goodbye(unsigned index, const struct rf_wire_header *request, uint8_t *out)
 {
     (void)index;
     (void)request;
@@ -263,7 +263,7 @@ static int tell_goodbye(unsigned index, const struct rf_wire_header *request, ui
     return CLOSE_AFTER;
 }
 
-static int tell_nothing(unsigned index, const struct rf_wire_header *request, uint8_t *out)
+static int send_nothing(unsigned index, const struct rf_wire_header *request, uint8_t *out)
 {
     (void)index;
     (void)request;
@@ -271,7 +271,7 @@ static int tell_nothing(unsigned index, const struct rf_wire_header *request, ui
     return HANG;
 }
 
-static int tell_version(unsigned index, const struct rf_wire_header *request, uint8_t *out)
+static int send_version(unsigned index, const struct rf_wire_header *request, uint8_t *out)
 {
     const struct rf_wire_header none = {.op = RF_WIRE_NONE};
     (void)index;
@@ -280,25 +280,25 @@ static int tell_version(unsigned index, const struct rf_wire_header *request, ui
            CLOSE_AFTER;
 }
 
-static int tell_shutdown(unsigned index, const struct rf_wire_header *request, uint8_t *out)
+static int send_shutdown(unsigned index, const struct rf_wire_header *request, uint8_t *out)
 {
     (void)index;
     return put_error(request, RF_WIRE_UNAVAILABLE, "shutting down", out);
 }
 
-static int tell_internal(unsigned index, const struct rf_wire_header *request, uint8_t *out)
+static int send_internal(unsigned index, const struct rf_wire_header *request, uint8_t *out)
 {
     (void)index;
     return put_error(request, RF_WIRE_INTERNAL, "bell \a and\nline", out);
 }
 
-static int tell_unknown_status(unsigned index, const struct rf_wire_header *request, uint8_t *out)
+static int send_unknown_status(unsigned index, const struct rf_wire_header *request, uint8_t *out)
 {
     (void)index;
     return put_error(request, 77, "", out);
 }
 
-static int tell_goodbye_once(unsigned index, const struct rf_wire_header *request, uint8_t *out)
+static int send_goodbye_once(unsigned index, const struct rf_wire_header *request, uint8_t *out)
 {
     return index == 0 ? CLOSE_AFTER : put_owner(request, out);
 }
@@ -308,33 +308,33 @@ static int tell_goodbye_once(unsigned index, const struct rf_wire_header *reques
 static void lies_that_are_no_reply_are_malformed_and_not_asked_again(void **state)
 {
     (void)state;
-    refused(tell_other_id, RF_EMALFORMED, "reply with id", 1);
-    refused(tell_other_op, RF_EMALFORMED, "reply of operation 7 to a request of operation 1", 1);
-    refused(tell_too_much, RF_EMALFORMED, "1 bytes after the reply", 1);
-    refused(tell_control_characters, RF_EMALFORMED, "control characters", 1);
-    refused_after_an_answer(tell_reserved, RF_EMALFORMED, "reserved bits");
-    refused_after_an_answer(tell_oversize, RF_ELIMIT, "reply of 4294967307 bytes: allowed 1048576");
+    refused(send_other_id, RF_EMALFORMED, "reply with id", 1);
+    refused(send_other_op, RF_EMALFORMED, "reply of operation 7 to a request of operation 1", 1);
+    refused(send_too_much, RF_EMALFORMED, "1 bytes after the reply", 1);
+    refused(send_control_characters, RF_EMALFORMED, "control characters", 1);
+    refused_after_an_answer(send_reserved, RF_EMALFORMED, "reserved bits");
+    refused_after_an_answer(send_oversize, RF_ELIMIT, "reply of 4294967307 bytes: allowed 1048576");
 }
 
 static void lies_of_lost_connections_are_asked_again_once(void **state)
 {
     (void)state;
-    refused(tell_half, REGFAST_EUNAVAILABLE, "connection lost within a reply", 2);
-    refused(tell_goodbye, REGFAST_EUNAVAILABLE, "connection lost before the reply", 2);
-    refused(tell_goodbye, REGFAST_EUNAVAILABLE, "; check that this is a registry's client port", 2);
-    refused(tell_shutdown, REGFAST_EUNAVAILABLE, "shutting down", 2);
-    start(tell_goodbye_once);
+    refused(send_half, REGFAST_EUNAVAILABLE, "connection lost within a reply", 2);
+    refused(send_goodbye, REGFAST_EUNAVAILABLE, "connection lost before the reply", 2);
+    refused(send_goodbye, REGFAST_EUNAVAILABLE, "; check that this is a registry's client port", 2);
+    refused(send_shutdown, REGFAST_EUNAVAILABLE, "shutting down", 2);
+    start(send_goodbye_once);
     assert_int_equal(ask(), 0);
     assert_int_equal(atomic_load(&liar.accepted_count), 2);
     stop_server();
 }
 
-static void lies_of_servers_are_told_from_the_client(void **state)
+static void lies_of_servers_are_distinguished_from_the_client(void **state)
 {
     (void)state;
-    refused(tell_version, REGFAST_EVERSION, "protocol version 1: expected 2", 1);
-    refused(tell_internal, -EREMOTEIO, "bell ? and?line", 1);
-    refused(tell_unknown_status, -EREMOTEIO, "unknown status", 1);
+    refused(send_version, REGFAST_EVERSION, "protocol version 1: expected 2", 1);
+    refused(send_internal, -EREMOTEIO, "bell ? and?line", 1);
+    refused(send_unknown_status, -EREMOTEIO, "unknown status", 1);
 }
 
 static uint64_t now_ms(void)
@@ -342,16 +342,16 @@ static uint64_t now_ms(void)
     return rf_clock_ns() / RF_MS;
 }
 
-static int tell_owner_once(unsigned index, const struct rf_wire_header *request, uint8_t *out)
+static int send_owner_once(unsigned index, const struct rf_wire_header *request, uint8_t *out)
 {
     return index == 0 ? put_owner(request, out) : HANG;
 }
 
 /* Asking a busy registry again would only make it slower. */
-static void lies_of_silence_after_an_answer_get_the_whole_time(void **state)
+static void lies_of_silence_after_an_answer_get_the_entire_timeout(void **state)
 {
     (void)state;
-    start_with(tell_owner_once, CALL_TIMEOUT_MS);
+    start_with(send_owner_once, CALL_TIMEOUT_MS);
     assert_int_equal(ask(), 0);
     assert_int_equal(ask(), -ETIMEDOUT);
     assert_int_equal(atomic_load(&liar.accepted_count), 1);
@@ -359,7 +359,7 @@ static void lies_of_silence_after_an_answer_get_the_whole_time(void **state)
 }
 
 /* Answers calls, but no watch. */
-static int tell_owners_only(unsigned index, const struct rf_wire_header *request, uint8_t *out)
+static int send_owners_only(unsigned index, const struct rf_wire_header *request, uint8_t *out)
 {
     (void)index;
     switch (request->op) {
@@ -376,7 +376,7 @@ static void lies_about_what_is_watched_are_nothing_against_calls(void **state)
 {
     (void)state;
     struct regfast_watch *watch;
-    start(tell_owners_only);
+    start(send_owners_only);
     assert_int_equal(ask(), 0);
     assert_int_equal(regfast_watch(client, "web", &watch, error, sizeof(error)), 0);
     if (ask() < 0) {
@@ -391,7 +391,7 @@ static void lies_about_what_is_watched_are_nothing_against_calls(void **state)
 static void lies_of_silence_end_at_the_time_out(void **state)
 {
     (void)state;
-    start_with(tell_nothing, CALL_TIMEOUT_MS);
+    start_with(send_nothing, CALL_TIMEOUT_MS);
     uint64_t begin_ms = now_ms();
     assert_int_equal(ask(), -ETIMEDOUT);
     assert_true(now_ms() - begin_ms >= CALL_TIMEOUT_MS);
@@ -406,7 +406,7 @@ static void lies_of_silence_leave_each_submitted_request_its_time(void **state)
     struct regfast_owner owner;
     struct regfast_completion done;
     uint64_t begin_ms[COUNT];
-    start_with(tell_nothing, CALL_TIMEOUT_MS);
+    start_with(send_nothing, CALL_TIMEOUT_MS);
     for (size_t i = 0; i < COUNT; i++) {
         begin_ms[i] = now_ms();
         assert_int_equal(
@@ -436,7 +436,7 @@ static void lies_of_silence_to_heartbeats_are_no_time_out_of_a_call(void **state
     const struct regfast_options options = {
         .size = sizeof(options), .call_timeout_ms = 60 * 1000, .heartbeat_ms = 20};
     struct regfast_watch *watch;
-    start(tell_nothing);
+    start(send_nothing);
     regfast_close(client);
     assert_int_equal(regfast_open(liar.addr, &options, &client, error, sizeof(error)), 0);
     assert_int_equal(regfast_watch(client, "web", &watch, error, sizeof(error)), 0);
@@ -465,7 +465,7 @@ static void lies_of_silence_to_one_thread_keep_no_other_from_the_client(void **s
     struct regfast_watch *watch;
     pthread_t thread;
     void *answered;
-    start(tell_nothing);
+    start(send_nothing);
     regfast_close(client);
     assert_int_equal(regfast_open(liar.addr, &options, &client, error, sizeof(error)), 0);
     atomic_store(&has_asked, false);
@@ -512,14 +512,14 @@ static void answered_by_another_than(const char *registry)
 static void lies_of_other_servers_count_as_registries_that_are_not_there(void **state)
 {
     (void)state;
-    static lie *const tells[] = {tell_html, tell_http2};
-    refused(tell_html, REGFAST_EUNAVAILABLE,
+    static lie *const transmits[] = {send_html, send_http2};
+    refused(send_html, REGFAST_EUNAVAILABLE,
             "the peer is not a regfast registry: it sent 'HTTP/1.1 400'; use a registry's", 2);
-    refused(tell_http2, REGFAST_EUNAVAILABLE,
+    refused(send_http2, REGFAST_EUNAVAILABLE,
             "the peer is not a regfast registry; use a registry's", 2);
-    for (size_t i = 0; i < sizeof(tells) / sizeof(tells[0]); i++) {
+    for (size_t i = 0; i < sizeof(transmits) / sizeof(transmits[0]); i++) {
         char three[60];
-        start(tells[i]);
+        start(transmits[i]);
         snprintf(three, sizeof(three), "%s,%s,%s", liar.addr, liar.addr, liar.addr);
         answered_by_another_than(three);
         assert_int_equal(atomic_load(&liar.accepted_count), 3);
@@ -530,13 +530,13 @@ static void lies_of_other_servers_count_as_registries_that_are_not_there(void **
 static void lies_of_silence_leave_time_for_another_registry(void **state)
 {
     (void)state;
-    start(tell_nothing);
+    start(send_nothing);
     answered_by_another_than(liar.addr);
     stop_server();
 }
 
-/* A listener whose queue is full drops what asks for a connection, as a dead machine does. */
-static void lies_of_a_machine_that_is_gone_leave_time_for_another_registry(void **state)
+/* A listener whose queue is full drops what asks for a connection, as a dead host does. */
+static void lies_of_a_host_that_is_gone_leave_time_for_another_registry(void **state)
 {
     (void)state;
     enum { QUEUE_MAX = 16, CONNECT_MS = 200 };
@@ -567,7 +567,7 @@ static void lies_of_a_machine_that_is_gone_leave_time_for_another_registry(void 
     close(listener);
 }
 
-static int tell_two_owners(unsigned index, const struct rf_wire_header *request, uint8_t *out)
+static int send_two_owners(unsigned index, const struct rf_wire_header *request, uint8_t *out)
 {
     struct rf_wire_list list;
     struct rf_wire_owner owner = {RF_SLICE("web-1"), RF_SLICE("a")};
@@ -588,7 +588,7 @@ static void lies_about_the_number_of_owners_do_not_overrun_the_answer(void **sta
     struct regfast_owner *owner = malloc(sizeof(*owner)); /* one: writing a second is seen */
     struct regfast_owner owners[3];
     assert_non_null(owner);
-    start(tell_two_owners);
+    start(send_two_owners);
     assert_int_equal(regfast_match_many(client, "web", keys, 1, owner, error, sizeof(error)),
                      RF_EMALFORMED);
     assert_int_equal(regfast_match_many(client, "web", keys, 3, owners, error, sizeof(error)),
@@ -614,13 +614,13 @@ static int put_page(const struct rf_wire_header *request, uint64_t version, cons
     return (int)rf_wire_list_end(&list, true);
 }
 
-static int tell_same_page(unsigned index, const struct rf_wire_header *request, uint8_t *out)
+static int send_same_page(unsigned index, const struct rf_wire_header *request, uint8_t *out)
 {
     (void)index;
     return put_page(request, 1, "b", out);
 }
 
-static int tell_new_versions(unsigned index, const struct rf_wire_header *request, uint8_t *out)
+static int send_new_versions(unsigned index, const struct rf_wire_header *request, uint8_t *out)
 {
     return put_page(request, index, (index & 1) != 0 ? "b" : "a", out);
 }
@@ -629,11 +629,11 @@ static void lies_in_pages_do_not_make_a_client_read_for_ever(void **state)
 {
     (void)state;
     struct regfast_member_list *list = NULL;
-    start(tell_same_page);
+    start(send_same_page);
     assert_int_equal(regfast_members(client, "web", &list, error, sizeof(error)), RF_EMALFORMED);
     assert_non_null(strstr(error, "overlaps the previous one"));
     stop_server();
-    start(tell_new_versions);
+    start(send_new_versions);
     assert_int_equal(regfast_members(client, "web", &list, error, sizeof(error)), -EAGAIN);
     assert_non_null(strstr(error, "changed 8 times"));
     stop_server();
@@ -676,16 +676,16 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(lies_that_are_no_reply_are_malformed_and_not_asked_again),
         cmocka_unit_test(lies_of_lost_connections_are_asked_again_once),
-        cmocka_unit_test(lies_of_servers_are_told_from_the_client),
+        cmocka_unit_test(lies_of_servers_are_distinguished_from_the_client),
         cmocka_unit_test(lies_about_what_is_watched_are_nothing_against_calls),
         cmocka_unit_test(lies_of_silence_end_at_the_time_out),
-        cmocka_unit_test(lies_of_silence_after_an_answer_get_the_whole_time),
+        cmocka_unit_test(lies_of_silence_after_an_answer_get_the_entire_timeout),
         cmocka_unit_test(lies_of_silence_leave_each_submitted_request_its_time),
         cmocka_unit_test(lies_of_silence_to_heartbeats_are_no_time_out_of_a_call),
         cmocka_unit_test(lies_of_silence_to_one_thread_keep_no_other_from_the_client),
         cmocka_unit_test(lies_of_other_servers_count_as_registries_that_are_not_there),
         cmocka_unit_test(lies_of_silence_leave_time_for_another_registry),
-        cmocka_unit_test(lies_of_a_machine_that_is_gone_leave_time_for_another_registry),
+        cmocka_unit_test(lies_of_a_host_that_is_gone_leave_time_for_another_registry),
         cmocka_unit_test(lies_about_the_number_of_owners_do_not_overrun_the_answer),
         cmocka_unit_test(lies_in_pages_do_not_make_a_client_read_for_ever),
         cmocka_unit_test(lies_in_options_and_registries_are_refused),

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * test_network.c - libregfast in a network of its own, where packets get lost: names of which only
- * some addresses answer, and connections that a firewall has forgotten. Skipped (77) where the
+ * some addresses answer, and connections that a firewall has dropped. Skipped (77) where the
  * kernel allows no namespaces to this user.
  */
 #include <arpa/inet.h>
@@ -158,7 +158,7 @@ static int find_connection(unsigned *ret_port)
     return -1;
 }
 
-static void connection_that_a_firewall_has_forgotten_costs_half_of_the_time(void **state)
+static void connection_that_a_firewall_has_dropped_costs_half_of_the_time(void **state)
 {
     (void)state;
     enum { IDLE_MS = 1100 };
@@ -226,7 +226,7 @@ int main(int argc, char **argv)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(name_with_three_silent_addresses_is_reached_and_the_good_one_remembered),
         cmocka_unit_test(name_that_has_another_program_at_its_first_address_is_reached),
-        cmocka_unit_test(connection_that_a_firewall_has_forgotten_costs_half_of_the_time),
+        cmocka_unit_test(connection_that_a_firewall_has_dropped_costs_half_of_the_time),
         cmocka_unit_test(calls_after_a_cut_do_not_try_what_was_discovered_first),
     };
     enter_namespace(argv);

@@ -26,7 +26,7 @@
 #include "tests/support/served_io.h"
 
 enum {
-    HEARTBEAT_MS = 400, /* two of them must do for an answer of a busy machine */
+    HEARTBEAT_MS = 400, /* two of them must do for an answer of a busy host */
     KEYS_COUNT = 200,
 };
 
@@ -198,7 +198,7 @@ static void watch_is_kept_current_by_calls_and_by_an_event_loop(void **state)
 }
 
 /* What came while nobody looked was in time. */
-static void watch_outlives_a_program_that_looks_late(void **state)
+static void watch_outlives_a_program_that_polls_late(void **state)
 {
     (void)state;
     enum { SLOW_HEARTBEAT_MS = 400 };
@@ -262,7 +262,7 @@ static void watch_answers_while_every_registry_is_gone_and_goes_on_when_one_is_b
     served_stop(&first);
 }
 
-/* The second one has just started and has not heard of anybody. */
+/* The second one has just started and knows no members. */
 static void watch_is_not_emptied_by_a_registry_that_knows_less(void **state)
 {
     (void)state;
@@ -295,11 +295,11 @@ static void watch_is_not_emptied_by_a_registry_that_knows_less(void **state)
     served_stop(&second);
 }
 
-/* The end of the minute is the reply to a heartbeat: nothing is told then. */
+/* The end of the minute is the reply to a heartbeat: no update is sent then. */
 static void watch_says_that_a_doubted_registry_is_believed(void **state)
 {
     (void)state;
-    const struct rf_session_event heard = {.type = RF_SESSION_HEARTBEAT};
+    const struct rf_session_event known = {.type = RF_SESSION_HEARTBEAT};
     const uint64_t minute_ns = 61 * UINT64_C(1000000000);
     struct rf_error err;
     served_begin(&first, NULL);
@@ -315,7 +315,7 @@ static void watch_says_that_a_doubted_registry_is_believed(void **state)
         assert_true(served_now_ms() < end_ms);
     } while (strstr(error, "has fewer than half of its members there") == NULL);
     client->is_changed = false;
-    assert_int_equal(rf_client_watches_event(client, &heard, rf_clock_ns() + minute_ns, &err), 0);
+    assert_int_equal(rf_client_watches_event(client, &known, rf_clock_ns() + minute_ns, &err), 0);
     assert_int_equal(status().updates, 2);
     assert_true(client->is_changed);
     answers_as(&first);
@@ -419,7 +419,7 @@ static void watch_discovers_registries_and_uses_them(void **state)
     served_publish(&first);
     open_client(first.addr, true, true);
     eventually(is_live);
-    /* The order in which two watches are told is the registry's. */
+    /* The order in which two watches are updated is the registry's. */
     struct regfast_watch *registries;
     assert_int_equal(regfast_watch(client, "registry-group", &registries, error, sizeof(error)), 0);
     assert_int_equal(regfast_watch_wait(registries, 0, TIMEOUT_MS, error, sizeof(error)), 0);
@@ -477,7 +477,7 @@ static void watch_discovers_registries_that_replace_as_many(void **state)
 /* ---- registries that only pretend ---- */
 
 /* What a pretender does with a connection. */
-enum manner { SILENT, TRICKLES, TELLS_ONCE, TELLS_HALF, TELLS_WRONG, SPEAKS_HTTP };
+enum manner { SILENT, TRICKLES, SENDS_ONCE, SENDS_HALF, SENDS_WRONG, SPEAKS_HTTP };
 
 struct pretender {
     enum manner manner;
@@ -493,8 +493,8 @@ static void pretend_send(int fd, const uint8_t *data, size_t size)
     (void)!send(fd, data, size, MSG_NOSIGNAL | MSG_DONTWAIT);
 }
 
-/* Tells of one member: all of it, half of it, or with a digest that is not its. */
-static void pretend_to_tell(int fd, enum manner manner)
+/* Sends one member: all of it, half of it, or with a digest that is not its. */
+static void pretend_to_send(int fd, enum manner manner)
 {
     uint8_t out[1024];
     struct rf_wire_list list;
@@ -508,11 +508,11 @@ static void pretend_to_tell(int fd, enum manner manner)
     struct rf_wire_watch_head empty = head;
     empty.digest = 0;
     if (rf_wire_watch_reply_begin(&list, out, sizeof(out), 0,
-                                  manner == TELLS_ONCE ? &empty : &head) < 0 ||
-        (manner != TELLS_ONCE && rf_wire_watch_reply_add_member(&list, &member) < 0)) {
+                                  manner == SENDS_ONCE ? &empty : &head) < 0 ||
+        (manner != SENDS_ONCE && rf_wire_watch_reply_add_member(&list, &member) < 0)) {
         abort();
     }
-    pretend_send(fd, out, rf_wire_list_end(&list, manner == TELLS_HALF));
+    pretend_send(fd, out, rf_wire_list_end(&list, manner == SENDS_HALF));
 }
 
 static void pretend(struct pretender *pretender, int fd)
@@ -532,7 +532,7 @@ static void pretend(struct pretender *pretender, int fd)
         } else if (pretender->manner == SPEAKS_HTTP && !has_spoken) {
             pretend_send(fd, (const uint8_t *)http, sizeof(http) - 1);
         } else if (pretender->manner != SILENT && !has_spoken) {
-            pretend_to_tell(fd, pretender->manner);
+            pretend_to_send(fd, pretender->manner);
         }
         has_spoken = true;
     }
@@ -603,21 +603,21 @@ static void watch_leaves_a_registry_that_trickles(void **state)
 static void watch_leaves_a_registry_that_falls_silent(void **state)
 {
     (void)state;
-    leaves_one_that(TELLS_ONCE);
+    leaves_one_that(SENDS_ONCE);
 }
 
-static void watch_leaves_a_registry_that_tells_half(void **state)
+static void watch_leaves_a_registry_that_sends_half(void **state)
 {
     (void)state;
-    leaves_one_that(TELLS_HALF);
+    leaves_one_that(SENDS_HALF);
 }
 
 static void watch_leaves_a_registry_whose_digest_is_wrong_and_counts_it(void **state)
 {
     (void)state;
     static struct pretender pretender;
-    leaves_one_that(TELLS_WRONG);
-    pretender_start(&pretender, TELLS_WRONG);
+    leaves_one_that(SENDS_WRONG);
+    pretender_start(&pretender, SENDS_WRONG);
     open_client(pretender.addr, false, false);
     uint64_t end_ms = served_now_ms() + TIMEOUT_MS;
     do {
@@ -670,7 +670,7 @@ int main(int argc, char **argv)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(watch_knows_what_the_registry_knows_and_what_changes),
         cmocka_unit_test(watch_is_kept_current_by_calls_and_by_an_event_loop),
-        cmocka_unit_test(watch_outlives_a_program_that_looks_late),
+        cmocka_unit_test(watch_outlives_a_program_that_polls_late),
         cmocka_unit_test(watch_goes_on_with_another_registry_when_its_own_ends),
         cmocka_unit_test(watch_answers_while_every_registry_is_gone_and_goes_on_when_one_is_back),
         cmocka_unit_test(watch_is_not_emptied_by_a_registry_that_knows_less),
@@ -683,7 +683,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(watch_leaves_a_registry_that_accepts_and_says_nothing),
         cmocka_unit_test(watch_leaves_a_registry_that_trickles),
         cmocka_unit_test(watch_leaves_a_registry_that_falls_silent),
-        cmocka_unit_test(watch_leaves_a_registry_that_tells_half),
+        cmocka_unit_test(watch_leaves_a_registry_that_sends_half),
         cmocka_unit_test(watch_leaves_a_registry_whose_digest_is_wrong_and_counts_it),
         cmocka_unit_test(watch_leaves_a_server_that_is_no_registry),
         cmocka_unit_test(watch_misused_says_so),

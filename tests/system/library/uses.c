@@ -16,7 +16,7 @@ int main(void)
     int code;
     memset(&options, 0, sizeof(options));
     options.size = sizeof(options);
-    options.connect_timeout_ms = 10000; /* refused at once, but a busy machine may see it late */
+    options.connect_timeout_ms = 10000; /* refused at once, but a busy host may see it late */
     options.call_timeout_ms = 20000;
     if (regfast_open("127.0.0.1:99999", &options, &client, error, sizeof(error)) == 0) {
         puts("a bad port is taken");

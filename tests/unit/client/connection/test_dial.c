@@ -39,7 +39,7 @@ static struct rf_address loopback(uint16_t port)
     return (struct rf_address){.ip = {127, 0, 0, 1}, .ip_size = 4, .port = port};
 }
 
-/* On all addresses of this machine, which are all of 127.0.0.0/8. */
+/* On all addresses of this host, which are all of 127.0.0.0/8. */
 static void begin_silence(void)
 {
     struct sockaddr_in peer = {.sin_family = AF_INET};

@@ -14,21 +14,21 @@
 
 static struct rf_lock *lock;
 static struct rf_error err;
-static bool has_changed; /* written by the thread that holds the gate */
+static bool has_changed; /* written by the thread that holds the lock */
 
 static uint64_t in_ms(uint64_t ms)
 {
     return rf_clock_ns() + ms * RF_MS;
 }
 
-static int open_gate(void **state)
+static int open_lock(void **state)
 {
     (void)state;
     has_changed = false;
     return rf_lock_new(&lock, &err);
 }
 
-static int free_gate(void **state)
+static int free_lock(void **state)
 {
     (void)state;
     rf_lock_free(lock);
@@ -44,7 +44,7 @@ static void *change(void *context)
     return context;
 }
 
-static void a_thread_waits_for_the_gate_no_longer_than_it_wants(void **state)
+static void a_thread_waits_for_the_lock_no_longer_than_it_wants(void **state)
 {
     (void)state;
     assert_int_equal(rf_lock_acquire(lock, in_ms(1000), &err), 0);
@@ -80,7 +80,7 @@ static void *wait_for_change(void *context)
     return NULL;
 }
 
-static void a_closed_gate_ends_all_waiting_and_lets_nobody_in(void **state)
+static void a_closed_lock_ends_all_waiting_and_lets_nobody_in(void **state)
 {
     (void)state;
     pthread_t thread;
@@ -104,12 +104,12 @@ static void a_closed_gate_ends_all_waiting_and_lets_nobody_in(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(a_thread_waits_for_the_gate_no_longer_than_it_wants,
-                                        open_gate, free_gate),
+        cmocka_unit_test_setup_teardown(a_thread_waits_for_the_lock_no_longer_than_it_wants,
+                                        open_lock, free_lock),
         cmocka_unit_test_setup_teardown(
-            a_change_wakes_who_waits_for_it_and_lets_others_in_meanwhile, open_gate, free_gate),
-        cmocka_unit_test_setup_teardown(a_closed_gate_ends_all_waiting_and_lets_nobody_in,
-                                        open_gate, free_gate),
+            a_change_wakes_who_waits_for_it_and_lets_others_in_meanwhile, open_lock, free_lock),
+        cmocka_unit_test_setup_teardown(a_closed_lock_ends_all_waiting_and_lets_nobody_in,
+                                        open_lock, free_lock),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -87,7 +87,7 @@ static void registry_rests_longer_each_time_and_never_too_long(void **state)
     assert_uint_in_range(registry->backoff_ns - now_ns, 25 * ns_per_ms, 75 * ns_per_ms);
 }
 
-static void registries_that_are_told_come_and_go_and_given_ones_stay(void **state)
+static void registries_that_are_discovered_come_and_go_and_given_ones_stay(void **state)
 {
     (void)state;
     init("a:1,b:1", true, 1);
@@ -122,7 +122,7 @@ static void registries_that_are_told_come_and_go_and_given_ones_stay(void **stat
     assert_int_equal(registries.count, RF_REGISTRIES_MAX);
 }
 
-static void registries_that_are_told_in_other_words_are_the_given_ones(void **state)
+static void registries_discovered_with_another_spelling_are_the_given_ones(void **state)
 {
     (void)state;
     init("a,[::1],b:1", true, 1);
@@ -152,7 +152,7 @@ static void registry_that_knows_less_is_left_while_another_may_know_more(void **
     assert_false(rf_registries_mark_incomplete(&registries, &registries.entries[0], now_ns));
 }
 
-static void registry_without_contact_is_left_once_in_a_while(void **state)
+static void isolated_registry_is_left_once_in_a_while(void **state)
 {
     (void)state;
     uint64_t now_ns = 1000 * ns_per_ms;
@@ -204,13 +204,13 @@ static void registries_that_are_discovered_come_last_until_they_have_answered(vo
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(registry_without_contact_is_left_once_in_a_while),
+        cmocka_unit_test(isolated_registry_is_left_once_in_a_while),
         cmocka_unit_test(registries_in_order_are_tried_so_and_each_once),
         cmocka_unit_test(registries_by_chance_are_first_equally_often),
         cmocka_unit_test(registry_rests_longer_each_time_and_never_too_long),
         cmocka_unit_test(registries_that_are_discovered_come_last_until_they_have_answered),
-        cmocka_unit_test(registries_that_are_told_come_and_go_and_given_ones_stay),
-        cmocka_unit_test(registries_that_are_told_in_other_words_are_the_given_ones),
+        cmocka_unit_test(registries_that_are_discovered_come_and_go_and_given_ones_stay),
+        cmocka_unit_test(registries_discovered_with_another_spelling_are_the_given_ones),
         cmocka_unit_test(registry_that_knows_less_is_left_while_another_may_know_more),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -64,7 +64,7 @@ static void put_error(enum rf_wire_op op, enum rf_wire_status status, uint32_t i
                                         (uint8_t)op, status, id, text);
 }
 
-static void put_told(uint32_t id)
+static void put_update(uint32_t id)
 {
     const struct rf_wire_watch_head head = {
         .instance = 1, .version = 1, .is_snapshot = true, .placement = RF_SLICE("v1")};
@@ -79,10 +79,10 @@ static void put_told(uint32_t id)
 static void receive(const uint8_t *data, size_t size)
 {
     while (size > 0) {
-        size_t room_size;
-        uint8_t *room = rf_session_input_buffer(&session, &room_size);
-        size_t taken = size < room_size ? size : room_size;
-        memcpy(room, data, taken);
+        size_t buffer_size;
+        uint8_t *capacity = rf_session_input_buffer(&session, &buffer_size);
+        size_t taken = size < buffer_size ? size : buffer_size;
+        memcpy(capacity, data, taken);
         rf_session_received(&session, taken);
         data += taken;
         size -= taken;
@@ -221,7 +221,7 @@ static void session_replies_come_in_order_however_they_are_cut(void **state)
     (void)state;
 }
 
-static void session_drops_replies_to_what_was_forgotten(void **state)
+static void session_drops_replies_to_canceled_requests(void **state)
 {
     (void)state;
     for (uint32_t i = 0; i < 3; i++) {
@@ -240,7 +240,7 @@ static void session_drops_replies_to_what_was_forgotten(void **state)
     comes(RF_SESSION_REPLY, &tokens[0]);
 }
 
-static void session_makes_room_for_large_replies_only_when_they_come(void **state)
+static void session_allocates_for_large_replies_only_when_they_come(void **state)
 {
     (void)state;
     static uint8_t payload[40 * 1024];
@@ -320,12 +320,12 @@ static void session_refuses_what_is_no_reply(void **state)
 
     begin_again();
     ask(RF_WIRE_MATCH, &tokens[0]);
-    put_told(0);
+    put_update(0);
     receive_all();
     fails(RF_EMALFORMED, "reply of operation 8 to a request of operation 1");
 }
 
-static void session_ends_at_an_error_about_the_whole_connection(void **state)
+static void session_ends_at_an_error_about_the_connection(void **state)
 {
     (void)state;
     ask(RF_WIRE_MATCH, &tokens[0]);
@@ -354,8 +354,8 @@ static void session_numbers_its_watches(void **state)
         assert_int_equal(header.request_id, i);
     }
     nothing_is_sent();
-    put_told(1);
-    put_told(0);
+    put_update(1);
+    put_update(0);
     receive_all();
     comes(RF_SESSION_UPDATE, &tokens[1]);
     comes(RF_SESSION_UPDATE, &tokens[0]);
@@ -366,7 +366,7 @@ static void session_ends_at_an_error_in_place_of_a_heartbeat(void **state)
 {
     (void)state;
     assert_int_equal(watch(&tokens[0]), 0);
-    put_told(0);
+    put_update(0);
     receive_all();
     comes(RF_SESSION_UPDATE, &tokens[0]);
     now_ns += HEARTBEAT_NS;
@@ -376,19 +376,19 @@ static void session_ends_at_an_error_in_place_of_a_heartbeat(void **state)
     fails(-EREMOTEIO, "no memory");
 }
 
-static void session_tells_of_watches_between_replies_until_they_end(void **state)
+static void session_delivers_watch_updates_between_replies_until_they_end(void **state)
 {
     (void)state;
     assert_int_equal(watch(&tokens[0]), 0);
     assert_int_equal(watch(&tokens[1]), 0);
-    put_told(0);
+    put_update(0);
     ask(RF_WIRE_MATCH, &tokens[2]);
     ask(RF_WIRE_MATCH, &tokens[3]);
     put_match(0);
-    put_told(0);
-    put_told(1);
+    put_update(0);
+    put_update(1);
     put_match(1);
-    put_told(0);
+    put_update(0);
     receive_all();
     comes(RF_SESSION_UPDATE, &tokens[0]);
     comes(RF_SESSION_REPLY, &tokens[2]);
@@ -397,7 +397,7 @@ static void session_tells_of_watches_between_replies_until_they_end(void **state
     comes(RF_SESSION_REPLY, &tokens[3]); /* nobody wants to know of the other */
     comes(RF_SESSION_UPDATE, &tokens[0]);
     nothing_comes();
-    put_told(2);
+    put_update(2);
     receive_all();
     fails(RF_EMALFORMED, "update of watch 2, but there are only 2");
 }
@@ -419,7 +419,7 @@ static void session_heartbeats_only_while_it_watches(void **state)
     (void)state;
     assert_true(rf_session_deadline_ns(&session) == UINT64_MAX);
     assert_int_equal(watch(&tokens[0]), 0);
-    put_told(0);
+    put_update(0);
     receive_all();
     comes(RF_SESSION_UPDATE, &tokens[0]);
     sent_preface();
@@ -445,17 +445,17 @@ static void session_gives_up_a_registry_that_is_silent(void **state)
     assert_int_equal(watch(&tokens[0]), 0); /* its reply is the first heartbeat */
     now_ns += 2 * HEARTBEAT_NS - 1;
     assert_int_equal(rf_session_tick(&session, now_ns, &err), 0);
-    put_told(0);
+    put_update(0);
     receive_all();
     comes(RF_SESSION_UPDATE, &tokens[0]);
     now_ns += HEARTBEAT_NS;
     assert_int_equal(rf_session_tick(&session, now_ns, &err), 0);
     now_ns += 2 * HEARTBEAT_NS - 1;
     assert_int_equal(rf_session_tick(&session, now_ns, &err), 0);
-    put_told(0); /* a whole frame is a sign of life, a part of one is not */
+    put_update(0); /* a complete frame is a sign of life, a part of one is not */
     receive_all();
     comes(RF_SESSION_UPDATE, &tokens[0]);
-    put_told(0);
+    put_update(0);
     receive(stream, stream_size - 1);
     now_ns += 2 * HEARTBEAT_NS - 1;
     nothing_comes();
@@ -470,7 +470,7 @@ static void session_begins_anew_with_nothing_of_the_last_connection(void **state
     (void)state;
     assert_int_equal(watch(&tokens[0]), 0);
     ask(RF_WIRE_MATCH, &tokens[1]);
-    put_told(0);
+    put_update(0);
     put_match(0);
     receive(stream, stream_size - 3);
     stream_size = 0;
@@ -525,18 +525,18 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(session_replies_come_in_order_however_they_are_cut, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(session_drops_replies_to_what_was_forgotten, setup,
+        cmocka_unit_test_setup_teardown(session_drops_replies_to_canceled_requests, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(session_makes_room_for_large_replies_only_when_they_come,
+        cmocka_unit_test_setup_teardown(session_allocates_for_large_replies_only_when_they_come,
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(session_refuses_what_is_no_reply, setup, teardown),
-        cmocka_unit_test_setup_teardown(session_ends_at_an_error_about_the_whole_connection, setup,
+        cmocka_unit_test_setup_teardown(session_ends_at_an_error_about_the_connection, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(session_numbers_its_watches, setup, teardown),
         cmocka_unit_test_setup_teardown(session_ends_at_an_error_in_place_of_a_heartbeat, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(session_tells_of_watches_between_replies_until_they_end,
-                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(
+            session_delivers_watch_updates_between_replies_until_they_end, setup, teardown),
         cmocka_unit_test_setup_teardown(session_has_so_many_watches_and_no_more, setup, teardown),
         cmocka_unit_test_setup_teardown(session_heartbeats_only_while_it_watches, setup, teardown),
         cmocka_unit_test_setup_teardown(session_gives_up_a_registry_that_is_silent, setup,

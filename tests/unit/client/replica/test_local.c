@@ -70,8 +70,8 @@ static const struct rf_group *group_now(void)
     return rf_catalog_group(catalog, "web", 3);
 }
 
-/* Tells the replica what the member table is now. */
-static int tell(void)
+/* Sends the current member table to the replica. */
+static int transmit(void)
 {
     static uint8_t frame[RF_WIRE_PAGE_SIZE_MAX];
     struct rf_catalog *next = NULL;
@@ -116,7 +116,7 @@ static void all_forms_answer_as_the_ring_does_for_keys_and_names_of_any_size(voi
         id[0] = 'x';
         put(id, addr, 20, RF_MEMBER_ALIVE);
     }
-    assert_int_equal(tell(), 1);
+    assert_int_equal(transmit(), 1);
     for (size_t i = 0; i < KEYS; i++) {
         for (size_t j = 0; j < KEY_SIZE; j++) {
             bytes[i][j] = (uint8_t)rf_random_next(&random);
@@ -159,7 +159,7 @@ static void replica_set_is_the_first_two_owners_with_the_digest(void **state)
     for (uint16_t count = 1; count <= 5; count++) {
         struct regfast_owner line[2] = {0};
         put_number(count, 20, RF_MEMBER_ALIVE);
-        assert_int_equal(tell(), 1);
+        assert_int_equal(transmit(), 1);
         memset(&replicas, 'x', sizeof(replicas));
         assert_int_equal(regfast_local_replica_set(reader, "k", 1, &replicas), 0);
         assert_int_equal(regfast_local_owners(reader, "k", 1, 2, line), count == 1 ? 1 : 2);
@@ -178,7 +178,7 @@ static void arguments_that_are_none_are_refused(void **state)
     const size_t too_large = REGFAST_KEY_SIZE_MAX + 1;
     static const char key[REGFAST_KEY_SIZE_MAX + 1];
     put_number(1, 1, RF_MEMBER_ALIVE);
-    assert_int_equal(tell(), 1);
+    assert_int_equal(transmit(), 1);
     assert_int_equal(regfast_local_match(NULL, "k", 1, &owner), -EINVAL);
     assert_int_equal(regfast_local_match(reader, NULL, 1, &owner), -EINVAL);
     assert_int_equal(regfast_local_match(reader, "k", 1, NULL), -EINVAL);
@@ -233,7 +233,7 @@ static uint64_t sum_of_loads(void)
     return sum;
 }
 
-/* Who gets the key: the first one round the ring who has room. */
+/* Who gets the key: the first one round the ring with spare capacity. */
 static int wanted_of(uint64_t key, double factor)
 {
     uint16_t slots[IDS];
@@ -305,10 +305,10 @@ static void change_members(struct rf_random *random)
         put_number(number, rf_random_below(random, 8) == 0 ? 3000 : replicas, RF_MEMBER_ALIVE);
         break;
     }
-    assert_true(tell() >= 0);
+    assert_true(transmit() >= 0);
 }
 
-static void bounded_match_is_the_first_with_room_whoever_comes_and_goes(void **state)
+static void bounded_match_is_the_first_with_capacity_whoever_comes_and_goes(void **state)
 {
     (void)state;
     const double factors[] = {1.0000001, 1.05, 1.25, 2, 1e9};
@@ -318,7 +318,7 @@ static void bounded_match_is_the_first_with_room_whoever_comes_and_goes(void **s
         for (int i = 0; i < IDS; i++) {
             put_number(i, 1 + (uint32_t)rf_random_below(&random, 40), RF_MEMBER_ALIVE);
         }
-        assert_true(tell() >= 0);
+        assert_true(transmit() >= 0);
         for (int step = 0; step < 3000; step++) {
             if (rf_random_below(&random, 50) == 0) {
                 change_members(&random);
@@ -347,7 +347,7 @@ static void key_stays_where_it_is_while_loads_are_light(void **state)
     for (int i = 0; i < IDS; i++) {
         put_number(i, 100, RF_MEMBER_ALIVE);
     }
-    assert_int_equal(tell(), 1);
+    assert_int_equal(transmit(), 1);
     for (uint64_t key = 0; key < 1000; key++) {
         struct regfast_owner bare;
         struct regfast_owner owner;
@@ -369,20 +369,20 @@ static void one_member_gets_all_and_one_light_one_among_heavy_is_found(void **st
     static struct regfast_load held[MANY];
     struct regfast_owner owner;
     put_number(0, 60000, RF_MEMBER_ALIVE);
-    assert_int_equal(tell(), 1);
+    assert_int_equal(transmit(), 1);
     for (int i = 0; i < MANY; i++) {
         assert_int_equal(regfast_match_bounded(reader, "k", 1, 1.0001, &owner, &held[i]), 0);
         assert_string_equal(owner.id, "m0");
     }
     /* All have as much as their weight allows, but for one of a single point, far away. */
     put_number(1, 1, RF_MEMBER_ALIVE);
-    assert_int_equal(tell(), 1);
+    assert_int_equal(transmit(), 1);
     struct regfast_load load;
     for (uint64_t key = 0; key < 20; key++) {
         assert_int_equal(regfast_match_bounded(reader, &key, sizeof(key), 1.00001, &owner, &load),
                          0);
-        const double room = 1.00001 * (MANY + 1) * 60000 / 60001;
-        assert_string_equal(owner.id, MANY < room ? "m0" : "m1");
+        const double capacity = 1.00001 * (MANY + 1) * 60000 / 60001;
+        assert_string_equal(owner.id, MANY < capacity ? "m0" : "m1");
         regfast_load_done(reader, &load);
     }
     for (int i = 0; i < MANY; i++) {
@@ -391,7 +391,7 @@ static void one_member_gets_all_and_one_light_one_among_heavy_is_found(void **st
     assert_nothing_is_under_way();
 }
 
-static void member_far_away_with_room_is_found_when_all_near_ones_are_full(void **state)
+static void member_far_away_with_capacity_is_found_when_all_near_ones_are_full(void **state)
 {
     (void)state;
     enum { HEAVY = 3, MANY = 300 };
@@ -400,18 +400,18 @@ static void member_far_away_with_room_is_found_when_all_near_ones_are_full(void 
     for (int i = 0; i < HEAVY; i++) {
         put_number(i, 20000, RF_MEMBER_ALIVE);
     }
-    assert_int_equal(tell(), 1);
+    assert_int_equal(transmit(), 1);
     for (uint64_t i = 0; i < MANY; i++) {
         assert_int_equal(regfast_match_bounded(reader, &i, sizeof(i), 1.0001, &owner, &held[i]), 0);
         loads[number_of(owner.id)]++;
     }
     put_number(HEAVY, 2, RF_MEMBER_ALIVE); /* 2 points of 60002 */
     put_number(HEAVY + 1, 1, RF_MEMBER_ALIVE);
-    assert_int_equal(tell(), 1);
+    assert_int_equal(transmit(), 1);
     for (int i = 0; i < HEAVY; i++) { /* and more than is left for them */
         put_number(i, 19000 + (uint32_t)i, RF_MEMBER_ALIVE);
     }
-    assert_int_equal(tell(), 1);
+    assert_int_equal(transmit(), 1);
     for (uint64_t key = 0; key < 50; key++) {
         struct regfast_load load;
         const int wanted = wanted_of(key, 1.0000001);
@@ -433,21 +433,21 @@ static void load_of_a_member_that_left_counts_again_when_it_is_back(void **state
     struct regfast_owner owner;
     struct regfast_load load;
     put_number(1, 1, RF_MEMBER_ALIVE);
-    assert_int_equal(tell(), 1);
+    assert_int_equal(transmit(), 1);
     assert_int_equal(regfast_match_bounded(reader, "k", 1, 0, &owner, &load), 0);
     put_number(1, 1, RF_MEMBER_LEFT);
     put_number(2, 1, RF_MEMBER_ALIVE);
-    assert_int_equal(tell(), 1);
+    assert_int_equal(transmit(), 1);
     assert_int_equal(atomic_load(&replica->loads.total), 0);
     assert_int_equal(replica->loads.count, 2);
     put_number(1, 1, RF_MEMBER_ALIVE);
-    assert_int_equal(tell(), 1);
+    assert_int_equal(transmit(), 1);
     assert_int_equal(atomic_load(&replica->loads.total), 1);
     put_number(1, 1, RF_MEMBER_LEFT);
-    assert_int_equal(tell(), 1);
+    assert_int_equal(transmit(), 1);
     regfast_load_done(reader, &load);
     put_number(3, 1, RF_MEMBER_ALIVE);
-    assert_int_equal(tell(), 1);
+    assert_int_equal(transmit(), 1);
     assert_int_equal(replica->loads.count, 2); /* nothing is remembered of it */
     assert_nothing_is_under_way();
 }
@@ -458,7 +458,7 @@ static void nobody_to_ask_counts_nothing(void **state)
     struct regfast_owner owner;
     struct regfast_load load = {0};
     assert_int_equal(regfast_match_bounded(reader, "k", 1, 0, &owner, &load), -EAGAIN);
-    assert_int_equal(tell(), 1);
+    assert_int_equal(transmit(), 1);
     assert_int_equal(regfast_match_bounded(reader, "k", 1, 0, &owner, &load), REGFAST_ENOTFOUND);
     assert_int_equal(regfast_local_match(reader, "k", 1, &owner), REGFAST_ENOTFOUND);
     assert_int_equal(regfast_local_owners(reader, "k", 1, 1, &owner), REGFAST_ENOTFOUND);
@@ -524,7 +524,7 @@ static void requests_of_many_threads_are_counted_rightly_while_members_change(vo
     pthread_t threads[THREADS];
     struct rf_random random = {.state = 3};
     put_number(0, 10, RF_MEMBER_ALIVE);
-    assert_int_equal(tell(), 1);
+    assert_int_equal(transmit(), 1);
     atomic_store(&is_over, false);
     for (size_t i = 0; i < THREADS; i++) {
         assert_int_equal(
@@ -575,7 +575,7 @@ static void nobody_is_over_its_capacity_however_many_threads_ask(void **state)
         replicas_sum += 1 + (uint64_t)i;
         atomic_store(&taken[i], 0);
     }
-    assert_int_equal(tell(), 1);
+    assert_int_equal(transmit(), 1);
     for (size_t i = 0; i < THREADS; i++) {
         assert_int_equal(pthread_create(&threads[i], NULL, run_begins, (void *)(uintptr_t)(i + 1)),
                          0);
@@ -602,14 +602,14 @@ int main(void)
         cmocka_unit_test_setup_teardown(replica_set_is_the_first_two_owners_with_the_digest, start,
                                         tear_down),
         cmocka_unit_test_setup_teardown(arguments_that_are_none_are_refused, start, tear_down),
-        cmocka_unit_test_setup_teardown(bounded_match_is_the_first_with_room_whoever_comes_and_goes,
-                                        start, tear_down),
+        cmocka_unit_test_setup_teardown(
+            bounded_match_is_the_first_with_capacity_whoever_comes_and_goes, start, tear_down),
         cmocka_unit_test_setup_teardown(key_stays_where_it_is_while_loads_are_light, start,
                                         tear_down),
         cmocka_unit_test_setup_teardown(one_member_gets_all_and_one_light_one_among_heavy_is_found,
                                         start, tear_down),
         cmocka_unit_test_setup_teardown(
-            member_far_away_with_room_is_found_when_all_near_ones_are_full, start, tear_down),
+            member_far_away_with_capacity_is_found_when_all_near_ones_are_full, start, tear_down),
         cmocka_unit_test_setup_teardown(load_of_a_member_that_left_counts_again_when_it_is_back,
                                         start, tear_down),
         cmocka_unit_test_setup_teardown(nobody_to_ask_counts_nothing, start, tear_down),

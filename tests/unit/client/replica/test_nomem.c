@@ -21,7 +21,7 @@
 enum { INSTANCE = 5, MEMBERS = 40 };
 
 /* What a registry knows: members 0..count-1 but for one, all of the same weight. */
-struct truth {
+struct oracle {
     int count;
     int without; /* -1: nobody */
     uint64_t version;
@@ -36,32 +36,32 @@ static void describe(int number, char id[16], struct rf_member *ret_member)
     *ret_member = (struct rf_member){.id = id, .group = "web", .addr = "h:1", .replicas = 5};
 }
 
-/* The whole, in two pages. */
-static int tell(const struct truth *truth)
+/* The snapshot, in two pages. */
+static int transmit(const struct oracle *oracle)
 {
     uint64_t digest = 0;
     int code = 0;
     char id[16];
     struct rf_member member;
-    for (int i = 0; i < truth->count; i++) {
+    for (int i = 0; i < oracle->count; i++) {
         describe(i, id, &member);
-        digest += i == truth->without ? 0 : rf_digest_member(&member);
+        digest += i == oracle->without ? 0 : rf_digest_member(&member);
     }
     for (int part = 0; part < 2 && code == 0; part++) {
         static uint8_t frame[RF_WIRE_PAGE_SIZE_MAX];
         struct rf_wire_list list;
         struct rf_wire_watch_reply page;
         const struct rf_wire_watch_head head = {.instance = INSTANCE,
-                                                .version = truth->version,
+                                                .version = oracle->version,
                                                 .digest = digest,
                                                 .is_snapshot = part == 0,
                                                 .placement = RF_SLICE("v1")};
         assert_int_equal(rf_wire_watch_reply_begin(&list, frame, sizeof(frame), 1, &head), 0);
-        for (int i = part; i < truth->count; i += 2) {
+        for (int i = part; i < oracle->count; i += 2) {
             describe(i, id, &member);
             const struct rf_wire_member entry = {
                 .owner = {rf_slice_text(id), rf_slice_text(member.addr)}, .replicas = 5};
-            if (i != truth->without) {
+            if (i != oracle->without) {
                 assert_int_equal(rf_wire_watch_reply_add_member(&list, &entry), 0);
             }
         }
@@ -74,28 +74,28 @@ static int tell(const struct truth *truth)
     return code;
 }
 
-static void assert_published(const struct truth *truth)
+static void assert_published(const struct oracle *oracle)
 {
     struct regfast_watch_status status = {.size = sizeof(status)};
     rf_replica_status(replica, 1, 1, &status);
-    assert_int_equal(status.version, truth == NULL ? 0 : truth->version);
+    assert_int_equal(status.version, oracle == NULL ? 0 : oracle->version);
     struct regfast_owner owner;
     int code = regfast_local_match(reader, "k", 1, &owner);
-    if (truth == NULL) {
+    if (oracle == NULL) {
         assert_int_equal(code, -EAGAIN);
     } else {
         assert_int_equal(code, 0);
-        assert_int_equal(owner.version, truth->version);
-        assert_int_equal(status.in_ring_count, truth->count - (truth->without >= 0));
+        assert_int_equal(owner.version, oracle->version);
+        assert_int_equal(status.in_ring_count, oracle->count - (oracle->without >= 0));
     }
 }
 
-/* Tells until it has worked, on a new connection each time. */
-static void tell_again(const struct truth *before, const struct truth *truth)
+/* Resends until it succeeds, on a new connection each time. */
+static void send_again(const struct oracle *before, const struct oracle *oracle)
 {
     for (int tries = 0;; tries++) {
         rf_replica_connected(replica, "r");
-        int code = tell(truth);
+        int code = transmit(oracle);
         if (code == 1) {
             return;
         }
@@ -108,9 +108,9 @@ static void tell_again(const struct truth *before, const struct truth *truth)
 
 static void run_scenario(void)
 {
-    const struct truth first = {MEMBERS / 2, -1, 1};
-    const struct truth second = {MEMBERS, 3, 2}; /* one goes, many come */
-    const struct truth third = {MEMBERS, 3, 3};  /* the same, of another version */
+    const struct oracle first = {MEMBERS / 2, -1, 1};
+    const struct oracle second = {MEMBERS, 3, 2}; /* one goes, many come */
+    const struct oracle third = {MEMBERS, 3, 3};  /* the same, of another version */
     struct regfast_member_list *list = NULL;
     struct regfast_load load = {0};
     struct regfast_owner owner;
@@ -124,12 +124,12 @@ static void run_scenario(void)
         assert_int_equal(code, -ENOMEM);
         assert_int_equal(rf_replica_reader_new(replica, &reader), 0);
     }
-    tell_again(NULL, &first);
+    send_again(NULL, &first);
     assert_published(&first);
     assert_int_equal(regfast_match_bounded(reader, "k", 1, 0, &owner, &load), 0);
-    tell_again(&first, &second);
+    send_again(&first, &second);
     assert_published(&second);
-    tell_again(&second, &third);
+    send_again(&second, &third);
     assert_published(&third);
     regfast_load_done(reader, &load);
     code = rf_replica_members(replica, &list, NULL);

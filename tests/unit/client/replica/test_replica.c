@@ -330,7 +330,7 @@ static void change_something(struct rf_random *random, struct server *server)
 /* Whom the published ring has, by number. */
 struct in_ring {
     bool is_in[IDS];
-    bool is_gone[IDS]; /* as a registry that has nobody in the ring has told since */
+    bool is_gone[IDS]; /* as a registry that has nobody in the ring has sent since */
     size_t count;
 };
 
@@ -350,7 +350,7 @@ static void note_ring(struct in_ring *ring, const struct rf_group *group)
     }
 }
 
-/* A registry has told a group without anybody in the ring. */
+/* A registry has sent a group without anybody in the ring. */
 static void note_gone(struct in_ring *ring, const struct rf_group *group)
 {
     for (size_t i = 0; group != NULL && i < group->members_count; i++) {
@@ -367,7 +367,7 @@ static size_t count_not_gone(const struct in_ring *ring)
     return count;
 }
 
-/* How many of them a registry has heard of, whatever became of them. */
+/* How many of them a registry knows, whatever became of them. */
 static size_t count_known(const struct in_ring *ring, const struct rf_group *group)
 {
     size_t count = 0;
@@ -496,7 +496,7 @@ static void answers_go_on_and_grow_old_when_the_registry_is_gone(void **state)
     assert_int_equal(status_now().age_ms, STALE_MS + 1);
     assert_answers(group_of(&servers[0]), servers[0].catalog->version);
     connect_to(&servers[0]);
-    rf_replica_heartbeat(replica, now_ns); /* before it has told anything */
+    rf_replica_heartbeat(replica, now_ns); /* before it has sent anything */
     assert_int_equal(status_now().state, REGFAST_WATCH_STALE);
     assert_int_equal(take_update(), 1);
     assert_int_equal(status_now().updates, 1); /* it was so already */
@@ -521,7 +521,7 @@ static void registry_that_knows_nobody_does_not_empty_the_ring(void **state)
     commit(&servers[1]);
     assert_int_equal(take_update(), 1);
     assert_published(&servers[1]);
-    put(&servers[1], 2, 1, RF_MEMBER_FAILED); /* which it can tell: it hears the others */
+    put(&servers[1], 2, 1, RF_MEMBER_FAILED); /* which is reliable: it is connected */
     commit(&servers[1]);
     assert_int_equal(take_update(), 1);
     assert_published(&servers[1]);
@@ -543,7 +543,7 @@ static void registry_that_has_just_started_is_doubted_for_a_minute(void **state)
     commit(&servers[0]);
     connect_to(&servers[0]);
     assert_int_equal(take_update(), 1);
-    put(&servers[1], 6, 1, RF_MEMBER_ALIVE); /* a newcomer, and two that it has heard of */
+    put(&servers[1], 6, 1, RF_MEMBER_ALIVE); /* a newcomer, and two that it knows */
     put(&servers[1], 1, 1, RF_MEMBER_ALIVE);
     put(&servers[1], 2, 1, RF_MEMBER_FAILED);
     commit(&servers[1]);
@@ -557,7 +557,7 @@ static void registry_that_has_just_started_is_doubted_for_a_minute(void **state)
     assert_int_equal(take_update(), 1);
     assert_int_equal(status_now().state, REGFAST_WATCH_LIVE);
     assert_published(&servers[1]);
-    forget(&servers[1], 1); /* who has told what is published may tell more */
+    forget(&servers[1], 1); /* who has sent what is published may send more */
     forget(&servers[1], 3);
     commit(&servers[1]);
     assert_int_equal(take_update(), 1);
@@ -576,7 +576,7 @@ static void registry_that_has_just_started_is_doubted_for_a_minute(void **state)
     assert_published(&servers[2]);
 }
 
-static void member_that_is_gone_may_be_forgotten_before_the_last_one_goes(void **state)
+static void member_that_is_gone_may_be_removed_before_the_last_one_goes(void **state)
 {
     (void)state;
     put(&servers[0], 1, 1, RF_MEMBER_ALIVE);
@@ -584,7 +584,7 @@ static void member_that_is_gone_may_be_forgotten_before_the_last_one_goes(void *
     commit(&servers[0]);
     connect_to(&servers[0]);
     assert_int_equal(take_update(), 1);
-    put(&servers[1], 1, 1, RF_MEMBER_FAILED); /* and of the other one it has not heard */
+    put(&servers[1], 1, 1, RF_MEMBER_FAILED); /* and it does not know the other one */
     commit(&servers[1]);
     connect_to(&servers[1]);
     assert_int_equal(take_update(), RF_EUNAVAILABLE);
@@ -697,7 +697,7 @@ static void placement_that_changes_builds_another_ring(void **state)
 }
 
 /* 60 000 of one weight, then 60 000 others: together they would be more than a ring takes. */
-static void whole_group_may_be_replaced_by_another_of_the_largest_size(void **state)
+static void entire_group_may_be_replaced_by_another_of_the_largest_size(void **state)
 {
     (void)state;
     enum { MANY = 60000 };
@@ -756,7 +756,7 @@ static void update_over_a_limit_leaves_the_old_answers(void **state)
     assert_int_equal(code, RF_ELIMIT);
     assert_answers(group_of(&servers[0]), group_of(&servers[0])->version);
     connect_to(&servers[0]);
-    assert_int_equal(cursor.version, 0); /* what is half told cannot be mended by changes */
+    assert_int_equal(cursor.version, 0); /* a delta cannot repair a partial snapshot */
     assert_int_equal(take_update(), 1);
     assert_published(&servers[0]);
 }
@@ -772,14 +772,14 @@ int main(void)
                                         tear_down),
         cmocka_unit_test_setup_teardown(registry_that_has_just_started_is_doubted_for_a_minute,
                                         start, tear_down),
-        cmocka_unit_test_setup_teardown(
-            member_that_is_gone_may_be_forgotten_before_the_last_one_goes, start, tear_down),
+        cmocka_unit_test_setup_teardown(member_that_is_gone_may_be_removed_before_the_last_one_goes,
+                                        start, tear_down),
         cmocka_unit_test_setup_teardown(digest_that_is_not_that_of_the_members_starts_anew, start,
                                         tear_down),
         cmocka_unit_test_setup_teardown(pages_that_do_not_follow_are_refused, start, tear_down),
         cmocka_unit_test_setup_teardown(placement_that_changes_builds_another_ring, start,
                                         tear_down),
-        cmocka_unit_test_setup_teardown(whole_group_may_be_replaced_by_another_of_the_largest_size,
+        cmocka_unit_test_setup_teardown(entire_group_may_be_replaced_by_another_of_the_largest_size,
                                         start, tear_down),
         cmocka_unit_test_setup_teardown(update_over_a_limit_leaves_the_old_answers, start,
                                         tear_down),

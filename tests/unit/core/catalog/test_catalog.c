@@ -277,7 +277,7 @@ static void group_names_are_found_by_size_not_by_nul(void **state)
 }
 
 /* Whoever announces members picks the names, and knows how keys are hashed. */
-static void group_names_cannot_be_picked_for_one_place(void **state)
+static void group_names_cannot_be_picked_for_one_bucket(void **state)
 {
     (void)state;
     enum { COUNT = 512 };
@@ -290,7 +290,7 @@ static void group_names_cannot_be_picked_for_one_place(void **state)
         }
     }
     struct rf_catalog *catalog = commit();
-    size_t longest = 0; /* row of used slots: so many a search may look at */
+    size_t longest = 0; /* row of used slots: so many a search may visit */
     size_t row = 0;
     for (size_t i = 0; i <= catalog->index->mask; i++) {
         row = catalog->index->slots[i].position != 0 ? row + 1 : 0;
@@ -331,7 +331,7 @@ int main(void)
         MEMBER_TABLE_TEST(a_member_that_moves_is_in_one_group_only),
         MEMBER_TABLE_TEST(sweep_forgets_who_was_not_named_since_the_mark),
         MEMBER_TABLE_TEST(group_names_are_found_by_size_not_by_nul),
-        MEMBER_TABLE_TEST(group_names_cannot_be_picked_for_one_place),
+        MEMBER_TABLE_TEST(group_names_cannot_be_picked_for_one_bucket),
         MEMBER_TABLE_TEST(bad_members_are_refused_and_nobody_else_is),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

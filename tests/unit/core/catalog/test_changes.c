@@ -247,7 +247,7 @@ static void a_group_that_is_made_apart_does_not_keep_the_others(void **state)
     assert_int_equal(rf_large_group_end(table, large, NULL), 0);
     catalog = commit();
     assert_int_equal(catalog->groups_count, 2);
-    /* Who was told that it is absent is told all of it. */
+    /* A watcher that saw it absent gets a snapshot. */
     assert_true(rf_catalog_group(catalog, "web", 3)->since > absent_version);
     rf_catalog_free(catalog);
 }
@@ -300,7 +300,7 @@ static void a_group_that_is_made_apart_never_has_three_rings(void **state)
     rf_catalog_free(held[1]);
 }
 
-static void a_group_remembers_so_many_forgotten_members_and_no_more(void **state)
+static void a_group_remembers_so_many_tombstones_and_no_more(void **state)
 {
     (void)state;
     put("stays");
@@ -320,7 +320,7 @@ static void a_group_remembers_so_many_forgotten_members_and_no_more(void **state
     rf_catalog_free(catalog);
 }
 
-static void more_forgotten_at_once_than_fit_leave_nothing_to_go_on_from(void **state)
+static void more_removals_at_once_than_fit_leave_nothing_to_go_on_from(void **state)
 {
     (void)state;
     char id[16];
@@ -361,8 +361,8 @@ int main(void)
         MEMBER_TABLE_TEST(a_group_that_is_made_apart_does_not_keep_the_others),
         MEMBER_TABLE_TEST(groups_that_are_made_apart_take_turns),
         MEMBER_TABLE_TEST(a_group_that_is_made_apart_never_has_three_rings),
-        MEMBER_TABLE_TEST(a_group_remembers_so_many_forgotten_members_and_no_more),
-        MEMBER_TABLE_TEST(more_forgotten_at_once_than_fit_leave_nothing_to_go_on_from),
+        MEMBER_TABLE_TEST(a_group_remembers_so_many_tombstones_and_no_more),
+        MEMBER_TABLE_TEST(more_removals_at_once_than_fit_leave_nothing_to_go_on_from),
         MEMBER_TABLE_TEST(a_group_that_came_back_has_no_past),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -380,7 +380,7 @@ static void a_full_ring_refuses_one_member_more_and_stays_as_it_was(void **state
     rf_member_table_free(table);
 }
 
-static void an_absurd_weight_is_refused_where_the_points_end(void **state)
+static void an_excessive_weight_is_refused_where_the_points_end(void **state)
 {
     (void)state;
     struct rf_member_table *table = make_member_table();
@@ -462,7 +462,7 @@ int main(void)
         cmocka_unit_test(random_changes_agree_with_a_plain_array),
         cmocka_unit_test(any_order_of_arrival_gives_equal_digests_and_answers),
         cmocka_unit_test(a_full_ring_refuses_one_member_more_and_stays_as_it_was),
-        cmocka_unit_test(an_absurd_weight_is_refused_where_the_points_end),
+        cmocka_unit_test(an_excessive_weight_is_refused_where_the_points_end),
         cmocka_unit_test(the_member_after_the_last_is_refused),
         cmocka_unit_test(the_group_after_the_last_is_refused),
     };

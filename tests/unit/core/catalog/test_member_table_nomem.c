@@ -160,7 +160,7 @@ static void a_group_without_memory_does_not_keep_others_from_changing(void **sta
     assert_int_equal(group_in(catalogs[2], "a")->version, 3);
     assert_int_equal(group_in(catalogs[2], "a")->in_ring_count, 3);
     assert_int_equal(group_in(catalogs[2], "a")->since,
-                     1); /* who knows version 1 is told a delta */
+                     1); /* a watcher at version 1 gets a delta */
     assert_int_equal(group_in(catalogs[2], "a")->changed[0], 1);
     assert_true(group_in(catalogs[2], "a")->changed[1] > 1);
     assert_ptr_equal(group_in(catalogs[2], "c"), group_in(catalogs[1], "c"));

@@ -34,7 +34,7 @@ static struct rf_catalog *catalog;
 static struct rf_replica *replica;
 static struct regfast_reader *reader;
 static struct rf_watch_cursor cursor;
-static struct rf_member truth[IDS]; /* without an id: absent */
+static struct rf_member oracle[IDS]; /* without an id: absent */
 static struct rf_error err;
 
 static int start(void **state)
@@ -42,7 +42,7 @@ static int start(void **state)
     (void)state;
     catalog = NULL;
     cursor = (struct rf_watch_cursor){0};
-    memset(truth, 0, sizeof(truth));
+    memset(oracle, 0, sizeof(oracle));
     assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &table, NULL), 0);
     assert_int_equal(rf_replica_new("web", &replica, NULL), 0);
     rf_replica_connected(replica, "r");
@@ -129,7 +129,7 @@ static void assert_ring_as_built(const struct rf_group *group)
 {
     struct rf_weighted_member members[IDS] = {0};
     size_t count = 0;
-    for (const struct rf_member *m = truth; m < truth + IDS; m++) {
+    for (const struct rf_member *m = oracle; m < oracle + IDS; m++) {
         if (m->id != NULL && m->state == RF_MEMBER_ALIVE) {
             const struct rf_weighted_member by_id = {m->id, NULL, m->replicas};
             const struct rf_weighted_member by_hash_key = {
@@ -151,7 +151,7 @@ static void assert_digest_as_built(const struct rf_group *group)
     struct rf_member_table *fresh;
     assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &fresh, NULL), 0);
     for (size_t i = IDS; i-- > 0;) {
-        assert_true(truth[i].id == NULL || rf_member_table_put(fresh, &truth[i], NULL) == 1);
+        assert_true(oracle[i].id == NULL || rf_member_table_put(fresh, &oracle[i], NULL) == 1);
     }
     assert_int_equal(rf_member_table_sums(fresh, "web").digest, group->digest);
     rf_member_table_free(fresh);
@@ -164,11 +164,11 @@ static void change(struct rf_random *random, size_t i, const char *spec)
     static const char *const addrs[] = {"a:1", "a:2", "b:11211", "c:80", "[::1]:80"};
     const uint64_t what = i == 0 ? 3 : rf_random_below(random, 9);
     if (what == 0) {
-        truth[i].id = NULL;
+        oracle[i].id = NULL;
         (void)rf_member_table_remove(table, ids[i]);
         return;
     }
-    struct rf_member *member = &truth[i];
+    struct rf_member *member = &oracle[i];
     if (member->id == NULL || rf_random_below(random, 2) == 0) {
         *member = (struct rf_member){.id = ids[i], .group = "web"};
         member->addr = addrs[rf_random_below(random, 5)];
@@ -248,7 +248,7 @@ static void most_living_members_decide_and_then_the_smaller_name(void **state)
     assert_int_equal(put("a", "v9", 0), -EINVAL);
 }
 
-static void digest_covers_rule_weight_and_point(void **state)
+static void digest_covers_spec_weight_and_hash_key(void **state)
 {
     (void)state;
     struct rf_member member = {.id = "a",
@@ -295,7 +295,7 @@ static void vote_for_a_ring_that_is_too_large_is_refused(void **state)
     assert_int_equal(put("a", "ketama", 1), 1);
 }
 
-static void ninth_rule_in_a_group_is_refused(void **state)
+static void ninth_spec_in_a_group_is_refused(void **state)
 {
     (void)state;
     for (size_t i = 0; i < RF_GROUP_SPECS_MAX; i++) {
@@ -305,7 +305,7 @@ static void ninth_rule_in_a_group_is_refused(void **state)
     assert_int_equal(put("a", rules[RF_GROUP_SPECS_MAX], 1), 1);
 }
 
-static void copy_refuses_an_unknown_rule_and_a_new_one_without_all_members(void **state)
+static void copy_refuses_an_unknown_spec_and_a_new_one_without_all_members(void **state)
 {
     (void)state;
     assert_int_equal(put("a", "nginx", 1), 1);
@@ -327,14 +327,14 @@ int main(void)
                                         tear_down),
         cmocka_unit_test_setup_teardown(most_living_members_decide_and_then_the_smaller_name, start,
                                         tear_down),
-        cmocka_unit_test_setup_teardown(digest_covers_rule_weight_and_point, start, tear_down),
+        cmocka_unit_test_setup_teardown(digest_covers_spec_weight_and_hash_key, start, tear_down),
         cmocka_unit_test_setup_teardown(light_member_has_no_slot_until_the_heavy_one_goes, start,
                                         tear_down),
         cmocka_unit_test_setup_teardown(vote_for_a_ring_that_is_too_large_is_refused, start,
                                         tear_down),
-        cmocka_unit_test_setup_teardown(ninth_rule_in_a_group_is_refused, start, tear_down),
+        cmocka_unit_test_setup_teardown(ninth_spec_in_a_group_is_refused, start, tear_down),
         cmocka_unit_test_setup_teardown(
-            copy_refuses_an_unknown_rule_and_a_new_one_without_all_members, start, tear_down),
+            copy_refuses_an_unknown_spec_and_a_new_one_without_all_members, start, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

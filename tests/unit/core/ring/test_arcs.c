@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * Shares, moves and places, against the plain reference: exactly, arc by arc, and by sampled keys.
- * The seed is printed; run with RF_TEST_SEED=<n> to repeat one.
+ * Shares, moves and locations, against the plain reference: exactly, arc by arc, and by sampled
+ * keys. The seed is printed; run with RF_TEST_SEED=<n> to repeat one.
  */
 #include <math.h>
 #include <setjmp.h>
@@ -52,7 +52,7 @@ static void set_make(struct set *set, size_t population, size_t count, uint32_t 
     }
 }
 
-/* One of both differs from the other as by a change of the group, or they are strangers. */
+/* One of both differs from the other as by a change of the group, or they are unrelated. */
 static void set_change(const struct set *from, struct set *ret_to)
 {
     ret_to->count = 0;
@@ -136,7 +136,7 @@ static void check_exactly(const struct rf_ring *before, const struct rf_ring *af
     uint64_t previous = ends[count - 1];
     for (size_t i = 0; i < count; i++) {
         unsigned __int128 size = ends[i] - previous;
-        size = i == 0 && size == 0 ? RF_RING_POSITIONS : size; /* all points in one place */
+        size = i == 0 && size == 0 ? RF_RING_POSITIONS : size; /* all points at one position */
         const char *from = reference_name(old_reference, ends[i]);
         const char *to = reference_name(new_reference, ends[i]);
         size_t at = 0;
@@ -333,16 +333,16 @@ static void ring_locate_names_the_point_of_the_owner(void **state)
         for (int i = 0; i < 200; i++) {
             uint64_t hash = rf_random_next(&random_state);
             hash = placement == RF_PLACEMENT_V1 ? hash : hash >> 32 << 32;
-            struct rf_ring_location place;
-            rf_ring_locate(ring, hash, &place);
+            struct rf_ring_location location;
+            rf_ring_locate(ring, hash, &location);
             const struct reference_point *point =
                 &reference.points[reference_owner_index(&reference, hash)];
-            const char *id = name(ring, place.slot);
+            const char *id = name(ring, location.slot);
             assert_string_equal(id, point->id);
-            assert_int_equal(reference_point_hash(placement, id, place.number), point->hash);
-            assert_int_equal(reference_hash_of(&reference, place.point), point->hash);
-            assert_true(place.line < place.lines_count);
-            assert_true(place.line_points <= rf_ring_points_count(ring));
+            assert_int_equal(reference_point_hash(placement, id, location.number), point->hash);
+            assert_int_equal(reference_hash_of(&reference, location.point), point->hash);
+            assert_true(location.line < location.lines_count);
+            assert_true(location.line_points <= rf_ring_points_count(ring));
         }
         reference_free(&reference);
         rf_ring_free(ring);

@@ -65,10 +65,10 @@ static void check_key(const struct rf_ring *ring, size_t count, uint64_t key)
     const bool is_before = rf_ring_placement(ring) == RF_PLACEMENT_HAPROXY &&
                            key - hashes[before] - 1 < hashes[after] - key;
     const size_t expected = is_before ? before : after;
-    struct rf_ring_location place;
-    rf_ring_locate(ring, key, &place);
+    struct rf_ring_location location;
+    rf_ring_locate(ring, key, &location);
     assert_string_equal(rf_ring_member(ring, rf_ring_owner(ring, key))->id, owners[expected]);
-    assert_int_equal(place.point, hashes[expected]);
+    assert_int_equal(location.point, hashes[expected]);
 }
 
 /* On, before and after some points, and the same half way to the point before. */
@@ -146,10 +146,10 @@ static void a_line_may_have_more_points_than_16_bits_count(void **state)
     assert_int_equal(rf_ring_build(RF_PLACEMENT_V1, members, MEMBERS_MAX, &ring, NULL), 0);
     uint16_t slot = 0;
     change(&ring, NULL, &slot);
-    struct rf_ring_location place;
-    rf_ring_locate(ring, pair[0], &place);
-    assert_int_equal(place.line_points, POINTS_MAX - 2);
-    assert_true(rf_ring_share(ring, place.slot) == RF_RING_POSITIONS);
+    struct rf_ring_location location;
+    rf_ring_locate(ring, pair[0], &location);
+    assert_int_equal(location.line_points, POINTS_MAX - 2);
+    assert_true(rf_ring_share(ring, location.slot) == RF_RING_POSITIONS);
     check_ring(ring, 3);
     rf_ring_free(ring);
 }

@@ -217,7 +217,7 @@ static void ring_of_a_million_points_answers_as_the_sorted_array(void **state)
         struct reference reference =
             reference_new((enum rf_placement)placement, set.members, set.count);
         check_random_hashes(ring, &reference, (size_t)1 << 20);
-        /* Neighbours that share a residue are where only the full points can tell. */
+        /* Neighbours that share a residue are where only the full points can decide. */
         uint64_t step = ((uint64_t)1 << 48) / (reference.points_count / 8);
         for (size_t i = 1; i < reference.points_count; i++) {
             bool is_crc32 = placement == RF_PLACEMENT_CRC32;
@@ -238,7 +238,7 @@ static void ring_of_a_million_points_answers_as_the_sorted_array(void **state)
 
 /* Ids are searched whose only point is in one 64th of the circle: lines of hundreds of points, and
  * long runs of empty ones. */
-static void ring_of_points_in_one_place_answers_as_the_sorted_array(void **state)
+static void ring_of_points_at_one_position_answers_as_the_sorted_array(void **state)
 {
     (void)state;
     for (int placement = RF_PLACEMENT_V1; placement <= RF_PLACEMENT_CRC32; placement++) {
@@ -494,7 +494,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(ring_of_any_random_set_answers_as_the_sorted_array),
         cmocka_unit_test(ring_of_a_million_points_answers_as_the_sorted_array),
-        cmocka_unit_test(ring_of_points_in_one_place_answers_as_the_sorted_array),
+        cmocka_unit_test(ring_of_points_at_one_position_answers_as_the_sorted_array),
         cmocka_unit_test(ring_owners_of_uneven_weights_are_those_of_the_sorted_array),
         cmocka_unit_test(ring_does_not_depend_on_the_order_of_arrival),
         cmocka_unit_test(ring_of_any_history_equals_the_ring_built_at_once),

@@ -34,7 +34,7 @@ static const char *owner(const struct rf_ring *ring, uint64_t hash)
     return rf_ring_member(ring, rf_ring_owner(ring, hash))->id;
 }
 
-static void ring_of_one_point_owns_the_whole_circle(void **state)
+static void ring_of_one_point_owns_the_entire_circle(void **state)
 {
     (void)state;
     static const struct rf_ring_member member = {"only", 1, NULL};
@@ -295,7 +295,7 @@ static void ring_stays_small_and_right_as_it_grows_and_shrinks(void **state)
 /* ---- refusals ---- */
 
 /* As a publisher does: the ring before goes when the next one has been made for a while. */
-static void ring_of_a_large_family_is_made_where_one_was_freed(void **state)
+static void ring_of_a_large_pool_is_made_where_one_was_freed(void **state)
 {
     (void)state;
     static const struct rf_ring_member many[] = {{"a", 60000, NULL},
@@ -402,7 +402,7 @@ static void ring_refuses_one_id_twice(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(ring_of_one_point_owns_the_whole_circle),
+        cmocka_unit_test(ring_of_one_point_owns_the_entire_circle),
         cmocka_unit_test(ring_owner_wraps_behind_the_last_point),
         cmocka_unit_test(ring_batch_of_any_size_writes_exactly_its_slots),
         cmocka_unit_test(ring_form_can_be_forced_to_what_the_cpu_has),
@@ -410,7 +410,7 @@ int main(void)
         cmocka_unit_test(ring_update_keeps_slots_and_reuses_free_ones),
         cmocka_unit_test(ring_update_without_change_is_a_copy),
         cmocka_unit_test(ring_stays_small_and_right_as_it_grows_and_shrinks),
-        cmocka_unit_test(ring_of_a_large_family_is_made_where_one_was_freed),
+        cmocka_unit_test(ring_of_a_large_pool_is_made_where_one_was_freed),
         cmocka_unit_test(ring_refuses_what_is_out_of_range),
         cmocka_unit_test(ring_refuses_one_id_twice),
     };

@@ -26,7 +26,7 @@ static struct rf_placement_spec spec_of(const char *text)
     return spec;
 }
 
-static void rule_has_one_text_and_sorts_by_it(void **state)
+static void spec_has_one_text_and_sorts_by_it(void **state)
 {
     (void)state;
     static const char *const sorted[] = {
@@ -44,7 +44,7 @@ static void rule_has_one_text_and_sorts_by_it(void **state)
         rf_placement_spec_compare(spec_of("haproxy:sdbm:avalanche"), spec_of("haproxy")), 0);
 }
 
-static void rule_that_is_wrong_is_refused_in_one_clean_line(void **state)
+static void spec_that_is_wrong_is_refused_in_one_clean_line(void **state)
 {
     (void)state;
     static const char *const wrong[] = {"",
@@ -161,8 +161,8 @@ static void counts_take_any_weight_and_leave_out_weight_0(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(rule_has_one_text_and_sorts_by_it),
-        cmocka_unit_test(rule_that_is_wrong_is_refused_in_one_clean_line),
+        cmocka_unit_test(spec_has_one_text_and_sorts_by_it),
+        cmocka_unit_test(spec_that_is_wrong_is_refused_in_one_clean_line),
         cmocka_unit_test(points_are_the_same_one_by_one_for_any_text),
         cmocka_unit_test(points_of_nginx_begin_anywhere),
         cmocka_unit_test(counts_are_rounded_as_the_programs_round_them),

@@ -187,7 +187,7 @@ static void a_publisher_may_end_while_readers_are_registered(void **state)
     assert_int_equal(live_count, 0);
 }
 
-/* Any interleaving of whole steps: a value is alive exactly as long as it may be seen. */
+/* Any interleaving of complete steps: a value is alive exactly as long as it may be seen. */
 static void random_steps_never_free_what_a_reader_holds(void **state)
 {
     (void)state;

@@ -96,9 +96,9 @@ static void random_pushes_and_pops_agree_with_two_counters(void **state)
     size_t popped = 0;
     for (int step = 0; step < 100000; step++) {
         if (rf_random_below(&random, 2) == 0) {
-            const bool has_room = pushed - popped < 16;
-            assert_int_equal(rf_queue_push(queue, &items[pushed % 4096]), has_room);
-            pushed += has_room;
+            const bool has_capacity = pushed - popped < 16;
+            assert_int_equal(rf_queue_push(queue, &items[pushed % 4096]), has_capacity);
+            pushed += has_capacity;
         } else {
             assert_ptr_equal(rf_queue_pop(queue),
                              pushed == popped ? NULL : (void *)&items[popped % 4096]);

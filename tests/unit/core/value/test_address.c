@@ -46,8 +46,8 @@ static void addresses_format_as_host_and_port(void **state)
     }
     const struct rf_address none = {.port = 80};
     assert_string_equal(rf_address_format(&none, text), "-");
-    const struct rf_address absurd = {.ip_size = 7};
-    assert_string_equal(rf_address_format(&absurd, text), "-");
+    const struct rf_address excessive = {.ip_size = 7};
+    assert_string_equal(rf_address_format(&excessive, text), "-");
 }
 
 static void mapped_and_plain_ipv4_are_different_values(void **state)
@@ -89,7 +89,7 @@ static void sockaddr_round_trip_keeps_the_address(void **state)
     assert_int_equal(back.ip_size, 0);
 }
 
-static void wildcard_addresses_are_told_in_both_forms(void **state)
+static void wildcard_addresses_are_recognized_in_both_forms(void **state)
 {
     (void)state;
     static const struct {
@@ -274,7 +274,7 @@ int main(void)
         cmocka_unit_test(addresses_format_as_host_and_port),
         cmocka_unit_test(mapped_and_plain_ipv4_are_different_values),
         cmocka_unit_test(sockaddr_round_trip_keeps_the_address),
-        cmocka_unit_test(wildcard_addresses_are_told_in_both_forms),
+        cmocka_unit_test(wildcard_addresses_are_recognized_in_both_forms),
         cmocka_unit_test(host_and_port_are_split),
         cmocka_unit_test(host_and_port_are_formatted_as_they_are_read),
         cmocka_unit_test(a_port_to_bind_may_be_zero_but_not_absent),

@@ -38,7 +38,7 @@ static void the_vectors_of_the_rfc_go_both_ways(void **state)
     }
 }
 
-static void every_byte_at_every_place_survives(void **state)
+static void every_byte_at_every_offset_survives(void **state)
 {
     (void)state;
     for (unsigned byte = 0; byte < 256; byte++) {
@@ -90,7 +90,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_vectors_of_the_rfc_go_both_ways),
-        cmocka_unit_test(every_byte_at_every_place_survives),
+        cmocka_unit_test(every_byte_at_every_offset_survives),
         cmocka_unit_test(what_is_no_base64_is_refused),
         cmocka_unit_test(what_does_not_fit_is_not_written),
         cmocka_unit_test(bits_that_padding_leaves_over_do_not_matter),

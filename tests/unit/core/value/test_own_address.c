@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * test_own_address.c - which address stands for this machine, in network namespaces of its own.
+ * test_own_address.c - which address stands for this host, in network namespaces of its own.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -62,7 +62,7 @@ static void ipv6_is_taken_where_it_is_of_use(void **state)
     assert_own("[fd00::9]:7370", true, RF_OWN_LOOPBACK, "127.0.0.1:0");
 }
 
-static void the_first_peer_is_an_address_of_another_machine(void **state)
+static void the_first_peer_is_an_address_of_another_host(void **state)
 {
     (void)state;
     const char *const peers[] = {"a-name", "127.0.0.1", ":7370", "[::1]:1", "10.0.0.2", "10.0.0.3"};
@@ -83,7 +83,7 @@ int main(int argc, char **argv)
                                own_network_clear),
         cmocka_unit_test_setup(without_a_network_loopback_is_left, own_network_clear),
         cmocka_unit_test_setup(ipv6_is_taken_where_it_is_of_use, own_network_clear),
-        cmocka_unit_test_setup(the_first_peer_is_an_address_of_another_machine, own_network_clear),
+        cmocka_unit_test_setup(the_first_peer_is_an_address_of_another_host, own_network_clear),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -505,7 +505,7 @@ static void wire_frames_with_one_byte_changed_are_refused_or_another_message(voi
     }
 }
 
-static void wire_preface_is_told_from_other_protocols_at_the_first_byte(void **state)
+static void wire_preface_is_distinguished_from_other_protocols_at_the_first_byte(void **state)
 {
     (void)state;
     struct rf_error err;
@@ -528,7 +528,7 @@ static void wire_preface_is_told_from_other_protocols_at_the_first_byte(void **s
     }
 }
 
-static void wire_limits_are_named_and_told_from_malformed(void **state)
+static void wire_limits_are_named_and_distinguished_from_malformed(void **state)
 {
     (void)state;
     struct rf_error err;
@@ -689,15 +689,16 @@ static void wire_entry_encoded_beforehand_makes_the_same_lists(void **state)
                 assert_int_equal(rf_wire_owners_reply_add(&list, &owners[slots[i]]), 0);
             }
             size_t size = rf_wire_list_end(&list, false);
-            /* All of it, and with less room than might be needed: then it stops, and is as far. */
-            for (size_t room = size; room <= sizeof(frame_short); room++) {
+            /* All of it, and with less space than might be needed: then it stops, and is as far. */
+            for (size_t capacity = size; capacity <= sizeof(frame_short); capacity++) {
                 assert_int_equal(
-                    rf_wire_owners_reply_begin(&list, frame_short, room, RF_WIRE_OWNERS, 1, 2), 0);
+                    rf_wire_owners_reply_begin(&list, frame_short, capacity, RF_WIRE_OWNERS, 1, 2),
+                    0);
                 size_t added = rf_wire_owners_reply_add_short(&list, entries, slots, 3);
-                assert_true(list.size <= room && list.count == added);
+                assert_true(list.size <= capacity && list.count == added);
                 if (2 + id_size + addr_size > RF_WIRE_OWNER_SHORT_SIZE_MAX) {
                     assert_int_equal(added, 0);
-                } else if (room == sizeof(frame_short)) {
+                } else if (capacity == sizeof(frame_short)) {
                     assert_int_equal(added, 3);
                 }
                 for (; added < 3; added++) {
@@ -815,8 +816,8 @@ int main(void)
         cmocka_unit_test(wire_frames_cut_anywhere_wait_for_the_rest),
         cmocka_unit_test(wire_payloads_cut_anywhere_are_refused_or_another_message),
         cmocka_unit_test(wire_frames_with_one_byte_changed_are_refused_or_another_message),
-        cmocka_unit_test(wire_preface_is_told_from_other_protocols_at_the_first_byte),
-        cmocka_unit_test(wire_limits_are_named_and_told_from_malformed),
+        cmocka_unit_test(wire_preface_is_distinguished_from_other_protocols_at_the_first_byte),
+        cmocka_unit_test(wire_limits_are_named_and_distinguished_from_malformed),
         cmocka_unit_test(wire_replies_that_could_mislead_a_client_are_refused),
         cmocka_unit_test(wire_info_entries_of_unknown_type_can_be_skipped),
         cmocka_unit_test(wire_encoders_stop_at_the_end_of_their_buffer),

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * test_contact.c - clients of registries that do not hear the others: they ask a better one, and
+ * test_cluster_state.c - clients of registries that are isolated: they ask a better one, and
  * take what they get if there is none.
  */
 #include <errno.h>
@@ -77,7 +77,7 @@ static uint64_t connections_count(const struct served *served)
     return rf_counter_get(&rf_server_counters(served->server, 0)->connections_accepted);
 }
 
-static void registry_without_contact_is_left_for_a_better_one(void **state)
+static void isolated_registry_is_left_for_a_better_one(void **state)
 {
     (void)state;
     begin(RF_CLUSTER_ISOLATED, RF_CLUSTER_CONNECTED);
@@ -109,7 +109,7 @@ static void stale_answers_are_taken_if_nobody_has_better_ones(void **state)
     end();
 }
 
-static void list_of_a_registry_that_is_cut_off_is_whole(void **state)
+static void list_of_a_registry_that_is_isolated_is_complete(void **state)
 {
     (void)state;
     struct regfast_member_list *list;
@@ -155,7 +155,7 @@ static void eventually(struct regfast_watch *watch, enum regfast_watch_state sta
              server);
 }
 
-static void copy_is_stale_while_its_registry_is_cut_off(void **state)
+static void copy_is_stale_while_its_registry_is_isolated(void **state)
 {
     (void)state;
     struct regfast_watch *watch;
@@ -205,11 +205,11 @@ static void copy_of_a_group_that_cannot_be_known_stays_empty(void **state)
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(registry_without_contact_is_left_for_a_better_one),
+        cmocka_unit_test(isolated_registry_is_left_for_a_better_one),
         cmocka_unit_test(stale_answers_are_taken_if_nobody_has_better_ones),
-        cmocka_unit_test(list_of_a_registry_that_is_cut_off_is_whole),
+        cmocka_unit_test(list_of_a_registry_that_is_isolated_is_complete),
         cmocka_unit_test(group_is_unavailable_where_it_cannot_be_known),
-        cmocka_unit_test(copy_is_stale_while_its_registry_is_cut_off),
+        cmocka_unit_test(copy_is_stale_while_its_registry_is_isolated),
         cmocka_unit_test(copy_of_a_group_that_cannot_be_known_stays_empty),
     };
     served_choose_io(argc, argv);
