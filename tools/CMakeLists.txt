@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-# What every installed program is linked with: mimalloc, unless a sanitizer wants its own malloc.
+# Installed programs are linked with mimalloc, unless a sanitizer provides malloc.
 function(rf_program name)
     if(RF_STATIC)
         target_link_libraries(${name} PRIVATE rf_static)

@@ -1,14 +1,14 @@
 # SPDX-License-Identifier: MIT
 # shellcheck shell=bash
 #
-# common.sh - sourced by tools/test, tools/demo and tools/package: the packages that they need, how
-# these are installed, and a build with progress. It needs only bash 5.
+# common.sh - sourced by tools/test, tools/demo and tools/package: lists and installs the required
+# packages, and builds with progress output. Requires only bash 5.
 
 # One line for each package: its name for apt, a probe for systems without dpkg, and optionally its
 # names for dnf, apk and pacman. The probes:
 #   command NAME, header FILE, file PATH, python MODULE
 #   library NAME  a module of pkg-config, or libNAME.so
-#   any NAME      a command that may come from elsewhere, also where apt is
+#   any NAME      a command that need not come from a package, even on Debian
 #   daemon NAME   a command whose package starts the service NAME; if we install it, we turn that off
 #   fuzzer clang  clang can link libFuzzer and the sanitizers
 build_needs='
@@ -44,7 +44,7 @@ llvm            command llvm-symbolizer
 node-llhttp     file /usr/share/include/llhttp/llhttp.h
 '
 
-# Our registries must not take the options of an installed one, nor talk to systemd.
+# Registries started here must not read the installed configuration, or notify systemd.
 export REGFAST_CONFIG=none
 unset NOTIFY_SOCKET WATCHDOG_USEC
 
@@ -88,8 +88,8 @@ system_python()
     PATH=/usr/bin:$PATH command -v python3
 }
 
-# is_there PACKAGE PROBE ARGUMENT
-is_there()
+# is_installed PACKAGE PROBE ARGUMENT
+is_installed()
 {
     if [[ $2 != any && $(package_manager) == apt-get ]]; then
         [[ $(dpkg-query -W -f '${db:Status-Status}\n' "$1" 2>/dev/null) =~ (^|$'\n')installed ]]
@@ -109,14 +109,14 @@ is_there()
     esac >/dev/null 2>&1
 }
 
-# missing_packages NEEDS: prints the packages that are not there, one a line, by their names on this
+# missing_packages NEEDS: prints the missing packages, one per line, by their names on this
 # system. A name that is known only for Debian is printed as debian:NAME on other systems.
 missing_packages()
 {
     local package probe argument dnf apk pacman manager
     manager=$(package_manager)
     while read -r package probe argument dnf apk pacman; do
-        if [[ -n $package ]] && ! is_there "$package" "$probe" "$argument"; then
+        if [[ -n $package ]] && ! is_installed "$package" "$probe" "$argument"; then
             case $manager in
             apt-get) echo "$package" ;;
             dnf | apk | pacman) echo "${!manager:-debian:$package}" ;;
@@ -139,8 +139,8 @@ explain_missing()
     die 2 "$text"
 }
 
-# as_root COMMAND...: without input, through sudo if need be; never waits for a password that nobody
-# can type.
+# as_root COMMAND...: runs it without input, through sudo if needed. Prompts for a password only
+# on a terminal.
 as_root()
 {
     if ((EUID == 0)); then
@@ -152,15 +152,15 @@ as_root()
     fi
 }
 
-apt_wait_s=600 # for another apt to end
+apt_wait_s=600 # for another apt to finish
 
-# apt_get ARGUMENT...: runs apt-get as root. While another apt works, as on a machine that has just
-# started, it waits and says so; if that takes too long, it ends the script.
+# apt_get ARGUMENT...: runs apt-get as root. If another apt holds a lock, as on a freshly booted
+# host, it waits, and exits the script after apt_wait_s.
 #
 # apt's own option DPkg::Lock::Timeout waits for one of its locks only, and `update` takes another.
 apt_get()
 {
-    local errors code has_told='' deadline_s=$((SECONDS + apt_wait_s))
+    local errors code has_reported='' deadline_s=$((SECONDS + apt_wait_s))
     local locked='Could not get lock ([^ ]+)(\. It is held by ([^'$'\n'']+)| - open \(11: )'
     errors=$(mktemp) || return 1
     while true; do
@@ -175,9 +175,9 @@ apt_get()
             rm -f "$errors"
             die 2 "apt-get $1: $holder still holds $lock after $apt_wait_s s; try again when it has ended"
         fi
-        if [[ -z $has_told ]]; then
+        if [[ -z $has_reported ]]; then
             say "waiting for apt's lock $lock, which $holder holds"
-            has_told=yes
+            has_reported=yes
         fi
         sleep 2
     done
@@ -219,8 +219,8 @@ install_packages()
     stop_daemons "$1" "${missing[@]}"
 }
 
-# thin_progress: of ninja's "[12/80] ..." lines passes one in ten seconds, of the others every one.
-# For output that is kept: a terminal gets ninja's own single line.
+# thin_progress: passes one of ninja's "[12/80] ..." lines every ten seconds, and all other lines.
+# Used for logs; a terminal gets ninja's own status line.
 thin_progress()
 {
     local line last_s=$SECONDS progress='^\[([0-9]+)/([0-9]+)\]'

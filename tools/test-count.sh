@@ -4,7 +4,7 @@
 # test-count.sh - sourced by tools/test, after common.sh: runs ctest and pytest for several
 # builds, and adds up the results.
 #
-# ctest's own summary counts a skipped test as passed, and its JUnit file does not tell a crash from a
+# ctest's own summary counts a skipped test as passed, and its JUnit file does not distinguish a crash from a
 # failure. So Test.xml is read, in which a test's output is escaped and cannot pass for a result.
 
 top=$(realpath "${BASH_SOURCE[0]%/*}/..")
@@ -20,10 +20,10 @@ times=()      # "SECONDS PRESET: NAME"
 pytest_path=tests
 declare -A engine_of=() # by preset; the default is auto
 skips_fail=     # yes: a skip is a failure, unless tests/expected_skips has it
-doubtful_max=10 # if more tests than that fail, time is not what they lacked
+doubtful_max=10 # more failures than this cannot be blamed on timing
 
 # Old thread and address sanitizer runtimes cannot place their shadow under a kernel with much
-# address randomisation; some containers forbid to switch it off, and are then tried as they are.
+# address randomisation; some containers do not allow disabling it, and then run with it.
 fixed_addresses=()
 if setarch -R true 2>/dev/null; then
     fixed_addresses=(setarch -R)
@@ -41,7 +41,7 @@ count_failure()
     failures+=("$1")
 }
 
-# count_step NAME COMMAND...: a step that is no test, such as a build. Returns whether it succeeded.
+# count_step NAME COMMAND...: a step that is not a test, such as a build. Returns whether it succeeded.
 count_step()
 {
     if "${@:2}"; then
@@ -66,7 +66,7 @@ run_counted()
     if results=$(compgen -G "$2"); then
         count_results "$preset" "$results"
     fi
-    # A failed test explains one exit code only. Any other means that the run was cut short.
+    # A failed test explains one exit code only. Any other means that the run was aborted.
     local -A failed_code=([ctest]=8 [python3]=1)
     if ((code != 0 && (code != ${failed_code[$3]} || failed + ${#doubtful[@]} == counted_before))); then
         count_failure "$preset: $3, exit code $code"
@@ -90,8 +90,8 @@ run_pytest()
         --engine="${engine_of[$1]:-auto}" --junit-xml="build/$1/pytest.xml" "${@:2}"
 }
 
-# count_reports PRESET FOLDER: what a sanitizer has reported is a failure whatever the test made of it. It
-# may not have looked: at a program that it asks until the answer is right, or kills at its end.
+# count_reports PRESET DIRECTORY: a sanitizer report is a failure even if the test passed. A test may
+# miss it, for example in a program that it polls until the answer is right, or kills at the end.
 count_reports()
 {
     local report
@@ -160,8 +160,8 @@ run_again()
     doubtful=()
 }
 
-# Names the slowest tests, what failed, what was skipped and what passed at the second try, prints the
-# line of totals, and returns 0 if all that ran passed and something ran.
+# Lists the slowest, failed, skipped and retried tests, and prints the totals. Returns 0 if at least one
+# test ran and none failed.
 report()
 {
     local name

@@ -48,7 +48,7 @@ void rf_histogram_merge(struct rf_histogram *into, const struct rf_histogram *fr
     rf_counter_add(&into->over_range, rf_counter_get(&from->over_range));
     for (uint32_t i = 0; i < RF_HISTOGRAM_BUCKETS_COUNT; i++) {
         const uint64_t count = rf_counter_get(&from->buckets[i]);
-        if (count > 0) { /* most are empty: no need to dirty the line */
+        if (count > 0) { /* most buckets are empty: avoid dirtying the cache line */
             rf_counter_add(&into->buckets[i], count);
         }
     }
@@ -76,8 +76,7 @@ uint64_t rf_histogram_max_ns(const struct rf_histogram *histogram)
 
 uint64_t rf_histogram_mean_ns(const struct rf_histogram *histogram)
 {
-    /* The mean moves by its difference to each bucket, so nothing overflows however many there are;
-     * a double's 53 bits are far finer than a bucket. */
+    /* An incremental mean cannot overflow, and a double is far more precise than a bucket. */
     double mean = 0;
     double count = 0;
     for (uint32_t i = 0; i <= RF_HISTOGRAM_BUCKETS_COUNT; i++) {

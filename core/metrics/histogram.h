@@ -1,17 +1,16 @@
 /* SPDX-License-Identifier: MIT
  *
- * histogram.h - how long things took: counts of latencies in nanoseconds, in fixed memory.
+ * histogram.h - a fixed-size latency histogram, in nanoseconds.
  *
- * Buckets are log-linear: each power of two is cut into 128 of equal width, so a bucket is never
- * wider than 1/128 of the values in it, and below 256 ns each value has its own. What is read back
- * is the upper end of a bucket: never below the exact figure, and at most 1/128 (0.8 %) above it.
- * A mean, of bucket centres, is off by at most 1/256 either way. Minimum and maximum are exact.
- * A running sum would give an exact mean, but it costs the hot path an addition and wraps within
+ * Buckets are log-linear: each power of two has 128 buckets of equal width, and each value below
+ * 256 ns has its own. A quantile is the upper bound of its bucket, so it is at most 1/128 (0.8 %)
+ * too high and never too low. The mean uses bucket centres and is within 1/256. Minimum and maximum
+ * are exact. There is no running sum: it would cost an addition on the hot path, and wrap within
  * weeks on a busy server.
  *
- * An all-zero struct is an empty histogram. Each has one writer; any thread may read it meanwhile,
- * best by merging it into one of its own: each value it then sees is one that there was, though a
- * latency recorded at that moment may be in the buckets and not yet in the maximum, or the reverse.
+ * A zeroed struct is an empty histogram. It has one writer. Other threads may read it concurrently,
+ * preferably by merging it into their own copy. Each field is read atomically, but a concurrent
+ * sample may appear in the buckets and not yet in the maximum, or the reverse.
  */
 #ifndef RF_CORE_METRICS_HISTOGRAM_H
 #define RF_CORE_METRICS_HISTOGRAM_H
@@ -28,15 +27,15 @@ enum {
     RF_HISTOGRAM_PPM = 1000 * 1000, /* quantiles are in millionths: 999900 is the 99.99th */
 };
 
-/* The largest value that has a bucket. Larger ones are counted apart, in `over_range`, and read
- * back as the maximum. */
+/*
+ * The largest value with a bucket. Larger values go to `over_range`, and read back as the maximum.
+ */
 #define RF_HISTOGRAM_VALUE_MAX ((UINT64_C(1) << RF_HISTOGRAM_RANGE_BITS) - 1)
 
-/* About 30 KiB. Cache-line aligned, so that no two threads' histograms share a line: allocate with
- * aligned_alloc or embed. */
+/* About 30 KiB. Cache-line aligned to prevent false sharing: embed it, or use aligned_alloc. */
 struct rf_histogram {
     _Alignas(64) struct rf_counter max_ns;
-    struct rf_counter min_complement; /* UINT64_MAX - minimum: so that 0 means none yet */
+    struct rf_counter min_complement; /* UINT64_MAX - minimum, so that 0 means empty */
     struct rf_counter over_range;     /* values above RF_HISTOGRAM_VALUE_MAX */
     struct rf_counter buckets[RF_HISTOGRAM_BUCKETS_COUNT];
 };
@@ -44,16 +43,15 @@ struct rf_histogram {
 /* The bucket of `value_ns`, which is at most RF_HISTOGRAM_VALUE_MAX. */
 static inline uint32_t rf_histogram_index(uint64_t value_ns)
 {
-    const uint64_t linear = UINT64_C(1) << RF_HISTOGRAM_SUBBITS; /* hides the zero from clz */
+    const uint64_t linear = UINT64_C(1)
+                            << RF_HISTOGRAM_SUBBITS; /* keeps the argument of clz nonzero */
     const uint32_t shift = 63 - RF_HISTOGRAM_SUBBITS - (uint32_t)__builtin_clzll(value_ns | linear);
     return (shift << RF_HISTOGRAM_SUBBITS) + (uint32_t)(value_ns >> shift);
 }
 
 /*
- * Records `count` times (at least once) that something took `value_ns`; all the requests of a batch
- * can be recorded at once.
- *
- * Threads: the owner. Cost: some twenty instructions, one cache line beside the head's; no lock.
+ * Records `count` (at least 1) samples of `value_ns`, such as all requests of a batch.
+ * Threads: the owner. Cost: about twenty instructions, two cache lines, no lock.
  */
 static inline void rf_histogram_add(struct rf_histogram *histogram, uint64_t value_ns,
                                     uint64_t count)
@@ -71,21 +69,22 @@ static inline void rf_histogram_add(struct rf_histogram *histogram, uint64_t val
     }
 }
 
-/* Records one. As rf_histogram_add. */
+/* Records one sample. */
 static inline void rf_histogram_record(struct rf_histogram *histogram, uint64_t value_ns)
 {
     rf_histogram_add(histogram, value_ns, 1);
 }
 
-/* Forgets all, as after a warm-up. Threads: the owner. */
+/* Removes all samples. Threads: the owner. */
 void rf_histogram_clear(struct rf_histogram *histogram);
 
-/* Adds what is in `from`: `into` is then as if it had recorded all of both. Threads: the owner of
- * `into`; the owner of `from` may record meanwhile. */
+/* Adds the samples of `from`. Threads: the owner of `into`; `from` may be written concurrently. */
 void rf_histogram_merge(struct rf_histogram *into, const struct rf_histogram *from);
 
-/* How many were recorded, those over the range included. Threads: any. Cost: a read of all buckets,
- * as all below. */
+/*
+ * The number of samples, including those over the range. Threads: any. Cost: reads all buckets, as
+ * do the mean and the quantile.
+ */
 uint64_t rf_histogram_count(const struct rf_histogram *histogram);
 
 /* Exact; 0 if empty. Threads: any. Cost: one load. */
@@ -100,11 +99,9 @@ uint64_t rf_histogram_mean_ns(const struct rf_histogram *histogram);
 uint64_t rf_histogram_bucket_low_ns(uint32_t index);
 
 /*
- * The latency that `ppm` millionths (0..RF_HISTOGRAM_PPM) of all do not exceed: of the sorted
- * values the one at rank ceil(count * ppm / 10^6), from 1 and at least the first, or up to 1/128
- * above it but not above the maximum. RF_HISTOGRAM_PPM gives the maximum itself; 0 if empty.
- *
- * Threads: any.
+ * The quantile `ppm` / 10^6, for ppm in 0..RF_HISTOGRAM_PPM: the sample of rank max(1, ceil(count *
+ * ppm / 10^6)), rounded up to its bucket's upper bound and capped at the maximum. RF_HISTOGRAM_PPM
+ * gives the exact maximum. 0 if empty. Threads: any.
  */
 uint64_t rf_histogram_quantile_ns(const struct rf_histogram *histogram, uint32_t ppm);
 

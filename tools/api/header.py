@@ -66,7 +66,7 @@ MARKER = re.compile(r"---- (\w+): (.+?) ----\n?(.*)", re.S)
 
 
 def comment_text(comment: str) -> str:
-    """The text of a comment, without what makes it one; lines keep their further indent."""
+    """The text of a comment, without its delimiters; lines keep their further indent."""
     lines = []
     for line in comment[2:-2].split("\n"):
         line = re.sub(r"^\s*\*(?: |$)", "", line) if lines else line.strip()
@@ -94,7 +94,7 @@ def split_outside(text: str, separator: str) -> list[str]:
 
 
 def declared(text: str, where: str) -> Declared:
-    """Parts a name from what declares it: "char id[8]" is id, "char [8]"."""
+    """Separates a name from its declarator: "char id[8]" is id, "char [8]"."""
     text = " ".join(text.split())
     match = re.search(r"\(\*(\w+)\)", text) or re.search(r"(\w+)(?=(?:\[[^\]]*\])*$)", text)
     if match is None or "{" in text:
@@ -182,7 +182,7 @@ def read(path: str) -> list[Page]:
     while at < len(code):
         if code[at].isspace():
             if code.startswith("\n\n", at):
-                doc = ""  # a comment is of what follows it at once
+                doc = ""  # a comment applies only to what directly follows it
             at += 1
             continue
         line = code.count("\n", 0, at) + 1

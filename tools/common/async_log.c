@@ -20,7 +20,7 @@
 
 enum {
     BUFFER_SIZE = 256 * 1024,
-    LOG_LINE_SIZE = 1024 + 64, /* the longest line of rf_log, and what stands before it */
+    LOG_LINE_SIZE = 1024 + 64, /* the longest rf_log line, plus its prefix */
     CRASH_TIMEOUT_MS = 200,
 };
 
@@ -32,15 +32,15 @@ struct buffer {
 struct rf_async_log {
     int fd;
     bool is_journal;
-    pthread_mutex_t mutex; /* guards `filling`, what it points to, and `left_out_count` */
+    pthread_mutex_t mutex; /* guards `filling`, its contents, and `dropped_count` */
     pthread_cond_t filled;
     struct buffer buffers[2];
-    struct buffer *filling;  /* takes new lines, while the thread writes the other one */
-    uint64_t left_out_count; /* lines that came after `filling` was full */
-    /* These are read by signal handlers, too. */
-    atomic_uint_least64_t put_count;   /* lines, with those left out */
-    atomic_uint_least64_t done_count;  /* of these, written or reported as left out */
-    atomic_uint_least64_t write_count; /* grows while the reader reads */
+    struct buffer *filling;  /* receives new lines while the thread writes the other buffer */
+    uint64_t left_out_count; /* lines that arrived while `filling` was full */
+    /* Also read by signal handlers. */
+    atomic_uint_least64_t put_count;   /* lines submitted, including dropped ones */
+    atomic_uint_least64_t done_count;  /* lines written, or reported as dropped */
+    atomic_uint_least64_t write_count; /* advances while the reader makes progress */
 };
 
 /* ---- the journal ---- */
@@ -48,7 +48,7 @@ struct rf_async_log {
 static const char *const priorities[] = {
     [RF_LOG_ERROR] = "<3>", [RF_LOG_WARN] = "<4>", [RF_LOG_INFO] = "<6>", [RF_LOG_DEBUG] = "<7>"};
 
-/* The variable alone is no proof: a child whose output goes elsewhere inherits it, too. */
+/* Compares the descriptor, because a child with redirected output also inherits the variable. */
 static bool is_journal(int fd)
 {
     const char *stream = getenv("JOURNAL_STREAM");
@@ -68,7 +68,7 @@ const char *rf_async_log_priority(int fd, enum rf_log_level level)
 
 /* ---- the thread ---- */
 
-/* False: it cannot be written, for example because the disk is full. Waits for the reader. */
+/* Blocks until the reader accepts the text. Returns false on an error, such as a full disk. */
 static bool write_fully(struct rf_async_log *lines, const char *text, size_t size)
 {
     while (size > 0) {
@@ -76,9 +76,10 @@ static bool write_fully(struct rf_async_log *lines, const char *text, size_t siz
         if (written >= 0) {
             text += written;
             size -= (size_t)written;
-        } else if (errno == EAGAIN) { /* another program has made the shared file non-blocking */
+        } else if (errno ==
+                   EAGAIN) { /* another process made the shared file description non-blocking */
             struct pollfd ready = {.fd = lines->fd, .events = POLLOUT};
-            (void)poll(&ready, 1, -1); /* if it fails, the next write tells why */
+            (void)poll(&ready, 1, -1); /* on failure, the next write reports the error */
         } else if (errno != EINTR) {
             return false;
         }
@@ -107,16 +108,16 @@ static bool report_left_out(struct rf_async_log *lines, uint64_t count)
 {
     char line[200];
     char text[LOG_LINE_SIZE];
-    (void)snprintf(line, sizeof(line),
-                   "log_lines_left_out count=%llu text=\"the program that reads this log did not "
-                   "read for a while, or the log could not be written\"",
-                   (unsigned long long)count);
+    (void)snprintf(
+        line, sizeof(line),
+        "log_lines_dropped count=%llu text=\"the log reader was too slow, or writing failed\"",
+        (unsigned long long)count);
     size_t size = format(lines, RF_LOG_WARN, line, text);
     text[size] = '\n';
     return write_fully(lines, text, size + 1);
 }
 
-/* Waits for lines, and gives new ones the other buffer. */
+/* Waits for lines, then swaps the buffers. */
 static struct buffer *take(struct rf_async_log *lines, uint64_t *left_out_count,
                            uint64_t *ret_count)
 {
@@ -126,7 +127,7 @@ static struct buffer *take(struct rf_async_log *lines, uint64_t *left_out_count,
     }
     struct buffer *taken = lines->filling;
     lines->filling = &lines->buffers[taken == &lines->buffers[0]];
-    RF_ASSERT(lines->filling->used == 0); /* all of it was written */
+    RF_ASSERT(lines->filling->used == 0);
     *left_out_count += lines->left_out_count;
     lines->left_out_count = 0;
     *ret_count = atomic_load(&lines->put_count);
@@ -142,7 +143,7 @@ static void *run(void *context)
         uint64_t count;
         struct buffer *taken = take(lines, &left_out_count, &count);
         RF_ASSERT(taken->text[taken->used - 1] == '\n');
-        /* One write for each line: others may write to the same file. */
+        /* One write per line, because other processes may share the file. */
         for (size_t at = 0; at < taken->used;) {
             const char *line = taken->text + at;
             size_t size = (size_t)((char *)memchr(line, '\n', taken->used - at) - line) + 1;
@@ -162,7 +163,7 @@ int rf_async_log_start(int fd, struct rf_async_log **ret_lines, struct rf_error 
 {
     struct rf_async_log *lines = calloc(1, sizeof(*lines));
     if (lines == NULL) {
-        return rf_error_set(err, -ENOMEM, "no memory for the log");
+        return rf_error_set(err, -ENOMEM, "out of memory for the log");
     }
     lines->fd = fd;
     lines->is_journal = is_journal(fd);
@@ -176,7 +177,7 @@ int rf_async_log_start(int fd, struct rf_async_log **ret_lines, struct rf_error 
         return rf_error_set(err, code, "cannot start the thread for the log: %s",
                             rf_strerror(code));
     }
-    (void)pthread_setname_np(thread, "rf-log"); /* for people */
+    (void)pthread_setname_np(thread, "rf-log");
     (void)pthread_detach(thread);
     *ret_lines = lines;
     return 0;
@@ -189,7 +190,7 @@ static void put(struct rf_async_log *lines, const char *text, size_t size)
     pthread_mutex_lock(&lines->mutex);
     struct buffer *buffer = lines->filling;
     atomic_fetch_add(&lines->put_count, 1);
-    /* After the first line that did not fit no shorter one may overtake it. */
+    /* Once a line is dropped, drop the following ones too, to keep the order. */
     if (lines->left_out_count > 0 || size >= BUFFER_SIZE - buffer->used) {
         lines->left_out_count++;
     } else {
@@ -229,7 +230,7 @@ bool rf_async_log_flush(struct rf_async_log *lines, uint32_t timeout_ms)
         if (waited_ms >= timeout_ms) {
             return false;
         }
-        (void)poll(NULL, 0, 1); /* may be called in a signal handler, unlike a condition's wait */
+        (void)poll(NULL, 0, 1); /* async-signal-safe, unlike pthread_cond_wait */
         waited_ms++;
         uint64_t now = atomic_load(&lines->write_count);
         if (now != seen) {
@@ -240,20 +241,20 @@ bool rf_async_log_flush(struct rf_async_log *lines, uint32_t timeout_ms)
     return true;
 }
 
-static struct rf_async_log *crash_lines; /* set before the handler is */
+static struct rf_async_log *crash_lines; /* set before the handler is installed */
 
 static void flush_and_crash(int signal_number)
 {
     (void)rf_async_log_flush(crash_lines,
                              CRASH_TIMEOUT_MS); /* a crash must not wait for a reader */
-    (void)raise(signal_number); /* the handler is reset: this one has the usual effect */
+    (void)raise(signal_number); /* the handler has been reset to the default action */
 }
 
 void rf_async_log_flush_at_crash(struct rf_async_log *lines)
 {
     static const int signals[] = {SIGABRT, SIGSEGV, SIGBUS, SIGFPE, SIGILL};
     if (RF_HAS_ASAN || RF_HAS_TSAN) {
-        return; /* sanitizers have handlers of their own, which tell more */
+        return; /* the sanitizers' own handlers report more */
     }
     crash_lines = lines;
     const struct sigaction action = {.sa_handler = flush_and_crash, .sa_flags = (int)SA_RESETHAND};

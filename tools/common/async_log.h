@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * async_log.h - writes lines to standard error or output in a thread of its own, so that no other
- * thread ever waits for the program that reads them.
+ * async_log.h - writes lines to standard error or output from a background thread, so that a slow
+ * reader never blocks the program.
  *
- * Up to 256 KiB of lines wait for a slow reader. Further lines are left out, and a line of the log
- * tells how many as soon as the reader goes on. The order is kept.
+ * Up to 256 KiB are buffered, in order. Further lines are dropped, and a warning reports their
+ * number when the reader resumes.
  */
 #ifndef RF_TOOLS_COMMON_ASYNC_LOG_H
 #define RF_TOOLS_COMMON_ASYNC_LOG_H
@@ -15,37 +15,33 @@
 #include "core/base/error.h"
 #include "core/base/log.h"
 
-struct rf_async_log; /* private to lines.c */
+struct rf_async_log;
 
 /*
- * Starts the thread for `fd`, which stays the caller's. There is no way to stop it, since it may be
- * waiting for the reader: it ends with the process. Errors: -EAGAIN, -ENOMEM.
+ * Starts the thread for `fd`, which is borrowed. The thread runs until the process exits; it cannot
+ * be stopped, because it may be blocked in write. Errors: -EAGAIN, -ENOMEM.
  */
 RF_NODISCARD int rf_async_log_start(int fd, struct rf_async_log **ret_lines, struct rf_error *err);
 
-/* Writes `text` as one line, soon. Never waits for the reader. What a terminal would obey becomes
- * \xNN. */
+/* Queues `text` as one line, with control characters as \xNN. Never waits for the reader. */
 void rf_async_log_put(struct rf_async_log *lines, const char *text);
 
-/* What a line that is written to `fd` begins with to have this level in the journal. "" if `fd` is
- * not the journal. */
+/* The journald priority prefix for `level`, or "" if `fd` is not connected to the journal. */
 const char *rf_async_log_priority(int fd, enum rf_log_level level);
 
-/* A log that writes "<RFC 3339 time> <level> <line>" there. For systemd's journal, which has its
- * own clock, a line begins with its priority instead: "<4>" for a warning. */
+/*
+ * A log that writes "<RFC 3339 time> <level> <line>". For the systemd journal, which adds its own
+ * timestamps, the prefix is the priority instead: "<4>" for a warning.
+ */
 struct rf_log rf_async_log_sink(struct rf_async_log *lines, enum rf_log_level level_max);
 
 /*
- * Waits until all lines so far are written, for as long as the reader takes one at least every
- * `timeout_ms`. Returns whether they are. A program calls it before it ends. A signal handler may
- * call it.
+ * Waits until all queued lines are written. Returns false if the reader makes no progress for
+ * `timeout_ms`. Call it before exiting. Async-signal-safe.
  */
 bool rf_async_log_flush(struct rf_async_log *lines, uint32_t timeout_ms);
 
-/*
- * From now on a crash of any thread (an assertion, a segmentation fault) first gives the lines that
- * wait a moment to get out. For one `lines` of a program.
- */
+/* Installs handlers that briefly flush the log when any thread crashes. One log per process. */
 void rf_async_log_flush_at_crash(struct rf_async_log *lines);
 
 #endif

@@ -12,8 +12,10 @@
 
 #include "core/base/assert.h"
 
-/* The body is read although it is not used: closing with unread bytes resets the connection, and
- * many servers log that as an error. A longer response is cut off. */
+/*
+ * The body is read and discarded, because closing a socket with unread data resets the connection,
+ * which many servers log as an error. A longer response is truncated.
+ */
 enum { RESPONSE_SIZE_MAX = 256 * 1024 };
 
 /* ---- loading libcurl ---- */
@@ -59,7 +61,8 @@ int rf_http_load(struct rf_error *err)
     }
     const CURLcode code = curl.global_init(CURL_GLOBAL_DEFAULT);
     if (code != CURLE_OK) {
-        return rf_error_set(err, -ELIBACC, "libcurl does not start: %s", curl.easy_strerror(code));
+        return rf_error_set(err, -ELIBACC, "cannot initialize libcurl: %s",
+                            curl.easy_strerror(code));
     }
     curl.is_loaded = true;
     return 0;
@@ -75,7 +78,7 @@ struct rf_http_request {
     int fd;
     short events;
     size_t received_size;
-    int status; /* of the response that is being read; 0: its status line comes next */
+    int status; /* of the current response; 0 before its status line */
 };
 
 static curl_socket_t lend_socket(void *context, curlsocktype purpose, struct curl_sockaddr *address)
@@ -112,7 +115,7 @@ static size_t discard(const char *bytes, size_t item_size, size_t count, void *c
     return request->received_size <= RESPONSE_SIZE_MAX ? count : 0;
 }
 
-/* The status is not asked of libcurl: 7.88.1 reports 200 for a status line that it cannot parse. */
+/* Parses the status line itself, so that only a valid one counts. */
 static size_t read_header(const char *line, size_t item_size, size_t count, void *context)
 {
     struct rf_http_request *request = context;
@@ -179,11 +182,11 @@ static const char *describe(CURLcode code)
     case CURLE_GOT_NOTHING:
     case CURLE_SEND_ERROR:
     case CURLE_RECV_ERROR:
-        return "closed without an answer";
+        return "closed without a response";
     case CURLE_UNSUPPORTED_PROTOCOL:
     case CURLE_WEIRD_SERVER_REPLY:
-    case CURLE_WRITE_ERROR: /* read_header has refused it */
-        return "the answer is not HTTP";
+    case CURLE_WRITE_ERROR: /* rejected by read_header */
+        return "the response is not HTTP";
     case CURLE_SSL_CONNECT_ERROR:
         return "the TLS handshake failed; does the port speak HTTPS?";
     default:

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Ends `path` before its last slash. */
+/* Truncates `path` at its last slash. */
 static void cut_last(char *path)
 {
     char *slash = strrchr(path, '/');
@@ -25,7 +25,7 @@ void rf_install_path(const char *relative, char *ret_path, size_t size)
     }
     folder[length] = '\0';
     cut_last(folder);
-    /* The kernel's path has no links in it, so that .. is what stands before. */
+    /* The kernel's path contains no symbolic links, so ".." can be resolved textually. */
     for (; strncmp(relative, "../", 3) == 0; relative += 3) {
         cut_last(folder);
     }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * install_path.h - finds the programs that are installed with this one, wherever all of them were
+ * install_path.h - locates files relative to the running program, so that an installation can be
  * moved.
  */
 #ifndef RF_TOOLS_COMMON_INSTALL_PATH_H
@@ -9,10 +9,9 @@
 #include <stddef.h>
 
 /*
- * Writes the path of `relative`, as seen from the folder that holds the running program:
- * "../libexec/x" of /usr/bin/regfast is /usr/libexec/x. Whether such a file exists is not checked.
- * Links to the program are followed. A path longer than `size` is cut. Where the kernel does not
- * tell (no /proc), the path is `relative` itself.
+ * Resolves `relative` against the directory of the running program, following symbolic links to the
+ * program: for /usr/bin/regfast, "../libexec/x" gives /usr/libexec/x. Does not check that the file
+ * exists. The result is truncated to `size`. Without /proc, it is `relative` itself.
  */
 void rf_install_path(const char *relative, char *ret_path, size_t size);
 

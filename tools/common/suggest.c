@@ -3,20 +3,19 @@
 
 #include <string.h>
 
-enum { NAME_SIZE_MAX = 64 /* who types more has not mistyped it */ };
+enum { NAME_SIZE_MAX = 64 /* longer input is not a typo */ };
 
 static size_t smaller(size_t a, size_t b)
 {
     return a < b ? a : b;
 }
 
-/* "Optimal string alignment": the fewest edits of one letter, or swaps of two neighbours. Both are
- * at most NAME_SIZE_MAX long. */
+/* Optimal string alignment distance. Both strings have at most NAME_SIZE_MAX bytes. */
 static size_t distance(const char *a, const char *b)
 {
     size_t a_size = strlen(a);
     size_t b_size = strlen(b);
-    size_t rows[3][NAME_SIZE_MAX + 1]; /* i, i - 1 and i - 2 of the table, in turn */
+    size_t rows[3][NAME_SIZE_MAX + 1]; /* rows i, i - 1 and i - 2 of the matrix, rotating */
     for (size_t j = 0; j <= b_size; j++) {
         rows[0][j] = j;
     }
@@ -39,7 +38,7 @@ static size_t distance(const char *a, const char *b)
 const char *rf_suggest(const char *wanted, const void *items, size_t count, size_t size)
 {
     const char *found = NULL;
-    size_t least = strlen(wanted) <= 4 ? 2 : 3; /* so many edits are too many */
+    size_t least = strlen(wanted) <= 4 ? 2 : 3; /* exclusive limit on the distance */
     for (size_t i = 0; i < count && strlen(wanted) <= NAME_SIZE_MAX; i++) {
         const char *name;
         memcpy(&name, (const char *)items + i * size, sizeof(name));

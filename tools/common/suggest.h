@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * suggest.h - "did you mean": which of some names a mistyped one is most like.
+ * suggest.h - "did you mean" suggestions for mistyped names.
  */
 #ifndef RF_TOOLS_COMMON_SUGGEST_H
 #define RF_TOOLS_COMMON_SUGGEST_H
@@ -8,9 +8,8 @@
 #include <stddef.h>
 
 /*
- * `items` is an array of `count` structs of `size` bytes, each of which begins with its name, a
- * const char *. Letters that are missing, added, wrong or swapped are counted.
- * Returns the name with the fewest of them; NULL: `wanted` can mean none.
+ * `items` is an array of `count` structs of `size` bytes, each starting with its name as a const
+ * char *. Returns the name with the smallest edit distance to `wanted`, or NULL if none is close.
  */
 const char *rf_suggest(const char *wanted, const void *items, size_t count, size_t size);
 

@@ -14,7 +14,7 @@
 enum {
     CELLS_MIN = 64,
     GAP = 2,            /* spaces between columns */
-    TEXT_WIDTH_MIN = 9, /* a text is not cut to less: what is left could be anything */
+    TEXT_WIDTH_MIN = 9, /* shorter abbreviations are unrecognizable */
     PROSE_WIDTH_MIN = 20,
 };
 
@@ -42,7 +42,7 @@ void rf_table_add(struct rf_table *table, const char *format, ...)
     va_list args;
     char *text = NULL;
     va_start(args, format);
-    /* Others choose names, and a key may have any bytes: a terminal must not obey them. */
+    /* Escape control characters: names and keys are untrusted. */
     char *cell =
         reserve(table) && vasprintf(&text, format, args) >= 0 ? rf_text_escape(text, "") : NULL;
     va_end(args);
@@ -68,7 +68,7 @@ static void empty(struct rf_table *table)
 
 /* ---- widths ---- */
 
-/* In characters. Right but for wide and combining ones. */
+/* In code points, which is inexact for wide and combining characters. */
 static size_t width_of(const char *text)
 {
     size_t width = 0;
@@ -84,7 +84,7 @@ static void widen(size_t *width, const char *cell)
     *width = needed > *width ? needed : *width;
 }
 
-/* As wide as the widest cell, and as what was printed above. */
+/* Widens each column to its widest cell. Columns never shrink here. */
 static void measure(struct rf_table *table)
 {
     for (size_t i = 0; i < table->columns_count && table->columns[0].title != NULL; i++) {
@@ -95,7 +95,7 @@ static void measure(struct rf_table *table)
     }
 }
 
-/* The widest text that can be cut, or NULL. */
+/* The width of the widest column that can be shortened, or NULL. */
 static size_t *find_widest(struct rf_table *table)
 {
     size_t *widest = NULL;
@@ -108,8 +108,10 @@ static size_t *find_widest(struct rf_table *table)
     return widest;
 }
 
-/* Cuts the widest texts until the table fits, or none if it cannot. Prose takes what is left, on as
- * many lines as it needs. */
+/*
+ * Shortens the widest text columns until the table fits, or none if it cannot fit. A prose column
+ * wraps in the remaining width.
+ */
 static void fit(struct rf_table *table, size_t available)
 {
     size_t last = table->columns_count - 1;
@@ -162,11 +164,14 @@ static const char *colour_of(enum rf_column_kind kind, const char *cell)
 static void print_spaces(size_t count, FILE *stream)
 {
     while (count-- > 0) {
-        (void)fputc(' ', stream); /* the stream's error flag tells, as for all below */
+        (void)fputc(' ', stream); /* the caller checks ferror */
     }
 }
 
-/* Names often differ in their end only, and addresses have their port there: it is kept. */
+/*
+ * Elides the middle, because names often differ only at the end, and addresses have their port
+ * there.
+ */
 static void print_cut(const char *text, size_t width, FILE *stream)
 {
     size_t all = width_of(text);
@@ -215,11 +220,11 @@ static bool is_right(enum rf_column_kind kind)
     return kind == RF_NUMBER || kind == RF_FAULTS;
 }
 
-/* The first column, and those from `begin` to before `end`. */
+/* Prints the first column and the columns [begin, end). */
 static void print_row(const struct rf_table *table, size_t begin, size_t end, char *const *cells,
                       bool has_colours, FILE *stream)
 {
-    size_t owed = 0; /* spaces before the next thing that is printed: no line ends with them */
+    size_t owed = 0; /* pending spaces; deferred to avoid trailing whitespace */
     size_t indent = 0;
     for (size_t i = 0; i < end; i = i == 0 ? begin : i + 1) {
         size_t width = width_of(cells[i]);
@@ -241,14 +246,14 @@ static void print_header(const struct rf_table *table, size_t begin, size_t end,
 {
     char *titles[RF_COLUMNS_MAX];
     for (size_t i = 0; i < table->columns_count; i++) {
-        titles[i] = (char *)table->columns[i].title; /* is only read */
+        titles[i] = (char *)table->columns[i].title; /* not modified */
     }
     (void)fputs(has_colours ? "\x1b[1m" : "", stream);
     print_row(table, begin, end, titles, false, stream);
     (void)fputs(has_colours ? "\x1b[0m" : "", stream);
 }
 
-/* The end of the columns that fit beside the first one, when `begin` comes next. */
+/* The end of the range of columns from `begin` that fits beside the first column. */
 static size_t find_end(const struct rf_table *table, size_t begin, size_t available)
 {
     size_t width = table->widths[0];
@@ -263,7 +268,7 @@ static size_t find_end(const struct rf_table *table, size_t begin, size_t availa
     return end;
 }
 
-/* Columns that do not fit stand below the others, each time behind the first one. */
+/* Columns that do not fit continue in a further block, which repeats the first column. */
 static void print_for_people(struct rf_table *table, const struct rf_terminal *terminal,
                              FILE *stream)
 {

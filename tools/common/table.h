@@ -1,12 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * table.h - a table as it is printed, for people and for scripts. All lists of regfast are such
- * tables.
+ * table.h - tabular output for terminals and scripts.
  *
- * On a terminal a table has a header and colours and keeps to the terminal's width: its longest
- * texts are cut in the middle, where three dots stand, or, if that is not enough, the last columns
- * stand below the others. Elsewhere it is as wide as it is, and a list has tabs between its cells
- * and no header.
+ * On a terminal, a table has a header and colours, and fits the width: the longest texts are elided
+ * in the middle, and if that is not enough, the last columns move to a second block. Elsewhere the
+ * width is unlimited, and a list is tab-separated without a header.
  */
 #ifndef RF_TOOLS_COMMON_TABLE_H
 #define RF_TOOLS_COMMON_TABLE_H
@@ -20,12 +18,12 @@
 enum { RF_COLUMNS_MAX = 16 };
 
 enum rf_column_kind {
-    RF_TEXT,   /* is cut where the terminal is too narrow */
-    RF_WHOLE,  /* a text that is never cut */
-    RF_PROSE,  /* is broken at spaces; the last column only */
-    RF_STATE,  /* "alive", "failed" and the like, in a colour of its own */
-    RF_NUMBER, /* flush right */
-    RF_FAULTS, /* a number that should be 0 */
+    RF_TEXT,   /* elided if the terminal is too narrow */
+    RF_WHOLE,  /* text that is never elided */
+    RF_PROSE,  /* wrapped at spaces; only for the last column */
+    RF_STATE,  /* coloured by value: "alive", "failed" and so on */
+    RF_NUMBER, /* right-aligned */
+    RF_FAULTS, /* a number that is red unless it is 0 */
 };
 
 struct rf_column {
@@ -33,31 +31,34 @@ struct rf_column {
     enum rf_column_kind kind;
 };
 
-/* Begins as {RF_TABLE(columns)}, where `columns` is an array. Ends by rf_table_print. */
+/*
+ * Initialize as {RF_TABLE(columns)}, where `columns` is an array. rf_table_print frees the cells.
+ */
 struct rf_table {
     const struct rf_column *columns;
     size_t columns_count;
-    bool is_list;                  /* tabs and no header where it is not printed on a terminal */
-    bool is_plain;                 /* as wide as it is, and without colours, also on a terminal */
+    bool is_list;                  /* tab-separated and without a header, unless on a terminal */
+    bool is_plain;                 /* no width limit and no colours, even on a terminal */
     char **cells;                  /* private: row by row */
     size_t count;                  /* of cells; read only */
     size_t capacity;               /* private */
-    bool has_failed;               /* private: there was no memory for a cell */
-    bool has_header;               /* private: it has been printed */
-    size_t widths[RF_COLUMNS_MAX]; /* private: of what has been printed */
+    bool has_failed;               /* private: out of memory */
+    bool has_header;               /* private: the header was printed */
+    size_t widths[RF_COLUMNS_MAX]; /* private: of the rows printed so far */
 };
 
 #define RF_TABLE(array) .columns = (array), .columns_count = sizeof(array) / sizeof((array)[0])
 
-/* Adds the next cell: those of the first row, then those of the second. A cell may be empty. */
+/* Appends a cell, in row-major order. It may be empty. */
 void rf_table_add(struct rf_table *table, const char *format, ...) RF_PRINTF(2, 3);
 
-/* Prints whole rows and forgets them. Rows that are added and printed later stand below the same
- * header. Returns false if there was no memory; then nothing is printed. */
+/*
+ * Prints and frees the rows, which must be complete. Rows added later continue under the same
+ * header. Returns false, and prints nothing, if memory ran out.
+ */
 RF_NODISCARD bool rf_table_print(struct rf_table *table, FILE *stream);
 
-/* Prints a text in lines of at most `width`, broken at spaces. Those after the first begin at
- * `indent`; the last one is not ended. */
+/* Prints text wrapped at `width`. Continuation lines are indented by `indent`. No final newline. */
 void rf_table_print_prose(const char *text, size_t width, size_t indent, FILE *stream);
 
 #endif

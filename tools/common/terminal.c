@@ -19,7 +19,7 @@ struct rf_terminal rf_terminal(FILE *stream)
 {
     struct rf_terminal terminal = {.columns = COLUMNS_DEFAULT};
     struct winsize size = {0};
-    int fd = fileno(stream); /* -1 for memory */
+    int fd = fileno(stream); /* -1 for a memory stream */
     if (fd < 0 || isatty(fd) != 1) {
         return terminal;
     }

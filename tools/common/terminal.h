@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * terminal.h - what a stream is printed on: a terminal with a size and colours, or something else.
+ * terminal.h - detects whether a stream is a terminal, and its width and colour support.
  */
 #ifndef RF_TOOLS_COMMON_TERMINAL_H
 #define RF_TOOLS_COMMON_TERMINAL_H
@@ -10,14 +10,14 @@
 #include <stdio.h>
 
 struct rf_terminal {
-    bool is_there;    /* false: a file, a pipe or memory; there are no colours then */
-    bool has_colours; /* no for TERM=dumb, and if NO_COLOR is set: https://no-color.org */
-    size_t columns;   /* 80 if it is not known */
+    bool is_there;    /* false for a file, a pipe or memory, which get no colours */
+    bool has_colours; /* false if TERM=dumb or NO_COLOR is set: https://no-color.org */
+    size_t columns;   /* 80 if unknown */
 };
 
 struct rf_terminal rf_terminal(FILE *stream);
 
-/* How many bytes the first `characters` characters of a UTF-8 text have. */
+/* The size in bytes of the first `characters` characters of UTF-8 text. */
 size_t rf_terminal_bytes(const char *text, size_t characters);
 
 #endif

@@ -14,14 +14,14 @@ add_custom_target(man ALL DEPENDS ${outputs})
 
 set(api ${PROJECT_SOURCE_DIR}/tools/api)
 set(header ${PROJECT_SOURCE_DIR}/client/regfast.h)
-set(folder ${CMAKE_CURRENT_BINARY_DIR}/man3)
+set(directory ${CMAKE_CURRENT_BINARY_DIR}/man3)
 file(GLOB examples CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/client/examples/*.c)
-add_custom_command(OUTPUT ${folder}.stamp
-                   COMMAND ${CMAKE_COMMAND} -E rm -rf ${folder}
-                   COMMAND ${CMAKE_COMMAND} -E make_directory ${folder}
+add_custom_command(OUTPUT ${directory}.stamp
+                   COMMAND ${CMAKE_COMMAND} -E rm -rf ${directory}
+                   COMMAND ${CMAKE_COMMAND} -E make_directory ${directory}
                    COMMAND ${PYTHON3} ${api}/pages ${PROJECT_VERSION} ${header}
-                           ${PROJECT_SOURCE_DIR}/client/examples ${folder}
-                   COMMAND ${CMAKE_COMMAND} -E touch ${folder}.stamp
+                           ${PROJECT_SOURCE_DIR}/client/examples ${directory}
+                   COMMAND ${CMAKE_COMMAND} -E touch ${directory}.stamp
                    DEPENDS ${api}/pages ${api}/header.py ${header} ${examples} VERBATIM)
-add_custom_target(man3 ALL DEPENDS ${folder}.stamp)
-install(DIRECTORY ${folder}/ DESTINATION ${CMAKE_INSTALL_MANDIR}/man3 COMPONENT development)
+add_custom_target(man3 ALL DEPENDS ${directory}.stamp)
+install(DIRECTORY ${directory}/ DESTINATION ${CMAKE_INSTALL_MANDIR}/man3 COMPONENT development)

@@ -2,7 +2,7 @@ regfast-bench(1)
 
 # NAME
 
-regfast-bench - measures a registry, or what this machine can do
+regfast-bench - benchmark a registry or the host
 
 # SYNOPSIS
 
@@ -12,8 +12,8 @@ regfast-bench - measures a registry, or what this machine can do
 
 # DESCRIPTION
 
-*regfast bench load* measures a running registry: how many requests it answers a second, and how long an answer takes.
-The other benchmarks measure what the machine itself can do, compare servers, and time single lookups. *regfast bench*
+*regfast bench load* measures a running registry: its throughput and latency.
+The other benchmarks measure the limits of the host, compare servers, and time single lookups. *regfast bench*
 lists them.
 
 A registry:
@@ -25,25 +25,25 @@ A registry:
 	Adds a group of many fake members to a running registry and answers the registry's probes for all of them. Stop it
 	with a signal. With *-churn* _DURATION_ members fail and come back.
 
-The machine:
+The host:
 
 *ceiling*
 	Puts the load on a small server that answers every request with the same bytes. No registry can be faster on this
-	machine.
+	host.
 
 *respond*
-	Runs that server alone, for load from another machine: *regfast bench load -protocol ceiling*.
+	Runs that server alone, for load from another host: *regfast bench load -protocol ceiling*.
 
 *compare*
 	Measures ceiling, a registry with each engine, and the peers that are installed. Starts all of
 	them, measures them in turn at each point of a grid, and shows the median of the rounds.
 
-	- *-protocols* _LIST_: how the registry is asked. _binary_, the default, has the peers redis-server and memcached.
+	- *-protocols* _LIST_: the protocols to measure. _binary_, the default, has the peers redis-server and memcached.
 	  _grpc_ has grpc-go, which needs the packages golang-go and golang-google-grpc-dev. _http_ has nginx.
 	- *-idle* _N_: also measures each server's memory with _N_ open connections, after one request on each.
 	- *-baseline* _PATH_: also measures another registry program, such as an older one.
 
-	The report shows the requests for each second of the server's processor time. Polling would count as such time, so
+	The report shows requests per second of server CPU time. Polling would inflate that time, so
 	the registry runs with *-busy-poll 0*. *-registry-args* can change that, and the report names the setting.
 
 Single lookups, without a network:
@@ -53,8 +53,8 @@ Single lookups, without a network:
 	memory for each point, and the time to build a ring and to add one member.
 
 *local*
-	Measures *regfast_local_match*(3), which answers in the caller's own process, while the group stays as it is and while
-	it changes. Also counts its system calls and allocations.
+	Measures *regfast_local_match*(3), which answers in the caller's own process, with a stable and with a
+	changing group. Also counts its system calls and allocations.
 
 # LOAD
 
@@ -69,7 +69,7 @@ for a second, every request of that second counts as slow. Use it to measure lat
 *regfast bench* _BENCHMARK_ *--help* lists the options of a benchmark. Every report has:
 
 *-json*
-	Prints an object with _version_, _command_, _environment_ (the machine, the build, _warnings_), _results_ and _ratios_.
+	Prints an object with _version_, _command_, _environment_ (the host, the build, _warnings_), _results_ and _ratios_.
 	A result has _name_ (such as ceiling, registry, registry-grpc, nginx), _engine_ (uring, epoll or null), _connections_, _depth_, _threads_,
 	_requests_per_second_, _p50_us_, _p99_us_, _p999_us_, _max_us_, _errors_ and more.
 	Results of *compare* have _requests_per_cpu_second_, _server_cpus_, _server_busy_poll_, _idle_kib_ and _idle_bytes_each_.
@@ -78,10 +78,10 @@ for a second, every request of that second counts as slow. Use it to measure lat
 	_memcpy_ms_ and _max_over_mean_.
 
 *-csv*
-	Prints one result a line, with the names in the first line. Not for *ring* and *local*.
+	Prints one result per line, after a header. Not for *ring* and *local*.
 
 *-plot* _FILE_
-	Draws a picture too, as SVG: throughput against depth, and latency at each percentile. Needs *gnuplot*(1).
+	Also plots the results as SVG: throughput against depth, and latency at each percentile. Needs *gnuplot*(1).
 	Not for *ring* and *local*.
 
 *-quick*
@@ -95,20 +95,20 @@ package of its own. *regfast bench* says if it is not installed.
 # EXIT STATUS
 
 *0*
-	Done.
+	Success.
 
 *1*
-	It failed, or there were errors in what was measured: wrong answers, error replies, lost connections.
+	The benchmark failed or observed errors: wrong answers, error replies, lost connections.
 
 *2*
-	Wrong usage.
+	Usage error.
 
 *4*
 	No server answers.
 
 # EXAMPLES
 
-Measure the registry on this machine with the keys of the group web:
+Measure the registry on this host with the keys of the group web:
 
 	regfast bench load -group web
 
@@ -116,7 +116,7 @@ Measure the latency of a registry at 200 000 requests a second, as JSON:
 
 	regfast bench load -s 10.0.0.1:9800 -group web -rate 200000 -depth 1024 -json
 
-Compare the binary protocol with its peers, and draw a picture:
+Compare the binary protocol with its peers, and plot the results:
 
 	regfast bench compare -duration 3s -plot compare.svg
 

@@ -1,11 +1,11 @@
 # SPDX-License-Identifier: MIT
-# The readers of other programs' files: a fuzzer links them too.
+# The parsers of other programs' files: a fuzzer links them too.
 file(GLOB import_sources CONFIGURE_DEPENDS import/*.c)
 list(FILTER import_sources EXCLUDE REGEX "/import\\.c$")
 add_library(rf_import STATIC ${import_sources})
 target_link_libraries(rf_import PUBLIC rf_common rf_core PkgConfig::YAML)
 
-# The program is called as the library is, so its target has another name.
+# The program has the same name as the library, so its target has another name.
 file(GLOB_RECURSE sources CONFIGURE_DEPENDS *.c)
 list(REMOVE_ITEM sources ${import_sources})
 add_executable(regfast_program ${sources})

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * bench.c - regfast bench: starts the benchmark program, which reads the rest of the command line.
+ * bench.c - regfast bench executes the benchmark program with the rest of the command line.
  *
- * It is a program of its own (bench/), because it needs libraries that regfast does not. A package
- * can leave it out.
+ * That program (bench/) is separate because it needs additional libraries, and a package may omit
+ * it.
  */
 #include <errno.h>
 #include <limits.h>
@@ -15,7 +15,7 @@
 #include "tools/common/suggest.h"
 #include "tools/regfast/commands.h"
 
-/* The command's help (commands.c) says what each does. */
+/* Described in the command's help in commands.c. */
 static const char *const benchmarks[] = {"load",    "ceiling", "compare", "members",
                                          "respond", "ring",    "local"};
 
@@ -32,23 +32,23 @@ static int print_list(const struct cli_program *program)
     find_program(path);
     rf_cli_print_help(program, rf_cli_find_command(program, "bench"));
     if (access(path, X_OK) < 0) {
-        printf("\nThe benchmarks are not installed.\n"); /* main looks at the stream's error flag */
+        printf("\nThe benchmarks are not installed.\n");
     }
     return CLI_OK;
 }
 
-/* Returns only if it fails. arguments[0] is the benchmark's name. */
+/* Returns only on failure. arguments[0] is the benchmark's name. */
 static int start(char **arguments)
 {
     char path[PATH_MAX];
     find_program(path);
-    char **argv = arguments - 1; /* the program's path takes the place of the word "bench" */
+    char **argv = arguments - 1; /* the program's path replaces the word "bench" */
     argv[0] = path;
     (void)execv(path, argv);
     if (errno == ENOENT) {
         return rf_cli_fail(-ENOENT,
-                           "bench %s is not installed: there is no %s; your system may have a "
-                           "package with the benchmarks of regfast",
+                           "bench %s is not installed: %s is missing; install the package with the "
+                           "regfast benchmarks",
                            arguments[0], path);
     }
     return rf_cli_fail(-errno, "%s: %s", path, rf_strerror(-errno));
@@ -68,13 +68,14 @@ int rf_cli_bench(const struct cli_options *options)
     char **arguments = options->arguments;
     static char help_option[] = "--help";
     if (options->json || (options->arguments_count > 0 && arguments[0][0] == '-')) {
-        return rf_cli_fail(-EINVAL, "options of a benchmark come last: regfast bench ring -json");
+        return rf_cli_fail(-EINVAL,
+                           "put options after the name of the benchmark: regfast bench ring -json");
     }
     bool asks_for_help = options->arguments_count > 0 && strcmp(arguments[0], "help") == 0;
     if (options->arguments_count == (asks_for_help ? 1 : 0)) {
         return print_list(options->program);
     }
-    if (asks_for_help) { /* help NAME is NAME --help */
+    if (asks_for_help) { /* "help NAME" means "NAME --help" */
         arguments[0] = arguments[1];
         arguments[1] = help_option;
     }

@@ -1,21 +1,23 @@
 /* SPDX-License-Identifier: MIT
  *
- * commands.c - the tables of commands and options: parsing, help and completion come from them.
+ * commands.c - the tables of commands and options. They drive parsing, help, completion and the
+ * generated reference (tools/generate-reference).
  */
 #include "tools/regfast/commands.h"
 
 enum { ARGUMENTS_ANY = 1 << 20 /* more than a command line holds */ };
 
-/* Lines of help are written as they are printed: at most 80 columns. */
+/* Help lines are printed verbatim and must fit in 80 columns. */
 static const struct cli_command commands[] = {
     {
         .name = "match",
         .arguments = "GROUP KEY...",
-        .summary = "which member has a key",
-        .help = "Prints each key, the member that has it, and the member's address. The KEY -\n"
-                "stands for standard input, where each line is a key.\n\n"
-                "With -placement and -servers there is no GROUP, and no registry is asked. The\n"
-                "answer is what nginx, HAProxy, twemproxy or gRPC gives for these servers.",
+        .summary = "find the member that owns a key",
+        .help = "Prints each key with the id and address of its owner. The KEY - reads keys\n"
+                "from standard input, one per line.\n"
+                "\n"
+                "With -placement and -servers there is no GROUP, and no registry is queried.\n"
+                "The result is the server that nginx, HAProxy, twemproxy or gRPC would choose.",
         .example = "$ regfast match web alice bob\n"
                    "KEY    MEMBER  ADDR\n"
                    "alice  web-1   10.0.0.7:80\n"
@@ -32,10 +34,11 @@ static const struct cli_command commands[] = {
     {
         .name = "owners",
         .arguments = "GROUP KEY N",
-        .summary = "who has a key, and who is next in line",
-        .help = "Prints N members for a key: first the one that has it, then those that would\n"
-                "get it if the members before them went. These are good places for copies.\n"
-                "In ketama, ring_hash and haproxy another member may get it: ask explain.",
+        .summary = "list the owner of a key and its successors",
+        .help = "Prints N members for a key: its owner, then the members that would own it if\n"
+                "those before them were removed. Use them as the replica set of the key. With\n"
+                "ketama, ring_hash and haproxy another member may take over; explain shows\n"
+                "which.",
         .example = "$ regfast owners web alice 2\n"
                    "MEMBER  ADDR\n"
                    "web-1   10.0.0.7:80\n"
@@ -49,16 +52,16 @@ static const struct cli_command commands[] = {
     {
         .name = "members",
         .arguments = "GROUP",
-        .summary = "who is in a group",
-        .help = "Prints the members of a group. A member with twice the WEIGHT gets twice as\n"
-                "many keys. STATE is one of:\n"
-                "  alive     gets keys\n"
-                "  leaving   has said that it leaves, and still gets keys\n"
-                "  draining  finishes its work, and gets no keys\n"
-                "  failed    does not answer, and gets no keys\n"
-                "  left      has left, and gets no keys\n"
-                "HEALTH is the result of its check. Only members IN RING get keys. An unhealthy\n"
-                "member is not in the ring, unless no member is healthy (panic mode).",
+        .summary = "list the members of a group",
+        .help = "Prints the members of a group. A member's share of the keys is proportional to\n"
+                "its WEIGHT. STATE is one of:\n"
+                "  alive     running\n"
+                "  leaving   announced its leave, and still owns keys\n"
+                "  draining  finishing its work; owns no keys\n"
+                "  failed    unreachable; owns no keys\n"
+                "  left      left gracefully; owns no keys\n"
+                "HEALTH is the result of the health check. Only members IN RING own keys. An\n"
+                "unhealthy member is not in the ring, unless no member is healthy (panic mode).",
         .example = "$ regfast members web\n"
                    "MEMBER  ADDR         WEIGHT  STATE   HEALTH   IN RING\n"
                    "web-1   10.0.0.7:80    1000  alive   healthy  yes\n"
@@ -72,10 +75,10 @@ static const struct cli_command commands[] = {
     {
         .name = "groups",
         .arguments = "",
-        .summary = "which groups there are",
-        .help = "Prints each group with the number of its members that get keys (IN RING), that\n"
-                "are unhealthy, and that failed. -all adds empty groups. In a pipe\n"
-                "all groups are printed: NAME, MEMBERS, IN RING, VERSION, DIGEST and PLACEMENT.",
+        .summary = "list the groups",
+        .help = "Prints each group with the number of members that are in the ring, unhealthy\n"
+                "and failed. In a pipe it prints all groups, with the columns NAME, MEMBERS, IN\n"
+                "RING, VERSION, DIGEST and PLACEMENT.",
         .example = "$ regfast groups\n"
                    "GROUP           IN RING  UNHEALTHY  FAILED  PLACEMENT\n"
                    "registry-group        3          0       0  v1\n"
@@ -87,9 +90,12 @@ static const struct cli_command commands[] = {
     {
         .name = "watch",
         .arguments = "GROUP",
-        .summary = "changes of a group, as they happen",
-        .help = "Prints the members of a group, then a line for each change, until Ctrl-C. If\n"
-                "the registry goes away, the command says so and continues with the next one.",
+        .summary = "follow the changes of a group",
+        .help = "Prints a line for each member (present), then one for each change (new,\n"
+                "changed or removed), until interrupted. If the registry fails, the command\n"
+                "continues with the next one. It reports on standard error when its view is\n"
+                "stale or live again, and when it refused the incomplete list of a restarted\n"
+                "registry.",
         .example = "$ regfast watch web\n"
                    "TIME      CHANGE   MEMBER  ADDR         WEIGHT  STATE   HEALTH   IN RING\n"
                    "14:03:07  present  web-1   10.0.0.7:80    1000  alive   healthy  yes\n"
@@ -103,11 +109,11 @@ static const struct cli_command commands[] = {
     {
         .name = "run",
         .arguments = "-group GROUP -port PORT -- PROGRAM [ARGUMENT]...",
-        .summary = "start a service, and keep it in a group while it answers",
-        .help = "Starts the program, and joins the group when the port answers. On Ctrl-C or\n"
-                "SIGTERM the member first gives its keys away, and then the program gets the\n"
-                "signal. Other signals are passed on at once. When the program ends, the member\n"
-                "leaves, and this command ends with the program's exit code.",
+        .summary = "start a service and keep it registered",
+        .help = "Starts the program, and joins the group once the port accepts connections. On\n"
+                "Ctrl-C or SIGTERM the member drains, and then the program gets the signal.\n"
+                "Other signals are forwarded immediately. When the program exits, the member\n"
+                "leaves, and this command exits with the program's status.",
         .example = "$ regfast run -group web -port 8081 -- python3 -m http.server 8081\n"
                    "joined group 'web' as 'myhost-8081' for 10.0.0.7:8081",
         .run = rf_cli_run,
@@ -119,11 +125,10 @@ static const struct cli_command commands[] = {
     {
         .name = "register",
         .arguments = "-group GROUP -id ID -addr HOST:PORT",
-        .summary = "keep a service in a group while this command runs",
+        .summary = "register a service that is already running",
         .help = "Joins the cluster as a member of the group, and leaves on Ctrl-C or SIGTERM.\n"
-                "Run it beside a service that cannot register itself. With -check the member\n"
-                "gets no keys while the service does not answer. If another node already uses\n"
-                "this id, the command waits until the id is free.",
+                "Run it beside a service that cannot register itself. If another node uses the\n"
+                "id, the command waits until the id is free.",
         .example =
             "$ regfast register -group web -id web-1 -addr 10.0.0.7:80 -registries 10.0.0.1\n"
             "joined group 'web' as 'web-1' for 10.0.0.7:80",
@@ -134,11 +139,10 @@ static const struct cli_command commands[] = {
     {
         .name = "explain",
         .arguments = "GROUP KEY",
-        .summary = "why a key belongs to a member",
-        .help = "Prints the member that has a key, who takes over if that one goes, and\n"
-                "everybody's share of all keys. With -verbose also the key's hash and its place\n"
-                "on the ring. The answer is computed from the list of members and compared with\n"
-                "the registry's: if they differ, the command fails.",
+        .summary = "show why a key belongs to a member",
+        .help = "Prints the owner of a key, the member that would take over, and each member's\n"
+                "share of all keys. The result is computed from the member list; the command\n"
+                "fails if the registry's answer differs.",
         .example = "$ regfast explain web alice\n"
                    "alice -> web-1 (alive), next web-3\n"
                    "\n"
@@ -154,9 +158,10 @@ static const struct cli_command commands[] = {
     {
         .name = "what-if",
         .arguments = "GROUP [-remove ID]... [-add ID]... [-weight ID=N]...",
-        .summary = "which keys a change would move",
-        .help = "Prints how many keys a change of the group would move, from whom to whom, and\n"
-                "everybody's share before and after. Nothing is changed.",
+        .summary = "preview which keys a change would move",
+        .help = "Prints how many keys a change to the group would move between which members,\n"
+                "and each member's share before and after. The table has the 50 largest moves,\n"
+                "and -json has all. Nothing is changed.",
         .example = "$ regfast what-if web -remove web-3\n"
                    "50.8 % of the keys of 'web' move.\n"
                    "\n"
@@ -175,11 +180,12 @@ static const struct cli_command commands[] = {
     {
         .name = "import",
         .arguments = "FILE",
-        .summary = "servers of nginx, HAProxy or twemproxy as groups",
+        .summary = "plan a migration from nginx, HAProxy or twemproxy",
         .help = "Reads a configuration of nginx, HAProxy or twemproxy. Prints each upstream,\n"
-                "backend or pool, how to register its servers, and which keys would then move.\n"
-                "Nothing is changed. Lines that were not understood are named at the end, and\n"
-                "the exit code is then 1.",
+                "backend or pool, how to register its servers, and which keys would move.\n"
+                "Nothing is changed. Includes of nginx are followed; variables, templates and\n"
+                "conditions are not evaluated. Exits with 1 if a line was not understood, and\n"
+                "with 3 if the file has no pool.",
         .example = "$ regfast import nginx.conf\n"
                    "upstream cache (nginx.conf:12): hash $request_uri consistent\n"
                    "No key moves. With another placement about 44 % would.\n"
@@ -196,10 +202,11 @@ static const struct cli_command commands[] = {
     {
         .name = "verify",
         .arguments = "",
-        .summary = "whether all registries give the same answers",
-        .help = "Asks every registry of the cluster what it knows, and prints who agrees with\n"
-                "the majority, who differs and in which group, and who does not answer. Exits\n"
-                "with 0 if all agree, 1 if some differ, 4 if some do not answer.",
+        .summary = "check that all registries give the same answers",
+        .help = "Queries every registry that the first one knows. Prints which agree with the\n"
+                "majority, which differ and in what group, and which do not answer. Exits with\n"
+                "0 if all agree, 1 if some differ, and 4 if some do not answer. After a\n"
+                "partition, run it on each side.",
         .example = "$ regfast verify\n"
                    "REGISTRY  ADDR           STATE  VERSION  PLACEMENT  DIGEST            VERDICT\n"
                    "r1        10.0.0.1:9800  alive       12  v1         5af0c3d2b1e49687  agrees\n"
@@ -211,9 +218,9 @@ static const struct cli_command commands[] = {
     {
         .name = "info",
         .arguments = "",
-        .summary = "what a registry says about itself",
-        .help = "Prints the registry's version, its settings and its counters. registry\n"
-                "-list-metrics explains the counters.",
+        .summary = "show a registry's status and counters",
+        .help = "Prints the registry's version, settings and counters. registry -list-metrics\n"
+                "describes the counters.",
         .example = "$ regfast info\n"
                    "NAME             VALUE\n"
                    "program_version  0.1.0\n"
@@ -225,9 +232,9 @@ static const struct cli_command commands[] = {
     {
         .name = "force-leave",
         .arguments = "NAME",
-        .summary = "give up a member that failed",
-        .help = "Declares that a failed member has left: nobody tries to reach it any more.\n"
-                "Fails if the member is alive.",
+        .summary = "remove a failed member from the cluster",
+        .help = "Marks a failed member as left, so that the cluster stops reconnecting to it.\n"
+                "Fails if the member is alive. Uses the admin socket.",
         .example = "$ regfast force-leave web-3\n"
                    "MEMBER  STATE\n"
                    "web-3   left",
@@ -240,11 +247,11 @@ static const struct cli_command commands[] = {
     {
         .name = "keyring",
         .arguments = "list | install KEY | use KEY | remove KEY",
-        .summary = "list or change the keys that encrypt gossip",
-        .help = "Changes the keys that encrypt the cluster's gossip, on every node. To replace a\n"
-                "key: install the new one, use it, remove the old one. Wait for each step to\n"
-                "succeed. NODES is how many nodes have a key, IN USE how many encrypt with it.\n"
-                "Exits with 0 if every node has done it.",
+        .summary = "list or rotate the gossip encryption keys",
+        .help = "Lists or changes the gossip keys on every node, through the admin socket. To\n"
+                "rotate a key: install the new one, use it, then remove the old one. Each step\n"
+                "must succeed before the next, and may be repeated. NODES counts the nodes that\n"
+                "have a key, IN USE those that encrypt with it.",
         .example = "$ regfast keyring list\n"
                    "KEY                       NODES  IN USE\n"
                    "pUqJrVyVRj5jsiYEkM/tFQ==      3       3",
@@ -257,10 +264,9 @@ static const struct cli_command commands[] = {
     {
         .name = "ping",
         .arguments = "",
-        .summary = "how long a registry takes to answer",
-        .help = "Prints which registry answers, and how long one request takes. Exits with 4 if\n"
-                "none answers, or if the one that does has not joined the others or is cut off\n"
-                "from them.",
+        .summary = "measure the round-trip time to a registry",
+        .help = "Prints which registry answers, and the duration of one request. Exits with 4\n"
+                "if none answers, or if that registry is still joining or is isolated.",
         .example = "$ regfast ping\n"
                    "REGISTRY        TIME\n"
                    "127.0.0.1:9800  43 us",
@@ -271,15 +277,17 @@ static const struct cli_command commands[] = {
     {
         .name = "bench",
         .arguments = "[BENCHMARK [OPTION]...]",
-        .summary = "speed of a registry, and of this machine",
-        .help = "Measures a registry, or what this machine can do:\n\n"
-                "  load     requests a second and latency of a running registry\n"
-                "  ceiling  what this machine can do: no registry can be faster\n"
-                "  compare  a registry beside the ceiling, redis, nginx and others\n"
+        .summary = "run a benchmark",
+        .help = "Benchmarks a registry or this host:\n"
+                "\n"
+                "  load     throughput and latency of a running registry\n"
+                "  ceiling  upper bound on this host, with a server that does no work\n"
+                "  compare  a registry against the ceiling, redis, nginx and others\n"
                 "  members  adds a group of fake members to a running registry\n"
-                "  respond  the server of ceiling, for load from another machine\n"
+                "  respond  the server of ceiling alone, for load from another host\n"
                 "  ring     one lookup in the ring, without a network\n"
-                "  local    one lookup by libregfast in the caller's process\n\n"
+                "  local    one lookup by libregfast in the caller's process\n"
+                "\n"
                 "regfast bench BENCHMARK -help shows the options of each.",
         .example = "$ regfast bench load -group web\n"
                    "$ regfast bench compare -plot compare.svg",
@@ -291,8 +299,8 @@ static const struct cli_command commands[] = {
     {
         .name = "help",
         .arguments = "[COMMAND]",
-        .summary = "help, or that of a command",
-        .help = "Prints the list of commands, or the help of one.",
+        .summary = "show help",
+        .help = "Prints the list of commands, or the help of one command.",
         .example = "$ regfast help match",
         .run = rf_cli_help,
         .arguments_max = 1,
@@ -300,11 +308,11 @@ static const struct cli_command commands[] = {
     {
         .name = "complete",
         .arguments = "-- WORD...",
-        .summary = "what may stand in place of the last word",
-        .help = "Prints what may stand in place of the last WORD. The completion of shells asks\n"
-                "this.",
+        .summary = "print shell completions",
+        .help = "Prints the completions of the last WORD. The completion scripts for bash, zsh\n"
+                "and fish call it.",
         .example = "$ regfast complete -- mem\n"
-                   "members\twho is in a group",
+                   "members\tlist the members of a group",
         .run = rf_cli_complete,
         .arguments_min = 2,
         .arguments_max = ARGUMENTS_ANY,
@@ -322,104 +330,104 @@ static const char *const profile_choices[] = {"lan", "wan", "local", NULL};
 
 static const struct rf_option table[] = {
     {"admin", "PATH",
-     "Admin socket of a registry: admin.sock in its -data-dir, or the -admin PATH that it was "
-     "started with. Default: REGFAST_ADMIN in the environment.",
+     "Admin socket of a registry: admin.sock in its -data-dir, or its -admin. Default: "
+     "REGFAST_ADMIN.",
      RF_OPTION_TEXT, .scope = CLI_SCOPE_ADMIN, .text = &rf_cli_values.admin},
-    {"all", NULL, "Show groups without living members too.", RF_OPTION_FLAG,
+    {"all", NULL, "Also show groups with no member in the ring.", RF_OPTION_FLAG,
      .scope = CLI_SCOPE_GROUPS, .flag = &rf_cli_values.all},
-    {"verbose", NULL, "Show the key's hash and its place on the ring too.", RF_OPTION_FLAG,
+    {"verbose", NULL, "Also show the key's hash and its position on the ring.", RF_OPTION_FLAG,
      .scope = CLI_SCOPE_EXPLAIN, .flag = &rf_cli_values.verbose},
-    {"prune", NULL, "Forget the member at once, instead of in 24 hours.", RF_OPTION_FLAG,
-     .scope = CLI_SCOPE_FORGET, .flag = &rf_cli_values.prune},
+    {"prune", NULL, "Remove the member immediately, instead of keeping a tombstone for 24 hours.",
+     RF_OPTION_FLAG, .scope = CLI_SCOPE_FORGET, .flag = &rf_cli_values.prune},
     {"group", "GROUP", "The group to join.", RF_OPTION_TEXT, .scope = CLI_SCOPE_REGISTER,
      .text = &rf_cli_values.registration.group},
-    {"port", "PORT", "The port of this machine at which the program listens.", RF_OPTION_NUMBER,
-     .min = 1, .max = 65535, .scope = CLI_SCOPE_RUN, .number32 = &rf_cli_values.port},
+    {"port", "PORT",
+     "Local port on which the program listens. Without it, the program must listen at -addr.",
+     RF_OPTION_NUMBER, .min = 1, .max = 65535, .scope = CLI_SCOPE_RUN,
+     .number32 = &rf_cli_values.port},
     {"check", "CHECK",
-     "tcp, an HTTP or HTTPS URL such as http://127.0.0.1:8081/health, a shell command, or none. "
-     "After three "
-     "failed checks the member gets no keys, until one passes. tcp does not notice a service that "
-     "hangs. Default: tcp for run, none for register.",
+     "Health check: tcp, an HTTP or HTTPS URL, a shell command, or none. Three consecutive "
+     "failures make the member unhealthy. Default: tcp for run, none for register.",
      RF_OPTION_TEXT, .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.check},
     {"check-interval", "DURATION",
-     "Time from one check to the next. A check fails after half of it.", RF_OPTION_DURATION,
+     "Interval between health checks. A check times out after half of it.", RF_OPTION_DURATION,
      .min = 10, .max = 3600 * 1000, .scope = CLI_SCOPE_REGISTER, .default_value = "1s",
      .number32 = &rf_cli_values.check_interval_ms},
-    {"restart", NULL, "Start the program again when it ends: after 1 s, 2 s, 4 s, up to 60 s.",
+    {"restart", NULL, "Restart the program when it exits, with a backoff from 1s to 1m.",
      RF_OPTION_FLAG, .scope = CLI_SCOPE_RUN, .flag = &rf_cli_values.restart},
-    {"grace", "DURATION", "Time that the program gets to end, before it is killed.",
+    {"grace", "DURATION", "Time that the program gets to exit before it is killed.",
      RF_OPTION_DURATION, .max = 24 * 3600 * 1000, .scope = CLI_SCOPE_RUN, .default_value = "5s",
      .number32 = &rf_cli_values.grace_ms},
-    {"id", "ID", "The member's name, unique in the cluster. Default for run: HOSTNAME-PORT.",
+    {"id", "ID", "Member id, unique in the cluster. Default for run: HOSTNAME-PORT.",
      RF_OPTION_TEXT, .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.registration.id},
     {"addr", "HOST:PORT",
-     "The service's address, which clients are given. Default for run: this machine, with -port.",
+     "Service address that clients receive. An empty host means this host. Default for run: this "
+     "host with -port.",
      RF_OPTION_HOST_PORT, .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.registration.addr},
     {"bind", "HOST:PORT",
-     "Own gossip address, UDP and TCP. Port 0 takes any free one. Default: all addresses, any "
-     "port; 127.0.0.1 in a cluster on loopback.",
+     "Listen address for gossip, UDP and TCP. Default: any free port on all addresses, or on "
+     "127.0.0.1 if the cluster is on loopback.",
      RF_OPTION_BIND, .port_default = 7370, .scope = CLI_SCOPE_REGISTER, .may_be_empty = true,
      .text = &rf_cli_values.registration.bind},
-    {"bind-advertise", "HOST:PORT",
-     "Gossip address that the others are told. Default: the address of -bind.", RF_OPTION_HOST_PORT,
-     .port_default = 7370, .scope = CLI_SCOPE_REGISTER, .may_be_empty = true,
+    {"bind-advertise", "HOST:PORT", "Gossip address to advertise. Default: -bind.",
+     RF_OPTION_HOST_PORT, .port_default = 7370, .scope = CLI_SCOPE_REGISTER, .may_be_empty = true,
      .text = &rf_cli_values.registration.bind_advertise},
     {"encrypt", "KEY",
-     "The cluster's key for gossip: base64 of 16, 24 or 32 bytes. "
-     "Other users of this machine can see it; -keyring-file or the variable REGFAST_ENCRYPT hides "
-     "it.",
+     "Gossip key: 16, 24 or 32 bytes in base64. Other users can see it in the process list, so "
+     "prefer -keyring-file or REGFAST_ENCRYPT, which child processes do not inherit.",
      RF_OPTION_TEXT, .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.registration.encrypt},
     {"keyring-file", "FILE",
-     "File with the cluster's keys for gossip, as serf writes it, mode 0600. "
-     "Replaces -encrypt.",
+     "File with the gossip keys: a JSON array as Serf writes it, mode 0600. Replaces -encrypt.",
      RF_OPTION_TEXT, .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.registration.keyring_file},
-    {"label", "NAME", "The cluster's label, if it has one.", RF_OPTION_TEXT,
+    {"label", "NAME", "Cluster label, if the registries have one.", RF_OPTION_TEXT,
      .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.registration.label},
-    {"profile", "PROFILE", "Timing of gossip, equal on all nodes: lan, wan or local.",
+    {"profile", "PROFILE", "Gossip timing preset: lan, wan or local. Use the same on all members.",
      RF_OPTION_CHOICE, .choices = profile_choices, .scope = CLI_SCOPE_REGISTER,
      .default_value = "lan", .text = &rf_cli_values.registration.profile},
     {"drain", "DURATION",
-     "Finish for this long before leaving: the member gets no new keys, and ends what it has "
-     "begun. Default: 2s for run, 0 for register.",
+     "Time between leaving the ring and stopping, for requests in progress. Default: 2s for run, 0 "
+     "for register.",
      RF_OPTION_DURATION, .max = 24 * 3600 * 1000, .scope = CLI_SCOPE_REGISTER,
      .is_given = &rf_cli_values.has_drain, .number32 = &rf_cli_values.drain_ms},
     {"weight", "N",
-     "Twice the weight, twice as many keys. Default: 1000; 10000 beside a Go registry, or if most "
-     "members of the group have 10000; 1 with the placement of another program.",
+     "Relative share of the keys, 1 to 65535. Default: 1000; 10000 if the cluster has a Go "
+     "registry (which allows no other) or most members have 10000; 1 for placements other than v1 "
+     "and crc32.",
      RF_OPTION_TEXT_LIST, .scope = CLI_SCOPE_REGISTER, .list = &rf_cli_values.weight},
-    {"placement", "RULE",
-     "The rule that gives keys to members: v1, crc32, nginx, ketama, ring_hash or haproxy. "
-     "Default: the registries' own.",
+    {"placement", "PLACEMENT",
+     "Placement of the group: v1, crc32, nginx, ketama, ring_hash or haproxy. Use the same on all "
+     "its members. Default: the -placement of the registries.",
      RF_OPTION_TEXT, .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.registration.placement},
     {"hash-key", "TEXT",
-     "The member as the placement's program knows it, for example cache1:80 from a server line "
-     "of nginx. Default: the address.",
+     "Text that the placement hashes for this member, such as cache1:80 from a server line of "
+     "nginx. Ignored by v1 and crc32. Default: -addr.",
      RF_OPTION_TEXT, .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.registration.hash_key},
-    {"placement", "RULE",
-     "The rule for -servers: nginx, ketama, ring_hash, haproxy, v1 and more; see man regfast.",
+    {"placement", "PLACEMENT",
+     "Placement for -servers: nginx, ketama, ring_hash, haproxy, v1 and others; see "
+     "docs/reference/placements.md.",
      RF_OPTION_TEXT, .scope = CLI_SCOPE_MATCH, .text = &rf_cli_values.registration.placement},
     {"servers", "LIST",
-     "Servers to choose from: SERVER[=WEIGHT][@HASH_KEY],... Write each as the program's file "
-     "does. "
-     "HASH_KEY is its name in twemproxy, or its id in HAProxy.",
+     "Servers to choose from: SERVER[=WEIGHT][@HASH_KEY],... Write each SERVER as in the program's "
+     "file. WEIGHT defaults to 1 (1000 for v1 and crc32); 0 means down. HASH_KEY is the name in "
+     "twemproxy or the id in HAProxy, where the others are numbered in order.",
      RF_OPTION_TEXT, .scope = CLI_SCOPE_MATCH, .text = &rf_cli_values.servers},
-    {"format", "PROGRAM",
-     "Whose file it is: nginx, haproxy or twemproxy. Default: what it looks like.",
+    {"format", "PROGRAM", "Format of the file: nginx, haproxy or twemproxy. Default: detected.",
      RF_OPTION_CHOICE, .choices = format_choices, .scope = CLI_SCOPE_IMPORT,
      .text = &rf_cli_values.format},
-    {"relay-factor", "N", "Let this many other nodes repeat each answer, in case one is lost.",
+    {"relay-factor", "N", "Number of other nodes that relay each response, against packet loss.",
      RF_OPTION_NUMBER, .max = 5, .scope = CLI_SCOPE_KEYS, .default_value = "0",
      .number = &rf_cli_values.relay},
     {"wait", "DURATION", "Retry for up to this long while registries differ or do not answer.",
      RF_OPTION_DURATION, .max = 3600 * 1000, .scope = CLI_SCOPE_VERIFY, .default_value = "5s",
      .number = &rf_cli_values.wait_ms},
-    {"remove", "ID", "A member that goes. May be repeated.", RF_OPTION_TEXT_LIST,
+    {"remove", "ID", "A member to remove. May be repeated.", RF_OPTION_TEXT_LIST,
      .scope = CLI_SCOPE_WHAT_IF, .list = &rf_cli_values.remove},
     {"add", "ID[:WEIGHT][@HASH_KEY]",
-     "A member that joins. Default for WEIGHT: what it had before, or what register would take. "
-     "HASH_KEY is its address, for the placements of other programs. May be repeated.",
+     "A member to add. WEIGHT defaults to its previous weight, or to the default of register. "
+     "Placements other than v1 and crc32 need HASH_KEY. An ID with a colon needs WEIGHT, and one "
+     "with an @ needs a final @. May be repeated.",
      RF_OPTION_TEXT_LIST, .scope = CLI_SCOPE_WHAT_IF, .list = &rf_cli_values.add},
-    {"weight", "ID=N", "A member whose weight changes to N. May be repeated.", RF_OPTION_TEXT_LIST,
+    {"weight", "ID=N", "Change the weight of a member. May be repeated.", RF_OPTION_TEXT_LIST,
      .scope = CLI_SCOPE_WHAT_IF, .list = &rf_cli_values.weight},
     {"registries", "HOST:PORT,...",
      "Registries to contact, in order. A host without a port means 9800. May be repeated, or set "
@@ -428,8 +436,10 @@ static const struct rf_option table[] = {
      .scope = CLI_SCOPE_ASK | CLI_SCOPE_REGISTER | CLI_SCOPE_COMMON,
      .default_value = CLI_SERVER_DEFAULT, .text = &rf_cli_values.server,
      .is_given = &rf_cli_values.has_server},
-    {"timeout", "DURATION", "Longest wait for an answer.", RF_OPTION_DURATION, .min = 1,
-     .max = 3600000, .scope = CLI_SCOPE_ASK | CLI_SCOPE_ADMIN | CLI_SCOPE_COMMON,
+    {"timeout", "DURATION",
+     "Timeout for a request. Default: 3s; 600ms without a command; 1m for force-leave and keyring.",
+     RF_OPTION_DURATION, .min = 1, .max = 3600000,
+     .scope = CLI_SCOPE_ASK | CLI_SCOPE_ADMIN | CLI_SCOPE_COMMON,
      .number = &rf_cli_values.timeout_ms},
     {"json", NULL, "Print JSON.", RF_OPTION_FLAG, .flag = &rf_cli_values.json},
     {"help", NULL, "Print this help.", RF_OPTION_FLAG, .short_name = "h",

@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * complete.c - regfast complete: what may stand where the cursor is. The scripts of the shells
- * (completion/) ask this, so commands and options are said once, in commands.c.
+ * complete.c - regfast complete prints the completions of the last word. The shell scripts in
+ * completion/ call it, so that commands.c stays the only list of commands and options.
  *
- * Prints a candidate a line, with a tab and a description behind it where there is one. A line that
- * is a tab and "files" stands for the names of files. Errors are not printed: they would stand in
- * the middle of the prompt.
+ * Each line is a candidate, optionally followed by a tab and a description. A line with a tab and
+ * "files" requests file names. Errors are suppressed, because they would corrupt the prompt.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -14,19 +13,19 @@
 #include "tools/regfast/commands.h"
 
 enum {
-    ASK_TIMEOUT_MS = 300, /* the user waits at a prompt */
-    WORD_SIZE = 64,       /* of a word in a command's usage */
+    ASK_TIMEOUT_MS = 300, /* the user is waiting at a prompt */
+    WORD_SIZE = 64,       /* of a word in a command's synopsis */
 };
 
-/* What the words before the cursor say. */
+/* The parsed words before the cursor. */
 struct line {
     const struct cli_program *program;
     const struct cli_command *command;   /* NULL: none yet */
-    const struct rf_option *open_option; /* its value is next; NULL: none */
+    const struct rf_option *open_option; /* an option that awaits its value, or NULL */
     const char *server;
     const char *group;   /* the first argument after the command */
     int arguments_count; /* after the command */
-    bool has_command;    /* known or not */
+    bool has_command;    /* even an unknown one */
     bool has_options_ended;
 };
 
@@ -69,11 +68,10 @@ static void read_word(struct line *line, const char *word)
 
 /* ---- candidates ---- */
 
-/* With the first sentence of `help`. */
+/* The description is the first clause of `help`. */
 static void print_described(const char *dashes, const char *name, const char *help)
 {
-    printf("%s%s\t%.*s\n", dashes, name, (int)strcspn(help, ".:;"),
-           help); /* main looks at the stream's error flag */
+    printf("%s%s\t%.*s\n", dashes, name, (int)strcspn(help, ".:;"), help);
 }
 
 static void print_commands(const struct cli_program *program, const char *prefix)
@@ -86,8 +84,10 @@ static void print_commands(const struct cli_program *program, const char *prefix
     }
 }
 
-/* With as many dashes as were typed, and two if it was none or both. A command that takes all has
- * options that are not in our table. */
+/*
+ * Uses one dash if the user typed one before a name, otherwise two. The options of a pass-through
+ * command are not in the table.
+ */
 static void print_options(const struct line *line, const char *word)
 {
     const char *dashes = word[0] == '-' && word[1] != '\0' && word[1] != '-' ? "-" : "--";
@@ -171,7 +171,7 @@ static void print_words(const char *const *words, const char *head, const char *
     }
 }
 
-/* What a word of a usage, "GROUP" or "FILE", stands for; `head` is what stands before it. */
+/* Completes a placeholder such as "GROUP" or "FILE". `head` is printed before each candidate. */
 static void print_kind(const struct line *line, const char *kind, const char *head,
                        const char *prefix)
 {
@@ -183,7 +183,7 @@ static void print_kind(const struct line *line, const char *kind, const char *he
         print_members(line, head, prefix);
     } else if (strcmp(kind, "FILE") == 0 || strcmp(kind, "PATH") == 0) {
         printf("\tfiles\n");
-    } else if (strcmp(kind, "RULE") == 0) {
+    } else if (strcmp(kind, "PLACEMENT") == 0) {
         print_placements(head, prefix);
     } else if (strcmp(kind, "CHECK") == 0) {
         print_words(checks, head, prefix);
@@ -209,7 +209,7 @@ static void print_alternatives(const char *usage, const char *prefix)
     while (usage != NULL) {
         int size = (int)strcspn(usage, " ");
         char word[WORD_SIZE];
-        (void)snprintf(word, sizeof(word), "%.*s", size, usage); /* our own are short */
+        (void)snprintf(word, sizeof(word), "%.*s", size, usage);
         if (is_prefix(prefix, word)) {
             printf("%s\n", word);
         }
@@ -218,7 +218,7 @@ static void print_alternatives(const char *usage, const char *prefix)
     }
 }
 
-/* The command's usage says what its arguments are: "GROUP KEY...". */
+/* Derives the kind of argument from the command's synopsis, such as "GROUP KEY...". */
 static void print_arguments(const struct line *line, const char *prefix)
 {
     const char *usage = line->command->arguments;
@@ -237,8 +237,7 @@ static void print_arguments(const struct line *line, const char *prefix)
         usage += strspn(usage, " ");
     }
     char word[WORD_SIZE];
-    (void)snprintf(word, sizeof(word), "%.*s", (int)strcspn(usage, " "),
-                   usage); /* our own are short */
+    (void)snprintf(word, sizeof(word), "%.*s", (int)strcspn(usage, " "), usage);
     print_kind(line, word, "", prefix);
 }
 
@@ -269,7 +268,7 @@ int rf_cli_complete(const struct cli_options *options)
     struct line line = {.program = options->program,
                         .server = variable != NULL && variable[0] != '\0' ? variable
                                                                           : CLI_SERVER_DEFAULT};
-    for (int i = 1; i + 1 < options->arguments_count; i++) { /* the first one is -- */
+    for (int i = 1; i + 1 < options->arguments_count; i++) { /* the first argument is "--" */
         read_word(&line, options->arguments[i]);
     }
     print_candidates(&line, options->arguments[options->arguments_count - 1]);

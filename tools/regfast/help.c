@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * help.c - regfast help: the list of commands, and what each does.
+ * help.c - regfast help.
  */
 #include <errno.h>
 #include <string.h>
@@ -31,8 +31,8 @@ static void print_options(const struct cli_program *program, uint32_t scope)
             rf_table_add(&table, "%s", option->help);
         }
     }
-    printf("\nOptions:\n");           /* main looks at the stream's error flag */
-    (void)rf_cli_print_table(&table); /* the rest may still be of use */
+    printf("\nOptions:\n");
+    (void)rf_cli_print_table(&table); /* on failure, still print the rest */
 }
 
 static void print_section(const struct cli_program *program, enum cli_section section,
@@ -46,15 +46,15 @@ static void print_section(const struct cli_program *program, enum cli_section se
         }
     }
     printf("\n%s:\n", title);
-    (void)rf_cli_print_table(&table); /* the rest may still be of use */
+    (void)rf_cli_print_table(&table); /* on failure, still print the rest */
 }
 
 static void print_commands(const struct cli_program *program)
 {
     printf("usage: regfast [OPTION]... COMMAND [ARGUMENT]...\n");
-    print_section(program, CLI_SECTION_ASK, "Ask a registry");
+    print_section(program, CLI_SECTION_ASK, "Query a registry");
     print_section(program, CLI_SECTION_REGISTER, "Register a service");
-    print_section(program, CLI_SECTION_LOOK_INTO, "Look into it");
+    print_section(program, CLI_SECTION_LOOK_INTO, "Diagnose");
     print_section(program, CLI_SECTION_OPERATE, "Operate the cluster");
     print_section(program, CLI_SECTION_MEASURE, "Measure");
     print_options(program, CLI_SCOPE_COMMON);

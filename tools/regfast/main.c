@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * main.c - regfast: asks a registry, or stays in the foreground as a member of a group.
+ * main.c - parses the command line of regfast and runs the command.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -17,15 +17,15 @@
 enum {
     SEEDS_TEXT_SIZE = 16 * 1024, /* what regfast_register accepts */
     ASK_TIMEOUT_MS = 3000,
-    OVERVIEW_TIMEOUT_MS = 600, /* perhaps there is no registry yet: that is said within a second */
-    ADMIN_TIMEOUT_MS = 60000,  /* the registry asks all other nodes meanwhile */
+    OVERVIEW_TIMEOUT_MS = 600, /* a missing registry should be reported within a second */
+    ADMIN_TIMEOUT_MS = 60000,  /* the registry may query all other nodes */
 };
 
 static struct rf_options_given given; /* owns the values of the options */
 
 /* ---- command line ---- */
 
-/* Whether the command can be run with what was given. */
+/* Checks the options and the number of arguments. Returns an exit code. */
 static int check_usage(const struct cli_command *command, int arguments_count)
 {
     const struct rf_option *stray =
@@ -34,7 +34,7 @@ static int check_usage(const struct cli_command *command, int arguments_count)
         return rf_cli_fail(-EINVAL, "option -%s needs a command; see regfast help", stray->name);
     }
     if (stray != NULL) {
-        return rf_cli_fail(-EINVAL, "option -%s is not for '%s'; see regfast %s --help",
+        return rf_cli_fail(-EINVAL, "option -%s does not apply to '%s'; see regfast %s --help",
                            stray->name, command->name, command->name);
     }
     if (arguments_count < command->arguments_min || arguments_count > command->arguments_max) {
@@ -105,10 +105,10 @@ static int set_seeds(void)
     return CLI_OK;
 }
 
-/* Takes the cluster's key out of the environment, so that programs and checks do not inherit it. */
+/* Removes the gossip key from the environment, so that child processes do not inherit it. */
 static void take_key(struct regfast_register_options *registration)
 {
-    const char *key = getenv("REGFAST_ENCRYPT"); /* from exec, so it outlives unsetenv */
+    const char *key = getenv("REGFAST_ENCRYPT"); /* set by exec, so it stays valid after unsetenv */
     if (key != NULL && key[0] != '\0' && registration->encrypt == NULL &&
         registration->keyring_file == NULL) {
         registration->encrypt = key;
@@ -142,7 +142,7 @@ static int run_command(const struct cli_command *command, int arguments_count, c
         const struct regfast_options client_options = {
             .size = sizeof(client_options),
             .call_timeout_ms = (uint32_t)rf_cli_values.timeout_ms,
-            .in_order = 1, /* a user should know which registry answers */
+            .in_order = 1, /* so that the user knows which registry answers */
         };
         int code = regfast_open(rf_cli_values.server, &client_options, &rf_cli_values.client, error,
                                 sizeof(error));
@@ -160,7 +160,7 @@ static bool is_help(const char *word)
     return strcmp(word, "-h") == 0 || strcmp(word, "-help") == 0 || strcmp(word, "--help") == 0;
 }
 
-/* Returns an exit code, or -1: the command line is an ordinary one. */
+/* Runs a pass-through command. Returns its exit code, or -1 for any other command line. */
 static int run_taking_all(int argc, char **argv)
 {
     const struct cli_command *command =
@@ -188,7 +188,7 @@ static int count_literals(int argc, char **argv)
 
 static int run(int argc, char **argv)
 {
-    /* What regfast does without a command. */
+    /* The default command. */
     static const struct cli_command overview = {.run = rf_cli_overview, .scope = CLI_SCOPE_ASK};
     struct rf_error err = {0};
     int status = run_taking_all(argc, argv);
@@ -196,7 +196,7 @@ static int run(int argc, char **argv)
         return status;
     }
     rf_cli_values.literals_count = count_literals(argc, argv);
-    /* Without --, the options of the program are read as ours. */
+    /* Without "--", the program's options would be parsed as ours. */
     const bool lacks_dashes =
         argc > 1 && strcmp(argv[1], "run") == 0 && rf_cli_values.literals_count == 0;
     int count = rf_options_parse(rf_cli_program.options, argc, argv, &given, &err);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * program.h - what the commands of regfast share: the options, how an answer is printed, and how a
- * failure becomes one line and an exit code.
+ * program.h - what the commands of regfast share: options, output and exit codes.
+ *
+ * Write errors on standard output are checked once, in main.
  */
 #ifndef RF_TOOLS_REGFAST_PROGRAM_H
 #define RF_TOOLS_REGFAST_PROGRAM_H
@@ -20,7 +21,7 @@ enum {
     CLI_OK = 0,
     CLI_FAILED = 1,
     CLI_USAGE = 2,
-    CLI_NOT_FOUND = 3,   /* no such group or member, or the group has no living member */
+    CLI_NOT_FOUND = 3,   /* no such group or member, or the group's ring is empty */
     CLI_UNAVAILABLE = 4, /* no registry answers in time */
 };
 
@@ -29,53 +30,53 @@ enum { CLI_PORT_DEFAULT = 9800 };
 #define CLI_PORT_DEFAULT_TEXT "9800"
 #define CLI_SERVER_DEFAULT "127.0.0.1:" CLI_PORT_DEFAULT_TEXT
 #define CLI_REGISTRIES_VARIABLE "REGFAST_REGISTRIES"
-#define CLI_REGISTRY_GROUP "registry-group" /* in which each registry is a member */
+#define CLI_REGISTRY_GROUP "registry-group" /* the group of all registries */
 
-/* What a command is given. */
+/* The input of a command. */
 struct cli_options {
     const struct cli_program *program; /* tools/regfast/commands.h */
-    struct regfast_client *client;     /* NULL for commands that ask no registry */
+    struct regfast_client *client;     /* NULL for commands that query no registry */
     char **arguments;                  /* after the command's name */
     int arguments_count;
     int literals_count; /* words after "--" */
-    const char *server; /* HOST:PORT,... */
+    const char *server; /* -registries: HOST:PORT,... */
     bool has_server;
-    uint64_t timeout_ms; /* 0 until a command's own default is put here */
-    const char *admin;   /* path of a registry's admin socket; NULL: none is known */
+    uint64_t timeout_ms; /* 0 until the command's default is applied */
+    const char *admin;   /* path of the admin socket, or NULL */
     bool json;
     bool help;
     bool version;
-    /* Of register and run. NULL: not given. */
+    /* register and run. NULL: not given. */
     struct regfast_register_options registration;
     uint32_t drain_ms;
     bool has_drain;
     const char *check;
     uint32_t check_interval_ms;
-    /* Of run. */
+    /* run */
     uint32_t port;
     uint32_t grace_ms;
     bool restart;
-    /* Of match, with registration.placement. */
+    /* match, with registration.placement */
     const char *servers;
-    /* Of import. */
+    /* import */
     const char *format;
-    /* Of groups. */
+    /* groups */
     bool all;
-    /* Of explain. */
+    /* explain */
     bool verbose;
-    /* Of keys. */
+    /* keyring */
     uint64_t relay;
-    /* Of forget. */
+    /* force-leave */
     bool prune;
-    /* Of verify. */
+    /* verify */
     uint64_t wait_ms;
-    /* Of what-if. */
+    /* what-if */
     struct rf_option_list remove;
     struct rf_option_list add;
     struct rf_option_list weight;
 };
 
-/* A command's function. Returns an exit code, and has printed why if it is not CLI_OK. */
+/* Runs a command. Returns an exit code, after printing the reason unless it is CLI_OK. */
 typedef int cli_run(const struct cli_options *options);
 
 cli_run rf_cli_match, rf_cli_owners, rf_cli_members, rf_cli_groups, rf_cli_info, rf_cli_ping,
@@ -90,24 +91,24 @@ cli_run rf_cli_match, rf_cli_owners, rf_cli_members, rf_cli_groups, rf_cli_info,
  */
 int rf_cli_admin_ask(const struct cli_options *options, json_t *request, json_t **ret_result);
 
-/* Prints to standard output. What a terminal would obey becomes \xNN: names are chosen by others.
- */
+/* Prints to standard output, with control characters as \xNN: names come from untrusted peers. */
 void rf_cli_print(const char *format, ...) RF_PRINTF(1, 2);
 
-/* Prints "regfast: <text>" to standard error, in the same way, and returns the exit code for
- * `code`. */
+/*
+ * Prints "regfast: <text>" to standard error, escaped likewise. Returns the exit code for `code`.
+ */
 int rf_cli_fail(int code, const char *format, ...) RF_PRINTF(2, 3);
 
-/* Prints it to standard output. Returns an exit code, and has said why if it is not CLI_OK. */
+/* Prints to standard output. Returns an exit code, as cli_run does. */
 int rf_cli_print_table(struct rf_table *table);
 
-/* How JSON is printed: a terminal obeys some characters beyond ASCII. */
+/* ASCII only, because terminals interpret some non-ASCII control characters. */
 #define CLI_JSON_FLAGS (JSON_COMPACT | JSON_ENSURE_ASCII)
 
-/* A JSON string of any bytes: those that are not UTF-8 become U+FFFD. */
+/* A JSON string from arbitrary bytes. If they are not UTF-8, non-ASCII bytes become U+FFFD. */
 json_t *rf_cli_json_text(const void *text, size_t size);
 
-/* 16 hexadecimal digits: JSON's numbers may be doubles, which lose the low bits of a digest. */
+/* 16 hexadecimal digits, because a JSON number may be a double and lose the low bits. */
 json_t *rf_cli_json_digest(uint64_t digest);
 
 json_t *rf_cli_json_name(const char *name);
@@ -117,7 +118,7 @@ json_t *rf_cli_json_members(const struct regfast_member_list *list);
 /* The HEALTH column: "-" for a member that has left or failed. */
 const char *rf_cli_health(const struct regfast_member *member);
 
-/* Prints the document on one line and frees it; NULL: there was no memory for it. */
+/* Prints the document on one line and frees it. NULL is reported as out of memory. */
 int rf_cli_print_json(json_t *document);
 
 #endif

@@ -82,8 +82,9 @@ static const struct rf_option table[] = {
     {.name = "registries",
      .short_name = "s",
      .value_name = "HOST:PORT,...",
-     .help = "Join the cluster through these registries. A host without a port means 7370. May be "
-             "repeated. Default: start a new cluster.",
+     .help = "Join the cluster through these registries, by gossip or client address; a host "
+             "without a port means 7370. The list may include this registry. May be repeated. "
+             "Default: start a new cluster.",
      .type = RF_OPTION_HOST_PORTS,
      .port_default = RF_GOSSIP_PORT_DEFAULT,
      .scope = HELP_FIRST,
@@ -92,14 +93,14 @@ static const struct rf_option table[] = {
     {.name = "data-dir",
      .value_name = "DIR",
      .help = "Directory for the member snapshot, used to rejoin the cluster after a restart, and "
-             "for the admin socket.",
+             "for the admin socket. Each registry needs its own. Created if its parent exists.",
      .type = RF_OPTION_TEXT,
      .scope = HELP_FIRST,
      .text = &values.data_dir},
     {.name = "keyring-file",
      .value_name = "FILE",
      .help = "Encrypt gossip with the keys in this file, a JSON array of base64 keys. SIGHUP "
-             "reloads it.",
+             "reloads it. The first key encrypts, and all decrypt. The mode must be 0600.",
      .type = RF_OPTION_TEXT,
      .scope = HELP_FIRST,
      .text = &values.gossip.keyring_file},
@@ -164,7 +165,7 @@ static const struct rf_option table[] = {
      .scope = HELP_ENCRYPTION,
      .flag = &values.insecure_gossip},
     {.name = "placement",
-     .value_name = "RULE",
+     .value_name = "PLACEMENT",
      .help = "Placement for members that do not specify one: v1, crc32 (the Go registry's), nginx, "
              "ketama, ring_hash or haproxy. Must be the same on all registries.",
      .type = RF_OPTION_TEXT,
@@ -173,7 +174,8 @@ static const struct rf_option table[] = {
      .text = &values.placement},
     {.name = "dns",
      .value_name = "HOST:PORT",
-     .help = "Listen address for DNS, UDP and TCP. Serves GROUP.regfast and KEY.GROUP.regfast. "
+     .help = "Listen address for DNS, UDP and TCP; the default port is 8600. Serves GROUP.regfast "
+             "and KEY.GROUP.regfast. "
              "Default: DNS is off.",
      .type = RF_OPTION_BIND,
      .port_default = RF_DNS_PORT_DEFAULT,
@@ -191,7 +193,8 @@ static const struct rf_option table[] = {
      .number32 = &values.server.connections_max},
     {.name = "idle-timeout",
      .value_name = "DURATION",
-     .help = "Close a connection that sends nothing for this long. 0 disables the timeout.",
+     .help = "Close a connection that sends nothing for this long. 0 disables the timeout. HTTP/2, "
+             "gRPC, long polls and event streams are exempt.",
      .type = RF_OPTION_DURATION,
      .scope = HELP_CLIENTS,
      .max = TIMEOUT_MS_MAX,
@@ -199,8 +202,8 @@ static const struct rf_option table[] = {
      .number32 = &values.server.idle_timeout_ms},
     {.name = "stall-timeout",
      .value_name = "DURATION",
-     .help = "Close a connection that leaves its replies unread, or a request incomplete, for this "
-             "long.",
+     .help = "Close a connection that leaves its replies unread for this long. Also the time to "
+             "complete an HTTP or gRPC request, and a binary one while buffers are short.",
      .type = RF_OPTION_DURATION,
      .scope = HELP_CLIENTS,
      .min = 1,

@@ -33,24 +33,25 @@
 #include "tools/registry/systemd/watchdog.h"
 
 enum {
-    EXIT_START = 1, /* a port in use, io_uring missing under -io uring, out of memory */
+    EXIT_START = 1, /* such as a port in use, or out of memory */
     EXIT_USAGE = 2,
-    EXIT_FORCED = 1,    /* a second signal: not all that was asked is done */
-    EXIT_NAME_LOST = 1, /* the cluster gives this node's name to another one */
+    EXIT_FORCED = 1,    /* a second signal interrupted the shutdown */
+    EXIT_NAME_LOST = 1, /* this node lost a name conflict */
 
-    SIGNALS_APART_MS = 100,     /* timeout(1), for one, signals a process and at once its group */
-    STOP_TIMEOUT_MS = 5 * 1000, /* a reader that takes no reply for so long will not take it */
-    LOG_TIMEOUT_MS = 1000,      /* a reader that takes no line for so long does not read */
+    SIGNALS_APART_MS = 100,     /* timeout(1) signals a process and then its group: one request */
+    STOP_TIMEOUT_MS = 5 * 1000, /* for clients to read their last replies */
+    LOG_TIMEOUT_MS = 1000,      /* for the log's reader to make progress */
     FORCED_LOG_TIMEOUT_MS = 200,
 
-    /* During a restart new clients wait for these two, and a call of libregfast has 3 s. */
-    HAND_OVER_TIMEOUT_MS = 1000, /* instead of STOP_TIMEOUT_MS */
+    /* During a restart new clients wait for the sum of these two; a libregfast call allows 3 s. */
+    HAND_OVER_TIMEOUT_MS = 1000, /* replaces STOP_TIMEOUT_MS under systemd */
     MEMBERS_WAIT_MS = 1500,
 
     /* Descriptors. */
     FDS_ALWAYS_OPEN = 32,
     FDS_OF_WORKER = 4,
-    FDS_KEPT = 256, /* gossip has up to 192 streams, the admin socket 16, the surveyor 48 */
+    FDS_KEPT =
+        256, /* up to 192 for gossip streams, 16 for the admin socket, 48 for the digest poller */
 };
 
 static_assert((int)RF_STORE_SOCKETS_MAX == (int)RF_WORKERS_MAX, "a socket for each worker");
@@ -60,15 +61,15 @@ struct registry {
     struct rf_process_metrics process_metrics;
     int argc;
     char **argv;
-    struct rf_registry_config config; /* of the start */
+    struct rf_registry_config config; /* as read at the start */
     _Atomic(enum rf_log_level) log_level;
     struct rf_notify notify;
     struct rf_watchdog watchdog;
     struct rf_stored listeners;
     struct rf_stored dns_stored; /* TCP, UDP */
     struct rf_async_log *lines;  /* standard error */
-    struct rf_log log;           /* writes there */
-    uint32_t connections_max;    /* as open files allow */
+    struct rf_log log;           /* writes to `async_log` */
+    uint32_t connections_max;    /* lowered to fit RLIMIT_NOFILE */
     struct rf_reconciler_thread *reconciler;
     struct rf_server *server;
     struct rf_dns_sockets dns_sockets; /* with -dns: open until the process ends */
@@ -77,15 +78,15 @@ struct registry {
     struct rf_gossip_source gossip_source;
     struct rf_clerk *clerk; /* NULL: no -http-write */
     struct rf_surveyor surveyor;
-    struct rf_data_dir data_dir;               /* open if one is wanted */
-    struct rf_admin *admin;                    /* NULL: none is wanted */
-    char advertised[RF_REGISTRY_ADDRESS_SIZE]; /* to clients */
-    /* Advertised to members. The server reads the newest one while the next is written. */
+    struct rf_data_dir data_dir;               /* open only with -data-dir */
+    struct rf_admin *admin;                    /* NULL without an admin socket */
+    char advertised[RF_REGISTRY_ADDRESS_SIZE]; /* the client address */
+    /* The advertised gossip address, double-buffered because the workers read it concurrently. */
     char gossip_addresses[2][RF_ADDRESS_TEXT_SIZE];
     unsigned gossip_address_index;
 };
 
-/* A connection costs a descriptor; many systems start a service with 1024 and allow it far more. */
+/* Each connection needs a descriptor, and the soft limit is often only 1024. */
 static void raise_descriptor_limit(const struct rf_log *log)
 {
     struct rlimit limit;
@@ -110,8 +111,8 @@ static unsigned limit_dns_connections(void)
 }
 
 /*
- * How many clients may connect, so that gossip, the admin socket and files never lack descriptors.
- * Where there are few, clients get half of them.
+ * The connection limit that leaves descriptors for gossip, the admin socket and files. Under a low
+ * RLIMIT_NOFILE, clients get half of what is available.
  */
 static uint32_t limit_connections(const struct rf_registry_config *config)
 {
@@ -171,7 +172,7 @@ static int open_dns(struct registry *registry, struct rf_error *err)
             (struct rf_dns_sockets){.tcp = stored->fds[0], .udp = stored->fds[1]};
         return 0;
     }
-    if (stored->count == 1) { /* the store had no room for both */
+    if (stored->count == 1) { /* the store was too small for both */
         rf_store_put(&registry->notify, stored, NULL, 0);
         (void)close(stored->fds[--stored->count]);
     }
@@ -203,7 +204,7 @@ static void notify_server(void *context)
     rf_server_notify(context);
 }
 
-/* Clients are told where gossip is reached now: the machine's address may have changed. */
+/* Updates the gossip address that INFO reports, because the host's address may have changed. */
 static void follow_address(struct registry *registry, const struct rf_gossip_status *status)
 {
     char text[RF_ADDRESS_TEXT_SIZE];
@@ -222,7 +223,7 @@ static int start_gossip(struct registry *registry, struct rf_error *err)
     const struct rf_gossip_tag tags[] = {
         {"group", RF_REGISTRY_GROUP},
         {"addr", registry->advertised},
-        {"replicas", RF_REPLICAS_GO_TEXT}, /* a Go registry lists no member without it */
+        {"replicas", RF_REPLICAS_GO_TEXT}, /* a Go registry ignores members without this tag */
         {RF_PLACEMENT_TAG, RF_PLACEMENT_SPEC_TEXT(config->spec)},
     };
     struct rf_gossip_config gossip_config = config->gossip;
@@ -241,7 +242,7 @@ static int start_gossip(struct registry *registry, struct rf_error *err)
     struct rf_gossip_status status;
     ret = rf_gossip_get_status(registry->gossip, &status);
     if (ret < 0) {
-        return rf_error_set(err, ret, "the gossip thread does not answer: %s", rf_strerror(ret));
+        return rf_error_set(err, ret, "the gossip thread does not respond: %s", rf_strerror(ret));
     }
     if (status.addr.ip_size > 0) {
         (void)rf_address_format(&status.addr, registry->advertised);
@@ -263,7 +264,7 @@ static int open_data_dir(struct registry *registry, struct rf_error *err)
                : rf_data_dir_open(registry->config.data_dir, &registry->data_dir, err);
 }
 
-/* Without -admin nobody has asked for the socket in -data-dir: the registry can do without. */
+/* Failing to open the socket is fatal only if -admin was given explicitly. */
 static int open_admin(struct registry *registry, struct rf_error *err)
 {
     if (registry->config.admin == NULL) {
@@ -288,8 +289,11 @@ static int open_admin(struct registry *registry, struct rf_error *err)
     return code < 0 ? rf_error_set(err, code, "%s", why.text) : 0;
 }
 
-/* Clients that have waited through a restart wait a little more, to get an answer instead of
- * "unavailable". So do the clients of a single registry: they have no other one to ask. */
+/*
+ * Delays serving briefly until the catalog is synchronized, instead of answering "unavailable".
+ * This applies to clients queued during a restart, and to a single registry, whose clients have no
+ * alternative.
+ */
 static void wait_for_members(const struct registry *registry)
 {
     if (registry->listeners.count == 0 && registry->config.gossip.seeds_count > 0) {
@@ -310,8 +314,10 @@ static int begin_serving(struct registry *registry, struct rf_error *err)
     return registry->config.dns != NULL ? start_dns(registry, err) : 0;
 }
 
-/* The server first: its port, where any will do, is in the tags that gossip starts with. And gossip
- * after all that may be refused: what does not start has joined nobody. */
+/*
+ * The server starts before gossip, because its bound port goes into the gossip tags. Gossip starts
+ * after the steps that may fail, so that a failed start does not join the cluster.
+ */
 static int start(struct registry *registry, struct rf_error *err)
 {
     rf_store_take(&registry->notify, "clients", registry->config.server.addr, 0,
@@ -351,7 +357,7 @@ static int start(struct registry *registry, struct rf_error *err)
     return ret;
 }
 
-/* A drop-in replacement of a registry without keys has to start without: so it only says it. */
+/* Only a warning: a drop-in replacement for an unencrypted Go registry must still start. */
 static void warn_insecure(const struct registry *registry)
 {
     const struct rf_registry_config *config = &registry->config;
@@ -364,7 +370,7 @@ static void warn_insecure(const struct registry *registry)
     rf_log(&registry->log, RF_LOG_WARN,
            "insecure_gossip bind=%s text=\"gossip is not encrypted: anyone who reaches this "
            "address can change the cluster. Set -encrypt or -keyring-file on every node, or "
-           "-insecure-gossip if nobody else can reach it\"",
+           "-insecure-gossip if the network is trusted\"",
            rf_address_format(bound, text));
 }
 
@@ -381,7 +387,7 @@ static int reload_keys(const struct registry *registry, struct rf_error *err)
     }
     int code = rf_gossip_keys_reload(registry->gossip, err);
     if (code < 0) {
-        return rf_error_prefix(err, code, "the keys stay as they are%s",
+        return rf_error_prefix(err, code, "the keyring is unchanged%s",
                                code == -ETIMEDOUT ? " until their file can be read" : "");
     }
     rf_log(&registry->log, RF_LOG_INFO, "signal=SIGHUP: keyring file read");
@@ -404,7 +410,7 @@ static void take_over(struct registry *registry, struct rf_registry_config *next
     }
 }
 
-/* All or nothing: the keys are the last step that can fail, and the first that changes anything. */
+/* Atomic: reloading the keys is the last step that can fail, and the first with an effect. */
 static int reload_all(struct registry *registry, struct rf_error *err)
 {
     struct rf_registry_config next;
@@ -455,10 +461,10 @@ static void log_started(const struct registry *registry)
             registry->connections_max, config->server.connections_max);
     }
     if (config->data_dir == NULL && config->gossip.seeds_count == 0) {
-        /* Services that use libregfast call it after a restart; Serf calls nobody who has left. */
+        /* libregfast members rejoin a restarted registry; Serf never contacts a node that left. */
         rf_log(&registry->log, RF_LOG_INFO,
-               "no_data_dir text=\"after a restart this registry does not find serf agents again; "
-               "set -data-dir to make it remember them\"");
+               "no_data_dir text=\"after a restart this registry will not rejoin Serf agents; set "
+               "-data-dir to persist the member list\"");
     }
     char bound[RF_ADDRESS_TEXT_SIZE];
     rf_log(&registry->log, RF_LOG_INFO,
@@ -471,26 +477,26 @@ static void log_started(const struct registry *registry)
            rf_server_engine_reason(registry->server), rf_server_workers_count(registry->server));
 }
 
-/* Set before the handler is. */
+/* Set before the handler is installed. */
 static uint64_t first_signal_ms;
 static struct rf_async_log *lines_at_exit;
 
 static void exit_at_once(int signal_number)
 {
-    (void)signal_number; /* any of them is enough */
+    (void)signal_number;
     if (rf_clock_ns() / RF_MS - first_signal_ms < SIGNALS_APART_MS) {
         return;
     }
-    static const char text[] = "second signal: exit at once\n";
+    static const char text[] = "second signal: exiting immediately\n";
     struct pollfd ready = {.fd = STDERR_FILENO, .events = POLLOUT};
     if (rf_async_log_flush(lines_at_exit, FORCED_LOG_TIMEOUT_MS) && poll(&ready, 1, 0) > 0) {
         ssize_t written = write(STDERR_FILENO, text, sizeof(text) - 1);
-        (void)written; /* it ends anyway */
+        (void)written; /* exiting anyway */
     }
     _exit(EXIT_FORCED);
 }
 
-/* From here on a signal is not waited for, since main is busy leaving. The others stay blocked. */
+/* Handles SIGTERM and SIGINT asynchronously from now on, while main is busy leaving the cluster. */
 static void let_second_signal_end(struct rf_async_log *lines)
 {
     sigset_t signals;
@@ -505,7 +511,7 @@ static void let_second_signal_end(struct rf_async_log *lines)
     (void)pthread_sigmask(SIG_UNBLOCK, &signals, NULL); /* cannot fail for a valid set */
 }
 
-/* Anybody may send that signal: gossip knows. */
+/* Confirms the signal with gossip, because any process could have sent it. */
 static bool has_lost_name(const struct registry *registry)
 {
     struct rf_gossip_status status;
@@ -548,8 +554,8 @@ static int wait_for_end(struct registry *registry, const sigset_t *signals)
         }
         if (signal_number == RF_SIGNAL_NAME_LOST && has_lost_name(registry)) {
             rf_log(&registry->log, RF_LOG_INFO,
-                   "stopping reason=\"another node has the name of this one\" text=\"start it "
-                   "again with another -id\"");
+                   "stopping reason=\"name conflict with another node\" text=\"restart with a "
+                   "unique -id\"");
             return EXIT_NAME_LOST;
         }
         if (signal_number == SIGHUP) {
@@ -566,10 +572,10 @@ static void leave(struct registry *registry)
     rf_notify_send(&registry->notify, -1, "STOPPING=1\nSTATUS=Leaving the cluster");
     rf_server_set_leaving(registry->server);
     if (rf_gossip_leave(registry->gossip, timeout_ms) == -ETIMEDOUT) {
-        rf_log(
-            &registry->log, RF_LOG_WARN,
-            "leave_cut timeout_ms=%u text=\"others may see this node as failed instead of left\"",
-            timeout_ms);
+        rf_log(&registry->log, RF_LOG_WARN,
+               "leave_timed_out timeout_ms=%u text=\"others may see this node as failed instead of "
+               "left\"",
+               timeout_ms);
     }
     rf_reconciler_thread_set_notify(registry->reconciler, NULL, NULL);
     const unsigned stop_ms = registry->notify.fd >= 0 ? HAND_OVER_TIMEOUT_MS : STOP_TIMEOUT_MS;
@@ -584,8 +590,7 @@ static void leave(struct registry *registry)
     rf_log(&registry->log, RF_LOG_INFO, "stopped");
 }
 
-/* Each of them accepts NULL; gossip outlives its consumer and who asks it, the publisher its
- * readers, the folder who writes there. */
+/* Frees the components in reverse dependency order. Each function accepts NULL. */
 static void fini(struct registry *registry)
 {
     rf_admin_free(registry->admin);
@@ -617,7 +622,7 @@ static int run(struct registry *registry)
     (void)sigaddset(&signals, RF_SIGNAL_NAME_LOST);
     (void)pthread_sigmask(SIG_BLOCK, &signals, NULL);
     (void)signal(SIGPIPE, SIG_IGN);
-    (void)signal(SIGXFSZ, SIG_IGN); /* a limit of file sizes is as a full disk: an error of write */
+    (void)signal(SIGXFSZ, SIG_IGN); /* treat a file size limit like a full disk: write fails */
 
     struct rf_error err = {0};
     rf_notify_init(&registry->notify, &registry->log);
@@ -647,7 +652,7 @@ static int run(struct registry *registry)
     return code;
 }
 
-/* What was asked for is printed, or not. */
+/* Flushes standard output. Returns the exit status. */
 static int end_printing(void)
 {
     if (fflush(stdout) == 0 && ferror(stdout) == 0) {
@@ -715,7 +720,7 @@ int main(int argc, char **argv)
     int code = run(&registry);
     fini(&registry);
     if (registry.lines != NULL) {
-        (void)rf_async_log_flush(registry.lines, LOG_TIMEOUT_MS); /* what nobody reads is lost */
+        (void)rf_async_log_flush(registry.lines, LOG_TIMEOUT_MS); /* unread lines are lost */
     }
     return code;
 }

@@ -12,8 +12,8 @@
 #include "core/base/thread.h"
 
 enum {
-    THREADS_MAX = 12,  /* each needs up to four descriptors, of those that main.c keeps free */
-    TIMEOUT_MS = 1500, /* enough for one lost SYN; a survey of 64 silent registries takes 9 s */
+    THREADS_MAX = 12,  /* each needs up to four descriptors, which main.c reserves */
+    TIMEOUT_MS = 1500, /* allows one lost SYN; polling 64 unresponsive registries takes 9 s */
 };
 
 static const char *info_text(const struct regfast_info_list *info, const char *name)
@@ -28,7 +28,7 @@ static const char *info_text(const struct regfast_info_list *info, const char *n
 
 static void read_info(const struct regfast_info_list *info, struct rf_survey_answer *answer)
 {
-    /* A wrong address may lead back to this registry, which always agrees with itself. */
+    /* A wrong address may lead back to this registry, which would always appear to agree. */
     const char *node = info_text(info, "node");
     if (strcmp(node, answer->id) != 0) {
         (void)rf_error_set(&answer->error, -EINVAL, "%s leads to the registry %s; check -advertise",
@@ -68,11 +68,11 @@ static void *ask_all(void *context)
 
 static void name_registry(struct rf_survey_answer *answer, const char *id, const char *addr)
 {
-    (void)snprintf(answer->id, sizeof(answer->id), "%s", id); /* names fit */
+    (void)snprintf(answer->id, sizeof(answer->id), "%s", id);
     (void)snprintf(answer->addr, sizeof(answer->addr), "%s", addr);
 }
 
-/* A registry that has failed is listed: it may still answer clients, from another list. */
+/* Includes failed registries: they may still serve clients, from a different catalog. */
 static void list_registries(struct rf_survey *survey, const struct rf_catalog *catalog,
                             const char *own_id)
 {
@@ -92,7 +92,7 @@ static void list_registries(struct rf_survey *survey, const struct rf_catalog *c
         } else {
             struct rf_survey_answer *answer = &survey->answers[survey->count++];
             name_registry(answer, member->id, member->addr);
-            (void)rf_error_set(&answer->error, -EAGAIN, "not asked: no thread could be started");
+            (void)rf_error_set(&answer->error, -EAGAIN, "not polled: cannot start a thread");
         }
     }
     name_registry(&survey->answers[0], own_id, own_addr);

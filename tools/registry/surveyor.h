@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * surveyor.h - asks the other registries for their digests, so that the page can show whether all
- * of them agree.
+ * surveyor.h - polls the other registries for their catalog digests, so that the web UI can show
+ * whether they agree.
  *
- * It asks only while clients read the result. Otherwise it has no thread and no connection.
+ * It polls only while clients read the result. Otherwise it has no threads and no connections.
  */
 #ifndef RF_TOOLS_REGISTRY_SURVEYOR_H
 #define RF_TOOLS_REGISTRY_SURVEYOR_H
@@ -14,19 +14,18 @@
 #include "net/service/status.h"
 
 /*
- * All-zero: idle.
- * Lifetime: the process's, so make it static. Its threads use nothing but this struct, and a
- *           registry that stops does not wait for them.
+ * Zeroed: idle. Must have static lifetime: its threads use only this struct, and are not joined at
+ * exit.
  */
 struct rf_surveyor {
-    struct rf_survey survey;  /* being made; count 0: none */
-    atomic_size_t next_index; /* of the next registry to ask */
+    struct rf_survey survey;  /* in progress; count 0 if there is none */
+    atomic_size_t next_index; /* of the next registry to poll */
     atomic_uint threads_count;
 };
 
 /*
- * Posts a finished survey on `board`, and begins the next one if clients want it. Call it about
- * once a second. It never waits. `own_id` names this registry in `catalogs`.
+ * Publishes a finished survey in `status`, and starts the next one if clients want it. Call it
+ * about once a second. Never blocks. `own_id` is this registry's member id.
  */
 void rf_surveyor_tick(struct rf_surveyor *surveyor, struct rf_status_snapshot *board,
                       struct rf_publisher *catalogs, const char *own_id);

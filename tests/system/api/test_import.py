@@ -123,7 +123,7 @@ class TestFiles(Case):
         self.write("servers", "server a:1; server b:1;")
         os.mkfifo(self.folder / "pipe")
         path = self.write("main", "include sites/*.conf; include sites/*.none;\n\ninclude gone;\ninclude pipe;\ninclude no/*;")
-        [pool] = self.read(path, [(2, "includes itself"), (3, "No such file"), (4, "no regular file"), (5, "folder")])
+        [pool] = self.read(path, [(2, "includes itself"), (3, "No such file"), (4, "not a regular file"), (5, "directory")])
         assert (pool["file"], len(pool["servers"])) == (f"{self.folder}/sites/a.conf", 2)
 
     def test_shared_points_move_only_if_ids_sort_otherwise_than_lines(self):

@@ -97,7 +97,7 @@ class TestServices:
         self.other()
         run = self.joined(self.service("public"), "-check", self.url)
         before = until(lambda: "it" in (owners := self.owners()) and owners, "it has keys")
-        for pid, harm, cure, reason in ((run.pids()[0], signal.SIGSTOP, signal.SIGCONT, "no answer within"),
+        for pid, harm, cure, reason in ((run.pids()[0], signal.SIGSTOP, signal.SIGCONT, "no response within"),
                                         (run.pid, signal.SIGUSR1, signal.SIGUSR1, "status 503")):
             self.loses_keys(pid, harm, "unhealthy")
             run.says("unhealthy after 3 failed checks: " + reason)
@@ -134,7 +134,7 @@ class TestServices:
         run = self.joined(self.service("forks"), "-grace", "300ms")
         self.loses_keys(run.pids(3)[0], signal.SIGKILL, "draining", "left")
         assert run.wait() == 137
-        assert "killing what the program has left behind" in run.output()
+        assert "killing the remaining processes of the program" in run.output()
         self.assert_gone(run.pids())
 
     @pytest.mark.realtime
@@ -155,7 +155,7 @@ class TestServices:
     def test_it_joins_only_when_the_port_answers_and_the_registry_is_there(self):
         run = self.start(self.service("late"))
         run.pids()
-        run.says("waiting for the program to answer at")
+        run.says("waiting for the program to listen at")
         assert self.registry.states("web") == {}
         self.registry.kill()
         run.send_signal(signal.SIGUSR2)
@@ -169,7 +169,7 @@ class TestServices:
         for life, pause in ((1, 1), (2, 2)):
             start = time.monotonic()
             os.kill(run.pids(life)[-1], signal.SIGTERM)
-            run.says(f"starting it again in {pause} s")
+            run.says(f"restarting it in {pause} s")
             run.pids(life + 1)
             assert time.monotonic() - start >= pause
         self.becomes("alive")
@@ -178,13 +178,13 @@ class TestServices:
 
     def test_exit_codes_and_mistakes(self):
         for program, options, code, text in (
-                (["true"], [], 0, "has ended with exit code 0"),
+                (["true"], [], 0, "exited with exit code 0"),
                 (["sh", "-c", "sleep 600 & exit 42"], [], 42, "exit code 42"),
                 (["/no/such"], ["-restart"], 127, "cannot start '/no/such': No such file"),
-                (["/bin/sleep 1"], [], 127, "no quotes around the whole command"),
+                (["/bin/sleep 1"], [], 127, "do not quote the entire command"),
                 ([], ["sleep", "-x"], 2, "unknown option '-x'; write -- before the program"),
                 (["/"], [], 126, "Permission denied"),
-                (["true"], ["-port", str(self.registry.port)], 125, f"already answers at {self.registry.addr}"),
+                (["true"], ["-port", str(self.registry.port)], 125, f"already listens at {self.registry.addr}"),
                 (self.service(), ["-encrypt", "x", "-restart"], 125, "encrypt"),
                 (["true"], ["-check", "ftp://a/"], 2, "expected tcp or http[s]://"),
                 ([], ["true"], 2, "write -- before the program 'true'")):
@@ -204,7 +204,7 @@ class TestServices:
             run = self.regfast("register", "-group", "web", "-id", interval, "-addr", "10.0.0.2:80",
                                "-bind", "127.0.0.1:0", "-registries", self.registry.addr, "-check", "/health", "-check-interval", interval)
             run.says("unhealthy after 3 failed checks")
-            if "no end within" not in until(lambda: re.search(r"failed checks: .*\n", run.output()), "the line is whole")[0]:
+            if "timed out after" not in until(lambda: re.search(r"failed checks: .*\n", run.output()), "the line is whole")[0]:
                 break
         assert "command not found; -check takes" in run.output()
 
@@ -254,7 +254,7 @@ class TestServices:
 
         script.write_text(f"sleep 600 & echo $! >>{script}.pids; wait")
         self.becomes("panic")
-        until(lambda: "no end within" in other.log(), "the reason is told")
+        until(lambda: "timed out after" in other.log(), "the reason is told")
         until(lambda: watch.output().count("unhealthy\tyes") >= 2, "the copy of a client follows")
         new = self.cluster.registry(join=self.registry)
         until(lambda: new.states("web") == {"it": "panic", "other": "panic"}, "the new registry agrees")

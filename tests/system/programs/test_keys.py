@@ -164,7 +164,7 @@ def test_the_keys_stay_if_sighup_finds_a_bad_file(cluster):
                           (lambda: write(a.keyring, [C], 0o644), "mode 0644"),
                           (a.keyring.unlink, "No such file")):
         spoil()
-        reload(a, f"the keys stay as they are: keyring file '{a.keyring}': {reason}")
+        reload(a, f"the keyring is unchanged: keyring file '{a.keyring}': {reason}")
         assert listed(a) == [(A, 1, 0), (B, 1, 1)]
     write(a.keyring, [C])
     reload(a)
@@ -206,7 +206,7 @@ def test_key_and_label_admit_a_service_or_keep_it_out(build, cluster):
     keyring = write(Path("service.keys"), [A, C])
     admitted = {"by-key": register(a, "by-key", "-encrypt", A, "-label", "blue"),
                 "by-file": register(a, "by-file", "-keyring-file", keyring, "-label", "blue")}
-    silent = ("the peer closed without an answer: is its label another one?"
+    silent = ("the peer closed without a response: is its label another one?"
               " (is the port right? by default a registry has 7370 for gossip and 9800 for clients)")
     kept_out = [(register(registry, name, *options), f"register '{name}': not joined yet: {registry.gossip}: {why}; still trying")
                 for registry, name, options, why in (
@@ -235,5 +235,5 @@ def test_a_stuck_disk_delays_neither_sighup_nor_the_end(build, cluster):
     a = encrypted(cluster, "a", [A], "-profile", "local", wrapper=cluster.stuck_disk())
     cluster.start(build.regfast, "-admin", "a.sock", "keyring", "install", B)
     until(Path("a.keys.tmp").exists)
-    reload(a, "signal=SIGHUP: the keys stay as they are until their file can be read")
+    reload(a, "signal=SIGHUP: the keyring is unchanged until their file can be read")
     a.stop()

@@ -57,8 +57,8 @@ def test_explain_fails_if_the_registry_disagrees_with_its_ring(build, cluster):
         if result.returncode == 0:
             assert "\nowner    one " in result.stdout
         else:
-            assert result.stderr == (f"regfast: {addr} gives key '{key}' to 'one' at 10.0.0.1:80, "
-                                     "but the ring of its members to 'two' at 10.0.0.2:80\n")
+            assert result.stderr == (f"regfast: {addr} assigns key '{key}' to 'one' at 10.0.0.1:80, "
+                                     "but its member list assigns it to 'two' at 10.0.0.2:80\n")
     assert codes == {0, 1}
     assert "agrees" in json.loads(cluster.regfast("-s", addr, "explain", "web", 1, "-json", code=None).stdout)["registry"]
 
@@ -120,7 +120,7 @@ def test_verify_names_the_group_that_differs(cluster):
     report = ask(b, "verify", "-wait", 0, code=1)
     assert report["differ"] == 1 and [row["verdict"] for row in report["registries"]] == ["agrees", "agrees", "differs"]
     assert [(row["registry"], row["group"]) for row in report["differences"]] == [("c", "registry-group"), ("c", "web")]
-    assert report["differences"][0]["digest"] != report["differences"][0]["digest_of_the_most"]
+    assert report["differences"][0]["digest"] != report["differences"][0]["majority_digest"]
     assert re.search("(?m)^c +web +[0-9a-f]{16}  [0-9a-f]{16}$", b.regfast("verify", "-wait", 0, code=1).stdout)
 
 
@@ -128,7 +128,7 @@ def test_verify_names_the_group_that_differs(cluster):
 def test_recognizes_a_gossip_address(cluster, options):
     gossip = cluster.registry(*options).gossip
     assert cluster.regfast("-s", gossip, "members", "web", code=4).stderr == \
-        f"regfast: {gossip} is a gossip address; clients ask port 9800, or the port of the registry's -addr\n"
+        f"regfast: {gossip} is a gossip address; clients use port 9800, or the port of the registry's -addr\n"
 
 
 def watch(cluster, addr, *options):
@@ -181,7 +181,7 @@ def test_watch_keeps_the_members_that_a_new_registry_does_not_know(cluster):
     registry.kill()
     service.kill()
     registry = cluster.registry(*LOCAL, "-addr", cluster.ip)
-    watcher.wait_for("regfast: watch 'web': refused: the registry does not know these members; they are kept")
+    watcher.wait_for("regfast: watch 'web': refused: the registry lacks known members; keeping the previous list")
     register(registry, 1, 10)
     register(registry, 2, 20)
     await_line(watcher, "new", 2, 20, "alive")

@@ -271,7 +271,7 @@ def test_exits_at_once_on_a_second_signal(cluster):
     began = time.monotonic()
     registry.send_signal(signal.SIGTERM)
     if registry.wait() == 1:
-        assert "second signal: exit at once" in registry.log()
+        assert "second signal: exiting immediately" in registry.log()
     else:  # it finished leaving between the signals
         assert "stopped" in registry.log() and time.monotonic() - began < 3
 

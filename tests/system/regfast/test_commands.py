@@ -13,7 +13,7 @@ from harness import TOP, run
 
 COMMANDS = "match owners members groups info ping explain what-if import watch verify run register force-leave keyring".split()
 NO_GROUP = "{addr} has no group 'nowhere'; its groups are 'gone' and 'web'"
-NOBODY_ALIVE = "group 'gone' has no living member; regfast members gone shows who was in it"
+NOBODY_ALIVE = "group 'gone' has no member in its ring; regfast members gone shows their states"
 
 
 @pytest.fixture
@@ -144,7 +144,7 @@ def test_what_if_at_the_extremes(ask):
     assert [member["after"]["weight"] for member in plan["members"] if member["id"] == "web-4"] == [100]
     text = ask("what-if", "gone", "--add", "gone-1")
     assert text.startswith("100.0 % of the keys of 'gone' move.\n")
-    assert re.search(r"(?m)^\(nobody\) +gone-1 +100\.0 %$", text)
+    assert re.search(r"(?m)^\(none\) +gone-1 +100\.0 %$", text)
     assert ask("what-if", "web", "--weight", "web-1=100").startswith("0.0 % of the keys of 'web' move.\n")
 
 
@@ -158,7 +158,7 @@ def test_what_if_at_the_extremes(ask):
     ("-s 127.0.0.1:99999 ping", 2, "port '99999' in -registries: allowed 1..65535"),
     ("ping --nope", 2, "unknown option '--nope'"),
     ("ping -s", 2, "option -registries needs a value: HOST:PORT,..."),
-    ("ping -group web", 2, "option -group is not for 'ping'; see regfast ping --help"),
+    ("ping -group web", 2, "option -group does not apply to 'ping'; see regfast ping --help"),
     ("register -group web -id a", 2, "register: -addr is missing; see regfast register --help"),
     ("register -group a -group b", 2, "option -group is given twice; remove one of the two"),
     ("register -group web -weight 1 -weight 2", 2, "option -weight is given twice; remove one of the two"),
@@ -170,7 +170,7 @@ def test_what_if_at_the_extremes(ask):
     ("-s {addr} match  k", 2, "group name of 0 bytes: allowed 1..255 bytes"),
     ("-s {addr} watch ", 2, "watch: group name of 0 bytes: allowed 1..255 bytes"),
     ("-s {addr} members {long}", 2, "group name is too long: allowed 1..255 bytes"),
-    ("-s {addr} members web -remove web-1", 2, "option -remove is not for 'members'; see regfast members --help"),
+    ("-s {addr} members web -remove web-1", 2, "option -remove does not apply to 'members'; see regfast members --help"),
     ("-s {addr} owners web alice 0", 2, "owners: N '0': allowed 1..1024"),
 
     ("-s {addr} match nowhere k", 3, NO_GROUP),
@@ -178,21 +178,21 @@ def test_what_if_at_the_extremes(ask):
     ("-s {addr} match wbe k", 3, "{addr} has no group 'wbe'; did you mean 'web'?"),
     ("-s {addr} match gone k", 3, NOBODY_ALIVE),
     ("-s 127.0.0.1:1 ping", 4, "127.0.0.1:1: cannot connect: Connection refused; is a registry running there? "
-                               "'registry' starts one, -s HOST:PORT asks another"),
+                               "'registry' starts one, -registries selects another"),
 
     ("-s {addr} explain gone k", 3, NOBODY_ALIVE),
     ("-s {addr} explain nowhere k", 3, NO_GROUP),
     ("-s {addr} explain web", 2, "explain: 1 argument, expected GROUP KEY; see regfast explain --help"),
 
-    ("-s {addr} what-if web", 2, "what-if: no change; -remove ID, -add ID[:WEIGHT] or -weight ID=N is expected"),
+    ("-s {addr} what-if web", 2, "what-if: no change given; use -remove ID, -add ID[:WEIGHT] or -weight ID=N"),
     ("-s {addr} what-if web -add web-9:0", 2, "what-if: weight of -add '0': allowed 1..65535"),
-    ("-s {addr} what-if web -add :5", 2, "what-if: -add ':5': an ID of 1 to 255 bytes is expected"),
-    ("-s {addr} what-if web -weight web-1", 2, "what-if: -weight 'web-1': ID=N is expected"),
+    ("-s {addr} what-if web -add :5", 2, "what-if: -add ':5': expected an ID of 1 to 255 bytes"),
+    ("-s {addr} what-if web -weight web-1", 2, "what-if: -weight 'web-1': expected ID=N"),
     ("-s {addr} what-if web -weight web-1=many", 2, "what-if: weight of -weight 'many': not a number, allowed 1..65535"),
     ("-s {addr} what-if web -remove web-1 -weight web-1=3", 2, "what-if: -weight 'web-1=3': this member is named twice"),
-    ("-s {addr} what-if web -remove web-4", 3, "group 'web': member 'web-4' is failed: it has no keys"),
+    ("-s {addr} what-if web -remove web-4", 3, "group 'web': member 'web-4' is failed and not in the ring"),
     ("-s {addr} what-if web -weight web-9=3", 3, "group 'web': no member 'web-9'"),
-    ("-s {addr} what-if web -add web-1", 1, "group 'web': member 'web-1' has keys already; -weight web-1=N changes how many"),
+    ("-s {addr} what-if web -add web-1", 1, "group 'web': member 'web-1' is already in the ring; -weight web-1=N changes its weight"),
     ("-s {addr} what-if nowhere -add a", 3, NO_GROUP),
 
     ("force-leave web-1", 2, "this command needs a registry's admin socket: give -admin PATH, or set REGFAST_ADMIN; "
@@ -201,8 +201,8 @@ def test_what_if_at_the_extremes(ask):
                                  "it is admin.sock in the registry's -data-dir, or its -admin PATH"),
     ("-admin /none force-leave", 2, "force-leave: 0 arguments, expected NAME; see regfast force-leave --help"),
     ("-admin /none force-leave a b c", 2, "force-leave: 3 arguments, expected NAME; see regfast force-leave --help"),
-    ("-admin /none keyring -prune list", 2, "option -prune is not for 'keyring'; see regfast keyring --help"),
-    ("-s {addr} match -admin /none web a", 2, "option -admin is not for 'match'; see regfast match --help"),
+    ("-admin /none keyring -prune list", 2, "option -prune does not apply to 'keyring'; see regfast keyring --help"),
+    ("-s {addr} match -admin /none web a", 2, "option -admin does not apply to 'match'; see regfast match --help"),
 ], ids=lambda value: str(value)[:60])
 def test_an_error_is_one_line(build, addr, command, code, error):
     result = run(build.regfast, *command.format(addr=addr, long="x" * 256).split(" "), code=code)
@@ -325,7 +325,7 @@ def test_register_says_that_nobody_has_heard_it_leave(cluster):
         time.sleep(3.5)  # until the last contact no longer counts as recent
         a.send_signal(signal.SIGTERM)
         assert a.wait() == 1
-    assert "regfast: left, but not everybody may know: no other member answers" in a.log().splitlines()
+    assert "regfast: left, but the leave may not have reached all members: no other member answers" in a.log().splitlines()
 
 
 def test_watch_ends_with_its_reader(build, cluster, addr):

@@ -91,7 +91,7 @@ def test_lists_show_no_byte_that_a_terminal_obeys(shown):
 def test_lists_of_groups_leave_out_those_without_living_members(shown):
     assert plain(shown("groups")).split("\n") == [
         "GROUP  IN RING  UNHEALTHY  FAILED  PLACEMENT", "web          3          0       1  v1", "",
-        "-all shows 1 more without living members.", ""]
+        "-all shows 1 more with no member in the ring.", ""]
     assert plain(shown("groups", "-all")).split("\n") == [
         "GROUP  IN RING  UNHEALTHY  FAILED  PLACEMENT", "gone         0          0       0  v1", "web          3          0       1  v1", ""]
 

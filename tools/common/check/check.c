@@ -26,7 +26,7 @@ static void hang_up(struct rf_check *check)
     if (check->phase != RF_CHECK_IDLE) {
         rf_http_request_free(check->request);
         check->request = NULL;
-        (void)close(check->fd); /* nothing waits to be sent */
+        (void)close(check->fd);
         check->phase = RF_CHECK_IDLE;
     }
 }
@@ -86,7 +86,7 @@ static void next_address(struct rf_check *check)
     check->address_index = (check->address_index + 1) % check->addresses_count;
 }
 
-/* If `code` says that the connection has failed, goes on with the other addresses. */
+/* If `code` is an error, tries the remaining addresses. */
 static void redial(struct rf_check *check, int code)
 {
     for (; code < 0; code = dial(check)) {
@@ -114,7 +114,7 @@ static int connection_error(const struct rf_check *check)
         getsockname(check->fd, (struct sockaddr *)&name, &name_size) < 0) {
         return -errno;
     }
-    /* The kernel may give our socket the free port of a dead service. It then answers itself. */
+    /* Detect a TCP self-connect: the kernel may pick a dead service's port as our source port. */
     rf_address_from_sockaddr((struct sockaddr *)&name, &own);
     return rf_address_equal(&own, &check->addresses[check->address_index]) ? -ECONNREFUSED : -error;
 }
@@ -141,7 +141,7 @@ static void step_request(struct rf_check *check)
 static void start_request(struct rf_check *check)
 {
     check->request = rf_http_request_new(&check->target, check->fd);
-    if (check->request == NULL) { /* our own shortage: the try does not count */
+    if (check->request == NULL) { /* a local shortage: the attempt does not count */
         hang_up(check);
         return;
     }
@@ -166,7 +166,7 @@ static void finish_connecting(struct rf_check *check)
     }
 }
 
-/* ---- tries ---- */
+/* ---- attempts ---- */
 
 static void end_try(struct rf_check *check)
 {
@@ -174,7 +174,7 @@ static void end_try(struct rf_check *check)
         fail(check, "no connection within %" PRIu64 " ms", check->tick_ns / RF_MS);
         next_address(check);
     } else if (check->phase == RF_CHECK_READING) {
-        fail(check, "no answer within %" PRIu64 " ms", check->tick_ns / RF_MS);
+        fail(check, "no response within %" PRIu64 " ms", check->tick_ns / RF_MS);
     }
     hang_up(check);
 }
@@ -192,7 +192,9 @@ static void begin_try(struct rf_check *check)
 bool rf_check_step(struct rf_check *check, uint64_t now_ns)
 {
     const bool was_unhealthy = check->health.is_unhealthy;
-    /* The socket comes first: if the caller is late, an answer that waits still counts. */
+    /*
+     * Read the socket before checking the deadline, so that a late caller does not cause a failure.
+     */
     if (check->phase == RF_CHECK_CONNECTING) {
         finish_connecting(check);
     } else if (check->phase != RF_CHECK_IDLE) {

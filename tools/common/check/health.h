@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * health.h - a member is unhealthy after three failed checks in a row, and healthy after one good
- * check.
+ * health.h - a member becomes unhealthy after three consecutive failed checks, and healthy after
+ * one passed check.
  */
 #ifndef RF_TOOLS_COMMON_CHECK_HEALTH_H
 #define RF_TOOLS_COMMON_CHECK_HEALTH_H
@@ -9,12 +9,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-enum { RF_HEALTH_FAILURES_MAX = 3 }; /* one slow answer shall not move keys */
+enum { RF_HEALTH_FAILURES_MAX = 3 }; /* one slow reply must not move keys */
 
 /* Zeroed: healthy. Set `is_unhealthy` for a service that has to pass a check first. */
 struct rf_health {
     bool is_unhealthy;
-    uint8_t failures_count; /* in a row, up to RF_HEALTH_FAILURES_MAX */
+    uint8_t failures_count; /* consecutive, up to RF_HEALTH_FAILURES_MAX */
 };
 
 /* Counts the result of one check. Returns whether `is_unhealthy` has changed. */
@@ -30,9 +30,9 @@ static inline bool rf_health_count(struct rf_health *health, bool is_good)
 }
 
 /*
- * A checker's clock ticks twice in an interval. Each tick ends the try that is under way. Returns
- * whether it also begins one: every second tick does, and each tick while a failure is to be
- * confirmed. So a service that hangs is unhealthy within two and a half intervals.
+ * A checker ticks twice per interval, and each tick ends the current attempt. Returns whether this
+ * tick also starts one: normally every second tick does, but every tick while a failure is being
+ * confirmed. A hung service is therefore unhealthy within 2.5 intervals.
  */
 static inline bool rf_health_wants_try(const struct rf_health *health, bool has_just_tried)
 {

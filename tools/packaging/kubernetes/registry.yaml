@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 # Three registries. They need the secret regfast-gossip: see INSTALL.md.
 
-# Clients ask at regfast:9800. This name leads only to registries that are ready.
+# Clients connect to regfast:9800. This name leads only to registries that are ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -97,7 +97,7 @@ spec:
           lifecycle:
             # The service stops sending new clients here meanwhile.
             preStop: {sleep: {seconds: 3}}
-          # No limit of CPU: the other members take a throttled registry for a failed one.
+          # No CPU limit: the other members would declare a throttled registry failed.
           resources:
             requests: {cpu: 250m, memory: 128Mi}
             limits: {memory: 1Gi}

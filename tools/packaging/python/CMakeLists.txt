@@ -13,7 +13,7 @@ foreach(name ck xxhash crypto z zstd) # libcrypto may need the last two
     list(APPEND archives ${WHEEL_${name}})
 endforeach()
 
-set(folder ${PROJECT_BINARY_DIR}/wheel)
+set(directory ${PROJECT_BINARY_DIR}/wheel)
 set(exports ${PROJECT_SOURCE_DIR}/client/regfast.map)
 add_library(regfast_wheel_library SHARED $<TARGET_OBJECTS:rf_client_objects>)
 # As files, since the targets would bring the shared forms of the libraries.
@@ -22,7 +22,7 @@ target_link_libraries(regfast_wheel_library PRIVATE $<TARGET_FILE:rf_gossip> $<T
 add_dependencies(regfast_wheel_library rf_gossip rf_core)
 target_link_options(regfast_wheel_library PRIVATE -s -Wl,--version-script=${exports} -Wl,-z,defs)
 set_target_properties(regfast_wheel_library PROPERTIES OUTPUT_NAME regfast SOVERSION 0
-                      LIBRARY_OUTPUT_DIRECTORY ${folder} LINK_DEPENDS ${exports}
+                      LIBRARY_OUTPUT_DIRECTORY ${directory} LINK_DEPENDS ${exports}
                       SKIP_BUILD_RPATH ON EXCLUDE_FROM_ALL $<NOT:$<BOOL:${BUILD_TESTING}>>)
 add_custom_target(wheel ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/wheel $<TARGET_FILE:regfast_wheel_library>
-                  ${folder} ${CMAKE_SYSROOT} VERBATIM)
+                  ${directory} ${CMAKE_SYSROOT} VERBATIM)

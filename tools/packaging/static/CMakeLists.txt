@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-# What a static program is linked with. These are objects, so the linker takes them before libc's malloc.
+# Extra objects for static programs. These are objects, so the linker takes them before libc's malloc.
 set(mimalloc ${RF_MIMALLOC_SOURCE}/src/static.c)
 add_library(rf_static OBJECT isolate.c ${mimalloc})
 set_source_files_properties(${mimalloc} PROPERTIES

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * ask.c - the commands that ask a registry once: owners, members, info, ping.
+ * ask.c - the commands that make a single query: owners, members, info and ping.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -46,7 +46,7 @@ int rf_cli_owners(const struct cli_options *options)
     if (rf_options_parse_number("N", arguments[2], 1, REGFAST_OWNERS_MAX, &count, &err) < 0) {
         return rf_cli_fail(-EINVAL, "owners: %s", err.text);
     }
-    char error[REGFAST_ERROR_SIZE] = "no memory";
+    char error[REGFAST_ERROR_SIZE] = "out of memory";
     struct regfast_owner *owners = calloc(count, sizeof(*owners));
     int got = owners == NULL
                   ? -ENOMEM
@@ -152,7 +152,7 @@ int rf_cli_info(const struct cli_options *options)
 
 /* ---- ping ---- */
 
-/* Whether the registry that has answered hears the others; if not, says why and sets the status. */
+/* Whether the registry is connected to its cluster. If not, prints why and sets the exit code. */
 static bool hears_others(const struct cli_options *options, int *ret_status)
 {
     char error[REGFAST_ERROR_SIZE];
@@ -162,7 +162,7 @@ static bool hears_others(const struct cli_options *options, int *ret_status)
         *ret_status = rf_cli_fail_call(options, NULL, code, error);
         return false;
     }
-    const char *cluster_state = "connected"; /* a registry that does not tell was never in doubt */
+    const char *cluster_state = "connected"; /* assumed if the registry does not report it */
     for (size_t i = 0; i < list->count; i++) {
         if (strcmp(list->entries[i].name, "cluster_state") == 0 &&
             list->entries[i].type == REGFAST_INFO_TEXT) {
@@ -174,8 +174,8 @@ static bool hears_others(const struct cli_options *options, int *ret_status)
         *ret_status = rf_cli_fail(
             REGFAST_EUNAVAILABLE,
             strcmp(cluster_state, "joining") == 0
-                ? "%s answers, but it has joined none of its -registries; its log says why"
-                : "%s answers, but it is cut off from the other registries",
+                ? "%s answers, but it has not joined any of its -registries; see its log"
+                : "%s answers, but it is isolated from the other registries",
             regfast_server(options->client));
     }
     regfast_info_list_free(list);

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * groups.c - the groups of a registry: regfast groups, and regfast without a command, which shows
- * their members too.
+ * groups.c - regfast groups, and regfast without a command, which also lists the members.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -12,7 +11,7 @@
 #include "tools/regfast/commands.h"
 #include "tools/regfast/print/failure.h"
 
-enum { MEMBERS_SHOWN_MAX = 20 /* of a group, in the overview on a terminal */ };
+enum { MEMBERS_SHOWN_MAX = 20 /* per group, in the overview on a terminal */ };
 
 /* ---- groups ---- */
 
@@ -57,7 +56,7 @@ struct faults {
     size_t failed_count;
 };
 
-/* Returns a negative code on failure; a group that is gone meanwhile has none. */
+/* Returns 0 or a negative error code. A group that has since disappeared has no faults. */
 static int count_faults(struct regfast_client *client, const char *group, struct faults *ret_faults,
                         char error[REGFAST_ERROR_SIZE])
 {
@@ -106,7 +105,7 @@ static int print_groups_for_people(const struct cli_options *options,
     }
     int status = rf_cli_print_table(&table);
     if (hidden_count > 0) {
-        printf("\n-all shows %zu more without living members.\n", hidden_count);
+        printf("\n-all shows %zu more with no member in the ring.\n", hidden_count);
     }
     return code < 0 ? rf_cli_fail_call(options, NULL, code, error) : status;
 }
@@ -136,7 +135,7 @@ int rf_cli_groups(const struct cli_options *options)
 struct overview {
     struct rf_table table;
     json_t *groups;    /* NULL without -json */
-    bool is_shortened; /* for people: a few of each group, and none that left */
+    bool is_shortened; /* on a terminal: limit the members per group, and omit those that left */
 };
 
 static void add_members(struct overview *overview, const char *group,
@@ -171,7 +170,7 @@ static void add_members(struct overview *overview, const char *group,
     }
 }
 
-/* Asks for the members of each group. Returns a negative code on failure. */
+/* Fetches the members of each group. Returns 0 or a negative error code. */
 static int add_groups(struct overview *overview, struct regfast_client *client,
                       const struct regfast_group_list *groups, char error[REGFAST_ERROR_SIZE])
 {
@@ -180,7 +179,7 @@ static int add_groups(struct overview *overview, struct regfast_client *client,
         struct regfast_member_list *members;
         int code = regfast_members(client, name, &members, error, REGFAST_ERROR_SIZE);
         if (code == REGFAST_ENOTFOUND) {
-            continue; /* gone meanwhile */
+            continue; /* removed since the list was fetched */
         }
         if (code < 0) {
             return code;
@@ -210,7 +209,7 @@ static int print_overview(struct overview *overview, struct regfast_client *clie
         (groups->count == 1 && strcmp(groups->groups[0].name, CLI_REGISTRY_GROUP) != 0);
     if (overview->is_shortened && !has_services) {
         printf("\nNo service is registered. To register one, see: regfast help register\n"
-               "After a registry's restart, services that run come back within a minute.\n");
+               "After a registry restart, running services rejoin within a minute.\n");
     }
     return status;
 }
@@ -228,7 +227,7 @@ int rf_cli_overview(const struct cli_options *options)
     if (code < 0) {
         if (!options->json) {
             rf_cli_print_help(options->program, NULL);
-            (void)putchar('\n'); /* main looks at the stream's error flag */
+            (void)putchar('\n');
         }
         return rf_cli_fail_call(options, NULL, code, error);
     }
@@ -237,7 +236,7 @@ int rf_cli_overview(const struct cli_options *options)
                                 .is_shortened = rf_terminal(stdout).is_there};
     code = add_groups(&overview, options->client, groups, error);
     int status = CLI_OK;
-    if (code == 0 || !options->json) { /* for people it is worth something in parts too */
+    if (code == 0 || !options->json) { /* a partial table is still useful */
         status = print_overview(&overview, options->client, groups);
     }
     json_decref(overview.groups);

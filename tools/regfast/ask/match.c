@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * match.c - regfast match: keys from the command line and from standard input. They are asked for
- * in batches, so that any number of lines takes bounded memory. Only -json keeps all answers, since
- * it prints one document. With -servers a ring of our own answers, and no registry.
+ * match.c - regfast match, with keys from the command line or standard input.
+ *
+ * Keys are looked up in batches, so memory stays bounded. Only -json keeps all results, because it
+ * prints a single document. With -servers, a local ring answers instead of a registry.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -15,7 +16,7 @@
 #include "tools/regfast/print/failure.h"
 #include "tools/regfast/program.h"
 
-enum { BATCH_MAX = 4096 }; /* keys: some requests' worth */
+enum { BATCH_MAX = 4096 }; /* keys; enough for several requests */
 
 static const struct rf_column columns[] = {
     {"KEY", RF_TEXT}, {"MEMBER", RF_TEXT}, {"ADDR", RF_TEXT}};
@@ -24,11 +25,11 @@ static const struct rf_column server_columns[] = {{"KEY", RF_TEXT}, {"SERVER", R
 struct batch {
     const struct cli_options *options;
     const char *group;
-    struct rf_ring *ring; /* of -servers, instead of a group */
+    struct rf_ring *ring; /* built from -servers; otherwise NULL */
     struct rf_placement_spec spec;
     json_t *matches;       /* NULL without -json */
     bool is_for_people;    /* standard output is a terminal */
-    struct rf_table table; /* then */
+    struct rf_table table; /* used only on a terminal */
     size_t count;
     struct regfast_key keys[BATCH_MAX]; /* data is owned */
     struct regfast_owner owners[BATCH_MAX];
@@ -44,8 +45,8 @@ static void print_match(struct batch *batch, size_t index)
         rf_table_add(&batch->table, "%s", owner->addr);
         return;
     }
-    if (batch->matches == NULL) { /* not by a table: a key may have any bytes */
-        (void)fwrite(key->data, 1, key->size, stdout); /* main looks at the stream's error flag */
+    if (batch->matches == NULL) { /* bypass the table: a key may contain any bytes */
+        (void)fwrite(key->data, 1, key->size, stdout);
         rf_cli_print("\t%s\t%s\n", owner->id, owner->addr);
         return;
     }
@@ -65,7 +66,7 @@ static void print_server(struct batch *batch, const struct regfast_key *key)
         rf_table_add(&batch->table, "%.*s", (int)key->size, (const char *)key->data);
         rf_table_add(&batch->table, "%s", server);
     } else if (batch->matches == NULL) {
-        (void)fwrite(key->data, 1, key->size, stdout); /* main looks at the stream's error flag */
+        (void)fwrite(key->data, 1, key->size, stdout);
         rf_cli_print("\t%s\n", server);
     } else {
         (void)json_array_append_new(
@@ -77,12 +78,12 @@ static void print_server(struct batch *batch, const struct regfast_key *key)
 static void drop_keys(struct batch *batch)
 {
     for (size_t i = 0; i < batch->count; i++) {
-        free((void *)batch->keys[i].data); /* a copy of add_key's, const for the library */
+        free((void *)batch->keys[i].data); /* allocated by add_key */
     }
     batch->count = 0;
 }
 
-/* Asks for the keys of the batch and prints the answers. */
+/* Looks up the batched keys and prints the results. */
 static int flush(struct batch *batch)
 {
     char error[REGFAST_ERROR_SIZE];
@@ -103,8 +104,8 @@ static int flush(struct batch *batch)
         return rf_cli_fail_call(batch->options, batch->group, code, error);
     }
     int status = batch->table.count > 0 ? rf_cli_print_table(&batch->table) : CLI_OK;
-    if (ferror(stdout) != 0) { /* standard input may have no end */
-        return CLI_FAILED;     /* main says it */
+    if (ferror(stdout) != 0) { /* stop now, because standard input may be endless */
+        return CLI_FAILED;     /* main reports the error */
     }
     return status;
 }
@@ -116,20 +117,19 @@ static int add_key(struct batch *batch, const char *key, size_t size)
     }
     char *copy = malloc(size > 0 ? size : 1);
     if (copy == NULL) {
-        return rf_cli_fail(-ENOMEM, "no memory for a key of %zu bytes", size);
+        return rf_cli_fail(-ENOMEM, "out of memory for a key of %zu bytes", size);
     }
     memcpy(copy, key, size);
     batch->keys[batch->count++] = (struct regfast_key){copy, size};
     return batch->count == BATCH_MAX ? flush(batch) : CLI_OK;
 }
 
-/* Each line is a key, also an empty one. Of one that is too long for a key only the size is kept.
- */
+/* Each line is a key, even an empty one. An overlong line is only measured, not stored. */
 static int add_lines(struct batch *batch)
 {
     char *line = malloc(REGFAST_KEY_SIZE_MAX);
     if (line == NULL) {
-        return rf_cli_fail(-ENOMEM, "no memory for a line of standard input");
+        return rf_cli_fail(-ENOMEM, "out of memory for a line of standard input");
     }
     size_t size = 0;
     int status = CLI_OK;
@@ -148,7 +148,7 @@ static int add_lines(struct batch *batch)
     if (status == CLI_OK && ferror(stdin)) {
         status = rf_cli_fail(-EIO, "cannot read standard input: %s", strerror(errno));
     } else if (status == CLI_OK && size > 0) {
-        status = add_key(batch, line, size); /* the last line's end may be missing */
+        status = add_key(batch, line, size); /* the last line may lack its newline */
     }
     free(line);
     return status;
@@ -168,7 +168,8 @@ static int match_group(struct batch *batch)
 {
     const struct cli_options *options = batch->options;
     if (options->registration.placement != NULL) {
-        return rf_cli_fail(-EINVAL, "match: -placement needs -servers; a group has its own");
+        return rf_cli_fail(-EINVAL,
+                           "match: -placement needs -servers; a group has its own placement");
     }
     if (options->arguments_count == 1) {
         return rf_cli_fail(-EINVAL,
@@ -209,7 +210,7 @@ static int match_servers(struct batch *batch)
 
 int rf_cli_match(const struct cli_options *options)
 {
-    static struct batch whole; /* large for a stack */
+    static struct batch whole; /* too large for the stack */
     struct batch *batch = &whole;
     batch->options = options;
     batch->is_for_people = !options->json && rf_terminal(stdout).is_there;

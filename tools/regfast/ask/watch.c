@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * watch.c - regfast watch: a line for each change of a group, from now on.
+ * watch.c - regfast watch prints a line for each change of a group.
  *
- * The library keeps a copy of the group, whichever registry it comes from. After each update the
- * copy is compared with the one before. So a change to another registry, or a registry's restart,
- * prints no lines by itself.
+ * The library keeps a replica of the group. Each update is compared with the previous state, so a
+ * failover or a registry restart prints nothing by itself.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -34,16 +33,16 @@ struct watcher {
     const char *group;
     struct regfast_client *client;
     struct regfast_watch *watch;
-    struct regfast_member_list *known; /* NULL: nothing yet */
+    struct regfast_member_list *known; /* NULL before the first update */
     uint64_t updates_seen;
     uint64_t refused_seen;
-    bool is_refusing; /* said, and no update since */
-    uint32_t state;   /* enum regfast_watch_state: what was said last */
+    bool is_refusing; /* a refusal was reported, with no update since */
+    uint32_t state;   /* enum regfast_watch_state, as last reported */
     int signals_fd;
-    struct rf_table table; /* the changes that have not been printed yet */
+    struct rf_table table; /* changes not yet printed */
 };
 
-/* ---- saying ---- */
+/* ---- output ---- */
 
 static void format_time(char ret_text[TIME_SIZE])
 {
@@ -54,7 +53,7 @@ static void format_time(char ret_text[TIME_SIZE])
     (void)snprintf(ret_text + size, TIME_SIZE - size, ".%03ldZ", now.tv_nsec / RF_MS);
 }
 
-/* A line of the table. People see the time of their clock, and know the date. */
+/* Adds a table row. A terminal gets the local time without a date. */
 static int add_change(struct watcher *watcher, const char *change,
                       const struct regfast_member *member)
 {
@@ -77,7 +76,7 @@ static int add_change(struct watcher *watcher, const char *change,
     return CLI_OK;
 }
 
-/* `was` is NULL for a member that was not known. */
+/* `was` is NULL for a new member. */
 static int print_change(struct watcher *watcher, const struct regfast_watch_status *status,
                         const char *change, const struct regfast_member *member,
                         const struct regfast_member *was)
@@ -94,7 +93,7 @@ static int print_change(struct watcher *watcher, const struct regfast_watch_stat
                   was != NULL ? rf_cli_json_member(was) : json_null()));
 }
 
-/* What is known may have become old, or new again. */
+/* Reports that the replica became stale or live, or refused an update. */
 static int print_state(const struct watcher *watcher, const struct regfast_watch_status *status,
                        const char *state, const char *why)
 {
@@ -106,9 +105,9 @@ static int print_state(const struct watcher *watcher, const struct regfast_watch
                       rf_cli_json_name(watcher->group), "server", status->server, "age_ms",
                       (json_int_t)status->age_ms, "why", rf_cli_json_name(why)));
     }
-    (void)fflush(stdout); /* what was printed before comes before */
+    (void)fflush(stdout); /* keep the order of the two streams */
     (void)fprintf(stderr, "regfast: watch '%s': %s%s%s\n", watcher->group, state,
-                  why[0] != '\0' ? ": " : "", why); /* standard error is all there is */
+                  why[0] != '\0' ? ": " : "", why);
     return CLI_OK;
 }
 
@@ -121,7 +120,7 @@ static bool is_equal(const struct regfast_member *a, const struct regfast_member
            rf_text_is_equal(a->hash_key, b->hash_key);
 }
 
-/* Both are by id. */
+/* Both lists are sorted by id. */
 static int print_changes(struct watcher *watcher, const struct regfast_watch_status *status,
                          const struct regfast_member_list *before,
                          const struct regfast_member_list *after)
@@ -134,11 +133,11 @@ static int print_changes(struct watcher *watcher, const struct regfast_watch_sta
     size_t new_at = 0;
     int code = CLI_OK;
     while (code == CLI_OK && (old_at < old_count || new_at < new_count)) {
-        const struct regfast_member *was = &olds[old_at]; /* or the end; so is `is` */
+        const struct regfast_member *was = &olds[old_at]; /* may point past the end, as may `is` */
         const struct regfast_member *is = &after->members[new_at];
         int order = old_at == old_count ? 1 : new_at == new_count ? -1 : strcmp(was->id, is->id);
         if (order < 0) {
-            code = print_change(watcher, status, "forgotten", was, was);
+            code = print_change(watcher, status, "removed", was, was);
         } else if (order > 0) {
             code = print_change(watcher, status, before == NULL ? "present" : "new", is, NULL);
         } else if (!is_equal(was, is)) {
@@ -166,7 +165,7 @@ static int take_update(struct watcher *watcher, const struct regfast_watch_statu
     return code;
 }
 
-/* The library keeps members of whom a new registry has not heard. It is told so again and again. */
+/* The library refuses snapshots from a new registry that lacks known members. Reports this once. */
 static int take_refusal(struct watcher *watcher, const struct regfast_watch_status *status)
 {
     bool is_new = status->refused != watcher->refused_seen && !watcher->is_refusing;
@@ -176,7 +175,7 @@ static int take_refusal(struct watcher *watcher, const struct regfast_watch_stat
     }
     watcher->is_refusing = true;
     return print_state(watcher, status, "refused",
-                       "the registry does not know these members; they are kept");
+                       "the registry lacks known members; keeping the previous list");
 }
 
 static int take_state(struct watcher *watcher, const struct regfast_watch_status *status,
@@ -207,7 +206,7 @@ static int take_state(struct watcher *watcher, const struct regfast_watch_status
 static int open_signals(void)
 {
     sigset_t signals;
-    (void)sigemptyset(&signals); /* cannot fail, nor can the next ones */
+    (void)sigemptyset(&signals); /* these calls cannot fail */
     (void)sigaddset(&signals, SIGINT);
     (void)sigaddset(&signals, SIGTERM);
     (void)sigaddset(&signals, SIGHUP);
@@ -220,12 +219,12 @@ static int open_signals(void)
 static bool wait_for_input(const struct watcher *watcher, int timeout_ms)
 {
     struct pollfd fds[] = {{.fd = watcher->signals_fd, .events = POLLIN},
-                           {.fd = STDOUT_FILENO}, /* POLLERR and POLLHUP need no request */
+                           {.fd = STDOUT_FILENO}, /* POLLERR and POLLHUP are always reported */
                            {.fd = regfast_fd(watcher->client), .events = POLLIN}};
     return poll(fds, 3, timeout_ms) <= 0 || (fds[0].revents == 0 && fds[1].revents == 0);
 }
 
-/* Until a signal or Ctrl-C. */
+/* Runs until a signal arrives. */
 static int run(struct watcher *watcher)
 {
     char error[REGFAST_ERROR_SIZE];
@@ -244,8 +243,8 @@ static int run(struct watcher *watcher)
         status = status == CLI_OK ? take_refusal(watcher, &known) : status;
         uint64_t now_ns = rf_clock_ns();
         status = status == CLI_OK ? take_state(watcher, &known, now_ns >= timeout_ns) : status;
-        (void)fflush(stdout); /* the reader of a pipe waits for it; main looks at the error flag */
-        /* Looks at the age now and then, whatever the library has to do. */
+        (void)fflush(stdout); /* a pipe's reader is waiting; main checks for errors */
+        /* Wake up regularly to check the replica's age. */
         int timeout_ms = regfast_timeout_ms(watcher->client);
         if (!wait_for_input(watcher, timeout_ms < 0 || timeout_ms > 500 ? 500 : timeout_ms)) {
             return status;
@@ -270,6 +269,6 @@ int rf_cli_watch(const struct cli_options *options)
     int status = code < 0 ? rf_cli_fail(code, "watch: %s", error) : run(&watcher);
     regfast_watch_close(watcher.watch);
     regfast_member_list_free(watcher.known);
-    (void)close(watcher.signals_fd); /* it was only polled */
+    (void)close(watcher.signals_fd);
     return status;
 }

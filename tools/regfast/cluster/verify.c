@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * verify.c - regfast verify: whether all registries give the same answers.
+ * verify.c - regfast verify checks that all registries give the same answers.
  *
- * What most of them say is taken for right, and of as many the one that is first in the list: no
- * registry is special. Equal digests of catalogs mean equal answers; where they differ, the digests
- * of the groups tell where. A change may be under way, so they are asked again for a moment.
+ * The most common catalog digest is the reference; in a tie, the first in the list wins. Where a
+ * digest differs, the group digests locate the difference. A change may still be propagating, so
+ * the check is retried for a while.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -23,7 +23,7 @@ enum { ASK_AGAIN_MS = 200 };
 struct registry {
     const struct regfast_member *member;
     struct regfast_client *client;
-    struct regfast_group_list *groups; /* NULL: it has not answered */
+    struct regfast_group_list *groups; /* NULL if it did not answer */
     char placement[REGFAST_NAME_SIZE];
     char error[REGFAST_ERROR_SIZE];
     bool differs;
@@ -34,12 +34,12 @@ struct check {
     struct regfast_member_list *list;
     struct registry *registries;
     size_t count;
-    const struct registry *reference; /* one of the majority; NULL: none has answered */
+    const struct registry *reference; /* a registry of the majority; NULL if none answered */
     size_t differ_count;
     size_t silent_count;
 };
 
-/* ---- asking ---- */
+/* ---- querying ---- */
 
 static void read_placement(struct registry *registry)
 {
@@ -65,7 +65,7 @@ static void *ask(void *context)
     struct registry *registry = context;
     regfast_group_list_free(registry->groups);
     registry->groups = NULL;
-    if (registry->client == NULL) { /* its address is none, and `error` says so */
+    if (registry->client == NULL) { /* its address is invalid, and `error` is set */
         return NULL;
     }
     struct regfast_group_list *groups;
@@ -92,7 +92,7 @@ static size_t count_equal(const struct check *check, uint64_t digest)
 static void compare(struct check *check)
 {
     size_t most = 0;
-    uint64_t digest = 0; /* which most say */
+    uint64_t digest = 0; /* of the majority */
     check->reference = NULL;
     check->differ_count = 0;
     check->silent_count = 0;
@@ -123,13 +123,13 @@ static int compare_name(const void *name, const void *group)
 
 static const struct regfast_group *find_group(const struct registry *registry, const char *name)
 {
-    const struct regfast_group_list *list = registry->groups; /* they are by name */
+    const struct regfast_group_list *list = registry->groups; /* sorted by name */
     return list->count == 0
                ? NULL
                : bsearch(name, list->groups, list->count, sizeof(list->groups[0]), compare_name);
 }
 
-/* 0 also for a group that it does not know: a group without anybody in its ring answers as none. */
+/* 0 for an unknown group, which answers like a group with an empty ring. */
 static uint64_t digest_of(const struct registry *registry, const char *name)
 {
     const struct regfast_group *group = find_group(registry, name);
@@ -141,15 +141,17 @@ static uint64_t digest_of(const struct registry *registry, const char *name)
 typedef void on_difference(void *context, const struct registry *registry, const char *what,
                            uint64_t digest, uint64_t others_digest);
 
-/* Calls for each group of which a registry that differs says something else than the most. There
- * are none if only its -placement is another one, and no group follows that. */
+/*
+ * Calls `visit` for each group in which a registry differs from the majority. There are none if
+ * only its -placement differs and no group uses that default.
+ */
 static void each_difference(const struct check *check, on_difference *tell, void *context)
 {
     const struct registry *most = check->reference;
     if (check->differ_count == 0) {
         return;
     }
-    RF_ASSERT(most != NULL && most->groups != NULL); /* from whom others differ */
+    RF_ASSERT(most != NULL && most->groups != NULL);
     for (size_t i = 0; i < check->count; i++) {
         const struct registry *registry = &check->registries[i];
         RF_ASSERT(!registry->differs || registry->groups != NULL);
@@ -192,13 +194,13 @@ static int print_differences(const struct check *check)
     static const struct rf_column columns[] = {{"REGISTRY", RF_TEXT},
                                                {"GROUP", RF_TEXT},
                                                {"DIGEST", RF_WHOLE},
-                                               {"OF THE MAJORITY", RF_WHOLE}};
+                                               {"MAJORITY DIGEST", RF_WHOLE}};
     struct rf_table table = {RF_TABLE(columns)};
     each_difference(check, add_difference, &table);
     if (table.count == 0) {
         return CLI_OK;
     }
-    (void)putchar('\n'); /* main looks at the stream's error flag */
+    (void)putchar('\n');
     return rf_cli_print_table(&table);
 }
 
@@ -235,7 +237,7 @@ static void append_difference(void *context, const struct registry *registry, co
     (void)json_array_append_new(
         list, json_pack("{s:o, s:o, s:o, s:o}", "registry", rf_cli_json_name(registry->member->id),
                         "group", rf_cli_json_name(what), "digest", rf_cli_json_digest(digest),
-                        "digest_of_the_most", rf_cli_json_digest(others_digest)));
+                        "majority_digest", rf_cli_json_digest(others_digest)));
 }
 
 static json_t *json_registry(const struct registry *registry)
@@ -274,8 +276,7 @@ static int print_json(const struct check *check)
 
 /* ---- the command ---- */
 
-/* Registries that left are not asked. Those that failed are: they should answer, or be forgotten.
- */
+/* Skips registries that left. Failed ones are queried: they should answer, or be force-left. */
 static int open_registries(struct check *check)
 {
     const struct regfast_options client_options = {
@@ -284,7 +285,7 @@ static int open_registries(struct check *check)
     };
     check->registries = calloc(check->list->count + 1, sizeof(check->registries[0]));
     if (check->registries == NULL) {
-        return rf_cli_fail(-ENOMEM, "no memory for %zu registries", check->list->count);
+        return rf_cli_fail(-ENOMEM, "out of memory for %zu registries", check->list->count);
     }
     for (size_t i = 0; i < check->list->count; i++) {
         const struct regfast_member *member = &check->list->members[i];
@@ -295,7 +296,7 @@ static int open_registries(struct check *check)
         registry->member = member;
         if (regfast_open(member->addr, &client_options, &registry->client, registry->error,
                          sizeof(registry->error)) < 0) {
-            registry->client = NULL; /* what it advertises is no address: it cannot be asked */
+            registry->client = NULL; /* it advertises an invalid address */
         }
     }
     return CLI_OK;
@@ -314,7 +315,7 @@ static void close_registries(struct check *check)
     check->list = NULL;
 }
 
-/* Asks who there is, and all of them. */
+/* Lists the registries and queries each of them. */
 static int check_once(struct check *check)
 {
     char error[REGFAST_ERROR_SIZE];
@@ -326,8 +327,7 @@ static int check_once(struct check *check)
     }
     int status = open_registries(check);
     if (status == CLI_OK) {
-        /* Many at once: silent registries then cost one time-out together, and the answers are
-         * nearly of one moment. */
+        /* In parallel, so that timeouts overlap and the answers are nearly simultaneous. */
         rf_thread_each(ask, check->registries, check->count, sizeof(check->registries[0]));
         compare(check);
     }

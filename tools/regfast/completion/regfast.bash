@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 # shellcheck shell=bash
 #
-# Completion of regfast in bash: regfast itself says what may stand there.
+# Completion of regfast in bash: the candidates come from `regfast complete`.
 
 _regfast()
 {

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
 #
-# Completion of regfast in fish: regfast itself says what may stand there.
+# Completion of regfast in fish: the candidates come from `regfast complete`.
 
 function __regfast_complete
     set -l words (commandline -opc)

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * formats.h - the readers of other programs' files. Each adds to `pools` what a text says. The text
- * need not be trusted. pools->line.file names it.
+ * formats.h - parsers for the configuration files of other programs.
+ *
+ * Each parser adds the pools it finds to `pools`. The text may be untrusted. The caller sets
+ * pools->line.file to the file's name.
  */
 #ifndef RF_TOOLS_REGFAST_IMPORT_FORMATS_H
 #define RF_TOOLS_REGFAST_IMPORT_FORMATS_H
@@ -14,11 +16,11 @@ void rf_pools_read_twemproxy(struct pools *pools, const char *text);
 
 struct pool_format {
     const char *name;
-    const char *pool_word; /* what the program calls a pool */
+    const char *pool_word; /* the program's term for a pool */
     void (*read)(struct pools *pools, const char *text);
 };
 
-/* The format of this name; for NULL, the one that most lines of `text` look like. */
+/* The format called `name` or, if that is NULL, the one that most lines of `text` resemble. */
 const struct pool_format *rf_pool_format(const char *name, const char *text);
 
 #endif

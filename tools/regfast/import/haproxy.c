@@ -1,19 +1,21 @@
 /* SPDX-License-Identifier: MIT
  *
- * haproxy.c - the backends of a HAProxy configuration. Of its hundreds of keywords only those are
- * read that decide where a key goes. An address does not, so it may have variables.
+ * haproxy.c - parses the backends of a HAProxy configuration.
+ *
+ * Only keywords that affect key placement are interpreted. An address does not, so it may contain
+ * variables.
  */
 #include <ctype.h>
 
 #include "core/base/text.h"
 #include "tools/regfast/import/formats.h"
 
-enum { WEIGHT_MAX = 256, TEMPLATE_SERVERS_MAX = 65535 /* the members of a group */ };
+enum { WEIGHT_MAX = 256, TEMPLATE_SERVERS_MAX = 65535 /* the limit on a group's members */ };
 
-/* What a section says or inherits. */
+/* The settings of a section, including inherited ones. */
 struct settings {
     const char *name;
-    const char *balance; /* the whole line, as is hash_type */
+    const char *balance; /* the entire line, as is hash_type */
     const char *hash_type;
     enum pool_method method; /* if hash-type is consistent */
     struct rf_placement_spec spec;
@@ -24,20 +26,20 @@ struct settings {
     bool has_hash_key;
     bool has_problems;
     struct pool_server server; /* default-server */
-    struct settings *earlier;  /* of the sections `defaults` */
+    struct settings *earlier;  /* links the `defaults` sections */
 };
 
 struct reader {
     struct pools *pools;
-    struct settings *defaults;             /* the last such section */
-    struct settings *section;              /* NULL: it is of no interest */
-    const char *words[POOL_WORDS_MAX + 1]; /* of the line; then "" */
+    struct settings *defaults;             /* the latest `defaults` section */
+    struct settings *section;              /* NULL in a section that is ignored */
+    const char *words[POOL_WORDS_MAX + 1]; /* of the current line, padded with "" */
     size_t count;
 };
 
 /* ---- syntax ---- */
 
-/* Copies a word without its quotes and backslashes, and returns the place behind it. */
+/* Copies a word, removing quotes and backslashes. Returns the position after it. */
 static const char *copy_word(struct pools *pools, const char *at, const char *end, char *ret_word)
 {
     char quote = '\0';
@@ -99,7 +101,7 @@ static void read_options(struct reader *reader, size_t first, struct pool_server
                                 "cookie track resolvers verifyhost check-sni sni agent-send "
                                 "namespace guid addr port inter fastinter downinter rise fall "
                                 "maxconn minconn maxqueue crt ca-file verify source")) {
-            i++; /* the value may be any word, also "backup" or a variable */
+            i++; /* skip the value, which may be any word, even "backup" */
         } else {
             (void)rf_pools_refuse_variable(pools, word);
         }
@@ -154,7 +156,7 @@ static void read_balance(struct reader *reader)
     section->is_by_uri = strcmp(name, "uri") == 0;
     if (rf_word_is_in(name, size, "uri url_param hdr rdp-cookie hash log-hash")) {
         section->method = POOL_SAME_RULE;
-    } else if (strcmp(name, "source") == 0) { /* it takes the address as a number, not as a key */
+    } else if (strcmp(name, "source") == 0) { /* hashes the address as a number, not as text */
         section->method = POOL_OTHER_RULE;
     } else if (rf_word_is_in(name, size, "roundrobin static-rr leastconn first random sticky")) {
         section->method = POOL_NO_KEYS;
@@ -245,7 +247,7 @@ static void end_section(struct reader *reader)
     reader->section = NULL;
 }
 
-/* The section `defaults` from which the section of this line inherits, or NULL. */
+/* The `defaults` section that the section on this line inherits from, or NULL. */
 static const struct settings *find_defaults(struct reader *reader, bool is_defaults)
 {
     if (reader->count < 3 || strcmp(reader->words[reader->count - 2], "from") != 0) {
@@ -302,7 +304,7 @@ static void read_line(struct reader *reader)
         }
     } else if (!isalnum((unsigned char)keyword[0])) {
         if (!rf_pools_refuse_variable(reader->pools, keyword)) {
-            rf_pools_complain(reader->pools, "%s is no keyword", RF_QUOTED(keyword));
+            rf_pools_complain(reader->pools, "%s is not a keyword", RF_QUOTED(keyword));
         }
     } else if (reader->section != NULL) {
         read_setting(reader);

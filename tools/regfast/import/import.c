@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * import.c - regfast import: prints each pool of a file as the group that it would become.
+ * import.c - regfast import prints each pool of a file as the group it would become.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -28,7 +28,7 @@ static const char *state_of(const struct pool_server *server)
 static void print_prose(const char *text)
 {
     rf_table_print_prose(text, PROSE_WIDTH, 0, stdout);
-    printf("\n"); /* main looks at the stream's error flag */
+    printf("\n");
 }
 
 static int print_servers(const struct pool *pool)
@@ -63,7 +63,7 @@ static int print_pools(struct pools *pools, const struct pool_format *format)
     return status;
 }
 
-/* Takes both. Returns the array, or NULL if there is no memory. */
+/* Takes ownership of both. Returns the array, or NULL if out of memory. */
 static json_t *append(json_t *array, json_t *value)
 {
     if (json_array_append_new(array, value) < 0) {

@@ -17,7 +17,7 @@ static void read_server(struct pools *pools, enum rf_placement placement, const 
                                  .addr = text,
                                  .hash_key = hash_key != NULL ? hash_key : text,
                                  .weight = is_by_id ? RF_REPLICAS_DEFAULT : 1};
-    if (weight != NULL) { /* a greater weight would be cut: not the program's answer */
+    if (weight != NULL) { /* above the limit the ring would differ from the program's */
         uint32_t max = placement == RF_PLACEMENT_HAPROXY ? 256 : RF_REPLICAS_MAX;
         if (placement == RF_PLACEMENT_NGINX || placement == RF_PLACEMENT_UHASHRING) {
             max = RF_REPLICAS_MAX / 160;
@@ -67,7 +67,7 @@ static int build(struct pools *pools, const struct pool *pool, struct rf_ring **
         }
     }
     if (members_count == 0) {
-        return rf_error_set(err, -EINVAL, "all weights are 0; one server must have more");
+        return rf_error_set(err, -EINVAL, "all weights are 0; at least one must be positive");
     }
     return rf_ring_build(pool->spec.placement, members, members_count, ret_ring, err);
 }

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * moves.c - a group differs from nginx in two things: ids decide between equal points, not lines,
- * and a member's points are limited. A ring cannot hold what nginx has, so the points are compared
- * here.
+ * moves.c - a group differs from nginx in two ways: ties between equal points are broken by id
+ * instead of by line, and a member's points are limited. A ring cannot represent nginx's choice, so
+ * the points are compared directly.
  */
 #include "tools/regfast/import/moves.h"
 
@@ -11,7 +11,7 @@
 #include "core/base/assert.h"
 #include "core/value/member.h"
 
-enum { NGINX_POINTS = 160 }; /* for each unit of weight */
+enum { NGINX_POINTS = 160 }; /* per unit of weight */
 
 struct point {
     const struct pool_server *server;
@@ -48,7 +48,7 @@ static void make_points(const struct pool *pool, uint64_t *scratch, struct point
     qsort(ret_points, count, sizeof(ret_points[0]), compare_points);
 }
 
-/* Goes down the circle twice: the first turn only finds the owners behind the last point. */
+/* Walks the circle backwards twice. The first pass only finds the owners past the last point. */
 static double compare_owners(const struct point *points, size_t count)
 {
     const struct pool_server *theirs = NULL;
@@ -70,7 +70,7 @@ static double compare_owners(const struct point *points, size_t count)
     return (double)moved / 0x1p32;
 }
 
-/* Negative: the points need more memory than there is. */
+/* The fraction of keys that move, or a negative number if the points do not fit in memory. */
 static double nginx_share(const struct pool *pool, size_t room, bool *ret_is_cut)
 {
     size_t count = 0;
@@ -99,7 +99,7 @@ static struct pool_moves same_rule(struct pools *pools, const struct pool *pool,
     double share =
         pool->spec.placement == RF_PLACEMENT_NGINX ? nginx_share(pool, pools->room, &is_cut) : 0;
     if (share < 0) {
-        return (struct pool_moves){-1, "Keys may move: the weights are too great to compare."};
+        return (struct pool_moves){-1, "Keys may move: the weights are too large to compare."};
     }
     if (share == 0) {
         return (struct pool_moves){
@@ -127,22 +127,23 @@ struct pool_moves rf_pool_moves(struct pools *pools, const struct pool *pool)
         return (struct pool_moves){-1, "Keys may move: some lines were not understood."};
     }
     if (sum == 0) {
-        return (struct pool_moves){-1, "It has no server that gets keys."};
+        return (struct pool_moves){-1, "No server in it gets keys."};
     }
     if (pool->method == POOL_NO_KEYS) {
         return (struct pool_moves){-1,
                                    "Keys have no fixed server today, so any placement will do."};
     }
-    const double by_chance = 1 - squares / (sum * sum); /* two unrelated rules differ so often */
+    const double by_chance =
+        1 - squares / (sum * sum); /* probability that two independent placements disagree */
     if (by_chance == 0) {
         return (struct pool_moves){0, "No key moves: one server has them all."};
     }
     if (pool->method == POOL_SAME_RULE) {
         return same_rule(pools, pool, by_chance);
     }
-    return (struct pool_moves){
-        by_chance, rf_pools_text(pools,
-                                 "About %.0f %% of the keys move, from every server: no "
-                                 "placement has this rule.",
-                                 100 * by_chance)};
+    return (struct pool_moves){by_chance,
+                               rf_pools_text(pools,
+                                             "About %.0f %% of the keys move, from every server: "
+                                             "no placement implements this method.",
+                                             100 * by_chance)};
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * moves.h - which keys would get another server if a pool became a group.
+ * moves.h - estimates which keys would move if a pool became a group.
  */
 #ifndef RF_TOOLS_REGFAST_IMPORT_MOVES_H
 #define RF_TOOLS_REGFAST_IMPORT_MOVES_H
@@ -8,11 +8,11 @@
 #include "tools/regfast/import/pools.h"
 
 struct pool_moves {
-    double share;     /* of all keys, 0..1; negative: there is no such number */
-    const char *text; /* which keys, and why; it lives as long as `pools` */
+    double share;     /* fraction of all keys, 0..1; negative if undefined */
+    const char *text; /* explanation; owned by `pools` */
 };
 
-/* The group has the pool's rule, and its members have the servers' names as their ids. */
+/* Assumes that the group uses the pool's placement, with the server names as member ids. */
 struct pool_moves rf_pool_moves(struct pools *pools, const struct pool *pool);
 
 #endif

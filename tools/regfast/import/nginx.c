@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * nginx.c - the upstreams of an nginx configuration and of the files that it includes. Outside
- * upstreams only the syntax is read.
+ * nginx.c - parses the upstreams of an nginx configuration and its included files.
+ *
+ * Outside upstream blocks, only the syntax is checked.
  */
 #include <ctype.h>
 #include <glob.h>
@@ -17,14 +18,14 @@ struct source {
     struct pools *pools;
     const char *at;
     struct pool_line line; /* of `at` */
-    size_t depth;          /* of blocks that this file has opened */
-    size_t upstream_depth; /* 0: this file has not opened one */
+    size_t depth;          /* nesting level of blocks in this file */
+    size_t upstream_depth; /* 0 if this file has no open upstream */
     const struct source *includer;
     struct stat status;
 };
 
 struct directive {
-    const char *words[POOL_WORDS_MAX]; /* further ones are dropped */
+    const char *words[POOL_WORDS_MAX]; /* extra words are dropped */
     size_t count;
     char end; /* ';', '{', '}', or 0 at the end of the file */
 };
@@ -45,7 +46,7 @@ static void skip_space(struct source *source)
     }
 }
 
-/* The place behind the next `mark`, or the end of the text. */
+/* The position after the next `mark`, or the end of the text. */
 static const char *behind(const char *at, const char *mark)
 {
     const char *found = strstr(at, mark);
@@ -66,7 +67,7 @@ static const char *closing_quote(const char *opening)
     return at;
 }
 
-/* The place behind ${...}, {{...}}, {%...%} or <%...%>; NULL if none begins here. */
+/* The position after ${...}, {{...}}, {%...%} or <%...%>; NULL if none starts here. */
 static const char *behind_variable(const char *at)
 {
     static const char *const marks[][2] = {{"${", "}"}, {"{{", "}}"}, {"{%", "%}"}, {"<%", "%>"}};
@@ -103,7 +104,7 @@ static void read_directive(struct source *source, struct directive *directive)
     directive->count = 0;
     skip_space(source);
     source->pools->line = source->line;
-    if (behind_variable(source->at) != NULL) { /* a template's own statements have no ';' */
+    if (behind_variable(source->at) != NULL) { /* template statements have no ';' */
         (void)rf_pools_refuse_variable(source->pools, read_word(source));
         directive->end = ';';
         return;
@@ -119,7 +120,7 @@ static void read_directive(struct source *source, struct directive *directive)
     source->at += *source->at != '\0';
 }
 
-/* Moves to the brace that ends a block of Lua, which has its own strings and comments. */
+/* Skips to the closing brace of a Lua block, honouring Lua's strings and comments. */
 static void skip_lua(struct source *source)
 {
     const char *at = source->at;
@@ -152,7 +153,8 @@ static void read_parameter(struct pools *pools, const char *word, struct pool_se
     } else if (strcmp(word, "backup") == 0) {
         server->is_backup = true;
     } else if (strncmp(word, "service=", 8) == 0) {
-        rf_pools_complain(pools, "%s: DNS has these servers, not the file", RF_QUOTED(word));
+        rf_pools_complain(pools, "%s: these servers come from DNS, not from the file",
+                          RF_QUOTED(word));
     } else if (!rf_word_is_in(word, strcspn(word, "="),
                               "max_fails fail_timeout max_conns slow_start resolve route")) {
         rf_pools_complain(pools, "server %s: unknown parameter %s", RF_QUOTED(server->name),
@@ -180,7 +182,7 @@ static void read_server(struct pools *pools, const struct directive *directive)
         return;
     }
     rf_pool_note(pools->open, "Lines with the same server make one member.");
-    if (!server.is_backup) { /* the lines share their points, also with a line that is down */
+    if (!server.is_backup) { /* duplicate lines share their points, even if one is down */
         twin->weight =
             twin->is_backup || server.weight > twin->weight ? server.weight : twin->weight;
         twin->is_down = server.is_down && (twin->is_backup || twin->is_down);
@@ -290,7 +292,7 @@ static const char *check_include(const struct source *source)
     if (depth > INCLUDES_DEPTH_MAX) {
         return "includes are nested more than 16 deep";
     }
-    return S_ISREG(source->status.st_mode) ? NULL : "it is no regular file";
+    return S_ISREG(source->status.st_mode) ? NULL : "not a regular file";
 }
 
 static void read_source(struct source *source);
@@ -330,7 +332,7 @@ static void include(const struct source *source, const char *name)
     glob_t found = {0};
     int code = glob(path, GLOB_ERR, NULL, &found);
     if (code != 0 && code != GLOB_NOMATCH) {
-        rf_pools_complain(pools, "cannot read the folder of %s", path);
+        rf_pools_complain(pools, "cannot read the directory of %s", path);
     }
     for (size_t i = 0; code == 0 && i < found.gl_pathc && !pools->is_full; i++) {
         include_file(source, found.gl_pathv[i]);
@@ -376,6 +378,7 @@ static void read_source(struct source *source)
 void rf_pools_read_nginx(struct pools *pools, const char *text)
 {
     struct source source = {.pools = pools, .at = text, .line = {pools->line.file, 1}};
-    (void)stat(source.line.file, &source.status); /* without it a circle is seen one turn later */
+    (void)stat(source.line.file,
+               &source.status); /* if this fails, an include cycle is detected one level later */
     read_source(&source);
 }

@@ -97,10 +97,10 @@ static const char *read_text(FILE *file, char ret_text[FILE_SIZE_MAX + 1])
         return strerror(errno);
     }
     if (size > FILE_SIZE_MAX) {
-        return "it has more than 16 MiB";
+        return "larger than 16 MiB";
     }
     ret_text[size] = '\0';
-    return strlen(ret_text) < size ? "it is no text" : NULL;
+    return strlen(ret_text) < size ? "not a text file" : NULL;
 }
 
 const char *rf_pools_load(struct pools *pools, const char *path, struct rf_error *err)
@@ -110,14 +110,14 @@ const char *rf_pools_load(struct pools *pools, const char *path, struct rf_error
     const char *reason = buffer != NULL ? read_text(file, buffer) : strerror(errno);
     const char *text = NULL;
     if (buffer != NULL && reason == NULL) {
-        bool has_mark = strncmp(buffer, "\xef\xbb\xbf", 3) == 0; /* of the byte order */
+        bool has_mark = strncmp(buffer, "\xef\xbb\xbf", 3) == 0; /* UTF-8 byte order mark */
         text = rf_pools_text(pools, "%s", buffer + (has_mark ? 3 : 0));
     } else {
         (void)rf_error_set(err, -EIO, "cannot read %s: %s", path, reason);
     }
     free(buffer);
     if (file != NULL) {
-        (void)fclose(file); /* it was only read */
+        (void)fclose(file);
     }
     return text;
 }
@@ -151,7 +151,7 @@ bool rf_pools_refuse_variable(struct pools *pools, const char *text)
     if (strpbrk(text, "${<%") == NULL) {
         return false;
     }
-    rf_pools_complain(pools, "%s: a variable or template; fill it in first", RF_QUOTED(text));
+    rf_pools_complain(pools, "%s: a variable or template; expand it first", RF_QUOTED(text));
     return true;
 }
 
@@ -318,7 +318,7 @@ void rf_pools_end(struct pools *pools)
     if (pools->open == NULL) {
         return;
     }
-    size_t number = 0; /* a server with a number of its own uses one up too */
+    size_t number = 0; /* a server with an explicit id also consumes a number */
     for (struct pool_server *server = pools->open->servers; server != NULL; server = server->next) {
         if (server->hash_key != NULL) {
             number++;

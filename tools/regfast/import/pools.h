@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * pools.h - what a configuration says: its upstreams, backends or pools, here all called pools,
- * and the lines that were not understood.
+ * pools.h - the result of parsing a configuration: its upstreams, backends or pools (all called
+ * pools here), and the lines that were not understood.
  *
- * No reader stops at a mistake. If memory runs out, `is_full` is set, and what was read must not be
- * used. All texts live until rf_pools_fini.
+ * Parsers continue after an error. If memory runs out, `is_full` is set and the result must not be
+ * used. All strings live until rf_pools_fini.
  */
 #ifndef RF_TOOLS_REGFAST_IMPORT_POOLS_H
 #define RF_TOOLS_REGFAST_IMPORT_POOLS_H
@@ -14,20 +14,20 @@
 #include "core/ring/placement.h"
 
 enum {
-    POOLS_ROOM = 256 << 20, /* bytes: ends includes and templates that multiply themselves */
-    POOL_NOTES_MAX = 12,    /* more than any reader has */
-    POOL_WORDS_MAX = 64,    /* of a line: HAProxy's own limit */
+    POOLS_ROOM = 256 << 20, /* bytes; bounds the expansion of includes and templates */
+    POOL_NOTES_MAX = 12,    /* more than any parser adds */
+    POOL_WORDS_MAX = 64,    /* per line; HAProxy's own limit */
 };
 
 struct pool_line {
     const char *file;
-    size_t number; /* from 1 */
+    size_t number; /* 1-based */
 };
 
 struct pool_server {
     const char *name;
     const char *addr;
-    const char *hash_key; /* NULL until rf_pools_end: HAProxy chooses the number */
+    const char *hash_key; /* NULL until rf_pools_end if HAProxy assigns the id */
     uint32_t weight;
     bool is_down;
     bool is_backup;
@@ -35,20 +35,20 @@ struct pool_server {
 };
 
 enum pool_method {
-    POOL_NO_KEYS,    /* round robin and the like */
-    POOL_SAME_RULE,  /* `rule` gives the program's answers */
-    POOL_OTHER_RULE, /* keys have a fixed server, but by no rule of ours */
+    POOL_NO_KEYS,    /* round robin and similar */
+    POOL_SAME_RULE,  /* `spec` reproduces the program's placement */
+    POOL_OTHER_RULE, /* keys are hashed by an unsupported method */
 };
 
 struct pool {
     const char *name;
     struct pool_line line;
-    const char *setting; /* that decides the method, in the program's words */
+    const char *setting; /* the directive that selects the method */
     enum pool_method method;
     struct rf_placement_spec spec;
     bool has_problems;
-    const char *notes[POOL_NOTES_MAX]; /* sentences; then NULL */
-    struct pool_server *servers;       /* in the order of their lines */
+    const char *notes[POOL_NOTES_MAX]; /* NULL-terminated */
+    struct pool_server *servers;       /* in file order */
     struct pool_server *last_server;
     size_t servers_count;
     struct pool *next;
@@ -60,13 +60,13 @@ struct pool_problem {
     struct pool_problem *next;
 };
 
-/* Begins as {.room = POOLS_ROOM}. */
+/* Initialize as {.budget = POOLS_BUDGET}. */
 struct pools {
-    size_t room; /* bytes that may still be taken */
+    size_t room; /* bytes that may still be allocated */
     bool is_full;
-    const char *folder;    /* of included files, with its slash; NULL: they are not read */
-    struct pool_line line; /* that is being read; readers set it */
-    struct pool *open;     /* that is being read, or NULL */
+    const char *folder;    /* base for includes, with a trailing slash; NULL: skip includes */
+    struct pool_line line; /* current line, set by the parser */
+    struct pool *open;     /* current pool, or NULL */
     struct pool *first, *last;
     struct pool_problem *problems, *last_problem;
     struct pool_block *blocks; /* private */
@@ -75,50 +75,50 @@ struct pools {
 
 void rf_pools_fini(struct pools *pools);
 
-/* Zeroed memory; NULL if there is none. */
+/* Returns zeroed memory, or NULL if out of memory. */
 void *rf_pools_take(struct pools *pools, size_t size);
 
-/* A new text; "" if there is no memory. */
+/* Formats a new string. Returns "" if out of memory. */
 const char *rf_pools_text(struct pools *pools, const char *format, ...) RF_PRINTF(2, 3);
 
-/* The words with spaces between them. */
+/* Joins the words with spaces. */
 const char *rf_pools_join(struct pools *pools, const char *const *words, size_t count);
 
-/* Cuts *text at its last `mark`, and returns what stood behind it; NULL if there is none. */
+/* Truncates *text at its last `mark` and returns the rest; NULL if there is no `mark`. */
 const char *rf_pools_cut_last(struct pools *pools, const char **text, char mark);
 
-/* The text of a file. NULL: `err` says why not. */
+/* Reads a file. Returns NULL and sets `err` on failure. */
 const char *rf_pools_load(struct pools *pools, const char *path, struct rf_error *err);
 
 /* Records that the current line was not understood. */
 void rf_pools_complain(struct pools *pools, const char *format, ...) RF_PRINTF(2, 3);
 
-/* Reads a number, or complains and returns false. */
+/* Parses a number, or records a problem and returns false. */
 bool rf_pools_number(struct pools *pools, const char *what, const char *text, uint32_t min,
                      uint32_t max, uint32_t *ret_number);
 
-/* Complains and returns true if `text` has a variable or a part of a template. */
+/* Records a problem and returns true if `text` contains a variable or template syntax. */
 bool rf_pools_refuse_variable(struct pools *pools, const char *text);
 
-/* Ends the open pool and opens the next. NULL: there is no memory. */
+/* Closes the open pool and opens a new one. Returns NULL if out of memory. */
 struct pool *rf_pools_begin(struct pools *pools, const char *name, enum rf_placement placement);
 
 /* The open pool's server of this name, or NULL. */
 struct pool_server *rf_pools_find(struct pools *pools, const char *name);
 
-/* Adds a server to the open pool, or complains. Its texts are borrowed. */
+/* Adds a server to the open pool, or records a problem. Borrows its strings. */
 void rf_pools_add(struct pools *pools, struct pool_server server);
 
-/* Ends the open pool, if there is one. Servers without a point are numbered as HAProxy does. */
+/* Closes the open pool, if any. Servers without a hash key are numbered as in HAProxy. */
 void rf_pools_end(struct pools *pools);
 
-/* How many points each server has by its `weight`. NULL: there is no memory. */
+/* The number of ring points of each server. Returns NULL if out of memory. */
 const uint32_t *rf_pools_count_points(struct pools *pools, const struct pool *pool);
 
-/* Adds a constant sentence, once. */
+/* Adds a static string as a note, unless it is already present. */
 void rf_pool_note(struct pool *pool, const char *note);
 
-/* The weight that counts: 0 for a server that gets no keys. */
+/* The effective weight: 0 for a server that gets no keys. */
 static inline uint32_t rf_pool_server_weight(const struct pool_server *server)
 {
     return server->is_down || server->is_backup ? 0 : server->weight;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * twemproxy.c - the pools of a twemproxy configuration. libyaml stops at the first mistake, so it
- * is given one pool at a time.
+ * twemproxy.c - parses the pools of a twemproxy configuration.
+ *
+ * libyaml stops at the first error, so each pool is parsed as a document of its own.
  */
 #include <ctype.h>
 #include <yaml.h>
@@ -20,7 +21,7 @@ struct reader {
     bool ejects;
 };
 
-/* Goes to a node's line. Complains and returns NULL if the node is not of this type. */
+/* Sets the current line to the node's. Records a problem and returns NULL if the type is wrong. */
 static const yaml_node_t *visit(struct reader *reader, int index, yaml_node_type_t type,
                                 const char *expected)
 {
@@ -38,12 +39,12 @@ static const yaml_node_t *visit(struct reader *reader, int index, yaml_node_type
 
 static const char *visit_text(struct reader *reader, int index)
 {
-    const yaml_node_t *node = visit(reader, index, YAML_SCALAR_NODE, "a text; is this a template?");
+    const yaml_node_t *node =
+        visit(reader, index, YAML_SCALAR_NODE, "a string; is this a template?");
     return node != NULL ? rf_pools_text(reader->pools, "%s", node->data.scalar.value) : NULL;
 }
 
-/* The text from which ketama makes the points that twemproxy makes: docs/reference/placements.md.
- */
+/* The hash key for which ketama gives twemproxy's points: docs/reference/placements.md. */
 static const char *hash_key_of(struct pools *pools, const char *addr, const char *name)
 {
     if (name == NULL) {
@@ -71,7 +72,7 @@ static void read_server(struct pools *pools, const char *text)
     }
 }
 
-/* Only the ratios of weights count, so those that are too great for a member can be divided. */
+/* Only the ratios matter, so weights above a member's limit can be scaled down. */
 static void scale_weights(struct pools *pools, struct pool *pool)
 {
     uint32_t divisor = 1;
@@ -92,7 +93,7 @@ static void scale_weights(struct pools *pools, struct pool *pool)
     if (before != NULL && after != NULL &&
         memcmp(before, after, pool->servers_count * sizeof(*after)) != 0) {
         pools->line = pool->line;
-        rf_pools_complain(pools, "weights scaled down to at most %d give other points",
+        rf_pools_complain(pools, "weights scaled down to at most %d change the ring",
                           RF_REPLICAS_MAX);
     }
 }
@@ -112,7 +113,7 @@ static void read_servers(struct reader *reader, int index)
     }
 }
 
-/* Takes the two settings if they make a rule. */
+/* Stores both settings if they form a valid placement. */
 static bool set_rule(struct reader *reader, const char *hash, const char *hash_tag)
 {
     const char *spec = rf_pools_text(reader->pools, "ketama:%s%s%s", hash,
@@ -189,7 +190,8 @@ static void read_pool(struct reader *reader, const char *name, int index)
         pool->method = POOL_SAME_RULE;
     } else {
         pool->method = strcmp(reader->distribution, "random") == 0 ? POOL_NO_KEYS : POOL_OTHER_RULE;
-        (void)set_rule(reader, "md5", reader->hash_tag); /* keys move anyway: spread them well */
+        (void)set_rule(reader, "md5",
+                       reader->hash_tag); /* keys move anyway, so use a well-distributed hash */
     }
     if (pool->method == POOL_SAME_RULE && strcmp(reader->hash, "crc32") == 0) {
         rf_pool_note(pool, "This crc32 has 15 bits, so one server has nearly all keys.");
@@ -227,7 +229,7 @@ void rf_pools_read_twemproxy(struct pools *pools, const char *text)
         const char *start = text;
         const size_t first_line = line;
         bool has_content = false;
-        do { /* a pool ends where a line begins with a name */
+        do { /* a pool ends at the next line that starts with a name */
             has_content |= strchr("#-\r\n", text[strspn(text, " ")]) == NULL;
             text = strchrnul(text, '\n');
             text += *text != '\0';

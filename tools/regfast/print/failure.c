@@ -10,7 +10,7 @@
 #include "tools/regfast/print/gossip_port.h"
 
 enum {
-    GROUPS_NAMED_MAX = 5, /* more do not help */
+    GROUPS_NAMED_MAX = 5, /* a longer list does not help */
     NAMES_SIZE = 256,
     PLACE_SIZE = RF_HOST_SIZE_MAX + 16, /* HOST:PORT */
 };
@@ -26,7 +26,7 @@ static void join_names(const struct regfast_group_list *list, char ret_names[NAM
         used += (size_t)snprintf(ret_names + used, NAMES_SIZE - used, "%s%s", before,
                                  RF_QUOTED(list->groups[i].name));
         if (used >= NAMES_SIZE) {
-            return; /* it is cut */
+            return; /* truncated */
         }
     }
 }
@@ -50,7 +50,7 @@ static int fail_no_group(const char *server, const char *group,
                        names);
 }
 
-/* The group does not exist, or none of its members is alive. */
+/* The group does not exist, or its ring is empty. */
 static int fail_group(struct regfast_client *client, const char *group, const char *error)
 {
     struct regfast_group_list *list;
@@ -62,18 +62,22 @@ static int fail_group(struct regfast_client *client, const char *group, const ch
         is_there = is_there || strcmp(list->groups[i].name, group) == 0;
     }
     const char *server = regfast_server(client);
-    int status = is_there ? rf_cli_fail(REGFAST_ENOTFOUND,
-                                        "group '%s' has no living member; regfast members %s shows "
-                                        "who was in it",
-                                        group, group)
-                          : fail_no_group(server, group, list);
+    int status =
+        is_there
+            ? rf_cli_fail(
+                  REGFAST_ENOTFOUND,
+                  "group '%s' has no member in its ring; regfast members %s shows their states",
+                  group, group)
+            : fail_no_group(server, group, list);
     regfast_group_list_free(list);
     return status;
 }
 
 /* ---- no registry ---- */
 
-/* Looks at each one of -s, until gossip is spoken there; *ret_place is the one looked at last. */
+/*
+ * Probes each entry of -registries until one speaks gossip. `ret_address` is the last one probed.
+ */
 static enum cli_listener find_gossip(const char *servers, char ret_place[PLACE_SIZE])
 {
     enum cli_listener listener = CLI_LISTENER_UNKNOWN;
@@ -82,7 +86,7 @@ static enum cli_listener find_gossip(const char *servers, char ret_place[PLACE_S
     size_t size;
     while (listener != CLI_LISTENER_GOSSIP && rf_entries_next(&entries, &entry, &size, NULL) == 1) {
         struct rf_host_port host_port;
-        (void)snprintf(ret_place, PLACE_SIZE, "%.*s", (int)size, entry); /* long enough */
+        (void)snprintf(ret_place, PLACE_SIZE, "%.*s", (int)size, entry);
         listener = rf_host_port_parse(ret_place, CLI_PORT_DEFAULT, &host_port, NULL) < 0
                        ? CLI_LISTENER_UNKNOWN
                        : rf_cli_find_listener(&host_port);
@@ -97,19 +101,20 @@ static int fail_registry(const struct cli_options *options, int code, const char
     case CLI_LISTENER_GOSSIP:
         return rf_cli_fail(
             REGFAST_EUNAVAILABLE,
-            "%s is a gossip address; clients ask port %d, or the port of the registry's -addr",
+            "%s is a gossip address; clients use port %d, or the port of the registry's -addr",
             place, CLI_PORT_DEFAULT);
     case CLI_LISTENER_NONE:
         return rf_cli_fail(
             code,
-            "%s; is a registry running there? 'registry' starts one, -s HOST:PORT asks another",
+            "%s; is a registry running there? 'registry' starts one, -registries selects another",
             error);
     case CLI_LISTENER_UNKNOWN:
         break;
     }
     if (code == -ETIMEDOUT) {
         return rf_cli_fail(
-            code, "%s; is the registry suspended or overloaded? -s HOST:PORT asks another", error);
+            code, "%s; is the registry suspended or overloaded? -registries selects another",
+            error);
     }
     return rf_cli_fail(code, "%s", error);
 }

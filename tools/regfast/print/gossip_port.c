@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * gossip_port.c - sends what members of a cluster ask each other by TCP, "are you there?", and
- * looks at the first bytes of the answer. A cluster with a label does not answer strangers.
+ * gossip_port.c - sends a memberlist ping over TCP and inspects the first bytes of the reply. A
+ * cluster with a label does not reply.
  */
 #include "tools/regfast/print/gossip_port.h"
 
@@ -13,13 +13,13 @@
 enum {
     CONNECT_MS = 100,
     ANSWER_MS = 200,
-    /* Types of messages, as hashicorp/memberlist net.go numbers them. */
+    /* Message types, as numbered in hashicorp/memberlist net.go. */
     MESSAGE_ACK = 2,
     MESSAGE_COMPRESSED = 9,
-    MESSAGE_ENCRYPTED = 10, /* followed by its length, in 4 bytes, the first of which is 0 */
+    MESSAGE_ENCRYPTED = 10, /* followed by a 4-byte length whose first byte is 0 */
 };
 
-/* A ping, which is type 0, to a node of any name: {"SeqNo": 1, "Node": ""} in MessagePack. */
+/* A ping (type 0) for any node name: {"SeqNo": 1, "Node": ""} in MessagePack. */
 static const char ping[] = "\x00\x82\xa5SeqNo\x01\xa4Node\xa0";
 
 /* Returns 0 or an errno. */
@@ -34,7 +34,8 @@ static int connect_to(int fd, const struct rf_address *address)
     int code = ETIMEDOUT;
     socklen_t code_size = sizeof(code);
     if (poll(&pollfd, 1, CONNECT_MS) == 1) {
-        (void)getsockopt(fd, SOL_SOCKET, SO_ERROR, &code, &code_size); /* cannot fail for ours */
+        (void)getsockopt(fd, SOL_SOCKET, SO_ERROR, &code,
+                         &code_size); /* cannot fail for a valid socket */
     }
     return code;
 }
@@ -69,6 +70,6 @@ enum cli_listener rf_cli_find_listener(const struct rf_host_port *host_port)
     } else if (code == 0 && speaks_gossip(fd)) {
         listener = CLI_LISTENER_GOSSIP;
     }
-    (void)close(fd); /* nothing is kept */
+    (void)close(fd);
     return listener;
 }

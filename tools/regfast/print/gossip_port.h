@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * gossip_port.h - who listens at an address that does not answer as a registry does.
+ * gossip_port.h - identifies what listens at an address that did not answer as a registry.
  */
 #ifndef RF_TOOLS_REGFAST_PRINT_GOSSIP_PORT_H
 #define RF_TOOLS_REGFAST_PRINT_GOSSIP_PORT_H
@@ -9,11 +9,11 @@
 
 enum cli_listener {
     CLI_LISTENER_NONE,    /* the connection is refused */
-    CLI_LISTENER_GOSSIP,  /* it speaks gossip: a member of a cluster, not a port for clients */
-    CLI_LISTENER_UNKNOWN, /* something else, or nobody can tell */
+    CLI_LISTENER_GOSSIP,  /* a gossip port, not a client port */
+    CLI_LISTENER_UNKNOWN, /* something else, or undetermined */
 };
 
-/* Takes at most a third of a second, but for the lookup of a name. */
+/* Takes at most 300 ms, plus name resolution. */
 enum cli_listener rf_cli_find_listener(const struct rf_host_port *host_port);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * print.c - what the commands print alike: failures and JSON.
+ * print.c - output shared by the commands: errors, tables and JSON.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -12,12 +12,13 @@
 #include "core/base/text.h"
 #include "tools/regfast/program.h"
 
-/* Others choose the names in it: a terminal must not obey them. */
+/* Escapes control characters, because names come from untrusted peers. */
 static void RF_PRINTF(2, 0) print_escaped(FILE *stream, const char *format, va_list args)
 {
     char *text = NULL;
     char *escaped = vasprintf(&text, format, args) < 0 ? NULL : rf_text_escape(text, "\n\t");
-    (void)fputs(escaped != NULL ? escaped : "(out of memory)\n", stream); /* its error flag tells */
+    (void)fputs(escaped != NULL ? escaped : "(out of memory)\n",
+                stream); /* main checks for errors */
     free(escaped);
     free(text);
 }
@@ -34,13 +35,13 @@ int rf_cli_fail(int code, const char *format, ...)
 {
     va_list args;
     va_start(args, format);
-    (void)fflush(stdout); /* what was printed before comes before */
+    (void)fflush(stdout); /* keep the order of the two streams */
     (void)fputs("regfast: ", stderr);
-    print_escaped(stderr, format, args); /* standard error is all there is to say it on */
+    print_escaped(stderr, format, args);
     (void)fputc('\n', stderr);
     va_end(args);
     switch (code) {
-    case -EINVAL: /* what was given cannot be: the library says so of a name or a key */
+    case -EINVAL: /* also the library's code for an invalid name or key */
         return CLI_USAGE;
     case REGFAST_ENOTFOUND:
         return CLI_NOT_FOUND;
@@ -114,14 +115,14 @@ json_t *rf_cli_json_members(const struct regfast_member_list *list)
 int rf_cli_print_json(json_t *document)
 {
     if (document == NULL) {
-        return rf_cli_fail(-ENOMEM, "no memory for the answer as JSON");
+        return rf_cli_fail(-ENOMEM, "out of memory for the JSON output");
     }
     int code = json_dumpf(document, stdout, CLI_JSON_FLAGS);
     json_decref(document);
     if (code < 0) {
-        return rf_cli_fail(-EIO, "cannot print the answer as JSON");
+        return rf_cli_fail(-EIO, "cannot print the result as JSON");
     }
-    (void)putchar('\n'); /* main looks at the stream's error flag */
+    (void)putchar('\n');
     return CLI_OK;
 }
 
@@ -130,5 +131,5 @@ int rf_cli_print_table(struct rf_table *table)
     size_t rows = table->count / table->columns_count;
     return rf_table_print(table, stdout)
                ? CLI_OK
-               : rf_cli_fail(-ENOMEM, "no memory for a table of %zu rows", rows);
+               : rf_cli_fail(-ENOMEM, "out of memory for a table of %zu rows", rows);
 }

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * explain.c - regfast explain: why a key belongs to a member. The answer is computed here, from the
- * list of members, and compared with the registry's own answer.
+ * explain.c - regfast explain shows why a key belongs to a member.
+ *
+ * The owner is computed locally from the member list, and compared with the registry's answer.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -15,8 +16,8 @@
 #include "tools/regfast/ring/group.h"
 
 enum {
-    OWNERS_MAX = 5,   /* the owner and the next ones */
-    ATTEMPTS_MAX = 5, /* to hear members and owners of one version */
+    OWNERS_MAX = 5,   /* the owner and its successors */
+    ATTEMPTS_MAX = 5, /* to get members and owners from the same version */
 };
 
 struct explanation {
@@ -26,16 +27,17 @@ struct explanation {
     struct rf_ring_location place;
     uint16_t owners[OWNERS_MAX]; /* slots, the owner first */
     size_t owners_count;
-    const struct regfast_member *heir; /* has the key if the owner goes; NULL: no other member */
-    /* What the registry says. */
+    const struct regfast_member
+        *heir; /* owns the key if the owner is removed; NULL if there is no other member */
+    /* The registry's answers. */
     struct regfast_owner match;
     struct regfast_owner told[OWNERS_MAX];
     size_t told_count;
 };
 
-/* ---- asking ---- */
+/* ---- querying ---- */
 
-/* Returns 1 if all answers are of one version of one registry, 0 if not. */
+/* Returns 1 if all answers come from the same version of one registry, 0 if not, or an error. */
 static int ask_once(struct regfast_client *client, struct explanation *explanation, char *error)
 {
     const struct cli_ring *ring = &explanation->ring;
@@ -57,7 +59,7 @@ static int ask_once(struct regfast_client *client, struct explanation *explanati
            explanation->told[0].version == ring->list->version;
 }
 
-/* Asks until nothing changes in between. */
+/* Retries until the group does not change between the queries. */
 static int ask(const struct cli_options *options, const char *group,
                struct explanation *explanation)
 {
@@ -79,7 +81,7 @@ static int ask(const struct cli_options *options, const char *group,
         }
         rf_cli_ring_free(&explanation->ring);
     }
-    return rf_cli_fail(-EAGAIN, "group '%s' changed each of %d times while it was asked for", group,
+    return rf_cli_fail(-EAGAIN, "group '%s' changed during each of %d attempts; retry", group,
                        ATTEMPTS_MAX);
 }
 
@@ -153,7 +155,7 @@ static int print_shares(const struct explanation *explanation)
         rf_table_add(&table, "%.1f %%",
                      100 * rf_cli_share(rf_weighted_ring_share(&explanation->ring.placed, i)));
     }
-    (void)putchar('\n'); /* main looks at the stream's error flag */
+    (void)putchar('\n');
     return rf_cli_print_table(&table);
 }
 
@@ -165,7 +167,7 @@ static void print_answer(const struct explanation *explanation)
     rf_cli_print("%s -> %s (%s), %s%s\n", explanation->key, owner->id,
                  owner->health == REGFAST_HEALTHY ? regfast_member_state_name(owner->state)
                                                   : regfast_health_name(owner->health),
-                 has_next ? "next " : "nobody is next", has_next ? explanation->heir->id : "");
+                 has_next ? "next " : "no other member", has_next ? explanation->heir->id : "");
 }
 
 static void print_ring(const struct explanation *explanation)
@@ -255,11 +257,11 @@ static int fail_differs(const struct explanation *explanation)
     if (strcmp(owner->id, explanation->match.id) != 0 ||
         strcmp(owner->addr, explanation->match.addr) != 0) {
         return rf_cli_fail(
-            -EIO, "%s gives key %s to '%s' at %s, but the ring of its members to '%s' at %s",
+            -EIO, "%s assigns key %s to '%s' at %s, but its member list assigns it to '%s' at %s",
             explanation->ring.server, RF_QUOTED(explanation->key), explanation->match.id,
             explanation->match.addr, owner->id, owner->addr);
     }
-    return rf_cli_fail(-EIO, "%s has other owners of key %s than the ring of its members",
+    return rf_cli_fail(-EIO, "%s returns owners of key %s that do not match its member list",
                        explanation->ring.server, RF_QUOTED(explanation->key));
 }
 

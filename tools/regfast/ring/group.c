@@ -19,12 +19,12 @@ static int ask(struct regfast_client *client, struct cli_ring *ring, char *error
     }
     ring->server = strdup(regfast_server(client));
     if (ring->server == NULL) {
-        (void)snprintf(error, error_size, "no memory");
+        (void)snprintf(error, error_size, "out of memory");
         return -ENOMEM;
     }
     if (rf_placement_spec_parse(ring->list->placement, &ring->spec, &err) < 0) {
         (void)snprintf(error, error_size, "%s: %s", ring->server, err.text);
-        return -EPROTO; /* not what was given here */
+        return -EPROTO; /* not a usage error */
     }
     return 0;
 }
@@ -34,7 +34,7 @@ static int build(struct cli_ring *ring, char *error, size_t error_size)
     ring->in_ring = calloc(ring->list->count + 1, sizeof(const void *));
     ring->members = calloc(ring->list->count + 1, sizeof(ring->members[0]));
     if (ring->in_ring == NULL || ring->members == NULL) {
-        (void)snprintf(error, error_size, "no memory for %zu members", ring->list->count);
+        (void)snprintf(error, error_size, "out of memory for %zu members", ring->list->count);
         return -ENOMEM;
     }
     for (size_t i = 0; i < ring->list->count; i++) {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * what_if.c - regfast what-if: which keys a change of a group would move, before it is done.
+ * what_if.c - regfast what-if previews which keys a change to a group would move.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -17,8 +17,8 @@ enum { MOVES_SHOWN_MAX = 50 /* in the table; JSON has all */ };
 /* One -remove, -add or -weight. */
 struct change {
     char *id;             /* owned */
-    uint32_t weight;      /* afterwards; 0: not in the ring */
-    bool has_weight;      /* of an -add: given */
+    uint32_t weight;      /* after the change; 0: not in the ring */
+    bool has_weight;      /* -add gave a weight */
     const char *hash_key; /* borrowed; NULL: the id */
 };
 
@@ -33,12 +33,12 @@ struct plan {
     struct cli_ring ring;
     struct change *changes;
     size_t changes_count;
-    struct rf_weighted_member *members; /* afterwards, in no order */
+    struct rf_weighted_member *members; /* after the change, unordered */
     size_t members_count;
     struct rf_weighted_ring after;
     struct rf_ring_move *moves;
     size_t moves_count;
-    struct row *rows; /* by id */
+    struct row *rows; /* sorted by id */
     size_t rows_count;
 };
 
@@ -60,7 +60,7 @@ static int fail_usage(const char *option, const char *text, const char *why)
     return rf_cli_fail(-EINVAL, "what-if: -%s '%s': %s", option, text, why);
 }
 
-/* ---- what is to change ---- */
+/* ---- parsing the changes ---- */
 
 static struct change *find_change(struct plan *plan, const char *id, size_t id_size)
 {
@@ -77,7 +77,7 @@ static int add_change(struct plan *plan, const char *option, const char *text, s
                       const struct change *change)
 {
     if (id_size == 0 || id_size > RF_NAME_SIZE_MAX) {
-        return fail_usage(option, text, "an ID of 1 to 255 bytes is expected");
+        return fail_usage(option, text, "expected an ID of 1 to 255 bytes");
     }
     if (find_change(plan, text, id_size) != NULL) {
         return fail_usage(option, text, "this member is named twice");
@@ -86,7 +86,7 @@ static int add_change(struct plan *plan, const char *option, const char *text, s
     *added = *change;
     added->id = strndup(text, id_size);
     if (added->id == NULL) {
-        return rf_cli_fail(-ENOMEM, "no memory for member '%s'", text);
+        return rf_cli_fail(-ENOMEM, "out of memory for member '%s'", text);
     }
     plan->changes_count++;
     return CLI_OK;
@@ -97,7 +97,7 @@ static int parse_weight(const char *option, const char *text, uint32_t *ret_weig
     char name[64];
     struct rf_error err;
     uint64_t number;
-    (void)snprintf(name, sizeof(name), "what-if: weight of -%s", option); /* our own are short */
+    (void)snprintf(name, sizeof(name), "what-if: weight of -%s", option);
     if (rf_options_parse_number(name, text, 1, RF_REPLICAS_MAX, &number, &err) < 0) {
         return rf_cli_fail(-EINVAL, "%s", err.text);
     }
@@ -105,7 +105,7 @@ static int parse_weight(const char *option, const char *text, uint32_t *ret_weig
     return CLI_OK;
 }
 
-/* ID[:WEIGHT][@HASH_KEY]. An id may have colons: what follows the last one is the weight. */
+/* ID[:WEIGHT][@HASH_KEY]. An id may contain colons, so the weight follows the last one. */
 static int add_added(struct plan *plan, const char *text)
 {
     const char *at = strrchr(text, '@');
@@ -130,14 +130,14 @@ static int add_weighted(struct plan *plan, const char *text)
     const char *equals = strrchr(text, '=');
     struct change change = {.has_weight = true};
     if (equals == NULL) {
-        return fail_usage("weight", text, "ID=N is expected");
+        return fail_usage("weight", text, "expected ID=N");
     }
     int status = parse_weight("weight", equals + 1, &change.weight);
     return status != CLI_OK ? status
                             : add_change(plan, "weight", text, (size_t)(equals - text), &change);
 }
 
-/* ---- whether it can ---- */
+/* ---- validating the changes ---- */
 
 static int check_present(const struct plan *plan, const char *id)
 {
@@ -146,7 +146,7 @@ static int check_present(const struct plan *plan, const char *id)
         return rf_cli_fail(REGFAST_ENOTFOUND, "group '%s': no member '%s'", plan->ring.group, id);
     }
     if (!member->in_ring) {
-        return rf_cli_fail(REGFAST_ENOTFOUND, "group '%s': member '%s' is %s: it has no keys",
+        return rf_cli_fail(REGFAST_ENOTFOUND, "group '%s': member '%s' is %s and not in the ring",
                            plan->ring.group, id,
                            rf_member_state_is_active((enum rf_member_state)member->state)
                                ? regfast_health_name(member->health)
@@ -155,7 +155,7 @@ static int check_present(const struct plan *plan, const char *id)
     return CLI_OK;
 }
 
-/* The weight that a new member of this group takes if none is given. */
+/* The weight that regfast register would choose for a new member of this group. */
 static uint32_t default_weight(const struct cli_ring *ring)
 {
     if (!rf_placement_is_by_id(ring->spec.placement)) {
@@ -179,16 +179,18 @@ static int check_absent(const struct plan *plan, struct change *change)
     }
     if (member->in_ring) {
         return rf_cli_fail(
-            -EEXIST, "group '%s': member '%s' has keys already; -weight %s=N changes how many",
+            -EEXIST,
+            "group '%s': member '%s' is already in the ring; -weight %s=N changes its weight",
             plan->ring.group, change->id, change->id);
     }
-    if (!change->has_weight && member->weight > 0) { /* comes back as it was; not draining */
+    if (!change->has_weight &&
+        member->weight > 0) { /* rejoins with its old weight, unless it was draining */
         change->weight = member->weight;
     }
     return CLI_OK;
 }
 
-/* A known member keeps its point. A new one needs it, if the placement does not hash ids. */
+/* A known member keeps its hash key. A new one needs one, unless the placement hashes ids. */
 static int check_hash_key(const struct plan *plan, struct change *change)
 {
     const struct regfast_member *member = rf_cli_ring_find(&plan->ring, change->id);
@@ -212,7 +214,6 @@ static int check_hash_key(const struct plan *plan, struct change *change)
     return CLI_OK;
 }
 
-/* Reads the options, each against what the group is. */
 static int read_changes(struct plan *plan, const struct cli_options *options)
 {
     const struct rf_option_list *removed = &options->remove;
@@ -244,10 +245,9 @@ static int check_changes(struct plan *plan, const struct cli_options *options)
     return status;
 }
 
-/* ---- the ring afterwards ---- */
+/* ---- the new ring ---- */
 
-/* Adds the members that are unhealthy after the changes, or the healthy ones. A member of -add is
- * healthy. */
+/* Adds either the unhealthy or the healthy members after the change. -add members are healthy. */
 static void collect_after(struct plan *plan, bool wants_unhealthy)
 {
     for (size_t i = 0; i < plan->ring.list->count; i++) {
@@ -277,11 +277,11 @@ static int make_after(struct plan *plan)
     size_t most = plan->ring.list->count + plan->changes_count;
     plan->members = calloc(most, sizeof(plan->members[0]));
     if (plan->members == NULL) {
-        return rf_cli_fail(-ENOMEM, "no memory for %zu members", most);
+        return rf_cli_fail(-ENOMEM, "out of memory for %zu members", most);
     }
     collect_after(plan, false);
     if (plan->members_count == 0) {
-        collect_after(plan, true); /* without a healthy member, the unhealthy ones have the keys */
+        collect_after(plan, true); /* panic mode */
     }
     struct rf_error err;
     int code = rf_weighted_ring_init(plan->ring.spec, plan->members, plan->members_count,
@@ -302,7 +302,7 @@ static int compare_rows(const void *a, const void *b)
     return strcmp(x->id, y->id);
 }
 
-/* Puts a ring's members, who are not there yet, behind the others. */
+/* Fills in the rows of one ring's members, and appends the missing ones. */
 static void add_rows(struct plan *plan, bool is_after)
 {
     size_t known = plan->rows_count; /* sorted */
@@ -328,9 +328,10 @@ static int make_rows(struct plan *plan)
     size_t most = plan->ring.members_count + plan->members_count + 1;
     plan->rows = calloc(most, sizeof(plan->rows[0]));
     if (plan->rows == NULL) {
-        return rf_cli_fail(-ENOMEM, "no memory for the shares of %zu members", plan->members_count);
+        return rf_cli_fail(-ENOMEM, "out of memory for the shares of %zu members",
+                           plan->members_count);
     }
-    /* The first ring's members are in the order of their ids: a registry lists them so. */
+    /* The rows of the first ring are sorted, because a registry lists members by id. */
     add_rows(plan, false);
     add_rows(plan, true);
     qsort(plan->rows, plan->rows_count, sizeof(plan->rows[0]), compare_rows);
@@ -356,7 +357,7 @@ static const char *id_of(const struct rf_ring *ring, uint16_t slot)
 static const char *id_or_nobody(const struct rf_ring *ring, uint16_t slot)
 {
     const char *id = id_of(ring, slot);
-    return id != NULL ? id : "(nobody)";
+    return id != NULL ? id : "(none)";
 }
 
 static int print_moves(const struct plan *plan)
@@ -373,7 +374,7 @@ static int print_moves(const struct plan *plan)
         rf_table_add(&table, "%.1f %%", 100 * rf_cli_share(move->positions));
         rest -= move->positions;
     }
-    (void)putchar('\n'); /* main looks at the stream's error flag */
+    (void)putchar('\n');
     int status = rf_cli_print_table(&table);
     if (shown < plan->moves_count) {
         printf("%zu more, together %.1f %%; -json shows all\n", plan->moves_count - shown,
@@ -408,7 +409,7 @@ static int print_rows(const struct plan *plan)
         add_weight_and_share(&table, row->weight_before, row->before);
         add_weight_and_share(&table, row->weight_after, row->after);
     }
-    (void)putchar('\n'); /* main looks at the stream's error flag */
+    (void)putchar('\n');
     return rf_cli_print_table(&table);
 }
 
@@ -440,7 +441,7 @@ static json_t *json_moves(const struct plan *plan)
     return list;
 }
 
-/* Null where a member is not in the ring. */
+/* JSON null for a member that is not in the ring. */
 static json_t *json_state(uint32_t weight, unsigned __int128 positions)
 {
     return weight == 0
@@ -471,12 +472,12 @@ int rf_cli_what_if(const struct cli_options *options)
 {
     size_t most = options->remove.count + options->add.count + options->weight.count;
     if (most == 0) {
-        return rf_cli_fail(-EINVAL, "what-if: no change; -remove ID, -add ID[:WEIGHT] or "
-                                    "-weight ID=N is expected");
+        return rf_cli_fail(
+            -EINVAL, "what-if: no change given; use -remove ID, -add ID[:WEIGHT] or -weight ID=N");
     }
     struct plan plan = {.changes = calloc(most, sizeof(plan.changes[0]))};
     if (plan.changes == NULL) {
-        return rf_cli_fail(-ENOMEM, "no memory for %zu changes", most);
+        return rf_cli_fail(-ENOMEM, "out of memory for %zu changes", most);
     }
     int status = read_changes(&plan, options);
     status =

@@ -14,7 +14,7 @@
 
 #define SHELL "/bin/sh"
 
-/* "ftp://..." and "tcp:8081" are mistakes to report, not commands that fail each second. */
+/* "ftp://..." and "tcp:8081" should be usage errors, not commands that fail every second. */
 static bool is_command(const char *text)
 {
     const size_t word_size = strspn(text, "abcdefghijklmnopqrstuvwxyz0123456789.");
@@ -39,7 +39,7 @@ static int init_network(struct cli_checker *checker, const struct cli_options *o
         return rf_error_prefix(err, code, "check %s", RF_QUOTED(options->check));
     }
     if (target.address.host[0] == '\0') {
-        strcpy(target.address.host, "localhost"); /* for the header Host */
+        strcpy(target.address.host, "localhost"); /* for the Host header */
     }
     rf_check_init(&checker->network, &target, port.addresses, port.count,
                   checker->interval_ms * RF_MS, 0);
@@ -85,7 +85,7 @@ struct pollfd rf_cli_checker_pollfd(const struct cli_checker *checker)
 
 static_assert((int)CLI_END_TEXT_SIZE <= (int)RF_CHECK_REASON_SIZE, "an end is a reason");
 
-/* Counts the try, and kills what is left of its command. */
+/* Records the result, and kills any remaining processes of the command. */
 static void end_try(struct cli_checker *checker, bool is_good)
 {
     (void)rf_health_count(&checker->health, is_good);
@@ -99,14 +99,14 @@ static void step_command(struct cli_checker *checker, uint64_t now_ns)
     rf_cli_family_update(family);
     if (checker->phase == CLI_COMMAND_STARTED && !family->is_first_running) {
         const bool is_missing = family->first.exit_code == CLI_EXIT_NOT_FOUND;
-        strcpy(checker->reason,
-               is_missing ? "command not found; -check takes tcp, a whole URL or a command"
-                          : family->first.text);
+        strcpy(checker->reason, is_missing
+                                    ? "command not found; -check takes tcp, a full URL or a command"
+                                    : family->first.text);
         end_try(checker, family->first.exit_code == 0);
     }
     if (now_ns >= checker->deadline_ns) {
         if (checker->phase != CLI_COMMAND_COUNTED) {
-            (void)snprintf(checker->reason, sizeof(checker->reason), "no end within %u ms",
+            (void)snprintf(checker->reason, sizeof(checker->reason), "timed out after %u ms",
                            checker->interval_ms / 2);
             end_try(checker, false);
         }
@@ -114,7 +114,7 @@ static void step_command(struct cli_checker *checker, uint64_t now_ns)
         checker->phase = checker->has_tried ? CLI_COMMAND_DUE : CLI_COMMAND_COUNTED;
         checker->deadline_ns = now_ns + checker->interval_ms * RF_MS / 2;
     }
-    /* A command that hangs on a dead disk survives SIGKILL. Such processes must not pile up. */
+    /* A command in uninterruptible sleep survives SIGKILL. Do not let such processes pile up. */
     if (checker->phase == CLI_COMMAND_DUE && !family->is_any_running) {
         const char *argv[] = {SHELL, "-c", checker->command, NULL};
         rf_cli_family_start(family, (char *const *)argv, true);

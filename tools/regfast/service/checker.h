@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * checker.h - the option -check: a check of tools/common/check, or a command for the shell.
+ * checker.h - runs the health check of -check: a network check (tools/common/check) or a shell
+ * command.
  */
 #ifndef RF_TOOLS_REGFAST_SERVICE_CHECKER_H
 #define RF_TOOLS_REGFAST_SERVICE_CHECKER_H
@@ -9,10 +10,9 @@
 #include "tools/regfast/program.h"
 #include "tools/regfast/service/family.h"
 
-/* It may be copied until its first step. */
+/* May be copied before its first step. */
 struct cli_checker {
-    struct rf_health
-        health; /* unhealthy until the first good check; without a check always healthy */
+    struct rf_health health; /* unhealthy until a check passes; always healthy without a check */
     char reason[RF_CHECK_REASON_SIZE]; /* why the last check failed */
     uint64_t deadline_ns;              /* of the next step */
 
@@ -25,18 +25,21 @@ struct cli_checker {
     enum { CLI_COMMAND_COUNTED, CLI_COMMAND_DUE, CLI_COMMAND_STARTED } phase;
 };
 
-/* Reads -check and -check-interval. `service` is where "tcp" goes. Resolving a name may block.
- * Errors: -EINVAL; -EHOSTUNREACH a name is unknown; -ELIBACC a URL, and no libcurl. */
+/*
+ * Applies -check and -check-interval. `service` is the target of "tcp". May block to resolve a
+ * name.
+ * Errors: -EINVAL; -EHOSTUNREACH, unknown host; -ELIBACC, a URL without libcurl.
+ */
 RF_NODISCARD int rf_cli_checker_init(struct cli_checker *checker, const struct cli_options *options,
                                      const struct rf_host_port *service, struct rf_error *err);
 
-/* Ends the check that is under way. No more checks follow. */
+/* Aborts the current check and disables further ones. */
 void rf_cli_checker_stop(struct cli_checker *checker);
 
 /* What to wait for before the next step. */
 struct pollfd rf_cli_checker_pollfd(const struct cli_checker *checker);
 
-/* Does what can be done now. */
+/* Advances the check without blocking. */
 void rf_cli_checker_step(struct cli_checker *checker, uint64_t now_ns);
 
 #endif

@@ -17,12 +17,12 @@ enum { PRINT_TIMEOUT_MS = 500, LINE_SIZE = 1024 };
 int rf_cli_console_open(struct cli_console *console, sigset_t signals, bool has_stdout,
                         struct rf_error *err)
 {
-    (void)signal(SIGCHLD, SIG_DFL);     /* if our parent ignored it, exit codes would be lost */
+    (void)signal(SIGCHLD, SIG_DFL);     /* an inherited SIG_IGN would discard exit codes */
     (void)sigaddset(&signals, SIGCHLD); /* these calls cannot fail for valid signals */
     (void)sigprocmask(SIG_BLOCK, &signals, NULL);
     console->signal_fd = signalfd(-1, &signals, SFD_NONBLOCK | SFD_CLOEXEC);
     if (console->signal_fd < 0) {
-        return rf_error_set(err, -errno, "no descriptor for signals: %s", strerror(errno));
+        return rf_error_set(err, -errno, "cannot create a signalfd: %s", strerror(errno));
     }
     int code = rf_async_log_start(STDERR_FILENO, &console->err, err);
     console->out = console->err;
@@ -61,7 +61,7 @@ int rf_cli_console_wait(const struct cli_console *console, const struct pollfd *
 
 void rf_cli_console_flush(const struct cli_console *console)
 {
-    (void)rf_async_log_flush(console->out, PRINT_TIMEOUT_MS); /* lines that are not read are lost */
+    (void)rf_async_log_flush(console->out, PRINT_TIMEOUT_MS); /* unread lines are lost */
     (void)rf_async_log_flush(console->err, PRINT_TIMEOUT_MS);
 }
 

@@ -45,7 +45,7 @@ static void stop_listening(struct cli_family *family)
     family->is_first_running = false;
 }
 
-/* Returns the keeper's pid, or -errno. */
+/* Returns the subreaper's pid, or -errno. */
 static pid_t fork_keeper(char *const *argv, bool is_quiet, int report_fd)
 {
     sigset_t all;
@@ -64,7 +64,7 @@ static pid_t fork_keeper(char *const *argv, bool is_quiet, int report_fd)
 
 void rf_cli_family_start(struct cli_family *family, char *const *argv, bool is_quiet)
 {
-    /* These ends stay if no report comes: the program is killed when its keeper is. */
+    /* Defaults in case no report arrives: killing the subreaper kills the program. */
     *family = (struct cli_family){.first = end_by_signal(SIGKILL), .last = end_by_signal(SIGKILL)};
     int fds[2];
     if (pipe2(fds, O_CLOEXEC | O_NONBLOCK) < 0) {
@@ -94,7 +94,7 @@ void rf_cli_family_update(struct cli_family *family)
     while (family->is_any_running &&
            (size = read(family->report_fd, &report, sizeof(report))) >= 0) {
         if (size == 0) {
-            (void)waitpid(family->keeper, NULL, 0); /* it is ending, or has been reaped */
+            (void)waitpid(family->keeper, NULL, 0); /* it is exiting, or already reaped */
             stop_listening(family);
         } else if (report.kind == CLI_REPORT_NOT_STARTED) {
             note_failure(family, report.value);
@@ -110,7 +110,8 @@ void rf_cli_family_update(struct cli_family *family)
 static void order(const struct cli_family *family, int kind, int value)
 {
     if (family->is_any_running) {
-        (void)sigqueue(family->keeper, kind, (union sigval){.sival_int = value}); /* may be gone */
+        (void)sigqueue(family->keeper, kind,
+                       (union sigval){.sival_int = value}); /* it may have exited */
     }
 }
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * family.h - a program, and all processes that it starts. They are killed when this process ends.
+ * family.h - a program and all its descendants, which are killed when this process exits.
  *
  * No call waits for the program. Threads: the main thread.
  */
@@ -14,38 +14,40 @@
 enum { CLI_END_TEXT_SIZE = 64, CLI_EXIT_NOT_FOUND = 127 /* as in a shell */ };
 
 struct cli_end {
-    int exit_code; /* as a shell tells it: 128 + N after signal N, 127 not found, 126 cannot run */
+    int exit_code; /* as in a shell: 128 + N after signal N, 127 not found, 126 cannot execute */
     char text[CLI_END_TEXT_SIZE]; /* "exit code 3", "signal 9 (Killed)", "Permission denied" */
 };
 
-/* Zeroed: there is no process. */
+/* Zeroed: no processes. */
 struct cli_family {
     bool is_any_running;
     bool is_first_running;
     bool has_failed_to_start;
-    struct cli_end first; /* of the process that was started, once it does not run */
-    struct cli_end last;  /* of the process that ended last, once none runs */
+    struct cli_end first; /* of the process that was started, once it has exited */
+    struct cli_end last;  /* of the last process to exit, once all have */
     pid_t keeper;
     int report_fd;
 };
 
-/* Starts `argv`, which is looked for in PATH. A failure shows as the end of the program.
- * `is_quiet`: its input and output are /dev/null. */
+/*
+ * Starts `argv`, searching PATH. A failure is reported as the program's exit. With `is_quiet`, its
+ * standard streams are /dev/null.
+ */
 void rf_cli_family_start(struct cli_family *family, char *const *argv, bool is_quiet);
 
 /* What to wait for before rf_cli_family_update. */
 struct pollfd rf_cli_family_pollfd(const struct cli_family *family);
 
-/* Brings the fields up to date. */
+/* Reads pending reports into the fields. */
 void rf_cli_family_update(struct cli_family *family);
 
-/* Signals the first process, or after its end the processes that it has left without a parent. */
+/* Signals the first process or, once it has exited, its orphans. */
 void rf_cli_family_signal(const struct cli_family *family, int signal_number);
 
 /* Signals the process groups of the program and of its daemons. SIGKILL reaches every process. */
 void rf_cli_family_signal_all(const struct cli_family *family, int signal_number);
 
-/* Kills all processes, and takes them for ended. */
+/* Kills all processes, and marks them as exited without waiting. */
 void rf_cli_family_abandon(struct cli_family *family);
 
 #endif

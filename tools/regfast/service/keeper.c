@@ -11,20 +11,20 @@
 #include "core/base/clock.h"
 
 enum {
-    CHILDREN_TEXT_SIZE = 4096, /* 500 children; killing reaches further ones in its next round */
-    KILL_AGAIN_MS = 50,        /* no signal tells of a new orphan */
+    CHILDREN_TEXT_SIZE = 4096, /* about 500 children; the next round of killing reaches the rest */
+    KILL_AGAIN_MS = 50,        /* there is no signal for a new orphan */
 };
 
 struct keeper {
     int report_fd;
-    pid_t first; /* 0: it has ended */
-    pid_t group; /* of the first process; 0: it is empty, and its number may be used again */
+    pid_t first; /* 0 once it has exited */
+    pid_t group; /* of the first process; 0 once it is empty, because the id may be reused */
 };
 
 static void report(int fd, struct cli_report what)
 {
     const ssize_t size = write(fd, &what, sizeof(what));
-    (void)size; /* it fails only if regfast does not listen any more */
+    (void)size; /* fails only if regfast has closed the pipe */
 }
 
 _Noreturn static void fail_to_start(int report_fd)
@@ -47,8 +47,7 @@ _Noreturn static void become_program(char *const *argv, bool is_quiet, int repor
     for (int fd = STDIN_FILENO; null_fd >= 0 && fd <= STDERR_FILENO; fd++) {
         (void)dup2(null_fd, fd);
     }
-    /* A shell lets its background jobs ignore these two, but they are meant when we pass them on.
-     */
+    /* Shells start background jobs with these two ignored, but forwarded signals must work. */
     (void)signal(SIGINT, SIG_DFL);
     (void)signal(SIGQUIT, SIG_DFL);
     sigset_t none;
@@ -58,14 +57,14 @@ _Noreturn static void become_program(char *const *argv, bool is_quiet, int repor
     fail_to_start(report_fd);
 }
 
-/* /proc may be that of another namespace, where processes have other numbers. */
+/* /proc may belong to another PID namespace, so verify each pid. */
 static bool is_child(pid_t pid)
 {
     siginfo_t info;
     return waitid(P_PID, (id_t)pid, &info, WEXITED | WNOHANG | WNOWAIT) == 0;
 }
 
-/* Signals each child, or with `whole_groups` the process groups that daemons have made. */
+/* Signals each child or, with `signals_groups`, the process groups that daemons have created. */
 static void signal_children(const struct keeper *keeper, int signal_number, bool whole_groups)
 {
     char text[CHILDREN_TEXT_SIZE];
@@ -104,7 +103,7 @@ static void obey(const struct keeper *keeper, int order)
     }
 }
 
-/* Ends the keeper when no process is left. */
+/* Exits when no process is left. */
 static void reap(struct keeper *keeper)
 {
     int status = 0;
@@ -119,7 +118,7 @@ static void reap(struct keeper *keeper)
         report(keeper->report_fd, (struct cli_report){CLI_REPORT_LAST_ENDED, status});
         _exit(EXIT_SUCCESS);
     }
-    /* The kernel does not give a group's number to another session while the group has members. */
+    /* The kernel does not reuse a process group id while the group has members. */
     if (keeper->group > 0 && kill(-keeper->group, 0) < 0 && errno == ESRCH) {
         keeper->group = 0;
     }
@@ -133,7 +132,7 @@ _Noreturn static void keep(struct keeper *keeper)
     (void)sigaddset(&signals, CLI_KEEPER_SEND);
     (void)sigaddset(&signals, CLI_KEEPER_KILL);
     for (bool is_killing = false;;) {
-        /* A group can become empty without a signal, so the keeper looks each second. */
+        /* A process group can become empty without a signal, so poll every second. */
         const struct timespec time = rf_clock_timespec(is_killing ? KILL_AGAIN_MS * RF_MS : RF_S);
         siginfo_t info;
         const int signal_number = sigtimedwait(&signals, &info, &time);
@@ -149,8 +148,7 @@ _Noreturn static void keep(struct keeper *keeper)
 
 void rf_cli_keeper_run(char *const *argv, bool is_quiet, pid_t parent, int report_fd)
 {
-    /* In a session of its own the program can read the terminal, but Ctrl-C reaches only regfast.
-     */
+    /* In its own session the program can read the terminal, but Ctrl-C reaches only regfast. */
     (void)setsid();
     (void)prctl(PR_SET_NAME, "rf-keeper");
     (void)prctl(PR_SET_CHILD_SUBREAPER, 1UL);

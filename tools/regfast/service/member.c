@@ -7,7 +7,7 @@
 
 #include "core/base/clock.h"
 
-enum { LOOK_MS = 100 }; /* how late the join is seen */
+enum { LOOK_MS = 100 }; /* bounds the delay in noticing the join */
 
 static void print_joined(const struct cli_member *member)
 {
@@ -28,7 +28,7 @@ static void print_joined(const struct cli_member *member)
     free(text);
 }
 
-/* A member whose id another one gets waits for the id, and joins again. */
+/* After losing a name conflict, the member waits until its id is free and joins again. */
 static int follow_join(struct cli_member *member, uint64_t now_ns, char error[REGFAST_ERROR_SIZE])
 {
     int code = regfast_registration_wait(member->registration, 0, error, REGFAST_ERROR_SIZE);
@@ -53,7 +53,7 @@ static int tell_health(struct cli_member *member, char error[REGFAST_ERROR_SIZE]
     const bool is_unhealthy = member->checker.health.is_unhealthy;
     int code = regfast_set_healthy(member->registration, !is_unhealthy, error, REGFAST_ERROR_SIZE);
     if (code < 0 || is_unhealthy == member->is_told_unhealthy) {
-        return code == -ETIMEDOUT ? 0 : code; /* the next step tries again */
+        return code == -ETIMEDOUT ? 0 : code; /* the next step retries */
     }
     member->is_told_unhealthy = is_unhealthy;
     if (is_unhealthy) {

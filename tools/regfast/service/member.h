@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * member.h - the registration of a service, kept true by its check.
+ * member.h - registers a service and keeps its health up to date.
  *
- * The member joins after its first good check, or as unhealthy after three failed ones. It says
- * when it has joined, why it has not when that takes long, and when its health changes.
+ * The member joins after its first passed check, or as unhealthy after three failed ones. It logs
+ * the join, the reason for a slow join, and each change of health.
  */
 #ifndef RF_TOOLS_REGFAST_SERVICE_MEMBER_H
 #define RF_TOOLS_REGFAST_SERVICE_MEMBER_H
@@ -18,14 +18,15 @@ struct cli_member {
     bool prints_json;
     struct cli_checker checker;
 
-    struct regfast_registration *registration; /* NULL: none yet; the caller leaves and frees it */
-    uint64_t deadline_ns; /* of the next step, unless the checker's descriptor is ready before */
+    struct regfast_registration
+        *registration;    /* NULL until registered; the caller leaves and frees it */
+    uint64_t deadline_ns; /* of the next step, unless the checker's descriptor is ready earlier */
     bool has_joined;
-    bool is_told_unhealthy; /* what the cluster was told last */
+    bool is_told_unhealthy; /* the health last announced */
     struct cli_timeout timeout;
 };
 
-/* Does what can be done now. Errors: of libregfast, if this service cannot be a member. */
+/* Advances the check and the registration. Errors: those of libregfast; they are final. */
 RF_NODISCARD int rf_cli_member_step(struct cli_member *member, char error[REGFAST_ERROR_SIZE]);
 
 #endif

@@ -8,14 +8,14 @@
 #include "core/base/text.h"
 #include "core/value/entries.h"
 
-enum { DRAIN_MS = 2000 }; /* twice what clients need to see a change */
+enum { DRAIN_MS = 2000 }; /* twice the time that clients need to see a change */
 
 static int check_usage(const struct cli_options *options, struct rf_error *err)
 {
     if (options->registration.group == NULL) {
         return rf_error_set(err, -EINVAL, "-group is missing; see regfast run --help");
     }
-    /* Without it, the --port of the program would silently be ours. */
+    /* Without "--", a --port meant for the program would be taken as ours. */
     if (options->arguments_count > options->literals_count) {
         return rf_error_set(err, -EINVAL, "write -- before the program %s",
                             RF_QUOTED(options->arguments[0]));
@@ -26,7 +26,7 @@ static int check_usage(const struct cli_options *options, struct rf_error *err)
     return 0;
 }
 
-/* Sets the member's address and id, and the place where the program listens. */
+/* Sets the member's address and id, and the address at which the program listens. */
 static int name_member(struct cli_plan *plan, struct rf_error *err)
 {
     struct regfast_register_options *registration = &plan->options.registration;
@@ -42,7 +42,7 @@ static int name_member(struct cli_plan *plan, struct rf_error *err)
     }
     if (registration->id == NULL) {
         char host[HOST_NAME_MAX + 1] = "";
-        (void)gethostname(host, sizeof(host)); /* every name fits */
+        (void)gethostname(host, sizeof(host));
         (void)snprintf(plan->id, sizeof(plan->id), "%s-%u", host, announced.port);
         registration->id = plan->id;
     }
@@ -58,7 +58,7 @@ int rf_cli_plan_find_port(struct cli_plan *plan, struct rf_error *err)
     if (code == 0 && rf_host_is_any(plan->port.place.host) && !is_forwarded) {
         plan->may_announce_loopback = rf_entry_is_loopback(registration->registries);
         if (!plan->may_announce_loopback) {
-            plan->port.count = 1; /* the address that clients get */
+            plan->port.count = 1; /* only the advertised address */
         }
     }
     return code;
@@ -68,7 +68,7 @@ int rf_cli_plan_init(struct cli_plan *plan, const struct cli_options *options, s
 {
     *plan = (struct cli_plan){.options = *options};
     struct cli_options *own = &plan->options;
-    own->arguments[own->arguments_count] = NULL; /* they are a part of main's argv */
+    own->arguments[own->arguments_count] = NULL; /* a slice of main's argv, so there is space */
     own->check = own->check != NULL ? own->check : "tcp";
     own->drain_ms = own->has_drain ? own->drain_ms : DRAIN_MS;
     int code;

@@ -46,7 +46,7 @@ int rf_cli_port_find(const struct rf_host_port *place, const char *registries,
     return 0;
 }
 
-/* One try of a check: its clock stands still. */
+/* Makes one connection attempt, using a check whose clock does not advance. */
 static bool answers(const struct rf_address *address)
 {
     const struct rf_check_target target = {.kind = RF_CHECK_TCP, .address.port = address->port};

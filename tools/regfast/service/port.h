@@ -14,15 +14,14 @@ struct cli_port {
 };
 
 /*
- * Resolves `place`, which may block. A place without a host is this machine. Its first address is
- * then the one that libregfast announces to `registries`, and the others are loopback.
- * Errors: -EHOSTUNREACH the name is unknown.
+ * Resolves `endpoint`, which may block. An empty host means this host: the first address is then
+ * the one that libregfast advertises to `registries`, and the others are loopback.
+ * Errors: -EHOSTUNREACH, unknown host.
  */
 RF_NODISCARD int rf_cli_port_find(const struct rf_host_port *place, const char *registries,
                                   struct cli_port *ret_port, struct rf_error *err);
 
-/* The first of the addresses that takes a connection now, or NULL. It waits a quarter of a second
- * for each address that is silent. */
+/* The first address that accepts a connection, or NULL. Waits up to 250 ms per address. */
 const struct rf_address *rf_cli_port_knock(const struct cli_port *port);
 
 #endif

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: MIT
  *
- * register.c - regfast register: a member for as long as this process runs.
+ * register.c - regfast register keeps a member registered while this process runs.
  */
 #include <errno.h>
 
 #include "core/base/clock.h"
 #include "tools/regfast/service/member.h"
 
-/* Serf gives its two announcements 5 s each to spread at the most, and the end 1 s. */
+/* Serf allows up to 5 s for each of its two leave broadcasts, and 1 s for propagation. */
 enum { LEAVE_TIMEOUT_MS = 12 * 1000 };
 
 static int check_required(const struct cli_options *options)
@@ -27,7 +27,7 @@ static int check_required(const struct cli_options *options)
     return CLI_OK;
 }
 
-/* Until a signal comes, or the membership fails. Returns an exit code. */
+/* Runs until a signal arrives or the registration fails. Returns an exit code. */
 static int stay(struct cli_member *member, const sigset_t *signals)
 {
     char error[REGFAST_ERROR_SIZE];
@@ -41,7 +41,7 @@ static int stay(struct cli_member *member, const sigset_t *signals)
         }
     }
     rf_cli_checker_stop(&member->checker);
-    (void)sigprocmask(SIG_UNBLOCK, signals, NULL); /* the next one ends us at once */
+    (void)sigprocmask(SIG_UNBLOCK, signals, NULL); /* a second signal terminates the process */
     if (code == 0) {
         return CLI_OK;
     }
@@ -61,10 +61,10 @@ static int leave(const struct cli_member *member, uint32_t drain_ms)
     regfast_registration_free(member->registration);
     rf_cli_console_flush(member->console);
     if (code < 0) {
-        (void)rf_cli_fail(code, "left, but not everybody may know: %s",
+        (void)rf_cli_fail(code, "left, but the leave may not have reached all members: %s",
                           code == -EHOSTUNREACH ? "no other member answers"
                                                 : regfast_strerror(code));
-        return CLI_FAILED; /* whatever the code: no registry was asked */
+        return CLI_FAILED; /* not CLI_UNAVAILABLE: no registry was queried */
     }
     return CLI_OK;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * run.c - regfast run: starts a program, and keeps it in a group for as long as it answers.
+ * run.c - regfast run starts a program, and keeps it registered while it runs.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -13,13 +13,13 @@
 #include "tools/regfast/service/plan.h"
 
 enum {
-    EXIT_OWN_FAILURE = 125, /* as env and timeout have it: 1 would look like the program's */
+    EXIT_OWN_FAILURE = 125, /* as in env(1) and timeout(1); 1 could be the program's */
     KNOCK_INTERVAL_MS = 100,
-    DAEMON_MS = 1000, /* a daemon may open its port first, and go to the background then */
+    DAEMON_MS = 1000, /* a daemon may open its port before it forks into the background */
     KILL_TIMEOUT_MS = 5000,
-    LEAVE_TIMEOUT_MS = 3000, /* the keys have moved before, and a container has 10 s to stop */
+    LEAVE_TIMEOUT_MS = 3000, /* the keys have already moved, and a container has 10 s to stop */
     PAUSE_FIRST_S = 1,
-    PAUSE_MAX_S = 60, /* after a life of this length the pauses begin again */
+    PAUSE_MAX_S = 60, /* a run of this length resets the backoff */
 };
 
 struct run {
@@ -27,16 +27,16 @@ struct run {
     struct cli_console console;
     bool has_ever_started;
 
-    /* Requests to stop. Each further one cuts a wait short. */
+    /* Stop requests. Each further one ends the current wait. */
     unsigned stops_count;
     int stop_signal; /* of the last one */
     uint64_t stop_ns;
 
-    /* Of one life of the program. */
+    /* State of the current run of the program. */
     struct cli_family family;
     struct cli_member member;
     uint64_t daemon_until_ns;
-    bool is_daemon; /* the first process has only started the others */
+    bool is_daemon; /* the first process exited after starting the others */
     char loopback_addr[RF_ADDRESS_TEXT_SIZE];
 };
 
@@ -115,7 +115,7 @@ static bool is_wanted(const struct run *run)
     return run->stops_count == 0;
 }
 
-/* Returns whether the condition has ended. False: the time is over, or a request to stop came. */
+/* Returns true once the condition is false; false on a timeout or a stop request. */
 static bool wait_while(struct run *run, bool (*condition)(const struct run *), uint64_t deadline_ns)
 {
     const unsigned stops_count = run->stops_count;
@@ -130,9 +130,9 @@ static uint64_t after_ms(uint32_t time_ms)
     return rf_clock_ns() + time_ms * RF_MS;
 }
 
-/* ---- one life of the program ---- */
+/* ---- one run of the program ---- */
 
-/* Otherwise the port would answer for a program that cannot listen. */
+/* If another process holds the port, its answers would be mistaken for the program's. */
 static bool is_port_free(struct run *run)
 {
     char text[RF_ADDRESS_TEXT_SIZE];
@@ -144,13 +144,13 @@ static bool is_port_free(struct run *run)
     const struct rf_address *taken = rf_cli_port_knock(&run->plan.port);
     if (taken != NULL) {
         rf_cli_say(&run->console,
-                   "another process already answers at %s: end it, or give another -port",
+                   "another process already listens at %s: stop it, or use another -port",
                    rf_address_format(taken, text));
     }
     return taken == NULL;
 }
 
-/* Also chooses the address for clients. */
+/* Also chooses the advertised address. */
 static bool is_port_open(struct run *run)
 {
     const struct cli_port *port = &run->plan.port;
@@ -159,10 +159,10 @@ static bool is_port_open(struct run *run)
         return open != NULL;
     }
     if (rf_cli_port_knock(port) != open) {
-        return false; /* the program has begun to listen between two addresses of the first knock */
+        return false; /* the program started to listen during the first probe */
     }
     run->member.options.addr = rf_address_format(open, run->loopback_addr);
-    rf_cli_say(&run->console, "the program listens only at %s: other machines cannot reach it",
+    rf_cli_say(&run->console, "the program listens only at %s: other hosts cannot reach it",
                run->loopback_addr);
     return true;
 }
@@ -173,16 +173,16 @@ static void wait_for_port(struct run *run)
     char text[RF_ADDRESS_TEXT_SIZE];
     while (is_running(run) && is_wanted(run) && !is_port_open(run)) {
         if (rf_cli_timeout_ends(&timeout, rf_clock_ns())) {
-            rf_cli_say(&run->console,
-                       "waiting for the program to answer at %s; if it listens elsewhere, give "
-                       "that as -addr instead",
-                       rf_address_format(&run->plan.port.addresses[0], text));
+            rf_cli_say(
+                &run->console,
+                "waiting for the program to listen at %s; if it uses another address, set -addr",
+                rf_address_format(&run->plan.port.addresses[0], text));
         }
         wait_for_news(run, after_ms(KNOCK_INTERVAL_MS));
     }
 }
 
-/* Until the program ends or has to stop. Returns false if it cannot be a member. */
+/* Runs until the program exits or must stop. Returns false if the registration fails. */
 static bool serve(struct run *run)
 {
     char error[REGFAST_ERROR_SIZE];
@@ -207,13 +207,13 @@ static void leave(struct run *run)
 {
     struct regfast_registration *registration = run->member.registration;
     if (registration != NULL && regfast_leave(registration, LEAVE_TIMEOUT_MS) < 0) {
-        rf_cli_say(&run->console, "left, but some members may notice that only later");
+        rf_cli_say(&run->console, "left, but the leave may not have reached all members");
     }
     regfast_registration_free(registration);
     run->member.registration = NULL;
 }
 
-/* Gives the keys away. A program that still runs answers until the clients know. */
+/* Takes the member out of the ring, while the program keeps serving until clients notice. */
 static void drain(struct run *run)
 {
     struct regfast_registration *registration = run->member.registration;
@@ -224,7 +224,7 @@ static void drain(struct run *run)
     const bool is_known =
         run->member.has_joined || regfast_registration_wait(registration, 0, NULL, 0) == 0;
     if (regfast_set_weight(registration, 0, NULL, 0) < 0) {
-        leave(run); /* a Go registry knows no weight 0 */
+        leave(run); /* a Go registry does not support weight 0 */
     }
     if (is_known && is_running(run) && drain_ms > 0) {
         rf_cli_say(&run->console, "draining for %u ms", drain_ms);
@@ -232,15 +232,17 @@ static void drain(struct run *run)
     }
 }
 
-/* The first process gets the signal alone, so that it can end its workers in its own order.
- * Returns whether all processes have ended in time. */
+/*
+ * Signals only the first process, so that it can stop its workers in its own order. Returns whether
+ * all processes exited in time.
+ */
 static bool ask_to_end(struct run *run)
 {
     const struct cli_family *family = &run->family;
     const uint64_t deadline_ns = after_ms(run->plan.options.grace_ms);
     rf_cli_family_signal_all(family, SIGCONT);
     if (is_running(run)) {
-        /* A shell script obeys SIGINT only if its child gets it too, as from a terminal. */
+        /* A shell script reacts to SIGINT only if its child gets it too, as on a terminal. */
         if (run->stop_signal == SIGINT || run->is_daemon) {
             rf_cli_family_signal_all(family, run->stop_signal);
         } else {
@@ -259,11 +261,11 @@ static void end_processes(struct run *run)
     if (ask_to_end(run)) {
         return;
     }
-    rf_cli_say(&run->console, "killing %s; -grace gives it more time to end",
-               is_running(run) ? "the program" : "what the program has left behind");
+    rf_cli_say(&run->console, "killing %s; -grace gives it more time to exit",
+               is_running(run) ? "the program" : "the remaining processes of the program");
     rf_cli_family_signal_all(&run->family, SIGKILL);
     if (!wait_while(run, has_processes, after_ms(KILL_TIMEOUT_MS))) {
-        rf_cli_say(&run->console, "some of its processes are still there");
+        rf_cli_say(&run->console, "some of its processes survived SIGKILL");
         rf_cli_family_abandon(&run->family);
     }
 }
@@ -272,9 +274,9 @@ static void end_processes(struct run *run)
 static const char *remedy_for(const char *program)
 {
     if (access(program, F_OK) < 0) {
-        return strchr(program, ' ') != NULL ? "; put no quotes around the whole command" : "";
+        return strchr(program, ' ') != NULL ? "; do not quote the entire command" : "";
     }
-    return strchr(program, '/') == NULL ? "; write ./ before a program in this folder"
+    return strchr(program, '/') == NULL ? "; write ./ before a program in the current directory"
                                         : "; the file exists, so its interpreter is missing";
 }
 
@@ -287,12 +289,12 @@ static int report_end(const struct run *run)
         rf_cli_say(&run->console, "cannot start %s: %s%s", RF_QUOTED(program), end->text,
                    end->exit_code == CLI_EXIT_NOT_FOUND ? remedy_for(program) : "");
     } else if (is_wanted(run)) {
-        rf_cli_say(&run->console, "%s has ended with %s", RF_QUOTED(program), end->text);
+        rf_cli_say(&run->console, "%s exited with %s", RF_QUOTED(program), end->text);
     }
     return end->exit_code;
 }
 
-/* Returns an exit code. The member has no keys then, but has not left yet. */
+/* Runs the program once. Returns an exit code. The member is then drained but has not left. */
 static int live(struct run *run)
 {
     const struct cli_options *options = &run->plan.options;
@@ -312,9 +314,9 @@ static int live(struct run *run)
     return is_accepted ? report_end(run) : EXIT_OWN_FAILURE;
 }
 
-/* ---- all lives ---- */
+/* ---- restarting ---- */
 
-/* Returns the exit code of the last life. */
+/* Returns the exit code of the last run. */
 static int supervise(struct run *run)
 {
     for (uint64_t pause_s = PAUSE_FIRST_S;; pause_s = rf_earlier(2 * pause_s, PAUSE_MAX_S)) {
@@ -326,9 +328,9 @@ static int supervise(struct run *run)
             return exit_code;
         }
         pause_s = end_ns - start_ns >= PAUSE_MAX_S * RF_S ? PAUSE_FIRST_S : pause_s;
-        rf_cli_say(&run->console, "starting it again in %" PRIu64 " s", pause_s);
+        rf_cli_say(&run->console, "restarting it in %" PRIu64 " s", pause_s);
         leave(run);
-        wait_for_news(run, 0); /* leaving may have taken the whole pause */
+        wait_for_news(run, 0); /* handle signals even if leaving took the entire pause */
         if (wait_while(run, is_wanted, end_ns + pause_s * RF_S)) {
             return exit_code;
         }

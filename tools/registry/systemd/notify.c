@@ -17,7 +17,7 @@ enum { MESSAGE_SIZE = 512 };
 static void log_failure(const struct rf_notify *notify, int code)
 {
     rf_log(notify->log, RF_LOG_WARN,
-           "notify_failed socket=%s error=\"%s\" text=\"systemd does not hear this registry; check "
+           "notify_failed socket=%s error=\"%s\" text=\"cannot notify systemd; check "
            "NOTIFY_SOCKET\"",
            notify->path, rf_strerror(code));
 }
@@ -39,7 +39,7 @@ void rf_notify_init(struct rf_notify *notify, const struct rf_log *log)
 void rf_notify_fini(struct rf_notify *notify)
 {
     if (notify->fd >= 0) {
-        (void)close(notify->fd); /* what was sent stays in the queue */
+        (void)close(notify->fd); /* sent messages stay queued */
         notify->fd = -1;
     }
 }
@@ -52,7 +52,7 @@ static int send_message(const struct rf_notify *notify, int fd, struct iovec *te
         return -ENAMETOOLONG;
     }
     memcpy(address.sun_path, notify->path, path_size + 1);
-    if (address.sun_path[0] == '@') { /* an abstract name */
+    if (address.sun_path[0] == '@') { /* abstract socket address */
         address.sun_path[0] = '\0';
     }
     union {
@@ -82,7 +82,7 @@ void rf_notify_send(const struct rf_notify *notify, int fd, const char *format, 
     char text[MESSAGE_SIZE];
     va_list args;
     va_start(args, format);
-    (void)vsnprintf(text, sizeof(text), format, args); /* a long status is cut */
+    (void)vsnprintf(text, sizeof(text), format, args); /* a long status is truncated */
     va_end(args);
     int code = send_message(notify, fd, &(struct iovec){text, strlen(text)});
     if (code < 0) {

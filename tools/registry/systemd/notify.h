@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * notify.h - messages to systemd, as sd_notify(3) describes them, and the variables that it sets.
+ * notify.h - the sd_notify(3) protocol, and the environment variables that systemd sets.
  */
 #ifndef RF_TOOLS_REGISTRY_SYSTEMD_NOTIFY_H
 #define RF_TOOLS_REGISTRY_SYSTEMD_NOTIFY_H
@@ -10,7 +10,7 @@
 #include "core/base/log.h"
 
 struct rf_notify {
-    int fd; /* -1: systemd has not started this process */
+    int fd; /* -1 if not started by systemd */
     const char *path;
     const struct rf_log *log; /* borrowed; failures are logged there */
 };
@@ -19,13 +19,17 @@ struct rf_notify {
 void rf_notify_init(struct rf_notify *notify, const struct rf_log *log);
 void rf_notify_fini(struct rf_notify *notify);
 
-/* Sends lines like "READY=1", with a copy of the descriptor `fd` unless that is -1.
- * Cost: blocks for up to a second if systemd is busy. */
+/*
+ * Sends lines such as "READY=1", and passes the descriptor `fd` unless it is -1.
+ * Cost: blocks for up to a second if systemd is busy.
+ */
 void rf_notify_send(const struct rf_notify *notify, int fd, const char *format, ...)
     RF_PRINTF(3, 4);
 
-/* The number in a variable. 0 if there is none, or if the variable `pid_name` names another
- * process. */
+/*
+ * The numeric value of a variable. 0 if it is missing, or if the variable `pid_name` names another
+ * process.
+ */
 uint64_t rf_notify_number(const char *name, const char *pid_name);
 
 #endif

@@ -50,7 +50,7 @@ static bool listens_at(int fd, const struct rf_address *address)
            (has_option(fd, SO_TYPE, SOCK_DGRAM) || has_option(fd, SO_ACCEPTCONN, 1));
 }
 
-/* The server reports an address that is wrong. */
+/* An invalid address is reported later, by the server. */
 static bool resolve(const char *addr, uint16_t port_default, struct rf_address *ret_address)
 {
     struct rf_host_port host_port;
@@ -74,7 +74,7 @@ void rf_store_take(const struct rf_notify *notify, const char *name, const char 
         if (fd < 0) {
             continue;
         }
-        /* A failed worker leaves a gap, and the kernel has another order from there on. */
+        /* A failed worker leaves a gap, after which the kernel's socket order differs. */
         if (is_wanted && i == ret_stored->count && listens_at(fd, &address)) {
             (void)fcntl(fd, F_SETFD, FD_CLOEXEC); /* cannot fail for an open descriptor */
             ret_stored->fds[ret_stored->count++] = fd;

@@ -28,8 +28,8 @@ void rf_watchdog_tick(struct rf_watchdog *watchdog, const struct rf_watchdog_thr
     } else if (silent_ms > watchdog->limit_ms / 2 && !watchdog->has_complained) {
         watchdog->has_complained = true;
         rf_log(watchdog->notify->log, RF_LOG_ERROR,
-               "thread_stuck thread=%s since_ms=%llu text=\"systemd ends this registry unless the "
-               "thread goes on\"",
+               "thread_stuck thread=%s since_ms=%llu text=\"systemd will restart this registry "
+               "unless the thread resumes\"",
                slowest->name, (unsigned long long)silent_ms);
     }
 }

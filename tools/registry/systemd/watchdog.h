@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * watchdog.h - tells systemd that the registry lives, but only if each of its threads has moved
- * since the last time. If one thread hangs, systemd hears nothing and restarts the registry.
+ * watchdog.h - sends systemd's keep-alive ping, but only if every thread has made progress since
+ * the last one. If a thread hangs, systemd restarts the registry.
  */
 #ifndef RF_TOOLS_REGISTRY_SYSTEMD_WATCHDOG_H
 #define RF_TOOLS_REGISTRY_SYSTEMD_WATCHDOG_H
@@ -10,19 +10,19 @@
 
 struct rf_watchdog {
     const struct rf_notify *notify; /* borrowed */
-    uint64_t limit_ms;              /* WatchdogSec; 0: systemd does not watch */
+    uint64_t limit_ms;              /* WatchdogSec; 0: the watchdog is disabled */
     uint64_t fed_ns;
     bool has_complained;
 };
 
 struct rf_watchdog_thread {
     const char *name;
-    uint64_t moved_ns; /* its latest sign of life */
+    uint64_t moved_ns; /* time of its latest progress */
 };
 
 void rf_watchdog_init(struct rf_watchdog *watchdog, const struct rf_notify *notify);
 
-/* Call it about once a second. It logs a thread that has not moved for half of the limit. */
+/* Call about once a second. Logs a thread that has made no progress for half of the limit. */
 void rf_watchdog_tick(struct rf_watchdog *watchdog, const struct rf_watchdog_thread *threads,
                       size_t count);
 

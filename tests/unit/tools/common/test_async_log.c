@@ -91,7 +91,7 @@ static void lines_that_nobody_reads_are_left_out_counted_and_reported(void **sta
             next++;
             continue;
         }
-        const char *report = strstr(line, "Z warn log_lines_left_out count=");
+        const char *report = strstr(line, "Z warn log_lines_dropped count=");
         assert_non_null(report);
         next += (unsigned)strtoul(strchr(report, '=') + 1, NULL, 10);
     }

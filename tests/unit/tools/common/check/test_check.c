@@ -111,12 +111,12 @@ static void http_judges_answers_that_come_byte_by_byte(void **state)
         {"HTTP/1.1 404 Not Found\r\n\r\n", "status 404"},
         {"HTTP/1.0 302\r\n\r\n", ""},
         {"HTTP/1.1 103 Early Hints\r\n\r\nHTTP/1.1 204 No Content\r\n\r\n", ""},
-        {"http/1.1 503 Busy\r\n\r\n", "the answer is not HTTP"},
-        {"HTTP/one\r\n\r\n", "the answer is not HTTP"},
+        {"http/1.1 503 Busy\r\n\r\n", "the response is not HTTP"},
+        {"HTTP/one\r\n\r\n", "the response is not HTTP"},
         {"HTTP/1.1 204\r\n\r\n", ""},
-        {"SSH-2.0- 200\r\n", "the answer is not HTTP"},
-        {"HTTP/1.1 20", "closed without an answer"},
-        {"HTTP/1.1 2\x1b[m\r\n\r\n", "the answer is not HTTP"},
+        {"SSH-2.0- 200\r\n", "the response is not HTTP"},
+        {"HTTP/1.1 20", "closed without a response"},
+        {"HTTP/1.1 2\x1b[m\r\n\r\n", "the response is not HTTP"},
     };
     struct fixture fixture = fixture_begin(RF_CHECK_HTTP);
     assert_int_equal(listen(fixture.fd, 8), 0);
@@ -150,7 +150,7 @@ static void a_hang_just_after_a_good_try_makes_unhealthy_within_three_intervals(
         assert_int_equal(rf_check_step(&fixture.check, ms * RF_MS), ms == 3500);
         drive(&fixture.check, POLLOUT);
     }
-    assert_string_equal(fixture.check.reason, "no answer within 500 ms");
+    assert_string_equal(fixture.check.reason, "no response within 500 ms");
     fixture_end(&fixture);
 }
 
