@@ -15,7 +15,7 @@
 #include "core/value/address.h"
 #include "gossip/gossip.h"
 #include "net/server/server.h"
-#include "tools/registry/sources.h"
+#include "tools/registry/config_sources.h"
 
 enum {
     RF_REGISTRY_ADDRESS_SIZE = RF_HOST_SIZE_MAX + sizeof("[]:65535"),

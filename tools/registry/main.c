@@ -23,12 +23,12 @@
 #include "tools/common/standard_fds.h"
 #include "tools/registry/admin/commands.h"
 #include "tools/registry/config.h"
+#include "tools/registry/digest_poller.h"
 #include "tools/registry/guest/clerk.h"
 #include "tools/registry/metrics.h"
 #include "tools/registry/process_metrics.h"
 #include "tools/registry/reconcile/thread.h"
 #include "tools/registry/source/gossip.h"
-#include "tools/registry/surveyor.h"
 #include "tools/registry/systemd/store.h"
 #include "tools/registry/systemd/watchdog.h"
 

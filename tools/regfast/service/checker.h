@@ -8,7 +8,7 @@
 
 #include "tools/common/check/check.h"
 #include "tools/regfast/program.h"
-#include "tools/regfast/service/family.h"
+#include "tools/regfast/service/process_tree.h"
 
 /* May be copied before its first step. */
 struct cli_checker {

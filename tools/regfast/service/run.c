@@ -10,7 +10,7 @@
 #include "core/base/clock.h"
 #include "core/base/text.h"
 #include "tools/regfast/service/member.h"
-#include "tools/regfast/service/plan.h"
+#include "tools/regfast/service/run_config.h"
 
 enum {
     EXIT_OWN_FAILURE = 125, /* as in env(1) and timeout(1); 1 could be the program's */

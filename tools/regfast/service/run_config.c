@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "tools/regfast/service/plan.h"
+#include "tools/regfast/service/run_config.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * ask.c - the commands that make a single query: owners, members, info and ping.
+ * query.c - the commands that make a single query: owners, members, info and ping.
  */
 #include <errno.h>
 #include <inttypes.h>

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: MIT
  *
- * surveyor.h - polls the other registries for their catalog digests, so that the web UI can show
- * whether they agree.
+ * digest_poller.h - polls the other registries for their catalog digests, so that the web UI can
+ * show whether they agree.
  *
  * It polls only while clients read the result. Otherwise it has no threads and no connections.
  */
-#ifndef RF_TOOLS_REGISTRY_SURVEYOR_H
-#define RF_TOOLS_REGISTRY_SURVEYOR_H
+#ifndef RF_TOOLS_REGISTRY_DIGEST_POLLER_H
+#define RF_TOOLS_REGISTRY_DIGEST_POLLER_H
 
 #include <stdatomic.h>
 

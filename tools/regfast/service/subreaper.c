@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "tools/regfast/service/keeper.h"
+#include "tools/regfast/service/subreaper.h"
 
 #include <errno.h>
 #include <fcntl.h>

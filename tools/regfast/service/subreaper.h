@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: MIT
  *
- * keeper.h - the intermediate process between regfast and a program. Private to process_tree.c.
+ * subreaper.h - the intermediate process between regfast and a program. Private to process_tree.c.
  *
  * As a child subreaper (prctl(2)) it adopts the program's orphans, so it knows when the last
  * process has exited. It survives a SIGKILL of regfast, and then kills them all. It receives
  * commands as signals, and reports through a pipe.
  */
-#ifndef RF_TOOLS_REGFAST_SERVICE_KEEPER_H
-#define RF_TOOLS_REGFAST_SERVICE_KEEPER_H
+#ifndef RF_TOOLS_REGFAST_SERVICE_SUBREAPER_H
+#define RF_TOOLS_REGFAST_SERVICE_SUBREAPER_H
 
 #include <signal.h>
 #include <stdbool.h>

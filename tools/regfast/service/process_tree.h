@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: MIT
  *
- * family.h - a program and all its descendants, which are killed when this process exits.
+ * process_tree.h - a program and all its descendants, which are killed when this process exits.
  *
  * No call waits for the program. Threads: the main thread.
  */
-#ifndef RF_TOOLS_REGFAST_SERVICE_FAMILY_H
-#define RF_TOOLS_REGFAST_SERVICE_FAMILY_H
+#ifndef RF_TOOLS_REGFAST_SERVICE_PROCESS_TREE_H
+#define RF_TOOLS_REGFAST_SERVICE_PROCESS_TREE_H
 
 #include <poll.h>
 #include <stdbool.h>

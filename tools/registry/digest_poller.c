@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "tools/registry/surveyor.h"
+#include "tools/registry/digest_poller.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "tools/regfast/service/family.h"
+#include "tools/regfast/service/process_tree.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -8,7 +8,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "tools/regfast/service/keeper.h"
+#include "tools/regfast/service/subreaper.h"
 
 enum { EXIT_CANNOT_RUN = 126, EXIT_SIGNAL = 128 };
 

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * plan.h - the validated options of regfast run, with their defaults applied.
+ * run_config.h - the validated options of regfast run, with their defaults applied.
  */
-#ifndef RF_TOOLS_REGFAST_SERVICE_PLAN_H
-#define RF_TOOLS_REGFAST_SERVICE_PLAN_H
+#ifndef RF_TOOLS_REGFAST_SERVICE_RUN_CONFIG_H
+#define RF_TOOLS_REGFAST_SERVICE_RUN_CONFIG_H
 
 #include <limits.h>
 

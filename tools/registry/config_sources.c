@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "tools/registry/sources.h"
+#include "tools/registry/config_sources.h"
 
 #include <ctype.h>
 #include <errno.h>

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: MIT
  *
- * sources.h - option values from the configuration file, the environment and the command line.
+ * config_sources.h - option values from the configuration file, the environment and the command
+ * line.
  *
  * Each source overrides the one before it, option by option. All use the same table: -log-level is
  * "log-level = ..." in the file and REGFAST_LOG_LEVEL in the environment.
  */
-#ifndef RF_TOOLS_REGISTRY_SOURCES_H
-#define RF_TOOLS_REGISTRY_SOURCES_H
+#ifndef RF_TOOLS_REGISTRY_CONFIG_SOURCES_H
+#define RF_TOOLS_REGISTRY_CONFIG_SOURCES_H
 
 #include "tools/common/options.h"
 
