@@ -29,7 +29,7 @@ if(helpers_from_bin MATCHES "^\\.\\./\\.\\./")
     message(FATAL_ERROR "CMAKE_INSTALL_LIBEXECDIR is ${CMAKE_INSTALL_FULL_LIBEXECDIR}: it must be below the "
                         "folder that CMAKE_INSTALL_BINDIR is in, ${CMAKE_INSTALL_FULL_BINDIR}/..")
 endif()
-set(RF_BENCH_FOLDER ${helpers_from_bin} PARENT_SCOPE) # for tools/regfast
+set(RF_BENCH_DIR ${helpers_from_bin} PARENT_SCOPE) # for tools/regfast
 
 file(GLOB program_sources CONFIGURE_DEPENDS command/*.c local/*.c)
 add_executable(bench ${program_sources} ring/ring.c)

@@ -12,7 +12,7 @@
 #include "tools/regfast/import/list.h"
 #include "tools/regfast/import/moves.h"
 
-enum { CAPACITY = 32 << 10 /* so little that it is often used up */, LIST_SIZE_MAX = 40 };
+enum { BUDGET = 32 << 10 /* so little that it is often used up */, LIST_SIZE_MAX = 40 };
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -38,7 +38,7 @@ static void check_pool(struct pools *pools, const struct pool *pool)
 
 static void read_file(const char *format, const char *text)
 {
-    struct pools pools = {.room = CAPACITY, .line = {.file = ""}};
+    struct pools pools = {.budget = BUDGET, .line = {.file = ""}};
     rf_pool_format(format, text)->read(&pools, text);
     RF_ASSERT(pools.is_full || pools.open == NULL);
     for (const struct pool *pool = pools.first; pool != NULL && !pools.is_full; pool = pool->next) {

@@ -115,13 +115,13 @@ def read_body(body: str, separator: str, where: str) -> list[tuple[str, str]]:
         match = COMMENT.match(body, at)
         if match:
             line = body[body.rfind("\n", 0, at) + 1 : at]
-            said = comment_text(match.group())
+            comment = comment_text(match.group())
             if not text.strip() and line.strip() and parts:
-                parts[-1] = (parts[-1][0], said)
+                parts[-1] = (parts[-1][0], comment)
             elif doc:
                 raise HeaderError(f"{where}: two comments at '{text.strip()}'")
             else:
-                doc = said
+                doc = comment
             at = match.end()
             continue
         if body[at] == separator and text.count("(") == text.count(")"):
@@ -144,17 +144,17 @@ def read_declaration(text: str, doc: str, line: int) -> Function | Struct | Enum
             members = None
             if body is not None:
                 members = []
-                for part, said in read_body(body, ";", where):
+                for part, comment in read_body(body, ";", where):
                     member = declared(part, where)
-                    member.doc = said
+                    member.doc = comment
                     members.append(member)
             return Struct(name, members, doc, line)
         if body is None:
             raise HeaderError(f"{where}: an enum without its constants")
         constants = []
-        for part, said in read_body(body, ",", where):
+        for part, comment in read_body(body, ",", where):
             name_of, _, value = part.partition("=")
-            constants.append(Declared(name_of.strip(), value.strip(), said))
+            constants.append(Declared(name_of.strip(), value.strip(), comment))
         return Enum(name, constants, doc, line)
     match = re.fullmatch(r"REGFAST_API\s+(.*?)(\w+)\((.*)\)", COMMENT.sub("", text), re.S)
     if match is None:
@@ -188,18 +188,18 @@ def read(path: str) -> list[Page]:
         line = code.count("\n", 0, at) + 1
         match = COMMENT.match(code, at)
         if match:
-            said = comment_text(match.group())
-            marker = MARKER.fullmatch(said)
+            comment = comment_text(match.group())
+            marker = MARKER.fullmatch(comment)
             if not pages:
-                said = re.sub(r"^SPDX.*\n+", "", said)
-                name, _, rest = said.partition("\n")
+                comment = re.sub(r"^SPDX.*\n+", "", comment)
+                name, _, rest = comment.partition("\n")
                 pages.append(Page("regfast", name.partition(" - ")[2].rstrip("."), rest.strip("\n")))
             elif marker:
                 pages.append(Page(marker.group(1), marker.group(2), marker.group(3).strip()))
-            elif said.startswith("--"):
+            elif comment.startswith("--"):
                 raise HeaderError(f'line {line}: a part begins with "---- PAGE: what it is ----"')
             else:
-                doc = said
+                doc = comment
             at = match.end()
             continue
         depth, end = 0, at

@@ -35,8 +35,8 @@ struct rf_async_log {
     pthread_mutex_t mutex; /* guards `filling`, its contents, and `dropped_count` */
     pthread_cond_t filled;
     struct buffer buffers[2];
-    struct buffer *filling;  /* receives new lines while the thread writes the other buffer */
-    uint64_t left_out_count; /* lines that arrived while `filling` was full */
+    struct buffer *filling; /* receives new lines while the thread writes the other buffer */
+    uint64_t dropped_count; /* lines that arrived while `filling` was full */
     /* Also read by signal handlers. */
     atomic_uint_least64_t put_count;   /* lines submitted, including dropped ones */
     atomic_uint_least64_t done_count;  /* lines written, or reported as dropped */
@@ -69,30 +69,30 @@ const char *rf_async_log_priority(int fd, enum rf_log_level level)
 /* ---- the thread ---- */
 
 /* Blocks until the reader accepts the text. Returns false on an error, such as a full disk. */
-static bool write_fully(struct rf_async_log *lines, const char *text, size_t size)
+static bool write_fully(struct rf_async_log *log, const char *text, size_t size)
 {
     while (size > 0) {
-        ssize_t written = write(lines->fd, text, size);
+        ssize_t written = write(log->fd, text, size);
         if (written >= 0) {
             text += written;
             size -= (size_t)written;
         } else if (errno ==
                    EAGAIN) { /* another process made the shared file description non-blocking */
-            struct pollfd ready = {.fd = lines->fd, .events = POLLOUT};
+            struct pollfd ready = {.fd = log->fd, .events = POLLOUT};
             (void)poll(&ready, 1, -1); /* on failure, the next write reports the error */
         } else if (errno != EINTR) {
             return false;
         }
     }
-    atomic_fetch_add(&lines->write_count, 1);
+    atomic_fetch_add(&log->write_count, 1);
     return true;
 }
 
 /* "<time> <level> <line>"; returns its size. */
-static size_t format(const struct rf_async_log *lines, enum rf_log_level level, const char *line,
+static size_t format(const struct rf_async_log *log, enum rf_log_level level, const char *line,
                      char text[LOG_LINE_SIZE])
 {
-    if (lines->is_journal) {
+    if (log->is_journal) {
         return (size_t)snprintf(text, LOG_LINE_SIZE, "%s%s", priorities[level], line);
     }
     struct timespec now;
@@ -104,7 +104,7 @@ static size_t format(const struct rf_async_log *lines, enum rf_log_level level, 
                                    now.tv_nsec / 1000000, rf_log_level_name(level), line);
 }
 
-static bool report_left_out(struct rf_async_log *lines, uint64_t count)
+static bool report_dropped(struct rf_async_log *log, uint64_t count)
 {
     char line[200];
     char text[LOG_LINE_SIZE];
@@ -112,101 +112,100 @@ static bool report_left_out(struct rf_async_log *lines, uint64_t count)
         line, sizeof(line),
         "log_lines_dropped count=%llu text=\"the log reader was too slow, or writing failed\"",
         (unsigned long long)count);
-    size_t size = format(lines, RF_LOG_WARN, line, text);
+    size_t size = format(log, RF_LOG_WARN, line, text);
     text[size] = '\n';
-    return write_fully(lines, text, size + 1);
+    return write_fully(log, text, size + 1);
 }
 
 /* Waits for lines, then swaps the buffers. */
-static struct buffer *take(struct rf_async_log *lines, uint64_t *left_out_count,
-                           uint64_t *ret_count)
+static struct buffer *take(struct rf_async_log *log, uint64_t *dropped_count, uint64_t *ret_count)
 {
-    pthread_mutex_lock(&lines->mutex);
-    while (lines->filling->used == 0) {
-        pthread_cond_wait(&lines->filled, &lines->mutex);
+    pthread_mutex_lock(&log->mutex);
+    while (log->filling->used == 0) {
+        pthread_cond_wait(&log->filled, &log->mutex);
     }
-    struct buffer *taken = lines->filling;
-    lines->filling = &lines->buffers[taken == &lines->buffers[0]];
-    RF_ASSERT(lines->filling->used == 0);
-    *left_out_count += lines->left_out_count;
-    lines->left_out_count = 0;
-    *ret_count = atomic_load(&lines->put_count);
-    pthread_mutex_unlock(&lines->mutex);
+    struct buffer *taken = log->filling;
+    log->filling = &log->buffers[taken == &log->buffers[0]];
+    RF_ASSERT(log->filling->used == 0);
+    *dropped_count += log->dropped_count;
+    log->dropped_count = 0;
+    *ret_count = atomic_load(&log->put_count);
+    pthread_mutex_unlock(&log->mutex);
     return taken;
 }
 
 static void *run(void *context)
 {
-    struct rf_async_log *lines = context;
-    uint64_t left_out_count = 0;
+    struct rf_async_log *log = context;
+    uint64_t dropped_count = 0;
     for (;;) {
         uint64_t count;
-        struct buffer *taken = take(lines, &left_out_count, &count);
+        struct buffer *taken = take(log, &dropped_count, &count);
         RF_ASSERT(taken->text[taken->used - 1] == '\n');
         /* One write per line, because other processes may share the file. */
         for (size_t at = 0; at < taken->used;) {
             const char *line = taken->text + at;
             size_t size = (size_t)((char *)memchr(line, '\n', taken->used - at) - line) + 1;
-            left_out_count += write_fully(lines, line, size) ? 0 : 1;
+            dropped_count += write_fully(log, line, size) ? 0 : 1;
             at += size;
         }
         taken->used = 0;
-        if (left_out_count > 0 && report_left_out(lines, left_out_count)) {
-            left_out_count = 0;
+        if (dropped_count > 0 && report_dropped(log, dropped_count)) {
+            dropped_count = 0;
         }
-        atomic_store(&lines->done_count, count);
+        atomic_store(&log->done_count, count);
     }
     return NULL;
 }
 
-int rf_async_log_start(int fd, struct rf_async_log **ret_lines, struct rf_error *err)
+int rf_async_log_start(int fd, struct rf_async_log **ret_log, struct rf_error *err)
 {
-    struct rf_async_log *lines = calloc(1, sizeof(*lines));
-    if (lines == NULL) {
+    struct rf_async_log *log = calloc(1, sizeof(*log));
+    if (log == NULL) {
         return rf_error_set(err, -ENOMEM, "out of memory for the log");
     }
-    lines->fd = fd;
-    lines->is_journal = is_journal(fd);
-    lines->filling = &lines->buffers[0];
-    pthread_mutex_init(&lines->mutex, NULL);
-    pthread_cond_init(&lines->filled, NULL);
+    log->fd = fd;
+    log->is_journal = is_journal(fd);
+    log->filling = &log->buffers[0];
+    pthread_mutex_init(&log->mutex, NULL);
+    pthread_cond_init(&log->filled, NULL);
     pthread_t thread;
-    int code = rf_thread_start(&thread, run, lines);
+    int code = rf_thread_start(&thread, run, log);
     if (code < 0) {
-        free(lines);
+        free(log);
         return rf_error_set(err, code, "cannot start the thread for the log: %s",
                             rf_strerror(code));
     }
     (void)pthread_setname_np(thread, "rf-log");
     (void)pthread_detach(thread);
-    *ret_lines = lines;
+    *ret_log = log;
     return 0;
 }
 
 /* ---- other threads ---- */
 
-static void put(struct rf_async_log *lines, const char *text, size_t size)
+static void put(struct rf_async_log *log, const char *text, size_t size)
 {
-    pthread_mutex_lock(&lines->mutex);
-    struct buffer *buffer = lines->filling;
-    atomic_fetch_add(&lines->put_count, 1);
+    pthread_mutex_lock(&log->mutex);
+    struct buffer *buffer = log->filling;
+    atomic_fetch_add(&log->put_count, 1);
     /* Once a line is dropped, drop the following ones too, to keep the order. */
-    if (lines->left_out_count > 0 || size >= BUFFER_SIZE - buffer->used) {
-        lines->left_out_count++;
+    if (log->dropped_count > 0 || size >= BUFFER_SIZE - buffer->used) {
+        log->dropped_count++;
     } else {
         memcpy(buffer->text + buffer->used, text, size);
         buffer->text[buffer->used + size] = '\n';
         buffer->used += size + 1;
-        pthread_cond_signal(&lines->filled);
+        pthread_cond_signal(&log->filled);
     }
-    pthread_mutex_unlock(&lines->mutex);
+    pthread_mutex_unlock(&log->mutex);
 }
 
-void rf_async_log_put(struct rf_async_log *lines, const char *text)
+void rf_async_log_put(struct rf_async_log *log, const char *text)
 {
     char *escaped = rf_text_escape(text, "");
     const char *line = escaped != NULL ? escaped : "(out of memory)";
-    put(lines, line, strlen(line));
+    put(log, line, strlen(line));
     free(escaped);
 }
 
@@ -216,23 +215,23 @@ static void put_log(void *context, enum rf_log_level level, const char *line)
     put(context, text, format(context, level, line, text));
 }
 
-struct rf_log rf_async_log_sink(struct rf_async_log *lines, enum rf_log_level level_max)
+struct rf_log rf_async_log_sink(struct rf_async_log *log, enum rf_log_level level_max)
 {
-    return (struct rf_log){.level_max = level_max, .write = put_log, .context = lines};
+    return (struct rf_log){.level_max = level_max, .write = put_log, .context = log};
 }
 
-bool rf_async_log_flush(struct rf_async_log *lines, uint32_t timeout_ms)
+bool rf_async_log_flush(struct rf_async_log *log, uint32_t timeout_ms)
 {
-    const uint64_t wanted = atomic_load(&lines->put_count);
-    uint64_t seen = atomic_load(&lines->write_count);
+    const uint64_t wanted = atomic_load(&log->put_count);
+    uint64_t seen = atomic_load(&log->write_count);
     uint32_t waited_ms = 0;
-    while (atomic_load(&lines->done_count) < wanted) {
+    while (atomic_load(&log->done_count) < wanted) {
         if (waited_ms >= timeout_ms) {
             return false;
         }
         (void)poll(NULL, 0, 1); /* async-signal-safe, unlike pthread_cond_wait */
         waited_ms++;
-        uint64_t now = atomic_load(&lines->write_count);
+        uint64_t now = atomic_load(&log->write_count);
         if (now != seen) {
             seen = now;
             waited_ms = 0;
@@ -241,22 +240,21 @@ bool rf_async_log_flush(struct rf_async_log *lines, uint32_t timeout_ms)
     return true;
 }
 
-static struct rf_async_log *crash_lines; /* set before the handler is installed */
+static struct rf_async_log *crash_log; /* set before the handler is installed */
 
 static void flush_and_crash(int signal_number)
 {
-    (void)rf_async_log_flush(crash_lines,
-                             CRASH_TIMEOUT_MS); /* a crash must not wait for a reader */
+    (void)rf_async_log_flush(crash_log, CRASH_TIMEOUT_MS); /* a crash must not wait for a reader */
     (void)raise(signal_number); /* the handler has been reset to the default action */
 }
 
-void rf_async_log_flush_at_crash(struct rf_async_log *lines)
+void rf_async_log_flush_at_crash(struct rf_async_log *log)
 {
     static const int signals[] = {SIGABRT, SIGSEGV, SIGBUS, SIGFPE, SIGILL};
     if (RF_HAS_ASAN || RF_HAS_TSAN) {
         return; /* the sanitizers' own handlers report more */
     }
-    crash_lines = lines;
+    crash_log = log;
     const struct sigaction action = {.sa_handler = flush_and_crash, .sa_flags = (int)SA_RESETHAND};
     for (size_t i = 0; i < sizeof(signals) / sizeof(signals[0]); i++) {
         (void)sigaction(signals[i], &action, NULL); /* cannot fail for a valid signal */

@@ -141,10 +141,10 @@ static bool configure(struct rf_http_request *request, const struct rf_check_tar
     static const struct curl_slist connect_to = {.data = any_address};
     static char close_header[] = "Connection: close"; /* so that the server keeps TIME_WAIT */
     static const struct curl_slist headers = {.data = close_header};
-    char place[RF_HOST_PORT_TEXT_SIZE];
-    char url[sizeof("https://") + sizeof(place) + sizeof(target->path)];
+    char authority[RF_HOST_PORT_TEXT_SIZE];
+    char url[sizeof("https://") + sizeof(authority) + sizeof(target->path)];
     (void)snprintf(url, sizeof(url), "%s://%s%s", target->kind == RF_CHECK_HTTPS ? "https" : "http",
-                   rf_host_port_format(&target->address, place), target->path);
+                   rf_host_port_format(&target->address, authority), target->path);
 #define SET(option, value) (curl.easy_setopt(request->easy, CURLOPT_##option, value) == CURLE_OK)
     return SET(URL, url) && SET(PATH_AS_IS, 1L) && SET(USERAGENT, "regfast-check") &&
            SET(HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1) && SET(HTTPHEADER, &headers) &&

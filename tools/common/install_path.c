@@ -17,17 +17,17 @@ static void cut_last(char *path)
 
 void rf_install_path(const char *relative, char *ret_path, size_t size)
 {
-    char folder[PATH_MAX];
-    ssize_t length = readlink("/proc/self/exe", folder, sizeof(folder) - 1);
+    char directory[PATH_MAX];
+    ssize_t length = readlink("/proc/self/exe", directory, sizeof(directory) - 1);
     if (length < 0) {
         (void)snprintf(ret_path, size, "%s", relative);
         return;
     }
-    folder[length] = '\0';
-    cut_last(folder);
+    directory[length] = '\0';
+    cut_last(directory);
     /* The kernel's path contains no symbolic links, so ".." can be resolved textually. */
     for (; strncmp(relative, "../", 3) == 0; relative += 3) {
-        cut_last(folder);
+        cut_last(directory);
     }
-    (void)snprintf(ret_path, size, "%s/%s", folder, relative);
+    (void)snprintf(ret_path, size, "%s/%s", directory, relative);
 }

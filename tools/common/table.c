@@ -269,24 +269,23 @@ static size_t find_end(const struct rf_table *table, size_t begin, size_t availa
 }
 
 /* Columns that do not fit continue in a further block, which repeats the first column. */
-static void print_for_people(struct rf_table *table, const struct rf_terminal *terminal,
-                             FILE *stream)
+static void print_aligned(struct rf_table *table, const struct rf_terminal *terminal, FILE *stream)
 {
     bool is_prose = table->columns[table->columns_count - 1].kind == RF_PROSE;
-    size_t available = terminal->is_there || is_prose ? terminal->columns : SIZE_MAX;
+    size_t available = terminal->is_tty || is_prose ? terminal->columns : SIZE_MAX;
     measure(table);
     fit(table, available);
     size_t begin = 1;
     do {
         size_t end = find_end(table, begin, available);
-        bool is_whole = begin == 1 && end == table->columns_count;
+        bool is_one_block = begin == 1 && end == table->columns_count;
         if (begin > 1) {
             (void)fputc('\n', stream);
         }
-        if (table->columns[0].title != NULL && !(is_whole && table->has_header)) {
+        if (table->columns[0].title != NULL && !(is_one_block && table->has_header)) {
             print_header(table, begin, end, terminal->has_colours, stream);
         }
-        table->has_header = is_whole;
+        table->has_header = is_one_block;
         for (size_t i = 0; i < table->count; i += table->columns_count) {
             print_row(table, begin, end, table->cells + i, terminal->has_colours, stream);
         }
@@ -294,7 +293,7 @@ static void print_for_people(struct rf_table *table, const struct rf_terminal *t
     } while (begin < table->columns_count);
 }
 
-static void print_for_scripts(const struct rf_table *table, FILE *stream)
+static void print_tab_separated(const struct rf_table *table, FILE *stream)
 {
     for (size_t i = 0; i < table->count; i++) {
         bool is_last = (i + 1) % table->columns_count == 0;
@@ -309,10 +308,10 @@ bool rf_table_print(struct rf_table *table, FILE *stream)
     const struct rf_terminal terminal =
         table->is_plain ? (struct rf_terminal){0} : rf_terminal(stream);
     bool has_memory = !table->has_failed;
-    if (has_memory && table->is_list && !terminal.is_there) {
-        print_for_scripts(table, stream);
+    if (has_memory && table->is_list && !terminal.is_tty) {
+        print_tab_separated(table, stream);
     } else if (has_memory) {
-        print_for_people(table, &terminal, stream);
+        print_aligned(table, &terminal, stream);
     }
     empty(table);
     return has_memory;

@@ -18,12 +18,12 @@
 enum { RF_COLUMNS_MAX = 16 };
 
 enum rf_column_kind {
-    RF_TEXT,   /* elided if the terminal is too narrow */
-    RF_WHOLE,  /* text that is never elided */
-    RF_PROSE,  /* wrapped at spaces; only for the last column */
-    RF_STATE,  /* coloured by value: "alive", "failed" and so on */
-    RF_NUMBER, /* right-aligned */
-    RF_FAULTS, /* a number that is red unless it is 0 */
+    RF_TEXT,     /* elided if the terminal is too narrow */
+    RF_VERBATIM, /* text that is never elided */
+    RF_PROSE,    /* wrapped at spaces; only for the last column */
+    RF_STATE,    /* coloured by value: "alive", "failed" and so on */
+    RF_NUMBER,   /* right-aligned */
+    RF_FAULTS,   /* a number that is red unless it is 0 */
 };
 
 struct rf_column {

@@ -23,7 +23,7 @@ struct rf_terminal rf_terminal(FILE *stream)
     if (fd < 0 || isatty(fd) != 1) {
         return terminal;
     }
-    terminal.is_there = true;
+    terminal.is_tty = true;
     terminal.has_colours = wants_colours();
     (void)ioctl(fd, TIOCGWINSZ, &size); /* left 0 if unknown */
     terminal.columns = size.ws_col > 0 ? size.ws_col : terminal.columns;

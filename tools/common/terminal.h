@@ -10,7 +10,7 @@
 #include <stdio.h>
 
 struct rf_terminal {
-    bool is_there;    /* false for a file, a pipe or memory, which get no colours */
+    bool is_tty;      /* false for a file, a pipe or memory, which get no colours */
     bool has_colours; /* false if TERM=dumb or NO_COLOR is set: https://no-color.org */
     size_t columns;   /* 80 if unknown */
 };

@@ -11,7 +11,7 @@ list(REMOVE_ITEM sources ${import_sources})
 add_executable(regfast_program ${sources})
 set_target_properties(regfast_program PROPERTIES OUTPUT_NAME regfast)
 target_link_libraries(regfast_program PRIVATE rf_import rf_client rf_core PkgConfig::JANSSON Threads::Threads)
-target_compile_definitions(regfast_program PRIVATE RF_BENCH_FOLDER="${RF_BENCH_FOLDER}")
+target_compile_definitions(regfast_program PRIVATE RF_BENCH_DIR="${RF_BENCH_DIR}")
 rf_program(regfast_program)
 
 install(FILES completion/regfast.bash DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions

@@ -23,7 +23,7 @@ enum { BENCHMARKS_COUNT = sizeof(benchmarks) / sizeof(benchmarks[0]) };
 
 static void find_program(char ret_path[PATH_MAX])
 {
-    rf_install_path(RF_BENCH_FOLDER "/bench", ret_path, PATH_MAX);
+    rf_install_path(RF_BENCH_DIR "/bench", ret_path, PATH_MAX);
 }
 
 static int print_list(const struct cli_program *program)

@@ -28,8 +28,8 @@ static const struct cli_command commands[] = {
         .run = rf_cli_match,
         .arguments_min = 1,
         .arguments_max = ARGUMENTS_ANY,
-        .section = CLI_SECTION_ASK,
-        .scope = CLI_SCOPE_ASK | CLI_SCOPE_MATCH,
+        .section = CLI_SECTION_QUERY,
+        .scope = CLI_SCOPE_QUERY | CLI_SCOPE_MATCH,
     },
     {
         .name = "owners",
@@ -46,8 +46,8 @@ static const struct cli_command commands[] = {
         .run = rf_cli_owners,
         .arguments_min = 3,
         .arguments_max = 3,
-        .section = CLI_SECTION_ASK,
-        .scope = CLI_SCOPE_ASK,
+        .section = CLI_SECTION_QUERY,
+        .scope = CLI_SCOPE_QUERY,
     },
     {
         .name = "members",
@@ -69,8 +69,8 @@ static const struct cli_command commands[] = {
         .run = rf_cli_members,
         .arguments_min = 1,
         .arguments_max = 1,
-        .section = CLI_SECTION_ASK,
-        .scope = CLI_SCOPE_ASK,
+        .section = CLI_SECTION_QUERY,
+        .scope = CLI_SCOPE_QUERY,
     },
     {
         .name = "groups",
@@ -84,8 +84,8 @@ static const struct cli_command commands[] = {
                    "registry-group        3          0       0  v1\n"
                    "web                   5          0       1  nginx",
         .run = rf_cli_groups,
-        .section = CLI_SECTION_ASK,
-        .scope = CLI_SCOPE_ASK | CLI_SCOPE_GROUPS,
+        .section = CLI_SECTION_QUERY,
+        .scope = CLI_SCOPE_QUERY | CLI_SCOPE_GROUPS,
     },
     {
         .name = "watch",
@@ -103,8 +103,8 @@ static const struct cli_command commands[] = {
         .run = rf_cli_watch,
         .arguments_min = 1,
         .arguments_max = 1,
-        .section = CLI_SECTION_ASK,
-        .scope = CLI_SCOPE_ASK,
+        .section = CLI_SECTION_QUERY,
+        .scope = CLI_SCOPE_QUERY,
     },
     {
         .name = "run",
@@ -152,8 +152,8 @@ static const struct cli_command commands[] = {
         .run = rf_cli_explain,
         .arguments_min = 2,
         .arguments_max = 2,
-        .section = CLI_SECTION_LOOK_INTO,
-        .scope = CLI_SCOPE_ASK | CLI_SCOPE_EXPLAIN,
+        .section = CLI_SECTION_DIAGNOSE,
+        .scope = CLI_SCOPE_QUERY | CLI_SCOPE_EXPLAIN,
     },
     {
         .name = "what-if",
@@ -174,8 +174,8 @@ static const struct cli_command commands[] = {
         .run = rf_cli_what_if,
         .arguments_min = 1,
         .arguments_max = 1,
-        .section = CLI_SECTION_LOOK_INTO,
-        .scope = CLI_SCOPE_ASK | CLI_SCOPE_WHAT_IF,
+        .section = CLI_SECTION_DIAGNOSE,
+        .scope = CLI_SCOPE_QUERY | CLI_SCOPE_WHAT_IF,
     },
     {
         .name = "import",
@@ -196,7 +196,7 @@ static const struct cli_command commands[] = {
         .run = rf_cli_import,
         .arguments_min = 1,
         .arguments_max = 1,
-        .section = CLI_SECTION_LOOK_INTO,
+        .section = CLI_SECTION_DIAGNOSE,
         .scope = CLI_SCOPE_IMPORT,
     },
     {
@@ -212,8 +212,8 @@ static const struct cli_command commands[] = {
                    "r1        10.0.0.1:9800  alive       12  v1         5af0c3d2b1e49687  agrees\n"
                    "r2        10.0.0.2:9800  alive       14  v1         5af0c3d2b1e49687  agrees",
         .run = rf_cli_verify,
-        .section = CLI_SECTION_LOOK_INTO,
-        .scope = CLI_SCOPE_ASK | CLI_SCOPE_VERIFY,
+        .section = CLI_SECTION_DIAGNOSE,
+        .scope = CLI_SCOPE_QUERY | CLI_SCOPE_VERIFY,
     },
     {
         .name = "info",
@@ -226,8 +226,8 @@ static const struct cli_command commands[] = {
                    "program_version  0.1.0\n"
                    "node             r1",
         .run = rf_cli_info,
-        .section = CLI_SECTION_LOOK_INTO,
-        .scope = CLI_SCOPE_ASK,
+        .section = CLI_SECTION_DIAGNOSE,
+        .scope = CLI_SCOPE_QUERY,
     },
     {
         .name = "force-leave",
@@ -242,7 +242,7 @@ static const struct cli_command commands[] = {
         .arguments_min = 1,
         .arguments_max = 1,
         .section = CLI_SECTION_OPERATE,
-        .scope = CLI_SCOPE_ADMIN | CLI_SCOPE_FORGET,
+        .scope = CLI_SCOPE_ADMIN | CLI_SCOPE_FORCE_LEAVE,
     },
     {
         .name = "keyring",
@@ -259,7 +259,7 @@ static const struct cli_command commands[] = {
         .arguments_min = 1,
         .arguments_max = 2,
         .section = CLI_SECTION_OPERATE,
-        .scope = CLI_SCOPE_ADMIN | CLI_SCOPE_KEYS,
+        .scope = CLI_SCOPE_ADMIN | CLI_SCOPE_KEYRING,
     },
     {
         .name = "ping",
@@ -272,7 +272,7 @@ static const struct cli_command commands[] = {
                    "127.0.0.1:9800  43 us",
         .run = rf_cli_ping,
         .section = CLI_SECTION_MEASURE,
-        .scope = CLI_SCOPE_ASK,
+        .scope = CLI_SCOPE_QUERY,
     },
     {
         .name = "bench",
@@ -294,7 +294,7 @@ static const struct cli_command commands[] = {
         .run = rf_cli_bench,
         .arguments_max = ARGUMENTS_ANY,
         .section = CLI_SECTION_MEASURE,
-        .takes_all = true,
+        .is_pass_through = true,
     },
     {
         .name = "help",
@@ -316,7 +316,7 @@ static const struct cli_command commands[] = {
         .run = rf_cli_complete,
         .arguments_min = 2,
         .arguments_max = ARGUMENTS_ANY,
-        .takes_all = true,
+        .is_pass_through = true,
     },
 };
 
@@ -338,7 +338,7 @@ static const struct rf_option table[] = {
     {"verbose", NULL, "Also show the key's hash and its position on the ring.", RF_OPTION_FLAG,
      .scope = CLI_SCOPE_EXPLAIN, .flag = &rf_cli_values.verbose},
     {"prune", NULL, "Remove the member immediately, instead of keeping a tombstone for 24 hours.",
-     RF_OPTION_FLAG, .scope = CLI_SCOPE_FORGET, .flag = &rf_cli_values.prune},
+     RF_OPTION_FLAG, .scope = CLI_SCOPE_FORCE_LEAVE, .flag = &rf_cli_values.prune},
     {"group", "GROUP", "The group to join.", RF_OPTION_TEXT, .scope = CLI_SCOPE_REGISTER,
      .text = &rf_cli_values.registration.group},
     {"port", "PORT",
@@ -415,7 +415,7 @@ static const struct rf_option table[] = {
      RF_OPTION_CHOICE, .choices = format_choices, .scope = CLI_SCOPE_IMPORT,
      .text = &rf_cli_values.format},
     {"relay-factor", "N", "Number of other nodes that relay each response, against packet loss.",
-     RF_OPTION_NUMBER, .max = 5, .scope = CLI_SCOPE_KEYS, .default_value = "0",
+     RF_OPTION_NUMBER, .max = 5, .scope = CLI_SCOPE_KEYRING, .default_value = "0",
      .number = &rf_cli_values.relay},
     {"wait", "DURATION", "Retry for up to this long while registries differ or do not answer.",
      RF_OPTION_DURATION, .max = 3600 * 1000, .scope = CLI_SCOPE_VERIFY, .default_value = "5s",
@@ -433,13 +433,13 @@ static const struct rf_option table[] = {
      "Registries to contact, in order. A host without a port means 9800. May be repeated, or set "
      "by REGFAST_REGISTRIES.",
      RF_OPTION_HOST_PORTS, .short_name = "s", .port_default = CLI_PORT_DEFAULT,
-     .scope = CLI_SCOPE_ASK | CLI_SCOPE_REGISTER | CLI_SCOPE_COMMON,
+     .scope = CLI_SCOPE_QUERY | CLI_SCOPE_REGISTER | CLI_SCOPE_COMMON,
      .default_value = CLI_SERVER_DEFAULT, .text = &rf_cli_values.server,
      .is_given = &rf_cli_values.has_server},
     {"timeout", "DURATION",
      "Timeout for a request. Default: 3s; 600ms without a command; 1m for force-leave and keyring.",
      RF_OPTION_DURATION, .min = 1, .max = 3600000,
-     .scope = CLI_SCOPE_ASK | CLI_SCOPE_ADMIN | CLI_SCOPE_COMMON,
+     .scope = CLI_SCOPE_QUERY | CLI_SCOPE_ADMIN | CLI_SCOPE_COMMON,
      .number = &rf_cli_values.timeout_ms},
     {"json", NULL, "Print JSON.", RF_OPTION_FLAG, .flag = &rf_cli_values.json},
     {"help", NULL, "Print this help.", RF_OPTION_FLAG, .short_name = "h",

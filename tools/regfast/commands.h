@@ -13,11 +13,11 @@
 
 /* Bits of rf_option.scope. */
 enum {
-    CLI_SCOPE_ASK = 1, /* the command gets a client connection */
+    CLI_SCOPE_QUERY = 1, /* the command gets a client connection */
     CLI_SCOPE_REGISTER = 2,
     CLI_SCOPE_ADMIN = 4,
-    CLI_SCOPE_FORGET = 8,
-    CLI_SCOPE_KEYS = 16,
+    CLI_SCOPE_FORCE_LEAVE = 8,
+    CLI_SCOPE_KEYRING = 16,
     CLI_SCOPE_WHAT_IF = 32,
     CLI_SCOPE_VERIFY = 64,
     CLI_SCOPE_GROUPS = 256,
@@ -31,9 +31,9 @@ enum {
 /* Sections of the command list. */
 enum cli_section {
     CLI_SECTION_NONE, /* hidden */
-    CLI_SECTION_ASK,
+    CLI_SECTION_QUERY,
     CLI_SECTION_REGISTER,
-    CLI_SECTION_LOOK_INTO,
+    CLI_SECTION_DIAGNOSE,
     CLI_SECTION_OPERATE,
     CLI_SECTION_MEASURE,
 };
@@ -53,7 +53,7 @@ struct cli_command {
      * The command parses its own arguments: everything after its name, which must be the first
      * word, is passed on. Only "NAME -help" is handled here.
      */
-    bool takes_all;
+    bool is_pass_through;
 };
 
 /* Passed to the commands that need the tables, which avoids a dependency cycle. */

@@ -13,12 +13,12 @@
 #include "tools/regfast/commands.h"
 
 enum {
-    ASK_TIMEOUT_MS = 300, /* the user is waiting at a prompt */
-    WORD_SIZE = 64,       /* of a word in a command's synopsis */
+    QUERY_TIMEOUT_MS = 300, /* the user is waiting at a prompt */
+    WORD_SIZE = 64,         /* of a word in a command's synopsis */
 };
 
 /* The parsed words before the cursor. */
-struct line {
+struct input {
     const struct cli_program *program;
     const struct cli_command *command;   /* NULL: none yet */
     const struct rf_option *open_option; /* an option that awaits its value, or NULL */
@@ -36,33 +36,33 @@ static bool is_prefix(const char *prefix, const char *text)
 
 /* ---- reading ---- */
 
-static void read_value(struct line *line, const struct rf_option *option, const char *value)
+static void read_value(struct input *input, const struct rf_option *option, const char *value)
 {
     if (strcmp(option->name, "registries") == 0) {
-        line->server = value;
+        input->server = value;
     }
 }
 
-static void read_word(struct line *line, const char *word)
+static void read_word(struct input *input, const char *word)
 {
-    if (line->open_option != NULL) {
-        read_value(line, line->open_option, word);
-        line->open_option = NULL;
-    } else if (!line->has_options_ended && strcmp(word, "--") == 0) {
-        line->has_options_ended = true;
-    } else if (!line->has_options_ended && word[0] == '-' && word[1] != '\0') {
+    if (input->open_option != NULL) {
+        read_value(input, input->open_option, word);
+        input->open_option = NULL;
+    } else if (!input->has_options_ended && strcmp(word, "--") == 0) {
+        input->has_options_ended = true;
+    } else if (!input->has_options_ended && word[0] == '-' && word[1] != '\0') {
         const char *value;
-        const struct rf_option *option = rf_options_find(line->program->options, word, &value);
+        const struct rf_option *option = rf_options_find(input->program->options, word, &value);
         if (option != NULL && value != NULL) {
-            read_value(line, option, value);
+            read_value(input, option, value);
         } else if (option != NULL && option->type != RF_OPTION_FLAG) {
-            line->open_option = option;
+            input->open_option = option;
         }
-    } else if (!line->has_command) {
-        line->has_command = true;
-        line->command = rf_cli_find_command(line->program, word);
-    } else if (line->arguments_count++ == 0) {
-        line->group = word;
+    } else if (!input->has_command) {
+        input->has_command = true;
+        input->command = rf_cli_find_command(input->program, word);
+    } else if (input->arguments_count++ == 0) {
+        input->group = word;
     }
 }
 
@@ -88,16 +88,16 @@ static void print_commands(const struct cli_program *program, const char *prefix
  * Uses one dash if the user typed one before a name, otherwise two. The options of a pass-through
  * command are not in the table.
  */
-static void print_options(const struct line *line, const char *word)
+static void print_options(const struct input *input, const char *word)
 {
     const char *dashes = word[0] == '-' && word[1] != '\0' && word[1] != '-' ? "-" : "--";
     const char *prefix = word + strspn(word, "-");
-    uint32_t scope = line->command != NULL ? line->command->scope : UINT32_MAX;
-    if (line->command != NULL && line->command->takes_all) {
+    uint32_t scope = input->command != NULL ? input->command->scope : UINT32_MAX;
+    if (input->command != NULL && input->command->is_pass_through) {
         return;
     }
-    for (size_t i = 0; i < line->program->options->count; i++) {
-        const struct rf_option *option = &line->program->options->table[i];
+    for (size_t i = 0; i < input->program->options->count; i++) {
+        const struct rf_option *option = &input->program->options->table[i];
         if (option->scope != 0 && (option->scope & scope) == 0) {
             continue;
         }
@@ -110,21 +110,21 @@ static void print_options(const struct line *line, const char *word)
     }
 }
 
-static struct regfast_client *open_client(const struct line *line)
+static struct regfast_client *open_client(const struct input *input)
 {
     const struct regfast_options options = {
         .size = sizeof(options),
-        .connect_timeout_ms = ASK_TIMEOUT_MS,
-        .call_timeout_ms = ASK_TIMEOUT_MS,
+        .connect_timeout_ms = QUERY_TIMEOUT_MS,
+        .call_timeout_ms = QUERY_TIMEOUT_MS,
         .in_order = 1,
     };
     struct regfast_client *client;
-    return regfast_open(line->server, &options, &client, NULL, 0) == 0 ? client : NULL;
+    return regfast_open(input->server, &options, &client, NULL, 0) == 0 ? client : NULL;
 }
 
-static void print_groups(const struct line *line, const char *head, const char *prefix)
+static void print_groups(const struct input *input, const char *head, const char *prefix)
 {
-    struct regfast_client *client = open_client(line);
+    struct regfast_client *client = open_client(input);
     struct regfast_group_list *list;
     if (client != NULL && regfast_groups(client, &list, NULL, 0) == 0) {
         for (size_t i = 0; i < list->count; i++) {
@@ -137,11 +137,11 @@ static void print_groups(const struct line *line, const char *head, const char *
     regfast_close(client);
 }
 
-static void print_members(const struct line *line, const char *head, const char *prefix)
+static void print_members(const struct input *input, const char *head, const char *prefix)
 {
-    struct regfast_client *client = line->group != NULL ? open_client(line) : NULL;
+    struct regfast_client *client = input->group != NULL ? open_client(input) : NULL;
     struct regfast_member_list *list;
-    if (client != NULL && regfast_members(client, line->group, &list, NULL, 0) == 0) {
+    if (client != NULL && regfast_members(client, input->group, &list, NULL, 0) == 0) {
         for (size_t i = 0; i < list->count; i++) {
             if (is_prefix(prefix, list->members[i].id)) {
                 rf_cli_print("%s%s\n", head, list->members[i].id);
@@ -172,15 +172,15 @@ static void print_words(const char *const *words, const char *head, const char *
 }
 
 /* Completes a placeholder such as "GROUP" or "FILE". `head` is printed before each candidate. */
-static void print_kind(const struct line *line, const char *kind, const char *head,
+static void print_kind(const struct input *input, const char *kind, const char *head,
                        const char *prefix)
 {
     static const char *const checks[] = {"tcp", "none", NULL};
     if (is_prefix("GROUP", kind)) {
-        print_groups(line, head, prefix);
-    } else if (is_prefix("ID", kind) && line->command != NULL &&
-               (line->command->scope & CLI_SCOPE_ASK) != 0) {
-        print_members(line, head, prefix);
+        print_groups(input, head, prefix);
+    } else if (is_prefix("ID", kind) && input->command != NULL &&
+               (input->command->scope & CLI_SCOPE_QUERY) != 0) {
+        print_members(input, head, prefix);
     } else if (strcmp(kind, "FILE") == 0 || strcmp(kind, "PATH") == 0) {
         printf("\tfiles\n");
     } else if (strcmp(kind, "PLACEMENT") == 0) {
@@ -188,18 +188,18 @@ static void print_kind(const struct line *line, const char *kind, const char *he
     } else if (strcmp(kind, "CHECK") == 0) {
         print_words(checks, head, prefix);
     } else if (strcmp(kind, "[COMMAND]") == 0) {
-        print_commands(line->program, prefix);
+        print_commands(input->program, prefix);
     } else if (strcmp(kind, "[BENCHMARK") == 0) {
         rf_cli_print_benchmarks(prefix);
     }
 }
 
-static void print_values(const struct line *line, const struct rf_option *option, const char *head,
-                         const char *prefix)
+static void print_values(const struct input *input, const struct rf_option *option,
+                         const char *head, const char *prefix)
 {
     print_words(option->choices, head, prefix);
     if (option->value_name != NULL) {
-        print_kind(line, option->value_name, head, prefix);
+        print_kind(input, option->value_name, head, prefix);
     }
 }
 
@@ -219,58 +219,58 @@ static void print_alternatives(const char *usage, const char *prefix)
 }
 
 /* Derives the kind of argument from the command's synopsis, such as "GROUP KEY...". */
-static void print_arguments(const struct line *line, const char *prefix)
+static void print_arguments(const struct input *input, const char *prefix)
 {
-    const char *usage = line->command->arguments;
+    const char *usage = input->command->arguments;
     if (strstr(usage, " -- PROGRAM") != NULL) {
-        print_kind(line, line->has_options_ended ? "FILE" : "", "", prefix);
+        print_kind(input, input->has_options_ended ? "FILE" : "", "", prefix);
         return;
     }
     if (strstr(usage, " | ") != NULL) {
-        if (line->arguments_count == 0) {
+        if (input->arguments_count == 0) {
             print_alternatives(usage, prefix);
         }
         return;
     }
-    for (int i = 0; i < line->arguments_count && *usage != '\0'; i++) {
+    for (int i = 0; i < input->arguments_count && *usage != '\0'; i++) {
         usage += strcspn(usage, " ");
         usage += strspn(usage, " ");
     }
     char word[WORD_SIZE];
     (void)snprintf(word, sizeof(word), "%.*s", (int)strcspn(usage, " "), usage);
-    print_kind(line, word, "", prefix);
+    print_kind(input, word, "", prefix);
 }
 
-static void print_candidates(const struct line *line, const char *word)
+static void print_candidates(const struct input *input, const char *word)
 {
     const char *value = NULL;
-    if (line->open_option != NULL) {
-        print_values(line, line->open_option, "", word);
-    } else if (!line->has_options_ended && word[0] == '-' && strchr(word, '=') != NULL) {
-        const struct rf_option *option = rf_options_find(line->program->options, word, &value);
+    if (input->open_option != NULL) {
+        print_values(input, input->open_option, "", word);
+    } else if (!input->has_options_ended && word[0] == '-' && strchr(word, '=') != NULL) {
+        const struct rf_option *option = rf_options_find(input->program->options, word, &value);
         char *head = strndup(word, (size_t)(value - word));
         if (option != NULL && head != NULL) {
-            print_values(line, option, head, value);
+            print_values(input, option, head, value);
         }
         free(head);
-    } else if (!line->has_options_ended && word[0] == '-') {
-        print_options(line, word);
-    } else if (!line->has_command) {
-        print_commands(line->program, word);
-    } else if (line->command != NULL) {
-        print_arguments(line, word);
+    } else if (!input->has_options_ended && word[0] == '-') {
+        print_options(input, word);
+    } else if (!input->has_command) {
+        print_commands(input->program, word);
+    } else if (input->command != NULL) {
+        print_arguments(input, word);
     }
 }
 
 int rf_cli_complete(const struct cli_options *options)
 {
     const char *variable = getenv(CLI_REGISTRIES_VARIABLE);
-    struct line line = {.program = options->program,
-                        .server = variable != NULL && variable[0] != '\0' ? variable
-                                                                          : CLI_SERVER_DEFAULT};
+    struct input input = {.program = options->program,
+                          .server = variable != NULL && variable[0] != '\0' ? variable
+                                                                            : CLI_SERVER_DEFAULT};
     for (int i = 1; i + 1 < options->arguments_count; i++) { /* the first argument is "--" */
-        read_word(&line, options->arguments[i]);
+        read_word(&input, options->arguments[i]);
     }
-    print_candidates(&line, options->arguments[options->arguments_count - 1]);
+    print_candidates(&input, options->arguments[options->arguments_count - 1]);
     return CLI_OK;
 }

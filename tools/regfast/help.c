@@ -10,7 +10,7 @@
 #include "tools/common/table.h"
 #include "tools/regfast/commands.h"
 
-static const struct rf_column columns[] = {{NULL, RF_WHOLE}, {NULL, RF_PROSE}};
+static const struct rf_column columns[] = {{NULL, RF_VERBATIM}, {NULL, RF_PROSE}};
 
 static void print_options(const struct cli_program *program, uint32_t scope)
 {
@@ -52,9 +52,9 @@ static void print_section(const struct cli_program *program, enum cli_section se
 static void print_commands(const struct cli_program *program)
 {
     printf("usage: regfast [OPTION]... COMMAND [ARGUMENT]...\n");
-    print_section(program, CLI_SECTION_ASK, "Query a registry");
+    print_section(program, CLI_SECTION_QUERY, "Query a registry");
     print_section(program, CLI_SECTION_REGISTER, "Register a service");
-    print_section(program, CLI_SECTION_LOOK_INTO, "Diagnose");
+    print_section(program, CLI_SECTION_DIAGNOSE, "Diagnose");
     print_section(program, CLI_SECTION_OPERATE, "Operate the cluster");
     print_section(program, CLI_SECTION_MEASURE, "Measure");
     print_options(program, CLI_SCOPE_COMMON);
@@ -71,7 +71,7 @@ void rf_cli_print_help(const struct cli_program *program, const struct cli_comma
     printf("usage: regfast %s%s%s\n\n%s\n\n%s\n", command->name,
            command->arguments[0] != '\0' ? " " : "", command->arguments, command->help,
            command->example);
-    if (!command->takes_all) {
+    if (!command->is_pass_through) {
         print_options(program, command->scope);
     }
 }

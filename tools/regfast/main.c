@@ -16,7 +16,7 @@
 
 enum {
     SEEDS_TEXT_SIZE = 16 * 1024, /* what regfast_register accepts */
-    ASK_TIMEOUT_MS = 3000,
+    QUERY_TIMEOUT_MS = 3000,
     OVERVIEW_TIMEOUT_MS = 600, /* a missing registry should be reported within a second */
     ADMIN_TIMEOUT_MS = 60000,  /* the registry may query all other nodes */
 };
@@ -50,7 +50,7 @@ static uint64_t default_timeout_ms(const struct cli_command *command)
     if (command->run == rf_cli_overview) {
         return OVERVIEW_TIMEOUT_MS;
     }
-    return (command->scope & CLI_SCOPE_ASK) != 0 ? ASK_TIMEOUT_MS : ADMIN_TIMEOUT_MS;
+    return (command->scope & CLI_SCOPE_QUERY) != 0 ? QUERY_TIMEOUT_MS : ADMIN_TIMEOUT_MS;
 }
 
 /* -weight is a list of changes for what-if, but a single number for register and run. */
@@ -118,7 +118,7 @@ static void take_key(struct regfast_register_options *registration)
 
 static int run_command(const struct cli_command *command, int arguments_count, char **arguments)
 {
-    if ((command->scope & (CLI_SCOPE_ASK | CLI_SCOPE_REGISTER)) != 0 &&
+    if ((command->scope & (CLI_SCOPE_QUERY | CLI_SCOPE_REGISTER)) != 0 &&
         read_registries_variable() != CLI_OK) {
         return CLI_USAGE;
     }
@@ -137,7 +137,7 @@ static int run_command(const struct cli_command *command, int arguments_count, c
     if (rf_cli_values.timeout_ms == 0) {
         rf_cli_values.timeout_ms = default_timeout_ms(command);
     }
-    if ((command->scope & CLI_SCOPE_ASK) != 0) {
+    if ((command->scope & CLI_SCOPE_QUERY) != 0) {
         char error[REGFAST_ERROR_SIZE];
         const struct regfast_options client_options = {
             .size = sizeof(client_options),
@@ -161,11 +161,11 @@ static bool is_help(const char *word)
 }
 
 /* Runs a pass-through command. Returns its exit code, or -1 for any other command line. */
-static int run_taking_all(int argc, char **argv)
+static int run_pass_through(int argc, char **argv)
 {
     const struct cli_command *command =
         argc > 1 ? rf_cli_find_command(&rf_cli_program, argv[1]) : NULL;
-    if (command == NULL || !command->takes_all) {
+    if (command == NULL || !command->is_pass_through) {
         return -1;
     }
     if (argc > 2 && is_help(argv[2])) {
@@ -189,9 +189,9 @@ static int count_literals(int argc, char **argv)
 static int run(int argc, char **argv)
 {
     /* The default command. */
-    static const struct cli_command overview = {.run = rf_cli_overview, .scope = CLI_SCOPE_ASK};
+    static const struct cli_command overview = {.run = rf_cli_overview, .scope = CLI_SCOPE_QUERY};
     struct rf_error err = {0};
-    int status = run_taking_all(argc, argv);
+    int status = run_pass_through(argc, argv);
     if (status >= 0) {
         return status;
     }

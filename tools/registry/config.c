@@ -274,27 +274,27 @@ static const struct rf_option table[] = {
      .value_name = "FILE",
      .help =
          "Configuration file with lines NAME = VALUE, or none. Variables such as REGFAST_LOG_LEVEL "
-         "override the file, and the command line overrides both. Default: " RF_SOURCES_PATH_DEFAULT
-         ", if it exists.",
+         "override the file, and the command line overrides both. "
+         "Default: " RF_CONFIG_SOURCES_PATH_DEFAULT ", if it exists.",
      .type = RF_OPTION_TEXT,
-     .scope = HELP_OPERATION | RF_SOURCES_COMMAND_ONLY,
+     .scope = HELP_OPERATION | RF_CONFIG_SOURCES_COMMAND_ONLY,
      .text = &values.path},
     {.name = "check-config",
      .help = "Validate the options and the keyring file, and exit.",
      .type = RF_OPTION_FLAG,
-     .scope = HELP_OPERATION | RF_SOURCES_COMMAND_ONLY,
+     .scope = HELP_OPERATION | RF_CONFIG_SOURCES_COMMAND_ONLY,
      .flag = &values.check_config},
     {.name = "print-config",
      .help = "Print the effective value and the source of each option, and exit.",
      .type = RF_OPTION_FLAG,
-     .scope = HELP_OPERATION | RF_SOURCES_COMMAND_ONLY,
+     .scope = HELP_OPERATION | RF_CONFIG_SOURCES_COMMAND_ONLY,
      .flag = &values.print_config},
     {.name = "admin",
      .value_name = "PATH",
      .help = "Path of the admin socket, which only the user of the registry can open. Default: "
              "admin.sock in -data-dir, or no socket without -data-dir.",
      .type = RF_OPTION_TEXT,
-     .scope = HELP_OPERATION | RF_SOURCES_NO_VARIABLE, /* REGFAST_ADMIN is for regfast */
+     .scope = HELP_OPERATION | RF_CONFIG_SOURCES_NO_VARIABLE, /* REGFAST_ADMIN is for regfast */
      .text = &values.admin},
     {.name = "log-level",
      .value_name = "LEVEL",
@@ -307,23 +307,23 @@ static const struct rf_option table[] = {
     {.name = "list-metrics",
      .help = "Print all metrics with their descriptions, and exit.",
      .type = RF_OPTION_FLAG,
-     .scope = HELP_OPERATION | RF_SOURCES_COMMAND_ONLY,
+     .scope = HELP_OPERATION | RF_CONFIG_SOURCES_COMMAND_ONLY,
      .flag = &values.list_metrics},
     {.name = "version",
      .help = "Print the version and exit.",
      .type = RF_OPTION_FLAG,
-     .scope = HELP_OPERATION | RF_SOURCES_COMMAND_ONLY,
+     .scope = HELP_OPERATION | RF_CONFIG_SOURCES_COMMAND_ONLY,
      .flag = &values.version},
     {.name = "help",
      .short_name = "h",
      .help = "Print the common options and examples, and exit.",
      .type = RF_OPTION_FLAG,
-     .scope = HELP_OPERATION | RF_SOURCES_COMMAND_ONLY,
+     .scope = HELP_OPERATION | RF_CONFIG_SOURCES_COMMAND_ONLY,
      .flag = &values.help},
     {.name = "help-all",
      .help = "Print all options and exit.",
      .type = RF_OPTION_FLAG,
-     .scope = HELP_OPERATION | RF_SOURCES_COMMAND_ONLY,
+     .scope = HELP_OPERATION | RF_CONFIG_SOURCES_COMMAND_ONLY,
      .flag = &values.help_all},
     {.name = "profile",
      .value_name = "PROFILE",
@@ -523,14 +523,14 @@ int rf_registry_config_init(struct rf_registry_config *config, int argc, char **
         ret = only_prints ? 0 : refuse_argument(argv[0], err);
     }
     if (ret < 0 || only_prints) {
-        rf_sources_fini(&values.sources);
+        rf_config_sources_fini(&values.sources);
         *config = (struct rf_registry_config){.help = values.help,
                                               .help_all = values.help_all,
                                               .version = values.version,
                                               .list_metrics = values.list_metrics};
         return ret;
     }
-    ret = rf_sources_read(&values.sources, values.path, err);
+    ret = rf_config_sources_read(&values.sources, values.path, err);
     *config = values;
     if (ret < 0) {
         rf_registry_config_fini(config);
@@ -543,7 +543,7 @@ int rf_registry_config_init(struct rf_registry_config *config, int argc, char **
         (ret = rf_gossip_settings_check(&gossip->settings, gossip->profile, err)) < 0 ||
         (ret = set_admin(config, err)) < 0 || (ret = set_id(config, err)) < 0 ||
         (ret = set_key(config, err)) < 0 || (ret = set_seeds(config, err)) < 0) {
-        (void)rf_sources_locate(&config->sources, ret, err);
+        (void)rf_config_sources_locate(&config->sources, ret, err);
         rf_registry_config_fini(config);
     }
     return ret;
@@ -551,7 +551,7 @@ int rf_registry_config_init(struct rf_registry_config *config, int argc, char **
 
 void rf_registry_config_fini(struct rf_registry_config *config)
 {
-    rf_sources_fini(&config->sources);
+    rf_config_sources_fini(&config->sources);
     free(config->addr_text);
     config->addr_text = NULL;
     free(config->admin_text);
@@ -569,7 +569,7 @@ int rf_registry_config_check_start(const struct rf_registry_config *config, stru
     } else {
         ret = check_label(config->gossip.label, err);
     }
-    return ret < 0 ? rf_sources_locate(&config->sources, ret, err) : 0;
+    return ret < 0 ? rf_config_sources_locate(&config->sources, ret, err) : 0;
 }
 
 int rf_registry_config_check_change(const struct rf_registry_config *config,
@@ -577,13 +577,13 @@ int rf_registry_config_check_change(const struct rf_registry_config *config,
 {
     for (size_t i = 0; i < options.count; i++) {
         if ((table[i].scope & RELOADABLE) == 0 &&
-            strcmp(rf_sources_value(&config->sources, i), rf_sources_value(&next->sources, i)) !=
-                0) {
+            strcmp(rf_config_sources_value(&config->sources, i),
+                   rf_config_sources_value(&next->sources, i)) != 0) {
             char name[RF_OPTION_NAME_SIZE];
             (void)rf_error_set(err, -EPERM,
                                "option %s has changed: restart the registry, or undo that change",
                                rf_option_display_name(&table[i], name));
-            return rf_sources_locate(&next->sources, -EPERM, err);
+            return rf_config_sources_locate(&next->sources, -EPERM, err);
         }
     }
     return 0;
@@ -608,9 +608,11 @@ static const char *derived_default(const struct rf_registry_config *config,
 void rf_registry_config_print(const struct rf_registry_config *config, FILE *stream)
 {
     for (size_t i = 0; i < options.count; i++) {
-        if ((table[i].scope & RF_SOURCES_NO_FILE) == 0 && table[i].type != RF_OPTION_NESTED) {
+        if ((table[i].scope & RF_CONFIG_SOURCES_NO_FILE) == 0 &&
+            table[i].type != RF_OPTION_NESTED) {
             char text[RF_DURATION_TEXT_SIZE];
-            rf_sources_print(&config->sources, i, derived_default(config, &table[i], text), stream);
+            rf_config_sources_print(&config->sources, i, derived_default(config, &table[i], text),
+                                    stream);
         }
     }
 }

@@ -55,7 +55,7 @@ struct rf_registry_config {
     uint64_t buffers_mib;
 
     /* Storage that the fields above point into. */
-    struct rf_sources sources;
+    struct rf_config_sources sources;
     char *addr_text;  /* owned; NULL if -addr had a port */
     char *admin_text; /* owned; NULL if -admin was given, or there is no data_dir */
     char *seeds_text; /* owned */

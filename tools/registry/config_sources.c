@@ -30,7 +30,7 @@ static const struct rf_option *find(const struct rf_options *options, const char
 /* ---- the file ---- */
 
 struct reader {
-    struct rf_sources *sources;
+    struct rf_config_sources *sources;
     FILE *file;
     int line;
     struct rf_error error; /* reading stops at the first error */
@@ -94,9 +94,9 @@ static int refuse_name(const struct rf_options *options, const char *name, struc
 
 static int add_setting(struct reader *reader, const struct rf_option *option, const char *value)
 {
-    struct rf_sources *sources = reader->sources;
+    struct rf_config_sources *sources = reader->sources;
     struct rf_error *err = &reader->error;
-    if ((option->scope & RF_SOURCES_NO_FILE) != 0) {
+    if ((option->scope & RF_CONFIG_SOURCES_NO_FILE) != 0) {
         return rf_error_set(err, -EINVAL, "%s cannot be set in a file; remove the line",
                             option->name);
     }
@@ -126,7 +126,7 @@ static int refuse_file(const char *path, int code, struct rf_error *err)
                             : "select another file with -config");
 }
 
-static int read_file(struct rf_sources *sources, const char *path, bool may_be_missing,
+static int read_file(struct rf_config_sources *sources, const char *path, bool may_be_missing,
                      struct rf_error *err)
 {
     struct reader reader = {.sources = sources, .file = fopen(path, "re")};
@@ -168,12 +168,13 @@ static const char *get_variable(const char *name)
     return value != NULL && value[0] != '\0' ? value : NULL;
 }
 
-static int read_variable(struct rf_sources *sources, size_t index, struct rf_error *err)
+static int read_variable(struct rf_config_sources *sources, size_t index, struct rf_error *err)
 {
     const struct rf_option *option = &sources->options->table[index];
     char name[RF_OPTION_NAME_SIZE];
     const char *value = get_variable(variable_of(option, name));
-    if (value == NULL || option->parent != NULL || (option->scope & RF_SOURCES_NO_VARIABLE) != 0) {
+    if (value == NULL || option->parent != NULL ||
+        (option->scope & RF_CONFIG_SOURCES_NO_VARIABLE) != 0) {
         return 0;
     }
     int code = rf_options_assign(sources->options, option, value, &sources->variables, err);
@@ -199,7 +200,7 @@ static const struct rf_option *misspelled_option(const struct rf_options *option
     return find(options, name) == NULL ? rf_options_suggest(options, name) : NULL;
 }
 
-bool rf_sources_find_typo(const struct rf_sources *sources, struct rf_error *hint)
+bool rf_config_sources_find_typo(const struct rf_config_sources *sources, struct rf_error *hint)
 {
     for (char **entry = environ; *entry != NULL; entry++) {
         const struct rf_option *option = misspelled_option(sources->options, *entry);
@@ -215,12 +216,13 @@ bool rf_sources_find_typo(const struct rf_sources *sources, struct rf_error *hin
 
 /* ---- all three ---- */
 
-int rf_sources_read(struct rf_sources *sources, const char *path, struct rf_error *err)
+int rf_config_sources_read(struct rf_config_sources *sources, const char *path,
+                           struct rf_error *err)
 {
     path = path != NULL ? path : get_variable(PREFIX "CONFIG");
     int code = 0;
     if (path == NULL) {
-        code = read_file(sources, RF_SOURCES_PATH_DEFAULT, true, err);
+        code = read_file(sources, RF_CONFIG_SOURCES_PATH_DEFAULT, true, err);
     } else if (strcmp(path, "none") != 0) {
         code = read_file(sources, path, false, err);
     }
@@ -236,14 +238,14 @@ int rf_sources_read(struct rf_sources *sources, const char *path, struct rf_erro
     return code;
 }
 
-void rf_sources_fini(struct rf_sources *sources)
+void rf_config_sources_fini(struct rf_config_sources *sources)
 {
     rf_options_given_fini(&sources->arguments);
     rf_options_given_fini(&sources->variables);
     rf_options_given_fini(&sources->settings);
 }
 
-const char *rf_sources_value(const struct rf_sources *sources, size_t index)
+const char *rf_config_sources_value(const struct rf_config_sources *sources, size_t index)
 {
     const struct rf_option *option = &sources->options->table[index];
     const char *const values[] = {rf_options_given_text(&sources->arguments, index),
@@ -259,7 +261,7 @@ const char *rf_sources_value(const struct rf_sources *sources, size_t index)
 }
 
 /* The variable or line that gives the effective value; NULL for the command line and defaults. */
-static const char *origin_of(const struct rf_sources *sources, size_t index,
+static const char *origin_of(const struct rf_config_sources *sources, size_t index,
                              char origin[ORIGIN_SIZE])
 {
     if (rf_options_given_text(&sources->arguments, index) != NULL) {
@@ -289,7 +291,8 @@ static bool mentions(const char *text, const struct rf_option *option)
     return false;
 }
 
-int rf_sources_locate(const struct rf_sources *sources, int code, struct rf_error *err)
+int rf_config_sources_locate(const struct rf_config_sources *sources, int code,
+                             struct rf_error *err)
 {
     for (size_t i = 0; err != NULL && i < sources->options->count; i++) {
         char origin[ORIGIN_SIZE];
@@ -301,11 +304,11 @@ int rf_sources_locate(const struct rf_sources *sources, int code, struct rf_erro
     return code;
 }
 
-void rf_sources_print(const struct rf_sources *sources, size_t index, const char *effective,
-                      FILE *stream)
+void rf_config_sources_print(const struct rf_config_sources *sources, size_t index,
+                             const char *effective, FILE *stream)
 {
     const struct rf_option *option = &sources->options->table[index];
-    const char *value = rf_sources_value(sources, index);
+    const char *value = rf_config_sources_value(sources, index);
     if (value[0] == '\0' && effective != NULL) {
         value = effective;
     }

@@ -11,16 +11,16 @@
 
 #include "tools/common/options.h"
 
-#define RF_SOURCES_PATH_DEFAULT "/etc/regfast/registry.conf"
+#define RF_CONFIG_SOURCES_PATH_DEFAULT "/etc/regfast/registry.conf"
 
 /* Flags in rf_option.scope. */
 enum {
-    RF_SOURCES_NO_FILE = 1 << 28,
-    RF_SOURCES_NO_VARIABLE = 1 << 29,
-    RF_SOURCES_COMMAND_ONLY = RF_SOURCES_NO_FILE | RF_SOURCES_NO_VARIABLE,
+    RF_CONFIG_SOURCES_NO_FILE = 1 << 28,
+    RF_CONFIG_SOURCES_NO_VARIABLE = 1 << 29,
+    RF_CONFIG_SOURCES_COMMAND_ONLY = RF_CONFIG_SOURCES_NO_FILE | RF_CONFIG_SOURCES_NO_VARIABLE,
 };
 
-struct rf_sources {
+struct rf_config_sources {
     const struct rf_options *options;
     struct rf_options_given arguments;
     struct rf_options_given variables;
@@ -33,25 +33,26 @@ struct rf_sources {
  * `options` and `arguments`. If `path` is NULL, the file is REGFAST_CONFIG or else the default one,
  * which may be missing. The path "none" disables the file. Overridden values are validated too.
  *
- * Ownership: the option values point into `sources`. Call rf_sources_fini, also after an error.
- * Errors:    -EINVAL, naming the line or variable; -errno from reading the file; -ENOMEM.
+ * Ownership: the option values point into `sources`. Call rf_config_sources_fini, also after an
+ * error. Errors:    -EINVAL, naming the line or variable; -errno from reading the file; -ENOMEM.
  */
-RF_NODISCARD int rf_sources_read(struct rf_sources *sources, const char *path,
-                                 struct rf_error *err);
-void rf_sources_fini(struct rf_sources *sources);
+RF_NODISCARD int rf_config_sources_read(struct rf_config_sources *sources, const char *path,
+                                        struct rf_error *err);
+void rf_config_sources_fini(struct rf_config_sources *sources);
 
 /* The effective value of table[index]: from a source, else the default, else "". */
-const char *rf_sources_value(const struct rf_sources *sources, size_t index);
+const char *rf_config_sources_value(const struct rf_config_sources *sources, size_t index);
 
 /* Prefixes `err` with the line or variable of each option that it mentions. Returns `code`. */
-int rf_sources_locate(const struct rf_sources *sources, int code, struct rf_error *err);
+int rf_config_sources_locate(const struct rf_config_sources *sources, int code,
+                             struct rf_error *err);
 
 /* Prints "name = value  # source". `effective`, unless NULL, replaces an empty value. */
-void rf_sources_print(const struct rf_sources *sources, size_t index, const char *effective,
-                      FILE *stream);
+void rf_config_sources_print(const struct rf_config_sources *sources, size_t index,
+                             const char *effective, FILE *stream);
 
 /* Returns true and fills `hint` if a variable looks like a mistyped option. Unknown variables are
  * not an error, because clients and Kubernetes use the same prefix. */
-bool rf_sources_find_typo(const struct rf_sources *sources, struct rf_error *hint);
+bool rf_config_sources_find_typo(const struct rf_config_sources *sources, struct rf_error *hint);
 
 #endif

@@ -37,7 +37,7 @@ static void read_info(const struct regfast_info_list *info, struct rf_survey_ans
     answer->digest = strtoull(info_text(info, "digest"), NULL, 16);
 }
 
-static void ask(struct rf_survey_answer *answer)
+static void poll_registry(struct rf_survey_answer *answer)
 {
     const struct regfast_options options = {
         .size = sizeof(options), .connect_timeout_ms = TIMEOUT_MS, .call_timeout_ms = TIMEOUT_MS};
@@ -55,14 +55,14 @@ static void ask(struct rf_survey_answer *answer)
     regfast_close(client);
 }
 
-static void *ask_all(void *context)
+static void *poll_all(void *context)
 {
-    struct rf_surveyor *surveyor = context;
+    struct rf_digest_poller *poller = context;
     size_t index;
-    while ((index = atomic_fetch_add(&surveyor->next_index, 1)) < surveyor->survey.count) {
-        ask(&surveyor->survey.answers[index]);
+    while ((index = atomic_fetch_add(&poller->next_index, 1)) < poller->survey.count) {
+        poll_registry(&poller->survey.answers[index]);
     }
-    atomic_fetch_sub(&surveyor->threads_count, 1);
+    atomic_fetch_sub(&poller->threads_count, 1);
     return NULL;
 }
 
@@ -98,35 +98,35 @@ static void list_registries(struct rf_survey *survey, const struct rf_catalog *c
     name_registry(&survey->answers[0], own_id, own_addr);
 }
 
-static void start_threads(struct rf_surveyor *surveyor)
+static void start_threads(struct rf_digest_poller *poller)
 {
-    atomic_store(&surveyor->next_index, 1);
-    for (size_t i = 1; i < surveyor->survey.count && i <= THREADS_MAX; i++) {
+    atomic_store(&poller->next_index, 1);
+    for (size_t i = 1; i < poller->survey.count && i <= THREADS_MAX; i++) {
         pthread_t thread;
-        atomic_fetch_add(&surveyor->threads_count, 1);
-        if (rf_thread_start(&thread, ask_all, surveyor) < 0) {
-            atomic_fetch_sub(&surveyor->threads_count, 1);
+        atomic_fetch_add(&poller->threads_count, 1);
+        if (rf_thread_start(&thread, poll_all, poller) < 0) {
+            atomic_fetch_sub(&poller->threads_count, 1);
             return;
         }
         (void)pthread_detach(thread); /* cannot fail for a new thread */
     }
 }
 
-void rf_surveyor_tick(struct rf_surveyor *surveyor, struct rf_status_snapshot *board,
-                      struct rf_publisher *catalogs, const char *own_id)
+void rf_digest_poller_tick(struct rf_digest_poller *poller, struct rf_status_snapshot *status,
+                           struct rf_publisher *catalogs, const char *own_id)
 {
-    if (atomic_load(&surveyor->threads_count) > 0) {
+    if (atomic_load(&poller->threads_count) > 0) {
         return;
     }
-    if (surveyor->survey.count > 0) {
-        rf_status_snapshot_post_survey(board, &surveyor->survey);
-        surveyor->survey.count = 0;
+    if (poller->survey.count > 0) {
+        rf_status_snapshot_post_survey(status, &poller->survey);
+        poller->survey.count = 0;
     }
     struct rf_reader reader;
-    if (rf_status_snapshot_take_interest(board) && rf_reader_init(&reader, catalogs) == 0) {
-        list_registries(&surveyor->survey, rf_catalog_of(rf_reader_enter(&reader)), own_id);
+    if (rf_status_snapshot_take_interest(status) && rf_reader_init(&reader, catalogs) == 0) {
+        list_registries(&poller->survey, rf_catalog_of(rf_reader_enter(&reader)), own_id);
         rf_reader_leave(&reader);
         rf_reader_fini(&reader);
-        start_threads(surveyor);
+        start_threads(poller);
     }
 }

@@ -17,7 +17,7 @@
  * Zeroed: idle. Must have static lifetime: its threads use only this struct, and are not joined at
  * exit.
  */
-struct rf_surveyor {
+struct rf_digest_poller {
     struct rf_survey survey;  /* in progress; count 0 if there is none */
     atomic_size_t next_index; /* of the next registry to poll */
     atomic_uint threads_count;
@@ -27,7 +27,7 @@ struct rf_surveyor {
  * Publishes a finished survey in `status`, and starts the next one if clients want it. Call it
  * about once a second. Never blocks. `own_id` is this registry's member id.
  */
-void rf_surveyor_tick(struct rf_surveyor *surveyor, struct rf_status_snapshot *board,
-                      struct rf_publisher *catalogs, const char *own_id);
+void rf_digest_poller_tick(struct rf_digest_poller *poller, struct rf_status_snapshot *status,
+                           struct rf_publisher *catalogs, const char *own_id);
 
 #endif

@@ -66,10 +66,10 @@ struct registry {
     struct rf_notify notify;
     struct rf_watchdog watchdog;
     struct rf_stored listeners;
-    struct rf_stored dns_stored; /* TCP, UDP */
-    struct rf_async_log *lines;  /* standard error */
-    struct rf_log log;           /* writes to `async_log` */
-    uint32_t connections_max;    /* lowered to fit RLIMIT_NOFILE */
+    struct rf_stored dns_stored;    /* TCP, UDP */
+    struct rf_async_log *async_log; /* standard error */
+    struct rf_log log;              /* writes to `async_log` */
+    uint32_t connections_max;       /* lowered to fit RLIMIT_NOFILE */
     struct rf_reconciler_thread *reconciler;
     struct rf_server *server;
     struct rf_dns_sockets dns_sockets; /* with -dns: open until the process ends */
@@ -77,7 +77,7 @@ struct registry {
     struct rf_gossip *gossip;
     struct rf_gossip_source gossip_source;
     struct rf_clerk *clerk; /* NULL: no -http-write */
-    struct rf_surveyor surveyor;
+    struct rf_digest_poller digest_poller;
     struct rf_data_dir data_dir;               /* open only with -data-dir */
     struct rf_admin *admin;                    /* NULL without an admin socket */
     char advertised[RF_REGISTRY_ADDRESS_SIZE]; /* the client address */
@@ -374,7 +374,7 @@ static void warn_insecure(const struct registry *registry)
            rf_address_format(bound, text));
 }
 
-static void tell_ready(const struct registry *registry)
+static void notify_ready(const struct registry *registry)
 {
     rf_notify_send(&registry->notify, -1, "READY=1\nSTATUS=Serving clients at %s",
                    registry->advertised);
@@ -394,7 +394,7 @@ static int reload_keys(const struct registry *registry, struct rf_error *err)
     return 0;
 }
 
-static void take_over(struct registry *registry, struct rf_registry_config *next)
+static void apply_reload(struct registry *registry, struct rf_registry_config *next)
 {
     next->server.connections_max = limit_connections(next);
     rf_server_change(registry->server, &next->server);
@@ -423,7 +423,7 @@ static int reload_all(struct registry *registry, struct rf_error *err)
         code = reload_keys(registry, err);
     }
     if (code == 0) {
-        take_over(registry, &next);
+        apply_reload(registry, &next);
     }
     rf_registry_config_fini(&next);
     return code;
@@ -435,7 +435,7 @@ static void reload(struct registry *registry)
     rf_notify_send(&registry->notify, -1, "RELOADING=1\nMONOTONIC_USEC=%llu",
                    (unsigned long long)(rf_clock_ns() / 1000));
     if (reload_all(registry, &err) == 0) {
-        tell_ready(registry);
+        notify_ready(registry);
         return;
     }
     rf_log(&registry->log, RF_LOG_ERROR, "signal=SIGHUP: %s; nothing was reloaded", err.text);
@@ -450,7 +450,7 @@ static void log_started(const struct registry *registry)
     if (config->sources.path != NULL) {
         rf_log(&registry->log, RF_LOG_INFO, "configured file=%s", config->sources.path);
     }
-    if (rf_sources_find_typo(&config->sources, &hint)) {
+    if (rf_config_sources_find_typo(&config->sources, &hint)) {
         rf_log(&registry->log, RF_LOG_WARN, "unknown_variable text=\"%s\"", hint.text);
     }
     if (registry->connections_max < config->server.connections_max) {
@@ -479,9 +479,9 @@ static void log_started(const struct registry *registry)
 
 /* Set before the handler is installed. */
 static uint64_t first_signal_ms;
-static struct rf_async_log *lines_at_exit;
+static struct rf_async_log *log_at_exit;
 
-static void exit_at_once(int signal_number)
+static void exit_immediately(int signal_number)
 {
     (void)signal_number;
     if (rf_clock_ns() / RF_MS - first_signal_ms < SIGNALS_APART_MS) {
@@ -489,7 +489,7 @@ static void exit_at_once(int signal_number)
     }
     static const char text[] = "second signal: exiting immediately\n";
     struct pollfd ready = {.fd = STDERR_FILENO, .events = POLLOUT};
-    if (rf_async_log_flush(lines_at_exit, FORCED_LOG_TIMEOUT_MS) && poll(&ready, 1, 0) > 0) {
+    if (rf_async_log_flush(log_at_exit, FORCED_LOG_TIMEOUT_MS) && poll(&ready, 1, 0) > 0) {
         ssize_t written = write(STDERR_FILENO, text, sizeof(text) - 1);
         (void)written; /* exiting anyway */
     }
@@ -497,15 +497,15 @@ static void exit_at_once(int signal_number)
 }
 
 /* Handles SIGTERM and SIGINT asynchronously from now on, while main is busy leaving the cluster. */
-static void let_second_signal_end(struct rf_async_log *lines)
+static void exit_on_second_signal(struct rf_async_log *async_log)
 {
     sigset_t signals;
     (void)sigemptyset(&signals); /* these cannot fail for valid signals */
     (void)sigaddset(&signals, SIGTERM);
     (void)sigaddset(&signals, SIGINT);
-    struct sigaction action = {.sa_handler = exit_at_once, .sa_flags = SA_RESTART};
+    struct sigaction action = {.sa_handler = exit_immediately, .sa_flags = SA_RESTART};
     first_signal_ms = rf_clock_ns() / RF_MS;
-    lines_at_exit = lines;
+    log_at_exit = async_log;
     (void)sigaction(SIGTERM, &action, NULL); /* cannot fail for a valid signal */
     (void)sigaction(SIGINT, &action, NULL);
     (void)pthread_sigmask(SIG_UNBLOCK, &signals, NULL); /* cannot fail for a valid set */
@@ -518,7 +518,7 @@ static bool has_lost_name(const struct registry *registry)
     return rf_gossip_get_status(registry->gossip, &status) == 0 && status.name_lost;
 }
 
-static void look_at_threads(struct registry *registry)
+static void poll_threads(struct registry *registry)
 {
     struct rf_gossip_status status;
     const bool gossip_answers = rf_gossip_get_status(registry->gossip, &status) == 0;
@@ -542,9 +542,9 @@ static int wait_for_end(struct registry *registry, const sigset_t *signals)
 {
     const struct timespec second = {.tv_sec = 1};
     for (;;) {
-        rf_surveyor_tick(&registry->surveyor, rf_reconciler_thread_board(registry->reconciler),
-                         rf_reconciler_thread_publisher(registry->reconciler),
-                         registry->config.gossip.name);
+        rf_digest_poller_tick(
+            &registry->digest_poller, rf_reconciler_thread_board(registry->reconciler),
+            rf_reconciler_thread_publisher(registry->reconciler), registry->config.gossip.name);
         rf_process_metrics_sample(&registry->process_metrics);
         int signal_number = sigtimedwait(signals, NULL, &second);
         if (signal_number == SIGTERM || signal_number == SIGINT) {
@@ -561,7 +561,7 @@ static int wait_for_end(struct registry *registry, const sigset_t *signals)
         if (signal_number == SIGHUP) {
             reload(registry);
         }
-        look_at_threads(registry);
+        poll_threads(registry);
     }
 }
 
@@ -626,12 +626,12 @@ static int run(struct registry *registry)
 
     struct rf_error err = {0};
     rf_notify_init(&registry->notify, &registry->log);
-    if (rf_async_log_start(STDERR_FILENO, &registry->lines, &err) < 0) {
+    if (rf_async_log_start(STDERR_FILENO, &registry->async_log, &err) < 0) {
         fprintf(stderr, "registry: %s\n", err.text);
         return EXIT_START;
     }
-    rf_async_log_flush_at_crash(registry->lines);
-    registry->log = rf_async_log_sink(registry->lines, registry->config.log_level);
+    rf_async_log_flush_at_crash(registry->async_log);
+    registry->log = rf_async_log_sink(registry->async_log, registry->config.log_level);
     atomic_init(&registry->log_level, registry->config.log_level);
     registry->log.level_now = &registry->log_level;
     raise_descriptor_limit(&registry->log);
@@ -640,14 +640,14 @@ static int run(struct registry *registry)
         char text[sizeof(err.text) + 16];
         (void)snprintf(text, sizeof(text), "%sregistry: %s",
                        rf_async_log_priority(STDERR_FILENO, RF_LOG_ERROR), err.text);
-        rf_async_log_put(registry->lines, text);
+        rf_async_log_put(registry->async_log, text);
         return EXIT_START;
     }
     log_started(registry);
-    tell_ready(registry);
+    notify_ready(registry);
     rf_watchdog_init(&registry->watchdog, &registry->notify);
     int code = wait_for_end(registry, &signals);
-    let_second_signal_end(registry->lines);
+    exit_on_second_signal(registry->async_log);
     leave(registry);
     return code;
 }
@@ -673,7 +673,7 @@ static int refuse_config(const struct rf_error *err)
 static int examine_config(const struct rf_registry_config *config)
 {
     struct rf_error err = {0};
-    if (rf_sources_find_typo(&config->sources, &err)) {
+    if (rf_config_sources_find_typo(&config->sources, &err)) {
         fprintf(stderr, "registry: %s\n", err.text);
     }
     if (config->check_config && rf_registry_config_check_start(config, &err) < 0) {
@@ -719,8 +719,8 @@ int main(int argc, char **argv)
     registry.argv = argv;
     int code = run(&registry);
     fini(&registry);
-    if (registry.lines != NULL) {
-        (void)rf_async_log_flush(registry.lines, LOG_TIMEOUT_MS); /* unread lines are lost */
+    if (registry.async_log != NULL) {
+        (void)rf_async_log_flush(registry.async_log, LOG_TIMEOUT_MS); /* unread lines are lost */
     }
     return code;
 }

@@ -21,7 +21,7 @@ void rf_check_init(struct rf_check *check, const struct rf_check_target *target,
     }
 }
 
-static void hang_up(struct rf_check *check)
+static void disconnect(struct rf_check *check)
 {
     if (check->phase != RF_CHECK_IDLE) {
         rf_http_request_free(check->request);
@@ -33,7 +33,7 @@ static void hang_up(struct rf_check *check)
 
 void rf_check_fini(struct rf_check *check)
 {
-    hang_up(check);
+    disconnect(check);
 }
 
 struct pollfd rf_check_pollfd(const struct rf_check *check)
@@ -90,7 +90,7 @@ static void next_address(struct rf_check *check)
 static void redial(struct rf_check *check, int code)
 {
     for (; code < 0; code = dial(check)) {
-        hang_up(check);
+        disconnect(check);
         if (code == -EMFILE || code == -ENFILE || code == -ENOMEM || code == -ENOBUFS) {
             return;
         }
@@ -134,7 +134,7 @@ static void step_request(struct rf_check *check)
     }
     check->events = progress.events;
     if (progress.events == 0) {
-        hang_up(check);
+        disconnect(check);
     }
 }
 
@@ -142,7 +142,7 @@ static void start_request(struct rf_check *check)
 {
     check->request = rf_http_request_new(&check->target, check->fd);
     if (check->request == NULL) { /* a local shortage: the attempt does not count */
-        hang_up(check);
+        disconnect(check);
         return;
     }
     check->phase = RF_CHECK_READING;
@@ -162,13 +162,13 @@ static void finish_connecting(struct rf_check *check)
         start_request(check);
     } else {
         pass(check);
-        hang_up(check);
+        disconnect(check);
     }
 }
 
 /* ---- attempts ---- */
 
-static void end_try(struct rf_check *check)
+static void end_attempt(struct rf_check *check)
 {
     if (check->phase == RF_CHECK_CONNECTING) {
         fail(check, "no connection within %" PRIu64 " ms", check->tick_ns / RF_MS);
@@ -176,10 +176,10 @@ static void end_try(struct rf_check *check)
     } else if (check->phase == RF_CHECK_READING) {
         fail(check, "no response within %" PRIu64 " ms", check->tick_ns / RF_MS);
     }
-    hang_up(check);
+    disconnect(check);
 }
 
-static void begin_try(struct rf_check *check)
+static void begin_attempt(struct rf_check *check)
 {
     check->refusals_count = 0;
     if (check->addresses_count == 0) {
@@ -201,11 +201,11 @@ bool rf_check_step(struct rf_check *check, uint64_t now_ns)
         step_request(check);
     }
     if (now_ns >= check->next_ns) {
-        end_try(check);
+        end_attempt(check);
         check->next_ns = now_ns + check->tick_ns;
-        check->has_tried = rf_health_wants_try(&check->health, check->has_tried);
+        check->has_tried = rf_health_wants_attempt(&check->health, check->has_tried);
         if (check->has_tried) {
-            begin_try(check);
+            begin_attempt(check);
         }
     }
     return check->health.is_unhealthy != was_unhealthy;

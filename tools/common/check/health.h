@@ -34,7 +34,7 @@ static inline bool rf_health_count(struct rf_health *health, bool is_good)
  * tick also starts one: normally every second tick does, but every tick while a failure is being
  * confirmed. A hung service is therefore unhealthy within 2.5 intervals.
  */
-static inline bool rf_health_wants_try(const struct rf_health *health, bool has_just_tried)
+static inline bool rf_health_wants_attempt(const struct rf_health *health, bool has_just_tried)
 {
     return !has_just_tried || (health->failures_count > 0 && !health->is_unhealthy);
 }

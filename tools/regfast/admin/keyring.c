@@ -24,7 +24,7 @@ static const char *text_of(const json_t *object, const char *name)
 static int print(const json_t *result)
 {
     static const struct rf_column columns[] = {
-        {"KEY", RF_WHOLE}, {"NODES", RF_NUMBER}, {"IN USE", RF_NUMBER}};
+        {"KEY", RF_VERBATIM}, {"NODES", RF_NUMBER}, {"IN USE", RF_NUMBER}};
     struct rf_table table = {RF_TABLE(columns), .is_list = true};
     size_t i;
     json_t *item;

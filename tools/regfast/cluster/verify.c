@@ -18,7 +18,7 @@
 #include "tools/regfast/print/failure.h"
 #include "tools/regfast/program.h"
 
-enum { ASK_AGAIN_MS = 200 };
+enum { RETRY_MS = 200 };
 
 struct registry {
     const struct regfast_member *member;
@@ -36,7 +36,7 @@ struct check {
     size_t count;
     const struct registry *reference; /* a registry of the majority; NULL if none answered */
     size_t differ_count;
-    size_t silent_count;
+    size_t unavailable_count;
 };
 
 /* ---- querying ---- */
@@ -60,7 +60,7 @@ static void read_placement(struct registry *registry)
     regfast_info_list_free(list);
 }
 
-static void *ask(void *context)
+static void *query(void *context)
 {
     struct registry *registry = context;
     regfast_group_list_free(registry->groups);
@@ -95,11 +95,11 @@ static void compare(struct check *check)
     uint64_t digest = 0; /* of the majority */
     check->reference = NULL;
     check->differ_count = 0;
-    check->silent_count = 0;
+    check->unavailable_count = 0;
     for (size_t i = 0; i < check->count; i++) {
         const struct registry *registry = &check->registries[i];
         if (registry->groups == NULL) {
-            check->silent_count++;
+            check->unavailable_count++;
             continue;
         }
         size_t count = count_equal(check, registry->groups->digest);
@@ -139,13 +139,13 @@ static uint64_t digest_of(const struct registry *registry, const char *name)
 /* ---- printing ---- */
 
 typedef void on_difference(void *context, const struct registry *registry, const char *what,
-                           uint64_t digest, uint64_t others_digest);
+                           uint64_t digest, uint64_t majority_digest);
 
 /*
  * Calls `visit` for each group in which a registry differs from the majority. There are none if
  * only its -placement differs and no group uses that default.
  */
-static void each_difference(const struct check *check, on_difference *tell, void *context)
+static void each_difference(const struct check *check, on_difference *visit, void *context)
 {
     const struct registry *most = check->reference;
     if (check->differ_count == 0) {
@@ -159,13 +159,13 @@ static void each_difference(const struct check *check, on_difference *tell, void
             const struct regfast_group *group = &registry->groups->groups[at];
             uint64_t digest = digest_of(most, group->name);
             if (digest != group->digest) {
-                tell(context, registry, group->name, group->digest, digest);
+                visit(context, registry, group->name, group->digest, digest);
             }
         }
         for (size_t at = 0; registry->differs && at < most->groups->count; at++) {
             const struct regfast_group *group = &most->groups->groups[at];
             if (group->digest != 0 && find_group(registry, group->name) == NULL) {
-                tell(context, registry, group->name, 0, group->digest);
+                visit(context, registry, group->name, 0, group->digest);
             }
         }
     }
@@ -180,21 +180,21 @@ static const char *verdict_of(const struct registry *registry)
 }
 
 static void add_difference(void *context, const struct registry *registry, const char *what,
-                           uint64_t digest, uint64_t others_digest)
+                           uint64_t digest, uint64_t majority_digest)
 {
     struct rf_table *table = context;
     rf_table_add(table, "%s", registry->member->id);
     rf_table_add(table, "%s", what);
     rf_table_add(table, "%016" PRIx64, digest);
-    rf_table_add(table, "%016" PRIx64, others_digest);
+    rf_table_add(table, "%016" PRIx64, majority_digest);
 }
 
 static int print_differences(const struct check *check)
 {
     static const struct rf_column columns[] = {{"REGISTRY", RF_TEXT},
                                                {"GROUP", RF_TEXT},
-                                               {"DIGEST", RF_WHOLE},
-                                               {"MAJORITY DIGEST", RF_WHOLE}};
+                                               {"DIGEST", RF_VERBATIM},
+                                               {"MAJORITY DIGEST", RF_VERBATIM}};
     struct rf_table table = {RF_TABLE(columns)};
     each_difference(check, add_difference, &table);
     if (table.count == 0) {
@@ -206,9 +206,10 @@ static int print_differences(const struct check *check)
 
 static int print_text(const struct check *check)
 {
-    static const struct rf_column columns[] = {
-        {"REGISTRY", RF_TEXT},   {"ADDR", RF_WHOLE},  {"STATE", RF_STATE},  {"VERSION", RF_NUMBER},
-        {"PLACEMENT", RF_WHOLE}, {"DIGEST", RF_TEXT}, {"VERDICT", RF_STATE}};
+    static const struct rf_column columns[] = {{"REGISTRY", RF_TEXT},      {"ADDR", RF_VERBATIM},
+                                               {"STATE", RF_STATE},        {"VERSION", RF_NUMBER},
+                                               {"PLACEMENT", RF_VERBATIM}, {"DIGEST", RF_TEXT},
+                                               {"VERDICT", RF_STATE}};
     struct rf_table table = {RF_TABLE(columns)};
     for (size_t i = 0; i < check->count; i++) {
         const struct registry *registry = &check->registries[i];
@@ -231,13 +232,13 @@ static int print_text(const struct check *check)
 }
 
 static void append_difference(void *context, const struct registry *registry, const char *what,
-                              uint64_t digest, uint64_t others_digest)
+                              uint64_t digest, uint64_t majority_digest)
 {
     json_t *list = context;
     (void)json_array_append_new(
         list, json_pack("{s:o, s:o, s:o, s:o}", "registry", rf_cli_json_name(registry->member->id),
                         "group", rf_cli_json_name(what), "digest", rf_cli_json_digest(digest),
-                        "majority_digest", rf_cli_json_digest(others_digest)));
+                        "majority_digest", rf_cli_json_digest(majority_digest)));
 }
 
 static json_t *json_registry(const struct registry *registry)
@@ -266,12 +267,12 @@ static int print_json(const struct check *check)
         (void)json_array_append_new(registries, json_registry(&check->registries[i]));
     }
     each_difference(check, append_difference, differences);
-    return rf_cli_print_json(
-        json_pack("{s:b, s:I, s:I, s:I, s:o, s:o}", "equal",
-                  check->differ_count == 0 && check->silent_count == 0, "agree",
-                  (json_int_t)(check->count - check->differ_count - check->silent_count), "differ",
-                  (json_int_t)check->differ_count, "unavailable", (json_int_t)check->silent_count,
-                  "registries", registries, "differences", differences));
+    return rf_cli_print_json(json_pack(
+        "{s:b, s:I, s:I, s:I, s:o, s:o}", "equal",
+        check->differ_count == 0 && check->unavailable_count == 0, "agree",
+        (json_int_t)(check->count - check->differ_count - check->unavailable_count), "differ",
+        (json_int_t)check->differ_count, "unavailable", (json_int_t)check->unavailable_count,
+        "registries", registries, "differences", differences));
 }
 
 /* ---- the command ---- */
@@ -328,7 +329,7 @@ static int check_once(struct check *check)
     int status = open_registries(check);
     if (status == CLI_OK) {
         /* In parallel, so that timeouts overlap and the answers are nearly simultaneous. */
-        rf_thread_each(ask, check->registries, check->count, sizeof(check->registries[0]));
+        rf_thread_each(query, check->registries, check->count, sizeof(check->registries[0]));
         compare(check);
     }
     return status;
@@ -345,7 +346,7 @@ static int fail_check(const struct check *check)
         if (registry->groups == NULL) {
             return rf_cli_fail(
                 REGFAST_EUNAVAILABLE, "verify: %zu of %zu registries do not answer: '%s': %s",
-                check->silent_count, check->count, registry->member->id, registry->error);
+                check->unavailable_count, check->count, registry->member->id, registry->error);
         }
     }
     return CLI_OK;
@@ -356,9 +357,9 @@ int rf_cli_verify(const struct cli_options *options)
     uint64_t end_ns = rf_clock_ns() + options->wait_ms * RF_MS;
     struct check check = {.options = options};
     int status = check_once(&check);
-    while (status == CLI_OK && check.differ_count + check.silent_count > 0 &&
+    while (status == CLI_OK && check.differ_count + check.unavailable_count > 0 &&
            rf_clock_ns() < end_ns) {
-        rf_clock_sleep(ASK_AGAIN_MS * RF_MS);
+        rf_clock_sleep(RETRY_MS * RF_MS);
         status = check_once(&check);
     }
     if (status == CLI_OK) {

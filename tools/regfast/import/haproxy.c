@@ -54,7 +54,7 @@ static const char *copy_word(struct pools *pools, const char *at, const char *en
         }
     }
     if (quote != '\0') {
-        rf_pools_complain(pools, "a quote is not closed");
+        rf_pools_report(pools, "a quote is not closed");
     }
     return at;
 }
@@ -65,7 +65,7 @@ static void split(struct reader *reader, const char *at, const char *end)
         reader->words[i] = "";
     }
     reader->count = 0;
-    char *word = rf_pools_take(reader->pools, (size_t)(end - at) + 1);
+    char *word = rf_pools_alloc(reader->pools, (size_t)(end - at) + 1);
     while (word != NULL && reader->count < POOL_WORDS_MAX) {
         at += strspn(at, " \t\r");
         if (at == end || *at == '#') {
@@ -155,13 +155,13 @@ static void read_balance(struct reader *reader)
     section->balance = rf_pools_join(reader->pools, reader->words, reader->count);
     section->is_by_uri = strcmp(name, "uri") == 0;
     if (rf_word_is_in(name, size, "uri url_param hdr rdp-cookie hash log-hash")) {
-        section->method = POOL_SAME_RULE;
+        section->method = POOL_SAME_PLACEMENT;
     } else if (strcmp(name, "source") == 0) { /* hashes the address as a number, not as text */
-        section->method = POOL_OTHER_RULE;
+        section->method = POOL_OTHER_PLACEMENT;
     } else if (rf_word_is_in(name, size, "roundrobin static-rr leastconn first random sticky")) {
         section->method = POOL_NO_KEYS;
     } else {
-        rf_pools_complain(reader->pools, "balance %s: unknown method", RF_QUOTED(name));
+        rf_pools_report(reader->pools, "balance %s: unknown method", RF_QUOTED(name));
     }
 }
 
@@ -176,9 +176,9 @@ static void read_hash_type(struct reader *reader)
     }
     if (!RF_IS_ONE_OF(reader->words[1], "consistent map-based") ||
         rf_placement_spec_parse(spec, &section->spec, NULL) < 0) {
-        rf_pools_complain(reader->pools,
-                          "%s: expected map-based, or consistent [sdbm|djb2|wt6|crc32 [avalanche]]",
-                          RF_QUOTED(section->hash_type));
+        rf_pools_report(reader->pools,
+                        "%s: expected map-based, or consistent [sdbm|djb2|wt6|crc32 [avalanche]]",
+                        RF_QUOTED(section->hash_type));
     }
 }
 
@@ -211,11 +211,11 @@ static void note_exceptions(struct pool *pool, const struct settings *section)
         rf_pool_note(pool, "'cookie', 'stick' and 'use-server' choose a server before 'balance' "
                            "does. Such sessions may move.");
     }
-    if (pool->method == POOL_SAME_RULE && section->is_bounded) {
+    if (pool->method == POOL_SAME_PLACEMENT && section->is_bounded) {
         rf_pool_note(pool, "With hash-balance-factor a busy server passes keys on. In a group they "
                            "stay with their owner.");
     }
-    if (pool->method == POOL_SAME_RULE && section->is_by_uri) {
+    if (pool->method == POOL_SAME_PLACEMENT && section->is_by_uri) {
         rf_pool_note(pool, "The key is the URI up to '?', unless 'whole', 'len' or 'depth' is set. "
                            "With HTTP/2 it has scheme and host, unless 'path-only' is set.");
     }
@@ -232,7 +232,7 @@ static void end_backend(struct pools *pools, const struct settings *section)
         pool->setting = rf_pools_text(pools, "%s, %s%s", section->balance, section->hash_type,
                                       section->has_hash_key ? ", hash-key" : "");
         if (!section->is_consistent || section->has_hash_key) {
-            pool->method = POOL_OTHER_RULE;
+            pool->method = POOL_OTHER_PLACEMENT;
         }
     }
     note_exceptions(pool, section);
@@ -259,7 +259,7 @@ static const struct settings *find_defaults(struct reader *reader, bool is_defau
             return found;
         }
     }
-    rf_pools_complain(reader->pools, "defaults %s is not in this file", RF_QUOTED(name));
+    rf_pools_report(reader->pools, "defaults %s is not in this file", RF_QUOTED(name));
     return NULL;
 }
 
@@ -272,7 +272,7 @@ static void begin_section(struct reader *reader)
         .server = {.weight = 1},
     };
     const bool is_defaults = strcmp(reader->words[0], "defaults") == 0;
-    struct settings *section = rf_pools_take(reader->pools, sizeof(*section));
+    struct settings *section = rf_pools_alloc(reader->pools, sizeof(*section));
     if (section == NULL) {
         return;
     }
@@ -300,11 +300,11 @@ static void read_line(struct reader *reader)
         end_section(reader);
     } else if (keyword[0] == '.') {
         if (strcmp(keyword, ".if") == 0) {
-            rf_pools_complain(reader->pools, "'.if' is not evaluated: all its branches are read");
+            rf_pools_report(reader->pools, "'.if' is not evaluated: all its branches are read");
         }
     } else if (!isalnum((unsigned char)keyword[0])) {
         if (!rf_pools_refuse_variable(reader->pools, keyword)) {
-            rf_pools_complain(reader->pools, "%s is not a keyword", RF_QUOTED(keyword));
+            rf_pools_report(reader->pools, "%s is not a keyword", RF_QUOTED(keyword));
         }
     } else if (reader->section != NULL) {
         read_setting(reader);

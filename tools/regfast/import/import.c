@@ -13,9 +13,9 @@ enum { PROSE_WIDTH = 80 };
 
 static const struct rf_column columns[] = {{"SERVER", RF_TEXT},
                                            {"ADDR", RF_TEXT},
-                                           {"HASH_KEY", RF_WHOLE},
+                                           {"HASH_KEY", RF_VERBATIM},
                                            {"WEIGHT", RF_NUMBER},
-                                           {"STATE", RF_WHOLE}};
+                                           {"STATE", RF_VERBATIM}};
 
 static const char *state_of(const struct pool_server *server)
 {
@@ -126,7 +126,7 @@ static int import(const struct cli_options *options, struct pools *pools, const 
     }
     if (pools->is_full) {
         return rf_cli_fail(-ENOMEM, "%s: out of memory, or more than %d MiB; import it in parts",
-                           path, POOLS_ROOM >> 20);
+                           path, POOLS_BUDGET >> 20);
     }
     for (const struct pool_problem *at = pools->problems; at != NULL; at = at->next) {
         status = rf_cli_fail(RF_EMALFORMED, "%s:%zu: %s", at->line.file, at->line.number, at->text);
@@ -142,8 +142,9 @@ int rf_cli_import(const struct cli_options *options)
 {
     const char *path = options->arguments[0];
     const char *slash = strrchr(path, '/');
-    struct pools pools = {.room = POOLS_ROOM, .line = {.file = path}};
-    pools.folder = rf_pools_text(&pools, "%.*s", slash != NULL ? (int)(slash + 1 - path) : 0, path);
+    struct pools pools = {.budget = POOLS_BUDGET, .line = {.file = path}};
+    pools.directory =
+        rf_pools_text(&pools, "%.*s", slash != NULL ? (int)(slash + 1 - path) : 0, path);
     int status = import(options, &pools, path);
     rf_pools_fini(&pools);
     return status;

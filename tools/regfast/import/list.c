@@ -27,7 +27,7 @@ static void read_server(struct pools *pools, enum rf_placement placement, const 
         (void)rf_pools_number(pools, "weight", weight, 0, max, &server.weight);
     }
     if (hash_key != NULL && strchr(hash_key, '=') != NULL && weight == NULL) {
-        rf_pools_complain(pools, "server %s: write =WEIGHT before @HASH_KEY", RF_QUOTED(text));
+        rf_pools_report(pools, "server %s: write =WEIGHT before @HASH_KEY", RF_QUOTED(text));
     }
     if (placement == RF_PLACEMENT_HAPROXY && hash_key == NULL &&
         text[strspn(text, "0123456789")] != '\0') {
@@ -53,7 +53,7 @@ static int read_list(struct pools *pools, enum rf_placement placement, const cha
 static int build(struct pools *pools, const struct pool *pool, struct rf_ring **ret_ring,
                  struct rf_error *err)
 {
-    struct rf_ring_member *members = rf_pools_take(pools, pool->servers_count * sizeof(*members));
+    struct rf_ring_member *members = rf_pools_alloc(pools, pool->servers_count * sizeof(*members));
     const uint32_t *counts = rf_pools_count_points(pools, pool);
     if (pools->is_full || counts == NULL) {
         return rf_error_set(err, -ENOMEM, "out of memory");
@@ -75,7 +75,7 @@ static int build(struct pools *pools, const struct pool *pool, struct rf_ring **
 int rf_server_list_build(struct rf_placement_spec spec, const char *list, struct rf_ring **ret_ring,
                          struct rf_error *err)
 {
-    struct pools pools = {.room = POOLS_ROOM};
+    struct pools pools = {.budget = POOLS_BUDGET};
     struct pool *pool = rf_pools_begin(&pools, "", spec.placement);
     if (pool == NULL) {
         return rf_error_set(err, -ENOMEM, "out of memory");

@@ -71,14 +71,14 @@ static double compare_owners(const struct point *points, size_t count)
 }
 
 /* The fraction of keys that move, or a negative number if the points do not fit in memory. */
-static double nginx_share(const struct pool *pool, size_t room, bool *ret_is_cut)
+static double nginx_share(const struct pool *pool, size_t budget, bool *ret_is_cut)
 {
     size_t count = 0;
     for (const struct pool_server *server = pool->servers; server != NULL; server = server->next) {
         count += count_points(server);
         *ret_is_cut |= !server->is_down && count_points(server) > RF_REPLICAS_MAX;
     }
-    if (count == 0 || count > room / (sizeof(struct point) + sizeof(uint64_t))) {
+    if (count == 0 || count > budget / (sizeof(struct point) + sizeof(uint64_t))) {
         return -1;
     }
     struct point *points = calloc(count, sizeof(*points));
@@ -93,11 +93,12 @@ static double nginx_share(const struct pool *pool, size_t room, bool *ret_is_cut
     return share;
 }
 
-static struct pool_moves same_rule(struct pools *pools, const struct pool *pool, double by_chance)
+static struct pool_moves same_placement(struct pools *pools, const struct pool *pool,
+                                        double by_chance)
 {
     bool is_cut = false;
     double share =
-        pool->spec.placement == RF_PLACEMENT_NGINX ? nginx_share(pool, pools->room, &is_cut) : 0;
+        pool->spec.placement == RF_PLACEMENT_NGINX ? nginx_share(pool, pools->budget, &is_cut) : 0;
     if (share < 0) {
         return (struct pool_moves){-1, "Keys may move: the weights are too large to compare."};
     }
@@ -138,8 +139,8 @@ struct pool_moves rf_pool_moves(struct pools *pools, const struct pool *pool)
     if (by_chance == 0) {
         return (struct pool_moves){0, "No key moves: one server has them all."};
     }
-    if (pool->method == POOL_SAME_RULE) {
-        return same_rule(pools, pool, by_chance);
+    if (pool->method == POOL_SAME_PLACEMENT) {
+        return same_placement(pools, pool, by_chance);
     }
     return (struct pool_moves){by_chance,
                                rf_pools_text(pools,

@@ -32,9 +32,9 @@ struct directive {
 
 /* ---- syntax ---- */
 
-static void move_to(struct source *source, const char *place)
+static void move_to(struct source *source, const char *position)
 {
-    for (; source->at < place; source->at++) {
+    for (; source->at < position; source->at++) {
         source->line.number += *source->at == '\n';
     }
 }
@@ -47,13 +47,13 @@ static void skip_space(struct source *source)
 }
 
 /* The position after the next `mark`, or the end of the text. */
-static const char *behind(const char *at, const char *mark)
+static const char *after(const char *at, const char *mark)
 {
     const char *found = strstr(at, mark);
     return found != NULL ? found + strlen(mark) : at + strlen(at);
 }
 
-static const char *behind_character(const char *at)
+static const char *after_character(const char *at)
 {
     return at + (at[0] == '\\' && at[1] != '\0' ? 2 : 1);
 }
@@ -62,18 +62,18 @@ static const char *closing_quote(const char *opening)
 {
     const char *at = opening + 1;
     while (*at != '\0' && *at != *opening) {
-        at = behind_character(at);
+        at = after_character(at);
     }
     return at;
 }
 
 /* The position after ${...}, {{...}}, {%...%} or <%...%>; NULL if none starts here. */
-static const char *behind_variable(const char *at)
+static const char *after_variable(const char *at)
 {
     static const char *const marks[][2] = {{"${", "}"}, {"{{", "}}"}, {"{%", "%}"}, {"<%", "%>"}};
     for (size_t i = 0; i < sizeof(marks) / sizeof(marks[0]); i++) {
         if (at[0] == marks[i][0][0] && at[1] == marks[i][0][1]) {
-            return behind(at + 2, marks[i][1]);
+            return after(at + 2, marks[i][1]);
         }
     }
     return NULL;
@@ -82,11 +82,11 @@ static const char *behind_variable(const char *at)
 static const char *word_end(const char *at)
 {
     for (;;) {
-        const char *next = behind_variable(at);
+        const char *next = after_variable(at);
         if (next == NULL && strchr(" \t\r\n;{", *at) != NULL) {
             return at;
         }
-        at = next != NULL ? next : behind_character(at);
+        at = next != NULL ? next : after_character(at);
     }
 }
 
@@ -104,12 +104,12 @@ static void read_directive(struct source *source, struct directive *directive)
     directive->count = 0;
     skip_space(source);
     source->pools->line = source->line;
-    if (behind_variable(source->at) != NULL) { /* template statements have no ';' */
+    if (after_variable(source->at) != NULL) { /* template statements have no ';' */
         (void)rf_pools_refuse_variable(source->pools, read_word(source));
         directive->end = ';';
         return;
     }
-    while (strchr(";{}", *source->at) == NULL || behind_variable(source->at) != NULL) {
+    while (strchr(";{}", *source->at) == NULL || after_variable(source->at) != NULL) {
         const char *word = read_word(source);
         if (directive->count < POOL_WORDS_MAX) {
             directive->words[directive->count++] = word;
@@ -126,11 +126,11 @@ static void skip_lua(struct source *source)
     const char *at = source->at;
     for (size_t depth = 0; *at != '\0' && (*at != '}' || depth > 0);) {
         if (strncmp(at, "[[", 2) == 0 || strncmp(at, "--[[", 4) == 0) {
-            at = behind(at, "]]");
+            at = after(at, "]]");
         } else if (strncmp(at, "[=", 2) == 0 || strncmp(at, "--[=", 4) == 0) {
-            at = behind(at, "=]");
+            at = after(at, "=]");
         } else if (strncmp(at, "--", 2) == 0) {
-            at = behind(at, "\n");
+            at = after(at, "\n");
         } else if (*at == '"' || *at == '\'') {
             at = closing_quote(at);
             at += *at != '\0';
@@ -153,12 +153,12 @@ static void read_parameter(struct pools *pools, const char *word, struct pool_se
     } else if (strcmp(word, "backup") == 0) {
         server->is_backup = true;
     } else if (strncmp(word, "service=", 8) == 0) {
-        rf_pools_complain(pools, "%s: these servers come from DNS, not from the file",
-                          RF_QUOTED(word));
+        rf_pools_report(pools, "%s: these servers come from DNS, not from the file",
+                        RF_QUOTED(word));
     } else if (!rf_word_is_in(word, strcspn(word, "="),
                               "max_fails fail_timeout max_conns slow_start resolve route")) {
-        rf_pools_complain(pools, "server %s: unknown parameter %s", RF_QUOTED(server->name),
-                          RF_QUOTED(word));
+        rf_pools_report(pools, "server %s: unknown parameter %s", RF_QUOTED(server->name),
+                        RF_QUOTED(word));
     }
 }
 
@@ -204,18 +204,18 @@ static void read_in_upstream(struct pools *pools, const struct directive *direct
     if (strcmp(name, "server") == 0 && directive->count >= 2) {
         read_server(pools, directive);
     } else if (is_hash && directive->count == 3 && strcmp(directive->words[2], "consistent") == 0) {
-        set_method(pools, directive, POOL_SAME_RULE);
+        set_method(pools, directive, POOL_SAME_PLACEMENT);
     } else if ((is_hash && directive->count == 2) ||
                RF_IS_ONE_OF(name, "ip_hash consistent_hash")) {
-        set_method(pools, directive, POOL_OTHER_RULE);
+        set_method(pools, directive, POOL_OTHER_PLACEMENT);
     } else if (RF_IS_ONE_OF(name, "least_conn least_time random fair")) {
         set_method(pools, directive, POOL_NO_KEYS);
     } else if (strcmp(name, "sticky") == 0) {
         rf_pool_note(pools->open, "nginx keeps sticky sessions on their server. A group does not.");
     } else if (!rf_word_is_in(name, strcspn(name, "_"),
                               "zone keepalive resolver queue ntlm check")) {
-        rf_pools_complain(pools, "%s: not understood in an upstream",
-                          RF_QUOTED(rf_pools_join(pools, directive->words, directive->count)));
+        rf_pools_report(pools, "%s: not understood in an upstream",
+                        RF_QUOTED(rf_pools_join(pools, directive->words, directive->count)));
     }
 }
 
@@ -243,16 +243,16 @@ static void open_block(struct source *source, const struct directive *directive)
     source->depth++;
     if (strcmp(name, "upstream") == 0 && directive->count == 2) {
         if (source->pools->open != NULL) {
-            rf_pools_complain(source->pools, "'}' is missing before this upstream");
+            rf_pools_report(source->pools, "'}' is missing before this upstream");
         }
         (void)rf_pools_begin(source->pools, directive->words[1], RF_PLACEMENT_NGINX);
         source->upstream_depth = source->depth;
     } else if (source->pools->open != NULL) {
-        rf_pools_complain(source->pools, "%s: not understood in an upstream", RF_QUOTED(name));
+        rf_pools_report(source->pools, "%s: not understood in an upstream", RF_QUOTED(name));
     } else if (strcmp(name, "upstream") == 0 ||
                (directive->count > 2 &&
                 strcmp(directive->words[directive->count - 2], "upstream") == 0)) {
-        rf_pools_complain(
+        rf_pools_report(
             source->pools, "%s: expected upstream NAME {",
             RF_QUOTED(rf_pools_join(source->pools, directive->words, directive->count)));
     }
@@ -263,7 +263,7 @@ static void open_block(struct source *source, const struct directive *directive)
 
 static void end_upstream(struct source *source)
 {
-    if (source->pools->open != NULL && source->pools->open->method == POOL_SAME_RULE) {
+    if (source->pools->open != NULL && source->pools->open->method == POOL_SAME_PLACEMENT) {
         note_exceptions(source->pools->open);
     }
     rf_pools_end(source->pools);
@@ -273,7 +273,7 @@ static void end_upstream(struct source *source)
 static void close_block(struct source *source)
 {
     if (source->depth == 0) {
-        rf_pools_complain(source->pools, "'}' closes no block");
+        rf_pools_report(source->pools, "'}' closes no block");
     } else if (source->depth-- == source->upstream_depth) {
         end_upstream(source);
     }
@@ -304,13 +304,13 @@ static void include_file(const struct source *includer, const char *path)
         .pools = pools, .line = {rf_pools_text(pools, "%s", path), 1}, .includer = includer};
     const char *reason = stat(path, &source.status) == 0 ? check_include(&source) : NULL;
     if (reason != NULL) {
-        rf_pools_complain(pools, "cannot read %s: %s", path, reason);
+        rf_pools_report(pools, "cannot read %s: %s", path, reason);
         return;
     }
     struct rf_error err;
     source.at = rf_pools_load(pools, path, &err);
     if (source.at == NULL) {
-        rf_pools_complain(pools, "%s", err.text);
+        rf_pools_report(pools, "%s", err.text);
         return;
     }
     const struct pool_line line = pools->line;
@@ -321,10 +321,10 @@ static void include_file(const struct source *includer, const char *path)
 static void include(const struct source *source, const char *name)
 {
     struct pools *pools = source->pools;
-    if (pools->folder == NULL) {
+    if (pools->directory == NULL) {
         return;
     }
-    const char *path = rf_pools_text(pools, "%s%s", name[0] == '/' ? "" : pools->folder, name);
+    const char *path = rf_pools_text(pools, "%s%s", name[0] == '/' ? "" : pools->directory, name);
     if (strpbrk(name, "*?[") == NULL) {
         include_file(source, path);
         return;
@@ -332,7 +332,7 @@ static void include(const struct source *source, const char *name)
     glob_t found = {0};
     int code = glob(path, GLOB_ERR, NULL, &found);
     if (code != 0 && code != GLOB_NOMATCH) {
-        rf_pools_complain(pools, "cannot read the directory of %s", path);
+        rf_pools_report(pools, "cannot read the directory of %s", path);
     }
     for (size_t i = 0; code == 0 && i < found.gl_pathc && !pools->is_full; i++) {
         include_file(source, found.gl_pathv[i]);
@@ -343,8 +343,8 @@ static void include(const struct source *source, const char *name)
 static void read_simple(const struct source *source, const struct directive *directive)
 {
     if (directive->end != ';') {
-        rf_pools_complain(source->pools, "%s: a ';' or a quote is missing",
-                          RF_QUOTED(directive->words[0]));
+        rf_pools_report(source->pools, "%s: a ';' or a quote is missing",
+                        RF_QUOTED(directive->words[0]));
     }
     if (strcmp(directive->words[0], "include") == 0 && directive->count == 2) {
         include(source, directive->words[1]);
@@ -368,7 +368,7 @@ static void read_source(struct source *source)
         }
     } while (directive.end != '\0' && !source->pools->is_full);
     if (source->depth > 0) {
-        rf_pools_complain(source->pools, "'}' is missing at the end of the file");
+        rf_pools_report(source->pools, "'}' is missing at the end of the file");
     }
     if (source->upstream_depth > 0) {
         end_upstream(source);

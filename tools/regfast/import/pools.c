@@ -31,15 +31,15 @@ void rf_pools_fini(struct pools *pools)
     }
 }
 
-void *rf_pools_take(struct pools *pools, size_t size)
+void *rf_pools_alloc(struct pools *pools, size_t size)
 {
     size += sizeof(struct pool_block);
-    struct pool_block *block = size <= pools->room ? calloc(1, size) : NULL;
+    struct pool_block *block = size <= pools->budget ? calloc(1, size) : NULL;
     if (block == NULL) {
         pools->is_full = true;
         return NULL;
     }
-    pools->room -= size;
+    pools->budget -= size;
     block->next = pools->blocks;
     pools->blocks = block;
     return block->data;
@@ -53,7 +53,7 @@ static const char *RF_PRINTF(2, 0) make_text(struct pools *pools, const char *fo
         pools->is_full = true;
         return "";
     }
-    char *text = rf_pools_take(pools, (size_t)size + 1);
+    char *text = rf_pools_alloc(pools, (size_t)size + 1);
     if (text != NULL) {
         memcpy(text, made, (size_t)size);
     }
@@ -124,9 +124,9 @@ const char *rf_pools_load(struct pools *pools, const char *path, struct rf_error
 
 /* ---- words ---- */
 
-void rf_pools_complain(struct pools *pools, const char *format, ...)
+void rf_pools_report(struct pools *pools, const char *format, ...)
 {
-    struct pool_problem *problem = rf_pools_take(pools, sizeof(*problem));
+    struct pool_problem *problem = rf_pools_alloc(pools, sizeof(*problem));
     if (problem == NULL) {
         return;
     }
@@ -151,7 +151,7 @@ bool rf_pools_refuse_variable(struct pools *pools, const char *text)
     if (strpbrk(text, "${<%") == NULL) {
         return false;
     }
-    rf_pools_complain(pools, "%s: a variable or template; expand it first", RF_QUOTED(text));
+    rf_pools_report(pools, "%s: a variable or template; expand it first", RF_QUOTED(text));
     return true;
 }
 
@@ -164,7 +164,7 @@ bool rf_pools_number(struct pools *pools, const char *what, const char *text, ui
         return false;
     }
     if (rf_options_parse_number(what, text, min, max, &number, &err) < 0) {
-        rf_pools_complain(pools, "%s", err.text);
+        rf_pools_report(pools, "%s", err.text);
         return false;
     }
     *ret_number = (uint32_t)number;
@@ -188,7 +188,7 @@ bool rf_word_is_in(const char *word, size_t size, const char *list)
 struct pool *rf_pools_begin(struct pools *pools, const char *name, enum rf_placement placement)
 {
     rf_pools_end(pools);
-    struct pool *pool = rf_pools_take(pools, sizeof(*pool));
+    struct pool *pool = rf_pools_alloc(pools, sizeof(*pool));
     if (pool == NULL) {
         return NULL;
     }
@@ -247,13 +247,13 @@ static bool may_add(struct pools *pools, const struct pool_server *server)
 {
     if (!is_name(server->name) || !is_name(server->addr) ||
         (server->hash_key != NULL && !is_name(server->hash_key))) {
-        rf_pools_complain(pools, "server %s: name, address and hash key need 1..%d printable bytes",
-                          RF_QUOTED(server->name), RF_NAME_SIZE_MAX);
+        rf_pools_report(pools, "server %s: name, address and hash key need 1..%d printable bytes",
+                        RF_QUOTED(server->name), RF_NAME_SIZE_MAX);
     } else if (rf_pools_find(pools, server->name) != NULL) {
-        rf_pools_complain(pools, "server %s is listed twice", RF_QUOTED(server->name));
+        rf_pools_report(pools, "server %s is listed twice", RF_QUOTED(server->name));
     } else if (server->hash_key != NULL && has_hash_key(pools, server->hash_key)) {
-        rf_pools_complain(pools, "server %s: another server has the hash key %s",
-                          RF_QUOTED(server->name), RF_QUOTED(server->hash_key));
+        rf_pools_report(pools, "server %s: another server has the hash key %s",
+                        RF_QUOTED(server->name), RF_QUOTED(server->hash_key));
     } else {
         return true;
     }
@@ -263,7 +263,8 @@ static bool may_add(struct pools *pools, const struct pool_server *server)
 void rf_pools_add(struct pools *pools, struct pool_server server)
 {
     struct pool *pool = pools->open;
-    struct pool_server *copy = may_add(pools, &server) ? rf_pools_take(pools, sizeof(*copy)) : NULL;
+    struct pool_server *copy =
+        may_add(pools, &server) ? rf_pools_alloc(pools, sizeof(*copy)) : NULL;
     if (copy == NULL) {
         return;
     }
@@ -294,8 +295,8 @@ void rf_pools_add(struct pools *pools, struct pool_server server)
 const uint32_t *rf_pools_count_points(struct pools *pools, const struct pool *pool)
 {
     struct rf_weighted_member *members =
-        rf_pools_take(pools, pool->servers_count * sizeof(*members));
-    uint32_t *counts = rf_pools_take(pools, pool->servers_count * sizeof(*counts));
+        rf_pools_alloc(pools, pool->servers_count * sizeof(*members));
+    uint32_t *counts = rf_pools_alloc(pools, pool->servers_count * sizeof(*counts));
     if (members == NULL || counts == NULL) {
         return NULL;
     }

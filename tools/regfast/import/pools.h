@@ -14,9 +14,9 @@
 #include "core/ring/placement.h"
 
 enum {
-    POOLS_ROOM = 256 << 20, /* bytes; bounds the expansion of includes and templates */
-    POOL_NOTES_MAX = 12,    /* more than any parser adds */
-    POOL_WORDS_MAX = 64,    /* per line; HAProxy's own limit */
+    POOLS_BUDGET = 256 << 20, /* bytes; bounds the expansion of includes and templates */
+    POOL_NOTES_MAX = 12,      /* more than any parser adds */
+    POOL_WORDS_MAX = 64,      /* per line; HAProxy's own limit */
 };
 
 struct pool_line {
@@ -35,9 +35,9 @@ struct pool_server {
 };
 
 enum pool_method {
-    POOL_NO_KEYS,    /* round robin and similar */
-    POOL_SAME_RULE,  /* `spec` reproduces the program's placement */
-    POOL_OTHER_RULE, /* keys are hashed by an unsupported method */
+    POOL_NO_KEYS,         /* round robin and similar */
+    POOL_SAME_PLACEMENT,  /* `spec` reproduces the program's placement */
+    POOL_OTHER_PLACEMENT, /* keys are hashed by an unsupported method */
 };
 
 struct pool {
@@ -62,9 +62,9 @@ struct pool_problem {
 
 /* Initialize as {.budget = POOLS_BUDGET}. */
 struct pools {
-    size_t room; /* bytes that may still be allocated */
+    size_t budget; /* bytes that may still be allocated */
     bool is_full;
-    const char *folder;    /* base for includes, with a trailing slash; NULL: skip includes */
+    const char *directory; /* base for includes, with a trailing slash; NULL: skip includes */
     struct pool_line line; /* current line, set by the parser */
     struct pool *open;     /* current pool, or NULL */
     struct pool *first, *last;
@@ -76,7 +76,7 @@ struct pools {
 void rf_pools_fini(struct pools *pools);
 
 /* Returns zeroed memory, or NULL if out of memory. */
-void *rf_pools_take(struct pools *pools, size_t size);
+void *rf_pools_alloc(struct pools *pools, size_t size);
 
 /* Formats a new string. Returns "" if out of memory. */
 const char *rf_pools_text(struct pools *pools, const char *format, ...) RF_PRINTF(2, 3);
@@ -91,7 +91,7 @@ const char *rf_pools_cut_last(struct pools *pools, const char **text, char mark)
 const char *rf_pools_load(struct pools *pools, const char *path, struct rf_error *err);
 
 /* Records that the current line was not understood. */
-void rf_pools_complain(struct pools *pools, const char *format, ...) RF_PRINTF(2, 3);
+void rf_pools_report(struct pools *pools, const char *format, ...) RF_PRINTF(2, 3);
 
 /* Parses a number, or records a problem and returns false. */
 bool rf_pools_number(struct pools *pools, const char *what, const char *text, uint32_t min,

@@ -31,7 +31,7 @@ static const yaml_node_t *visit(struct reader *reader, int index, yaml_node_type
     }
     reader->pools->line.number = reader->first_line + node->start_mark.line;
     if (node->type != type) {
-        rf_pools_complain(reader->pools, "expected %s", expected);
+        rf_pools_report(reader->pools, "expected %s", expected);
         return NULL;
     }
     return node;
@@ -64,7 +64,7 @@ static void read_server(struct pools *pools, const char *text)
         return;
     }
     if (weight == NULL || (text[0] != '/' && strchr(server.addr, ':') == NULL)) {
-        rf_pools_complain(pools, "server %s: expected HOST:PORT:WEIGHT [NAME]", RF_QUOTED(text));
+        rf_pools_report(pools, "server %s: expected HOST:PORT:WEIGHT [NAME]", RF_QUOTED(text));
     } else if (rf_pools_number(pools, "weight", weight, 1, INT32_MAX, &server.weight)) {
         server.name = name != NULL ? name : server.addr;
         server.hash_key = hash_key_of(pools, server.addr, name);
@@ -93,8 +93,8 @@ static void scale_weights(struct pools *pools, struct pool *pool)
     if (before != NULL && after != NULL &&
         memcmp(before, after, pool->servers_count * sizeof(*after)) != 0) {
         pools->line = pool->line;
-        rf_pools_complain(pools, "weights scaled down to at most %d change the ring",
-                          RF_REPLICAS_MAX);
+        rf_pools_report(pools, "weights scaled down to at most %d change the ring",
+                        RF_REPLICAS_MAX);
     }
 }
 
@@ -114,7 +114,7 @@ static void read_servers(struct reader *reader, int index)
 }
 
 /* Stores both settings if they form a valid placement. */
-static bool set_rule(struct reader *reader, const char *hash, const char *hash_tag)
+static bool set_placement(struct reader *reader, const char *hash, const char *hash_tag)
 {
     const char *spec = rf_pools_text(reader->pools, "ketama:%s%s%s", hash,
                                      hash_tag[0] != '\0' ? ":tag=" : "", hash_tag);
@@ -129,10 +129,10 @@ static bool set_rule(struct reader *reader, const char *hash, const char *hash_t
 static bool set(struct reader *reader, const char *key, const char *value)
 {
     if (strcmp(key, "hash") == 0) {
-        return set_rule(reader, value, reader->hash_tag);
+        return set_placement(reader, value, reader->hash_tag);
     }
     if (strcmp(key, "hash_tag") == 0) {
-        return set_rule(reader, reader->hash, value);
+        return set_placement(reader, reader->hash, value);
     }
     if (strcmp(key, "distribution") == 0) {
         reader->distribution = value;
@@ -149,12 +149,12 @@ static void read_setting(struct reader *reader, const char *key, int index)
     } else if (RF_IS_ONE_OF(key, "hash hash_tag distribution auto_eject_hosts")) {
         const char *value = visit_text(reader, index);
         if (value != NULL && !set(reader, key, value)) {
-            rf_pools_complain(reader->pools, "%s: unknown value %s", key, RF_QUOTED(value));
+            rf_pools_report(reader->pools, "%s: unknown value %s", key, RF_QUOTED(value));
         }
     } else if (!rf_word_is_in(key, strcspn(key, "_"),
                               "listen timeout backlog client redis "
                               "preconnect server tcpkeepalive reuseport")) {
-        rf_pools_complain(reader->pools, "unknown setting %s", RF_QUOTED(key));
+        rf_pools_report(reader->pools, "unknown setting %s", RF_QUOTED(key));
     }
 }
 
@@ -177,7 +177,7 @@ static void read_mapping(struct reader *reader, int index, const char *expected,
 static void read_pool(struct reader *reader, const char *name, int index)
 {
     struct pool *pool = rf_pools_begin(reader->pools, name, RF_PLACEMENT_KETAMA);
-    if (pool == NULL || !set_rule(reader, "fnv1a_64", "")) {
+    if (pool == NULL || !set_placement(reader, "fnv1a_64", "")) {
         return; /* out of memory */
     }
     reader->distribution = "ketama";
@@ -187,13 +187,14 @@ static void read_pool(struct reader *reader, const char *name, int index)
     pool->setting = rf_pools_text(reader->pools, "distribution %s, hash %s", reader->distribution,
                                   reader->hash);
     if (strcmp(reader->distribution, "ketama") == 0) {
-        pool->method = POOL_SAME_RULE;
+        pool->method = POOL_SAME_PLACEMENT;
     } else {
-        pool->method = strcmp(reader->distribution, "random") == 0 ? POOL_NO_KEYS : POOL_OTHER_RULE;
-        (void)set_rule(reader, "md5",
-                       reader->hash_tag); /* keys move anyway, so use a well-distributed hash */
+        pool->method =
+            strcmp(reader->distribution, "random") == 0 ? POOL_NO_KEYS : POOL_OTHER_PLACEMENT;
+        (void)set_placement(
+            reader, "md5", reader->hash_tag); /* keys move anyway, so use a well-distributed hash */
     }
-    if (pool->method == POOL_SAME_RULE && strcmp(reader->hash, "crc32") == 0) {
+    if (pool->method == POOL_SAME_PLACEMENT && strcmp(reader->hash, "crc32") == 0) {
         rf_pool_note(pool, "This crc32 has 15 bits, so one server has nearly all keys.");
     }
     if (pool->method != POOL_NO_KEYS && !reader->ejects) {
@@ -217,8 +218,8 @@ static void read_document(struct pools *pools, const char *text, size_t size, si
         yaml_document_delete(&reader.document);
     } else {
         pools->line.number = first_line + parser.problem_mark.line;
-        rf_pools_complain(pools, "YAML: %s; this pool is left out",
-                          parser.problem != NULL ? parser.problem : "out of memory");
+        rf_pools_report(pools, "YAML: %s; this pool is left out",
+                        parser.problem != NULL ? parser.problem : "out of memory");
     }
     yaml_parser_delete(&parser);
 }

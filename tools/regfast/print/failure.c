@@ -12,7 +12,7 @@
 enum {
     GROUPS_NAMED_MAX = 5, /* a longer list does not help */
     NAMES_SIZE = 256,
-    PLACE_SIZE = RF_HOST_SIZE_MAX + 16, /* HOST:PORT */
+    ADDRESS_SIZE = RF_HOST_SIZE_MAX + 16, /* HOST:PORT */
 };
 
 /* ---- no such group ---- */
@@ -57,18 +57,17 @@ static int fail_group(struct regfast_client *client, const char *group, const ch
     if (regfast_groups(client, &list, NULL, 0) < 0) {
         return rf_cli_fail(REGFAST_ENOTFOUND, "%s", error);
     }
-    bool is_there = false;
+    bool exists = false;
     for (size_t i = 0; i < list->count; i++) {
-        is_there = is_there || strcmp(list->groups[i].name, group) == 0;
+        exists = exists || strcmp(list->groups[i].name, group) == 0;
     }
     const char *server = regfast_server(client);
     int status =
-        is_there
-            ? rf_cli_fail(
-                  REGFAST_ENOTFOUND,
-                  "group '%s' has no member in its ring; regfast members %s shows their states",
-                  group, group)
-            : fail_no_group(server, group, list);
+        exists ? rf_cli_fail(
+                     REGFAST_ENOTFOUND,
+                     "group '%s' has no member in its ring; regfast members %s shows their states",
+                     group, group)
+               : fail_no_group(server, group, list);
     regfast_group_list_free(list);
     return status;
 }
@@ -78,7 +77,7 @@ static int fail_group(struct regfast_client *client, const char *group, const ch
 /*
  * Probes each entry of -registries until one speaks gossip. `ret_address` is the last one probed.
  */
-static enum cli_listener find_gossip(const char *servers, char ret_place[PLACE_SIZE])
+static enum cli_listener find_gossip(const char *servers, char ret_address[ADDRESS_SIZE])
 {
     enum cli_listener listener = CLI_LISTENER_UNKNOWN;
     struct rf_entries entries = rf_entries(servers);
@@ -86,8 +85,8 @@ static enum cli_listener find_gossip(const char *servers, char ret_place[PLACE_S
     size_t size;
     while (listener != CLI_LISTENER_GOSSIP && rf_entries_next(&entries, &entry, &size, NULL) == 1) {
         struct rf_host_port host_port;
-        (void)snprintf(ret_place, PLACE_SIZE, "%.*s", (int)size, entry);
-        listener = rf_host_port_parse(ret_place, CLI_PORT_DEFAULT, &host_port, NULL) < 0
+        (void)snprintf(ret_address, ADDRESS_SIZE, "%.*s", (int)size, entry);
+        listener = rf_host_port_parse(ret_address, CLI_PORT_DEFAULT, &host_port, NULL) < 0
                        ? CLI_LISTENER_UNKNOWN
                        : rf_cli_find_listener(&host_port);
     }
@@ -96,13 +95,13 @@ static enum cli_listener find_gossip(const char *servers, char ret_place[PLACE_S
 
 static int fail_registry(const struct cli_options *options, int code, const char *error)
 {
-    char place[PLACE_SIZE];
-    switch (find_gossip(options->server, place)) {
+    char address[ADDRESS_SIZE];
+    switch (find_gossip(options->server, address)) {
     case CLI_LISTENER_GOSSIP:
         return rf_cli_fail(
             REGFAST_EUNAVAILABLE,
             "%s is a gossip address; clients use port %d, or the port of the registry's -addr",
-            place, CLI_PORT_DEFAULT);
+            address, CLI_PORT_DEFAULT);
     case CLI_LISTENER_NONE:
         return rf_cli_fail(
             code,

@@ -35,9 +35,9 @@ static int print_groups_json(const struct regfast_group_list *list)
 
 static int print_groups_for_scripts(const struct regfast_group_list *list)
 {
-    static const struct rf_column columns[] = {{"NAME", RF_TEXT},      {"MEMBERS", RF_NUMBER},
-                                               {"IN RING", RF_NUMBER}, {"VERSION", RF_NUMBER},
-                                               {"DIGEST", RF_WHOLE},   {"PLACEMENT", RF_WHOLE}};
+    static const struct rf_column columns[] = {{"NAME", RF_TEXT},       {"MEMBERS", RF_NUMBER},
+                                               {"IN RING", RF_NUMBER},  {"VERSION", RF_NUMBER},
+                                               {"DIGEST", RF_VERBATIM}, {"PLACEMENT", RF_VERBATIM}};
     struct rf_table table = {RF_TABLE(columns), .is_list = true};
     for (size_t i = 0; i < list->count; i++) {
         const struct regfast_group *group = &list->groups[i];
@@ -77,8 +77,8 @@ static int count_faults(struct regfast_client *client, const char *group, struct
     return 0;
 }
 
-static int print_groups_for_people(const struct cli_options *options,
-                                   const struct regfast_group_list *list)
+static int print_groups_for_terminal(const struct cli_options *options,
+                                     const struct regfast_group_list *list)
 {
     static const struct rf_column columns[] = {{"GROUP", RF_TEXT},
                                                {"IN RING", RF_NUMBER},
@@ -121,8 +121,8 @@ int rf_cli_groups(const struct cli_options *options)
     }
     if (options->json) {
         status = print_groups_json(list);
-    } else if (rf_terminal(stdout).is_there) {
-        status = print_groups_for_people(options, list);
+    } else if (rf_terminal(stdout).is_tty) {
+        status = print_groups_for_terminal(options, list);
     } else {
         status = print_groups_for_scripts(list);
     }
@@ -233,7 +233,7 @@ int rf_cli_overview(const struct cli_options *options)
     }
     struct overview overview = {.table = {RF_TABLE(columns), .is_list = true},
                                 .groups = options->json ? json_array() : NULL,
-                                .is_shortened = rf_terminal(stdout).is_there};
+                                .is_shortened = rf_terminal(stdout).is_tty};
     code = add_groups(&overview, options->client, groups, error);
     int status = CLI_OK;
     if (code == 0 || !options->json) { /* a partial table is still useful */

@@ -28,7 +28,7 @@ struct batch {
     struct rf_ring *ring; /* built from -servers; otherwise NULL */
     struct rf_placement_spec spec;
     json_t *matches;       /* NULL without -json */
-    bool is_for_people;    /* standard output is a terminal */
+    bool is_terminal;      /* standard output is a terminal */
     struct rf_table table; /* used only on a terminal */
     size_t count;
     struct regfast_key keys[BATCH_MAX]; /* data is owned */
@@ -39,7 +39,7 @@ static void print_match(struct batch *batch, size_t index)
 {
     const struct regfast_key *key = &batch->keys[index];
     const struct regfast_owner *owner = &batch->owners[index];
-    if (batch->is_for_people) {
+    if (batch->is_terminal) {
         rf_table_add(&batch->table, "%.*s", (int)key->size, (const char *)key->data);
         rf_table_add(&batch->table, "%s", owner->id);
         rf_table_add(&batch->table, "%s", owner->addr);
@@ -62,7 +62,7 @@ static void print_server(struct batch *batch, const struct regfast_key *key)
     uint16_t slot =
         rf_ring_owner(batch->ring, rf_placement_spec_hash(batch->spec, key->data, key->size));
     const char *server = rf_ring_member(batch->ring, slot)->id;
-    if (batch->is_for_people) {
+    if (batch->is_terminal) {
         rf_table_add(&batch->table, "%.*s", (int)key->size, (const char *)key->data);
         rf_table_add(&batch->table, "%s", server);
     } else if (batch->matches == NULL) {
@@ -210,10 +210,10 @@ static int match_servers(struct batch *batch)
 
 int rf_cli_match(const struct cli_options *options)
 {
-    static struct batch whole; /* too large for the stack */
-    struct batch *batch = &whole;
+    static struct batch storage; /* too large for the stack */
+    struct batch *batch = &storage;
     batch->options = options;
-    batch->is_for_people = !options->json && rf_terminal(stdout).is_there;
+    batch->is_terminal = !options->json && rf_terminal(stdout).is_tty;
     batch->matches = options->json ? json_array() : NULL;
     int status = options->servers != NULL ? match_servers(batch) : match_group(batch);
     rf_ring_free(batch->ring);

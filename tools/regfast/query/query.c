@@ -110,7 +110,7 @@ int rf_cli_members(const struct cli_options *options)
 
 static int print_info(const struct regfast_info_list *list)
 {
-    static const struct rf_column columns[] = {{"NAME", RF_WHOLE}, {"VALUE", RF_PROSE}};
+    static const struct rf_column columns[] = {{"NAME", RF_VERBATIM}, {"VALUE", RF_PROSE}};
     struct rf_table table = {RF_TABLE(columns), .is_list = true};
     for (size_t i = 0; i < list->count; i++) {
         const struct regfast_info *entry = &list->entries[i];
@@ -153,7 +153,7 @@ int rf_cli_info(const struct cli_options *options)
 /* ---- ping ---- */
 
 /* Whether the registry is connected to its cluster. If not, prints why and sets the exit code. */
-static bool hears_others(const struct cli_options *options, int *ret_status)
+static bool is_connected(const struct cli_options *options, int *ret_status)
 {
     char error[REGFAST_ERROR_SIZE];
     struct regfast_info_list *list;
@@ -169,8 +169,8 @@ static bool hears_others(const struct cli_options *options, int *ret_status)
             cluster_state = list->entries[i].text;
         }
     }
-    const bool is_good = strcmp(cluster_state, "connected") == 0;
-    if (!is_good) {
+    const bool is_ok = strcmp(cluster_state, "connected") == 0;
+    if (!is_ok) {
         *ret_status = rf_cli_fail(
             REGFAST_EUNAVAILABLE,
             strcmp(cluster_state, "joining") == 0
@@ -179,12 +179,12 @@ static bool hears_others(const struct cli_options *options, int *ret_status)
             regfast_server(options->client));
     }
     regfast_info_list_free(list);
-    return is_good;
+    return is_ok;
 }
 
 int rf_cli_ping(const struct cli_options *options)
 {
-    static const struct rf_column columns[] = {{"REGISTRY", RF_TEXT}, {"TIME", RF_WHOLE}};
+    static const struct rf_column columns[] = {{"REGISTRY", RF_TEXT}, {"TIME", RF_VERBATIM}};
     char error[REGFAST_ERROR_SIZE];
     uint64_t time_ns;
     int code = regfast_ping(options->client, &time_ns, error, sizeof(error));
@@ -192,7 +192,7 @@ int rf_cli_ping(const struct cli_options *options)
         return rf_cli_fail_call(options, NULL, code, error);
     }
     int status;
-    if (!hears_others(options, &status)) {
+    if (!is_connected(options, &status)) {
         return status;
     }
     if (options->json) {

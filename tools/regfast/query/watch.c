@@ -25,8 +25,8 @@ enum {
 };
 
 static const struct rf_column columns[] = {
-    {"TIME", RF_WHOLE},    {"CHANGE", RF_WHOLE}, {"MEMBER", RF_TEXT},  {"ADDR", RF_TEXT},
-    {"WEIGHT", RF_NUMBER}, {"STATE", RF_STATE},  {"HEALTH", RF_STATE}, {"IN RING", RF_TEXT}};
+    {"TIME", RF_VERBATIM}, {"CHANGE", RF_VERBATIM}, {"MEMBER", RF_TEXT},  {"ADDR", RF_TEXT},
+    {"WEIGHT", RF_NUMBER}, {"STATE", RF_STATE},     {"HEALTH", RF_STATE}, {"IN RING", RF_TEXT}};
 
 struct watcher {
     const struct cli_options *options;
@@ -59,7 +59,7 @@ static int add_change(struct watcher *watcher, const char *change,
 {
     char text[TIME_SIZE];
     format_time(text);
-    if (rf_terminal(stdout).is_there) {
+    if (rf_terminal(stdout).is_tty) {
         struct tm parts;
         time_t now = time(NULL);
         (void)strftime(text, sizeof(text), "%H:%M:%S", localtime_r(&now, &parts));
@@ -125,8 +125,8 @@ static int print_changes(struct watcher *watcher, const struct regfast_watch_sta
                          const struct regfast_member_list *before,
                          const struct regfast_member_list *after)
 {
-    static const struct regfast_member nobody;
-    const struct regfast_member *olds = before != NULL ? before->members : &nobody;
+    static const struct regfast_member empty;
+    const struct regfast_member *olds = before != NULL ? before->members : &empty;
     size_t old_count = before != NULL ? before->count : 0;
     size_t new_count = after->count;
     size_t old_at = 0;
@@ -149,7 +149,7 @@ static int print_changes(struct watcher *watcher, const struct regfast_watch_sta
     return code == CLI_OK && watcher->table.count > 0 ? rf_cli_print_table(&watcher->table) : code;
 }
 
-static int take_update(struct watcher *watcher, const struct regfast_watch_status *status)
+static int handle_update(struct watcher *watcher, const struct regfast_watch_status *status)
 {
     char error[REGFAST_ERROR_SIZE];
     struct regfast_member_list *list;
@@ -166,7 +166,7 @@ static int take_update(struct watcher *watcher, const struct regfast_watch_statu
 }
 
 /* The library refuses snapshots from a new registry that lacks known members. Reports this once. */
-static int take_refusal(struct watcher *watcher, const struct regfast_watch_status *status)
+static int handle_refusal(struct watcher *watcher, const struct regfast_watch_status *status)
 {
     bool is_new = status->refused != watcher->refused_seen && !watcher->is_refusing;
     watcher->refused_seen = status->refused;
@@ -178,14 +178,14 @@ static int take_refusal(struct watcher *watcher, const struct regfast_watch_stat
                        "the registry lacks known members; keeping the previous list");
 }
 
-static int take_state(struct watcher *watcher, const struct regfast_watch_status *status,
-                      bool is_timeout_over)
+static int handle_state(struct watcher *watcher, const struct regfast_watch_status *status,
+                        bool is_timeout_over)
 {
     char error[REGFAST_ERROR_SIZE] = "";
-    bool was_told = watcher->state == REGFAST_WATCH_STALE;
+    bool was_stale = watcher->state == REGFAST_WATCH_STALE;
     bool is_stale = status->state == REGFAST_WATCH_STALE ||
                     (status->state == REGFAST_WATCH_EMPTY && is_timeout_over);
-    if (is_stale == was_told) {
+    if (is_stale == was_stale) {
         return CLI_OK;
     }
     if (is_stale) {
@@ -238,11 +238,11 @@ static int run(struct watcher *watcher)
             return rf_cli_fail(code, "watch '%s': %s", watcher->group, regfast_strerror(code));
         }
         if (known.updates != watcher->updates_seen) {
-            status = take_update(watcher, &known);
+            status = handle_update(watcher, &known);
         }
-        status = status == CLI_OK ? take_refusal(watcher, &known) : status;
+        status = status == CLI_OK ? handle_refusal(watcher, &known) : status;
         uint64_t now_ns = rf_clock_ns();
-        status = status == CLI_OK ? take_state(watcher, &known, now_ns >= timeout_ns) : status;
+        status = status == CLI_OK ? handle_state(watcher, &known, now_ns >= timeout_ns) : status;
         (void)fflush(stdout); /* a pipe's reader is waiting; main checks for errors */
         /* Wake up regularly to check the replica's age. */
         int timeout_ms = regfast_timeout_ms(watcher->client);

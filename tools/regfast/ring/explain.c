@@ -24,21 +24,21 @@ struct explanation {
     struct cli_ring ring;
     const char *key;
     uint64_t hash;
-    struct rf_ring_location place;
+    struct rf_ring_location location;
     uint16_t owners[OWNERS_MAX]; /* slots, the owner first */
     size_t owners_count;
     const struct regfast_member
-        *heir; /* owns the key if the owner is removed; NULL if there is no other member */
+        *successor; /* owns the key if the owner is removed; NULL if there is no other member */
     /* The registry's answers. */
     struct regfast_owner match;
-    struct regfast_owner told[OWNERS_MAX];
-    size_t told_count;
+    struct regfast_owner reported[OWNERS_MAX];
+    size_t reported_count;
 };
 
 /* ---- querying ---- */
 
 /* Returns 1 if all answers come from the same version of one registry, 0 if not, or an error. */
-static int ask_once(struct regfast_client *client, struct explanation *explanation, char *error)
+static int query_once(struct regfast_client *client, struct explanation *explanation, char *error)
 {
     const struct cli_ring *ring = &explanation->ring;
     const char *key = explanation->key;
@@ -48,20 +48,20 @@ static int ask_once(struct regfast_client *client, struct explanation *explanati
         return code;
     }
     bool is_same = strcmp(regfast_server(client), ring->server) == 0;
-    code = regfast_owners(client, ring->group, key, strlen(key), OWNERS_MAX, explanation->told,
+    code = regfast_owners(client, ring->group, key, strlen(key), OWNERS_MAX, explanation->reported,
                           error, REGFAST_ERROR_SIZE);
     if (code < 0) {
         return code;
     }
-    explanation->told_count = (size_t)code;
+    explanation->reported_count = (size_t)code;
     return is_same && strcmp(regfast_server(client), ring->server) == 0 &&
            explanation->match.version == ring->list->version &&
-           explanation->told[0].version == ring->list->version;
+           explanation->reported[0].version == ring->list->version;
 }
 
 /* Retries until the group does not change between the queries. */
-static int ask(const struct cli_options *options, const char *group,
-               struct explanation *explanation)
+static int query(const struct cli_options *options, const char *group,
+                 struct explanation *explanation)
 {
     char error[REGFAST_ERROR_SIZE];
     for (int attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
@@ -72,7 +72,7 @@ static int ask(const struct cli_options *options, const char *group,
         if (explanation->ring.placed.ring == NULL) {
             return rf_cli_fail_call(options, group, REGFAST_ENOTFOUND, "");
         }
-        int code = ask_once(options->client, explanation, error);
+        int code = query_once(options->client, explanation, error);
         if (code < 0) {
             return rf_cli_fail_call(options, group, code, error);
         }
@@ -90,11 +90,11 @@ static const struct regfast_member *owner_at(const struct explanation *explanati
     return explanation->ring.in_ring[explanation->ring.placed.indexes[explanation->owners[index]]];
 }
 
-static int find_heir(struct explanation *explanation)
+static int find_successor(struct explanation *explanation)
 {
     struct cli_ring *ring = &explanation->ring;
     if (rf_placement_passes_to_next(ring->spec.placement)) {
-        explanation->heir = explanation->owners_count > 1 ? owner_at(explanation, 1) : NULL;
+        explanation->successor = explanation->owners_count > 1 ? owner_at(explanation, 1) : NULL;
         return CLI_OK;
     }
     struct rf_error err;
@@ -108,7 +108,7 @@ static int find_heir(struct explanation *explanation)
         return rf_cli_fail(code, "explain: %s", err.text);
     }
     if (rest.ring != NULL) {
-        explanation->heir =
+        explanation->successor =
             ring->in_ring[rest.indexes[rf_ring_owner(rest.ring, explanation->hash)]];
     }
     rf_weighted_ring_fini(&rest);
@@ -120,22 +120,22 @@ static int compute(struct explanation *explanation)
     const struct rf_ring *ring = explanation->ring.placed.ring;
     explanation->hash =
         rf_placement_spec_hash(explanation->ring.spec, explanation->key, strlen(explanation->key));
-    rf_ring_locate(ring, explanation->hash, &explanation->place);
+    rf_ring_locate(ring, explanation->hash, &explanation->location);
     explanation->owners_count =
         rf_ring_owners(ring, explanation->hash, OWNERS_MAX, explanation->owners);
-    return find_heir(explanation);
+    return find_successor(explanation);
 }
 
-static bool is_told_so(const struct explanation *explanation)
+static bool registry_agrees(const struct explanation *explanation)
 {
     const struct regfast_member *owner = owner_at(explanation, 0);
     bool is_so = strcmp(owner->id, explanation->match.id) == 0 &&
                  strcmp(owner->addr, explanation->match.addr) == 0 &&
-                 explanation->told_count == explanation->owners_count;
+                 explanation->reported_count == explanation->owners_count;
     for (size_t i = 0; is_so && i < explanation->owners_count; i++) {
         owner = owner_at(explanation, i);
-        is_so = strcmp(owner->id, explanation->told[i].id) == 0 &&
-                strcmp(owner->addr, explanation->told[i].addr) == 0;
+        is_so = strcmp(owner->id, explanation->reported[i].id) == 0 &&
+                strcmp(owner->addr, explanation->reported[i].addr) == 0;
     }
     return is_so;
 }
@@ -163,18 +163,19 @@ static int print_shares(const struct explanation *explanation)
 static void print_answer(const struct explanation *explanation)
 {
     const struct regfast_member *owner = owner_at(explanation, 0);
-    bool has_next = explanation->heir != NULL;
+    bool has_next = explanation->successor != NULL;
     rf_cli_print("%s -> %s (%s), %s%s\n", explanation->key, owner->id,
                  owner->health == REGFAST_HEALTHY ? regfast_member_state_name(owner->state)
                                                   : regfast_health_name(owner->health),
-                 has_next ? "next " : "no other member", has_next ? explanation->heir->id : "");
+                 has_next ? "next " : "no other member",
+                 has_next ? explanation->successor->id : "");
 }
 
 static void print_ring(const struct explanation *explanation)
 {
     const struct cli_ring *ring = &explanation->ring;
-    const struct rf_ring_location *place = &explanation->place;
-    const struct rf_ring_member *owner = rf_ring_member(ring->placed.ring, place->slot);
+    const struct rf_ring_location *location = &explanation->location;
+    const struct rf_ring_member *owner = rf_ring_member(ring->placed.ring, location->slot);
     char position[RF_POSITION_TEXT_SIZE];
     rf_cli_print("\ngroup    %s, version %" PRIu64 " of %s, placement %s\n", ring->group,
                  ring->list->version, ring->server, ring->list->placement);
@@ -182,11 +183,11 @@ static void print_ring(const struct explanation *explanation)
                  rf_ring_points_count(ring->placed.ring));
     rf_placement_format(ring->spec.placement, explanation->hash, position);
     rf_cli_print("hash     %s\n", position);
-    rf_cli_print("line     %" PRIu64 " of 0..%" PRIu64 ", points %" PRIu32 "\n", place->line,
-                 place->lines_count - 1, place->line_points);
-    rf_placement_format(ring->spec.placement, place->point, position);
+    rf_cli_print("line     %" PRIu64 " of 0..%" PRIu64 ", points %" PRIu32 "\n", location->line,
+                 location->lines_count - 1, location->line_points);
+    rf_placement_format(ring->spec.placement, location->point, position);
     rf_cli_print("point    %s, number %" PRIu32 " of 0..%" PRIu32 " of %s\n", position,
-                 place->number, owner->replicas - 1, rf_ring_member_hash_key(owner));
+                 location->number, owner->replicas - 1, rf_ring_member_hash_key(owner));
     for (size_t i = 0; i < explanation->owners_count; i++) {
         const struct regfast_member *member = owner_at(explanation, i);
         rf_cli_print("%s    %s  %s\n", i == 0 ? "owner" : "next ", member->id, member->addr);
@@ -224,19 +225,19 @@ static json_t *json_shares(const struct explanation *explanation)
 static int print_json(const struct explanation *explanation)
 {
     const struct cli_ring *ring = &explanation->ring;
-    const struct rf_ring_location *place = &explanation->place;
+    const struct rf_ring_location *location = &explanation->location;
     char hash[RF_POSITION_TEXT_SIZE];
     char point[RF_POSITION_TEXT_SIZE];
     rf_placement_format(ring->spec.placement, explanation->hash, hash);
-    rf_placement_format(ring->spec.placement, place->point, point);
+    rf_placement_format(ring->spec.placement, location->point, point);
     json_t *owners = json_array();
     for (size_t i = 0; i < explanation->owners_count; i++) {
         const struct regfast_member *member = owner_at(explanation, i);
         (void)json_array_append_new(owners, json_owner(member->id, member->addr));
     }
-    json_t *heir = explanation->heir != NULL
-                       ? json_owner(explanation->heir->id, explanation->heir->addr)
-                       : json_null();
+    json_t *successor = explanation->successor != NULL
+                            ? json_owner(explanation->successor->id, explanation->successor->addr)
+                            : json_null();
     return rf_cli_print_json(json_pack(
         "{s:o, s:o, s:s, s:I, s:s, s:I, s:I, s:s, s:{s:I, s:I, s:I}, s:{s:s, s:I}, s:o, s:o, s:o, "
         "s:{s:b, s:o}}",
@@ -244,10 +245,10 @@ static int print_json(const struct explanation *explanation)
         ring->server, "version", (json_int_t)ring->list->version, "placement",
         ring->list->placement, "members", (json_int_t)ring->members_count, "points",
         (json_int_t)rf_ring_points_count(ring->placed.ring), "hash", hash, "line", "index",
-        (json_int_t)place->line, "count", (json_int_t)place->lines_count, "points",
-        (json_int_t)place->line_points, "point", "hash", point, "number", (json_int_t)place->number,
-        "owners", owners, "takes_over", heir, "shares", json_shares(explanation), "registry",
-        "agrees", is_told_so(explanation), "owner",
+        (json_int_t)location->line, "count", (json_int_t)location->lines_count, "points",
+        (json_int_t)location->line_points, "point", "hash", point, "number",
+        (json_int_t)location->number, "owners", owners, "takes_over", successor, "shares",
+        json_shares(explanation), "registry", "agrees", registry_agrees(explanation), "owner",
         json_owner(explanation->match.id, explanation->match.addr)));
 }
 
@@ -268,12 +269,12 @@ static int fail_differs(const struct explanation *explanation)
 int rf_cli_explain(const struct cli_options *options)
 {
     struct explanation explanation = {.key = options->arguments[1]};
-    int status = ask(options, options->arguments[0], &explanation);
+    int status = query(options, options->arguments[0], &explanation);
     status = status == CLI_OK ? compute(&explanation) : status;
     if (status == CLI_OK) {
         status = options->json ? print_json(&explanation) : print_text(options, &explanation);
     }
-    if (status == CLI_OK && !is_told_so(&explanation)) {
+    if (status == CLI_OK && !registry_agrees(&explanation)) {
         status = fail_differs(&explanation);
     }
     rf_cli_ring_free(&explanation.ring);

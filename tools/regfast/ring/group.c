@@ -10,7 +10,8 @@
 #include "core/value/member.h"
 #include "tools/regfast/print/failure.h"
 
-static int ask(struct regfast_client *client, struct cli_ring *ring, char *error, size_t error_size)
+static int query(struct regfast_client *client, struct cli_ring *ring, char *error,
+                 size_t error_size)
 {
     struct rf_error err;
     int code = regfast_members(client, ring->group, &ring->list, error, error_size);
@@ -59,7 +60,7 @@ int rf_cli_ring_load(const struct cli_options *options, const char *group,
 {
     char error[REGFAST_ERROR_SIZE];
     struct cli_ring ring = {.group = group};
-    int code = ask(options->client, &ring, error, sizeof(error));
+    int code = query(options->client, &ring, error, sizeof(error));
     code = code < 0 ? code : build(&ring, error, sizeof(error));
     if (code < 0) {
         rf_cli_ring_free(&ring);

@@ -354,7 +354,7 @@ static const char *id_of(const struct rf_ring *ring, uint16_t slot)
     return ring == NULL ? NULL : rf_ring_member(ring, slot)->id;
 }
 
-static const char *id_or_nobody(const struct rf_ring *ring, uint16_t slot)
+static const char *id_or_none(const struct rf_ring *ring, uint16_t slot)
 {
     const char *id = id_of(ring, slot);
     return id != NULL ? id : "(none)";
@@ -369,8 +369,8 @@ static int print_moves(const struct plan *plan)
     unsigned __int128 rest = sum_of(plan);
     for (size_t i = 0; i < shown; i++) {
         const struct rf_ring_move *move = &plan->moves[i];
-        rf_table_add(&table, "%s", id_or_nobody(plan->ring.placed.ring, move->from));
-        rf_table_add(&table, "%s", id_or_nobody(plan->after.ring, move->to));
+        rf_table_add(&table, "%s", id_or_none(plan->ring.placed.ring, move->from));
+        rf_table_add(&table, "%s", id_or_none(plan->after.ring, move->to));
         rf_table_add(&table, "%.1f %%", 100 * rf_cli_share(move->positions));
         rest -= move->positions;
     }

@@ -72,7 +72,7 @@ int rf_cli_checker_init(struct cli_checker *checker, const struct cli_options *o
 void rf_cli_checker_stop(struct cli_checker *checker)
 {
     rf_check_fini(&checker->network);
-    rf_cli_family_abandon(&checker->family);
+    rf_cli_process_tree_abandon(&checker->tree);
     checker->kind = CLI_CHECK_NONE;
     checker->deadline_ns = UINT64_MAX;
 }
@@ -80,44 +80,44 @@ void rf_cli_checker_stop(struct cli_checker *checker)
 struct pollfd rf_cli_checker_pollfd(const struct cli_checker *checker)
 {
     return checker->kind == CLI_CHECK_NETWORK ? rf_check_pollfd(&checker->network)
-                                              : rf_cli_family_pollfd(&checker->family);
+                                              : rf_cli_process_tree_pollfd(&checker->tree);
 }
 
-static_assert((int)CLI_END_TEXT_SIZE <= (int)RF_CHECK_REASON_SIZE, "an end is a reason");
+static_assert((int)CLI_EXIT_TEXT_SIZE <= (int)RF_CHECK_REASON_SIZE, "an exit text fits a reason");
 
 /* Records the result, and kills any remaining processes of the command. */
-static void end_try(struct cli_checker *checker, bool is_good)
+static void end_attempt(struct cli_checker *checker, bool is_good)
 {
     (void)rf_health_count(&checker->health, is_good);
-    rf_cli_family_signal_all(&checker->family, SIGKILL);
+    rf_cli_process_tree_signal_all(&checker->tree, SIGKILL);
     checker->phase = CLI_COMMAND_COUNTED;
 }
 
 static void step_command(struct cli_checker *checker, uint64_t now_ns)
 {
-    struct cli_family *family = &checker->family;
-    rf_cli_family_update(family);
-    if (checker->phase == CLI_COMMAND_STARTED && !family->is_first_running) {
-        const bool is_missing = family->first.exit_code == CLI_EXIT_NOT_FOUND;
+    struct cli_process_tree *tree = &checker->tree;
+    rf_cli_process_tree_update(tree);
+    if (checker->phase == CLI_COMMAND_STARTED && !tree->is_first_running) {
+        const bool is_missing = tree->first.exit_code == CLI_EXIT_NOT_FOUND;
         strcpy(checker->reason, is_missing
                                     ? "command not found; -check takes tcp, a full URL or a command"
-                                    : family->first.text);
-        end_try(checker, family->first.exit_code == 0);
+                                    : tree->first.text);
+        end_attempt(checker, tree->first.exit_code == 0);
     }
     if (now_ns >= checker->deadline_ns) {
         if (checker->phase != CLI_COMMAND_COUNTED) {
             (void)snprintf(checker->reason, sizeof(checker->reason), "timed out after %u ms",
                            checker->interval_ms / 2);
-            end_try(checker, false);
+            end_attempt(checker, false);
         }
-        checker->has_tried = rf_health_wants_try(&checker->health, checker->has_tried);
+        checker->has_tried = rf_health_wants_attempt(&checker->health, checker->has_tried);
         checker->phase = checker->has_tried ? CLI_COMMAND_DUE : CLI_COMMAND_COUNTED;
         checker->deadline_ns = now_ns + checker->interval_ms * RF_MS / 2;
     }
     /* A command in uninterruptible sleep survives SIGKILL. Do not let such processes pile up. */
-    if (checker->phase == CLI_COMMAND_DUE && !family->is_any_running) {
+    if (checker->phase == CLI_COMMAND_DUE && !tree->is_any_running) {
         const char *argv[] = {SHELL, "-c", checker->command, NULL};
-        rf_cli_family_start(family, (char *const *)argv, true);
+        rf_cli_process_tree_start(tree, (char *const *)argv, true);
         checker->phase = CLI_COMMAND_STARTED;
     }
 }

@@ -20,8 +20,8 @@ struct cli_checker {
     struct rf_check network;
     const char *command;
     uint32_t interval_ms;
-    bool has_tried; /* see rf_health_wants_try */
-    struct cli_family family;
+    bool has_tried; /* see rf_health_wants_attempt */
+    struct cli_process_tree tree;
     enum { CLI_COMMAND_COUNTED, CLI_COMMAND_DUE, CLI_COMMAND_STARTED } phase;
 };
 

@@ -29,7 +29,7 @@ int rf_cli_console_open(struct cli_console *console, sigset_t signals, bool has_
     return code == 0 && has_stdout ? rf_async_log_start(STDOUT_FILENO, &console->out, err) : code;
 }
 
-void rf_cli_say(const struct cli_console *console, const char *format, ...)
+void rf_cli_log(const struct cli_console *console, const char *format, ...)
 {
     char line[LINE_SIZE];
     const int size =
@@ -65,14 +65,14 @@ void rf_cli_console_flush(const struct cli_console *console)
     (void)rf_async_log_flush(console->err, PRINT_TIMEOUT_MS);
 }
 
-bool rf_cli_timeout_ends(struct cli_timeout *timeout, uint64_t now_ns)
+bool rf_cli_reminder_is_due(struct cli_reminder *reminder, uint64_t now_ns)
 {
-    if (timeout->wait_ns == 0) {
-        *timeout = (struct cli_timeout){.since_ns = now_ns, .wait_ns = 2 * RF_S};
+    if (reminder->wait_ns == 0) {
+        *reminder = (struct cli_reminder){.since_ns = now_ns, .wait_ns = 2 * RF_S};
     }
-    if (now_ns - timeout->since_ns < timeout->wait_ns) {
+    if (now_ns - reminder->since_ns < reminder->wait_ns) {
         return false;
     }
-    timeout->wait_ns *= 10;
+    reminder->wait_ns *= 10;
     return true;
 }

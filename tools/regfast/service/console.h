@@ -36,7 +36,7 @@ RF_NODISCARD int rf_cli_console_open(struct cli_console *console, sigset_t signa
                                      struct rf_error *err);
 
 /* Prints "regfast: COMMAND 'ID': TEXT" to standard error. */
-void rf_cli_say(const struct cli_console *console, const char *format, ...) RF_PRINTF(2, 3);
+void rf_cli_log(const struct cli_console *console, const char *format, ...) RF_PRINTF(2, 3);
 
 /*
  * Waits for one of `fds`, a signal, or `deadline_ns`. Returns the signal number or 0. Also reaps
@@ -51,12 +51,12 @@ void rf_cli_console_flush(const struct cli_console *console);
 /*
  * Schedules progress messages during a long wait: after 2 s, 20 s, 200 s and so on. Zero it first.
  */
-struct cli_timeout {
+struct cli_reminder {
     uint64_t since_ns;
     uint64_t wait_ns;
 };
 
 /* Whether a message is due. The first call starts the timer. */
-bool rf_cli_timeout_ends(struct cli_timeout *timeout, uint64_t now_ns);
+bool rf_cli_reminder_is_due(struct cli_reminder *reminder, uint64_t now_ns);
 
 #endif

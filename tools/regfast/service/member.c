@@ -7,7 +7,7 @@
 
 #include "core/base/clock.h"
 
-enum { LOOK_MS = 100 }; /* bounds the delay in noticing the join */
+enum { JOIN_POLL_MS = 100 }; /* bounds the delay in noticing the join */
 
 static void print_joined(const struct cli_member *member)
 {
@@ -37,30 +37,30 @@ static int follow_join(struct cli_member *member, uint64_t now_ns, char error[RE
     }
     if (code == -EEXIST && member->has_joined) {
         member->has_joined = false;
-        member->timeout = (struct cli_timeout){0};
+        member->reminder = (struct cli_reminder){0};
     }
     if (code == 0 && !member->has_joined) {
         member->has_joined = true;
         print_joined(member);
-    } else if (!member->has_joined && rf_cli_timeout_ends(&member->timeout, now_ns)) {
-        rf_cli_say(member->console, "%s; still trying", error);
+    } else if (!member->has_joined && rf_cli_reminder_is_due(&member->reminder, now_ns)) {
+        rf_cli_log(member->console, "%s; still trying", error);
     }
     return 0;
 }
 
-static int tell_health(struct cli_member *member, char error[REGFAST_ERROR_SIZE])
+static int announce_health(struct cli_member *member, char error[REGFAST_ERROR_SIZE])
 {
     const bool is_unhealthy = member->checker.health.is_unhealthy;
     int code = regfast_set_healthy(member->registration, !is_unhealthy, error, REGFAST_ERROR_SIZE);
-    if (code < 0 || is_unhealthy == member->is_told_unhealthy) {
+    if (code < 0 || is_unhealthy == member->was_unhealthy) {
         return code == -ETIMEDOUT ? 0 : code; /* the next step retries */
     }
-    member->is_told_unhealthy = is_unhealthy;
+    member->was_unhealthy = is_unhealthy;
     if (is_unhealthy) {
-        rf_cli_say(member->console, "unhealthy after %d failed checks: %s", RF_HEALTH_FAILURES_MAX,
+        rf_cli_log(member->console, "unhealthy after %d failed checks: %s", RF_HEALTH_FAILURES_MAX,
                    member->checker.reason);
     } else {
-        rf_cli_say(member->console, "healthy: the check passes");
+        rf_cli_log(member->console, "healthy: the check passes");
     }
     return 0;
 }
@@ -71,7 +71,7 @@ int rf_cli_member_step(struct cli_member *member, char error[REGFAST_ERROR_SIZE]
     const struct rf_health *health = &member->checker.health;
     rf_cli_checker_step(&member->checker, now_ns);
     member->deadline_ns = rf_earlier(member->checker.deadline_ns,
-                                     now_ns + (member->has_joined ? RF_S : LOOK_MS * RF_MS));
+                                     now_ns + (member->has_joined ? RF_S : JOIN_POLL_MS * RF_MS));
     int code = 0;
     if (member->registration == NULL) {
         if (health->is_unhealthy && health->failures_count < RF_HEALTH_FAILURES_MAX) {
@@ -80,6 +80,6 @@ int rf_cli_member_step(struct cli_member *member, char error[REGFAST_ERROR_SIZE]
         member->options.starts_unhealthy = health->is_unhealthy;
         code = regfast_register(&member->options, &member->registration, error, REGFAST_ERROR_SIZE);
     }
-    code = code < 0 ? code : tell_health(member, error);
+    code = code < 0 ? code : announce_health(member, error);
     return code < 0 ? code : follow_join(member, now_ns, error);
 }

@@ -22,8 +22,8 @@ struct cli_member {
         *registration;    /* NULL until registered; the caller leaves and frees it */
     uint64_t deadline_ns; /* of the next step, unless the checker's descriptor is ready earlier */
     bool has_joined;
-    bool is_told_unhealthy; /* the health last announced */
-    struct cli_timeout timeout;
+    bool was_unhealthy; /* the health last announced */
+    struct cli_reminder reminder;
 };
 
 /* Advances the check and the registration. Errors: those of libregfast; they are final. */

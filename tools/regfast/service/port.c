@@ -8,7 +8,7 @@
 #include "core/value/entries.h"
 #include "core/value/own_address.h"
 
-enum { KNOCK_MS = 250, REGISTRIES_MAX = 64 /* as in regfast.h */ };
+enum { PROBE_MS = 250, REGISTRIES_MAX = 64 /* as in regfast.h */ };
 
 static struct rf_address own_address(const char *host, const char *registries)
 {
@@ -24,30 +24,30 @@ static struct rf_address own_address(const char *host, const char *registries)
     return own;
 }
 
-int rf_cli_port_find(const struct rf_host_port *place, const char *registries,
+int rf_cli_port_find(const struct rf_host_port *endpoint, const char *registries,
                      struct cli_port *ret_port, struct rf_error *err)
 {
-    struct cli_port port = {.place = *place};
-    if (rf_host_is_any(place->host)) {
-        port.addresses[port.count++] = own_address(place->host, registries);
+    struct cli_port port = {.endpoint = *endpoint};
+    if (rf_host_is_any(endpoint->host)) {
+        port.addresses[port.count++] = own_address(endpoint->host, registries);
         port.addresses[port.count++] = (struct rf_address){.ip = {127, 0, 0, 1}, .ip_size = 4};
         port.addresses[port.count++] = (struct rf_address){.ip = {[15] = 1}, .ip_size = 16};
     } else {
-        int count = rf_host_port_resolve(place, port.addresses, RF_CHECK_ADDRESSES_MAX, err);
+        int count = rf_host_port_resolve(endpoint, port.addresses, RF_CHECK_ADDRESSES_MAX, err);
         if (count < 0) {
             return count;
         }
         port.count = (size_t)count;
     }
     for (size_t i = 0; i < port.count; i++) {
-        port.addresses[i].port = place->port;
+        port.addresses[i].port = endpoint->port;
     }
     *ret_port = port;
     return 0;
 }
 
 /* Makes one connection attempt, using a check whose clock does not advance. */
-static bool answers(const struct rf_address *address)
+static bool accepts_connection(const struct rf_address *address)
 {
     const struct rf_check_target target = {.kind = RF_CHECK_TCP, .address.port = address->port};
     struct rf_check check;
@@ -55,15 +55,15 @@ static bool answers(const struct rf_address *address)
     check.health.is_unhealthy = true;
     (void)rf_check_step(&check, 0);
     struct pollfd fd = rf_check_pollfd(&check);
-    const bool is_good = fd.fd >= 0 && poll(&fd, 1, KNOCK_MS) > 0 && rf_check_step(&check, 0);
+    const bool is_good = fd.fd >= 0 && poll(&fd, 1, PROBE_MS) > 0 && rf_check_step(&check, 0);
     rf_check_fini(&check);
     return is_good;
 }
 
-const struct rf_address *rf_cli_port_knock(const struct cli_port *port)
+const struct rf_address *rf_cli_port_probe(const struct cli_port *port)
 {
     for (size_t i = 0; i < port->count; i++) {
-        if (answers(&port->addresses[i])) {
+        if (accepts_connection(&port->addresses[i])) {
             return &port->addresses[i];
         }
     }

@@ -8,7 +8,7 @@
 #include "tools/common/check/check.h"
 
 struct cli_port {
-    struct rf_host_port place;
+    struct rf_host_port endpoint;
     struct rf_address addresses[RF_CHECK_ADDRESSES_MAX];
     size_t count;
 };
@@ -18,10 +18,10 @@ struct cli_port {
  * the one that libregfast advertises to `registries`, and the others are loopback.
  * Errors: -EHOSTUNREACH, unknown host.
  */
-RF_NODISCARD int rf_cli_port_find(const struct rf_host_port *place, const char *registries,
+RF_NODISCARD int rf_cli_port_find(const struct rf_host_port *endpoint, const char *registries,
                                   struct cli_port *ret_port, struct rf_error *err);
 
 /* The first address that accepts a connection, or NULL. Waits up to 250 ms per address. */
-const struct rf_address *rf_cli_port_knock(const struct cli_port *port);
+const struct rf_address *rf_cli_port_probe(const struct cli_port *port);
 
 #endif

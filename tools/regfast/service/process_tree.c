@@ -12,123 +12,124 @@
 
 enum { EXIT_CANNOT_RUN = 126, EXIT_SIGNAL = 128 };
 
-static struct cli_end end_by_signal(int signal_number)
+static struct cli_exit exit_by_signal(int signal_number)
 {
-    struct cli_end end = {.exit_code = EXIT_SIGNAL + signal_number};
+    struct cli_exit end = {.exit_code = EXIT_SIGNAL + signal_number};
     (void)snprintf(end.text, sizeof(end.text), "signal %d (%s)", signal_number,
                    strsignal(signal_number));
     return end;
 }
 
-static struct cli_end end_of(int status)
+static struct cli_exit exit_of(int status)
 {
     if (WIFSIGNALED(status)) {
-        return end_by_signal(WTERMSIG(status));
+        return exit_by_signal(WTERMSIG(status));
     }
-    struct cli_end end = {.exit_code = WEXITSTATUS(status)};
+    struct cli_exit end = {.exit_code = WEXITSTATUS(status)};
     (void)snprintf(end.text, sizeof(end.text), "exit code %d", end.exit_code);
     return end;
 }
 
-static void note_failure(struct cli_family *family, int error)
+static void note_failure(struct cli_process_tree *tree, int error)
 {
-    family->has_failed_to_start = true;
-    family->is_first_running = false;
-    family->first.exit_code = error == ENOENT ? CLI_EXIT_NOT_FOUND : EXIT_CANNOT_RUN;
-    (void)snprintf(family->first.text, sizeof(family->first.text), "%s", strerror(error));
+    tree->has_failed_to_start = true;
+    tree->is_first_running = false;
+    tree->first.exit_code = error == ENOENT ? CLI_EXIT_NOT_FOUND : EXIT_CANNOT_RUN;
+    (void)snprintf(tree->first.text, sizeof(tree->first.text), "%s", strerror(error));
 }
 
-static void stop_listening(struct cli_family *family)
+static void stop_listening(struct cli_process_tree *tree)
 {
-    (void)close(family->report_fd);
-    family->is_any_running = false;
-    family->is_first_running = false;
+    (void)close(tree->report_fd);
+    tree->is_any_running = false;
+    tree->is_first_running = false;
 }
 
 /* Returns the subreaper's pid, or -errno. */
-static pid_t fork_keeper(char *const *argv, bool is_quiet, int report_fd)
+static pid_t fork_subreaper(char *const *argv, bool is_quiet, int report_fd)
 {
     sigset_t all;
     sigset_t before;
     (void)sigfillset(&all);
     (void)sigprocmask(SIG_SETMASK, &all, &before);
     const pid_t self = getpid();
-    const pid_t keeper = fork();
-    if (keeper == 0) {
-        rf_cli_keeper_run(argv, is_quiet, self, report_fd);
+    const pid_t subreaper = fork();
+    if (subreaper == 0) {
+        rf_cli_subreaper_run(argv, is_quiet, self, report_fd);
     }
     const int error = errno;
     (void)sigprocmask(SIG_SETMASK, &before, NULL);
-    return keeper < 0 ? -error : keeper;
+    return subreaper < 0 ? -error : subreaper;
 }
 
-void rf_cli_family_start(struct cli_family *family, char *const *argv, bool is_quiet)
+void rf_cli_process_tree_start(struct cli_process_tree *tree, char *const *argv, bool is_quiet)
 {
     /* Defaults in case no report arrives: killing the subreaper kills the program. */
-    *family = (struct cli_family){.first = end_by_signal(SIGKILL), .last = end_by_signal(SIGKILL)};
+    *tree = (struct cli_process_tree){.first = exit_by_signal(SIGKILL),
+                                      .last = exit_by_signal(SIGKILL)};
     int fds[2];
     if (pipe2(fds, O_CLOEXEC | O_NONBLOCK) < 0) {
-        note_failure(family, errno);
+        note_failure(tree, errno);
         return;
     }
-    family->keeper = fork_keeper(argv, is_quiet, fds[1]);
-    family->report_fd = fds[0];
-    family->is_any_running = true;
-    family->is_first_running = true;
+    tree->subreaper = fork_subreaper(argv, is_quiet, fds[1]);
+    tree->report_fd = fds[0];
+    tree->is_any_running = true;
+    tree->is_first_running = true;
     (void)close(fds[1]);
-    if (family->keeper < 0) {
-        note_failure(family, -family->keeper);
-        stop_listening(family);
+    if (tree->subreaper < 0) {
+        note_failure(tree, -tree->subreaper);
+        stop_listening(tree);
     }
 }
 
-struct pollfd rf_cli_family_pollfd(const struct cli_family *family)
+struct pollfd rf_cli_process_tree_pollfd(const struct cli_process_tree *tree)
 {
-    return (struct pollfd){.fd = family->is_any_running ? family->report_fd : -1, .events = POLLIN};
+    return (struct pollfd){.fd = tree->is_any_running ? tree->report_fd : -1, .events = POLLIN};
 }
 
-void rf_cli_family_update(struct cli_family *family)
+void rf_cli_process_tree_update(struct cli_process_tree *tree)
 {
     struct cli_report report;
     ssize_t size;
-    while (family->is_any_running &&
-           (size = read(family->report_fd, &report, sizeof(report))) >= 0) {
+    while (tree->is_any_running && (size = read(tree->report_fd, &report, sizeof(report))) >= 0) {
         if (size == 0) {
-            (void)waitpid(family->keeper, NULL, 0); /* it is exiting, or already reaped */
-            stop_listening(family);
+            (void)waitpid(tree->subreaper, NULL, 0); /* it is exiting, or already reaped */
+            stop_listening(tree);
         } else if (report.kind == CLI_REPORT_NOT_STARTED) {
-            note_failure(family, report.value);
+            note_failure(tree, report.value);
         } else if (report.kind == CLI_REPORT_LAST_ENDED) {
-            family->last = end_of(report.value);
-        } else if (family->is_first_running) {
-            family->is_first_running = false;
-            family->first = end_of(report.value);
+            tree->last = exit_of(report.value);
+        } else if (tree->is_first_running) {
+            tree->is_first_running = false;
+            tree->first = exit_of(report.value);
         }
     }
 }
 
-static void order(const struct cli_family *family, int kind, int value)
+static void send_command(const struct cli_process_tree *tree, int kind, int value)
 {
-    if (family->is_any_running) {
-        (void)sigqueue(family->keeper, kind,
+    if (tree->is_any_running) {
+        (void)sigqueue(tree->subreaper, kind,
                        (union sigval){.sival_int = value}); /* it may have exited */
     }
 }
 
-void rf_cli_family_signal(const struct cli_family *family, int signal_number)
+void rf_cli_process_tree_signal(const struct cli_process_tree *tree, int signal_number)
 {
-    order(family, CLI_KEEPER_SEND, signal_number);
+    send_command(tree, CLI_SUBREAPER_SEND, signal_number);
 }
 
-void rf_cli_family_signal_all(const struct cli_family *family, int signal_number)
+void rf_cli_process_tree_signal_all(const struct cli_process_tree *tree, int signal_number)
 {
-    order(family, signal_number == SIGKILL ? CLI_KEEPER_KILL : CLI_KEEPER_SEND, -signal_number);
+    send_command(tree, signal_number == SIGKILL ? CLI_SUBREAPER_KILL : CLI_SUBREAPER_SEND,
+                 -signal_number);
 }
 
-void rf_cli_family_abandon(struct cli_family *family)
+void rf_cli_process_tree_abandon(struct cli_process_tree *tree)
 {
-    if (family->is_any_running) {
-        rf_cli_family_signal_all(family, SIGKILL);
-        stop_listening(family);
+    if (tree->is_any_running) {
+        rf_cli_process_tree_signal_all(tree, SIGKILL);
+        stop_listening(tree);
     }
 }

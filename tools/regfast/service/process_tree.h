@@ -11,21 +11,21 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
-enum { CLI_END_TEXT_SIZE = 64, CLI_EXIT_NOT_FOUND = 127 /* as in a shell */ };
+enum { CLI_EXIT_TEXT_SIZE = 64, CLI_EXIT_NOT_FOUND = 127 /* as in a shell */ };
 
-struct cli_end {
+struct cli_exit {
     int exit_code; /* as in a shell: 128 + N after signal N, 127 not found, 126 cannot execute */
-    char text[CLI_END_TEXT_SIZE]; /* "exit code 3", "signal 9 (Killed)", "Permission denied" */
+    char text[CLI_EXIT_TEXT_SIZE]; /* "exit code 3", "signal 9 (Killed)", "Permission denied" */
 };
 
 /* Zeroed: no processes. */
-struct cli_family {
+struct cli_process_tree {
     bool is_any_running;
     bool is_first_running;
     bool has_failed_to_start;
-    struct cli_end first; /* of the process that was started, once it has exited */
-    struct cli_end last;  /* of the last process to exit, once all have */
-    pid_t keeper;
+    struct cli_exit first; /* of the process that was started, once it has exited */
+    struct cli_exit last;  /* of the last process to exit, once all have */
+    pid_t subreaper;
     int report_fd;
 };
 
@@ -33,21 +33,21 @@ struct cli_family {
  * Starts `argv`, searching PATH. A failure is reported as the program's exit. With `is_quiet`, its
  * standard streams are /dev/null.
  */
-void rf_cli_family_start(struct cli_family *family, char *const *argv, bool is_quiet);
+void rf_cli_process_tree_start(struct cli_process_tree *tree, char *const *argv, bool is_quiet);
 
-/* What to wait for before rf_cli_family_update. */
-struct pollfd rf_cli_family_pollfd(const struct cli_family *family);
+/* What to wait for before rf_cli_process_tree_update. */
+struct pollfd rf_cli_process_tree_pollfd(const struct cli_process_tree *tree);
 
 /* Reads pending reports into the fields. */
-void rf_cli_family_update(struct cli_family *family);
+void rf_cli_process_tree_update(struct cli_process_tree *tree);
 
 /* Signals the first process or, once it has exited, its orphans. */
-void rf_cli_family_signal(const struct cli_family *family, int signal_number);
+void rf_cli_process_tree_signal(const struct cli_process_tree *tree, int signal_number);
 
 /* Signals the process groups of the program and of its daemons. SIGKILL reaches every process. */
-void rf_cli_family_signal_all(const struct cli_family *family, int signal_number);
+void rf_cli_process_tree_signal_all(const struct cli_process_tree *tree, int signal_number);
 
 /* Kills all processes, and marks them as exited without waiting. */
-void rf_cli_family_abandon(struct cli_family *family);
+void rf_cli_process_tree_abandon(struct cli_process_tree *tree);
 
 #endif

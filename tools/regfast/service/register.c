@@ -28,7 +28,7 @@ static int check_required(const struct cli_options *options)
 }
 
 /* Runs until a signal arrives or the registration fails. Returns an exit code. */
-static int stay(struct cli_member *member, const sigset_t *signals)
+static int stay_registered(struct cli_member *member, const sigset_t *signals)
 {
     char error[REGFAST_ERROR_SIZE];
     int code;
@@ -90,7 +90,7 @@ int rf_cli_register(const struct cli_options *options)
         rf_cli_console_open(&console, signals, true, &err) < 0) {
         return rf_cli_fail(err.code, "%s", err.text);
     }
-    status = stay(&member, &signals);
+    status = stay_registered(&member, &signals);
     const int leave_status = leave(&member, status == CLI_OK ? options->drain_ms : 0);
     return status != CLI_OK ? status : leave_status;
 }

@@ -14,7 +14,7 @@
 
 enum {
     EXIT_OWN_FAILURE = 125, /* as in env(1) and timeout(1); 1 could be the program's */
-    KNOCK_INTERVAL_MS = 100,
+    PROBE_INTERVAL_MS = 100,
     DAEMON_MS = 1000, /* a daemon may open its port before it forks into the background */
     KILL_TIMEOUT_MS = 5000,
     LEAVE_TIMEOUT_MS = 3000, /* the keys have already moved, and a container has 10 s to stop */
@@ -23,7 +23,7 @@ enum {
 };
 
 struct run {
-    struct cli_plan plan;
+    struct cli_run_config config;
     struct cli_console console;
     bool has_ever_started;
 
@@ -33,7 +33,7 @@ struct run {
     uint64_t stop_ns;
 
     /* State of the current run of the program. */
-    struct cli_family family;
+    struct cli_process_tree tree;
     struct cli_member member;
     uint64_t daemon_until_ns;
     bool is_daemon; /* the first process exited after starting the others */
@@ -42,7 +42,7 @@ struct run {
 
 /* ---- signals ---- */
 
-static sigset_t signals_to_take(void)
+static sigset_t handled_signals(void)
 {
     static const int own[] = {SIGABRT, SIGBUS, SIGCONT, SIGFPE,  SIGILL, SIGPIPE,
                               SIGSEGV, SIGSYS, SIGTRAP, SIGTTIN, SIGTTOU};
@@ -69,48 +69,48 @@ static bool is_terminal_closed(void)
     return !isatty(STDIN_FILENO) && errno == EIO;
 }
 
-static void take_signal(struct run *run, int signal_number)
+static void handle_signal(struct run *run, int signal_number)
 {
     if (signal_number == SIGTERM || signal_number == SIGINT || signal_number == SIGQUIT) {
         request_stop(run, signal_number);
     } else if (signal_number == SIGHUP && is_terminal_closed()) {
         request_stop(run, SIGTERM);
     } else if (signal_number == SIGTSTP) {
-        rf_cli_family_signal_all(&run->family, SIGSTOP);
+        rf_cli_process_tree_signal_all(&run->tree, SIGSTOP);
         (void)raise(SIGSTOP);
-        rf_cli_family_signal_all(&run->family, SIGCONT);
+        rf_cli_process_tree_signal_all(&run->tree, SIGCONT);
     } else {
-        rf_cli_family_signal(&run->family, signal_number);
+        rf_cli_process_tree_signal(&run->tree, signal_number);
     }
 }
 
 /* ---- waiting ---- */
 
-static void wait_for_news(struct run *run, uint64_t deadline_ns)
+static void wait_for_event(struct run *run, uint64_t deadline_ns)
 {
-    struct cli_family *family = &run->family;
-    const struct pollfd fds[] = {rf_cli_family_pollfd(family),
+    struct cli_process_tree *tree = &run->tree;
+    const struct pollfd fds[] = {rf_cli_process_tree_pollfd(tree),
                                  rf_cli_checker_pollfd(&run->member.checker)};
     const int signal_number = rf_cli_console_wait(&run->console, fds, 2, deadline_ns);
-    rf_cli_family_update(family);
-    run->is_daemon |= !family->is_first_running && family->first.exit_code == 0 &&
+    rf_cli_process_tree_update(tree);
+    run->is_daemon |= !tree->is_first_running && tree->first.exit_code == 0 &&
                       rf_clock_ns() < run->daemon_until_ns;
     if (signal_number != 0) {
-        take_signal(run, signal_number);
+        handle_signal(run, signal_number);
     }
 }
 
 static bool has_processes(const struct run *run)
 {
-    return run->family.is_any_running;
+    return run->tree.is_any_running;
 }
 
 static bool is_running(const struct run *run)
 {
-    return run->is_daemon ? has_processes(run) : run->family.is_first_running;
+    return run->is_daemon ? has_processes(run) : run->tree.is_first_running;
 }
 
-static bool is_wanted(const struct run *run)
+static bool should_run(const struct run *run)
 {
     return run->stops_count == 0;
 }
@@ -120,7 +120,7 @@ static bool wait_while(struct run *run, bool (*condition)(const struct run *), u
 {
     const unsigned stops_count = run->stops_count;
     while (condition(run) && run->stops_count == stops_count && rf_clock_ns() < deadline_ns) {
-        wait_for_news(run, deadline_ns);
+        wait_for_event(run, deadline_ns);
     }
     return !condition(run);
 }
@@ -137,13 +137,13 @@ static bool is_port_free(struct run *run)
 {
     char text[RF_ADDRESS_TEXT_SIZE];
     struct rf_error err;
-    if (rf_cli_plan_find_port(&run->plan, &err) < 0) {
-        rf_cli_say(&run->console, "%s", err.text);
+    if (rf_cli_run_config_find_port(&run->config, &err) < 0) {
+        rf_cli_log(&run->console, "%s", err.text);
         return false;
     }
-    const struct rf_address *taken = rf_cli_port_knock(&run->plan.port);
+    const struct rf_address *taken = rf_cli_port_probe(&run->config.port);
     if (taken != NULL) {
-        rf_cli_say(&run->console,
+        rf_cli_log(&run->console,
                    "another process already listens at %s: stop it, or use another -port",
                    rf_address_format(taken, text));
     }
@@ -153,32 +153,32 @@ static bool is_port_free(struct run *run)
 /* Also chooses the advertised address. */
 static bool is_port_open(struct run *run)
 {
-    const struct cli_port *port = &run->plan.port;
-    const struct rf_address *open = rf_cli_port_knock(port);
-    if (open == NULL || open == &port->addresses[0] || !run->plan.may_announce_loopback) {
+    const struct cli_port *port = &run->config.port;
+    const struct rf_address *open = rf_cli_port_probe(port);
+    if (open == NULL || open == &port->addresses[0] || !run->config.may_announce_loopback) {
         return open != NULL;
     }
-    if (rf_cli_port_knock(port) != open) {
+    if (rf_cli_port_probe(port) != open) {
         return false; /* the program started to listen during the first probe */
     }
     run->member.options.addr = rf_address_format(open, run->loopback_addr);
-    rf_cli_say(&run->console, "the program listens only at %s: other hosts cannot reach it",
+    rf_cli_log(&run->console, "the program listens only at %s: other hosts cannot reach it",
                run->loopback_addr);
     return true;
 }
 
 static void wait_for_port(struct run *run)
 {
-    struct cli_timeout timeout = {0};
+    struct cli_reminder reminder = {0};
     char text[RF_ADDRESS_TEXT_SIZE];
-    while (is_running(run) && is_wanted(run) && !is_port_open(run)) {
-        if (rf_cli_timeout_ends(&timeout, rf_clock_ns())) {
-            rf_cli_say(
+    while (is_running(run) && should_run(run) && !is_port_open(run)) {
+        if (rf_cli_reminder_is_due(&reminder, rf_clock_ns())) {
+            rf_cli_log(
                 &run->console,
                 "waiting for the program to listen at %s; if it uses another address, set -addr",
-                rf_address_format(&run->plan.port.addresses[0], text));
+                rf_address_format(&run->config.port.addresses[0], text));
         }
-        wait_for_news(run, after_ms(KNOCK_INTERVAL_MS));
+        wait_for_event(run, after_ms(PROBE_INTERVAL_MS));
     }
 }
 
@@ -190,14 +190,14 @@ static bool serve(struct run *run)
     run->daemon_until_ns = UINT64_MAX;
     wait_for_port(run);
     run->daemon_until_ns = after_ms(DAEMON_MS);
-    while (is_running(run) && is_wanted(run) &&
+    while (is_running(run) && should_run(run) &&
            (code = rf_cli_member_step(&run->member, error)) == 0) {
-        wait_for_news(run, run->member.deadline_ns);
+        wait_for_event(run, run->member.deadline_ns);
     }
     run->daemon_until_ns = 0;
     rf_cli_checker_stop(&run->member.checker);
     if (code < 0) {
-        rf_cli_say(&run->console, "%s", error);
+        rf_cli_log(&run->console, "%s", error);
         request_stop(run, SIGTERM);
     }
     return code == 0;
@@ -207,7 +207,7 @@ static void leave(struct run *run)
 {
     struct regfast_registration *registration = run->member.registration;
     if (registration != NULL && regfast_leave(registration, LEAVE_TIMEOUT_MS) < 0) {
-        rf_cli_say(&run->console, "left, but the leave may not have reached all members");
+        rf_cli_log(&run->console, "left, but the leave may not have reached all members");
     }
     regfast_registration_free(registration);
     run->member.registration = NULL;
@@ -217,7 +217,7 @@ static void leave(struct run *run)
 static void drain(struct run *run)
 {
     struct regfast_registration *registration = run->member.registration;
-    const uint32_t drain_ms = run->plan.options.drain_ms;
+    const uint32_t drain_ms = run->config.options.drain_ms;
     if (registration == NULL) {
         return;
     }
@@ -227,7 +227,7 @@ static void drain(struct run *run)
         leave(run); /* a Go registry does not support weight 0 */
     }
     if (is_known && is_running(run) && drain_ms > 0) {
-        rf_cli_say(&run->console, "draining for %u ms", drain_ms);
+        rf_cli_log(&run->console, "draining for %u ms", drain_ms);
         (void)wait_while(run, is_running, after_ms(drain_ms));
     }
 }
@@ -236,37 +236,37 @@ static void drain(struct run *run)
  * Signals only the first process, so that it can stop its workers in its own order. Returns whether
  * all processes exited in time.
  */
-static bool ask_to_end(struct run *run)
+static bool terminate(struct run *run)
 {
-    const struct cli_family *family = &run->family;
-    const uint64_t deadline_ns = after_ms(run->plan.options.grace_ms);
-    rf_cli_family_signal_all(family, SIGCONT);
+    const struct cli_process_tree *tree = &run->tree;
+    const uint64_t deadline_ns = after_ms(run->config.options.grace_ms);
+    rf_cli_process_tree_signal_all(tree, SIGCONT);
     if (is_running(run)) {
         /* A shell script reacts to SIGINT only if its child gets it too, as on a terminal. */
         if (run->stop_signal == SIGINT || run->is_daemon) {
-            rf_cli_family_signal_all(family, run->stop_signal);
+            rf_cli_process_tree_signal_all(tree, run->stop_signal);
         } else {
-            rf_cli_family_signal(family, run->stop_signal);
+            rf_cli_process_tree_signal(tree, run->stop_signal);
         }
         if (!wait_while(run, is_running, deadline_ns)) {
             return false;
         }
     }
-    rf_cli_family_signal_all(family, SIGTERM);
+    rf_cli_process_tree_signal_all(tree, SIGTERM);
     return wait_while(run, has_processes, deadline_ns);
 }
 
 static void end_processes(struct run *run)
 {
-    if (ask_to_end(run)) {
+    if (terminate(run)) {
         return;
     }
-    rf_cli_say(&run->console, "killing %s; -grace gives it more time to exit",
+    rf_cli_log(&run->console, "killing %s; -grace gives it more time to exit",
                is_running(run) ? "the program" : "the remaining processes of the program");
-    rf_cli_family_signal_all(&run->family, SIGKILL);
+    rf_cli_process_tree_signal_all(&run->tree, SIGKILL);
     if (!wait_while(run, has_processes, after_ms(KILL_TIMEOUT_MS))) {
-        rf_cli_say(&run->console, "some of its processes survived SIGKILL");
-        rf_cli_family_abandon(&run->family);
+        rf_cli_log(&run->console, "some of its processes survived SIGKILL");
+        rf_cli_process_tree_abandon(&run->tree);
     }
 }
 
@@ -283,21 +283,21 @@ static const char *remedy_for(const char *program)
 /* Returns the program's exit code. */
 static int report_end(const struct run *run)
 {
-    const struct cli_end *end = run->is_daemon ? &run->family.last : &run->family.first;
-    const char *program = run->plan.options.arguments[0];
-    if (run->family.has_failed_to_start) {
-        rf_cli_say(&run->console, "cannot start %s: %s%s", RF_QUOTED(program), end->text,
+    const struct cli_exit *end = run->is_daemon ? &run->tree.last : &run->tree.first;
+    const char *program = run->config.options.arguments[0];
+    if (run->tree.has_failed_to_start) {
+        rf_cli_log(&run->console, "cannot start %s: %s%s", RF_QUOTED(program), end->text,
                    end->exit_code == CLI_EXIT_NOT_FOUND ? remedy_for(program) : "");
-    } else if (is_wanted(run)) {
-        rf_cli_say(&run->console, "%s exited with %s", RF_QUOTED(program), end->text);
+    } else if (should_run(run)) {
+        rf_cli_log(&run->console, "%s exited with %s", RF_QUOTED(program), end->text);
     }
     return end->exit_code;
 }
 
 /* Runs the program once. Returns an exit code. The member is then drained but has not left. */
-static int live(struct run *run)
+static int run_once(struct run *run)
 {
-    const struct cli_options *options = &run->plan.options;
+    const struct cli_options *options = &run->config.options;
     if (!is_port_free(run)) {
         return EXIT_OWN_FAILURE;
     }
@@ -305,12 +305,12 @@ static int live(struct run *run)
     run->member = (struct cli_member){.console = &run->console,
                                       .options = options->registration,
                                       .prints_json = options->json,
-                                      .checker = run->plan.checker};
-    rf_cli_family_start(&run->family, options->arguments, false);
+                                      .checker = run->config.checker};
+    rf_cli_process_tree_start(&run->tree, options->arguments, false);
     const bool is_accepted = serve(run);
     drain(run);
     end_processes(run);
-    run->has_ever_started |= !run->family.has_failed_to_start;
+    run->has_ever_started |= !run->tree.has_failed_to_start;
     return is_accepted ? report_end(run) : EXIT_OWN_FAILURE;
 }
 
@@ -321,17 +321,17 @@ static int supervise(struct run *run)
 {
     for (uint64_t pause_s = PAUSE_FIRST_S;; pause_s = rf_earlier(2 * pause_s, PAUSE_MAX_S)) {
         const uint64_t start_ns = rf_clock_ns();
-        const int exit_code = live(run);
+        const int exit_code = run_once(run);
         const uint64_t end_ns = rf_clock_ns();
-        if (!run->plan.options.restart || !run->has_ever_started || !is_wanted(run)) {
+        if (!run->config.options.restart || !run->has_ever_started || !should_run(run)) {
             leave(run);
             return exit_code;
         }
         pause_s = end_ns - start_ns >= PAUSE_MAX_S * RF_S ? PAUSE_FIRST_S : pause_s;
-        rf_cli_say(&run->console, "restarting it in %" PRIu64 " s", pause_s);
+        rf_cli_log(&run->console, "restarting it in %" PRIu64 " s", pause_s);
         leave(run);
-        wait_for_news(run, 0); /* handle signals even if leaving took the entire pause */
-        if (wait_while(run, is_wanted, end_ns + pause_s * RF_S)) {
+        wait_for_event(run, 0); /* handle signals even if leaving took the entire pause */
+        if (wait_while(run, should_run, end_ns + pause_s * RF_S)) {
             return exit_code;
         }
     }
@@ -341,10 +341,10 @@ int rf_cli_run(const struct cli_options *options)
 {
     struct run run = {.console.command = "run"};
     struct rf_error err = {0};
-    int code = rf_cli_plan_init(&run.plan, options, &err);
+    int code = rf_cli_run_config_init(&run.config, options, &err);
     if (code == 0) {
-        run.console.id = run.plan.options.registration.id;
-        code = rf_cli_console_open(&run.console, signals_to_take(), false, &err);
+        run.console.id = run.config.options.registration.id;
+        code = rf_cli_console_open(&run.console, handled_signals(), false, &err);
     }
     if (code < 0) {
         return rf_cli_fail(code, "run: %s", err.text) == CLI_USAGE ? CLI_USAGE : EXIT_OWN_FAILURE;

@@ -27,13 +27,13 @@ static int check_usage(const struct cli_options *options, struct rf_error *err)
 }
 
 /* Sets the member's address and id, and the address at which the program listens. */
-static int name_member(struct cli_plan *plan, struct rf_error *err)
+static int set_identity(struct cli_run_config *config, struct rf_error *err)
 {
-    struct regfast_register_options *registration = &plan->options.registration;
-    const uint16_t port = (uint16_t)plan->options.port;
+    struct regfast_register_options *registration = &config->options.registration;
+    const uint16_t port = (uint16_t)config->options.port;
     if (registration->addr == NULL) {
-        (void)snprintf(plan->addr, sizeof(plan->addr), ":%u", port);
-        registration->addr = plan->addr;
+        (void)snprintf(config->addr, sizeof(config->addr), ":%u", port);
+        registration->addr = config->addr;
     }
     struct rf_host_port announced;
     int code = rf_host_port_parse(registration->addr, 0, &announced, err);
@@ -43,37 +43,39 @@ static int name_member(struct cli_plan *plan, struct rf_error *err)
     if (registration->id == NULL) {
         char host[HOST_NAME_MAX + 1] = "";
         (void)gethostname(host, sizeof(host));
-        (void)snprintf(plan->id, sizeof(plan->id), "%s-%u", host, announced.port);
-        registration->id = plan->id;
+        (void)snprintf(config->id, sizeof(config->id), "%s-%u", host, announced.port);
+        registration->id = config->id;
     }
-    plan->port.place = port != 0 ? (struct rf_host_port){.port = port} : announced;
+    config->port.endpoint = port != 0 ? (struct rf_host_port){.port = port} : announced;
     return 0;
 }
 
-int rf_cli_plan_find_port(struct cli_plan *plan, struct rf_error *err)
+int rf_cli_run_config_find_port(struct cli_run_config *config, struct rf_error *err)
 {
-    const struct regfast_register_options *registration = &plan->options.registration;
-    int code = rf_cli_port_find(&plan->port.place, registration->registries, &plan->port, err);
-    const bool is_forwarded = plan->options.port != 0 && registration->addr != plan->addr;
-    if (code == 0 && rf_host_is_any(plan->port.place.host) && !is_forwarded) {
-        plan->may_announce_loopback = rf_entry_is_loopback(registration->registries);
-        if (!plan->may_announce_loopback) {
-            plan->port.count = 1; /* only the advertised address */
+    const struct regfast_register_options *registration = &config->options.registration;
+    int code =
+        rf_cli_port_find(&config->port.endpoint, registration->registries, &config->port, err);
+    const bool is_forwarded = config->options.port != 0 && registration->addr != config->addr;
+    if (code == 0 && rf_host_is_any(config->port.endpoint.host) && !is_forwarded) {
+        config->may_announce_loopback = rf_entry_is_loopback(registration->registries);
+        if (!config->may_announce_loopback) {
+            config->port.count = 1; /* only the advertised address */
         }
     }
     return code;
 }
 
-int rf_cli_plan_init(struct cli_plan *plan, const struct cli_options *options, struct rf_error *err)
+int rf_cli_run_config_init(struct cli_run_config *config, const struct cli_options *options,
+                           struct rf_error *err)
 {
-    *plan = (struct cli_plan){.options = *options};
-    struct cli_options *own = &plan->options;
+    *config = (struct cli_run_config){.options = *options};
+    struct cli_options *own = &config->options;
     own->arguments[own->arguments_count] = NULL; /* a slice of main's argv, so there is space */
     own->check = own->check != NULL ? own->check : "tcp";
     own->drain_ms = own->has_drain ? own->drain_ms : DRAIN_MS;
     int code;
-    if ((code = check_usage(options, err)) < 0 || (code = name_member(plan, err)) < 0) {
+    if ((code = check_usage(options, err)) < 0 || (code = set_identity(config, err)) < 0) {
         return code;
     }
-    return rf_cli_checker_init(&plan->checker, own, &plan->port.place, err);
+    return rf_cli_checker_init(&config->checker, own, &config->port.endpoint, err);
 }

@@ -11,7 +11,7 @@
 #include "tools/regfast/service/port.h"
 
 /* Contains pointers into itself: do not copy. */
-struct cli_plan {
+struct cli_run_config {
     struct cli_options options; /* `arguments` is NULL-terminated */
     struct cli_checker checker; /* before its first step */
     struct cli_port port;       /* where the program must listen */
@@ -21,13 +21,13 @@ struct cli_plan {
 };
 
 /* Errors: -EINVAL, a usage error; those of rf_cli_checker_init. */
-RF_NODISCARD int rf_cli_plan_init(struct cli_plan *plan, const struct cli_options *options,
-                                  struct rf_error *err);
+RF_NODISCARD int rf_cli_run_config_init(struct cli_run_config *config,
+                                        const struct cli_options *options, struct rf_error *err);
 
 /*
  * Sets `port`. Call before each start, because the host's address may have changed.
  * Errors: -EHOSTUNREACH, unknown host.
  */
-RF_NODISCARD int rf_cli_plan_find_port(struct cli_plan *plan, struct rf_error *err);
+RF_NODISCARD int rf_cli_run_config_find_port(struct cli_run_config *config, struct rf_error *err);
 
 #endif

@@ -15,7 +15,7 @@ enum {
     KILL_AGAIN_MS = 50,        /* there is no signal for a new orphan */
 };
 
-struct keeper {
+struct subreaper {
     int report_fd;
     pid_t first; /* 0 once it has exited */
     pid_t group; /* of the first process; 0 once it is empty, because the id may be reused */
@@ -41,7 +41,7 @@ static void tie_to_parent(pid_t parent, int signal_number)
     }
 }
 
-_Noreturn static void become_program(char *const *argv, bool is_quiet, int report_fd)
+_Noreturn static void exec_program(char *const *argv, bool is_quiet, int report_fd)
 {
     const int null_fd = is_quiet ? open("/dev/null", O_RDWR | O_CLOEXEC) : -1;
     for (int fd = STDIN_FILENO; null_fd >= 0 && fd <= STDERR_FILENO; fd++) {
@@ -65,7 +65,8 @@ static bool is_child(pid_t pid)
 }
 
 /* Signals each child or, with `signals_groups`, the process groups that daemons have created. */
-static void signal_children(const struct keeper *keeper, int signal_number, bool whole_groups)
+static void signal_children(const struct subreaper *subreaper, int signal_number,
+                            bool signals_groups)
 {
     char text[CHILDREN_TEXT_SIZE];
     const int fd = open("/proc/thread-self/children", O_RDONLY);
@@ -78,81 +79,81 @@ static void signal_children(const struct keeper *keeper, int signal_number, bool
     char *at = text;
     for (pid_t child; (child = (pid_t)strtol(at, &at, 10)) > 0;) {
         const pid_t group = is_child(child) ? getpgid(child) : -1;
-        if (group > 1 && !(whole_groups && group == keeper->group)) {
-            (void)kill(whole_groups ? -group : child, signal_number);
+        if (group > 1 && !(signals_groups && group == subreaper->group)) {
+            (void)kill(signals_groups ? -group : child, signal_number);
         }
     }
 }
 
-static void signal_all(const struct keeper *keeper, int signal_number)
+static void signal_all(const struct subreaper *subreaper, int signal_number)
 {
-    signal_children(keeper, signal_number, true);
-    if (keeper->group > 0) {
-        (void)kill(-keeper->group, signal_number);
+    signal_children(subreaper, signal_number, true);
+    if (subreaper->group > 0) {
+        (void)kill(-subreaper->group, signal_number);
     }
 }
 
-static void obey(const struct keeper *keeper, int order)
+static void forward_signal(const struct subreaper *subreaper, int command)
 {
-    if (order < 0) {
-        signal_all(keeper, -order);
-    } else if (keeper->first > 0) {
-        (void)kill(keeper->first, order);
+    if (command < 0) {
+        signal_all(subreaper, -command);
+    } else if (subreaper->first > 0) {
+        (void)kill(subreaper->first, command);
     } else {
-        signal_children(keeper, order, false);
+        signal_children(subreaper, command, false);
     }
 }
 
 /* Exits when no process is left. */
-static void reap(struct keeper *keeper)
+static void reap(struct subreaper *subreaper)
 {
     int status = 0;
     pid_t pid;
     while ((pid = waitpid(-1, &status, WNOHANG)) > 0) {
-        if (pid == keeper->first) {
-            keeper->first = 0;
-            report(keeper->report_fd, (struct cli_report){CLI_REPORT_FIRST_ENDED, status});
+        if (pid == subreaper->first) {
+            subreaper->first = 0;
+            report(subreaper->report_fd, (struct cli_report){CLI_REPORT_FIRST_ENDED, status});
         }
     }
     if (pid < 0) {
-        report(keeper->report_fd, (struct cli_report){CLI_REPORT_LAST_ENDED, status});
+        report(subreaper->report_fd, (struct cli_report){CLI_REPORT_LAST_ENDED, status});
         _exit(EXIT_SUCCESS);
     }
     /* The kernel does not reuse a process group id while the group has members. */
-    if (keeper->group > 0 && kill(-keeper->group, 0) < 0 && errno == ESRCH) {
-        keeper->group = 0;
+    if (subreaper->group > 0 && kill(-subreaper->group, 0) < 0 && errno == ESRCH) {
+        subreaper->group = 0;
     }
 }
 
-_Noreturn static void keep(struct keeper *keeper)
+_Noreturn static void supervise(struct subreaper *subreaper)
 {
     sigset_t signals;
     (void)sigemptyset(&signals);
     (void)sigaddset(&signals, SIGCHLD);
-    (void)sigaddset(&signals, CLI_KEEPER_SEND);
-    (void)sigaddset(&signals, CLI_KEEPER_KILL);
+    (void)sigaddset(&signals, CLI_SUBREAPER_SEND);
+    (void)sigaddset(&signals, CLI_SUBREAPER_KILL);
     for (bool is_killing = false;;) {
         /* A process group can become empty without a signal, so poll every second. */
         const struct timespec time = rf_clock_timespec(is_killing ? KILL_AGAIN_MS * RF_MS : RF_S);
         siginfo_t info;
         const int signal_number = sigtimedwait(&signals, &info, &time);
-        reap(keeper);
-        is_killing |= signal_number == CLI_KEEPER_KILL;
+        reap(subreaper);
+        is_killing |= signal_number == CLI_SUBREAPER_KILL;
         if (is_killing) {
-            signal_all(keeper, SIGKILL);
-        } else if (signal_number == CLI_KEEPER_SEND) {
-            obey(keeper, info.si_value.sival_int);
+            signal_all(subreaper, SIGKILL);
+        } else if (signal_number == CLI_SUBREAPER_SEND) {
+            forward_signal(subreaper, info.si_value.sival_int);
         }
     }
 }
 
-void rf_cli_keeper_run(char *const *argv, bool is_quiet, pid_t parent, int report_fd)
+void rf_cli_subreaper_run(char *const *argv, bool is_quiet, pid_t parent, int report_fd)
 {
     /* In its own session the program can read the terminal, but Ctrl-C reaches only regfast. */
     (void)setsid();
-    (void)prctl(PR_SET_NAME, "rf-keeper");
+    (void)prctl(PR_SET_NAME, "rf-subreaper");
     (void)prctl(PR_SET_CHILD_SUBREAPER, 1UL);
-    tie_to_parent(parent, CLI_KEEPER_KILL);
+    tie_to_parent(parent, CLI_SUBREAPER_KILL);
     const pid_t self = getpid();
     const pid_t first = fork();
     if (first < 0) {
@@ -161,7 +162,7 @@ void rf_cli_keeper_run(char *const *argv, bool is_quiet, pid_t parent, int repor
     (void)setpgid(first, first); /* in both processes, since either may run first */
     if (first == 0) {
         tie_to_parent(self, SIGKILL);
-        become_program(argv, is_quiet, report_fd);
+        exec_program(argv, is_quiet, report_fd);
     }
-    keep(&(struct keeper){.report_fd = report_fd, .first = first, .group = first});
+    supervise(&(struct subreaper){.report_fd = report_fd, .first = first, .group = first});
 }

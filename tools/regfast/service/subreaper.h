@@ -13,9 +13,9 @@
 #include <stdbool.h>
 
 /* Sent by sigqueue. The value is a signal for the first process, or a negated signal for all. */
-#define CLI_KEEPER_SEND SIGRTMIN
+#define CLI_SUBREAPER_SEND SIGRTMIN
 /* Kills processes until none is left. */
-#define CLI_KEEPER_KILL (SIGRTMIN + 1)
+#define CLI_SUBREAPER_KILL (SIGRTMIN + 1)
 
 struct cli_report {
     enum { CLI_REPORT_NOT_STARTED, CLI_REPORT_FIRST_ENDED, CLI_REPORT_LAST_ENDED } kind;
@@ -26,6 +26,6 @@ struct cli_report {
  * Call right after fork, with all signals blocked. Takes no lock and allocates nothing, because the
  * parent has threads. With `is_quiet`, the program's standard streams are /dev/null.
  */
-_Noreturn void rf_cli_keeper_run(char *const *argv, bool is_quiet, pid_t parent, int report_fd);
+_Noreturn void rf_cli_subreaper_run(char *const *argv, bool is_quiet, pid_t parent, int report_fd);
 
 #endif

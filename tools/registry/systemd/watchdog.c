@@ -17,16 +17,16 @@ void rf_watchdog_tick(struct rf_watchdog *watchdog, const struct rf_watchdog_thr
 {
     const struct rf_watchdog_thread *slowest = &threads[0];
     for (size_t i = 1; i < count; i++) {
-        slowest = threads[i].moved_ns < slowest->moved_ns ? &threads[i] : slowest;
+        slowest = threads[i].progress_ns < slowest->progress_ns ? &threads[i] : slowest;
     }
     const uint64_t now_ns = rf_clock_ns();
     const uint64_t silent_ms = (now_ns - watchdog->fed_ns) / RF_MS;
-    if (slowest->moved_ns > watchdog->fed_ns) {
+    if (slowest->progress_ns > watchdog->fed_ns) {
         watchdog->fed_ns = now_ns;
-        watchdog->has_complained = false;
+        watchdog->has_logged = false;
         rf_notify_send(watchdog->notify, -1, "WATCHDOG=1");
-    } else if (silent_ms > watchdog->limit_ms / 2 && !watchdog->has_complained) {
-        watchdog->has_complained = true;
+    } else if (silent_ms > watchdog->limit_ms / 2 && !watchdog->has_logged) {
+        watchdog->has_logged = true;
         rf_log(watchdog->notify->log, RF_LOG_ERROR,
                "thread_stuck thread=%s since_ms=%llu text=\"systemd will restart this registry "
                "unless the thread resumes\"",

@@ -12,12 +12,12 @@ struct rf_watchdog {
     const struct rf_notify *notify; /* borrowed */
     uint64_t limit_ms;              /* WatchdogSec; 0: the watchdog is disabled */
     uint64_t fed_ns;
-    bool has_complained;
+    bool has_logged;
 };
 
 struct rf_watchdog_thread {
     const char *name;
-    uint64_t moved_ns; /* time of its latest progress */
+    uint64_t progress_ns; /* time of its latest progress */
 };
 
 void rf_watchdog_init(struct rf_watchdog *watchdog, const struct rf_notify *notify);
