@@ -33,90 +33,90 @@ Without a command, *regfast* prints all groups with their members. In a pipe, li
 ; begin generated regfast-commands: edit tools/regfast/commands.c, then run tools/generate-reference
 
 *match* GROUP KEY...
-	Prints each key, the member that has it, and the member's address. The KEY - stands for standard input, where each line
-	is a key.
+	Prints each key with the id and address of its owner. The KEY - reads keys from standard input, one per line.
 
-	With -placement and -servers there is no GROUP, and no registry is asked. The answer is what nginx, HAProxy, twemproxy
-	or gRPC gives for these servers.
+	With -placement and -servers there is no GROUP, and no registry is queried. The result is the server that nginx,
+	HAProxy, twemproxy or gRPC would choose.
 
 *owners* GROUP KEY N
-	Prints N members for a key: first the one that has it, then those that would get it if the members before them went.
-	These are good places for copies. In ketama, ring\_hash and haproxy another member may get it: ask explain.
+	Prints N members for a key: its owner, then the members that would own it if those before them were removed. Use them as
+	the replica set of the key. With ketama, ring\_hash and haproxy another member may take over; explain shows which.
 
 *members* GROUP
-	Prints the members of a group. A member with twice the WEIGHT gets twice as many keys. STATE is one of:
+	Prints the members of a group. A member's share of the keys is proportional to its WEIGHT. STATE is one of:
 
 	```
-	  alive     gets keys
-	  leaving   has said that it leaves, and still gets keys
-	  draining  finishes its work, and gets no keys
-	  failed    does not answer, and gets no keys
-	  left      has left, and gets no keys
+	  alive     running
+	  leaving   announced its leave, and still owns keys
+	  draining  finishing its work; owns no keys
+	  failed    unreachable; owns no keys
+	  left      left gracefully; owns no keys
 	```
 
-	HEALTH is the result of its check. Only members IN RING get keys. An unhealthy member is not in the ring, unless no
-	member is healthy (panic mode).
+	HEALTH is the result of the health check. Only members IN RING own keys. An unhealthy member is not in the ring, unless
+	no member is healthy (panic mode).
 
 *groups*
-	Prints each group with the number of its members that get keys (IN RING), that are unhealthy, and that failed. -all adds
-	empty groups. In a pipe all groups are printed: NAME, MEMBERS, IN RING, VERSION, DIGEST and PLACEMENT.
+	Prints each group with the number of members that are in the ring, unhealthy and failed. In a pipe it prints all groups,
+	with the columns NAME, MEMBERS, IN RING, VERSION, DIGEST and PLACEMENT.
 
 *watch* GROUP
-	Prints the members of a group, then a line for each change, until Ctrl-C. If the registry goes away, the command says so
-	and continues with the next one.
+	Prints a line for each member (present), then one for each change (new, changed or removed), until interrupted. If the
+	registry fails, the command continues with the next one. It reports on standard error when its view is stale or live
+	again, and when it refused the incomplete list of a restarted registry.
 
 *run* -group GROUP -port PORT -- PROGRAM [ARGUMENT]...
-	Starts the program, and joins the group when the port answers. On Ctrl-C or SIGTERM the member first gives its keys
-	away, and then the program gets the signal. Other signals are passed on at once. When the program ends, the member
-	leaves, and this command ends with the program's exit code.
+	Starts the program, and joins the group once the port accepts connections. On Ctrl-C or SIGTERM the member drains, and
+	then the program gets the signal. Other signals are forwarded immediately. When the program exits, the member leaves,
+	and this command exits with the program's status.
 
 *register* -group GROUP -id ID -addr HOST:PORT
 	Joins the cluster as a member of the group, and leaves on Ctrl-C or SIGTERM. Run it beside a service that cannot
-	register itself. With -check the member gets no keys while the service does not answer. If another node already uses
-	this id, the command waits until the id is free.
+	register itself. If another node uses the id, the command waits until the id is free.
 
 *explain* GROUP KEY
-	Prints the member that has a key, who takes over if that one goes, and everybody's share of all keys. With -verbose also
-	the key's hash and its place on the ring. The answer is computed from the list of members and compared with the
-	registry's: if they differ, the command fails.
+	Prints the owner of a key, the member that would take over, and each member's share of all keys. The result is computed
+	from the member list; the command fails if the registry's answer differs.
 
 *what-if* GROUP [-remove ID]... [-add ID]... [-weight ID=N]...
-	Prints how many keys a change of the group would move, from whom to whom, and everybody's share before and after.
-	Nothing is changed.
+	Prints how many keys a change to the group would move between which members, and each member's share before and after.
+	The table has the 50 largest moves, and -json has all. Nothing is changed.
 
 *import* FILE
 	Reads a configuration of nginx, HAProxy or twemproxy. Prints each upstream, backend or pool, how to register its
-	servers, and which keys would then move. Nothing is changed. Lines that were not understood are named at the end, and
-	the exit code is then 1.
+	servers, and which keys would move. Nothing is changed. Includes of nginx are followed; variables, templates and
+	conditions are not evaluated. Exits with 1 if a line was not understood, and with 3 if the file has no pool.
 
 *verify*
-	Asks every registry of the cluster what it knows, and prints who agrees with the majority, who differs and in which
-	group, and who does not answer. Exits with 0 if all agree, 1 if some differ, 4 if some do not answer.
+	Queries every registry that the first one knows. Prints which agree with the majority, which differ and in what group,
+	and which do not answer. Exits with 0 if all agree, 1 if some differ, and 4 if some do not answer. After a partition,
+	run it on each side.
 
 *info*
-	Prints the registry's version, its settings and its counters. registry -list-metrics explains the counters.
+	Prints the registry's version, settings and counters. registry -list-metrics describes the counters.
 
 *force-leave* NAME
-	Declares that a failed member has left: nobody tries to reach it any more. Fails if the member is alive.
+	Marks a failed member as left, so that the cluster stops reconnecting to it. Fails if the member is alive. Uses the
+	admin socket.
 
 *keyring* list | install KEY | use KEY | remove KEY
-	Changes the keys that encrypt the cluster's gossip, on every node. To replace a key: install the new one, use it, remove
-	the old one. Wait for each step to succeed. NODES is how many nodes have a key, IN USE how many encrypt with it. Exits
-	with 0 if every node has done it.
+	Lists or changes the gossip keys on every node, through the admin socket. To rotate a key: install the new one, use it,
+	then remove the old one. Each step must succeed before the next, and may be repeated. NODES counts the nodes that have a
+	key, IN USE those that encrypt with it.
 
 *ping*
-	Prints which registry answers, and how long one request takes. Exits with 4 if none answers, or if the one that does has
-	not joined the others or is cut off from them.
+	Prints which registry answers, and the duration of one request. Exits with 4 if none answers, or if that registry is
+	still joining or is isolated.
 
 *bench* [BENCHMARK [OPTION]...]
-	Measures a registry, or what this machine can do:
+	Benchmarks a registry or this host:
 
 	```
-	  load     requests a second and latency of a running registry
-	  ceiling  what this machine can do: no registry can be faster
-	  compare  a registry beside the ceiling, redis, nginx and others
+	  load     throughput and latency of a running registry
+	  ceiling  upper bound on this host, with a server that does no work
+	  compare  a registry against the ceiling, redis, nginx and others
 	  members  adds a group of fake members to a running registry
-	  respond  the server of ceiling, for load from another machine
+	  respond  the server of ceiling alone, for load from another host
 	  ring     one lookup in the ring, without a network
 	  local    one lookup by libregfast in the caller's process
 	```
@@ -139,7 +139,7 @@ Options take one dash or two, before or after the command. *--* ends the options
 	Default: 127.0.0.1:9800.
 
 *-timeout* DURATION
-	Longest wait for an answer.
+	Timeout for a request. Default: 3s; 600ms without a command; 1m for force-leave and keyring.
 
 *-json*
 	Print JSON.
@@ -152,17 +152,18 @@ Options take one dash or two, before or after the command. *--* ends the options
 
 ## Options of match
 
-*-placement* RULE
-	The rule for -servers: nginx, ketama, ring\_hash, haproxy, v1 and more; see man regfast.
+*-placement* PLACEMENT
+	Placement for -servers: nginx, ketama, ring\_hash, haproxy, v1 and others; see docs/reference/placements.md.
 
 *-servers* LIST
-	Servers to choose from: SERVER[=WEIGHT][@HASH\_KEY],... Write each as the program's file does. HASH\_KEY is its name in
-	twemproxy, or its id in HAProxy.
+	Servers to choose from: SERVER[=WEIGHT][@HASH\_KEY],... Write each SERVER as in the program's file. WEIGHT defaults to 1
+	(1000 for v1 and crc32); 0 means down. HASH\_KEY is the name in twemproxy or the id in HAProxy, where the others are
+	numbered in order.
 
 ## Options of groups
 
 *-all*
-	Show groups without living members too.
+	Also show groups with no member in the ring.
 
 ## Options of run and register
 
@@ -170,85 +171,85 @@ Options take one dash or two, before or after the command. *--* ends the options
 	The group to join.
 
 *-check* CHECK
-	tcp, an HTTP or HTTPS URL such as http://127.0.0.1:8081/health, a shell command, or none. After three failed checks the
-	member gets no keys, until one passes. tcp does not notice a service that hangs. Default: tcp for run, none for
-	register.
+	Health check: tcp, an HTTP or HTTPS URL, a shell command, or none. Three consecutive failures make the member unhealthy.
+	Default: tcp for run, none for register.
 
 *-check-interval* DURATION
-	Time from one check to the next. A check fails after half of it. Default: 1s.
+	Interval between health checks. A check times out after half of it. Default: 1s.
 
 *-id* ID
-	The member's name, unique in the cluster. Default for run: HOSTNAME-PORT.
+	Member id, unique in the cluster. Default for run: HOSTNAME-PORT.
 
 *-addr* HOST:PORT
-	The service's address, which clients are given. Default for run: this machine, with -port.
+	Service address that clients receive. An empty host means this host. Default for run: this host with -port.
 
 *-bind* HOST:PORT
-	Own gossip address, UDP and TCP. Port 0 takes any free one. Default: all addresses, any port; 127.0.0.1 in a cluster on
+	Listen address for gossip, UDP and TCP. Default: any free port on all addresses, or on 127.0.0.1 if the cluster is on
 	loopback.
 
 *-bind-advertise* HOST:PORT
-	Gossip address that the others are told. Default: the address of -bind.
+	Gossip address to advertise. Default: -bind.
 
 *-encrypt* KEY
-	The cluster's key for gossip: base64 of 16, 24 or 32 bytes. Other users of this machine can see it; -keyring-file or the
-	variable REGFAST\_ENCRYPT hides it.
+	Gossip key: 16, 24 or 32 bytes in base64. Other users can see it in the process list, so prefer -keyring-file or
+	REGFAST\_ENCRYPT, which child processes do not inherit.
 
 *-keyring-file* FILE
-	File with the cluster's keys for gossip, as serf writes it, mode 0600. Replaces -encrypt.
+	File with the gossip keys: a JSON array as Serf writes it, mode 0600. Replaces -encrypt.
 
 *-label* NAME
-	The cluster's label, if it has one.
+	Cluster label, if the registries have one.
 
 *-profile* PROFILE
-	Timing of gossip, equal on all nodes: lan, wan or local. Default: lan.
+	Gossip timing preset: lan, wan or local. Use the same on all members. Default: lan.
 
 *-drain* DURATION
-	Finish for this long before leaving: the member gets no new keys, and ends what it has begun. Default: 2s for run, 0 for
-	register.
+	Time between leaving the ring and stopping, for requests in progress. Default: 2s for run, 0 for register.
 
 *-weight* N
-	Twice the weight, twice as many keys. Default: 1000; 10000 beside a Go registry, or if most members of the group have
-	10000; 1 with the placement of another program.
+	Relative share of the keys, 1 to 65535. Default: 1000; 10000 if the cluster has a Go registry (which allows no other) or
+	most members have 10000; 1 for placements other than v1 and crc32.
 
-*-placement* RULE
-	The rule that gives keys to members: v1, crc32, nginx, ketama, ring\_hash or haproxy. Default: the registries' own.
+*-placement* PLACEMENT
+	Placement of the group: v1, crc32, nginx, ketama, ring\_hash or haproxy. Use the same on all its members. Default: the
+	\-placement of the registries.
 
 *-hash-key* TEXT
-	The member as the placement's program knows it, for example cache1:80 from a server line of nginx. Default: the address.
+	Text that the placement hashes for this member, such as cache1:80 from a server line of nginx. Ignored by v1 and crc32.
+	Default: -addr.
 
 ## Options of run
 
 *-port* PORT
-	The port of this machine at which the program listens.
+	Local port on which the program listens. Without it, the program must listen at -addr.
 
 *-restart*
-	Start the program again when it ends: after 1 s, 2 s, 4 s, up to 60 s.
+	Restart the program when it exits, with a backoff from 1s to 1m.
 
 *-grace* DURATION
-	Time that the program gets to end, before it is killed. Default: 5s.
+	Time that the program gets to exit before it is killed. Default: 5s.
 
 ## Options of explain
 
 *-verbose*
-	Show the key's hash and its place on the ring too.
+	Also show the key's hash and its position on the ring.
 
 ## Options of what-if
 
 *-remove* ID
-	A member that goes. May be repeated.
+	A member to remove. May be repeated.
 
 *-add* ID[:WEIGHT][@HASH\_KEY]
-	A member that joins. Default for WEIGHT: what it had before, or what register would take. HASH\_KEY is its address, for
-	the placements of other programs. May be repeated.
+	A member to add. WEIGHT defaults to its previous weight, or to the default of register. Placements other than v1 and
+	crc32 need HASH\_KEY. An ID with a colon needs WEIGHT, and one with an @ needs a final @. May be repeated.
 
 *-weight* ID=N
-	A member whose weight changes to N. May be repeated.
+	Change the weight of a member. May be repeated.
 
 ## Options of import
 
 *-format* PROGRAM
-	Whose file it is: nginx, haproxy or twemproxy. Default: what it looks like.
+	Format of the file: nginx, haproxy or twemproxy. Default: detected.
 
 ## Options of verify
 
@@ -258,18 +259,17 @@ Options take one dash or two, before or after the command. *--* ends the options
 ## Options of force-leave and keyring
 
 *-admin* PATH
-	Admin socket of a registry: admin.sock in its -data-dir, or the -admin PATH that it was started with. Default:
-	REGFAST\_ADMIN in the environment.
+	Admin socket of a registry: admin.sock in its -data-dir, or its -admin. Default: REGFAST\_ADMIN.
 
 ## Options of force-leave
 
 *-prune*
-	Forget the member at once, instead of in 24 hours.
+	Remove the member immediately, instead of keeping a tombstone for 24 hours.
 
 ## Options of keyring
 
 *-relay-factor* N
-	Let this many other nodes repeat each answer, in case one is lost. Default: 0.
+	Number of other nodes that relay each response, against packet loss. Default: 0.
 
 ; end generated
 

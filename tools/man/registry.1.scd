@@ -44,14 +44,16 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 ## Common options
 
 *-registries*, *-s* HOST:PORT,...
-	Join the cluster through these registries. A host without a port means 7370. May be repeated. Default: start a new
-	cluster.
+	Join the cluster through these registries, by gossip or client address; a host without a port means 7370. The list may
+	include this registry. May be repeated. Default: start a new cluster.
 
 *-data-dir* DIR
-	Directory for the member snapshot, used to rejoin the cluster after a restart, and for the admin socket.
+	Directory for the member snapshot, used to rejoin the cluster after a restart, and for the admin socket. Each registry
+	needs its own. Created if its parent exists.
 
 *-keyring-file* FILE
-	Encrypt gossip with the keys in this file, a JSON array of base64 keys. SIGHUP reloads it.
+	Encrypt gossip with the keys in this file, a JSON array of base64 keys. SIGHUP reloads it. The first key encrypts, and
+	all decrypt. The mode must be 0600.
 
 *-addr* HOST:PORT
 	Listen address for clients: binary protocol, HTTP and gRPC. Default: :9800.
@@ -82,23 +84,26 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 
 ## Placement
 
-*-placement* RULE
+*-placement* PLACEMENT
 	Placement for members that do not specify one: v1, crc32 (the Go registry's), nginx, ketama, ring\_hash or haproxy. Must
 	be the same on all registries. Default: v1.
 
 ## Clients
 
 *-dns* HOST:PORT
-	Listen address for DNS, UDP and TCP. Serves GROUP.regfast and KEY.GROUP.regfast. Default: DNS is off.
+	Listen address for DNS, UDP and TCP; the default port is 8600. Serves GROUP.regfast and KEY.GROUP.regfast. Default: DNS
+	is off.
 
 *-max-connections* N
 	Maximum number of client connections. Further connections are refused. SIGHUP reloads it. Default: 65536.
 
 *-idle-timeout* DURATION
-	Close a connection that sends nothing for this long. 0 disables the timeout. Default: 0.
+	Close a connection that sends nothing for this long. 0 disables the timeout. HTTP/2, gRPC, long polls and event streams
+	are exempt. Default: 0.
 
 *-stall-timeout* DURATION
-	Close a connection that leaves its replies unread, or a request incomplete, for this long. Default: 10s.
+	Close a connection that leaves its replies unread for this long. Also the time to complete an HTTP or gRPC request, and
+	a binary one while buffers are short. Default: 10s.
 
 *-protocol-detect-timeout* DURATION
 	Close a new connection that has not sent enough to identify its protocol within this time. Default: 30s.
