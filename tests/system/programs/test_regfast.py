@@ -136,7 +136,8 @@ def watch(cluster, addr, *options):
 
 
 def await_line(watcher, change, number, weight, state):
-    watcher.wait_for(rf"(?m)^\S+\t({change})\tweb-{number}\t10.0.0.{number}:80\t{weight}\t{state}$")
+    health = r"healthy\tyes" if state == "alive" else r"-\tno"
+    watcher.wait_for(rf"(?m)^\S+\t({change})\tweb-{number}\t10.0.0.{number}:80\t{weight}\t{state}\t{health}$")
 
 
 @pytest.mark.threads

@@ -315,14 +315,14 @@ def test_notifies_a_watcher_of_draining_and_leaving(build, cluster):
     watcher.wait_for("(?m)^web-1 0$")
     watcher.wait_for("(?m)^web-2 0$")
     brief.send_signal(signal.SIGTERM)
-    watcher.wait_for("(?m)^web-1 6$")
+    watcher.wait_for("(?m)^web-1 4$")
     assert "web-1" not in registry.regfast("match", "web", *"abcdefgh").stdout
     watcher.wait_for("(?m)^web-1 2$")
     assert brief.wait() == 0
     assert "web-1 3" not in watcher.output().splitlines()
 
     endless.send_signal(signal.SIGTERM)
-    watcher.wait_for("(?m)^web-2 6$")
+    watcher.wait_for("(?m)^web-2 4$")
     assert "web-2\t10.0.0.2:80\t0\tdraining\thealthy\tno" in registry.regfast("members", "web").stdout.splitlines()
     time.sleep(0.2)  # two signals within 100 ms count as one
     endless.send_signal(signal.SIGTERM)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * watch_group HOST:PORT GROUP - watches a group of a registry and prints a line for each change, as
- * it is told: "ID STATE" or "ID forgotten", with the state's number, and "update" after each
+ * it arrives: "ID STATE" or "ID removed", with the state's number, and "update" after each
  * update. Ends with 0 when the registry ends the connection, with 1 and a line if something is
  * wrong.
  */
@@ -37,7 +37,7 @@ static void print_page(const struct rf_wire_watch_reply *page)
     while (rf_wire_watch_next(&changes, &change)) {
         const struct rf_slice id = change.member.owner.id;
         if (change.is_removed) {
-            printf("%.*s forgotten\n", (int)id.size, (const char *)id.data);
+            printf("%.*s removed\n", (int)id.size, (const char *)id.data);
         } else {
             printf("%.*s %d\n", (int)id.size, (const char *)id.data, (int)change.member.state);
         }
