@@ -139,7 +139,7 @@ const char *rf_placement_spec_format(struct rf_placement_spec spec,
 
 int rf_placement_spec_compare(struct rf_placement_spec a, struct rf_placement_spec b)
 {
-    static_assert(sizeof(a) == 8, "a rule has no padding, and fits in a register");
+    static_assert(sizeof(a) == 8, "a spec has no padding, and fits in a register");
     return memcmp(&a, &b, sizeof(a)) == 0
                ? 0
                : strcmp(RF_PLACEMENT_SPEC_TEXT(a), RF_PLACEMENT_SPEC_TEXT(b));
