@@ -27,7 +27,7 @@ struct rf_counter {
     _Atomic(uint64_t) value;
 };
 
-/* Describes one counter. The strings are borrowed; a table may be built at start-up. */
+/* Describes one counter. The strings are static. */
 struct rf_counter_info {
     /* Name in the INFO reply, at most 32 bytes. A counter whose name ends in _ms holds
      * milliseconds, and /metrics exports it in seconds. */
@@ -51,14 +51,11 @@ struct rf_counter_info {
 #define RF_COUNTERS_COUNT(TABLE) (0 TABLE(RF_COUNTER_ONE))
 #define RF_COUNTER_ONE(name, family, labels) +1
 
-/* A table with its values. All pointers are borrowed. Set either `counters` or `per_thread`. */
+/* A table with its values. All pointers are borrowed. */
 struct rf_counters_view {
     const struct rf_counter_info *info; /* [count] */
     const void *counters;               /* a struct or array of `count` struct rf_counter */
     size_t count;
-    const struct rf_counter *const *per_thread; /* [threads_count][count], summed when read */
-    size_t threads_count;
-    bool omits_zero; /* for sparse tables: a series is exported only while it is not 0 */
 };
 
 /* A plain load and store, without a locked instruction. Threads: only the owner of the counter. */
@@ -93,17 +90,6 @@ static inline void rf_counters_add_to(const void *counters, size_t count, uint64
     for (size_t i = 0; i < count; i++) {
         sums[i] += rf_counter_get(&fields[i]);
     }
-}
-
-/* The value of one row, summed over all threads. Threads: any. */
-static inline uint64_t rf_counters_view_get(const struct rf_counters_view *view, size_t row)
-{
-    const struct rf_counter *fields = view->counters;
-    uint64_t sum = fields != NULL ? rf_counter_get(&fields[row]) : 0;
-    for (size_t i = 0; i < view->threads_count; i++) {
-        sum += rf_counter_get(&view->per_thread[i][row]);
-    }
-    return sum;
 }
 
 #endif

@@ -40,7 +40,8 @@
       "Member announcements ignored because of invalid tags or a catalog limit.")                  \
     X(COUNTER, regfast_members_capped_total, "",                                                   \
       "Member announcements whose weight was lowered to the maximum.")                             \
-    X(COUNTER, regfast_requests_total, "kind", "Client requests and error replies, by kind.")      \
+    X(COUNTER, regfast_requests_total, "protocol,method,code",                                     \
+      "Completed requests, by protocol, method and result code. A stream counts once.")            \
     X(HISTOGRAM, regfast_request_duration_seconds, "",                                             \
       "Time from receiving a request to passing its reply to the kernel.")                         \
     X(COUNTER, regfast_keys_matched_total, "",                                                     \

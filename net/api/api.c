@@ -5,7 +5,7 @@
 #include "net/api/grpc/grpc.h"
 #include "net/api/routes.h"
 
-enum { CALL_WORK_SIZE = 64 }; /* also a call that reads and makes nothing takes time */
+enum { CALL_WORK_SIZE = 64 }; /* the fixed cost of a call, in bytes of its turn */
 
 size_t rf_api_answer(struct rf_rpc *call, const struct rf_service_context *context)
 {
@@ -14,8 +14,8 @@ size_t rf_api_answer(struct rf_rpc *call, const struct rf_service_context *conte
     struct rf_rpc_reply *reply = &call->reply;
     const unsigned status_before = reply->status;
     call->wake_ns = 0;
-    if (request->target.has_failed) {
-        rf_rpc_lack_memory(call);
+    if (request->head.has_failed) {
+        rf_rpc_fail_memory(call);
     } else if (request->content == RF_CONTENT_GRPC || request->content == RF_CONTENT_PROTO) {
         rf_grpc_answer(call, context);
     } else {
@@ -25,23 +25,25 @@ size_t rf_api_answer(struct rf_rpc *call, const struct rf_service_context *conte
     const size_t work_size =
         CALL_WORK_SIZE +
         (reply->body.has_failed ? RF_RPC_TURN_SIZE : rf_writer_size(&reply->body)) +
-        rf_writer_size(&request->target) +
-        (request->is_complete ? rf_writer_size(&request->body) : 0);
-    if (reply->status == 304) {
+        request->target_size + (request->is_complete ? rf_writer_size(&request->body) : 0);
+    if (reply->status == 200 && reply->is_cached) {
+        reply->status = 304;
+        reply->type = NULL;
         rf_writer_clear(&reply->body);
     } else if (reply->body.has_failed) {
         rf_writer_clear(&reply->body);
         reply->status = status_before;
         reply->is_complete = false;
-        rf_rpc_lack_memory(call);
+        rf_rpc_fail_memory(call);
     }
-    if (reply->status == 503) { /* the client has learned nothing of this version */
+    if (reply->status == 503) { /* the client must not resume from this version */
         reply->version = (struct rf_version){0};
     }
     reply->is_complete |= request->is_complete && call->wake_ns == 0;
     if (reply->is_complete) {
         RF_ASSERT(reply->status != 0);
-        rf_writer_clear(&request->target);
+        rf_writer_clear(&request->head);
+        request->target_offset = request->target_size = 0;
         rf_writer_clear(&request->body);
     }
     return work_size;

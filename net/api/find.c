@@ -1,83 +1,59 @@
 /* SPDX-License-Identifier: MIT */
 #include "net/api/find.h"
 
-#include "core/base/assert.h"
 #include "net/base/scan.h"
+#include "net/rpc/wait.h"
 
-enum rf_found rf_find(struct rf_rpc *call, const struct rf_service_context *context,
-                      struct rf_slice name, enum rf_want want, const struct rf_group **ret_group)
+const struct rf_group *rf_api_find(struct rf_rpc *call, const struct rf_service_context *context,
+                                   struct rf_slice name, enum rf_need need)
 {
-    const struct rf_catalog *catalog = context->catalog;
-    const struct rf_group *group = catalog->cluster_state == RF_CLUSTER_UNAVAILABLE
-                                       ? NULL
-                                       : rf_catalog_group(catalog, name.data, name.size);
-    const bool is_found = group != NULL && (want == RF_WANT_LIST || group->ring != NULL);
-    call->reply.is_stale = is_found && !rf_is_sound(catalog, group);
-    if (is_found) {
-        *ret_group = group;
-        return RF_FOUND_IT;
-    }
-    if (catalog->cluster_state != RF_CLUSTER_CONNECTED) {
-        return RF_FOUND_UNAVAILABLE;
-    }
-    return group == NULL ? RF_FOUND_NO_GROUP : RF_FOUND_NO_OWNER;
-}
-
-void rf_find_fail(struct rf_rpc *call, const struct rf_service_context *context,
-                  struct rf_slice name, enum rf_found found)
-{
-    RF_ASSERT(found != RF_FOUND_IT);
-    if (name.size == 0) {
-        rf_rpc_fail(call, 400, "the group's name is empty");
-    } else if (found == RF_FOUND_NO_GROUP) {
-        rf_rpc_fail(call, 404, "no group %s; /v1/groups lists the groups", RF_SCAN_QUOTED(name));
-    } else if (found == RF_FOUND_NO_OWNER) {
-        rf_rpc_fail(call, 404,
-                    "no member of the group %s has keys: all have failed, left or drained",
+    const struct rf_result result = rf_service_find(context->catalog, name, need);
+    call->reply.is_stale = result.is_stale;
+    if (result.is_ring_empty) {
+        rf_rpc_fail(call, result.code,
+                    "no member of the group %s is in its ring: all have failed, left or drained",
                     RF_SCAN_QUOTED(name));
-    } else {
-        rf_rpc_fail(call, 503, "%s", rf_unavailable_text(context->catalog));
+    } else if (result.code == RF_CODE_NOT_FOUND) {
+        rf_rpc_fail(call, result.code, "no group %s; /v1/groups lists the groups",
+                    RF_SCAN_QUOTED(name));
+    } else if (result.code != RF_CODE_OK) {
+        rf_rpc_fail(call, result.code, "%s", result.message);
     }
+    return result.group;
 }
 
-const struct rf_group *rf_find_or_fail(struct rf_rpc *call,
-                                       const struct rf_service_context *context,
-                                       struct rf_slice name, enum rf_want want)
+static bool long_poll(const struct rf_request *request, struct rf_slice name)
 {
-    const struct rf_group *group = NULL;
-    const enum rf_found found = rf_find(call, context, name, want, &group);
-    if (found != RF_FOUND_IT) {
-        rf_find_fail(call, context, name, found);
+    return rf_rpc_long_poll(request->call, request->context, name,
+                            rf_request_query(request, "since"), rf_request_query(request, "wait"));
+}
+
+const struct rf_group *rf_api_get_group(const struct rf_request *request, enum rf_need need)
+{
+    const struct rf_slice name = rf_request_param(request, "group");
+    return name.size == 0 || long_poll(request, name)
+               ? rf_api_find(request->call, request->context, name, need)
+               : NULL;
+}
+
+bool rf_api_get_list(const struct rf_request *request)
+{
+    if (!long_poll(request, rf_slice_text(""))) {
+        return false;
     }
-    return group;
-}
-
-const char *rf_find_original_text(const struct rf_service_context *context, enum rf_found found)
-{
-    return found == RF_FOUND_NO_GROUP   ? "group not found"
-           : found == RF_FOUND_NO_OWNER ? "no result matched"
-                                        : rf_unavailable_text(context->catalog);
-}
-
-const struct rf_group *rf_find_as_original(struct rf_rpc *call,
-                                           const struct rf_service_context *context,
-                                           struct rf_slice name, enum rf_want want)
-{
-    const struct rf_group *group = NULL;
-    const enum rf_found found = rf_find(call, context, name, want, &group);
-    if (found == RF_FOUND_UNAVAILABLE) {
-        rf_rpc_fail(call, 503, "%s", rf_find_original_text(context, found));
-    } else if (found != RF_FOUND_IT) {
-        rf_rpc_fail(call, 404, "%s", rf_find_original_text(context, found));
-        call->reply.grpc_code = RF_GRPC_UNKNOWN;
+    const struct rf_result result = rf_service_list(request->context->catalog);
+    request->call->reply.is_stale = result.is_stale;
+    if (result.code != RF_CODE_OK) {
+        rf_rpc_fail(request->call, result.code, "%s", result.message);
     }
-    return group;
+    return result.code == RF_CODE_OK;
 }
 
-bool rf_find_admit_keys(struct rf_rpc *call, size_t count)
+bool rf_api_admit_keys(struct rf_rpc *call, size_t count)
 {
     if (count > RF_WIRE_KEYS_MAX) {
-        rf_rpc_fail(call, 413, "%zu keys, allowed 0..%d in one request", count, RF_WIRE_KEYS_MAX);
+        rf_rpc_fail(call, RF_CODE_TOO_LARGE, "%zu keys, allowed 0..%d in one request", count,
+                    RF_WIRE_KEYS_MAX);
     }
     return count <= RF_WIRE_KEYS_MAX;
 }

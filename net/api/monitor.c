@@ -8,18 +8,18 @@
 #include "core/base/text.h"
 #include "net/api/find.h"
 
-void rf_monitor_live(const struct rf_query *query)
+void rf_monitor_live(const struct rf_request *request)
 {
-    rf_write(rf_rpc_reply(query->call, 200, "application/json"), "{\"status\":\"ok\"}\n");
+    rf_write(rf_rpc_reply(request->call, 200, "application/json"), "{\"status\":\"ok\"}\n");
 }
 
-void rf_monitor_ready(const struct rf_query *query)
+void rf_monitor_ready(const struct rf_request *request)
 {
-    const char *reason = rf_unready_text(query->context);
+    const char *reason = rf_service_unready_reason(request->context);
     if (reason == NULL) {
-        rf_monitor_live(query);
+        rf_monitor_live(request);
     } else {
-        rf_rpc_fail(query->call, 503, "%s", reason);
+        rf_rpc_fail(request->call, RF_CODE_UNAVAILABLE, "%s", reason);
     }
 }
 
@@ -70,7 +70,7 @@ static void write_node(struct rf_writer *out, const struct rf_service_context *c
     write_label(out, ",engine=", info->engine);
     write_label(out, ",engine_reason=", info->engine_reason);
     rf_write(out, "} 1\n");
-    write_metric(out, RF_METRIC_regfast_ready, rf_unready_text(context) == NULL);
+    write_metric(out, RF_METRIC_regfast_ready, rf_service_unready_reason(context) == NULL);
     write_metric(out, RF_METRIC_regfast_workers, info->workers_count);
     write_metric(out, RF_METRIC_regfast_connections_max, info->connections_max);
     write_metric(out, RF_METRIC_regfast_catalog_updates_total, catalog->version);
@@ -117,6 +117,30 @@ static void write_counters(struct rf_writer *out, const struct rf_info_source *i
                 has_header = true;
             }
             write_series(out, counters.rows[i], counters.values[i]);
+        }
+    }
+}
+
+/* Once a method has been used, all its codes are exported, even those at 0. Otherwise rate() would
+ * miss the first error of each kind. */
+static void write_requests(struct rf_writer *out, const struct rf_info_source *info)
+{
+    static const uint64_t unused[RF_CODES_COUNT];
+    struct rf_info_requests requests;
+    rf_info_requests(info, &requests);
+    write_family(out, RF_METRIC_regfast_requests_total);
+    for (int via = 0; via < RF_VIAS_COUNT; via++) {
+        for (int method = 0; method < RF_METHODS_COUNT; method++) {
+            const uint64_t *counts = requests.counts[via][method];
+            const bool is_used =
+                method == RF_METHOD_MATCH || memcmp(counts, unused, sizeof(unused)) != 0;
+            for (int code = 0; is_used && code < RF_CODES_COUNT; code++) {
+                rf_write_format(
+                    out,
+                    "regfast_requests_total{protocol=\"%s\",method=\"%s\",code=\"%s\"} %" PRIu64
+                    "\n",
+                    rf_via_name(via), rf_method_name(method), rf_code_name(code), counts[code]);
+            }
         }
     }
 }
@@ -180,14 +204,14 @@ static void write_groups(struct rf_writer *out, const struct rf_catalog *catalog
     }
 }
 
-void rf_monitor_metrics(const struct rf_query *query)
+void rf_monitor_metrics(const struct rf_request *request)
 {
-    const struct rf_service_context *context = query->context;
+    const struct rf_service_context *context = request->context;
     struct rf_writer *out =
-        rf_rpc_reply(query->call, 200, "text/plain; version=0.0.4; charset=utf-8");
-    rf_counter_add(&context->counters->requests_info, 1);
+        rf_rpc_reply(request->call, 200, "text/plain; version=0.0.4; charset=utf-8");
     write_node(out, context);
     write_counters(out, context->info);
+    write_requests(out, context->info);
     write_latency(out, context->info);
     write_groups(out, context->catalog);
 }
@@ -213,24 +237,25 @@ static void write_targets(struct rf_writer *out, const struct rf_group *group)
     }
 }
 
-/* After an error Prometheus keeps its old targets. That is right only if this registry cannot know.
- */
-void rf_monitor_targets(const struct rf_query *query)
+/* After an error Prometheus keeps its old targets. So an unknown group is an empty list, and a list
+ * of groups that may be incomplete is an error. */
+void rf_monitor_targets(const struct rf_request *request)
 {
-    const struct rf_catalog *catalog = query->context->catalog;
-    const struct rf_group *group = NULL;
-    rf_counter_add(&query->context->counters->requests_members, 1);
-    if (rf_find(query->call, query->context, query->group, RF_WANT_LIST, &group) ==
-        RF_FOUND_UNAVAILABLE) {
-        rf_rpc_fail(query->call, 503, "%s", rf_unavailable_text(catalog));
+    const struct rf_catalog *catalog = request->context->catalog;
+    const struct rf_slice name = rf_request_query(request, "group");
+    const struct rf_result result =
+        name.size == 0 ? rf_service_list(catalog) : rf_service_find(catalog, name, RF_NEED_MEMBERS);
+    if (result.code == RF_CODE_UNAVAILABLE || (name.size == 0 && result.is_stale)) {
+        rf_rpc_fail(request->call, RF_CODE_UNAVAILABLE, "%s", result.message);
         return;
     }
-    struct rf_writer *out = rf_rpc_reply(query->call, 200, "application/json");
+    request->call->reply.is_stale = result.is_stale;
+    struct rf_writer *out = rf_rpc_reply(request->call, 200, "application/json");
     rf_write(out, "[");
-    if (group != NULL) {
-        write_targets(out, group);
+    if (result.group != NULL) {
+        write_targets(out, result.group);
     }
-    for (size_t i = 0; query->group.size == 0 && i < catalog->groups_count; i++) {
+    for (size_t i = 0; name.size == 0 && i < catalog->groups_count; i++) {
         write_targets(out, catalog->groups[i]);
     }
     rf_write(out, "]\n");

@@ -22,6 +22,8 @@ enum {
     RF_BUFFERS_SPARE_MAX = 64,             /* of each class, kept for the next: 6 MiB a worker */
 };
 
+#define RF_LOW_BUFFERS_TEXT "this registry is low on buffers; retry later, or raise -buffers-mib"
+
 /* Bytes [begin, end) of data are in use. */
 struct rf_buffer {
     struct rf_buffer *next; /* private: spare ones */

@@ -4,36 +4,61 @@
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "core/value/bytes.h"
 #include "net/base/scan.h"
-#include "net/service/write_queue.h"
 
-/* The names are those of gRPC's codes, as Connect clients read them. */
+/* `head` is a sequence of records: the sizes of name and value, 16 bits each, then both. The target
+ * is a record with an empty name. */
+enum { RECORD_HEAD_SIZE = 4, RECORDS_SIZE_MAX = UINT16_MAX };
+
+static_assert(RF_RPC_HEAD_SIZE_MAX / 4 * 5 <= RECORDS_SIZE_MAX, "even the shortest headers fit");
+
+/* `name` goes into JSON errors. Connect clients expect the names of gRPC's codes there. */
+static const struct {
+    unsigned status;
+    enum rf_grpc_code grpc_code;
+    const char *name;
+} codes[RF_CODES_COUNT] = {
+    [RF_CODE_OK] = {200, RF_GRPC_OK, "ok"},
+    [RF_CODE_CANCELLED] = {408, RF_GRPC_CANCELLED, "canceled"},
+    [RF_CODE_INVALID_ARGUMENT] = {400, RF_GRPC_INVALID_ARGUMENT, "invalid_argument"},
+    [RF_CODE_DEADLINE_EXCEEDED] = {408, RF_GRPC_DEADLINE_EXCEEDED, "deadline_exceeded"},
+    [RF_CODE_NOT_FOUND] = {404, RF_GRPC_NOT_FOUND, "not_found"},
+    [RF_CODE_ALREADY_EXISTS] = {409, RF_GRPC_ALREADY_EXISTS, "already_exists"},
+    [RF_CODE_PERMISSION_DENIED] = {403, RF_GRPC_PERMISSION_DENIED, "permission_denied"},
+    [RF_CODE_TOO_LARGE] = {413, RF_GRPC_RESOURCE_EXHAUSTED, "resource_exhausted"},
+    [RF_CODE_RESOURCE_EXHAUSTED] = {429, RF_GRPC_RESOURCE_EXHAUSTED, "resource_exhausted"},
+    [RF_CODE_FAILED_PRECONDITION] = {409, RF_GRPC_FAILED_PRECONDITION, "failed_precondition"},
+    [RF_CODE_UNIMPLEMENTED] = {501, RF_GRPC_UNIMPLEMENTED, "unimplemented"},
+    [RF_CODE_UNAVAILABLE] = {503, RF_GRPC_UNAVAILABLE, "unavailable"},
+};
+
 static const struct status {
     unsigned status;
-    enum rf_grpc_code code;
-    const char *name;
+    enum rf_code code;
     const char *reason;
 } statuses[] = {
-    {200, RF_GRPC_OK, NULL, "OK"},
-    {304, RF_GRPC_OK, NULL, "Not Modified"},
-    {400, RF_GRPC_INVALID_ARGUMENT, "invalid_argument", "Bad Request"},
-    {403, RF_GRPC_PERMISSION_DENIED, "permission_denied", "Forbidden"},
-    {404, RF_GRPC_NOT_FOUND, "not_found", "Not Found"},
-    {405, RF_GRPC_UNIMPLEMENTED, "unimplemented", "Method Not Allowed"},
-    {408, RF_GRPC_DEADLINE_EXCEEDED, "deadline_exceeded", "Request Timeout"},
-    {409, RF_GRPC_ALREADY_EXISTS, "already_exists", "Conflict"},
-    {413, RF_GRPC_RESOURCE_EXHAUSTED, "resource_exhausted", "Content Too Large"},
-    {414, RF_GRPC_RESOURCE_EXHAUSTED, "resource_exhausted", "URI Too Long"},
-    {415, RF_GRPC_UNIMPLEMENTED, "unimplemented", "Unsupported Media Type"},
-    {417, RF_GRPC_UNIMPLEMENTED, "unimplemented", "Expectation Failed"},
-    {429, RF_GRPC_RESOURCE_EXHAUSTED, "resource_exhausted", "Too Many Requests"},
-    {431, RF_GRPC_RESOURCE_EXHAUSTED, "resource_exhausted", "Request Header Fields Too Large"},
-    {501, RF_GRPC_UNIMPLEMENTED, "unimplemented", "Not Implemented"},
-    {503, RF_GRPC_UNAVAILABLE, "unavailable", "Service Unavailable"},
-    {505, RF_GRPC_UNIMPLEMENTED, "unimplemented", "HTTP Version Not Supported"},
+    {200, RF_CODE_OK, "OK"},
+    {304, RF_CODE_OK, "Not Modified"},
+    {400, RF_CODE_INVALID_ARGUMENT, "Bad Request"},
+    {403, RF_CODE_PERMISSION_DENIED, "Forbidden"},
+    {404, RF_CODE_NOT_FOUND, "Not Found"},
+    {405, RF_CODE_UNIMPLEMENTED, "Method Not Allowed"},
+    {408, RF_CODE_DEADLINE_EXCEEDED, "Request Timeout"},
+    {409, RF_CODE_ALREADY_EXISTS, "Conflict"},
+    {413, RF_CODE_TOO_LARGE, "Content Too Large"},
+    {414, RF_CODE_TOO_LARGE, "URI Too Long"},
+    {415, RF_CODE_UNIMPLEMENTED, "Unsupported Media Type"},
+    {417, RF_CODE_UNIMPLEMENTED, "Expectation Failed"},
+    {429, RF_CODE_RESOURCE_EXHAUSTED, "Too Many Requests"},
+    {431, RF_CODE_TOO_LARGE, "Request Header Fields Too Large"},
+    {501, RF_CODE_UNIMPLEMENTED, "Not Implemented"},
+    {503, RF_CODE_UNAVAILABLE, "Service Unavailable"},
+    {505, RF_CODE_UNIMPLEMENTED, "HTTP Version Not Supported"},
 };
 
 static const struct status *find_status(unsigned status)
@@ -56,7 +81,7 @@ void rf_rpc_init(struct rf_rpc *call, struct rf_watcher *watcher,
 {
     const struct rf_writer empty = {.pool = context->pool};
     *call = (struct rf_rpc){
-        .request = {.begun_ns = context->now_ns, .target = empty, .body = empty},
+        .request = {.begun_ns = context->now_ns, .head = empty, .body = empty},
         .reply = {.body = empty, .grpc_message = empty},
         .watcher = watcher,
         .watches = context->watches,
@@ -66,16 +91,33 @@ void rf_rpc_init(struct rf_rpc *call, struct rf_watcher *watcher,
 
 void rf_rpc_fini(struct rf_rpc *call)
 {
-    rf_counter_add(rf_rpc_is_grpc(call) ? &call->counters->calls_grpc : &call->counters->calls_http,
-                   1);
+    const bool is_cancelled = call->reply.status == 0 && call->reply.code == RF_CODE_OK;
+    rf_requests_count(&call->counters->requests, rf_rpc_is_grpc(call) ? RF_VIA_GRPC : RF_VIA_HTTP,
+                      call->method, is_cancelled ? RF_CODE_CANCELLED : call->reply.code, 1);
     if (call->watch != NULL) {
         rf_watch_end(call->watches, call->watch);
     }
-    rf_pending_write_release(call->ticket);
-    rf_writer_clear(&call->request.target);
+    if (call->state_fini != NULL) {
+        call->state_fini(call->state);
+    }
+    free(call->state);
+    rf_writer_clear(&call->request.head);
     rf_writer_clear(&call->request.body);
     rf_writer_clear(&call->reply.body);
     rf_writer_clear(&call->reply.grpc_message);
+}
+
+void *rf_rpc_state(struct rf_rpc *call, size_t size, void (*fini)(void *state))
+{
+    if (call->state == NULL) {
+        call->state = calloc(1, size);
+        if (call->state == NULL) {
+            rf_rpc_fail_memory(call);
+            return NULL;
+        }
+        call->state_fini = fini;
+    }
+    return call->state;
 }
 
 /* ---- the request ---- */
@@ -91,16 +133,29 @@ void rf_rpc_set_method(struct rf_rpc *call, struct rf_slice method)
                                                            : RF_HTTP_OTHER;
 }
 
-void rf_rpc_set_target(struct rf_rpc *call, struct rf_slice target)
+/* A record that cannot be stored sets `has_failed`: no handler may run with a header missing. */
+static bool add_record(struct rf_writer *head, struct rf_slice name, struct rf_slice value)
 {
-    RF_ASSERT(rf_writer_size(&call->request.target) == 0);
-    rf_write_bytes(&call->request.target, target.data, target.size);
+    const size_t size = RECORD_HEAD_SIZE + name.size + value.size;
+    uint8_t *record =
+        rf_writer_size(head) + size <= RECORDS_SIZE_MAX ? rf_writer_extend(head, size) : NULL;
+    if (record == NULL) {
+        head->has_failed = true;
+        return false;
+    }
+    rf_store_le16(record, (uint16_t)name.size);
+    rf_store_le16(record + 2, (uint16_t)value.size);
+    memcpy(mempcpy(record + RECORD_HEAD_SIZE, name.data, name.size), value.data, value.size);
+    return true;
 }
 
-void rf_rpc_set_host(struct rf_rpc *call, struct rf_slice host)
+void rf_rpc_set_target(struct rf_rpc *call, struct rf_slice target)
 {
-    if (host.size > 0 && host.size < RF_RPC_HOST_SIZE && call->request.host[0] == '\0') {
-        memcpy(call->request.host, host.data, host.size);
+    struct rf_rpc_request *request = &call->request;
+    RF_ASSERT(request->target_size == 0);
+    if (add_record(&request->head, rf_slice_text(""), target)) {
+        request->target_offset = (uint32_t)(rf_writer_size(&request->head) - target.size);
+        request->target_size = (uint32_t)target.size;
     }
 }
 
@@ -114,23 +169,44 @@ static enum rf_content content_of(struct rf_slice value)
     return rf_scan_is_like(type, "application/proto") ? RF_CONTENT_PROTO : RF_CONTENT_OTHER;
 }
 
-/* A version that is none of ours is no error: the client gets the whole answer. */
 void rf_rpc_add_header(struct rf_rpc *call, struct rf_slice name, struct rf_slice value)
 {
-    struct rf_rpc_request *request = &call->request;
-    if (rf_scan_is_like(name, "content-type")) {
-        request->content = content_of(value);
-    } else if (rf_scan_is_like(name, "accept")) {
-        request->wants_events |= rf_scan_has_item(value, "text/event-stream");
-    } else if (rf_scan_is_like(name, "if-none-match")) {
-        (void)rf_version_parse(value, &request->cached);
-    } else if (rf_scan_is_like(name, "last-event-id")) {
-        (void)rf_version_parse(value, &request->since);
-    } else if (rf_scan_is_like(name, "origin")) {
-        request->has_origin = true;
-    } else if (rf_scan_is_like(name, "host")) {
-        rf_rpc_set_host(call, value);
+    if (rf_scan_is_like(name, "content-type")) { /* it decides the format of any error */
+        call->request.content = content_of(value);
     }
+    (void)add_record(&call->request.head, name, value);
+}
+
+/* Returns the next value of the header `name` from *offset on, and advances *offset. */
+static struct rf_slice next_header(const struct rf_rpc *call, const char *name, size_t *offset)
+{
+    const struct rf_writer *head = &call->request.head;
+    while (*offset < rf_writer_size(head)) {
+        const uint8_t *record = rf_writer_data(head) + *offset;
+        const struct rf_slice found = rf_slice(record + RECORD_HEAD_SIZE, rf_load_le16(record));
+        const struct rf_slice value = rf_slice(found.data + found.size, rf_load_le16(record + 2));
+        *offset += RECORD_HEAD_SIZE + found.size + value.size;
+        if (rf_scan_is_like(found, name)) {
+            return value;
+        }
+    }
+    return (struct rf_slice){0};
+}
+
+struct rf_slice rf_rpc_header(const struct rf_rpc *call, const char *name)
+{
+    size_t offset = 0;
+    return next_header(call, name, &offset);
+}
+
+bool rf_rpc_accepts(const struct rf_rpc *call, const char *type)
+{
+    size_t offset = 0;
+    struct rf_slice value;
+    do {
+        value = next_header(call, "accept", &offset);
+    } while (value.data != NULL && !rf_scan_has_item(value, type));
+    return value.data != NULL;
 }
 
 bool rf_rpc_admit_body(struct rf_rpc *call, uint64_t size)
@@ -138,8 +214,8 @@ bool rf_rpc_admit_body(struct rf_rpc *call, uint64_t size)
     const size_t size_max = rf_rpc_is_grpc(call) ? RF_GRPC_PREFIX_SIZE + RF_GRPC_MESSAGE_SIZE_MAX
                                                  : RF_RPC_BODY_SIZE_MAX;
     if (size > size_max - rf_writer_size(&call->request.body)) {
-        rf_rpc_fail(call, 413, "the body has more than %zu bytes; send fewer keys at once",
-                    size_max);
+        rf_rpc_fail(call, RF_CODE_TOO_LARGE,
+                    "the body has more than %zu bytes; send fewer keys per request", size_max);
     }
     return !call->reply.is_complete;
 }
@@ -152,9 +228,9 @@ void rf_rpc_add_body(struct rf_rpc *call, const uint8_t *data, size_t size)
     }
     rf_write_bytes(&call->request.body, data, size);
     if (call->request.body.has_failed) {
-        rf_rpc_lack_memory(call);
+        rf_rpc_fail_memory(call);
     }
-    call->is_woken |= rf_rpc_is_grpc(call); /* a client may wait for the answer to each message */
+    call->is_woken |= rf_rpc_is_grpc(call); /* a streaming client may wait for each reply */
 }
 
 void rf_rpc_end_request(struct rf_rpc *call)
@@ -174,6 +250,16 @@ struct rf_writer *rf_rpc_reply(struct rf_rpc *call, unsigned status, const char 
     return &call->reply.body;
 }
 
+void rf_rpc_set_reply_header(struct rf_rpc *call, const char *name, const char *value)
+{
+    struct rf_rpc_field *field = call->reply.extra;
+    while (field->name != NULL && strcmp(field->name, name) != 0) {
+        field++;
+        RF_ASSERT(field < call->reply.extra + RF_RPC_EXTRA_FIELDS_MAX);
+    }
+    *field = (struct rf_rpc_field){name, value};
+}
+
 void rf_rpc_fields(const struct rf_rpc *call, struct rf_rpc_fields *ret_fields)
 {
     const struct rf_rpc_reply *reply = &call->reply;
@@ -190,34 +276,21 @@ void rf_rpc_fields(const struct rf_rpc *call, struct rf_rpc_fields *ret_fields)
         (void)rf_version_format(reply->version, ret_fields->etag + 1);
         memcpy(strchr(ret_fields->etag, '\0'), "\"", 2);
         *next++ = (struct rf_rpc_field){"ETag", ret_fields->etag};
-    }
-    if (reply->version.instance != 0 || call->request.wants_events) {
         *next++ = (struct rf_rpc_field){"Cache-Control", "no-cache"};
     }
     if (reply->is_stale) {
         *next++ = (struct rf_rpc_field){"regfast-stale", "1"};
     }
-    if (reply->field.name != NULL) {
-        RF_ASSERT(strlen(reply->field.value) <= RF_RPC_FIELDS_SIZE_MAX / 2);
-        *next++ = reply->field;
+    size_t extra_size = 0;
+    for (size_t i = 0; i < RF_RPC_EXTRA_FIELDS_MAX && reply->extra[i].name != NULL; i++) {
+        extra_size += strlen(reply->extra[i].name) + strlen(reply->extra[i].value);
+        *next++ = reply->extra[i];
     }
+    RF_ASSERT(extra_size <= RF_RPC_FIELDS_SIZE_MAX / 2);
     ret_fields->count = (size_t)(next - ret_fields->list);
 }
 
 /* ---- failures ---- */
-
-void rf_rpc_count_failure(const struct rf_rpc *call, unsigned status)
-{
-    struct rf_server_counters *counters = call->counters;
-    const enum rf_grpc_code code = find_status(status)->code;
-    rf_counter_add(code == RF_GRPC_NOT_FOUND          ? &counters->replies_not_found
-                   : code == RF_GRPC_INVALID_ARGUMENT ? &counters->replies_malformed
-                   : code == RF_GRPC_UNIMPLEMENTED    ? &counters->replies_unsupported
-                   : code == RF_GRPC_UNAVAILABLE      ? &counters->replies_unavailable
-                   : status == 403 || status == 409   ? &counters->replies_refused
-                                                      : &counters->replies_limit,
-                   1);
-}
 
 static void write_percent_encoded(struct rf_writer *writer, const char *text)
 {
@@ -230,37 +303,58 @@ static void write_percent_encoded(struct rf_writer *writer, const char *text)
     }
 }
 
-void rf_rpc_fail(struct rf_rpc *call, unsigned status, const char *format, ...)
+RF_PRINTF(4, 0)
+static void fail(struct rf_rpc *call, enum rf_code code, unsigned status, const char *format,
+                 va_list arguments)
 {
     struct rf_rpc_reply *reply = &call->reply;
-    if (reply->is_complete) { /* the first error counts */
+    RF_ASSERT(code != RF_CODE_OK);
+    if (reply->is_complete) {
         return;
     }
     char text[RF_ERROR_TEXT_SIZE];
-    va_list arguments;
-    va_start(arguments, format);
-    (void)vsnprintf(text, sizeof(text), format, arguments); /* it may be cut */
-    va_end(arguments);
+    (void)vsnprintf(text, sizeof(text), format, arguments); /* truncation is acceptable */
     rf_text_clean(text);
-    rf_rpc_count_failure(call, status);
+    reply->code = code;
     reply->is_complete = true;
     if (rf_rpc_is_grpc(call)) {
         (void)rf_rpc_reply(call, 200, "application/grpc");
-        reply->grpc_code = find_status(status)->code;
+        reply->grpc_code = codes[code].grpc_code;
         write_percent_encoded(&reply->grpc_message, text);
     } else if (reply->status == 0) {
         struct rf_writer *out = rf_rpc_reply(call, status, "application/json");
-        rf_write_json(out, "{\"code\":", find_status(status)->name);
+        rf_write_json(out, "{\"code\":", codes[code].name);
         rf_write_json(out, ",\"message\":", text);
         rf_write(out, "}\n");
     }
 }
 
+void rf_rpc_fail(struct rf_rpc *call, enum rf_code code, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    fail(call, code, codes[code].status, format, arguments);
+    va_end(arguments);
+}
+
+void rf_rpc_fail_http(struct rf_rpc *call, unsigned status, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    fail(call, find_status(status)->code, status, format, arguments);
+    va_end(arguments);
+}
+
+void rf_rpc_fail_error(struct rf_rpc *call, const struct rf_error *err)
+{
+    rf_rpc_fail(call, rf_code_of_error(err->code), "%s", err->text);
+}
+
 void rf_rpc_refuse_head(struct rf_rpc *call, unsigned status)
 {
-    rf_rpc_fail(call, status,
-                "the target and the headers have more than %d bytes; send long keys by POST",
-                RF_RPC_HEAD_SIZE_MAX);
+    rf_rpc_fail_http(call, status,
+                     "the target and the headers have more than %d bytes; send long keys by POST",
+                     RF_RPC_HEAD_SIZE_MAX);
 }
 
 uint64_t rf_rpc_await_request(struct rf_rpc *call, const struct rf_service_context *context)
@@ -269,12 +363,12 @@ uint64_t rf_rpc_await_request(struct rf_rpc *call, const struct rf_service_conte
     if (context->now_ns < deadline_ns) {
         return deadline_ns;
     }
-    rf_rpc_fail(call, 408, "the request did not come whole within %" PRIu64 " ms",
-                context->timeout_ns / RF_MS);
+    rf_rpc_fail(call, RF_CODE_DEADLINE_EXCEEDED,
+                "the request was not complete after %" PRIu64 " ms", context->timeout_ns / RF_MS);
     return 0;
 }
 
-void rf_rpc_lack_memory(struct rf_rpc *call)
+void rf_rpc_fail_memory(struct rf_rpc *call)
 {
-    rf_rpc_fail(call, 503, "this registry is short of buffers; try again, or raise -buffers-mib");
+    rf_rpc_fail(call, RF_CODE_UNAVAILABLE, RF_LOW_BUFFERS_TEXT);
 }

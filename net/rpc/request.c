@@ -1,94 +1,110 @@
 /* SPDX-License-Identifier: MIT */
 #include "net/rpc/request.h"
 
+#include "core/base/assert.h"
 #include "net/base/scan.h"
 
-enum { VALUES_MAX = RF_WIRE_KEYS_MAX + 64 }; /* of a body: the keys, and fields that we ignore */
+enum { VALUES_MAX = RF_WIRE_KEYS_MAX + 64 }; /* in a body: the keys, and fields that we ignore */
 
-/* Percent-decodes `text` to *room, and moves that on. A '+' becomes `plus`. */
-static bool decode(struct rf_slice text, char plus, uint8_t **room, struct rf_slice *ret_text)
+bool rf_request_init(struct rf_request *request, struct rf_rpc *call,
+                     const struct rf_service_context *context)
 {
-    const char *in = (const char *)text.data;
-    if (plus == '+' && memchr(in, '%', text.size) == NULL) { /* most paths */
-        *ret_text = text;
+    const struct rf_slice target = rf_rpc_target(call);
+    *request = (struct rf_request){
+        .call = call, .context = context, .query = target, .memory = {.pool = context->pool}};
+    request->path = rf_scan_until(&request->query, '?');
+    if (memchr(target.data, '%', target.size) == NULL &&
+        memchr(request->query.data, '+', request->query.size) == NULL) {
         return true;
     }
+    request->decoded = rf_writer_extend(&request->memory, target.size);
+    return request->decoded != NULL;
+}
+
+void rf_request_fini(struct rf_request *request)
+{
+    rf_writer_clear(&request->memory);
+}
+
+/* Percent-decodes a part of the target, and replaces '+' by `plus`. The result is stored at the
+ * part's own offset in `decoded`, so a part can be decoded any number of times. */
+static bool decode(const struct rf_request *request, struct rf_slice part, char plus,
+                   struct rf_slice *ret_decoded)
+{
+    if (request->decoded == NULL) {
+        *ret_decoded = part;
+        return true;
+    }
+    uint8_t *out = request->decoded + (part.data - request->path.data);
     size_t size = 0;
-    for (size_t i = 0; i < text.size; i++) {
-        uint64_t byte = (uint8_t)(in[i] == '+' ? plus : in[i]);
+    for (size_t i = 0; i < part.size; i++) {
+        uint64_t byte = part.data[i] == '+' ? (uint8_t)plus : part.data[i];
         if (byte == '%') {
-            struct rf_slice digits = rf_slice(in + i + 1, 2);
+            struct rf_slice digits = rf_slice(part.data + i + 1, 2);
             i += 2;
-            if (i >= text.size || !rf_scan_number(&digits, 16, &byte) || digits.size > 0) {
+            if (i >= part.size || !rf_scan_number(&digits, 16, &byte) || digits.size > 0) {
                 return false;
             }
         }
-        (*room)[size++] = (uint8_t)byte;
+        out[size++] = (uint8_t)byte;
     }
-    *ret_text = rf_slice(*room, size);
-    *room += size;
+    *ret_decoded = rf_slice(out, size);
     return true;
 }
 
-static struct rf_slice *find_parameter(struct rf_query *query, struct rf_slice name)
+/* Like Go's net/url, this rejects a pair that contains a semicolon. */
+static bool decode_pair(const struct rf_request *request, struct rf_slice pair,
+                        struct rf_slice *ret_name, struct rf_slice *ret_value)
 {
-    return rf_scan_is(name, "group")     ? &query->group
-           : rf_scan_is(name, "key")     ? &query->key
-           : rf_scan_is(name, "n")       ? &query->n
-           : rf_scan_is(name, "since")   ? &query->since
-           : rf_scan_is(name, "wait")    ? &query->wait
-           : rf_scan_is(name, "without") ? &query->without
-                                         : NULL;
+    return memchr(pair.data, ';', pair.size) == NULL &&
+           decode(request, rf_scan_until(&pair, '='), ' ', ret_name) &&
+           decode(request, pair, ' ', ret_value);
 }
 
-static const char missing[] = "";
-
-/* As Go's net/url does it, which also leaves out a pair with a semicolon. */
-static void take_pair(struct rf_query *query, struct rf_slice pair, uint8_t **room)
+struct rf_slice rf_request_malformed(const struct rf_request *request)
 {
     struct rf_slice name;
-    struct rf_slice value = pair;
-    if (memchr(pair.data, ';', pair.size) != NULL ||
-        !decode(rf_scan_until(&value, '='), ' ', room, &name) ||
-        !decode(value, ' ', room, &value)) {
-        query->wrong = pair;
-        return;
+    struct rf_slice value;
+    for (size_t i = 0; i < request->params_count; i++) {
+        if (!decode(request, request->params[i].value, '+', &value)) {
+            return request->params[i].value;
+        }
     }
-    struct rf_slice *parameter = find_parameter(query, name);
-    if (parameter != NULL && parameter->data == (const uint8_t *)missing) {
-        *parameter = value;
+    for (struct rf_slice rest = request->query; rest.size > 0;) {
+        const struct rf_slice pair = rf_scan_until(&rest, '&');
+        if (!decode_pair(request, pair, &name, &value)) {
+            return pair;
+        }
     }
+    return rf_slice_text("");
 }
 
-bool rf_query_init(struct rf_query *query, struct rf_rpc *call,
-                   const struct rf_service_context *context, struct rf_slice path,
-                   struct rf_slice search)
+struct rf_slice rf_request_param(const struct rf_request *request, const char *name)
 {
-    const struct rf_slice none = rf_slice(missing, 0);
-    *query =
-        (struct rf_query){.call = call, .context = context, .decoded = {.pool = context->pool}};
-    query->group = query->key = query->n = query->since = query->wait = query->without = none;
-    uint8_t *room = rf_writer_extend(&query->decoded, path.size + search.size + 1);
-    if (room == NULL) {
-        return false;
+    size_t i = 0;
+    while (i < request->params_count && !rf_scan_is(request->params[i].name, name)) {
+        i++;
     }
-    struct rf_slice key = path;
-    if (path.size > 0 && !(decode(rf_scan_until(&key, '/'), '+', &room, &query->group) &&
-                           decode(key, '+', &room, &query->key))) {
-        query->wrong = path;
-    }
-    while (search.size > 0) {
-        take_pair(query, rf_scan_until(&search, '&'), &room);
-    }
-    return true;
+    RF_ASSERT(i < request->params_count);
+    struct rf_slice value = rf_slice_text("");
+    (void)decode(request, request->params[i].value, '+', &value); /* see rf_request_malformed */
+    return value;
 }
 
-void rf_query_fini(struct rf_query *query)
+struct rf_slice rf_request_query(const struct rf_request *request, const char *name)
 {
-    rf_writer_clear(&query->decoded);
+    for (struct rf_slice rest = request->query; rest.size > 0;) {
+        struct rf_slice found;
+        struct rf_slice value;
+        if (decode_pair(request, rf_scan_until(&rest, '&'), &found, &value) &&
+            rf_scan_is(found, name)) {
+            return value;
+        }
+    }
+    return rf_slice_text("");
 }
 
-/* jansson takes some 200 bytes and 100 ns for a value, which may have 2 bytes. */
+/* jansson needs about 200 bytes and 100 ns per value, and a value can be as short as 2 bytes. */
 static bool has_too_many_values(const uint8_t *json, size_t size)
 {
     size_t count = 0;
@@ -101,22 +117,29 @@ static bool has_too_many_values(const uint8_t *json, size_t size)
     return count > VALUES_MAX;
 }
 
-json_t *rf_query_body(const struct rf_query *query, const char *example)
+json_t *rf_request_json(const struct rf_request *request, size_t flags, const char *example)
 {
-    const struct rf_writer *body = &query->call->request.body;
+    const struct rf_writer *body = &request->call->request.body;
     if (has_too_many_values(rf_writer_data(body), rf_writer_size(body))) {
-        rf_rpc_fail(query->call, 413, "the body has too many values; allowed are %d keys",
-                    RF_WIRE_KEYS_MAX);
+        rf_rpc_fail(request->call, RF_CODE_TOO_LARGE,
+                    "the body has too many values; the limit is %d keys", RF_WIRE_KEYS_MAX);
         return NULL;
     }
     json_error_t error;
-    json_t *json = json_loadb((const char *)rf_writer_data(body), rf_writer_size(body),
-                              JSON_ALLOW_NUL, &error);
+    json_t *json =
+        json_loadb((const char *)rf_writer_data(body), rf_writer_size(body), flags, &error);
     if (json_is_object(json)) {
         return json;
     }
-    rf_rpc_fail(query->call, 400, "the body must be JSON such as %s: %s", example,
-                json == NULL ? error.text : "it is an array");
+    rf_rpc_fail(request->call, RF_CODE_INVALID_ARGUMENT, "the body must be JSON such as %s: %s",
+                example, json == NULL ? error.text : "it is an array");
     json_decref(json);
     return NULL;
+}
+
+struct rf_writer *rf_request_reply_events(const struct rf_request *request)
+{
+    rf_rpc_set_reply_header(request->call, "Cache-Control", "no-cache");
+    rf_rpc_set_reply_header(request->call, "X-Accel-Buffering", "no"); /* nginx would buffer */
+    return rf_rpc_reply(request->call, 200, "text/event-stream");
 }

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * request.h - what a route of plain HTTP is asked: the parameters of path and query, and the body.
+ * request.h - an HTTP request as its handler sees it: path parameters, query parameters and body.
+ *
+ * Headers are read with rf_rpc_header. Lifetime: all slices are valid until the handler returns.
  */
 #ifndef RF_NET_RPC_REQUEST_H
 #define RF_NET_RPC_REQUEST_H
@@ -9,24 +11,49 @@
 
 #include "net/rpc/call.h"
 
-/* Parameters are decoded. One that is missing is empty; of two the first counts. */
-struct rf_query {
+enum { RF_PATH_PARAMS_MAX = 4 }; /* in one pattern */
+
+struct rf_request {
     struct rf_rpc *call;
     const struct rf_service_context *context;
-    struct rf_slice group, key, n, since, wait, without;
-    struct rf_slice wrong;    /* a part that could not be decoded and is left out, as it came */
-    struct rf_writer decoded; /* private */
+    struct rf_slice path; /* undecoded */
+
+    /* private */
+    struct rf_slice query; /* undecoded */
+    struct rf_path_param {
+        struct rf_slice name, value; /* `value` is undecoded */
+    } params[RF_PATH_PARAMS_MAX];
+    size_t params_count;
+    uint8_t *decoded; /* as large as the target; NULL if the target needs no decoding */
+    struct rf_writer memory;
 };
 
-/* `path` is "GROUP/KEY", "GROUP" or empty; `search` is what follows the '?'. False: out of memory.
- * rf_query_fini is needed either way. */
-RF_NODISCARD bool rf_query_init(struct rf_query *query, struct rf_rpc *call,
-                                const struct rf_service_context *context, struct rf_slice path,
-                                struct rf_slice search);
-void rf_query_fini(struct rf_query *query);
+/* False: out of memory. rf_request_fini is needed in either case. */
+RF_NODISCARD bool rf_request_init(struct rf_request *request, struct rf_rpc *call,
+                                  const struct rf_service_context *context);
+void rf_request_fini(struct rf_request *request);
 
-/* The body as a JSON object, which the caller ends with json_decref. NULL: the call has failed, and
- * its message shows `example`. */
-json_t *rf_query_body(const struct rf_query *query, const char *example);
+/* Returns the first part of the target that is not validly percent-encoded, or an empty slice. */
+struct rf_slice rf_request_malformed(const struct rf_request *request);
+
+/* The decoded value of `{name}` in the route's pattern, which must have it. */
+struct rf_slice rf_request_param(const struct rf_request *request, const char *name);
+
+/* The decoded value of the first query parameter with this name; empty if there is none. Malformed
+ * pairs are skipped, as in Go's net/url. Cost: O(size of the query). */
+struct rf_slice rf_request_query(const struct rf_request *request, const char *name);
+
+/* Parses the body as a JSON object, which the caller releases with json_decref. NULL: the call has
+ * failed, with a message that shows `example`. `flags` are jansson's decoding flags. */
+json_t *rf_request_json(const struct rf_request *request, size_t flags, const char *example);
+
+/* Begins a 200 reply with a JSON body. */
+static inline struct rf_writer *rf_request_reply_json(const struct rf_request *request)
+{
+    return rf_rpc_reply(request->call, 200, "application/json");
+}
+
+/* Begins or continues a stream of server-sent events. */
+struct rf_writer *rf_request_reply_events(const struct rf_request *request);
 
 #endif

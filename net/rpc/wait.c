@@ -5,10 +5,7 @@
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
-#include "net/api/find.h"
 #include "net/base/scan.h"
-
-enum { TOLD_NOTHING, TOLD_CURRENT, TOLD_STALE };
 
 struct call_watch {
     struct rf_watch watch; /* first */
@@ -30,7 +27,8 @@ void rf_rpc_sleep(struct rf_rpc *call, const struct rf_service_context *context,
 {
     RF_ASSERT(wake_ns > context->now_ns);
     if (context->is_stopping) {
-        rf_rpc_fail(call, 503, "this registry stops; ask another one");
+        rf_rpc_fail(call, RF_CODE_UNAVAILABLE,
+                    "this registry is shutting down; retry on another registry");
     }
     call->wake_ns = wake_ns;
 }
@@ -39,31 +37,31 @@ static bool start_watch(struct rf_rpc *call, const struct rf_service_context *co
                         struct rf_slice name)
 {
     if (name.size > RF_NAME_SIZE_MAX) {
-        rf_rpc_fail(call, 400, "the group's name has %zu bytes, allowed 1..%d", name.size,
-                    RF_NAME_SIZE_MAX);
+        rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT, "the group name has %zu bytes, allowed 1..%d",
+                    name.size, RF_NAME_SIZE_MAX);
         return false;
     }
-    /* A call keeps its request's buffers while it waits. */
+    /* A waiting call holds on to its buffers. */
     struct call_watch *own = rf_buffer_pool_is_scarce(context->pool) ? NULL : malloc(sizeof(*own));
     if (own == NULL) {
-        rf_rpc_lack_memory(call);
+        rf_rpc_fail_memory(call);
         return false;
     }
     struct rf_error err = {0};
     const int code = rf_watch_start(call->watches, call->watcher, &own->watch, name, &err);
     if (code < 0) {
         free(own);
-        rf_rpc_fail(call, code == RF_ELIMIT ? 429 : 503, "%s", err.text);
+        rf_rpc_fail_error(call, &err);
         return false;
     }
     own->call = call;
     call->watch = &own->watch;
-    rf_counter_add(&call->counters->requests_watch, 1);
     return true;
 }
 
-void rf_rpc_watch(struct rf_rpc *call, const struct rf_service_context *context,
-                  struct rf_slice name, uint64_t wake_ns)
+/* Like rf_rpc_sleep, but also wakes when the group changes. */
+static void watch_group(struct rf_rpc *call, const struct rf_service_context *context,
+                        struct rf_slice name, uint64_t wake_ns)
 {
     if (call->watch != NULL || start_watch(call, context, name)) {
         rf_watch_knows(call->watch, rf_watch_group(call->watch, context->catalog));
@@ -71,43 +69,85 @@ void rf_rpc_watch(struct rf_rpc *call, const struct rf_service_context *context,
     }
 }
 
-bool rf_rpc_parse_since(struct rf_rpc *call, struct rf_slice since, struct rf_version *ret_version)
+/* An empty `since` leaves *version unchanged. False: the call has failed. */
+static bool parse_since(struct rf_rpc *call, struct rf_slice since, struct rf_version *version)
 {
-    if (rf_version_parse(since, ret_version)) {
+    if (since.size == 0 || rf_version_parse(since, version)) {
         return true;
     }
-    rf_rpc_fail(call, 400,
-                "since %s: give the version of an earlier answer, such as 5f0c9a3e71b2d4c7-12",
+    rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT,
+                "since %s: expected the version of an earlier reply, such as 5f0c9a3e71b2d4c7-12",
                 RF_SCAN_QUOTED(since));
     return false;
+}
+
+/* A header with a foreign version is not an error: the client gets the full reply. */
+static struct rf_version version_in_header(const struct rf_rpc *call, const char *name)
+{
+    struct rf_version version = {0};
+    (void)rf_version_parse(rf_rpc_header(call, name), &version);
+    return version;
+}
+
+static bool parse_wait(struct rf_rpc *call, struct rf_slice wait, uint64_t *ret_wait_ns)
+{
+    struct rf_slice unit = wait;
+    uint64_t count = UINT64_MAX;
+    (void)rf_scan_number(&unit, 10, &count); /* without a number, count stays out of range */
+    const uint64_t unit_ms = rf_scan_is(unit, "ms")  ? 1
+                             : rf_scan_is(unit, "s") ? 1000
+                             : rf_scan_is(unit, "m") ? 60 * 1000
+                                                     : 0;
+    if (unit_ms == 0 || count > RF_WAIT_MS_MAX / unit_ms) {
+        rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT,
+                    "wait %s: expected a duration such as 500ms or 30s, at most %dm",
+                    RF_SCAN_QUOTED(wait), RF_WAIT_MS_MAX / 60000);
+        return false;
+    }
+    *ret_wait_ns = count * unit_ms * RF_MS;
+    return true;
+}
+
+bool rf_rpc_long_poll(struct rf_rpc *call, const struct rf_service_context *context,
+                      struct rf_slice name, struct rf_slice since, struct rf_slice wait)
+{
+    const struct rf_version version = {context->info->instance,
+                                       rf_watched_version(context->catalog, name)};
+    const struct rf_version cached = version_in_header(call, "if-none-match");
+    struct rf_version known = cached;
+    uint64_t wait_ns = 0;
+    if (!parse_since(call, since, &known) || (wait.size > 0 && !parse_wait(call, wait, &wait_ns))) {
+        return false;
+    }
+    const uint64_t end_ns = call->request.begun_ns + wait_ns;
+    if (rf_version_is(known, version) && context->now_ns < end_ns && !context->is_stopping) {
+        watch_group(call, context, name, end_ns);
+        return false;
+    }
+    call->reply.version = version;
+    call->reply.is_cached = rf_version_is(cached, version);
+    return true;
 }
 
 bool rf_rpc_follow(struct rf_rpc *call, const struct rf_service_context *context,
                    struct rf_slice name, struct rf_slice since, struct rf_update *ret_update)
 {
-    static const struct rf_group absent;
-    struct rf_version *known = &call->request.since;
-    if (known->instance == 0 && since.size > 0 && !rf_rpc_parse_since(call, since, known)) {
+    struct rf_update_cursor *cursor = rf_rpc_state(call, sizeof(*cursor), NULL);
+    if (cursor == NULL) {
         return false;
     }
-    const struct rf_group *group = &absent;
-    const enum rf_found found = rf_find(call, context, name, RF_WANT_LIST, &group);
-    if (found == RF_FOUND_UNAVAILABLE || name.size == 0) {
-        rf_find_fail(call, context, name, found);
+    if (!cursor->has_sent) { /* EventSource reconnects with the old URL and a newer header */
+        cursor->version = version_in_header(call, "last-event-id");
+    }
+    if (cursor->version.instance == 0 && !parse_since(call, since, &cursor->version)) {
         return false;
     }
-    rf_rpc_watch(call, context, name, context->now_ns + RF_STREAM_LOOK_MS * RF_MS);
-    const struct rf_version version = {context->info->instance, group->version};
-    const unsigned told = call->reply.is_stale ? TOLD_STALE : TOLD_CURRENT;
-    if (call->reply.is_complete || (call->told == told && rf_version_is(*known, version))) {
+    const struct rf_result found = rf_service_find_watched(context->catalog, name);
+    if (found.code != RF_CODE_OK) {
+        rf_rpc_fail(call, found.code, "%s", found.message);
         return false;
     }
-    const bool has_base =
-        known->instance == version.instance && rf_group_has_delta_since(group, known->number);
-    *ret_update = (struct rf_update){.group = group, .base = has_base ? known->number : 0};
-    (void)rf_version_format(version, ret_update->version);
-    *known = version;
-    call->told = told;
-    rf_counter_add(&call->counters->watch_pages, 1);
-    return true;
+    call->reply.is_stale = found.is_stale;
+    watch_group(call, context, name, context->now_ns + RF_STREAM_POLL_MS * RF_MS);
+    return !call->reply.is_complete && rf_service_next_update(context, &found, cursor, ret_update);
 }

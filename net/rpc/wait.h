@@ -1,19 +1,23 @@
 /* SPDX-License-Identifier: MIT
  *
- * wait.h - calls that are answered later: long polls, and streams of a group's changes.
+ * wait.h - suspends calls: long polls and watch streams.
  */
 #ifndef RF_NET_RPC_WAIT_H
 #define RF_NET_RPC_WAIT_H
 
 #include "net/rpc/call.h"
+#include "net/service/update.h"
 
-/* A stream looks this often whether the registry still hears the others. Far below the 60 s after
- * which proxies close a silent connection. */
-enum { RF_STREAM_LOOK_MS = 5000 };
+enum {
+    /* An idle stream runs this often, to notice a change of the cluster state and to send a
+     * keep-alive. Proxies commonly close a connection after 60 s of silence. */
+    RF_STREAM_POLL_MS = 5000,
+    RF_WAIT_MS_MAX = 10 * 60 * 1000, /* of a long poll; few proxies wait longer */
+};
 
 /* ---- for protocols ---- */
 
-/* Whether to call rf_api_answer now. Never while a part of the reply is unsent. */
+/* Whether to run rf_api_answer now. Never true while part of the reply is unsent. */
 static inline bool rf_rpc_is_due(const struct rf_rpc *call,
                                  const struct rf_service_context *context)
 {
@@ -22,36 +26,29 @@ static inline bool rf_rpc_is_due(const struct rf_rpc *call,
             (call->wake_ns != 0 && (context->is_stopping || call->wake_ns <= context->now_ns)));
 }
 
-/* Wakes the calls of a connection whose groups have changed. */
+/* Wakes those calls of a connection whose groups have changed. */
 void rf_rpcs_wake(struct rf_watcher *watcher, struct rf_watches *watches);
 
-/* ---- for routes ---- */
+/* ---- for handlers ---- */
 
-/* Runs the route again at `wake_ns`, or when more of the request comes. If the server stops, the
- * call fails instead. */
+/* Runs the handler again at `wake_ns`, or when more of the request arrives. If the server is
+ * stopping, the call fails instead. */
 void rf_rpc_sleep(struct rf_rpc *call, const struct rf_service_context *context, uint64_t wake_ns);
 
-/* As rf_rpc_sleep, but also when the group changes; with an empty name, when any group does. The
- * call fails if there are too many watches. */
-void rf_rpc_watch(struct rf_rpc *call, const struct rf_service_context *context,
-                  struct rf_slice name, uint64_t wake_ns);
-
-/* What a stream has to tell: the members, and unless it is whole the forgotten ones, whose version
- * is above `base`. */
-struct rf_update {
-    const struct rf_group *group; /* an empty one if it does not exist */
-    uint64_t base;                /* 0: the list is whole */
-    char version[RF_VERSION_TEXT_SIZE];
-};
+/*
+ * Implements the ETag and the long poll of a GET, for the group `name`, or for all groups if it is
+ * empty. `since` and `wait` are the query parameters, empty if absent. Returns true if the handler
+ * should reply now. Otherwise the call is suspended, or has failed.
+ */
+bool rf_rpc_long_poll(struct rf_rpc *call, const struct rf_service_context *context,
+                      struct rf_slice name, struct rf_slice since, struct rf_slice wait);
 
 /*
- * One step of a stream of changes. The call then watches the group, or has failed. `since` is what
- * the request says that the client knows, or empty. Returns whether there is something to tell.
+ * One step of a watch stream. Afterwards the call watches the group, or has failed. `since` is the
+ * version to resume from, or empty. Returns whether there is an update to send. It uses the call's
+ * state.
  */
 bool rf_rpc_follow(struct rf_rpc *call, const struct rf_service_context *context,
                    struct rf_slice name, struct rf_slice since, struct rf_update *ret_update);
-
-/* Parses the parameter `since`. If it is no version, the call fails. */
-bool rf_rpc_parse_since(struct rf_rpc *call, struct rf_slice since, struct rf_version *ret_version);
 
 #endif

@@ -210,6 +210,7 @@ static void set_info(struct rf_server *server, uint32_t connections_max,
         .latencies = server->latencies,
         .status = config->status,
         .writes = config->writes,
+        .dns_requests = config->dns_requests,
     };
     size_t count = 0;
     for (int i = 0; i < RF_INFO_VIEWS_MAX; i++) {

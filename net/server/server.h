@@ -80,6 +80,7 @@ struct rf_server_config {
     /* What the rest of the program counts, for `info`: RF_INFO_OTHERS_MAX at most all told, with
      * names of at most 32 bytes. The counters and the tables outlive the server. */
     struct rf_counters_view counters[RF_INFO_VIEWS_MAX];
+    const struct rf_request_counters *dns_requests; /* may be NULL; outlives the server */
     struct rf_status_snapshot *status; /* for the page; may be NULL; outlives the server */
     struct rf_write_queue
         *writes; /* takes writes by HTTP; NULL: they are refused; outlives the server */

@@ -1,12 +1,15 @@
 /* SPDX-License-Identifier: MIT */
 #include "net/service/authorize.h"
 
-#include "net/base/scan.h"
+#include <errno.h>
 
-/* `list` has items HOST or HOST:PORT. */
+#include "net/base/scan.h"
+#include "net/service/write_queue.h"
+
+/* `list` is NULL, or comma-separated items of the form HOST or HOST:PORT. */
 static bool is_listed(const char *list, const char *host)
 {
-    struct rf_slice rest = rf_slice(list, list == NULL ? 0 : strlen(list));
+    struct rf_slice rest = rf_slice_text(list);
     while (rest.size > 0) {
         struct rf_slice item = rf_scan_trim(rf_scan_until(&rest, ','));
         if (rf_scan_is_like(rf_scan_until(&item, ':'), host)) {
@@ -16,26 +19,47 @@ static bool is_listed(const char *list, const char *host)
     return false;
 }
 
-static bool is_own_host(const struct rf_write_queue *desk, const char *header)
+static bool is_own_host(const struct rf_write_queue *queue, struct rf_slice header)
 {
-    struct rf_host_port place;
-    return rf_host_port_parse(header, 80, &place, NULL) == 0 && place.host[0] != '\0' &&
-           (rf_host_is_ip(place.host) || is_listed("localhost", place.host) ||
-            is_listed(desk->advertise, place.host) || is_listed(desk->hosts, place.host));
+    char text[RF_HOST_PORT_TEXT_SIZE] = "";
+    if (header.size == 0 || header.size >= sizeof(text)) {
+        return false;
+    }
+    memcpy(text, header.data, header.size);
+    struct rf_host_port address;
+    return rf_host_port_parse(text, 80, &address, NULL) == 0 && address.host[0] != '\0' &&
+           (rf_host_is_ip(address.host) || is_listed("localhost", address.host) ||
+            is_listed(queue->advertise, address.host) || is_listed(queue->hosts, address.host));
 }
 
-bool rf_guard_admit(struct rf_rpc *call, const struct rf_write_queue *desk)
+int rf_authorize_registration(const struct rf_service_context *context, bool has_origin,
+                              struct rf_slice host, struct rf_error *err)
 {
-    if (desk == NULL) {
-        rf_rpc_fail(call, 403, "this registry takes no members by HTTP; start it with -http-write");
-    } else if (call->request.has_origin) {
-        rf_rpc_fail(call, 403,
-                    "a web page may not write; a program must not send the header Origin");
-    } else if (!is_own_host(desk, call->request.host)) {
-        rf_rpc_fail(call, 403,
-                    "Host %s is not known as a name of this registry; use its IP address, or add "
-                    "the name to its -http-hosts",
-                    RF_QUOTED(call->request.host));
+    const struct rf_write_queue *queue = context->info->writes;
+    if (queue == NULL) {
+        return rf_error_set(
+            err, -EACCES,
+            "registration over HTTP is disabled; start the registry with -http-write");
     }
-    return !call->reply.is_complete;
+    if (has_origin) {
+        return rf_error_set(err, -EACCES,
+                            "writes from web pages are not allowed; do not send the Origin header");
+    }
+    if (!is_own_host(queue, host)) {
+        return rf_error_set(err, -EACCES,
+                            "Host %s is not a name of this registry; use its IP address, or add "
+                            "the name to its -http-hosts",
+                            RF_SCAN_QUOTED(host));
+    }
+    return 0;
+}
+
+int rf_authorize_admin(const struct rf_service_context *context, struct rf_error *err)
+{
+    if (!context->principal.is_admin) {
+        return rf_error_set(err, -EACCES,
+                            "the admin API is served only on the admin socket; use curl "
+                            "--unix-socket DATA_DIR/admin.sock");
+    }
+    return 0;
 }

@@ -1,17 +1,25 @@
 /* SPDX-License-Identifier: MIT
  *
- * authorize.h - keeps web pages from writing.
- *
- * A browser sends the header Origin with each PUT and DELETE. After DNS rebinding, a page reaches
- * this port under its own site's name, which is then in the header Host.
+ * authorize.h - decides who may change the cluster. Reads need no authorization.
  */
 #ifndef RF_NET_SERVICE_AUTHORIZE_H
 #define RF_NET_SERVICE_AUTHORIZE_H
 
-#include "net/rpc/call.h"
-#include "net/service/write_queue.h"
+#include "core/base/slice.h"
+#include "net/service/context.h"
 
-/* Whether the call may write. If not, it has failed. `desk` is NULL without -http-write. */
-bool rf_guard_admit(struct rf_rpc *call, const struct rf_write_queue *desk);
+/*
+ * Registration needs -http-write, and must not come from a web page. A browser sends Origin with
+ * every PUT and DELETE. After DNS rebinding, a page reaches this port under its own site's name, so
+ * `host`, the value of the Host header, must name this registry.
+ *
+ * Errors: -EACCES.
+ */
+RF_NODISCARD int rf_authorize_registration(const struct rf_service_context *context,
+                                           bool has_origin, struct rf_slice host,
+                                           struct rf_error *err);
+
+/* Administration needs a connection to the admin socket. Errors: -EACCES. */
+RF_NODISCARD int rf_authorize_admin(const struct rf_service_context *context, struct rf_error *err);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * context.h - what answers are made from, and how far a client can trust them.
+ * context.h - everything that a worker needs to serve a request.
  */
 #ifndef RF_NET_SERVICE_CONTEXT_H
 #define RF_NET_SERVICE_CONTEXT_H
@@ -14,31 +14,26 @@
 #include "net/service/info.h"
 #include "net/service/watches.h"
 
-/* A registry that reaches none of the others is ready after this time, if services have joined it.
- * Otherwise the last registry of a cluster could never come back. */
-enum { RF_READY_ALONE_MS = 60 * 1000 };
+/* Who sent the request. All zero: an anonymous client on the client port. */
+struct rf_principal {
+    bool is_admin; /* connected to the admin socket; only then are `uid` and `pid` set */
+    uint32_t uid;
+    uint32_t pid;
+};
 
-/* Of one batch, inside one epoch section. The pointers but `catalog` outlive all connections. */
+/* Valid for one batch of requests, inside one epoch section. All pointers except `catalog` outlive
+ * the connections. */
 struct rf_service_context {
     const struct rf_catalog *catalog;
     const struct rf_info_source *info;
-    struct rf_server_counters *counters; /* the worker's own */
-    struct rf_watches *watches;          /* the worker's own */
-    struct rf_buffer_pool *pool;         /* the worker's own */
+    struct rf_server_counters *counters; /* per worker */
+    struct rf_watches *watches;          /* per worker */
+    struct rf_buffer_pool *pool;         /* per worker */
+    struct rf_principal principal;
     uint64_t now_ns;
-    uint64_t timeout_ns; /* with a client that neither ends its request nor takes its reply */
+    uint64_t timeout_ns; /* for a client to complete its request, or to read part of its reply */
     bool is_stopping;
-    uint64_t goodbye_ns; /* while stopping: clients may ask until then */
+    uint64_t goodbye_ns; /* while stopping: new requests are served until then */
 };
-
-/* Whether the registry knows all of a group (may be NULL). One that has not joined yet cannot say
- * that there is no such group. */
-bool rf_is_sound(const struct rf_catalog *catalog, const struct rf_group *group);
-
-/* Why a registry whose contact is not good cannot answer. A static text. */
-const char *rf_unavailable_text(const struct rf_catalog *catalog);
-
-/* Why new clients should go to another registry, as a static text. NULL: this one is ready. */
-const char *rf_unready_text(const struct rf_service_context *context);
 
 #endif

@@ -6,6 +6,7 @@
 #define RF_NET_SERVICE_COUNTERS_H
 
 #include "core/metrics/counters.h"
+#include "net/service/code.h"
 
 /* X(field, metric family, label values): see core/metrics/counters.h. */
 #define RF_SERVER_COUNTERS(X)                                                           \
@@ -23,22 +24,6 @@
     X(buffers_exhausted, regfast_receive_buffer_shortages_total, "")                    \
     X(bytes_received, regfast_client_bytes_total, "received")                           \
     X(bytes_sent, regfast_client_bytes_total, "sent")                                   \
-    X(requests_match, regfast_requests_total, "requests_match")                         \
-    X(requests_match_many, regfast_requests_total, "requests_match_many")               \
-    X(requests_owners, regfast_requests_total, "requests_owners")                       \
-    X(requests_members, regfast_requests_total, "requests_members")                     \
-    X(requests_groups, regfast_requests_total, "requests_groups")                       \
-    X(requests_info, regfast_requests_total, "requests_info")                           \
-    X(requests_ping, regfast_requests_total, "requests_ping")                           \
-    X(requests_watch, regfast_requests_total, "requests_watch")                         \
-    X(calls_http, regfast_requests_total, "calls_http")                                 \
-    X(calls_grpc, regfast_requests_total, "calls_grpc")                                 \
-    X(replies_not_found, regfast_requests_total, "replies_not_found")                   \
-    X(replies_malformed, regfast_requests_total, "replies_malformed")                   \
-    X(replies_limit, regfast_requests_total, "replies_limit")                           \
-    X(replies_unsupported, regfast_requests_total, "replies_unsupported")               \
-    X(replies_refused, regfast_requests_total, "replies_refused")                       \
-    X(replies_unavailable, regfast_requests_total, "replies_unavailable")               \
     X(keys_matched, regfast_keys_matched_total, "")                                     \
     X(watches_open, regfast_watches_open, "")                                           \
     X(watch_pages, regfast_watch_pages_total, "")                                       \
@@ -48,7 +33,10 @@
     X(waits_blocked, regfast_worker_waits_total, "blocking")                            \
     X(waits_spun, regfast_worker_waits_total, "busy_poll")
 
-RF_COUNTERS_STRUCT(rf_server_counters, RF_SERVER_COUNTERS);
+struct rf_server_counters {
+    _Alignas(64) RF_SERVER_COUNTERS(RF_COUNTER_FIELD) /* first: read as an array */
+        struct rf_request_counters requests;
+};
 
 enum { RF_SERVER_COUNTERS_COUNT = RF_COUNTERS_COUNT(RF_SERVER_COUNTERS) };
 

@@ -10,7 +10,9 @@
 
 /* 13 texts and 21 numbers, with names of at most 32 bytes, besides the counters. */
 static_assert(RF_WIRE_HEADER_SIZE + 2 + 13 * (36 + RF_INFO_TEXT_SIZE_MAX) +
-                      (21 + RF_SERVER_COUNTERS_COUNT + RF_INFO_OTHERS_MAX) * (36 + 8) <=
+                      (21 + RF_METHODS_COUNT + RF_CODES_COUNT + RF_SERVER_COUNTERS_COUNT +
+                       RF_INFO_OTHERS_MAX) *
+                          (36 + 8) <=
                   RF_INFO_REPLY_SIZE_MAX,
               "every row fits");
 
@@ -43,12 +45,9 @@ void rf_info_counters(const struct rf_info_source *source, struct rf_info_counte
     *ret_counters = (struct rf_info_counters){0};
     for (int i = 0; i < RF_INFO_VIEWS_MAX; i++) {
         const struct rf_counters_view *view = &source->others[i];
+        rf_counters_add_to(view->counters, view->count, ret_counters->values + ret_counters->count);
         for (size_t row = 0; row < view->count; row++) {
-            const uint64_t value = rf_counters_view_get(view, row);
-            if (value != 0 || !view->omits_zero) {
-                ret_counters->values[ret_counters->count] = value;
-                ret_counters->rows[ret_counters->count++] = &view->info[row];
-            }
+            ret_counters->rows[ret_counters->count++] = &view->info[row];
         }
     }
     for (unsigned i = 0; i < source->workers_count; i++) {
@@ -65,6 +64,49 @@ void rf_info_latency(const struct rf_info_source *source, struct rf_histogram *r
     *ret_latency = (struct rf_histogram){0};
     for (unsigned i = 0; i < source->workers_count; i++) {
         rf_histogram_merge(ret_latency, source->latencies[i]);
+    }
+}
+
+void rf_info_requests(const struct rf_info_source *source, struct rf_info_requests *ret_requests)
+{
+    enum { COUNT = RF_VIAS_COUNT * RF_METHODS_COUNT * RF_CODES_COUNT };
+    uint64_t sums[COUNT] = {0};
+    for (unsigned i = 0; i < source->workers_count; i++) {
+        rf_counters_add_to(&source->counters[i]->requests, COUNT, sums);
+    }
+    if (source->dns_requests != NULL) {
+        rf_counters_add_to(source->dns_requests, COUNT, sums);
+    }
+    if (source->admin_requests != NULL) {
+        rf_counters_add_to(source->admin_requests, COUNT, sums);
+    }
+    static_assert(sizeof(sums) == sizeof(ret_requests->counts), "the same layout");
+    memcpy(ret_requests->counts, sums, sizeof(sums));
+}
+
+/* INFO has no labels, so it lists the totals by method, and the errors by code. */
+static void add_requests(struct rows *rows, const struct rf_info_source *source)
+{
+    struct rf_info_requests requests;
+    uint64_t by_method[RF_METHODS_COUNT] = {0};
+    uint64_t by_code[RF_CODES_COUNT] = {0};
+    rf_info_requests(source, &requests);
+    for (int via = 0; via < RF_VIAS_COUNT; via++) {
+        for (int method = 0; method < RF_METHODS_COUNT; method++) {
+            for (int code = 0; code < RF_CODES_COUNT; code++) {
+                by_method[method] += requests.counts[via][method][code];
+                by_code[code] += requests.counts[via][method][code];
+            }
+        }
+    }
+    char name[33];
+    for (int method = 0; method < RF_METHODS_COUNT; method++) {
+        (void)snprintf(name, sizeof(name), "requests_%s", rf_method_name(method));
+        add_u64(rows, name, by_method[method]);
+    }
+    for (int code = RF_CODE_OK + 1; code < RF_CODES_COUNT; code++) {
+        (void)snprintf(name, sizeof(name), "errors_%s", rf_code_name(code));
+        add_u64(rows, name, by_code[code]);
     }
 }
 
@@ -113,12 +155,13 @@ size_t rf_info_reply_encode(uint8_t *out, size_t out_size, uint32_t request_id,
     add_text(&rows, "placement", RF_PLACEMENT_SPEC_TEXT(catalog->default_spec));
     add_u64(&rows, "groups", catalog->groups_count);
     add_u64(&rows, "members", catalog->members_count);
-    add_u64(&rows, "alive", catalog->in_ring_count);
+    add_u64(&rows, "in_ring", catalog->in_ring_count);
     add_text(&rows, "engine", source->engine);
     add_text(&rows, "engine_reason", source->engine_reason);
     add_u64(&rows, "workers", source->workers_count);
     add_u64(&rows, "connections_max", source->connections_max);
     add_u64(&rows, "uptime_ms", (now_ns - source->started_ns) / 1000000);
+    add_requests(&rows, source);
     add_counters(&rows, source);
     add_latency(&rows, source);
     return rows.code == 0 ? rf_wire_list_end(&rows.list, false) : 0;

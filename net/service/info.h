@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * info.h - what the INFO operation says of a node: who it is, what it publishes, what it counted.
+ * info.h - the registry's identity and statistics, for the INFO operation and /metrics.
  */
 #ifndef RF_NET_SERVICE_INFO_H
 #define RF_NET_SERVICE_INFO_H
@@ -14,32 +14,36 @@
 #include "net/service/counters.h"
 
 enum {
-    RF_WORKERS_MAX = 256, /* threads; more cores than this gain nothing for one port */
+    RF_WORKERS_MAX = 256, /* more threads gain nothing on one port */
 
-    /* A frame with every row at its longest: texts are cut at RF_INFO_TEXT_SIZE_MAX. */
-    RF_INFO_REPLY_SIZE_MAX = 32 * 1024,
-    RF_INFO_TEXT_SIZE_MAX = 512, /* a reason or a node's id; both are shorter in practice */
-    RF_INFO_OTHERS_MAX = 512,    /* counters besides the server's own, in all tables */
-    RF_INFO_VIEWS_MAX = 8,       /* tables of such counters */
+    RF_INFO_REPLY_SIZE_MAX = 32 * 1024, /* a frame with every row at its maximum size */
+    RF_INFO_TEXT_SIZE_MAX = 512,        /* longer values are truncated */
+    RF_INFO_OTHERS_MAX = 384,           /* counters besides the server's own, in all tables */
+    RF_INFO_VIEWS_MAX = 8,              /* tables of such counters */
 };
 
-/* Facts that do not change while a server runs, but for the atomic ones. Borrowed strings. */
+/* Constant while the server runs, except for the atomic fields. All pointers are borrowed. */
 struct rf_info_source {
     const char *program_version;
     const char *node_id;
     const char *engine;
     const char *engine_reason;
-    _Atomic(const char *) gossip; /* "HOST:PORT" to join the cluster; NULL until it is known */
+    _Atomic(const char *) gossip; /* "HOST:PORT" for joining the cluster; NULL until it is known */
     _Atomic(bool) is_leaving;
-    uint64_t instance; /* of this start, at random, not 0: versions are counted anew by each */
+    uint64_t instance; /* random and not 0; identifies this run, as versions restart from 1 */
     uint64_t started_ns;
     _Atomic(uint64_t) connections_max;
-    unsigned workers_count;
-    const struct rf_server_counters *const *counters;  /* one for each worker */
-    const struct rf_histogram *const *latencies;       /* likewise: of requests, in the server */
-    struct rf_counters_view others[RF_INFO_VIEWS_MAX]; /* of the rest of the program */
-    struct rf_status_snapshot *status;                 /* net/service/status.h; may be NULL */
-    struct rf_write_queue *writes; /* net/service/write_queue.h; NULL: no writes */
+    unsigned workers_count;                            /* that serve the client port */
+    const struct rf_server_counters *const *counters;  /* [workers_count] */
+    const struct rf_histogram *const *latencies;       /* [workers_count] */
+    struct rf_counters_view others[RF_INFO_VIEWS_MAX]; /* from the rest of the program */
+
+    /* Each of these may be NULL. */
+    const struct rf_request_counters *dns_requests;
+    const struct rf_request_counters *admin_requests;
+    struct rf_status_snapshot *status; /* status.h */
+    struct rf_write_queue *writes;     /* for registrations; NULL: they are refused */
+    struct rf_write_queue *admin;      /* for admin requests; NULL: there is no admin socket */
 };
 
 struct rf_info_counters {
@@ -48,15 +52,20 @@ struct rf_info_counters {
     size_t count;
 };
 
-/* All counters, and the request latency, summed over the workers. Threads: any. */
+struct rf_info_requests {
+    uint64_t counts[RF_VIAS_COUNT][RF_METHODS_COUNT][RF_CODES_COUNT];
+};
+
+/* These sum over all threads. Threads: any. */
 void rf_info_counters(const struct rf_info_source *source, struct rf_info_counters *ret_counters);
+void rf_info_requests(const struct rf_info_source *source, struct rf_info_requests *ret_requests);
 void rf_info_latency(const struct rf_info_source *source, struct rf_histogram *ret_latency);
 
 /*
- * Writes the reply. Returns the size of the frame, or 0 if it does not fit `out_size`, which
- * RF_INFO_REPLY_SIZE_MAX always does.
- * Threads: any; counters are read while their workers count.
- * Cost:    a read of all counters, 30 KiB for each worker: some microseconds each.
+ * Encodes the INFO reply. Returns the size of the frame, or 0 if it does not fit in `out_size`.
+ * RF_INFO_REPLY_SIZE_MAX is always enough.
+ * Threads: any.
+ * Cost:    reads about 40 KiB per worker, which takes a few microseconds each.
  */
 size_t rf_info_reply_encode(uint8_t *out, size_t out_size, uint32_t request_id,
                             const struct rf_info_source *source, const struct rf_catalog *catalog,

@@ -1,30 +1,36 @@
 /* SPDX-License-Identifier: MIT
  *
- * without.h - the owners of keys as if one member of a group had gone: ?without=ID.
+ * without.h - looks up keys as if one member had left the group.
  *
- * Usually its keys go to the next in line, and all others stay. But ketama and ring_hash count the
- * points of all members again, and haproxy gives a key to the nearest point. For these the request
- * builds the ring of the members that remain.
+ * Most placements pass that member's keys to the next member on the ring, and move no other key.
+ * But ketama and ring_hash recompute the points of all members, and haproxy picks the nearest
+ * point. For those, a temporary ring of the remaining members is built.
  */
 #ifndef RF_NET_SERVICE_WITHOUT_H
 #define RF_NET_SERVICE_WITHOUT_H
 
 #include "core/catalog/weighted.h"
-#include "net/rpc/request.h"
+#include "net/service/lookup.h"
 
-enum { RF_WITHOUT_POINTS_MAX = 65536 }; /* points of such a ring: a worker needs milliseconds */
+enum { RF_WITHOUT_POINTS_MAX = 65536 }; /* a temporary ring of this size takes milliseconds */
 
 struct rf_without {
-    const struct rf_query *query;
     const struct rf_group *group;
-    struct rf_weighted_ring rest; /* zeroed where the group's own ring tells the owner */
+    struct rf_slice id;
+    struct rf_weighted_ring rest; /* zeroed if the group's own ring is sufficient */
 };
 
-/* Finds the group of a query, which need not have a `without`. False: the call has failed, and
- * there is nothing to end. Lifetime: the epoch section's. */
-bool rf_without_init(struct rf_without *without, const struct rf_query *query);
+/*
+ * `group` was found with RF_NEED_OWNER. An empty or unknown `id` excludes no member.
+ *
+ * Lifetime: borrows both; call rf_without_fini within the epoch section, unless this fails.
+ * Errors:   RF_ENOTFOUND no other member is in the ring; -E2BIG too many points; -ENOMEM.
+ */
+RF_NODISCARD int rf_without_init(struct rf_without *without, const struct rf_group *group,
+                                 struct rf_slice id, struct rf_error *err);
 void rf_without_fini(struct rf_without *without);
 
-const struct rf_member *rf_without_owner(const struct rf_without *without, struct rf_slice key);
+/* `hash` is from rf_service_hash. */
+const struct rf_member *rf_without_owner(const struct rf_without *without, uint64_t hash);
 
 #endif

@@ -6,10 +6,16 @@
 
 #include "core/base/clock.h"
 
+const char *rf_admin_op_name(enum rf_admin_op op)
+{
+    static const char *const names[] = {"force-leave", "list", "install", "use", "remove"};
+    return names[op];
+}
+
 struct rf_pending_write *rf_pending_write_new(struct rf_write_queue *queue)
 {
-    const bool has_room = atomic_fetch_add(&queue->pending_count, 1) < RF_PENDING_WRITES_MAX;
-    struct rf_pending_write *pending = has_room ? calloc(1, sizeof(*pending)) : NULL;
+    const bool is_allowed = atomic_fetch_add(&queue->pending_count, 1) < RF_PENDING_WRITES_MAX;
+    struct rf_pending_write *pending = is_allowed ? calloc(1, sizeof(*pending)) : NULL;
     if (pending == NULL) {
         atomic_fetch_sub(&queue->pending_count, 1);
         return NULL;
@@ -23,7 +29,6 @@ void rf_pending_write_submit(struct rf_pending_write *pending, uint64_t now_ns)
 {
     RF_ASSERT(rf_pending_write_is_done(pending));
     struct rf_write_queue *queue = pending->queue;
-    pending->order.forward = (struct rf_guest_forward){0};
     pending->submitted_ns = now_ns;
     pending->retry_ns = 0;
     atomic_fetch_add(&pending->refs, 1);
@@ -32,7 +37,7 @@ void rf_pending_write_submit(struct rf_pending_write *pending, uint64_t now_ns)
         pending->earlier = newest;
     } while (!atomic_compare_exchange_weak(&queue->newest, &newest, pending));
     if (newest == NULL) {
-        (void)eventfd_write(queue->wake_fd, 1); /* fails only if it is readable already */
+        (void)eventfd_write(queue->wake_fd, 1); /* fails only if it is already signalled */
     }
 }
 
@@ -45,6 +50,7 @@ void rf_pending_write_release(struct rf_pending_write *pending)
 {
     if (pending != NULL && atomic_fetch_sub(&pending->refs, 1) == 1) {
         atomic_fetch_sub(&pending->queue->pending_count, 1);
+        free(pending->response);
         free(pending);
     }
 }

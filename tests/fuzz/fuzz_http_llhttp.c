@@ -138,8 +138,9 @@ static bool is_equal(const struct rf_writer *ours, struct rf_slice theirs)
 }
 
 static void compare(const struct reference *reference, const struct rf_http_parser *parser,
-                    const struct rf_rpc_request *request, size_t size)
+                    const struct rf_rpc *call, size_t size)
 {
+    const struct rf_rpc_request *request = &call->request;
     struct rf_slice target = bytes_of(&reference->target);
     if (reference->error != HPE_PAUSED) {
         fprintf(stderr, "llhttp: %s, %s\n", llhttp_errno_name(reference->error),
@@ -149,7 +150,7 @@ static void compare(const struct reference *reference, const struct rf_http_pars
     RF_ASSERT(reference->size == size);
     RF_ASSERT(method_of(reference) == request->method);
     RF_ASSERT((reference->parser.http_minor == 0) == parser->is_old);
-    RF_ASSERT(rf_scan_skip(&target, "http://") || is_equal(&request->target, target));
+    RF_ASSERT(rf_scan_skip(&target, "http://") || rf_slice_equal(rf_rpc_target(call), target));
     RF_ASSERT(is_equal(&request->body, bytes_of(&reference->body)));
     RF_ASSERT(reference->keeps_alive == !parser->wants_close);
 }
@@ -171,7 +172,7 @@ static size_t check_request(const uint8_t *data, size_t size)
     /* For us a tab around a value is always whitespace. llhttp refuses it in some headers. */
     if (!call.reply.is_complete && memchr(data, '\t', used) == NULL && is_comparable(&reference)) {
         if (call.request.is_complete) {
-            compare(&reference, &parser, &call.request, used);
+            compare(&reference, &parser, &call, used);
         } else if (used == size) { /* we must not wait for more of a complete request */
             RF_ASSERT(reference.error != HPE_PAUSED);
         }

@@ -258,7 +258,7 @@ class Soak:
         if found:
             return found
         infos = [node.process.info() for node in self.of("registry")]
-        summaries = [(info["digest"], info["gossip_members_alive"], info["alive"]) for info in infos]
+        summaries = [(info["digest"], info["gossip_members_alive"], info["in_ring"]) for info in infos]
         return [] if set(summaries) == {(infos[0]["digest"], len(names), len(names))} else summaries
 
     def await_equal_views(self):

@@ -147,6 +147,7 @@ static int start_server(struct registry *registry, struct rf_error *err)
     server_config.hands_over = registry->notify.fd >= 0;
     server_config.version = RF_VERSION;
     server_config.node_id = config->gossip.name;
+    server_config.dns_requests = &registry->dns_counters.requests;
     server_config.counters[0] = rf_reconciler_thread_counters(registry->reconciler);
     server_config.counters[1] = rf_gossip_metrics_view(&registry->gossip_source.metrics);
     server_config.counters[2] = (struct rf_counters_view){.info = rf_dns_counters_info,

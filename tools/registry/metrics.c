@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "tools/registry/metrics.h"
 
-#include "net/protocol/dns/counters.h"
+#include "net/api/dns/counters.h"
 #include "net/service/counters.h"
 #include "tools/registry/process_metrics.h"
 #include "tools/registry/reconcile/reconciler.h"

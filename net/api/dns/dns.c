@@ -5,23 +5,25 @@
 
 #include "net/api/dns/names.h"
 #include "net/api/dns/records.h"
-#include "net/service/context.h"
+#include "net/service/lookup.h"
 
 struct outcome {
     enum rf_dns_code code;
     const char *why; /* static; may be NULL */
 };
 
-/* A resolver believes NXDOMAIN. After SERVFAIL it asks the next registry. */
-static struct outcome not_found(const struct rf_catalog *catalog, const char *why)
+/* A resolver caches NXDOMAIN. After SERVFAIL it tries the next registry. */
+static struct outcome failure(const struct rf_result *result, size_t matches_count)
 {
-    if (catalog->cluster_state != RF_CLUSTER_CONNECTED) {
-        return (struct outcome){RF_DNS_SERVFAIL, rf_unavailable_text(catalog)};
+    if (result->code == RF_CODE_UNAVAILABLE) {
+        return (struct outcome){RF_DNS_SERVFAIL, result->message};
     }
-    if (catalog->groups_count == 0) { /* its first list has at least the registry itself */
-        return (struct outcome){RF_DNS_SERVFAIL, "this registry is starting"};
-    }
-    return (struct outcome){RF_DNS_NXDOMAIN, why};
+    return (struct outcome){
+        RF_DNS_NXDOMAIN,
+        matches_count > 1 ? "several groups have this name in DNS: rename one of them"
+        : result->is_ring_empty
+            ? "no member of the group is in its ring: all have failed, left or drained"
+            : "no such group; 'regfast groups' lists the groups"};
 }
 
 static struct rf_dns_members members_of(const struct rf_group *group, const char *key)
@@ -43,18 +45,12 @@ static struct outcome answer_group(const struct rf_dns_context *context,
 {
     const struct rf_catalog *catalog = context->catalog;
     const struct rf_group *group = NULL;
-    if (catalog->cluster_state != RF_CLUSTER_UNAVAILABLE &&
-        rf_dns_find_group(catalog, name->group, &group) > 1) {
-        return not_found(catalog, "several groups have this name in DNS: rename one of them");
+    const size_t matches_count = rf_dns_find_group(catalog, name->group, &group);
+    const struct rf_result result = rf_service_resolve(catalog, group, RF_NEED_OWNER);
+    if (result.code != RF_CODE_OK) {
+        return failure(&result, matches_count);
     }
-    if (group == NULL) {
-        return not_found(catalog, "no such group; 'regfast groups' lists the groups");
-    }
-    if (group->ring == NULL) {
-        return not_found(catalog,
-                         "no member of the group has keys: all have failed, left or drained");
-    }
-    const struct rf_dns_members members = members_of(group, name->key);
+    const struct rf_dns_members members = members_of(result.group, name->key);
     const uint16_t type = reply->query->type;
     bool has_addr = true;
     if (name->kind == RF_DNS_NAME_GROUP && asks_for_host(type)) {
@@ -65,14 +61,15 @@ static struct outcome answer_group(const struct rf_dns_context *context,
     if (!has_addr) {
         return (struct outcome){RF_DNS_NOERROR, "DNS needs members whose addr is HOST:PORT"};
     }
-    if (!rf_is_sound(catalog, group)) {
-        return (struct outcome){RF_DNS_NOERROR, "stale: this registry is cut off from the others"};
+    if (result.is_stale) {
+        return (struct outcome){RF_DNS_NOERROR,
+                                "stale: this registry is isolated from the cluster"};
     }
     return (struct outcome){RF_DNS_NOERROR, NULL};
 }
 
 static struct outcome answer_question(const struct rf_dns_context *context,
-                                      struct rf_dns_reply *reply)
+                                      struct rf_dns_reply *reply, enum rf_method *ret_method)
 {
     const struct rf_dns_query *query = reply->query;
     if (query->class != RF_DNS_CLASS_IN) {
@@ -92,6 +89,7 @@ static struct outcome answer_question(const struct rf_dns_context *context,
                                 "KEY and GROUP may have a-z, 0-9, - and _"};
     case RF_DNS_NAME_GROUP:
     case RF_DNS_NAME_SERVICE:
+        *ret_method = name.key[0] != '\0' ? RF_METHOD_MATCH : RF_METHOD_MEMBERS;
         return answer_group(context, &name, reply);
     case RF_DNS_NAME_ADDRESS:
         rf_dns_add_address(reply, &name.address);
@@ -104,52 +102,50 @@ static struct outcome answer_question(const struct rf_dns_context *context,
     case RF_DNS_NAME_BRANCH: /* NXDOMAIN would deny all names below it too: RFC 8020 */
         break;
     }
+    *ret_method = RF_METHOD_SCHEMA;
     return (struct outcome){RF_DNS_NOERROR, NULL};
 }
 
-static void count(struct rf_dns_counters *counters, const struct rf_dns_reply *reply,
-                  enum rf_dns_code code)
+static enum rf_code code_of(enum rf_dns_code code)
 {
-    const bool is_udp = reply->transport == RF_DNS_UDP;
-    rf_counter_add(is_udp ? &counters->dns_queries_udp : &counters->dns_queries_tcp, 1);
     switch (code) {
     case RF_DNS_NOERROR:
-        rf_counter_add(&counters->dns_replies_truncated, reply->is_cut);
-        break;
+        return RF_CODE_OK;
     case RF_DNS_FORMERR:
-        rf_counter_add(&counters->dns_malformed, 1);
-        break;
+        return RF_CODE_INVALID_ARGUMENT;
     case RF_DNS_SERVFAIL:
-        rf_counter_add(&counters->dns_replies_unavailable, 1);
-        break;
+        return RF_CODE_UNAVAILABLE;
     case RF_DNS_NXDOMAIN:
-        rf_counter_add(&counters->dns_replies_not_found, 1);
-        break;
+        return RF_CODE_NOT_FOUND;
     case RF_DNS_NOTIMP:
     case RF_DNS_REFUSED:
     case RF_DNS_BADVERS:
-        rf_counter_add(&counters->dns_replies_refused, 1);
         break;
     }
+    return RF_CODE_UNIMPLEMENTED;
 }
 
 size_t rf_dns_answer(const struct rf_dns_context *context, const uint8_t *in, size_t in_size,
                      uint8_t out[RF_DNS_REPLY_SIZE_MAX])
 {
+    struct rf_dns_counters *counters = context->counters;
+    enum rf_method method = RF_METHOD_UNKNOWN;
     if (!rf_dns_is_query(in, in_size)) {
-        rf_counter_add(&context->counters->dns_malformed, 1);
+        rf_requests_count(&counters->requests, RF_VIA_DNS, method, RF_CODE_INVALID_ARGUMENT, 1);
         return 0;
     }
     struct rf_dns_query query;
     struct outcome outcome = {rf_dns_query_decode(in, in_size, &query), NULL};
     struct rf_dns_reply reply = rf_dns_reply_begin(&query, context->transport, out);
     if (outcome.code == RF_DNS_NOERROR) {
-        outcome = answer_question(context, &reply);
+        outcome = answer_question(context, &reply, &method);
     }
     if (outcome.code == RF_DNS_NXDOMAIN ||
         (outcome.code == RF_DNS_NOERROR && rf_dns_reply_count(&reply, RF_DNS_ANSWER) == 0)) {
         rf_dns_add_zone(&reply, RF_DNS_AUTHORITY);
     }
-    count(context->counters, &reply, outcome.code);
+    rf_requests_count(&counters->requests, RF_VIA_DNS, method, code_of(outcome.code), 1);
+    rf_counter_add(&counters->dns_replies_truncated,
+                   outcome.code == RF_DNS_NOERROR && reply.is_cut);
     return rf_dns_reply_end(&reply, outcome.code, outcome.why);
 }

@@ -6,7 +6,7 @@
 #define RF_NET_API_DNS_DNS_H
 
 #include "core/catalog/catalog.h"
-#include "net/protocol/dns/counters.h"
+#include "net/api/dns/counters.h"
 #include "net/protocol/dns/message.h"
 
 struct rf_dns_context {

@@ -21,28 +21,31 @@ static const struct method {
     const char *service;
     const char *name;
     enum kind kind;
+    enum rf_method label; /* for metrics */
     rf_grpc_method *answer;
     const ProtobufCMessageDescriptor *request;
 } methods[] = {
-    {"R", "Match", UNARY, rf_grpc_legacy_match, &match_request__descriptor},
-    {"R", "Members", UNARY, rf_grpc_legacy_members, &members_request__descriptor},
-    {"regfast.v1.Registry", "Match", UNARY, rf_grpc_match, &regfast__v1__match_request__descriptor},
-    {"regfast.v1.Registry", "MatchMany", UNARY, rf_grpc_match_many,
+    {"R", "Match", UNARY, RF_METHOD_MATCH, rf_grpc_legacy_match, &match_request__descriptor},
+    {"R", "Members", UNARY, RF_METHOD_MEMBERS, rf_grpc_legacy_members,
+     &members_request__descriptor},
+    {"regfast.v1.Registry", "Match", UNARY, RF_METHOD_MATCH, rf_grpc_match,
+     &regfast__v1__match_request__descriptor},
+    {"regfast.v1.Registry", "MatchMany", UNARY, RF_METHOD_MATCH_MANY, rf_grpc_match_many,
      &regfast__v1__match_many_request__descriptor},
-    {"regfast.v1.Registry", "Owners", UNARY, rf_grpc_owners,
+    {"regfast.v1.Registry", "Owners", UNARY, RF_METHOD_OWNERS, rf_grpc_owners,
      &regfast__v1__owners_request__descriptor},
-    {"regfast.v1.Registry", "Members", UNARY, rf_grpc_members,
+    {"regfast.v1.Registry", "Members", UNARY, RF_METHOD_MEMBERS, rf_grpc_members,
      &regfast__v1__members_request__descriptor},
-    {"regfast.v1.Registry", "Watch", SERVER_STREAM, rf_grpc_watch,
+    {"regfast.v1.Registry", "Watch", SERVER_STREAM, RF_METHOD_WATCH, rf_grpc_watch,
      &regfast__v1__watch_request__descriptor},
-    {"grpc.health.v1.Health", "Check", UNARY, rf_grpc_health_check,
+    {"grpc.health.v1.Health", "Check", UNARY, RF_METHOD_HEALTH, rf_grpc_health_check,
      &grpc__health__v1__health_check_request__descriptor},
-    {"grpc.health.v1.Health", "Watch", SERVER_STREAM, rf_grpc_health_watch,
+    {"grpc.health.v1.Health", "Watch", SERVER_STREAM, RF_METHOD_HEALTH, rf_grpc_health_watch,
      &grpc__health__v1__health_check_request__descriptor},
-    {"grpc.reflection.v1.ServerReflection", "ServerReflectionInfo", BIDIRECTIONAL, rf_grpc_reflect,
-     &reflection__request__descriptor},
-    {"grpc.reflection.v1alpha.ServerReflection", "ServerReflectionInfo", BIDIRECTIONAL,
+    {"grpc.reflection.v1.ServerReflection", "ServerReflectionInfo", BIDIRECTIONAL, RF_METHOD_SCHEMA,
      rf_grpc_reflect, &reflection__request__descriptor},
+    {"grpc.reflection.v1alpha.ServerReflection", "ServerReflectionInfo", BIDIRECTIONAL,
+     RF_METHOD_SCHEMA, rf_grpc_reflect, &reflection__request__descriptor},
 };
 
 /* NULL: the call has failed, in grpc-go's words. */
@@ -61,11 +64,11 @@ static const struct method *find_method(struct rf_rpc *call)
         }
     }
     if (known == NULL) {
-        rf_rpc_fail(call, 501, "unknown service %.*s", (int)service.size,
+        rf_rpc_fail(call, RF_CODE_UNIMPLEMENTED, "unknown service %.*s", (int)service.size,
                     (const char *)service.data);
     } else {
-        rf_rpc_fail(call, 501, "unknown method %.*s for service %s", (int)name.size,
-                    (const char *)name.data, known);
+        rf_rpc_fail(call, RF_CODE_UNIMPLEMENTED, "unknown method %.*s for service %s",
+                    (int)name.size, (const char *)name.data, known);
     }
     return NULL;
 }
@@ -89,7 +92,8 @@ static void answer_only_message(struct rf_rpc *call, const struct rf_service_con
         return;
     }
     if (rf_writer_size(&call->request.body) > RF_GRPC_PREFIX_SIZE + bytes.size) {
-        rf_rpc_fail(call, 501, "%s takes one message, and more have come", method->name);
+        rf_rpc_fail(call, RF_CODE_UNIMPLEMENTED, "%s takes one message, and more have come",
+                    method->name);
     } else if (call->request.is_complete) {
         run(call, context, method, bytes);
     }
@@ -107,7 +111,7 @@ static void answer_next_message(struct rf_rpc *call, const struct rf_service_con
         rf_writer_consume(body, RF_GRPC_PREFIX_SIZE + bytes.size);
         rf_rpc_sleep(call, context, context->now_ns + 1);
     } else if (!call->request.is_complete) {
-        rf_rpc_sleep(call, context, context->now_ns + RF_STREAM_LOOK_MS * RF_MS);
+        rf_rpc_sleep(call, context, context->now_ns + RF_STREAM_POLL_MS * RF_MS);
     }
 }
 
@@ -116,12 +120,12 @@ static bool admit_stream(struct rf_rpc *call, const struct rf_service_context *c
                          const struct method *method)
 {
     if (!rf_rpc_is_grpc(call)) {
-        rf_rpc_fail(call, 415, "%s is a stream; call it by gRPC", method->name);
+        rf_rpc_fail_http(call, 415, "%s is a stream; call it by gRPC", method->name);
     } else if (rf_writer_size(&call->request.body) > STREAM_REQUEST_SIZE_MAX) {
-        rf_rpc_fail(call, 413, "%s takes at most %d bytes at once", method->name,
+        rf_rpc_fail(call, RF_CODE_TOO_LARGE, "%s takes at most %d bytes at once", method->name,
                     STREAM_REQUEST_SIZE_MAX);
     } else if (call->reply.status == 0 && rf_buffer_pool_is_scarce(context->pool)) {
-        rf_rpc_lack_memory(call);
+        rf_rpc_fail_memory(call);
     }
     return !call->reply.is_complete;
 }
@@ -132,9 +136,10 @@ void rf_grpc_answer(struct rf_rpc *call, const struct rf_service_context *contex
     if (method == NULL) {
         return;
     }
+    call->method = method->label;
     if (call->request.method != RF_HTTP_POST) {
-        call->reply.field = (struct rf_rpc_field){"Allow", "POST"};
-        rf_rpc_fail(call, 405, "%s takes only POST", method->name);
+        rf_rpc_set_reply_header(call, "Allow", "POST");
+        rf_rpc_fail_http(call, 405, "%s takes only POST", method->name);
     } else if (method->kind != UNARY && !admit_stream(call, context, method)) {
         return;
     } else if (method->kind == BIDIRECTIONAL) {

@@ -12,7 +12,7 @@ enum { DECODED_SIZE_MIN = 512, DECODED_PER_BYTE = 64, DECODED_FIELDS_SIZE_MAX = 
 /* grpc-go's code and first words for a message that cannot be read. */
 static void refuse(struct rf_rpc *call, const char *reason)
 {
-    rf_rpc_fail(call, 400, "grpc: error unmarshalling request: %s", reason);
+    rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT, "grpc: error unmarshalling request: %s", reason);
     call->reply.grpc_code = RF_GRPC_INTERNAL;
 }
 
@@ -26,11 +26,12 @@ bool rf_protobuf_find(struct rf_rpc *call, struct rf_slice *ret_bytes)
     }
     const size_t size = body_size < RF_GRPC_PREFIX_SIZE ? 0 : rf_load_be32(body + 1);
     if (body_size > 0 && body[0] != 0) {
-        call->reply.field = (struct rf_rpc_field){"grpc-accept-encoding", "identity"};
-        rf_rpc_fail(call, 501, "the message is compressed; turn compression off in the client");
+        rf_rpc_set_reply_header(call, "grpc-accept-encoding", "identity");
+        rf_rpc_fail(call, RF_CODE_UNIMPLEMENTED,
+                    "the message is compressed; turn compression off in the client");
     } else if (size > RF_GRPC_MESSAGE_SIZE_MAX) {
-        rf_rpc_fail(call, 413, "grpc: received message larger than max (%zu vs. %d)", size,
-                    RF_GRPC_MESSAGE_SIZE_MAX);
+        rf_rpc_fail(call, RF_CODE_TOO_LARGE, "grpc: received message larger than max (%zu vs. %d)",
+                    size, RF_GRPC_MESSAGE_SIZE_MAX);
     } else if (body_size >= RF_GRPC_PREFIX_SIZE + size) {
         *ret_bytes = rf_slice(body + RF_GRPC_PREFIX_SIZE, size);
         return true;
@@ -78,15 +79,15 @@ const void *rf_protobuf_decode(struct rf_rpc *call, const ProtobufCMessageDescri
     }
     arena.next = rf_writer_extend(memory, arena.left);
     if (arena.next == NULL) {
-        rf_rpc_lack_memory(call);
+        rf_rpc_fail_memory(call);
         return NULL;
     }
     ProtobufCAllocator allocator = {arena_take, arena_keep, &arena};
     const void *message = protobuf_c_message_unpack(type, &allocator, bytes.size, bytes.data);
     if (message == NULL && arena.is_full && is_short) {
-        rf_rpc_lack_memory(call);
+        rf_rpc_fail_memory(call);
     } else if (message == NULL && arena.is_full) {
-        rf_rpc_fail(call, 413, "the message has too many fields; allowed are %d keys",
+        rf_rpc_fail(call, RF_CODE_TOO_LARGE, "the message has too many fields; allowed are %d keys",
                     RF_WIRE_KEYS_MAX);
     } else if (message == NULL) {
         refuse(call, "the bytes are no protobuf message of this method");

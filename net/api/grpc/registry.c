@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "net/api/find.h"
+#include "net/api/legacy/find.h"
 #include "net/rpc/wait.h"
 
 enum { DIGEST_TEXT_SIZE = 17 };
@@ -31,13 +32,12 @@ void rf_grpc_legacy_match(struct rf_rpc *call, const struct rf_service_context *
                           const void *message)
 {
     const MatchRequest *request = message;
-    rf_counter_add(&context->counters->requests_match, 1);
     const struct rf_group *group =
-        rf_find_as_original(call, context, rf_protobuf_bytes(request->group), RF_WANT_OWNER);
+        rf_legacy_find(call, context, rf_protobuf_bytes(request->group), RF_NEED_OWNER);
     if (group != NULL) {
         struct names names;
         const MatchResponse response =
-            service_of(rf_find_owner(context, group, rf_protobuf_bytes(request->key)), &names);
+            service_of(rf_service_owner(context, group, rf_protobuf_bytes(request->key)), &names);
         rf_protobuf_add(call, &response.base);
     }
 }
@@ -46,9 +46,8 @@ void rf_grpc_legacy_members(struct rf_rpc *call, const struct rf_service_context
                             const void *message)
 {
     const MembersRequest *request = message;
-    rf_counter_add(&context->counters->requests_members, 1);
     const struct rf_group *group =
-        rf_find_as_original(call, context, rf_protobuf_bytes(request->group), RF_WANT_LIST);
+        rf_legacy_find(call, context, rf_protobuf_bytes(request->group), RF_NEED_MEMBERS);
     if (group == NULL) {
         return;
     }
@@ -71,12 +70,11 @@ void rf_grpc_match(struct rf_rpc *call, const struct rf_service_context *context
                    const void *message)
 {
     const Regfast__V1__MatchRequest *request = message;
-    rf_counter_add(&context->counters->requests_match, 1);
     const struct rf_group *group =
-        rf_find_or_fail(call, context, rf_protobuf_bytes(request->group), RF_WANT_OWNER);
+        rf_api_find(call, context, rf_protobuf_bytes(request->group), RF_NEED_OWNER);
     if (group != NULL) {
         const struct rf_member *owner =
-            rf_find_owner(context, group, rf_protobuf_bytes(request->key));
+            rf_service_owner(context, group, rf_protobuf_bytes(request->key));
         struct names names;
         Regfast__V1__MatchResponse response = REGFAST__V1__MATCH_RESPONSE__INIT;
         response.id = rf_protobuf_name(owner->id, &names.id);
@@ -105,17 +103,16 @@ void rf_grpc_match_many(struct rf_rpc *call, const struct rf_service_context *co
                         const void *message)
 {
     const Regfast__V1__MatchManyRequest *request = message;
-    rf_counter_add(&context->counters->requests_match_many, 1);
-    if (!rf_find_admit_keys(call, request->n_keys)) {
+    if (!rf_api_admit_keys(call, request->n_keys)) {
         return;
     }
     const struct rf_group *group =
-        rf_find_or_fail(call, context, rf_protobuf_bytes(request->group), RF_WANT_OWNER);
+        rf_api_find(call, context, rf_protobuf_bytes(request->group), RF_NEED_OWNER);
     if (group != NULL) {
         uint16_t slots[RF_WIRE_KEYS_MAX];
         for (size_t i = 0; i < request->n_keys; i++) {
             slots[i] = rf_ring_owner(
-                group->ring, rf_find_hash(context, group, rf_protobuf_bytes(request->keys[i])));
+                group->ring, rf_service_hash(context, group, rf_protobuf_bytes(request->keys[i])));
         }
         reply_owners(call, group, slots, request->n_keys);
     }
@@ -125,16 +122,16 @@ void rf_grpc_owners(struct rf_rpc *call, const struct rf_service_context *contex
                     const void *message)
 {
     const Regfast__V1__OwnersRequest *request = message;
-    rf_counter_add(&context->counters->requests_owners, 1);
     if (request->n > RF_WIRE_OWNERS_MAX) {
-        rf_rpc_fail(call, 400, "n %u: allowed 1..%d", request->n, RF_WIRE_OWNERS_MAX);
+        rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT, "n %u: allowed 1..%d", request->n,
+                    RF_WIRE_OWNERS_MAX);
         return;
     }
     const struct rf_group *group =
-        rf_find_or_fail(call, context, rf_protobuf_bytes(request->group), RF_WANT_OWNER);
+        rf_api_find(call, context, rf_protobuf_bytes(request->group), RF_NEED_OWNER);
     if (group != NULL) {
         uint16_t slots[RF_WIRE_OWNERS_MAX];
-        const uint64_t hash = rf_find_hash(context, group, rf_protobuf_bytes(request->key));
+        const uint64_t hash = rf_service_hash(context, group, rf_protobuf_bytes(request->key));
         const size_t wanted = request->n == 0 ? RF_OWNERS_DEFAULT : request->n;
         reply_owners(call, group, slots, rf_ring_owners(group->ring, hash, wanted, slots));
     }
@@ -181,9 +178,8 @@ void rf_grpc_members(struct rf_rpc *call, const struct rf_service_context *conte
                      const void *message)
 {
     const Regfast__V1__MembersRequest *request = message;
-    rf_counter_add(&context->counters->requests_members, 1);
     const struct rf_group *group =
-        rf_find_or_fail(call, context, rf_protobuf_bytes(request->group), RF_WANT_LIST);
+        rf_api_find(call, context, rf_protobuf_bytes(request->group), RF_NEED_MEMBERS);
     if (group != NULL) {
         add_version(call, context, group);
         for (size_t i = 0; i < group->members_count; i++) {
@@ -224,6 +220,6 @@ void rf_grpc_watch(struct rf_rpc *call, const struct rf_service_context *context
     }
     Regfast__V1__WatchResponse flags = REGFAST__V1__WATCH_RESPONSE__INIT;
     flags.snapshot = update.base == 0;
-    flags.stale = call->reply.is_stale;
+    flags.stale = update.is_stale;
     rf_protobuf_add(call, &flags.base);
 }

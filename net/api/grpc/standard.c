@@ -9,6 +9,7 @@
 #include "core/base/clock.h"
 #include "net/base/scan.h"
 #include "net/rpc/wait.h"
+#include "net/service/lookup.h"
 
 #define HEALTH(name) GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__SERVING_STATUS__##name
 
@@ -37,9 +38,9 @@ check(const struct rf_service_context *context, const Grpc__Health__V1__HealthCh
         is_known |= rf_scan_is(rf_protobuf_bytes(request->service), files[i].service->name);
     }
     Grpc__Health__V1__HealthCheckResponse response = GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__INIT;
-    response.status = !is_known                          ? HEALTH(SERVICE_UNKNOWN)
-                      : rf_unready_text(context) == NULL ? HEALTH(SERVING)
-                                                         : HEALTH(NOT_SERVING);
+    response.status = !is_known                                    ? HEALTH(SERVICE_UNKNOWN)
+                      : rf_service_unready_reason(context) == NULL ? HEALTH(SERVING)
+                                                                   : HEALTH(NOT_SERVING);
     return response;
 }
 
@@ -49,7 +50,7 @@ void rf_grpc_health_check(struct rf_rpc *call, const struct rf_service_context *
     const Grpc__Health__V1__HealthCheckRequest *request = message;
     const Grpc__Health__V1__HealthCheckResponse response = check(context, request);
     if (response.status == HEALTH(SERVICE_UNKNOWN)) {
-        rf_rpc_fail(call, 404, "unknown service %s; leave the name empty",
+        rf_rpc_fail(call, RF_CODE_NOT_FOUND, "unknown service %s; leave the name empty",
                     RF_SCAN_QUOTED(rf_protobuf_bytes(request->service)));
     } else {
         rf_protobuf_add(call, &response.base);
@@ -60,11 +61,15 @@ void rf_grpc_health_watch(struct rf_rpc *call, const struct rf_service_context *
                           const void *message)
 {
     const Grpc__Health__V1__HealthCheckResponse response = check(context, message);
-    if (call->told != response.status) {
-        call->told = response.status;
+    unsigned *sent_status = rf_rpc_state(call, sizeof(*sent_status), NULL);
+    if (sent_status == NULL) {
+        return;
+    }
+    if (*sent_status != response.status) { /* 0 is UNKNOWN, which is never sent */
+        *sent_status = response.status;
         rf_protobuf_add(call, &response.base);
     }
-    rf_rpc_sleep(call, context, context->now_ns + RF_HEALTH_LOOK_MS * RF_MS);
+    rf_rpc_sleep(call, context, context->now_ns + RF_HEALTH_POLL_MS * RF_MS);
 }
 
 /* ---- reflection ---- */

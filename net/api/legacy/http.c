@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 #include "net/api/legacy/http.h"
 
-#include "net/api/find.h"
+#include "net/api/legacy/find.h"
 
-static const char original_type[] = "application/json; charset=utf-8";
+static const char content_type[] = "application/json; charset=utf-8";
 
 static void write_service(struct rf_writer *out, const struct rf_member *member)
 {
@@ -25,42 +25,40 @@ static void write_services(struct rf_writer *out, const struct rf_group *group)
     rf_write(out, "]}");
 }
 
-/* NULL: the reply tells why there is none. */
-static const struct rf_group *find_group(const struct rf_query *query, enum rf_want want)
+/* NULL: the error reply has been written. The Go registry reports errors with status 200. */
+static const struct rf_group *find_group(const struct rf_request *request, enum rf_need need)
 {
-    static const int codes[] = {[RF_FOUND_NO_GROUP] = 1,
-                                [RF_FOUND_NO_OWNER] = 2,
-                                [RF_FOUND_UNAVAILABLE] = RF_GRPC_UNAVAILABLE};
-    const struct rf_group *group = NULL;
-    const enum rf_found found = rf_find(query->call, query->context, query->group, want, &group);
-    if (found != RF_FOUND_IT) {
-        const bool is_unavailable = found == RF_FOUND_UNAVAILABLE;
-        rf_rpc_count_failure(query->call, is_unavailable ? 503 : 404);
-        rf_write_format(rf_rpc_reply(query->call, is_unavailable ? 503 : 200, original_type),
-                        "{\"code\":%d,\"msg\":\"%s\"}", codes[found],
-                        rf_find_original_text(query->context, found));
+    struct rf_rpc *call = request->call;
+    const struct rf_result result =
+        rf_service_find(request->context->catalog, rf_request_query(request, "group"), need);
+    call->reply.is_stale = result.is_stale;
+    call->reply.code = result.code;
+    if (result.code != RF_CODE_OK) {
+        const bool is_unavailable = result.code == RF_CODE_UNAVAILABLE;
+        const int code = is_unavailable ? RF_GRPC_UNAVAILABLE : result.is_ring_empty ? 2 : 1;
+        rf_write_format(rf_rpc_reply(call, is_unavailable ? 503 : 200, content_type),
+                        "{\"code\":%d,\"msg\":\"%s\"}", code, rf_legacy_message(&result));
     }
-    return group;
+    return result.group;
 }
 
-void rf_legacy_match(const struct rf_query *query)
+void rf_legacy_match(const struct rf_request *request)
 {
-    rf_counter_add(&query->context->counters->requests_match, 1);
-    const struct rf_group *group = find_group(query, RF_WANT_OWNER);
+    const struct rf_group *group = find_group(request, RF_NEED_OWNER);
     if (group != NULL) {
-        struct rf_writer *out = rf_rpc_reply(query->call, 200, original_type);
+        struct rf_writer *out = rf_rpc_reply(request->call, 200, content_type);
         rf_write(out, "{\"code\":0,\"data\":{\"service\":");
-        write_service(out, rf_find_owner(query->context, group, query->key));
+        write_service(out,
+                      rf_service_owner(request->context, group, rf_request_query(request, "key")));
         rf_write(out, "},\"msg\":\"success\"}");
     }
 }
 
-void rf_legacy_members(const struct rf_query *query)
+void rf_legacy_members(const struct rf_request *request)
 {
-    rf_counter_add(&query->context->counters->requests_members, 1);
-    const struct rf_group *group = find_group(query, RF_WANT_LIST);
+    const struct rf_group *group = find_group(request, RF_NEED_MEMBERS);
     if (group != NULL) {
-        struct rf_writer *out = rf_rpc_reply(query->call, 200, original_type);
+        struct rf_writer *out = rf_rpc_reply(request->call, 200, content_type);
         rf_write(out, "{\"code\":0,\"data\":");
         write_services(out, group);
         rf_write(out, ",\"msg\":\"success\"}");
@@ -75,7 +73,7 @@ static bool get_string(struct rf_rpc *call, const json_t *body, const char *name
 {
     const json_t *field = json_object_get(body, name);
     if (field != NULL && !json_is_null(field) && !json_is_string(field)) {
-        rf_rpc_fail(call, 400, "'%s' is no string; put it in quotes", name);
+        rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT, "'%s' is not a string; put it in quotes", name);
         return false;
     }
     *ret_text =
@@ -83,18 +81,19 @@ static bool get_string(struct rf_rpc *call, const json_t *body, const char *name
     return true;
 }
 
-static void answer_connect(const struct rf_query *query, enum rf_want want)
+static void answer_connect(const struct rf_request *request, enum rf_need need)
 {
-    struct rf_rpc *call = query->call;
-    json_t *body = rf_query_body(query, "{\"group\":\"web\",\"key\":\"alice\"}");
+    struct rf_rpc *call = request->call;
+    json_t *body =
+        rf_request_json(request, JSON_ALLOW_NUL, "{\"group\":\"web\",\"key\":\"alice\"}");
     struct rf_slice name;
     struct rf_slice key;
     if (body != NULL && get_string(call, body, "group", &name) &&
         get_string(call, body, "key", &key)) {
-        const struct rf_group *group = rf_find_as_original(call, query->context, name, want);
-        if (group != NULL && want == RF_WANT_OWNER) {
+        const struct rf_group *group = rf_legacy_find(call, request->context, name, need);
+        if (group != NULL && need == RF_NEED_OWNER) {
             write_service(rf_rpc_reply(call, 200, "application/json"),
-                          rf_find_owner(query->context, group, key));
+                          rf_service_owner(request->context, group, key));
         } else if (group != NULL) {
             write_services(rf_rpc_reply(call, 200, "application/json"), group);
         }
@@ -102,14 +101,12 @@ static void answer_connect(const struct rf_query *query, enum rf_want want)
     json_decref(body);
 }
 
-void rf_connect_match(const struct rf_query *query)
+void rf_connect_match(const struct rf_request *request)
 {
-    rf_counter_add(&query->context->counters->requests_match, 1);
-    answer_connect(query, RF_WANT_OWNER);
+    answer_connect(request, RF_NEED_OWNER);
 }
 
-void rf_connect_members(const struct rf_query *query)
+void rf_connect_members(const struct rf_request *request)
 {
-    rf_counter_add(&query->context->counters->requests_members, 1);
-    answer_connect(query, RF_WANT_LIST);
+    answer_connect(request, RF_NEED_MEMBERS);
 }

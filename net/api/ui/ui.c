@@ -13,22 +13,17 @@ enum { PLACES_COUNT = 180 }; /* as many marks as a telephone can show around a r
 extern const struct rf_slice rf_ui_file;
 extern const char rf_ui_policy[];
 
-static struct rf_writer *reply(const struct rf_query *query)
-{
-    return rf_rpc_reply(query->call, 200, "application/json");
-}
-
 /* Another thread may have read the clock after this worker. */
-static uint64_t age_ms(const struct rf_query *query, uint64_t at_ns)
+static uint64_t age_ms(const struct rf_request *request, uint64_t at_ns)
 {
-    const uint64_t now_ns = query->context->now_ns;
+    const uint64_t now_ns = request->context->now_ns;
     return (now_ns - rf_earlier(at_ns, now_ns)) / RF_MS;
 }
 
-void rf_ui_html(const struct rf_query *query)
+void rf_ui_html(const struct rf_request *request)
 {
-    query->call->reply.field = (struct rf_rpc_field){"Content-Security-Policy", rf_ui_policy};
-    rf_write_bytes(rf_rpc_reply(query->call, 200, "text/html; charset=utf-8"), rf_ui_file.data,
+    rf_rpc_set_reply_header(request->call, "Content-Security-Policy", rf_ui_policy);
+    rf_write_bytes(rf_rpc_reply(request->call, 200, "text/html; charset=utf-8"), rf_ui_file.data,
                    rf_ui_file.size);
 }
 
@@ -58,14 +53,14 @@ static void write_traffic(struct rf_writer *out, const struct rf_info_source *in
     rf_write(out, "]");
 }
 
-void rf_ui_status(const struct rf_query *query)
+void rf_ui_status(const struct rf_request *request)
 {
-    const struct rf_info_source *info = query->context->info;
-    const struct rf_catalog *catalog = query->context->catalog;
+    const struct rf_info_source *info = request->context->info;
+    const struct rf_catalog *catalog = request->context->catalog;
     const char *gossip = atomic_load_explicit(&info->gossip, memory_order_acquire);
     const struct rf_version version = {info->instance, catalog->version};
     char text[RF_VERSION_TEXT_SIZE];
-    struct rf_writer *out = reply(query);
+    struct rf_writer *out = rf_request_reply_json(request);
     rf_write_json(out, "{\"id\":", info->node_id);
     rf_write_json(out, ",\"program_version\":", info->program_version);
     rf_write_json(out, ",\"gossip\":", gossip != NULL ? gossip : "");
@@ -73,19 +68,18 @@ void rf_ui_status(const struct rf_query *query)
     rf_write_json(out, ",\"placement\":", RF_PLACEMENT_SPEC_TEXT(catalog->default_spec));
     rf_write_json(out, ",\"version\":", rf_version_format(version, text));
     rf_write_format(out, ",\"instance\":\"%016" PRIx64 "\",\"uptime_ms\":%" PRIu64, info->instance,
-                    age_ms(query, info->started_ns));
+                    age_ms(request, info->started_ns));
     write_traffic(out, info);
     rf_write(out, "}\n");
 }
 
-void rf_ui_ring(const struct rf_query *query)
+void rf_ui_ring(const struct rf_request *request)
 {
-    const struct rf_group *group =
-        rf_find_or_fail(query->call, query->context, query->group, RF_WANT_OWNER);
+    const struct rf_group *group = rf_api_get_group(request, RF_NEED_OWNER);
     if (group == NULL) {
         return;
     }
-    struct rf_writer *out = reply(query);
+    struct rf_writer *out = rf_request_reply_json(request);
     rf_write(out, "{\"places\":[");
     for (uint64_t i = 0; i < PLACES_COUNT; i++) {
         uint16_t slots[2];
@@ -113,19 +107,19 @@ static void write_standing(struct rf_writer *out, const char *before, struct rf_
     }
 }
 
-void rf_ui_changes(const struct rf_query *query)
+void rf_ui_changes(const struct rf_request *request)
 {
     struct rf_history history; /* 55 KiB; a worker's stack has megabytes */
-    if (rf_status_snapshot_read_history(query->context->info->status, &history) < 0) {
-        rf_rpc_lack_memory(query->call);
+    if (rf_status_snapshot_read_history(request->context->info->status, &history) < 0) {
+        rf_rpc_fail_memory(request->call);
         return;
     }
-    struct rf_writer *out = reply(query);
+    struct rf_writer *out = rf_request_reply_json(request);
     rf_write(out, "{\"changes\":[");
     const struct rf_change *change;
     for (size_t i = 0; (change = rf_history_change(&history, i)) != NULL; i++) {
         rf_write_comma(out);
-        rf_write_format(out, "{\"age_ms\":%" PRIu64, age_ms(query, change->at_ns));
+        rf_write_format(out, "{\"age_ms\":%" PRIu64, age_ms(request, change->at_ns));
         rf_write_json(out, ",\"group\":", change->group);
         rf_write_json(out, ",\"id\":", change->id);
         write_standing(out, ",\"before\":", change->before);
@@ -148,18 +142,18 @@ static void write_answer(struct rf_writer *out, const struct rf_survey_answer *a
     rf_write(out, "}");
 }
 
-void rf_ui_registries(const struct rf_query *query)
+void rf_ui_registries(const struct rf_request *request)
 {
     struct rf_survey survey;
-    if (rf_status_snapshot_read_survey(query->context->info->status, &survey) < 0) {
-        rf_rpc_lack_memory(query->call);
+    if (rf_status_snapshot_read_survey(request->context->info->status, &survey) < 0) {
+        rf_rpc_fail_memory(request->call);
         return;
     }
-    struct rf_writer *out = reply(query);
+    struct rf_writer *out = rf_request_reply_json(request);
     if (survey.count == 0) {
         rf_write(out, "{\"age_ms\":null");
     } else {
-        rf_write_format(out, "{\"age_ms\":%" PRIu64, age_ms(query, survey.at_ns));
+        rf_write_format(out, "{\"age_ms\":%" PRIu64, age_ms(request, survey.at_ns));
     }
     rf_write(out, ",\"registries\":[");
     for (size_t i = 0; i < survey.count; i++) {

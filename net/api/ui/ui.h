@@ -1,16 +1,12 @@
 /* SPDX-License-Identifier: MIT
  *
- * ui.h - the page at /, and the routes that feed it. net/api/HTTP.md says what they answer.
+ * ui.h - the web UI at /, and the routes that it polls.
  */
 #ifndef RF_NET_API_UI_UI_H
 #define RF_NET_API_UI_UI_H
 
-#include "net/rpc/request.h"
+#include "net/rpc/router.h"
 
-void rf_ui_html(const struct rf_query *query);
-void rf_ui_status(const struct rf_query *query);
-void rf_ui_ring(const struct rf_query *query);
-void rf_ui_changes(const struct rf_query *query);
-void rf_ui_registries(const struct rf_query *query);
+rf_handler rf_ui_html, rf_ui_status, rf_ui_ring, rf_ui_changes, rf_ui_registries;
 
 #endif

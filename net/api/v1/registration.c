@@ -1,176 +1,101 @@
 /* SPDX-License-Identifier: MIT */
 #include "net/api/v1/registration.h"
 
-#include <errno.h>
-#include <stdlib.h>
-
 #include "core/base/clock.h"
 #include "net/api/v1/registration_request.h"
 #include "net/rpc/wait.h"
 #include "net/service/authorize.h"
+#include "net/service/write.h"
 
-enum {
-    TIMEOUT_MS = 10 * 1000, /* a silent host takes 1 s, and 5 s with -profile wan */
-    CATALOG_WAIT_MS = 500,  /* only the ring of a very large group takes longer */
-    REFUSAL_WAIT_MS = 5000, /* a member that is not listed by then was refused */
-    RENEWALS_PER_TTL = 3,
+enum { RENEWALS_PER_TTL = 3 };
+
+struct registration {
+    struct rf_pending_write *pending;
+    bool is_submitted; /* false between the renewals of a held registration */
 };
 
-/* In `told` of the call. */
-enum { NEW, ORDERED, HOLDING };
-
-static unsigned status_of(int code)
+static void registration_fini(void *state)
 {
-    return code == -EINVAL                     ? 400
-           : code == RF_ENOTFOUND              ? 404
-           : code == -EEXIST || code == -EPERM ? 409
-           : code == RF_ELIMIT                 ? 429
-                                               : 503;
+    rf_pending_write_release(((struct registration *)state)->pending);
 }
 
-static void fail(struct rf_rpc *call, unsigned status, const char *text)
+/* False: the call has failed. */
+static bool begin(const struct rf_request *request, struct registration *registration)
 {
-    if (call->reply.status != 0) {
-        rf_write_json(&call->reply.body, "event: ended\ndata: {\"message\":", text);
-        rf_write(&call->reply.body, "}\n\n");
-    }
-    rf_rpc_fail(call, status, "%s", text);
-}
-
-static bool begin(const struct rf_query *query)
-{
-    struct rf_rpc *call = query->call;
-    struct rf_write_queue *desk = query->context->info->writes;
-    if (!rf_guard_admit(call, desk)) {
+    struct rf_rpc *call = request->call;
+    const struct rf_service_context *context = request->context;
+    struct rf_error err = {0};
+    call->method =
+        call->request.method == RF_HTTP_DELETE ? RF_METHOD_DEREGISTER : RF_METHOD_REGISTER;
+    if (rf_authorize_registration(context, rf_rpc_header(call, "origin").data != NULL,
+                                  rf_rpc_header(call, "host"), &err) < 0 ||
+        rf_service_new_write(context, context->info->writes, &registration->pending, &err) < 0) {
+        rf_rpc_fail_error(call, &err);
         return false;
     }
-    if (rf_buffer_pool_is_scarce(
-            query->context->pool)) { /* a call keeps its buffers while it waits */
-        rf_rpc_lack_memory(call);
-        return false;
-    }
-    call->ticket = rf_pending_write_new(desk);
-    if (call->ticket == NULL) {
-        rf_rpc_fail(call, 503, "no room for one more write, %d may be open; try again",
-                    RF_PENDING_WRITES_MAX);
-        return false;
-    }
-    return rf_order_read(query, &call->ticket->order);
+    return rf_registration_parse(request, &registration->pending->order);
 }
 
-static int compare_id(const void *id, const void *member)
+static void write_result(struct rf_writer *out, const struct rf_guest_order *lease)
 {
-    return strcmp(id, ((const struct rf_member *)member)->id);
+    rf_write_json(out, "{\"id\":", lease->id);
+    rf_write_json(out, ",\"group\":", lease->group);
+    rf_write_json(out, ",\"via\":", lease->via);
+    rf_write_format(out, ",\"ttl\":%u}\n", lease->op == RF_GUEST_DELETE ? 0 : lease->ttl_s);
 }
 
-static const struct rf_member *find_member(const struct rf_catalog *catalog,
-                                           const struct rf_guest_order *order)
+/* Renews the lease for as long as the client stays connected. Each renewal sends bytes, so a host
+ * that has died is detected by the missing TCP acknowledgement. */
+static void hold(const struct rf_request *request, struct registration *registration)
 {
-    const struct rf_group *group = rf_catalog_group(catalog, order->group, strlen(order->group));
-    return group == NULL ? NULL
-                         : bsearch(order->id, group->members, group->members_count,
-                                   sizeof(group->members[0]), compare_id);
-}
-
-/* A client that has its answer shall find the result in its next lookup here. */
-static bool shows_result(const struct rf_member *member, const struct rf_guest_order *order)
-{
-    if (member == NULL || member->state == RF_MEMBER_LEFT || member->state == RF_MEMBER_FAILED) {
-        return order->op == RF_GUEST_DELETE;
-    }
-    return order->op == RF_GUEST_RENEW ||
-           (order->op == RF_GUEST_PUT && strcmp(member->addr, order->addr) == 0 &&
-            (order->has_weight ? member->replicas == order->weight : member->replicas > 0));
-}
-
-static void write_result(struct rf_writer *out, const struct rf_guest_order *order)
-{
-    rf_write_json(out, "{\"id\":", order->id);
-    rf_write_json(out, ",\"group\":", order->group);
-    rf_write_json(out, ",\"via\":", order->via);
-    rf_write_format(out, ",\"ttl\":%u}\n", order->op == RF_GUEST_DELETE ? 0 : order->ttl_s);
-}
-
-/* Each renewal sends bytes. If the client's machine does not acknowledge them, it is gone. */
-static void hold(const struct rf_query *query, struct rf_guest_order *order)
-{
-    struct rf_rpc *call = query->call;
-    struct rf_writer *out = rf_rpc_reply(call, 200, "text/event-stream");
-    if (order->op == RF_GUEST_PUT) {
-        call->reply.field = (struct rf_rpc_field){"X-Accel-Buffering", "no"};
-        call->watcher->silence_max_s = (uint16_t)order->ttl_s;
+    struct rf_rpc *call = request->call;
+    struct rf_guest_order *lease = &registration->pending->order;
+    struct rf_writer *out = rf_request_reply_events(request);
+    if (lease->op == RF_GUEST_PUT) {
+        call->watcher->silence_max_s = (uint16_t)lease->ttl_s;
         rf_write(out, "event: registered\ndata: ");
-        write_result(out, order);
+        write_result(out, lease);
         rf_write(out, "\n");
     } else {
         rf_write(out, ":\n\n");
     }
-    order->op = RF_GUEST_RENEW;
-    call->told = HOLDING;
+    lease->op = RF_GUEST_RENEW;
+    registration->is_submitted = false;
     const uint64_t pause_ns =
-        rf_earlier(order->ttl_s * RF_S / RENEWALS_PER_TTL, RF_STREAM_LOOK_MS * RF_MS);
-    rf_rpc_sleep(call, query->context, query->context->now_ns + pause_ns);
+        rf_earlier(lease->ttl_s * RF_S / RENEWALS_PER_TTL, RF_STREAM_POLL_MS * RF_MS);
+    rf_rpc_sleep(call, request->context, request->context->now_ns + pause_ns);
 }
 
-/* For an order that gossip has carried out. False: the catalog needs more time. */
-static bool confirm(const struct rf_query *query, uint64_t waited_ms)
+static void fail(struct rf_rpc *call, const struct rf_write_outcome *outcome)
 {
-    struct rf_rpc *call = query->call;
-    struct rf_guest_order *order = &call->ticket->order;
-    const struct rf_member *member = find_member(query->context->catalog, order);
-    const bool is_missing = member == NULL && order->op == RF_GUEST_PUT;
-    if (!shows_result(member, order) &&
-        waited_ms <
-            (is_missing && !query->context->is_stopping ? REFUSAL_WAIT_MS : CATALOG_WAIT_MS)) {
-        return false;
+    if (call->reply.status != 0) { /* the event stream has begun */
+        rf_write_json(&call->reply.body, "event: ended\ndata: {\"message\":", outcome->message);
+        rf_write(&call->reply.body, "}\n\n");
     }
-    if (is_missing) {
-        fail(call, 503,
-             "the member is not listed, and has no keys; its group may have too many points or "
-             "placements: see member_refused in the registry's log");
-    } else if (call->request.wants_events && order->op != RF_GUEST_DELETE) {
-        hold(query, order);
-    } else {
-        write_result(rf_rpc_reply(call, 200, "application/json"), order);
-    }
-    return true;
+    rf_rpc_fail(call, outcome->code, "%s", outcome->message);
 }
 
-/* Such a registry carries orders out, since it may be the last one. But it does not know the
- * members of the others, and they do not hear of its own. So the client has to ask them too. */
-static bool is_isolated(const struct rf_catalog *catalog)
+void rf_v1_registration(const struct rf_request *request)
 {
-    return catalog->cluster_state == RF_CLUSTER_JOINING ||
-           catalog->cluster_state == RF_CLUSTER_UNAVAILABLE;
-}
-
-static void look_at_ticket(const struct rf_query *query)
-{
-    struct rf_rpc *call = query->call;
-    const struct rf_pending_write *ticket = call->ticket;
-    const struct rf_service_context *context = query->context;
-    const uint64_t waited_ms = (context->now_ns - ticket->submitted_ns) / RF_MS;
-    const bool is_done = rf_pending_write_is_done(ticket);
-    if (is_done && is_isolated(context->catalog)) {
-        fail(call, 503, rf_unavailable_text(context->catalog));
-    } else if (is_done && ticket->result.code < 0) {
-        fail(call, status_of(ticket->result.code), ticket->result.text);
-    } else if (!is_done && (context->is_stopping || waited_ms >= TIMEOUT_MS)) {
-        fail(call, 503, "this registry stops, or is too busy; ask another one");
-    } else if (!is_done || !confirm(query, waited_ms)) {
-        rf_rpc_sleep(call, context, rf_pending_write_next_poll_ns(ticket, context->now_ns));
-    }
-}
-
-void rf_v1_member(const struct rf_query *query)
-{
-    struct rf_rpc *call = query->call;
-    if (call->told == NEW && !begin(query)) {
+    struct rf_rpc *call = request->call;
+    struct registration *registration =
+        rf_rpc_state(call, sizeof(*registration), registration_fini);
+    if (registration == NULL || (registration->pending == NULL && !begin(request, registration))) {
         return;
     }
-    if (call->told != ORDERED) {
-        call->told = ORDERED;
-        rf_pending_write_submit(call->ticket, query->context->now_ns);
+    struct rf_pending_write *pending = registration->pending;
+    if (!registration->is_submitted) {
+        registration->is_submitted = true;
+        rf_service_submit_registration(request->context, pending);
     }
-    look_at_ticket(query);
+    const struct rf_write_outcome outcome = rf_service_poll_registration(request->context, pending);
+    if (outcome.poll_ns != 0) {
+        rf_rpc_sleep(call, request->context, outcome.poll_ns);
+    } else if (outcome.code != RF_CODE_OK) {
+        fail(call, &outcome);
+    } else if (pending->order.op != RF_GUEST_DELETE && rf_rpc_accepts(call, "text/event-stream")) {
+        hold(request, registration);
+    } else {
+        write_result(rf_request_reply_json(request), &pending->order);
+    }
 }

@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: MIT
  *
- * registration.h - PUT and DELETE /v1/groups/GROUP/members/ID.
+ * registration.h - PUT and DELETE /v1/groups/{group}/members/{id}.
  */
 #ifndef RF_NET_API_V1_REGISTRATION_H
 #define RF_NET_API_V1_REGISTRATION_H
 
-#include "net/rpc/request.h"
+#include "net/rpc/router.h"
 
-/* The query's `key` is "members/ID". */
-void rf_v1_member(const struct rf_query *query);
+rf_handler rf_v1_registration;
 
 #endif

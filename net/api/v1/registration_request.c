@@ -106,26 +106,25 @@ static int read_body(json_t *body, struct rf_guest_order *order, struct rf_error
     return check_places(order, err);
 }
 
-static int read_path(const struct rf_query *query, struct rf_guest_order *order,
+static int read_path(const struct rf_request *request, struct rf_guest_order *order,
                      struct rf_error *err)
 {
-    struct rf_slice id = query->key;
-    (void)rf_scan_skip(&id, "members/"); /* the route has it */
-    if (rf_scan_is(query->group, RF_REGISTRY_GROUP)) {
+    const struct rf_slice group = rf_request_param(request, "group");
+    if (rf_scan_is(group, RF_REGISTRY_GROUP)) {
         return rf_error_set(err, -EINVAL,
                             "the group '" RF_REGISTRY_GROUP "' is for registries; choose another");
     }
-    const int code = copy_text("group", query->group, order->group, err);
-    return code < 0 ? code : copy_text("id", id, order->id, err);
+    const int code = copy_text("group", group, order->group, err);
+    return code < 0 ? code : copy_text("id", rf_request_param(request, "id"), order->id, err);
 }
 
-bool rf_order_read(const struct rf_query *query, struct rf_guest_order *order)
+bool rf_registration_parse(const struct rf_request *request, struct rf_guest_order *order)
 {
     struct rf_error err = {0};
-    order->op = query->call->request.method == RF_HTTP_PUT ? RF_GUEST_PUT : RF_GUEST_DELETE;
-    int code = read_path(query, order, &err);
+    order->op = request->call->request.method == RF_HTTP_PUT ? RF_GUEST_PUT : RF_GUEST_DELETE;
+    int code = read_path(request, order, &err);
     if (code == 0 && order->op == RF_GUEST_PUT) {
-        json_t *body = rf_query_body(query, EXAMPLE);
+        json_t *body = rf_request_json(request, JSON_ALLOW_NUL, EXAMPLE);
         if (body == NULL) {
             return false;
         }
@@ -133,7 +132,7 @@ bool rf_order_read(const struct rf_query *query, struct rf_guest_order *order)
         json_decref(body);
     }
     if (code < 0) {
-        rf_rpc_fail(query->call, 400, "%s", err.text);
+        rf_rpc_fail(request->call, RF_CODE_INVALID_ARGUMENT, "%s", err.text);
     }
     return code == 0;
 }

@@ -10,11 +10,6 @@
 
 extern const struct rf_slice rf_openapi; /* embedded by the build */
 
-static struct rf_writer *reply(const struct rf_query *query)
-{
-    return rf_rpc_reply(query->call, 200, "application/json");
-}
-
 /* Leaves the object open. */
 static void begin_owner(struct rf_writer *out, const struct rf_member *member)
 {
@@ -53,32 +48,51 @@ static void write_member(struct rf_writer *out, const struct rf_group *group,
     rf_write_format(out, ",\"share\":%u.%06u}", ppm / 1000000, ppm % 1000000);
 }
 
-static void write_version(struct rf_writer *out, const struct rf_query *query, uint64_t number,
+static void write_version(struct rf_writer *out, const struct rf_request *request, uint64_t number,
                           uint64_t digest)
 {
     char text[RF_VERSION_TEXT_SIZE];
-    const struct rf_version version = {query->context->info->instance, number};
+    const struct rf_version version = {request->context->info->instance, number};
     rf_write_format(out, "\"version\":\"%s\",\"digest\":\"%016" PRIx64 "\"",
                     rf_version_format(version, text), digest);
 }
 
-static void write_group_head(struct rf_writer *out, const struct rf_query *query,
+static void write_group_head(struct rf_writer *out, const struct rf_request *request,
                              const struct rf_group *group)
 {
-    write_version(out, query, group->version, group->digest);
+    write_version(out, request, group->version, group->digest);
     rf_write_json(out, ",\"placement\":", group->spec_text);
     rf_write(out, group->is_panic ? ",\"panic\":true" : ",\"panic\":false");
 }
 
 /* ---- owners ---- */
 
-void rf_v1_match(const struct rf_query *query)
+/* Applies the `without` parameter to a group, which may be NULL. False: there is no reply to write.
+ */
+static bool exclude(const struct rf_request *request, const struct rf_group *group,
+                    struct rf_without *ret_without)
 {
-    rf_counter_add(&query->context->counters->requests_match, 1);
+    struct rf_error err;
+    if (group != NULL &&
+        rf_without_init(ret_without, group, rf_request_query(request, "without"), &err) < 0) {
+        rf_rpc_fail_error(request->call, &err);
+        return false;
+    }
+    return group != NULL;
+}
+
+static const struct rf_member *owner_of(const struct rf_request *request,
+                                        const struct rf_without *without, struct rf_slice key)
+{
+    return rf_without_owner(without, rf_service_hash(request->context, without->group, key));
+}
+
+void rf_v1_match(const struct rf_request *request)
+{
     struct rf_without without;
-    if (rf_without_init(&without, query)) {
-        struct rf_writer *out = reply(query);
-        begin_owner(out, rf_without_owner(&without, query->key));
+    if (exclude(request, rf_api_get_group(request, RF_NEED_OWNER), &without)) {
+        struct rf_writer *out = rf_request_reply_json(request);
+        begin_owner(out, owner_of(request, &without, rf_request_param(request, "key")));
         rf_write(out, "}\n");
         rf_without_fini(&without);
     }
@@ -87,33 +101,38 @@ void rf_v1_match(const struct rf_query *query)
 static bool admit_keys(struct rf_rpc *call, const json_t *keys)
 {
     if (!json_is_array(keys)) {
-        rf_rpc_fail(call, 400, "the body needs 'keys', an array of strings");
+        rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT, "the body needs 'keys', an array of strings");
         return false;
     }
     for (size_t i = 0; i < json_array_size(keys); i++) {
         if (json_string_value(json_array_get(keys, i)) == NULL) {
-            rf_rpc_fail(call, 400, "keys[%zu] is no string; put it in quotes", i);
+            rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT,
+                        "keys[%zu] is not a string; put it in quotes", i);
             return false;
         }
     }
-    return rf_find_admit_keys(call, json_array_size(keys));
+    return rf_api_admit_keys(call, json_array_size(keys));
 }
 
-void rf_v1_match_many(const struct rf_query *query)
+void rf_v1_match_many(const struct rf_request *request)
 {
-    rf_counter_add(&query->context->counters->requests_match_many, 1);
-    json_t *body = rf_query_body(query, "{\"keys\":[\"alice\",\"bob\"]}");
+    json_t *body = rf_request_json(request, JSON_ALLOW_NUL, "{\"keys\":[\"alice\",\"bob\"]}");
     const json_t *keys = json_object_get(body, "keys");
+    const struct rf_group *group = NULL;
+    if (body != NULL && admit_keys(request->call, keys)) {
+        group = rf_api_find(request->call, request->context, rf_request_param(request, "group"),
+                            RF_NEED_OWNER);
+    }
     struct rf_without without;
-    if (body != NULL && admit_keys(query->call, keys) && rf_without_init(&without, query)) {
-        query->call->reply.version =
-            (struct rf_version){query->context->info->instance, without.group->version};
-        struct rf_writer *out = reply(query);
+    if (exclude(request, group, &without)) {
+        request->call->reply.version =
+            (struct rf_version){request->context->info->instance, without.group->version};
+        struct rf_writer *out = rf_request_reply_json(request);
         rf_write(out, "{\"owners\":[");
         for (size_t i = 0; i < json_array_size(keys); i++) {
             const json_t *key = json_array_get(keys, i);
-            write_owner(out, rf_without_owner(&without, rf_slice(json_string_value(key),
-                                                                 json_string_length(key))));
+            write_owner(out, owner_of(request, &without,
+                                      rf_slice(json_string_value(key), json_string_length(key))));
         }
         rf_write(out, "]}\n");
         rf_without_fini(&without);
@@ -121,26 +140,26 @@ void rf_v1_match_many(const struct rf_query *query)
     json_decref(body);
 }
 
-void rf_v1_owners(const struct rf_query *query)
+void rf_v1_owners(const struct rf_request *request)
 {
-    rf_counter_add(&query->context->counters->requests_owners, 1);
     uint64_t count = RF_OWNERS_DEFAULT;
-    struct rf_slice rest = query->n;
-    (void)rf_scan_number(&rest, 10, &count); /* what is no number stays in `rest` */
+    const struct rf_slice n = rf_request_query(request, "n");
+    struct rf_slice rest = n;
+    (void)rf_scan_number(&rest, 10, &count); /* anything else stays in `rest` */
     if (rest.size > 0 || count < 1 || count > RF_WIRE_OWNERS_MAX) {
-        rf_rpc_fail(query->call, 400, "n %s: allowed 1..%d", RF_SCAN_QUOTED(query->n),
-                    RF_WIRE_OWNERS_MAX);
+        rf_rpc_fail(request->call, RF_CODE_INVALID_ARGUMENT, "n %s: allowed 1..%d",
+                    RF_SCAN_QUOTED(n), RF_WIRE_OWNERS_MAX);
         return;
     }
-    const struct rf_group *group =
-        rf_find_or_fail(query->call, query->context, query->group, RF_WANT_OWNER);
+    const struct rf_group *group = rf_api_get_group(request, RF_NEED_OWNER);
     if (group == NULL) {
         return;
     }
     uint16_t slots[RF_WIRE_OWNERS_MAX];
-    count =
-        rf_ring_owners(group->ring, rf_find_hash(query->context, group, query->key), count, slots);
-    struct rf_writer *out = reply(query);
+    count = rf_ring_owners(
+        group->ring, rf_service_hash(request->context, group, rf_request_param(request, "key")),
+        count, slots);
+    struct rf_writer *out = rf_request_reply_json(request);
     rf_write(out, "{\"owners\":[");
     for (size_t i = 0; i < count; i++) {
         write_owner(out, group->by_slot[slots[i]]);
@@ -148,20 +167,19 @@ void rf_v1_owners(const struct rf_query *query)
     rf_write(out, "]}\n");
 }
 
-void rf_v1_explain(const struct rf_query *query)
+void rf_v1_explain(const struct rf_request *request)
 {
-    rf_counter_add(&query->context->counters->requests_owners, 1);
-    const struct rf_group *group =
-        rf_find_or_fail(query->call, query->context, query->group, RF_WANT_OWNER);
+    const struct rf_group *group = rf_api_get_group(request, RF_NEED_OWNER);
     if (group == NULL) {
         return;
     }
-    const uint64_t hash = rf_find_hash(query->context, group, query->key);
+    const uint64_t hash =
+        rf_service_hash(request->context, group, rf_request_param(request, "key"));
     uint16_t slots[2];
     const size_t count = rf_ring_owners(group->ring, hash, 2, slots);
     char text[RF_POSITION_TEXT_SIZE];
     rf_placement_format(group->spec.placement, hash, text);
-    struct rf_writer *out = reply(query);
+    struct rf_writer *out = rf_request_reply_json(request);
     rf_write_json(out, "{\"placement\":", group->spec_text);
     rf_write_format(out, ",\"hash\":\"%s\",\"position\":%.6f,\"owner\":", text,
                     (double)hash / 0x1p64);
@@ -177,18 +195,15 @@ void rf_v1_explain(const struct rf_query *query)
 
 /* ---- lists ---- */
 
-void rf_v1_groups(const struct rf_query *query)
+void rf_v1_groups(const struct rf_request *request)
 {
-    const struct rf_catalog *catalog = query->context->catalog;
-    rf_counter_add(&query->context->counters->requests_groups, 1);
-    if (catalog->cluster_state == RF_CLUSTER_UNAVAILABLE) {
-        rf_rpc_fail(query->call, 503, "%s", rf_unavailable_text(catalog));
+    const struct rf_catalog *catalog = request->context->catalog;
+    if (!rf_api_get_list(request)) {
         return;
     }
-    query->call->reply.is_stale = catalog->cluster_state != RF_CLUSTER_CONNECTED;
-    struct rf_writer *out = reply(query);
+    struct rf_writer *out = rf_request_reply_json(request);
     rf_write(out, "{");
-    write_version(out, query, catalog->version, catalog->digest);
+    write_version(out, request, catalog->version, catalog->digest);
     rf_write(out, ",\"groups\":[");
     for (size_t i = 0; i < catalog->groups_count; i++) {
         const struct rf_group *group = catalog->groups[i];
@@ -197,41 +212,21 @@ void rf_v1_groups(const struct rf_query *query)
         rf_write_format(out, ",\"members\":%zu,\"in_ring\":%zu,\"failed\":%u,\"unhealthy\":%zu,",
                         group->members_count, group->in_ring_count,
                         group->state_counts[RF_MEMBER_FAILED], group->unhealthy_count);
-        write_group_head(out, query, group);
+        write_group_head(out, request, group);
         rf_write(out, "}");
     }
     rf_write(out, "]}\n");
 }
 
-void rf_v1_group(const struct rf_query *query)
-{
-    rf_counter_add(&query->context->counters->requests_members, 1);
-    const struct rf_group *group =
-        rf_find_or_fail(query->call, query->context, query->group, RF_WANT_LIST);
-    if (group == NULL) {
-        return;
-    }
-    struct rf_writer *out = reply(query);
-    rf_write_json(out, "{\"name\":", group->name);
-    rf_write(out, ",");
-    write_group_head(out, query, group);
-    rf_write(out, ",\"members\":[");
-    for (size_t i = 0; i < group->members_count; i++) {
-        rf_write_comma(out);
-        write_member(out, group, &group->members[i]);
-    }
-    rf_write(out, "]}\n");
-}
-
-static void write_event(struct rf_writer *out, const struct rf_query *query,
+static void write_event(struct rf_writer *out, const struct rf_request *request,
                         const struct rf_update *update)
 {
     const struct rf_group *group = update->group;
     rf_write_format(out, "id: %s\ndata: {", update->version);
-    write_group_head(out, query, group);
+    write_group_head(out, request, group);
     rf_write_format(out, ",\"snapshot\":%s,\"stale\":%s,\"removed\":[",
                     update->base == 0 ? "true" : "false",
-                    query->call->reply.is_stale ? "true" : "false");
+                    update->is_stale ? "true" : "false");
     for (size_t i = 0; update->base > 0 && i < group->tombstones_count; i++) {
         if (group->tombstones[i].version > update->base) {
             rf_write_comma(out);
@@ -249,20 +244,43 @@ static void write_event(struct rf_writer *out, const struct rf_query *query,
     rf_write(out, "]}\n\n");
 }
 
-void rf_v1_events(const struct rf_query *query)
+static void watch_group(const struct rf_request *request)
 {
-    struct rf_rpc *call = query->call;
+    struct rf_rpc *call = request->call;
     struct rf_update update;
-    if (rf_rpc_follow(call, query->context, query->group, query->since, &update)) {
-        call->reply.field =
-            (struct rf_rpc_field){"X-Accel-Buffering", "no"}; /* nginx would hold events back */
-        write_event(rf_rpc_reply(call, 200, "text/event-stream"), query, &update);
-    } else if (!call->reply.is_complete && !call->is_woken) { /* only time has passed */
+    call->method = RF_METHOD_WATCH;
+    if (rf_rpc_follow(call, request->context, rf_request_param(request, "group"),
+                      rf_request_query(request, "since"), &update)) {
+        write_event(rf_request_reply_events(request), request, &update);
+    } else if (!call->reply.is_complete && !call->is_woken) { /* woken by the timer: keep-alive */
         rf_write(&call->reply.body, ":\n\n");
     }
 }
 
-void rf_v1_openapi(const struct rf_query *query)
+void rf_v1_group(const struct rf_request *request)
 {
-    rf_write_bytes(reply(query), rf_openapi.data, rf_openapi.size);
+    if (request->call->request.method == RF_HTTP_GET &&
+        rf_rpc_accepts(request->call, "text/event-stream")) {
+        watch_group(request);
+        return;
+    }
+    const struct rf_group *group = rf_api_get_group(request, RF_NEED_MEMBERS);
+    if (group == NULL) {
+        return;
+    }
+    struct rf_writer *out = rf_request_reply_json(request);
+    rf_write_json(out, "{\"name\":", group->name);
+    rf_write(out, ",");
+    write_group_head(out, request, group);
+    rf_write(out, ",\"members\":[");
+    for (size_t i = 0; i < group->members_count; i++) {
+        rf_write_comma(out);
+        write_member(out, group, &group->members[i]);
+    }
+    rf_write(out, "]}\n");
+}
+
+void rf_v1_openapi(const struct rf_request *request)
+{
+    rf_write_bytes(rf_request_reply_json(request), rf_openapi.data, rf_openapi.size);
 }

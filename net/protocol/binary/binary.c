@@ -6,6 +6,7 @@
 #include "core/base/assert.h"
 #include "core/ring/ring.h"
 #include "net/protocol/binary/watch.h"
+#include "net/service/lookup.h"
 
 enum {
     ERROR_SIZE_MAX = RF_WIRE_HEADER_SIZE + RF_WIRE_ERROR_TEXT_SIZE_MAX,
@@ -27,8 +28,10 @@ struct run {
     size_t written;
     size_t answered;
     size_t need;
-    struct rf_slice group_name;   /* of the last request, into `in`; empty: none yet */
-    const struct rf_group *group; /* its group, or NULL */
+    struct rf_slice group_name; /* of the last lookup, points into `in`; empty: none yet */
+    struct rf_result found;     /* the result of that lookup */
+    enum rf_code code;          /* of the reply that is being written */
+    bool is_stale;              /* likewise */
 };
 
 enum answer {
@@ -69,56 +72,62 @@ static enum answer wrote(struct run *run, size_t size, size_t need)
     return ANSWERED;
 }
 
-static enum answer reply_error(struct run *run, const struct rf_wire_header *header,
-                               enum rf_wire_status status, const char *text)
+/* Marks the replies from `offset` on as stale. Patching them keeps this off the fast path. */
+static void mark_stale(const struct run *run, size_t offset)
 {
-    size_t size = rf_wire_error_encode(out_at(run), out_room(run), header->op, status,
+    for (uint8_t *frame = run->out + offset; frame < out_at(run);) {
+        rf_wire_set_status(frame, RF_WIRE_STALE);
+        frame += RF_WIRE_HEADER_SIZE + rf_wire_header_load(frame).payload_size;
+    }
+}
+
+static enum rf_wire_status status_of(enum rf_code code)
+{
+    switch (code) {
+    case RF_CODE_INVALID_ARGUMENT:
+        return RF_WIRE_MALFORMED;
+    case RF_CODE_NOT_FOUND:
+        return RF_WIRE_NOT_FOUND;
+    case RF_CODE_TOO_LARGE:
+    case RF_CODE_RESOURCE_EXHAUSTED:
+        return RF_WIRE_TOO_LARGE;
+    case RF_CODE_UNIMPLEMENTED:
+        return RF_WIRE_UNSUPPORTED;
+    default:
+        return RF_WIRE_UNAVAILABLE;
+    }
+}
+
+static enum answer reply_error(struct run *run, const struct rf_wire_header *header,
+                               enum rf_code code, const char *text)
+{
+    size_t size = rf_wire_error_encode(out_at(run), out_room(run), header->op, status_of(code),
                                        header->request_id, text);
+    run->code = code;
     return wrote(run, size, ERROR_SIZE_MAX);
 }
 
-/* A registry that does not hear the cluster cannot say that something does not exist. */
-static enum answer reply_unavailable(struct run *run, const struct rf_wire_header *header)
+/* The message omits the group name: the client knows it, and it may contain any bytes. */
+static enum answer reply_result(struct run *run, const struct rf_wire_header *header,
+                                const struct rf_result *result)
 {
-    enum answer answer =
-        reply_error(run, header, RF_WIRE_UNAVAILABLE, rf_unavailable_text(run->context->catalog));
-    if (answer == ANSWERED) {
-        rf_counter_add(&run->context->counters->replies_unavailable, 1);
-    }
-    return answer;
+    return reply_error(run, header, result->code, result->message);
 }
 
-/* Clients know which group they asked for; its name could hold any bytes. */
-static enum answer reply_not_found(struct run *run, const struct rf_wire_header *header,
-                                   const struct rf_group *group)
-{
-    if (run->context->catalog->cluster_state != RF_CLUSTER_CONNECTED) {
-        return reply_unavailable(run, header);
-    }
-    const char *text = group == NULL ? "no such group" : "no member of the group is in its ring";
-    enum answer answer = reply_error(run, header, RF_WIRE_NOT_FOUND, text);
-    if (answer == ANSWERED) {
-        rf_counter_add(&run->context->counters->replies_not_found, 1);
-    }
-    return answer;
-}
-
-/* A request that its decoder refused with `code`. */
-static enum answer reply_refused(struct run *run, const struct rf_wire_header *header, int code,
+/* Replies to a request that its decoder rejected with `error`. A malformed one ends the connection.
+ */
+static enum answer reply_refused(struct run *run, const struct rf_wire_header *header, int error,
                                  const struct rf_error *err)
 {
-    struct rf_server_counters *counters = run->context->counters;
-    enum rf_wire_status status = rf_wire_status_of(code);
-    enum answer answer = reply_error(run, header, status, err->text);
-    if (answer != ANSWERED) {
-        return answer;
-    }
-    if (status == RF_WIRE_TOO_LARGE) {
-        rf_counter_add(&counters->replies_limit, 1);
-        return ANSWERED;
-    }
-    rf_counter_add(&counters->replies_malformed, 1);
-    return CLOSE;
+    const enum rf_code code = error == RF_ELIMIT ? RF_CODE_TOO_LARGE : RF_CODE_INVALID_ARGUMENT;
+    const enum answer answer = reply_error(run, header, code, err->text);
+    return answer == ANSWERED && code != RF_CODE_TOO_LARGE ? CLOSE : answer;
+}
+
+static void count_requests(const struct run *run, enum rf_method method, enum rf_code code,
+                           size_t count)
+{
+    rf_requests_count(&run->context->counters->requests, RF_VIA_BINARY, method, code, count);
 }
 
 /* Names of one size, each within a frame: so there are a head and a size before it, and the 8 bytes
@@ -141,22 +150,16 @@ static inline bool is_group_of_last(const struct run *run, struct rf_slice name)
     return name.size == run->group_name.size && is_same(name.data, run->group_name.data, name.size);
 }
 
-/* The group of that name, looked up once for a run of equal names. */
+/* Finds a group with an owner, once for consecutive lookups in the same group. NULL: the error is
+ * in run->found. */
 static const struct rf_group *find_group(struct run *run, struct rf_slice name)
 {
     if (!is_group_of_last(run, name)) {
-        const struct rf_catalog *catalog = run->context->catalog;
         run->group_name = name;
-        run->group = catalog->cluster_state == RF_CLUSTER_UNAVAILABLE
-                         ? NULL
-                         : rf_catalog_group(catalog, name.data, name.size);
+        run->found = rf_service_find(run->context->catalog, name, RF_NEED_OWNER);
     }
-    return run->group;
-}
-
-static bool has_ring(const struct rf_group *group)
-{
-    return group != NULL && group->ring != NULL;
+    run->is_stale = run->found.is_stale;
+    return run->found.group;
 }
 
 static struct rf_wire_owner owner_of(const struct rf_member *member)
@@ -167,7 +170,7 @@ static struct rf_wire_owner owner_of(const struct rf_member *member)
 
 /* ---- match ---- */
 
-/* MATCH requests that follow each other and name one group: run->group. */
+/* MATCH requests that follow each other and name one group: run->found. */
 struct matches {
     size_t count;
     uint64_t hashes[RF_BINARY_MATCHES_MAX];
@@ -211,15 +214,15 @@ static void parse_matches(struct run *run, struct matches *matches)
 static enum answer reply_no_owner(struct run *run, uint32_t request_id)
 {
     const struct rf_wire_header header = {.op = RF_WIRE_MATCH, .request_id = request_id};
-    return reply_not_found(run, &header, run->group);
+    return reply_result(run, &header, &run->found);
 }
 
 /* A member that is too long to be encoded beforehand, or the end of the output. */
 static enum answer reply_owner(struct run *run, uint32_t request_id, uint16_t slot)
 {
-    struct rf_wire_owner owner = owner_of(run->group->by_slot[slot]);
+    struct rf_wire_owner owner = owner_of(run->found.group->by_slot[slot]);
     size_t size = rf_wire_match_reply_encode(out_at(run), out_room(run), request_id,
-                                             run->group->version, &owner);
+                                             run->found.group->version, &owner);
     return wrote(run, size, RF_WIRE_MATCH_REPLY_SIZE_MAX);
 }
 
@@ -227,9 +230,9 @@ static enum answer reply_owner(struct run *run, uint32_t request_id, uint16_t sl
 static size_t reply_owners(struct run *run, const struct matches *matches)
 {
     uint16_t slots[RF_BINARY_MATCHES_MAX];
-    rf_ring_owner_batch(run->group->ring, matches->hashes, matches->count, slots);
-    const struct rf_wire_owner_short *owners = run->group->owners;
-    const uint64_t version = run->group->version;
+    rf_ring_owner_batch(run->found.group->ring, matches->hashes, matches->count, slots);
+    const struct rf_wire_owner_short *owners = run->found.group->owners;
+    const uint64_t version = run->found.group->version;
     const size_t count = matches->count;
     for (size_t i = 0; i < count; i++) {
         uint8_t *out = out_at(run); /* not in *run, which every store through it might change */
@@ -269,18 +272,20 @@ static enum answer answer_matches(struct run *run, const struct request *first)
         int code = rf_wire_match_request_decode(first->payload, first->header.payload_size,
                                                 &request, &err);
         RF_ASSERT(code == RF_EMALFORMED); /* so it ends the connection, or would be read for ever */
-        return reply_refused(run, &first->header, code, &err);
+        const enum answer answer = reply_refused(run, &first->header, code, &err);
+        count_requests(run, RF_METHOD_MATCH, run->code, answer != NO_ROOM);
+        return answer;
     }
-    size_t answered;
-    if (has_ring(run->group)) {
-        answered = reply_owners(run, &matches);
-    } else {
-        answered = reply_no_owners(run, &matches);
+    const size_t offset = run->written;
+    const size_t answered =
+        run->found.group != NULL ? reply_owners(run, &matches) : reply_no_owners(run, &matches);
+    if (RF_UNLIKELY(run->found.is_stale)) {
+        mark_stale(run, offset);
     }
     if (answered > 0) {
         run->consumed = matches.ends[answered - 1];
         run->answered += answered;
-        rf_counter_add(&run->context->counters->requests_match, answered);
+        count_requests(run, RF_METHOD_MATCH, run->found.code, answered);
         rf_counter_add(&run->context->counters->keys_matched, answered);
     }
     return answered == matches.count ? ANSWERED : NO_ROOM;
@@ -338,10 +343,10 @@ static enum answer answer_match_many(struct run *run, const struct request *requ
         return refuse_match_many(run, request);
     }
     const struct rf_group *group = find_group(run, many.group);
-    if (!has_ring(group)) {
+    if (group == NULL) {
         return rf_wire_match_many_request_decode(payload, payload_size, &many, NULL) < 0
                    ? refuse_match_many(run, request)
-                   : reply_not_found(run, &request->header, group);
+                   : reply_result(run, &request->header, &run->found);
     }
     struct rf_wire_list list;
     bool has_room =
@@ -380,8 +385,8 @@ static enum answer answer_owners(struct run *run, const struct request *request)
         return reply_refused(run, &request->header, code, &err);
     }
     const struct rf_group *group = find_group(run, owners.group);
-    if (!has_ring(group)) {
-        return reply_not_found(run, &request->header, group);
+    if (group == NULL) {
+        return reply_result(run, &request->header, &run->found);
     }
     uint16_t slots[RF_WIRE_OWNERS_MAX];
     uint64_t hash = rf_placement_spec_hash(group->spec, owners.key.data, owners.key.size);
@@ -452,10 +457,13 @@ static enum answer answer_members(struct run *run, const struct request *request
     if (code < 0) {
         return reply_refused(run, &request->header, code, &err);
     }
-    const struct rf_group *group = find_group(run, members.group);
+    const struct rf_result found =
+        rf_service_find(run->context->catalog, members.group, RF_NEED_MEMBERS);
+    const struct rf_group *group = found.group;
     if (group == NULL) {
-        return reply_not_found(run, &request->header, group);
+        return reply_result(run, &request->header, &found);
     }
+    run->is_stale = found.is_stale;
     struct rf_wire_list list;
     if (rf_wire_members_reply_begin(&list, out_at(run), page_room(run), request->header.request_id,
                                     group->version, group->digest,
@@ -480,9 +488,11 @@ static enum answer answer_groups(struct run *run, const struct request *request)
     if (code < 0) {
         return reply_refused(run, &request->header, code, &err);
     }
-    if (catalog->cluster_state == RF_CLUSTER_UNAVAILABLE) {
-        return reply_unavailable(run, &request->header);
+    const struct rf_result result = rf_service_list(catalog);
+    if (result.code != RF_CODE_OK) {
+        return reply_result(run, &request->header, &result);
     }
+    run->is_stale = result.is_stale;
     struct rf_wire_list list;
     if (rf_wire_groups_reply_begin(&list, out_at(run), page_room(run), request->header.request_id,
                                    catalog->version, catalog->digest) < 0) {
@@ -526,10 +536,11 @@ static enum answer answer_ping(struct run *run, const struct request *request)
     if (code < 0) {
         return reply_refused(run, &request->header, code, &err);
     }
-    enum rf_wire_status status =
-        run->context->catalog->cluster_state == RF_CLUSTER_CONNECTED ? RF_WIRE_OK : RF_WIRE_STALE;
+    /* Clients use PING to find a registry that is current. */
+    const struct rf_result result = rf_service_list(run->context->catalog);
+    run->is_stale = result.is_stale || result.code != RF_CODE_OK;
     size_t size =
-        rf_wire_frame_encode(out_at(run), out_room(run), RF_WIRE_PING, status,
+        rf_wire_frame_encode(out_at(run), out_room(run), RF_WIRE_PING, RF_WIRE_OK,
                              request->header.request_id, rf_slice(request->payload, payload_size));
     return wrote(run, size, RF_WIRE_HEADER_SIZE + payload_size);
 }
@@ -547,11 +558,8 @@ static enum answer answer_watch(struct run *run, const struct request *request)
         return no_room(run, ERROR_SIZE_MAX);
     }
     code = rf_binary_watch_start(run->peer, run->context, &watch, request->header.request_id, &err);
-    if (code == RF_ELIMIT) {
-        return reply_refused(run, &request->header, code, &err);
-    }
     return code == 0 ? ANSWERED
-                     : reply_error(run, &request->header, rf_wire_status_of(code), err.text);
+                     : reply_error(run, &request->header, rf_code_of_error(code), err.text);
 }
 
 static enum answer answer_unknown(struct run *run, const struct request *request)
@@ -559,51 +567,37 @@ static enum answer answer_unknown(struct run *run, const struct request *request
     struct rf_error err = {0};
     (void)rf_error_set(&err, RF_EUNSUPPORTED, "operation %u is unknown, known are 1..%d",
                        request->header.op, RF_WIRE_WATCH);
-    enum answer answer = reply_error(run, &request->header, RF_WIRE_UNSUPPORTED, err.text);
-    if (answer == ANSWERED) {
-        rf_counter_add(&run->context->counters->replies_unsupported, 1);
-    }
-    return answer;
+    return reply_error(run, &request->header, RF_CODE_UNIMPLEMENTED, err.text);
 }
 
-struct operation {
+/* MATCH is not listed: answer_matches handles it in batches. */
+static const struct operation {
     enum answer (*answer)(struct run *run, const struct request *request);
-    size_t counter_offset; /* in struct rf_server_counters */
+    enum rf_method method;
+} operations[] = {
+    [RF_WIRE_NONE] = {answer_unknown, RF_METHOD_UNKNOWN},
+    [RF_WIRE_MATCH_MANY] = {answer_match_many, RF_METHOD_MATCH_MANY},
+    [RF_WIRE_OWNERS] = {answer_owners, RF_METHOD_OWNERS},
+    [RF_WIRE_MEMBERS] = {answer_members, RF_METHOD_MEMBERS},
+    [RF_WIRE_GROUPS] = {answer_groups, RF_METHOD_GROUPS},
+    [RF_WIRE_INFO] = {answer_info, RF_METHOD_INFO},
+    [RF_WIRE_PING] = {answer_ping, RF_METHOD_PING},
+    [RF_WIRE_WATCH] = {answer_watch, RF_METHOD_WATCH},
 };
-
-#define OPERATION(name)                                                      \
-    {                                                                        \
-        answer_##name, offsetof(struct rf_server_counters, requests_##name), \
-    }
-
-/* MATCH is not among them: it is answered many at once. */
-static const struct operation operations[] = {
-    [RF_WIRE_MATCH_MANY] = OPERATION(match_many),
-    [RF_WIRE_OWNERS] = OPERATION(owners),
-    [RF_WIRE_MEMBERS] = OPERATION(members),
-    [RF_WIRE_GROUPS] = OPERATION(groups),
-    [RF_WIRE_INFO] = OPERATION(info),
-    [RF_WIRE_PING] = OPERATION(ping),
-    [RF_WIRE_WATCH] = OPERATION(watch),
-};
-
-static struct rf_counter *counter_at(struct rf_server_counters *counters, size_t offset)
-{
-    return (struct rf_counter *)(void *)((char *)counters + offset);
-}
 
 static enum answer answer_one(struct run *run, const struct request *request)
 {
-    uint8_t op = request->header.op;
-    enum answer answer;
-    if (op < sizeof(operations) / sizeof(operations[0]) && operations[op].answer != NULL) {
-        answer = operations[op].answer(run, request);
-        if (answer != NO_ROOM) {
-            rf_counter_add(counter_at(run->context->counters, operations[op].counter_offset), 1);
-        }
-    } else {
-        answer = answer_unknown(run, request);
+    const uint8_t op = request->header.op;
+    const struct operation *operation =
+        &operations[op < sizeof(operations) / sizeof(operations[0]) ? op : RF_WIRE_NONE];
+    const size_t offset = run->written;
+    run->code = RF_CODE_OK;
+    run->is_stale = false;
+    const enum answer answer = operation->answer(run, request);
+    if (run->is_stale && run->code == RF_CODE_OK) {
+        mark_stale(run, offset);
     }
+    count_requests(run, operation->method, run->code, answer != NO_ROOM);
     if (answer == ANSWERED) {
         run->answered++;
     }
@@ -619,6 +613,7 @@ static enum answer refuse_header(struct run *run, const struct rf_wire_header *h
     struct rf_error err = {0};
     int code = rf_wire_request_header_check(header, &err);
     enum answer answer = reply_refused(run, header, code, &err);
+    count_requests(run, RF_METHOD_UNKNOWN, run->code, answer != NO_ROOM);
     return answer == ANSWERED ? CLOSE : answer;
 }
 
@@ -650,19 +645,6 @@ static enum rf_protocol_status answer_all(struct run *run)
     }
 }
 
-/* The answers of a registry that is cut off have a status of their own. It is set here, so that the
- * usual way of a reply does not have to ask for it. */
-static void mark_stale(const struct run *run)
-{
-    for (uint8_t *frame = run->out; frame < out_at(run);) {
-        const struct rf_wire_header header = rf_wire_header_load(frame);
-        if (header.status == RF_WIRE_OK && header.op != RF_WIRE_INFO) {
-            rf_wire_set_status(frame, RF_WIRE_STALE);
-        }
-        frame += RF_WIRE_HEADER_SIZE + header.payload_size;
-    }
-}
-
 /* The preface, once. Returns whether requests may follow. */
 static bool take_preface(struct run *run, enum rf_protocol_status *ret_status)
 {
@@ -681,10 +663,10 @@ static bool take_preface(struct run *run, enum rf_protocol_status *ret_status)
     *ret_status = RF_PROTOCOL_CLOSE;
     if (code == RF_EVERSION) {
         const struct rf_wire_header none = {.op = RF_WIRE_NONE};
-        if (reply_error(run, &none, RF_WIRE_UNSUPPORTED, err.text) == NO_ROOM) {
+        if (reply_error(run, &none, RF_CODE_UNIMPLEMENTED, err.text) == NO_ROOM) {
             *ret_status = RF_PROTOCOL_ROOM;
         } else {
-            rf_counter_add(&run->context->counters->replies_unsupported, 1);
+            count_requests(run, RF_METHOD_UNKNOWN, run->code, 1);
         }
     }
     return false;
@@ -703,9 +685,6 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_servic
     enum rf_protocol_status status = RF_PROTOCOL_CLOSE;
     if (peer->phase == REQUESTS || (peer->phase == PREFACE && take_preface(&run, &status))) {
         status = answer_all(&run);
-    }
-    if (RF_UNLIKELY(context->catalog->cluster_state == RF_CLUSTER_ISOLATED)) {
-        mark_stale(&run);
     }
     if (status == RF_PROTOCOL_CLOSE) {
         rf_counter_add(&context->counters->connections_closed_malformed, peer->phase != NOTHING);

@@ -7,6 +7,7 @@
 
 #include "core/base/assert.h"
 #include "net/protocol/binary/watch_page.h"
+#include "net/service/lookup.h"
 
 struct binary_watch {
     struct rf_watch watch; /* first */
@@ -106,7 +107,9 @@ enum rf_protocol_status rf_binary_tell(struct rf_peer *peer,
             ret_result->need = RF_WIRE_PAGE_SIZE_MAX;
             return RF_PROTOCOL_ROOM;
         }
-        if (!rf_is_sound(context->catalog, group)) {
+        /* The client keeps its copy, so a stream is never ended as unavailable. */
+        const struct rf_result found = rf_service_resolve(context->catalog, group, RF_NEED_MEMBERS);
+        if (found.is_stale || found.code == RF_CODE_UNAVAILABLE) {
             rf_wire_set_status(out, RF_WIRE_STALE);
         }
         rf_counter_add(&context->counters->watch_pages, 1);

@@ -150,7 +150,7 @@ static enum next read_request(struct run *run, struct exchange *exchange)
     const bool is_cut = used < RF_HTTP_STEP_SIZE; /* the connection keeps the rest of the input */
     if (is_cut && run->in_end - run->in > RF_WRITER_SHORT_SIZE_MAX &&
         rf_buffer_pool_is_short(run->context->pool)) {
-        rf_rpc_lack_memory(call);
+        rf_rpc_fail_memory(call);
     }
     run->deadline_ns = rf_rpc_await_request(call, run->context);
     rf_counter_add(&run->context->counters->connections_closed_malformed, call->reply.is_complete);

@@ -71,14 +71,15 @@ static void take_request_line(struct rf_http_parser *parser, struct rf_rpc *call
     const struct rf_slice target = rf_scan_until(&version, ' ');
     if (!is_token(method) || target.size == 0 || !rf_scan_skip(&version, "HTTP/") ||
         version.size > strlen("1.1")) {
-        rf_rpc_fail(call, 400,
+        rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT,
                     "%s is not METHOD TARGET HTTP/1.1; write a space in the target as %%20",
                     RF_SCAN_QUOTED(line));
         return;
     }
     parser->is_old = parser->wants_close = rf_scan_is(version, "1.0");
     if (!parser->is_old && !rf_scan_is(version, "1.1")) {
-        rf_rpc_fail(call, 505, "HTTP version %s: allowed are 1.1 and 1.0", RF_SCAN_QUOTED(version));
+        rf_rpc_fail_http(call, 505, "HTTP version %s: allowed are 1.1 and 1.0",
+                         RF_SCAN_QUOTED(version));
         return;
     }
     rf_rpc_set_method(call, method);
@@ -91,13 +92,14 @@ static void take_length(struct rf_http_parser *parser, struct rf_rpc *call, stru
 {
     struct rf_slice rest = value;
     if (parser->has_length) {
-        rf_rpc_fail(call, 400,
+        rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT,
                     "the body has two lengths; send one Content-Length or one Transfer-Encoding");
     } else if (is_coding && (parser->is_old || !rf_scan_is_like(value, "chunked"))) {
-        rf_rpc_fail(call, 501, "Transfer-Encoding %s: allowed is chunked, in HTTP/1.1",
-                    RF_SCAN_QUOTED(value));
+        rf_rpc_fail(call, RF_CODE_UNIMPLEMENTED,
+                    "Transfer-Encoding %s: allowed is chunked, in HTTP/1.1", RF_SCAN_QUOTED(value));
     } else if (!is_coding && (!rf_scan_number(&rest, 10, &parser->left) || rest.size > 0)) {
-        rf_rpc_fail(call, 400, "Content-Length %s is no number of bytes", RF_SCAN_QUOTED(value));
+        rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT, "Content-Length %s is no number of bytes",
+                    RF_SCAN_QUOTED(value));
     }
     parser->has_length = true;
     parser->is_chunked = is_coding;
@@ -108,10 +110,10 @@ static void take_header(struct rf_http_parser *parser, struct rf_rpc *call, stru
 {
     if (rf_scan_is_like(name, "host")) {
         if (parser->has_host) {
-            rf_rpc_fail(call, 400, "the header Host comes twice");
+            rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT, "the header Host comes twice");
         }
         parser->has_host = true;
-        rf_rpc_set_host(call, value);
+        rf_rpc_add_header(call, name, value);
     } else if (rf_scan_is_like(name, "content-length")) {
         take_length(parser, call, value, false);
     } else if (rf_scan_is_like(name, "transfer-encoding")) {
@@ -122,7 +124,8 @@ static void take_header(struct rf_http_parser *parser, struct rf_rpc *call, stru
             parser->has_close || (parser->wants_close && !rf_scan_has_item(value, "keep-alive"));
     } else if (rf_scan_is_like(name, "expect")) {
         if (!rf_scan_is_like(value, "100-continue")) {
-            rf_rpc_fail(call, 417, "Expect %s: allowed is 100-continue", RF_SCAN_QUOTED(value));
+            rf_rpc_fail_http(call, 417, "Expect %s: allowed is 100-continue",
+                             RF_SCAN_QUOTED(value));
         }
         parser->has_expect = !parser->is_old;
     } else {
@@ -130,7 +133,8 @@ static void take_header(struct rf_http_parser *parser, struct rf_rpc *call, stru
     }
     if (rf_rpc_is_grpc(call)) {
         call->request.content = RF_CONTENT_OTHER; /* so that the error is JSON */
-        rf_rpc_fail(call, 505, "gRPC needs HTTP/2; a proxy on the way may speak HTTP/1.1 only");
+        rf_rpc_fail_http(call, 505,
+                         "gRPC needs HTTP/2; a proxy on the way may speak HTTP/1.1 only");
     }
 }
 
@@ -139,7 +143,8 @@ static void take_field(struct rf_http_parser *parser, struct rf_rpc *call, struc
     struct rf_slice value = line;
     const struct rf_slice name = rf_scan_until(&value, ':');
     if (name.size == line.size || !is_token(name)) {
-        rf_rpc_fail(call, 400, "the header %s is not NAME: VALUE", RF_SCAN_QUOTED(line));
+        rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT, "the header %s is not NAME: VALUE",
+                    RF_SCAN_QUOTED(line));
     } else if (parser->step == HEADER) { /* trailers mean nothing to us */
         take_header(parser, call, name, rf_scan_trim(value));
     }
@@ -148,7 +153,7 @@ static void take_field(struct rf_http_parser *parser, struct rf_rpc *call, struc
 static void end_head(struct rf_http_parser *parser, struct rf_rpc *call)
 {
     if (!parser->has_host && !parser->is_old) {
-        rf_rpc_fail(call, 400, "the header Host is missing");
+        rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT, "the header Host is missing");
     } else if (!parser->is_chunked && parser->left == 0) {
         rf_rpc_end_request(call);
     } else if (rf_rpc_admit_body(call, parser->left)) {
@@ -162,7 +167,7 @@ static void take_chunk_size(struct rf_http_parser *parser, struct rf_rpc *call,
 {
     struct rf_slice rest = line;
     if (!rf_scan_number(&rest, 16, &parser->left) || !are_extensions(rest)) {
-        rf_rpc_fail(call, 400,
+        rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT,
                     "the chunk header %s is not a hexadecimal size with optional ;NAME=VALUE",
                     RF_SCAN_QUOTED(line));
     } else if (rf_rpc_admit_body(call, parser->left)) {
@@ -177,7 +182,7 @@ static void take_line(struct rf_http_parser *parser, struct rf_rpc *call, struct
         take_chunk_size(parser, call, line);
     } else if (parser->step == CHUNK_END) {
         if (line.size > 0) {
-            rf_rpc_fail(call, 400, "a chunk is longer than its size says");
+            rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT, "a chunk is longer than its size says");
         }
         parser->step = CHUNK_SIZE;
     } else if (line.size > 0) {
@@ -206,7 +211,7 @@ static size_t read_line(struct rf_http_parser *parser, struct rf_rpc *call, cons
     const bool has_return = end > in && end[-1] == '\r';
     const struct rf_slice line = {in, (size_t)(end - in) - has_return};
     if (!has_return || rf_scan_has_control(line)) {
-        rf_rpc_fail(call, 400, "the line %s %s", RF_SCAN_QUOTED(line),
+        rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT, "the line %s %s", RF_SCAN_QUOTED(line),
                     has_return ? "has a control character" : "must end with CR and LF");
     } else {
         take_line(parser, call, line);
@@ -237,7 +242,7 @@ size_t rf_http_parse(struct rf_http_parser *parser, struct rf_rpc *call, const u
                           !call->request.is_complete && !call->reply.is_complete;
          used += size) {
         if (parser->step == REQUEST_LINE && in[used] == RF_TLS_HANDSHAKE) {
-            rf_rpc_fail(call, 400, "this port has no TLS; use http://");
+            rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT, "this port has no TLS; use http://");
             break;
         }
         size =

@@ -30,8 +30,8 @@ static bool take_pseudo(struct rf_http2_block *block, struct rf_rpc *call, struc
         rf_rpc_set_method(call, value);
     } else if (kind == PATH) {
         rf_rpc_set_target(call, value);
-    } else if (kind == AUTHORITY) {
-        rf_rpc_set_host(call, value);
+    } else if (kind == AUTHORITY && value.size > 0) {
+        rf_rpc_add_header(call, rf_slice_text("host"), value);
     }
     return true;
 }

@@ -5,6 +5,7 @@
 #include "net/protocol/http/http.h"
 #include "net/protocol/http2/receive.h"
 #include "net/protocol/http2/send.h"
+#include "net/service/lookup.h"
 
 enum {
     REQUESTS_SIZE_MAX = 2 * RF_GRPC_MESSAGE_SIZE_MAX, /* that one connection keeps */
@@ -53,12 +54,12 @@ static void limit(struct rf_http2_session *session, struct rf_http2_stream *stre
                   struct pass *pass)
 {
     const struct rf_rpc_request *request = &stream->call.request;
-    const size_t size = rf_writer_size(&request->target) + rf_writer_size(&request->body);
+    const size_t size = rf_writer_size(&request->head) + rf_writer_size(&request->body);
     /* Watches do not count: none begins while buffers are scarce. */
     const bool is_one_too_many = stream->call.watch == NULL && ++pass->count > STREAMS_SHORT_MAX &&
                                  rf_buffer_pool_is_short(session->context->pool);
     if (is_one_too_many || pass->requests_size + size > REQUESTS_SIZE_MAX) {
-        rf_rpc_count_failure(&stream->call, 429);
+        stream->call.reply.code = RF_CODE_RESOURCE_EXHAUSTED;
         rf_http2_reset(session, stream,
                        stream->is_submitted ? NGHTTP2_ENHANCE_YOUR_CALM : NGHTTP2_REFUSED_STREAM);
     } else {
@@ -191,8 +192,7 @@ static enum rf_protocol_status converse(struct rf_http2_session *session, const 
  * The input waits too, as long as it is small. */
 static bool waits_for_join(const struct rf_service_context *context, size_t in_size)
 {
-    return context->catalog->cluster_state == RF_CLUSTER_JOINING && !context->is_stopping &&
-           context->now_ns < context->info->started_ns + JOIN_WAIT_MS * RF_MS &&
+    return rf_service_is_starting(context, JOIN_WAIT_MS * RF_MS) &&
            in_size < RF_HTTP2_PAYLOAD_SIZE_MAX;
 }
 

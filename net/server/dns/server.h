@@ -7,7 +7,7 @@
 
 #include "core/base/error.h"
 #include "core/sync/publish.h"
-#include "net/protocol/dns/counters.h"
+#include "net/api/dns/counters.h"
 #include "net/server/dns/sockets.h"
 
 enum {

@@ -116,7 +116,8 @@ static bool receive_query(struct rf_dns_tcp *tcp, struct connection *connection,
         const size_t have = connection->in_size;
         const size_t need = PREFIX_SIZE + (have < PREFIX_SIZE ? 0U : rf_load_be16(connection->in));
         if (need > sizeof(connection->in)) {
-            rf_counter_add(&tcp->source->counters->dns_malformed, 1);
+            rf_requests_count(&tcp->source->counters->requests, RF_VIA_DNS, RF_METHOD_UNKNOWN,
+                              RF_CODE_INVALID_ARGUMENT, 1);
             return false;
         }
         if (have == need) {

@@ -53,7 +53,8 @@ class Dns:
 
     def metric(self, name):
         text = self.registry.request("GET", "/metrics").body.decode()
-        return int(re.search(rf"^regfast_{re.escape(name)} (\d+)$", text, re.M)[1])
+        found = re.search(rf"^regfast_{re.escape(name)} (\d+)$", text, re.M)
+        return int(found[1]) if found else 0
 
     def connect(self, cluster):
         return cluster.enter(socket.create_connection(("127.0.0.1", self.port), 30))
@@ -117,23 +118,23 @@ def test_a_query_may_come_byte_by_byte(cluster, dns):
 
 
 def test_a_client_that_reads_late_delays_no_other_and_loses_nothing(cluster, dns):
-    before = dns.metric('requests_total{kind="dns_queries_tcp"}')
+    before = dns.metric('requests_total{protocol="dns",method="members",code="ok"}')
     client = dns.connect(cluster)
     client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 65536)
     client.sendall(b"".join(framed(query("db-main.regfast", i)) for i in range(1000)))
     assert dns.short("web.regfast web.regfast +tcp") == ["10.0.0.1"] * 2
-    assert dns.metric('requests_total{kind="dns_queries_tcp"}') < before + 1000
+    assert dns.metric('requests_total{protocol="dns",method="members",code="ok"}') < before + 1000
     with client.makefile("rb") as stream:
         assert [read_reply(stream) for _ in range(1000)] == [(i, 3) for i in range(1000)]
 
 
 def test_what_is_no_query_ends_the_connection(cluster, dns):
-    before = dns.metric('requests_total{kind="dns_malformed"}')
+    before = dns.metric('requests_total{protocol="dns",method="unknown",code="invalid_argument"}')
     for data in (b"GE", framed(b""), framed(b"\xff" * 12)):
         client = dns.connect(cluster)
         client.sendall(data)
         assert client.recv(1) == b""
-    assert dns.metric('requests_total{kind="dns_malformed"}') == before + 3
+    assert dns.metric('requests_total{protocol="dns",method="unknown",code="invalid_argument"}') == before + 3
 
 
 def test_a_second_registry_cannot_have_the_port(cluster, dns):

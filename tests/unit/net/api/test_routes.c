@@ -304,7 +304,7 @@ static void any_name_gives_valid_json_and_metrics(void **state)
     assert_has(get("/metrics"), "{group=\"\\\"\\\\\\\\xff\"} 1.000000\n");
 }
 
-static void a_family_has_series_from_several_tables_and_threads(void **state)
+static void a_family_has_series_from_several_tables(void **state)
 {
     (void)state;
     static const struct rf_counter_info rows[] = {
@@ -313,16 +313,13 @@ static void a_family_has_series_from_several_tables_and_threads(void **state)
         {"c", RF_METRIC_regfast_gossip_bytes_total, "tcp,sent"},
         {"d_ms", RF_METRIC_process_cpu_seconds_total, ""},
     };
-    struct rf_counter first[] = {{1}, {2}, {0}, {1000}};
-    struct rf_counter second[] = {{10}, {20}, {0}, {5}};
-    const struct rf_counter *const threads[] = {first, second};
-    info.others[0] = (struct rf_counters_view){
-        .info = rows, .count = 4, .per_thread = threads, .threads_count = 2, .omits_zero = true};
+    struct rf_counter values[] = {{11}, {22}, {0}, {1005}};
+    info.others[0] = (struct rf_counters_view){.info = rows, .counters = values, .count = 4};
     get("/metrics");
     info.others[0] = (struct rf_counters_view){0};
-    assert_has(
-        heard,
-        " counter\nregfast_gossip_bytes_total{transport=\"udp\",direction=\"sent\"} 11\n# HELP");
+    assert_has(heard,
+               " counter\nregfast_gossip_bytes_total{transport=\"udp\",direction=\"sent\"} 11\n"
+               "regfast_gossip_bytes_total{transport=\"tcp\",direction=\"sent\"} 0\n# HELP");
     assert_has(heard, " counter\nregfast_io_errors_total{operation=\"dns\"} "
                       "22\nregfast_io_errors_total{operation=\"accept\"} 0\n");
     assert_has(heard, "\nprocess_cpu_seconds_total 1.005\n");
@@ -396,7 +393,7 @@ int main(void)
         TEST(a_server_that_stops_waits_a_moment_for_one_more_request),
         TEST(any_name_gives_valid_json_and_metrics),
         TEST(metrics_have_a_histogram_and_at_most_1000_groups),
-        TEST(a_family_has_series_from_several_tables_and_threads),
+        TEST(a_family_has_series_from_several_tables),
         TEST(shares_are_what_keys_find_also_in_a_large_group),
         TEST(lookups_go_on_while_buffers_are_too_short_for_lists),
     };

@@ -13,6 +13,7 @@
 
 #include "core/value/bytes.h"
 #include "net/api/dns/dns.h"
+#include "tests/support/requests.h"
 #include "tests/support/sample_catalog.h"
 
 #define LABEL_60 "abcdefghijabcdefghijabcdefghijabcdefghijabcdefghijabcdefghij"
@@ -254,13 +255,13 @@ static void other_names_are_empty_unknown_or_refused(void **state)
         "a.by-ip.regfast"};
     for (size_t i = 0; i < sizeof(unknown) / sizeof(unknown[0]); i++) {
         EXPECT(unknown[i], srv, "NXDOMAIN; regfast SOA");
-        assert_int_equal(rf_counter_get(&counters.dns_replies_not_found), i + 1);
+        assert_int_equal(requests_with_code(&counters.requests, RF_CODE_NOT_FOUND), i + 1);
     }
     EXPECT(".", ns, "REFUSED");
     EXPECT("web.regfast.example", a, "REFUSED");
     EXPECT(NAME_253, a, "REFUSED");
     EXPECT("regfast", axfr, "REFUSED");
-    assert_int_equal(rf_counter_get(&counters.dns_replies_refused), 4);
+    assert_int_equal(requests_with_code(&counters.requests, RF_CODE_UNIMPLEMENTED), 4);
 }
 
 static void a_registry_that_cannot_know_denies_no_group(void **state)
@@ -277,7 +278,7 @@ static void a_registry_that_cannot_know_denies_no_group(void **state)
         EXPECT("db.regfast", a, "SERVFAIL");
         EXPECT("gone.regfast", a, "SERVFAIL");
     }
-    assert_int_equal(rf_counter_get(&counters.dns_replies_unavailable), 8);
+    assert_int_equal(requests_with_code(&counters.requests, RF_CODE_UNAVAILABLE), 8);
 }
 
 static void a_large_group_fills_the_size_that_the_client_allows(void **state)
@@ -336,7 +337,7 @@ static void wrong_queries_get_an_error_or_no_reply(void **state)
     while (query_size-- > 0) {
         assert_string_equal(answer(), query_size < NS_HFIXEDSZ ? "no reply" : "FORMERR");
     }
-    assert_int_equal(rf_counter_get(&counters.dns_malformed), 5 + 40);
+    assert_int_equal(requests_with_code(&counters.requests, RF_CODE_INVALID_ARGUMENT), 5 + 40);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)

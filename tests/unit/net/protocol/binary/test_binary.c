@@ -17,6 +17,7 @@
 #include "core/base/random.h"
 #include "net/protocol/binary/binary.h"
 #include "net/protocol/detect.h"
+#include "tests/support/requests.h"
 #include "tests/support/sample_catalog.h"
 
 enum {
@@ -318,7 +319,7 @@ static void binary_match_names_the_owner_and_the_group_version(void **state)
     assert_int_equal(rf_wire_match_reply_decode(payload.data, payload.size, &reply, NULL), 0);
     assert_int_equal(reply.version, group_named("web")->version);
     assert_owner(&reply.owner, owner_named("web", "alice"));
-    assert_int_equal(rf_counter_get(&counters.requests_match), 1);
+    assert_int_equal(requests_of_method(&counters.requests, RF_METHOD_MATCH), 1);
     assert_int_equal(rf_counter_get(&counters.keys_matched), 1);
 }
 
@@ -332,7 +333,7 @@ static void binary_match_without_an_owner_is_not_found(void **state)
         converse_whole();
         (void)only_reply(RF_WIRE_NOT_FOUND);
         assert_int_equal(replies.status, RF_PROTOCOL_MORE);
-        assert_int_equal(rf_counter_get(&counters.replies_not_found), 1);
+        assert_int_equal(requests_with_code(&counters.requests, RF_CODE_NOT_FOUND), 1);
     }
 }
 
@@ -359,8 +360,8 @@ static void binary_answers_say_how_well_the_registry_hears_the_others(void **sta
                        (cluster_state == RF_CLUSTER_UNAVAILABLE && good.status == RF_WIRE_OK &&
                         good.op != RF_WIRE_INFO)) {
                 status = RF_WIRE_UNAVAILABLE;
-            } else if (cluster_state == RF_CLUSTER_ISOLATED && good.status == RF_WIRE_OK &&
-                       good.op != RF_WIRE_INFO) {
+            } else if ((cluster_state == RF_CLUSTER_ISOLATED || good.op == RF_WIRE_GROUPS) &&
+                       good.status == RF_WIRE_OK && good.op != RF_WIRE_INFO) {
                 status = RF_WIRE_STALE;
             }
             const struct rf_slice payload = expect_reply(good.op, status, good.request_id);
@@ -409,7 +410,7 @@ static void binary_runs_of_matches_answer_each_from_its_group(void **state)
         assert_owner(&reply.owner, owner_named(names[i], keys[i]));
     }
     expect_no_more();
-    assert_int_equal(rf_counter_get(&counters.requests_match), COUNT);
+    assert_int_equal(requests_of_method(&counters.requests, RF_METHOD_MATCH), COUNT);
 }
 
 static void binary_match_many_answers_keys_in_their_order(void **state)
@@ -548,7 +549,7 @@ static void binary_info_has_facts_and_counters(void **state)
     } numbers[] = {{"version", catalog->version},
                    {"groups", 3},
                    {"members", 404},
-                   {"alive", 403},
+                   {"in_ring", 403},
                    {"workers", 1},
                    {"uptime_ms", 2500},
                    {"requests_match", 1},
@@ -607,7 +608,7 @@ static void binary_watch_begins_once_and_is_told_later(void **state)
             (void)only_reply(RF_WIRE_OK); /* the PING's */
             assert_int_equal(watches.count, 1);
         }
-        assert_int_equal(rf_counter_get(&counters.requests_watch), 1);
+        assert_int_equal(requests_of_method(&counters.requests, RF_METHOD_WATCH), 1);
         assert_false(rf_binary_protocol.finish(&peer, false));
         assert_true(rf_binary_protocol.finish(&peer, true));
         /* The version counts if it is of this instance. */
@@ -629,7 +630,7 @@ static void binary_watch_that_is_refused_says_why_and_the_connection_goes_on(voi
     add_frame(RF_WIRE_PING, "");
     converse(&replies, stream.data, stream.size, stream.size, 1);
     assert_int_equal(watches.count, RF_WATCHES_CONNECTION_MAX);
-    assert_int_equal(rf_counter_get(&counters.replies_limit), 1);
+    assert_int_equal(requests_with_code(&counters.requests, RF_CODE_TOO_LARGE), 1);
     assert_text(expect_reply(RF_WIRE_WATCH, RF_WIRE_TOO_LARGE, RF_WATCHES_CONNECTION_MAX),
                 "256 watches on this connection, the most");
     (void)expect_reply(RF_WIRE_PING, RF_WIRE_OK, RF_WATCHES_CONNECTION_MAX + 1);
@@ -659,7 +660,7 @@ static void binary_unknown_operation_is_answered_and_the_connection_goes_on(void
     (void)expect_reply(200, RF_WIRE_UNSUPPORTED, 0);
     (void)expect_reply(255, RF_WIRE_UNSUPPORTED, 1);
     (void)expect_reply(RF_WIRE_PING, RF_WIRE_OK, 2);
-    assert_int_equal(rf_counter_get(&counters.replies_unsupported), 2);
+    assert_int_equal(requests_with_code(&counters.requests, RF_CODE_UNIMPLEMENTED), 2);
 }
 
 /* The request is answered with MALFORMED after the replies before it; nothing after it counts. */
@@ -675,7 +676,7 @@ static void binary_malformed_request_is_answered_and_closes(void **state)
     (void)expect_reply(RF_WIRE_MATCH, RF_WIRE_OK, 0);
     (void)expect_reply(RF_WIRE_INFO, RF_WIRE_MALFORMED, 1);
     expect_no_more();
-    assert_int_equal(rf_counter_get(&counters.replies_malformed), 1);
+    assert_int_equal(requests_with_code(&counters.requests, RF_CODE_INVALID_ARGUMENT), 1);
 }
 
 /* Else the reply would say that it answers no request. */
@@ -739,7 +740,7 @@ static void binary_frame_too_large_is_refused_by_its_header_alone(void **state)
     converse_whole();
     assert_int_equal(replies.status, RF_PROTOCOL_CLOSE);
     (void)only_reply(RF_WIRE_TOO_LARGE);
-    assert_int_equal(rf_counter_get(&counters.replies_limit), 1);
+    assert_int_equal(requests_with_code(&counters.requests, RF_CODE_TOO_LARGE), 1);
 }
 
 static void binary_count_over_its_limit_is_refused_and_the_connection_goes_on(void **state)

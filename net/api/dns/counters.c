@@ -1,4 +1,4 @@
 /* SPDX-License-Identifier: MIT */
-#include "net/protocol/dns/counters.h"
+#include "net/api/dns/counters.h"
 
 RF_COUNTERS_INFO(rf_dns_counters_info, RF_DNS_COUNTERS);

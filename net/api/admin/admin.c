@@ -1,0 +1,129 @@
+/* SPDX-License-Identifier: MIT */
+#include "net/api/admin/admin.h"
+
+#include <errno.h>
+
+#include "net/base/scan.h"
+#include "net/rpc/wait.h"
+#include "net/service/write.h"
+
+/* Fills in a zeroed `admin` from the body. Errors: -EINVAL. */
+typedef int parser(const struct rf_request *request, json_t *body, struct rf_admin_request *admin,
+                   struct rf_error *err);
+
+/* The value may be a key, so no message repeats it. */
+static int set_argument(struct rf_admin_request *admin, const char *field, const char *value,
+                        struct rf_error *err)
+{
+    const size_t size = strlen(value);
+    if (size == 0 || size >= sizeof(admin->argument)) {
+        return rf_error_set(err, -EINVAL, "%s has %zu bytes, allowed 1..%zu", field, size,
+                            sizeof(admin->argument) - 1);
+    }
+    if (!rf_text_is_clean(value)) {
+        return rf_error_set(err, -EINVAL, "%s contains a control character", field);
+    }
+    memcpy(admin->argument, value, size + 1);
+    return 0;
+}
+
+static int parse_force_leave(const struct rf_request *request, json_t *body,
+                             struct rf_admin_request *admin, struct rf_error *err)
+{
+    (void)request;
+    const char *name;
+    int prune = 0;
+    json_error_t error;
+    if (json_unpack_ex(body, &error, 0, "{s:s, s?:b !}", "name", &name, "prune", &prune) < 0) {
+        return rf_error_set(err, -EINVAL, "%s; expected the string name and optionally the boolean prune", error.text);
+    }
+    admin->op = RF_ADMIN_FORCE_LEAVE;
+    admin->prune = prune != 0;
+    return set_argument(admin, "name", name, err);
+}
+
+static int parse_keyring(const struct rf_request *request, json_t *body,
+                         struct rf_admin_request *admin, struct rf_error *err)
+{
+    const struct rf_slice operation = rf_request_param(request, "operation");
+    admin->op = RF_ADMIN_KEYRING_LIST;
+    while (!rf_scan_is(operation, rf_admin_op_name(admin->op))) {
+        if (admin->op++ == RF_ADMIN_KEYRING_REMOVE) {
+            return rf_error_set(err, -EINVAL,
+                                "unknown keyring operation %s, allowed list, install, use, remove",
+                                RF_SCAN_QUOTED(operation));
+        }
+    }
+    const char *key = NULL;
+    json_error_t error;
+    if (json_unpack_ex(body, &error, 0, "{s?:s, s?:I !}", "key", &key, "relay",
+                       &admin->relay_factor) < 0) {
+        return rf_error_set(err, -EINVAL, "%s; expected the string key and optionally the integer relay", error.text);
+    }
+    if ((key == NULL) != (admin->op == RF_ADMIN_KEYRING_LIST)) {
+        return rf_error_set(err, -EINVAL, "keyring %s %s", rf_admin_op_name(admin->op),
+                            key == NULL ? "needs a key" : "takes no key");
+    }
+    return key == NULL ? 0 : set_argument(admin, "key", key, err);
+}
+
+static void release(void *state)
+{
+    rf_pending_write_release(*(struct rf_pending_write **)state);
+}
+
+/* False: the call has failed. */
+static bool submit(const struct rf_request *request, parser *parse, const char *example,
+                   struct rf_pending_write **pending)
+{
+    const struct rf_service_context *context = request->context;
+    json_t *body = rf_writer_size(&request->call->request.body) == 0
+                       ? json_object()
+                       : rf_request_json(request, JSON_REJECT_DUPLICATES, example);
+    if (body == NULL) {
+        rf_rpc_fail_memory(request->call); /* unless it has failed already */
+        return false;
+    }
+    struct rf_error err = {0};
+    int code = rf_service_new_write(context, context->info->admin, pending, &err);
+    if (code == 0) {
+        code = parse(request, body, &(*pending)->admin, &err);
+    }
+    json_decref(body);
+    if (code < 0) {
+        rf_rpc_fail_error(request->call, &err);
+        return false;
+    }
+    rf_service_submit_admin(context, *pending);
+    return true;
+}
+
+static void run(const struct rf_request *request, parser *parse, const char *example)
+{
+    struct rf_rpc *call = request->call;
+    struct rf_pending_write **pending =
+        rf_rpc_state(call, sizeof(struct rf_pending_write *), release);
+    if (pending == NULL || (*pending == NULL && !submit(request, parse, example, pending))) {
+        return;
+    }
+    const struct rf_write_outcome outcome = rf_service_poll_admin(request->context, *pending);
+    if (outcome.poll_ns != 0) {
+        rf_rpc_sleep(call, request->context, outcome.poll_ns);
+    } else if (outcome.code != RF_CODE_OK) {
+        rf_rpc_fail(call, outcome.code, "%s", outcome.message);
+    } else {
+        struct rf_writer *out = rf_request_reply_json(request);
+        rf_write(out, (*pending)->response);
+        rf_write(out, "\n");
+    }
+}
+
+void rf_admin_force_leave(const struct rf_request *request)
+{
+    run(request, parse_force_leave, "{\"name\":\"web-3\"}");
+}
+
+void rf_admin_keyring(const struct rf_request *request)
+{
+    run(request, parse_keyring, "{\"key\":\"BASE64\"}");
+}

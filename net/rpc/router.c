@@ -1,0 +1,84 @@
+/* SPDX-License-Identifier: MIT */
+#include "net/rpc/router.h"
+
+#include "core/base/assert.h"
+#include "net/base/scan.h"
+#include "net/service/authorize.h"
+
+static bool matches(const char *pattern, struct rf_request *request)
+{
+    const uint8_t *at = request->path.data;
+    const uint8_t *end = at + request->path.size;
+    request->params_count = 0;
+    while (*pattern != '\0') {
+        if (*pattern != '{') {
+            if (at == end || *at++ != (uint8_t)*pattern++) {
+                return false;
+            }
+            continue;
+        }
+        const char *name = ++pattern;
+        while (*pattern != '}' && *pattern != '.') {
+            pattern++;
+        }
+        const bool is_rest = *pattern == '.';
+        const uint8_t *slash = is_rest ? NULL : memchr(at, '/', (size_t)(end - at));
+        const struct rf_slice value = rf_slice(at, (size_t)((slash != NULL ? slash : end) - at));
+        RF_ASSERT(request->params_count < RF_PATH_PARAMS_MAX);
+        request->params[request->params_count++] =
+            (struct rf_path_param){rf_slice(name, (size_t)(pattern - name)), value};
+        at += value.size;
+        pattern += is_rest ? strlen("...}") : strlen("}");
+    }
+    return at == end;
+}
+
+const struct rf_route *rf_router_match(const struct rf_route *routes, size_t count,
+                                       struct rf_request *request)
+{
+    const unsigned method_bit = 1U << request->call->request.method;
+    for (const struct rf_route *route = routes; route < routes + count; route++) {
+        if (((route->flags & RF_ROUTE_LEGACY) == 0 || (route->allowed.bits & method_bit) != 0) &&
+            matches(route->pattern, request)) {
+            return route;
+        }
+    }
+    return NULL;
+}
+
+static bool admit_admin(const struct rf_request *request)
+{
+    struct rf_error err = {0};
+    if (rf_authorize_admin(request->context, &err) < 0) {
+        rf_rpc_fail_error(request->call, &err);
+        return false;
+    }
+    return true;
+}
+
+void rf_router_run(const struct rf_route *route, const struct rf_request *request)
+{
+    struct rf_rpc *call = request->call;
+    if (call->method == RF_METHOD_UNKNOWN) { /* a handler may have refined it in an earlier run */
+        call->method = route->method;
+    }
+    if ((route->flags & RF_ROUTE_ADMIN) != 0 && !admit_admin(request)) {
+        return;
+    }
+    if ((route->allowed.bits & 1U << call->request.method) == 0) {
+        rf_rpc_set_reply_header(call, "Allow", route->allowed.names);
+        rf_rpc_fail_http(call, 405, "%s allows only %s; see /openapi.json",
+                         RF_SCAN_QUOTED(request->path), route->allowed.names);
+        return;
+    }
+    const struct rf_slice malformed = (route->flags & RF_ROUTE_LEGACY) != 0
+                                          ? (struct rf_slice){0}
+                                          : rf_request_malformed(request);
+    if (malformed.size > 0) {
+        rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT,
+                    "%s is not percent-encoded: write %% as %%25, and ; as %%3B",
+                    RF_SCAN_QUOTED(malformed));
+        return;
+    }
+    route->handler(request);
+}

@@ -1,0 +1,46 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * router.h - matches the path of a request against a table of patterns.
+ */
+#ifndef RF_NET_RPC_ROUTER_H
+#define RF_NET_RPC_ROUTER_H
+
+#include "net/rpc/request.h"
+
+/* Writes the reply, fails the call, or suspends it. */
+typedef void rf_handler(const struct rf_request *request);
+
+enum {
+    /* As in the Go registry: a wrong HTTP method gets 404, and malformed parameters are skipped. */
+    RF_ROUTE_LEGACY = 1,
+    RF_ROUTE_ADMIN = 2, /* needs rf_authorize_admin */
+};
+
+struct rf_route {
+    /* Literal text and parameters. `{name}` matches one path segment, and a final `{name...}` the
+     * rest of the path. Either may be empty. */
+    const char *pattern;
+    struct {
+        unsigned bits;     /* 1 << enum rf_http_method */
+        const char *names; /* for the Allow header */
+    } allowed;
+    enum rf_method method; /* for metrics */
+    rf_handler *handler;
+    unsigned flags;
+};
+
+/* clang-format off */
+#define RF_ALLOW_GET {1U << RF_HTTP_GET | 1U << RF_HTTP_HEAD, "GET, HEAD"}
+#define RF_ALLOW_POST {1U << RF_HTTP_POST, "POST"}
+/* clang-format on */
+
+/* Returns the first route whose pattern matches, and sets the request's path parameters. NULL: none
+ * matches. */
+const struct rf_route *rf_router_match(const struct rf_route *routes, size_t count,
+                                       struct rf_request *request);
+
+/* Runs the route's handler, or fails the call if it is not authorized, or if its HTTP method or
+ * percent-encoding is invalid. */
+void rf_router_run(const struct rf_route *route, const struct rf_request *request);
+
+#endif

@@ -1,0 +1,76 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * lookup.h - the read side of the service layer: find a group, list groups, look up keys.
+ *
+ * These functions alone interpret the catalog's cluster state, and decide between current, stale,
+ * not found and unavailable. An API only translates the result.
+ *
+ *     cluster state   known group   unknown group   list of groups
+ *     connected       current       not found       current
+ *     joining         current       unavailable     stale
+ *     isolated        stale         unavailable     stale
+ *     unavailable     unavailable   unavailable     unavailable
+ *
+ * Lifetime: results are valid until the end of the epoch section. No function allocates or blocks.
+ */
+#ifndef RF_NET_SERVICE_LOOKUP_H
+#define RF_NET_SERVICE_LOOKUP_H
+
+#include "core/base/slice.h"
+#include "net/service/code.h"
+#include "net/service/context.h"
+
+enum {
+    RF_OWNERS_DEFAULT = 2, /* primary and backup */
+    /* A registry that reaches no other registry becomes ready after this time, if services have
+     * joined it. Otherwise the last registry of a cluster could never restart. */
+    RF_READY_ALONE_MS = 60 * 1000,
+};
+
+enum rf_need {
+    RF_NEED_MEMBERS, /* any group will do */
+    RF_NEED_OWNER,   /* the group must have a member in its ring */
+};
+
+struct rf_result {
+    enum rf_code code;            /* OK, INVALID_ARGUMENT, NOT_FOUND or UNAVAILABLE */
+    bool is_stale;                /* with OK: the data may be out of date or incomplete */
+    bool is_ring_empty;           /* with NOT_FOUND: the group exists, but has no owner for keys */
+    const struct rf_group *group; /* with OK, if a group was requested; otherwise NULL */
+    const char *message;          /* static; NULL if the result is OK and current */
+};
+
+/* Finds a group by its exact name. An empty name is INVALID_ARGUMENT. */
+struct rf_result rf_service_find(const struct rf_catalog *catalog, struct rf_slice name,
+                                 enum rf_need need);
+
+/* Like rf_service_find, for a caller that has resolved the name itself. NULL: no match. */
+struct rf_result rf_service_resolve(const struct rf_catalog *catalog, const struct rf_group *group,
+                                    enum rf_need need);
+
+/* Decides whether `catalog->groups` may be served. */
+struct rf_result rf_service_list(const struct rf_catalog *catalog);
+
+/* Returns NULL if the registry is ready for new clients; otherwise the reason, a static string. */
+const char *rf_service_unready_reason(const struct rf_service_context *context);
+
+/* Whether the registry is still waiting for its first join, within `wait_ns` of its start. */
+bool rf_service_is_starting(const struct rf_service_context *context, uint64_t wait_ns);
+
+/* Hashes a key with the group's placement, and counts the lookup. */
+static inline uint64_t rf_service_hash(const struct rf_service_context *context,
+                                       const struct rf_group *group, struct rf_slice key)
+{
+    rf_counter_add(&context->counters->keys_matched, 1);
+    return rf_placement_spec_hash(group->spec, key.data, key.size);
+}
+
+/* The owner of a key. `group` was found with RF_NEED_OWNER. */
+static inline const struct rf_member *rf_service_owner(const struct rf_service_context *context,
+                                                       const struct rf_group *group,
+                                                       struct rf_slice key)
+{
+    return group->by_slot[rf_ring_owner(group->ring, rf_service_hash(context, group, key))];
+}
+
+#endif
