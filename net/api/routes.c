@@ -11,17 +11,19 @@
 #include "net/rpc/router.h"
 
 /* clang-format off */
-#define ALLOW_ONLY_GET {1U << RF_HTTP_GET, "GET"}
-#define ALLOW_PUT_DELETE {1U << RF_HTTP_PUT | 1U << RF_HTTP_DELETE, "PUT, DELETE"}
+#define ALLOW_ONLY_GET {1U << RF_HTTP_GET, "GET", RF_SEE_SCHEMA}
+#define ALLOW_ONLY_POST {1U << RF_HTTP_POST, "POST", "for one key use GET /v1/match/GROUP/KEY"}
+#define ALLOW_PUT_DELETE {1U << RF_HTTP_PUT | 1U << RF_HTTP_DELETE, "PUT, DELETE", RF_SEE_SCHEMA}
 /* HAProxy's health checks use OPTIONS by default. */
-#define ALLOW_PROBES {1U << RF_HTTP_GET | 1U << RF_HTTP_HEAD | 1U << RF_HTTP_OPTIONS, "GET, HEAD, OPTIONS"}
+#define ALLOW_PROBES {1U << RF_HTTP_GET | 1U << RF_HTTP_HEAD | 1U << RF_HTTP_OPTIONS, \
+                      "GET, HEAD, OPTIONS", RF_SEE_SCHEMA}
 /* clang-format on */
 
 /* Searched in order, so the hot routes come first. net/api/v1/openapi.json describes each one. */
 static const struct rf_route routes[] = {
     {"/v1/match/{group}/{key...}", RF_ALLOW_GET, RF_METHOD_MATCH, rf_v1_match, 0},
     {"/match", ALLOW_ONLY_GET, RF_METHOD_MATCH, rf_legacy_match, RF_ROUTE_LEGACY},
-    {"/v1/match/{group}", RF_ALLOW_POST, RF_METHOD_MATCH_MANY, rf_v1_match_many, 0},
+    {"/v1/match/{group}", ALLOW_ONLY_POST, RF_METHOD_MATCH_MANY, rf_v1_match_many, 0},
     {"/v1/owners/{group}/{key...}", RF_ALLOW_GET, RF_METHOD_OWNERS, rf_v1_owners, 0},
     {"/v1/explain/{group}/{key...}", RF_ALLOW_GET, RF_METHOD_EXPLAIN, rf_v1_explain, 0},
     {"/v1/groups", RF_ALLOW_GET, RF_METHOD_GROUPS, rf_v1_groups, 0},

@@ -67,8 +67,8 @@ void rf_router_run(const struct rf_route *route, const struct rf_request *reques
     }
     if ((route->allowed.bits & 1U << call->request.method) == 0) {
         rf_rpc_set_reply_header(call, "Allow", route->allowed.names);
-        rf_rpc_fail_http(call, 405, "%s allows only %s; see /openapi.json",
-                         RF_SCAN_QUOTED(request->path), route->allowed.names);
+        rf_rpc_fail_http(call, 405, "%s allows only %s; %s", RF_SCAN_QUOTED(request->path),
+                         route->allowed.names, route->allowed.hint);
         return;
     }
     const struct rf_slice malformed = (route->flags & RF_ROUTE_LEGACY) != 0

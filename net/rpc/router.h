@@ -23,15 +23,17 @@ struct rf_route {
     struct {
         unsigned bits;     /* 1 << enum rf_http_method */
         const char *names; /* for the Allow header */
+        const char *hint;  /* ends the message of a 405 */
     } allowed;
     enum rf_method method; /* for metrics */
     rf_handler *handler;
     unsigned flags;
 };
 
+#define RF_SEE_SCHEMA "see /openapi.json"
 /* clang-format off */
-#define RF_ALLOW_GET {1U << RF_HTTP_GET | 1U << RF_HTTP_HEAD, "GET, HEAD"}
-#define RF_ALLOW_POST {1U << RF_HTTP_POST, "POST"}
+#define RF_ALLOW_GET {1U << RF_HTTP_GET | 1U << RF_HTTP_HEAD, "GET, HEAD", RF_SEE_SCHEMA}
+#define RF_ALLOW_POST {1U << RF_HTTP_POST, "POST", RF_SEE_SCHEMA}
 /* clang-format on */
 
 /* Returns the first route whose pattern matches, and sets the request's path parameters. NULL: none

@@ -11,6 +11,7 @@
 #include "net/protocol/detect.h"
 #include "net/protocol/gossip/gossip.h"
 #include "net/server/worker.h"
+#include "net/transport/unix.h"
 
 /* The connection goes on in the next round, if there are buffers to keep its input for that long.
  */
@@ -158,7 +159,11 @@ static void note_cut(const struct rf_worker *worker, struct rf_connection *conne
 static void answer(struct rf_worker *worker, struct rf_connection *connection, const uint8_t *data,
                    size_t size)
 {
-    const struct rf_service_context context = rf_worker_enter(worker);
+    struct rf_service_context context = rf_worker_enter(worker);
+    if (worker->config.is_admin) {
+        const struct ucred peer = rf_unix_peer(connection->socket.fd);
+        context.principal = (struct rf_principal){true, peer.uid, (uint32_t)peer.pid};
+    }
     if (data == NULL) {
         feed_held(worker, connection, &context);
     } else {

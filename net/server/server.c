@@ -29,10 +29,10 @@ struct rf_server {
     char engine_reason[RF_ERROR_TEXT_SIZE];
     uint16_t port;
     unsigned workers_count;
-    unsigned started_count; /* all, or none */
+    unsigned started_count; /* all, including the admin worker, or none */
     bool has_begun;
     int listener_fds[RF_WORKERS_MAX]; /* of the workers, then surplus ones; -1: closed */
-    struct rf_worker *workers;
+    struct rf_worker *workers; /* [workers_count + 1]; the last one serves the admin socket */
     const struct rf_server_counters **counters; /* one for each worker */
     const struct rf_histogram **latencies;      /* likewise */
     struct rf_info_source info;
@@ -177,7 +177,7 @@ static char *copy_text(const char *text)
 static int reserve(struct rf_server *server, const struct rf_server_config *config, unsigned count)
 {
     static_assert(sizeof(struct rf_worker) % CACHE_LINE_SIZE == 0, "no two share a line");
-    server->workers = aligned_alloc(CACHE_LINE_SIZE, count * sizeof(struct rf_worker));
+    server->workers = aligned_alloc(CACHE_LINE_SIZE, (count + 1) * sizeof(struct rf_worker));
     server->counters = calloc(count, sizeof(const struct rf_server_counters *));
     server->latencies = calloc(count, sizeof(const struct rf_histogram *));
     server->version = copy_text(config->version);
@@ -210,6 +210,8 @@ static void set_info(struct rf_server *server, uint32_t connections_max,
         .latencies = server->latencies,
         .status = config->status,
         .writes = config->writes,
+        .admin = config->admin,
+        .admin_requests = &server->workers[server->workers_count].counters.requests,
         .dns_requests = config->dns_requests,
     };
     size_t count = 0;
@@ -223,6 +225,19 @@ static void set_info(struct rf_server *server, uint32_t connections_max,
 static uint32_t or_default(uint32_t value, uint32_t default_value)
 {
     return value == 0 ? default_value : value;
+}
+
+/* With its own worker and limits, the admin socket stays usable when clients exhaust theirs. */
+static void configure_for_admin(struct rf_worker_config *config, int listener_fd)
+{
+    config->is_admin = true;
+    config->listener_fd = listener_fd;
+    config->engine_kind = RF_ENGINE_EPOLL; /* needs no locked memory */
+    config->surplus_count = 0;
+    config->hands_over = true; /* the listener is not ours to shut down */
+    config->busy_poll_us = 0;
+    config->idle_timeout_ms = RF_ADMIN_IDLE_TIMEOUT_MS;
+    config->buffers_size_max = RF_ADMIN_BUFFERS_SIZE_MAX;
 }
 
 static int start_workers(struct rf_server *server, const struct rf_server_config *config,
@@ -253,11 +268,16 @@ static int start_workers(struct rf_server *server, const struct rf_server_config
         .idle_timeout_ms = config->idle_timeout_ms,
         .buffers_size_max = buffers_size_max,
     };
-    memset(server->workers, 0, server->workers_count * sizeof(struct rf_worker));
+    memset(server->workers, 0, (server->workers_count + 1) * sizeof(struct rf_worker));
     set_info(server, or_default(config->connections_max, RF_CONNECTIONS_MAX_DEFAULT), config);
-    for (unsigned i = 0; i < server->workers_count; i++) {
+    const unsigned count = server->workers_count + (config->admin != NULL);
+    for (unsigned i = 0; i < count; i++) {
         worker_config.index = i;
-        worker_config.listener_fd = server->listener_fds[i];
+        if (i < server->workers_count) {
+            worker_config.listener_fd = server->listener_fds[i];
+        } else {
+            configure_for_admin(&worker_config, config->admin_fd);
+        }
         int code = rf_worker_start(&server->workers[i], &worker_config, err);
         for (unsigned started = i; code < 0 && started > 0; started--) {
             rf_worker_dismiss(&server->workers[started - 1]);
@@ -270,7 +290,7 @@ static int start_workers(struct rf_server *server, const struct rf_server_config
             return code;
         }
     }
-    server->started_count = server->workers_count;
+    server->started_count = count;
     if (!config->is_held) {
         rf_server_begin(server);
     }
@@ -374,7 +394,7 @@ void rf_server_change(struct rf_server *server, const struct rf_server_config *c
 {
     atomic_store(&server->info.connections_max,
                  or_default(config->connections_max, RF_CONNECTIONS_MAX_DEFAULT));
-    for (unsigned i = 0; i < server->started_count; i++) {
+    for (unsigned i = 0; i < server->started_count && i < server->workers_count; i++) {
         atomic_store(&server->workers[i].busy_poll_us, config->busy_poll_us);
         rf_engine_wake(server->workers[i].engine);
     }

@@ -85,6 +85,10 @@ struct rf_server_config {
     struct rf_write_queue
         *writes; /* takes writes by HTTP; NULL: they are refused; outlives the server */
 
+    /* The admin socket, served by one more worker. Both are borrowed, and outlive the server. */
+    struct rf_write_queue *admin; /* NULL: there is none */
+    int admin_fd;                 /* a listening Unix socket */
+
     /* A restart that keeps the port open. */
     const int
         *inherited_fds; /* rf_server_listeners of an earlier process; the server closes them */

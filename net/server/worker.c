@@ -38,6 +38,9 @@ static bool may_log(struct rf_worker *worker)
 static bool is_at_limit(const struct rf_worker *worker)
 {
     const struct rf_info_source *info = worker->config.info;
+    if (worker->config.is_admin) {
+        return rf_counter_get(&worker->counters.connections_open) >= RF_ADMIN_CONNECTIONS_MAX;
+    }
     uint64_t open_count = 0;
     for (unsigned i = 0; i < info->workers_count; i++) {
         open_count += rf_counter_get(&info->counters[i]->connections_open);
@@ -54,7 +57,12 @@ static void on_accepted(struct rf_worker *worker, int fd)
     }
     if (is_at_limit(worker)) {
         rf_counter_add(&worker->counters.connections_refused, 1);
-        if (may_log(worker)) {
+        if (worker->config.is_admin && may_log(worker)) {
+            rf_log(worker->config.log, RF_LOG_WARN,
+                   "admin_connection_refused text=\"the admin socket is at its limit of %d "
+                   "connections\"",
+                   RF_ADMIN_CONNECTIONS_MAX);
+        } else if (may_log(worker)) {
             rf_log(worker->config.log, RF_LOG_WARN,
                    "connection_refused worker=%u text=\"%u clients are connected, the limit: raise "
                    "-max-connections, or the limit of open files if that is lower\"",
@@ -318,7 +326,8 @@ static int set_up(struct rf_worker *worker, struct rf_error *err)
 static void *run(void *context)
 {
     struct rf_worker *worker = context;
-    (void)pthread_setname_np(pthread_self(), "rf-worker"); /* for people */
+    (void)pthread_setname_np(
+        pthread_self(), worker->config.is_admin ? "rf-admin-http" : "rf-worker"); /* for people */
     worker->start_code = set_up(worker, &worker->start_error);
     bool is_set_up = worker->start_code == 0;
     (void)sem_post(&worker->started);

@@ -28,6 +28,9 @@ enum {
     RF_ACCEPT_PAUSE_MS = 100,
     /* Instead of RF_GOODBYE_MS if new clients wait for the next process meanwhile. */
     RF_HAND_OVER_GOODBYE_MS = 500,
+    RF_ADMIN_CONNECTIONS_MAX = 16,
+    RF_ADMIN_IDLE_TIMEOUT_MS = 60 * 1000,
+    RF_ADMIN_BUFFERS_SIZE_MAX = 64 << 20, /* a keyring report has an entry for each node */
     /* The same line is logged at most so often for each worker, however often it happens. */
     RF_LOG_PAUSE_MS = 10 * 1000,
 };
@@ -39,6 +42,7 @@ struct rf_worker_config {
     unsigned engine_features;
     unsigned engine_buffers_count;
     unsigned index;
+    bool is_admin;          /* it serves the admin socket */
     int listener_fd;        /* the server's */
     const int *surplus_fds; /* listeners without a worker (listener.h); the server's */
     unsigned surplus_count;

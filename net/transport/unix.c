@@ -124,9 +124,9 @@ static int remove_stale(const char *path, struct rf_error *err)
     return unlink(path) < 0 ? fail(err, path, "cannot remove the old one") : 0;
 }
 
-static int listen_at(struct rf_unix_listener *admin_socket, struct rf_error *err)
+static int listen_at(struct rf_unix_listener *listener, struct rf_error *err)
 {
-    const char *path = admin_socket->path;
+    const char *path = listener->path;
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (fd < 0) {
         return fail(err, path, "socket");
@@ -141,13 +141,13 @@ static int listen_at(struct rf_unix_listener *admin_socket, struct rf_error *err
         (void)close(fd); /* nothing was written */
         return code;
     }
-    admin_socket->fd = fd;
-    admin_socket->device = status.st_dev;
-    admin_socket->inode = status.st_ino;
+    listener->fd = fd;
+    listener->device = status.st_dev;
+    listener->inode = status.st_ino;
     return 0;
 }
 
-int rf_unix_listener_open(const char *path, struct rf_unix_listener *ret_socket,
+int rf_unix_listener_open(const char *path, struct rf_unix_listener *ret_listener,
                           struct rf_error *err)
 {
     size_t size = strlen(path);
@@ -174,17 +174,25 @@ int rf_unix_listener_open(const char *path, struct rf_unix_listener *ret_socket,
         unlock(made.lock_fd, path);
         return code;
     }
-    *ret_socket = made;
+    *ret_listener = made;
     return 0;
 }
 
-void rf_unix_listener_close(struct rf_unix_listener *admin_socket)
+void rf_unix_listener_close(struct rf_unix_listener *listener)
 {
     struct stat status;
-    if (lstat(admin_socket->path, &status) == 0 && status.st_dev == admin_socket->device &&
-        status.st_ino == admin_socket->inode) {
-        (void)unlink(admin_socket->path); /* left behind it is replaced by the next start */
+    if (lstat(listener->path, &status) == 0 && status.st_dev == listener->device &&
+        status.st_ino == listener->inode) {
+        (void)unlink(listener->path); /* left behind it is replaced by the next start */
     }
-    (void)close(admin_socket->fd); /* a listener has nothing to lose */
-    unlock(admin_socket->lock_fd, admin_socket->path);
+    (void)close(listener->fd); /* a listener has nothing to lose */
+    unlock(listener->lock_fd, listener->path);
+}
+
+struct ucred rf_unix_peer(int fd)
+{
+    struct ucred peer = {.pid = -1, .uid = (uid_t)-1, .gid = (gid_t)-1};
+    socklen_t size = sizeof(peer);
+    (void)getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &size); /* leaves `peer` unchanged */
+    return peer;
 }

@@ -334,18 +334,18 @@ SCENARIO(regfast_forgets_through_the_admin_socket)
     struct agent agent = agent_at("agent", bind);
     struct agent witness = agent_at("witness", bind);
     assert_soon(agent_sees(&agent, "witness", "alive"));
-    assert_regfast(admin, 1, "member 'agent' is alive: only a member that failed can be forgotten",
+    assert_regfast(admin, 1, "member 'agent' is alive; stop its process instead",
                    ARGUMENTS("force-leave", "agent"));
     assert_regfast(admin, 2, "member 'agent' is alive",
                    ARGUMENTS("force-leave", "--prune", "agent"));
     assert_regfast(admin, 3, "no member 'nobody'", ARGUMENTS("force-leave", "nobody"));
-    assert_regfast(admin, 0, "nobody\tforgotten\n", ARGUMENTS("force-leave", "-prune", "nobody"));
+    assert_regfast(admin, 0, "nobody\tremoved\n", ARGUMENTS("force-leave", "-prune", "nobody"));
 
     agent_kill(&agent);
     assert_within_ms(FAILURE_MS, log_count("registry", "member_failed name='agent'") == 1);
     assert_regfast(admin, 0, "agent\tleft\n", ARGUMENTS("force-leave", "agent"));
     assert_soon(agent_sees(&witness, "agent", "left"));
-    assert_regfast(admin, 0, "{\"name\":\"agent\",\"state\":\"forgotten\"}",
+    assert_regfast(admin, 0, "{\"name\":\"agent\",\"state\":\"removed\"}",
                    ARGUMENTS("force-leave", "agent", "--prune", "--json"));
     assert_soon(!agent_sees(&witness, "agent", NULL));
     process_signal(registry, 15);

@@ -66,3 +66,8 @@ def test_a_plain_cmake_build_installs_working_programs(tmp_path):
     run("cmake", "--install", tmp_path / "build", "--prefix", tmp_path / "usr")
     for program in "registry", "regfast":
         run(tmp_path / "usr/bin" / program, "-version")
+
+
+def test_only_the_service_layer_interprets_the_cluster_state():
+    for path in (TOP / "net").rglob("*.[ch]"):
+        assert path.parent.name == "service" or "RF_CLUSTER_" not in path.read_text(encoding="utf-8"), path

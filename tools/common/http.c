@@ -23,6 +23,7 @@ enum { RESPONSE_SIZE_MAX = 256 * 1024 };
 /* clang-format off */
 #define FUNCTIONS(X) \
     X(global_init) X(easy_init) X(easy_setopt) X(easy_strerror) X(easy_cleanup) \
+    X(easy_perform) X(easy_getinfo) \
     X(multi_init) X(multi_setopt) X(multi_add_handle) X(multi_socket_action) X(multi_timeout) \
     X(multi_info_read) X(multi_remove_handle) X(multi_cleanup)
 /* clang-format on */
@@ -57,7 +58,7 @@ int rf_http_load(struct rf_error *err)
     }
     const char *reason = find_functions();
     if (reason != NULL) {
-        return rf_error_set(err, -ELIBACC, "HTTP checks need libcurl: %s; install libcurl", reason);
+        return rf_error_set(err, -ELIBACC, "cannot load libcurl: %s; install libcurl", reason);
     }
     const CURLcode code = curl.global_init(CURL_GLOBAL_DEFAULT);
     if (code != CURLE_OK) {
@@ -134,26 +135,32 @@ static size_t read_header(const char *line, size_t item_size, size_t count, void
     return discard(line, item_size, count, context);
 }
 
-static bool configure(struct rf_http_request *request, const struct rf_check_target *target)
+#define SET(option, value) (curl.easy_setopt(request->easy, CURLOPT_##option, value) == CURLE_OK)
+
+/* Makes libcurl speak HTTP/1.1 on the caller's socket. */
+static bool use_socket(struct rf_http_request *request)
 {
     /* The socket is connected. A numeric address keeps libcurl from resolving the URL's host. */
     static char any_address[] = "::127.0.0.1:";
     static const struct curl_slist connect_to = {.data = any_address};
+    return SET(HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1) && SET(PROXY, "") && SET(NOSIGNAL, 1L) &&
+           SET(CONNECT_TO, &connect_to) && SET(OPENSOCKETFUNCTION, lend_socket) &&
+           SET(OPENSOCKETDATA, request) && SET(SOCKOPTFUNCTION, skip_connect) &&
+           SET(CLOSESOCKETFUNCTION, skip_close);
+}
+
+static bool configure(struct rf_http_request *request, const struct rf_check_target *target)
+{
     static char close_header[] = "Connection: close"; /* so that the server keeps TIME_WAIT */
     static const struct curl_slist headers = {.data = close_header};
     char authority[RF_HOST_PORT_TEXT_SIZE];
     char url[sizeof("https://") + sizeof(authority) + sizeof(target->path)];
     (void)snprintf(url, sizeof(url), "%s://%s%s", target->kind == RF_CHECK_HTTPS ? "https" : "http",
                    rf_host_port_format(&target->address, authority), target->path);
-#define SET(option, value) (curl.easy_setopt(request->easy, CURLOPT_##option, value) == CURLE_OK)
-    return SET(URL, url) && SET(PATH_AS_IS, 1L) && SET(USERAGENT, "regfast-check") &&
-           SET(HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1) && SET(HTTPHEADER, &headers) &&
-           SET(PROXY, "") && SET(NOSIGNAL, 1L) && SET(CONNECT_TO, &connect_to) &&
-           SET(SSL_VERIFYPEER, 0L) && SET(SSL_VERIFYHOST, 0L) &&
-           SET(OPENSOCKETFUNCTION, lend_socket) && SET(OPENSOCKETDATA, request) &&
-           SET(SOCKOPTFUNCTION, skip_connect) && SET(CLOSESOCKETFUNCTION, skip_close) &&
-           SET(HEADERFUNCTION, read_header) && SET(HEADERDATA, request) &&
-           SET(WRITEFUNCTION, discard) && SET(WRITEDATA, request) &&
+    return use_socket(request) && SET(URL, url) && SET(PATH_AS_IS, 1L) &&
+           SET(USERAGENT, "regfast-check") && SET(HTTPHEADER, &headers) &&
+           SET(SSL_VERIFYPEER, 0L) && SET(SSL_VERIFYHOST, 0L) && SET(HEADERFUNCTION, read_header) &&
+           SET(HEADERDATA, request) && SET(WRITEFUNCTION, discard) && SET(WRITEDATA, request) &&
            curl.multi_setopt(request->multi, CURLMOPT_SOCKETFUNCTION, set_events) == CURLM_OK &&
            curl.multi_setopt(request->multi, CURLMOPT_SOCKETDATA, request) == CURLM_OK &&
            curl.multi_add_handle(request->multi, request->easy) == CURLM_OK;
@@ -221,4 +228,44 @@ void rf_http_request_free(struct rf_http_request *request)
         (void)curl.multi_cleanup(request->multi);
         free(request);
     }
+}
+
+/* ---- a blocking POST ---- */
+
+static bool configure_post(struct rf_http_request *request, const struct rf_http_post *post,
+                           FILE *body)
+{
+    static char type_header[] = "Content-Type: application/json";
+    static const struct curl_slist headers = {.data = type_header};
+    return use_socket(request) && SET(URL, post->url) && SET(HTTPHEADER, &headers) &&
+           SET(POSTFIELDS, post->json) && SET(TIMEOUT_MS, (long)post->timeout_ms) &&
+           SET(WRITEDATA, body);
+}
+
+int rf_http_post(const struct rf_http_post *post, char **ret_body, struct rf_error *err)
+{
+    RF_ASSERT(curl.is_loaded && post->timeout_ms > 0);
+    char *text = NULL;
+    size_t size;
+    FILE *body = open_memstream(&text, &size);
+    struct rf_http_request request = {.easy = curl.easy_init(), .fd = post->fd};
+    CURLcode code = CURLE_OUT_OF_MEMORY;
+    long status = 0;
+    if (body != NULL && request.easy != NULL && configure_post(&request, post, body)) {
+        code = curl.easy_perform(request.easy);
+    }
+    if (code == CURLE_OK) {
+        code = curl.easy_getinfo(request.easy, CURLINFO_RESPONSE_CODE, &status);
+    }
+    curl.easy_cleanup(request.easy);
+    if (body != NULL && fclose(body) != 0) {
+        code = CURLE_OUT_OF_MEMORY;
+    }
+    if (code != CURLE_OK) {
+        free(text);
+        return rf_error_set(err, code == CURLE_OPERATION_TIMEDOUT ? -ETIMEDOUT : -EIO, "%s",
+                            describe(code));
+    }
+    *ret_body = text;
+    return (int)status;
 }

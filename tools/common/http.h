@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: MIT
  *
- * http.h - one HTTP or HTTPS GET through libcurl, on a socket that the caller has connected.
+ * http.h - HTTP requests by libcurl, on a socket that the caller has connected.
  *
- * The request carries no credentials and only its status is used, so the server's certificate is
- * not verified, as in Kubernetes probes. Redirects and proxies are not used.
+ * A health check is one GET. It sends no credentials, and only its status is used. So the server's
+ * certificate is not verified, as in the probes of Kubernetes. No redirect is followed, and no
+ * proxy is used.
  *
- * Threads: one at a time per request. Only rf_http_load blocks.
+ * Threads: one at a time for each request. No call blocks, except rf_http_load and rf_http_post.
  */
 #ifndef RF_TOOLS_COMMON_HTTP_H
 #define RF_TOOLS_COMMON_HTTP_H
@@ -40,5 +41,21 @@ struct rf_http_progress rf_http_request_step(struct rf_http_request *request);
 
 /* Accepts NULL. */
 void rf_http_request_free(struct rf_http_request *request);
+
+struct rf_http_post {
+    int fd;           /* connected and non-blocking; stays the caller's */
+    const char *url;  /* its host is only sent in the Host header */
+    const char *json; /* the request body */
+    uint64_t timeout_ms;
+};
+
+/*
+ * Sends a POST and blocks until the response is complete. Returns its status, and sets *ret_body to
+ * its NUL-terminated body, which the caller frees. The body has no size limit: trust the server.
+ *
+ * Errors: -ETIMEDOUT; -EIO any other failure.
+ */
+RF_NODISCARD int rf_http_post(const struct rf_http_post *post, char **ret_body,
+                              struct rf_error *err);
 
 #endif

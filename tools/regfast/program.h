@@ -85,11 +85,12 @@ cli_run rf_cli_match, rf_cli_owners, rf_cli_members, rf_cli_groups, rf_cli_info,
     rf_cli_bench;
 
 /*
- * Sends a request to the admin socket and waits for its result. Takes `request` (NULL: there was no
- * memory for it). Returns CLI_OK and an object in *ret_result, which the caller ends, or another
- * exit code, and has printed why.
+ * POSTs `request` to `path` on the admin socket, and takes it (NULL: out of memory). Returns CLI_OK
+ * and an object in *ret_result, which the caller releases; or another exit code, after printing the
+ * error.
  */
-int rf_cli_admin_ask(const struct cli_options *options, json_t *request, json_t **ret_result);
+int rf_cli_admin_post(const struct cli_options *options, const char *path, json_t *request,
+                      json_t **ret_result);
 
 /* Prints to standard output, with control characters as \xNN: names come from untrusted peers. */
 void rf_cli_print(const char *format, ...) RF_PRINTF(1, 2);

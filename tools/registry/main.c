@@ -21,7 +21,7 @@
 #include "net/server/server.h"
 #include "tools/common/async_log.h"
 #include "tools/common/standard_fds.h"
-#include "tools/registry/admin/commands.h"
+#include "tools/registry/admin/admin.h"
 #include "tools/registry/config.h"
 #include "tools/registry/digest_poller.h"
 #include "tools/registry/guest/clerk.h"
@@ -147,6 +147,10 @@ static int start_server(struct registry *registry, struct rf_error *err)
     server_config.hands_over = registry->notify.fd >= 0;
     server_config.version = RF_VERSION;
     server_config.node_id = config->gossip.name;
+    if (registry->admin != NULL) {
+        server_config.admin = rf_admin_queue(registry->admin);
+        server_config.admin_fd = rf_admin_listener(registry->admin);
+    }
     server_config.dns_requests = &registry->dns_counters.requests;
     server_config.counters[0] = rf_reconciler_thread_counters(registry->reconciler);
     server_config.counters[1] = rf_gossip_metrics_view(&registry->gossip_source.metrics);
@@ -272,13 +276,7 @@ static int open_admin(struct registry *registry, struct rf_error *err)
         return 0;
     }
     struct rf_error why = {0};
-    const struct rf_admin_config admin_config = {
-        .path = registry->config.admin,
-        .commands = rf_admin_commands,
-        .commands_count = rf_admin_commands_count,
-        .log = registry->log,
-    };
-    int code = rf_admin_new(&admin_config, &registry->admin, &why);
+    int code = rf_admin_new(registry->config.admin, &registry->log, &registry->admin, &why);
     if (code < 0 && registry->config.admin_text != NULL) {
         rf_log(
             &registry->log, RF_LOG_WARN,
@@ -338,13 +336,13 @@ static int start(struct registry *registry, struct rf_error *err)
                            &registry->clerk, err);
     }
     if (ret == 0) {
+        ret = open_admin(registry, err);
+    }
+    if (ret == 0) {
         ret = start_server(registry, err);
     }
     if (ret == 0 && registry->config.dns != NULL) {
         ret = open_dns(registry, err);
-    }
-    if (ret == 0) {
-        ret = open_admin(registry, err);
     }
     if (ret == 0) {
         ret = start_gossip(registry, err);
@@ -594,11 +592,11 @@ static void leave(struct registry *registry)
 /* Frees the components in reverse dependency order. Each function accepts NULL. */
 static void fini(struct registry *registry)
 {
-    rf_admin_free(registry->admin);
     if (registry->reconciler != NULL) {
         rf_reconciler_thread_set_notify(registry->reconciler, NULL, NULL);
     }
     rf_server_free(registry->server);
+    rf_admin_free(registry->admin);
     rf_clerk_free(registry->clerk);
     rf_dns_server_free(registry->dns);
     if (registry->reconciler != NULL) {

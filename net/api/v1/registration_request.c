@@ -63,7 +63,7 @@ static int read_field(const char *name, const json_t *value, struct rf_guest_ord
             RF_QUOTED(name));
     }
     if (!json_is_string(value)) {
-        return rf_error_set(err, -EINVAL, "%s is no string; put it in quotes", name);
+        return rf_error_set(err, -EINVAL, "%s is not a string; put it in quotes", name);
     }
     const struct rf_slice bytes = rf_slice(json_string_value(value), json_string_length(value));
     return copy_text(name, bytes, text, err);

@@ -155,7 +155,7 @@ def test_a_wildcard_answers_from_the_address_that_was_asked(cluster):
 
 def test_a_registry_that_has_not_joined_denies_no_group(cluster):
     dns = Dns(cluster, "-registries", f"127.0.0.1:{cluster.reserve_port()}")
-    assert re.search("(?s)SERVFAIL.*has joined none", dns.dig("web.regfast"))
+    assert re.search("(?s)SERVFAIL.*has not joined", dns.dig("web.regfast"))
 
 
 def test_silent_clients_lock_no_other_out(cluster):

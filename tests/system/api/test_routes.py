@@ -32,7 +32,7 @@ def wrong(message):
 
 
 NO_GROUP = error(404, "not_found", "no group 'wbe'; /v1/groups lists the groups")
-NO_OWNER = error(404, "not_found", "no member of the group 'idle' has keys: all have failed, left or drained")
+NO_OWNER = error(404, "not_found", "no member of the group 'idle' is in its ring: all have failed, left or drained")
 GO_NO_GROUP = 200, GO_JSON, '{"code":1,"msg":"group not found"}'
 GO_NO_PAGE = 404, "text/plain", "404 page not found"
 GO_ALICE = 200, GO_JSON, f'{{"code":0,"data":{{"service":{GO_ONE}}},"msg":"success"}}'
@@ -47,23 +47,23 @@ CASES = {
         error(404, "not_found", "without 'registry-1' no member of the group has keys"),
     "/v1/match/wbe/alice": NO_GROUP,
     "/v1/match/idle/alice": NO_OWNER,
-    "/v1/match//alice": wrong("the group's name is empty"),
-    "/v1/match/web/100%": wrong("'web/100%' is not percent-encoded: write % as %25, and ; as %3B"),
+    "/v1/match//alice": wrong("the group name is empty"),
+    "/v1/match/web/100%": wrong("'100%' is not percent-encoded: write % as %25, and ; as %3B"),
     "/v1/match/web":
-        error(405, "unimplemented", "'/v1/match/web' takes only POST; for one key use GET /v1/match/GROUP/KEY"),
+        error(405, "unimplemented", "'/v1/match/web' allows only POST; for one key use GET /v1/match/GROUP/KEY"),
     '/v1/match/web -d {"keys":["bob","alice"]}': ok(f'{{"owners":[{TWO},{ONE}]}}'),
     '/v1/match/web?without=web-2 -d {"keys":["bob"]} -H Expect:100-continue --expect100-timeout 0.1':
         ok(f'{{"owners":[{ONE}]}}'),
     '/v1/match/web -d {"keys":[]}': ok('{"owners":[]}'),
     '/v1/match/wbe -d {"keys":[]}': NO_GROUP,
-    '/v1/match/web -d {"keys":["a",7]}': wrong("keys[1] is no string; put it in quotes"),
+    '/v1/match/web -d {"keys":["a",7]}': wrong("keys[1] is not a string; put it in quotes"),
     '/v1/match/web -d {"key":"a"}': wrong("the body needs 'keys', an array of strings"),
     '/v1/match/web -d ["a"]': wrong('the body must be JSON such as {"keys":["alice","bob"]}: it is an array'),
     '/v1/match/web -d {"keys":[' + '"",' * 1024 + '""]}':
         error(413, "resource_exhausted", "1025 keys, allowed 0..1024 in one request"),
     '/v1/match/web?without=web-2 -d {"keys":["' + r'\",[' * 2000 + '"]}': ok(f'{{"owners":[{ONE}]}}'),
     '/v1/match/web -d {"keys":[' + r'"\\",' * 2000 + '""]}':
-        error(413, "resource_exhausted", "the body has too many values; allowed are 1024 keys"),
+        error(413, "resource_exhausted", "the body has too many values; the limit is 1024 keys"),
     "/v1/owners/web/bob": ok(f'{{"owners":[{TWO},{ONE}]}}'),
     "/v1/owners/web/bob?n=1": ok(f'{{"owners":[{TWO}]}}'),
     "/v1/owners/web/bob?n=1024": ok(f'{{"owners":[{TWO},{ONE}]}}'),
@@ -77,10 +77,10 @@ CASES = {
                      '{"name":"web","members":2,"in_ring":2,"failed":0,"unhealthy":0,V,"placement":"v1","panic":false}]}'),
     "/v1/groups/web": ok(f'{{"name":"web",V,"placement":"v1","panic":false,"members":[{MEMBER_ONE},{MEMBER_TWO}]}}'),
     "/v1/groups/wbe": NO_GROUP,
-    "/v1/groups/web?since=12": wrong("since '12': give the version of an earlier answer, such as 5f0c9a3e71b2d4c7-12"),
-    **{f"/v1/groups/web?wait={wait}": wrong(f"wait '{wait}': give a time such as 500ms or 30s, at most 10m")
+    "/v1/groups/web?since=12": wrong("since '12': expected the version of an earlier reply, such as 5f0c9a3e71b2d4c7-12"),
+    **{f"/v1/groups/web?wait={wait}": wrong(f"wait '{wait}': expected a duration such as 500ms or 30s, at most 10m")
        for wait in ("30", "11m", "s")},
-    "/v1/groups/web -X DELETE": error(405, "unimplemented", "'/v1/groups/web' takes only GET, HEAD; see /openapi.json"),
+    "/v1/groups/web -X DELETE": error(405, "unimplemented", "'/v1/groups/web' allows only GET, HEAD; see /openapi.json"),
     "/v1/group": error(404, "not_found", "no route '/v1/group'; try /v1/match/GROUP/KEY, or see /openapi.json"),
     "/v1/sd/prometheus?group=idle":
         ok('[{"targets":["10.0.0.9:80"],"labels":{"__meta_regfast_group":"idle","__meta_regfast_id":"idle-1",'
@@ -90,8 +90,8 @@ CASES = {
     "/livez": ok('{"status":"ok"}'),
     "/livez -X OPTIONS": ok('{"status":"ok"}'),
     "/readyz -X OPTIONS": ok('{"status":"ok"}'),
-    "/readyz -X PUT": error(405, "unimplemented", "'/readyz' takes only GET, HEAD, OPTIONS; see /openapi.json"),
-    "/metrics -X OPTIONS": error(405, "unimplemented", "'/metrics' takes only GET, HEAD; see /openapi.json"),
+    "/readyz -X PUT": error(405, "unimplemented", "'/readyz' allows only GET, HEAD, OPTIONS; see /openapi.json"),
+    "/metrics -X OPTIONS": error(405, "unimplemented", "'/metrics' allows only GET, HEAD; see /openapi.json"),
     "/readyz": ok('{"status":"ok"}'),
     "/openapi.json": (200, JSON, (TOP / "net/api/v1/openapi.json").read_text(encoding="utf-8")),
     "/match?group=web&key=alice": GO_ALICE,
@@ -106,7 +106,7 @@ CASES = {
     "/nothing": GO_NO_PAGE,
     '/R/Match --json {"group":"web","key":"bob"}': (200, JSON, GO_TWO),
     "/R/Match --json {}": error(404, "not_found", "group not found"),
-    '/R/Match --json {"key":1}': wrong("'key' is no string; put it in quotes"),
+    '/R/Match --json {"key":1}': wrong("'key' is not a string; put it in quotes"),
     '/R/Members --json {"group":"web"}': (200, JSON, f'{{"services":[{GO_ONE},{GO_TWO}]}}'),
 }
 
@@ -169,10 +169,10 @@ def test_all_routes_agree_with_the_binary_protocol(registry):
 
 
 def test_openapi_has_every_route(registry):
-    rests = {"NOTHING": "", "GROUP": "{group}", "GROUP_AND_KEY": "{group}/{key}", "GROUP_AND_MEMBER": "{group}/members/{id}"}
-    table = re.findall(r'\{"(/[^"]*)", (\w+), (GET|POST|PUT_DELETE)', (TOP / "net/api/routes.c").read_text(encoding="utf-8"))
+    table = re.findall(r'\{"(/[^"]*)", (?:RF_)?ALLOW_(?:ONLY_)?(\w+)', (TOP / "net/api/routes.c").read_text(encoding="utf-8"))
     assert {path: list(methods) for path, methods in registry.get("/openapi.json")["paths"].items()} == \
-        {path + rests[rest]: method.lower().split("_") for path, rest, method in table}
+        {path.replace("...", ""): methods.replace("PROBES", "GET").lower().split("_")
+         for path, methods in table if path not in ("/match/", "/members/")}
 
 
 def start_curl(cluster, target, *arguments):

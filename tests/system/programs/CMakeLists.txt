@@ -25,9 +25,3 @@ target_link_libraries(test_reconciler_thread PRIVATE rf_registry rf_cmocka Threa
 target_link_options(test_reconciler_thread PRIVATE LINKER:--wrap=aligned_alloc LINKER:--wrap=malloc) # may be short
 add_test(NAME programs.reconciler_thread COMMAND test_reconciler_thread)
 set_tests_properties(programs.reconciler_thread PROPERTIES TIMEOUT 300 LABELS "programs;threads")
-
-add_executable(test_admin test_admin.c)
-set_target_properties(test_admin PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
-target_link_libraries(test_admin PRIVATE rf_registry rf_cmocka Threads::Threads)
-add_test(NAME programs.admin COMMAND test_admin)
-set_tests_properties(programs.admin PROPERTIES TIMEOUT 300 LABELS "programs;threads")

@@ -234,8 +234,8 @@ def test_waits_while_the_backlog_of_the_admin_socket_is_full(build, cluster):
         time.sleep(0.3)
         listener.accept()[0].close()
         with listener.accept()[0] as client, client.makefile() as requests:
-            requests.readline()
-            client.sendall(b'{"result": {"name": "x", "state": "left"}}\n')
+            assert requests.readline() == "POST /v1/admin/force-leave HTTP/1.1\n"
+            client.sendall(b'HTTP/1.1 200 OK\r\nContent-Length: 27\r\n\r\n{"name":"x","state":"left"}')
             assert waiting.wait() == 0
 
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * force_leave.c - regfast force-leave: a member that failed counts as left, or is forgotten.
+ * force_leave.c - regfast force-leave: marks a failed member as left, or removes it.
  */
 #include <string.h>
 
@@ -10,9 +10,9 @@
 int rf_cli_forget(const struct cli_options *options)
 {
     json_t *result = NULL;
-    json_t *request = json_pack("{s:s, s:o, s:b}", "command", "forget", "name",
-                                rf_cli_json_name(options->arguments[0]), "prune", options->prune);
-    int status = rf_cli_admin_ask(options, request, &result);
+    json_t *request = json_pack("{s:o, s:b}", "name", rf_cli_json_name(options->arguments[0]),
+                                "prune", options->prune);
+    int status = rf_cli_admin_post(options, "/v1/admin/force-leave", request, &result);
     if (status != CLI_OK) {
         return status;
     }

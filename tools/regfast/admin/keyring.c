@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * keyring.c - regfast keyring: the keys of an encrypted cluster, on all of its nodes.
+ * keyring.c - regfast keyring: lists or changes the gossip encryption keys on all nodes.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -20,7 +20,7 @@ static const char *text_of(const json_t *object, const char *name)
     return text != NULL ? text : "?";
 }
 
-/* Each key on standard output; each node that has something to say on standard error. */
+/* Keys go to standard output; failures and messages of nodes go to standard error. */
 static int print(const json_t *result)
 {
     static const struct rf_column columns[] = {
@@ -50,18 +50,23 @@ static int print(const json_t *result)
 int rf_cli_keys(const struct cli_options *options)
 {
     char **arguments = options->arguments;
-    bool is_list = strcmp(arguments[0], "list") == 0;
-    if ((options->arguments_count == 1) != is_list) {
-        return rf_cli_fail(-EINVAL, "keys: expected list, or install, use or remove and a KEY");
+    const bool is_list = strcmp(arguments[0], "list") == 0;
+    if (!is_list && strcmp(arguments[0], "install") != 0 && strcmp(arguments[0], "use") != 0 &&
+        strcmp(arguments[0], "remove") != 0) {
+        return rf_cli_fail(-EINVAL,
+                           "keyring: unknown operation, allowed list, install, use, remove");
     }
-    json_t *request =
-        json_pack("{s:s, s:o, s:I}", "command", "keys", "operation", rf_cli_json_name(arguments[0]),
-                  "relay", (json_int_t)options->relay);
+    if ((options->arguments_count == 1) != is_list) {
+        return rf_cli_fail(-EINVAL, "keyring: expected list, or install, use or remove and a KEY");
+    }
+    char path[sizeof("/v1/admin/keyring/install")];
+    (void)snprintf(path, sizeof(path), "/v1/admin/keyring/%s", arguments[0]);
+    json_t *request = json_pack("{s:I}", "relay", (json_int_t)options->relay);
     if (request != NULL && !is_list) {
         (void)json_object_set_new(request, "key", rf_cli_json_name(arguments[1]));
     }
     json_t *result = NULL;
-    int status = rf_cli_admin_ask(options, request, &result);
+    int status = rf_cli_admin_post(options, path, request, &result);
     if (status != CLI_OK) {
         return status;
     }
@@ -76,9 +81,9 @@ int rf_cli_keys(const struct cli_options *options)
     }
     if (errors > 0 || answers < nodes) {
         return rf_cli_fail(-EIO,
-                           "keys %s: of %" PRId64 " nodes %" PRId64 " have answered, %" PRId64
-                           " of them that it failed",
-                           arguments[0], nodes, answers, errors);
+                           "keyring %s: %" PRId64 " of %" PRId64 " nodes responded, %" PRId64
+                           " with an error",
+                           arguments[0], answers, nodes, errors);
     }
     return status;
 }

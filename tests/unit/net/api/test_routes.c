@@ -207,7 +207,7 @@ static void a_registry_alone_is_ready_after_a_minute_if_services_have_joined(voi
     (void)state;
     set_cluster_state(RF_CLUSTER_JOINING);
     after(58);
-    assert_has(get("/readyz"), "has joined none of the others");
+    assert_has(get("/readyz"), "has not joined the cluster");
     after(1);
     assert_has(get("/readyz"), " 200 ");
     rf_member_table_mark(table);
@@ -215,7 +215,7 @@ static void a_registry_alone_is_ready_after_a_minute_if_services_have_joined(voi
     publish();
     assert_has(get("/readyz"), "is starting");
     join(RF_REGISTRY_GROUP, "n");
-    assert_has(get("/readyz"), "has joined none of the others");
+    assert_has(get("/readyz"), "has not joined the cluster");
     set_cluster_state(RF_CLUSTER_CONNECTED);
     assert_has(get("/readyz"), " 200 ");
     info.is_leaving = true;

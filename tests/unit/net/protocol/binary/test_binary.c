@@ -630,7 +630,7 @@ static void binary_watch_that_is_refused_says_why_and_the_connection_goes_on(voi
     add_frame(RF_WIRE_PING, "");
     converse(&replies, stream.data, stream.size, stream.size, 1);
     assert_int_equal(watches.count, RF_WATCHES_CONNECTION_MAX);
-    assert_int_equal(requests_with_code(&counters.requests, RF_CODE_TOO_LARGE), 1);
+    assert_int_equal(requests_with_code(&counters.requests, RF_CODE_RESOURCE_EXHAUSTED), 1);
     assert_text(expect_reply(RF_WIRE_WATCH, RF_WIRE_TOO_LARGE, RF_WATCHES_CONNECTION_MAX),
                 "256 watches on this connection, the most");
     (void)expect_reply(RF_WIRE_PING, RF_WIRE_OK, RF_WATCHES_CONNECTION_MAX + 1);

@@ -50,7 +50,7 @@ static bool watch_with_failing(const struct rf_catalog *catalog, size_t number)
     const struct rf_wire_header header = rf_wire_header_load(out);
     if (has_failed) {
         assert_int_equal(header.op, RF_WIRE_WATCH);
-        assert_int_equal(header.status, RF_WIRE_INTERNAL);
+        assert_int_equal(header.status, RF_WIRE_UNAVAILABLE);
         assert_int_equal(header.payload_size, strlen(why));
         assert_memory_equal(out + RF_WIRE_HEADER_SIZE, why, strlen(why));
     } else {
