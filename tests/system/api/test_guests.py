@@ -71,7 +71,7 @@ def test_put_drain_delete_and_the_end_of_the_time_to_live(registry):
 
 
 def test_the_script_of_the_page_joins_drains_and_leaves(cluster, registry):
-    page = (TOP / "net/api/write/REGISTER.md").read_text(encoding="utf-8")
+    page = (TOP / "docs/guides/registration.md").read_text(encoding="utf-8")
     script = re.search(r"```sh\n(.*?)```", page, re.S)[1].replace("-m 5", "-m 60 --noproxy '*'")
     script = script.replace("10.0.0.1:9800 10.0.0.2:9800", f"127.0.0.1:1 {registry.addr}")
     shell = cluster.start("sh", "-c", script.replace("sleep 10", "sleep 1"))

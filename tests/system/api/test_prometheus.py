@@ -6,7 +6,7 @@ import re
 from contextlib import closing
 from urllib.parse import quote
 
-from harness import NO_PROBES, announce, need, run, until
+from harness import NO_PROBES, TOP, announce, need, run, until
 
 ODD_GROUP = 'a "wéb" \\n{x}'
 
@@ -42,6 +42,18 @@ def metrics(registry):
     result = run("promtool", "check", "metrics", input=text, text=False)
     assert (result.returncode, result.stdout, result.stderr) == (0, b"", b"")
     return text.decode()
+
+
+def test_the_queries_and_alerts_of_the_manual_are_valid(cluster):
+    need("promtool")
+    page = (TOP / "docs/operations/monitoring.md").read_text(encoding="utf-8")
+    known = set(re.findall(r"(?m)^regfast_\w+", run(cluster.build.registry, "-list-metrics").stdout))
+    assert set(re.findall(r"[(` ](regfast_\w+)", page.replace("_bucket", ""))) <= known
+    rules = re.search(r"```yaml\n(groups:.*?)```", page, re.S)[1]
+    for number, query in enumerate(re.findall(r"(?m)^\| .* \| `(.*)` \|$", page)):
+        rules += f"      - record: query_{number}\n        expr: {query}\n"
+    (cluster.dir / "rules.yml").write_text(rules)
+    run("promtool", "check", "rules", cluster.dir / "rules.yml")
 
 
 def test_a_registry_that_has_not_joined(cluster):

@@ -4,8 +4,8 @@
  * connections, sends PID a SIGTERM, and reads on to the end. Some connections have asked for more
  * than the server can send, and read nothing from then on until the server ends the others: what it
  * has of them when it stops is much. All that had been received by then, as the acknowledgements
- * tell, must be answered, in order, whole, with MEMBER for every key; then the connections must end
- * in good order. Prints how much that was. Exits with 1 and a line where it was not so.
+ * tell, must be answered, in order and completely, with MEMBER for every key; then the connections
+ * must end in good order. Prints how much that was. Exits with 1 and a line where it was not so.
  */
 #include <arpa/inet.h>
 #include <errno.h>
@@ -39,7 +39,7 @@ enum {
 struct connection {
     int fd;
     uint64_t sent_size; /* bytes of requests; the preface not counted */
-    uint64_t acked;     /* whole requests that had been received when the signal was sent */
+    uint64_t acked;     /* complete requests that had been received when the signal was sent */
     uint32_t answered;
     uint32_t window;
     bool is_deaf; /* neither sends nor reads */
@@ -102,7 +102,7 @@ static void send_requests(struct connection *connection)
         }
         ssize_t sent = send(connection->fd, batch + cut, size - cut, MSG_NOSIGNAL | MSG_DONTWAIT);
         if (sent < 0) {
-            return; /* no room, or the end, which receiving will see */
+            return; /* the socket is full or closed, which receiving will see */
         }
         connection->sent_size += (uint64_t)sent;
     }

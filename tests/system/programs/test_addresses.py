@@ -76,7 +76,7 @@ def test_a_service_stays_on_loopback_as_long_as_the_cluster_does(cluster, hosts)
     assert "'late' address=127" not in a.log()
 
 
-def test_a_host_name_on_loopback_stands_for_the_machine(cluster, hosts):
+def test_a_host_name_on_loopback_stands_for_the_host(cluster, hosts):
     plug(hosts, A, B)
     (cluster.dir / "hosts").write_text("127.0.0.1 localhost\n127.0.1.1 myhost\n")  # as on Debian
     for host in hosts:

@@ -115,7 +115,7 @@ def test_wrong_usage_ends_with_2(build, arguments, text):
 
 
 @pytest.mark.parametrize("options", ["-addr 192.0.2.1:9800", "-bind 192.0.2.1:7370", "-io epoll -addr 192.0.2.1:0"])
-def test_refuses_an_address_that_the_machine_lacks(cluster, options):
+def test_refuses_an_address_that_the_host_lacks(cluster, options):
     refuses(1, "192.0.2.1", *cluster.registry_command(*options.split()))  # RFC 5737: for documentation only
 
 
@@ -362,7 +362,7 @@ def test_joins_by_the_client_address(cluster, options):
     cluster.registry(*options, "-registries", cluster.registry(*options).addr).wait_for(" joined seed=")
 
 
-def test_a_serf_agent_that_joins_at_the_client_port_is_told_the_gossip_address(cluster):
+def test_a_serf_agent_that_joins_at_the_client_port_receives_the_gossip_address(cluster):
     registry = cluster.registry("-workers", 1)
     cluster.serf("serf", "-join", registry.addr).wait_for(f"its gossip address is {registry.gossip}")
     registry.wait_for(f"give it {registry.gossip}")

@@ -11,7 +11,7 @@ import time
 import pytest
 from harness import refuses, until
 
-# Slow enough for a sanitized build on a busy machine, fast enough to detect a failure soon.
+# Slow enough for a sanitized build on a busy host, fast enough to detect a failure soon.
 FAST = ("-profile", "local", "-gossip-option", "gossip-interval=50ms", "-gossip-option", "probe-interval=500ms")
 
 

@@ -13,7 +13,7 @@ from harness import TOP, run
 
 COMMANDS = "match owners members groups info ping explain what-if import watch verify run register force-leave keyring".split()
 NO_GROUP = "{addr} has no group 'nowhere'; its groups are 'gone' and 'web'"
-NOBODY_ALIVE = "group 'gone' has no member in its ring; regfast members gone shows their states"
+EMPTY_RING = "group 'gone' has no member in its ring; regfast members gone shows their states"
 
 
 @pytest.fixture
@@ -176,11 +176,11 @@ def test_what_if_at_the_extremes(ask):
     ("-s {addr} match nowhere k", 3, NO_GROUP),
     ("-s {addr} members nowhere", 3, NO_GROUP),
     ("-s {addr} match wbe k", 3, "{addr} has no group 'wbe'; did you mean 'web'?"),
-    ("-s {addr} match gone k", 3, NOBODY_ALIVE),
+    ("-s {addr} match gone k", 3, EMPTY_RING),
     ("-s 127.0.0.1:1 ping", 4, "127.0.0.1:1: cannot connect: Connection refused; is a registry running there? "
                                "'registry' starts one, -registries selects another"),
 
-    ("-s {addr} explain gone k", 3, NOBODY_ALIVE),
+    ("-s {addr} explain gone k", 3, EMPTY_RING),
     ("-s {addr} explain nowhere k", 3, NO_GROUP),
     ("-s {addr} explain web", 2, "explain: 1 argument, expected GROUP KEY; see regfast explain --help"),
 
@@ -317,7 +317,7 @@ def test_register_says_once_why_it_has_not_joined(cluster):
     assert a.output() + a.log() == f"regfast: register 'a': not joined yet: {cluster.ip}:1: Connection refused; still trying\n"
 
 
-def test_register_says_that_nobody_has_heard_it_leave(cluster):
+def test_register_reports_an_unacknowledged_leave(cluster):
     a, b = register(cluster, "a", 7370, 7371), register(cluster, "b", 7371, 7370)
     a.wait_for("joined group")
     b.wait_for("joined group")

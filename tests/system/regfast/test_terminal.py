@@ -88,7 +88,7 @@ def test_lists_show_no_byte_that_a_terminal_obeys(shown):
     assert lines[1].startswith("\x1b[0ma\\x1b[2Jb\\x07  web-")
 
 
-def test_lists_of_groups_leave_out_those_without_living_members(shown):
+def test_lists_of_groups_omit_those_with_an_empty_ring(shown):
     assert plain(shown("groups")).split("\n") == [
         "GROUP  IN RING  UNHEALTHY  FAILED  PLACEMENT", "web          3          0       1  v1", "",
         "-all shows 1 more with no member in the ring.", ""]

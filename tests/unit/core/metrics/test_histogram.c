@@ -228,22 +228,22 @@ static void a_batch_counts_as_so_many_single_ones(void **state)
 static void a_merge_equals_the_union(void **state)
 {
     (void)state;
-    static struct rf_histogram whole;
+    static struct rf_histogram combined;
     for (int d = 0; d < DISTRIBUTIONS; d++) {
         struct rf_random random = {.state = 0xabc + (uint64_t)d};
         rf_histogram_clear(&histogram);
         rf_histogram_clear(&other);
-        rf_histogram_clear(&whole);
+        rf_histogram_clear(&combined);
         for (int i = 0; i < 1000; i++) {
             const uint64_t mine = distributions[d](&random);
             const uint64_t theirs = distributions[(d + 1) % DISTRIBUTIONS](&random) << (i % 8);
             rf_histogram_record(&histogram, mine);
             rf_histogram_record(&other, theirs); /* some of them over the range */
-            rf_histogram_record(&whole, mine);
-            rf_histogram_record(&whole, theirs);
+            rf_histogram_record(&combined, mine);
+            rf_histogram_record(&combined, theirs);
         }
         rf_histogram_merge(&histogram, &other);
-        assert_memory_equal(&histogram, &whole, sizeof(whole));
+        assert_memory_equal(&histogram, &combined, sizeof(combined));
     }
 }
 

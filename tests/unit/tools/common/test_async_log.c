@@ -74,13 +74,13 @@ static void a_reader_gets_all_lines_in_order(void **state)
     (void)fclose(opened.reader);
 }
 
-static void lines_that_nobody_reads_are_left_out_counted_and_reported(void **state)
+static void lines_that_nobody_reads_are_dropped_counted_and_reported(void **state)
 {
     (void)state;
     struct pipe_of_lines opened = open_pipe();
     const uint64_t before_ns = rf_clock_ns();
     put_numbers(opened.lines, 0, LINES_COUNT);
-    assert_true(rf_clock_ns() - before_ns < 5000 * RF_MS); /* did not wait; for slow machines */
+    assert_true(rf_clock_ns() - before_ns < 5000 * RF_MS); /* did not wait; for slow hosts */
     assert_false(rf_async_log_flush(opened.lines, TIMEOUT_MS));
 
     char line[256];
@@ -140,7 +140,7 @@ int main(void)
     (void)signal(SIGPIPE, SIG_IGN);
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_reader_gets_all_lines_in_order),
-        cmocka_unit_test(lines_that_nobody_reads_are_left_out_counted_and_reported),
+        cmocka_unit_test(lines_that_nobody_reads_are_dropped_counted_and_reported),
         cmocka_unit_test(lines_before_a_crash_come_out),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

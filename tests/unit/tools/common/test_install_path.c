@@ -21,7 +21,7 @@ static int find_program(void **state)
     return size > 0 ? 0 : -1;
 }
 
-/* This program, which is in a folder of a folder, is found from its own folder. */
+/* This program, which is in a directory of a directory, is found from its own directory. */
 static void a_name_is_looked_for_beside_the_program(void **state)
 {
     (void)state;
@@ -29,7 +29,7 @@ static void a_name_is_looked_for_beside_the_program(void **state)
     assert_string_equal(path, program);
 }
 
-static void each_parent_folder_is_one_up(void **state)
+static void each_parent_directory_is_one_up(void **state)
 {
     (void)state;
     char expected[PATH_MAX + 16];
@@ -67,7 +67,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_name_is_looked_for_beside_the_program),
-        cmocka_unit_test(each_parent_folder_is_one_up),
+        cmocka_unit_test(each_parent_directory_is_one_up),
         cmocka_unit_test(nothing_is_above_the_root),
         cmocka_unit_test(a_path_that_does_not_fit_is_cut),
     };

@@ -187,7 +187,7 @@ static void config_errors_name_the_option_and_what_is_allowed(void **state)
     assert_non_null(strstr(err.text, "-id: node name 'a\\xff': only printable"));
 }
 
-/* Else one of them would be told that another program has its port. */
+/* Otherwise the error would only be that the port is in use. */
 static void config_refuses_one_port_for_gossip_and_clients(void **state)
 {
     (void)state;
@@ -264,7 +264,7 @@ static void advertised_address_is_made_of_advertise_addr_and_the_bound_port(void
         {"127.0.0.1:0", "example.org:80", "example.org:80"},
         {":0", "example.org", "example.org:4321"},
         {"[::1]:9801", NULL, "[::1]:9801"},
-        {":9800", NULL, ":9800"}, /* gossip puts the machine's address there */
+        {":9800", NULL, ":9800"}, /* gossip puts the host's address there */
         {"[::]:0", NULL, "[::]:4321"},
     };
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {

@@ -154,7 +154,7 @@ static void a_hang_just_after_a_good_try_makes_unhealthy_within_three_intervals(
     fixture_end(&fixture);
 }
 
-static void an_endless_answer_is_cut_off(void **state)
+static void an_endless_response_is_truncated(void **state)
 {
     (void)state;
     static const char bytes[4096] = "HTTP/1.1 200 OK\r\n\r\n";
@@ -225,7 +225,7 @@ int main(void)
         cmocka_unit_test(tcp_follows_the_port),
         cmocka_unit_test(http_judges_answers_that_come_byte_by_byte),
         cmocka_unit_test(a_hang_just_after_a_good_try_makes_unhealthy_within_three_intervals),
-        cmocka_unit_test(an_endless_answer_is_cut_off),
+        cmocka_unit_test(an_endless_response_is_truncated),
         cmocka_unit_test(our_lack_of_descriptors_does_not_count),
         cmocka_unit_test(targets_are_read_or_refused),
     };
