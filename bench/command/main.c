@@ -441,7 +441,8 @@ int main(int argc, char **argv)
     }
     const struct rf_option *stray = rf_options_out_of_scope(&options, &given, command->scope);
     if (stray != NULL) {
-        (void)rf_error_set(&err, -EINVAL, "option -%s does not apply to '%s'; see regfast bench %s --help",
+        (void)rf_error_set(&err, -EINVAL,
+                           "option -%s does not apply to '%s'; see regfast bench %s --help",
                            stray->name, command->name, command->name);
         return fail_usage(err.text);
     }
