@@ -387,7 +387,7 @@ static int reload_keys(const struct registry *registry, struct rf_error *err)
     int code = rf_gossip_keys_reload(registry->gossip, err);
     if (code < 0) {
         return rf_error_prefix(err, code, "the keyring is unchanged%s",
-                               code == -ETIMEDOUT ? " until their file can be read" : "");
+                               code == -ETIMEDOUT ? " until its file can be read" : "");
     }
     rf_log(&registry->log, RF_LOG_INFO, "signal=SIGHUP: keyring file read");
     return 0;

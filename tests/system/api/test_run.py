@@ -178,7 +178,7 @@ class TestServices:
 
     def test_exit_codes_and_mistakes(self):
         for program, options, code, text in (
-                (["true"], [], 0, "exited with exit code 0"),
+                (["true"], [], 0, "terminated with exit code 0"),
                 (["sh", "-c", "sleep 600 & exit 42"], [], 42, "exit code 42"),
                 (["/no/such"], ["-restart"], 127, "cannot start '/no/such': No such file"),
                 (["/bin/sleep 1"], [], 127, "do not quote the entire command"),

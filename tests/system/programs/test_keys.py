@@ -206,7 +206,7 @@ def test_key_and_label_admit_a_service_or_keep_it_out(build, cluster):
     keyring = write(Path("service.keys"), [A, C])
     admitted = {"by-key": register(a, "by-key", "-encrypt", A, "-label", "blue"),
                 "by-file": register(a, "by-file", "-keyring-file", keyring, "-label", "blue")}
-    silent = ("the peer closed without a response: is its label another one?"
+    silent = ("the peer closed without an answer: is its label another one?"
               " (is the port right? by default a registry has 7370 for gossip and 9800 for clients)")
     kept_out = [(register(registry, name, *options), f"register '{name}': not joined yet: {registry.gossip}: {why}; still trying")
                 for registry, name, options, why in (
@@ -235,5 +235,5 @@ def test_a_stuck_disk_delays_neither_sighup_nor_the_end(build, cluster):
     a = encrypted(cluster, "a", [A], "-profile", "local", wrapper=cluster.stuck_disk())
     cluster.start(build.regfast, "-admin", "a.sock", "keyring", "install", B)
     until(Path("a.keys.tmp").exists)
-    reload(a, "signal=SIGHUP: the keyring is unchanged until their file can be read")
+    reload(a, "signal=SIGHUP: the keyring is unchanged until its file can be read")
     a.stop()

@@ -289,7 +289,7 @@ static int report_end(const struct run *run)
         rf_cli_log(&run->console, "cannot start %s: %s%s", RF_QUOTED(program), end->text,
                    end->exit_code == CLI_EXIT_NOT_FOUND ? remedy_for(program) : "");
     } else if (should_run(run)) {
-        rf_cli_log(&run->console, "%s exited with %s", RF_QUOTED(program), end->text);
+        rf_cli_log(&run->console, "%s terminated with %s", RF_QUOTED(program), end->text);
     }
     return end->exit_code;
 }
