@@ -17,12 +17,11 @@ enum { PID_TEXT_SIZE = 24 };
 static int refuse(const char *path, int code, const char *what, struct rf_error *err)
 {
     char quoted[RF_QUOTE_SIZE];
-    return rf_error_set(err, code, "folder %s: %s: %s", rf_text_quote(path, quoted), what,
+    return rf_error_set(err, code, "data directory %s: %s: %s", rf_text_quote(path, quoted), what,
                         rf_strerror(code));
 }
 
-/* Who holds the lock has written its process id before we could see it held; but who has just
- * started may be about to. */
+/* The lock holder writes its process id just after locking, so the file may still be empty. */
 static int refuse_locked(const char *path, int lock_fd, struct rf_error *err)
 {
     char quoted[RF_QUOTE_SIZE];
@@ -31,8 +30,8 @@ static int refuse_locked(const char *path, int lock_fd, struct rf_error *err)
     pid[size > 0 ? size : 0] = '\0';
     pid[strspn(pid, "0123456789")] = '\0';
     return rf_error_set(err, -EBUSY,
-                        "folder %s is in use by process %s: each registry needs its own",
-                        rf_text_quote(path, quoted), pid[0] != '\0' ? pid : "(not known)");
+                        "data directory %s is in use by process %s: each registry needs its own",
+                        rf_text_quote(path, quoted), pid[0] != '\0' ? pid : "(unknown)");
 }
 
 static int lock(const char *path, int dir_fd, int *ret_lock_fd, struct rf_error *err)
@@ -49,7 +48,7 @@ static int lock(const char *path, int dir_fd, int *ret_lock_fd, struct rf_error 
     }
     char pid[PID_TEXT_SIZE];
     int size = snprintf(pid, sizeof(pid), "%ld\n", (long)getpid());
-    /* Only for the error text above: on a full disk the lock is as good without. */
+    /* The id only serves the error text above; the lock works without it on a full disk. */
     bool is_written = ftruncate(fd, 0) == 0 && pwrite(fd, pid, (size_t)size, 0) == size;
     (void)is_written;
     *ret_lock_fd = fd;
@@ -60,7 +59,7 @@ int rf_data_dir_open(const char *path, struct rf_data_dir *ret_dir, struct rf_er
 {
     if (mkdir(path, 0700) < 0 && errno != EEXIST) {
         return refuse(path, -errno,
-                      errno == ENOENT ? "cannot be created, create its parent folder first"
+                      errno == ENOENT ? "cannot be created: create its parent directory first"
                                       : "cannot be created",
                       err);
     }

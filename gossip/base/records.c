@@ -9,7 +9,7 @@
 
 enum { CAPACITY_MIN = 8192 };
 
-/* Before each struct, which its strings follow. */
+/* Precedes each struct, which is followed by its strings. */
 struct head {
     size_t record_size;
     size_t string_sizes[RF_RECORD_STRINGS];

@@ -9,8 +9,8 @@
 #include "core/base/clock.h"
 #include "core/base/text.h"
 
-#define INFO(kind, name, option, lan, wan, local, least, most, meaning) \
-    {option, meaning, {lan, wan, local}, least, most, RF_SETTING_UNIT_##kind != 1},
+#define INFO(kind, name, option, lan, wan, local, min, max, help) \
+    {option, help, {lan, wan, local}, min, max, RF_SETTING_UNIT_##kind != 1},
 const struct rf_gossip_setting_info rf_gossip_settings_info[RF_GOSSIP_SETTINGS_COUNT] = {
     RF_GOSSIP_SETTINGS(INFO)};
 #undef INFO
@@ -28,7 +28,7 @@ int rf_gossip_profile_parse(const char *name, enum rf_gossip_profile *ret_profil
             return 0;
         }
     }
-    return rf_error_set(err, -EINVAL, "profile %s: allowed are lan, wan and local",
+    return rf_error_set(err, -EINVAL, "profile %s: expected lan, wan or local",
                         rf_text_quote(name, quoted));
 }
 
@@ -52,12 +52,12 @@ int rf_settings_check(const struct rf_setting_range *ranges, size_t count, struc
 {
     for (size_t i = 0; i < count; i++) {
         const struct rf_setting_range *range = &ranges[i];
-        if (range->value < range->least || range->value > range->most) {
+        if (range->value < range->min || range->value > range->max) {
             char texts[3][RF_DURATION_TEXT_SIZE];
             return rf_error_set(err, -EINVAL, "gossip option %s=%s: allowed %s..%s", range->option,
                                 format_value(range->value, range->is_duration, texts[0]),
-                                format_value(range->least, range->is_duration, texts[1]),
-                                format_value(range->most, range->is_duration, texts[2]));
+                                format_value(range->min, range->is_duration, texts[1]),
+                                format_value(range->max, range->is_duration, texts[2]));
         }
     }
     return 0;

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: MIT
  *
- * settings.h - every timer and number of the gossip that may be set: one table from which the
- * profiles, the ranges, the programs' options with their --help, and the fields of struct
- * rf_gossip_config come. The manual is held to it by a test.
+ * settings.h - the table of tunable gossip settings.
  *
- * Pure. The values of the profiles are memberlist's DefaultLANConfig, DefaultWANConfig and
- * DefaultLocalConfig, and serf's DefaultConfig; pause_threshold is ours: half the time
- * that an ack may take; less needs no care, since what waits in the sockets is read first.
+ * The profiles, the valid ranges, the values of -gossip-option with their help, and the state
+ * machines' configuration all derive from it.
+ *
+ * The profiles are memberlist's DefaultLANConfig, DefaultWANConfig and DefaultLocalConfig, with
+ * Serf's DefaultConfig. pause_threshold is not in memberlist. It is half the probe timeout; shorter
+ * pauses are harmless, because buffered packets are read before timers run.
  */
 #ifndef RF_GOSSIP_BASE_SETTINGS_H
 #define RF_GOSSIP_BASE_SETTINGS_H
@@ -21,17 +22,16 @@
 /* memberlist's timing presets. */
 enum rf_gossip_profile {
     RF_GOSSIP_LAN,   /* one site */
-    RF_GOSSIP_WAN,   /* across sites: slower, more patient */
-    RF_GOSSIP_LOCAL, /* one machine: faster */
+    RF_GOSSIP_WAN,   /* across sites: longer timeouts */
+    RF_GOSSIP_LOCAL, /* one host: shorter timeouts */
 };
 enum { RF_GOSSIP_PROFILES_COUNT = RF_GOSSIP_LOCAL + 1 };
 
 /*
- * kind, name, option, lan, wan, local, least, most, meaning.
+ * X(kind, name, option, lan, wan, local, min, max, help).
  *
- * NS rows are fields name_ns of the machine's configuration, and options in milliseconds, as are
- * all numbers here. NUMBER rows are fields `name`, and what they say. A value may be up to `most`,
- * which keeps sums of times far from 64 bits.
+ * An NS row is a duration: it is given in milliseconds here, and becomes the configuration field
+ * name_ns. A NUMBER row becomes the field `name`. `max` keeps sums of durations far from overflow.
  */
 #define RF_SWIM_SETTINGS(X)                                                                       \
     X(NS, probe_interval, "probe-interval", 1000, 5000, 1000, 10, 3600000,                        \
@@ -90,7 +90,7 @@ enum { RF_GOSSIP_PROFILES_COUNT = RF_GOSSIP_LOCAL + 1 };
 
 /* RF_SETTING_probe_interval and so on. */
 enum rf_gossip_setting {
-#define RF_SETTING_ID(kind, name, option, lan, wan, local, least, most, meaning) RF_SETTING_##name,
+#define RF_SETTING_ID(kind, name, option, lan, wan, local, min, max, help) RF_SETTING_##name,
     RF_GOSSIP_SETTINGS(RF_SETTING_ID)
 #undef RF_SETTING_ID
         RF_GOSSIP_SETTINGS_COUNT
@@ -98,17 +98,17 @@ enum rf_gossip_setting {
 
 struct rf_gossip_setting_info {
     const char *option; /* "probe-interval" */
-    const char *meaning;
+    const char *help;
     uint64_t defaults[RF_GOSSIP_PROFILES_COUNT];
-    uint64_t least; /* of what is allowed, both inclusive */
-    uint64_t most;
+    uint64_t min; /* inclusive range */
+    uint64_t max;
     bool is_duration; /* the numbers above are milliseconds */
 };
 
-/* By enum rf_gossip_setting. Static. */
+/* Indexed by enum rf_gossip_setting. */
 extern const struct rf_gossip_setting_info rf_gossip_settings_info[RF_GOSSIP_SETTINGS_COUNT];
 
-/* What differs from the profile; zeroed: nothing. */
+/* Overrides of a profile. A zeroed struct has none. */
 struct rf_gossip_settings {
     uint64_t values[RF_GOSSIP_SETTINGS_COUNT];
     bool is_set[RF_GOSSIP_SETTINGS_COUNT];
@@ -121,38 +121,37 @@ static inline void rf_gossip_set(struct rf_gossip_settings *settings,
     settings->is_set[setting] = true;
 }
 
-/* "lan", "wan", "local"; the names end with NULL. Errors: -EINVAL, the text says what is allowed.
- */
+/* "lan", "wan", "local", NULL. Errors: -EINVAL, the text lists the valid names. */
 extern const char *const rf_gossip_profile_names[RF_GOSSIP_PROFILES_COUNT + 1];
 RF_NODISCARD int rf_gossip_profile_parse(const char *name, enum rf_gossip_profile *ret_profile,
                                          struct rf_error *err);
 
-/* ---- what the machines' configurations are made of ---- */
+/* ---- macros for the state machines' configuration ---- */
 
-/* A number of the table in the unit of the field, and the field's name. */
+/* The factor from a table value to its field's unit, and the field's name. */
 #define RF_SETTING_UNIT_NS UINT64_C(1000000)
 #define RF_SETTING_UNIT_NUMBER UINT64_C(1)
 #define RF_SETTING_FIELD_NS(name) name##_ns
 #define RF_SETTING_FIELD_NUMBER(name) name
 
-/* As an initializer, for a profile of a struct that has the fields: RF_SWIM_SETTINGS(...). */
-#define RF_SETTING_LAN(kind, name, option, lan, wan, local, least, most, meaning) \
+/* Designated initializers of a profile: RF_SWIM_SETTINGS(RF_SETTING_LAN). */
+#define RF_SETTING_LAN(kind, name, option, lan, wan, local, min, max, help) \
     .RF_SETTING_FIELD_##kind(name) = (lan)*RF_SETTING_UNIT_##kind,
-#define RF_SETTING_WAN(kind, name, option, lan, wan, local, least, most, meaning) \
+#define RF_SETTING_WAN(kind, name, option, lan, wan, local, min, max, help) \
     .RF_SETTING_FIELD_##kind(name) = (wan)*RF_SETTING_UNIT_##kind,
-#define RF_SETTING_LOCAL(kind, name, option, lan, wan, local, least, most, meaning) \
+#define RF_SETTING_LOCAL(kind, name, option, lan, wan, local, min, max, help) \
     .RF_SETTING_FIELD_##kind(name) = (local)*RF_SETTING_UNIT_##kind,
 
-/* As a struct rf_setting_range of `config`. */
-#define RF_SETTING_RANGE(kind, name, option, lan, wan, local, least, most, meaning) \
-    {option, config->RF_SETTING_FIELD_##kind(name), (least)*RF_SETTING_UNIT_##kind, \
-     (most)*RF_SETTING_UNIT_##kind, RF_SETTING_UNIT_##kind != 1},
+/* Expands to the struct rf_setting_range of a field of `config`. */
+#define RF_SETTING_RANGE(kind, name, option, lan, wan, local, min, max, help)     \
+    {option, config->RF_SETTING_FIELD_##kind(name), (min)*RF_SETTING_UNIT_##kind, \
+     (max)*RF_SETTING_UNIT_##kind, RF_SETTING_UNIT_##kind != 1},
 
 struct rf_setting_range {
     const char *option;
-    uint64_t value; /* in the units of the field, as the following two */
-    uint64_t least;
-    uint64_t most;
+    uint64_t value; /* in the field's unit, as are the next two */
+    uint64_t min;
+    uint64_t max;
     bool is_duration; /* in nanoseconds */
 };
 

@@ -143,7 +143,7 @@ static const struct rf_fields push_node_state_table =
 static const struct rf_fields user_msg_header_table =
     RF_FIELDS(user_msg_header_fields, struct rf_user_msg_header);
 
-/* The table of a type, or NULL for one that is not a struct or has its own functions. */
+/* Returns the field table of a type; NULL if it is not a struct, or has its own functions. */
 static const struct rf_fields *fields_of(uint8_t type)
 {
     if (type >= sizeof(message_fields) / sizeof(message_fields[0]) ||
@@ -155,7 +155,7 @@ static const struct rf_fields *fields_of(uint8_t type)
 
 /* ---- messages ---- */
 
-/* What the types alone do not say. */
+/* Checks constraints beyond the field types. */
 static int check_message(const struct rf_message *message)
 {
     if (message->type == RF_MESSAGE_ALIVE) {
@@ -183,12 +183,12 @@ int rf_message_decode(struct rf_slice bytes, struct rf_message *ret_message)
         return RF_EUNSUPPORTED;
     }
     if (rf_unpack_is_nil(&unpacker)) {
-        return RF_EMALFORMED; /* a message of zeros: nobody means that */
+        return RF_EMALFORMED; /* an all-zero message is invalid */
     }
-    /* All members of the union start at the same place. */
+    /* All union members start at the same address. */
     int rc = rf_unpack_struct(&unpacker, fields, &ret_message->ping);
     if (rc == RF_EMORE) {
-        return RF_EMALFORMED; /* a packet is whole, or lost */
+        return RF_EMALFORMED; /* a packet cannot be continued */
     }
     return rc < 0 ? rc : check_message(ret_message);
 }

@@ -1,11 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * message.h - memberlist's messages: structs, decode, encode. Names are those of memberlist's
- * net.go.
+ * message.h - encodes and decodes memberlist's messages. Names follow memberlist's net.go.
  *
- * Decoded slices are borrowed from the input and live as long as it does. Encoders write the one
- * canonical form (ascending keys, shortest integers, raw strings), so equal values give equal
- * bytes. Nothing here allocates, and any thread may call it.
+ * Decoded slices borrow from the input. Encoders write one canonical form (sorted keys, shortest
+ * integers, raw strings), so equal values give equal bytes. Allocation-free and thread-safe.
  */
 #ifndef RF_GOSSIP_CODEC_MESSAGE_H
 #define RF_GOSSIP_CODEC_MESSAGE_H
@@ -19,12 +17,12 @@
 #include "gossip/codec/msgpack.h"
 
 enum {
-    RF_GOSSIP_NAME_SIZE_MAX = 255, /* of a node name we take; peers that validate take 128 */
+    RF_GOSSIP_NAME_SIZE_MAX = 255, /* accepted from peers; those that validate names allow 128 */
     RF_META_SIZE_MAX = 512,        /* memberlist's MetaMaxSize */
     RF_VSN_SIZE = 6,
-    RF_COMPOUND_PARTS_MAX = 127, /* written; below memberlist 0.2.4 peers misread 128 and more */
-    RF_PUSH_PULL_NODES_MAX = 1048576,          /* memberlist 0.6.0 refuses more */
-    RF_USER_STATE_SIZE_MAX = 20 * 1024 * 1024, /* likewise, and for user messages on streams */
+    RF_COMPOUND_PARTS_MAX = 127,      /* when encoding: the limit of memberlist before 0.2.4 */
+    RF_PUSH_PULL_NODES_MAX = 1048576, /* the limit of memberlist 0.6.0 */
+    RF_USER_STATE_SIZE_MAX = 20 * 1024 * 1024, /* likewise; also for user messages on streams */
 };
 
 enum rf_message_type {
@@ -45,39 +43,36 @@ enum rf_message_type {
     RF_MESSAGE_HAS_LABEL = 244,
 };
 
-/* "ping", "indirectPing", ...; NULL for a type that is none of the above. */
+/* Returns "ping", "indirectPing" and so on, or NULL for an unknown type. */
 const char *rf_message_type_name(uint8_t type);
 
 /* ---- version vector ---- */
 
-/* Positions in a Vsn: lowest, highest and spoken version of memberlist (P) and of serf (D). */
+/* Indexes in a Vsn: minimum, maximum and current version of memberlist (P) and of Serf (D). */
 enum { RF_VSN_PMIN, RF_VSN_PMAX, RF_VSN_PCUR, RF_VSN_DMIN, RF_VSN_DMAX, RF_VSN_DCUR };
 
-/* What we announce: memberlist 1..5 speaking 2, serf 2..5 speaking 4, which suits every serf. */
+/* memberlist 1..5, current 2; Serf 2..5, current 4. Compatible with every Serf release. */
 extern const uint8_t rf_vsn_ours[RF_VSN_SIZE];
 
-/*
- * PMin and PMax above 0, each range in order, each spoken version inside its range. One node with
- * another Vsn in a member table blocks every push/pull of the cluster, so none may get in.
- */
+/* Returns true if PMin and PMax are above 0, and each current version lies within its range. Only
+ * nodes with a valid vector may enter the node table. */
 bool rf_vsn_is_valid(const uint8_t vsn[RF_VSN_SIZE]);
 
 /* ---- messages ---- */
 
 struct rf_ping {
     uint32_t seq_no;
-    struct rf_slice node;     /* whom it is for; empty: whoever gets it */
-    struct rf_address source; /* where the ack goes; no ip or port 0: to the packet's source */
+    struct rf_slice node;     /* the target; empty: any receiver */
+    struct rf_address source; /* where to send the ack; without IP or port: the packet's source */
     struct rf_slice source_node;
-    uint64_t age_ms; /* ours, unknown to Serf: the sender has the same name, and runs for so long;
-                        0: it is not told */
+    uint64_t age_ms; /* regfast extension: the uptime of a sender with the same name, or 0 */
 };
 
 struct rf_indirect_ping {
     uint32_t seq_no;
-    struct rf_address target; /* port 0: our own bind port */
+    struct rf_address target; /* port 0: the receiver's own port */
     struct rf_slice node;
-    bool nack; /* say so when the target does not answer */
+    bool nack; /* send a nack if the target does not respond */
     struct rf_address source;
     struct rf_slice source_node;
 };
@@ -99,16 +94,16 @@ struct rf_suspect {
 
 struct rf_alive {
     uint32_t incarnation;
-    struct rf_slice node;      /* not empty; any bytes, as all names here */
-    struct rf_address address; /* ip of 4 or 16 bytes, kept as sent */
-    struct rf_slice meta;      /* at most RF_META_SIZE_MAX; kept as sent */
-    uint8_t vsn[RF_VSN_SIZE];  /* valid: rf_vsn_is_valid */
+    struct rf_slice node;      /* not empty; arbitrary bytes, like all names here */
+    struct rf_address address; /* IP of 4 or 16 bytes, as received */
+    struct rf_slice meta;      /* at most RF_META_SIZE_MAX bytes, as received */
+    uint8_t vsn[RF_VSN_SIZE];  /* satisfies rf_vsn_is_valid */
 };
 
 struct rf_dead {
     uint32_t incarnation;
     struct rf_slice node;
-    struct rf_slice from; /* equal to node: it left */
+    struct rf_slice from; /* equal to `node` for a graceful leave */
 };
 
 struct rf_compress {
@@ -132,24 +127,23 @@ struct rf_message {
         struct rf_suspect suspect;
         struct rf_alive alive;
         struct rf_dead dead;
-        struct rf_slice user; /* in a packet: all bytes behind the type */
+        struct rf_slice user; /* in a packet: all bytes after the type */
         struct rf_compress compress;
         struct rf_err err;
     };
 };
 
 /*
- * Decodes one whole message: type byte and body. Bytes behind the body are ignored, as peers do.
- *
- * Errors: RF_EMALFORMED cut, or not what the type says; RF_ELIMIT a name, Meta, address or version
- *         vector that we do not take; RF_EUNSUPPORTED a type that is not in the list above. The
- *         message is to be dropped; *ret_message is then undefined.
+ * Decodes one message: type byte and body. Trailing bytes are ignored, as memberlist does. On
+ * error, drop the message; *ret_message is undefined.
+ * Errors: RF_EMALFORMED truncated or invalid; RF_ELIMIT unacceptable name, metadata, address or
+ *         version vector; RF_EUNSUPPORTED a type not listed above.
  */
 RF_NODISCARD int rf_message_decode(struct rf_slice bytes, struct rf_message *ret_message);
 
 /*
- * Appends the message, type byte included. Returns its size.
- * Errors: -ENOBUFS it does not fit; the packer is as before.
+ * Appends the message with its type byte, and returns its size.
+ * Errors: -ENOBUFS it does not fit; the packer is unchanged.
  */
 RF_NODISCARD int rf_message_encode(const struct rf_message *message, struct rf_packer *packer);
 
@@ -163,25 +157,26 @@ RF_NODISCARD int rf_compound_encode(const struct rf_slice *parts, size_t count,
                                     struct rf_packer *packer);
 
 struct rf_compound {
-    struct rf_slice sizes; /* two bytes each, of the parts to come */
-    struct rf_slice parts; /* what is left of them */
-    uint8_t count;         /* as announced */
+    struct rf_slice sizes; /* of the remaining parts, two bytes each */
+    struct rf_slice parts; /* the remaining parts */
+    uint8_t count;         /* from the header */
 };
 
-/* Opens a compound message, type byte included. Errors: RF_EMALFORMED no or a cut length table. */
+/*
+ * Opens a compound message, including its type byte.
+ * Errors: RF_EMALFORMED the length table is missing or truncated.
+ */
 RF_NODISCARD int rf_compound_open(struct rf_slice bytes, struct rf_compound *ret_compound);
 
-/*
- * Takes the next part. False at the end, and at the first part that is cut: then
- * rf_compound_left() says how many are lost.
- */
+/* Returns the next part, or false at the end or at a truncated part. rf_compound_left then gives
+ * the number of parts lost. */
 bool rf_compound_next(struct rf_compound *compound, struct rf_slice *ret_part);
 static inline size_t rf_compound_left(const struct rf_compound *compound)
 {
     return compound->sizes.size / 2;
 }
 
-/* ---- what streams are made of; stream.h puts it together ---- */
+/* ---- parts of stream messages; see envelope/stream.h ---- */
 
 enum rf_node_state_type {
     RF_NODE_ALIVE = 0,
@@ -192,16 +187,16 @@ enum rf_node_state_type {
 
 struct rf_push_pull_header {
     uint64_t nodes_count;
-    uint64_t user_state_size; /* bytes behind the nodes; 0: no user state */
+    uint64_t user_state_size; /* bytes after the nodes; 0: no user state */
     bool join;
 };
 
 struct rf_push_node_state {
     struct rf_slice name;
-    struct rf_address address; /* port 0: our own bind port */
+    struct rf_address address; /* port 0: the receiver's own port */
     struct rf_slice meta;
     uint32_t incarnation;
-    uint32_t state; /* enum rf_node_state_type; entries with other values are to be ignored */
+    uint32_t state; /* enum rf_node_state_type; ignore entries with other values */
     uint8_t vsn[RF_VSN_SIZE];
 };
 
@@ -209,17 +204,18 @@ struct rf_user_msg_header {
     uint64_t size;
 };
 
-/* Appends type byte and header; the node states and the user state are to follow. */
+/* Appends the type byte and header. The node states and the user state must follow. */
 RF_NODISCARD int rf_push_pull_header_encode(const struct rf_push_pull_header *header,
                                             struct rf_packer *packer);
 RF_NODISCARD int rf_push_node_state_encode(const struct rf_push_node_state *state,
                                            struct rf_packer *packer);
-/* Appends a whole user message for a stream: type byte, header, body. */
+/* Appends a complete user message for a stream: type byte, header, body. */
 RF_NODISCARD int rf_user_msg_encode(struct rf_slice body, struct rf_packer *packer);
 
 /*
- * Reads a header behind its type byte, or a node state. Errors: as rf_unpack_struct; RF_ELIMIT for
- * a header means to refuse the stream; for a node state, to pass over that entry and go on.
+ * Decode a header that follows its type byte, or a node state.
+ * Errors: as rf_unpack_struct. After RF_ELIMIT, reject the stream for a header, but only skip a
+ *         node state.
  */
 RF_NODISCARD int rf_push_pull_header_decode(struct rf_unpacker *unpacker,
                                             struct rf_push_pull_header *ret_header);

@@ -8,7 +8,7 @@
 
 /* ---- writing ---- */
 
-/* Where the next `size` bytes go. NULL: they do not fit, or the packer only counts. */
+/* Returns where the next `size` bytes go; NULL if they do not fit, or the packer only counts. */
 static inline uint8_t *reserve(struct rf_packer *packer, size_t size)
 {
     size_t start = packer->size;
@@ -28,7 +28,7 @@ void rf_pack_bytes(struct rf_packer *packer, struct rf_slice bytes)
     }
 }
 
-/* `form`, then the lowest `width` bytes of `value`, the highest of them first. */
+/* Writes `form`, then the low `width` bytes of `value`, big-endian. */
 static void pack_form(struct rf_packer *packer, uint8_t form, uint64_t value, size_t width)
 {
     uint8_t *to = reserve(packer, 1 + width);
@@ -135,10 +135,8 @@ int rf_pack_raws(struct rf_packer *packer, const struct rf_slice *values, size_t
 
 /* ---- reading ---- */
 
-/*
- * What the first byte of a value says: how many bytes of number follow it, and what they count.
- * One table of forms serves typed reading and skipping.
- */
+/* A value's first byte determines how many length or value bytes follow, and their meaning. One
+ * table serves both typed reading and skipping. */
 enum form_kind {
     FORM_NIL,
     FORM_BOOL,
@@ -153,10 +151,10 @@ enum form_kind {
     FORM_CUT, /* the input ends inside the form */
 };
 
-/* It fits two registers, and functions return it there: each value of each message has one. */
+/* Small enough to be returned in two registers; one is decoded for every value. */
 struct form {
     enum form_kind kind;
-    uint32_t size;  /* of the form itself, without what it counts */
+    uint32_t size;  /* of the header, without the payload */
     uint64_t value; /* the number, count or size; of FORM_INT: as two's complement; of nil: 0 */
 };
 
@@ -169,8 +167,7 @@ static uint64_t big_endian(const uint8_t *data, size_t size)
     return value;
 }
 
-/* Forms c0..df: kind and bytes that follow. Of ext, one byte more, its type, belongs to the data.
- */
+/* Forms c0..df: kind and following bytes. For ext, the type byte counts as data. */
 static const struct {
     uint8_t kind;
     uint8_t width;
@@ -228,7 +225,7 @@ static inline __attribute__((always_inline)) struct form form_at(const uint8_t *
     return (struct form){FORM_INT, 1, UINT64_MAX - (0xff - first)}; /* -32..-1 */
 }
 
-/* The error of a reader that cannot use this form. */
+/* Returns the error for a form that the reader did not expect. */
 static int form_error(struct form form)
 {
     return form.kind == FORM_CUT ? RF_EMORE : RF_EMALFORMED;
@@ -314,8 +311,7 @@ bool rf_unpack_is_nil(const struct rf_unpacker *unpacker)
     return rf_unpacker_left(unpacker) > 0 && unpacker->data[unpacker->offset] == 0xc0;
 }
 
-/* Passes `count` values that lie in `depth` arrays or maps. Returns the offset after them, or an
- * error. */
+/* Skips `count` values at nesting level `depth`. Returns the offset after them, or an error. */
 static ptrdiff_t skip_values(const uint8_t *data, size_t size, size_t offset, uint64_t count,
                              int depth)
 {
@@ -380,7 +376,7 @@ struct rf_cursor rf_cursor_map(struct rf_slice encoded)
     return cursor_open(encoded, true);
 }
 
-/* Counts an entry that was read; one that was not ends the walk. */
+/* Counts an entry that was read. A failed read ends the iteration. */
 static bool cursor_step(struct rf_cursor *cursor, bool is_read)
 {
     cursor->left = is_read ? cursor->left - 1 : 0;

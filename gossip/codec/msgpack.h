@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: MIT
  *
- * msgpack.h - the msgpack profile of memberlist and serf: read without copying, write canonically.
+ * msgpack.h - the msgpack dialect of memberlist and Serf: a zero-copy reader and a canonical
+ * writer.
  *
- * Strings and byte strings share the "raw" form of the msgpack of 2012: no str8 (d9), no bin
- * (c4..c6). msgpack-c can write that form, but its reader builds a tree of heap objects. This codec
- * exists for its zero-copy reader: slices are borrowed from the packet, depth is limited, and
- * counts are checked before anything is allocated.
- *
- * Messages are described by tables of fields, from which one reader and one writer work.
+ * Strings and byte strings share the "raw" type of the 2012 specification, without str8 (d9) or bin
+ * (c4..c6). msgpack-c can write that form, but its reader builds a tree on the heap. This reader
+ * borrows slices from the packet, limits the depth, and checks counts before anything is allocated.
+ * Messages are described by field tables that drive both reader and writer.
  */
 #ifndef RF_GOSSIP_CODEC_MSGPACK_H
 #define RF_GOSSIP_CODEC_MSGPACK_H
@@ -20,16 +19,14 @@
 #include "core/base/slice.h"
 
 enum {
-    RF_MSGPACK_DEPTH_MAX = 16,  /* nesting; the deepest message (serf's Events) has 5 levels */
-    RF_MSGPACK_FIELDS_MAX = 64, /* of a struct; the largest has 12, the rest is for newer peers */
+    RF_MSGPACK_DEPTH_MAX = 16,  /* the deepest real message (Serf's Events) has 5 levels */
+    RF_MSGPACK_FIELDS_MAX = 64, /* per struct; the largest has 12, and newer peers may add more */
 };
 
 /* ---- writing ---- */
 
-/*
- * A bounded writer. With data == NULL it only counts: a second pass then has a buffer of the right
- * size. What does not fit is dropped and sets `is_full`; everything after it is dropped too.
- */
+/* A bounded writer. With data == NULL it only counts, to size the buffer for a second pass. A value
+ * that does not fit sets `is_full`, and it and all later values are dropped. */
 struct rf_packer {
     uint8_t *data; /* borrowed */
     size_t size;   /* bytes written (or counted) so far */
@@ -59,23 +56,23 @@ void rf_pack_raw(struct rf_packer *packer, struct rf_slice value); /* absent is 
 void rf_pack_raw_header(struct rf_packer *packer, uint32_t size);  /* `size` bytes must follow */
 void rf_pack_array(struct rf_packer *packer, uint32_t count);      /* `count` values must follow */
 void rf_pack_map(struct rf_packer *packer, uint32_t count);        /* `count` pairs must follow */
-void rf_pack_bytes(struct rf_packer *packer, struct rf_slice bytes); /* as they are */
+void rf_pack_bytes(struct rf_packer *packer, struct rf_slice bytes); /* verbatim */
 void rf_pack_byte(struct rf_packer *packer, uint8_t byte);
 
 /*
- * Ends one encoding that began when packer->size was `start`: returns how many bytes it has, or
- * -ENOBUFS if they did not fit, and then takes them back, so that the packer is as before it.
+ * Ends an encoding that started at offset `start`, and returns its size.
+ * Errors: -ENOBUFS it did not fit; the packer is rolled back to `start`.
  */
 RF_NODISCARD int rf_packer_end(struct rf_packer *packer, size_t start);
 
 /* ---- reading ---- */
 
 /*
- * A reader over bytes. Every read function returns 0, or
- *   RF_EMORE       the input ends inside the value; the reader stays where it was;
- *   RF_EMALFORMED  not of that kind, nested too deep, or no msgpack;
- *   RF_ELIMIT      of that kind, but above a limit; the reader stands behind the value.
- * nil is taken for any kind and gives zero, false or the absent slice, as the peers do.
+ * A reader. As in Go peers, nil is accepted for any type and yields zero, false or the absent
+ * slice. Each read function returns 0 or:
+ * - RF_EMORE: the input ends inside the value. The position is unchanged.
+ * - RF_EMALFORMED: wrong type, nested too deeply, or invalid msgpack.
+ * - RF_ELIMIT: the right type, but over a limit. The value is consumed.
  */
 struct rf_unpacker {
     const uint8_t *data; /* borrowed */
@@ -93,16 +90,16 @@ static inline size_t rf_unpacker_left(const struct rf_unpacker *unpacker)
     return unpacker->size - unpacker->offset;
 }
 
-/* Every legal form of an integer from 0 to `limit`, signed forms included. */
+/* Reads an integer from 0 to `limit` in any encoding, including signed ones. */
 RF_NODISCARD int rf_unpack_uint(struct rf_unpacker *unpacker, uint64_t limit, uint64_t *ret_value);
 RF_NODISCARD int rf_unpack_bool(struct rf_unpacker *unpacker, bool *ret_value);
 /* raw, str8 or bin of at most `size_max` bytes; borrowed from the input. */
 RF_NODISCARD int rf_unpack_raw(struct rf_unpacker *unpacker, size_t size_max,
                                struct rf_slice *ret_value);
-/* Opens an array or map. RF_EMORE if the bytes left cannot hold `*ret_count` entries. */
+/* Opens an array or map. Returns RF_EMORE if the remaining bytes cannot hold its entries. */
 RF_NODISCARD int rf_unpack_array(struct rf_unpacker *unpacker, uint32_t *ret_count);
 RF_NODISCARD int rf_unpack_map(struct rf_unpacker *unpacker, uint32_t *ret_count);
-/* Passes over one value of any kind, nested ones included. */
+/* Skips one value of any type, including nested values. */
 RF_NODISCARD int rf_unpack_skip(struct rf_unpacker *unpacker);
 /* Whether the next value is nil; false at the end of the input. */
 bool rf_unpack_is_nil(const struct rf_unpacker *unpacker);
@@ -114,11 +111,11 @@ enum rf_field_kind {
     RF_FIELD_U16,    /* uint16_t */
     RF_FIELD_U32,    /* uint32_t */
     RF_FIELD_U64,    /* uint64_t */
-    RF_FIELD_I64,    /* uint64_t, at most INT64_MAX: a signed field of the peers, never negative */
+    RF_FIELD_I64,    /* uint64_t up to INT64_MAX: signed in Go, but never negative */
     RF_FIELD_BOOL,   /* bool */
     RF_FIELD_STRING, /* struct rf_slice of at most `limit` bytes; absent is written as empty */
     RF_FIELD_BYTES,  /* the same; absent is written as nil */
-    RF_FIELD_IP,     /* struct rf_address: its ip, of 4 or 16 bytes, or 0 (written as nil) */
+    RF_FIELD_IP,     /* the IP of a struct rf_address: 4 or 16 bytes, or 0 (written as nil) */
     RF_FIELD_VSN,    /* uint8_t[6]: exactly 6 bytes, or RF_ELIMIT */
     RF_FIELD_ARRAY,  /* struct rf_slice: the encoded array, absent for nil */
     RF_FIELD_MAP,    /* struct rf_slice: the encoded map, absent for nil */
@@ -134,19 +131,20 @@ struct rf_field {
     uint8_t declared; /* position when a peer sends the struct as an array */
     bool omit_empty;  /* not written when zero or empty */
     uint16_t offset;  /* in the C struct */
-    uint32_t limit;   /* STRING and BYTES: bytes; 0: as many as there are */
+    uint32_t limit;   /* maximum bytes of STRING and BYTES; 0: unlimited */
     const struct rf_fields *nested;
 };
 
-/* The fields of one struct in ascending order of their names, which is the order on the wire. */
+/* The fields of one struct, sorted by name, which is their order on the wire. */
 struct rf_fields {
     const struct rf_field *fields;
     size_t count;
     size_t struct_size; /* of the C struct */
 };
 
-/* A field of `type`, and the fields of one in an array. What is optional follows `declared`, as in
- * RF_FIELD(struct rf_ack, payload, "Payload", BYTES, 1, .limit = 100). */
+/* RF_FIELD declares a field of `type`, and RF_FIELDS wraps an array of them. Optional settings
+ * follow the position, as in RF_FIELD(struct rf_ack, payload, "Payload", BYTES, 1, .limit =
+ * 100). */
 #define RF_FIELD(type, member, wire_name, field_kind, position, ...)                               \
     {                                                                                              \
         .name = (wire_name), .name_size = sizeof("" wire_name) - 1, .kind = RF_FIELD_##field_kind, \
@@ -157,33 +155,32 @@ struct rf_fields {
         (array), sizeof(array) / sizeof((array)[0]), sizeof(type) \
     }
 
-/* Writes `value` as a map. Fits or not: see rf_packer_end. */
+/* Writes `value` as a map. rf_packer_end reports an overflow. */
 void rf_pack_struct(struct rf_packer *packer, const struct rf_fields *fields, const void *value);
 
 /*
- * Reads a map, an array in declared order, or nil (all zero) into `ret_value`, which is zeroed
- * first. Unknown fields are passed over, the last of equal keys wins, missing fields are zero.
- *
- * Errors: as the reader's; with RF_ELIMIT the struct has been read to its end, but is not to be
- * used.
+ * Zeroes `ret_value` and reads a map, an array in declared order, or nil into it. Unknown fields
+ * are skipped, the last duplicate key wins, and missing fields stay zero.
+ * Errors: as for the reader. After RF_ELIMIT the struct has been consumed, but must not be used.
  */
 RF_NODISCARD int rf_unpack_struct(struct rf_unpacker *unpacker, const struct rf_fields *fields,
                                   void *ret_value);
 
-/* ---- lists of strings and maps of strings, as messages hold them encoded ---- */
+/* ---- cursors over encoded arrays and maps ---- */
 
-/* Walks an encoded array or map; made by rf_cursor_array, rf_cursor_map. */
+/* Iterates over an encoded array or map. Create it with rf_cursor_array or rf_cursor_map. */
 struct rf_cursor {
     struct rf_unpacker unpacker;
-    uint32_t count; /* entries, all told */
-    uint32_t left;  /* entries to come */
+    uint32_t count; /* total entries */
+    uint32_t left;  /* remaining entries */
 };
 
-/* Absent, malformed or another kind: an empty walk. */
+/* Absent or malformed input, or another type, gives an empty cursor. */
 struct rf_cursor rf_cursor_array(struct rf_slice encoded);
 struct rf_cursor rf_cursor_map(struct rf_slice encoded);
 
-/* The next element of an array of raws. False at the end, or at the first that is none. */
+/* Returns the next element of an array of raws; false at the end, or at an element of another
+ * type. */
 bool rf_cursor_next_raw(struct rf_cursor *cursor, struct rf_slice *ret_value);
 /* The next pair of a map of raws. */
 bool rf_cursor_next_pair(struct rf_cursor *cursor, struct rf_slice *ret_key,

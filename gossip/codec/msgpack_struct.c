@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * msgpack_struct.c - structs by table: one reader and one writer for every message.
+ * msgpack_struct.c - the table-driven reader and writer of structs.
  */
 #include "core/base/assert.h"
 #include "core/value/address.h"
@@ -8,7 +8,7 @@
 
 enum { VSN_SIZE = 6 };
 
-/* Of the C type behind a field of an integer. */
+/* Size of the C type of an integer field. */
 static size_t uint_size(const struct rf_field *field)
 {
     static const uint8_t sizes[] = {
@@ -58,7 +58,7 @@ static uint64_t uint_max(const struct rf_field *field)
 
 /* ---- writing ---- */
 
-/* Of the kinds that occur with omit_empty. */
+/* Covers only the kinds that are used with omit_empty. */
 static bool is_empty(const struct rf_field *field, const void *at)
 {
     if (field->kind == RF_FIELD_STRING) {
@@ -155,7 +155,7 @@ static int unpack_ip(struct rf_unpacker *unpacker, struct rf_address *ret_addres
     if (ip.size != 0 && ip.size != 4 && ip.size != 16) {
         return RF_ELIMIT;
     }
-    /* Not the whole struct: the port beside it is another field. */
+    /* Write only the IP: the port is a separate field. */
     if (ip.size > 0) {
         memcpy(ret_address->ip, ip.data, ip.size);
     }
@@ -235,7 +235,7 @@ static int unpack_field(struct rf_unpacker *unpacker, const struct rf_field *fie
     return RF_EMALFORMED;
 }
 
-/* Names have a few bytes: a call of memcmp would cost more than this loop. */
+/* Names are short, so this loop is faster than a call of memcmp. */
 static bool has_name(const struct rf_field *field, struct rf_slice name)
 {
     if (name.size != field->name_size) {
@@ -249,8 +249,8 @@ static bool has_name(const struct rf_field *field, struct rf_slice name)
     return i == name.size;
 }
 
-/* Looks first at `position`, which the name has in its map: peers write fields in our order, and
- * push/pulls of large clusters have millions of them. */
+/* Tries the field at `position` first: peers write fields in our order, and the push/pull of a
+ * large cluster has millions of them. */
 static const struct rf_field *field_named(const struct rf_fields *fields, struct rf_slice name,
                                           size_t position)
 {
@@ -275,7 +275,7 @@ static const struct rf_field *field_declared(const struct rf_fields *fields, uin
     return NULL;
 }
 
-/* Whether the struct comes as an array, and of how many values. */
+/* Determines whether the struct is encoded as an array, and its number of values. */
 static int open_struct(struct rf_unpacker *unpacker, bool *ret_is_array, uint32_t *ret_count)
 {
     struct rf_unpacker start = *unpacker;
@@ -318,7 +318,7 @@ int rf_unpack_struct(struct rf_unpacker *unpacker, const struct rf_fields *field
         }
         rc = field == NULL ? rf_unpack_skip(&at) : unpack_field(&at, field, bytes + field->offset);
         if (rc == RF_ELIMIT) {
-            result = RF_ELIMIT; /* the rest is still read, so that the caller can pass over it */
+            result = RF_ELIMIT; /* keep reading, so that the caller can skip the struct */
         } else if (rc < 0) {
             return rc;
         }

@@ -101,7 +101,7 @@ static const struct rf_field key_response_fields[] = {
     RF_FIELD(struct rf_serf_key_response, result, "Result", BOOL, 0),
 };
 
-/* Offsets of the nested address are in struct rf_serf_relay, which it is a view of. */
+/* The nested address is a view of struct rf_serf_relay, and uses its offsets. */
 static const struct rf_field relay_address_fields[] = {
     RF_FIELD(struct rf_serf_relay, dest, "IP", IP, 0),
     RF_FIELD(struct rf_serf_relay, dest.port, "Port", U16, 1),
@@ -156,7 +156,7 @@ static const struct rf_fields message_fields[] = {
 
 /* ---- decoding ---- */
 
-/* Whether every entry can be read, of one raw in an array and of two in a map. */
+/* Checks that every entry is readable: one raw in an array, two in a map. */
 static int check_raws(struct rf_cursor cursor, uint64_t raws_per_entry)
 {
     struct rf_slice raw;
@@ -168,8 +168,8 @@ static int check_raws(struct rf_cursor cursor, uint64_t raws_per_entry)
     return 0;
 }
 
-/* A name of a length that none has here is passed over by who takes the others: Go peers have no
- * limit for it, and one such member would else make us deaf for all that they say of others. */
+/* Oversized names are skipped later, not rejected here: Go peers do not limit them, and one such
+ * member would invalidate their entire state. */
 static int check_status_ltimes(struct rf_slice encoded)
 {
     struct rf_cursor cursor = rf_cursor_map(encoded);
@@ -205,7 +205,7 @@ static int check_event_slots(struct rf_slice encoded)
     return 0;
 }
 
-/* What the types alone do not say. */
+/* Checks constraints beyond the field types. */
 static int check_message(const struct rf_serf_message *message)
 {
     int rc = 0;
@@ -244,9 +244,9 @@ int rf_serf_message_decode(struct rf_slice bytes, struct rf_serf_message *ret_me
     struct rf_unpacker unpacker = rf_unpacker(rf_slice_after(bytes, 1));
     bool is_nil = rf_unpack_is_nil(&unpacker);
     if (is_nil && type != RF_SERF_CONFLICT_RESPONSE) {
-        return RF_EMALFORMED; /* a message of zeros: nobody means that */
+        return RF_EMALFORMED; /* an all-zero message is invalid */
     }
-    /* All members of the union start at the same place. */
+    /* All union members start at the same address. */
     int rc = rf_unpack_struct(&unpacker, &message_fields[type], &ret_message->leave);
     if (rc == 0) {
         rc = check_message(ret_message);
@@ -371,7 +371,7 @@ static void pack_key(struct rf_packer *packer, const char *key)
     rf_pack_raw(packer, rf_slice_text(key));
 }
 
-/* Ends the open slot: its LTime comes behind its events. */
+/* Closes the open slot, whose LTime follows its events. */
 static void close_slot(struct rf_serf_push_pull_writer *writer)
 {
     if (writer->slot_is_open) {

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: MIT
  *
- * serf_message.h - serf's messages, which are the bodies of memberlist's user messages, and the
- * user state of a push/pull.
+ * serf_message.h - encodes and decodes Serf's messages: the bodies of memberlist's user messages,
+ * and the user state of a push/pull.
  *
- * As in message.h: slices are borrowed from the input, encoders are canonical, nothing allocates,
- * any thread may call. Lists (filters, keys, tags, events) stay encoded inside a decoded message
- * and are walked with cursors; decoding has checked them, so a walk sees every entry.
+ * As in message.h: slices borrow from the input, encoders are canonical, and all is allocation-free
+ * and thread-safe. Lists (filters, keys, tags, events) stay encoded and are read with cursors.
+ * Decoding validates them, so a cursor sees every entry.
  */
 #ifndef RF_GOSSIP_CODEC_SERF_MESSAGE_H
 #define RF_GOSSIP_CODEC_SERF_MESSAGE_H
@@ -20,10 +20,11 @@
 #include "gossip/codec/msgpack.h"
 
 enum {
-    RF_USER_EVENT_SIZE_MAX = 512,       /* serf's UserEventSizeLimit: of what we originate */
-    RF_USER_EVENT_SIZE_HARD_MAX = 9216, /* serf's UserEventSizeLimit can be set up to this */
-    RF_QUERY_SIZE_MAX = 1024,           /* serf's QuerySizeLimit: of what we originate */
-    RF_QUERY_RESPONSE_SIZE_MAX = 1024,  /* serf's QueryResponseSizeLimit, relay header included */
+    RF_USER_EVENT_SIZE_MAX = 512,       /* Serf's default UserEventSizeLimit */
+    RF_USER_EVENT_SIZE_HARD_MAX = 9216, /* the highest value of UserEventSizeLimit */
+    RF_QUERY_SIZE_MAX = 1024,           /* Serf's QuerySizeLimit, for our own queries */
+    /* Serf's QueryResponseSizeLimit, including the relay header */
+    RF_QUERY_RESPONSE_SIZE_MAX = 1024,
 };
 
 enum rf_serf_type {
@@ -39,10 +40,10 @@ enum rf_serf_type {
     RF_SERF_RELAY = 9,
 };
 
-/* Not Serf's: the type of a message between our registries (gossip/serf/guest/forward.c). */
+/* regfast extension: a message between registries (gossip/serf/guest/forward.c). */
 enum { RF_SERF_LEASED_NOTE = 0x67 };
 
-/* "leave", "join", ...; NULL for a type that is none of the above. */
+/* Returns "leave", "join" and so on, or NULL for an unknown type. */
 const char *rf_serf_type_name(uint8_t type);
 
 struct rf_serf_leave {
@@ -56,7 +57,7 @@ struct rf_serf_join {
     struct rf_slice node;
 };
 
-/* Decoded only; written by the rf_serf_push_pull_... functions below. */
+/* For decoding only; encode it with the rf_serf_push_pull_* functions below. */
 struct rf_serf_push_pull {
     uint64_t ltime;
     uint64_t event_ltime;
@@ -70,13 +71,13 @@ struct rf_serf_user_event {
     uint64_t ltime;
     struct rf_slice name;
     struct rf_slice payload; /* absent and empty are equal */
-    bool cc;                 /* may be coalesced with others of its name */
+    bool cc;                 /* may be coalesced with events of the same name */
 };
 
 enum {
-    RF_SERF_QUERY_ACK = 1u << 0,          /* Flags: the receiver is to acknowledge */
-    RF_SERF_QUERY_NO_BROADCAST = 1u << 1, /* Flags: not to be gossiped on */
-    RF_SERF_RESPONSE_ACK = 1u << 0,       /* Flags of a response: it is the acknowledgement */
+    RF_SERF_QUERY_ACK = 1u << 0,          /* query flag: the receiver must acknowledge */
+    RF_SERF_QUERY_NO_BROADCAST = 1u << 1, /* query flag: do not rebroadcast */
+    RF_SERF_RESPONSE_ACK = 1u << 0,       /* response flag: this is the acknowledgement */
 };
 
 struct rf_serf_query {
@@ -84,7 +85,7 @@ struct rf_serf_query {
     uint32_t id;
     struct rf_address address; /* where responses go */
     struct rf_slice source_node;
-    struct rf_slice filters; /* encoded array of raws; absent or empty: everybody */
+    struct rf_slice filters; /* encoded array of raws; absent or empty: all nodes */
     uint32_t flags;
     uint8_t relay_factor;
     uint64_t timeout_ns;
@@ -102,11 +103,11 @@ struct rf_serf_query_response {
 
 /* The member that a conflict response names. */
 struct rf_serf_member {
-    bool is_nil; /* the answering node knows no such member; everything else is zero */
+    bool is_nil; /* the responder does not know the member; other fields are zero */
     struct rf_slice name;
     struct rf_address address;
     struct rf_slice tags; /* encoded map: rf_cursor_map, rf_cursor_next_pair */
-    uint64_t status;      /* serf's: 0 none, 1 alive, 2 leaving, 3 left, 4 failed */
+    uint64_t status;      /* Serf's: 0 none, 1 alive, 2 leaving, 3 left, 4 failed */
     uint8_t protocol_min;
     uint8_t protocol_max;
     uint8_t protocol_cur;
@@ -127,10 +128,10 @@ struct rf_serf_key_response {
 };
 
 struct rf_serf_relay {
-    struct rf_address dest; /* where `message` is to be sent */
+    struct rf_address dest; /* where to forward `message` */
     struct rf_slice zone;   /* of an IPv6 destination; always empty */
     struct rf_slice dest_name;
-    struct rf_slice message; /* a complete serf message, passed on as it is */
+    struct rf_slice message; /* a complete Serf message, forwarded verbatim */
 };
 
 struct rf_serf_message {
@@ -150,18 +151,17 @@ struct rf_serf_message {
 };
 
 /*
- * Decodes one whole message of any type: type byte and body. Which types may come bare, as user
- * state or as a payload is for the caller to check.
- *
- * Errors: RF_EMALFORMED cut, or not what the type says; RF_ELIMIT a name or a number that we do
- *         not take; RF_EUNSUPPORTED unknown type. The message is to be dropped.
+ * Decodes one message of any type: type byte and body. The caller checks that the type is valid in
+ * its context. Drop the message on any error.
+ * Errors: RF_EMALFORMED truncated or invalid; RF_ELIMIT a name or number is over a limit;
+ *         RF_EUNSUPPORTED unknown type.
  */
 RF_NODISCARD int rf_serf_message_decode(struct rf_slice bytes, struct rf_serf_message *ret_message);
 
 /*
- * Appends the message, serf's type byte included, but without memberlist's 08 before it. Encoded
- * lists and maps are copied as they are. Not for RF_SERF_PUSH_PULL.
- * Returns its size. Errors: -ENOBUFS it does not fit; the packer is as before.
+ * Appends the message with Serf's type byte, but without memberlist's user type (08), and returns
+ * its size. Encoded lists and maps are copied verbatim. Not for RF_SERF_PUSH_PULL.
+ * Errors: -ENOBUFS it does not fit; the packer is unchanged.
  */
 RF_NODISCARD int rf_serf_message_encode(const struct rf_serf_message *message,
                                         struct rf_packer *packer);
@@ -178,12 +178,13 @@ struct rf_serf_filter {
 };
 
 /*
- * Decodes one raw of a query's filters. Errors: RF_EMALFORMED, RF_EUNSUPPORTED: such a filter does
- * not match, and the query is passed on all the same. A filter must have a type byte.
+ * Decodes one element of a query's filters, which must have a type byte.
+ * Errors: RF_EMALFORMED, RF_EUNSUPPORTED. Such a filter does not match, but the query is still
+ *         rebroadcast.
  */
 RF_NODISCARD int rf_serf_filter_decode(struct rf_slice bytes, struct rf_serf_filter *ret_filter);
 
-/* Appends one. Returns its size or -ENOBUFS. rf_pack_raws then makes the list of them. */
+/* Appends one filter. Returns its size or -ENOBUFS. Use rf_pack_raws to build the list. */
 RF_NODISCARD int rf_serf_filter_encode(const struct rf_serf_filter *filter,
                                        struct rf_packer *packer);
 
@@ -194,7 +195,7 @@ struct rf_serf_event_slot {
     struct rf_slice events; /* encoded array: rf_cursor_array, rf_serf_next_event */
 };
 
-/* The next slot that is not nil. `*ret_index` (may be NULL) is its position in the array. */
+/* Returns the next non-nil slot. The optional *ret_index receives its position in the array. */
 bool rf_serf_next_event_slot(struct rf_cursor *cursor, struct rf_serf_event_slot *ret_slot,
                              uint32_t *ret_index);
 bool rf_serf_next_event(struct rf_cursor *cursor, struct rf_slice *ret_name,
@@ -203,14 +204,15 @@ bool rf_serf_next_event(struct rf_cursor *cursor, struct rf_slice *ret_name,
 /* ---- push/pull: writing ---- */
 
 /*
- * Writes a push/pull body without intermediate lists, in the order of the wire:
+ * Streams a push/pull body without intermediate lists. Call the functions in wire order, which is
+ * asserted:
+ * - begin
+ * - slots_count times: slot and its events, or slot_nil
+ * - left_members(count), then count times left_member
+ * - status_ltimes(count), then count times status_ltime
+ * - end
  *
- *   begin, slots_count times (slot, then its events) or slot_nil,
- *   left_members(count), count times left_member,
- *   status_ltimes(count), count times status_ltime, end.
- *
- * A wrong number of calls is a mistake of the caller and asserted. A packer that counts gives the
- * size first.
+ * Run it with a counting packer first to get the size.
  */
 struct rf_serf_push_pull_writer {
     struct rf_packer *packer;
@@ -221,7 +223,7 @@ struct rf_serf_push_pull_writer {
     uint32_t entries_left; /* of the open list */
     uint64_t slot_ltime;   /* of the open slot: its LTime follows its events on the wire */
     bool slot_is_open;
-    uint8_t part; /* private: how far it is */
+    uint8_t part; /* private: the current section */
 };
 
 void rf_serf_push_pull_begin(struct rf_serf_push_pull_writer *writer, struct rf_packer *packer,
@@ -237,7 +239,7 @@ void rf_serf_push_pull_left_member(struct rf_serf_push_pull_writer *writer, stru
 void rf_serf_push_pull_status_ltimes(struct rf_serf_push_pull_writer *writer, uint32_t count);
 void rf_serf_push_pull_status_ltime(struct rf_serf_push_pull_writer *writer, struct rf_slice name,
                                     uint64_t ltime);
-/* Returns the size of the body. Errors: -ENOBUFS; the packer is as before begin. */
+/* Returns the size of the body. Errors: -ENOBUFS; the packer is rolled back to before begin. */
 RF_NODISCARD int rf_serf_push_pull_end(struct rf_serf_push_pull_writer *writer);
 
 #endif

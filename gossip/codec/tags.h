@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * tags.h - a member's tags, as serf keeps them in memberlist's Meta: ff, then a map of strings.
+ * tags.h - a member's tags, as Serf stores them in memberlist's Meta: 0xff, then a map of strings.
  *
- * A Meta that does not begin with ff is the value of the one tag `role` (serf protocol 2). The Meta
- * of others is passed on byte for byte, and our own is encoded once for each change, never for each
- * send: a node that hears another Meta about itself refutes it.
+ * Metadata that does not start with 0xff is the value of the single tag `role` (Serf protocol 2).
+ * Other nodes' metadata is forwarded verbatim, and ours is encoded once per change, because a node
+ * refutes any metadata about itself that differs by a byte.
  */
 #ifndef RF_GOSSIP_CODEC_TAGS_H
 #define RF_GOSSIP_CODEC_TAGS_H
@@ -22,29 +22,30 @@ struct rf_tag {
 };
 
 /*
- * Appends a Meta with the tags in the order given. Names are distinct.
- * Returns its size. Errors: RF_ELIMIT more than RF_META_SIZE_MAX bytes; -ENOBUFS.
+ * Appends metadata with the tags in the given order, and returns its size. Names must be distinct.
+ * Errors: RF_ELIMIT more than RF_META_SIZE_MAX bytes; -ENOBUFS.
  */
 RF_NODISCARD int rf_tags_encode(const struct rf_tag *tags, size_t tags_count,
                                 struct rf_packer *packer);
 
-/* 0, or RF_EMALFORMED: it begins with ff, and what follows is no map of strings. */
+/* Returns RF_EMALFORMED if `meta` starts with 0xff and the rest is not a map of strings; otherwise
+ * 0. */
 RF_NODISCARD int rf_tags_check(struct rf_slice meta);
 
-/* Walks the tags of a Meta; one that rf_tags_check refuses ends at its first fault. */
+/* Iterates over tags. On malformed metadata it stops at the first error. */
 struct rf_tags_cursor {
     struct rf_cursor map;
-    struct rf_slice role; /* protocol 2: the whole Meta */
+    struct rf_slice role; /* protocol 2: the entire metadata */
     bool is_role;
 };
 
 struct rf_tags_cursor rf_tags_begin(struct rf_slice meta);
 bool rf_tags_next(struct rf_tags_cursor *cursor, struct rf_tag *ret_tag);
 
-/* Finds a tag; of equal names the last, as in a Go map. */
+/* Finds a tag. The last duplicate wins, as in a Go map. */
 bool rf_tags_find(struct rf_slice meta, struct rf_slice name, struct rf_slice *ret_value);
 
-/* The value of a tag. An absent tag is empty. */
+/* Returns the value of a tag; empty if it is absent. */
 struct rf_slice rf_tags_value(struct rf_slice meta, const char *name);
 
 /* Appends a copy of `meta` in which the tag `name` has this value. An empty value removes the tag.

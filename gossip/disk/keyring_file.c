@@ -17,8 +17,9 @@
 
 enum {
     KEY_TEXT_SIZE = RF_BASE64_SIZE(RF_KEY_SIZE_MAX),
-    STRING_SIZE_MAX = 2 * KEY_TEXT_SIZE, /* longer ones are no keys; cut ones are told by length */
-    TEXT_SIZE_MAX = RF_KEYS_MAX * (KEY_TEXT_SIZE + 8) + 8, /* quotes, comma, indent, new line */
+    /* longer strings are truncated, and rejected by their length */
+    STRING_SIZE_MAX = 2 * KEY_TEXT_SIZE,
+    TEXT_SIZE_MAX = RF_KEYS_MAX * (KEY_TEXT_SIZE + 8) + 8, /* quotes, comma, indentation, newline */
 };
 
 /* ---- reading ---- */
@@ -27,7 +28,7 @@ struct reader {
     const char *at;
     const char *end;
     unsigned line;
-    unsigned entry; /* of the array, from 1 */
+    unsigned entry; /* position in the array, from 1 */
 };
 
 static int refuse(const struct reader *reader, struct rf_error *err, const char *what)
@@ -42,7 +43,7 @@ static int refuse(const struct reader *reader, struct rf_error *err, const char 
                         reader->line, what);
 }
 
-/* Skips white space. Returns the character that is then next, or -1 at the end. */
+/* Skips white space. Returns the next character, or -1 at the end. */
 static int peek(struct reader *reader)
 {
     while (reader->at < reader->end && memchr(" \t\r\n", *reader->at, 4) != NULL) {
@@ -76,8 +77,7 @@ static int unescape(struct reader *reader)
     return value > 0 && value < 0x80 ? value : -1;
 }
 
-/* The string whose quote is next. Returns its length, which may be above STRING_SIZE_MAX: then it
- * is not all there. */
+/* Reads a quoted string and returns its length. Only the first STRING_SIZE_MAX bytes are stored. */
 static int read_string(struct reader *reader, char string[STRING_SIZE_MAX], struct rf_error *err)
 {
     size_t size = 0;
@@ -85,15 +85,15 @@ static int read_string(struct reader *reader, char string[STRING_SIZE_MAX], stru
     for (;;) {
         int character = reader->at < reader->end ? (unsigned char)*reader->at++ : -1;
         if (character == '"') {
-            return (int)size; /* a file is at most RF_KEYRING_FILE_SIZE_MAX bytes, or 2 GiB */
+            return (int)size; /* `size` saturates at INT_MAX */
         }
         if (character == '\\') {
             character = unescape(reader);
         }
         if (character < 0x20) {
             return refuse(reader, err,
-                          reader->at == reader->end ? "the file ends inside of it"
-                                                    : "a string with what no key has");
+                          reader->at == reader->end ? "unterminated string"
+                                                    : "invalid character in the string");
         }
         if (size < STRING_SIZE_MAX) {
             string[size] = (char)character;
@@ -123,16 +123,16 @@ static int read_key(struct reader *reader, struct rf_keyring *keyring, struct rf
     return 0;
 }
 
-/* Behind the array there is nothing: two writers, or half of an older file, would show here. */
+/* Trailing data would indicate concurrent writers, or remains of an older file. */
 static int read_end(struct reader *reader, const struct rf_keyring *keyring, struct rf_error *err)
 {
     reader->at++;
     reader->entry = 0;
     if (peek(reader) >= 0) {
-        return refuse(reader, err, "something behind the array");
+        return refuse(reader, err, "trailing data after the array");
     }
     if (rf_keyring_count(keyring) == 0) {
-        return refuse(reader, err, "no key in it");
+        return refuse(reader, err, "the array is empty");
     }
     return 0;
 }
@@ -142,11 +142,11 @@ int rf_keyring_file_parse(struct rf_slice text, struct rf_keyring *keyring, stru
     RF_ASSERT(rf_keyring_count(keyring) == 0);
     struct reader reader = {.at = (const char *)text.data, .line = 1};
     if (text.size == 0) {
-        return refuse(&reader, err, "it is empty");
+        return refuse(&reader, err, "the file is empty");
     }
     reader.end = reader.at + text.size;
     if (peek(&reader) != '[') {
-        return refuse(&reader, err, "no array");
+        return refuse(&reader, err, "not an array");
     }
     reader.at++;
     int next = peek(&reader);
@@ -156,10 +156,10 @@ int rf_keyring_file_parse(struct rf_slice text, struct rf_keyring *keyring, stru
     for (;;) {
         reader.entry++;
         if (next < 0) {
-            return refuse(&reader, err, "the file ends before it");
+            return refuse(&reader, err, "unexpected end of file");
         }
         if (next != '"') {
-            return refuse(&reader, err, "no string, expected a key in double quotes");
+            return refuse(&reader, err, "not a string, expected a key in double quotes");
         }
         int code = read_key(&reader, keyring, err);
         if (code < 0) {
@@ -171,14 +171,15 @@ int rf_keyring_file_parse(struct rf_slice text, struct rf_keyring *keyring, stru
         }
         if (next != ',') {
             return refuse(&reader, err,
-                          next < 0 ? "the file ends behind it" : "expected ',' or ']' behind it");
+                          next < 0 ? "unexpected end of file after the key"
+                                   : "expected ',' or ']' after the key");
         }
         reader.at++;
         next = peek(&reader);
     }
 }
 
-/* Whose it is, who may read it, and how large it is. */
+/* Checks the file's type and permissions. */
 static int check_file(int fd, struct rf_error *err)
 {
     struct stat stat;
@@ -187,7 +188,7 @@ static int check_file(int fd, struct rf_error *err)
         return rf_error_set(err, code, "%s", rf_strerror(code));
     }
     if (!S_ISREG(stat.st_mode)) {
-        return rf_error_set(err, -EINVAL, "not an ordinary file");
+        return rf_error_set(err, -EINVAL, "not a regular file");
     }
     if ((stat.st_mode & 077) != 0) {
         return rf_error_set(err, -EACCES,
@@ -197,7 +198,7 @@ static int check_file(int fd, struct rf_error *err)
     return 0;
 }
 
-/* Reads to the end, and one byte more than is allowed. Returns the number of bytes. */
+/* Reads to EOF, or one byte past the limit. Returns the size. */
 static int read_all(int fd, uint8_t text[RF_KEYRING_FILE_SIZE_MAX + 1], struct rf_error *err)
 {
     size_t size = 0;
@@ -234,7 +235,7 @@ static int load(int fd, struct rf_keyring *keyring, struct rf_error *err)
     return code;
 }
 
-/* Puts "keyring file 'PATH'" before the text. */
+/* Prefixes the error with "keyring file 'PATH'". */
 static int name_file(const char *path, int code, struct rf_error *err)
 {
     char quoted[RF_QUOTE_SIZE];
@@ -244,7 +245,7 @@ static int name_file(const char *path, int code, struct rf_error *err)
 int rf_keyring_file_load(const char *path, struct rf_keyring **ret_keyring, struct rf_error *err)
 {
     struct rf_keyring *keyring;
-    /* Not blocking: opening a FIFO would wait for a writer. */
+    /* O_NONBLOCK: opening a FIFO would wait for a writer. */
     int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK);
     if (fd < 0) {
         int code = -errno;
@@ -273,7 +274,7 @@ int rf_keyring_file_load(const char *path, struct rf_keyring **ret_keyring, stru
 
 /* ---- writing ---- */
 
-/* As serf writes it, but for a line break at the end. Returns the size. */
+/* Serf's format, plus a final newline. Returns the size. */
 static size_t format(const struct rf_keyring *keyring, char text[TEXT_SIZE_MAX])
 {
     size_t used = (size_t)sprintf(text, "[");
@@ -301,7 +302,7 @@ static int write_all(int fd, const char *text, size_t size)
     return fsync(fd) < 0 ? -errno : 0;
 }
 
-/* A new file of mode 0600. What an end in the middle of it, before, left there is replaced. */
+/* Creates a file with mode 0600, replacing the leftover of an interrupted write. */
 static int write_new(const char *path, const struct rf_keyring *keyring)
 {
     if (unlink(path) < 0 && errno != ENOENT) {
@@ -318,12 +319,12 @@ static int write_new(const char *path, const struct rf_keyring *keyring)
         code = -errno;
     }
     if (code < 0) {
-        (void)unlink(path); /* nothing to be done if that fails too */
+        (void)unlink(path); /* best effort */
     }
     return code;
 }
 
-/* A rename, or a new file, is on the disk only when its folder is. */
+/* A rename or a new file is durable only after its directory is synced. */
 static int sync_directory(const char *path)
 {
     char directory[PATH_MAX];
@@ -356,7 +357,7 @@ static int save(const char *path, const struct rf_keyring *keyring)
     }
     if (rename(temporary, path) < 0) {
         code = -errno;
-        (void)unlink(temporary); /* likewise */
+        (void)unlink(temporary); /* best effort */
         return code;
     }
     return sync_directory(path);
@@ -364,7 +365,7 @@ static int save(const char *path, const struct rf_keyring *keyring)
 
 int rf_keyring_file_save(const char *path, const struct rf_keyring *keyring, struct rf_error *err)
 {
-    /* A rename replaces a link, not what it points to. */
+    /* A rename would replace a symbolic link, not its target. */
     char *target = realpath(path, NULL);
     int code =
         target == NULL && errno != ENOENT ? -errno : save(target == NULL ? path : target, keyring);

@@ -16,10 +16,10 @@ enum job_state { JOB_NONE, JOB_SAVE, JOB_LOAD, JOB_DONE };
 
 struct rf_keyring_thread {
     struct rf_disk_thread thread;
-    sem_t wake;                 /* posted for each job, and for the end */
+    sem_t wake;                 /* posted for each job, and at shutdown */
     atomic_bool is_over;        /* no more jobs */
-    atomic_int state;           /* enum job_state; hands the rest to and fro */
-    struct rf_keyring *keyring; /* to be saved, or that was loaded; owned */
+    atomic_int state;           /* enum job_state; passes ownership of the fields below */
+    struct rf_keyring *keyring; /* to save, or as loaded; owned */
     int code;
     struct rf_error err;
     int wake_fd;
@@ -39,7 +39,7 @@ static void do_job(struct rf_keyring_thread *thread, enum job_state job)
     atomic_store_explicit(&thread->state, JOB_DONE, memory_order_release);
     if (rf_disk_thread_lock_owner(&thread->thread)) {
         uint64_t one = 1;
-        (void)!write(thread->wake_fd, &one, sizeof(one)); /* fails only if it is readable already */
+        (void)!write(thread->wake_fd, &one, sizeof(one)); /* fails only if already readable */
         rf_disk_thread_unlock_owner(&thread->thread);
     }
 }
@@ -61,7 +61,7 @@ static void *run(void *context)
         }
         enum job_state job =
             (enum job_state)atomic_load_explicit(&thread->state, memory_order_acquire);
-        if (job == JOB_SAVE || job == JOB_LOAD) { /* at the end too: it was begun */
+        if (job == JOB_SAVE || job == JOB_LOAD) { /* a submitted job completes even at shutdown */
             do_job(thread, job);
         }
         if (atomic_load_explicit(&thread->is_over, memory_order_acquire)) {
@@ -79,7 +79,7 @@ int rf_keyring_thread_new(const char *path, int wake_fd, struct rf_keyring_threa
     size_t path_size = strlen(path) + 1;
     struct rf_keyring_thread *thread = calloc(1, sizeof(*thread) + path_size);
     if (thread == NULL) {
-        return rf_error_set(err, -ENOMEM, "memory for the keyring file's thread");
+        return rf_error_set(err, -ENOMEM, "out of memory for the keyring file's thread");
     }
     memcpy(thread->path, path, path_size);
     thread->wake_fd = wake_fd;
@@ -115,7 +115,7 @@ static void begin(struct rf_keyring_thread *thread, enum job_state job)
 
 void rf_keyring_thread_save(struct rf_keyring_thread *thread, struct rf_keyring *keyring)
 {
-    RF_ASSERT(thread->keyring == NULL); /* the last job's ring was taken */
+    RF_ASSERT(thread->keyring == NULL); /* the previous result was collected */
     thread->keyring = keyring;
     begin(thread, JOB_SAVE);
 }

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: MIT
  *
- * keyring_thread.h - reads and writes a node's keyring file beside the gossip thread, which must
- * not wait: a disk may take seconds, and so long a silence is a false death.
+ * keyring_thread.h - reads and writes the keyring file off the gossip thread.
  *
- * One job at a time. Threads: all functions are the gossip thread's, new and free also others' when
- * it does not run; none of them blocks, but free waits for the disk, RF_DISK_TIMEOUT_MS at most.
+ * A disk may stall for seconds, long enough for the node to be declared dead. One job runs at a
+ * time.
+ *
+ * Threads: the gossip thread only; any thread may call new and free while it is not running. Only
+ *          free blocks, for at most RF_DISK_TIMEOUT_MS.
  */
 #ifndef RF_GOSSIP_DISK_KEYRING_THREAD_H
 #define RF_GOSSIP_DISK_KEYRING_THREAD_H
@@ -17,23 +19,23 @@
 struct rf_keyring_thread; /* private */
 
 /*
- * Starts the thread, for the file `path` (copied). The end of a job is written to the eventfd
- * `wake_fd`. Errors: -ENOMEM; -EAGAIN no more threads.
+ * Starts the thread for the file `path`, which is copied. The eventfd `wake_fd` is signaled after
+ * each job.
+ * Errors: -ENOMEM; -EAGAIN no thread.
  */
 RF_NODISCARD int rf_keyring_thread_new(const char *path, int wake_fd,
                                        struct rf_keyring_thread **ret_thread, struct rf_error *err);
-void rf_keyring_thread_free(struct rf_keyring_thread *thread); /* NULL is allowed */
+void rf_keyring_thread_free(struct rf_keyring_thread *thread); /* accepts NULL */
 
-/* Begins to write `keyring`, which is taken until the job has ended. */
+/* Starts to write `keyring`, and owns it until the job completes. */
 void rf_keyring_thread_save(struct rf_keyring_thread *thread, struct rf_keyring *keyring);
 
-/* Begins to read the file. */
+/* Starts to read the file. */
 void rf_keyring_thread_load(struct rf_keyring_thread *thread);
 
-/*
- * Whether the job has ended: then how, as rf_keyring_file_save or _load, and what was to be written
- * or was read (the caller's from then on; NULL if a load failed).
- */
+/* Returns true if the job has completed, with the result of rf_keyring_file_save or _load. The
+ * caller then owns *ret_keyring, the keyring that was saved or loaded; it is NULL after a failed
+ * load. */
 bool rf_keyring_thread_poll(struct rf_keyring_thread *thread, int *ret_code, struct rf_error *err,
                             struct rf_keyring **ret_keyring);
 

@@ -9,7 +9,7 @@
 #include "core/value/crc32.h"
 
 enum {
-    MARKER = 0xd7, /* any byte that is rare in names, addresses and small numbers */
+    MARKER = 0xd7, /* arbitrary, but rare in names, addresses and small numbers */
     HEAD_SIZE = 4,
     CRC_SIZE = 4,
     PAYLOAD_SIZE_MAX = RF_SNAPSHOT_LEASED_SIZE_MAX - HEAD_SIZE - CRC_SIZE,
@@ -136,7 +136,7 @@ static void read_self(struct rf_snapshot *snapshot, struct rf_slice payload)
     }
     struct rf_slice name = rf_slice_after(payload, 4);
     if (memchr(name.data, '\0', name.size) != NULL) {
-        return; /* no name of ours */
+        return; /* not a valid local name */
     }
     snapshot->incarnation = rf_load_le32(payload.data);
     memcpy(snapshot->name, name.data, name.size);
@@ -231,7 +231,7 @@ static int read_record(struct rf_snapshot *snapshot, uint8_t type, struct rf_sli
     }
 }
 
-/* The size of the record at the start of `bytes`, or 0: there is none, or not a sound one. */
+/* Returns the size of the valid record at the start of `bytes`, or 0. */
 static size_t valid_size(struct rf_slice bytes)
 {
     if (bytes.size < HEAD_SIZE + CRC_SIZE || bytes.data[0] != MARKER) {

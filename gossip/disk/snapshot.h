@@ -1,25 +1,24 @@
 /* SPDX-License-Identifier: MIT
  *
- * snapshot.h - what a node remembers of its cluster over a restart, and the records it is kept in.
+ * snapshot.h - the state that a node keeps across restarts, and its on-disk format.
  *
- * A snapshot is a row of records, each with its own CRC; later ones overrule earlier ones, so a
- * file of them is kept by appending, and made small again by writing a whole one anew. A record
- * that is cut or flipped is passed over byte by byte until the next sound one: damage costs the
- * records it is in and none beside. Damage makes a node slower to find the others, or wrong about
- * a guest for one time to live.
+ * A snapshot is a sequence of records, each with a CRC. Later records override earlier ones, so the
+ * file is updated by appending, and compacted by writing a full snapshot. After a truncated or
+ * corrupt record the reader scans for the next valid one, so damage affects only the records that
+ * it touches. At worst the node rejoins more slowly, or misjudges a leased member for one TTL.
  *
- *     marker d7 | type u8 | payload size u16 | payload | CRC-32 of all before u32 (little-endian)
+ *     marker d7 | type u8 | payload size u16 | payload | CRC-32 of the above u32 (little-endian)
  *
  *     1 self    incarnation u32, name
  *     2 clocks  member, event and query time, u64 each
  *     3 member  1 alive or 0 failed u8, port u16, ip size (4 or 16) u8, ip, name
- *     4 forget  name
- *     5 guest   incarnation u32, name size u8, name, tags: this node is its host
- *     6 running seconds since 1970 u64: this node ran then, and had guests
+ *     4 remove  name
+ *     5 leased  incarnation u32, name size u8, name, tags: a member that this node hosts
+ *     6 running Unix time in seconds u64: when this node last hosted leased members
  *
- * Records of other types are passed over, so that an older program can read what a newer one wrote.
+ * Unknown record types are skipped, so that an older release can read a newer file.
  *
- * Pure: no file, clock or thread. Machines are restored by rf_serf_config.restore (serf.h).
+ * Pure: no file, clock or thread. rf_serf_config.restore (serf.h) restores a node from it.
  */
 #ifndef RF_GOSSIP_DISK_SNAPSHOT_H
 #define RF_GOSSIP_DISK_SNAPSHOT_H
@@ -34,15 +33,14 @@
 #include "gossip/table/previous_nodes.h"
 
 enum {
-    /* head, the longest payload but a guest's (a member with 16 bytes of ip), CRC */
+    /* Header, the longest payload except a leased member's (an IPv6 member), and CRC. */
     RF_SNAPSHOT_RECORD_SIZE_MAX = 4 + 20 + RF_GOSSIP_NAME_SIZE_MAX + 4,
     RF_SNAPSHOT_LEASED_SIZE_MAX = 4 + 5 + RF_GOSSIP_NAME_SIZE_MAX + RF_META_SIZE_MAX + 4,
-    /* What is read at most: twice a whole snapshot of RF_PREVIOUS_NODES_MAX, and what follows it.
-     */
+    /* Read limit: twice a full snapshot of RF_PREVIOUS_NODES_MAX nodes, plus appended records. */
     RF_SNAPSHOT_SIZE_MAX = 64 << 20,
 };
 
-/* Lamport times as of serf.h; 0: not known. */
+/* The Lamport clocks of serf.h; 0: unknown. */
 struct rf_snapshot_clocks {
     uint64_t member_time;
     uint64_t event_time;
@@ -50,33 +48,30 @@ struct rf_snapshot_clocks {
 };
 
 struct rf_snapshot {
-    char name[RF_GOSSIP_NAME_SIZE_MAX + 1]; /* of the node that wrote it; empty: not known */
-    uint32_t incarnation;                   /* the last one that node used; 0: not known */
+    char name[RF_GOSSIP_NAME_SIZE_MAX + 1]; /* of the node that wrote it; empty: unknown */
+    uint32_t incarnation;                   /* the last one that it used; 0: unknown */
     struct rf_snapshot_clocks clocks;
-    struct rf_previous_nodes
-        previous; /* members that were alive or had failed; not the node itself */
-    struct rf_leased_table leased_table; /* that the node spoke for: names, tags and incarnations */
-    uint64_t running_s;                  /* when it last did so, by the wall clock */
-    size_t records_count;                /* sound ones */
-    size_t skipped_size;                 /* bytes that were in none */
+    struct rf_previous_nodes previous;   /* live and failed members, excluding the node itself */
+    struct rf_leased_table leased_table; /* hosted by the node: names, tags and incarnations */
+    uint64_t running_s;                  /* Unix time at which it last hosted them */
+    size_t records_count;                /* valid records */
+    size_t skipped_size;                 /* bytes outside valid records */
     size_t dropped_count;                /* members beyond RF_PREVIOUS_NODES_MAX */
 };
 
-/* Empty: nothing is known. Ends by fini. */
+/* Initializes an empty snapshot. Release it with rf_snapshot_fini. */
 void rf_snapshot_init(struct rf_snapshot *snapshot, uint64_t seed);
 void rf_snapshot_fini(struct rf_snapshot *snapshot);
 
 /*
- * Applies the records in `bytes`, in order; any bytes will do. More is taken of no more than
- * RF_PREVIOUS_NODES_MAX members. Borrowed for the call.
- * Errors: -ENOMEM: what came before is applied. Cost: O(size).
+ * Applies the records in `bytes` in order, up to RF_PREVIOUS_NODES_MAX members. Accepts arbitrary
+ * input, which is borrowed for the call. O(size).
+ * Errors: -ENOMEM; earlier records stay applied.
  */
 RF_NODISCARD int rf_snapshot_read(struct rf_snapshot *snapshot, struct rf_slice bytes);
 
-/*
- * Each writes one record to `at` and returns its size. Names are 1..RF_GOSSIP_NAME_SIZE_MAX bytes,
- * addresses have an ip and a port.
- */
+/* Each encodes one record at `at` and returns its size. Names have 1..RF_GOSSIP_NAME_SIZE_MAX
+ * bytes; addresses need an IP and a port. */
 size_t rf_snapshot_put_self(uint8_t at[RF_SNAPSHOT_RECORD_SIZE_MAX], struct rf_slice name,
                             uint32_t incarnation);
 size_t rf_snapshot_put_clocks(uint8_t at[RF_SNAPSHOT_RECORD_SIZE_MAX],

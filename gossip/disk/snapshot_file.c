@@ -21,23 +21,23 @@
 enum { PAUSE_MIN_MS = 1000, PAUSE_MAX_MS = 30000 };
 
 struct rf_snapshot_file {
-    int dir_fd;               /* its own: see rf_snapshot_file_close */
-    const struct rf_log *log; /* the owner's, as are the counters */
+    int dir_fd;               /* a duplicate, since the thread may be abandoned */
+    const struct rf_log *log; /* borrowed from the owner, as are the counters */
     struct rf_gossip_counters *counters;
     struct rf_disk_thread thread;
-    struct rf_snapshot_batch *last; /* to be written at the end; before stop_wanted */
-    /* between threads */
+    struct rf_snapshot_batch *last; /* written at shutdown; set before stop_wanted */
+    /* shared between threads */
     sem_t wake;
     atomic_bool stop_wanted;
     atomic_bool wants_full;
     _Atomic(struct rf_snapshot_batch *) slot;
-    /* the writing thread's */
+    /* owned by the writer thread */
     int fd; /* -1: there is no file to append to */
     uint64_t size;
-    uint64_t full_size; /* when it was last written as a whole */
-    bool is_failing;    /* nothing but a whole one is written */
-    uint32_t pause_ms;  /* after the next failure */
-    uint64_t retry_ms;  /* when a whole one is asked for */
+    uint64_t full_size; /* size of the last full snapshot */
+    bool is_failing;    /* only a full snapshot is accepted */
+    uint32_t pause_ms;  /* backoff after the next failure */
+    uint64_t retry_ms;  /* when to request a full snapshot */
 };
 
 struct rf_snapshot_batch *rf_snapshot_batch_new(uint8_t *bytes, size_t size, bool is_full)
@@ -84,7 +84,7 @@ static int append(struct rf_snapshot_file *file, const struct rf_snapshot_batch 
     int code = write_all(file->fd, batch->bytes, batch->size, file->size);
     if (code < 0) {
         int undone = ftruncate(file->fd, (off_t)file->size);
-        (void)undone; /* a record that is cut is passed over by readers */
+        (void)undone; /* readers skip a truncated record */
         return code;
     }
     file->size += batch->size;
@@ -104,7 +104,7 @@ static int write_temporary(const struct rf_snapshot_file *file, int fd,
     return code;
 }
 
-/* The old file is whole until the new one is, and then gone at once. */
+/* Replaces the file atomically. */
 static int replace(struct rf_snapshot_file *file, const struct rf_snapshot_batch *batch)
 {
     RF_ASSERT(batch->is_full);
@@ -116,7 +116,8 @@ static int replace(struct rf_snapshot_file *file, const struct rf_snapshot_batch
     int code = write_temporary(file, fd, batch);
     if (code < 0) {
         close(fd);
-        (void)unlinkat(file->dir_fd, TEMPORARY_NAME, 0); /* else the next one truncates it */
+        /* if this fails, the next attempt truncates it */
+        (void)unlinkat(file->dir_fd, TEMPORARY_NAME, 0);
         return code;
     }
     if (file->fd >= 0) {
@@ -132,8 +133,8 @@ static void failed(struct rf_snapshot_file *file, int code)
 {
     rf_counter_add(&file->counters->snapshot_errors, 1);
     rf_log(file->log, file->is_failing ? RF_LOG_DEBUG : RF_LOG_WARN,
-           "snapshot_failed file=%s error=\"%s\" next=\"a whole one, when there is room again\"",
-           FILE_NAME, rf_strerror(code));
+           "snapshot_failed file=%s error=\"%s\" next=\"retrying with a full snapshot\"", FILE_NAME,
+           rf_strerror(code));
     file->is_failing = true;
     file->retry_ms = rf_clock_ns() / RF_MS + file->pause_ms;
     file->pause_ms = 2 * file->pause_ms < PAUSE_MAX_MS ? 2 * file->pause_ms : PAUSE_MAX_MS;
@@ -157,11 +158,11 @@ static void succeeded(struct rf_snapshot_file *file)
 static void batch_write(struct rf_snapshot_file *file, const struct rf_snapshot_batch *batch)
 {
     if (!batch->is_full && (file->is_failing || file->fd < 0)) {
-        return; /* the whole one that is asked for will have it */
+        return; /* the requested full snapshot supersedes it */
     }
     int code = batch->is_full ? replace(file, batch) : append(file, batch);
     if (!rf_disk_thread_lock_owner(&file->thread)) {
-        return; /* nobody cares any more */
+        return; /* abandoned */
     }
     if (code < 0) {
         failed(file, code);
@@ -187,7 +188,7 @@ static void file_free(struct rf_snapshot_file *file)
     free(file);
 }
 
-/* Until something is given, or a whole one is to be asked for. */
+/* Waits for a batch, or until it is time to request a full snapshot. */
 static void wait_for_work(struct rf_snapshot_file *file)
 {
     if (!file->is_failing || file->retry_ms == UINT64_MAX) {
@@ -200,7 +201,7 @@ static void wait_for_work(struct rf_snapshot_file *file)
     while (sem_clockwait(&file->wake, CLOCK_MONOTONIC, &until) < 0 && errno == EINTR) {
     }
     if (rf_clock_ns() / RF_MS >= file->retry_ms) {
-        file->retry_ms = UINT64_MAX; /* asked */
+        file->retry_ms = UINT64_MAX; /* requested */
         atomic_store_explicit(&file->wants_full, true, memory_order_relaxed);
     }
 }
@@ -236,7 +237,7 @@ static void *run(void *context)
     }
 }
 
-/* ---- what the gossip thread does ---- */
+/* ---- called by the gossip thread ---- */
 
 bool rf_snapshot_file_is_ready(const struct rf_snapshot_file *file)
 {
@@ -251,7 +252,7 @@ bool rf_snapshot_file_wants_full(const struct rf_snapshot_file *file)
 void rf_snapshot_file_submit(struct rf_snapshot_file *file, struct rf_snapshot_batch *batch)
 {
     RF_ASSERT(!atomic_load_explicit(&file->stop_wanted, memory_order_relaxed));
-    if (batch->is_full) { /* before it is seen: what is asked for from then on is another */
+    if (batch->is_full) { /* clear it first, so that a later request is not lost */
         atomic_store_explicit(&file->wants_full, false, memory_order_relaxed);
     }
     struct rf_snapshot_batch *before =
@@ -262,7 +263,7 @@ void rf_snapshot_file_submit(struct rf_snapshot_file *file, struct rf_snapshot_b
 
 /* ---- reading ---- */
 
-/* Up to what a snapshot may have. Returns 0, or -errno with what was read before. */
+/* Reads up to RF_SNAPSHOT_SIZE_MAX bytes. Returns 0, or -errno along with the bytes read so far. */
 static int read_all(int fd, uint8_t **ret_bytes, size_t *ret_size)
 {
     struct stat status;
@@ -312,8 +313,8 @@ static void log_loaded(const struct rf_snapshot_file *file, const struct rf_snap
            snapshot->incarnation, (unsigned long long)snapshot->clocks.member_time);
 }
 
-/* What is damaged is passed over. What we had no memory or descriptor for is sound, and would be
- * written over. */
+/* Skips damaged data. Fails for lack of memory or descriptors, since an intact file would be
+ * overwritten. */
 static int load(const struct rf_snapshot_file *file, struct rf_snapshot *snapshot,
                 struct rf_error *err)
 {
@@ -339,7 +340,7 @@ static int load(const struct rf_snapshot_file *file, struct rf_snapshot *snapsho
     return 0;
 }
 
-/* ---- life ---- */
+/* ---- open and close ---- */
 
 int rf_snapshot_file_open(const struct rf_data_dir *dir, const struct rf_log *log,
                           struct rf_gossip_counters *counters, uint64_t seed,
@@ -348,20 +349,21 @@ int rf_snapshot_file_open(const struct rf_data_dir *dir, const struct rf_log *lo
 {
     struct rf_snapshot_file *file = calloc(1, sizeof(*file));
     if (file == NULL) {
-        return rf_error_set(err, -ENOMEM, "memory for the snapshot");
+        return rf_error_set(err, -ENOMEM, "out of memory for the snapshot");
     }
     file->dir_fd = fcntl(dir->fd, F_DUPFD_CLOEXEC, 0);
     if (file->dir_fd < 0) {
         int code = -errno;
         free(file);
-        return rf_error_set(err, code, "a descriptor for the snapshot: %s", rf_strerror(code));
+        return rf_error_set(err, code, "no file descriptor for the snapshot: %s",
+                            rf_strerror(code));
     }
     file->log = log;
     file->counters = counters;
     file->fd = -1;
     file->pause_ms = PAUSE_MIN_MS;
     file->retry_ms = UINT64_MAX;
-    atomic_init(&file->wants_full, true); /* so that each start ends with a sound and small file */
+    atomic_init(&file->wants_full, true); /* compact and repair the file at each start */
     sem_init(&file->wake, 0, 0);
     rf_snapshot_init(ret_snapshot, seed);
     int code = load(file, ret_snapshot, err);
@@ -396,10 +398,9 @@ void rf_snapshot_file_close(struct rf_snapshot_file *file, struct rf_snapshot_ba
     if (rf_disk_thread_end(&file->thread)) {
         file_free(file);
     } else {
-        rf_log(
-            log, RF_LOG_WARN,
-            "snapshot_abandoned file=%s error=\"the disk has not answered for %d s: what was not "
-            "written is lost\"",
-            FILE_NAME, RF_DISK_TIMEOUT_MS / 1000);
+        rf_log(log, RF_LOG_WARN,
+               "snapshot_abandoned file=%s error=\"the disk has not responded for %d s: unwritten "
+               "records are lost\"",
+               FILE_NAME, RF_DISK_TIMEOUT_MS / 1000);
     }
 }

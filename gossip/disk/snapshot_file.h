@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: MIT
  *
- * snapshot_file.h - the file "members.snapshot" of a data folder, and the thread that writes it.
+ * snapshot_file.h - the file "members.snapshot" in the data directory, and its writer thread.
  *
- * The gossip thread hands over batches of records and never waits: there is room for one batch
- * while another is being written, and who finds no room collects on. A write that fails (a full
- * disk) is counted and said once; from then on only a whole snapshot is taken, which is asked for
- * after 1, 2, 4 .. 30 s until one could be written. A whole one goes to "members.snapshot.new",
- * is flushed to the disk, and takes the name of the old one; what is appended is left to the
- * system to flush, since the last records are what may be missing.
+ * The gossip thread submits batches of records and never waits. One batch can be pending while
+ * another is being written; beyond that the submitter keeps collecting.
+ *
+ * A failed write, as on a full disk, is counted and logged once. From then on only a full snapshot
+ * is accepted, and one is requested after 1, 2, 4 ... 30 s until it succeeds. A full snapshot is
+ * written to "members.snapshot.new", synced and renamed. Appends are not synced, so a power failure
+ * may lose the last records.
  */
 #ifndef RF_GOSSIP_DISK_SNAPSHOT_FILE_H
 #define RF_GOSSIP_DISK_SNAPSHOT_FILE_H
@@ -23,14 +24,14 @@
 #include "gossip/disk/snapshot.h"
 
 enum {
-    /* serf's: a file below is not worth being written anew; above, at twice its whole size. */
+    /* As in Serf: compact when the file exceeds both this and twice the last full snapshot. */
     RF_SNAPSHOT_COMPACT_SIZE = 128 << 10,
-    RF_SNAPSHOT_BATCH_SIZE = 64 << 10, /* some hundred changes of members in half a second */
+    RF_SNAPSHOT_BATCH_SIZE = 64 << 10, /* hundreds of member changes per half second */
 };
 
-/* Records on their way to the file. */
+/* Records to be written. */
 struct rf_snapshot_batch {
-    bool is_full; /* replaces the file */
+    bool is_full; /* a full snapshot, which replaces the file */
     size_t size;
     uint8_t *bytes; /* owned */
 };
@@ -38,36 +39,35 @@ struct rf_snapshot_batch {
 struct rf_snapshot_file; /* private */
 
 /*
- * Reads what the file holds (nothing, if there is none) and starts the thread. A file that cannot
- * be read, in part or at all, is a warning in the log and no error: the node starts with what it
- * got. But what memory or descriptors were short for is no less sound, and is not given up.
- *
- * Ownership: `dir` is borrowed for the call, `log` and `counters` for the file's life, of which the
- * counters snapshot_writes, _wholes, _errors and _size are written by its thread alone. The caller
- * ends *ret_snapshot by fini and *ret_file by close.
- * Errors:    -ENOMEM, -EMFILE, -ENFILE; -EAGAIN no thread.
+ * Reads the file, if it exists, and starts the writer thread. An unreadable or damaged file is only
+ * a warning, and the node starts with what could be read. A lack of memory or descriptors is an
+ * error, because the file may be intact and would be overwritten.
+ * Ownership: `dir` is borrowed for the call; `log` and `counters` until close. Only the writer
+ *            thread updates the counters of snapshot writes, compactions, errors and size. The
+ *            caller releases *ret_snapshot with fini and *ret_file with close.
+ * Errors: -ENOMEM, -EMFILE, -ENFILE; -EAGAIN no thread.
  */
 RF_NODISCARD int rf_snapshot_file_open(const struct rf_data_dir *dir, const struct rf_log *log,
                                        struct rf_gossip_counters *counters, uint64_t seed,
                                        struct rf_snapshot *ret_snapshot,
                                        struct rf_snapshot_file **ret_file, struct rf_error *err);
 
-/*
- * Ends the thread when it has written what it was given, and `last` (NULL: nothing, else taken). If
- * the disk does not answer it is abandoned instead, with a warning: thread.h. The caller's
- * other threads are done with the file. NULL is allowed.
- */
+/* Writes the pending batch and `last` (optional; ownership is taken), then stops the thread. If the
+ * disk is unresponsive, abandons the thread with a warning; see thread.h. No other thread may be
+ * using the file. Accepts NULL. */
 void rf_snapshot_file_close(struct rf_snapshot_file *file, struct rf_snapshot_batch *last);
 
-/* Whether a batch may be given now, and whether it is to be a whole one. Threads: the giver's. */
+/* Whether a batch may be submitted now, and whether it should be a full one. Threads: the
+ * submitter. */
 bool rf_snapshot_file_is_ready(const struct rf_snapshot_file *file);
 bool rf_snapshot_file_wants_full(const struct rf_snapshot_file *file);
 
-/* Gives a batch, which is taken; there is room. Never blocks. Threads: the giver's. */
+/* Submits a batch and takes ownership. The file must be ready. Never blocks. Threads: the
+ * submitter. */
 void rf_snapshot_file_submit(struct rf_snapshot_file *file, struct rf_snapshot_batch *batch);
 
-/* Takes `bytes`, also on failure (NULL: out of memory). */
+/* Takes ownership of `bytes`, even on failure. Returns NULL if out of memory. */
 struct rf_snapshot_batch *rf_snapshot_batch_new(uint8_t *bytes, size_t size, bool is_full);
-void rf_snapshot_batch_free(struct rf_snapshot_batch *batch); /* NULL is allowed */
+void rf_snapshot_batch_free(struct rf_snapshot_batch *batch); /* accepts NULL */
 
 #endif

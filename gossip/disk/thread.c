@@ -19,7 +19,7 @@ int rf_disk_thread_start(struct rf_disk_thread *thread, const char *name, void *
         rf_disk_thread_fini(thread);
         return code;
     }
-    (void)pthread_setname_np(thread->thread, name); /* for people */
+    (void)pthread_setname_np(thread->thread, name); /* cosmetic */
     return 0;
 }
 

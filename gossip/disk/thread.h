@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * thread.h - a thread that may be stuck in a file system when its owner wants to go on.
+ * thread.h - a thread for file I/O that its owner can abandon.
  *
- * A disk that does not answer keeps a thread for as long as it likes, and nothing ends it but the
- * end of the process. So its owner waits for it RF_DISK_TIMEOUT_MS, and then abandons it: what the
- * thread has is its own from then on, and it frees that if it ever goes on.
+ * A thread that is blocked on an unresponsive disk cannot be cancelled. So the owner waits
+ * RF_DISK_TIMEOUT_MS for it, and then abandons it. The thread then owns its state, and frees it if
+ * it ever resumes.
  */
 #ifndef RF_GOSSIP_DISK_THREAD_H
 #define RF_GOSSIP_DISK_THREAD_H
@@ -17,7 +17,7 @@
 
 enum { RF_DISK_TIMEOUT_MS = 5000 }; /* an fsync on a busy disk takes a second or two */
 
-/* Embedded in what the thread has; private. */
+/* Embedded in the thread's state; private. */
 struct rf_disk_thread {
     pthread_t thread;
     pthread_mutex_t mutex;
@@ -26,23 +26,21 @@ struct rf_disk_thread {
     bool is_abandoned;
 };
 
-/* Starts it, without signals, which are the program's. Errors: -EAGAIN. */
+/* Starts the thread with all signals blocked. Errors: -EAGAIN. */
 RF_NODISCARD int rf_disk_thread_start(struct rf_disk_thread *thread, const char *name,
                                       void *(*run)(void *context), void *context);
 
-/*
- * Waits for its end. True: the caller frees what it has. False: it is abandoned, and the caller
- * must not touch any of that again. Threads: the owner's, when the thread was told to end.
- */
+/* Waits for the thread, which must have been asked to stop. True: it exited, and the caller frees
+ * its state. False: it was abandoned, and the caller must not touch that state again. Threads: the
+ * owner. */
 RF_NODISCARD bool rf_disk_thread_end(struct rf_disk_thread *thread);
 
-/* After rf_disk_thread_end said true; or instead of a start. */
+/* Call after rf_disk_thread_end returned true, or if the thread never started. */
 void rf_disk_thread_fini(struct rf_disk_thread *thread);
 
-/*
- * The thread's own: whether its owner is still there, which then stays until the unlock. The last
- * thing in the thread is to return; if it is abandoned it frees what it has before, and fini.
- */
+/* For the thread itself. lock_owner returns true if the owner still exists, and keeps it from
+ * leaving until the unlock. was_abandoned_at_end is the thread's last call: if it returns true, the
+ * thread frees its state and calls fini. */
 bool rf_disk_thread_lock_owner(struct rf_disk_thread *thread);
 void rf_disk_thread_unlock_owner(struct rf_disk_thread *thread);
 bool rf_disk_thread_was_abandoned_at_end(struct rf_disk_thread *thread);

@@ -14,7 +14,7 @@ static_assert(sizeof(head) + 5 == RF_COMPRESS_OVERHEAD_MAX, "the raw's header is
 int rf_compress_encode(struct rf_lzw_workspace *workspace, struct rf_slice message,
                        uint8_t *ret_output, size_t ret_size_max)
 {
-    /* Compressed where it would lie with the shortest header, and moved up if that is longer. */
+    /* Compress at the offset of the shortest header, and move the data if the header is longer. */
     size_t shortest = sizeof(head) + 1;
     if (ret_size_max < shortest) {
         return -ENOBUFS;

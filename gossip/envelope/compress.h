@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * compress.h - the compress message, which wraps another message in packets and streams.
+ * compress.h - memberlist's compress message, which wraps another message in packets and streams.
  */
 #ifndef RF_GOSSIP_ENVELOPE_COMPRESS_H
 #define RF_GOSSIP_ENVELOPE_COMPRESS_H
@@ -12,19 +12,19 @@
 
 enum {
     RF_COMPRESS_ALGO_LZW = 0,
-    RF_COMPRESS_OVERHEAD_MAX = 12 + 5, /* type, map, keys and Algo; the header of the raw */
+    RF_COMPRESS_OVERHEAD_MAX = 12 + 5, /* type, map, keys and Algo; the raw header */
 };
 
 /*
- * Writes the compress message of `message`. Returns its size.
- * Errors: -ENOBUFS it is above `ret_size_max`.
+ * Wraps `message` in a compress message and returns its size.
+ * Errors: -ENOBUFS it exceeds `ret_size_max`.
  */
 RF_NODISCARD int rf_compress_encode(struct rf_lzw_workspace *workspace, struct rf_slice message,
                                     uint8_t *ret_output, size_t ret_size_max);
 
 /*
- * The message inside. As rf_lzw_decode, NULL measures; besides its errors RF_EUNSUPPORTED another
- * algorithm, and RF_EMALFORMED unless the message has at least its type byte.
+ * Decompresses the inner message. As with rf_lzw_decode, a NULL output only measures.
+ * Errors: those of rf_lzw_decode; RF_EUNSUPPORTED unknown algorithm; RF_EMALFORMED empty result.
  */
 RF_NODISCARD int rf_compress_inflate(const struct rf_compress *compress, uint8_t *ret_output,
                                      size_t ret_size_max);

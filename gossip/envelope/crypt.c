@@ -37,7 +37,7 @@ static bool update_data(EVP_CIPHER_CTX *context, struct rf_crypt_data data)
 static bool open_with(EVP_CIPHER_CTX *context, struct rf_slice blob, struct rf_crypt_data data,
                       uint8_t *ret_plain)
 {
-    /* OpenSSL takes the tag by a pointer that is not const. */
+    /* OpenSSL takes the tag through a non-const pointer. */
     uint8_t tag[RF_TAG_SIZE];
     size_t text_size = blob.size - RF_CRYPT_OVERHEAD;
     memcpy(tag, blob.data + TEXT_OFFSET + text_size, sizeof(tag));

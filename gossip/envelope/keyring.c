@@ -14,7 +14,7 @@ int rf_keyring_new(struct rf_keyring **ret_keyring, struct rf_error *err)
 {
     struct rf_keyring *keyring = calloc(1, sizeof(*keyring));
     if (keyring == NULL) {
-        return rf_error_set(err, -ENOMEM, "key ring");
+        return rf_error_set(err, -ENOMEM, "keyring: out of memory");
     }
     keyring->verify_incoming = true;
     keyring->verify_outgoing = true;
@@ -64,7 +64,7 @@ static const EVP_CIPHER *cipher_for(size_t key_size)
     }
 }
 
-/* GCM's own nonce size is the 12 bytes of memberlist, so there is nothing else to set. */
+/* GCM's default nonce size is memberlist's 12 bytes. */
 static int entry_init(struct rf_keyring_entry *entry, struct rf_slice key)
 {
     const EVP_CIPHER *cipher = cipher_for(key.size);
@@ -89,7 +89,7 @@ int rf_keyring_add(struct rf_keyring *keyring, struct rf_slice key, struct rf_er
         return 0;
     }
     if (keyring->count == RF_KEYS_MAX) {
-        return rf_error_set(err, RF_ELIMIT, "key ring: %d keys already, remove one first",
+        return rf_error_set(err, RF_ELIMIT, "the keyring is full (%d keys): remove a key first",
                             RF_KEYS_MAX);
     }
     if (entry_init(&keyring->entries[keyring->count], key) < 0) {
@@ -103,7 +103,8 @@ int rf_keyring_use(struct rf_keyring *keyring, struct rf_slice key, struct rf_er
 {
     size_t at = find(keyring, key);
     if (at == keyring->count) {
-        return rf_error_set(err, -ENOENT, "the key is not in the ring of %zu, install it first",
+        return rf_error_set(err, -ENOENT,
+                            "the key is not among the %zu installed keys: install it first",
                             keyring->count);
     }
     struct rf_keyring_entry entry = keyring->entries[at];
@@ -120,7 +121,8 @@ int rf_keyring_remove(struct rf_keyring *keyring, struct rf_slice key, struct rf
         return 0;
     }
     if (at == 0) {
-        return rf_error_set(err, -EBUSY, "the key is the primary one, use another first");
+        return rf_error_set(err, -EBUSY,
+                            "the primary key cannot be removed: make another key primary first");
     }
     entry_fini(&keyring->entries[at]);
     keyring->count--;
@@ -185,5 +187,3 @@ bool rf_keyring_encrypts_outgoing(const struct rf_keyring *keyring)
 {
     return rf_keyring_count(keyring) > 0 && keyring->verify_outgoing;
 }
-
-/* ---- keys as text ---- */

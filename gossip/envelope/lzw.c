@@ -18,10 +18,9 @@ enum {
 
 /* ---- encoder ---- */
 
-/*
- * The dictionary maps (code of a string, next byte) to the code of the longer string. An entry is
- * that 20-bit pair and the 12-bit code in one word; 0 is a free place, since no entry has code 0.
- */
+/* The dictionary maps (code of a string, next byte) to the code of the longer string. An entry
+ * packs that 20-bit pair and the 12-bit code into one word. 0 is an empty slot, since no entry has
+ * code 0. */
 static_assert((RF_LZW_TABLE_SIZE & (RF_LZW_TABLE_SIZE - 1)) == 0, "probing wraps by mask");
 
 static uint32_t *slot_of(uint32_t *table, uint32_t pair)
@@ -38,7 +37,7 @@ struct encoder {
     uint8_t *output;
     size_t size;
     size_t size_max;
-    uint64_t bits; /* not written yet, the oldest lowest */
+    uint64_t bits; /* pending output, oldest in the low bits */
     unsigned bits_count;
     unsigned width;
     uint32_t top;
@@ -65,8 +64,8 @@ static void put_code(struct encoder *encoder, uint32_t code)
     }
 }
 
-/* After each code of a string: the decoder defines an entry then. True if the dictionary is full
- * and a clear code was put. */
+/* Call after each string code, where the decoder defines an entry. Returns true if the dictionary
+ * was full and a clear code was written. */
 static bool step(struct encoder *encoder)
 {
     encoder->top++;
@@ -84,7 +83,7 @@ static bool step(struct encoder *encoder)
 
 size_t rf_lzw_encoded_size_max(size_t size)
 {
-    /* A dictionary is full after 3837 codes at least: a clear code for each. Then begin and end. */
+    /* One clear code per 3837 codes, plus the initial clear code and the end code. */
     return (size * WIDTH_MAX + (size / 3837 + 2) * WIDTH_MAX) / 8 + 2;
 }
 
@@ -127,16 +126,14 @@ int rf_lzw_encode(struct rf_lzw_workspace *workspace, struct rf_slice input, uin
 
 /* ---- decoder ---- */
 
-/*
- * The string of a dictionary entry is that of the code before it and one byte more, and these lie
- * side by side in the output: an entry is a place in what has been put out already.
- */
+/* An entry's string is the previous code's string plus one byte. These are adjacent in the output,
+ * so an entry is just a range of the output. */
 struct entry {
     uint32_t start;
     uint32_t size;
 };
 
-/* Forward and by bytes: the newest entry's string ends with the byte that is put first. */
+/* Copies forward byte by byte, because the ranges may overlap. */
 static void copy_string(uint8_t *to, const uint8_t *from, uint32_t size)
 {
     for (uint32_t i = 0; i < size; i++) {
@@ -148,7 +145,7 @@ int rf_lzw_decode(struct rf_slice input, uint8_t *ret_output, size_t ret_size_ma
 {
     RF_ASSERT(ret_size_max < INT32_MAX);
     struct entry entries[CODES_COUNT];
-    uint32_t top = CODE_END; /* the highest code that has a meaning */
+    uint32_t top = CODE_END; /* the highest defined code */
     unsigned width = WIDTH_MIN;
     uint32_t size = 0;
     uint32_t bits = 0;

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * lzw.h - the compression of memberlist: LZW, least significant bit first, 8-bit literals, codes
- * of 9 to 12 bits, as Go's compress/lzw writes it.
+ * lzw.h - memberlist's compression: LZW with 8-bit literals and codes of 9 to 12 bits, LSB first,
+ * as in Go's compress/lzw.
  *
- * "A Technique for High-Performance Data Compression", Computer 17(6), 1984. The encoder gives the
- * very bytes of the reference, so equal messages give equal packets.
+ * See "A Technique for High-Performance Data Compression", Computer 17(6), 1984. The encoder's
+ * output is byte-identical to Go's.
  */
 #ifndef RF_GOSSIP_ENVELOPE_LZW_H
 #define RF_GOSSIP_ENVELOPE_LZW_H
@@ -17,29 +17,27 @@
 
 enum { RF_LZW_TABLE_SIZE = 8192 /* a power of two, over twice the 3837 entries it can hold */ };
 
-/* The encoder's dictionary, too large for a stack of unknown size: caller's storage, any content.
- * Not shared between threads. */
+/* The encoder's dictionary, which is too large for the stack. Needs no initialization. One per
+ * thread. */
 struct rf_lzw_workspace {
     uint32_t table[RF_LZW_TABLE_SIZE];
 };
 
-/* The most that `size` bytes can become: 12 bits for each, the clear codes, begin and end. */
+/* Worst-case encoded size: 12 bits per byte, plus the clear and end codes. */
 size_t rf_lzw_encoded_size_max(size_t size);
 
 /*
- * Compresses. Returns the size. Errors: -ENOBUFS it is more than `ret_size_max`, which is the way
- * to ask for "only if shorter"; the output is then undefined.
+ * Compresses and returns the size.
+ * Errors: -ENOBUFS it exceeds `ret_size_max`, and the output is undefined. Use that to compress
+ *         only if the result is shorter.
  */
 RF_NODISCARD int rf_lzw_encode(struct rf_lzw_workspace *workspace, struct rf_slice input,
                                uint8_t *ret_output, size_t ret_size_max);
 
 /*
- * Decompresses to at most `ret_size_max` (below INT32_MAX) bytes. With ret_output == NULL only
- * measures, so that the caller can reserve what is needed and no more.
- *
- * Returns the size. Errors: RF_EMALFORMED a code that cannot be, or no end code; RF_ELIMIT more
- *         than `ret_size_max`.
- * Cost:   32 KiB of stack; time in proportion to the output.
+ * Decompresses to at most `ret_size_max` (below INT32_MAX) bytes and returns the size. With a NULL
+ * output it only measures. Uses 32 KiB of stack, and time linear in the output.
+ * Errors: RF_EMALFORMED invalid code, or no end code; RF_ELIMIT it exceeds `ret_size_max`.
  */
 RF_NODISCARD int rf_lzw_decode(struct rf_slice input, uint8_t *ret_output, size_t ret_size_max);
 

@@ -10,7 +10,7 @@
 
 /* ---- opening ---- */
 
-/* Takes the label header off `*bytes`, if there is one. */
+/* Strips the label header from `*bytes`, if present. */
 static int take_label(struct rf_packet *packet, struct rf_slice *bytes)
 {
     packet->label = rf_slice(NULL, 0);
@@ -100,18 +100,15 @@ static void drop(struct rf_packet *packet, uint32_t count, int code)
     packet->dropped_code = code;
 }
 
-/* Work in proportion to what was sent: else a flood of 200 bytes each would unpack a thousandfold.
- */
+/* Keeps the work proportional to the bytes received. */
 static size_t inflated_max(size_t packed_size)
 {
     size_t size_max = packed_size * RF_PACKET_RATIO_MAX;
     return size_max > RF_PACKET_RATIO_FREE_SIZE ? size_max : RF_PACKET_RATIO_FREE_SIZE;
 }
 
-/*
- * Replaces a compress message by what is in it. One that fails uses up the room for all others, so
- * that a packet of many bad ones costs no more work than RF_PACKET_PLAIN_MAX bytes.
- */
+/* Replaces a compress message by its content. A failure exhausts the packet's budget, so that no
+ * packet costs more work than RF_PACKET_PLAIN_MAX bytes. */
 static int decompress(struct rf_packet *packet, struct rf_slice *message)
 {
     struct rf_message compress;
@@ -138,10 +135,8 @@ static bool is_packet_type(uint8_t type)
     return type <= RF_MESSAGE_DEAD || type == RF_MESSAGE_USER || type == RF_MESSAGE_NACK;
 }
 
-/*
- * Returns 1 if *message (unwrapped as need be) is one to deliver, 0 if it was a compound, which is
- * open now, or an error code if it is to be dropped.
- */
+/* Returns 1 if *message, decompressed as needed, should be delivered; 0 if it was a compound, which
+ * is now open; or a negative code if it should be dropped. */
 static int unwrap(struct rf_packet *packet, int level, struct rf_slice *message)
 {
     for (;; level++) {
@@ -225,7 +220,7 @@ static void put_crc(uint8_t *at, size_t message_size)
     }
 }
 
-/* Writes the message, compressed if that is asked for and shorter. Returns its size. */
+/* Writes the message, compressed if requested and shorter. Returns its size. */
 static int put_message(bool compress, struct rf_lzw_workspace *workspace, struct rf_slice message,
                        uint8_t *ret_data, size_t ret_size_max)
 {

@@ -31,7 +31,8 @@ static bool allocate(struct rf_replay *replay)
     return replay->sets[0] != NULL && replay->sets[1] != NULL;
 }
 
-/* Where the fingerprint is, or the free slot where it would be: sets are at most half full. */
+/* Returns the fingerprint's slot, or the empty slot where it belongs. Sets are at most half
+ * full. */
 static uint64_t *find(const struct rf_replay *replay, int set, uint64_t fingerprint)
 {
     size_t mask = 2 * replay->entries_max - 1;

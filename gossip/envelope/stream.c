@@ -8,11 +8,9 @@
 #include "core/base/assert.h"
 #include "gossip/envelope/compress.h"
 
-/*
- * One buffer holds what has arrived. When a layer is whole, what was inside of it takes the place
- * of the buffer, and nothing is still to come. Each state looks at the bytes from `offset` on; it
- * moves on for good, or stays and waits for more.
- */
+/* One buffer holds the received bytes. When a layer is complete, its decoded content replaces the
+ * buffer and no more input is expected. Each state parses from `offset`, and either advances or
+ * waits. */
 enum state {
     STATE_LABEL,
     STATE_FIRST_BYTE, /* encrypted or not? */
@@ -59,7 +57,8 @@ static int refuse(struct rf_stream_parser *parser, enum rf_stream_refusal refusa
     return code;
 }
 
-/* Memory for `size` bytes beside what is held. NULL: RF_ELIMIT or -ENOMEM in *ret_code. */
+/* Allocates `size` bytes within the memory limit. On failure sets RF_ELIMIT or -ENOMEM in
+ * *ret_code. */
 static uint8_t *allocate(struct rf_stream_parser *parser, size_t size, int *ret_code)
 {
     size_t held_size = parser->bytes_capacity + size;
@@ -73,7 +72,7 @@ static uint8_t *allocate(struct rf_stream_parser *parser, size_t size, int *ret_
     return bytes;
 }
 
-/* No room is our trouble, not the peer's fault: nothing is said. */
+/* Not the peer's fault, so there is no error reply. */
 static int refuse_for_memory(struct rf_stream_parser *parser, int code)
 {
     return refuse(parser, RF_STREAM_REFUSAL_SILENT, code);
@@ -85,16 +84,14 @@ static int malformed(struct rf_stream_parser *parser, int code)
                   code);
 }
 
-/* The message, as far as it is there. */
+/* The part of the message received so far. */
 static struct rf_slice message_bytes(const struct rf_stream_parser *parser)
 {
     return rf_slice(parser->bytes + parser->start, parser->bytes_size - parser->start);
 }
 
-/*
- * A value is cut: waits for more, unless nothing is to come, or what is there is more than such a
- * value may have.
- */
+/* A value is incomplete. Waits, unless no more input can come or it already exceeds the field
+ * limit. */
 static int wait_for_field(struct rf_stream_parser *parser)
 {
     size_t left = message_bytes(parser).size - parser->offset;
@@ -104,8 +101,8 @@ static int wait_for_field(struct rf_stream_parser *parser)
     return 0;
 }
 
-/* Moves on behind a value that was read, unless it is larger than one may be; so that a message is
- * taken or refused however it was cut. */
+/* Advances past a value unless it exceeds the field limit, so that the result does not depend on
+ * how the input was split. */
 static int accept_field(struct rf_stream_parser *parser, const struct rf_unpacker *unpacker)
 {
     RF_ASSERT(unpacker->offset >= parser->offset);
@@ -116,7 +113,7 @@ static int accept_field(struct rf_stream_parser *parser, const struct rf_unpacke
     return 0;
 }
 
-/* Puts `inside` (taken) in the place of what has arrived. */
+/* Replaces the buffer by `inside`, and takes ownership of it. */
 static void replace_bytes(struct rf_stream_parser *parser, uint8_t *inside, size_t size)
 {
     free(parser->bytes);
@@ -128,7 +125,7 @@ static void replace_bytes(struct rf_stream_parser *parser, uint8_t *inside, size
     parser->is_complete = true;
 }
 
-/* ---- layers: each step returns 1 to go on, 0 to wait, or an error ---- */
+/* ---- layers: each step returns 1 to continue, 0 to wait, or an error ---- */
 
 static int step_label(struct rf_stream_parser *parser)
 {
@@ -234,7 +231,7 @@ static int step_type(struct rf_stream_parser *parser)
     return 1;
 }
 
-/* A reader that stands at the offset. */
+/* Returns a reader positioned at `offset`. */
 static struct rf_unpacker unpacker_at_offset(const struct rf_stream_parser *parser)
 {
     struct rf_unpacker unpacker = rf_unpacker(message_bytes(parser));
@@ -242,10 +239,8 @@ static struct rf_unpacker unpacker_at_offset(const struct rf_stream_parser *pars
     return unpacker;
 }
 
-/*
- * The compress message is read field by field, since its Buf is the whole stream, and may come
- * before Algo.
- */
+/* The compress message is parsed field by field, since Buf holds the entire payload and may precede
+ * Algo. */
 static int step_compress_open(struct rf_stream_parser *parser)
 {
     struct rf_unpacker unpacker = unpacker_at_offset(parser);
@@ -291,7 +286,7 @@ static int read_compress_field(struct rf_stream_parser *parser, struct rf_unpack
         parser->buf_size = buf.size;
         parser->buf_offset = unpacker->offset - buf.size;
     } else if (rc == RF_EMORE && !parser->is_complete) {
-        return 1; /* however long: it is the only field that may be */
+        return 1; /* the only field exempt from the field limit */
     }
     if (rc == 0) {
         parser->offset = unpacker->offset;
@@ -320,7 +315,7 @@ static int step_compress_fields(struct rf_stream_parser *parser)
     return 1;
 }
 
-/* Work in proportion to what was sent: else 24 KB would have us unpack 32 MiB, again and again. */
+/* Keeps the work proportional to the bytes received. */
 static size_t inflated_max(size_t packed_size)
 {
     size_t size_max = packed_size * RF_STREAM_RATIO_MAX;
@@ -374,7 +369,7 @@ static bool is_expected_type(enum rf_stream_role role, uint8_t type)
     return false;
 }
 
-/* Whether what a header announces can be there at all. */
+/* Returns true if the sizes in a header can fit the message. */
 static bool is_plausible(const struct rf_stream_parser *parser, uint64_t nodes_count,
                          uint64_t tail_size)
 {
@@ -470,7 +465,7 @@ static int step_nodes(struct rf_stream_parser *parser)
         if (rc == RF_EMORE) {
             return wait_for_field(parser);
         }
-        /* Above a limit: rf_stream_next_node will pass over it. */
+        /* RF_ELIMIT: rf_stream_next_node will skip it. */
         if (rc == 0 || rc == RF_ELIMIT) {
             rc = accept_field(parser, &unpacker);
         }
@@ -539,9 +534,9 @@ static int step(struct rf_stream_parser *parser)
 
 static int append(struct rf_stream_parser *parser, const uint8_t *data, size_t size)
 {
-    RF_ASSERT(!parser->is_complete); /* a whole message is taken or refused at once */
+    RF_ASSERT(!parser->is_complete); /* a complete message is accepted or rejected at once */
     if (size > parser->bytes_capacity - parser->bytes_size) {
-        /* Doubled at most: memory stays in proportion to what has arrived. */
+        /* At most double, so that memory stays proportional to the bytes received. */
         size_t capacity = 2 * parser->bytes_capacity;
         size_t needed = parser->bytes_size + size;
         if (parser->bytes_wanted != 0 && capacity > parser->bytes_wanted) {

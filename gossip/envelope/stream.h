@@ -2,9 +2,9 @@
  *
  * stream.h - one message on a TCP connection: push/pull, user message, ping, ack or error.
  *
- * Nobody half-closes, so the end of a message is found from its content. The parser takes bytes as
- * they come and says when the message is whole. Its memory grows with what has really arrived (and
- * with what that decompresses to, measured first); a length field alone reserves nothing.
+ * Peers do not half-close, so the end of a message is determined from its content. The parser is
+ * incremental. Its memory grows only with the bytes received, and with their decompressed size,
+ * which is measured first. A length field alone reserves nothing.
  */
 #ifndef RF_GOSSIP_ENVELOPE_STREAM_H
 #define RF_GOSSIP_ENVELOPE_STREAM_H
@@ -20,35 +20,36 @@
 
 enum {
     RF_STREAM_FRAME_HEADER_SIZE = 5,        /* type and length of an encrypted frame */
-    RF_STREAM_FRAME_MAX = 20 * 1024 * 1024, /* of an encrypted frame: memberlist's limit */
-    RF_STREAM_PLAIN_MAX = 32 * 1024 * 1024, /* of a plain message, after decompression: the user
-                                               state's limit, and room for 100 000 nodes */
-    RF_STREAM_RATIO_FREE_SIZE = 1 << 20, /* what any compress message may unpack to; more only if */
-    RF_STREAM_RATIO_MAX = 64,            /* it is so many times its size: states shrink by 3 to 20,
-                                            LZW of one byte repeated by 1365 */
-    RF_STREAM_FIELD_MAX = 4096,  /* of one header, node state or field that must be whole to be
-                                    read: names, Meta and unknown fields of newer peers fit */
-    RF_STREAM_NODE_SIZE_MIN = 8, /* no node state that we take is shorter than its Vsn */
+    RF_STREAM_FRAME_MAX = 20 * 1024 * 1024, /* memberlist's limit on an encrypted frame */
+    /* Decompressed size: the limit of the user state, plus 100 000 nodes. */
+    RF_STREAM_PLAIN_MAX = 32 * 1024 * 1024,
+    RF_STREAM_RATIO_FREE_SIZE = 1 << 20, /* any compress message may expand to this size */
+    /* expansion limit beyond it; real states shrink 3 to 20 times */
+    RF_STREAM_RATIO_MAX = 64,
+    /* Limit of one header, node state or field, which is parsed only when complete. Fits names,
+     * metadata, and unknown fields of newer peers. */
+    RF_STREAM_FIELD_MAX = 4096,
+    RF_STREAM_NODE_SIZE_MIN = 8, /* a valid node state is no shorter than its Vsn */
 };
 
-/* What may arrive depends on why we read. */
+/* Determines which message types are accepted. */
 enum rf_stream_role {
-    RF_STREAM_REQUEST,         /* we accepted: push/pull, user, ping; with the label header */
-    RF_STREAM_REPLY_PUSH_PULL, /* we sent a push/pull: push/pull or err; no label header */
-    RF_STREAM_REPLY_PING,      /* we sent a ping: ack; no label header */
+    RF_STREAM_REQUEST,         /* incoming: push/pull, user or ping, with the label header */
+    RF_STREAM_REPLY_PUSH_PULL, /* reply to our push/pull: push/pull or err, without a label */
+    RF_STREAM_REPLY_PING,      /* reply to our ping: ack, without a label */
 };
 
-/* Why a stream was refused, and what the peer is told. */
+/* Why a stream was rejected, which determines the error reply. */
 enum rf_stream_refusal {
     RF_STREAM_REFUSAL_NONE,
-    RF_STREAM_REFUSAL_SILENT, /* wrong label, unknown type, no memory: close without a reply */
-    RF_STREAM_REFUSAL_NOT_ENCRYPTED, /* plaintext where we have keys */
-    RF_STREAM_REFUSAL_NO_KEYS,       /* encrypted, and we have no keys */
-    RF_STREAM_REFUSAL_WRONG_KEY,     /* none of our keys opens it */
+    RF_STREAM_REFUSAL_SILENT,        /* wrong label, unknown type or out of memory: no reply */
+    RF_STREAM_REFUSAL_NOT_ENCRYPTED, /* plaintext, but we have keys */
+    RF_STREAM_REFUSAL_NO_KEYS,       /* encrypted, but we have no keys */
+    RF_STREAM_REFUSAL_WRONG_KEY,     /* none of our keys decrypts it */
     RF_STREAM_REFUSAL_MALFORMED,
 };
 
-/* A whole message; slices are valid until rf_stream_parser_fini. */
+/* A complete message. Its slices are valid until rf_stream_parser_fini. */
 struct rf_stream_message {
     enum rf_message_type type; /* push/pull, user, ping, ack, err */
     union {
@@ -65,34 +66,34 @@ struct rf_stream_message {
 };
 
 struct rf_stream_parser {
-    /* What the layers were; for counters, traces and tests. */
+    /* Properties of the envelope, for counters, traces and tests. */
     bool has_label;
     bool is_encrypted;
     bool is_compressed;
     uint8_t crypt_version;
     uint8_t nonce[RF_NONCE_SIZE];
     uint32_t frame_size; /* of the encrypted blob */
-    size_t plain_size;   /* behind encryption */
+    size_t plain_size;   /* after decryption */
     size_t compressed_size;
     size_t inflated_size;
     enum rf_stream_refusal refusal;
-    size_t memory_max;  /* what it may hold at any moment, a layer and what is inside of it
-                           together; more is refused. Set by the user before a feed; as
-                           initialised: no limit */
-    size_t memory_peak; /* the most that it has held at a moment, or was refused */
+    /* Memory limit, covering a layer and its decoded content together. The caller may set it before
+     * each feed; initially unlimited. */
+    size_t memory_max;
+    size_t memory_peak; /* high-water mark of its memory */
 
     /* private */
     const struct rf_envelope *envelope;
     enum rf_stream_role role;
     uint8_t state;
     int code;       /* of the refusal */
-    uint8_t *bytes; /* owned: what has arrived, later what was inside of it */
+    uint8_t *bytes; /* owned: the received bytes, later their decoded content */
     size_t bytes_size;
     size_t bytes_capacity;
-    size_t bytes_wanted; /* as soon as that is known: no more are needed; else 0 */
+    size_t bytes_wanted; /* total size needed, once known; else 0 */
     size_t start;        /* of the message in `bytes` */
-    bool is_complete;    /* nothing of the message is still to come */
-    size_t offset;       /* in the message: what is before it has been looked at */
+    bool is_complete;    /* the entire message has arrived */
+    size_t offset;       /* parse position in the message */
     size_t nodes_offset;
     uint32_t nodes_left;
     uint32_t fields_left; /* of the compress message */
@@ -104,62 +105,56 @@ struct rf_stream_parser {
     struct rf_stream_message message;
 };
 
-/* Borrows `envelope` until fini. No memory yet. */
+/* Borrows `envelope` until fini. Allocates nothing. */
 void rf_stream_parser_init(struct rf_stream_parser *parser, const struct rf_envelope *envelope,
                            enum rf_stream_role role);
-void rf_stream_parser_fini(struct rf_stream_parser *parser); /* frees; twice is allowed */
+void rf_stream_parser_fini(struct rf_stream_parser *parser); /* idempotent */
 
-/* Bytes of memory that it holds, all told: what has arrived, or what was inside of it. */
+/* Returns the number of bytes allocated. */
 static inline size_t rf_stream_parser_memory_size(const struct rf_stream_parser *parser)
 {
     return parser->bytes_capacity;
 }
 
 /*
- * Takes the next bytes, which are copied. Bytes behind the end of the message are ignored.
- *
- * Returns 1 the message is whole (rf_stream_parser_message), 0 more is needed.
- * Errors: RF_EMALFORMED, RF_EAUTH, RF_EVERSION, RF_ELIMIT, RF_EUNSUPPORTED: parser->refusal says
- *         what to answer; -ENOMEM. The connection is over; further calls return the same.
- * Cost:   in proportion to the bytes; what is cut is looked at again from its last whole field.
+ * Copies and parses the next bytes; bytes after the end of the message are ignored. Returns 1 when
+ * the message is complete (rf_stream_parser_message), or 0 if more is needed. Takes linear time:
+ * parsing resumes at the last complete field.
+ * Errors: RF_EMALFORMED, RF_EAUTH, RF_EVERSION, RF_ELIMIT, RF_EUNSUPPORTED or -ENOMEM, with the
+ *         reply in parser->refusal. Errors are final.
  */
 RF_NODISCARD int rf_stream_parser_feed(struct rf_stream_parser *parser, const uint8_t *data,
                                        size_t size);
 
-/* The message, after feed returned 1. */
+/* Returns the message, after feed has returned 1. */
 const struct rf_stream_message *rf_stream_parser_message(const struct rf_stream_parser *parser);
 
-/*
- * What the connecting side is to read in an err message, or NULL: close without a word. Only for
- * RF_STREAM_REQUEST.
- */
+/* Returns the text of the err reply, or NULL to close silently. Only for RF_STREAM_REQUEST. */
 const char *rf_stream_refusal_text(enum rf_stream_refusal refusal);
 
-/*
- * Takes the next node of a push/pull that is whole. Entries that break a limit (name, Meta, address
- * or version vector) are passed over and counted in *ret_dropped (may be NULL). False at the end.
- */
+/* Returns the next node of a complete push/pull, or false at the end. Entries with an invalid name,
+ * metadata, address or version vector are skipped, and counted in the optional *ret_dropped. */
 bool rf_stream_next_node(struct rf_unpacker *nodes, struct rf_push_node_state *ret_node,
                          uint32_t *ret_dropped);
 
 /* ---- sealing ---- */
 
 struct rf_stream_options {
-    bool is_reply;        /* the accepting side writes no label header */
-    bool compress;        /* always, as the reference does, even if it grows */
-    bool use_version_0;   /* of encryption: for tests */
+    bool is_reply;        /* a reply has no label header */
+    bool compress;        /* even if the result is longer, as memberlist does */
+    bool use_version_0;   /* encryption version 0, for tests */
     const uint8_t *nonce; /* for tests; NULL: random */
 };
 
-/* The most that rf_stream_seal can write for a message of `size` bytes. */
+/* Upper bound on the output of rf_stream_seal for a message of `size` bytes. */
 size_t rf_stream_sealed_size_max(const struct rf_envelope *envelope,
                                  const struct rf_stream_options *options, size_t size);
 
 /*
- * Puts a message (type byte and all) into its layers. `ret_data` must not overlap `message`.
- *
- * Returns the size. Errors: -ENOBUFS it is above `ret_size_max`; RF_ELIMIT the encrypted frame
- * would be above RF_STREAM_FRAME_MAX; -EIO encryption failed.
+ * Wraps a message, including its type byte, in its envelope and returns the size. `ret_data` must
+ * not overlap `message`.
+ * Errors: -ENOBUFS it exceeds `ret_size_max`; RF_ELIMIT the encrypted frame exceeds
+ *         RF_STREAM_FRAME_MAX; -EIO encryption failed.
  */
 RF_NODISCARD int rf_stream_seal(const struct rf_envelope *envelope,
                                 const struct rf_stream_options *options,

@@ -48,7 +48,7 @@ static int put_message(bool compress, struct rf_lzw_workspace *workspace, struct
     return (int)message.size;
 }
 
-/* Encrypts what lies behind the places of frame header, version and nonce. */
+/* Encrypts in place the plaintext that follows the frame header, version and nonce. */
 static int seal_frame(const struct rf_envelope *envelope, const struct rf_stream_options *options,
                       size_t plain_size, uint8_t *frame, size_t frame_size_max)
 {

@@ -17,15 +17,14 @@ static void log_chosen(const struct rf_advertise_host *host, const char *what, c
     rf_address_format(&host->address, text);
     if (host->source == RF_OWN_LOOPBACK) {
         rf_log(log, RF_LOG_WARN,
-               "address_is_loopback for=%s address=%s text=\"this machine has no %saddress but "
-               "loopback, so others cannot reach it: connect its network, or set %s\"",
+               "address_is_loopback for=%s address=%s text=\"this host has no %saddress except "
+               "loopback, so peers cannot reach it: connect its network, or set %s\"",
                what, text, host->ipv4_only ? "IPv4 " : "", option);
     } else {
-        rf_log(
-            log, RF_LOG_INFO,
-            "address_chosen for=%s address=%s source=%s text=\"no host was given, so the machine's "
-            "address stands for it; %s sets another one\"",
-            what, text, sources[host->source], option);
+        rf_log(log, RF_LOG_INFO,
+               "address_chosen for=%s address=%s source=%s text=\"no host was configured, so the "
+               "address was detected; override it with %s\"",
+               what, text, sources[host->source], option);
     }
 }
 
@@ -57,7 +56,7 @@ void rf_advertise_auto_gossip(struct rf_advertise *advertise, uint16_t port, boo
 
 /* ---- the tag `addr` ---- */
 
-/* Whether the value is an address without a host. */
+/* Returns true if the value is an address without a specific host. */
 static bool parse_hostless(struct rf_slice value, struct rf_host_port *ret)
 {
     char text[RF_HOST_PORT_TEXT_SIZE];
@@ -78,7 +77,7 @@ static struct rf_advertise_host clients_of(const struct rf_advertise *advertise,
     if (!rf_tags_find(meta, rf_slice_text("addr"), &value) || !parse_hostless(value, &host_port)) {
         return clients;
     }
-    /* Who listens at ":80" may do so at IPv4 addresses only. */
+    /* A server at ":80" may listen on IPv4 only. */
     clients = (struct rf_advertise_host){.is_auto = true,
                                          .ipv4_only = strchr(host_port.host, ':') == NULL,
                                          .address = {.port = host_port.port}};
@@ -90,7 +89,7 @@ static struct rf_advertise_host clients_of(const struct rf_advertise *advertise,
     return clients;
 }
 
-/* The tags with the machine's address in the tag `addr`. */
+/* Copies the tags, with the detected address in `addr`. */
 static int complete(struct rf_slice meta, const struct rf_advertise_host *clients,
                     uint8_t ret_meta[RF_META_SIZE_MAX], struct rf_error *err)
 {
@@ -132,7 +131,7 @@ int rf_advertise_set_tags(struct rf_advertise *advertise, struct rf_slice meta,
 
 /* ---- changes ---- */
 
-/* Whether the machine still has an address that the kernel chose. */
+/* Returns true if the host still has an address that was chosen by route. */
 static bool is_still_assigned(const struct rf_advertise_host *host)
 {
     struct rf_address found;
@@ -150,9 +149,9 @@ static bool poll_host(struct rf_advertise_host *host, const struct rf_address *p
     }
     struct rf_advertise_host found = *host;
     choose(&found, peer);
-    /* A device that is down keeps its addresses: so this comes before is_there. */
+    /* An interface that is down keeps its addresses, so test this first. */
     host->is_lost = found.source == RF_OWN_LOOPBACK && host->source != RF_OWN_LOOPBACK;
-    /* While a network is away others may be left that lead nowhere, a bridge for one. */
+    /* During an outage only useless interfaces, such as a bridge, may remain. */
     if (found.source < host->source || rf_address_equal(&found.address, &host->address) ||
         (!is_peer_new && is_still_assigned(host))) {
         return false;
@@ -168,8 +167,8 @@ static void log_lost(const struct rf_advertise *advertise, const struct rf_log *
     const struct rf_advertise_host *host =
         advertise->gossip.is_lost ? &advertise->gossip : &advertise->clients;
     rf_log(log, RF_LOG_WARN,
-           "address_lost address=%s text=\"no network of this machine is up any more but loopback, "
-           "so others cannot reach it: connect its network\"",
+           "address_lost address=%s text=\"all network interfaces except loopback are down, so "
+           "peers cannot reach this host: connect its network\"",
            rf_address_format(&host->address, text));
 }
 
@@ -196,7 +195,7 @@ bool rf_advertise_poll(struct rf_advertise *advertise, const struct rf_address *
     if (advertise->clients.is_auto) {
         struct rf_error err = {0};
         size = complete(meta, &advertise->clients, ret_meta, &err);
-        if (size < 0) { /* a longer address does not fit any more: the old one stays */
+        if (size < 0) { /* the longer address does not fit: keep the old one */
             rf_log(log, RF_LOG_ERROR, "address_refused error=\"%s\"", err.text);
             *advertise = before;
             return false;

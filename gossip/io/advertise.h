@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * advertise.h - the addresses at which this node is reached: the advertised one, for gossip, and
- * the tag `addr`, for clients. If one was given without a host, the machine's address stands for
- * the host.
+ * advertise.h - the addresses that this node advertises: one for gossip, and the tag `addr` for
+ * clients.
  *
- * Pure but for rf_own_address, which asks the kernel.
+ * An address without a host is completed with this host's address, and follows its changes. Pure
+ * except for rf_own_address, which queries the kernel.
  */
 #ifndef RF_GOSSIP_IO_ADVERTISE_H
 #define RF_GOSSIP_IO_ADVERTISE_H
@@ -20,41 +20,42 @@
 #include "core/value/own_address.h"
 #include "gossip/codec/message.h"
 
-/* An address that was given without a host. */
+/* An address whose host part is detected automatically. */
 struct rf_advertise_host {
-    bool is_auto;   /* false: a host was given, and the rest means nothing */
-    bool ipv4_only; /* IPv6 is of no use there */
+    bool is_auto;   /* false: the host was explicit, and the other fields are unused */
+    bool ipv4_only; /* do not choose an IPv6 address */
     enum rf_own_source source;
-    bool is_lost;              /* only loopback is up now: the address stays all the same */
-    struct rf_address address; /* the machine's, with the port that was given */
+    bool is_lost;              /* only loopback is up; the address is kept */
+    struct rf_address address; /* the detected host with the configured port */
 };
 
 struct rf_advertise {
-    struct rf_address peer; /* another machine of the cluster; no address: none is known */
+    struct rf_address peer; /* another host of the cluster, for route lookups; may be empty */
     struct rf_advertise_host gossip;
     struct rf_advertise_host clients;
-    uint8_t meta[RF_META_SIZE_MAX]; /* the tags as they were given */
+    uint8_t meta[RF_META_SIZE_MAX]; /* the tags as configured */
     size_t meta_size;
 };
 
-/* Others are told `port` on this machine for gossip. */
+/* Advertises this host's address and `port` for gossip. */
 void rf_advertise_auto_gossip(struct rf_advertise *advertise, uint16_t port, bool ipv4_only,
                               const struct rf_log *log);
 
 /*
- * Takes new tags. `ret_meta` is what others are told: an empty or wildcard host in the tag `addr`
- * is replaced. Returns its size. Errors: RF_ELIMIT it would be larger than RF_META_SIZE_MAX; the
- * tags stay as they were.
+ * Sets new tags. Writes the tags to advertise to `ret_meta`, with an empty or wildcard host in
+ * `addr` replaced, and returns their size.
+ * Errors: RF_ELIMIT the result exceeds RF_META_SIZE_MAX; the tags are unchanged.
  */
 RF_NODISCARD int rf_advertise_set_tags(struct rf_advertise *advertise, struct rf_slice meta,
                                        uint8_t ret_meta[RF_META_SIZE_MAX], const struct rf_log *log,
                                        struct rf_error *err);
 
 /*
- * Looks whether the machine's addresses have changed, and takes over better ones. `peer` is another
- * machine of the cluster; no address: none is known. An address that the kernel uses towards others
- * stays for as long as the machine has it. Returns whether others are to be told: of place->gossip,
- * and of the tags (`ret_meta`, `ret_meta_size`). Warns once when only loopback is left.
+ * Checks the host's addresses for changes, and switches to a better one. `peer` is another host of
+ * the cluster, or empty. An address chosen by route is kept as long as the host has it. Warns once
+ * when only loopback is left.
+ *
+ * Returns true if peers must be updated with advertise->gossip and the tags in `ret_meta`.
  */
 bool rf_advertise_poll(struct rf_advertise *advertise, const struct rf_address *peer,
                        uint8_t ret_meta[RF_META_SIZE_MAX], size_t *ret_meta_size,

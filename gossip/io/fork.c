@@ -3,9 +3,10 @@
 
 #include <pthread.h>
 
-static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER; /* held over a fork: the list is whole */
-static struct rf_fork_guard *first;                       /* of this process */
-static int handlers_code;                                 /* 0, or why there are no handlers */
+static pthread_mutex_t mutex =
+    PTHREAD_MUTEX_INITIALIZER;      /* held across fork, to keep the list consistent */
+static struct rf_fork_guard *first; /* guards of this process */
+static int handlers_code;           /* result of pthread_atfork */
 
 static void before_fork(void)
 {

@@ -19,7 +19,8 @@ int rf_receiver_new(struct rf_receiver **ret_receiver, struct rf_error *err)
 {
     struct rf_receiver *receiver = malloc(sizeof(*receiver));
     if (receiver == NULL) {
-        return rf_error_set(err, -ENOMEM, "gossip: memory for %d datagrams", RF_RECEIVER_BATCH);
+        return rf_error_set(err, -ENOMEM, "gossip: out of memory for %d datagrams",
+                            RF_RECEIVER_BATCH);
     }
     memset(receiver->headers, 0, sizeof(receiver->headers));
     for (int i = 0; i < RF_RECEIVER_BATCH; i++) {

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: MIT
  *
- * receiver.h - datagrams from a socket, many with one system call.
+ * receiver.h - receives datagrams in batches with recvmmsg.
  *
- * Packets of a flood cost mostly the call that fetches them, so a batch is fetched at a time. The
- * buffers are for the largest datagram there is; pages that are never written are never there.
+ * Under a flood the system call dominates the cost of a packet. Each buffer fits the largest
+ * datagram; untouched pages are never resident.
  *
- * Threads: the gossip thread's.
+ * Threads: the gossip thread only.
  */
 #ifndef RF_GOSSIP_IO_RECEIVER_H
 #define RF_GOSSIP_IO_RECEIVER_H
@@ -29,19 +29,19 @@ struct rf_receiver; /* private to receiver.c */
 
 /* Errors: -ENOMEM. */
 RF_NODISCARD int rf_receiver_new(struct rf_receiver **ret_receiver, struct rf_error *err);
-void rf_receiver_free(struct rf_receiver *receiver); /* NULL is allowed */
+void rf_receiver_free(struct rf_receiver *receiver); /* accepts NULL */
 
 /*
- * Fetches what waits in the socket, at most RF_RECEIVER_BATCH, without blocking. Returns how many;
- * fewer than the batch: no more are there. Errors: -errno of the socket, never -EAGAIN.
+ * Receives up to RF_RECEIVER_BATCH datagrams without blocking, and returns their number. A short
+ * batch means that the socket is drained.
+ * Errors: -errno of the socket, never -EAGAIN.
  */
 int rf_receiver_fetch(struct rf_receiver *receiver, int fd);
 
-/* The datagram `index` of the last fetch. */
+/* Returns datagram `index` of the last fetch. */
 struct rf_datagram rf_receiver_datagram(const struct rf_receiver *receiver, int index);
 
-/* How many datagrams the system dropped because the socket's buffer was full; 0 if it cannot say.
- */
+/* Returns the number of datagrams dropped because the socket buffer was full; 0 if unavailable. */
 uint32_t rf_receiver_lost_count(int fd);
 
 #endif

@@ -13,14 +13,12 @@
 #include "core/base/assert.h"
 #include "core/base/thread.h"
 
-/*
- * Shared by the one who asks and the thread that resolves; the last of the two frees it. `is_done`
- * publishes everything below it.
- */
+/* Shared by the requester and the resolving thread; the last one frees it. `is_done` publishes the
+ * fields below it. */
 struct rf_lookup {
     struct rf_host_port host_port;
     rf_resolve *resolve;
-    int event_fd; /* our own duplicate: the number cannot come to mean another file; -1: literal */
+    int event_fd; /* a duplicate, so that the number cannot be reused; -1 for a literal */
     atomic_int refs;
     atomic_bool is_done;
     int result; /* count, or a negative code */
@@ -56,7 +54,7 @@ static bool parse_literal(const struct rf_host_port *host_port, struct rf_addres
 static void wake(int event_fd)
 {
     uint64_t one = 1;
-    (void)!write(event_fd, &one, sizeof(one)); /* fails only when it is readable already */
+    (void)!write(event_fd, &one, sizeof(one)); /* fails only if already readable */
 }
 
 static void *run(void *context)
@@ -75,12 +73,12 @@ static int thread_start(struct rf_lookup *lookup)
     pthread_t thread;
     int code = rf_thread_start(&thread, run, lookup);
     if (code == 0) {
-        (void)pthread_detach(thread); /* it is ours, so this cannot fail */
+        (void)pthread_detach(thread); /* cannot fail for a new thread */
     }
     return code;
 }
 
-/* Returns NULL if there is no memory. */
+/* Returns NULL if out of memory. */
 static struct rf_lookup *lookup_new(const struct rf_host_port *host_port, struct rf_error *err)
 {
     struct rf_lookup *lookup = calloc(1, sizeof(*lookup));

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * resolver.h - turns "HOST:PORT" into addresses without making the gossip thread wait.
+ * resolver.h - resolves "HOST:PORT" without blocking the caller.
  *
- * getaddrinfo blocks, for many seconds where a name server is down, and cannot be cancelled. So
- * each name gets a short-lived thread of its own: one dead name delays no other, and a lookup that
- * nobody wants any more is left to end by itself. Literal addresses take no thread.
+ * getaddrinfo may block for many seconds and cannot be cancelled. So each lookup gets a short-lived
+ * thread: a dead name delays no other, and an abandoned lookup finishes by itself. Literal
+ * addresses need no thread.
  */
 #ifndef RF_GOSSIP_IO_RESOLVER_H
 #define RF_GOSSIP_IO_RESOLVER_H
@@ -13,41 +13,37 @@
 #include "core/value/address.h"
 
 enum {
-    RF_LOOKUP_ADDRESSES_MAX = 8, /* of one name: what a round-robin name usually has */
+    RF_LOOKUP_ADDRESSES_MAX = 8, /* per name; typical for round-robin DNS */
 };
 
 struct rf_lookup; /* private to resolver.c */
 
 /*
- * Starts to resolve. When the answer is there, `event_fd` (an eventfd; duplicated, so that it may
- * be closed before) is written to.
- *
- * Ownership: the caller ends *ret_lookup with rf_lookup_free.
- * Errors:    -ENOMEM, -EAGAIN no thread could be made, -EMFILE no descriptor.
- * Threads:   start, take and free on one thread. None of them blocks.
+ * Starts a lookup. The eventfd `event_fd` is signaled on completion; it is duplicated, so the
+ * caller may close it earlier.
+ * Ownership: the caller frees *ret_lookup with rf_lookup_free.
+ * Errors: -ENOMEM; -EAGAIN no thread; -EMFILE no descriptor.
+ * Threads: start, take and free on the same thread. None of them blocks.
  */
 RF_NODISCARD int rf_lookup_start(const struct rf_host_port *host_port, int event_fd,
                                  struct rf_lookup **ret_lookup, struct rf_error *err);
 
-/*
- * Starts to resolve by a function of the caller's, which has the contract of rf_host_port_resolve.
- * It runs in a thread of its own, may block there, and may still run after rf_lookup_free: it must
- * not use anything that can end before.
- * Otherwise as rf_lookup_start.
- */
+/* As rf_lookup_start, with a custom function that has the contract of rf_host_port_resolve. It runs
+ * on its own thread, may block, and may outlive rf_lookup_free, so it must not use short-lived
+ * state. */
 RF_NODISCARD int rf_lookup_start_by(rf_resolve *resolve, const struct rf_host_port *host_port,
                                     int event_fd, struct rf_lookup **ret_lookup,
                                     struct rf_error *err);
 
 /*
- * The answer: how many addresses there are, 1..RF_LOOKUP_ADDRESSES_MAX.
- * Errors: -EINPROGRESS not there yet; what the function that resolves said.
+ * Returns the number of addresses, 1..RF_LOOKUP_ADDRESSES_MAX.
+ * Errors: -EINPROGRESS not complete yet; the error of the resolving function.
  */
 RF_NODISCARD int rf_lookup_take(struct rf_lookup *lookup,
                                 struct rf_address addresses[RF_LOOKUP_ADDRESSES_MAX],
                                 struct rf_error *err);
 
-/* Ends a lookup, done or not; NULL is allowed. */
+/* Releases a lookup, complete or not. Accepts NULL. */
 void rf_lookup_free(struct rf_lookup *lookup);
 
 #endif

@@ -6,7 +6,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-/* A port that is free for UDP is rarely taken for TCP: this many in a row means a real fault. */
+/* A port that is free for UDP is rarely taken for TCP, so this many failures indicate a real
+ * fault. */
 enum { PORT_TRIES_MAX = 64 };
 
 static int describe(struct rf_error *err, int error, const struct rf_address *address,
@@ -21,11 +22,10 @@ static int describe(struct rf_error *err, int error, const struct rf_address *ad
                             "another bind address",
                             text, protocol);
     case EADDRNOTAVAIL:
-        return rf_error_set(
-            err, -error,
-            "gossip: %s is not an address of this machine (%s): bind to one that it "
-            "has, or to :%u for all",
-            text, protocol, (unsigned)address->port);
+        return rf_error_set(err, -error,
+                            "gossip: %s is not an address of this host (%s): bind to one of its "
+                            "addresses, or to :%u for all",
+                            text, protocol, (unsigned)address->port);
     case EACCES:
         return rf_error_set(err, -error,
                             "gossip: not allowed to bind %s (%s): ports below 1024 need "
@@ -46,13 +46,12 @@ static int open_bound(const struct rf_address *address, int type, int *ret_fd)
         return errno;
     }
     int one = 1;
-    /* Only for TCP, where it lets a restart ignore TIME_WAIT; two UDP sockets would share a port.
-     */
+    /* TCP only: lets a restart ignore TIME_WAIT. For UDP it would let two sockets share a port. */
     if (type == SOCK_STREAM && setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof(one)) < 0) {
         goto fail;
     }
     int zero = 0;
-    /* "[::]" is every address, IPv4 ones too, whatever the system's default is. */
+    /* Make "[::]" dual-stack, regardless of the system default. */
     if (sockaddr.ss_family == AF_INET6 &&
         setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &zero, sizeof(zero)) < 0) {
         goto fail;
@@ -75,7 +74,7 @@ fail:;
 static int grow_buffer(int fd)
 {
     int wanted = RF_UDP_BUFFER_SIZE;
-    /* Beyond the system's limit for everybody, if we may (CAP_NET_ADMIN). */
+    /* Exceed the system limit if we have CAP_NET_ADMIN. */
     if (setsockopt(fd, SOL_SOCKET, SO_RCVBUFFORCE, &wanted, sizeof(wanted)) < 0) {
         for (int size = wanted; size >= 4096; size /= 2) {
             if (setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &size, sizeof(size)) == 0) {
@@ -85,11 +84,11 @@ static int grow_buffer(int fd)
     }
     int granted = 0;
     socklen_t granted_size = sizeof(granted);
-    (void)getsockopt(fd, SOL_SOCKET, SO_RCVBUF, &granted, &granted_size); /* for the log only */
+    (void)getsockopt(fd, SOL_SOCKET, SO_RCVBUF, &granted, &granted_size); /* only logged */
     return granted;
 }
 
-/* One try. Sets *ret_protocol to what failed. */
+/* One attempt. Sets *ret_protocol to the protocol that failed. */
 static int open_pair(const struct rf_address *bind_to, struct rf_gossip_sockets *sockets,
                      struct rf_address *ret_address, const char **ret_protocol)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * sockets.h - the UDP socket and the TCP listener of a gossip node, on one port.
+ * sockets.h - a gossip node's UDP socket and TCP listener, which share one port.
  */
 #ifndef RF_GOSSIP_IO_SOCKETS_H
 #define RF_GOSSIP_IO_SOCKETS_H
@@ -9,20 +9,21 @@
 #include "core/value/address.h"
 
 enum {
-    RF_UDP_BUFFER_SIZE = 2 << 20, /* memberlist's udpRecvBufSize: a burst of a large cluster */
-    RF_TCP_BACKLOG = 256,         /* twice the streams served at a time */
+    /* memberlist's udpRecvBufSize; absorbs bursts in large clusters */
+    RF_UDP_BUFFER_SIZE = 2 << 20,
+    RF_TCP_BACKLOG = 256, /* twice the limit on concurrent streams */
 };
 
 struct rf_gossip_sockets {
-    int udp_fd; /* non-blocking; also sends, since old peers answer to a packet's source */
+    int udp_fd; /* non-blocking; also sends, since old peers reply to the source address */
     int tcp_fd; /* non-blocking, listening */
     struct rf_address bound;
-    int udp_buffer_size; /* what the system granted */
+    int udp_buffer_size; /* as granted by the kernel */
 };
 
 /*
- * Binds both. Port 0 takes one that is free for both.
- * Errors: -EADDRINUSE, -EADDRNOTAVAIL, -EACCES, -EMFILE...: the text says what to do.
+ * Binds both sockets. Port 0 picks one that is free for both.
+ * Errors: -EADDRINUSE, -EADDRNOTAVAIL, -EACCES, -EMFILE and others; the text gives the remedy.
  */
 RF_NODISCARD int rf_gossip_sockets_open(const struct rf_address *bind,
                                         struct rf_gossip_sockets *ret_sockets,

@@ -11,36 +11,34 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 
-/*
- * A stream may read and write at once: a peer that refuses our request says so while we still send.
- * After a reply was written we shut our side and wait for the peer to close (LINGER), since closing
- * with unread bytes would reset the connection and take the reply away from the peer.
- */
+/* A stream reads and writes concurrently, because a peer may reject a request while it is still
+ * being sent. After a reply we shut down our side and wait for the peer to close (LINGER): closing
+ * with unread data would reset the connection and discard the reply. */
 enum stream_state {
     STATE_FREE,
     STATE_CONNECT, /* connected when writable */
-    STATE_ACTIVE,  /* `output` is written, then (or meanwhile) `parser` is fed */
-    STATE_HANDED,  /* the message is with the caller */
-    STATE_REPLY,   /* `output` is written, nothing is read */
-    STATE_LINGER,  /* what comes is dropped, until the end */
+    STATE_ACTIVE,  /* writing `output` and feeding `parser` */
+    STATE_HANDED,  /* the caller is processing the message */
+    STATE_REPLY,   /* writing `output`; not reading */
+    STATE_LINGER,  /* discarding input until EOF */
 };
 
 struct stream {
     enum stream_state state;
     int fd;
-    uint32_t generation; /* of the slot: tells a late event for its former owner */
-    uint32_t interest;   /* what epoll watches */
+    uint32_t generation; /* of the slot; identifies stale epoll events */
+    uint32_t interest;   /* registered epoll events */
     bool is_accepted;
     struct rf_address peer;
-    struct rf_address site; /* what its limits are shared by */
+    struct rf_address site; /* key of the per-address limits */
     uint64_t exchange_id;
     struct rf_stream_parser parser;
-    bool has_message;  /* the parser has a whole message */
-    bool has_received; /* something, if only a byte */
-    uint8_t *output;   /* owned: sealed */
+    bool has_message;  /* the parser has a complete message */
+    bool has_received; /* at least one byte was received */
+    uint8_t *output;   /* owned; already sealed */
     size_t output_size;
     size_t output_sent;
-    size_t accounted_size; /* its part of streams->buffered_size */
+    size_t accounted_size; /* its share of streams->buffered_size */
 };
 
 struct rf_streams {
@@ -48,8 +46,8 @@ struct rf_streams {
     size_t accepted_count;
     size_t own_count;
     size_t buffered_size;
-    size_t peak_size; /* the most there ever was, with what was held for a moment */
-    uint64_t deadlines_ns[RF_STREAM_SLOTS]; /* apart, so that looking for the next is cheap */
+    size_t peak_size;                       /* high-water mark, including temporary buffers */
+    uint64_t deadlines_ns[RF_STREAM_SLOTS]; /* a separate array, for a fast scan */
     struct stream slots[RF_STREAM_SLOTS];
     uint8_t read_buffer[RF_STREAM_READ_SIZE];
 };
@@ -59,7 +57,7 @@ int rf_streams_new(const struct rf_streams_config *config, struct rf_streams **r
 {
     struct rf_streams *streams = calloc(1, sizeof(*streams));
     if (streams == NULL) {
-        return rf_error_set(err, -ENOMEM, "gossip: memory for %d streams", RF_STREAM_SLOTS);
+        return rf_error_set(err, -ENOMEM, "gossip: out of memory for %d streams", RF_STREAM_SLOTS);
     }
     streams->config = *config;
     for (int slot = 0; slot < RF_STREAM_SLOTS; slot++) {
@@ -84,7 +82,7 @@ void rf_streams_free(struct rf_streams *streams)
 
 /* ---- bookkeeping ---- */
 
-/* What a site has: accepted streams, and bytes of all its streams. */
+/* Returns a site's number of incoming streams, and the bytes held by all its streams. */
 static void site_measure(const struct rf_streams *streams, const struct rf_address *site,
                          size_t *ret_accepted_count, size_t *ret_size)
 {
@@ -99,7 +97,7 @@ static void site_measure(const struct rf_streams *streams, const struct rf_addre
     }
 }
 
-/* What a stream may come to hold beside what it holds, by its site's limit and by that of all. */
+/* Returns how many more bytes a stream may hold, under its site's limit and the global one. */
 static size_t available_size(const struct rf_streams *streams, const struct stream *stream,
                              bool *ret_is_site)
 {
@@ -120,7 +118,7 @@ static void count_refused(struct rf_streams *streams, bool is_site)
     rf_counter_add(&streams->config.counters->streams_refused_address, is_site);
 }
 
-/* `size`: what was held for a moment beside what others hold. */
+/* `size`: this stream's momentary usage. */
 static void note_peak(struct rf_streams *streams, const struct stream *stream, size_t size)
 {
     size_t held_size = streams->buffered_size - stream->accounted_size + size;
@@ -161,13 +159,13 @@ static void watch(struct rf_streams *streams, int slot, uint32_t events)
         .events = events,
         .data.u64 = (uint64_t)slot | (uint64_t)stream->generation << 32,
     };
-    /* Changing what is watched cannot fail: the descriptor is there and ours. */
+    /* Cannot fail for a registered descriptor. */
     int code = epoll_ctl(streams->config.epoll_fd, EPOLL_CTL_MOD, stream->fd, &event);
     RF_ASSERT(code == 0);
     stream->interest = events;
 }
 
-/* Puts a connection into a free slot, closes it if there is none. Returns the slot or -1. */
+/* Assigns a free slot to the connection and returns it. Otherwise closes it and returns -1. */
 static int slot_take(struct rf_streams *streams, int fd, enum stream_state state, uint32_t events)
 {
     int slot = find_free_slot(streams);
@@ -201,8 +199,9 @@ void rf_streams_close(struct rf_streams *streams, int slot)
     struct stream *stream = &streams->slots[slot];
     RF_ASSERT(stream->state != STATE_FREE);
     int fd = stream->fd;
-    stream->fd = -1; /* first: a child that is forked now must not close who gets the number next */
-    (void)epoll_ctl(streams->config.epoll_fd, EPOLL_CTL_DEL, fd, NULL); /* a child may have it */
+    stream->fd = -1; /* before close: a child forked now must not close a reused number */
+    /* a child may hold a copy */
+    (void)epoll_ctl(streams->config.epoll_fd, EPOLL_CTL_DEL, fd, NULL);
     close(fd);
     rf_stream_parser_fini(&stream->parser);
     free(stream->output);
@@ -248,7 +247,7 @@ static int output_set(struct rf_streams *streams, struct stream *stream, const u
         free(output);
         return sealed;
     }
-    uint8_t *shrunk = realloc(output, (size_t)sealed); /* what is accounted is what is held */
+    uint8_t *shrunk = realloc(output, (size_t)sealed); /* so that the accounting is exact */
     stream->output = shrunk == NULL ? output : shrunk;
     stream->output_size = (size_t)sealed;
     stream->output_sent = 0;
@@ -276,7 +275,7 @@ static struct rf_stream_result done(const struct rf_streams *streams, int slot, 
     };
 }
 
-/* The network or the peer ended the stream: an exchange has a result, an accepted one just ends. */
+/* Ends a stream after a network or peer error. Only an outgoing stream has a result. */
 static struct rf_stream_result fail(struct rf_streams *streams, int slot, int code,
                                     const char *text)
 {
@@ -293,7 +292,7 @@ static struct rf_stream_result fail(struct rf_streams *streams, int slot, int co
 
 /* ---- writing ---- */
 
-/* Writes what it can. Returns 0, or a negative code. */
+/* Writes until the socket would block. Returns 0 or a negative code. */
 static int flush(struct rf_streams *streams, int slot)
 {
     struct stream *stream = &streams->slots[slot];
@@ -313,7 +312,7 @@ static int flush(struct rf_streams *streams, int slot)
     return 0;
 }
 
-/* Goes on with a reply: writes, then shuts our side. */
+/* Continues to write a reply, then shuts down the write side. */
 static void reply_advance(struct rf_streams *streams, int slot)
 {
     struct stream *stream = &streams->slots[slot];
@@ -328,7 +327,7 @@ static void reply_advance(struct rf_streams *streams, int slot)
         return;
     }
     stream->state = STATE_LINGER;
-    (void)shutdown(stream->fd, SHUT_WR); /* fails if the peer is gone: then reading tells */
+    (void)shutdown(stream->fd, SHUT_WR); /* if the peer is gone, the next read reports it */
     watch(streams, slot, EPOLLIN);
 }
 
@@ -347,7 +346,7 @@ void rf_streams_reply(struct rf_streams *streams, int slot, const uint8_t *bytes
     reply_advance(streams, slot);
 }
 
-/* What is wrong with a peer's message. For keys that differ it says what to do. */
+/* Describes a rejected message, with the remedy for a key mismatch. */
 static const char *refusal_text(enum rf_stream_refusal refusal)
 {
     switch (refusal) {
@@ -362,10 +361,10 @@ static const char *refusal_text(enum rf_stream_refusal refusal)
     case RF_STREAM_REFUSAL_MALFORMED:
         break;
     }
-    return "the peer's message is not what the protocol says";
+    return "the peer's message is malformed";
 }
 
-/* What the log says of a peer that called us. The peer itself is told what Serf would tell it. */
+/* The log text for a rejected incoming stream. The peer itself gets Serf's wording. */
 static const char *rejection_text(enum rf_stream_refusal refusal, int code)
 {
     if (refusal == RF_STREAM_REFUSAL_SILENT && code == RF_EAUTH) {
@@ -377,7 +376,7 @@ static const char *rejection_text(enum rf_stream_refusal refusal, int code)
     return refusal_text(refusal);
 }
 
-/* Tells the peer why its message is refused, if it is to be told. */
+/* Rejects a message, with an error reply unless the refusal is silent. */
 static struct rf_stream_result reject(struct rf_streams *streams, int slot, int code)
 {
     struct stream *stream = &streams->slots[slot];
@@ -403,11 +402,12 @@ static struct rf_stream_result reject(struct rf_streams *streams, int slot, int 
 
 /* ---- reading ---- */
 
-/* A peer says nothing to another label, so that strangers learn nothing. */
+/* A peer closes silently on a label mismatch, so as to reveal nothing. */
 static const char *closed_early_text(const struct stream *stream)
 {
-    return stream->has_received ? "the peer closed before its message was whole"
-                                : "the peer closed without an answer: is its label another one?";
+    return stream->has_received
+               ? "the peer closed the connection in the middle of a message"
+               : "the peer closed the connection without a reply: check that the labels match";
 }
 
 static struct rf_stream_result refuse(struct rf_streams *streams, int slot, int code)
@@ -428,14 +428,14 @@ static struct rf_stream_result feed(struct rf_streams *streams, int slot, size_t
     struct rf_stream_parser *parser = &stream->parser;
     bool is_site;
     parser->memory_max = stream->accounted_size + available_size(streams, stream, &is_site) -
-                         stream->output_size; /* the output is held beside it */
+                         stream->output_size; /* the output counts too */
     parser->memory_peak = 0;
     int code = rf_stream_parser_feed(parser, streams->read_buffer, size);
     note_peak(streams, stream, parser->memory_peak + stream->output_size);
     account(streams, stream);
     if (code == RF_ELIMIT && parser->refusal == RF_STREAM_REFUSAL_SILENT) {
         count_refused(streams, is_site);
-        return fail(streams, slot, code, "too many bytes are held by streams");
+        return fail(streams, slot, code, "the memory limit for streams is reached");
     }
     if (code < 0) {
         return refuse(streams, slot, code);
@@ -443,7 +443,7 @@ static struct rf_stream_result feed(struct rf_streams *streams, int slot, size_t
     if (code == 1 && parser->is_encrypted &&
         !rf_replay_is_new(streams->config.replay, parser->nonce)) {
         rf_counter_add(&streams->config.counters->streams_replayed, 1);
-        return fail(streams, slot, RF_EAUTH, "the answer is an old one, sent again");
+        return fail(streams, slot, RF_EAUTH, "the message is a replay");
     }
     if (code == 0) {
         return no_result;
@@ -475,7 +475,7 @@ static struct rf_stream_result read_message(struct rf_streams *streams, int slot
             }
             return fail(streams, slot, -errno,
                         errno == ECONNRESET ? closed_early_text(stream)
-                                            : "reading the answer failed");
+                                            : "reading the reply failed");
         }
         if (size == 0) {
             return fail(streams, slot, -ECONNRESET, closed_early_text(stream));
@@ -490,7 +490,7 @@ static struct rf_stream_result read_message(struct rf_streams *streams, int slot
     return no_result;
 }
 
-/* Drops what comes after our reply; the peer's end ends the stream. */
+/* Discards input after our reply, until the peer closes. */
 static void linger(struct rf_streams *streams, int slot)
 {
     for (int i = 0; i < RF_STREAM_READS_MAX; i++) {
@@ -505,9 +505,9 @@ static void linger(struct rf_streams *streams, int slot)
     }
 }
 
-/* ---- both ---- */
+/* ---- event handling ---- */
 
-/* Reads first, so that a peer's refusal is heard even where writing on fails. */
+/* Reads first, so that a peer's error reply is seen even if the write fails. */
 static struct rf_stream_result active_advance(struct rf_streams *streams, int slot, uint32_t events)
 {
     struct stream *stream = &streams->slots[slot];
@@ -536,7 +536,7 @@ static struct rf_stream_result connect_advance(struct rf_streams *streams, int s
         error = errno;
     }
     if (error != 0) {
-        return fail(streams, slot, -error, NULL); /* the code says it best */
+        return fail(streams, slot, -error, NULL); /* the code is descriptive enough */
     }
     stream->state = STATE_ACTIVE;
     return active_advance(streams, slot, 0);
@@ -545,7 +545,7 @@ static struct rf_stream_result connect_advance(struct rf_streams *streams, int s
 struct rf_stream_result rf_streams_ready(struct rf_streams *streams, uint64_t now_ns, uint64_t key,
                                          uint32_t events)
 {
-    (void)now_ns; /* deadlines are set when a stream starts: progress does not renew them */
+    (void)now_ns; /* progress does not extend a deadline */
     int slot = (int)(key & UINT32_MAX);
     RF_ASSERT(slot < RF_STREAM_SLOTS);
     struct stream *stream = &streams->slots[slot];
@@ -563,8 +563,8 @@ struct rf_stream_result rf_streams_ready(struct rf_streams *streams, uint64_t no
     case STATE_LINGER:
         linger(streams, slot);
         return no_result;
-    case STATE_FREE:   /* closed by an event before, in the same batch */
-    case STATE_HANDED: /* a hang-up, which writing the reply will meet */
+    case STATE_FREE:   /* closed by an earlier event in this batch */
+    case STATE_HANDED: /* a hangup, which writing the reply will detect */
         return no_result;
     }
     return no_result;
@@ -614,13 +614,13 @@ static struct rf_stream_result connect_failed(const struct rf_output *output, in
 struct rf_stream_result rf_streams_connect(struct rf_streams *streams, uint64_t now_ns,
                                            const struct rf_output *output)
 {
-    (void)now_ns; /* the machine has set the deadline */
+    (void)now_ns; /* the state machine has set the deadline */
     struct sockaddr_storage sockaddr;
     socklen_t size = rf_address_to_sockaddr(&output->address, &sockaddr);
     if (size == 0) {
         return connect_failed(output, -EAFNOSUPPORT, "the address is neither IPv4 nor IPv6");
     }
-    /* The machine has no more in flight, but those that it has given up are open until they end. */
+    /* Exchanges that the state machine has abandoned stay open until they end. */
     if (streams->own_count >= RF_SWIM_EXCHANGES_MAX) {
         return connect_failed(output, RF_ELIMIT, "too many streams");
     }
@@ -650,12 +650,12 @@ struct rf_stream_result rf_streams_connect(struct rf_streams *streams, uint64_t 
     int code = output_set(streams, stream, output->bytes, output->bytes_size);
     if (code < 0) {
         rf_streams_close(streams, slot);
-        return connect_failed(output, code, "the request could not be made");
+        return connect_failed(output, code, "the request could not be encoded");
     }
     return no_result;
 }
 
-/* ---- time ---- */
+/* ---- timeouts ---- */
 
 struct rf_stream_result rf_streams_expire(struct rf_streams *streams, uint64_t now_ns)
 {
@@ -671,7 +671,7 @@ struct rf_stream_result rf_streams_expire(struct rf_streams *streams, uint64_t n
         if (!stream->is_accepted) {
             streams->deadlines_ns[slot] = UINT64_MAX;
             stream->state = STATE_HANDED;
-            return done(streams, slot, -ETIMEDOUT, "no answer in time");
+            return done(streams, slot, -ETIMEDOUT, "no reply in time");
         }
         rf_streams_close(streams, slot);
     }

@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: MIT
  *
- * streams.h - the TCP side of a gossip node: one exchange of messages on each connection.
+ * streams.h - a gossip node's TCP streams: one request and one reply per connection.
  *
- * Everything is non-blocking. A stream lives in a slot; what comes of readiness or time is at most
- * one result, which the caller passes to the machine:
+ * All I/O is non-blocking. Each stream occupies a slot. A readiness event or timeout yields at most
+ * one result, which the caller passes to the state machine:
  *
- *   accepted:  read one message -> MESSAGE -> rf_streams_reply, or rf_streams_close
- *   connected: connect, write the request, read the reply -> DONE -> rf_streams_close
+ * - incoming: read one message -> MESSAGE -> rf_streams_reply or rf_streams_close
+ * - outgoing: connect, write the request, read the reply -> DONE -> rf_streams_close
  *
- * Bounds: accepted streams, own exchanges, time for each, and the bytes that all buffer together.
- * Threads: the gossip thread's.
+ * The number of streams in each direction, their duration and their total buffer size are limited.
+ *
+ * Threads: the gossip thread only.
  */
 #ifndef RF_GOSSIP_IO_STREAMS_H
 #define RF_GOSSIP_IO_STREAMS_H
@@ -30,27 +31,28 @@
 
 enum {
     RF_STREAM_SLOTS = RF_GOSSIP_STREAMS_MAX + RF_SWIM_EXCHANGES_MAX,
-    RF_STREAM_READ_SIZE = 64 << 10, /* of one read */
-    RF_STREAM_READS_MAX = 4,        /* in a row, then others have their turn */
+    RF_STREAM_READ_SIZE = 64 << 10, /* per read */
+    RF_STREAM_READS_MAX = 4,        /* consecutive reads before yielding to other streams */
 };
 
 struct rf_streams; /* private to streams.c */
 
 struct rf_streams_config {
-    int epoll_fd;                       /* streams are added to it with the key of their slot */
+    int epoll_fd;                       /* streams are added with their slot as the key */
     const struct rf_envelope *envelope; /* borrowed, as are the next two */
     struct rf_lzw_workspace *workspace;
     struct rf_gossip_counters *counters;
-    struct rf_replay *replay; /* nonces of streams */
-    uint64_t timeout_ns;      /* of an accepted stream */
+    struct rf_replay *replay; /* nonces seen on streams */
+    uint64_t timeout_ns;      /* for incoming streams */
 };
 
 enum rf_stream_result_type {
     RF_STREAM_RESULT_NONE,
-    RF_STREAM_RESULT_MESSAGE, /* an accepted stream has its message: reply or close */
-    RF_STREAM_RESULT_DONE,    /* an exchange has ended: report `code`, `text`, `message`, close */
-    RF_STREAM_RESULT_REJECT,  /* what an accepted stream brought was refused: for the log; it is
-                                 answered and closed by itself */
+    RF_STREAM_RESULT_MESSAGE, /* an incoming stream has its message: reply or close */
+    /* an exchange ended: report `code`, `text` and `message`, then close */
+    RF_STREAM_RESULT_DONE,
+    /* An incoming message was rejected. Only log it: the stream replies and closes by itself. */
+    RF_STREAM_RESULT_REJECT,
 };
 
 struct rf_stream_result {
@@ -60,36 +62,38 @@ struct rf_stream_result {
     uint64_t exchange_id;
     int code;
     const char *text;                        /* static, or NULL */
-    const struct rf_stream_message *message; /* valid until the stream is closed; NULL: none */
+    const struct rf_stream_message *message; /* valid until the stream is closed; may be NULL */
 };
 
 /* Errors: -ENOMEM. */
 RF_NODISCARD int rf_streams_new(const struct rf_streams_config *config,
                                 struct rf_streams **ret_streams, struct rf_error *err);
-void rf_streams_free(struct rf_streams *streams); /* closes all; NULL is allowed */
+void rf_streams_free(struct rf_streams *streams); /* closes all streams; accepts NULL */
 
-/* Takes a connection that was accepted (non-blocking, close-on-exec), or closes it: too many. */
+/* Takes ownership of an accepted connection (non-blocking, close-on-exec). Closes it if over a
+ * limit. */
 void rf_streams_accept(struct rf_streams *streams, uint64_t now_ns, int fd,
                        const struct rf_address *peer);
 
-/* Starts an RF_OUTPUT_EXCHANGE. A failure to do so is a result DONE with slot -1. */
+/* Starts an RF_OUTPUT_EXCHANGE. An immediate failure returns DONE with slot -1. */
 struct rf_stream_result rf_streams_connect(struct rf_streams *streams, uint64_t now_ns,
                                            const struct rf_output *output);
 
-/* epoll says `events` for the key `slot | generation << 32`; a stale key does nothing. */
+/* Handles epoll `events` for `key`, which holds the slot and its generation. Ignores a stale
+ * key. */
 struct rf_stream_result rf_streams_ready(struct rf_streams *streams, uint64_t now_ns, uint64_t key,
                                          uint32_t events);
 
-/* Ends one stream whose time is up; call again until the type is NONE. */
+/* Ends one expired stream. Repeat until the result type is NONE. */
 struct rf_stream_result rf_streams_expire(struct rf_streams *streams, uint64_t now_ns);
 uint64_t rf_streams_deadline_ns(const struct rf_streams *streams); /* UINT64_MAX: none */
 
-/* Writes a reply and closes once the peer has it. */
+/* Writes a reply, and closes the stream once the peer has received it. */
 void rf_streams_reply(struct rf_streams *streams, int slot, const uint8_t *bytes, size_t size);
-void rf_streams_close(struct rf_streams *streams, int slot); /* -1 is allowed */
+void rf_streams_close(struct rf_streams *streams, int slot); /* accepts -1 */
 
-/* In a child of the process that has the streams: closes its copies of their descriptors, and
- * nothing else. Only for a handler of fork(2): later the numbers may mean other files. */
+/* Closes a child process's copies of the descriptors, and nothing else. Call it only from a fork(2)
+ * handler: later the numbers may have been reused. */
 void rf_streams_close_in_child(struct rf_streams *streams);
 
 #endif

@@ -13,25 +13,22 @@
 #include "core/base/container.h"
 #include "gossip/node/member_list.h"
 
-/* The gossip thread answers within its longest input, a push/pull of the largest cluster. */
+/* Exceeds the longest input, a push/pull of the largest cluster. */
 enum { CALL_TIMEOUT_MS = 5000 };
 
-/*
- * What a thread asks of the gossip thread. One at a time: callers queue at a mutex that the gossip
- * thread never touches, and leave the call in gossip->call. Both hold a reference, since a caller
- * may give up at its time-out while the gossip thread is just at it.
- */
+/* A request to the gossip thread. Callers serialize on a mutex that the gossip thread never takes,
+ * and publish the call in gossip->call. Both sides hold a reference, because the caller may time
+ * out while the call is running. */
 struct rf_call {
     rf_driver_run_call *run;
-    rf_driver_drop_argument
-        *drop; /* NULL: the argument owns nothing, or it is the caller's again */
+    rf_driver_drop_argument *drop; /* NULL: the argument owns nothing, or the caller took it back */
     atomic_int refs;
     sem_t done;
-    atomic_bool is_done; /* publishes what is below; the semaphore only wakes */
+    atomic_bool is_done; /* publishes the fields below; the semaphore only wakes */
     int code;
     struct rf_error err;
     size_t size;
-    _Alignas(max_align_t) uint8_t argument[]; /* a copy, since the caller may give up */
+    _Alignas(max_align_t) uint8_t argument[]; /* a copy, because the caller may time out */
 };
 
 static struct rf_call *call_new(rf_driver_run_call *run, rf_driver_drop_argument *drop,
@@ -52,7 +49,7 @@ static struct rf_call *call_new(rf_driver_run_call *run, rf_driver_drop_argument
 static void call_unref(struct rf_call *call)
 {
     int refs = atomic_fetch_sub_explicit(&call->refs, 1, memory_order_acq_rel);
-    RF_ASSERT(refs == 1 || refs == 2); /* the caller's, and the gossip thread's */
+    RF_ASSERT(refs == 1 || refs == 2); /* the caller's and the gossip thread's */
     if (refs == 2) {
         return;
     }
@@ -60,14 +57,14 @@ static void call_unref(struct rf_call *call)
         call->drop(call->argument);
     }
     sem_destroy(&call->done);
-    explicit_bzero(call->argument, call->size); /* it may have had a key */
+    explicit_bzero(call->argument, call->size); /* it may contain a key */
     free(call);
 }
 
 void rf_driver_wake(const struct rf_gossip *gossip)
 {
     uint64_t one = 1;
-    (void)!write(gossip->wake_fd, &one, sizeof(one)); /* fails only if it is readable already */
+    (void)!write(gossip->wake_fd, &one, sizeof(one)); /* fails only if already readable */
 }
 
 static bool wait_for(sem_t *semaphore, uint32_t timeout_ms)
@@ -81,8 +78,8 @@ static bool wait_for(sem_t *semaphore, uint32_t timeout_ms)
     return true;
 }
 
-/* While the gossip thread hangs, other callers may take the mutex again and again. This uses the
- * wall clock because ThreadSanitizer does not know pthread_mutex_clocklock. */
+/* Timed, because other callers may keep taking the mutex while the gossip thread hangs. Uses the
+ * wall clock because ThreadSanitizer does not support pthread_mutex_clocklock. */
 static bool lock_call_mutex(struct rf_gossip *gossip)
 {
     struct timespec deadline;
@@ -91,8 +88,8 @@ static bool lock_call_mutex(struct rf_gossip *gossip)
     return pthread_mutex_timedlock(&gossip->call_mutex, &deadline) == 0;
 }
 
-/* Hands `call` to the gossip thread and waits for it, for `later_ms` more if it has begun. Returns
- * whether it is done. */
+/* Submits `call` and waits for it, for `later_ms` more once it has started. Returns true if it
+ * completed. */
 static bool call_do(struct rf_gossip *gossip, struct rf_call *call, uint32_t later_ms)
 {
     if (!lock_call_mutex(gossip)) {
@@ -104,13 +101,12 @@ static bool call_do(struct rf_gossip *gossip, struct rf_call *call, uint32_t lat
     rf_driver_wake(gossip);
     bool has_begun = wait_for(&call->done, CALL_TIMEOUT_MS);
     if (!has_begun && atomic_exchange_explicit(&gossip->call, NULL, memory_order_acq_rel) == call) {
-        /* Not begun: the thread's reference comes back. Ours is still there, so nothing is freed.
-         */
+        /* Never started: drop the thread's reference. Ours remains, so nothing is freed. */
         atomic_fetch_sub_explicit(&call->refs, 1, memory_order_relaxed);
     }
     pthread_mutex_unlock(&gossip->call_mutex);
     if (has_begun && !atomic_load_explicit(&call->is_done, memory_order_acquire)) {
-        (void)wait_for(&call->done, later_ms); /* `is_done` tells */
+        (void)wait_for(&call->done, later_ms); /* `is_done` has the result */
     }
     return atomic_load_explicit(&call->is_done, memory_order_acquire);
 }
@@ -121,7 +117,7 @@ int rf_driver_call_long(struct rf_gossip *gossip, rf_driver_run_call *run,
 {
     struct rf_call *call = call_new(run, drop, argument, size);
     if (call == NULL) {
-        return rf_error_set(err, -ENOMEM, "gossip: memory for a call");
+        return rf_error_set(err, -ENOMEM, "gossip: out of memory for a call");
     }
     int code;
     if (call_do(gossip, call, later_ms)) {
@@ -134,10 +130,11 @@ int rf_driver_call_long(struct rf_gossip *gossip, rf_driver_run_call *run,
         }
     } else {
         if (drop != NULL) {
-            memset(argument, 0, size); /* what it owns is the call's now */
+            memset(argument, 0, size); /* the call now owns its contents */
         }
-        code = rf_error_set(err, -ETIMEDOUT, "gossip: no answer within %u ms",
-                            CALL_TIMEOUT_MS + later_ms);
+        code =
+            rf_error_set(err, -ETIMEDOUT, "gossip: the gossip thread did not respond within %u ms",
+                         CALL_TIMEOUT_MS + later_ms);
     }
     call_unref(call);
     return code;
@@ -166,7 +163,7 @@ struct rf_call *rf_driver_call_run(struct rf_gossip *gossip, uint64_t now_ns)
     }
     call->code = call->run(gossip, now_ns, call->argument, &call->err);
     if (call->code == RF_DRIVER_LATER) {
-        sem_post(&call->done); /* it has begun: the next caller may come */
+        sem_post(&call->done); /* it has started: admit the next caller */
         return NULL;
     }
     return call;
@@ -187,7 +184,7 @@ void rf_driver_call_end(void *argument, int code, const struct rf_error *err)
     call_end(call, code);
 }
 
-/* ---- what others may ask and tell ---- */
+/* ---- public functions ---- */
 
 struct list_argument {
     bool only_checked;
@@ -198,7 +195,7 @@ static int list_members(struct rf_gossip *gossip, uint64_t now_ns, void *argumen
                         struct rf_error *err)
 {
     struct list_argument *list = argument;
-    (void)now_ns; /* nothing is changed */
+    (void)now_ns;
     (void)err;
     list->members = rf_member_list_new(gossip->serf, list->only_checked);
     return list->members == NULL ? -ENOMEM : 0;
@@ -247,7 +244,7 @@ static int get_status(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
 {
     struct rf_gossip_status *status = argument;
     size_t alive_count = rf_serf_alive_count(gossip->serf);
-    (void)now_ns; /* nothing is changed, and nothing can fail */
+    (void)now_ns;
     (void)err;
     *status = (struct rf_gossip_status){
         .joined = gossip->is_open && alive_count > 1,
@@ -273,7 +270,7 @@ int rf_gossip_get_status(struct rf_gossip *gossip, struct rf_gossip_status *ret_
 static int get_serf_stats(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
                           struct rf_error *err)
 {
-    (void)now_ns; /* nothing is changed, and nothing can fail */
+    (void)now_ns;
     (void)err;
     rf_serf_get_stats(gossip->serf, argument);
     return 0;
@@ -291,7 +288,7 @@ int rf_gossip_leave(struct rf_gossip *gossip, uint32_t timeout_ms)
     if (!wait_for(&gossip->left, timeout_ms)) {
         return -ETIMEDOUT;
     }
-    sem_post(&gossip->left); /* for the next who waits */
+    sem_post(&gossip->left); /* wake the next waiter */
     return atomic_load_explicit(&gossip->leave_code, memory_order_acquire);
 }
 

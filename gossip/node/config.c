@@ -16,8 +16,8 @@ static int check_ranges(const struct rf_gossip_settings *settings, struct rf_err
             const uint64_t unit = info->is_duration ? RF_SETTING_UNIT_NS : 1;
             const uint64_t value =
                 settings->values[i] < UINT64_MAX / unit ? settings->values[i] * unit : UINT64_MAX;
-            ranges[count++] = (struct rf_setting_range){info->option, value, info->least * unit,
-                                                        info->most * unit, info->is_duration};
+            ranges[count++] = (struct rf_setting_range){info->option, value, info->min * unit,
+                                                        info->max * unit, info->is_duration};
         }
     }
     return rf_settings_check(ranges, count, err);
@@ -39,7 +39,7 @@ int rf_gossip_settings_apply(const struct rf_gossip_settings *settings,
         return code;
     }
     struct rf_serf_config applied = *config;
-    /* The ranges keep the products within 64 bits, and the numbers within 32. */
+    /* The ranges keep durations within 64 bits, and counts within 32. */
 #define SWIM_FIELD(kind, name, ...)              \
     applied.swim.RF_SETTING_FIELD_##kind(name) = \
         value_of(settings, profile, RF_SETTING_##name) * RF_SETTING_UNIT_##kind;
@@ -67,7 +67,7 @@ int rf_gossip_settings_check(const struct rf_gossip_settings *settings,
     return rf_gossip_settings_apply(settings, profile, &config, err);
 }
 
-/* Two announcements, each with its time to spread, the last word, and a second for all the rest. */
+/* Two broadcast timeouts, the propagation delay, and one second of slack. */
 uint32_t rf_gossip_settings_leave_ms(const struct rf_gossip_settings *settings,
                                      enum rf_gossip_profile profile)
 {
@@ -78,7 +78,7 @@ uint32_t rf_gossip_settings_leave_ms(const struct rf_gossip_settings *settings,
 int rf_driver_tags_encode(const struct rf_gossip_tag *tags, size_t tags_count,
                           uint8_t meta[RF_META_SIZE_MAX], struct rf_error *err)
 {
-    /* A tag takes at least 3 bytes, so more cannot fit: bounds the array below. */
+    /* A tag takes at least 3 bytes, which bounds this array. */
     struct rf_tag slices[RF_META_SIZE_MAX / 3] = {0};
     if (tags_count > sizeof(slices) / sizeof(slices[0])) {
         return rf_error_set(err, RF_ELIMIT, "gossip: %zu tags do not fit into the allowed %d bytes",
@@ -91,7 +91,7 @@ int rf_driver_tags_encode(const struct rf_gossip_tag *tags, size_t tags_count,
         }
         for (size_t j = 0; j < i; j++) {
             if (strcmp(tags[i].name, tags[j].name) == 0) {
-                return rf_error_set(err, -EINVAL, "gossip: tag %s is there twice",
+                return rf_error_set(err, -EINVAL, "gossip: duplicate tag %s",
                                     rf_text_quote(tags[i].name, quoted));
             }
         }

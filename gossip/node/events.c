@@ -48,7 +48,7 @@ void rf_events_put(struct rf_events *events, struct rf_gossip_event *event)
         return;
     }
     rf_gossip_event_free(event);
-    /* Release: a consumer that sees it sees all that was queued before, so can empty the queue. */
+    /* Release: a consumer that sees the flag also sees everything queued before it. */
     atomic_store_explicit(&events->is_overflown, true, memory_order_release);
 }
 
@@ -73,20 +73,20 @@ void rf_events_announce(struct rf_events *events)
     if (events->needs_wakeup) {
         events->needs_wakeup = false;
         uint64_t one = 1;
-        (void)!write(events->event_fd, &one, sizeof(one)); /* fails only if readable already */
+        (void)!write(events->event_fd, &one, sizeof(one)); /* fails only if already readable */
     }
 }
 
 static struct rf_gossip_event *take(struct rf_events *events, bool *ret_wake)
 {
     if (events->awaits_list) {
-        /* Whatever is queued meanwhile is younger than the list: the list goes first. */
+        /* Events queued meanwhile are newer than the list, so the list goes first. */
         struct rf_gossip_event *list =
             atomic_exchange_explicit(&events->list, NULL, memory_order_acquire);
         events->awaits_list = list == NULL;
         return list;
     }
-    /* Asked before popping: what is seen as overflown gets no more items, so empty stays empty. */
+    /* Read before popping: an overflowed queue gets no more items, so empty stays empty. */
     bool is_overflown = atomic_load_explicit(&events->is_overflown, memory_order_acquire);
     struct rf_gossip_event *event = rf_queue_pop(events->queue);
     if (event == NULL && is_overflown) {
@@ -101,9 +101,9 @@ struct rf_gossip_event *rf_events_take(struct rf_events *events, bool *ret_wake)
 {
     struct rf_gossip_event *event = take(events, ret_wake);
     if (event == NULL) {
-        /* Quiet the descriptor, then look again: what came in between would else go unnoticed. */
+        /* Clear the descriptor, then check again for an event that arrived in between. */
         uint64_t count;
-        (void)!read(events->event_fd, &count, sizeof(count)); /* fails only if it is quiet */
+        (void)!read(events->event_fd, &count, sizeof(count)); /* fails only if already clear */
         event = take(events, ret_wake);
     }
     return event;

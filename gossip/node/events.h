@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: MIT
  *
- * events.h - the way of member events from the gossip thread to the consumer's.
+ * events.h - hands member events from the gossip thread to the consumer thread.
  *
- * A bounded queue, and beside it one place for a whole member list. When the queue is full the
- * gossip thread stops queueing; the consumer, having emptied the queue, asks for the list; the
- * gossip thread puts it into its place and queues what happens from then on. So the list comes
- * after all that it contains and before all that it lacks, and neither thread waits for the other.
+ * There is a bounded queue, and one slot for a full member list. When the queue overflows, the
+ * gossip thread stops queueing. The consumer drains the queue and requests the list; the gossip
+ * thread stores it in the slot and resumes queueing. The list thus follows all events that it
+ * reflects and precedes all others, and neither thread waits for the other.
  */
 #ifndef RF_GOSSIP_NODE_EVENTS_H
 #define RF_GOSSIP_NODE_EVENTS_H
@@ -19,41 +19,40 @@
 
 struct rf_events {
     struct rf_queue *queue;
-    int event_fd; /* readable: the consumer has something to look at */
+    int event_fd; /* readable when the consumer has work */
     /* producer */
-    bool needs_wakeup; /* not announced by event_fd yet */
+    bool needs_wakeup; /* event_fd has not been signaled yet */
     /* consumer */
     bool awaits_list;
     /* both */
-    atomic_bool is_overflown; /* set by the producer: the queue gets nothing more until the list */
+    atomic_bool is_overflown; /* set by the producer: nothing is queued until the list is sent */
     atomic_bool list_wanted;  /* set by the consumer */
     _Atomic(struct rf_gossip_event *) list;
 };
 
-/* Errors: -ENOMEM, -EMFILE. Ends by fini, also after a failure. */
+/* Errors: -ENOMEM, -EMFILE. Call rf_events_fini afterwards, even on failure. */
 RF_NODISCARD int rf_events_init(struct rf_events *events, struct rf_error *err);
-void rf_events_fini(struct rf_events *events); /* both threads are done; frees what was not taken */
+/* after both threads are done; frees pending events */
+void rf_events_fini(struct rf_events *events);
 
-/* ---- the producer's ---- */
+/* ---- producer ---- */
 
-/* Queues `event` (taken). NULL says that it could not be made: then the list makes it good. */
+/* Queues `event` and takes ownership. NULL reports a failed allocation and forces a resync. */
 void rf_events_put(struct rf_events *events, struct rf_gossip_event *event);
 
-/* Whether rf_events_put_list is due. */
+/* Returns true if the consumer has requested the list. */
 bool rf_events_wants_list(const struct rf_events *events);
 
-/* Answers with the whole list (taken), to be called only when it is wanted. */
+/* Supplies the requested list and takes ownership. Call only if rf_events_wants_list. */
 void rf_events_put_list(struct rf_events *events, struct rf_gossip_event *event);
 
-/* Tells the consumer, if there is news. Once for a batch, since it is a system call. */
+/* Wakes the consumer if needed. Call once per batch, since it makes a system call. */
 void rf_events_announce(struct rf_events *events);
 
-/* ---- the consumer's ---- */
+/* ---- consumer ---- */
 
-/*
- * The next event, or NULL. *ret_asks is set if the gossip thread has to be woken, since the list
- * was asked for just now.
- */
+/* Returns the next event, or NULL. Sets *ret_wake if it just requested the list; the caller must
+ * then wake the gossip thread. */
 struct rf_gossip_event *rf_events_take(struct rf_events *events, bool *ret_wake);
 
 #endif

@@ -21,7 +21,7 @@ int rf_joiner_init(struct rf_joiner *joiner, const char *const *seeds, size_t se
     }
     joiner->seeds = calloc(seeds_count, sizeof(joiner->seeds[0]));
     if (joiner->seeds == NULL) {
-        return rf_error_set(err, -ENOMEM, "gossip: memory for %zu seeds", seeds_count);
+        return rf_error_set(err, -ENOMEM, "gossip: out of memory for %zu seeds", seeds_count);
     }
     joiner->seeds_count = seeds_count;
     for (size_t i = 0; i < seeds_count; i++) {
@@ -31,7 +31,7 @@ int rf_joiner_init(struct rf_joiner *joiner, const char *const *seeds, size_t se
             return rf_error_prefix(err, code, "gossip: seed to join");
         }
         if (host_port->host[0] == '\0') {
-            strcpy(host_port->host, "127.0.0.1"); /* ":7370": a node on this machine */
+            strcpy(host_port->host, "127.0.0.1"); /* ":7370" means the local host */
         }
         joiner->seeds[i].is_for_clients = host_port->port == RF_GOSSIP_CLIENTS_PORT;
     }
@@ -71,14 +71,14 @@ void rf_joiner_begin(struct rf_joiner *joiner, uint64_t now_ns, const struct rf_
     joiner->has_joined = !has_anybody;
 }
 
-/* ---- pauses ---- */
+/* ---- backoff ---- */
 
 static uint64_t larger(uint64_t a, uint64_t b)
 {
     return a > b ? a : b;
 }
 
-/* When a seed that has been looked for since then is tried again. */
+/* Returns the time of the next attempt for a seed that was lost at `since_ns`. */
 static uint64_t next_after(struct rf_joiner *joiner, uint64_t since_ns)
 {
     uint64_t members = rf_serf_alive_count(joiner->serf);
@@ -89,8 +89,8 @@ static uint64_t next_after(struct rf_joiner *joiner, uint64_t since_ns)
     return joiner->now_ns + pause_ns * 3 / 4 + rf_random_below(&joiner->random, pause_ns / 2);
 }
 
-/* When a seed that has gone just now is first looked for. In a large cluster the nodes begin one
- * after the other, for all hear of it at once. */
+/* Returns the time of the first attempt after a loss. All nodes learn of it at once, so the
+ * attempts are spread in proportion to the cluster size. */
 static uint64_t first_after_loss(struct rf_joiner *joiner)
 {
     uint64_t spread_ns = rf_serf_alive_count(joiner->serf) * RF_JOIN_SHARE_MIN_NS;
@@ -112,9 +112,9 @@ static void seed_lost(struct rf_joiner *joiner, struct rf_seed *seed)
     seed->next_ns = at_ns < seed->next_ns ? at_ns : seed->next_ns;
 }
 
-/* ---- what became of it ---- */
+/* ---- outcomes ---- */
 
-/* Somebody has let us join. A registry that does so while it leaves may leave us alone. */
+/* A join succeeded. We may still be alone, if the peer was a registry that is leaving. */
 static void settle(struct rf_joiner *joiner)
 {
     if (rf_serf_is_alone(joiner->serf)) {
@@ -127,7 +127,7 @@ static void settle(struct rf_joiner *joiner)
     joiner->error[0] = '\0';
 }
 
-/* Logs a seed's failure when it begins to fail, not each time: it is tried for ever. */
+/* Only the first failure is a warning, since the seed is retried forever. */
 static void seed_failed(struct rf_joiner *joiner, struct rf_seed *seed, const char *why)
 {
     char name[RF_HOST_PORT_TEXT_SIZE];
@@ -137,7 +137,7 @@ static void seed_failed(struct rf_joiner *joiner, struct rf_seed *seed, const ch
         snprintf(joiner->error, sizeof(joiner->error), "%s: %s", name, why);
     }
     rf_log(joiner->log, seed->is_failing ? RF_LOG_DEBUG : RF_LOG_WARN,
-           "join_failed seed=%s error=\"%s\" next=\"trying again until it works\"", name, why);
+           "join_failed seed=%s error=\"%s\" next=\"retrying\"", name, why);
     seed->is_failing = true;
     seed_rest(joiner, seed);
 }
@@ -168,8 +168,8 @@ static bool has_other_seed(const struct rf_joiner *joiner)
     return false;
 }
 
-/* Without other seeds, and once the members that it knew had their time, a node is the whole
- * cluster. This needs no deadline of its own: the next tick is soon enough. */
+/* A node without other seeds forms its own cluster once its previous nodes have been tried. This
+ * needs no deadline: the next tick is soon enough. */
 static void accept_being_first(struct rf_joiner *joiner)
 {
     if (!joiner->has_joined && joiner->now_ns >= joiner->recall_end_ns) {
@@ -177,19 +177,18 @@ static void accept_being_first(struct rf_joiner *joiner)
     }
 }
 
-/* A list of all registries may well be given to each of them. If it has no other, there is nobody
- * to join. */
+/* Each registry may be given the list of all registries, including itself. */
 static void seed_is_own(struct rf_joiner *joiner, struct rf_seed *seed)
 {
     seed->is_own = true;
     seed_rest(joiner, seed);
     accept_being_first(joiner);
     if (!has_other_seed(joiner)) {
-        snprintf(joiner->error, sizeof(joiner->error), "every seed is this node itself");
+        snprintf(joiner->error, sizeof(joiner->error), "every seed is this node's own address");
     }
 }
 
-/* Whether a living member is wherever the seed has let us join. */
+/* Returns true if a live member is at every address that the seed was joined through. */
 static bool is_connected(const struct rf_joiner *joiner, const struct rf_seed *seed)
 {
     for (size_t i = 0; i < seed->joined_count; i++) {
@@ -202,7 +201,7 @@ static bool is_connected(const struct rf_joiner *joiner, const struct rf_seed *s
 
 /* ---- seeds ---- */
 
-/* Looks for the addresses to join: the seed's own, or the one that it tells. */
+/* Starts to resolve the seed, or to query it for its gossip address. */
 static void seed_begin(struct rf_joiner *joiner, struct rf_seed *seed)
 {
     struct rf_error err = {0};
@@ -218,7 +217,7 @@ static void seed_begin(struct rf_joiner *joiner, struct rf_seed *seed)
     }
 }
 
-/* What listens at the seed is not what we took it for: tries the other way, if it was not yet. */
+/* The seed speaks another protocol than expected. Tries the other one, once per attempt. */
 static void seed_try_other_protocol(struct rf_joiner *joiner, struct rf_seed *seed)
 {
     RF_ASSERT(seed->state != RF_SEED_IDLE);
@@ -240,10 +239,8 @@ static void seed_try_other_protocol(struct rf_joiner *joiner, struct rf_seed *se
     seed_failed(joiner, seed, why);
 }
 
-/*
- * Picks whom to join of what the seed's name leads to now, and forgets what it does not lead to any
- * more. Once settled we know who is alive, and they know us.
- */
+/* Selects the resolved addresses to join, and drops those that the name no longer resolves to. Once
+ * settled, addresses of live members are skipped. */
 static size_t seed_pick(struct rf_joiner *joiner, struct rf_seed *seed,
                         const struct rf_address *found, size_t found_count,
                         struct rf_address *ret_addresses)
@@ -269,7 +266,7 @@ static size_t seed_pick(struct rf_joiner *joiner, struct rf_seed *seed,
     return count;
 }
 
-/* The lookup is done: joins what it gave. */
+/* Joins the resolved addresses, if the lookup is complete. */
 static void seed_resolved(struct rf_joiner *joiner, struct rf_seed *seed)
 {
     RF_ASSERT(seed->state == RF_SEED_RESOLVING);
@@ -313,7 +310,7 @@ static void count_try(struct rf_joiner *joiner)
     rf_counter_add(&joiner->counters->join_attempts, 1);
 }
 
-/* Its time has come: tries it, unless all is well. */
+/* Starts an attempt, unless the seed is connected. */
 static void seed_due(struct rf_joiner *joiner, struct rf_seed *seed)
 {
     RF_ASSERT(seed->state == RF_SEED_IDLE);
@@ -332,7 +329,7 @@ static void seed_due(struct rf_joiner *joiner, struct rf_seed *seed)
     seed_begin(joiner, seed);
 }
 
-/* ---- those we knew ---- */
+/* ---- previous nodes and failed members ---- */
 
 static void known_rest(struct rf_joiner *joiner)
 {
@@ -347,7 +344,7 @@ static void known_rest(struct rf_joiner *joiner)
     known->next_ns = next_after(joiner, known->since_ns);
 }
 
-/* Some of those we knew, while we know nobody else. */
+/* Tries the next batch, while no join has succeeded. */
 static void known_begin(struct rf_joiner *joiner)
 {
     struct rf_joiner_known *known = &joiner->known;
@@ -381,14 +378,14 @@ static void known_begin(struct rf_joiner *joiner)
     }
 }
 
-/* ---- time ---- */
+/* ---- timers ---- */
 
-/* No other member answers: all seeds are looked for again, and those we knew. */
+/* No other member responds: retry all seeds and previous nodes. */
 static void unsettle(struct rf_joiner *joiner)
 {
     RF_ASSERT(joiner->is_settled && joiner->has_joined);
-    rf_log(joiner->log, RF_LOG_WARN,
-           "alone seeds=%zu next=\"no other member answers: joining again\"", joiner->seeds_count);
+    rf_log(joiner->log, RF_LOG_WARN, "alone seeds=%zu next=\"no other member responds: rejoining\"",
+           joiner->seeds_count);
     joiner->is_settled = false;
     for (size_t i = 0; i < joiner->seeds_count; i++) {
         seed_lost(joiner, &joiner->seeds[i]);
@@ -421,7 +418,7 @@ void rf_joiner_tick(struct rf_joiner *joiner, uint64_t now_ns)
 
 uint64_t rf_joiner_deadline_ns(const struct rf_joiner *joiner)
 {
-    /* Lookups and exchanges wake the thread. */
+    /* Lookups and exchanges wake the thread by themselves. */
     bool is_waiting = !joiner->is_settled && !joiner->known.is_joining;
     uint64_t deadline_ns = is_waiting ? joiner->known.next_ns : UINT64_MAX;
     for (size_t i = 0; i < joiner->seeds_count; i++) {
@@ -435,15 +432,15 @@ uint64_t rf_joiner_deadline_ns(const struct rf_joiner *joiner)
 
 /* ---- results ---- */
 
-/* Whether a failure to join may be that of something that speaks no gossip. A node that has another
- * key does speak it. */
+/* Returns true if the error suggests a listener that does not speak gossip. A key mismatch does
+ * not. */
 static bool may_be_foreign(int code)
 {
     return code == -ECONNRESET || code == -ETIMEDOUT || code == RF_EMALFORMED ||
            code == RF_EUNSUPPORTED || code == RF_EUNAVAILABLE;
 }
 
-/* One address of the seed has let us join, or not. */
+/* Handles the result for one address of the seed. */
 static void address_done(struct rf_joiner *joiner, struct rf_seed *seed,
                          const struct rf_output *output)
 {
@@ -460,7 +457,7 @@ static void address_done(struct rf_joiner *joiner, struct rf_seed *seed,
     rf_host_port_format(&seed->host_port, name);
     if (output->code < 0) {
         const char *why = output->text != NULL ? output->text : rf_strerror(output->code);
-        /* The seed is named anyway: its address is news only if it was resolved to it. */
+        /* Add the address only if it differs from the seed's name. */
         bool is_named = !seed->is_asked && strcmp(name, address) == 0;
         (void)snprintf(seed->why, sizeof(seed->why), "%s%s%s%s",
                        seed->is_asked ? "its gossip address " : "", is_named ? "" : address,
@@ -480,7 +477,7 @@ static void address_done(struct rf_joiner *joiner, struct rf_seed *seed,
     settle(joiner);
 }
 
-/* All addresses of the seed are done. Those that failed do not matter if one has worked. */
+/* All addresses of the seed have a result. One success is enough. */
 static void seed_done(struct rf_joiner *joiner, struct rf_seed *seed)
 {
     RF_ASSERT(seed->state == RF_SEED_JOINING);
@@ -496,7 +493,7 @@ static void seed_done(struct rf_joiner *joiner, struct rf_seed *seed)
     }
 }
 
-/* One address of those we knew. */
+/* Handles the result for one previous node. */
 static void known_done(struct rf_joiner *joiner, const struct rf_output *output)
 {
     struct rf_joiner_known *known = &joiner->known;
@@ -518,7 +515,7 @@ static void known_done(struct rf_joiner *joiner, const struct rf_output *output)
     }
     if (!known->has_success) {
         rf_log(joiner->log, known->is_failing ? RF_LOG_DEBUG : RF_LOG_WARN,
-               "rejoin_failed known=%zu error=\"%s\" next=\"trying others until one answers\"",
+               "rejoin_failed known=%zu error=\"%s\" next=\"trying other known members\"",
                rf_serf_rejoin_count(joiner->serf), joiner->error);
         known->is_failing = true;
     }
@@ -544,10 +541,10 @@ void rf_joiner_result(struct rf_joiner *joiner, uint64_t now_ns, const struct rf
     }
 }
 
-/* ---- who has gone ---- */
+/* ---- departures ---- */
 
-/* Whether the seed may have been the member that had that address. One that answers where no member
- * is may be any member with its port: that is what a forwarded port mostly leaves as it was. */
+/* Returns true if the seed may be the member at `address`. A seed behind NAT may be any member with
+ * the same port, which port forwarding usually preserves. */
 static bool may_have_been(const struct rf_joiner *joiner, const struct rf_seed *seed,
                           const struct rf_address *address)
 {

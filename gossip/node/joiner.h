@@ -1,30 +1,26 @@
 /* SPDX-License-Identifier: MIT
  *
- * joiner.h - keeps trying the seeds until each has let us join, all of them again whenever we are
- * alone, and with them members that we knew before a restart, or that have failed.
+ * joiner.h - joins the cluster through the seeds, and rejoins it when they or all peers are lost.
  *
- * A seed is in order as long as a living member is at each address that has let us join. (A
- * registry that leaves still answers for a while, but that does not count.) A seed that is not in
- * order is tried again, and its name resolved anew: we tell a registry that comes back without its
- * memory who there is, and find one that has moved. This is looked at when a member goes, and every
- * 30 s. A seed may answer at an address that no member announces, as behind NAT: it is never in
- * order, and is called for ever, but seldom.
+ * A seed is connected while a live member is at each address through which it let us join; a
+ * leaving registry does not count. Any other seed is resolved and tried again. That repopulates a
+ * registry that restarted without a snapshot, and finds one that moved. Seeds are rechecked when a
+ * member departs, and every 30 s. A seed behind NAT responds at an address that no member
+ * advertises, so it is retried forever, at the lowest rate.
  *
- * Each seed is tried for itself, so a silent one delays no other. The pause between two tries is an
- * eighth of the time since the seed went, 1 to 30 s. So a registry that was away for a short time
- * is found soon after its return, and one that is away for long costs little. In a large cluster
- * all nodes may look for the same registry, and the first one that finds it tells the others. So
- * the pauses are longer there: all nodes together try 50 times a second at first, and 5 times
- * later.
+ * Seeds are tried independently, so a silent one delays no other. The delay between attempts is an
+ * eighth of the time since the seed was lost, from 1 to 30 s. In a large cluster the first node to
+ * find a registry informs the rest, so the delays are longer: all nodes together make 50 attempts
+ * per second at first, and 5 later.
  *
- * While nobody has let us join, some of the members that we knew are called too: 3, then 6, 12, 16.
- * The pauses grow only when each was called once.
+ * Until a join succeeds, previous nodes and failed members are tried too: 3 at once, then 6, 12 and
+ * 16. The backoff starts only after each has been tried once.
  *
- * A seed may be the address that a registry has for clients. What answers there decides: if it is
- * not gossip, it is asked for its gossip address, which is then joined, all in the same try. The
- * port, and what worked before, say which of the two is tried first.
+ * A seed may be a registry's client address. If it does not speak gossip, it is queried for its
+ * gossip address, which is joined in the same attempt. The port and the last success decide which
+ * protocol is tried first.
  *
- * Threads: the gossip thread's. Never blocks: names are resolved by resolver.h.
+ * Threads: the gossip thread only. Never blocks; see io/resolver.h.
  */
 #ifndef RF_GOSSIP_NODE_JOINER_H
 #define RF_GOSSIP_NODE_JOINER_H
@@ -43,17 +39,17 @@
 #include "gossip/serf/serf.h"
 
 #define RF_JOIN_PAUSE_MIN_NS UINT64_C(1000000000)
-#define RF_JOIN_PAUSE_MAX_NS UINT64_C(30000000000) /* serf's retry interval */
-/* A node without seeds looks this long for the members that it knew. Then it is a new cluster. */
+#define RF_JOIN_PAUSE_MAX_NS UINT64_C(30000000000) /* Serf's retry interval */
+/* A node without seeds tries its previous nodes for this long, then forms a new cluster. */
 #define RF_JOIN_RECALL_NS UINT64_C(3000000000)
-/* For each living member, so that all together try no more often than once in that time. */
+/* Delay per live member, which bounds the rate of attempts in the cluster. */
 #define RF_JOIN_SHARE_MIN_NS UINT64_C(20000000)
 #define RF_JOIN_SHARE_MAX_NS UINT64_C(200000000)
 
 enum {
-    RF_JOIN_OWN_MAX = 8, /* addresses of this node: advertised, bound, and what names lead to */
-    /* Of those we knew, called at once the first time, and at most: one that is up is enough, and
-     * each costs both sides a whole state. */
+    RF_JOIN_OWN_MAX = 8, /* this node's addresses: advertised, bound, and found through seeds */
+    /* Previous nodes tried at once, initially and at most. One success is enough, and each costs
+     * both sides a full push/pull. */
     RF_JOIN_KNOWN_MIN = 3,
     RF_JOIN_KNOWN_MAX = RF_SERF_JOIN_ADDRESSES_MAX,
 };
@@ -67,78 +63,79 @@ enum rf_seed_state {
 struct rf_seed {
     struct rf_host_port host_port;
     enum rf_seed_state state;
-    uint64_t next_ns;    /* while idle: when it is looked at again */
-    uint64_t since_ns;   /* since when it is looked for */
-    bool is_failing;     /* it failed the last time: was logged, is not again */
-    bool has_success;    /* one of its addresses has let us join, in this try */
-    bool is_own;         /* all its addresses are this node's */
-    bool is_for_clients; /* it is probably a registry's address for clients, and is asked first */
-    bool is_asked; /* asked for its gossip address, which is then joined; else joined itself */
-    bool is_other_tried; /* in this try joining has followed asking, or the other way round */
-    bool is_foreign;     /* something listens there, but may speak something else than gossip */
-    char why[RF_ERROR_TEXT_SIZE]; /* the last address that did not let us join, and the reason */
+    uint64_t next_ns;             /* while idle: time of the next check */
+    uint64_t since_ns;            /* when the seed was lost */
+    bool is_failing;              /* the last attempt failed; only the first failure is a warning */
+    bool has_success;             /* one of its addresses was joined in this attempt */
+    bool is_own;                  /* all its addresses are this node's */
+    bool is_for_clients;          /* probably a registry's client address: query it first */
+    bool is_asked;                /* query it for its gossip address instead of joining it */
+    bool is_other_tried;          /* both protocols were tried in this attempt */
+    bool is_foreign;              /* something listens there, but may not speak gossip */
+    char why[RF_ERROR_TEXT_SIZE]; /* the last failed address and its error */
     struct rf_lookup *lookup;
     uint64_t join_id;
-    struct rf_address joined[RF_LOOKUP_ADDRESSES_MAX]; /* those that have let us join */
+    struct rf_address joined[RF_LOOKUP_ADDRESSES_MAX]; /* addresses that were joined */
     size_t joined_count;
 };
 
-/* Those we knew: contacts and failed members of the machine. */
+/* Attempts through previous nodes and failed members. */
 struct rf_joiner_known {
-    bool is_joining; /* results are waited for */
-    bool is_failing; /* as of a seed */
+    bool is_joining; /* results are pending */
+    bool is_failing; /* as in struct rf_seed */
     bool has_success;
     bool is_exhausted; /* each was tried once */
-    size_t count_max;  /* of the next try */
-    uint64_t next_ns;  /* of the next try; UINT64_MAX: there is nobody to join, and never was */
-    uint64_t since_ns; /* since when they are looked for */
+    size_t count_max;  /* addresses in the next attempt */
+    uint64_t next_ns;  /* next attempt; UINT64_MAX: there never was a node to join */
+    uint64_t since_ns; /* start of the backoff */
     uint64_t join_id;
 };
 
 struct rf_joiner {
     struct rf_seed *seeds; /* owned */
     size_t seeds_count;
-    rf_resolve *find_gossip; /* gossip.h; set before rf_joiner_begin, or NULL */
+    rf_resolve *find_gossip; /* see gossip.h; optional, set before rf_joiner_begin */
     struct rf_joiner_known known;
     struct rf_serf *serf;                   /* borrowed */
-    int wake_fd;                            /* written to when a name was resolved */
-    struct rf_address own[RF_JOIN_OWN_MAX]; /* not to be joined */
+    int wake_fd;                            /* signaled when a name is resolved */
+    struct rf_address own[RF_JOIN_OWN_MAX]; /* never joined */
     size_t own_count;
     const struct rf_log *log; /* borrowed */
     struct rf_gossip_counters *counters;
     struct rf_random random;
-    struct rf_address first;        /* where the first seed is, once it is known */
-    uint64_t now_ns;                /* of the input that is handled */
-    bool is_settled;                /* somebody has let us join, and we were not alone since */
-    bool has_joined;                /* as RF_GOSSIP_EVENT_JOINED says; stays */
+    struct rf_address first;        /* address of the first seed, once known */
+    uint64_t now_ns;                /* time of the current input */
+    bool is_settled;                /* a join succeeded, and we have not been alone since */
+    bool has_joined;                /* see RF_GOSSIP_EVENT_JOINED; never reset */
     uint64_t recall_end_ns;         /* see RF_JOIN_RECALL_NS */
-    uint64_t tries_count;           /* of seeds and of those we knew */
-    char error[RF_ERROR_TEXT_SIZE]; /* the last failure; empty: none, or we have joined since */
+    uint64_t tries_count;           /* through seeds and previous nodes */
+    char error[RF_ERROR_TEXT_SIZE]; /* last failure; cleared by a successful join */
 };
 
-/* Copies the seeds. Errors: -EINVAL names the seed; RF_ELIMIT; -ENOMEM. Ends by fini in any case.
+/*
+ * Copies the seeds. Call rf_joiner_fini afterwards, even on failure.
+ * Errors: -EINVAL, the text names the seed; RF_ELIMIT; -ENOMEM.
  */
 RF_NODISCARD int rf_joiner_init(struct rf_joiner *joiner, const char *const *seeds,
                                 size_t seeds_count, struct rf_error *err);
 void rf_joiner_fini(struct rf_joiner *joiner);
 
-/* Sets what was not known at init, and makes the first tries due if there is anybody to try. */
+/* Completes the initialization, and schedules the first attempts. */
 void rf_joiner_begin(struct rf_joiner *joiner, uint64_t now_ns, const struct rf_address *advertised,
                      const struct rf_address *bound, int wake_fd, const struct rf_log *log,
                      struct rf_gossip_counters *counters, struct rf_serf *serf, uint64_t seed);
 
-/* Does what is due: takes resolved names, joins. After each wake and deadline. */
+/* Collects resolved names and starts due attempts. Call after each wakeup and deadline. */
 void rf_joiner_tick(struct rf_joiner *joiner, uint64_t now_ns);
 
-/* An RF_OUTPUT_JOIN_RESULT came. */
+/* Handles an RF_OUTPUT_JOIN_RESULT. */
 void rf_joiner_result(struct rf_joiner *joiner, uint64_t now_ns, const struct rf_output *output);
 
-/* A member at that address has failed or left, or was forgotten: seeds that it may have been are
- * looked for soon. */
+/* The member at `address` failed, left or was reaped. Schedules a retry of the seeds that match
+ * it. */
 void rf_joiner_gone(struct rf_joiner *joiner, uint64_t now_ns, const struct rf_address *address);
 
-/* Results, and who has gone, may have been lost for want of memory: gives up what still waits for a
- * result, and looks which seeds are not there. */
+/* Outputs were lost. Abandons the attempts that wait for a result, and rechecks all seeds. */
 void rf_joiner_lost(struct rf_joiner *joiner, uint64_t now_ns);
 
 uint64_t rf_joiner_deadline_ns(const struct rf_joiner *joiner); /* UINT64_MAX: none */

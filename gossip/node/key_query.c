@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * key_query.c - what we ask of the cluster about its keys. The gossip thread only notes who was
- * asked and what came; the thread that asked makes a report of it.
+ * key_query.c - cluster-wide keyring operations.
+ *
+ * The gossip thread only records the expected nodes and their responses. The calling thread builds
+ * the report.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -14,15 +16,16 @@
 #include "gossip/node/node.h"
 
 enum {
-    MESSAGE_SIZE_MAX = 255,        /* of a node's own words; the rest is cut */
-    SLACK_MS = 5000,               /* how late the gossip thread may notice the end */
-    QUERY_TIMEOUT_MS = 120 * 1000, /* serf's own for 65536 nodes is 16 s on a LAN, 40 s on a WAN */
+    MESSAGE_SIZE_MAX = 255, /* a node's message is truncated to this */
+    SLACK_MS = 5000,        /* allowance for a delayed gossip thread */
+    /* Serf's default for 65536 nodes is 16 s on a LAN, 40 s on a WAN */
+    QUERY_TIMEOUT_MS = 120 * 1000,
 };
 
 static_assert((int)RF_GOSSIP_KEYS_RELAYS_MAX == (int)RF_SERF_RELAY_FACTOR_MAX, "one limit");
 static_assert((int)RF_GOSSIP_KEY_TEXT_SIZE == (RF_KEY_SIZE_MAX + 2) / 3 * 4 + 1, "base64");
 
-/* In this order a later one says more of the same node. */
+/* In ascending order of information about a node. */
 enum record_kind { RECORD_EXPECTED, RECORD_ACK, RECORD_ANSWER };
 
 struct rf_key_record {
@@ -32,7 +35,7 @@ struct rf_key_record {
     char *bytes; /* name, NUL, payload; owned */
 };
 
-/* A question and what was heard: the argument of the call that waits for the answers. */
+/* A query and its responses: the argument of the call that waits for them. */
 struct rf_key_query {
     uint64_t id;
     const char *query_name;
@@ -55,7 +58,7 @@ static void drop_query(void *argument)
     explicit_bzero(query->payload, sizeof(query->payload));
 }
 
-/* ---- the gossip thread's side ---- */
+/* ---- on the gossip thread ---- */
 
 static int note(struct rf_key_query *query, enum record_kind kind, struct rf_slice name,
                 struct rf_slice payload)
@@ -85,7 +88,7 @@ static int note(struct rf_key_query *query, enum record_kind kind, struct rf_sli
     return 0;
 }
 
-/* Who is to answer: so that those who do not can be named, also if they are gone by then. */
+/* Records the nodes that should respond, so that the report can name them even if they depart. */
 static int note_expected(struct rf_gossip *gossip, struct rf_key_query *query)
 {
     size_t cursor = 0;
@@ -109,7 +112,7 @@ static int query_begin(struct rf_gossip *gossip, uint64_t now_ns, void *argument
         return rf_error_set(err, -ESHUTDOWN, "gossip: the node has left");
     }
     if (note_expected(gossip, query) < 0) {
-        return rf_error_set(err, -ENOMEM, "gossip: memory for the answers");
+        return rf_error_set(err, -ENOMEM, "gossip: out of memory for the answers");
     }
     const struct rf_serf_query_params params = {
         .name = query->query_name,
@@ -124,7 +127,7 @@ static int query_begin(struct rf_gossip *gossip, uint64_t now_ns, void *argument
     size_t slot = 0;
     while (gossip->key_queries[slot] != NULL) {
         slot++;
-        RF_ASSERT(slot < RF_SERF_OWN_QUERIES_MAX); /* the machine has no more of them at a time */
+        RF_ASSERT(slot < RF_SERF_OWN_QUERIES_MAX); /* the state machine has the same limit */
     }
     gossip->key_queries[slot] = query;
     return RF_DRIVER_LATER;
@@ -143,8 +146,8 @@ static struct rf_key_query **find(struct rf_gossip *gossip, uint64_t own_query_i
 void rf_driver_key_query_response(struct rf_gossip *gossip, const struct rf_output *output)
 {
     struct rf_key_query **slot = find(gossip, output->own_query_id);
-    RF_ASSERT(slot != NULL); /* the machine tells of its end, once */
-    /* Without memory it is as if it had been lost on the way. */
+    RF_ASSERT(slot != NULL); /* RF_OUTPUT_QUERY_DONE is the last output of a query */
+    /* A failed allocation is like a lost packet. */
     (void)note(*slot, output->is_ack ? RECORD_ACK : RECORD_ANSWER,
                rf_slice(output->name, output->name_size),
                rf_slice(output->bytes, output->is_ack ? 0 : output->bytes_size));
@@ -156,8 +159,7 @@ void rf_driver_key_query_done(struct rf_gossip *gossip, const struct rf_output *
     RF_ASSERT(slot != NULL);
     struct rf_key_query *query = *slot;
     *slot = NULL;
-    rf_driver_call_end(query, 0,
-                       NULL); /* who has not answered is in the report, whatever the code */
+    rf_driver_call_end(query, 0, NULL); /* a timeout shows in the report */
 }
 
 void rf_driver_key_queries_close(struct rf_gossip *gossip)
@@ -167,16 +169,16 @@ void rf_driver_key_queries_close(struct rf_gossip *gossip)
         gossip->key_queries[i] = NULL;
         if (query != NULL) {
             struct rf_error err;
-            int code =
-                rf_error_set(&err, -ESHUTDOWN, "gossip: the node has left before all had answered");
+            int code = rf_error_set(&err, -ESHUTDOWN,
+                                    "gossip: the node left before all nodes had responded");
             rf_driver_call_end(query, code, &err);
         }
     }
 }
 
-/* ---- the caller's side ---- */
+/* ---- on the calling thread ---- */
 
-/* Checks a request and makes a question of it. */
+/* Validates a request and encodes its query. */
 static int prepare(const struct rf_gossip_keys_request *request, struct rf_key_query *query,
                    struct rf_error *err)
 {
@@ -198,7 +200,7 @@ static int prepare(const struct rf_gossip_keys_request *request, struct rf_key_q
     if ((request->key == NULL) != (request->op == RF_GOSSIP_KEYS_LIST)) {
         return rf_error_set(err, -EINVAL,
                             request->key == NULL ? "keys: no key given, expected one"
-                                                 : "keys: a list takes no key");
+                                                 : "keys: list does not take a key");
     }
     if (request->key != NULL) {
         key_size = rf_key_parse(request->key, strlen(request->key), key, err);
@@ -219,7 +221,7 @@ static int prepare(const struct rf_gossip_keys_request *request, struct rf_key_q
     return 0;
 }
 
-/* By name, and of one name the record that says most last. */
+/* Sorts by name, with the most informative record of each name last. */
 static int compare_records(const void *a, const void *b)
 {
     const struct rf_key_record *first = a;
@@ -238,7 +240,7 @@ static int compare_keys(const void *a, const void *b)
     return strcmp(first->text, second->text);
 }
 
-/* What a report is made in: one piece of memory, to be freed as one. */
+/* A report as a single allocation. */
 struct report {
     struct rf_gossip_keys_report head;
     struct rf_gossip_keys_key keys[RF_GOSSIP_KEYS_REPORTED_MAX];
@@ -249,7 +251,7 @@ static struct rf_gossip_keys_key *key_find(struct report *report, struct rf_slic
 {
     char kept[RF_GOSSIP_KEY_TEXT_SIZE];
     if (text.size == 0 || text.size >= sizeof(kept) || memchr(text.data, 0, text.size) != NULL) {
-        return NULL; /* no key */
+        return NULL; /* not a valid key */
     }
     memcpy(kept, text.data, text.size);
     kept[text.size] = '\0';
@@ -268,7 +270,7 @@ static struct rf_gossip_keys_key *key_find(struct report *report, struct rf_slic
     return key;
 }
 
-/* Serf before 0.9.4 does not say which key is the primary one; then nobody is counted for it. */
+/* Serf before 0.9.4 does not report its primary key, and is not counted for any. */
 static void count_keys(struct report *report, const struct rf_serf_key_response *response)
 {
     struct rf_cursor cursor = rf_cursor_array(response->keys);
@@ -282,13 +284,13 @@ static void count_keys(struct report *report, const struct rf_serf_key_response 
     }
 }
 
-/* Reads the answer of a record into `node`; `text` has room for its message. */
+/* Decodes the response in `record` into `node`. `text` receives its message. */
 static void read_answer(struct report *report, const struct rf_key_record *record, bool is_list,
                         char *text, struct rf_gossip_keys_node *node)
 {
     struct rf_serf_message message;
     struct rf_slice payload = rf_slice(record->bytes + record->name_size + 1, record->payload_size);
-    struct rf_slice reason = rf_slice_text("its answer is not one about keys");
+    struct rf_slice reason = rf_slice_text("its response is not a key response");
     node->state = RF_GOSSIP_KEYS_FAILED;
     if (rf_serf_message_decode(payload, &message) == 0 && message.type == RF_SERF_KEY_RESPONSE) {
         reason = message.key_response.message;
@@ -308,7 +310,7 @@ static void read_answer(struct report *report, const struct rf_key_record *recor
     report->head.errors_count += node->state == RF_GOSSIP_KEYS_FAILED;
 }
 
-/* Adds the node that `record` says most of. Returns how much of `texts` it took. */
+/* Adds a node from its most informative record. Returns the bytes used of `texts`. */
 static size_t add_node(struct report *report, const struct rf_key_record *record, bool is_list,
                        char *texts)
 {
@@ -332,7 +334,6 @@ static size_t add_node(struct report *report, const struct rf_key_record *record
     return used;
 }
 
-/* Makes a report of what was heard. */
 static int make_report(const struct rf_key_query *query, bool is_list,
                        struct rf_gossip_keys_report **ret_report)
 {
@@ -370,7 +371,7 @@ int rf_gossip_keys_query(struct rf_gossip *gossip, const struct rf_gossip_keys_r
                                    timeout_ms + SLACK_MS, err);
     }
     if (code == 0 && make_report(&query, request->op == RF_GOSSIP_KEYS_LIST, ret_report) < 0) {
-        code = rf_error_set(err, -ENOMEM, "gossip: memory for the report");
+        code = rf_error_set(err, -ENOMEM, "gossip: out of memory for the report");
     }
     drop_query(&query);
     return code;
@@ -379,7 +380,7 @@ int rf_gossip_keys_query(struct rf_gossip *gossip, const struct rf_gossip_keys_r
 void rf_gossip_keys_report_free(struct rf_gossip_keys_report *report)
 {
     if (report != NULL) {
-        struct report *all = (struct report *)report; /* its head is first */
+        struct report *all = (struct report *)report; /* `head` is the first field */
         explicit_bzero(all->keys, sizeof(all->keys));
         free(all);
     }

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * keys.c - our keys: what the cluster has us do with them, one thing after the other.
+ * keys.c - applies keyring operations to the local keyring, one at a time.
  *
- * A change is made in a copy of the ring, which is written to the file, if there is one, and takes
- * the ring's place only when it is on the disk: what was answered as done survives, and what failed
- * has changed nothing.
+ * Each change is made in a copy of the keyring. If there is a keyring file, the copy replaces the
+ * keyring only after it has been written. A change reported as successful therefore survives a
+ * restart, and a failed one has no effect.
  */
 #include <errno.h>
 #include <string.h>
@@ -15,7 +15,7 @@
 #include "gossip/node/node.h"
 
 enum {
-    RELOAD_TIMEOUT_MS = 5000, /* the signals of a program wait meanwhile; the disk may be stuck */
+    RELOAD_TIMEOUT_MS = 5000, /* the program's signal handling waits meanwhile */
 };
 
 static const char *op_name(const struct rf_key_job *job)
@@ -44,7 +44,7 @@ static void log_done(struct rf_gossip *gossip, const struct rf_key_job *job, int
     }
 }
 
-/* Ends the first job. */
+/* Completes the first job. */
 static void job_end(struct rf_gossip *gossip, uint64_t now_ns, int code, const struct rf_error *err)
 {
     RF_ASSERT(gossip->key_jobs_count > 0 && !gossip->is_keyring_busy);
@@ -67,7 +67,7 @@ static void job_end(struct rf_gossip *gossip, uint64_t now_ns, int code, const s
     }
 }
 
-/* A ring in which the job is done. */
+/* Returns a copy of the keyring with the job applied. */
 static int ring_prepare(struct rf_gossip *gossip, const struct rf_key_job *job,
                         struct rf_keyring **ret_next, struct rf_error *err)
 {
@@ -76,7 +76,7 @@ static int ring_prepare(struct rf_gossip *gossip, const struct rf_key_job *job,
     if (code < 0) {
         return code;
     }
-    /* Of a key that is too long only the length counts, and that it is wrong. */
+    /* An oversized key is rejected by its length, before its bytes are read. */
     struct rf_slice key = rf_slice(job->key, job->key_size);
     if (job->op == RF_KEY_INSTALL || job->key_size > RF_KEY_SIZE_MAX) {
         code = rf_keyring_add(next, key, err);
@@ -101,7 +101,7 @@ static void ring_replace(struct rf_gossip *gossip, struct rf_keyring *next)
     rf_counter_set(&gossip->counters.keys, rf_keyring_count(gossip->keyring));
 }
 
-/* Does jobs until one has to wait for the disk. */
+/* Runs jobs until one has to wait for the disk. */
 static void jobs_do(struct rf_gossip *gossip, uint64_t now_ns)
 {
     while (gossip->key_jobs_count > 0 && !gossip->is_keyring_busy) {
@@ -145,7 +145,7 @@ void rf_driver_key_request(struct rf_gossip *gossip, uint64_t now_ns,
         list(gossip, now_ns, output->request_id);
         return;
     }
-    /* The machine has no more of them waiting, and readings have places of their own. */
+    /* The state machine limits pending requests, and reloads have their own slots. */
     RF_ASSERT(gossip->key_jobs_count < RF_KEY_JOBS_MAX);
     struct rf_key_job *job = &gossip->key_jobs[gossip->key_jobs_count++];
     *job = (struct rf_key_job){
@@ -168,7 +168,8 @@ static int reload_begin(struct rf_gossip *gossip, uint64_t now_ns, void *argumen
     }
     if (readings == RF_KEY_JOBS_MAX - RF_SERF_KEY_REQUESTS_MAX) {
         return rf_error_set(err, RF_ELIMIT,
-                            "gossip: the keyring file is being read %zu times already", readings);
+                            "gossip: %zu reloads of the keyring file are already pending",
+                            readings);
     }
     RF_ASSERT(gossip->key_jobs_count < RF_KEY_JOBS_MAX);
     struct rf_key_job *job = &gossip->key_jobs[gossip->key_jobs_count++];
@@ -190,7 +191,7 @@ int rf_gossip_keyring_check(const char *path, struct rf_error *err)
 
 int rf_gossip_keys_reload(struct rf_gossip *gossip, struct rf_error *err)
 {
-    uint8_t nothing = 0; /* there is nothing to tell the call */
+    uint8_t nothing = 0; /* the call takes no argument */
     return rf_driver_call_long(gossip, reload_begin, NULL, &nothing, sizeof(nothing),
                                RELOAD_TIMEOUT_MS, err);
 }
@@ -214,7 +215,7 @@ void rf_driver_keys_poll(struct rf_gossip *gossip, uint64_t now_ns)
     jobs_do(gossip, now_ns);
 }
 
-/* Ends all jobs but the first `kept`. */
+/* Cancels all jobs but the first `kept`. */
 static void jobs_drop(struct rf_gossip *gossip, size_t kept)
 {
     while (gossip->key_jobs_count > kept) {
@@ -229,7 +230,7 @@ static void jobs_drop(struct rf_gossip *gossip, size_t kept)
 
 void rf_driver_keys_close(struct rf_gossip *gossip)
 {
-    /* The first may be at the disk: its file is written, and its end is told as ever. */
+    /* A job that is at the disk completes normally. */
     jobs_drop(gossip, gossip->is_keyring_busy ? 1 : 0);
 }
 

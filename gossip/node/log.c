@@ -9,7 +9,7 @@
 
 #define WINDOW_NS UINT64_C(60000000000)
 
-/* Lines a minute. Members come and go in numbers; of the others one tells it. */
+/* Lines per minute. Member changes come in bursts; for most other topics one line is enough. */
 static uint32_t lines_max(enum rf_driver_topic topic)
 {
     switch (topic) {
@@ -38,7 +38,8 @@ static uint32_t lines_max(enum rf_driver_topic topic)
     return 1;
 }
 
-/* Whether a line may be written; *ret_suppressed_count is how many were not, before it. */
+/* Returns true if a line may be logged, and the number suppressed before it in
+ * *ret_suppressed_count. */
 static bool limit_allows(struct rf_driver_log_limit *limit, enum rf_driver_topic topic,
                          uint32_t *ret_suppressed_count)
 {
@@ -68,7 +69,7 @@ void rf_driver_log(struct rf_gossip *gossip, enum rf_driver_topic topic, enum rf
     char line[512];
     va_list args;
     va_start(args, format);
-    (void)vsnprintf(line, sizeof(line), format, args); /* a cut line is still a line */
+    (void)vsnprintf(line, sizeof(line), format, args); /* truncation is acceptable */
     va_end(args);
     if (suppressed_count > 0) {
         rf_log(&gossip->log, level, "%s suppressed=%u", line, suppressed_count);
@@ -91,7 +92,7 @@ static const char *change_name(enum rf_member_change change)
     case RF_MEMBER_CHANGE_FAILED:
         return "failed";
     case RF_MEMBER_CHANGE_REAP:
-        return "forgotten";
+        return "reaped";
     }
     return "changed";
 }
@@ -115,58 +116,55 @@ void rf_driver_log_notice(struct rf_gossip *gossip, const struct rf_output *outp
     const char *text = output->text == NULL ? "" : output->text;
     switch (output->notice) {
     case RF_NOTICE_CONFLICT:
-        rf_driver_log(gossip, RF_TOPIC_CONFLICT, RF_LOG_WARN,
-                      "name_conflict name=%s address=%s text=\"another node uses this name, "
-                      "at this address. Either it was restarted, or one of the two needs a new "
-                      "name\"",
-                      name, address);
+        rf_driver_log(
+            gossip, RF_TOPIC_CONFLICT, RF_LOG_WARN,
+            "name_conflict name=%s address=%s text=\"this name is also claimed from this address: "
+            "either the node was restarted, or one of the two needs another name\"",
+            name, address);
         break;
     case RF_NOTICE_OWN_CONFLICT:
         rf_driver_log(gossip, RF_TOPIC_OWN_CONFLICT, RF_LOG_WARN,
-                      "name_contested name=%s address=%s text=\"another node uses the name of "
-                      "this one: asking the others which of the two may keep it\"",
+                      "own_name_conflict name=%s address=%s text=\"another node claims this node's "
+                      "name: the members will vote\"",
                       name, address);
         break;
     case RF_NOTICE_NAME_KEPT:
-        rf_driver_log(
-            gossip, RF_TOPIC_OWN_CONFLICT, RF_LOG_INFO,
-            "name_kept name=%s text=\"the others knew this name at an old address, which no "
-            "longer answers: this node keeps the name\"",
-            name);
+        rf_driver_log(gossip, RF_TOPIC_OWN_CONFLICT, RF_LOG_INFO,
+                      "name_kept name=%s text=\"the name's previous address no longer responds, so "
+                      "this node keeps the name\"",
+                      name);
         break;
     case RF_NOTICE_MOVED:
         rf_driver_log(
             gossip, RF_TOPIC_MEMBER, RF_LOG_INFO,
             "member_moved name=%s address=%s text=\"the member has a new address, and the "
-            "old one no longer answers\"",
+            "old one no longer responds\"",
             name, address);
         break;
     case RF_NOTICE_WILDCARD:
         rf_driver_log(gossip, RF_TOPIC_MEMBER, RF_LOG_WARN,
-                      "address_is_wildcard name=%s address=%s text=\"this member announces no "
-                      "address that others can use, and is reached where it calls from: set its "
+                      "address_is_wildcard name=%s address=%s text=\"this member advertises a "
+                      "wildcard address, so its source address is used: set its "
                       "advertised address (serf agent -advertise)\"",
                       name, address);
         break;
     case RF_NOTICE_UDP_BROKEN:
         rf_driver_log(gossip, RF_TOPIC_UDP_BROKEN, RF_LOG_WARN,
-                      "udp_broken name=%s address=%s text=\"this member answers by TCP but not by "
-                      "UDP: let both through the firewall to that port\"",
+                      "udp_broken name=%s address=%s text=\"this member responds over TCP but not "
+                      "UDP: allow both protocols to that port in the firewall\"",
                       name, address);
         break;
     case RF_NOTICE_REFUTE:
-        rf_driver_log(
-            gossip, RF_TOPIC_REFUTE, RF_LOG_INFO,
-            "refuted name=%s text=\"others thought that this node had failed: they were told "
-            "that it is alive\"",
-            name);
+        rf_driver_log(gossip, RF_TOPIC_REFUTE, RF_LOG_INFO,
+                      "refuted name=%s text=\"this node was suspected or declared dead, and has "
+                      "refuted that\"",
+                      name);
         break;
     case RF_NOTICE_SUSPECT:
-        rf_driver_log(
-            gossip, RF_TOPIC_SUSPECT, RF_LOG_INFO,
-            "suspect name=%s address=%s text=\"it does not answer; if it goes on like this, "
-            "it has failed\"",
-            name, address);
+        rf_driver_log(gossip, RF_TOPIC_SUSPECT, RF_LOG_INFO,
+                      "suspect name=%s address=%s text=\"the member did not respond to a probe, "
+                      "and fails unless it refutes the suspicion\"",
+                      name, address);
         break;
     case RF_NOTICE_DEAD: {
         char by[RF_QUOTE_SIZE];
@@ -180,8 +178,8 @@ void rf_driver_log_notice(struct rf_gossip *gossip, const struct rf_output *outp
         break;
     case RF_NOTICE_PAUSED:
         rf_driver_log(gossip, RF_TOPIC_PAUSED, RF_LOG_WARN,
-                      "paused text=\"%s: this process was suspended or got no processor time, so "
-                      "members that do not answer get more time\"",
+                      "paused text=\"%s: this process was suspended or starved of CPU, so failure "
+                      "detection timeouts were extended\"",
                       text);
         break;
     case RF_NOTICE_LIMIT:

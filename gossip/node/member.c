@@ -10,9 +10,9 @@
 #include "gossip/table/weight_stats.h"
 
 enum {
-    POLL_MS = 20, /* how late the end of spreading is seen */
-    /* For a member that lives to hear of it and to be heard: two gossip rounds each in a large
-     * cluster, and the WAN profile's are half a second. */
+    POLL_MS = 20, /* polling interval for the end of the broadcast */
+    /* Time for a live member to receive the intent and refute it: two gossip rounds each way in a
+     * large cluster, at 0.5 s per round in the WAN profile. */
     REFUTE_MS = 4000,
 };
 
@@ -27,7 +27,7 @@ static int copy_name(const char *name, char ret_name[RF_GOSSIP_NAME_SIZE_MAX + 1
     return 0;
 }
 
-/* ---- forgetting ---- */
+/* ---- force-leave ---- */
 
 struct force_leave_argument {
     char name[RF_GOSSIP_NAME_SIZE_MAX + 1];
@@ -51,7 +51,7 @@ static int force_leave_poll(struct rf_gossip *gossip, uint64_t now_ns, void *arg
 {
     struct force_leave_argument *force_leave = argument;
     struct rf_serf_member_view member;
-    (void)now_ns; /* nothing is changed, and nothing can fail */
+    (void)now_ns;
     (void)err;
     force_leave->state =
         gossip->is_open ? rf_serf_force_leave_state(gossip->serf) : RF_SERF_FORCE_LEAVE_TIMED_OUT;
@@ -66,10 +66,11 @@ static int force_leave_poll(struct rf_gossip *gossip, uint64_t now_ns, void *arg
 static void pause_ms(unsigned ms)
 {
     struct timespec pause = {.tv_nsec = ms * 1000000L};
-    (void)nanosleep(&pause, NULL); /* shorter is as good */
+    (void)nanosleep(&pause, NULL); /* an interruption is harmless */
 }
 
-/* Spread, and either gone or with time to refute; the machine bounds the spreading. */
+/* Waits until the intent is broadcast, and the member is gone or has had time to refute. The state
+ * machine bounds the broadcast. */
 static int force_leave_wait(struct rf_gossip *gossip, struct force_leave_argument *force_leave,
                             struct rf_error *err)
 {
@@ -89,7 +90,7 @@ static int force_leave_wait(struct rf_gossip *gossip, struct force_leave_argumen
     }
     if (force_leave->state == RF_SERF_FORCE_LEAVE_TIMED_OUT) {
         return rf_error_set(err, -ETIMEDOUT,
-                            "member '%.128s': done here, but the others were not told in time",
+                            "member '%.128s': applied locally, but the broadcast timed out",
                             force_leave->name);
     }
     return 0;
@@ -111,13 +112,14 @@ int rf_gossip_force_leave(struct rf_gossip *gossip, const char *name, bool prune
     return code;
 }
 
-/* ---- guests ---- */
+/* ---- leased members ---- */
 
 static int apply_leased_request(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
                                 struct rf_error *err)
 {
     if (!gossip->is_open) {
-        return rf_error_set(err, -ESHUTDOWN, "this registry has left; ask another one");
+        return rf_error_set(err, -ESHUTDOWN,
+                            "this registry has left the cluster; retry on another registry");
     }
     return rf_serf_leased_request(gossip->serf, now_ns, argument, err);
 }
@@ -151,7 +153,7 @@ int rf_gossip_leased_set_unhealthy(struct rf_gossip *gossip, const char *name, b
     return rf_driver_call(gossip, set_leased_unhealthy, &health, sizeof(health), NULL);
 }
 
-/* ---- this member's tags ---- */
+/* ---- this node's tags ---- */
 
 static int announce(struct rf_gossip *gossip, uint64_t now_ns, struct rf_slice tags,
                     struct rf_error *err)
@@ -169,7 +171,7 @@ static int announce(struct rf_gossip *gossip, uint64_t now_ns, struct rf_slice t
     return 0;
 }
 
-/* Announces `tags` with one of them changed, as by rf_tags_replace. */
+/* Broadcasts `tags` with one replaced, as by rf_tags_replace. */
 static int announce_with(struct rf_gossip *gossip, uint64_t now_ns, struct rf_slice tags,
                          struct rf_gossip_tag tag, struct rf_error *err)
 {
@@ -274,8 +276,8 @@ static int take_go_weight(struct rf_gossip *gossip, uint64_t now_ns, struct rf_s
     return code;
 }
 
-/* Returns whether the list tells anything. The list of another hidden node is empty, and a seed
- * may be this node itself. */
+/* Returns true if the list names another node. A hidden node's list is empty, and a seed may be
+ * this node. */
 static bool count_list(const struct rf_gossip *gossip, struct rf_slice list,
                        struct rf_weight_stats *weights)
 {

@@ -7,14 +7,14 @@
 #include "core/base/assert.h"
 #include "gossip/codec/tags.h"
 
-/* Sizes of the parts of a block: header, members, tags, text, in this order. */
+/* Sizes of the sections of a block, which are: header, members, tags, text. */
 struct measure {
     size_t members_count;
     size_t tags_count;
     size_t text_size;
 };
 
-/* Where the next of each part goes. */
+/* Write positions in each section. */
 struct writer {
     struct rf_gossip_member *members;
     struct rf_gossip_tag *tags;
@@ -42,7 +42,7 @@ static void measure_member(struct measure *measure, const struct rf_serf_member_
     }
 }
 
-/* A NUL inside becomes 1: whoever checks for control characters finds it, and nothing is cut. */
+/* An embedded NUL becomes byte 1, so that validation rejects it and the string is not truncated. */
 static const char *write_text(struct writer *writer, struct rf_slice text)
 {
     char *start = writer->text;
@@ -91,7 +91,7 @@ static void write_member(struct writer *writer, const struct rf_serf_member_view
     };
 }
 
-/* Allocates header and parts; points `ret_writer` at the parts. */
+/* Allocates the block, and points `ret_writer` at its sections. */
 static void *block_new(size_t header_size, const struct measure *measure, struct writer *ret_writer)
 {
     size_t members_size = measure->members_count * sizeof(struct rf_gossip_member);
@@ -117,7 +117,7 @@ static bool is_checked_here(const struct rf_serf_member_view *member)
     return member->is_hosted && rf_tags_value(meta_of(member), RF_GUEST_CHECK_TAG).size > 0;
 }
 
-/* A block with all members of the machine that are wanted. */
+/* Builds a block of all members that satisfy `is_wanted`. */
 static void *block_of_all(size_t header_size, const struct rf_serf *serf,
                           bool (*is_wanted)(const struct rf_serf_member_view *member),
                           struct rf_gossip_members *ret_members)
@@ -192,7 +192,7 @@ struct rf_gossip_event *rf_member_event_bare_new(enum rf_gossip_event_kind kind)
 
 const char *rf_gossip_member_tag(const struct rf_gossip_member *member, const char *name)
 {
-    /* Of equal names the last counts, as in the map that Go peers make of them. */
+    /* The last duplicate wins, as in the map that Go peers build. */
     for (size_t i = member->tags_count; i > 0; i--) {
         if (strcmp(member->tags[i - 1].name, name) == 0) {
             return member->tags[i - 1].value;

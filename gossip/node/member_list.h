@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * member_list.h - makes the member lists and events of gossip.h from the machine's members.
+ * member_list.h - builds the member lists and events of gossip.h.
  *
- * Each is one allocation, so that it is freed as one, on whatever thread.
+ * Each is a single allocation, so that any thread can free it with one call.
  */
 #ifndef RF_GOSSIP_NODE_MEMBER_LIST_H
 #define RF_GOSSIP_NODE_MEMBER_LIST_H
@@ -10,20 +10,20 @@
 #include "gossip/gossip.h"
 #include "gossip/serf/serf.h"
 
-/* Serf's status as others know it. */
+/* Maps a Serf status to the public member state. */
 enum rf_member_state rf_member_state_of(enum rf_serf_status status);
 
-/* All members, or only the guests that this node has to check. NULL: no memory. */
+/* All members, or only the hosted leased members with a health check. NULL if out of memory. */
 struct rf_gossip_members *rf_member_list_new(const struct rf_serf *serf, bool only_checked);
 
-/* An event about one member. NULL: no memory. */
+/* An event about one member. NULL if out of memory. */
 struct rf_gossip_event *rf_member_event_new(enum rf_gossip_event_kind kind,
                                             const struct rf_serf_member_view *member);
 
-/* RF_GOSSIP_EVENT_RESYNC with all members. NULL: no memory. */
+/* An RF_GOSSIP_EVENT_RESYNC with all members. NULL if out of memory. */
 struct rf_gossip_event *rf_member_event_resync_new(const struct rf_serf *serf);
 
-/* An event without members. NULL: no memory. */
+/* An event without members. NULL if out of memory. */
 struct rf_gossip_event *rf_member_event_bare_new(enum rf_gossip_event_kind kind);
 
 #endif

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: MIT
  *
- * node.h - the node behind gossip.h: what its parts share. Each part calls only those above it.
+ * node.h - internals of the driver behind gossip.h. Each file calls only those listed before it.
  *
- *   call.c      has something done on the gossip thread; what other threads may ask
- *   member.c    what they may ask about one member; this member's own tags and weight
- *   log.c       what the node says, and how often at most
- *   remember.c  what it remembers over a restart
- *   ask.c       what it asks of the cluster about keys
- *   keys.c      its own keys: what the cluster has it do with them, and the file they are in
- *   thread.c    the thread: waits, turns readiness and time into inputs, outputs into calls
- *   start.c     start and end
+ * - call.c: runs functions on the gossip thread for other threads
+ * - member.c: force-leave, leased members, and this node's tags and weight
+ * - log.c: rate-limited logging
+ * - snapshot.c: collects changes for the snapshot file
+ * - key_query.c: cluster-wide keyring operations
+ * - keys.c: the local keyring and its file
+ * - thread.c: the event loop, which feeds the state machine and executes its outputs
+ * - start.c: startup and shutdown
  */
 #ifndef RF_GOSSIP_NODE_NODE_H
 #define RF_GOSSIP_NODE_NODE_H
@@ -37,7 +37,7 @@
 #include "gossip/node/joiner.h"
 #include "gossip/serf/serf.h"
 
-/* What may be written by others at will is logged so many times a minute; the rest is counted. */
+/* Log topics. Peers can trigger these messages, so each topic has a limit per minute. */
 enum rf_driver_topic {
     RF_TOPIC_PACKET_REJECTED,
     RF_TOPIC_SEND_FAILED,
@@ -60,103 +60,104 @@ enum rf_driver_topic {
 
 struct rf_driver_log_limit {
     uint64_t window_end_ns;
-    uint32_t count; /* of lines in this window */
+    uint32_t count; /* lines in this window */
     uint32_t suppressed_count;
 };
 
-/* An exchange that failed at once, while outputs were being done: reported after them. */
+/* An exchange that failed immediately. It is reported after the current outputs. */
 struct rf_driver_failure {
     uint64_t exchange_id;
     int code;
     const char *text;
 };
 
-/* Records on their way to the snapshot's file. */
+/* Records waiting to be written to the snapshot file. */
 struct rf_driver_snapshot {
-    struct rf_snapshot_file *file; /* NULL: nothing is kept */
-    uint8_t *bytes;                /* RF_SNAPSHOT_BATCH_SIZE of them; NULL: none yet */
+    struct rf_snapshot_file *file; /* NULL: no persistence */
+    uint8_t *bytes;                /* RF_SNAPSHOT_BATCH_SIZE bytes; lazily allocated */
     size_t size;
-    bool is_lost;                     /* some records were: only a whole snapshot will do */
-    uint64_t next_ns;                 /* no handing over before */
-    struct rf_snapshot_clocks clocks; /* as they were last put */
+    bool is_lost;                     /* records were lost: a full snapshot is needed */
+    uint64_t next_ns;                 /* earliest time of the next batch */
+    struct rf_snapshot_clocks clocks; /* as last recorded */
     uint32_t incarnation;
     uint64_t hosting_s;
 };
 
 struct rf_call; /* call.c */
 
-/* Something that is to be done with our keys, in its turn. */
+/* A queued operation on the local keyring. */
 struct rf_key_job {
-    uint64_t request_id; /* of the machine; 0: reading the file, for `reload` */
+    uint64_t request_id; /* from RF_OUTPUT_KEY_REQUEST; 0 for a reload */
     enum rf_key_op op;
     uint8_t key[RF_KEY_SIZE_MAX];
-    size_t key_size; /* as received: may be above RF_KEY_SIZE_MAX, and is then no key */
+    size_t key_size; /* as received; invalid if above RF_KEY_SIZE_MAX */
     char by[RF_QUOTE_SIZE];
-    void *reload; /* the call that waits for it (rf_driver_call_end), or NULL */
+    void *reload; /* the call waiting for a reload (rf_driver_call_end), or NULL */
 };
 
-enum { RF_KEY_JOBS_MAX = RF_SERF_KEY_REQUESTS_MAX + 4 /* a few readings of the file */ };
+enum { RF_KEY_JOBS_MAX = RF_SERF_KEY_REQUESTS_MAX + 4 /* plus a few reloads */ };
 
 struct rf_gossip {
     struct rf_gossip_counters counters; /* written by the gossip thread */
 
-    /* constant once started */
+    /* constant after startup */
     struct rf_log log;
     char name[RF_GOSSIP_OWN_NAME_SIZE_MAX + 1];
     uint8_t label[RF_GOSSIP_LABEL_SIZE_MAX];
-    struct rf_address bound; /* but see `widens_bind` */
+    struct rf_address bound; /* changes only with `widens_bind` */
     bool has_consumer;
     bool checks_weight;
-    void (*on_state)(void *context, enum rf_gossip_state state); /* NULL: none */
+    void (*on_state)(void *context, enum rf_gossip_state state); /* optional */
     void *on_state_context;
     pthread_t thread;
     bool has_thread;
-    struct rf_fork_guard fork_guard; /* of `sockets` and `streams` */
+    struct rf_fork_guard fork_guard; /* covers `sockets` and `streams` */
 
-    /* between threads */
-    int wake_fd; /* eventfd: the gossip thread is to look at the following, and at its lookups */
+    /* shared between threads */
+    int wake_fd; /* eventfd: wakes the gossip thread for the fields below, and for lookups */
     atomic_bool stop_wanted;
     atomic_bool leave_wanted;
-    _Atomic(struct rf_call *) call; /* the one that waits to be done */
+    _Atomic(struct rf_call *) call; /* the pending call */
     pthread_mutex_t call_mutex;     /* held by the caller, never by the gossip thread */
-    sem_t left;                     /* posted when the sockets are closed; waiters post it on */
-    atomic_int leave_code;          /* what they return; written before */
+    /* posted when the sockets are closed; each waiter posts it again */
+    sem_t left;
+    atomic_int leave_code; /* result of rf_gossip_leave; written before `left` is posted */
     struct rf_events events;
 
-    /* the gossip thread's */
+    /* owned by the gossip thread */
     int epoll_fd;
     struct rf_gossip_sockets sockets;
     struct rf_keyring *keyring;
-    struct rf_keyring_thread *keyring_thread;    /* NULL: the keys are in no file */
-    struct rf_key_job key_jobs[RF_KEY_JOBS_MAX]; /* in order; while the thread is busy, with [0] */
+    struct rf_keyring_thread *keyring_thread;    /* NULL: no keyring file */
+    struct rf_key_job key_jobs[RF_KEY_JOBS_MAX]; /* FIFO; the keyring thread works on [0] */
     size_t key_jobs_count;
     bool is_keyring_busy;
-    struct rf_key_query *key_queries[RF_SERF_OWN_QUERIES_MAX]; /* ask.c */
+    struct rf_key_query *key_queries[RF_SERF_OWN_QUERIES_MAX]; /* key_query.c */
     struct rf_envelope envelope;
     struct rf_serf *serf;
     struct rf_streams *streams;
-    struct rf_replay packets_replay; /* nonces seen: apart, so that packets do not push out */
-    struct rf_replay streams_replay; /* the rarer ones of streams */
+    struct rf_replay packets_replay; /* separate sets, so that packet nonces do not evict */
+    struct rf_replay streams_replay; /* the rarer stream nonces */
     struct rf_joiner joiner;
     struct rf_advertise advertise;
-    uint64_t advertise_at_ns; /* it is looked at again; UINT64_MAX: both addresses were given */
+    uint64_t advertise_at_ns; /* next poll of the host's address; UINT64_MAX: both are explicit */
     struct rf_address advertised;
     struct rf_driver_snapshot snapshot;
-    struct rf_error refusal; /* of its weight, before it joined; code 0: none */
+    struct rf_error refusal; /* why the weight was rejected before joining; code 0: it was not */
     bool is_unhealthy;       /* see rf_gossip_set_unhealthy */
     bool chooses_weight;
-    bool widens_bind; /* and has not done so yet */
-    bool is_open;     /* the sockets are */
+    bool widens_bind; /* cleared once it has rebound */
+    bool is_open;     /* the sockets are open */
     bool is_leaving;
     bool has_left;
     bool has_lost_name;
-    enum rf_gossip_state state; /* as last told to on_state */
-    bool has_sent_joined;       /* the consumer was given RF_GOSSIP_EVENT_JOINED */
-    uint64_t isolated_ns;       /* as last told to the consumer: rf_serf_isolated_ns */
+    enum rf_gossip_state state; /* as last passed to on_state */
+    bool has_sent_joined;       /* RF_GOSSIP_EVENT_JOINED was queued */
+    uint64_t isolated_ns;       /* rf_serf_isolated_ns, as last sent to the consumer */
     bool close_wanted;
-    uint64_t lost_at_ns;       /* the system's count of lost packets is looked at again */
-    uint64_t accept_resume_ns; /* UINT64_MAX: the listener is watched */
-    uint64_t resync_retry_ns;  /* UINT64_MAX: no list is owed for want of memory */
+    uint64_t lost_at_ns;       /* next read of the kernel's drop counter */
+    uint64_t accept_resume_ns; /* UINT64_MAX: accepting is not paused */
+    uint64_t resync_retry_ns;  /* retry of a failed resync allocation, or UINT64_MAX */
     struct rf_driver_log_limit log_limits[RF_TOPICS_COUNT];
     struct rf_driver_failure failures[RF_SWIM_EXCHANGES_MAX];
     size_t failures_count;
@@ -166,96 +167,90 @@ struct rf_gossip {
     uint8_t sealed[RF_PACKET_SIZE_MAX];
 };
 
-/* Adds sockets and eventfd to the epoll instance, before the thread starts. Returns 0 or -errno. */
+/* Adds the sockets and the eventfd to epoll, before the thread starts. Returns 0 or -errno. */
 RF_NODISCARD int rf_driver_listen(const struct rf_gossip *gossip);
 
-/* The thread's function; `context` is the node. */
+/* The gossip thread's entry point; `context` is the node. */
 void *rf_driver_run(void *context);
 
-/* Writes to the eventfd. Threads: any. */
+/* Wakes the gossip thread. Threads: any. */
 void rf_driver_wake(const struct rf_gossip *gossip);
 
 /* ---- call.c ---- */
 
-/*
- * What rf_driver_call has done on the gossip thread. It returns a code and gives `err` a text, or
- * RF_DRIVER_LATER: then rf_driver_call_end tells its end, some time after it has returned.
- */
+/* A function to run on the gossip thread. It returns a result code and fills in `err`, or returns
+ * RF_DRIVER_LATER and completes later through rf_driver_call_end. */
 typedef int rf_driver_run_call(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
                                struct rf_error *err);
 enum { RF_DRIVER_LATER = 1 };
 
 /*
- * Has `run` done on the gossip thread and waits for it. It gets a copy of the `size` bytes at
- * `argument`, which come back changed as it left them; what it hands over by pointer must be safe
- * from a caller that has given up.
- *
- * Returns the call's code. Errors: -ETIMEDOUT it did not come to it; -ENOMEM; `argument` is
- * untouched then. Threads: any but the gossip thread's.
+ * Runs `run` on the gossip thread, waits for it, and returns its code. `run` gets a copy of the
+ * `size` bytes at `argument`, which is copied back afterwards. It must not rely on pointers into
+ * the caller, which may time out.
+ * Errors: -ETIMEDOUT, -ENOMEM; `argument` is unchanged then.
+ * Threads: any but the gossip thread.
  */
 RF_NODISCARD int rf_driver_call(struct rf_gossip *gossip, rf_driver_run_call *run, void *argument,
                                 size_t size, struct rf_error *err);
 
-/*
- * The same for a call that may end later: once it has begun, waits for `later_ms` more. The
- * argument may own something, which `drop` frees. If the caller gives up, that is the call's, and
- * `argument` comes back as zeroes.
- */
+/* The same for a call that may complete later: once it has started, waits up to `later_ms` more.
+ * `drop` frees whatever the argument owns. If the caller times out, the call takes over that
+ * ownership and `argument` is zeroed. */
 typedef void rf_driver_drop_argument(void *argument);
 RF_NODISCARD int rf_driver_call_long(struct rf_gossip *gossip, rf_driver_run_call *run,
                                      rf_driver_drop_argument *drop, void *argument, size_t size,
                                      uint32_t later_ms, struct rf_error *err);
 
-/* Ends the call whose `run` got this argument and returned RF_DRIVER_LATER. `err` says why if
- * `code` < 0. Threads: the gossip thread's. */
+/* Completes the call whose `run` received `argument` and returned RF_DRIVER_LATER. `err` is read if
+ * `code` < 0. Threads: the gossip thread. */
 void rf_driver_call_end(void *argument, int code, const struct rf_error *err);
 
-/* Does the call that waits, which may make outputs, and returns it to be answered after them; NULL:
- * there is none to answer. Threads: the gossip thread's. */
+/* Runs the pending call, which may produce outputs. Returns the call to pass to
+ * rf_driver_call_answer after executing them, or NULL. Threads: the gossip thread. */
 struct rf_call *rf_driver_call_run(struct rf_gossip *gossip, uint64_t now_ns);
 void rf_driver_call_answer(struct rf_call *call);
 
-/* Threads: the gossip thread's. */
+/* Threads: the gossip thread. */
 enum rf_gossip_state rf_driver_state(const struct rf_gossip *gossip);
 
-/* ---- member.c; threads: the gossip thread's ---- */
+/* ---- member.c; gossip thread only ---- */
 
 /*
- * To be called with each message of a stream, before the machine gets it. The first list of members
- * settles the weight of a hidden node, and shows the node.
- * Errors: -EPERM its weight is not allowed; RF_ELIMIT; -ENOMEM. The node then stays hidden.
+ * Call with each stream message before the state machine gets it. The first member list determines
+ * a hidden node's weight, and unhides the node.
+ * Errors: -EPERM the weight is not allowed; RF_ELIMIT; -ENOMEM. The node then stays hidden.
  */
 RF_NODISCARD int rf_driver_settle_weight(struct rf_gossip *gossip, uint64_t now_ns,
                                          const struct rf_stream_message *message,
                                          struct rf_error *err);
 
-/* ---- keys.c; threads: the gossip thread's ---- */
+/* ---- keys.c; gossip thread only ---- */
 
-/* Does RF_OUTPUT_KEY_REQUEST, or sees to it that it is done. */
+/* Executes or queues an RF_OUTPUT_KEY_REQUEST. */
 void rf_driver_key_request(struct rf_gossip *gossip, uint64_t now_ns,
                            const struct rf_output *output);
-/* Looks whether the disk is done. This may make outputs. */
+/* Collects the result of the keyring thread. May produce outputs. */
 void rf_driver_keys_poll(struct rf_gossip *gossip, uint64_t now_ns);
-/* The node has closed: nobody gets an answer any more. */
+/* Cancels the queued jobs when the node closes. */
 void rf_driver_keys_close(struct rf_gossip *gossip);
-/* After the gossip thread has ended. */
+/* Call after the gossip thread has exited. */
 void rf_driver_keys_fini(struct rf_gossip *gossip);
 
-/* ---- ask.c; threads: the gossip thread's ---- */
+/* ---- key_query.c; gossip thread only ---- */
 
 void rf_driver_key_query_response(struct rf_gossip *gossip, const struct rf_output *output);
 void rf_driver_key_query_done(struct rf_gossip *gossip, const struct rf_output *output);
 void rf_driver_key_queries_close(struct rf_gossip *gossip);
 
-/* remember.c. Harmless without a data folder. Threads: the gossip thread's; end: after it.
- */
+/* ---- snapshot.c; gossip thread only, and `end` after it. No-ops without a data directory. ---- */
 void rf_driver_snapshot_member(struct rf_gossip *gossip, const struct rf_output *output);
-void rf_driver_snapshot_lost(struct rf_gossip *gossip); /* outputs were: for want of memory */
+void rf_driver_snapshot_lost(struct rf_gossip *gossip); /* outputs were lost */
 void rf_driver_snapshot_tick(struct rf_gossip *gossip, uint64_t now_ns);
 uint64_t rf_driver_snapshot_deadline_ns(const struct rf_gossip *gossip);
 void rf_driver_snapshot_end(struct rf_gossip *gossip);
 
-/* A line about `topic`, unless there were too many of them. */
+/* Logs a line, unless `topic` has reached its limit. */
 void rf_driver_log(struct rf_gossip *gossip, enum rf_driver_topic topic, enum rf_log_level level,
                    const char *format, ...) RF_PRINTF(4, 5);
 void rf_driver_log_member(struct rf_gossip *gossip, const struct rf_output *output);

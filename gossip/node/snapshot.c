@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * snapshot.c - what changes on the gossip thread, on its way to the snapshot's file.
+ * snapshot.c - collects changes on the gossip thread for the snapshot file.
  *
- * Changes are collected as records and handed over twice a second at most, if the writing thread
- * has room. Where records were lost, for want of room or memory, a whole snapshot takes their
- * place.
+ * Records are handed to the writer thread at most twice a second, when it is ready. If records are
+ * lost to a full buffer or a failed allocation, a full snapshot replaces them.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -12,7 +11,7 @@
 #include "core/base/assert.h"
 #include "gossip/node/node.h"
 
-#define HANDOVER_NS UINT64_C(500000000) /* serf's flush interval */
+#define HANDOVER_NS UINT64_C(500000000) /* Serf's flush interval */
 
 static void lose(struct rf_driver_snapshot *snapshot)
 {
@@ -68,7 +67,7 @@ void rf_driver_snapshot_lost(struct rf_gossip *gossip)
     lose(&gossip->snapshot);
 }
 
-/* What changes without a member event. */
+/* Records the values that change without a member event. */
 static void put_clocks(struct rf_gossip *gossip)
 {
     struct rf_driver_snapshot *snapshot = &gossip->snapshot;
@@ -91,7 +90,7 @@ static void put_clocks(struct rf_gossip *gossip)
     snapshot->clocks = clocks;
 }
 
-/* What is to be written now; NULL: nothing, or no memory for it. */
+/* Returns the next batch; NULL if there is nothing to write, or if out of memory. */
 static struct rf_snapshot_batch *batch_next(struct rf_gossip *gossip)
 {
     struct rf_driver_snapshot *snapshot = &gossip->snapshot;
@@ -107,7 +106,7 @@ static struct rf_snapshot_batch *batch_next(struct rf_gossip *gossip)
         }
         return batch;
     }
-    lose(snapshot); /* the whole one has it all */
+    lose(snapshot); /* the full snapshot supersedes the records */
     uint8_t *bytes = NULL;
     size_t size = 0;
     if (rf_serf_snapshot(gossip->serf, &bytes, &size) < 0) {

@@ -32,8 +32,7 @@ static int keys_set(struct rf_gossip *gossip, const struct rf_gossip_config *con
 {
     if (config->keyring_file != NULL && config->keys_count > 0) {
         return rf_error_set(err, -EINVAL,
-                            "gossip: a key and a keyring file, expected one of them: the file has "
-                            "all keys");
+                            "gossip: both a key and a keyring file are set: use only one of them");
     }
     int code = config->keyring_file == NULL
                    ? rf_keyring_new(&gossip->keyring, err)
@@ -81,11 +80,11 @@ static int sockets_open(struct rf_gossip *gossip, const struct rf_gossip_config 
         return rf_error_prefix(err, code, "gossip: bind");
     }
     if (rf_address_is_wildcard(&address) && !rf_host_is_any(host_port.host)) {
-        rf_log(
-            &gossip->log, RF_LOG_INFO,
-            "bind_all host=%s text=\"this name is 127.0.1.1 here, which no other machine reaches: "
-            "gossip is bound to all IPv4 addresses; give -bind an address to choose one\"",
-            host_port.host);
+        rf_log(&gossip->log, RF_LOG_INFO,
+               "bind_all host=%s text=\"this name resolves to 127.0.1.1, which other hosts cannot "
+               "reach: "
+               "gossip is bound to all IPv4 addresses; give -bind an address to choose one\"",
+               host_port.host);
     }
     code = rf_gossip_sockets_open(&address, &gossip->sockets, err);
     if (code == 0) {
@@ -95,8 +94,7 @@ static int sockets_open(struct rf_gossip *gossip, const struct rf_gossip_config 
     return code;
 }
 
-/* What others are told: they take the bytes as they are, so an IPv4 address is in its short form.
- */
+/* Peers use the advertised bytes as they are, so an IPv4 address must be in 4-byte form. */
 static int advertised_set(struct rf_gossip *gossip, const struct rf_gossip_config *config,
                           struct rf_error *err)
 {
@@ -125,7 +123,7 @@ static int advertised_set(struct rf_gossip *gossip, const struct rf_gossip_confi
     return 0;
 }
 
-/* ---- start and end ---- */
+/* ---- startup and shutdown ---- */
 
 static int serf_start(struct rf_gossip *gossip, const struct rf_gossip_config *config,
                       const uint8_t *meta, size_t meta_size, const struct rf_snapshot *restore,
@@ -173,7 +171,7 @@ static int serf_start(struct rf_gossip *gossip, const struct rf_gossip_config *c
     return code;
 }
 
-/* The machine, with what it knew before if there is a folder that says so. */
+/* Creates the state machine, from the snapshot if there is a data directory. */
 static int serf_restore(struct rf_gossip *gossip, const struct rf_gossip_config *config,
                         const uint8_t *meta, size_t meta_size, struct rf_error *err)
 {
@@ -262,7 +260,7 @@ static void log_started(const struct rf_gossip *gossip)
            rf_keyring_count(gossip->keyring) > 0 ? "yes" : "no", gossip->sockets.udp_buffer_size);
 }
 
-/* Returns their size. */
+/* Encodes the initial tags and returns their size. */
 static int first_tags(const struct rf_gossip_config *config, uint8_t ret_tags[RF_META_SIZE_MAX],
                       struct rf_error *err)
 {
@@ -326,7 +324,7 @@ int rf_gossip_start(const struct rf_gossip_config *config, struct rf_gossip **re
 {
     struct rf_gossip *gossip = gossip_new(config);
     if (gossip == NULL) {
-        return rf_error_set(err, -ENOMEM, "gossip: memory for the node");
+        return rf_error_set(err, -ENOMEM, "gossip: out of memory for the node");
     }
     int code = start(gossip, config, err);
     if (code < 0) {
@@ -356,7 +354,7 @@ void rf_gossip_free(struct rf_gossip *gossip)
     rf_receiver_free(gossip->receiver);
     rf_replay_fini(&gossip->packets_replay);
     rf_replay_fini(&gossip->streams_replay);
-    rf_driver_keys_close(gossip); /* callers are gone, but calls that they gave up are ours */
+    rf_driver_keys_close(gossip); /* frees calls whose callers timed out */
     rf_driver_key_queries_close(gossip);
     rf_driver_keys_fini(gossip);
     rf_events_fini(&gossip->events);

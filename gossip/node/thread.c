@@ -13,28 +13,29 @@
 #include "gossip/node/member_list.h"
 
 enum {
-    EVENTS_MAX = 8,   /* of one epoll_wait: each may be a push/pull, and time must have its turn */
+    EVENTS_MAX = 8,   /* per epoll_wait: each may be a push/pull, and timers must not starve */
     ACCEPTS_MAX = 16, /* likewise */
-    /* Read before time has its turn: all that a receive buffer holds (4 MiB, as the kernel counts,
-     * of 768 bytes at least), or all that has come while this process was stopped. */
+    /* Batches read before timers run: a full receive buffer (4 MiB by the kernel's accounting, at
+     * least 768 bytes per packet), such as after a pause. */
     BATCHES_DUE_MAX = 8192 / RF_RECEIVER_BATCH,
 };
 
-#define DUE_MAX_NS UINT64_C(100000000) /* what reading them may take: a fifth of a probe's time */
-#define LOST_EVERY_NS UINT64_C(1000000000) /* looks at the system's count of lost packets */
+#define DUE_MAX_NS UINT64_C(100000000) /* time limit for reading them: a fifth of a probe timeout \
+                                        */
+#define LOST_EVERY_NS UINT64_C(1000000000) /* reads of the kernel's drop counter */
 
-#define ADVERTISE_EVERY_NS UINT64_C(1000000000) /* looks at the machine's addresses: 10 us each */
-#define ACCEPT_PAUSE_NS UINT64_C(100000000) /* without descriptors: their owners need some time */
-#define RESYNC_PAUSE_NS UINT64_C(100000000) /* without memory: likewise */
+#define ADVERTISE_EVERY_NS UINT64_C(1000000000) /* polls of the host's address: 10 us each */
+#define ACCEPT_PAUSE_NS UINT64_C(100000000)     /* back off when out of descriptors */
+#define RESYNC_PAUSE_NS UINT64_C(100000000)     /* back off when out of memory */
 
-/* What an event of epoll is about, beside the slots of streams. */
+/* epoll keys, besides those of stream slots. */
 #define KEY_UDP UINT64_MAX
 #define KEY_TCP (UINT64_MAX - 1)
 #define KEY_WAKE (UINT64_MAX - 2)
 
 /* ---- outputs ---- */
 
-/* The form that our socket takes: one that is bound to an IPv6 address wants IPv4 ones mapped. */
+/* An IPv6 socket needs IPv4 destinations in mapped form. */
 static socklen_t destination(const struct rf_gossip *gossip, const struct rf_address *address,
                              struct sockaddr_storage *ret)
 {
@@ -137,8 +138,8 @@ static void name_lost(struct rf_gossip *gossip, const struct rf_output *output)
 {
     char address[RF_ADDRESS_TEXT_SIZE];
     rf_log(&gossip->log, RF_LOG_ERROR,
-           "name_lost name=%s other=%s text=\"%s: start this one with another name\"", gossip->name,
-           rf_address_format(&output->address, address), output->text);
+           "name_lost name=%s other=%s text=\"%s: restart this node with another name\"",
+           gossip->name, rf_address_format(&output->address, address), output->text);
     gossip->has_lost_name = true;
     gossip->close_wanted = true;
     if (gossip->has_consumer) {
@@ -168,7 +169,7 @@ static void output_do(struct rf_gossip *gossip, uint64_t now_ns, const struct rf
             rf_log(&gossip->log, RF_LOG_INFO, "left name=%s", gossip->name);
         } else {
             rf_log(&gossip->log, RF_LOG_WARN,
-                   "left_unheard name=%s next=\"the others will notice it only later\"",
+                   "leave_unconfirmed name=%s next=\"peers will detect this node as failed\"",
                    gossip->name);
         }
         atomic_store_explicit(&gossip->leave_code, output->code, memory_order_release);
@@ -212,7 +213,7 @@ static void poll_state(struct rf_gossip *gossip)
     }
 }
 
-/* After the outputs: who was heard last says what is true of the events to come. */
+/* Runs after the outputs, so that the new value applies only to later events. */
 static void poll_isolation(struct rf_gossip *gossip)
 {
     uint64_t isolated_ns = rf_serf_isolated_ns(gossip->serf);
@@ -222,17 +223,17 @@ static void poll_isolation(struct rf_gossip *gossip)
     gossip->isolated_ns = isolated_ns;
     if (isolated_ns != 0) {
         rf_log(&gossip->log, RF_LOG_WARN,
-               "cut_off text=\"no other registry answers, and hardly any member does: this node's "
-               "network may be at fault, so silent members stay in the list\"");
+               "isolated text=\"no other registry and few members respond: the local network may "
+               "be down, so no member is declared failed\"");
     } else {
-        rf_log(&gossip->log, RF_LOG_INFO, "cut_off_over text=\"others answer again\"");
+        rf_log(&gossip->log, RF_LOG_INFO, "isolation_ended text=\"peers respond again\"");
     }
     if (gossip->has_consumer) {
         event_put(gossip, rf_member_event_bare_new(RF_GOSSIP_EVENT_ISOLATION));
     }
 }
 
-/* Leaves the network; the member list stays for those who ask. */
+/* Closes the sockets. The member list stays readable. */
 static void node_close(struct rf_gossip *gossip)
 {
     RF_ASSERT(gossip->is_open);
@@ -249,16 +250,16 @@ static void node_close(struct rf_gossip *gossip)
     sem_post(&gossip->left);
 }
 
-/* Does what the machine's outputs say. After each input. */
+/* Executes the state machine's outputs. Call after each input. */
 static void outputs_do(struct rf_gossip *gossip, uint64_t now_ns)
 {
     struct rf_output output;
     if (!gossip->is_open) {
-        return; /* nothing leaves this node any more */
+        return; /* a closed node sends nothing */
     }
     do {
-        /* The machine has no more exchanges in flight than there is room for failures, but what one
-         * packet says may have it open more than that, one after the other. */
+        /* `failures` holds all exchanges that can be in flight at once, but one packet may open
+         * more than that in sequence. */
         while (gossip->failures_count < RF_SWIM_EXCHANGES_MAX &&
                rf_serf_next(gossip->serf, &output)) {
             output_do(gossip, now_ns, &output);
@@ -291,7 +292,7 @@ static int watch_sockets(const struct rf_gossip *gossip, const struct rf_gossip_
     return code < 0 ? code : watch(gossip, sockets->tcp_fd, KEY_TCP);
 }
 
-/* An earlier process with this node's name does not count. */
+/* A previous process with this node's name does not count. */
 static bool lists_member_beyond_loopback(const struct rf_gossip *gossip,
                                          const struct rf_stream_message *message)
 {
@@ -309,7 +310,7 @@ static bool lists_member_beyond_loopback(const struct rf_gossip *gossip,
     return false;
 }
 
-/* Moves from loopback to all addresses. After a failure, the next push/pull tries again. */
+/* Rebinds from loopback to all addresses. After a failure, the next push/pull retries. */
 static void widen_bind(struct rf_gossip *gossip, uint64_t now_ns)
 {
     struct rf_gossip_sockets sockets;
@@ -348,7 +349,7 @@ static void packet_handle(struct rf_gossip *gossip, uint64_t now_ns,
     rf_counter_add(&counters->packets_received, 1);
     rf_counter_add(&counters->packet_bytes_received, size);
     if (rf_serf_is_hidden(gossip->serf)) {
-        return; /* it is meant for an earlier process at this address */
+        return; /* it is meant for a previous process at this address */
     }
     int code = rf_packet_open(&gossip->packet, &gossip->envelope, datagram->data, size);
     if (code < 0) {
@@ -373,7 +374,8 @@ static void packet_handle(struct rf_gossip *gossip, uint64_t now_ns,
     outputs_do(gossip, now_ns);
 }
 
-/* One batch, then streams and time have their turn. Returns whether more may be there. */
+/* Handles one batch, so that streams and timers are not starved. Returns true if more may be
+ * pending. */
 static bool udp_ready(struct rf_gossip *gossip)
 {
     int count = rf_receiver_fetch(gossip->receiver, gossip->sockets.udp_fd);
@@ -390,8 +392,7 @@ static bool udp_ready(struct rf_gossip *gossip)
     return count == RF_RECEIVER_BATCH && gossip->is_open;
 }
 
-/* An ack that waits in the socket is in time, however late we are, and however much garbage waits
- * before it. */
+/* Drains the socket before timers run, so that a buffered ack counts as on time. */
 static void udp_catch_up(struct rf_gossip *gossip)
 {
     uint64_t end_ns = rf_clock_boot_ns() + DUE_MAX_NS;
@@ -409,13 +410,12 @@ static void listener_watch(struct rf_gossip *gossip, uint32_t events)
     RF_ASSERT(code == 0);
 }
 
-/* Without descriptors or memory the listener stays readable: it is left alone for a while, since
- * looking at it at once again would only burn the processor that others need to close theirs. */
+/* Out of descriptors or memory. The listener stays readable, so pause it instead of spinning. */
 static void accept_failed(struct rf_gossip *gossip, uint64_t now_ns, int error)
 {
     rf_counter_add(&gossip->counters.accept_errors, 1);
     rf_driver_log(gossip, RF_TOPIC_ACCEPT_FAILED, RF_LOG_WARN,
-                  "accept_failed error=\"%s\" next=\"again in 100 ms\"", rf_strerror(-error));
+                  "accept_failed error=\"%s\" next=\"retrying in 100 ms\"", rf_strerror(-error));
     listener_watch(gossip, 0);
     gossip->accept_resume_ns = now_ns + ACCEPT_PAUSE_NS;
 }
@@ -441,7 +441,7 @@ static void tcp_ready(struct rf_gossip *gossip, uint64_t now_ns)
             accept_failed(gossip, now_ns, errno);
             return;
         }
-        /* Others are about a connection that has gone already. */
+        /* Other errors concern a connection that is already gone. */
     }
 }
 
@@ -490,15 +490,15 @@ static void event_handle(struct rf_gossip *gossip, const struct epoll_event *eve
     if (event->data.u64 == KEY_WAKE) {
         uint64_t count;
         (void)!read(gossip->wake_fd, &count,
-                    sizeof(count)); /* what was asked is looked at anyway */
+                    sizeof(count)); /* the main loop checks for work anyway */
         return;
     }
     if (!gossip->is_open) {
-        return; /* closed by an event before, in the same batch */
+        return; /* closed by an earlier event in this batch */
     }
     uint64_t now_ns = rf_clock_boot_ns();
     if (event->data.u64 == KEY_UDP) {
-        (void)udp_ready(gossip); /* what is left makes the socket ready again */
+        (void)udp_ready(gossip); /* level-triggered: the rest is reported again */
     } else if (event->data.u64 == KEY_TCP) {
         tcp_ready(gossip, now_ns);
     } else {
@@ -508,7 +508,7 @@ static void event_handle(struct rf_gossip *gossip, const struct epoll_event *eve
     }
 }
 
-/* ---- time ---- */
+/* ---- timers ---- */
 
 static uint64_t earlier(uint64_t a, uint64_t b)
 {
@@ -535,7 +535,7 @@ static int timeout_ms(const struct rf_gossip *gossip)
     if (deadline_ns <= now_ns) {
         return 0;
     }
-    uint64_t wait_ms = (deadline_ns - now_ns + 999999) / 1000000; /* up: else it would spin */
+    uint64_t wait_ms = (deadline_ns - now_ns + 999999) / 1000000; /* round up, to avoid spinning */
     return wait_ms < 60000 ? (int)wait_ms : 60000;
 }
 
@@ -544,7 +544,7 @@ static void leave_begin(struct rf_gossip *gossip, uint64_t now_ns)
     RF_ASSERT(gossip->is_open && !gossip->is_leaving);
     gossip->is_leaving = true;
     rf_log(&gossip->log, RF_LOG_INFO, "leaving name=%s", gossip->name);
-    /* It is no member. The others would take its leave for that of a node with the same name. */
+    /* It is not a member, and peers would apply its leave to the node that has its name. */
     if (rf_serf_is_waiting(gossip->serf) || rf_serf_is_hidden(gossip->serf)) {
         gossip->has_left = true;
         node_close(gossip);
@@ -552,17 +552,17 @@ static void leave_begin(struct rf_gossip *gossip, uint64_t now_ns)
     }
     struct rf_error err = {0};
     int code = rf_serf_leave(gossip->serf, now_ns, &err);
-    RF_ASSERT(code == 0); /* it is asked once, and the machine leaves only when asked */
+    RF_ASSERT(code == 0); /* this is the only call, and it runs once */
     outputs_do(gossip, now_ns);
 }
 
-/* Addresses of the machine come late at boot, and change. */
+/* The host's addresses may appear late at boot, and may change. */
 static void poll_advertise(struct rf_gossip *gossip, uint64_t now_ns)
 {
     RF_ASSERT(gossip->is_open && !gossip->is_leaving);
     uint8_t meta[RF_META_SIZE_MAX];
     size_t meta_size = 0;
-    /* Who is joined at boot is to be told an address that leads back. */
+    /* Also poll before each join attempt, so that the peer gets a routable address. */
     if (now_ns < gossip->advertise_at_ns && (gossip->advertise_at_ns == UINT64_MAX ||
                                              now_ns < rf_joiner_deadline_ns(&gossip->joiner))) {
         return;
@@ -577,8 +577,8 @@ static void poll_advertise(struct rf_gossip *gossip, uint64_t now_ns)
         gossip->advertise.gossip.is_auto ? &gossip->advertise.gossip.address : &gossip->advertised;
     struct rf_error err = {0};
     if (rf_serf_move(gossip->serf, now_ns, advertised, meta, meta_size, &err) < 0) {
-        rf_log(&gossip->log, RF_LOG_ERROR, "address_not_changed error=\"%s\" next=\"again in 1 s\"",
-               err.text);
+        rf_log(&gossip->log, RF_LOG_ERROR,
+               "address_not_changed error=\"%s\" next=\"retrying in 1 s\"", err.text);
         gossip->advertise = before;
         return;
     }
@@ -619,15 +619,15 @@ static void time_passed(struct rf_gossip *gossip)
     }
 }
 
-/* ---- others ---- */
+/* ---- other threads ---- */
 
-/* Who asked is answered after the outputs: what was asked for is on its way then. */
+/* Completes the call after executing its outputs, so that its packets have been sent. */
 static void call_serve(struct rf_gossip *gossip, uint64_t now_ns)
 {
     struct rf_call *call = rf_driver_call_run(gossip, now_ns);
     outputs_do(gossip, now_ns);
     if (call != NULL) {
-        poll_state(gossip); /* on_state is never behind a status that the caller got */
+        poll_state(gossip); /* on_state must not lag behind a status that the caller reads */
         rf_driver_call_answer(call);
     }
 }
@@ -645,8 +645,9 @@ static void consumer_serve(struct rf_gossip *gossip)
                           list->members.count);
             list->isolated_ns = gossip->isolated_ns;
             rf_events_put_list(&gossip->events, list);
-            gossip->has_sent_joined = false; /* no list tells it, and it may be what did not fit */
-            if (gossip->has_lost_name) {     /* no list tells that either */
+            /* the event may have been lost; a list does not imply it */
+            gossip->has_sent_joined = false;
+            if (gossip->has_lost_name) { /* likewise */
                 event_put(gossip, rf_member_event_bare_new(RF_GOSSIP_EVENT_NAME_LOST));
             }
         }
@@ -680,7 +681,7 @@ static void gauges_set(struct rf_gossip *gossip)
 void *rf_driver_run(void *context)
 {
     struct rf_gossip *gossip = context;
-    (void)pthread_setname_np(pthread_self(), "rf-gossip"); /* for people */
+    (void)pthread_setname_np(pthread_self(), "rf-gossip"); /* cosmetic */
     outputs_do(gossip, rf_clock_boot_ns());
     while (!atomic_load_explicit(&gossip->stop_wanted, memory_order_acquire)) {
         if (gossip->is_open) {

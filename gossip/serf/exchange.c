@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * exchange.c - streams: push/pulls, joining, pings by TCP.
+ * exchange.c - streams: push/pulls, joins and TCP pings.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -9,7 +9,7 @@
 #include "core/base/text.h"
 #include "gossip/serf/private.h"
 
-/* Nodes first, then the state, which is about their members. */
+/* Merges the nodes first, because Serf's state refers to their members. */
 static int merge(struct rf_serf *serf, const struct rf_address *peer, bool is_inbound,
                  const struct rf_stream_message *message, struct rf_error *err)
 {
@@ -22,7 +22,7 @@ static int merge(struct rf_serf *serf, const struct rf_address *peer, bool is_in
     return 0;
 }
 
-/* ---- accepted ---- */
+/* ---- incoming streams ---- */
 
 static bool set_reply(struct rf_serf *serf, uint8_t *bytes, size_t size, const uint8_t **ret_reply,
                       size_t *ret_reply_size)
@@ -38,24 +38,24 @@ static bool accept_push_pull(struct rf_serf *serf, const struct rf_address *from
                              const struct rf_stream_message *message, const uint8_t **ret_reply,
                              size_t *ret_reply_size)
 {
-    /* The state as it was before merging: the other merges it too, and both end up equal. */
+    /* Reply with the state before the merge. The peer merges it, and both end up equal. */
     uint8_t *bytes = NULL;
     size_t size = 0;
     int code = rf_serf_make_push_pull(serf, message->push_pull.header.join, &bytes, &size);
     struct rf_error err = {0};
     if (merge(serf, from, true, message, &err) < 0) {
-        rf_text_clean(err.text); /* it names a node */
+        rf_text_clean(err.text); /* it contains a node name */
         rf_output_notice(&serf->out, RF_NOTICE_PUSH_PULL_FAIL, rf_slice(NULL, 0), NULL, err.text);
     }
     return code == 0 && set_reply(serf, bytes, size, ret_reply, ret_reply_size);
 }
 
-/* A ping that tells its sender's age is answered with ours: contest.c. */
+/* A ping that carries the sender's age gets ours in the ack: query/conflict.c. */
 static bool accept_ping(struct rf_serf *serf, const struct rf_ping *ping, const uint8_t **ret_reply,
                         size_t *ret_reply_size)
 {
     enum { ACK_SIZE_MAX = 64 };
-    rf_serf_keep_announcing(serf); /* the ping may be the look of a registry: waiting.c */
+    rf_serf_keep_announcing(serf); /* a registry may be verifying our claim: query/name_wait.c */
     uint8_t *bytes = malloc(ACK_SIZE_MAX);
     if (bytes == NULL) {
         serf->stats.serf_dropped_memory++;
@@ -95,12 +95,11 @@ bool rf_serf_accept(struct rf_serf *serf, uint64_t now_ns, const struct rf_addre
     return has_reply;
 }
 
-/* ---- of our own ---- */
+/* ---- outgoing streams ---- */
 
-/*
- * A join that we began before we left may end now. A join intent would take our leave back, and who
- * was joined may not have heard of it, or knows of later times of ours.
- */
+/* A join may complete after the leave has started. A join intent would then cancel the leave, so
+ * repeat the leave instead: the peer may have missed it, or may hold a later Lamport time for
+ * us. */
 static void announce(struct rf_serf *serf)
 {
     if (serf->leave_step == RF_LEAVE_NOT) {
@@ -126,15 +125,15 @@ static void push_pull_done(struct rf_serf *serf, const struct rf_swim_exchange *
                                          .code = code,
                                          .pending_count =
                                              rf_swim_joins_count(serf->swim, exchange->join_id)};
-        (void)rf_output_put(&serf->out, &output); /* lost: a resync follows */
+        (void)rf_output_put(&serf->out, &output); /* if lost, a resync follows */
     } else if (code < 0) {
         rf_output_notice(&serf->out, RF_NOTICE_PUSH_PULL_FAIL, rf_slice(NULL, 0),
                          &exchange->address, text);
     }
 }
 
-/* Whoever answers lists itself, so a list of this node alone is our own. Once we know others it
- * cannot be told any more. */
+/* Every node lists itself, so a list with only this node is our own reply. This works only while we
+ * know no other node. */
 static bool is_own_state(const struct rf_serf *serf, const struct rf_stream_message *reply)
 {
     const struct rf_node *self = rf_swim_self(serf->swim);
@@ -145,16 +144,16 @@ static bool is_own_state(const struct rf_serf *serf, const struct rf_stream_mess
            rf_address_equal(&state.address, &self->address);
 }
 
-/* The peer has answered an empty list, and does not know this node yet. */
+/* The peer replied to our empty list, and does not know this node yet. */
 static void preview_done(struct rf_serf *serf, const struct rf_swim_exchange *preview)
 {
     if (serf->is_hidden) {
-        push_pull_done(serf, preview, RF_EMALFORMED, "a reply without members");
+        push_pull_done(serf, preview, RF_EMALFORMED, "the reply lists no members");
         return;
     }
     uint64_t exchange_id = rf_swim_push_pull(serf->swim, serf->now_ns, &preview->address,
                                              preview->purpose, preview->join_id);
-    RF_ASSERT(exchange_id != 0); /* the place of the look is free */
+    RF_ASSERT(exchange_id != 0); /* the preview's slot was just freed */
 }
 
 static void exchange_done(struct rf_serf *serf, uint64_t exchange_id, int code, const char *text,
@@ -172,7 +171,7 @@ static void exchange_done(struct rf_serf *serf, uint64_t exchange_id, int code, 
     struct rf_error err = {0};
     if (code == 0 && reply != NULL && reply->type == RF_MESSAGE_PUSH_PULL &&
         is_own_state(serf, reply)) {
-        code = rf_error_set(&err, -ELOOP, "it is this node itself");
+        code = rf_error_set(&err, -ELOOP, "the address is this node's own");
     } else if (code == 0 && reply != NULL && reply->type == RF_MESSAGE_PUSH_PULL) {
         if (exchange_id <= serf->last_preview_id) {
             preview_done(serf, &exchange);
@@ -180,15 +179,15 @@ static void exchange_done(struct rf_serf *serf, uint64_t exchange_id, int code, 
         }
         code = merge(serf, &exchange.address, false, reply, &err);
     } else if (code == 0 && reply != NULL && reply->type == RF_MESSAGE_ERR) {
-        code = rf_error_set(&err, RF_EUNAVAILABLE, "the peer answered: %.*s",
+        code = rf_error_set(&err, RF_EUNAVAILABLE, "the peer replied with an error: %.*s",
                             (int)(reply->err.error.size < 200 ? reply->err.error.size : 200),
                             (const char *)reply->err.error.data);
     } else if (code == 0) {
-        code = rf_error_set(&err, RF_EMALFORMED, "a reply that is no push/pull");
+        code = rf_error_set(&err, RF_EMALFORMED, "the reply is not a push/pull");
     } else {
         (void)rf_error_set(&err, code, "%s", text != NULL ? text : rf_strerror(code));
     }
-    rf_text_clean(err.text); /* it may hold what the peer has written */
+    rf_text_clean(err.text); /* it may contain text from the peer */
     push_pull_done(serf, &exchange, code, code == 0 ? NULL : err.text);
 }
 
@@ -231,7 +230,7 @@ int rf_serf_join(struct rf_serf *serf, uint64_t now_ns, const struct rf_address 
     if (serf->leave_step != RF_LEAVE_NOT) {
         return rf_error_set(err, -ESHUTDOWN, "join: this node is leaving");
     }
-    /* Two places stay free for what the node does by itself: a TCP ping and a push/pull. */
+    /* Reserve two slots for a TCP ping and a periodic push/pull. */
     size_t exchanges_count = rf_swim_exchanges_count(serf->swim);
     if (exchanges_count + addresses_count + 2 > RF_SWIM_EXCHANGES_MAX) {
         return rf_error_set(err, RF_ELIMIT, "join: %zu streams are open, allowed %d",

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * force_leave.c - declaring on behalf of a member that failed that it has left.
+ * force_leave.c - force-leave: broadcasts a leave intent on behalf of a failed member.
  */
 #include <errno.h>
 
@@ -19,29 +19,27 @@ static int check_target(const struct rf_serf *serf, struct rf_slice name, bool p
     }
     if (rf_leased_table_find(serf->leased_table, name) != NULL) {
         return rf_error_set(err, -EINVAL,
-                            "member %s was registered by HTTP: end it with DELETE. It is forgotten "
-                            "five minutes after its end",
+                            "member %s is a leased member: deregister it with DELETE. It is "
+                            "removed five minutes later",
                             quoted);
     }
     if (member == NULL && !prune) {
         return rf_error_set(err, RF_ENOTFOUND, "no member %s", quoted);
     }
     if (rf_swim_is_self(serf->swim, name)) {
-        return rf_error_set(
-            err, -EINVAL, "member %s is this node itself, which leaves when it is stopped", quoted);
+        return rf_error_set(err, -EINVAL, "member %s is this node: stop it to make it leave",
+                            quoted);
     }
     if (prune && member != NULL && member->status == RF_SERF_ALIVE) {
         return rf_error_set(err, -EINVAL,
-                            "member %s is alive: pruned, it would be missing from every Serf "
-                            "agent's list for as long as it lives; stop it first, or go without "
-                            "prune",
+                            "member %s is alive and cannot be pruned: stop it first, or omit prune",
                             quoted);
     }
     if (serf->leave_step != RF_LEAVE_NOT) {
         return rf_error_set(err, -ESHUTDOWN, "this node is leaving");
     }
     if (serf->force_leave_until_ns != UINT64_MAX) {
-        return rf_error_set(err, -EBUSY, "another member is being forgotten just now");
+        return rf_error_set(err, -EBUSY, "another force-leave is in progress, try again shortly");
     }
     return 0;
 }
@@ -58,15 +56,15 @@ int rf_serf_force_leave(struct rf_serf *serf, uint64_t now_ns, const char *name,
     uint64_t ltime = rf_serf_proxy_ltime(serf);
     struct rf_serf_message message = {.type = RF_SERF_LEAVE,
                                       .leave = {.ltime = ltime, .node = target, .prune = prune}};
-    (void)rf_serf_leave_intent(serf, ltime, target, prune); /* broadcast here, with a notice */
+    (void)rf_serf_leave_intent(serf, ltime, target, prune); /* broadcast below */
     if (rf_serf_others_alive(serf) > 0) {
-        /* One before that was late may have been spread since: that was not this one. */
+        /* Clear a completion flag left by an earlier force-leave that timed out. */
         (void)rf_swim_broadcast_finished(serf->swim, RF_QUEUE_INTENTS, RF_BROADCAST_FORCE_LEAVE);
         if (!rf_serf_queue_intent(serf, &message, RF_BROADCAST_FORCE_LEAVE)) {
             char quoted[RF_QUOTE_SIZE];
             rf_serf_end(serf);
             return rf_error_set(err, -ENOMEM,
-                                "member %s: done here, but there is no memory to tell the others",
+                                "member %s: applied locally, but not broadcast: out of memory",
                                 rf_text_quote(name, quoted));
         }
         RF_ASSERT(serf->force_leave_until_ns == UINT64_MAX);

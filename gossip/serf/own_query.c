@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: MIT
  *
- * own_query.c - asks all members a query of our own.
+ * own_query.c - sends a query that this node originates.
  */
 #include <errno.h>
 
 #include "gossip/serf/private.h"
 
-/* Makes the query's message; returns its size. */
+/* Encodes the query and returns its size. */
 static int encode(const struct rf_serf *serf, const struct rf_serf_query_params *params,
                   const struct rf_own_query *own_query, struct rf_serf_message *ret_message,
                   struct rf_packer *packer)
@@ -36,7 +36,8 @@ static int check(struct rf_serf *serf, const struct rf_serf_query_params *params
                             params->relay_factor, RF_SERF_RELAY_FACTOR_MAX);
     }
     if (!rf_serf_can_query(serf)) {
-        return rf_error_set(err, RF_ELIMIT, "query: %d are in flight already, try again later",
+        return rf_error_set(err, RF_ELIMIT,
+                            "query: %d queries are already in flight, try again later",
                             RF_SERF_OWN_QUERIES_MAX);
     }
     return 0;
@@ -67,12 +68,12 @@ int rf_serf_send_query(struct rf_serf *serf, uint64_t now_ns,
         return rf_error_set(err, RF_ELIMIT, "query '%s': more than the allowed %d bytes",
                             params->name, RF_QUERY_SIZE_MAX);
     }
-    if (!rf_serf_expect_responses(serf, &own_query)) { /* before our own answer comes */
+    if (!rf_serf_expect_responses(serf, &own_query)) { /* before our own response arrives */
         rf_serf_end(serf);
         return rf_error_set(err, -ENOMEM, "query '%s': out of memory", params->name);
     }
     (void)rf_serf_on_query(serf, &message.query, rf_packer_slice(&packer));
-    /* not passed on for want of memory: nobody answers, which is told */
+    /* if queueing fails, the query times out */
     rf_serf_end(serf);
     *ret_query_id = own_query.id;
     return 0;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * private.h - what the files of the Serf machine share. Not for others.
+ * private.h - internals of the Serf state machine.
  *
- * The files are listed from the ground up: each calls only those that stand before it.
+ * Declarations are grouped by file, lowest layer first. A file calls only those listed before it.
  */
 #ifndef RF_GOSSIP_SERF_PRIVATE_H
 #define RF_GOSSIP_SERF_PRIVATE_H
@@ -12,19 +12,16 @@
 #include "gossip/codec/tags.h"
 #include "gossip/serf/serf.h"
 
-/*
- * Lamport times grow by one for each message, so honest ones stay far below 2^63. Above it only
- * steps of 2^32 are believed: otherwise one forged message could take the clocks to the end of 64
- * bits, where nobody's intents are newer than others' any more.
- */
+/* Lamport times grow by one per message, so legitimate values stay far below 2^63. Above that only
+ * steps of up to 2^32 are accepted, which keeps the clocks from being exhausted. */
 #define RF_SERF_LTIME_TRUSTED (UINT64_C(1) << 63)
 #define RF_SERF_LTIME_STEP_MAX (UINT64_C(1) << 32)
 
-/* The user queues of the SWIM machine, in the order in which their messages are sent. */
+/* The SWIM layer's user queues, in order of priority. */
 enum { RF_QUEUE_INTENTS, RF_QUEUE_QUERIES, RF_QUEUE_EVENTS };
 
 struct rf_member_entry {
-    struct rf_name_link link; /* first */
+    struct rf_name_link link; /* must be first */
     size_t list_index;
     struct rf_address address;
     uint8_t *meta;
@@ -34,22 +31,20 @@ struct rf_member_entry {
     uint64_t status_ltime;
     uint64_t leave_ns;    /* when it left or failed; 0: neither */
     uint64_t leaving_ns;  /* when it last became leaving */
-    bool is_returning;    /* has left, and announced a join since: about to be back */
-    uint64_t prune_at_ns; /* forget it then, unless it is alive again; UINT64_MAX: not */
+    bool is_returning;    /* it left and has sent a join intent since */
+    uint64_t prune_at_ns; /* remove it then unless it is alive again; UINT64_MAX: never */
     char name[];
 };
 
-/*
- * Whether the member's time is that of its leave. Once it has announced a join it is that of the
- * join, while the member is still on its way back.
- */
+/* Returns true if `status_ltime` is the time of the member's leave. For a returning member it is
+ * the time of its join intent. */
 static inline bool rf_member_entry_has_left(const struct rf_member_entry *member)
 {
     return member->status == RF_SERF_LEFT && !member->is_returning;
 }
 
 struct rf_intent {
-    struct rf_name_link link; /* first */
+    struct rf_name_link link; /* must be first */
     uint64_t ltime;
     uint64_t at_ns;
     bool is_leave;
@@ -94,45 +89,44 @@ struct rf_query_slot {
     uint32_t capacity;
 };
 
-/* Whose our name is: query/contest.c. */
+/* A conflict over this node's name: query/conflict.c. */
 struct rf_name_conflict {
-    bool is_running;         /* the others are asked */
-    struct rf_address rival; /* where the other node of our name is */
+    bool is_running;         /* the vote is in progress */
+    struct rf_address rival; /* address of the other node */
     uint64_t ltime;
     uint32_t id;
     uint64_t start_ns;
-    uint64_t deadline_ns; /* of the vote, or to ask for the other's age; UINT64_MAX: none */
-    uint32_t votes_all;   /* so many can vote */
+    uint64_t deadline_ns; /* end of the vote, or time of the age query; UINT64_MAX: none */
+    uint32_t votes_all;   /* eligible voters */
     uint32_t votes_for_us;
     uint32_t votes_for_others;
-    uint64_t *voters; /* hashes of those who answered */
+    uint64_t *voters; /* name hashes of the nodes that voted */
     uint32_t voters_count;
-    bool is_undecided; /* neither has a majority: the older node keeps the name */
-    bool is_asked;     /* the other node has asked for our age */
-    bool is_younger;   /* this node is, by the ages that the other one has asked with */
-    uint64_t ping_id;  /* exchange with the other node; 0: none */
+    bool is_undecided; /* no majority: the older node keeps the name */
+    bool is_asked;     /* the rival has queried our age */
+    bool is_younger;   /* this node is younger, according to that query */
+    uint64_t ping_id;  /* exchange with the rival; 0: none */
     uint64_t ping_until_ns;
-    uint64_t sent_age_ms; /* the age that it was told then; 0: none, it has only to answer */
+    uint64_t sent_age_ms; /* our age as sent in it; 0: the ping only checks liveness */
 };
 
-/* A query of our own. */
+/* A query that this node originated. */
 struct rf_own_query {
-    uint64_t id; /* 0: a free place */
+    uint64_t id; /* 0: unused slot */
     uint64_t ltime;
     uint32_t query_id;
     uint64_t deadline_ns;
     size_t expected_count;
     size_t answers_count;
-    int code; /* of the output that ends it; 1: it goes on */
-    uint64_t
-        *responders; /* a set of hashes, of who has answered and who has acknowledged; 0: free */
-    size_t responders_capacity; /* a power of two, at least twice heard_count */
+    int code;                   /* result for RF_OUTPUT_QUERY_DONE; 1: still pending */
+    uint64_t *responders;       /* hash set of the responses and acks seen; 0: empty slot */
+    size_t responders_capacity; /* a power of two, at least twice responders_count */
     size_t responders_count;
 };
 
-/* A key query that waits for the driver: what its answer needs. */
+/* A key query waiting for the driver, with the fields needed to respond. */
 struct rf_key_request {
-    uint64_t id; /* 0: a free place */
+    uint64_t id; /* 0: unused slot */
     uint64_t ltime;
     uint32_t query_id;
     struct rf_address address;
@@ -143,15 +137,15 @@ struct rf_key_request {
 
 enum rf_leave_step {
     RF_LEAVE_NOT,
-    RF_LEAVE_INTENT,    /* the leave intent is being spread */
-    RF_LEAVE_SWIM,      /* the dead message is being spread */
-    RF_LEAVE_PROPAGATE, /* still answering, so that it reaches everybody */
+    RF_LEAVE_INTENT,    /* broadcasting the leave intent */
+    RF_LEAVE_SWIM,      /* broadcasting the dead message */
+    RF_LEAVE_PROPAGATE, /* still responding while the leave propagates */
     RF_LEAVE_DONE,
 };
 
 struct rf_serf {
     struct rf_swim *swim;
-    struct rf_records out; /* struct rf_output, of both machines */
+    struct rf_records out; /* struct rf_output, from both layers */
     struct rf_serf_config config;
     uint64_t now_ns;  /* of the input being handled */
     bool is_in_input; /* between rf_serf_begin and rf_serf_end */
@@ -167,59 +161,59 @@ struct rf_serf {
 
     struct rf_leased_table
         *leased_table;          /* rf_swim_leased; no name is both here and in `members` */
-    uint64_t leased_scan_at_ns; /* the next look at all of them; UINT64_MAX: none is needed */
-    bool are_leases_frozen;     /* at the last look this node seemed to be cut off */
+    uint64_t leased_scan_at_ns; /* next scan of that table; UINT64_MAX: none is needed */
+    bool are_leases_frozen;     /* this node appeared isolated at the last scan */
 
-    struct rf_previous_nodes previous; /* from before the restart, and no members yet */
-    size_t previous_next;              /* of the list: whom rf_serf_rejoin_pick gives next */
-    uint64_t previous_until_ns;        /* forgotten then, unless we are alone */
+    struct rf_previous_nodes previous; /* from the snapshot, and not yet members again */
+    size_t previous_next;              /* next index for rf_serf_rejoin_pick */
+    uint64_t previous_until_ns;        /* discarded then, unless this node is alone */
 
     struct rf_name_table intents; /* member/recent.c */
 
     struct rf_event_slot *event_slots; /* RF_SERF_EVENT_SLOTS; NULL before the first event */
     size_t event_bytes;
-    uint64_t event_time_min; /* older ones were forgotten to make room, or seen before a restart:
-                                not taken again */
-    uint64_t query_time_min; /* older ones were seen before a restart */
+    /* Older events were evicted, or seen before a restart, and are ignored. */
+    uint64_t event_time_min;
+    uint64_t query_time_min;           /* older queries were seen before a restart */
     struct rf_query_slot *query_slots; /* likewise */
 
     enum rf_leave_step leave_step;
-    int leave_code;                /* 0: the others have heard it, as far as this node knows */
+    int leave_code;                /* 0: the leave was confirmed */
     uint64_t leave_at_ns;          /* end of the step; UINT64_MAX: none */
-    uint64_t force_leave_until_ns; /* the intent is being spread; UINT64_MAX: none is */
-    bool force_leave_timed_out;    /* the last one was not spread in time */
-    uint64_t intent_at_ns; /* our own is queued then, for want of memory; UINT64_MAX: it is */
-    uint64_t resync_at_ns; /* members are compared with nodes then; UINT64_MAX: nothing is amiss */
+    uint64_t force_leave_until_ns; /* deadline for broadcasting it; UINT64_MAX: none in progress */
+    bool force_leave_timed_out;    /* result of the last one */
+    uint64_t intent_at_ns; /* retry of our own intent after a failed allocation, or UINT64_MAX */
+    uint64_t resync_at_ns; /* when to resync members with the node table, or UINT64_MAX */
     uint64_t reap_at_ns;
     uint64_t reconnect_at_ns;
-    uint64_t conflict_notice_ns; /* no notice about conflicts before */
-    uint64_t limits_at_ns;       /* when drops by limits are looked at again */
-    uint64_t limits_seen[4];     /* drops by each kind of limit, as of then */
+    uint64_t conflict_notice_ns; /* rate limit of conflict notices */
+    uint64_t limits_at_ns;       /* next check for drops caused by limits */
+    uint64_t limits_seen[4];     /* drop counts at the last check */
     struct rf_name_conflict conflict;
-    uint64_t last_preview_id; /* push/pulls up to this exchange were sent hidden */
+    uint64_t last_preview_id; /* push/pulls up to this exchange id were previews */
     bool is_hidden;           /* see rf_serf_show */
-    bool is_waiting;          /* another node has our name: query/waiting.c */
+    bool is_waiting;          /* another node holds our name: query/name_wait.c */
     uint64_t waiting_since_ns;
-    uint64_t announce_at_ns; /* the registries are told next where we are; UINT64_MAX: not again */
-    uint64_t announce_until_ns; /* once we have the name */
+    uint64_t announce_at_ns;    /* next announcement to the registries; UINT64_MAX: none */
+    uint64_t announce_until_ns; /* end of the announcements after we got the name */
     struct rf_own_query own_queries[RF_SERF_OWN_QUERIES_MAX];
     uint64_t own_query_id; /* last one used */
     struct rf_key_request key_requests[RF_SERF_KEY_REQUESTS_MAX];
     uint64_t key_request_id; /* last one used */
     uint64_t join_id;        /* last one used */
 
-    uint8_t *reply; /* of the last accepted stream */
+    uint8_t *reply; /* to the last incoming stream */
     struct rf_serf_stats stats;
 };
 
-/* Whether a time that came from outside may move `clock`. */
+/* Returns true if a received Lamport time must not advance `clock`. */
 static inline bool rf_ltime_is_out_of_range(uint64_t clock, uint64_t ltime)
 {
     return ltime >= RF_SERF_LTIME_TRUSTED && ltime > clock &&
            ltime - clock > RF_SERF_LTIME_STEP_MAX;
 }
 
-/* Goes above the time that was heard; stops at the end of 64 bits rather than wrap. */
+/* Advances the clock past `ltime`. Saturates at UINT64_MAX. */
 static inline void rf_clock_witness(uint64_t *clock, uint64_t ltime)
 {
     if (ltime >= *clock) {
@@ -232,7 +226,7 @@ static inline void rf_clock_increment(uint64_t *clock)
     rf_clock_witness(clock, *clock);
 }
 
-/* Counts a drop by the code of a decoder or limit. */
+/* Counts a dropped message by its error code. */
 static inline void rf_serf_dropped(struct rf_serf *serf, int code)
 {
     if (code == RF_EUNSUPPORTED) {
@@ -245,17 +239,17 @@ static inline void rf_serf_dropped(struct rf_serf *serf, int code)
 }
 
 /* member/recent.c */
-/* Keeps an intent of a name that is no member. Returns whether it is later than the last one. */
+/* Buffers an intent for an unknown member. Returns true if it is newer than the buffered one. */
 bool rf_serf_recent_put(struct rf_serf *serf, struct rf_slice name, bool is_leave, uint64_t ltime);
-/* Takes out the intent of that name; false: there is none. */
+/* Removes and returns the buffered intent for that name, or returns false. */
 bool rf_serf_recent_take(struct rf_serf *serf, struct rf_slice name, bool *ret_is_leave,
                          uint64_t *ret_ltime);
-void rf_serf_recent_expire(struct rf_serf *serf); /* those older than recent_intent_ns */
+void rf_serf_recent_expire(struct rf_serf *serf); /* drops those older than recent_intent_ns */
 void rf_serf_recent_fini(struct rf_serf *serf);
 
 /* member/members.c */
 struct rf_member_entry *rf_serf_member(const struct rf_serf *serf, struct rf_slice name);
-/* Gives a member that state, and tells the driver what has happened to it. */
+/* Sets a member's status and emits RF_OUTPUT_MEMBER. */
 void rf_serf_member_change(struct rf_serf *serf, struct rf_member_entry *member,
                            enum rf_serf_status status, enum rf_member_change change);
 void rf_serf_member_erase(struct rf_serf *serf, struct rf_member_entry *member);
@@ -268,23 +262,23 @@ void rf_serf_members_fini(struct rf_serf *serf);
 void rf_serf_members_check(const struct rf_serf *serf);
 
 /* member/intents.c */
-size_t rf_serf_others_alive(const struct rf_serf *serf); /* whom an intent could be told */
-/* False: not queued, which is counted in the queue. */
+size_t rf_serf_others_alive(const struct rf_serf *serf);
+/* Returns false if it was not queued; the queue counts that. */
 bool rf_serf_queue_intent(struct rf_serf *serf, const struct rf_serf_message *message,
                           enum rf_broadcast_notice notice);
-/* Our last intent, encoded into `bytes`: that we have joined, or leave. */
+/* Encodes our latest intent, join or leave, into `bytes`. */
 struct rf_slice rf_serf_own_intent(const struct rf_serf *serf,
                                    uint8_t bytes[RF_SWIM_INTENT_SIZE_MAX]);
-/* Has our last intent spread: of a join, or of the leave once that has begun. */
+/* Broadcasts our latest intent. */
 void rf_serf_broadcast_own_intent(struct rf_serf *serf);
 void rf_serf_announce_join(struct rf_serf *serf);
-/* Applies a leave intent of ours with the clock's time, and has it spread. */
+/* Applies and broadcasts our leave intent, at the current Lamport time. */
 void rf_serf_announce_leave(struct rf_serf *serf);
-/* The Lamport time for an intent on behalf of another member. It moves the clock. */
+/* Returns a Lamport time for an intent on behalf of another member, and advances the clock. */
 uint64_t rf_serf_proxy_ltime(struct rf_serf *serf);
-/* Tells Serf's agents that a guest has joined or left. Our nodes need no intents for guests. */
+/* Broadcasts a join or leave intent for a leased member. Only Serf agents need it. */
 void rf_serf_announce_leased_intent(struct rf_serf *serf, struct rf_leased *leased);
-/* Both return whether the intent is to be rebroadcast. */
+/* Both return true if the intent should be rebroadcast. */
 bool rf_serf_join_intent(struct rf_serf *serf, uint64_t ltime, struct rf_slice name);
 bool rf_serf_leave_intent(struct rf_serf *serf, uint64_t ltime, struct rf_slice name, bool prune);
 
@@ -294,38 +288,38 @@ void rf_serf_reconnect(struct rf_serf *serf);
 void rf_serf_previous_tick(struct rf_serf *serf);
 void rf_serf_previous_check(const struct rf_serf *serf);
 
-/* member/events.c; both return whether the message is new and to be handled. */
+/* member/events.c. The *_new functions return true if the message is new. */
 bool rf_serf_event_new(struct rf_serf *serf, uint64_t ltime, struct rf_slice name,
                        struct rf_slice payload);
 size_t rf_serf_queries_kept(const struct rf_serf *serf);
 bool rf_serf_query_new(struct rf_serf *serf, uint64_t ltime, uint32_t id);
-/* The time a query is given, by the number of nodes that answer. */
+/* Serf's default query timeout, which depends on the cluster size. */
 uint64_t rf_serf_query_timeout_ns(const struct rf_serf *serf);
 void rf_serf_events_fini(struct rf_serf *serf);
 void rf_serf_events_check(const struct rf_serf *serf);
 
-/* member/state.c: 20 */
-/* A whole push/pull message, in memory that is the caller's. Errors: RF_ELIMIT, -ENOMEM. */
+/* member/state.c */
+/* Encodes a push/pull message, which the caller frees. Errors: RF_ELIMIT, -ENOMEM. */
 int rf_serf_make_push_pull(struct rf_serf *serf, bool join, uint8_t **ret_bytes, size_t *ret_size);
 void rf_serf_merge_state(struct rf_serf *serf, struct rf_slice user_state);
-/* Opens the stream of a push/pull that is due, with our state. */
+/* Opens the stream of a push/pull, with our state. */
 void rf_serf_open_push_pull(struct rf_serf *serf, const struct rf_swim_event *due);
 
 /* guest/record.c */
-/* Whether a process that gossips has that name. Then no guest can have it. */
+/* Returns true if a live node has that name, which no leased member may then take. */
 bool rf_serf_is_node_live(const struct rf_serf *serf, struct rf_slice name);
-/* The other node that speaks for the guest; NULL: there is none. */
+/* Returns the other node that hosts the member, or NULL. */
 const struct rf_node *rf_serf_leased_host(const struct rf_serf *serf,
                                           const struct rf_leased *leased);
-/* Tell the state of a guest: by gossip; to one node; by gossip and to each registry. */
+/* Send the member's state: by gossip; to one node; by gossip and to each registry. */
 void rf_serf_leased_gossip(struct rf_serf *serf, const struct rf_leased *leased);
 void rf_serf_leased_notify(struct rf_serf *serf, const struct rf_leased *leased,
                            const struct rf_node *to);
 void rf_serf_leased_announce(struct rf_serf *serf, const struct rf_leased *leased);
-/* The guest is as `alive` says. The caller sets its `end_ns`. NULL: no room, or out of memory. */
+/* Applies an alive message. The caller sets `end_ns`. Returns NULL if full or out of memory. */
 struct rf_leased *rf_serf_leased_accept(struct rf_serf *serf, const struct rf_alive *alive,
                                         bool is_hosted);
-/* Sets its `end_ns`, from now. */
+/* Sets `end_ns` to `seconds` from now. */
 void rf_serf_leased_keep(struct rf_serf *serf, struct rf_leased *leased, uint32_t seconds);
 void rf_serf_leased_end(struct rf_serf *serf, struct rf_leased *leased,
                         enum rf_node_state_type state);
@@ -333,52 +327,55 @@ void rf_serf_leased_reap(struct rf_serf *serf, struct rf_leased *leased);
 void rf_serf_leased_check(const struct rf_serf *serf);
 
 /* guest/host.c */
-/* Carries out an order here, whichever node was the host. Only a put needs `meta`, and only a put
- * may name an unknown guest. Errors: -EINVAL the tags do not fit; RF_ELIMIT; -ENOMEM. */
+/*
+ * Applies a request locally, whichever node was the host. Only a put needs `meta` and may name an
+ * unknown member.
+ * Errors: -EINVAL the tags do not fit; RF_ELIMIT; -ENOMEM.
+ */
 RF_NODISCARD int rf_serf_host_do(struct rf_serf *serf, enum rf_guest_op op, struct rf_slice name,
                                  struct rf_slice meta);
 void rf_serf_host_delete(struct rf_serf *serf, struct rf_leased *leased);
 void rf_serf_host_set_unhealthy(struct rf_serf *serf, const struct rf_leased *leased,
                                 bool is_unhealthy);
-/* Gossips the guest at this node's address, with an incarnation above `accused`. */
+/* Broadcasts the member at this node's address, with an incarnation above `accused`. */
 void rf_serf_host_refute(struct rf_serf *serf, struct rf_leased *leased, uint32_t accused);
 
 /* guest/rules.c */
 void rf_serf_on_leased(struct rf_serf *serf, struct rf_slice name, struct rf_slice bytes);
 void rf_serf_leased_restore(struct rf_serf *serf, const struct rf_snapshot *snapshot);
-void rf_serf_leased_scan_soon(struct rf_serf *serf); /* a host may have come or gone */
+void rf_serf_leased_scan_soon(struct rf_serf *serf); /* a host may have joined or left */
 void rf_serf_leased_shift(struct rf_serf *serf, uint64_t pause_ns);
 void rf_serf_leased_tick(struct rf_serf *serf);
 
 /* guest/forward.c */
-/* Returns -EINPROGRESS, or -EHOSTUNREACH: the host is gone, is silent, or has refused. */
+/* Returns -EINPROGRESS, or -EHOSTUNREACH if the host is gone, silent, or rejected the request. */
 int rf_serf_forward(struct rf_serf *serf, struct rf_guest_order *order,
                     const struct rf_leased *leased, struct rf_slice meta);
 void rf_serf_on_leased_note(struct rf_serf *serf, struct rf_slice bytes);
 
-/* query/waiting.c */
-void rf_serf_wait_for_name(struct rf_serf *serf);   /* also if it waits already */
-void rf_serf_keep_announcing(struct rf_serf *serf); /* no effect if it does not tell now */
+/* query/name_wait.c */
+void rf_serf_wait_for_name(struct rf_serf *serf);   /* idempotent */
+void rf_serf_keep_announcing(struct rf_serf *serf); /* no effect unless it is announcing */
 void rf_serf_waiting_tick(struct rf_serf *serf);
 
-/* query/contest.c */
-/* Another node was seen with a name, which may be ours. */
+/* query/conflict.c */
+/* A known name, possibly ours, was claimed for another address. */
 void rf_serf_on_conflict(struct rf_serf *serf, struct rf_slice name,
                          const struct rf_address *other);
 void rf_serf_conflict_tick(struct rf_serf *serf);
-/* An answer that is not for answers.c: it may be a vote. */
+/* Handles a response that matches no query of responses.c; it may be a vote. */
 void rf_serf_on_vote(struct rf_serf *serf, const struct rf_serf_query_response *response);
-/* The answer to a ping by our name: this node's age in ms; 0: none is told. */
+/* Returns this node's age in ms for the ack to a ping, or 0 to omit it. */
 uint64_t rf_serf_answer_age(struct rf_serf *serf, const struct rf_ping *ping);
-/* An exchange has ended; `ack` NULL: without an answer. */
+/* Reports the end of an exchange. `ack` is NULL if there was no reply. */
 void rf_serf_on_age_reply(struct rf_serf *serf, uint64_t exchange_id, const struct rf_ack *ack);
 
-/* query/answers.c */
+/* query/responses.c */
 bool rf_serf_can_query(const struct rf_serf *serf);
-/* Waits for the answers to `ask`, whose id follows serf->ask_id. There must be a place for it.
- * False: out of memory. */
+/* Registers a query, whose id must be serf->own_query_id + 1. A slot must be free. Returns false if
+ * out of memory. */
 bool rf_serf_expect_responses(struct rf_serf *serf, const struct rf_own_query *own_query);
-/* An answer to a query of ours. */
+/* Handles a response to one of our queries. */
 void rf_serf_on_response(struct rf_serf *serf, const struct rf_serf_query_response *response);
 bool rf_serf_is_own_query(const struct rf_serf *serf, uint64_t ltime, uint32_t query_id);
 void rf_serf_own_queries_tick(struct rf_serf *serf);
@@ -387,15 +384,15 @@ void rf_serf_own_queries_fini(struct rf_serf *serf);
 void rf_serf_own_queries_check(const struct rf_serf *serf);
 
 /* query/respond.c */
-/* Errors: -ENOBUFS the payload is too large for an answer, which was not sent. */
+/* Errors: -ENOBUFS the payload is too large, and nothing was sent. */
 RF_NODISCARD int rf_serf_respond(struct rf_serf *serf, const struct rf_serf_query *query,
                                  uint32_t flags, struct rf_slice payload);
-/* Sends that answer in the name of each hosted guest, if a Serf agent asks. */
+/* If the query comes from a Serf agent, sends the response for each hosted leased member. */
 void rf_serf_respond_for_leased(struct rf_serf *serf, const struct rf_serf_query *query,
                                 struct rf_slice payload);
 
 /* query/keys.c */
-/* What a query's name says; false: it is not about keys. */
+/* Maps a query name to its keyring operation. Returns false for other queries. */
 bool rf_serf_key_op(struct rf_slice name, enum rf_key_op *ret_op);
 void rf_serf_on_key_query(struct rf_serf *serf, const struct rf_serf_query *query,
                           enum rf_key_op op);
@@ -407,16 +404,16 @@ void rf_serf_answer_key_request(struct rf_serf *serf, uint64_t request_id,
 bool rf_serf_filters_match(struct rf_slice filters, struct rf_slice name, struct rf_slice meta);
 
 /* query/query.c */
-/* Returns whether it is passed on. */
+/* Returns true if the query was rebroadcast. */
 bool rf_serf_on_query(struct rf_serf *serf, const struct rf_serf_query *query,
                       struct rf_slice bytes);
 
 /* serf.c */
-/* Every input is handled between these two. */
+/* These two bracket every input. */
 void rf_serf_begin(struct rf_serf *serf, uint64_t now_ns);
 void rf_serf_end(struct rf_serf *serf);
 void rf_serf_on_user(struct rf_serf *serf, struct rf_slice bytes);
-void rf_serf_drain(struct rf_serf *serf); /* handles what came up from the SWIM machine */
+void rf_serf_drain(struct rf_serf *serf); /* handles the SWIM layer's pending events */
 
 /* exchange.c */
 void rf_serf_exchanges_tick(struct rf_serf *serf);

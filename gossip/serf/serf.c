@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * serf.c - the Serf machine: configuration, inputs, leaving, statistics.
+ * serf.c - the Serf state machine: configuration, inputs, leaving and statistics.
  */
 #include "gossip/serf/serf.h"
 
@@ -13,8 +13,8 @@
 #include "gossip/base/settings.h"
 #include "gossip/serf/private.h"
 
-/* Rounds of gossip that the news of a leave is ahead of it. Where so much else is to be told that
- * it takes longer, it goes with the farewell: gossip/swim/leave_ack.c. */
+/* Gossip rounds by which the leave intent precedes the dead message. If the queue is too busy for
+ * that, the intent also travels with the direct notifications of gossip/swim/leave_ack.c. */
 enum { INTENT_ROUNDS = 5 };
 
 static const struct rf_serf_config profiles[] = {
@@ -37,7 +37,7 @@ int rf_serf_check_settings(const struct rf_serf_config *config, struct rf_error 
     const struct rf_setting_range ranges[] = {RF_SERF_SETTINGS(RF_SETTING_RANGE)};
     int code = rf_settings_check(ranges, sizeof(ranges) / sizeof(ranges[0]), err);
     if (code == 0 && config->reconnect_timeout_ns < config->reconnect_interval_ns) {
-        /* Else failed members would be forgotten before they are called once. */
+        /* Otherwise failed members would be reaped before the first reconnect. */
         return rf_error_set(
             err, -EINVAL,
             "gossip option reconnect-timeout=%s must be at least reconnect-interval=%s",
@@ -100,7 +100,7 @@ int rf_serf_new(const struct rf_serf_config *config, uint64_t seed, uint64_t now
     }
     struct rf_serf *serf = calloc(1, sizeof(*serf));
     if (serf == NULL) {
-        return rf_error_set(err, -ENOMEM, "serf machine of %zu bytes", sizeof(*serf));
+        return rf_error_set(err, -ENOMEM, "Serf state of %zu bytes: out of memory", sizeof(*serf));
     }
     struct rf_swim_config swim_config = config->swim;
     if (config->restore != NULL && config->swim.name != NULL &&
@@ -144,9 +144,9 @@ void rf_serf_free(struct rf_serf *serf)
     free(serf);
 }
 
-/* ---- every input is handled between these two ---- */
+/* ---- start and end of an input ---- */
 
-/* Answers that wait in our sockets count, however late we are to read them. */
+/* After a pause, replies that are buffered in the sockets still count. */
 static void shift_timers(struct rf_serf *serf, uint64_t pause_ns)
 {
     if (serf->conflict.deadline_ns != UINT64_MAX) {
@@ -204,7 +204,7 @@ bool rf_serf_next(struct rf_serf *serf, struct rf_output *ret_output)
     return rf_output_next(&serf->out, ret_output);
 }
 
-/* ---- what comes up from the SWIM machine ---- */
+/* ---- events from the SWIM layer ---- */
 
 static void rebroadcast(struct rf_serf *serf, size_t queue_index, struct rf_slice bytes)
 {
@@ -212,7 +212,7 @@ static void rebroadcast(struct rf_serf *serf, size_t queue_index, struct rf_slic
     /* counted if dropped */
 }
 
-/* Only answers are relayed: anything else would be a message to our peers in our name. */
+/* Relays only query responses. Any other message would appear to come from this node. */
 static void on_relay(struct rf_serf *serf, const struct rf_serf_relay *relay)
 {
     serf->stats.relays_received++;
@@ -262,7 +262,7 @@ void rf_serf_on_user(struct rf_serf *serf, struct rf_slice bytes)
         break;
     case RF_SERF_QUERY:
         serf->stats.queries_received++;
-        (void)rf_serf_on_query(serf, &message.query, bytes); /* others pass it on */
+        (void)rf_serf_on_query(serf, &message.query, bytes); /* it rebroadcasts by itself */
         break;
     case RF_SERF_QUERY_RESPONSE:
         serf->stats.responses_received++;
@@ -275,7 +275,7 @@ void rf_serf_on_user(struct rf_serf *serf, struct rf_slice bytes)
     case RF_SERF_CONFLICT_RESPONSE:
     case RF_SERF_KEY_REQUEST:
     case RF_SERF_KEY_RESPONSE:
-        serf->stats.serf_dropped_unknown++; /* not valid as a message of its own */
+        serf->stats.serf_dropped_unknown++; /* not valid as a top-level message */
         break;
     }
 }
@@ -302,7 +302,7 @@ static void on_swim_left(struct rf_serf *serf, bool is_confirmed)
     }
 }
 
-/* Nothing that is called here makes another event, so the strings stay where they are. */
+/* Nothing called here queues another event, so the event's strings stay valid. */
 void rf_serf_drain(struct rf_serf *serf)
 {
     RF_ASSERT(serf->is_in_input);
@@ -399,7 +399,7 @@ int rf_serf_move(struct rf_serf *serf, uint64_t now_ns, const struct rf_address 
     rf_serf_begin(serf, now_ns);
     int code = rf_swim_move(serf->swim, now_ns, address, rf_slice(meta, meta_size));
     if (code == 0 && serf->is_hidden) {
-        rf_swim_move_silently(serf->swim); /* its leave could hit another node of this name */
+        rf_swim_move_silently(serf->swim); /* the leave could hit another node with this name */
     }
     rf_serf_end(serf);
     return code < 0 ? rf_error_set(err, code, "address: %s", rf_strerror(code)) : 0;
@@ -411,13 +411,13 @@ static void leave_swim(struct rf_serf *serf)
 {
     RF_ASSERT(serf->leave_step == RF_LEAVE_INTENT);
     serf->leave_step = RF_LEAVE_SWIM;
-    serf->leave_at_ns = UINT64_MAX; /* the SWIM machine keeps the time of this step */
+    serf->leave_at_ns = UINT64_MAX; /* the SWIM layer times this step */
     uint8_t bytes[RF_SWIM_INTENT_SIZE_MAX];
     rf_swim_leave(serf->swim, serf->now_ns, rf_serf_own_intent(serf, bytes),
                   serf->config.broadcast_timeout_ns);
 }
 
-/* Goes on to the next step of leaving if this one is over. */
+/* Advances to the next step of the leave if the current one is complete. */
 static void leave_step(struct rf_serf *serf)
 {
     if (serf->leave_step == RF_LEAVE_INTENT &&
@@ -429,7 +429,7 @@ static void leave_step(struct rf_serf *serf)
         serf->leave_at_ns = UINT64_MAX;
         struct rf_output output = {.type = RF_OUTPUT_LEFT, .code = serf->leave_code};
         if (!rf_output_put(&serf->out, &output)) {
-            serf->leave_step = RF_LEAVE_PROPAGATE; /* with the next input */
+            serf->leave_step = RF_LEAVE_PROPAGATE; /* retry on the next input */
             serf->leave_at_ns = serf->now_ns + 1;
         }
     }
@@ -441,7 +441,7 @@ int rf_serf_leave(struct rf_serf *serf, uint64_t now_ns, struct rf_error *err)
         return 0;
     }
     if (serf->leave_step != RF_LEAVE_NOT) {
-        return rf_error_set(err, -EALREADY, "this node is leaving already");
+        return rf_error_set(err, -EALREADY, "this node is already leaving");
     }
     rf_serf_begin(serf, now_ns);
     serf->leave_step = RF_LEAVE_INTENT;

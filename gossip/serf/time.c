@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: MIT
  *
- * time.c - what is due, and when the next is.
+ * time.c - the Serf layer's timers.
  */
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "gossip/serf/private.h"
 
-/* Once a minute: which limits have turned something away since the last time. */
+/* Once a minute, reports the drops that limits have caused since the last report. */
 static void limits_tick(struct rf_serf *serf)
 {
     if (serf->now_ns < serf->limits_at_ns) {
@@ -19,15 +19,14 @@ static void limits_tick(struct rf_serf *serf)
         const char *what;
         uint64_t count;
     } limits[] = {
-        {"alive messages of new nodes, the node table being full", swim.dropped_nodes_max},
-        {"pings on behalf of others, too many being in flight", swim.dropped_relays_max},
-        {"messages that were to be gossiped, a queue being full or memory short",
-         swim.broadcasts_dropped},
-        {"members, intents or events, their buffers being full", serf->stats.serf_dropped_limit},
+        {"alive messages of new nodes: the node table is full", swim.dropped_nodes_max},
+        {"indirect pings: too many are in flight", swim.dropped_relays_max},
+        {"broadcasts: a queue is full, or out of memory", swim.broadcasts_dropped},
+        {"members, intents or events: their buffers are full", serf->stats.serf_dropped_limit},
     };
     static_assert(sizeof(limits) / sizeof(limits[0]) ==
                       sizeof(serf->limits_seen) / sizeof(serf->limits_seen[0]),
-                  "one place for each");
+                  "one counter for each limit");
     for (size_t i = 0; i < sizeof(limits) / sizeof(limits[0]); i++) {
         uint64_t dropped = limits[i].count - serf->limits_seen[i];
         serf->limits_seen[i] = limits[i].count;

@@ -1,19 +1,19 @@
 /* SPDX-License-Identifier: MIT
  *
- * claim.c - a known name at another address. Ours, not memberlist's, for which a name stays
- * where it is until its node is dead and forgotten.
+ * claim.c - verifies a claim to a known name from another address.
  *
- * Whoever is killed and comes back elsewhere, on another port mostly, would wait for that, or would
- * lose the vote about its own name and end. So when somebody claims a name we look: the name moves
- * if its place refuses connections, which only a machine does on which nobody listens there, if no
- * ping sent there is answered either, and if who claims it answers under that name. A living node
- * accepts connections, also one that is stopped or overloaded, so no claim takes its name away.
- * Silence alone moves nothing: it may be our own network's. But once the node has been declared
- * dead its silence is enough: that was looked into.
+ * Deviation from memberlist, where a name stays at its address until the node is dead and purged. A
+ * process that is killed and restarted on another port would have to wait for that, or lose the
+ * vote on its own name and exit.
  *
- * A node whose name is claimed looks likewise. If the other place refuses connections that was its
- * own life before this one, and the votes of those who know only that one do not end it
- * (gossip/serf/query/conflict.c).
+ * Here both addresses are probed. The name moves if the old address refuses TCP connections and
+ * ignores a UDP ping, and the claimant acknowledges a ping for that name. The host of a running
+ * process accepts connections even if the process is stopped or overloaded, so a claim cannot take
+ * a live node's name. Silence alone is not enough, since the local network may be at fault, unless
+ * the node has already been declared dead.
+ *
+ * A node whose own name is claimed probes the other address too. If that refuses connections, it
+ * was a previous run of this node, and votes for it are ignored (gossip/serf/query/conflict.c).
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -22,19 +22,19 @@
 #include "core/base/clock.h"
 #include "gossip/swim/private.h"
 
-enum { TIMEOUT_MULT = 3 }; /* probe timeouts: a lost SYN is sent again after a second */
+enum { TIMEOUT_MULT = 3 }; /* a lost SYN is retransmitted after 1 s */
 
 struct rf_swim_claim {
-    bool is_open;      /* else a free place */
-    bool is_gone;      /* its former place refuses connections, or its node is declared dead */
-    bool has_answered; /* who claims it answers under that name */
+    bool is_open;      /* false: unused slot */
+    bool is_gone;      /* the old address refuses connections, or the node is dead */
+    bool has_answered; /* the claimant acknowledged a ping for that name */
     uint32_t seq_no;
-    uint64_t settle_ns;       /* not before: an ack may be on its way from where the name was */
-    uint64_t deadline_ns;     /* given up then */
-    uint64_t old_exchange_id; /* exchange with where the name was */
-    uint64_t claimant_id;     /* with who claims it; 0 if the name is ours: we know who we are */
+    uint64_t settle_ns; /* wait until then for an ack from the old address */
+    uint64_t deadline_ns;
+    uint64_t old_exchange_id; /* exchange with the old address */
+    uint64_t claimant_id;     /* exchange with the claimant; 0 if the name is ours */
     struct rf_address old_address;
-    struct rf_alive alive; /* of the claim; name and metadata are in `bytes` */
+    struct rf_alive alive; /* the claim; its name and metadata point into `bytes` */
     uint8_t bytes[RF_GOSSIP_NAME_SIZE_MAX + RF_META_SIZE_MAX];
 };
 
@@ -80,14 +80,14 @@ void rf_swim_claim(struct rf_swim *swim, uint64_t now_ns, struct rf_node *node,
     struct rf_address addresses[2] = {rf_address_unmapped(&node->address),
                                       rf_address_unmapped(&alive->address)};
     bool is_same_address =
-        rf_address_equal(&addresses[0], &addresses[1]); /* told in another form */
+        rf_address_equal(&addresses[0], &addresses[1]); /* mapped and unmapped forms */
     if (swim->is_leaving || is_same_address || node->claim_at_ns > now_ns) {
         return;
     }
     struct rf_swim_claim *claim = free_slot(swim);
     if (claim == NULL) {
         swim->stats.name_checks_dropped++;
-        return; /* it will be claimed again */
+        return; /* the claim will be repeated */
     }
     node->claim_at_ns = now_ns + swim->config.probe_interval_ns;
     swim->stats.name_checks++;
@@ -114,7 +114,7 @@ void rf_swim_claim(struct rf_swim *swim, uint64_t now_ns, struct rf_node *node,
     }
 }
 
-/* Acts on what was seen, if all of it was. */
+/* Applies the claim once all conditions are met. */
 static void settle(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_claim *claim)
 {
     RF_ASSERT(claim->is_open);
@@ -144,7 +144,7 @@ void rf_swim_claims_acked(struct rf_swim *swim, uint32_t seq_no)
     for (size_t i = 0; i < RF_SWIM_CLAIMS_MAX && swim->claims != NULL; i++) {
         struct rf_swim_claim *claim = &swim->claims[i];
         if (claim->is_open && claim->seq_no == seq_no) {
-            claim_close(swim, claim); /* it is where it was */
+            claim_close(swim, claim); /* the node is still at its old address */
         }
     }
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * events.c - what the machine above hears.
+ * events.c - the event queue for the Serf layer.
  */
 #include "core/base/assert.h"
 #include "gossip/swim/private.h"
@@ -30,7 +30,7 @@ void rf_swim_notice(struct rf_swim *swim, enum rf_notice notice, const struct rf
                                         .name = node->link.name,
                                         .address = node->address,
                                         .text = text};
-    (void)rf_swim_emit(swim, &event); /* only for people */
+    (void)rf_swim_emit(swim, &event); /* only logged */
 }
 
 bool rf_swim_has_events(const struct rf_swim *swim)

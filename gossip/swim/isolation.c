@@ -1,15 +1,17 @@
 /* SPDX-License-Identifier: MIT
  *
- * isolation.c - whether this node itself is cut off from the others. Ours, not memberlist's.
+ * isolation.c - detects that this registry is isolated from the cluster. Not in memberlist.
  *
- * A node whose network is gone finds everybody else silent, and would declare them dead one after
- * the other. A registry would send its clients away from members that live. So before a registry
- * declares a silent member dead it calls up to 16 nodes at once: a call round. It is not cut off if
- * another registry answers, or a quarter of those called. A refused connection is an answer: only a
- * machine that can be reached refuses. While the registry is cut off no suspect dies, and one call
- * round follows the other. What others say of the dead is believed as ever.
+ * A node that loses its network finds all peers silent and would declare them dead one by one. A
+ * registry would then route clients away from live members. So before it declares a suspect dead, a
+ * registry runs an isolation check: it pings up to 16 nodes at once. It is not isolated if another
+ * registry responds, or a quarter of the targets. A refused connection counts as a response,
+ * because it proves that the host is reachable.
  *
- * Pings of a call round name no node: any answer from that address shows that it can be reached.
+ * While the registry is isolated, suspicions do not expire and checks run back to back. Dead
+ * messages from other nodes still apply.
+ *
+ * The pings name no node: any response from the address proves reachability.
  */
 #include <errno.h>
 
@@ -18,8 +20,8 @@
 #include "gossip/swim/private.h"
 
 enum {
-    TIMEOUT_MULT = 3,   /* probe timeouts that a round takes: a lost SYN is sent again after 1 s */
-    REGISTRIES_MAX = 8, /* called in a round; others tell whether only registries are gone */
+    TIMEOUT_MULT = 3,   /* length of a check; a lost SYN is retransmitted after 1 s */
+    REGISTRIES_MAX = 8, /* per check; other targets show whether only registries are gone */
 };
 
 static uint64_t round_ns(const struct rf_swim *swim)
@@ -27,7 +29,7 @@ static uint64_t round_ns(const struct rf_swim *swim)
     return TIMEOUT_MULT * swim->config.probe_timeout_ns;
 }
 
-/* ---- a round ---- */
+/* ---- one check ---- */
 
 static bool is_target(const struct rf_node *node, const void *context)
 {
@@ -52,7 +54,7 @@ static void add_target(struct rf_swim *swim, const struct rf_node *node)
     RF_ASSERT(swim->seq_no - isolation->first_seq_no == isolation->targets_count - 1);
 }
 
-/* The member whose time ends next, other registries, and any others. */
+/* Pings the suspect that expires next, other registries, and random nodes. */
 static void round_begin(struct rf_swim *swim, uint64_t now_ns)
 {
     struct rf_swim_isolation *isolation = &swim->isolation;
@@ -81,15 +83,15 @@ static void round_begin(struct rf_swim *swim, uint64_t now_ns)
     swim->stats.isolation_checks += isolation->targets_count > 0;
 }
 
-/* Those that are silent by UDP: the connection is refused where only the process is gone. */
+/* Retries silent targets over TCP, which is refused if only the process is gone. */
 static void ping_silent_by_tcp(struct rf_swim *swim)
 {
     struct rf_swim_isolation *isolation = &swim->isolation;
-    RF_ASSERT(isolation->streams_at_ns != UINT64_MAX); /* once in a round */
+    RF_ASSERT(isolation->streams_at_ns != UINT64_MAX); /* once per check */
     isolation->streams_at_ns = UINT64_MAX;
     for (uint32_t i = 0; i < isolation->targets_count; i++) {
         if (!isolation->targets[i].has_answered) {
-            isolation->targets[i].exchange_id = /* 0: too many streams, this call goes without */
+            isolation->targets[i].exchange_id = /* 0 if too many streams are open */
                 rf_swim_ping_by_tcp(swim, &isolation->targets[i].address, rf_slice(NULL, 0),
                                     isolation->first_seq_no + i, isolation->end_ns);
         }
@@ -107,10 +109,10 @@ static void round_end(struct rf_swim *swim)
     isolation->targets_count = 0;
 }
 
-/* ---- what it tells ---- */
+/* ---- results ---- */
 
-/* Nobody could hear what the suspects are accused of, nor we their answer: they get as much time as
- * a new suspicion gives at least, whatever they had before. */
+/* During isolation suspects could not receive our suspicions, nor we their refutations. Give each
+ * at least the minimum suspicion timeout from now. */
 static void extend_suspicions(struct rf_swim *swim, uint64_t now_ns)
 {
     uint64_t least_ns = 0;
@@ -122,7 +124,7 @@ static void extend_suspicions(struct rf_swim *swim, uint64_t now_ns)
     rf_suspects_shift(&swim->suspects, 0, now_ns + least_ns);
 }
 
-/* Whether as many have answered as it takes. */
+/* Returns true if enough targets have responded. */
 static bool is_answered(const struct rf_swim_isolation *isolation)
 {
     size_t answers_count = 0;
@@ -140,7 +142,7 @@ static void on_reachable(struct rf_swim *swim, uint64_t now_ns)
 {
     struct rf_swim_isolation *isolation = &swim->isolation;
     round_end(swim);
-    /* Longer than a round lasts, so that what it was begun for is covered. */
+    /* Longer than a check, so that it covers the deadline that triggered this one. */
     isolation->reached_until_ns = now_ns + 2 * round_ns(swim);
     if (isolation->since_ns != 0) {
         isolation->since_ns = 0;
@@ -169,7 +171,7 @@ void rf_swim_isolation_tcp_done(struct rf_swim *swim, uint64_t exchange_id, int 
 
 /* ---- timers ---- */
 
-/* When a round is to begin, if none is under way; UINT64_MAX: none is needed. */
+/* Returns when the next check should start, or UINT64_MAX if none is needed. */
 static uint64_t due_ns(const struct rf_swim *swim, uint64_t now_ns)
 {
     if (swim->isolation.since_ns != 0) {
@@ -210,8 +212,7 @@ void rf_swim_isolation_tick(struct rf_swim *swim, uint64_t now_ns)
     if (isolation->targets_count == 0 && due_ns(swim, now_ns) <= now_ns) {
         round_begin(swim, now_ns);
         if (isolation->targets_count == 0) {
-            isolation->since_ns =
-                0; /* others left, or died by the word of others: none is missed */
+            isolation->since_ns = 0; /* all peers left or were declared dead by others */
         }
     }
 }

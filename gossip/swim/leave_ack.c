@@ -1,22 +1,22 @@
 /* SPDX-License-Identifier: MIT
  *
- * leave_ack.c - whether the others have heard that this node leaves. Ours, not memberlist's.
+ * leave_ack.c - confirms that peers have received this node's leave. Not in memberlist.
  *
- * Gossip picks its hearers at random and waits for no answer. Where most members have died at once,
- * nearly all of them are dead, and a leave is heard by nobody. So it also goes to some members
- * alone, with a ping, and their acks are counted. If most of them answer, gossip does the rest. If
- * not, all members are told one after the other. If none answers, either all of them are gone, as
- * when a whole cluster is stopped, or this node is cut off: then it has heard nobody lately either,
- * and the leave counts as unheard.
+ * Gossip picks random targets and expects no reply, so after a mass failure a leave may reach no
+ * live node. The leave is therefore also sent directly to some members, together with a ping, and
+ * the acks are counted. If most respond, gossip does the rest. Otherwise every member is notified
+ * in turn. If none responds, either all are gone, as when a cluster is shut down, or this node is
+ * isolated. In the latter case it has no recent senders either, and the leave is reported as
+ * unacknowledged.
  */
 #include "core/base/assert.h"
 #include "gossip/swim/private.h"
 
 enum {
-    FIRST_PINGS = 16, /* in the first round: enough where all is well */
-    MORE_PINGS = 64,  /* in each other one: 300 members in 1 s */
-    PASSES = 3,       /* each member is told so often at most, since packets get lost */
-    ACKS_MIN = 12     /* that tell how many members live */
+    FIRST_PINGS = 16, /* pings in the first round; enough in a healthy cluster */
+    MORE_PINGS = 64,  /* pings in each later round: 300 members in 1 s */
+    PASSES = 3,       /* notifications per member at most, against packet loss */
+    ACKS_MIN = 12     /* acks needed to estimate the share of live members */
 };
 
 void rf_swim_leave_ack_begin(struct rf_swim *swim, uint64_t now_ns, struct rf_slice intent)
@@ -38,7 +38,7 @@ void rf_swim_leave_ack_received(struct rf_swim *swim, uint32_t seq_no)
     leave_ack->acks += leave_ack->pings > 0 && leave_ack->seq_no == seq_no;
 }
 
-/* The ping names the node, so that nobody else answers who is at its address now. */
+/* The ping names the node, so that another process at its address does not acknowledge it. */
 static void notify(struct rf_swim *swim, const struct rf_node *node)
 {
     RF_ASSERT(swim->self->state == RF_NODE_LEFT);
@@ -55,10 +55,8 @@ static void notify(struct rf_swim *swim, const struct rf_node *node)
     leave_ack->pings++;
 }
 
-/*
- * Whether all know, or gossip reaches them. Where only a third of its hearers live it misses 2 % of
- * the members; and it goes to those who have just died too.
- */
+/* Returns true if all members have the leave, or gossip will reach them. Gossip misses 2 % of the
+ * members if only a third of its targets are alive, and its targets include recently dead nodes. */
 static bool is_propagating(const struct rf_swim *swim)
 {
     const struct rf_swim_leave_ack *leave_ack = &swim->leave_ack;
@@ -103,7 +101,7 @@ void rf_swim_leave_ack_tick(struct rf_swim *swim, uint64_t now_ns)
     if (leave_ack->visited >= swim->nodes.count) {
         leave_ack->visited = 0;
         leave_ack->passes++;
-        if (leave_ack->passes == PASSES) { /* the last answers are on their way */
+        if (leave_ack->passes == PASSES) { /* wait for the last acks */
             leave_ack->round_at_ns = now_ns + swim->config.probe_timeout_ns;
         }
     }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * merge.c - whole states: version check, merging, the periodic push/pull  leaving and updating.
+ * merge.c - push/pull (version check, merge, timer), and leaving, updating and moving this node.
  */
 #include <errno.h>
 
@@ -35,18 +35,17 @@ static int refuse(struct rf_swim *swim, struct rf_slice name, const uint8_t vsn[
                   const struct vsn_range *range, struct rf_error *err)
 {
     swim->stats.push_pulls_refused++;
-    return rf_error_set(err, RF_EVERSION,
-                        "node '%.*s' speaks memberlist %u and serf %u, the others understand "
-                        "%u..%u and %u..%u",
-                        (int)name.size, (const char *)name.data, vsn[RF_VSN_PCUR], vsn[RF_VSN_DCUR],
-                        range->p_low, range->p_high, range->d_low, range->d_high);
+    return rf_error_set(
+        err, RF_EVERSION,
+        "node '%.*s' speaks memberlist %u and serf %u, but the other nodes support only "
+        "%u..%u and %u..%u",
+        (int)name.size, (const char *)name.data, vsn[RF_VSN_PCUR], vsn[RF_VSN_DCUR], range->p_low,
+        range->p_high, range->d_low, range->d_high);
 }
 
-/*
- * Every node, alive or not, here or there, must speak what every alive one understands. Entries
- * whose version vector is none (rf_stream_next_node passes over them) are not let in anyway, so
- * they are no reason to refuse the rest.
- */
+/* Every node on either side, in any state, must speak a version that all alive nodes support.
+ * Entries with an invalid version vector are skipped by rf_stream_next_node and do not block the
+ * merge. */
 static int check_versions(struct rf_swim *swim, const struct rf_stream_message *message,
                           struct rf_error *err)
 {
@@ -88,14 +87,14 @@ static void merge_node(struct rf_swim *swim, uint64_t now_ns,
                              .address = state->address,
                              .meta = state->meta};
     memcpy(alive.vsn, state->vsn, RF_VSN_SIZE);
-    /* A remote "dead" is only a suspicion to us: the node may still refute it here. */
+    /* A remote "dead" is only a suspicion here, so that the node can still refute it. */
     struct rf_suspect suspect = {
         .incarnation = state->incarnation, .node = state->name, .from = swim->self->link.name};
     struct rf_dead dead = {
         .incarnation = state->incarnation, .node = state->name, .from = state->name};
     if (state->state != RF_NODE_ALIVE && rf_leased_is_meta(state->meta) &&
         rf_leased_table_find(&swim->leased_table, state->name) == NULL) {
-        return; /* the end of a guest says nothing about a node that has its name now */
+        return; /* a leased member's tombstone does not apply to a node that now has its name */
     }
     switch (state->state) {
     case RF_NODE_ALIVE:
@@ -192,7 +191,7 @@ int rf_swim_state_encode(const struct rf_swim *swim, bool join, struct rf_slice 
 
 /* ---- timers ---- */
 
-/* Large clusters exchange states less often, since each costs more. */
+/* The interval grows with the cluster, as memberlist's pushPullScale does. */
 static uint64_t push_pull_interval_ns(const struct rf_swim *swim)
 {
     uint64_t scale = 1;
@@ -202,7 +201,7 @@ static uint64_t push_pull_interval_ns(const struct rf_swim *swim)
     return scale * swim->config.push_pull_interval_ns;
 }
 
-/* Whether the others know of the leave: by gossip, or each by a farewell of its own. */
+/* Returns true if peers have the leave, by gossip or by direct notification. */
 static bool is_leave_delivered(const struct rf_swim *swim, uint64_t now_ns)
 {
     return (swim->has_gossiped_leave || swim->leave_ack.passes > 0) &&
@@ -229,7 +228,7 @@ static void emit_left(struct rf_swim *swim)
     const struct rf_swim_event event = {.type = RF_SWIM_EVENT_LEFT,
                                         .is_confirmed = rf_swim_leave_ack_is_confirmed(swim)};
     if (rf_swim_emit(swim, &event)) {
-        swim->leave_deadline_ns = UINT64_MAX; /* else the next tick tries again */
+        swim->leave_deadline_ns = UINT64_MAX; /* otherwise the next tick retries */
     }
 }
 
@@ -243,7 +242,7 @@ void rf_swim_sync_tick(struct rf_swim *swim, uint64_t now_ns)
                                &partner, 1) == 1) {
             (void)rf_swim_push_pull(swim, now_ns, rf_node_destination(partner),
                                     RF_EXCHANGE_PERIODIC, 0);
-            /* with all streams in use the next interval will do */
+            /* if all streams are busy, skip this interval */
         }
     }
     if (swim->leave_deadline_ns == UINT64_MAX) {
@@ -295,7 +294,7 @@ int rf_swim_update(struct rf_swim *swim, uint64_t now_ns, struct rf_slice meta)
     RF_ASSERT(!swim->is_leaving);
     RF_ASSERT(swim->self->incarnation == swim->incarnation);
     if (swim->incarnation == UINT32_MAX) {
-        return RF_ELIMIT; /* others would not believe it */
+        return RF_ELIMIT; /* peers would ignore the update */
     }
     struct rf_alive alive = {.incarnation = swim->incarnation + 1,
                              .node = swim->self->link.name,
@@ -316,7 +315,7 @@ int rf_swim_move(struct rf_swim *swim, uint64_t now_ns, const struct rf_address 
     RF_ASSERT(!swim->is_leaving);
     RF_ASSERT(swim->self->incarnation == swim->incarnation);
     if (swim->incarnation == UINT32_MAX) {
-        return RF_ELIMIT; /* others would not believe it */
+        return RF_ELIMIT; /* peers would ignore the move */
     }
     const struct rf_address former = swim->self->address;
     struct rf_alive alive = {.incarnation = swim->incarnation + 1,

@@ -1,24 +1,23 @@
 /* SPDX-License-Identifier: MIT
  *
- * move.c - this node gets another address. Ours: memberlist's nodes keep the address of their
- * start.
+ * move.c - changes this node's advertised address. Not in memberlist, where the address is fixed.
  *
- * Other nodes, of ours and of Serf's, let no living node's name move to another address. So they
- * are told first that this node has left where it was, and some rounds of gossip later that it is
- * alive at the new address. Meanwhile they see it as failed. Rounds are counted, not time: a node
- * that wakes late would tell the new address only.
+ * Neither regfast nor Serf lets a live node's name move to another address. So this node first
+ * broadcasts that it has left, and a few gossip rounds later that it is alive at the new address.
+ * Peers see it as failed in between. The delay counts rounds, not time, because a node that wakes
+ * up late would otherwise send only the alive message.
  *
- * One that missed this goes on telling of the old address. Then all are told again: a node that
- * knows the new one ignores that, since its incarnation is higher. A series of push/pulls finds
- * the nodes that missed it.
+ * A peer that missed this keeps gossiping the old address, which triggers the announcement again.
+ * Peers that know the new address ignore it, since they hold a higher incarnation. A series of
+ * push/pulls finds the peers that missed it.
  */
 #include "core/base/assert.h"
 #include "gossip/swim/private.h"
 
-/* The last round tells the new address. In those before it a packet or two may be lost. */
+/* The last round carries the new address. The earlier ones allow for a lost packet or two. */
 enum { ROUNDS_MIN = 4 };
 
-/* Half of the rounds of gossip in which this node sends its news as often as it has to. */
+/* Half of the transmit limit, and at least ROUNDS_MIN. */
 static uint32_t rounds_count(const struct rf_swim *swim)
 {
     uint32_t rounds =
@@ -42,9 +41,9 @@ void rf_swim_move_announce(struct rf_swim *swim)
     uint8_t bytes[RF_SWIM_MESSAGE_SIZE_MAX];
     struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
     int size = rf_message_encode(&left, &packer);
-    RF_ASSERT(size > 0); /* it has two names */
+    RF_ASSERT(size > 0); /* two names always fit */
     (void)rf_broadcast_queue(&swim->queue, name, rf_packer_slice(&packer), RF_BROADCAST_QUIET);
-    swim->move.rounds_left = rounds_count(swim); /* also if memory was short: it says more */
+    swim->move.rounds_left = rounds_count(swim); /* even if queueing failed */
 }
 
 void rf_swim_move_silently(struct rf_swim *swim)
@@ -74,6 +73,6 @@ void rf_swim_move_round(struct rf_swim *swim)
 {
     RF_ASSERT(swim->move.rounds_left == 0 || !swim->is_leaving);
     if (swim->move.rounds_left > 0 && --swim->move.rounds_left == 0) {
-        swim->needs_own_broadcast = true; /* rf_swim_retry_own_broadcast is next */
+        swim->needs_own_broadcast = true; /* rf_swim_retry_own_broadcast runs next */
     }
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * node.c - what changes about a node, and about this one, once a rule has decided it.
+ * node.c - applies changes to a node, or to this one, once rules.c has decided them.
  */
 #include "core/base/assert.h"
 #include "gossip/swim/private.h"
@@ -24,7 +24,7 @@ void rf_swim_awareness_add(struct rf_swim *swim, int64_t add)
     RF_ASSERT(swim->awareness < swim->config.awareness_max);
 }
 
-/* At the very end of 32 bits the incarnation stays where it is rather than wrap. */
+/* The incarnation saturates at UINT32_MAX instead of wrapping. */
 void rf_swim_raise_incarnation(struct rf_swim *swim, uint32_t accused)
 {
     uint32_t incarnation = swim->incarnation == UINT32_MAX ? UINT32_MAX : swim->incarnation + 1;
@@ -45,7 +45,7 @@ void rf_swim_refute(struct rf_swim *swim, uint32_t accused)
     rf_swim_notice(swim, RF_NOTICE_REFUTE, swim->self, NULL);
 }
 
-/* Nodes other than us that are there. */
+/* Counts the other alive and suspect nodes. */
 static size_t others_count(const struct rf_swim *swim)
 {
     return rf_node_table_live_count(&swim->nodes) - rf_node_is_live(swim->self);
@@ -68,7 +68,7 @@ void rf_swim_accept(struct rf_swim *swim, uint64_t now_ns, struct rf_node *node,
     memcpy(node->vsn, alive->vsn, RF_VSN_SIZE);
     enum rf_node_state_type old_state = node->state;
     if (node != swim->self && others_count(swim) == 0) {
-        rf_swim_catch_up(swim, now_ns, false); /* we were alone, and are no longer */
+        rf_swim_catch_up(swim, now_ns, false); /* first peer after being alone */
     }
     if (old_state != RF_NODE_ALIVE) {
         rf_node_table_set_state(&swim->nodes, node, RF_NODE_ALIVE, now_ns);

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: MIT
  *
- * rules.c - what the node table learns from alive, suspect and dead messages, and the timers of
- * suspects. gossip/swim/README.md tells the rules in words.
+ * rules.c - state transitions for alive, suspect and dead messages, and expiry of suspicions. See
+ * docs/internals/gossip.md.
  */
 #include "core/base/assert.h"
 #include "gossip/swim/private.h"
 
 enum {
-    RECENTLY_DEAD = 2,  /* times gossip_to_the_dead_ns: as long as the dead are told of it */
-    ACCUSED_AGAIN = 64, /* in a probe interval: two or three packets */
+    RECENTLY_DEAD = 2,  /* dead nodes are notified for this many times gossip_to_the_dead_ns */
+    ACCUSED_AGAIN = 64, /* suspicions rebroadcast per probe interval: two or three packets */
 };
 
 /* ---- helpers ---- */
@@ -28,7 +28,7 @@ static bool is_out_of_range(struct rf_swim *swim, uint32_t known, uint32_t incar
     return result;
 }
 
-/* The rules for guests are those of the machine above. */
+/* The Serf layer handles messages about leased members. */
 static void emit_leased(struct rf_swim *swim, struct rf_slice name, uint32_t incarnation,
                         const struct rf_message *message)
 {
@@ -45,7 +45,7 @@ static void emit_leased(struct rf_swim *swim, struct rf_slice name, uint32_t inc
     swim->stats.dropped_memory += !rf_swim_emit(swim, &event);
 }
 
-/* `node` has that name, or is NULL. A node that is there comes before a guest. */
+/* `node` has that name, or is NULL. A live node takes precedence over a leased member. */
 static bool is_leased(const struct rf_swim *swim, const struct rf_node *node, struct rf_slice name)
 {
     return (node == NULL || !rf_node_is_live(node)) &&
@@ -64,7 +64,7 @@ static bool vsn_suits(const uint8_t ours[RF_VSN_SIZE], const uint8_t theirs[RF_V
            theirs[RF_VSN_DCUR] <= ours[RF_VSN_DMAX];
 }
 
-/* An alive of incarnation 0 is never accepted, so it makes no entry either. */
+/* An alive message with incarnation 0 is never accepted, so it creates no entry. */
 static struct rf_node *node_add(struct rf_swim *swim, const struct rf_alive *alive)
 {
     if (alive->incarnation == 0) {
@@ -81,15 +81,14 @@ static struct rf_node *node_add(struct rf_swim *swim, const struct rf_alive *ali
         return NULL;
     }
     rf_node_table_set_address(&swim->nodes, node, &alive->address);
-    /* Even if memory runs out before the rest is taken: no other may stand in a push/pull. */
+    /* Set now: even if a later allocation fails, push/pulls must carry a valid vector. */
     memcpy(node->vsn, alive->vsn, RF_VSN_SIZE);
     return node;
 }
 
-/*
- * Whether this node's name may move to another address. A dead node's name may, as soon as the node
- * might be forgotten. It is forgotten when a round of probes ends, which can take minutes longer.
- */
+/* Returns true if the node's name may move to another address. A dead node's name may move as soon
+ * as the node could be purged; the purge itself waits for the end of a probe round, which can take
+ * minutes. */
 static bool is_reclaimable(const struct rf_swim *swim, const struct rf_node *node, uint64_t now_ns)
 {
     uint64_t after_ns = swim->config.gossip_to_the_dead_ns;
@@ -109,14 +108,14 @@ static void report_conflict(struct rf_swim *swim, uint64_t now_ns, struct rf_nod
     }
     const struct rf_swim_event event = {
         .type = RF_SWIM_EVENT_CONFLICT, .address = *other, .name = node->link.name};
-    (void)rf_swim_emit(swim, &event); /* a lost one comes again with the next alive */
+    (void)rf_swim_emit(swim, &event); /* if lost, the next alive message repeats it */
 }
 
 /*
- * Ours, not memberlist's. A node that starts again begins with incarnation 1; if the one it joined
- * through has forgotten its death and we have not, its alive is old to us, and we would see it dead
- * until some push/pull. So it is told, alone, what we believe of it: it refutes with a higher
- * incarnation at once. To a node that is truly dead this is a lost packet, one for each late alive.
+ * Not in memberlist. A restarted node begins at incarnation 1. If its seed has purged its death and
+ * we have not, its alive message is stale here, and it would stay dead until a push/pull. So send
+ * it our dead message directly, which it refutes at once with a higher incarnation. If it really is
+ * dead, this costs one packet per stale alive message.
  */
 static void notify_dead(struct rf_swim *swim, uint64_t now_ns, struct rf_node *node)
 {
@@ -131,12 +130,9 @@ static void notify_dead(struct rf_swim *swim, uint64_t now_ns, struct rf_node *n
     }
 }
 
-/*
- * Ours too. Gossip misses a node now and then, and one that missed a refutation sees the other dead
- * until some push/pull, which is minutes in a large cluster, or until both sides of a cut happen to
- * call each other. So with each probe interval one of those that went lately is told of it. The
- * list is searched from a random place: of few that are gone each has its turn soon.
- */
+/* Not in memberlist. A node that misses a refutation holds the other node dead until a push/pull,
+ * which takes minutes in a large cluster or after a partition. So once per probe interval, one
+ * recently dead node is sent its dead message. The search starts at a random index. */
 void rf_swim_notify_one_dead(struct rf_swim *swim, uint64_t now_ns)
 {
     const struct rf_node_table *table = &swim->nodes;
@@ -154,10 +150,8 @@ void rf_swim_notify_one_dead(struct rf_swim *swim, uint64_t now_ns)
     }
 }
 
-/*
- * Somebody has not heard that this node has another address. If both have got one, neither knows
- * where the other is: so whom we have called is told there, and not only where it was.
- */
+/* A peer has missed our change of address. If both nodes moved, neither knows the other's address,
+ * so also notify the peer of the current push/pull directly. */
 static void repeat_move(struct rf_swim *swim, uint32_t incarnation)
 {
     if (!rf_swim_move_is_missed(swim, incarnation)) {
@@ -171,22 +165,20 @@ static void repeat_move(struct rf_swim *swim, uint32_t incarnation)
     }
 }
 
-/*
- * Ours. Somebody says of a node what only the node itself can make believable, so we call it: what
- * it answers is its word. Few calls, and never all streams: anybody can say such things.
- */
+/* Not in memberlist. Verifies an out-of-range incarnation by a push/pull with the node itself.
+ * Rate-limited, and restricted to a quarter of the streams, because any peer can trigger it. */
 static void verify_with_node(struct rf_swim *swim, uint64_t now_ns,
                              const struct rf_address *address)
 {
     if (swim->verify_at_ns > now_ns || rf_swim_exchanges_count(swim) >= RF_SWIM_EXCHANGES_MAX / 4 ||
         swim->is_leaving) {
-        return; /* it will be said again */
+        return; /* the message will be repeated */
     }
     swim->verify_at_ns = now_ns + swim->config.gossip_interval_ns;
     (void)rf_swim_push_pull(swim, now_ns, address, RF_EXCHANGE_PERIODIC, 0);
 }
 
-/* What somebody says of this node. `is_bootstrap`: we say it ourselves. */
+/* Handles an alive message about this node. `is_bootstrap`: it was generated locally. */
 static void on_alive_self(struct rf_swim *swim, uint64_t now_ns, const struct rf_alive *alive,
                           bool is_bootstrap)
 {
@@ -224,9 +216,8 @@ static void on_alive_other(struct rf_swim *swim, uint64_t now_ns, const struct r
     struct rf_node *node = rf_node_table_find(&swim->nodes, alive->node);
     RF_ASSERT(node != swim->self);
     bool is_same_address = node == NULL || rf_address_equal(&node->address, &alive->address);
-    /* Its own word, over a connection to its address that we made, counts: whom somebody has had
-     * refute a forged accusation just below the limit would else be dead for all others, for ever.
-     */
+    /* Accept any incarnation that the node itself reports on a connection that we opened. Otherwise
+     * a node whose refutation crossed the trusted range would stay dead forever. */
     bool is_first_hand = rf_address_equal(&alive->address, &swim->outbound_peer);
     if (!is_first_hand &&
         is_out_of_range(swim, node == NULL ? 0 : node->incarnation, alive->incarnation)) {
@@ -244,7 +235,7 @@ static void on_alive_other(struct rf_swim *swim, uint64_t now_ns, const struct r
         rf_swim_claim(swim, now_ns, node, alive);
         return;
     }
-    /* At the end of 32 bits there is no refutation any more but to answer who calls. */
+    /* At UINT32_MAX a node can refute only by answering our push/pull. */
     bool is_at_end = node->state != RF_NODE_ALIVE && node->incarnation == UINT32_MAX &&
                      alive->incarnation == UINT32_MAX;
     if (alive->incarnation > node->incarnation || !is_same_address ||
@@ -299,10 +290,8 @@ static void suspicion_start(struct rf_swim *swim, uint64_t now_ns, struct rf_nod
     rf_swim_notice(swim, RF_NOTICE_SUSPECT, node, NULL);
 }
 
-/*
- * Ours: a confirmation that came so late that the time is over leaves one gossip interval. It may
- * have waited together with the refutation, which is next.
- */
+/* Not in memberlist. A confirmation that would expire the suspicion at once leaves one gossip
+ * interval, because the refutation may be queued right behind it. */
 static void keep_open(const struct rf_swim *swim, uint64_t now_ns, struct rf_suspicion *suspicion,
                       uint64_t old_deadline_ns)
 {
@@ -367,7 +356,7 @@ void rf_swim_accuse_again(struct rf_swim *swim)
     }
 }
 
-/* A suspect that has not refuted in time is dead. */
+/* Declares dead the suspects whose timeout has expired. */
 void rf_swim_suspicions_tick(struct rf_swim *swim, uint64_t now_ns)
 {
     const struct rf_suspects *suspects = &swim->suspects;
@@ -391,7 +380,7 @@ uint64_t rf_swim_suspicions_deadline_ns(const struct rf_swim *swim)
     uint64_t deadline_ns = swim->suspects.list[0]->suspicion->deadline_ns;
     uint64_t at_ns = deadline_ns > swim->seen_ns ? deadline_ns : swim->seen_ns;
     return rf_swim_is_reached(swim, at_ns) ? deadline_ns
-                                           : UINT64_MAX; /* a call round comes first */
+                                           : UINT64_MAX; /* an isolation check must run first */
 }
 
 /* ---- dead ---- */
@@ -418,7 +407,8 @@ void rf_swim_dead(struct rf_swim *swim, uint64_t now_ns, const struct rf_dead *d
     if (node == NULL || dead->incarnation < node->incarnation) {
         if (node == swim->self) {
             rf_swim_answer_accuser(swim, now_ns, dead->from);
-            if (!rf_slice_equal(dead->from, dead->node)) { /* else it is our own word */
+            /* otherwise it is our own move message */
+            if (!rf_slice_equal(dead->from, dead->node)) {
                 repeat_move(swim, dead->incarnation);
             }
         }
@@ -428,7 +418,7 @@ void rf_swim_dead(struct rf_swim *swim, uint64_t now_ns, const struct rf_dead *d
         return;
     }
     bool has_left = rf_slice_equal(dead->from, dead->node);
-    if (node->state == RF_NODE_DEAD && has_left) { /* ours: its name may move at once, see move.c */
+    if (node->state == RF_NODE_DEAD && has_left) { /* lets its name move at once; see move.c */
         node->incarnation = dead->incarnation;
         rf_node_table_set_state(&swim->nodes, node, RF_NODE_LEFT, now_ns);
         rf_swim_queue_dead(swim, node, dead->from);
@@ -448,7 +438,7 @@ void rf_swim_dead(struct rf_swim *swim, uint64_t now_ns, const struct rf_dead *d
     RF_ASSERT(swim->suspects.count == swim->nodes.state_counts[RF_NODE_SUSPECT]);
     if (!has_left) {
         swim->died++;
-        node->claim_at_ns = 0; /* the next claim of its name has another answer: look at once */
+        node->claim_at_ns = 0; /* verify the next claim to its name at once */
         log_dead(swim, node, dead->from);
     }
     rf_swim_emit_node(swim, RF_SWIM_EVENT_LEAVE, node);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * swim.c - the SWIM machine: configuration, inputs, timers, statistics.
+ * swim.c - the SWIM state machine: configuration, inputs and statistics.
  */
 #include "gossip/swim/swim.h"
 
@@ -15,7 +15,7 @@
 #include "gossip/swim/private.h"
 
 enum {
-    OVERHEAD_MAX = 512, /* of the longest label and encryption: 302 */
+    OVERHEAD_MAX = 512, /* the longest label plus encryption take 302 */
 };
 
 static const struct rf_swim_config profiles[] = {
@@ -58,7 +58,7 @@ int rf_swim_check_settings(const struct rf_swim_config *config, struct rf_error 
     const struct rf_setting_range ranges[] = {RF_SWIM_SETTINGS(RF_SETTING_RANGE)};
     int code = rf_settings_check(ranges, sizeof(ranges) / sizeof(ranges[0]), err);
     if (code == 0 && config->probe_timeout_ns >= config->probe_interval_ns) {
-        /* Else no time would be left to ask others before the probe has failed. */
+        /* Otherwise no time would remain for indirect pings. */
         return rf_error_set(err, -EINVAL,
                             "gossip option probe-timeout=%s must be less than probe-interval=%s",
                             RF_DURATION_TEXT(config->probe_timeout_ns),
@@ -86,16 +86,17 @@ static int check_config(const struct rf_swim_config *config, struct rf_error *er
     }
     if ((config->address.ip_size != 4 && config->address.ip_size != 16) ||
         config->address.port == 0) {
-        return rf_error_set(err, -EINVAL,
-                            "address: an ip of %u bytes and port %u, wanted 4 or 16 and above 0",
-                            config->address.ip_size, config->address.port);
+        return rf_error_set(
+            err, -EINVAL,
+            "address: an ip of %u bytes and port %u, expected 4 or 16 bytes and a port above 0",
+            config->address.ip_size, config->address.port);
     }
     if (config->meta_size > RF_META_SIZE_MAX) {
         return rf_error_set(err, -EINVAL, "metadata of %zu bytes, allowed %d", config->meta_size,
                             RF_META_SIZE_MAX);
     }
     if (!rf_vsn_is_valid(config->vsn)) {
-        return rf_error_set(err, -EINVAL, "version vector %u..%u %u, %u..%u %u is none",
+        return rf_error_set(err, -EINVAL, "version vector %u..%u %u, %u..%u %u is invalid",
                             config->vsn[0], config->vsn[1], config->vsn[2], config->vsn[3],
                             config->vsn[4], config->vsn[5]);
     }
@@ -103,20 +104,20 @@ static int check_config(const struct rf_swim_config *config, struct rf_error *er
     return code < 0 ? code : check_sizes(config, err);
 }
 
-/* The order in which random numbers are drawn is a part of what equal seeds give. */
+/* The order of random draws must not change, so that equal seeds give equal runs. */
 static void start(struct rf_swim *swim, const struct rf_swim_config *config, uint64_t now_ns)
 {
     rf_node_table_init(&swim->nodes, config->nodes_max, rf_random_next(&swim->random));
     rf_name_table_init(&swim->leased_table.names, swim->nodes.names.seed);
     uint64_t queue_seed = rf_random_next(&swim->random);
-    /* what a packet that carries nothing else has room for */
+    /* The payload of an otherwise empty packet. */
     size_t size_max = config->packet_size - 2 - config->packet_overhead - 2;
     rf_broadcast_init(&swim->queue, config->queue_max, size_max, queue_seed);
     rf_broadcast_init(&swim->leased_queue, config->queue_max, size_max, queue_seed);
     for (size_t i = 0; i < RF_SWIM_USER_QUEUES; i++) {
         rf_broadcast_init(&swim->user_queues[i], RF_SWIM_USER_QUEUE_MAX, size_max - 1, queue_seed);
     }
-    /* Without a clock we have a phase of our own. */
+    /* Without a wall clock, use a random phase. */
     swim->clock_offset_ns =
         config->wall_ns == 0 ? rf_random_next(&swim->random) / 2 : config->wall_ns - now_ns;
     swim->probe_phase = rf_random_next(&swim->random);
@@ -125,7 +126,7 @@ static void start(struct rf_swim *swim, const struct rf_swim_config *config, uin
     swim->push_pull_at_ns = now_ns + rf_random_below(&swim->random, config->push_pull_interval_ns);
 }
 
-/* Our own entry is made as any other: an alive message, applied as bootstrap. */
+/* Adds this node through an alive message, like any other. */
 static int add_self(struct rf_swim *swim, const struct rf_swim_config *config, uint64_t now_ns)
 {
     int code = 0;
@@ -159,10 +160,10 @@ int rf_swim_new(const struct rf_swim_config *config, struct rf_records *out, uin
         .catch_up_at_ns = UINT64_MAX,
         .reverse_syncs_left = RF_SWIM_REVERSE_SYNCS_MAX,
         .seen_ns = now_ns,
-        .recent_senders =
-            {.last = {{.at_ns = now_ns}}}, /* others have time to be heard for the first time */
+        .recent_senders = {.last = {{.at_ns =
+                                         now_ns}}}, /* give peers time to send their first packet */
         .user_members_count = 1,
-        /* The last one is kept for a refutation. */
+        /* Reserve the last incarnation for a refutation. */
         .incarnation = config->incarnation < UINT32_MAX - 1 ? config->incarnation : UINT32_MAX - 2,
     };
     swim->config.name = NULL;
@@ -215,7 +216,7 @@ static bool is_named(struct rf_swim *swim, struct rf_slice node)
     return node.size > 0;
 }
 
-/* Only one of them has sent a ping with that number. */
+/* Sequence numbers are unique, so at most one of these matches. */
 static void on_ack(struct rf_swim *swim, const struct rf_ack *ack)
 {
     if (!rf_swim_probe_acked(swim, ack) && !rf_swim_relay_acked(swim, ack->seq_no)) {
@@ -281,7 +282,7 @@ static void handle(struct rf_swim *swim, uint64_t now_ns, const struct rf_addres
     case RF_MESSAGE_HAS_CRC:
     case RF_MESSAGE_ERR:
     case RF_MESSAGE_HAS_LABEL:
-        swim->stats.dropped_unknown++; /* envelopes are opened before us, the others are streams' */
+        swim->stats.dropped_unknown++; /* envelope and stream types are invalid here */
         break;
     }
 }
@@ -332,7 +333,7 @@ bool rf_swim_exchange_done(struct rf_swim *swim, uint64_t now_ns, uint64_t excha
            ret_exchange->purpose != RF_EXCHANGE_PING;
 }
 
-/* ---- what it knows ---- */
+/* ---- accessors ---- */
 
 const struct rf_node *rf_swim_self(const struct rf_swim *swim)
 {

@@ -1,18 +1,16 @@
 /* SPDX-License-Identifier: MIT
  *
- * swim.h - membership and failure detection as memberlist does it: a pure machine.
+ * swim.h - membership and failure detection, compatible with memberlist, as a pure state machine.
  *
- * "SWIM: Scalable Weakly-consistent Infection-style Process Group Membership Protocol", DSN 2002,
- * with memberlist's additions (push/pull, and "Lifeguard: Local Health Awareness for More Accurate
- * Failure Detection", DSN-W 2018). gossip/swim/README.md tells the rules.
+ * Implements "SWIM: Scalable Weakly-consistent Infection-style Process Group Membership Protocol",
+ * DSN 2002, with memberlist's push/pull and "Lifeguard: Local Health Awareness for More Accurate
+ * Failure Detection", DSN-W 2018. docs/internals/gossip.md has the rules and the deviations.
  *
- * Inputs come with the time, a monotonic clock in ns that never goes back. What is to be done is
- * collected in `out` for the driver, and as events for the machine above: take both after each
- * call. Messages come in after label, encryption and CRC were dealt with, and go out before that.
+ * Each input carries a monotonic time in ns. It appends outputs for the driver to `out`, and events
+ * for the Serf layer; drain both after each call. Labels, encryption and CRCs are handled outside.
  *
- * Memory: allocated as nodes appear, bounded by the limits in the configuration. When an
- *         allocation fails the message that needed it is dropped and counted, as if lost.
- * Threads: none; one caller at a time.
+ * Memory grows with the number of nodes, up to the configured limits. If an allocation fails, the
+ * message that needed it is dropped and counted. Not thread-safe.
  */
 #ifndef RF_GOSSIP_SWIM_SWIM_H
 #define RF_GOSSIP_SWIM_SWIM_H
@@ -34,80 +32,83 @@
 #include "gossip/table/nodes.h"
 
 enum {
-    RF_SWIM_NODES_MAX = 65536,  /* default: a quarter of the members a registry remembers */
-    RF_SWIM_EXCHANGES_MAX = 64, /* own streams in flight: joins, push/pull, TCP ping, reconnect */
-    RF_SWIM_GOSSIP_NODES_MAX = 32,   /* and indirect checks: the profiles have 3 or 4 */
-    RF_SWIM_PACKET_SIZE_MIN = 1024,  /* an alive message with full metadata must fit */
-    RF_SWIM_PACKET_SIZE_MAX = 8192,  /* of packets we fill; larger ones would be fragmented often */
-    RF_SWIM_DIRECT_SIZE_MAX = 9216,  /* of a user message sent on its own */
-    RF_SWIM_OWN_NAME_SIZE_MAX = 128, /* what Go peers that validate names accept */
-    RF_SWIM_USER_QUEUES = 3,         /* intents, queries, events of the machine above */
-    RF_SWIM_USER_QUEUE_MAX = 4096,   /* serf's MaxQueueDepth */
+    RF_SWIM_NODES_MAX = 65536,      /* default; a quarter of a registry's member limit */
+    RF_SWIM_EXCHANGES_MAX = 64,     /* outgoing streams: joins, push/pulls, TCP pings, reconnects */
+    RF_SWIM_GOSSIP_NODES_MAX = 32,  /* also bounds indirect checks; the profiles use up to 4 */
+    RF_SWIM_PACKET_SIZE_MIN = 1024, /* an alive message with full metadata must fit */
+    RF_SWIM_PACKET_SIZE_MAX = 8192, /* for packets that we fill; larger ones would fragment */
+    RF_SWIM_DIRECT_SIZE_MAX = 9216, /* for a user message sent directly */
+    RF_SWIM_OWN_NAME_SIZE_MAX = 128, /* the limit of Go peers that validate names */
+    RF_SWIM_USER_QUEUES = 3,         /* the Serf layer's intents, queries and events */
+    RF_SWIM_USER_QUEUE_MAX = 4096,   /* Serf's MaxQueueDepth */
     RF_SWIM_INTENT_SIZE_MAX = 512,   /* a name of 255 bytes and three fields */
 };
 
 struct rf_swim_config {
-    const char *name;          /* copied: 1..128 bytes, printable */
-    struct rf_address address; /* what others are told: 4-byte form for IPv4; port > 0 */
+    const char *name;          /* copied; 1..128 printable bytes */
+    struct rf_address address; /* advertised; IPv4 in 4-byte form; port > 0 */
     const uint8_t *meta;       /* copied; encoded tags, at most RF_META_SIZE_MAX */
     size_t meta_size;
     uint8_t vsn[RF_VSN_SIZE];
-    uint32_t incarnation; /* the last one this name has used before; 0: none. It starts above it,
-                           * so that whoever remembers its death believes it at once. */
-    /* timing and fan-out: rf_swim_config_init sets a profile's values */
+    /* Last incarnation used under this name, or 0. The node starts above it, so that peers that
+     * hold it dead accept it at once. */
+    uint32_t incarnation;
+    /* Timing and fan-out; rf_swim_config_init fills in a profile. */
     uint64_t tcp_timeout_ns;
     uint64_t probe_interval_ns;
     uint64_t probe_timeout_ns;
     uint64_t gossip_interval_ns;
     uint64_t push_pull_interval_ns;
     uint64_t gossip_to_the_dead_ns;
-    uint64_t dead_node_reclaim_ns; /* until its name may move; 0: gossip_to_the_dead_ns, the most */
-    uint64_t pause_threshold_ns; /* an input that is later is our own lateness: time.c; 0: never */
-    uint64_t wall_ns; /* the wall clock's time at the start, from 1970 on; nodes whose clocks agree
-                         take turns to probe each other; 0: unknown, turns are at random */
+    /* Time until a dead node's name may move. 0 means gossip_to_the_dead_ns, which is also the
+     * maximum. */
+    uint64_t dead_node_reclaim_ns;
+    uint64_t pause_threshold_ns; /* a longer delay counts as a local pause (time.c); 0: never */
+    /* Unix time at startup. Nodes with agreeing clocks share a probe schedule. 0: use a random
+     * phase. */
+    uint64_t wall_ns;
     uint32_t indirect_checks;
     uint32_t retransmit_mult;
     uint32_t suspicion_mult;
     uint32_t suspicion_max_timeout_mult;
-    uint32_t awareness_max; /* exclusive: the score stays below */
+    uint32_t awareness_max; /* exclusive bound of the awareness score */
     uint32_t gossip_nodes;
     bool tcp_pings;
-    /*
-     * Whether a node with the metadata `theirs` is a registry, as this one with `ours` is. Before
-     * this node declares a silent one dead it then finds out whether it is cut off itself:
-     * cutoff.c. NULL: this node is no registry, and does not ask.
-     */
+    /* Returns true if a node with metadata `theirs` is a registry like this one, with `ours`. If
+     * set, this node checks whether it is isolated before it declares a suspect dead (isolation.c).
+     * NULL: this node is not a registry. */
     bool (*is_registry)(struct rf_slice ours, struct rf_slice theirs);
     /* sizes */
-    size_t packet_size;     /* budget for compounds */
-    size_t packet_overhead; /* of label (2 + length) and encryption (29), 0 without */
-    size_t nodes_max;       /* more are not let in, and counted */
-    size_t queue_max;       /* messages about nodes waiting to be gossiped */
+    size_t packet_size;     /* budget for compound messages */
+    size_t packet_overhead; /* label (2 + length) plus encryption (29), if used */
+    size_t nodes_max;       /* further nodes are dropped and counted */
+    size_t queue_max;       /* queued broadcasts about nodes */
 };
 
-/* Whether a node of ours may have this name. Errors: -EINVAL, the text says why not. */
+/* Validates a name for a local node. Errors: -EINVAL, with the reason. */
 RF_NODISCARD int rf_swim_name_check(const char *name, struct rf_error *err);
 
-/* The profile's constants and the default limits; name, address and metadata stay empty. */
+/* Sets the profile's values and the default limits. Name, address and metadata stay empty. */
 void rf_swim_config_init(struct rf_swim_config *config, enum rf_gossip_profile profile);
 
-/* Whether timing and fan-out are in their ranges and go together. Errors: -EINVAL, the text names
- * the options. */
+/* Validates timing and fan-out. Errors: -EINVAL, the text names the options. */
 RF_NODISCARD int rf_swim_check_settings(const struct rf_swim_config *config, struct rf_error *err);
 
-/* ---- what the machine tells the one above ---- */
+/* ---- events for the Serf layer ---- */
 
 enum rf_swim_event_type {
-    RF_SWIM_EVENT_JOIN,      /* the node `name` is there now */
-    RF_SWIM_EVENT_LEAVE,     /* it has left or died */
-    RF_SWIM_EVENT_UPDATE,    /* its address or metadata is another one */
-    RF_SWIM_EVENT_CONFLICT,  /* somebody says that `name` is at `address` */
-    RF_SWIM_EVENT_USER,      /* `bytes`: the body of a user message, without its type byte */
-    RF_SWIM_EVENT_LEASED,    /* `bytes`: an alive, suspect or dead message about the guest `name` */
-    RF_SWIM_EVENT_LEFT,      /* the others were told that we leave, or time is up */
-    RF_SWIM_EVENT_PUSH_PULL, /* due with `address`: `exchange_id`, `deadline_ns`, `is_join` */
-    RF_SWIM_EVENT_NOTICE,    /* worth a line in the log: `notice`, `name`, `address`, `text` */
-    RF_SWIM_EVENT_LOST,      /* memory was short, and events are missing: look at all nodes */
+    RF_SWIM_EVENT_JOIN,     /* node `name` became alive */
+    RF_SWIM_EVENT_LEAVE,    /* it left or died */
+    RF_SWIM_EVENT_UPDATE,   /* its address or metadata changed */
+    RF_SWIM_EVENT_CONFLICT, /* a message claims `name` for `address` */
+    RF_SWIM_EVENT_USER,     /* `bytes`: the body of a user message, without its type byte */
+    /* `bytes`: an alive, suspect or dead message about leased member `name` */
+    RF_SWIM_EVENT_LEASED,
+    RF_SWIM_EVENT_LEFT, /* our leave was broadcast, or timed out */
+    /* open a push/pull to `address`: `exchange_id`, `deadline_ns`, `is_join` */
+    RF_SWIM_EVENT_PUSH_PULL,
+    RF_SWIM_EVENT_NOTICE, /* an event to log: `notice`, `name`, `address`, `text` */
+    RF_SWIM_EVENT_LOST,   /* events were lost (out of memory): rescan all nodes */
 };
 
 struct rf_swim_event {
@@ -115,9 +116,9 @@ struct rf_swim_event {
     struct rf_address address;
     struct rf_slice name;
     struct rf_slice bytes;
-    const char *text; /* for people; NULL: none */
+    const char *text; /* human-readable, or NULL */
     union {
-        bool is_confirmed;     /* RF_SWIM_EVENT_LEFT: false: no other member was heard */
+        bool is_confirmed;     /* RF_SWIM_EVENT_LEFT: false if no member responded */
         enum rf_notice notice; /* RF_SWIM_EVENT_NOTICE */
         struct {               /* RF_SWIM_EVENT_PUSH_PULL */
             uint64_t exchange_id;
@@ -127,91 +128,82 @@ struct rf_swim_event {
     };
 };
 
-/* ---- the machine ---- */
+/* ---- the state machine ---- */
 
 struct rf_swim; /* private to gossip/swim */
 
 /*
- * Makes a node that is alone; the first event is its own join. Its outputs go to `out`.
- *
- * Ownership: `out` is borrowed until rf_swim_free, which the caller owes *ret_swim.
- * Errors:    -EINVAL a name, address, metadata or timing out of range; -ENOMEM.
+ * Creates a single-node cluster. The first event is the node's own join. Outputs go to `out`.
+ * Ownership: the caller frees *ret_swim with rf_swim_free; `out` is borrowed until then.
+ * Errors: -EINVAL invalid name, address, metadata or timing; -ENOMEM.
  */
 RF_NODISCARD int rf_swim_new(const struct rf_swim_config *config, struct rf_records *out,
                              uint64_t seed, uint64_t now_ns, struct rf_swim **ret_swim,
                              struct rf_error *err);
-void rf_swim_free(struct rf_swim *swim); /* NULL is allowed */
+void rf_swim_free(struct rf_swim *swim); /* accepts NULL */
 
-/*
- * First thing of an input: notices if this node did nothing for long though something was due (it
- * was stopped, or its machine was paused), and makes up for it. Returns by how much it was late, 0
- * if not; the layer above moves its own timers by that. rf_swim_receive and rf_swim_tick call it
- * too.
- */
+/* Call first for each input. Detects that the process or host was paused past a deadline, and
+ * extends the timers accordingly. Returns the length of the pause, or 0; the Serf layer shifts its
+ * own timers by it. rf_swim_receive and rf_swim_tick call it themselves. */
 uint64_t rf_swim_time(struct rf_swim *swim, uint64_t now_ns);
 
-/*
- * The messages that follow, until the next call, came in one datagram of `size` bytes. Its sender
- * gets no more than that in return, unless it is a member and it is the first ack. Without this
- * each message counts as a packet of its own.
- */
+/* Marks the start of a datagram of `size` bytes. Replies to its messages total at most that size,
+ * except for the first ack to a member. Without this call each message counts as its own packet. */
 void rf_swim_packet_begin(struct rf_swim *swim, size_t size);
 
-/* One message of a packet. Borrowed for the call. */
+/* Handles one message of a packet. `message` is borrowed for the call. */
 void rf_swim_receive(struct rf_swim *swim, uint64_t now_ns, const struct rf_address *from,
                      struct rf_slice message);
 void rf_swim_tick(struct rf_swim *swim, uint64_t now_ns);
 uint64_t rf_swim_deadline_ns(const struct rf_swim *swim);
 
-/* The next event; false: there is none. Lifetime: its strings are valid until the next input. */
+/* Pops the next event, or returns false. Its strings are valid until the next input. */
 bool rf_swim_next(struct rf_swim *swim, struct rf_swim_event *ret_event);
 bool rf_swim_has_events(const struct rf_swim *swim);
 
-/* Whether a node is at that address, which came in a message: nothing else is sent there. A refusal
- * is counted. */
+/* Returns true if `address`, taken from a message, belongs to a known node. Otherwise nothing may
+ * be sent there, and the refusal is counted. */
 bool rf_swim_may_send_to(struct rf_swim *swim, const struct rf_address *address);
 
-/* True once in a packet: a member gets one full answer to it, however often it asks there. */
+/* Returns true once per packet: a member gets one full reply, however many requests it packs. */
 bool rf_swim_take_answer(struct rf_swim *swim);
 
-/* Sends a message without piggyback. */
+/* Sends a message without piggybacking. */
 void rf_swim_send_direct(struct rf_swim *swim, const struct rf_address *to,
                          const struct rf_message *message);
 
-/* Gossips a message about a guest. It replaces older news of that name, unless `name` is empty. */
+/* Broadcasts a message about a leased member. It replaces a queued one with the same non-empty
+ * name. */
 void rf_swim_queue_about(struct rf_swim *swim, struct rf_slice name,
                          const struct rf_message *message);
 
-/* Sends a user message of its own, without piggyback. */
+/* Sends a user message directly, without piggybacking. */
 void rf_swim_send_user(struct rf_swim *swim, const struct rf_address *to, struct rf_slice body);
 
-/*
- * Queues a user message in one of the user queues (0 is sent first). Returns whether it is queued;
- * see rf_broadcast_queue.
- */
+/* Queues a user message; queue 0 has the highest priority. Returns as rf_broadcast_queue. */
 bool rf_swim_queue_user(struct rf_swim *swim, size_t queue_index, struct rf_slice body,
                         enum rf_broadcast_notice notice);
 
-/* Whether a message that was queued with that notice has been spread since the last call. */
+/* Returns and clears the completion flag `notice` of that queue. */
 bool rf_swim_broadcast_finished(struct rf_swim *swim, size_t queue_index,
                                 enum rf_broadcast_notice notice);
-size_t rf_swim_queue_count(const struct rf_swim *swim, size_t queue_index); /* that wait there */
+size_t rf_swim_queue_count(const struct rf_swim *swim, size_t queue_index);
 
-/* How many members user messages are spread to. */
+/* The cluster size that determines the transmit limit of user messages. */
 void rf_swim_set_members_count(struct rf_swim *swim, size_t count);
 size_t rf_swim_members_count(const struct rf_swim *swim);
 
 /* ---- streams and push/pull ---- */
 
 enum rf_exchange_purpose {
-    RF_EXCHANGE_NONE, /* a free place */
+    RF_EXCHANGE_NONE, /* unused slot */
     RF_EXCHANGE_PING,
     RF_EXCHANGE_PERIODIC,
     RF_EXCHANGE_JOIN,
     RF_EXCHANGE_RECONNECT,
 };
 
-/* A stream that we opened. */
+/* An outgoing stream. */
 struct rf_swim_exchange {
     uint64_t id;
     enum rf_exchange_purpose purpose;
@@ -220,40 +212,38 @@ struct rf_swim_exchange {
     uint64_t deadline_ns;
 };
 
-/*
- * Registers a push/pull with `address`; RF_SWIM_EVENT_PUSH_PULL comes, and the layer above adds
- * its state and opens the stream. Returns the exchange's id, or 0: RF_SWIM_EXCHANGES_MAX.
- */
+/* Registers a push/pull with `address` and emits RF_SWIM_EVENT_PUSH_PULL, on which the Serf layer
+ * adds its state and opens the stream. Returns the exchange id, or 0 if RF_SWIM_EXCHANGES_MAX are
+ * in flight. */
 uint64_t rf_swim_push_pull(struct rf_swim *swim, uint64_t now_ns, const struct rf_address *address,
                            enum rf_exchange_purpose purpose, uint64_t join_id);
 
-/* An exchange whose deadline has passed, or 0. */
+/* Returns the id of an exchange that is past its deadline, or 0. */
 uint64_t rf_swim_exchange_expired(const struct rf_swim *swim, uint64_t now_ns);
 
-/*
- * A stream of ours has ended: `code` 0, with the ack if one came, or a negative code. True: it was
- * a push/pull, and the caller merges what came and calls rf_swim_push_pull_done.
- */
+/* Reports the end of an outgoing stream: `code` is 0, with the ack if there was one, or negative.
+ * Returns true for a push/pull; the caller then merges the reply and calls
+ * rf_swim_push_pull_done. */
 bool rf_swim_exchange_done(struct rf_swim *swim, uint64_t now_ns, uint64_t exchange_id, int code,
                            const struct rf_ack *ack, struct rf_swim_exchange *ret_exchange);
 void rf_swim_push_pull_done(struct rf_swim *swim, uint64_t now_ns,
                             const struct rf_swim_exchange *exchange, int code);
 
-/* Streams of ours in flight, and those of one join. */
+/* Count the outgoing streams in flight: all of them, or those of one join. */
 size_t rf_swim_exchanges_count(const struct rf_swim *swim);
 uint32_t rf_swim_joins_count(const struct rf_swim *swim, uint64_t join_id);
 
-/* Another node has opened a stream, with that message. False: it is a ping by another name. */
+/* Handles the first message of an incoming stream. Returns false for a ping to another name. */
 bool rf_swim_on_stream(struct rf_swim *swim, const struct rf_stream_message *message);
 
-/* Appends a whole push/pull message with all nodes. Errors: -ENOBUFS. */
+/* Appends a complete push/pull message with all nodes. Errors: -ENOBUFS. */
 RF_NODISCARD int rf_swim_state_encode(const struct rf_swim *swim, bool join,
                                       struct rf_slice user_state, struct rf_packer *packer);
 
 /*
- * Checks versions and merges the nodes that `peer` has told. If the peer has called us its port is
- * a random one.
- * Errors: RF_EVERSION: nothing was merged; the text names the node.
+ * Checks protocol versions and merges the nodes that `peer` sent. For an incoming stream the peer's
+ * port is ephemeral.
+ * Errors: RF_EVERSION nothing was merged; the text names the incompatible node.
  */
 RF_NODISCARD int rf_swim_merge(struct rf_swim *swim, uint64_t now_ns, const struct rf_address *peer,
                                bool is_inbound, const struct rf_stream_message *message,
@@ -261,56 +251,57 @@ RF_NODISCARD int rf_swim_merge(struct rf_swim *swim, uint64_t now_ns, const stru
 
 /* ---- leaving and updating ---- */
 
-/*
- * RF_SWIM_EVENT_LEFT comes when the others were told, at the latest after the timeout. `words`: a
- * user message for them that says the same, 1 to RF_SWIM_INTENT_SIZE_MAX bytes.
- */
+/* Starts to leave. RF_SWIM_EVENT_LEFT follows when peers have been notified, or after the timeout.
+ * `intent` is the Serf leave intent to send along: 1..RF_SWIM_INTENT_SIZE_MAX bytes. */
 void rf_swim_leave(struct rf_swim *swim, uint64_t now_ns, struct rf_slice intent,
                    uint64_t timeout_ns);
 
-/* Replaces the metadata and announces it. Errors: -ENOMEM. */
+/* Replaces the metadata and broadcasts it. Errors: -ENOMEM. */
 RF_NODISCARD int rf_swim_update(struct rf_swim *swim, uint64_t now_ns, struct rf_slice meta);
 
-/* Pings, by TCP, another node that has this node's name, and tells it this one's age; 0: not.
- * Returns the exchange; 0: too many are in flight. */
+/* Sends a TCP ping with this node's age (0: omit it) to another node that uses our name. Returns
+ * the exchange id, or 0 if too many are in flight. */
 uint64_t rf_swim_ping_with_age(struct rf_swim *swim, const struct rf_address *address,
                                uint64_t age_ms, uint64_t deadline_ns);
 
-/* Tells who is at `to` where this node is, alone: for one whose name another node has. */
+/* Sends our alive message directly to `to`. */
 void rf_swim_send_alive(struct rf_swim *swim, const struct rf_address *to);
 
-/* This node is at another address from now on, and has this metadata. The others see it as failed
- * for about half a second, in a large cluster for two. Errors: -ENOMEM; RF_ELIMIT no higher
- * incarnation is left. */
+/*
+ * Changes this node's address and metadata. Peers see the node as failed for about 0.5 s, or 2 s in
+ * a large cluster.
+ * Errors: -ENOMEM; RF_ELIMIT the incarnation is exhausted.
+ */
 RF_NODISCARD int rf_swim_move(struct rf_swim *swim, uint64_t now_ns,
                               const struct rf_address *address, struct rf_slice meta);
 
-/* After rf_swim_move, if no other node has heard of this one: the old address is not mentioned. */
+/* Call after rf_swim_move if no peer knows this node yet: suppresses the leave from the old
+ * address. */
 void rf_swim_move_silently(struct rf_swim *swim);
 
-/* ---- what it knows ---- */
+/* ---- accessors ---- */
 
-/* Lifetime: as long as the machine's. */
+/* Valid for the state machine's lifetime. */
 const struct rf_node *rf_swim_self(const struct rf_swim *swim);
-const struct rf_node_table *rf_swim_nodes(const struct rf_swim *swim); /* this one included */
+const struct rf_node_table *rf_swim_nodes(const struct rf_swim *swim); /* includes this node */
 
-/* The machine above keeps this table. This one lists it in push/pulls, and answers pings for hosted
- * guests. Lifetime: as long as the machine's. */
+/* The Serf layer maintains this table. The SWIM layer includes it in push/pulls, and acknowledges
+ * pings for hosted members. Valid for the state machine's lifetime. */
 struct rf_leased_table *rf_swim_leased(struct rf_swim *swim);
 
-/* Both machines draw from it, so that equal seeds give equal runs. */
+/* The generator shared by both layers, so that equal seeds give equal runs. */
 struct rf_random *rf_swim_random(struct rf_swim *swim);
 
-/* When a node pinged us by our name last; 0: never. */
+/* When this node was last pinged by name; 0: never. */
 uint64_t rf_swim_named_ns(const struct rf_swim *swim);
-/* When no other node was found that has our name; 0: never. */
+/* When a rival for our name was last found to be gone; 0: never. */
 uint64_t rf_swim_rival_gone_ns(const struct rf_swim *swim);
-/* Since when this node, a registry, is cut off from all others; 0: it is not. */
+/* When this registry became isolated; 0: it is not. */
 uint64_t rf_swim_isolated_ns(const struct rf_swim *swim);
-/* It is cut off, or all others have just fallen silent. To be sure takes half a minute. */
+/* Returns true if it is isolated, or if all peers just fell silent. Confirming that takes 30 s. */
 bool rf_swim_may_be_isolated(const struct rf_swim *swim, uint64_t now_ns);
 
-/* Whether that is this node's name. */
+/* Returns true if `name` is this node's name. */
 bool rf_swim_is_self(const struct rf_swim *swim, struct rf_slice name);
 
 /* Counters and gauges. */

@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: MIT
  *
- * time.c - what is due, and what happens when this node itself was late.
+ * time.c - timers, and compensation for local pauses.
  *
- * The second is ours, not memberlist's. A process that was stopped for 20 s finds all of its timers
- * due at once, and would declare everybody dead that it happened to suspect, though it was not
- * there to hear their refutation. Time in which this node did not run tells nothing about others.
- * So it is noticed, at the first input after it, and all that waits for others waits that much
- * longer.
+ * The compensation is not in memberlist. A process that was stopped for 20 s finds all timers
+ * expired, and would declare its suspects dead although it could not receive their refutations. So
+ * a pause is detected at the first input after it, and every timeout that waits for a peer is
+ * extended by its length.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -15,7 +14,7 @@
 #include "core/base/clock.h"
 #include "gossip/swim/private.h"
 
-/* What counts for lateness: all but the call rounds of cutoff.c. */
+/* The next deadline for pause detection: all but the isolation checks. */
 static uint64_t due_ns(const struct rf_swim *swim)
 {
     uint64_t deadline_ns = rf_swim_probe_deadline_ns(swim);
@@ -31,9 +30,9 @@ uint64_t rf_swim_deadline_ns(const struct rf_swim *swim)
     return rf_earlier(due_ns(swim), rf_swim_isolation_deadline_ns(swim));
 }
 
-/* ---- lateness ---- */
+/* ---- pauses ---- */
 
-/* The time since something was due, of that in which there was no input either. */
+/* Returns the time since the later of the next deadline and the last input. */
 static uint64_t pause_length_ns(const struct rf_swim *swim, uint64_t now_ns)
 {
     uint64_t since_ns = due_ns(swim);
@@ -44,15 +43,13 @@ static uint64_t pause_length_ns(const struct rf_swim *swim, uint64_t now_ns)
 static void log_pause(struct rf_swim *swim, uint64_t pause_ns)
 {
     char text[64];
-    (void)snprintf(text, sizeof(text), "nothing was done for %" PRIu64 " ms", pause_ns / RF_MS);
+    (void)snprintf(text, sizeof(text), "no progress for %" PRIu64 " ms", pause_ns / RF_MS);
     rf_swim_notice(swim, RF_NOTICE_PAUSED, swim->self, text);
 }
 
-/*
- * The probe goes on with the time that it had left, suspects likewise. After a long pause suspects
- * get the shortest time that a suspicion takes, even if theirs was about to end: their refutation
- * may have been dropped by a full socket, and the push/pull that follows tells it.
- */
+/* Probes and suspicions keep their remaining time. After a long pause each suspect also gets the
+ * minimum suspicion timeout: a full socket buffer may have dropped its refutation, which the
+ * following push/pull recovers. */
 static void compensate(struct rf_swim *swim, uint64_t now_ns, uint64_t pause_ns)
 {
     RF_ASSERT(pause_ns <= now_ns - swim->seen_ns); /* no pause counts twice */
@@ -72,7 +69,8 @@ static void compensate(struct rf_swim *swim, uint64_t now_ns, uint64_t pause_ns)
     if (pause_ns >= swim->config.probe_interval_ns) {
         log_pause(swim, pause_ns);
     }
-    /* In less nobody can have died, ourselves included, and what was said waits in the socket. */
+    /* During a shorter pause no node can have been declared dead, and messages are still
+     * buffered. */
     if (pause_ns >= params.min_ns) {
         rf_swim_catch_up(swim, now_ns, true);
     }
@@ -104,7 +102,7 @@ void rf_swim_tick(struct rf_swim *swim, uint64_t now_ns)
     const bool was_moving = swim->move.rounds_left > 0;
     rf_swim_gossip_tick(swim, now_ns);
     if (was_moving && swim->move.rounds_left == 0) {
-        rf_swim_catch_up(swim, now_ns, true); /* finds the nodes that missed it */
+        rf_swim_catch_up(swim, now_ns, true); /* finds the nodes that missed the move */
     }
     rf_swim_sync_tick(swim, now_ns);
     rf_swim_catch_up_tick(swim, now_ns);

@@ -1,25 +1,26 @@
 /* SPDX-License-Identifier: MIT
  *
- * wildcard.c - nodes that announce "[::]" or "0.0.0.0", as a Serf agent does that is bound to it.
- * Ours, not memberlist's, which sends what is for them to its own machine.
+ * wildcard.c - finds the real address of nodes that advertise "[::]" or "0.0.0.0", as a Serf agent
+ * bound to a wildcard does.
  *
- * Such a node is where its streams and pings come from. Others are still told what it announces:
- * otherwise it would see its name at another address, and might end.
+ * Deviation from memberlist, which sends their traffic to the local host. Here it goes to the
+ * source address of their streams and pings. The advertised address is gossiped unchanged:
+ * otherwise the node would see a name conflict and might exit.
  */
 #include "core/base/assert.h"
 #include "gossip/swim/private.h"
 
-enum { SCANS_MAX = 8 }; /* through all nodes for one state: anybody can invent nodes */
+enum { SCANS_MAX = 8 }; /* table scans per merged state, since a peer can invent nodes */
 
-/* Whether the state that is being merged comes from `node` itself, as far as that can be told: it
- * may come from another node that knows `node`. */
+/* Returns true if the state being merged appears to come from `node` itself, and not from another
+ * node that knows it. */
 static bool is_sender(struct rf_swim *swim, const struct rf_node *node)
 {
     if (swim->outbound_peer.ip_size > 0) {
         return swim->outbound_peer.port == node->address.port;
     }
     if (swim->inbound_peer.ip_size == 0 || swim->inbound_scans++ >= SCANS_MAX) {
-        return false; /* its next ping tells where it is */
+        return false; /* its next ping reveals its address */
     }
     struct rf_address from = rf_address_unmapped(&swim->inbound_peer);
     for (size_t i = 0; i < swim->nodes.count; i++) {

@@ -9,7 +9,7 @@
 #include "core/base/grow.h"
 
 struct rf_broadcast {
-    struct rf_name_link link; /* first; in the table only if the name is not empty */
+    struct rf_name_link link; /* must be first; indexed only if the name is not empty */
     uint64_t id;              /* insertion number: greater is newer */
     uint32_t transmits;
     uint32_t size;
@@ -41,7 +41,7 @@ void rf_broadcast_fini(struct rf_broadcast_queue *queue)
     queue->capacity = 0;
 }
 
-/* Below zero: `a` is to be sent before `b`. */
+/* Negative if `a` is sent before `b`. */
 static int compare(const struct rf_broadcast *a, const struct rf_broadcast *b)
 {
     if (a->transmits != b->transmits) {
@@ -53,7 +53,7 @@ static int compare(const struct rf_broadcast *a, const struct rf_broadcast *b)
     return a->id > b->id ? -1 : a->id < b->id;
 }
 
-/* The first place from `low` on whose item is not to be sent before `wanted`. */
+/* Lower bound of `wanted`, searching from `low`. */
 static size_t position(const struct rf_broadcast_queue *queue, size_t low,
                        const struct rf_broadcast *wanted)
 {
@@ -175,7 +175,7 @@ static uint32_t limit_of(const struct rf_broadcast *item, const struct rf_broadc
                                                                        : limits->transmit_min;
 }
 
-/* Puts what was taken from the places in `taken` (ascending) back, one transmission older. */
+/* Reinserts the items at the ascending indexes `taken` with one more transmission. */
 static void age(struct rf_broadcast_queue *queue, const size_t *taken, size_t taken_count,
                 const struct rf_broadcast_limits *limits)
 {
@@ -220,8 +220,7 @@ size_t rf_broadcast_take(struct rf_broadcast_queue *queue, const struct rf_broad
             .size = (uint32_t)(limits->bytes - used - limits->overhead),
         };
         at = position(queue, at, &largest);
-        /* Either the largest that fits of this count, or the first of the next count: look again.
-         */
+        /* This is the largest fitting item of this count, or the first of the next count. */
         if (at == queue->count || queue->items[at]->transmits != transmits) {
             continue;
         }

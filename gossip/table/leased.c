@@ -7,7 +7,7 @@
 #include "core/base/grow.h"
 #include "gossip/codec/tags.h"
 
-/* 0: there is no valid one. */
+/* Returns 0 if the tag is missing or invalid. */
 static uint32_t ttl_of(struct rf_slice meta)
 {
     const struct rf_slice text = rf_tags_value(meta, "ttl");

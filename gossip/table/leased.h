@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * leased.h - the guests that a node knows (gossip/serf/guest/README.md).
+ * leased.h - the table of leased members (docs/internals/gossip.md).
  *
- * On the wire a guest is a node. Here it is not in the table of nodes. So it is never probed, asked
- * for help, counted as a voter, or called after a restart.
+ * On the wire a leased member is a node. Locally it is kept out of the node table, so it is never
+ * probed, used for indirect probes, counted as a voter, or contacted after a restart.
  */
 #ifndef RF_GOSSIP_TABLE_LEASED_H
 #define RF_GOSSIP_TABLE_LEASED_H
@@ -12,37 +12,38 @@
 #include "gossip/codec/message.h"
 #include "gossip/table/names.h"
 
-/* An ordinary node may have the tags `via` and `ttl` too. This third tag makes a guest. */
+/* Marks a leased member. The tags `via` and `ttl` are not enough: an ordinary node may have
+ * them. */
 #define RF_LEASED_MARK_TAG "registered-by"
 #define RF_LEASED_MARK "http"
 
 struct rf_leased {
-    struct rf_name_link link; /* first */
+    struct rf_name_link link; /* must be first */
     size_t list_index;
-    struct rf_address address; /* of its host */
+    struct rf_address address; /* of the hosting registry */
     struct rf_slice meta;      /* owned */
-    struct rf_slice via;       /* in `meta` */
+    struct rf_slice via;       /* points into `meta` */
     uint32_t ttl_s;
     uint32_t incarnation;
     enum rf_node_state_type state; /* never suspect */
-    /* A hosted guest leaves then, an orphan fails, and a guest that is gone is forgotten.
-     * UINT64_MAX: it is none of them. */
+    /* When a hosted member expires, an orphan fails, or a tombstone is reaped; otherwise
+     * UINT64_MAX. */
     uint64_t end_ns;
 
-    bool is_hosted;        /* this node speaks for it */
-    uint64_t new_until_ns; /* until then, news of its leave is about an earlier life */
-    uint64_t intent_ltime; /* of the last intent that this node has sent for it */
+    bool is_hosted;        /* this node holds its lease */
+    uint64_t new_until_ns; /* until then, a leave message refers to an earlier registration */
+    uint64_t intent_ltime; /* of the last intent that this node sent for it */
 
-    /* If another node is its host. */
-    bool is_orphan;      /* that host is gone */
-    bool is_suspected;   /* a suspicion of this incarnation was passed on */
-    uint64_t refute_ns;  /* it is said to be dead, and fails then; UINT64_MAX: it is not */
-    uint64_t refused_id; /* the last order that the host has refused */
-    uint64_t done_ids[RF_GUEST_OPS_COUNT]; /* the last ones that it has carried out */
+    /* Used when another node is the host. */
+    bool is_orphan;      /* the host is gone */
+    bool is_suspected;   /* a suspicion of this incarnation was rebroadcast */
+    uint64_t refute_ns;  /* reported dead: fails at this time unless refuted; else UINT64_MAX */
+    uint64_t refused_id; /* last request that the host rejected */
+    uint64_t done_ids[RF_GUEST_OPS_COUNT]; /* last requests that the host applied */
     char name[];
 };
 
-/* Zeroed, with rf_name_table_init for `names`: empty. */
+/* To initialize, zero it and call rf_name_table_init on `names`. */
 struct rf_leased_table {
     struct rf_name_table names;
     struct rf_leased **list;
@@ -51,23 +52,23 @@ struct rf_leased_table {
     size_t hosted_count;
 };
 
-/* Whether these are the tags of a guest. */
+/* Returns true if the tags describe a leased member. */
 bool rf_leased_is_meta(struct rf_slice meta);
 
-/* Copies the tags of a guest. False: out of memory, the old ones stay. */
+/* Copies the tags. Returns false if out of memory, and keeps the old ones. */
 bool rf_leased_set_meta(struct rf_leased *leased, struct rf_slice meta);
 
-/* NULL: there is none of that name. */
+/* Both return NULL if the name is not found. */
 struct rf_leased *rf_leased_table_find(const struct rf_leased_table *leased_table,
                                        struct rf_slice name);
 struct rf_leased *rf_leased_table_find_hosted(const struct rf_leased_table *leased_table,
                                               struct rf_slice name);
 
-/* Adds a guest that is dead, with incarnation 0. NULL: out of memory. */
+/* Adds a member in state dead with incarnation 0. Returns NULL if out of memory. */
 struct rf_leased *rf_leased_table_add(struct rf_leased_table *leased_table, struct rf_slice name,
                                       struct rf_slice meta);
 
-/* Frees a guest; NULL is allowed. The last one of the list takes its place. */
+/* Removes and frees a member; accepts NULL. The last list entry moves into its slot. */
 void rf_leased_table_remove(struct rf_leased_table *leased_table, struct rf_leased *leased);
 
 void rf_leased_table_set_hosted(struct rf_leased_table *leased_table, struct rf_leased *leased,

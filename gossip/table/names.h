@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * names.h - finds things by name: a table (core/base/hash_table.h) whose links are embedded in the
- * things.
+ * names.h - an intrusive hash table (core/base/table.h) keyed by name.
  *
- * Names come from the network, so the hash is seeded: a stranger cannot aim for one bucket. The
- * table never orders anything, and so it cannot make a run depend on addresses.
+ * Names come from the network, so the hash is seeded against hash flooding. The table imposes no
+ * order, so it cannot make a run depend on memory addresses.
  */
 #ifndef RF_GOSSIP_TABLE_NAMES_H
 #define RF_GOSSIP_TABLE_NAMES_H
@@ -16,10 +15,10 @@
 #include "core/base/hash_table.h"
 #include "core/base/slice.h"
 
-/* First in the thing it belongs to. */
+/* Must be the first field of the item. */
 struct rf_name_link {
     struct rf_hash_table_link link;
-    struct rf_slice name; /* borrowed from the thing */
+    struct rf_slice name; /* borrowed from the item */
 };
 
 struct rf_name_table {
@@ -27,19 +26,20 @@ struct rf_name_table {
     uint64_t seed;
 };
 
-/* Seeded XXH3: the hash that the tables use, and a fingerprint of a name. */
+/* Seeded XXH3. Used by the tables, and as a fingerprint of a name. */
 uint64_t rf_name_hash(uint64_t seed, struct rf_slice name);
 
 void rf_name_table_init(struct rf_name_table *table, uint64_t seed);
-void rf_name_table_fini(struct rf_name_table *table); /* the things stay */
+void rf_name_table_fini(struct rf_name_table *table); /* does not free the items */
 
-/* The thing of that name, or NULL. */
+/* Returns the item with that name, or NULL. */
 struct rf_name_link *rf_name_table_find(const struct rf_name_table *table, struct rf_slice name);
 
-/* Inserts a thing whose link->name is set and not in the table. False: out of memory. */
+/* Inserts an item whose link->name is set and not yet in the table. Returns false if out of
+ * memory. */
 bool rf_name_table_insert(struct rf_name_table *table, struct rf_name_link *link);
 
-/* Removes a thing that is in the table. */
+/* The item must be in the table. */
 void rf_name_table_remove(struct rf_name_table *table, struct rf_name_link *link);
 
 #endif

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * previous_nodes.h - nodes by name with the address where they were last seen: what a node knows of
- * its cluster beside its members, from a snapshot, and whom it may call to find the cluster again.
+ * previous_nodes.h - nodes known before a restart, with their last addresses, like Serf's
+ * PreviousNode. They come from the snapshot and are used only to rejoin the cluster.
  *
- * Threads: none; one caller at a time.
+ * Not thread-safe.
  */
 #ifndef RF_GOSSIP_TABLE_PREVIOUS_NODES_H
 #define RF_GOSSIP_TABLE_PREVIOUS_NODES_H
@@ -16,13 +16,13 @@
 #include "core/value/address.h"
 #include "gossip/table/names.h"
 
-enum { RF_PREVIOUS_NODES_MAX = 65536 /* far more than are needed to find one that is up */ };
+enum { RF_PREVIOUS_NODES_MAX = 65536 /* far more than needed to find a live one */ };
 
 struct rf_previous_node {
-    struct rf_name_link link; /* first; the name, NUL-terminated, lies behind the struct */
+    struct rf_name_link link; /* must be first */
     size_t list_index;
     struct rf_address address;
-    bool was_alive; /* when it was last heard of; else it had failed */
+    bool was_alive; /* false: it had failed */
     char name[];
 };
 
@@ -33,7 +33,7 @@ struct rf_previous_nodes {
     size_t capacity;
 };
 
-/* `seed` is of the hash: see names.h. */
+/* `seed` seeds the name hash; see names.h. */
 void rf_previous_nodes_init(struct rf_previous_nodes *previous, uint64_t seed);
 void rf_previous_nodes_fini(struct rf_previous_nodes *previous);
 
@@ -41,17 +41,17 @@ struct rf_previous_node *rf_previous_nodes_find(const struct rf_previous_nodes *
                                                 struct rf_slice name);
 
 /*
- * Adds a contact, or replaces what is known of it. `name` is copied: 1..RF_GOSSIP_NAME_SIZE_MAX.
- * Errors: RF_ELIMIT there are RF_PREVIOUS_NODES_MAX others; -ENOMEM. Then nothing has changed.
+ * Adds or updates a node. `name` is copied, and has 1..RF_GOSSIP_NAME_SIZE_MAX bytes.
+ * Errors: RF_ELIMIT the table is full; -ENOMEM. The table is unchanged on error.
  */
 RF_NODISCARD int rf_previous_nodes_put(struct rf_previous_nodes *previous, struct rf_slice name,
                                        const struct rf_address *address, bool was_alive);
 
-/* Forgets a contact, if there is one of that name; the last of the list takes its place. */
+/* Removes a node, if present. The last list entry moves into its slot. */
 void rf_previous_nodes_remove(struct rf_previous_nodes *previous, struct rf_slice name);
 void rf_previous_nodes_clear(struct rf_previous_nodes *previous);
 
-/* Random order, but first all that were alive. */
+/* Shuffles the list, with the nodes that were alive first. */
 void rf_previous_nodes_shuffle(struct rf_previous_nodes *previous, struct rf_random *random);
 
 /* Asserts that list and names agree. O(n). */

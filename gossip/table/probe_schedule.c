@@ -7,13 +7,13 @@
 #include "core/base/assert.h"
 #include "core/base/random.h"
 
-/* Where in the circle a node stands. */
+/* A node's position in the circle. */
 struct rf_probe_position {
     uint64_t hash;
     struct rf_node *node;
 };
 
-enum { NAME_HASH_SEED = 0x7377696d /* any that all agree on */ };
+enum { NAME_HASH_SEED = 0x7377696d /* arbitrary, but equal on all nodes */ };
 
 static int compare(const void *a, const void *b)
 {
@@ -22,7 +22,7 @@ static int compare(const void *a, const void *b)
     if (left->hash != right->hash) {
         return left->hash < right->hash ? -1 : 1;
     }
-    /* equal hashes: by name, which all see alike too */
+    /* Break ties by name, which is equal on all nodes too. */
     struct rf_slice left_name = left->node->link.name;
     struct rf_slice right_name = right->node->link.name;
     size_t size = left_name.size < right_name.size ? left_name.size : right_name.size;
@@ -30,7 +30,7 @@ static int compare(const void *a, const void *b)
     return order != 0 ? order : left_name.size < right_name.size ? -1 : 1;
 }
 
-/* Brings the circle up to date. False: out of memory, or we do not stand in it. */
+/* Rebuilds the circle if needed. Returns false if out of memory, or if `self` is not in it. */
 static bool refresh(struct rf_probe_schedule *schedule, const struct rf_node_table *table,
                     const struct rf_node *self)
 {
@@ -84,7 +84,7 @@ static uint64_t greatest_common_divisor(uint64_t a, uint64_t b)
     return a;
 }
 
-/* d(k): over a round, `others` intervals, a permutation of 1 .. others. */
+/* d(k): a permutation of 1..others over a round of `others` intervals. */
 static uint64_t distance(uint64_t interval, uint64_t others)
 {
     uint64_t hash = mix(interval / others);

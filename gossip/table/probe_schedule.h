@@ -1,35 +1,36 @@
 /* SPDX-License-Identifier: MIT
  *
- * probe_schedule.h - whom to probe when. Ours, not memberlist's, which walks a list that each node
- * shuffles for itself: then nobody at all probes a node for t intervals with probability e^-t, and
- * one crash in a hundred goes unnoticed for 4.6 of them.
+ * probe_schedule.h - chooses the probe target of each interval.
  *
- * Here the nodes take turns. All stand in a circle, ordered by a hash of their names that is the
- * same for all, and in interval k each probes the one that stands d(k) places further on. So each
- * is probed by exactly one other in each interval, if all see the same members and agree on k,
- * which is the wall clock's time divided by the interval. Where they do not agree the turns are as
- * random as the shuffled lists were; nothing else depends on the clock.
+ * Deviation from memberlist, where each node walks its own shuffled list. There a node goes
+ * unprobed for t intervals with probability e^-t, so one crash in a hundred is unnoticed for 4.6
+ * intervals.
  *
- * In n - 1 intervals, a round, d takes every value from 1 to n - 1 once: as in "SWIM", DSN 2002,
- * section 4.3, a pair meets again after at most 2n - 3 intervals. d goes in steps that change with
- * each round, so that a node that skips every other probe does not skip the same ones for ever.
+ * Here all nodes form a circle, ordered by a hash of their names. In interval k, the wall clock
+ * divided by the probe interval, each node probes the node d(k) positions ahead. If all agree on
+ * the members and on k, each node is probed by exactly one other in each interval. If they
+ * disagree, the schedule is as random as memberlist's. Nothing else depends on the wall clock.
+ *
+ * In a round of n - 1 intervals, d takes each value from 1 to n - 1 once, so a pair meets again
+ * within 2n - 3 intervals, as in "SWIM", DSN 2002, section 4.3. The stride of d changes with each
+ * round, so that a node that skips every other probe does not always skip the same targets.
  */
 #ifndef RF_GOSSIP_TABLE_PROBE_SCHEDULE_H
 #define RF_GOSSIP_TABLE_PROBE_SCHEDULE_H
 
 #include "gossip/table/nodes.h"
 
-/* Zeroed: nobody stands in the circle yet. */
+/* A zeroed struct is empty. */
 struct rf_probe_schedule {
-    struct rf_probe_position *circle; /* those alive or suspect, in its order; private */
+    struct rf_probe_position *circle; /* alive and suspect nodes in hash order; private */
     size_t count;
     size_t capacity;
     size_t self_index;
-    uint64_t version; /* of the node table that it was made from */
+    uint64_t version; /* of the node table that the circle was built from */
 };
 
-/* Whom `self` probes in that interval. NULL: nobody else is there, `self` is leaving, or memory is
- * short. Lifetime: as the node's. */
+/* Returns the node that `self` probes in that interval. Returns NULL if there is no other node,
+ * `self` is leaving, or allocation fails. */
 struct rf_node *rf_probe_schedule_target(struct rf_probe_schedule *schedule,
                                          const struct rf_node_table *nodes,
                                          const struct rf_node *self, uint64_t interval);

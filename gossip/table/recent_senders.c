@@ -50,7 +50,8 @@ size_t rf_recent_senders_pick(const struct rf_recent_senders *recent,
         const struct rf_address *address = &recent->last[newest].address;
         struct rf_node *node = rf_node_table_at(nodes, address, NULL);
         for (int i = 1; i < RF_NODES_AT_MAX && node != NULL && !is_wanted(node, context); i++) {
-            node = rf_node_table_at(nodes, address, node); /* one of an earlier name is dead */
+            /* skip a dead node with an earlier name */
+            node = rf_node_table_at(nodes, address, node);
         }
         if (node != NULL && is_wanted(node, context)) {
             ret_picks[picks_count++] = node;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * recent_senders.h - the members whose packets came last: they are alive most probably. After many
- * have died at once, members picked at random are mostly dead, and these are not.
+ * recent_senders.h - the members that most recently sent us a packet.
+ *
+ * After a mass failure most randomly chosen members are dead, whereas these are probably alive.
  */
 #ifndef RF_GOSSIP_TABLE_RECENT_SENDERS_H
 #define RF_GOSSIP_TABLE_RECENT_SENDERS_H
@@ -10,7 +11,7 @@
 
 enum { RF_RECENT_SENDERS_MAX = 16 };
 
-/* Zeroed: none was heard. */
+/* A zeroed struct is empty. */
 struct rf_recent_senders {
     struct {
         struct rf_address address;
@@ -19,14 +20,12 @@ struct rf_recent_senders {
     size_t newest;
 };
 
-/* A packet came from there. Ignored if no member has that address. */
+/* Records a packet from `from`. Ignores addresses that belong to no member. */
 void rf_recent_senders_add(struct rf_recent_senders *recent, const struct rf_node_table *nodes,
                            const struct rf_address *from, uint64_t now_ns);
 
-/*
- * Members that were heard at `since_ns` or later and for which `is_wanted` holds, the newest first:
- * at most `picks_max`, which is at most RF_RECENT_SENDERS_MAX. Returns how many.
- */
+/* Picks up to `picks_max` (at most RF_RECENT_SENDERS_MAX) members that satisfy `is_wanted` and sent
+ * a packet at or after `since_ns`, newest first. Returns their number. */
 size_t rf_recent_senders_pick(const struct rf_recent_senders *recent,
                               const struct rf_node_table *nodes, uint64_t since_ns,
                               bool (*is_wanted)(const struct rf_node *node, const void *context),

@@ -1,36 +1,35 @@
 /* SPDX-License-Identifier: MIT
  *
- * suspects.h - the nodes that are suspected, with the one whose time ends first in front.
+ * suspects.h - a min-heap of suspect nodes, ordered by suspicion deadline.
  */
 #ifndef RF_GOSSIP_TABLE_SUSPECTS_H
 #define RF_GOSSIP_TABLE_SUSPECTS_H
 
 #include "gossip/table/nodes.h"
 
-/* Zeroed: there are none. */
+/* A zeroed struct is empty. */
 struct rf_suspects {
-    struct rf_node **list; /* a heap by deadline: list[0] is the first to die; to be read only */
+    struct rf_node **list; /* list[0] expires first; read-only */
     size_t count;
     size_t capacity;
 };
 
 void rf_suspects_fini(struct rf_suspects *suspects);
 
-/* `node` is suspected from now on: it gets a copy of `suspicion`. False: out of memory, it is not.
- */
+/* Adds `node` and gives it a copy of `suspicion`. Returns false if out of memory. */
 bool rf_suspects_add(struct rf_suspects *suspects, struct rf_node *node,
                      const struct rf_suspicion *suspicion);
 
-/* `node` is suspected no longer. Does nothing if it was not. */
+/* Removes `node` and frees its suspicion. Does nothing if it is not a suspect. */
 void rf_suspects_remove(struct rf_suspects *suspects, struct rf_node *node);
 
-/* To be called after the deadline of `node` has come nearer. */
+/* Restores the heap order after the deadline of `node` has decreased. */
 void rf_suspects_decrease(struct rf_suspects *suspects, struct rf_node *node);
 
-/* rf_suspicion_shift for all of them. */
+/* Applies rf_suspicion_shift to every suspect. */
 void rf_suspects_shift(struct rf_suspects *suspects, uint64_t pause_ns, uint64_t floor_ns);
 
-/* Asserts that places and order are right. O(n). */
+/* Asserts the heap invariants. O(n). */
 void rf_suspects_check(const struct rf_suspects *suspects);
 
 #endif

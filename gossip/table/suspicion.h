@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * suspicion.h - how long a suspect has to defend itself: less, the more nodes accuse it.
+ * suspicion.h - the suspicion timeout, which shrinks as independent confirmations arrive.
  *
- * "Lifeguard: Local Health Awareness for More Accurate Failure Detection", DSN-W 2018, section
+ * See "Lifeguard: Local Health Awareness for More Accurate Failure Detection", DSN-W 2018, section
  * IV-B.
  */
 #ifndef RF_GOSSIP_TABLE_SUSPICION_H
@@ -14,10 +14,10 @@
 
 #include "core/base/slice.h"
 
-enum { RF_SUSPICION_CONFIRMATIONS_MAX = 8 }; /* k = SuspicionMult - 2, at most this */
+enum { RF_SUSPICION_CONFIRMATIONS_MAX = 8 }; /* upper bound of k = SuspicionMult - 2 */
 
 struct rf_suspicion_params {
-    uint32_t k; /* confirmations that shorten the time */
+    uint32_t k; /* confirmations needed to reach min_ns */
     uint64_t min_ns;
     uint64_t max_ns;
 };
@@ -26,14 +26,13 @@ struct rf_suspicion {
     struct rf_suspicion_params params;
     uint64_t start_ns;
     uint64_t deadline_ns;
-    uint64_t floor_ns; /* not before: see rf_suspicion_shift; 0: none */
+    uint64_t floor_ns; /* lower bound of the deadline, or 0; see rf_suspicion_shift */
     uint32_t confirmations;
-    uint64_t
-        accusers[RF_SUSPICION_CONFIRMATIONS_MAX + 1]; /* hashes of names: the set of accusers */
-    size_t heap_index;                                /* place in the machine's timer heap */
+    uint64_t accusers[RF_SUSPICION_CONFIRMATIONS_MAX + 1]; /* name hashes */
+    size_t heap_index;                                     /* position in the heap of suspects.h */
 };
 
-/* k, min and max for a table of n nodes. */
+/* Computes k, min and max for a table of n nodes. */
 struct rf_suspicion_params rf_suspicion_params(uint32_t suspicion_mult, uint32_t max_timeout_mult,
                                                uint64_t probe_interval_ns, size_t n);
 
@@ -41,23 +40,19 @@ struct rf_suspicion_params rf_suspicion_params(uint32_t suspicion_mult, uint32_t
 void rf_suspicion_start(struct rf_suspicion *suspicion, const struct rf_suspicion_params *params,
                         uint64_t now_ns, uint64_t accuser_hash);
 
-/*
- * Counts a confirmation and moves the deadline, which may then be in the past: fire at once.
- * Returns whether it was new and still counts.
- */
+/* Counts a confirmation and shortens the deadline, possibly into the past. Returns false for a
+ * duplicate, or if k confirmations were already counted. */
 bool rf_suspicion_confirm(struct rf_suspicion *suspicion, uint64_t accuser_hash);
 
-/* Whether that node is among the accusers that count. */
+/* Returns true if that node is one of the counted accusers. */
 bool rf_suspicion_has_accuser(const struct rf_suspicion *suspicion, uint64_t accuser_hash);
 
-/*
- * We were late ourselves by `late_ns` (gossip/swim/time.c): the suspect has as much time left as
- * before, and until `floor_ns` at least, since what it said meanwhile may be lost. The floor of the
- * first time stays: with pause after pause nobody could die.
- */
+/* Compensates for a local pause of `late_ns` (gossip/swim/time.c). The suspect keeps its remaining
+ * time, and does not expire before `floor_ns`, since its refutation may have been dropped. Only the
+ * first floor applies: otherwise repeated pauses would keep a dead node suspect forever. */
 void rf_suspicion_shift(struct rf_suspicion *suspicion, uint64_t pause_ns, uint64_t floor_ns);
 
-/* The time that c confirmations leave in all. */
+/* Returns the total timeout for that number of confirmations. */
 uint64_t rf_suspicion_timeout_ns(const struct rf_suspicion_params *params, uint32_t confirmations);
 
 #endif

@@ -43,11 +43,11 @@ int rf_weight_stats_check(const struct rf_weight_stats *weights, struct rf_error
     }
     char name[RF_QUOTE_SIZE];
     (void)snprintf(name, sizeof(name), "%.*s", (int)weights->go_registry.size,
-                   (const char *)weights->go_registry.data); /* a long name is cut */
+                   (const char *)weights->go_registry.data); /* may truncate */
     return rf_error_set(err, -EPERM,
                         "weight %.*s: only %d is allowed while the Go registry %s is in the "
-                        "cluster, because it gives a whole group the weight of the first member "
-                        "that it meets",
+                        "cluster, because it applies the weight of the first member that it sees "
+                        "to the entire group",
                         (int)weights->replicas.size, (const char *)weights->replicas.data,
                         RF_REPLICAS_GO, RF_QUOTED(name));
 }

@@ -30,7 +30,7 @@
 enum {
     FIXTURE_ENDS_MAX = 4,
     QUIET_MS = 60000,
-    QUIET_LOOK_MS = 5000,
+    QUIET_CHECK_MS = 5000,
     QUIET_SETTLE_MS = 20000, /* until what a starved process has brought about is over */
     QUIET_MINUTES_MAX = 3,
     STARVED_MS = 300, /* serf's time for the answer to a probe is 500 ms */
@@ -259,7 +259,7 @@ static _Noreturn void execute(const char *const *arguments, int output_fd)
     _exit(127);
 }
 
-/* Who is started again has the place that it had, so that it may be often. */
+/* A restarted process reuses its slot, so restarts are not limited. */
 static struct process *ended_process(const char *name)
 {
     for (size_t i = 0; i < fixture.processes_count; i++) {
@@ -586,7 +586,7 @@ static bool is_quiet_for_a_minute(struct quiet_check (*look)(void *context), voi
 {
     uint64_t end_ms = now_ms() + QUIET_MS;
     while (now_ms() < end_ms) {
-        sleep_ms(QUIET_LOOK_MS);
+        sleep_ms(QUIET_CHECK_MS);
         struct quiet_check now = look(context);
         if (!now.is_complete || now.complaints != complaints) {
             fprintf(stderr, "not quiet: %s, %zu complaints\n",

@@ -75,7 +75,7 @@ const char *fixture_host(void);
 
 /* A port on that address that is free now for UDP and TCP. */
 uint16_t fixture_port(void);
-/* The same on every address of the machine. */
+/* The same, on all addresses of the host. */
 uint16_t fixture_port_of_all(void);
 
 /* A file name in the temporary directory. Lifetime: static, the next 8 calls'. */
@@ -90,7 +90,7 @@ void sleep_ms(unsigned ms);
 /* Starts a program; its output goes to NAME.log. Arguments end with NULL. */
 struct process *process_start(const char *name, const char *const *arguments);
 void process_signal(struct process *process, int signal_number);
-/* SIGKILL, and waits: no word of farewell. */
+/* Sends SIGKILL and waits. */
 void process_kill(struct process *process);
 /* Waits; returns the exit status, or -1 if a signal ended it, or -2 if it still runs then. */
 int process_wait(struct process *process, unsigned timeout_ms);
@@ -124,10 +124,10 @@ size_t agent_members_count(const struct agent *agent, const char *state);
 size_t agent_warnings_count(const struct agent *agent);
 
 /*
- * Until one of so many members that is killed has failed for the others, in ms. serf-wire.md,
- * section 12: with n nodes the suspicion timer starts at 24 s, or at 4 s where nobody can confirm
- * (n < 4); before it, each of n - 1 others has its turn to be probed, a second each, and a probe
- * takes one second times the health score. And a moment (assert_soon) on top.
+ * Upper bound in ms for detecting a killed member in a cluster of that size. The suspicion timeout
+ * starts at 24 s, or at 4 s if no node can confirm it (n < 4). Before that, up to n - 1 probes of
+ * one second each may come first, and a probe takes one second times the awareness score. The slack
+ * of assert_soon is added.
  */
 unsigned failure_bound_ms(unsigned members);
 
@@ -137,12 +137,9 @@ struct quiet_check {
     size_t complaints; /* warnings and the like, since the start */
 };
 
-/*
- * Fails unless there is a minute in which each look, every five seconds, finds the cluster whole
- * and without a complaint since the start. Where it is not so, and this process itself was kept
- * from running for so long that others could not have been answered in time, another minute is
- * tried, three in all.
- */
+/* Fails unless, for one minute, every check (one per five seconds) finds all members alive and no
+ * warnings logged. If this process was starved of CPU meanwhile, another minute is tried, three in
+ * all. */
 void assert_quiet_minute(struct quiet_check (*look)(void *context), void *context);
 
 /* Fails, showing all of `output`, unless `text` is in it. */
@@ -163,7 +160,7 @@ void assert_contains(const char *output, const char *text);
         }                                                                           \
     } while (0)
 
-/* For what takes a moment, on a machine that does other things; less than between push/pulls. */
+/* For quick operations on a busy host; shorter than the push/pull interval. */
 #define assert_soon(condition) assert_within_ms(FIXTURE_SOON_MS, condition)
 
 /* For what may take a push/pull, half a minute apart: gossip, sent a few times to nodes chosen at

@@ -26,7 +26,7 @@ struct node node_start(const struct rf_gossip_config *config);
 /* Starts NAME, which joins `seed` (NULL: nobody). */
 struct node node_start_at(const char *name, const char *seed);
 
-/* Ends it without a word, as if killed. */
+/* Stops it without a leave, as if killed. */
 void node_kill(struct node *node);
 /* Leaves, then ends. */
 void node_leave(struct node *node);

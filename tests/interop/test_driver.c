@@ -315,7 +315,7 @@ SCENARIO(a_seed_that_is_the_node_itself_is_passed_over)
     struct node a = node_start(config);
     assert_soon(node_status(&a).join_tries_count >= 1);
     assert_soon(node_status(&a).join_error[0] != '\0');
-    assert_string_equal(node_status(&a).join_error, "every seed is this node itself");
+    assert_string_equal(node_status(&a).join_error, "every seed is this node's own address");
     assert_int_equal(COUNTER(&a, streams_connected), 0);
     assert_int_equal(log_count("a", "warn"), 0);
     node_kill(&a);
@@ -375,8 +375,8 @@ SCENARIO(a_bad_configuration_is_refused_with_what_would_be_right)
     *config = good;
     config->bind = "192.0.2.1:7370";
     assert_refused(config, -EADDRNOTAVAIL,
-                   "gossip: 192.0.2.1:7370 is not an address of this machine (udp): bind to one "
-                   "that it has, or to :7370 for all");
+                   "gossip: 192.0.2.1:7370 is not an address of this host (udp): bind to one of "
+                   "its addresses, or to :7370 for all");
     config->bind = "127.0.0.1:x";
     assert_refused(config, -EINVAL,
                    "gossip: bind: address '127.0.0.1:x': port 'x': allowed 0..65535");
@@ -424,7 +424,7 @@ SCENARIO(tags_beyond_their_limit_are_refused_and_the_old_ones_stay)
                                   "allowed 512 bytes, encoded");
     const struct rf_gossip_tag twice[] = {{"group", "a"}, {"group", "b"}};
     assert_int_equal(rf_gossip_set_tags(a.gossip, twice, 2, &err), -EINVAL);
-    assert_string_equal(err.text, "gossip: tag 'group' is there twice");
+    assert_string_equal(err.text, "gossip: duplicate tag 'group'");
     assert_true(node_sees_tag(&a, "a", "group", "web"));
     node_kill(&a);
 }
@@ -443,9 +443,9 @@ SCENARIO(the_machines_address_stands_for_an_empty_host)
     node_kill(&a);
 }
 
-/* ---- what strangers send ---- */
+/* ---- traffic from unknown peers ---- */
 
-static int stranger(const struct node *node, int type)
+static int unknown_peer(const struct node *node, int type)
 {
     struct sockaddr_storage sockaddr;
     socklen_t size = rf_address_to_sockaddr(rf_gossip_bound(node->gossip), &sockaddr);
@@ -463,7 +463,7 @@ SCENARIO(garbage_packets_are_counted_and_change_nothing)
     uint64_t seed = now_ms();
     printf("seed %llu\n", (unsigned long long)seed);
     struct rf_random random = {seed};
-    int fd = stranger(&a, SOCK_DGRAM);
+    int fd = unknown_peer(&a, SOCK_DGRAM);
     uint64_t before = COUNTER(&a, packets_received);
     const uint64_t end_ms = now_ms() + FIXTURE_EVENTUALLY_MS;
     for (int i = 0;
@@ -495,7 +495,7 @@ SCENARIO(garbage_packets_are_counted_and_change_nothing)
 /* Sends bytes on a stream; waits until the node closes; returns how many bytes it answered. */
 static size_t stream_answer(const struct node *node, const void *bytes, size_t size)
 {
-    int fd = stranger(node, SOCK_STREAM);
+    int fd = unknown_peer(node, SOCK_STREAM);
     (void)!send(fd, bytes, size, MSG_NOSIGNAL);
     shutdown(fd, SHUT_WR);
     size_t answered = 0;
@@ -548,8 +548,8 @@ SCENARIO(a_stream_that_brings_nothing_is_closed_in_time)
 {
     struct node a = node_start_at("a", NULL); /* profile local: 1 s */
     uint64_t start_ms = now_ms();
-    int silent = stranger(&a, SOCK_STREAM);
-    int dripping = stranger(&a, SOCK_STREAM);
+    int silent = unknown_peer(&a, SOCK_STREAM);
+    int dripping = unknown_peer(&a, SOCK_STREAM);
     assert_soon(COUNTER(&a, streams_accepted) == 2);
     while (COUNTER(&a, streams) > 0 && now_ms() < start_ms + FIXTURE_EVENTUALLY_MS) {
         (void)!send(dripping, "\x06", 1, MSG_NOSIGNAL);
@@ -570,7 +570,7 @@ SCENARIO(a_flood_of_streams_is_bounded_and_passes)
     enum { FLOOD = 3 * RF_GOSSIP_STREAMS_MAX };
     int fds[FLOOD];
     for (int i = 0; i < FLOOD; i++) {
-        fds[i] = stranger(&a, SOCK_STREAM);
+        fds[i] = unknown_peer(&a, SOCK_STREAM);
     }
     assert_soon(COUNTER(&a, streams_refused) >= FLOOD / 3);
     assert_true(COUNTER(&a, streams) <= RF_GOSSIP_STREAMS_MAX);
@@ -601,7 +601,7 @@ SCENARIO(streams_together_buffer_no_more_than_their_limit)
     enum { STREAMS = 12, EACH = 8 << 20 };
     int fds[STREAMS];
     for (int i = 0; i < STREAMS; i++) {
-        fds[i] = stranger(&a, SOCK_STREAM);
+        fds[i] = unknown_peer(&a, SOCK_STREAM);
         assert_int_equal(send(fds[i], header, sizeof(header) - 1, 0), sizeof(header) - 1);
         for (size_t sent = 0; sent < EACH; sent += sizeof(bytes)) {
             if (send(fds[i], bytes, sizeof(bytes), MSG_NOSIGNAL) < 0) {
@@ -785,7 +785,7 @@ SCENARIO(a_node_finds_out_that_a_seed_is_itself_and_has_joined)
     config->has_consumer = true;
     struct node a = node_start(config);
     assert_soon(consumer_has_joined(&a, &has_heard));
-    assert_string_equal(node_status(&a).join_error, "every seed is this node itself");
+    assert_string_equal(node_status(&a).join_error, "every seed is this node's own address");
     assert_int_equal(log_count("a", "warn"), 0);
     node_kill(&a);
 }
@@ -824,15 +824,16 @@ SCENARIO(a_consumer_that_falls_behind_is_given_the_whole_list)
 
 static int listen_on_loopback(struct rf_address *ret_address)
 {
-    struct sockaddr_in place = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-    socklen_t place_size = sizeof(place);
+    struct sockaddr_in location = {.sin_family = AF_INET,
+                                   .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    socklen_t place_size = sizeof(location);
     int listener = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     assert_true(listener >= 0);
-    assert_int_equal(bind(listener, (struct sockaddr *)&place, place_size), 0);
+    assert_int_equal(bind(listener, (struct sockaddr *)&location, place_size), 0);
     assert_int_equal(listen(listener, 16), 0);
-    assert_int_equal(getsockname(listener, (struct sockaddr *)&place, &place_size), 0);
+    assert_int_equal(getsockname(listener, (struct sockaddr *)&location, &place_size), 0);
     *ret_address =
-        (struct rf_address){.ip = {127, 0, 0, 1}, .ip_size = 4, .port = ntohs(place.sin_port)};
+        (struct rf_address){.ip = {127, 0, 0, 1}, .ip_size = 4, .port = ntohs(location.sin_port)};
     return listener;
 }
 
@@ -846,7 +847,7 @@ static void tell_alive(const struct node *node, const char *name, struct rf_addr
     memcpy(alive.alive.vsn, rf_vsn_ours, RF_VSN_SIZE);
     int size = rf_message_encode(&alive, &packer);
     assert_true(size > 0);
-    int fd = stranger(node, SOCK_DGRAM);
+    int fd = unknown_peer(node, SOCK_DGRAM);
     assert_int_equal(send(fd, bytes, (size_t)size, 0), size);
     close(fd);
 }
@@ -941,7 +942,7 @@ SCENARIO(a_node_that_leaves_during_its_look_stays_unseen)
 }
 
 /* What the next event of that kind says; those before it are passed over. */
-static uint64_t wait_for_cut_off(const struct node *node, enum rf_gossip_event_kind kind)
+static uint64_t wait_for_isolation(const struct node *node, enum rf_gossip_event_kind kind)
 {
     for (;;) {
         struct rf_gossip_event *event = event_wait(node, FIXTURE_EVENTUALLY_MS);
@@ -962,7 +963,7 @@ static uint64_t isolation_checks(const struct node *node)
     return stats.swim.isolation_checks;
 }
 
-SCENARIO(a_registry_that_nobody_answers_tells_that_it_is_cut_off)
+SCENARIO(a_registry_that_nobody_answers_tells_that_it_is_isolated)
 {
     struct rf_gossip_config *config = node_config("a");
     config->has_consumer = true;
@@ -970,16 +971,16 @@ SCENARIO(a_registry_that_nobody_answers_tells_that_it_is_cut_off)
     struct node a = node_start(config);
     char value[16];
     const struct rf_gossip_tag tags[] = {{"n", value}};
-    for (int i = 0; i < RF_GOSSIP_EVENTS_MAX + 10; i++) { /* the event itself has no room */
+    for (int i = 0; i < RF_GOSSIP_EVENTS_MAX + 10; i++) { /* the event itself does not fit */
         snprintf(value, sizeof(value), "%d", i);
         assert_int_equal(rf_gossip_set_tags(a.gossip, tags, 1, NULL), 0);
     }
     int silent = claim_name(&a, "silent");
     assert_soon(isolation_checks(&a) >= 2); /* the first has ended */
-    assert_true(wait_for_cut_off(&a, RF_GOSSIP_EVENT_RESYNC) > 0);
+    assert_true(wait_for_isolation(&a, RF_GOSSIP_EVENT_RESYNC) > 0);
     assert_true(node_sees(&a, "silent", RF_MEMBER_ALIVE));
-    close(silent); /* from now on its machine refuses connections: it can be reached */
-    assert_int_equal(wait_for_cut_off(&a, RF_GOSSIP_EVENT_ISOLATION), 0);
+    close(silent); /* its host now refuses connections, so it is reachable */
+    assert_int_equal(wait_for_isolation(&a, RF_GOSSIP_EVENT_ISOLATION), 0);
     assert_event(&a, "silent", RF_MEMBER_FAILED);
     node_kill(&a);
 }
@@ -1004,7 +1005,7 @@ static void *read_slowly(void *context)
         const char *tag = rf_gossip_member_tag(&event->members.items[0], "n");
         long before = strtol(reader->last, NULL, 10);
         snprintf(reader->last, sizeof(reader->last), "%s", tag == NULL ? "0" : tag);
-        /* Never back in time, whatever way the news took. */
+        /* Never an older value, whichever path the update took. */
         if (strtol(reader->last, NULL, 10) < before) {
             snprintf(reader->last, sizeof(reader->last), "back");
             atomic_store(&reader->has_all, true);
@@ -1128,7 +1129,7 @@ int main(int argc, char **argv)
         scenario_test(a_consumer_that_falls_behind_is_given_the_whole_list),
         scenario_test(a_consumer_that_falls_behind_still_hears_that_the_name_is_lost),
         scenario_test(a_node_that_leaves_during_its_look_stays_unseen),
-        scenario_test(a_registry_that_nobody_answers_tells_that_it_is_cut_off),
+        scenario_test(a_registry_that_nobody_answers_tells_that_it_is_isolated),
         scenario_test(news_never_go_back_in_time_under_overload),
         scenario_test(many_threads_may_call_at_once),
     };

@@ -163,7 +163,7 @@ SCENARIO(calls_that_lack_memory_say_so_and_work_the_next_time)
     assert_int_equal(rf_gossip_get_status(a.gossip, &status), -ENOMEM);
     fails_in = 1;
     assert_int_equal(rf_gossip_set_tags(a.gossip, NULL, 0, &err), -ENOMEM);
-    assert_string_equal(err.text, "gossip: memory for a call");
+    assert_string_equal(err.text, "gossip: out of memory for a call");
     atomic_store(&fails_one_of, 1);
     assert_int_equal(rf_gossip_members(a.gossip, &members), -ENOMEM);
     atomic_store(&fails_one_of, 0);

@@ -59,7 +59,7 @@ static void a_scenario_that_fails_leaves_nothing_behind(void **state)
     pid_t child = fork();
     assert_true(child >= 0);
     if (child == 0) {
-        int quiet = open("/dev/null", O_WRONLY | O_CLOEXEC); /* a failure that is no news */
+        int quiet = open("/dev/null", O_WRONLY | O_CLOEXEC); /* a repeated failure */
         (void)dup2(quiet, STDOUT_FILENO);
         (void)dup2(quiet, STDERR_FILENO);
         (void)execl("/proc/self/exe", "test_fixture", "fail", NULL);

@@ -28,7 +28,7 @@
 static const uint8_t key_bytes[] = "0123456789abcdef0123456789abcdef";
 
 /* Connected to the node, from 127.`net`.0.1; 0: from wherever the system likes. */
-static int stranger_from(const struct node *node, int type, uint8_t net)
+static int unknown_peer_from(const struct node *node, int type, uint8_t net)
 {
     struct sockaddr_storage sockaddr;
     socklen_t size = rf_address_to_sockaddr(rf_gossip_bound(node->gossip), &sockaddr);
@@ -68,7 +68,7 @@ SCENARIO(one_address_cannot_take_every_place_for_streams)
     enum { FLOOD = 2 * RF_GOSSIP_ADDRESS_STREAMS_MAX };
     int fds[FLOOD];
     for (int i = 0; i < FLOOD; i++) {
-        fds[i] = stranger_from(&a, SOCK_STREAM, 77);
+        fds[i] = unknown_peer_from(&a, SOCK_STREAM, 77);
         (void)!send(fds[i], "\x06", 1, MSG_NOSIGNAL);
     }
     assert_soon(COUNTER(&a, streams_refused_address) == FLOOD / 2);
@@ -82,7 +82,7 @@ SCENARIO(one_address_cannot_take_every_place_for_streams)
     node_kill(&a);
 }
 
-/* Several streams that are always about to be whole. */
+/* Several streams that are always almost complete. */
 SCENARIO(one_address_cannot_hold_all_memory_for_streams)
 {
     struct rf_gossip_config *config = node_config("a");
@@ -99,7 +99,7 @@ SCENARIO(one_address_cannot_hold_all_memory_for_streams)
     enum { STREAMS = 8, EACH = 12 << 20 };
     int fds[STREAMS];
     for (int i = 0; i < STREAMS; i++) {
-        fds[i] = stranger_from(&a, SOCK_STREAM, 77);
+        fds[i] = unknown_peer_from(&a, SOCK_STREAM, 77);
         (void)!send(fds[i], header, sizeof(header) - 1, MSG_NOSIGNAL);
         for (size_t sent = 0; sent < EACH; sent += sizeof(bytes)) {
             if (send(fds[i], bytes, sizeof(bytes), MSG_NOSIGNAL) < 0) {
@@ -122,7 +122,7 @@ SCENARIO(one_address_cannot_hold_all_memory_for_streams)
 
 /* ---- answers ---- */
 
-SCENARIO(a_stranger_gets_no_more_bytes_than_it_sent)
+SCENARIO(an_unknown_peer_gets_no_more_bytes_than_it_sent)
 {
     struct node a = node_start_at("a", NULL);
     struct node b = node_start_at("b", a.address); /* so that there is gossip to ride on acks */
@@ -139,8 +139,8 @@ SCENARIO(a_stranger_gets_no_more_bytes_than_it_sent)
                                        .source_node = rf_slice_text("stranger")}};
     assert_true(rf_message_encode(&ping, &packer) > 0);
     uint8_t answer[65536];
-    int small_fd = stranger_from(&a, SOCK_DGRAM, 77);
-    int fd = stranger_from(&a, SOCK_DGRAM, 77);
+    int small_fd = unknown_peer_from(&a, SOCK_DGRAM, 77);
+    int fd = unknown_peer_from(&a, SOCK_DGRAM, 77);
     assert_int_equal(send(small_fd, small, sizeof(small), 0), sizeof(small));
     assert_int_equal(send(fd, bytes, packer.size, 0), packer.size);
     struct pollfd poll_fd = {.fd = fd, .events = POLLIN};
@@ -193,7 +193,7 @@ SCENARIO(a_packet_that_is_sent_again_is_dropped)
     int size = rf_packet_seal(&sealed.envelope, &options, &sealed.workspace,
                               rf_packer_slice(&packer), sealed.bytes, sizeof(sealed.bytes));
     assert_true(size > 0);
-    int fd = stranger_from(&a, SOCK_DGRAM, 0);
+    int fd = unknown_peer_from(&a, SOCK_DGRAM, 0);
     for (int i = 0; i < 5; i++) {
         assert_int_equal(send(fd, sealed.bytes, (size_t)size, 0), size);
     }
@@ -227,7 +227,7 @@ SCENARIO(a_stream_that_is_sent_again_is_closed)
     assert_true(size > 0);
     uint8_t answer[256];
     for (int i = 0; i < 3; i++) {
-        int fd = stranger_from(&a, SOCK_STREAM, 0);
+        int fd = unknown_peer_from(&a, SOCK_STREAM, 0);
         assert_int_equal(send(fd, sealed.bytes, (size_t)size, 0), size);
         size_t answer_size = answers(fd, answer, sizeof(answer), FIXTURE_EVENTUALLY_MS);
         assert_true((answer_size > 0) == (i == 0));
@@ -245,7 +245,7 @@ static void forge(const struct node *node, const struct rf_message *message)
     uint8_t bytes[512];
     struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
     assert_true(rf_message_encode(message, &packer) > 0);
-    int fd = stranger_from(node, SOCK_DGRAM, 0);
+    int fd = unknown_peer_from(node, SOCK_DGRAM, 0);
     assert_int_equal(send(fd, bytes, packer.size, 0), packer.size);
     close(fd);
 }
@@ -256,7 +256,7 @@ static void forge_serf(const struct node *node, const struct rf_serf_message *me
     struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
     rf_pack_byte(&packer, RF_MESSAGE_USER);
     assert_true(rf_serf_message_encode(message, &packer) > 0);
-    int fd = stranger_from(node, SOCK_DGRAM, 0);
+    int fd = unknown_peer_from(node, SOCK_DGRAM, 0);
     assert_int_equal(send(fd, bytes, packer.size, 0), packer.size);
     close(fd);
 }
@@ -316,7 +316,7 @@ SCENARIO(numbers_out_of_range_are_not_passed_on_to_a_real_agent)
     assert_int_equal(rf_gossip_get_serf_stats(a.gossip, &stats), 0);
     assert_true(stats.swim.dropped_out_of_range >= 4 && stats.serf_dropped_out_of_range >= 3);
     assert_true(stats.member_time < 1000 && stats.event_time < 1000);
-    /* It is still heard: its news is newer than what was forged. */
+    /* Its own updates still win: they are newer than the forged ones. */
     const struct rf_gossip_tag tags[] = {{"group", "after"}};
     assert_int_equal(rf_gossip_set_tags(b.gossip, tags, 1, NULL), 0);
     assert_soon(agent_sees_tag(&agent, "b", "group", "after"));
@@ -325,7 +325,7 @@ SCENARIO(numbers_out_of_range_are_not_passed_on_to_a_real_agent)
     node_kill(&a);
 }
 
-/* ---- more streams at once than there are places ---- */
+/* ---- more concurrent streams than slots ---- */
 
 enum { NAMES = 50, GUESSES = 4, PARTS_MAX = 255 };
 
@@ -361,13 +361,13 @@ static void compound_send(const struct node *node, const struct compound *compou
         bytes[size++] = (uint8_t)compound->sizes[i];
     }
     memcpy(bytes + size, compound->parts, compound->size);
-    int fd = stranger_from(node, SOCK_DGRAM, 0);
+    int fd = unknown_peer_from(node, SOCK_DGRAM, 0);
     assert_true(send(fd, bytes, size + compound->size, 0) > 0);
     close(fd);
 }
 
 /* Names that are claimed, and acks, by numbers that can be guessed, that end the claims. */
-static void compound_names(struct compound *compound, const struct rf_address places[2],
+static void compound_names(struct compound *compound, const struct rf_address locations[2],
                            uint32_t incarnation, uint32_t guesses)
 {
     *compound = (struct compound){0};
@@ -377,7 +377,7 @@ static void compound_names(struct compound *compound, const struct rf_address pl
         struct rf_message alive = {.type = RF_MESSAGE_ALIVE,
                                    .alive = {.incarnation = incarnation,
                                              .node = rf_slice_text(name),
-                                             .address = places[incarnation - 1]}};
+                                             .address = locations[incarnation - 1]}};
         memcpy(alive.alive.vsn, rf_vsn_ours, RF_VSN_SIZE);
         compound_add(compound, &alive);
         for (uint32_t guess = 0; guess < guesses; guess++) {
@@ -387,17 +387,17 @@ static void compound_names(struct compound *compound, const struct rf_address pl
     }
 }
 
-/* A node that has heard of the names at the first place, and then at the second. */
-static struct node node_with_claims(const struct rf_address places[2])
+/* A node that learns the names at the first address, and then at the second. */
+static struct node node_with_claims(const struct rf_address locations[2])
 {
     static struct compound compound;
     struct rf_gossip_config *config = node_config("a");
     config->profile = RF_GOSSIP_LAN;
     struct node node = node_start(config);
     struct rf_serf_stats stats = {0};
-    compound_names(&compound, places, 1, 0);
+    compound_names(&compound, locations, 1, 0);
     compound_send(&node, &compound);
-    compound_names(&compound, places, 2, GUESSES);
+    compound_names(&compound, locations, 2, GUESSES);
     compound_send(&node, &compound);
     assert_soon(rf_gossip_get_serf_stats(node.gossip, &stats) == 0 &&
                 2 * stats.swim.name_checks > RF_SWIM_EXCHANGES_MAX);
@@ -410,7 +410,7 @@ SCENARIO(a_packet_that_opens_more_streams_than_there_are_places_is_survived)
     node_kill(&a);
 }
 
-SCENARIO(a_packet_that_opens_many_streams_takes_no_place_of_others)
+SCENARIO(a_packet_that_opens_many_streams_takes_no_location_of_others)
 {
     struct rf_address silent[2];
     int listeners[2];
@@ -433,11 +433,11 @@ int main(int argc, char **argv)
     const struct CMUnitTest tests[] = {
         scenario_test(one_address_cannot_take_every_place_for_streams),
         scenario_test(one_address_cannot_hold_all_memory_for_streams),
-        scenario_test(a_stranger_gets_no_more_bytes_than_it_sent),
+        scenario_test(an_unknown_peer_gets_no_more_bytes_than_it_sent),
         scenario_test(a_packet_that_is_sent_again_is_dropped),
         scenario_test(a_stream_that_is_sent_again_is_closed),
         scenario_test(a_packet_that_opens_more_streams_than_there_are_places_is_survived),
-        scenario_test(a_packet_that_opens_many_streams_takes_no_place_of_others),
+        scenario_test(a_packet_that_opens_many_streams_takes_no_location_of_others),
     };
     if (argc > 1 && strcmp(argv[1], "agents") == 0) {
         fixture_need_serf();

@@ -38,7 +38,7 @@ static void file_write(const char *path, const char *text)
     close(fd);
 }
 
-/* NAME.keys in the test's folder, with these keys. Lifetime: static, the next 8 calls'. */
+/* NAME.keys in the test's directory, with these keys. Valid for the next 8 calls. */
 static const char *keys_file(const char *name, const char *first, const char *second)
 {
     char file[64];
@@ -254,14 +254,14 @@ SCENARIO(what_a_node_refuses_is_told_with_its_name_and_changes_nothing)
     struct rf_gossip_keys_report *report = ask(&a, RF_GOSSIP_KEYS_REMOVE, KEY_A);
     assert_int_equal(report->errors_count, 2);
     assert_int_equal(report->answers_count, 2);
-    assert_contains(node_in(report, "a")->message, "the key is the primary one");
-    assert_contains(node_in(report, "b")->message, "the key is the primary one");
+    assert_contains(node_in(report, "a")->message, "the primary key cannot be removed");
+    assert_contains(node_in(report, "b")->message, "the primary key cannot be removed");
     rf_gossip_keys_report_free(report);
 
     report = ask(&b, RF_GOSSIP_KEYS_USE, KEY_UNKNOWN);
     assert_int_equal(report->errors_count, 2);
     assert_contains(node_in(report, "a")->message,
-                    "the key is not in the ring of 2, install it first");
+                    "the key is not among the 2 installed keys: install it first");
     rf_gossip_keys_report_free(report);
 
     assert_done(&a, RF_GOSSIP_KEYS_REMOVE, KEY_UNKNOWN, 2); /* as with serf */
@@ -306,10 +306,10 @@ SCENARIO(a_node_that_cannot_write_its_file_says_so_and_changes_nothing)
 {
     keys_file("a", KEY_A, NULL);
     struct node a = file_node("a", NULL, NULL);
-    const char *folder = fixture_path("gone");
-    assert_int_equal(mkdir(folder, 0700), 0);
+    const char *directory = fixture_path("gone");
+    assert_int_equal(mkdir(directory, 0700), 0);
     char path[256];
-    snprintf(path, sizeof(path), "%s/keys", folder);
+    snprintf(path, sizeof(path), "%s/keys", directory);
     file_write(path, "[\"" KEY_A "\"]");
     struct rf_gossip_config *config = node_config("b");
     const char *seed = a.address;
@@ -319,7 +319,7 @@ SCENARIO(a_node_that_cannot_write_its_file_says_so_and_changes_nothing)
     struct node b = node_start(config);
     assert_soon(node_members_count(&a) == 2 && node_members_count(&b) == 2);
     assert_int_equal(unlink(path), 0);
-    assert_int_equal(rmdir(folder), 0);
+    assert_int_equal(rmdir(directory), 0);
     struct rf_gossip_keys_report *report = ask(&a, RF_GOSSIP_KEYS_INSTALL, KEY_B);
     assert_int_equal(report->answers_count, 2);
     assert_int_equal(report->errors_count, 1);
@@ -397,12 +397,12 @@ SCENARIO(a_keyring_file_is_read_anew_on_request)
     struct rf_error err = {0};
     file_write(fixture_path("a.keys"), "[\"" KEY_C "\"");
     assert_int_equal(rf_gossip_keys_reload(a.gossip, &err), -EINVAL);
-    assert_contains(err.text, "a.keys': line 1: entry 1: the file ends behind it");
+    assert_contains(err.text, "a.keys': line 1: entry 1: unexpected end of file after the key");
     assert_int_equal(chmod(fixture_path("a.keys"), 0644), 0);
     assert_int_equal(rf_gossip_keys_reload(a.gossip, &err), -EACCES);
     assert_keys(&a, KEY_B, KEY_A, 1); /* as it was */
     assert_done(&a, RF_GOSSIP_KEYS_REMOVE, KEY_A, 1);
-    assert_true(file_has("a", KEY_B, NULL)); /* what is changed then is whole again */
+    assert_true(file_has("a", KEY_B, NULL)); /* the next change writes a complete file */
     node_kill(&a);
 }
 
@@ -416,7 +416,7 @@ SCENARIO(a_start_with_wrong_keys_says_what_would_be_right)
     config->keys = &key;
     config->keys_count = 1;
     assert_int_equal(rf_gossip_start(config, &gossip, &err), -EINVAL);
-    assert_contains(err.text, "a key and a keyring file, expected one of them");
+    assert_contains(err.text, "both a key and a keyring file are set: use only one of them");
     config->keys_count = 0;
     config->keyring_file = fixture_path("none.keys");
     assert_int_equal(rf_gossip_start(config, &gossip, &err), -ENOENT);
@@ -446,7 +446,7 @@ SCENARIO(who_asks_is_told_when_the_node_leaves_meanwhile)
     struct rf_error err = {0};
     thread_start(leave_soon, a.gossip);
     assert_int_equal(rf_gossip_keys_query(a.gossip, &request, &report, &err), -ESHUTDOWN);
-    assert_contains(err.text, "the node has left before all had answered");
+    assert_contains(err.text, "the node left before all nodes had responded");
     assert_int_equal((intptr_t)threads_join(), 0);
     assert_int_equal(rf_gossip_keys_query(a.gossip, &request, &report, &err), -ESHUTDOWN);
     assert_string_equal(err.text, "gossip: the node has left");
@@ -534,7 +534,7 @@ SCENARIO(keys_change_under_load_without_a_member_lost)
     static const char *const keys[] = {KEY_A, KEY_B, KEY_C};
     struct node nodes[NODES];
     char label[RF_GOSSIP_LABEL_SIZE_MAX + 1];
-    memset(label, 'l', RF_GOSSIP_LABEL_SIZE_MAX); /* the least room that a packet can have */
+    memset(label, 'l', RF_GOSSIP_LABEL_SIZE_MAX); /* the smallest packet budget */
     label[RF_GOSSIP_LABEL_SIZE_MAX] = '\0';
     for (int i = 0; i < NODES; i++) {
         keys_file(names[i], keys[0], NULL);
@@ -552,12 +552,12 @@ SCENARIO(keys_change_under_load_without_a_member_lost)
         char address[64];
         snprintf(address, sizeof(address), "%s", nodes[0].address);
         keys_file("guest", keys[(i + 1) % 3], NULL);
-        struct node guest = file_node("guest", label, address);
-        assert_eventually(node_members_count(&guest) == NODES + 1);
-        node_leave(&guest);
-        /* Else it would be waited for. Under so much gossip one may miss the news until its next
-         * push/pull, after 30 s at most; who never heard of the guest need not hear that it left.
-         */
+        struct node leased = file_node("guest", label, address);
+        assert_eventually(node_members_count(&leased) == NODES + 1);
+        node_leave(&leased);
+        /* Otherwise it would be waited for. Under this load a node may miss the update until its
+         * next push/pull, within 30 s. A node that never knew the visitor need not learn that it
+         * left. */
         for (int j = 0; j < NODES; j++) {
             assert_within_ms(45000, !node_sees(&nodes[j], "guest", RF_MEMBER_ALIVE) &&
                                         !node_sees(&nodes[j], "guest", RF_MEMBER_LEAVING));
@@ -566,7 +566,7 @@ SCENARIO(keys_change_under_load_without_a_member_lost)
     (void)threads_join();
     assert_true(atomic_load(&load.updates) >= 100);
     for (int i = 0; i < NODES; i++) {
-        /* The guest has gone; who missed that it meant to takes it for failed. */
+        /* The visitor is gone; a node that missed its leave intent sees it as failed. */
         assert_int_equal(log_count(names[i], "member_failed"),
                          log_count(names[i], "member_failed name='guest'"));
         assert_int_equal(node_status(&nodes[i]).alive_count, NODES);
@@ -745,7 +745,8 @@ SCENARIO(failures_are_told_to_the_other_side_in_both_directions)
     struct mixed mixed;
     mixed_start(&mixed);
     char *output = agent_keys_refused(&mixed.agents[0], "-remove=" KEY_A);
-    assert_contains(output, "the key is the primary one, use another first"); /* ours */
+    assert_contains(output,
+                    "the primary key cannot be removed: make another key primary first"); /* ours */
     assert_contains(output, "node-1");
     free(output);
     free(agent_keys_refused(&mixed.agents[0], "-use=" KEY_UNKNOWN));

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * What operators do to a cluster of our nodes and of serf agents: members that failed are
- * forgotten, names contested. Arguments: the programs registry and regfast.
+ * test_operators.c - Operator actions in a cluster of regfast nodes and Serf agents: force-leave
+ * and name conflicts. Arguments: the programs registry and regfast.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -20,7 +20,7 @@
 #include "gossip/serf/serf.h"
 #include "nodes.h"
 
-/* Some probes, 4 to 24 s of suspicion, and its spreading; the rest for a busy machine. */
+/* Some probes, 4 to 24 s of suspicion, and propagation; the rest is slack for a busy host. */
 enum { FAILURE_MS = 90000 };
 
 static const char *registry_program;
@@ -43,30 +43,30 @@ static struct node node_at(const char *name, const char *seed)
     return node_start(config);
 }
 
-/* ---- forgetting ---- */
+/* ---- force-leave ---- */
 
-static enum rf_member_state forget(const struct node *node, const char *name)
+static enum rf_member_state force_leave(const struct node *node, const char *name)
 {
-    struct rf_gossip_force_leave_result forgotten = {0};
+    struct rf_gossip_force_leave_result removed = {0};
     struct rf_error err = {0};
-    if (rf_gossip_force_leave(node->gossip, name, false, &forgotten, &err) < 0) {
+    if (rf_gossip_force_leave(node->gossip, name, false, &removed, &err) < 0) {
         fail_msg("%s", err.text);
     }
-    assert_true(forgotten.is_known);
-    return forgotten.state;
+    assert_true(removed.is_known);
+    return removed.state;
 }
 
-static void forget_and_prune(const struct node *node, const char *name)
+static void force_leave_and_prune(const struct node *node, const char *name)
 {
-    struct rf_gossip_force_leave_result forgotten = {.is_known = true};
+    struct rf_gossip_force_leave_result removed = {.is_known = true};
     struct rf_error err = {0};
-    if (rf_gossip_force_leave(node->gossip, name, true, &forgotten, &err) < 0) {
+    if (rf_gossip_force_leave(node->gossip, name, true, &removed, &err) < 0) {
         fail_msg("%s", err.text);
     }
-    assert_false(forgotten.is_known);
+    assert_false(removed.is_known);
 }
 
-SCENARIO(an_agent_that_failed_and_is_forgotten_here_has_left_everywhere)
+SCENARIO(an_agent_that_failed_and_is_removed_here_has_left_everywhere)
 {
     struct node node = node_at("node", NULL);
     struct agent witness = agent_at("witness", node.address);
@@ -75,14 +75,14 @@ SCENARIO(an_agent_that_failed_and_is_forgotten_here_has_left_everywhere)
     agent_kill(&agent);
     assert_within_ms(FAILURE_MS, agent_sees(&witness, "agent", "failed"));
     assert_soon(node_sees(&node, "agent", RF_MEMBER_FAILED));
-    assert_int_equal(forget(&node, "agent"), RF_MEMBER_LEFT);
+    assert_int_equal(force_leave(&node, "agent"), RF_MEMBER_LEFT);
     assert_soon(agent_sees(&witness, "agent", "left"));
 
     /* Each push/pull makes its time older for the agent, and none of ours follows. */
     for (int i = 0; i < 5; i++) {
         free(agent_run(&witness, ARGUMENTS("join", node.address)));
     }
-    forget_and_prune(&node, "agent");
+    force_leave_and_prune(&node, "agent");
     assert_soon(!agent_sees(&witness, "agent", NULL));
     free(agent_run(&witness, ARGUMENTS("join", node.address)));
     sleep_ms(1000);
@@ -100,7 +100,7 @@ SCENARIO(a_failed_agent_that_is_pruned_here_is_gone_everywhere_in_one_step)
     agent_kill(&agent);
     assert_within_ms(FAILURE_MS, agent_sees(&witness, "agent", "failed"));
     assert_soon(node_sees(&node, "agent", RF_MEMBER_FAILED));
-    forget_and_prune(&node, "agent");
+    force_leave_and_prune(&node, "agent");
     assert_soon(!agent_sees(&witness, "agent", NULL));
     agent_restart(&agent, ARGUMENTS("-join", witness.address));
     assert_soon(agent_sees(&witness, "agent", "alive")); /* and may come back */
@@ -130,7 +130,7 @@ SCENARIO(who_lives_refutes_that_it_has_left)
     struct agent agent = agent_at("agent", node.address);
     struct agent witness = agent_at("witness", node.address);
     assert_soon(agent_sees(&witness, "agent", "alive"));
-    assert_int_equal(forget(&node, "agent"), RF_MEMBER_ALIVE);
+    assert_int_equal(force_leave(&node, "agent"), RF_MEMBER_ALIVE);
     assert_soon(agent_sees(&witness, "agent", "alive"));
 
     free(agent_run(&agent, ARGUMENTS("force-leave", "node")));
@@ -142,26 +142,26 @@ SCENARIO(who_lives_refutes_that_it_has_left)
     node_kill(&node);
 }
 
-SCENARIO(what_cannot_be_forgotten_is_said)
+SCENARIO(a_rejected_force_leave_is_said)
 {
     struct node node = node_at("node", NULL);
     struct agent agent = agent_at("agent", node.address);
     assert_soon(node_sees(&node, "agent", RF_MEMBER_ALIVE));
-    struct rf_gossip_force_leave_result forgotten;
+    struct rf_gossip_force_leave_result removed;
     struct rf_error err = {0};
-    assert_int_equal(rf_gossip_force_leave(node.gossip, "nobody", false, &forgotten, &err),
+    assert_int_equal(rf_gossip_force_leave(node.gossip, "nobody", false, &removed, &err),
                      RF_ENOTFOUND);
     assert_string_equal(err.text, "no member 'nobody'");
-    assert_int_equal(rf_gossip_force_leave(node.gossip, "node", false, &forgotten, &err), -EINVAL);
-    assert_int_equal(rf_gossip_force_leave(node.gossip, "agent", true, &forgotten, &err), -EINVAL);
-    assert_int_equal(rf_gossip_force_leave(node.gossip, "", true, &forgotten, &err), RF_ENOTFOUND);
+    assert_int_equal(rf_gossip_force_leave(node.gossip, "node", false, &removed, &err), -EINVAL);
+    assert_int_equal(rf_gossip_force_leave(node.gossip, "agent", true, &removed, &err), -EINVAL);
+    assert_int_equal(rf_gossip_force_leave(node.gossip, "", true, &removed, &err), RF_ENOTFOUND);
     assert_true(agent_sees(&agent, "agent", "alive"));
     /* And what an agent says of a name that nobody has changes nothing. */
     free(agent_run(&agent, ARGUMENTS("force-leave", "nobody")));
     sleep_ms(1000);
     assert_int_equal(node_members_count(&node), 2);
     assert_int_equal(rf_gossip_leave(node.gossip, 15000), 0);
-    assert_int_equal(rf_gossip_force_leave(node.gossip, "agent", false, &forgotten, &err),
+    assert_int_equal(rf_gossip_force_leave(node.gossip, "agent", false, &removed, &err),
                      -ESHUTDOWN);
     node_kill(&node);
 }
@@ -318,7 +318,7 @@ static void assert_regfast(const char *admin, int status, const char *text,
     free(output);
 }
 
-SCENARIO(regfast_forgets_through_the_admin_socket)
+SCENARIO(regfast_removes_through_the_admin_socket)
 {
     char admin[FIXTURE_TEXT_SIZE];
     char bind[64];
@@ -356,11 +356,11 @@ SCENARIO(regfast_forgets_through_the_admin_socket)
 int main(int argc, char **argv)
 {
     const struct CMUnitTest forgetting[] = {
-        scenario_test(an_agent_that_failed_and_is_forgotten_here_has_left_everywhere),
+        scenario_test(an_agent_that_failed_and_is_removed_here_has_left_everywhere),
         scenario_test(a_failed_agent_that_is_pruned_here_is_gone_everywhere_in_one_step),
         scenario_test(our_node_that_failed_is_forced_out_and_pruned_by_an_agent),
         scenario_test(who_lives_refutes_that_it_has_left),
-        scenario_test(what_cannot_be_forgotten_is_said),
+        scenario_test(a_rejected_force_leave_is_said),
     };
     const struct CMUnitTest rest[] = {
         scenario_test(agents_with_coordinates_accept_our_acks_and_we_accept_theirs),
@@ -368,7 +368,7 @@ int main(int argc, char **argv)
         scenario_test(an_agent_and_nobody_else_with_our_nodes_name_gives_up),
         scenario_test(of_two_nodes_of_ours_with_one_name_the_newcomer_gives_up),
         scenario_test(answers_are_relayed_by_agents_through_us_and_by_us_through_agents),
-        scenario_test(regfast_forgets_through_the_admin_socket),
+        scenario_test(regfast_removes_through_the_admin_socket),
     };
     fixture_need_serf();
     if (argc != 4) {

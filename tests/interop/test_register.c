@@ -129,7 +129,7 @@ SCENARIO(a_weight_that_changes_is_told_to_all_and_to_those_that_come_later)
     assert_true(node_sees_tag(&registry, "web-1", "group", "web"));
     assert_true(node_sees_tag(&registry, "web-1", "addr", "10.0.0.1:80"));
     node_kill(&registry);
-    registry = node_start(config); /* anew, and it remembers nothing */
+    registry = node_start(config); /* without any state */
     assert_eventually(node_sees_tag(&registry, "web-1", "replicas", "65535"));
     node_kill(&registry);
 
@@ -266,9 +266,9 @@ SCENARIO(a_service_with_another_key_or_label_is_kept_out_and_told_why)
                     "the peer encrypts, and this node has no key: give it the cluster's key");
     options = good;
     options.label = "red";
-    assert_kept_out(&registry, &options, "without an answer: is its label another one?");
+    assert_kept_out(&registry, &options, "without a reply: check that the labels match");
     options.label = NULL;
-    assert_kept_out(&registry, &options, "without an answer: is its label another one?");
+    assert_kept_out(&registry, &options, "without a reply: check that the labels match");
     node_kill(&registry);
 
     struct node plain = node_start_at("plain", NULL);
@@ -338,7 +338,8 @@ SCENARIO(wrong_options_are_refused_by_name)
     assert_refused(&options, -EINVAL, "encrypt: key of 5 characters");
     options.encrypt = KEY;
     options.keyring_file = fixture_path("keys");
-    assert_refused(&options, -EINVAL, "a key and a keyring file, expected one of them");
+    assert_refused(&options, -EINVAL,
+                   "both a key and a keyring file are set: use only one of them");
     options.encrypt = NULL;
     assert_refused(&options, -ENOENT, "create it, mode 0600");
     options = good;
@@ -476,8 +477,8 @@ static void keep_state(void *context, int state)
     atomic_store(&last_state, state);
 }
 
-/* As a container that is replaced: the old place is silent, and refuses nothing. */
-SCENARIO(a_service_whose_old_place_is_silent_waits_for_its_id_and_has_it_when_that_is_dead)
+/* Like a replaced container: the old address is silent, and does not refuse connections. */
+SCENARIO(a_service_whose_old_location_is_silent_waits_for_its_id_and_has_it_when_that_is_dead)
 {
     struct rf_gossip_config *lan = node_config("registry");
     const struct rf_gossip_tag tags[] = {{"group", RF_REGISTRY_GROUP}};
@@ -603,7 +604,7 @@ SCENARIO(a_new_member_takes_10000_if_most_of_its_group_have_it)
 {
     struct node first = weighted_node("first", "web", "10000", NULL);
     struct node draining = weighted_node("draining", "web", "0", first.address);
-    struct node stranger = weighted_node("stranger", "db", "10000", first.address);
+    struct node unknown_peer = weighted_node("stranger", "db", "10000", first.address);
     assert_soon(node_members_count(&first) == 3);
     struct regfast_registration *all[4];
     all[0] = joined(&first, "follows", 0);
@@ -617,7 +618,7 @@ SCENARIO(a_new_member_takes_10000_if_most_of_its_group_have_it)
     for (size_t i = 0; i < 4; i++) {
         regfast_registration_free(all[i]);
     }
-    node_kill(&stranger);
+    node_kill(&unknown_peer);
     node_kill(&draining);
     node_kill(&first);
 }
@@ -785,65 +786,66 @@ SCENARIO(a_registry_that_advertises_loopback_is_joined_where_it_answered)
 }
 
 /* A program that is no registry: it says `banner`, or, if that is NULL, nothing at all. */
-struct stranger {
+struct unknown_peer {
     int fd;
     const char *banner;
     pthread_t thread;
     char address[64];
 };
 
-static void *stranger_run(void *context)
+static void *unknown_peer_run(void *context)
 {
-    const struct stranger *stranger = context;
+    const struct unknown_peer *unknown_peer = context;
     char request[4096];
     int fd;
-    while ((fd = accept4(stranger->fd, NULL, NULL, SOCK_CLOEXEC)) >= 0) {
+    while ((fd = accept4(unknown_peer->fd, NULL, NULL, SOCK_CLOEXEC)) >= 0) {
         if (recv(fd, request, sizeof(request), 0) > 0) {
-            (void)send(fd, stranger->banner, strlen(stranger->banner), MSG_NOSIGNAL);
+            (void)send(fd, unknown_peer->banner, strlen(unknown_peer->banner), MSG_NOSIGNAL);
         }
         close(fd);
     }
     return NULL;
 }
 
-static void stranger_start(struct stranger *stranger, const char *banner)
+static void unknown_peer_start(struct unknown_peer *unknown_peer, const char *banner)
 {
     uint16_t port = fixture_port();
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(port)};
     assert_int_equal(inet_pton(AF_INET, fixture_host(), &address.sin_addr), 1);
-    snprintf(stranger->address, sizeof(stranger->address), "%s:%u", fixture_host(), port);
-    stranger->banner = banner;
-    stranger->fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    assert_int_equal(bind(stranger->fd, (struct sockaddr *)&address, sizeof(address)), 0);
-    assert_int_equal(listen(stranger->fd, 16), 0);
+    snprintf(unknown_peer->address, sizeof(unknown_peer->address), "%s:%u", fixture_host(), port);
+    unknown_peer->banner = banner;
+    unknown_peer->fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    assert_int_equal(bind(unknown_peer->fd, (struct sockaddr *)&address, sizeof(address)), 0);
+    assert_int_equal(listen(unknown_peer->fd, 16), 0);
     if (banner != NULL) {
-        assert_int_equal(pthread_create(&stranger->thread, NULL, stranger_run, stranger), 0);
+        assert_int_equal(
+            pthread_create(&unknown_peer->thread, NULL, unknown_peer_run, unknown_peer), 0);
     }
 }
 
-static void stranger_end(struct stranger *stranger)
+static void unknown_peer_end(struct unknown_peer *unknown_peer)
 {
-    (void)shutdown(stranger->fd, SHUT_RDWR); /* ends accept */
-    if (stranger->banner != NULL) {
-        assert_int_equal(pthread_join(stranger->thread, NULL), 0);
+    (void)shutdown(unknown_peer->fd, SHUT_RDWR); /* ends accept */
+    if (unknown_peer->banner != NULL) {
+        assert_int_equal(pthread_join(unknown_peer->thread, NULL), 0);
     }
-    close(stranger->fd);
+    close(unknown_peer->fd);
 }
 
 SCENARIO(a_port_of_another_program_is_named_with_what_would_be_right)
 {
-    static struct stranger strangers[3];
-    stranger_start(&strangers[0], "HTTP/1.1 400 Bad Request\r\n\r\n");
-    stranger_start(&strangers[1], "SSH-2.0-OpenSSH_9.2\r\n");
-    stranger_start(&strangers[2], NULL);
+    static struct unknown_peer unknown_peers[3];
+    unknown_peer_start(&unknown_peers[0], "HTTP/1.1 400 Bad Request\r\n\r\n");
+    unknown_peer_start(&unknown_peers[1], "SSH-2.0-OpenSSH_9.2\r\n");
+    unknown_peer_start(&unknown_peers[2], NULL);
     for (size_t i = 0; i < 3; i++) {
-        struct regfast_register_options options = options_for(strangers[i].address);
+        struct regfast_register_options options = options_for(unknown_peers[i].address);
         struct regfast_registration *registration = registered(&options);
         char error[REGFAST_ERROR_SIZE];
         assert_eventually(regfast_registration_wait(registration, 0, error, sizeof(error)) < 0 &&
                           strstr(error, "is the port right? by default a registry has 7370 for "
                                         "gossip and 9800 for clients") != NULL);
-        assert_contains(error, strangers[i].address);
+        assert_contains(error, unknown_peers[i].address);
         regfast_registration_free(registration);
     }
 
@@ -854,12 +856,12 @@ SCENARIO(a_port_of_another_program_is_named_with_what_would_be_right)
     any_address(bind);
     any_address(addr);
     struct process *registry = program_start("registry", bind, addr);
-    snprintf(registries, sizeof(registries), "%s,%s,%s,%s:1,%s", strangers[0].address,
-             strangers[1].address, strangers[2].address, fixture_host(), addr);
+    snprintf(registries, sizeof(registries), "%s,%s,%s,%s:1,%s", unknown_peers[0].address,
+             unknown_peers[1].address, unknown_peers[2].address, fixture_host(), addr);
     assert_joins(registries);
     process_kill(registry);
     for (size_t i = 0; i < 3; i++) {
-        stranger_end(&strangers[i]);
+        unknown_peer_end(&unknown_peers[i]);
     }
 }
 
@@ -889,7 +891,7 @@ int main(int argc, char **argv)
         scenario_test(a_service_that_was_killed_is_registered_again_on_another_port_at_once),
         scenario_test(a_worker_that_outlives_its_service_does_not_keep_the_name),
         scenario_test(
-            a_service_whose_old_place_is_silent_waits_for_its_id_and_has_it_when_that_is_dead),
+            a_service_whose_old_location_is_silent_waits_for_its_id_and_has_it_when_that_is_dead),
         scenario_test(a_weight_stays_10000_until_the_go_registry_has_gone),
         scenario_test(a_wrong_weight_is_refused_also_when_the_go_registry_calls_first),
         scenario_test(a_new_member_takes_10000_if_most_of_its_group_have_it),

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * The whole registry on real services: serf agents, members through libregfast, and clients.
- * Arguments: the part to run, the engine, the programs registry and regfast: see main.
+ * test_registry.c - End-to-end tests of the registry with Serf agents, libregfast members and
+ * clients. Arguments: the part to run, the engine, and the programs registry and regfast; see main.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -327,7 +327,7 @@ SCENARIO(a_weight_is_followed_and_who_drains_gets_no_keys_and_never_looks_failed
     assert_eventually(have_equal_digests(&first, &second));
     struct registry third = registry_start("third", first.bind); /* it was not there then */
     assert_soon(lists(&third, "web", "library", REGFAST_MEMBER_ALIVE, 2500));
-    registry_stop(&third); /* news of five members may miss one for longer than a drain lasts */
+    registry_stop(&third); /* with five members, gossip may miss one for longer than a drain */
 
     pthread_t thread;
     void *code = NULL;
@@ -626,7 +626,7 @@ struct quiet_cluster {
     const struct agent *agents[2];
 };
 
-static struct quiet_check look_at_quiet_cluster(void *context)
+static struct quiet_check check_quiet_cluster(void *context)
 {
     const struct quiet_cluster *cluster = context;
     const struct registry *first = cluster->registries[0];
@@ -652,7 +652,7 @@ SCENARIO(registries_library_and_agents_are_quiet_for_a_minute)
     assert_eventually(agent_members_count(&a, "alive") == 5);
     assert_eventually(agent_members_count(&b, "alive") == 5);
     struct quiet_cluster cluster = {.registries = {&first, &second}, .agents = {&a, &b}};
-    assert_quiet_minute(look_at_quiet_cluster, &cluster);
+    assert_quiet_minute(check_quiet_cluster, &cluster);
     assert_true(have_equal_digests(&first, &second));
     assert_int_equal(regfast_leave(library, 15000), 0);
     regfast_registration_free(library);

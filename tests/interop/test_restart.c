@@ -50,7 +50,7 @@ static size_t services_count(void)
     return count;
 }
 
-static void places_choose(void)
+static void locations_choose(void)
 {
     (void)snprintf(bind_address, sizeof(bind_address), "%s:%u", fixture_host(), fixture_port());
     (void)snprintf(addr, sizeof(addr), "%s:%u", fixture_host(), fixture_port());
@@ -58,7 +58,7 @@ static void places_choose(void)
 
 SCENARIO(services_are_back_soon_after_a_restart_that_took_long)
 {
-    places_choose();
+    locations_choose();
     struct process *registry = registry_start("leave-propagate=8s");
     (void)service_start("web-1");
     (void)service_start("web-2");
@@ -72,7 +72,7 @@ SCENARIO(services_are_back_soon_after_a_restart_that_took_long)
 /* It lets them join, and is gone without a further word. */
 SCENARIO(services_that_joined_a_registry_while_it_left_are_there_after_its_restart)
 {
-    places_choose();
+    locations_choose();
     struct process *registry = registry_start("leave-propagate=4s");
     struct process *early = service_start("early"); /* else the registry would leave at once */
     assert_soon(services_count() == 1);

@@ -119,7 +119,7 @@ SCENARIO(agents_without_compression_are_understood)
     node_kill(&node);
 }
 
-SCENARIO(an_agent_bound_to_every_address_is_no_stranger)
+SCENARIO(an_agent_bound_to_every_address_is_no_unknown_peer)
 {
     struct node node = lan_node("node", NULL);
     char join[96];
@@ -289,7 +289,7 @@ struct quiet_cluster {
     const struct agent *agents[3];
 };
 
-static struct quiet_check look_at_quiet_cluster(void *context)
+static struct quiet_check check_quiet_cluster(void *context)
 {
     const struct quiet_cluster *cluster = context;
     struct quiet_check look = {.is_complete = true};
@@ -320,7 +320,7 @@ SCENARIO(a_cluster_of_both_is_quiet_for_a_minute)
         assert_eventually(agent_members_count(agents[i], "alive") == 5);
     }
     struct quiet_cluster cluster = {.nodes = {&one, &two}, .agents = {&first, &second, &third}};
-    assert_quiet_minute(look_at_quiet_cluster, &cluster);
+    assert_quiet_minute(check_quiet_cluster, &cluster);
     assert_int_equal(COUNTER(&one, packets_rejected) + COUNTER(&two, packets_rejected), 0);
     assert_int_equal(COUNTER(&one, packet_parts_rejected), 0);
     struct rf_serf_stats stats = {0};
@@ -337,7 +337,7 @@ int main(int argc, char **argv)
         scenario_test(our_node_that_joins_one_agent_learns_of_all),
         scenario_test(tags_that_change_on_either_side_reach_the_other),
         scenario_test(agents_without_compression_are_understood),
-        scenario_test(an_agent_bound_to_every_address_is_no_stranger),
+        scenario_test(an_agent_bound_to_every_address_is_no_unknown_peer),
     };
     const struct CMUnitTest leave[] = {
         scenario_test(who_leaves_on_either_side_is_left_for_the_other),

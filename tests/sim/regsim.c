@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * regsim - runs scenarios of the simulator and holds them to their aims.
+ * regsim.c - runs simulator scenarios and checks their results against targets.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -17,7 +17,7 @@
 #include "tools/common/standard_fds.h"
 
 enum {
-    EXIT_FAILED = 1, /* an aim was missed, or the report could not be written */
+    EXIT_FAILED = 1, /* a target was missed, or the report could not be written */
     EXIT_USAGE = 2,
     COMMAND_SIZE = 1024,
 };
@@ -36,19 +36,19 @@ static struct arguments arguments;
 static const struct rf_option table[] = {
     {.name = "scenario",
      .value_name = "NAME",
-     .help = "What to run; --list tells the names.",
+     .help = "The scenario to run; see --list.",
      .type = RF_OPTION_TEXT,
      .text = &arguments.scenario},
     {.name = "members",
      .value_name = "N",
-     .help = "Nodes of the cluster; by default as --list tells, several sizes for some.",
+     .help = "Cluster size; see --list for the defaults.",
      .type = RF_OPTION_NUMBER,
      .min = 2,
      .max = RF_SIM_NODES_MAX,
      .number = &arguments.members},
     {.name = "seeds",
      .value_name = "N",
-     .help = "How many runs, each from a seed of its own.",
+     .help = "Number of runs, each with its own seed.",
      .type = RF_OPTION_NUMBER,
      .min = 1,
      .max = SEEDS_MAX,
@@ -82,7 +82,7 @@ static const struct rf_option table[] = {
      .type = RF_OPTION_FLAG,
      .flag = &arguments.is_quiet},
     {.name = "list",
-     .help = "The scenarios, what they show and their defaults.",
+     .help = "List the scenarios and their defaults.",
      .type = RF_OPTION_FLAG,
      .flag = &arguments.is_list},
     {.name = "help", .help = "This text.", .type = RF_OPTION_FLAG, .flag = &arguments.is_help},
@@ -100,7 +100,7 @@ static int usage(const char *text)
     return EXIT_USAGE;
 }
 
-/* What was asked for is printed, or not. */
+/* Flushes standard output and returns the exit status. */
 static int end_printing(void)
 {
     if (fflush(stdout) == 0 && ferror(stdout) == 0) {
@@ -114,12 +114,12 @@ static int help(void)
 {
     (void)puts("usage: regsim --scenario NAME [OPTION]...\n"
                "       regsim --list\n\n"
-               "Runs clusters of the real gossip machines on a virtual clock and holds what it\n"
-               "finds to the aims of the scenario.\n");
+               "Simulates a cluster that runs the real gossip code on a virtual clock, "
+               "and\ncompares the results with the scenario's aims.\n");
     rf_options_print(&options, UINT32_MAX, stdout);
     (void)puts(
         "\nExit status: 0 every aim is met, 1 one is missed or the report cannot be written,\n"
-        "2 wrong usage. A broken invariant of a machine ends the program by SIGABRT.");
+        "2 wrong usage. A violated invariant aborts the program.");
     return end_printing();
 }
 
@@ -144,7 +144,7 @@ static int list(void)
     return end_printing();
 }
 
-/* As JSON and a picture can have it, whatever the name of a file is. */
+/* Sanitized for use in JSON and SVG. */
 static void join_arguments(int argc, char **argv, char command[COMMAND_SIZE])
 {
     char text[COMMAND_SIZE] = "regsim";
@@ -156,7 +156,7 @@ static void join_arguments(int argc, char **argv, char command[COMMAND_SIZE])
     (void)rf_bench_plain_text(text, command, COMMAND_SIZE);
 }
 
-/* An option that the scenario does nothing with is a mistake, not to be passed over. */
+/* An option that the scenario does not use is an error. */
 static int check_meaning(const struct rf_scenario *scenario, struct rf_error *err)
 {
     const struct {
@@ -168,14 +168,14 @@ static int check_meaning(const struct rf_scenario *scenario, struct rf_error *er
                  {"duration", arguments.duration_ms, scenario->duration_s}};
     for (size_t i = 0; i < sizeof(given) / sizeof(given[0]); i++) {
         if (given[i].value > 0 && given[i].standard == 0) {
-            return rf_error_set(err, -EINVAL, "--%s means nothing to scenario '%s'", given[i].name,
+            return rf_error_set(err, -EINVAL, "--%s does not apply to scenario '%s'", given[i].name,
                                 scenario->name);
         }
     }
     return 0;
 }
 
-/* Of this one thread, so that a machine that does other things too makes no difference. */
+/* CPU time, so that other load on the host does not matter. */
 static double processor_s(void)
 {
     struct timespec now;
@@ -256,11 +256,11 @@ int main(int argc, char **argv)
         return list();
     }
     if (arguments.scenario == NULL) {
-        return usage("no --scenario; regsim --list tells the names");
+        return usage("no --scenario; see regsim --list");
     }
     const struct rf_scenario *scenario = rf_scenario_find(arguments.scenario);
     if (scenario == NULL) {
-        (void)fprintf(stderr, "regsim: --scenario '%s': unknown; regsim --list tells the names\n",
+        (void)fprintf(stderr, "regsim: --scenario '%s': unknown; see regsim --list\n",
                       arguments.scenario);
         return EXIT_USAGE;
     }

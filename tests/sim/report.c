@@ -24,7 +24,7 @@ static void release(void *array)
     free(array);
 }
 
-/* Room for one more element; programs of tests end without memory. */
+/* Grows the array by one element. Aborts if out of memory. */
 static void *grown(void *array, size_t count, size_t *capacity, size_t size)
 {
     if (count < *capacity) {
@@ -165,7 +165,7 @@ bool rf_report_passes(const struct rf_report *report)
     return true;
 }
 
-/* ---- for people ---- */
+/* ---- text ---- */
 
 static void put_value(FILE *out, int width, double value)
 {
@@ -224,7 +224,7 @@ int rf_report_print(const struct rf_report *report, const struct rf_report_head 
     return finish(out, err);
 }
 
-/* ---- for programs ---- */
+/* ---- JSON ---- */
 
 static json_t *number(double value)
 {

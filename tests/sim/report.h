@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * report.h - what a scenario found: rows of figures, with an aim beside those that have one, and
- * curves for a picture.
+ * report.h - a scenario's results: rows of figures with optional targets, and curves for a plot.
  */
 #ifndef RF_TESTS_SIM_REPORT_H
 #define RF_TESTS_SIM_REPORT_H
@@ -28,8 +27,8 @@ struct rf_samples {
 void rf_samples_add(struct rf_samples *samples, double value);
 void rf_samples_fini(struct rf_samples *samples);
 
-/* The smallest value that `percent` of the samples do not exceed (nearest rank): 50 the median, 100
- * the greatest. Samples that never came count with INFINITY. NAN: there is none. Sorts. */
+/* Nearest-rank percentile: 50 is the median, 100 the maximum. Events that never happened count as
+ * INFINITY. Returns NAN without samples. Sorts the samples. */
 double rf_samples_percentile(struct rf_samples *samples, double percent);
 double rf_samples_mean(const struct rf_samples *samples); /* NAN: there is none */
 
@@ -49,7 +48,7 @@ struct rf_row {
     double bound;
 };
 
-/* Whether the figure is as it should be; those without an aim are. */
+/* Returns true if the figure meets its target, or has none. */
 bool rf_row_passes(const struct rf_row *row);
 
 /* ---- curves ---- */
@@ -59,7 +58,7 @@ struct rf_curve {
     char x_title[RF_REPORT_TEXT_SIZE];
     char y_title[RF_REPORT_TEXT_SIZE];
     char name[RF_REPORT_TEXT_SIZE];
-    bool is_log; /* both axes; of the panel: its first curve's counts */
+    bool is_log; /* both axes; a panel uses the value of its first curve */
     struct rf_bench_point *points;
     size_t points_count;
     size_t points_capacity;
@@ -76,10 +75,10 @@ struct rf_report {
 
 void rf_report_fini(struct rf_report *report);
 
-/* Memory blocks that all samples and reports hold: these outlive the simulations they are about. */
+/* Allocations held by samples and reports, which outlive the simulations. */
 int64_t rf_report_blocks_held(void);
 
-/* A figure; `format` says what it is. */
+/* Adds a figure, described by `format`. */
 __attribute__((format(printf, 6, 7))) void rf_report_row(struct rf_report *report, double value,
                                                          const char *unit, enum rf_aim aim,
                                                          double bound, const char *format, ...);
@@ -95,7 +94,7 @@ void rf_report_distribution(struct rf_report *report, const char *panel, const c
 
 bool rf_report_passes(const struct rf_report *report);
 
-/* What surrounds the rows. */
+/* Metadata of a report. */
 struct rf_report_head {
     const char *scenario;
     const char *what;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * run.c - what scenarios share: seeds, beginning and end of a simulation, progress, healing.
+ * run.c - helpers for scenarios: seeds, setup and teardown, progress, healing.
  */
 #include <math.h>
 #include <stdarg.h>
@@ -25,7 +25,7 @@ uint64_t rf_run_seed(const struct rf_run *run, size_t i)
     return run->seed + i;
 }
 
-/* Of machines and simulator, without what is kept for the report. */
+/* Allocations of the nodes and the simulator, excluding the report. */
 static int64_t blocks_held(void)
 {
     return rf_sim_blocks_held() - rf_report_blocks_held();
@@ -60,7 +60,7 @@ void rf_run_progress(const struct rf_run *run, size_t done, size_t all, const ch
     (void)vsnprintf(text, sizeof(text), format, args);
     va_end(args);
     (void)fprintf(stderr, "\r\033[K%s: %zu/%zu %s", run->scenario->name, done, all, text);
-    (void)fflush(stderr); /* only for people */
+    (void)fflush(stderr);
 }
 
 void rf_run_formed(struct rf_sim *sim, size_t count)

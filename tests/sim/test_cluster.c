@@ -508,7 +508,7 @@ static void driven_up(struct rf_sim *sim)
     assert_int_equal(rf_sim_seen_as(sim, 2, RF_SERF_ALIVE), 20);
 }
 
-static void a_member_driven_to_an_absurd_incarnation_is_heard_at_once(void **state)
+static void a_member_driven_to_an_out_of_range_incarnation_is_heard_at_once(void **state)
 {
     (void)state;
     FOR_SEEDS(driven_up);
@@ -572,7 +572,7 @@ static void a_member_that_is_killed_and_started_elsewhere_keeps_its_name(void **
 static void stopped_and_claimed(struct rf_sim *sim)
 {
     start_twenty(sim);
-    rf_sim_pause(sim, 2, 4 * RF_SIM_S, false); /* its machine still accepts connections */
+    rf_sim_pause(sim, 2, 4 * RF_SIM_S, false); /* its host still accepts connections */
     start_node_2_again(sim);
     for (int i = 0; i < 40; i++) {
         rf_sim_run(sim, RF_SIM_S);
@@ -610,7 +610,7 @@ static void silent_and_claimed(struct rf_sim *sim)
     }
 }
 
-static void a_member_that_is_cut_off_keeps_its_name_until_it_is_declared_dead(void **state)
+static void a_member_that_is_isolated_keeps_its_name_until_it_is_declared_dead(void **state)
 {
     (void)state;
     FOR_SEEDS(silent_and_claimed);
@@ -661,7 +661,7 @@ static void replaced_while_silent(struct rf_sim *sim)
     assert_false(sim->nodes[19].has_lost_name);
 }
 
-static void a_service_that_waits_has_its_name_when_its_silent_place_is_dead(void **state)
+static void a_service_that_waits_has_its_name_when_its_silent_address_is_dead(void **state)
 {
     (void)state;
     FOR_SEEDS(replaced_while_silent);
@@ -862,11 +862,11 @@ int main(void)
         cmocka_unit_test(changed_tags_reach_everybody),
         cmocka_unit_test(user_events_reach_everybody_once_and_newcomers_too),
         cmocka_unit_test(of_two_nodes_with_one_name_the_newcomer_gives_way),
-        cmocka_unit_test(a_member_driven_to_an_absurd_incarnation_is_heard_at_once),
+        cmocka_unit_test(a_member_driven_to_an_out_of_range_incarnation_is_heard_at_once),
         cmocka_unit_test(a_member_that_is_killed_and_started_elsewhere_keeps_its_name),
         cmocka_unit_test(a_member_that_is_stopped_keeps_its_name),
-        cmocka_unit_test(a_member_that_is_cut_off_keeps_its_name_until_it_is_declared_dead),
-        cmocka_unit_test(a_service_that_waits_has_its_name_when_its_silent_place_is_dead),
+        cmocka_unit_test(a_member_that_is_isolated_keeps_its_name_until_it_is_declared_dead),
+        cmocka_unit_test(a_service_that_waits_has_its_name_when_its_silent_address_is_dead),
         cmocka_unit_test(a_service_that_one_member_pings_still_gets_its_name_at_the_registry),
         cmocka_unit_test(of_two_nodes_with_one_name_the_younger_ends),
         cmocka_unit_test(a_majority_counts_more_than_age),

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * Guests in a cluster of three registries and two services, on a virtual clock.
+ * test_leased.c - Leased members in a cluster of three registries and two services, on a virtual
+ * clock.
  */
 #include <errno.h>
 #include <setjmp.h>
@@ -18,7 +19,7 @@ enum { REGISTRIES = 3, NODES = 5, TTL_S = 10, MANY = 300 };
 
 static struct rf_sim sim;
 static uint64_t seed;
-static size_t ends_count; /* how often any registry has seen any guest leave or fail */
+static size_t ends_count; /* leaves and failures of leased members, seen by any registry */
 
 static void count_ends(struct rf_sim *cluster, size_t observer, const struct rf_output *output,
                        void *context)
@@ -58,7 +59,7 @@ static void run_s(uint64_t seconds)
     rf_sim_run(&sim, seconds * RF_SIM_S);
 }
 
-static struct rf_guest_order order_of(enum rf_guest_op op, int number)
+static struct rf_guest_order request_of(enum rf_guest_op op, int number)
 {
     struct rf_guest_order order = {.op = op, .group = "web", .addr = "10.9.9.9:80", .ttl_s = TTL_S};
     (void)snprintf(order.id, sizeof(order.id), "guest-%d", number);
@@ -68,7 +69,7 @@ static struct rf_guest_order order_of(enum rf_guest_op op, int number)
 static int carry_out(size_t index, struct rf_guest_order *order)
 {
     int code;
-    while ((code = rf_sim_guest_order(&sim, index, order)) == -EINPROGRESS) {
+    while ((code = rf_sim_leased_request(&sim, index, order)) == -EINPROGRESS) {
         rf_sim_run(&sim, 5 * RF_SIM_MS);
     }
     return code;
@@ -77,12 +78,12 @@ static int carry_out(size_t index, struct rf_guest_order *order)
 /* Returns the index of the host, or an error. */
 static int ask(size_t index, enum rf_guest_op op, int number)
 {
-    struct rf_guest_order order = order_of(op, number);
+    struct rf_guest_order order = request_of(op, number);
     const int code = carry_out(index, &order);
     return code < 0 ? code : (int)rf_sim_index(&sim, order.via, strlen(order.via));
 }
 
-/* Registers guest 0 at node 0, and waits until all know. */
+/* Registers leased member 0 at node 0, and waits until all nodes have it. */
 static void settle_one(void)
 {
     assert_int_equal(ask(0, RF_GUEST_PUT, 0), 0);
@@ -90,7 +91,7 @@ static void settle_one(void)
     assert_int_equal(ask(0, RF_GUEST_RENEW, 0), 0);
 }
 
-/* Guests with that status, summed over the registries that run. */
+/* Leased members with that status, summed over the running registries. */
 static size_t seen_as(enum rf_serf_status status)
 {
     size_t count = 0;
@@ -115,7 +116,7 @@ static void await_missing_host(void)
     assert_true(rf_sim_run_until(&sim, is_host_missed, RF_SIM_MINUTE));
 }
 
-static void a_guest_leaves_when_its_time_ends_and_is_forgotten(void **state)
+static void a_leased_member_leaves_when_its_time_ends_and_is_removed(void **state)
 {
     (void)state;
     settle_one();
@@ -165,7 +166,7 @@ static void hundreds_are_taken_over_and_disturb_no_probe(void **state)
     assert_int_equal(rf_serf_rejoin_count(sim.nodes[2].serf), 1);
 }
 
-static void hundreds_of_new_ones_delay_no_query_and_no_news_of_a_node(void **state)
+static void hundreds_of_new_ones_delay_no_query_and_no_broadcast_of_a_node(void **state)
 {
     (void)state;
     for (int i = 0; i < MANY; i++) {
@@ -201,7 +202,7 @@ static void an_orphan_ends_at_the_same_time_on_a_registry_that_starts_late(void 
     assert_int_equal(seen_as(RF_SERF_FAILED), 2);
 }
 
-static void a_host_that_leaves_ends_no_guest_and_the_orphan_can_be_deleted(void **state)
+static void a_host_that_leaves_ends_no_leased_member_and_the_orphan_can_be_deleted(void **state)
 {
     (void)state;
     settle_one();
@@ -229,7 +230,7 @@ static void a_host_that_restarts_keeps_it_for_one_time_to_live(void **state)
     assert_int_equal(seen_as(RF_SERF_LEFT), 3);
 }
 
-static void a_host_that_takes_no_orders_hands_it_over(void **state)
+static void a_host_that_takes_no_requests_hands_it_over(void **state)
 {
     (void)state;
     settle_one();
@@ -363,10 +364,10 @@ static void a_false_death_is_refuted_and_moves_no_key(void **state)
     assert_int_equal(ends_count, 0);
 }
 
-static void a_node_comes_before_a_guest_of_its_name(void **state)
+static void a_node_comes_before_a_leased_member_of_its_name(void **state)
 {
     (void)state;
-    struct rf_guest_order order = order_of(RF_GUEST_PUT, 0);
+    struct rf_guest_order order = request_of(RF_GUEST_PUT, 0);
     (void)snprintf(order.id, sizeof(order.id), "node-4");
     assert_int_equal(carry_out(0, &order), -EEXIST);
     rf_sim_kill(&sim, 4);
@@ -382,13 +383,13 @@ static void a_node_comes_before_a_guest_of_its_name(void **state)
     assert_int_equal(ends_count, 0);
 }
 
-static void a_full_host_refuses_new_guests_and_renews_its_own(void **state)
+static void a_full_host_refuses_new_leased_members_and_renews_its_own(void **state)
 {
     (void)state;
     rf_sim_restart(&sim, 0);
     struct rf_serf *serf = sim.nodes[0].serf;
     for (int i = 0; i <= RF_GUESTS_HOSTED_MAX; i++) {
-        struct rf_guest_order order = order_of(RF_GUEST_PUT, i);
+        struct rf_guest_order order = request_of(RF_GUEST_PUT, i);
         order.has_weight = true;
         assert_int_equal(rf_serf_leased_request(serf, sim.now_ns, &order, NULL),
                          i < RF_GUESTS_HOSTED_MAX ? 0 : RF_ELIMIT);
@@ -396,8 +397,8 @@ static void a_full_host_refuses_new_guests_and_renews_its_own(void **state)
     assert_int_equal(ask(0, RF_GUEST_PUT, 7), 0);
 }
 
-/* An order of node 1 to put guest 0, as it is on the wire. Each byte is damaged in turn. */
-static void damaged_orders_break_no_invariant(void **state)
+/* Node 1's request to put leased member 0, in wire format. Each byte is corrupted in turn. */
+static void damaged_requests_break_no_invariant(void **state)
 {
     (void)state;
     static const char order[] = "\10\147\0\0\1\246node-1\247guest-0\332\0\45"
@@ -410,10 +411,10 @@ static void damaged_orders_break_no_invariant(void **state)
         rf_sim_inject(&sim, 0, bytes, bit / 8 + 1);
         rf_sim_inject(&sim, 0, bytes, sizeof(bytes));
         rf_serf_check(sim.nodes[0].serf);
-        (void)ask(0, RF_GUEST_PUT, 0); /* the order may have deleted it */
+        (void)ask(0, RF_GUEST_PUT, 0); /* the request may have deleted it */
     }
     rf_sim_inject(&sim, 0, (const uint8_t *)order, sizeof(bytes));
-    struct rf_guest_order renewal = order_of(RF_GUEST_RENEW, 0);
+    struct rf_guest_order renewal = request_of(RF_GUEST_RENEW, 0);
     assert_int_equal(carry_out(0, &renewal), 0);
     assert_int_equal(renewal.ttl_s, 2);
 }
@@ -425,14 +426,14 @@ int main(void)
     const char *chosen = getenv("RF_SIM_SEED");
     seed = chosen == NULL ? 1 : strtoull(chosen, NULL, 10);
     const struct CMUnitTest tests[] = {
-        CASE(a_guest_leaves_when_its_time_ends_and_is_forgotten),
+        CASE(a_leased_member_leaves_when_its_time_ends_and_is_removed),
         CASE(renewals_at_any_registry_keep_it_though_packets_are_lost),
         CASE(hundreds_are_taken_over_and_disturb_no_probe),
-        CASE(hundreds_of_new_ones_delay_no_query_and_no_news_of_a_node),
+        CASE(hundreds_of_new_ones_delay_no_query_and_no_broadcast_of_a_node),
         CASE(an_orphan_ends_at_the_same_time_on_a_registry_that_starts_late),
-        CASE(a_host_that_leaves_ends_no_guest_and_the_orphan_can_be_deleted),
+        CASE(a_host_that_leaves_ends_no_leased_member_and_the_orphan_can_be_deleted),
         CASE(a_host_that_restarts_keeps_it_for_one_time_to_live),
-        CASE(a_host_that_takes_no_orders_hands_it_over),
+        CASE(a_host_that_takes_no_requests_hands_it_over),
         CASE(a_snapshot_brings_it_back_unless_its_time_is_over),
         CASE(a_host_that_was_stopped_drops_it_silently),
         CASE(of_two_puts_at_once_one_wins),
@@ -440,9 +441,9 @@ int main(void)
         CASE(a_takeover_behind_a_cut_does_not_end_it_later),
         CASE(a_registry_that_missed_its_leave_can_register_it_again),
         CASE(a_false_death_is_refuted_and_moves_no_key),
-        CASE(a_node_comes_before_a_guest_of_its_name),
-        CASE(damaged_orders_break_no_invariant),
-        CASE(a_full_host_refuses_new_guests_and_renews_its_own),
+        CASE(a_node_comes_before_a_leased_member_of_its_name),
+        CASE(damaged_requests_break_no_invariant),
+        CASE(a_full_host_refuses_new_leased_members_and_renews_its_own),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -53,7 +53,7 @@ def traces(result):
     ("--json", 2, "no --scenario"),
     ("--scenario nothing", 2, "--scenario 'nothing': unknown"),
     ("--scenario crash --members 1", 2, "members"),
-    ("--scenario crash --duration 5s", 2, "--duration means nothing to scenario"),
+    ("--scenario crash --duration 5s", 2, "--duration does not apply to scenario"),
     ("--scenario crash more", 2, "'more': no arguments are taken"),
     (f"{SMALL} --json", 0, '"pass": true'),
     ("--scenario bootstrap --members 200 --seeds 1 --duration 1s", 1, "FAIL"),

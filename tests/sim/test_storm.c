@@ -28,7 +28,7 @@ struct storm {
     uint64_t downtime_ns; /* each node is down for up to this time */
     uint32_t loss_percent;
     uint32_t leave_percent; /* of the nodes that leave gracefully instead of ending */
-    bool is_total;          /* all are down for a moment, so that nobody remembers */
+    bool is_total;          /* all are down at once, so no state survives */
 };
 
 /* When a node ends and starts; joins until it works, as the driver's joiner does. */
@@ -194,7 +194,7 @@ static void all_restarted_after_being_declared_dead_are_alive_everywhere_again(v
                                         .downtime_ns = 60 * RF_SIM_S});
 }
 
-static void a_cluster_that_was_down_as_a_whole_comes_back(void **state)
+static void a_cluster_that_was_down_entirely_comes_back(void **state)
 {
     (void)state;
     for_seeds(__func__, &(struct storm){.nodes_count = 32,
@@ -249,8 +249,8 @@ static void pause_one(uint64_t seed, size_t nodes_count, uint64_t duration_ns)
     rf_sim_run(&sim, 10 * RF_SIM_S + rf_random_below(&sim.random, RF_SIM_S));
     deaths_by_the_paused = 0;
     sim.on_member = count_deaths;
-    /* It hears nothing until it suspects somebody, who has only a moment left when it is stopped;
-     * and what is said meanwhile is lost, as to a machine that is paused. */
+    /* It receives nothing until it suspects a node, and is paused just before that suspicion
+     * expires. Packets sent meanwhile are lost, as for a paused host. */
     sim.nodes[0].in_loss_ppm = 100 * RF_SIM_PERCENT;
     const struct rf_swim *swim = sim.nodes[0].serf->swim;
     while (swim->suspects.count == 0 ||
@@ -288,7 +288,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(all_restarted_within_seconds_are_alive_everywhere_again),
         cmocka_unit_test(all_restarted_after_being_declared_dead_are_alive_everywhere_again),
-        cmocka_unit_test(a_cluster_that_was_down_as_a_whole_comes_back),
+        cmocka_unit_test(a_cluster_that_was_down_entirely_comes_back),
         cmocka_unit_test(leaving_and_returning_in_numbers_leaves_nobody_behind),
         cmocka_unit_test(a_storm_over_a_large_cluster_heals_too),
         cmocka_unit_test(who_wakes_after_a_pause_declares_nobody_dead),

@@ -55,7 +55,7 @@ void rf_joining_step(struct rf_sim *sim, void *context)
     struct rf_joining *joining = context;
     struct rf_sim_node *node = &sim->nodes[joining->index];
     if (node->serf == NULL || (joining->tries > 0 && node->generation != joining->generation)) {
-        return; /* the process that wanted to join is gone */
+        return; /* the joining process has exited */
     }
     if (joining->tries > 0 && node->joins_done > joining->joins_done &&
         rf_serf_alive_count(node->serf) > 1) {

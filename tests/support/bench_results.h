@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * bench_results.h - results as a benchmark could have measured them, for tests of what is made of
- * them.
+ * bench_results.h - synthetic benchmark results, for tests of reports and plots.
  */
 #ifndef RF_TESTS_SUPPORT_BENCH_RESULTS_H
 #define RF_TESTS_SUPPORT_BENCH_RESULTS_H
@@ -51,7 +50,7 @@ static inline void bench_samples_fini(struct bench_samples *samples)
     free(samples->latencies);
 }
 
-/* The next result: closed loop, one thread, no request yet. There is room for BENCH_SAMPLES_MAX. */
+/* Adds an empty closed-loop result with one thread; at most BENCH_SAMPLES_MAX. */
 static inline struct bench_result *bench_samples_add(struct bench_samples *samples,
                                                      const char *name, const char *engine,
                                                      uint32_t connections, uint32_t depth,

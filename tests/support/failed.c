@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * failed.c - what a failed test had allocated is no leak. cmocka jumps out of a test at a failed
- * assertion, and frees nothing. The leak checker's report of that would pass for a fault of the
- * product, and a test that had too little time would get no second run.
+ * failed.c - suppresses the leak check after a failed test.
  *
- * Linked into each program with cmocka, in builds with the address sanitizer.
+ * cmocka jumps out of a test at a failed assertion and frees nothing. A leak report would look like
+ * a product defect, and would prevent the retry of a test that timed out. Linked into each cmocka
+ * program in AddressSanitizer builds.
  */
 #include <sanitizer/lsan_interface.h>
 #include <setjmp.h>
@@ -29,7 +29,7 @@ int __wrap__cmocka_run_group_tests(const char *name, const struct CMUnitTest *te
     return failed_count;
 }
 
-/* The leak checker asks at the end of the process, and calls its own if this is hidden. */
+/* LeakSanitizer calls this at exit; it must be visible to override the default. */
 __attribute__((visibility("default"))) int __lsan_is_turned_off(void)
 {
     return failed_count != 0;

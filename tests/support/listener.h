@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * listener.h - for tests that are the other end of a connection themselves. Include it after
- * cmocka.h.
+ * listener.h - a TCP listener for tests that act as the server. Include it after cmocka.h.
  */
 #ifndef RF_TESTS_SUPPORT_LISTENER_H
 #define RF_TESTS_SUPPORT_LISTENER_H

@@ -26,8 +26,8 @@ struct record {
 static bool record_open(struct rf_slice bytes, struct record *ret)
 {
     struct rf_unpacker unpacker = rf_unpacker(bytes);
-    struct rf_unpacker whole = unpacker; /* the limit of nesting counts this map too */
-    if (rf_unpack_skip(&whole) != 0 || rf_unpack_map(&unpacker, &ret->count) != 0 ||
+    struct rf_unpacker entire = unpacker; /* the limit of nesting counts this map too */
+    if (rf_unpack_skip(&entire) != 0 || rf_unpack_map(&unpacker, &ret->count) != 0 ||
         ret->count > FIELDS_MAX) {
         return false;
     }

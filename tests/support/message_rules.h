@@ -13,18 +13,15 @@
 
 enum { MESSAGE_RULES_NAMES_MAX = 256 };
 
-/* The addresses that a peer was told of, by name. Zeroed: none. */
+/* The addresses sent to a peer, by node name. A zeroed struct is empty. */
 struct message_rules_view {
     uint64_t names[MESSAGE_RULES_NAMES_MAX]; /* hashes */
     struct rf_address addresses[MESSAGE_RULES_NAMES_MAX];
     size_t count;
 };
 
-/*
- * A message as it goes into a packet (RF_OUTPUT_PACKET), compounds included, or the whole of one as
- * it goes into a stream (RF_OUTPUT_EXCHANGE, replies). `view` may be NULL.
- * Returns NULL if it meets all rules, otherwise the first rule that it breaks.
- */
+/* Checks the message of an RF_OUTPUT_PACKET, including compounds, or a complete stream message.
+ * `view` may be NULL. Returns the first violated rule, or NULL. */
 const char *message_rules_check_packet(struct message_rules_view *view, struct rf_slice message);
 const char *message_rules_check_stream(struct message_rules_view *view, struct rf_slice message);
 

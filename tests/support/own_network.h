@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * own_network.h - runs a test program in a network namespace of its own, where it may do as it
- * likes.
+ * own_network.h - runs a test program in a private network namespace.
  */
 #ifndef RF_TESTS_SUPPORT_OWN_NETWORK_H
 #define RF_TESTS_SUPPORT_OWN_NETWORK_H
@@ -20,7 +19,8 @@
     "ip link set " name " up && "
 #define ADDRESS(device, address) "ip addr add " address " dev " device " && "
 
-/* First in main. Starts the program again, inside; goes on outside where that is not allowed. */
+/* Call first in main. Re-executes the program in the namespace, or continues outside if that is not
+ * permitted. */
 static inline void own_network_enter(char **argv)
 {
     if (getenv(IN_NAMESPACE) == NULL && system("unshare -rn true 2>/dev/null") == 0) {

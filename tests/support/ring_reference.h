@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: MIT
  *
- * ring_reference.h - the definition of docs/reference/placements.md, word by word, as slow as it
- * may be: a sorted array that every form and history of a ring is held to. It shares no code with
- * core/ring*.c; the crc is done bit by bit, and its rule is the greatest point not above, without
- * complements.
+ * ring_reference.h - a slow, literal implementation of the ring's definition
+ * (docs/reference/placements.md).
+ *
+ * Every representation and update history of a ring is compared with this sorted array. It shares
+ * no code with core/ring: the CRC is computed bit by bit, and its rule is the greatest point not
+ * above the hash, without complements.
  */
 #ifndef RF_TESTS_SUPPORT_RING_REFERENCE_H
 #define RF_TESTS_SUPPORT_RING_REFERENCE_H
@@ -99,7 +101,7 @@ static inline void reference_free(struct reference *reference)
     free(reference->points);
 }
 
-/* What a lookup takes, back to what the definition speaks of. */
+/* Converts a lookup hash back to the hash of the definition. */
 static inline uint64_t reference_hash_of(const struct reference *reference, uint64_t hash)
 {
     return reference->placement == RF_PLACEMENT_V1 ? hash : (uint32_t) ~(hash >> 32);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * sample_catalog.h - a catalog to answer from: a group of three, one whose lists need several
- * pages, and one that nobody is left in.
+ * sample_catalog.h - a sample catalog: a group of three, one whose list needs several pages, and
+ * one with no member in the ring.
  */
 #ifndef RF_TESTS_SUPPORT_SAMPLE_CATALOG_H
 #define RF_TESTS_SUPPORT_SAMPLE_CATALOG_H

@@ -20,7 +20,7 @@ int serf_dump_tags(FILE *out, const char *path, struct rf_slice meta);
 int serf_dump_filters(FILE *out, const char *path, const struct rf_slice *filters, size_t count);
 int serf_dump_packet(FILE *out, const struct rf_envelope *envelope, struct rf_packet *packet,
                      struct rf_slice bytes);
-/* After the parser has said that the message is whole. */
+/* Call after the parser has completed the message. */
 int serf_dump_stream(FILE *out, const struct rf_stream_parser *parser);
 
 #endif

@@ -66,11 +66,9 @@ static inline void served_put_standard(struct served *served)
     served_put(served, "gone", "gone-1", "10.0.1.1:80", 1000, RF_MEMBER_LEFT);
 }
 
-/*
- * Starts a server on `addr` over an empty catalog. NULL: on a free port of a loopback address of
- * this process's own, where nobody else takes the port while the server is away. Returns 0 or the
- * code of rf_server_start, which may be that there is no io_uring.
- */
+/* Starts a server with an empty catalog on `addr`. NULL: a free port on a loopback address unique
+ * to this process, so that the port stays free across a restart. Returns 0, or the error of
+ * rf_server_start, such as a missing io_uring. */
 static inline int served_start(struct served *served, const char *addr, enum rf_io io,
                                struct rf_error *err)
 {

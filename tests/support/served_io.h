@@ -16,7 +16,7 @@ enum {
 
 static enum rf_io served_io;
 
-/* Exits with 77 where the engine is not to be had. */
+/* Exits with 77 if the engine is unavailable. */
 static inline void served_choose_io(int argc, char **argv)
 {
     static struct served served;
@@ -53,7 +53,7 @@ static inline void served_sleep_ms(unsigned ms)
     nanosleep(&pause, NULL);
 }
 
-/* What its catalog itself says. */
+/* The expected answer, from its catalog. */
 static inline const char *served_owner(struct served *served, const char *group, const void *key,
                                        size_t key_size)
 {

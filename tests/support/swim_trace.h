@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * swim_trace.h - a SWIM machine named "me" that hears from others, and what it asks for and tells,
- * as words: for the tests of swim_*.c, each of which includes it once.
+ * swim_trace.h - a SWIM state machine named "me", with its outputs and events rendered as text.
+ * Each SWIM unit test includes it once.
  */
 #ifndef RF_TESTS_SUPPORT_SWIM_TRACE_H
 #define RF_TESTS_SUPPORT_SWIM_TRACE_H
@@ -22,12 +22,12 @@
 #define MS UINT64_C(1000000)
 
 static struct rf_swim *swim;
-static struct rf_records out; /* what the machine asks of its driver */
+static struct rf_records out; /* outputs for the driver */
 static uint64_t now_ns;
 static char trace[4096];
 static struct rf_packet packet;
 
-static char declared_dead[64]; /* the last "NAME by NAME" that was told */
+static char declared_dead[64]; /* the last dead notice, as "NAME by NAME" */
 static const struct rf_address anywhere = {.ip = {10, 0, 0, 250}, .ip_size = 4, .port = 1};
 
 /* Node "x" lives at 10.0.0.x:7946. */
@@ -45,7 +45,7 @@ static inline int setup(void **state)
     config.address = address_of("m");
     now_ns = 1000 * MS;
     assert_int_equal(rf_swim_new(&config, &out, 5, now_ns, &swim, NULL), 0);
-    swim->reverse_syncs_left = 0; /* messages come from a stranger here */
+    swim->reverse_syncs_left = 0; /* the source of messages: an unknown peer */
     rf_records_clear(&swim->events);
     return 0;
 }
@@ -76,7 +76,7 @@ static inline void trace_packet(const struct rf_output *output)
     }
 }
 
-/* What the machine asked for and told since the last call, as words. */
+/* Returns the outputs and events since the last call, as text. */
 static inline const char *outputs(void)
 {
     static const char *const event_names[] = {
@@ -174,7 +174,8 @@ static inline void tick_at(uint64_t at_ns)
     rf_swim_tick(swim, now_ns);
 }
 
-/* Merges a state that came from `peer`, which this node has called; no address: from somebody. */
+/* Merges a state from `peer`, which this node connected to; an empty address means an incoming
+ * stream. */
 static inline int merge_from(struct rf_address peer, const struct rf_push_node_state *states,
                              size_t count)
 {

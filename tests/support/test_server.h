@@ -41,7 +41,7 @@ struct test_server {
 static enum rf_io test_io;
 static unsigned test_features_off;
 
-/* Exits with 77 where the engine is not to be had. */
+/* Exits with 77 if the engine is unavailable. */
 static inline void test_choose_engine(int argc, char **argv)
 {
     const char *name = argc > 1 ? argv[1] : "epoll";
@@ -76,7 +76,7 @@ static inline void test_fail(const char *what)
     abort();
 }
 
-/* Runs what changes the whole process in a child; returns its exit code. */
+/* Runs a function with process-wide effects in a child, and returns its exit code. */
 static inline int test_in_child(int (*run)(void))
 {
     fflush(NULL);
@@ -239,7 +239,7 @@ static inline int test_match(int fd, const char *group, const char *key)
     return header.status;
 }
 
-/* A number that INFO tells, asked on a connection of its own. */
+/* Returns a value from INFO, using a new connection. */
 static inline uint64_t test_info(const struct test_server *server, const char *name)
 {
     static uint8_t payload[RF_WIRE_PAGE_SIZE_MAX];

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * wire_roundtrip.h - decodes one frame of the binary protocol as a server or client would, walks
- * through all that it says, and encodes it again.
+ * wire_roundtrip.h - decodes a frame of the binary protocol, visits all its fields, and encodes it
+ * again.
  *
- * The protocol has one way to say a thing, so what a decoder takes must come out of the encoder
- * byte for byte: a check that needs no second implementation, for tests and fuzzers.
+ * The encoding is canonical, so every accepted frame must be reproduced byte for byte. Tests and
+ * fuzzers thus need no second implementation.
  */
 #ifndef RF_TESTS_SUPPORT_WIRE_ROUNDTRIP_H
 #define RF_TESTS_SUPPORT_WIRE_ROUNDTRIP_H
@@ -238,11 +238,8 @@ static inline long wire_reply_again(const struct rf_wire_header *header, const u
     }
 }
 
-/*
- * Returns 0 if `frame` is one whole frame that comes out again as it went in, the decoder's
- * negative code if it is refused (RF_EMORE: it is cut), WIRE_ROUNDTRIP_DIFFERS if the decoder took
- * what the encoder does not write.
- */
+/* Returns 0 if `frame` is one complete frame that round-trips; the decoder's negative code if it is
+ * rejected (RF_EMORE: truncated); or WIRE_ROUNDTRIP_DIFFERS. */
 static inline int wire_roundtrip(const uint8_t *frame, size_t size, bool is_reply)
 {
     if (size < RF_WIRE_HEADER_SIZE) {

@@ -645,9 +645,9 @@ static void describe_settings(void)
         const struct rf_gossip_setting_info *info = &rf_gossip_settings_info[i];
         char texts[5][RF_DURATION_TEXT_SIZE];
         (void)snprintf(setting_help[i], sizeof(setting_help[i]),
-                       "%s Range: %s to %s. Default: lan %s, wan %s, local %s.", info->meaning,
-                       rf_setting_format(info, info->least, texts[0]),
-                       rf_setting_format(info, info->most, texts[1]),
+                       "%s Range: %s to %s. Default: lan %s, wan %s, local %s.", info->help,
+                       rf_setting_format(info, info->min, texts[0]),
+                       rf_setting_format(info, info->max, texts[1]),
                        rf_setting_format(info, info->defaults[RF_GOSSIP_LAN], texts[2]),
                        rf_setting_format(info, info->defaults[RF_GOSSIP_WAN], texts[3]),
                        rf_setting_format(info, info->defaults[RF_GOSSIP_LOCAL], texts[4]));

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * rules.c - what a node believes of guests, and what time does to them. README.md has the rules in
- * words.
+ * rules.c - what a node believes of guests, and what time does to them. docs/internals/gossip.md
+ * has the rules in words.
  */
 #include "core/base/clock.h"
 #include "gossip/serf/private.h"

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * events.c - which user events and queries were seen already, and how long a query lasts. Events
- * are kept whole, since push/pulls carry them to nodes that missed them; of queries only the ids.
+ * events.c - deduplicates user events and queries, and computes the query timeout.
+ *
+ * Events are stored in full, because push/pulls carry them to nodes that missed them. Of queries
+ * only the ids are stored.
  */
 #include <stdlib.h>
 
@@ -26,10 +28,8 @@ static void slot_clear(struct rf_serf *serf, struct rf_event_slot *slot)
     slot->count = 0;
 }
 
-/*
- * Frees the oldest slots until `size` more bytes are allowed. What they held is still being
- * gossiped, and would be news again each time it comes: from now on it is too old.
- */
+/* Frees the oldest slots until `size` more bytes fit. Their events may still be circulating, so
+ * they are marked as too old; otherwise each copy would count as new. */
 static void evict_events(struct rf_serf *serf, size_t size)
 {
     while (serf->event_bytes + size > RF_SERF_EVENT_BYTES_MAX && serf->event_bytes > 0) {
@@ -60,7 +60,7 @@ static bool has_event(const struct rf_event_slot *slot, struct rf_slice name,
     return false;
 }
 
-/* Whether a time is older than what the buffers reach back to. */
+/* Returns true if `ltime` is older than the buffers reach. */
 static bool is_too_old(uint64_t clock, uint64_t ltime)
 {
     return clock > RF_SERF_EVENT_SLOTS && ltime < clock - RF_SERF_EVENT_SLOTS;
@@ -159,7 +159,7 @@ size_t rf_serf_queries_kept(const struct rf_serf *serf)
 
 uint64_t rf_serf_query_timeout_ns(const struct rf_serf *serf)
 {
-    enum { QUERY_TIMEOUT_MULT = 16 }; /* serf's QueryTimeoutMult */
+    enum { QUERY_TIMEOUT_MULT = 16 }; /* Serf's QueryTimeoutMult */
     return serf->config.swim.gossip_interval_ns *
            rf_broadcast_transmit_limit(QUERY_TIMEOUT_MULT,
                                        rf_node_table_live_count(rf_swim_nodes(serf->swim)));

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: MIT
  *
- * intents.c - what members say they are about to do: join, or leave.
+ * intents.c - join and leave intents.
  */
 #include "core/base/assert.h"
 #include "gossip/serf/private.h"
 
-/* ---- our own ---- */
+/* ---- this node's intents ---- */
 
 size_t rf_serf_others_alive(const struct rf_serf *serf)
 {
@@ -44,11 +44,8 @@ struct rf_slice rf_serf_own_intent(const struct rf_serf *serf,
     return encode(&message, bytes);
 }
 
-/*
- * Queues our last intent. Others would hear of a join by push/pulls, but who has been told that we
- * leave may have forgotten us until then; and of a leave they would hear from nobody. So where
- * memory is short it is tried again.
- */
+/* Retries after a failed allocation. A push/pull is no substitute: a peer that saw us leave may
+ * reap us before it, and no other node originates our leave. */
 void rf_serf_broadcast_own_intent(struct rf_serf *serf)
 {
     uint8_t bytes[RF_SWIM_INTENT_SIZE_MAX];
@@ -59,11 +56,9 @@ void rf_serf_broadcast_own_intent(struct rf_serf *serf)
         is_queued ? UINT64_MAX : serf->now_ns + serf->config.swim.gossip_interval_ns;
 }
 
-/*
- * One later than the reference, which takes the clock as it is: push/pulls carry a leave of time t
- * as one of t + 1, which is what the clock of those who saw it says. A join of that same time would
- * lose the tie, and we would be "leaving" there for good.
- */
+/* Uses a time one later than Serf, which takes the clock as it is. A push/pull turns a leave at
+ * time t into one at t + 1, which is also the clock of the nodes that saw it. A join at that time
+ * would lose the tie, and leave us in status leaving there for good. */
 void rf_serf_announce_join(struct rf_serf *serf)
 {
     RF_ASSERT(serf->leave_step == RF_LEAVE_NOT);
@@ -71,7 +66,7 @@ void rf_serf_announce_join(struct rf_serf *serf)
     uint64_t ltime = serf->member_time;
     struct rf_slice name = rf_swim_self(serf->swim)->link.name;
     rf_clock_witness(&serf->member_time, ltime);
-    (void)rf_serf_join_intent(serf, ltime, name); /* broadcast in any case */
+    (void)rf_serf_join_intent(serf, ltime, name); /* always broadcast */
     rf_serf_broadcast_own_intent(serf);
 }
 
@@ -81,20 +76,17 @@ void rf_serf_announce_leave(struct rf_serf *serf)
     uint64_t ltime = serf->member_time;
     rf_clock_increment(&serf->member_time);
     struct rf_slice name = rf_swim_self(serf->swim)->link.name;
-    (void)rf_serf_leave_intent(serf, ltime, name, false); /* broadcast here, with a notice */
-    if (rf_serf_others_alive(serf) > 0) {                 /* there is somebody to be told */
+    (void)rf_serf_leave_intent(serf, ltime, name, false); /* broadcast below */
+    if (rf_serf_others_alive(serf) > 0) {
         rf_serf_broadcast_own_intent(serf);
     }
 }
 
-/* ---- on behalf of others ---- */
+/* ---- on behalf of other members ---- */
 
-/*
- * Later than the clock, which is what the reference takes. Ours may lag behind: a join intent that
- * gossip did not bring has a time that we have not seen, and the times of members that have left
- * grow by one with each push/pull among Serf's own agents. Whoever knows of such a time would
- * ignore an intent with ours. Push/pulls keep the lag to a few steps.
- */
+/* Serf uses the current clock; this adds a margin. Our clock may lag: we may have missed a join
+ * intent, and among Serf agents the time of a left member grows by one with each push/pull. A peer
+ * with a later time would ignore our intent. Push/pulls keep the lag to a few ticks. */
 uint64_t rf_serf_proxy_ltime(struct rf_serf *serf)
 {
     enum { MARGIN = 64 };
@@ -118,7 +110,7 @@ void rf_serf_announce_leased_intent(struct rf_serf *serf, struct rf_leased *leas
     }
 }
 
-/* ---- those of all ---- */
+/* ---- applying intents ---- */
 
 static bool witness(struct rf_serf *serf, uint64_t ltime, struct rf_slice name)
 {
@@ -156,12 +148,13 @@ bool rf_serf_join_intent(struct rf_serf *serf, uint64_t ltime, struct rf_slice n
     return true;
 }
 
-/* Erases it: at once if it is gone, otherwise when the leave will have spread. */
+/* Removes the member: at once if it is gone, otherwise after its leave has had time to
+ * propagate. */
 static void prune(struct rf_serf *serf, struct rf_member_entry *member)
 {
     RF_ASSERT(member->status != RF_SERF_ALIVE);
     if (rf_swim_is_self(serf->swim, member->link.name)) {
-        return; /* we forget the others when we are gone, not ourselves */
+        return; /* never remove this node */
     }
     if (!rf_member_entry_is_live(member)) {
         rf_serf_member_erase(serf, member);
@@ -180,12 +173,9 @@ static void leave_member(struct rf_serf *serf, struct rf_member_entry *member)
     }
 }
 
-/*
- * Of a member that has left a prune counts from the time of its leave on, not only after it: a
- * push/pull that brings a leave before gossip does raises its time by one, to that of the next
- * intent of the operator who then prunes. Not of ourselves: we are not erased, and would pass on
- * each copy that comes.
- */
+/* For a left member, accept a prune whose time equals that of the leave. A push/pull that delivers
+ * a leave before gossip does raises its time by one, to that of the operator's next intent. This
+ * node is excluded: it is never removed, and would rebroadcast every copy. */
 static bool is_late_prune(const struct rf_serf *serf, const struct rf_member_entry *member,
                           uint64_t ltime, bool has_prune)
 {
@@ -207,7 +197,7 @@ bool rf_serf_leave_intent(struct rf_serf *serf, uint64_t ltime, struct rf_slice 
     }
     struct rf_member_entry *member = rf_serf_member(serf, name);
     if (member == NULL) {
-        rf_previous_nodes_remove(&serf->previous, name); /* it left while we were away */
+        rf_previous_nodes_remove(&serf->previous, name); /* it left while this node was down */
         return rf_serf_recent_put(serf, name, true, ltime);
     }
     if (ltime <= member->status_ltime && !is_late_prune(serf, member, ltime, has_prune)) {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * members.c - the members and their states, and which are forgotten.
+ * members.c - the member table, status transitions and reaping.
  */
 #include <stdlib.h>
 
@@ -8,7 +8,7 @@
 #include "core/base/grow.h"
 #include "gossip/serf/private.h"
 
-#define RESYNC_PAUSE_NS UINT64_C(1000000000) /* after memory was short */
+#define RESYNC_PAUSE_NS UINT64_C(1000000000) /* after a failed allocation */
 
 const char *rf_serf_status_name(enum rf_serf_status status)
 {
@@ -27,7 +27,7 @@ const char *rf_serf_status_name(enum rf_serf_status status)
     return "unknown";
 }
 
-/* ---- the table of members ---- */
+/* ---- the member table ---- */
 
 struct rf_member_entry *rf_serf_member(const struct rf_serf *serf, struct rf_slice name)
 {
@@ -46,10 +46,10 @@ static void emit(struct rf_serf *serf, const struct rf_member_entry *member,
                                .change = change,
                                .status = (uint8_t)member->status,
                                .status_ltime = member->status_ltime};
-    (void)rf_output_put(&serf->out, &output); /* lost: a resync follows */
+    (void)rf_output_put(&serf->out, &output); /* if lost, a resync follows */
 }
 
-/* A member may come back from any status. It goes in two steps: alive, leaving or failed, left. */
+/* A member may become alive from any status. It reaches left only through leaving or failed. */
 static bool may_become(enum rf_serf_status from, enum rf_serf_status to)
 {
     if (to == RF_SERF_LEFT) {
@@ -80,10 +80,8 @@ void rf_serf_member_change(struct rf_serf *serf, struct rf_member_entry *member,
     emit(serf, member, change);
 }
 
-/*
- * What the SWIM machine knows of a node could not be taken over, and it would not say it again: all
- * is compared in a while. Returns false.
- */
+/* An update from the SWIM layer was lost and will not be repeated: schedules a resync. Returns
+ * false. */
 static bool lacks_memory(struct rf_serf *serf)
 {
     serf->stats.serf_dropped_memory++;
@@ -91,7 +89,7 @@ static bool lacks_memory(struct rf_serf *serf)
     return false;
 }
 
-/* Takes what the SWIM machine knows of a node. False: out of memory, the member is as before. */
+/* Copies a node's data. Returns false if out of memory, and leaves the member unchanged. */
 static bool take_node(struct rf_serf *serf, struct rf_member_entry *member,
                       const struct rf_node *node)
 {
@@ -133,8 +131,7 @@ void rf_serf_member_erase(struct rf_serf *serf, struct rf_member_entry *member)
     member_free(member);
 }
 
-/* Makes room in a full table: of some members at random that are gone, the longest gone one goes.
- */
+/* Frees a slot in a full table: evicts the oldest tombstone of a random sample. */
 static bool evict(struct rf_serf *serf)
 {
     enum { DRAWS = 64 };
@@ -174,8 +171,9 @@ static struct rf_member_entry *member_add(struct rf_serf *serf, const struct rf_
         goto fail;
     }
     rf_previous_nodes_remove(&serf->previous, name);
-    rf_leased_table_remove(serf->leased_table,
-                           rf_leased_table_find(serf->leased_table, name)); /* it loses the name */
+    rf_leased_table_remove(
+        serf->leased_table,
+        rf_leased_table_find(serf->leased_table, name)); /* a node takes precedence */
     member->list_index = serf->members.table.count - 1;
     serf->members_list[member->list_index] = member;
     serf->status_counts[RF_SERF_ALIVE]++;
@@ -190,7 +188,7 @@ fail:
     return NULL;
 }
 
-/* ---- what the SWIM machine tells ---- */
+/* ---- events from the SWIM layer ---- */
 
 void rf_serf_on_join(struct rf_serf *serf, const struct rf_node *node)
 {
@@ -235,7 +233,7 @@ static bool matches_node(const struct rf_member_entry *member, const struct rf_n
            memcmp(member->vsn, node->vsn, RF_VSN_SIZE) == 0;
 }
 
-/* Something the SWIM machine told was lost for want of memory: compare all it knows. */
+/* Rebuilds the members from the node table, after events were lost. */
 void rf_serf_resync_nodes(struct rf_serf *serf)
 {
     for (size_t i = 0; i < rf_swim_nodes(serf->swim)->count; i++) {
@@ -275,7 +273,8 @@ static bool is_reapable(const struct rf_serf *serf, const struct rf_member_entry
     uint64_t gone_ns = serf->now_ns - member->leave_ns;
     switch (member->status) {
     case RF_SERF_FAILED:
-        /* Who sees nobody may be the one that is cut off, and forgets nobody whom it could call. */
+        /* A node that is alone may be isolated, so it keeps the members that it could reconnect
+         * to. */
         return (gone_ns > serf->config.reconnect_timeout_ns && !rf_serf_is_alone(serf)) ||
                member->prune_at_ns <= serf->now_ns;
     case RF_SERF_LEFT:
@@ -299,7 +298,7 @@ void rf_serf_reap(struct rf_serf *serf)
     rf_serf_recent_expire(serf);
 }
 
-/* ---- reading ---- */
+/* ---- accessors ---- */
 
 static void view(const struct rf_member_entry *member, struct rf_serf_member_view *ret_member)
 {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * recent.c - intents of names that are no members: a join intent may come before the member.
+ * recent.c - buffers intents for unknown members, since an intent may arrive before the alive
+ * message.
  */
 #include <stdlib.h>
 

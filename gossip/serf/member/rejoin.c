@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * rejoin.c - what a node remembers over a restart, and whom it calls to heal a cluster that
- * fell apart.
+ * rejoin.c - saves and restores the snapshot, and reconnects to heal a partitioned cluster.
  *
- * Members of a snapshot are no members until the cluster says so: they are contacts, which nobody
- * sees, and which are called as failed members are. So views stay equal, also where a member was
- * forgotten on purpose while we were away.
+ * Nodes from a snapshot are not members until the cluster confirms them. Until then they are
+ * invisible to the application, and are contacted like failed members. Member lists thus stay equal
+ * even if a member was pruned while this node was down.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -18,7 +17,7 @@
 
 static void restore_clocks(struct rf_serf *serf, const struct rf_snapshot_clocks *clocks)
 {
-    /* 0 is a clock that is not known; those below 1 do not occur. */
+    /* 0 means unknown; clocks start at 1. */
     serf->member_time = clocks->member_time > 1 ? clocks->member_time : 1;
     serf->event_time = clocks->event_time > 1 ? clocks->event_time : 1;
     serf->query_time = clocks->query_time > 1 ? clocks->query_time : 1;
@@ -28,12 +27,12 @@ static void restore_clocks(struct rf_serf *serf, const struct rf_snapshot_clocks
 
 int rf_serf_restore(struct rf_serf *serf, const struct rf_snapshot *snapshot)
 {
-    RF_ASSERT(serf->members.table.count == 1 && serf->previous.count == 0); /* a new machine */
+    RF_ASSERT(serf->members.table.count == 1 && serf->previous.count == 0); /* freshly created */
     restore_clocks(serf, &snapshot->clocks);
     const struct rf_node *self = rf_swim_self(serf->swim);
     for (size_t i = 0; i < snapshot->previous.count; i++) {
         const struct rf_previous_node *previous_node = snapshot->previous.list[i];
-        /* Under another name that we had before, it would be us. */
+        /* Skip this node, also under a former name. */
         if (rf_slice_equal(previous_node->link.name, self->link.name) ||
             rf_address_equal(&previous_node->address, &self->address)) {
             continue;
@@ -49,7 +48,7 @@ int rf_serf_restore(struct rf_serf *serf, const struct rf_snapshot *snapshot)
     return 0;
 }
 
-/* As long as failed members are remembered; whoever is alone keeps all it has. */
+/* Previous nodes are kept as long as failed members, and indefinitely while this node is alone. */
 void rf_serf_previous_tick(struct rf_serf *serf)
 {
     if (serf->previous.count > 0 && serf->previous_until_ns <= serf->now_ns &&
@@ -86,7 +85,7 @@ uint64_t rf_serf_hosting_s(const struct rf_serf *serf)
 struct dump {
     uint8_t *bytes;
     size_t size;
-    size_t records_left; /* members that there is room for */
+    size_t records_left; /* remaining capacity in members */
 };
 
 static void dump_put(struct dump *dump, struct rf_slice name, const struct rf_address *address,
@@ -153,7 +152,7 @@ int rf_serf_snapshot(const struct rf_serf *serf, uint8_t **ret_bytes, size_t *re
     return 0;
 }
 
-/* ---- calling those that are not there ---- */
+/* ---- reconnecting ---- */
 
 size_t rf_serf_rejoin_count(const struct rf_serf *serf)
 {
@@ -199,8 +198,7 @@ static const struct rf_address *absent_address(const struct rf_serf *serf, size_
     return NULL;
 }
 
-/* With many failed members and few alive everybody tries often, else one of all does now and then.
- */
+/* As in Serf, each node tries with probability failed / alive. */
 void rf_serf_reconnect(struct rf_serf *serf)
 {
     size_t absent_count = rf_serf_rejoin_count(serf);

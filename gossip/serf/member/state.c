@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * state.c - Serf's state in a push/pull: ours is written, that of another node merged.
+ * state.c - encodes and merges Serf's state in a push/pull.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -8,14 +8,14 @@
 #include "core/base/assert.h"
 #include "gossip/serf/private.h"
 
-/* ---- our state ---- */
+/* ---- local state ---- */
 
 static void pack_events(const struct rf_serf *serf, struct rf_serf_push_pull_writer *writer)
 {
     for (size_t i = 0; i < RF_SERF_EVENT_SLOTS && serf->event_slots != NULL; i++) {
         const struct rf_event_slot *slot = &serf->event_slots[i];
         if (slot->first == NULL) {
-            continue; /* empty ones need not be sent as nil */
+            continue; /* empty slots need not be sent as nil */
         }
         rf_serf_push_pull_slot(writer, slot->ltime, slot->count);
         for (const struct rf_event *event = slot->first; event != NULL; event = event->next) {
@@ -35,11 +35,11 @@ static uint32_t used_slots(const struct rf_serf *serf)
 }
 
 /*
- * Ours, not serf's. Who merges this takes it as the time of a join. Of a member that is leaving it
- * is the time of its leave, and as a join it would make that very leave, still on its way there,
- * look old: the member would then be seen to fail. A leave that takes longer than any can is one
- * that the member has not sent, made of an old tombstone: told as it is, it comes to the member,
- * which then sees that it is outbid.
+ * Deviation from Serf. The receiver treats this value as the time of a join. For a leaving member
+ * it is the time of the leave, which would make the leave intent, still in flight, look stale; the
+ * member would then appear to fail. So send one less. A leave that lasts longer than a real one can
+ * was derived from an old tombstone: send its time unchanged, so that the member sees and refutes
+ * it.
  */
 static uint64_t status_ltime_to_send(const struct rf_serf *serf,
                                      const struct rf_member_entry *member)
@@ -51,10 +51,8 @@ static uint64_t status_ltime_to_send(const struct rf_serf *serf,
     return member->status_ltime - is_leaving;
 }
 
-/*
- * Ours, not serf's: a member that has left and announced a join since is not told as left. It would
- * be taken for a leave after the join, and there the member would be leaving for good.
- */
+/* Deviation from Serf: a left member that has since sent a join intent is not listed as left. The
+ * receiver would infer a leave after the join, and keep the member in status leaving for good. */
 static int pack_state(const struct rf_serf *serf, struct rf_packer *packer)
 {
     struct rf_serf_push_pull_writer writer;
@@ -80,10 +78,7 @@ static int pack_state(const struct rf_serf *serf, struct rf_packer *packer)
     return rf_serf_push_pull_end(&writer);
 }
 
-/*
- * The whole push/pull message, in memory of its own. The body's size is counted first, then the
- * whole is written in one piece: nodes, then the body.
- */
+/* Each part is encoded twice: once to measure it, then into a buffer of that size. */
 int rf_serf_make_push_pull(struct rf_serf *serf, bool join, uint8_t **ret_bytes, size_t *ret_size)
 {
     struct rf_packer counter = rf_packer_counting();
@@ -120,18 +115,15 @@ fail:
     return -ENOMEM;
 }
 
-/* ---- the state of another ---- */
+/* ---- remote state ---- */
 
 struct left_name {
-    struct rf_name_link link; /* first */
+    struct rf_name_link link; /* must be first */
     uint64_t ltime;
 };
 
-/*
- * Collects the names on the other's left list, for they are looked up for every entry of its time
- * table, and neither list can be trusted to be short. False: out of memory. `ret_names` is to be
- * freed in any case.
- */
+/* Indexes the peer's list of left members, which is consulted for each entry of its time table;
+ * both may be long. Returns false if out of memory. The caller frees *ret_names in either case. */
 static bool collect_left(struct rf_slice left_members, struct rf_name_table *table,
                          struct left_name **ret_names, size_t *ret_count)
 {
@@ -152,26 +144,21 @@ static bool collect_left(struct rf_slice left_members, struct rf_name_table *tab
     return is_complete;
 }
 
-/*
- * Makes a leave intent of it, one later than the time that was told. Not for members that have left
- * here too: their times would grow by one with every push/pull, up to where a node that returns
- * cannot outbid them.
- */
+/* Applies a leave intent one tick after the reported time. Members that have already left here are
+ * skipped: their times would grow with each push/pull, until a returning node could not exceed
+ * them. */
 static void merge_left(struct rf_serf *serf, const struct left_name *left)
 {
     const struct rf_member_entry *member = rf_serf_member(serf, left->link.name);
     if (member == NULL || member->status != RF_SERF_LEFT) {
         uint64_t after = left->ltime == UINT64_MAX ? UINT64_MAX : left->ltime + 1;
         (void)rf_serf_leave_intent(serf, after, left->link.name, false);
-        /* nothing is rebroadcast as the result of a merge */
+        /* a merge rebroadcasts nothing */
     }
 }
 
-/*
- * Ours, not serf's: the other knows of a time of ours that is later than our last join intent, so
- * somewhere a leave of ours counts that was made of an old tombstone, and nobody else would ever
- * contradict it.
- */
+/* Not in Serf. Returns true if the peer holds a time for us that is later than our last join
+ * intent. Some node then has a leave derived from an old tombstone, which only we can refute. */
 static bool is_outbid(const struct rf_serf *serf, struct rf_slice name, uint64_t ltime)
 {
     const struct rf_member_entry *self = rf_serf_member(serf, rf_swim_self(serf->swim)->link.name);
@@ -200,18 +187,18 @@ static void merge_intents(struct rf_serf *serf, struct rf_slice status_ltimes,
     while (rf_cursor_next_uint(&cursor, &name, &ltime)) {
         if (rf_name_table_find(left_table, name) == NULL) {
             has_been_outbid = has_been_outbid || is_outbid(serf, name, ltime);
-            (void)rf_serf_join_intent(serf, ltime, name); /* not rebroadcast, as above */
+            (void)rf_serf_join_intent(serf, ltime, name); /* not rebroadcast */
         }
     }
     if (has_been_outbid) {
-        serf->stats.refuted_leaves++; /* a push/pull may bring the leave before gossip does */
+        serf->stats.refuted_leaves++; /* a push/pull may deliver the leave before gossip does */
         rf_serf_announce_join(serf);
     }
 }
 
 static void merge_members(struct rf_serf *serf, const struct rf_serf_push_pull *state)
 {
-    /* Else what the other says would take ten times its size, and seconds. */
+    /* Bound the memory and time that the index takes. */
     if (rf_cursor_array(state->left_members).left > serf->config.members_max) {
         serf->stats.serf_dropped_limit++;
         return;
@@ -222,7 +209,7 @@ static void merge_members(struct rf_serf *serf, const struct rf_serf_push_pull *
     size_t left_count = 0;
     if (collect_left(state->left_members, &table, &left, &left_count)) {
         merge_intents(serf, state->status_ltimes, &table, left, left_count);
-    } else { /* half a list, and the others' leaves would count as joins */
+    } else { /* with a partial list, leaves would count as joins */
         serf->stats.serf_dropped_memory++;
     }
     rf_name_table_fini(&table);
@@ -241,7 +228,7 @@ static void merge_clock(struct rf_serf *serf, uint64_t *clock, uint64_t ltime)
     rf_clock_witness(clock, ltime - 1);
 }
 
-/* No more than the buffer holds: each is compared with those of its time. */
+/* Merges no more events than the buffer holds, since each is compared with those in its slot. */
 static void merge_events(struct rf_serf *serf, struct rf_slice encoded)
 {
     uint32_t events_left = RF_SERF_EVENT_SLOTS * RF_SERF_SLOT_EVENTS_MAX;
@@ -265,7 +252,7 @@ static void merge_events(struct rf_serf *serf, struct rf_slice encoded)
 void rf_serf_merge_state(struct rf_serf *serf, struct rf_slice user_state)
 {
     if (user_state.size == 0) {
-        return; /* a peer without Serf's state is tolerated */
+        return; /* tolerate a peer without Serf state */
     }
     struct rf_serf_message message;
     int code = rf_serf_message_decode(user_state, &message);
@@ -291,10 +278,10 @@ static void put_exchange(struct rf_serf *serf, const struct rf_swim_event *due,
                                      .exchange_id = due->exchange_id,
                                      .deadline_ns = due->deadline_ns,
                                      .expect = RF_EXPECT_PUSH_PULL};
-    (void)rf_output_put(&serf->out, &output); /* lost: it runs into its deadline */
+    (void)rf_output_put(&serf->out, &output); /* if lost, the exchange times out */
 }
 
-/* A push/pull without nodes and without state. */
+/* Sends a push/pull without nodes or state. */
 static void open_preview(struct rf_serf *serf, const struct rf_swim_event *due)
 {
     uint8_t bytes[64];
@@ -314,7 +301,7 @@ void rf_serf_open_push_pull(struct rf_serf *serf, const struct rf_swim_event *du
     uint8_t *bytes = NULL;
     size_t size = 0;
     if (rf_serf_make_push_pull(serf, due->is_join, &bytes, &size) < 0) {
-        return; /* it runs into its deadline and is reported then */
+        return; /* the exchange times out, and is reported then */
     }
     put_exchange(serf, due, rf_slice(bytes, size));
     free(bytes);

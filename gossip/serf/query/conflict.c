@@ -1,18 +1,19 @@
 /* SPDX-License-Identifier: MIT
  *
- * conflict.c - whose our name is, when another node has it too.
+ * conflict.c - resolves a conflict over this node's name.
  *
- * First the others vote, as with serf. A majority of the members that are alive here decides. Where
- * there is none, the older node keeps the name: with two nodes alone, or for a newcomer,
- * whom our nodes do not answer because its address is no member's. One node asks, in a TCP ping
- * that has its age, and the other one answers with its own: so both judge by the same two numbers.
- * The node with the greater address asks at once, the other one only if it is not asked in time:
- * an answer is a moment older than its question, and of equal ages the smaller address stays.
- * The younger node ends, but only once it has heard the other one answer. A node that has a
- * majority gives the greatest age there is.
+ * As in Serf, the other members vote first, and a majority of the live members decides. Without a
+ * majority the older node keeps the name. That happens when the two nodes are alone, and for a
+ * newcomer, to which regfast nodes do not respond because its address is not a member's.
  *
- * A Serf agent passes over the age and answers without one. It ends by itself when it has no votes,
- * so it counts as the younger, unless this node is a newcomer whom no member knows by this name.
+ * One node sends its age in a TCP ping and the other replies with its own, so both compare the same
+ * two numbers. The node with the greater address asks at once, the other only if it is not asked in
+ * time. The reply is measured slightly later than the request, and on a tie the smaller address
+ * wins. The younger node exits, but only after the other has responded. A node that has a majority
+ * reports the maximum age.
+ *
+ * A Serf agent ignores the age and replies without one. It exits by itself if it gets no votes, so
+ * it counts as the younger, unless this node is a newcomer that no member knows by this name.
  */
 #include <stdlib.h>
 
@@ -21,12 +22,12 @@
 #include "gossip/serf/private.h"
 
 enum {
-    CONFLICT_NOTICE_S = 10, /* between notices: conflicts come with every gossip */
-    TIMEOUT_MULT = 3,       /* probe timeouts that the other node has to answer */
-    AGE_QUERY_DELAY = 2,    /* probe intervals after its vote, if its address is the smaller */
+    CONFLICT_NOTICE_S = 10, /* between notices; a conflict recurs with each broadcast */
+    TIMEOUT_MULT = 3,       /* probe timeouts that the rival has to respond */
+    AGE_QUERY_DELAY = 2,    /* probe intervals after the vote, for the smaller address */
 };
 
-/* An IPv4 address and its mapped form count as equal here, and only here. */
+/* An IPv4 address equals its IPv4-mapped form here. */
 static bool is_same_address(const struct rf_address *a, const struct rf_address *b)
 {
     static const uint8_t mapped[12] = {[10] = 0xff, [11] = 0xff};
@@ -41,14 +42,14 @@ static bool is_same_address(const struct rf_address *a, const struct rf_address 
     return a->port == b->port && sizes[0] == sizes[1] && memcmp(ips[0], ips[1], sizes[0]) == 0;
 }
 
-/* ---- who is younger ---- */
+/* ---- comparing ages ---- */
 
 static uint64_t age_ms(const struct rf_serf *serf)
 {
-    return (serf->now_ns - serf->start_ns) / RF_MS + 1; /* 0 stands for none */
+    return (serf->now_ns - serf->start_ns) / RF_MS + 1; /* 0 means absent */
 }
 
-/* The order of addresses: shorter ones first, then by their bytes, then by port. */
+/* Orders addresses by length, then by bytes, then by port. */
 static bool is_address_smaller(const struct rf_address *a, const struct rf_address *b)
 {
     struct rf_address x = rf_address_unmapped(a);
@@ -75,10 +76,10 @@ static void name_lost(struct rf_serf *serf, const char *why)
                                .name_size = rf_swim_self(serf->swim)->link.name.size,
                                .address = serf->conflict.rival,
                                .text = why};
-    (void)rf_output_put(&serf->out, &output); /* the conflict will show again */
+    (void)rf_output_put(&serf->out, &output); /* if lost, the conflict recurs */
 }
 
-/* Calls the other node: to ask for its age, or to hear that it is there before this one ends. */
+/* Pings the rival: to query its age, or to confirm that it is alive before this node exits. */
 static void ping_rival(struct rf_serf *serf, uint64_t own_ms)
 {
     struct rf_name_conflict *conflict = &serf->conflict;
@@ -95,7 +96,7 @@ static bool is_pinging(const struct rf_serf *serf)
     return serf->conflict.ping_id != 0 && serf->now_ns < serf->conflict.ping_until_ns;
 }
 
-/* Nobody has a majority. */
+/* There is no majority. */
 static void compare_ages(struct rf_serf *serf)
 {
     struct rf_name_conflict *conflict = &serf->conflict;
@@ -118,7 +119,7 @@ void rf_serf_on_age_reply(struct rf_serf *serf, uint64_t exchange_id, const stru
     }
     conflict->ping_id = 0;
     if (ack == NULL || serf->leave_step != RF_LEAVE_NOT || !conflict->is_undecided) {
-        return; /* it does not answer: this node stays */
+        return; /* no reply: keep the name */
     }
     uint64_t other_ms = 0;
     struct rf_unpacker unpacker = rf_unpacker(ack->payload);
@@ -127,7 +128,7 @@ void rf_serf_on_age_reply(struct rf_serf *serf, uint64_t exchange_id, const stru
     bool ends = has_age ? is_younger(serf, conflict->sent_age_ms, other_ms) : is_newcomer;
     if (conflict->sent_age_ms == 0 || ends) {
         conflict->is_undecided = false;
-        name_lost(serf, "another node had this name first");
+        name_lost(serf, "an older node has this name");
     }
 }
 
@@ -138,7 +139,7 @@ static bool is_majority(const struct rf_name_conflict *conflict, uint32_t votes)
     return 2 * votes > conflict->votes_all;
 }
 
-/* Members at one address have one vote together: the first of them that is there has it. */
+/* Members that share an address have one vote, cast by the first live one. */
 static bool has_vote(const struct rf_serf *serf, const struct rf_node *node)
 {
     if (node == rf_swim_self(serf->swim) || !rf_node_is_live(node)) {
@@ -180,7 +181,7 @@ static void vote_start(struct rf_serf *serf, const struct rf_address *other)
     uint64_t *voters = calloc(RF_SERF_VOTERS_MAX, sizeof(voters[0]));
     if (voters == NULL) {
         serf->stats.serf_dropped_memory++;
-        return; /* the conflict will show again */
+        return; /* the conflict will recur */
     }
     uint64_t timeout_ns = rf_serf_query_timeout_ns(serf);
     *conflict = (struct rf_name_conflict){
@@ -207,12 +208,12 @@ static void vote_start(struct rf_serf *serf, const struct rf_address *other)
     if (!rf_serf_query_new(serf, conflict->ltime, conflict->id) ||
         !rf_swim_queue_user(serf->swim, RF_QUEUE_QUERIES, rf_packer_slice(&packer),
                             RF_BROADCAST_QUIET)) {
-        vote_end(conflict); /* no memory: the conflict will show again */
+        vote_end(conflict); /* out of memory; the conflict will recur */
         conflict->deadline_ns = UINT64_MAX;
     }
 }
 
-/* A conflict shows again and again: one is decided before the next is looked at. */
+/* A conflict is reported repeatedly. Only one is resolved at a time. */
 static bool is_deciding(const struct rf_serf *serf)
 {
     return serf->conflict.deadline_ns != UINT64_MAX || is_pinging(serf);
@@ -272,7 +273,7 @@ void rf_serf_on_vote(struct rf_serf *serf, const struct rf_serf_query_response *
         serf->stats.serf_dropped_malformed++;
         return;
     }
-    if (!message.member.is_nil) { /* otherwise it knows neither */
+    if (!message.member.is_nil) { /* nil: the voter knows neither node */
         bool is_for_us =
             is_same_address(&message.member.address, &rf_swim_self(serf->swim)->address);
         conflict->votes_for_us += is_for_us;
@@ -294,11 +295,10 @@ void rf_serf_conflict_tick(struct rf_serf *serf)
         return;
     }
     vote_end(conflict);
-    conflict->votes_all = votes_count(serf); /* a newcomer may have met the others since */
-    uint64_t seen_ns =
-        rf_swim_rival_gone_ns(serf->swim); /* ours: gossip/swim/claim.c looks once a second */
+    conflict->votes_all = votes_count(serf); /* a newcomer may have learned of more members */
+    uint64_t seen_ns = rf_swim_rival_gone_ns(serf->swim); /* not in Serf; see gossip/swim/claim.c */
     if (is_majority(conflict, conflict->votes_for_us)) {
-        if (conflict->is_younger) { /* it was told so before the votes were there */
+        if (conflict->is_younger) { /* we replied as the younger before the votes were in */
             ping_rival(serf, UINT64_MAX);
         }
         return;
@@ -307,13 +307,13 @@ void rf_serf_conflict_tick(struct rf_serf *serf)
         rf_output_notice(&serf->out, RF_NOTICE_NAME_KEPT, rf_swim_self(serf->swim)->link.name, NULL,
                          NULL);
     } else if (is_majority(conflict, conflict->votes_for_others)) {
-        name_lost(serf, "most members know another node by this name");
+        name_lost(serf, "most members voted for another node with this name");
     } else {
         compare_ages(serf);
     }
 }
 
-/* ---- the other node asks ---- */
+/* ---- the rival's age query ---- */
 
 uint64_t rf_serf_answer_age(struct rf_serf *serf, const struct rf_ping *ping)
 {
@@ -323,19 +323,19 @@ uint64_t rf_serf_answer_age(struct rf_serf *serf, const struct rf_ping *ping)
     }
     if (!is_same_address(&ping->source, &conflict->rival)) {
         rf_serf_on_conflict(serf, rf_swim_self(serf->swim)->link.name,
-                            &ping->source); /* news to us */
+                            &ping->source); /* a new conflict */
     }
     if (serf->is_waiting) {
-        return 0; /* a node that waits for its name has no claim to it */
+        return 0; /* a waiting node has no claim to the name */
     }
     uint64_t own_ms = is_majority(conflict, conflict->votes_for_us) ? UINT64_MAX : age_ms(serf);
     if (!is_same_address(&ping->source, &conflict->rival)) {
-        return own_ms; /* another contest is running */
+        return own_ms; /* another conflict is being resolved */
     }
     conflict->is_asked = true;
     conflict->is_younger = is_younger(serf, own_ms, ping->age_ms);
     if (!conflict->is_running) {
-        conflict->deadline_ns = UINT64_MAX; /* no need to ask */
+        conflict->deadline_ns = UINT64_MAX; /* no need to query its age */
     }
     if (conflict->is_undecided && conflict->is_younger && !is_pinging(serf)) {
         ping_rival(serf, 0);

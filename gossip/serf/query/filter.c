@@ -1,13 +1,11 @@
 /* SPDX-License-Identifier: MIT
  *
- * filter.c - whether a query is meant for us.
+ * filter.c - evaluates a query's filters against this node.
  *
- * Tag filters are regular expressions in RE2 syntax; what we have is POSIX. Only expressions that
- * mean the same in both are tried: ASCII, no backslash, no (?...), no counted repetition.
- * Everything else does not match.
- *
- * Filters come from the network and are evaluated on the gossip thread, so their size and their
- * number of repetition operators are limited too.
+ * Tag filters are RE2 regular expressions, but only POSIX regcomp is available. So only expressions
+ * that mean the same in both are evaluated: ASCII, without backslashes, (?...) or counted
+ * repetition. Others never match. Filters come from the network and run on the gossip thread, so
+ * their size and their number of repetition operators are limited too.
  */
 #include <ctype.h>
 #include <regex.h>
@@ -15,8 +13,8 @@
 #include "gossip/serf/private.h"
 
 enum {
-    REPEATS_MAX = 16,      /* of * + ? in an expression */
-    GROUP_REPEATS_MAX = 2, /* of these, + behind a group */
+    REPEATS_MAX = 16,      /* operators * + ? per expression */
+    GROUP_REPEATS_MAX = 2, /* of these, + after a group */
 };
 
 static bool is_plain_text(struct rf_slice text)
@@ -29,8 +27,7 @@ static bool is_plain_text(struct rf_slice text)
     return true;
 }
 
-/* Passes over a bracket expression that begins at `at`; 0: none that is the same in both syntaxes.
- */
+/* Returns the index after the bracket expression at `at`, or 0 if it is not portable. */
 static size_t skip_bracket(struct rf_slice expr, size_t at)
 {
     size_t i = at + 1;
@@ -40,7 +37,7 @@ static size_t skip_bracket(struct rf_slice expr, size_t at)
     size_t first = i;
     for (; i < expr.size; i++) {
         if (expr.data[i] == '[' || expr.data[i] == '\\') {
-            return 0; /* classes and collation; escapes, which POSIX has none of here */
+            return 0; /* classes, collation and escapes differ */
         }
         if (expr.data[i] == ']' && i > first) {
             return i + 1;
@@ -51,8 +48,8 @@ static size_t skip_bracket(struct rf_slice expr, size_t at)
 
 static bool is_portable(struct rf_slice expr)
 {
-    bool can_repeat = false; /* what stands before may be followed by * + ? */
-    size_t open_count = 0;   /* a ')' without its '(' is a character to POSIX only */
+    bool can_repeat = false; /* the previous token may be followed by * + ? */
+    size_t open_count = 0;   /* an unmatched ')' is a literal only in POSIX */
     size_t repeats_count = 0;
     size_t group_repeats_count = 0;
     for (size_t i = 0; i < expr.size;) {
@@ -135,7 +132,7 @@ static bool filter_matches(struct rf_slice bytes, struct rf_slice name, struct r
 bool rf_serf_filters_match(struct rf_slice filters, struct rf_slice name, struct rf_slice meta)
 {
     if (filters.size > RF_QUERY_SIZE_MAX) {
-        return false; /* more than a whole query may have */
+        return false; /* exceeds the size limit of a query */
     }
     struct rf_cursor cursor = rf_cursor_array(filters);
     struct rf_slice filter;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * keys.c - the cluster's requests to change our keys or to tell them. The driver has the keys: the
- * machine passes the request on, and the answer back.
+ * keys.c - handles keyring queries. The driver owns the keyring, so this file only passes requests
+ * to it and sends its results back.
  */
 #include "core/base/assert.h"
 #include "core/value/base64.h"
@@ -27,9 +27,9 @@ bool rf_serf_key_op(struct rf_slice name, enum rf_key_op *ret_op)
     return false;
 }
 
-/* ---- answering ---- */
+/* ---- responding ---- */
 
-/* Errors: -ENOBUFS it is too large for an answer. */
+/* Errors: -ENOBUFS the response is too large. */
 static int respond(struct rf_serf *serf, const struct rf_serf_query *query,
                    const struct rf_serf_key_response *response)
 {
@@ -53,10 +53,8 @@ static void respond_text(struct rf_serf *serf, const struct rf_serf_query *query
     }
 }
 
-/*
- * Serf cuts a list that is too long for an answer and says so; ours is never too long. With the
- * longest name and numbers an answer has 264 bytes beside the keys, each of which takes 3 more.
- */
+/* Serf truncates a list that does not fit a response; ours always fits. A response has at most 264
+ * bytes besides the keys, and each key has 3 bytes of overhead. */
 static_assert(264 + RF_KEYS_MAX * (KEY_TEXT_SIZE + 3) <= RF_QUERY_RESPONSE_SIZE_MAX,
               "a list of all keys fits into an answer");
 
@@ -82,7 +80,7 @@ static void respond_list(struct rf_serf *serf, const struct rf_serf_query *query
     RF_ASSERT(code == 0);
 }
 
-/* ---- asking the driver ---- */
+/* ---- requests to the driver ---- */
 
 static struct rf_key_request *find(struct rf_serf *serf, uint64_t id)
 {
@@ -94,7 +92,7 @@ static struct rf_key_request *find(struct rf_serf *serf, uint64_t id)
     return NULL;
 }
 
-/* Keeps what the answer needs. Returns the request's id, or 0: there are too many. */
+/* Saves the fields needed to respond. Returns the request id, or 0 if too many are pending. */
 static uint64_t request_keep(struct rf_serf *serf, const struct rf_serf_query *query)
 {
     struct rf_key_request *request = find(serf, 0);
@@ -126,7 +124,7 @@ void rf_serf_on_key_query(struct rf_serf *serf, const struct rf_serf_query *quer
     if (op != RF_KEY_LIST && (rf_serf_message_decode(query->payload, &message) < 0 ||
                               message.type != RF_SERF_KEY_REQUEST)) {
         serf->stats.serf_dropped_malformed++;
-        respond_text(serf, query, false, "The query holds no key request");
+        respond_text(serf, query, false, "The query contains no key request");
         return;
     }
     uint64_t id = request_keep(serf, query);
@@ -144,7 +142,7 @@ void rf_serf_on_key_query(struct rf_serf *serf, const struct rf_serf_query *quer
                                      .bytes_size = message.key_request.key.size};
     if (!rf_output_put(&serf->out, &output)) {
         struct rf_key_request *request = find(serf, id);
-        RF_ASSERT(request != NULL); /* just kept */
+        RF_ASSERT(request != NULL); /* just saved */
         *request = (struct rf_key_request){0};
         respond_text(serf, query, false, "Out of memory");
     }

@@ -1,24 +1,24 @@
 /* SPDX-License-Identifier: MIT
  *
- * name_wait.c - a node that waits for its name. Ours, not serf's, whose newcomer ends.
+ * name_wait.c - waits until another node releases our name. Deviation from Serf, where the newcomer
+ * exits.
  *
- * A service that crashed may come back at another address while its old place still counts as
- * alive, as a container that is replaced does. So a registration does not end when another node has
- * its name. It tells the registries once in a probe interval where it is. They look, and as soon as
- * the other node is gone they give it the name (gossip/swim/claim.c). It knows that they have when
- * a node pings it by its name: before, all pings for that name went to the other node.
+ * A crashed service may return at a new address while the old one still counts as alive, as when a
+ * container is replaced. So a registration waits instead, and announces its address to the
+ * registries once per probe interval. They verify the claim, and move the name once the other node
+ * is gone (gossip/swim/claim.c). A ping for our name shows that this has happened.
  *
- * That ping speaks for one member only, which may never have heard of the other node. A registry
- * that still has the name elsewhere looks again when it is told, by a ping on a stream. So this
- * node goes on telling until no such ping comes any more.
+ * That ping speaks for only one member, which may never have known the other node. A registry that
+ * still has the old address verifies each announcement with a TCP ping, so announcements continue
+ * until those pings stop.
  */
 #include "core/base/assert.h"
 #include "core/value/member.h"
 #include "gossip/serf/private.h"
 
 enum {
-    ANNOUNCE_MAX = 8,    /* registries that are told in a probe interval */
-    QUIET_INTERVALS = 5, /* probe intervals without a look, after which all registries agree */
+    ANNOUNCE_MAX = 8,    /* registries notified per probe interval */
+    QUIET_INTERVALS = 5, /* probe intervals without a TCP ping, after which all registries agree */
 };
 
 static bool is_registry(const struct rf_node *node)
@@ -29,8 +29,8 @@ static bool is_registry(const struct rf_node *node)
            rf_slice_equal_text(group, RF_REGISTRY_GROUP);
 }
 
-/* Without a registry any member is told: Serf's agents take a name over when they have forgotten
- * the node that had it. */
+/* Without a registry, notifies any member: a Serf agent accepts the name once it has purged the old
+ * node. */
 static void notify(struct rf_serf *serf)
 {
     const struct rf_node_table *table = rf_swim_nodes(serf->swim);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * query.c - what this node does with a query of another.
+ * query.c - handles incoming queries.
  */
 #include "gossip/serf/private.h"
 
@@ -12,12 +12,13 @@ static void respond(struct rf_serf *serf, const struct rf_serf_query *query, uin
     }
 }
 
-/* The map of tags behind a Meta, as a conflict response carries it; `packer` is for a bare role. */
+/* Returns the encoded tag map of `meta`, for a conflict response. A bare role is packed into
+ * `packer`. */
 static struct rf_slice tags_of(struct rf_slice meta, struct rf_packer *packer)
 {
     if (meta.size > 0 && meta.data[0] == 0xff && rf_tags_check(meta) == 0) {
         struct rf_unpacker unpacker = rf_unpacker(rf_slice_after(meta, 1));
-        if (rf_unpack_skip(&unpacker) == 0) { /* bytes behind the map stay out */
+        if (rf_unpack_skip(&unpacker) == 0) { /* exclude trailing bytes */
             return rf_slice(unpacker.data, unpacker.offset);
         }
     }
@@ -60,7 +61,7 @@ static void answer_conflict(struct rf_serf *serf, const struct rf_serf_query *qu
     respond(serf, query, 0, rf_packer_slice(&packer));
 }
 
-/* Each filter must have a type, and a change of keys a payload. */
+/* Each filter must have a type byte, and a key change must have a payload. */
 static bool is_malformed(const struct rf_serf_query *query)
 {
     struct rf_cursor cursor = rf_cursor_array(query->filters);
@@ -74,8 +75,7 @@ static bool is_malformed(const struct rf_serf_query *query)
     return query->payload.size == 0 && rf_serf_key_op(query->name, &op) && op != RF_KEY_LIST;
 }
 
-/* Queries with other names are the application's. We have none that answers, so silence is right.
- */
+/* Only Serf's internal queries get a response; regfast defines no application queries. */
 static void deliver(struct rf_serf *serf, const struct rf_serf_query *query)
 {
     enum rf_key_op op;
@@ -86,7 +86,7 @@ static void deliver(struct rf_serf *serf, const struct rf_serf_query *query)
     }
 }
 
-/* `bytes` is the whole message, to be passed on unchanged. */
+/* `bytes` is the encoded message, which is rebroadcast unchanged. */
 bool rf_serf_on_query(struct rf_serf *serf, const struct rf_serf_query *query,
                       struct rf_slice bytes)
 {

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: MIT
  *
- * respond.c - sends what this node answers to a query.
+ * respond.c - sends and relays this node's query responses.
  */
 #include "gossip/serf/private.h"
 
 enum {
-    RELAYS_MAX = RF_SWIM_GOSSIP_NODES_MAX, /* a query may ask for 255: too good an amplifier */
+    RELAYS_MAX = RF_SWIM_GOSSIP_NODES_MAX, /* caps the amplification that a query can request */
 };
 
 static bool is_relay(const struct rf_node *node, const void *context)
@@ -25,7 +25,7 @@ static void relay_response(struct rf_serf *serf, const struct rf_serf_query *que
         .type = RF_SERF_RELAY,
         .relay = {.dest = query->address, .dest_name = query->source_node, .message = response}};
     if (rf_serf_message_encode(&message, &packer) < 0) {
-        return; /* too large to be relayed; the direct one has been sent */
+        return; /* too large to relay; the direct response was sent */
     }
     size_t wanted = query->relay_factor < RELAYS_MAX ? query->relay_factor : RELAYS_MAX;
     struct rf_node *relays[RELAYS_MAX];
@@ -44,7 +44,7 @@ int rf_serf_respond(struct rf_serf *serf, const struct rf_serf_query *query, uin
         return 0;
     }
     if (!rf_swim_may_send_to(serf->swim, &query->address)) {
-        return 0; /* otherwise one query would make all of us answer a victim */
+        return 0; /* prevents reflection */
     }
     uint8_t bytes[RF_QUERY_RESPONSE_SIZE_MAX];
     struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
@@ -59,7 +59,7 @@ int rf_serf_respond(struct rf_serf *serf, const struct rf_serf_query *query, uin
     if (size < 0) {
         return size;
     }
-    /* Our own query: what we answer need not go out and come back, and is not lost that way. */
+    /* Deliver the response to our own query locally, where it cannot be lost. */
     if (rf_swim_is_self(serf->swim, query->source_node) &&
         rf_serf_is_own_query(serf, query->ltime, query->id)) {
         rf_serf_on_response(serf, &message.query_response);
@@ -70,7 +70,8 @@ int rf_serf_respond(struct rf_serf *serf, const struct rf_serf_query *query, uin
     return 0;
 }
 
-/* An agent takes a change of keys for failed unless each member answers. Ours ask no guests. */
+/* A Serf agent treats a key change as failed unless every member responds. regfast registries do
+ * not expect responses from leased members. */
 void rf_serf_respond_for_leased(struct rf_serf *serf, const struct rf_serf_query *query,
                                 struct rf_slice payload)
 {

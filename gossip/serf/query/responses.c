@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * responses.c - the answers to queries of our own: who was heard, and when to stop waiting.
+ * responses.c - collects and deduplicates the responses to our queries.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -10,16 +10,16 @@
 
 enum { RESPONDERS_CAPACITY_MIN = 64, QUERY_PENDING = 1 };
 
-/* Told apart from the answer of the same name by this. */
+/* Distinguishes a node's ack from its response. */
 #define ACK_MARK UINT64_C(0x5bd1e9955bd1e995)
 
-/* ---- who was heard ---- */
+/* ---- the set of responders ---- */
 
-/* The place of a hash in the set, or the free one where it belongs. */
+/* Returns the slot that holds `hash`, or the empty slot where it belongs. */
 static uint64_t *responders_find(const struct rf_own_query *own_query, uint64_t hash)
 {
     RF_ASSERT(own_query->responders_count <
-              own_query->responders_capacity); /* so the search ends */
+              own_query->responders_capacity); /* guarantees termination */
     size_t i = (size_t)hash & (own_query->responders_capacity - 1);
     while (own_query->responders[i] != 0 && own_query->responders[i] != hash) {
         i = (i + 1) & (own_query->responders_capacity - 1);
@@ -47,14 +47,14 @@ static bool responders_grow(struct rf_own_query *own_query)
     return true;
 }
 
-/* Whether this is the first answer, or acknowledgement, of that name. */
+/* Returns true for the first response, or the first ack, from that node. */
 static bool is_new_responder(struct rf_serf *serf, struct rf_own_query *own_query,
                              struct rf_slice from, bool is_ack)
 {
     RF_ASSERT(own_query->id != 0 && own_query->code == QUERY_PENDING);
     uint64_t hash = rf_name_hash(serf->members.seed, from) ^ (is_ack ? ACK_MARK : 0);
     hash += hash == 0;
-    /* Names come and go in the table while we wait; twice as many as it holds is enough for all. */
+    /* Allow for churn: an ack and a response from twice as many nodes as the table holds. */
     if (own_query->responders_count >= 4 * serf->config.swim.nodes_max) {
         serf->stats.serf_dropped_limit++;
         return false;
@@ -73,7 +73,7 @@ static bool is_new_responder(struct rf_serf *serf, struct rf_own_query *own_quer
     return true;
 }
 
-/* ---- waiting for answers ---- */
+/* ---- pending queries ---- */
 
 static struct rf_own_query *find(struct rf_serf *serf, uint64_t ltime, uint32_t query_id)
 {
@@ -125,7 +125,7 @@ size_t rf_serf_responders_count(const struct rf_serf *serf)
     return rf_node_table_live_count(rf_swim_nodes(serf->swim));
 }
 
-/* Its end may find no memory, and is tried again with the next input. */
+/* If the output cannot be queued, the next input retries. */
 static void end(struct rf_serf *serf, struct rf_own_query *own_query)
 {
     RF_ASSERT(own_query->id != 0 && own_query->code != QUERY_PENDING);
@@ -148,7 +148,7 @@ void rf_serf_on_response(struct rf_serf *serf, const struct rf_serf_query_respon
     }
     const struct rf_node *node = rf_node_table_find(rf_swim_nodes(serf->swim), response->from);
     bool is_ack = (response->flags & RF_SERF_RESPONSE_ACK) != 0;
-    if (node == NULL) { /* whom nobody has told us of, nobody has asked */
+    if (node == NULL) { /* unknown nodes were not queried */
         serf->stats.serf_dropped_unknown++;
         return;
     }
@@ -163,7 +163,7 @@ void rf_serf_on_response(struct rf_serf *serf, const struct rf_serf_query_respon
                                .name_size = node->link.name.size,
                                .bytes = response->payload.data,
                                .bytes_size = response->payload.size};
-    (void)rf_output_put(&serf->out, &output); /* lost: as if on the way */
+    (void)rf_output_put(&serf->out, &output); /* if lost, it is like a lost packet */
     RF_ASSERT(own_query->answers_count < own_query->expected_count);
     own_query->answers_count += !is_ack;
     if (own_query->answers_count >= own_query->expected_count) {

@@ -1,16 +1,14 @@
 /* SPDX-License-Identifier: MIT
  *
- * helpers.c - whom a node asks to ping a member that does not answer it.
+ * helpers.c - chooses the helpers of an indirect probe.
  *
- * Ours, not memberlist's, which asks members at random: after most have died at once, these are
- * dead too. So the members that were heard last are asked first. A registry asks another registry
- * besides, because two or three registries are often all that is left.
+ * Deviation from memberlist, which picks them at random: after a mass failure those are dead too.
+ * Recent senders are preferred here. A registry also uses another registry, because the registries
+ * are often the only survivors.
  */
 #include "gossip/swim/private.h"
 
-enum {
-    SILENCE_INTERVALS = 10
-}; /* probe intervals in which some other member is heard, if any lives */
+enum { SILENCE_INTERVALS = 10 }; /* probe intervals within which any live peer sends us a packet */
 
 struct helper_context {
     const struct rf_node *self;
@@ -29,7 +27,8 @@ bool rf_swim_all_peers_silent(const struct rf_swim *swim, uint64_t now_ns)
            rf_swim_intervals_ago_ns(swim, now_ns, SILENCE_INTERVALS);
 }
 
-/* Another registry, one in each interval; NULL: we are none, or know no other that is alive. */
+/* Returns another live registry, chosen once per interval. NULL if there is none or we are not
+ * one. */
 static struct rf_node *find_peer_registry(struct rf_swim *swim, uint64_t now_ns)
 {
     const struct rf_node_table *table = &swim->nodes;
@@ -61,7 +60,7 @@ static bool is_among(struct rf_node *const *nodes, size_t count, const struct rf
     return false;
 }
 
-/* Adds members to `helpers` until there are `wanted`, none twice. */
+/* Appends distinct nodes from `more` until `helpers` has `wanted` entries. */
 static size_t add_helpers(struct rf_node **helpers, size_t count, size_t wanted,
                           struct rf_node *const *more, size_t more_count)
 {

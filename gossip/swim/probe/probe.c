@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * probe.c - failure detection: our own probes, as gossip/swim/README.md tells them.
+ * probe.c - failure detection: this node's own probes. See docs/internals/gossip.md.
  */
 #include "core/base/assert.h"
 #include "core/base/clock.h"
@@ -9,18 +9,17 @@
 /* ---- our probes ---- */
 
 enum {
-    PHASE_PART = 10,  /* of an interval, in which all nodes begin their regular probes */
-    EXTRA_PROBES = 2, /* for each that failed: while most fail, they grow in number */
-    EXTRA_STEPS = 64, /* in the list of nodes, until a node for an extra probe is found */
-    TCP_PINGS_MAX =
-        RF_SWIM_EXCHANGES_MAX / 2, /* streams that leave room for push/pulls and joins */
-    SWEEP_INTERVALS = 10,  /* probe intervals in which all are probed after many have died */
-    MASS_FAILURE_MIN = 8,  /* extra probes that failed in an interval, and */
-    MASS_FAILURE_PART = 3, /* at least a third of all did: most members may be dead */
-    TCP_RETRY_PART = 50, /* part of a probe interval, after which a call looks for a stream again */
+    PHASE_PART = 10,  /* all nodes start their regular probes in this fraction of an interval */
+    EXTRA_PROBES = 2, /* started for each failed probe */
+    EXTRA_STEPS = 64, /* list entries searched for the target of an extra probe */
+    TCP_PINGS_MAX = RF_SWIM_EXCHANGES_MAX / 2, /* leaves streams for push/pulls and joins */
+    SWEEP_INTERVALS = 10,  /* probe intervals in which all nodes are probed after a mass failure */
+    MASS_FAILURE_MIN = 8,  /* failed extra probes per interval that indicate a mass failure, */
+    MASS_FAILURE_PART = 3, /* if they are at least 1/n of all extra probes */
+    TCP_RETRY_PART = 50, /* a TCP ping without a free stream is retried after 1/n of an interval */
 };
 
-/* Sends the ping. The caller has set the moments of what follows. */
+/* Sends the ping. The caller has set the probe's deadlines. */
 static void probe_start(struct rf_swim *swim, struct rf_swim_probe *probe, struct rf_node *node)
 {
     RF_ASSERT(!probe->is_active && node != swim->self && rf_node_is_live(node));
@@ -32,14 +31,14 @@ static void probe_start(struct rf_swim *swim, struct rf_swim_probe *probe, struc
                               .ping = rf_swim_make_ping(swim, probe->seq_no, node->link.name)};
     if (probe->is_extra && node->state == RF_NODE_ALIVE) {
         rf_swim_send_direct(swim, rf_node_destination(node),
-                            &ping); /* news would be lost on most of them */
+                            &ping); /* most targets are dead: piggyback nothing */
         return;
     }
     if (node->state == RF_NODE_ALIVE) {
         rf_swim_send(swim, rf_node_destination(node), &ping);
         return;
     }
-    /* A suspect is told what it is suspected of, so that it can refute at once. */
+    /* Attach the suspicion, so that the node can refute it at once. */
     const struct rf_message messages[] = {ping, rf_swim_accusation(swim, node)};
     rf_swim_send_together(swim, node, messages, 2);
 }
@@ -56,11 +55,9 @@ static void start_regular(struct rf_swim *swim, uint64_t now_ns, struct rf_node 
     probe_start(swim, &swim->probe, node);
 }
 
-/*
- * The host has refused the TCP ping, so the node is probed a second time. Helpers say that they did
- * not reach it after a probe timeout of their own, so they are asked that much before the second
- * call, which comes a probe interval after the first refusal.
- */
+/* Probes a node again after its host refused the TCP ping. The second TCP ping follows the refusal
+ * by one probe interval. Helpers take a probe timeout to send their nacks, so the indirect pings go
+ * out first. */
 static void start_recheck(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_probe *recheck,
                           const struct rf_swim_probe *refused)
 {
@@ -74,7 +71,7 @@ static void start_recheck(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_
     probe_start(swim, recheck, refused->node);
 }
 
-/* Asks other members to ping the node. */
+/* Sends the indirect pings. */
 static void probe_indirect(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_probe *probe)
 {
     RF_ASSERT(probe->is_active && !probe->is_indirect);
@@ -96,7 +93,8 @@ static void probe_indirect(struct rf_swim *swim, uint64_t now_ns, struct rf_swim
     }
 }
 
-/* Pings by TCP too: UDP may be broken, and a host where the process has ended refuses. */
+/* Sends the TCP fallback ping: UDP may be blocked, and a host refuses it if the process has
+ * exited. */
 static void probe_tcp_ping(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_probe *probe)
 {
     RF_ASSERT(probe->is_active && !probe->has_tcp_ping);
@@ -106,11 +104,11 @@ static void probe_tcp_ping(struct rf_swim *swim, uint64_t now_ns, struct rf_swim
     }
     probe->has_tcp_ping = true;
     if (swim->config.tcp_pings && probe->node->vsn[RF_VSN_PMAX] >= 3) {
-        probe->exchange_id = /* 0: too many streams, this probe goes without */
+        probe->exchange_id = /* 0 if too many streams are open */
             rf_swim_ping_by_tcp(swim, rf_node_destination(probe->node), probe->node->link.name,
                                 probe->seq_no, probe->expiry_ns);
     }
-    if (probe->is_recheck) { /* it may be back since the first ping */
+    if (probe->is_recheck) { /* it may have restarted since the first ping */
         rf_swim_ping_direct(swim, rf_node_destination(probe->node), probe->node->link.name,
                             probe->seq_no);
     }
@@ -124,8 +122,8 @@ void rf_swim_probe_shift(struct rf_swim *swim, uint64_t pause_ns)
     swim->probe.expiry_ns += pause_ns;
     for (size_t i = 1; i < rf_swim_probes_end(swim); i++) {
         if (rf_swim_probe_at(swim, i)->is_active) {
-            rf_swim_probe_end(
-                swim, rf_swim_probe_at(swim, i)); /* the node may be back since it was refused */
+            rf_swim_probe_end(swim,
+                              rf_swim_probe_at(swim, i)); /* the node may have restarted since */
         }
     }
 }
@@ -137,13 +135,13 @@ static void probe_succeed(struct rf_swim *swim, struct rf_swim_probe *probe)
     rf_swim_probe_end(swim, probe);
 }
 
-/* Whether the failure is not our own fault: the host or a helper has answered. */
+/* Returns true if the host or a helper responded, which rules out a local fault. */
 static bool is_certain(const struct rf_swim_probe *probe)
 {
     return probe->is_refused || probe->nacks > 0;
 }
 
-/* Who refuses has answered, so that is no sign that we are slow. */
+/* A refusal is a response, so it does not raise the awareness score. */
 static void count_failure(struct rf_swim *swim, const struct rf_swim_probe *probe)
 {
     RF_ASSERT(probe->nacks <= probe->nacks_expected);
@@ -155,7 +153,7 @@ static void count_failure(struct rf_swim *swim, const struct rf_swim_probe *prob
     }
     swim->stats.probes_failed++;
     if (probe->is_extra) {
-        return; /* the regular probes tell enough about us */
+        return; /* only regular probes affect awareness */
     }
     int64_t missed = 1;
     if (probe->nacks_expected > 0) {
@@ -164,9 +162,9 @@ static void count_failure(struct rf_swim *swim, const struct rf_swim_probe *prob
     rf_swim_awareness_add(swim, missed);
 }
 
-/* ---- many that died at once ---- */
+/* ---- mass failures ---- */
 
-/* Whether an extra probe may tell something new of it. */
+/* Returns true if the node is neither being probed nor already suspected by us. */
 static bool is_worth_a_probe(struct rf_swim *swim, const struct rf_node *node)
 {
     if (node == swim->self || !rf_node_is_live(node) || rf_swim_is_accuser(swim, node)) {
@@ -180,7 +178,8 @@ static bool is_worth_a_probe(struct rf_swim *swim, const struct rf_node *node)
     return true;
 }
 
-/* The next in the list, whose order is another one at each node; NULL: none is near. */
+/* Returns the next candidate in the list, whose order differs on each node; NULL if none is
+ * near. */
 static struct rf_node *extra_target(struct rf_swim *swim)
 {
     for (size_t i = 0; i < EXTRA_STEPS && i < swim->nodes.count; i++) {
@@ -194,17 +193,17 @@ static struct rf_node *extra_target(struct rf_swim *swim)
 }
 
 /*
- * Ours, not memberlist's, which probes one node in an interval and needs minutes to notice that
- * hundreds died at once. For each probe that has failed two more begin: their number doubles as
- * long as all fail, and one death among the living has no consequence. Their time does not grow
- * with our awareness score, so they begin only, and accuse only, if the network works for us: the
- * host has refused, or a helper has answered.
+ * Deviation from memberlist, which probes one node per interval and takes minutes to detect
+ * hundreds of simultaneous failures. Each failed probe starts two extra probes, so their number
+ * doubles while all fail, and a single failure costs only two. Their timeouts do not scale with the
+ * awareness score, so they start and raise suspicions only if the host refused or a helper
+ * responded, which shows that our network works.
  */
 static void start_extra(struct rf_swim *swim, uint64_t now_ns, size_t count)
 {
     const struct rf_swim_config *config = &swim->config;
     if (swim->nodes.count <= MASS_FAILURE_MIN) {
-        return; /* all have their turn within seconds */
+        return; /* regular probes cover all nodes within seconds */
     }
     for (size_t i = 0; i < count; i++) {
         struct rf_node *node = extra_target(swim);
@@ -221,11 +220,8 @@ static void start_extra(struct rf_swim *swim, uint64_t now_ns, size_t count)
     }
 }
 
-/*
- * Once in each interval. While many are dying, gossip misses some deaths, and the regular
- * probes would find those late. So for some seconds all members are probed, whether the probes fail
- * or not.
- */
+/* Runs once per interval. During a mass failure gossip loses some dead messages, and regular probes
+ * would detect those failures late. So all members are probed over the next few seconds. */
 static void sweep_after_mass_failure(struct rf_swim *swim, uint64_t now_ns)
 {
     RF_ASSERT(swim->extra_failed <= swim->extra_ended);
@@ -243,7 +239,7 @@ static void sweep_after_mass_failure(struct rf_swim *swim, uint64_t now_ns)
     }
 }
 
-/* Its time has passed without an ack by UDP. */
+/* The probe expired without an ack over UDP. */
 static void probe_expire(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_probe *expired)
 {
     RF_ASSERT(expired->is_active && expired->expiry_ns <= now_ns);
@@ -268,10 +264,8 @@ static void probe_expire(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_p
     }
 }
 
-/*
- * The host refuses: nobody listens there. So helpers are asked at once, and the probe ends in time
- * for the second look.
- */
+/* The host refused the connection. Send the indirect pings now, and end the probe in time for the
+ * recheck. */
 static void on_refused(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_probe *probe)
 {
     RF_ASSERT(probe->is_refused && !probe->is_recheck);
@@ -283,11 +277,9 @@ static void on_refused(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_pro
     }
 }
 
-/*
- * Whether the process has ended: its host has refused twice, and no helper reaches it either.
- * Helpers that say nothing may have died with it: those that were heard a moment before must
- * answer, or no member is heard any more.
- */
+/* Returns true if the process has exited: its host refused twice, and no helper reaches it. Silent
+ * helpers may have died with it, so only recent senders must nack, and none if all members are
+ * silent. */
 static bool has_ended(const struct rf_swim *swim, uint64_t now_ns,
                       const struct rf_swim_probe *probe)
 {
@@ -308,14 +300,14 @@ static void declare_dead(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_p
     count_failure(swim, probe);
     rf_swim_probe_end(swim, probe);
     rf_swim_dead(swim, now_ns, &dead);
-    start_extra(swim, now_ns, EXTRA_PROBES); /* the second looks may have taken every place */
+    start_extra(swim, now_ns, EXTRA_PROBES); /* rechecks may have occupied every slot */
 }
 
 static void probe_step(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_probe *probe)
 {
     RF_ASSERT(swim->nodes.list[probe->node->list_index] == probe->node);
     if (probe->is_recheck && !rf_node_is_live(probe->node)) {
-        rf_swim_probe_end(swim, probe); /* others were faster */
+        rf_swim_probe_end(swim, probe); /* another node declared it dead first */
         return;
     }
     if (!probe->is_indirect && probe->timeout_ns <= now_ns) {
@@ -351,10 +343,8 @@ struct rf_node *rf_swim_probe_target(struct rf_swim *swim, uint64_t now_ns)
     return rf_probe_schedule_target(&swim->schedule, &swim->nodes, swim->self, interval);
 }
 
-/*
- * All nodes take their turns in the first tenth of an interval by the wall clock, each at a moment
- * of its own: so who is probed by one node now is probed by the next an interval later, not two.
- */
+/* Each node probes at a fixed offset within the first tenth of a wall-clock interval. Successive
+ * probes of one target are then one interval apart, not up to two. */
 uint64_t rf_swim_next_probe_ns(const struct rf_swim *swim, uint64_t now_ns)
 {
     uint64_t interval_ns = swim->config.probe_interval_ns;
@@ -373,7 +363,7 @@ void rf_swim_probe_tick(struct rf_swim *swim, uint64_t now_ns)
     }
     if (swim->probe_at_ns <= now_ns && swim->probe.is_active &&
         swim->probe.expiry_ns - now_ns < swim->config.probe_interval_ns / PHASE_PART) {
-        swim->probe_at_ns = swim->probe.expiry_ns; /* it began a moment late, and is nearly over */
+        swim->probe_at_ns = swim->probe.expiry_ns; /* the probe started late and is about to end */
     }
     if (swim->probe_at_ns <= now_ns) {
         swim->probe_at_ns = rf_swim_next_probe_ns(swim, now_ns);

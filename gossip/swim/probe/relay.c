@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * relay.c - the probes of others: pings are answered, and sent on behalf of those that ask for it.
+ * relay.c - serves the probes of other nodes: acknowledges pings and relays indirect pings.
  */
 #include <stdlib.h>
 
@@ -13,7 +13,7 @@ static struct rf_swim_relay *relay_at(const struct rf_swim *swim, size_t positio
     return &swim->relays[(swim->relays_first + position) % RF_SWIM_RELAYS_MAX];
 }
 
-/* By sequence number, which ascends in the ring (and may wrap). */
+/* Binary search by sequence number, which ascends in the ring and may wrap. */
 static struct rf_swim_relay *relay_find(const struct rf_swim *swim, uint32_t seq_no)
 {
     if (swim->relays_count == 0) {
@@ -75,7 +75,7 @@ void rf_swim_on_ping(struct rf_swim *swim, uint64_t now_ns, const struct rf_addr
                      const struct rf_ping *ping)
 {
     if (!rf_swim_answers_to(swim, ping->node)) {
-        return; /* for whoever had this address before us */
+        return; /* meant for a previous owner of this address */
     }
     struct rf_message ack = {.type = RF_MESSAGE_ACK, .ack = {.seq_no = ping->seq_no}};
     rf_swim_answer(swim, from, &ping->source, &ack);
@@ -92,7 +92,7 @@ void rf_swim_on_indirect_ping(struct rf_swim *swim, uint64_t now_ns, const struc
     struct rf_address requester =
         has_address(&indirect_ping->source) ? indirect_ping->source : *from;
     if (!rf_swim_may_send_to(swim, &requester)) {
-        return; /* the answer would come when its packet is forgotten */
+        return; /* a delayed reply cannot be charged to its packet's budget */
     }
     if (swim->relays == NULL) {
         swim->relays = calloc(RF_SWIM_RELAYS_MAX, sizeof(swim->relays[0]));
@@ -117,7 +117,7 @@ void rf_swim_on_indirect_ping(struct rf_swim *swim, uint64_t now_ns, const struc
         target.port = swim->config.address.port;
     }
     if (!rf_swim_may_send_to(swim, &target)) {
-        return; /* and the requester gets its nack: we reached nobody */
+        return; /* the requester still gets its nack */
     }
     struct rf_message ping = {.type = RF_MESSAGE_PING,
                               .ping = rf_swim_make_ping(swim, relay->seq_no, indirect_ping->node)};

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * slots.c - the probes in progress: the regular one, and some more.
+ * slots.c - slots for the probes in progress: the regular probe, rechecks and extra probes.
  */
 #include "core/base/assert.h"
 #include "gossip/swim/private.h"

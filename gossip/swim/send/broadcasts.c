@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * broadcasts.c - messages about nodes that wait until gossip takes them along.
+ * broadcasts.c - builds and queues broadcasts about nodes.
  */
 #include "core/base/assert.h"
 #include "gossip/swim/private.h"
@@ -11,7 +11,7 @@ static bool queue(struct rf_broadcast_queue *into, struct rf_slice name,
     uint8_t bytes[RF_SWIM_MESSAGE_SIZE_MAX];
     struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
     int size = rf_message_encode(message, &packer);
-    RF_ASSERT(size > 0); /* two names of 255, Meta of 512 and field names are below the buffer */
+    RF_ASSERT(size > 0); /* the buffer fits two names of 255 bytes and 512 of metadata */
     return rf_broadcast_queue(into, name, rf_packer_slice(&packer), notice);
 }
 
@@ -19,11 +19,11 @@ void rf_swim_queue_about(struct rf_swim *swim, struct rf_slice name,
                          const struct rf_message *message)
 {
     (void)queue(&swim->leased_queue, name, message,
-                RF_BROADCAST_QUIET); /* a push/pull mends a loss */
+                RF_BROADCAST_QUIET); /* a push/pull repairs a loss */
 }
 
-/* Queues what is new about a node. If memory is short, the queue counts the loss. We try our
- * own news again later, because no other node can repeat it. */
+/* Queues a broadcast about a node. The queue counts a failed allocation. A broadcast about this
+ * node is retried later, because no other node can originate it. */
 void rf_swim_queue_broadcast(struct rf_swim *swim, const struct rf_node *node,
                              const struct rf_message *message, enum rf_broadcast_notice notice)
 {
@@ -64,7 +64,7 @@ void rf_swim_queue_alive(struct rf_swim *swim, const struct rf_node *node)
 {
     RF_ASSERT(node->state == RF_NODE_ALIVE);
     if (node == swim->self && swim->move.rounds_left > 0) {
-        return; /* others are still told that it has left its former address: move.c */
+        return; /* the leave from the former address is still being broadcast: move.c */
     }
     const struct rf_message message = rf_swim_alive_message(node);
     rf_swim_queue_broadcast(swim, node, &message, RF_BROADCAST_QUIET);

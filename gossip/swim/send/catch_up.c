@@ -1,28 +1,27 @@
 /* SPDX-License-Identifier: MIT
  *
- * catch_up.c - a series of push/pulls before the periodic one, when this node may have missed
- * something. Ours, not memberlist's.
+ * catch_up.c - a series of early push/pulls when this node may have missed updates. Not in
+ * memberlist.
  */
 #include "core/base/assert.h"
 #include "gossip/swim/private.h"
 
 /*
- * Pauses of the series, in thirtieths of the push/pull interval: 1, 3 and 7 s from its beginning in
- * a LAN. The later ones are for large clusters that all start at once: each push/pull triples the
- * number of those that know everybody, so thousands need eight or nine of them. They come only if
- * the number of nodes has changed since the one before, or one of the last two met another number:
- * who lacks a node that few know of yet hears nothing new from others that lack it too, and there
- * are some that lack the very same ones.
+ * Delays within the series, in thirtieths of the push/pull interval: on a LAN the first push/pulls
+ * run after 1, 3 and 7 s. The later ones serve large clusters that start all at once: each
+ * push/pull triples the number of fully informed nodes, so thousands need eight or nine. They run
+ * only if our node count changed since the previous one, or one of the last two peers reported
+ * another count. One agreeing peer is not enough, since it may lack the same nodes.
  */
 static const uint64_t catch_up_pauses[] = {0, 1, 2, 4, 4, 3, 3, 3, 3, 3};
 enum {
     CATCH_UP_UNIT = 30,
     CATCH_UP_ALWAYS = 4,
-    CATCH_UP_RECHECKS = 2, /* push/pulls in a row that must find the same number of nodes */
+    CATCH_UP_RECHECKS = 2, /* consecutive push/pulls that must find the same node count */
     CATCH_UP_STEPS = sizeof(catch_up_pauses) / sizeof(catch_up_pauses[0])
 };
 
-/* A fifth more or less, at random: nodes that start together shall not all call together. */
+/* Adds 20 % jitter, so that nodes that start together do not synchronize. */
 static uint64_t catch_up_at_ns(struct rf_swim *swim, uint64_t now_ns, uint32_t step)
 {
     RF_ASSERT(step < CATCH_UP_STEPS);
@@ -45,10 +44,8 @@ static bool is_suspect(const struct rf_node *node, const void *context)
     return node->state == RF_NODE_SUSPECT;
 }
 
-/*
- * A node that was stopped for long may suspect all others, and they may have forgotten it: then
- * they answer no accusation. A push/pull with a suspect makes it known to them again.
- */
+/* After a long pause this node may suspect all peers, and they may have purged it and ignore its
+ * suspicions. A push/pull with a suspect reintroduces it. */
 static struct rf_node *catch_up_partner(struct rf_swim *swim)
 {
     struct rf_node *partner = NULL;
@@ -74,7 +71,7 @@ void rf_swim_catch_up_tick(struct rf_swim *swim, uint64_t now_ns)
     struct rf_node *partner = swim->is_leaving ? NULL : catch_up_partner(swim);
     if (partner != NULL && rf_swim_push_pull(swim, now_ns, rf_node_destination(partner),
                                              RF_EXCHANGE_PERIODIC, 0) != 0) {
-        swim->stats.push_pulls_early++; /* with all streams in use the next one will do */
+        swim->stats.push_pulls_early++; /* if all streams are busy, skip this step */
     }
     RF_ASSERT(swim->catch_up_step < CATCH_UP_STEPS);
     swim->catch_up_step++;
@@ -98,6 +95,6 @@ void rf_swim_push_pull_done(struct rf_swim *swim, uint64_t now_ns,
 {
     swim->stats.push_pulls_failed += code < 0;
     if (code == 0 && exchange->purpose != RF_EXCHANGE_PERIODIC) {
-        rf_swim_catch_up(swim, now_ns, false); /* we have joined, or a cut may have healed */
+        rf_swim_catch_up(swim, now_ns, false); /* we joined, or a partition may have healed */
     }
 }

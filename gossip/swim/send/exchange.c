@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * exchange.c - the streams that this node has opened, each until its answer has come.
+ * exchange.c - tracks outgoing streams until their replies arrive.
  */
 #include "core/base/assert.h"
 #include "gossip/swim/private.h"
@@ -64,7 +64,7 @@ void rf_swim_exchanges_tick(struct rf_swim *swim, uint64_t now_ns)
 void rf_swim_exchanges_shift(struct rf_swim *swim, uint64_t pause_ns)
 {
     for (size_t i = 0; i < RF_SWIM_EXCHANGES_MAX; i++) {
-        swim->exchanges[i].deadline_ns += pause_ns; /* of a free place it means nothing */
+        swim->exchanges[i].deadline_ns += pause_ns; /* harmless for an unused slot */
     }
 }
 
@@ -95,7 +95,7 @@ uint64_t rf_swim_push_pull(struct rf_swim *swim, uint64_t now_ns, const struct r
                                             .exchange_id = exchange_id,
                                             .deadline_ns = exchange.deadline_ns,
                                             .is_join = purpose != RF_EXCHANGE_PERIODIC};
-        (void)rf_swim_emit(swim, &event); /* lost: it runs into its deadline */
+        (void)rf_swim_emit(swim, &event); /* if lost, the exchange times out */
     }
     return exchange_id;
 }

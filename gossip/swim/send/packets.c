@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * packets.c - packets and what rides on them.
+ * packets.c - builds packets, piggybacks broadcasts, and runs the gossip timer.
  */
 #include "core/base/assert.h"
 #include "gossip/swim/private.h"
@@ -8,10 +8,10 @@
 enum {
     COMPOUND_HEADER_MAX = 2 + 2 * RF_COMPOUND_PARTS_MAX,
     PART_OVERHEAD = 2,      /* its length in the compound's table */
-    USER_PART_OVERHEAD = 3, /* and the type byte of a user message */
+    USER_PART_OVERHEAD = 3, /* plus the type byte of a user message */
 };
 
-/* A packet being put together: parts one after the other, with room for the table before them. */
+/* A packet under construction: consecutive parts, with space for the compound header in front. */
 struct builder {
     uint8_t bytes[COMPOUND_HEADER_MAX + RF_SWIM_MESSAGE_SIZE_MAX + RF_SWIM_PACKET_SIZE_MAX];
     uint16_t sizes[RF_COMPOUND_PARTS_MAX];
@@ -38,7 +38,7 @@ static void builder_add(struct builder *builder, const struct rf_message *messag
     sink->sizes[sink->count++] = (uint16_t)size;
 }
 
-/* Sends one part bare, several as a compound. */
+/* Sends a single part as it is, and several as a compound message. */
 static void builder_send(struct rf_swim *swim, struct builder *builder, const struct rf_address *to,
                          bool with_crc)
 {
@@ -63,12 +63,12 @@ static void builder_send(struct rf_swim *swim, struct builder *builder, const st
 }
 
 /*
- * Our queue first, then those of the layer above. News of guests comes last: a thousand of them
- * fill all packets for minutes, and the registries have been told directly.
+ * Fills the packet from the node queue, then from the user queues. Leased members come last: a
+ * thousand of them fill all packets for minutes, and registries are notified of them directly.
  *
- * Ours, not memberlist's: news is sent 12 times at least. In a cluster of nine the usual limit is
- * 4, and one change in twenty misses a node, which hears of it by a push/pull up to a minute later.
- * What a leave waits for keeps the usual limit, so that a leave takes no longer.
+ * Deviation from memberlist: a broadcast is sent at least 12 times. With nine nodes memberlist's
+ * limit is 4, so one change in twenty misses a node until a push/pull, up to a minute later.
+ * Broadcasts that a leave waits for keep memberlist's limit, so that leaving takes no longer.
  */
 static void builder_fill(struct rf_swim *swim, struct builder *builder, size_t bytes)
 {
@@ -218,7 +218,7 @@ struct gossip_context {
     uint64_t now_ns;
 };
 
-/* Alive or suspect, or dead so lately that it may be back and should learn of its death. */
+/* Alive or suspect nodes, and recently dead ones, which may still refute. */
 static bool is_gossip_target(const struct rf_node *node, const void *context)
 {
     const struct gossip_context *gossip = context;
@@ -229,10 +229,7 @@ static bool is_gossip_target(const struct rf_node *node, const void *context)
            gossip->now_ns - node->state_change_ns <= gossip->swim->config.gossip_to_the_dead_ns;
 }
 
-/*
- * After many have died at once, members at random are mostly dead. So two of three targets are
- * replaced by members that were heard a moment ago.
- */
+/* After a mass failure most random targets are dead. Replaces two in three by recent senders. */
 static void prefer_recent(struct rf_swim *swim, uint64_t now_ns, struct rf_node **targets,
                           size_t targets_count)
 {
@@ -255,12 +252,9 @@ static bool has_something_to_do(const struct rf_swim *swim)
     return swim->needs_own_broadcast || swim->move.rounds_left > 0 || has_broadcasts(swim);
 }
 
-/*
- * Ours, not memberlist's, which gossips at fixed times: after a rest the first news goes out at
- * once, the next an interval later. No more is sent in an interval, but the hops of a wave through
- * a cluster that was quiet take the network's time, not the timer's; and a quiet node need not
- * wake.
- */
+/* Deviation from memberlist, which gossips on a fixed timer: after an idle period the first
+ * broadcast goes out at once, and the next an interval later. The rate is the same, but an update
+ * crosses a quiet cluster at network speed, and an idle node does not wake up. */
 void rf_swim_gossip_tick(struct rf_swim *swim, uint64_t now_ns)
 {
     if (now_ns < swim->gossip_at_ns || !has_something_to_do(swim)) {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * ping.c - pings that carry nothing else, in a packet or over a stream.
+ * ping.c - standalone pings, over UDP or TCP.
  */
 #include "core/base/assert.h"
 #include "gossip/swim/private.h"
@@ -34,7 +34,7 @@ static uint64_t ping_by_tcp(struct rf_swim *swim, const struct rf_address *addre
                                .exchange_id = exchange_id,
                                .expect = RF_EXPECT_ACK,
                                .deadline_ns = deadline_ns};
-    (void)rf_output_put(swim->out, &output); /* lost: the exchange runs into its deadline */
+    (void)rf_output_put(swim->out, &output); /* if lost, the exchange times out */
     return exchange_id;
 }
 

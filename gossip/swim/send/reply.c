@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * reply.c - who is answered, and with how much; and who is called back.
+ * reply.c - limits the destination and size of replies, and contacts unknown peers that know us.
  *
- * A ping may name the address that its ack is to go to, and anyone may send pings: taken at its
- * word, a node would send to whomever somebody names, and more than it was sent. So an answer goes
- * to the sender of the packet, or to a member. And who is not a member gets at most as many bytes
- * as its packet had, whatever was in it: a compressed compound of a thousand pings is one packet.
+ * A ping names the address for its ack, and anyone can send pings. To prevent reflection and
+ * amplification, a reply goes only to the packet's source or to a member, and an unknown peer gets
+ * at most as many bytes as its packet had.
  */
 #include "core/base/assert.h"
 #include "gossip/swim/private.h"
@@ -22,8 +21,8 @@ bool rf_swim_may_send_to(struct rf_swim *swim, const struct rf_address *address)
     return is_member;
 }
 
-/* Where to: what the message claims, if that is the packet's source in another form, or a member's;
- * peers before memberlist 0.2 claim nothing, and who is bound to every address may claim that. */
+/* Returns the reply address: the claimed one if it is the packet's source or a member, otherwise
+ * the source. Peers before memberlist 0.2 claim no address, and others may claim a wildcard. */
 static const struct rf_address *choose(const struct rf_swim *swim, const struct rf_address *from,
                                        const struct rf_address *claimed)
 {
@@ -47,7 +46,7 @@ void rf_swim_answer(struct rf_swim *swim, const struct rf_address *from,
                     const struct rf_address *claimed, const struct rf_message *message)
 {
     const struct rf_address *to = choose(swim, from, claimed);
-    /* Who pings does so once in a packet; thousands of pings fit into a compressed one. */
+    /* A legitimate packet contains one ping, so only the first gets a full reply. */
     if (rf_swim_is_member_address(swim, to) && rf_swim_take_answer(swim)) {
         rf_swim_send(swim, to, message);
         return;
@@ -64,11 +63,10 @@ void rf_swim_answer(struct rf_swim *swim, const struct rf_address *from,
 }
 
 /*
- * A node that was restarted without its memory answers the probes of members that it does not know
- * any more, so that none of them sees that anything has happened, and nobody tells it of the others
- * until a push/pull comes by chance, half a minute later or more. But who pings us by our name
- * knows us, and is asked for what it knows. Ours, not memberlist's. Only the first few times, and
- * one each probe interval: the sender may be forged, and who has been here for long has been told.
+ * Not in memberlist. A node restarted without a snapshot still acknowledges probes, so its peers
+ * notice nothing, and it learns of them only from a random push/pull, 30 s or more later. A peer
+ * that pings us by name knows us, so start a push/pull with it. The source address may be forged,
+ * so this happens only a few times, at most once per probe interval.
  */
 void rf_swim_reverse_sync(struct rf_swim *swim, uint64_t now_ns, const struct rf_address *from)
 {

@@ -1,19 +1,18 @@
 /* SPDX-License-Identifier: MIT
  *
- * suspect_notify.c - accusations reach the accused, and its answer the accuser. Ours, not
- * memberlist's, which leaves both to gossip.
+ * suspect_notify.c - sends suspicions directly to the suspect, and refutations to the accuser.
  *
- * A node whose network loses most of what it sends suspects others all the time, nobody hears of
- * it, so nobody refutes, and the death that it declares in the end may get through. And who missed
- * the one refutation by gossip waits for a push/pull, while the suspect, asked again, ignores an
- * accusation that it has refuted. So an accuser tells the suspect once in each probe interval, and
- * whoever is accused answers the accuser alone, also if it has answered before.
+ * Deviation from memberlist, which leaves both to gossip. There a node with heavy outbound loss
+ * suspects others without their noticing, and its eventual dead message may get through. And a node
+ * that misses the refutation must wait for a push/pull, since the suspect ignores a suspicion that
+ * it has already refuted.
+ *
+ * Here an accuser notifies the suspect once per probe interval, and the suspect replies directly
+ * each time.
  */
 #include "gossip/swim/private.h"
 
-enum {
-    NOTIFICATIONS_MAX = 4
-}; /* in each interval: of a node that suspects everybody it is the fault */
+enum { NOTIFICATIONS_MAX = 4 }; /* per interval; a node that suspects everyone is itself at fault */
 
 void rf_swim_notify_suspects(struct rf_swim *swim)
 {

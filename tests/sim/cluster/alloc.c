@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * alloc.c - counts the memory blocks that machines and simulator hold, so that a run can be
- * held to giving all of them back. Linked with --wrap for the allocators below; blocks that shared
- * libraries make and free by themselves are not counted.
+ * alloc.c - counts live allocations, so that each simulation can be checked for leaks.
+ *
+ * Linked with --wrap for the allocators below. Allocations inside shared libraries are not counted.
  */
 #include <stddef.h>
 #include <stdint.h>

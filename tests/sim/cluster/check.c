@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * check.c - what must hold after every event, at a cost that does not grow with the cluster.
+ * check.c - invariants checked after every event, at a cost independent of the cluster size.
  *
- * Beliefs of a node about one incarnation of another go from alive to gone and never back, and
- * incarnations never fall. An input can change the entries that its message names (looked at before
- * and after), those that a member output names, and after a push/pull any (all are looked at).
- * Besides, entries are looked at in turn, so that nothing stays unseen for long.
+ * A node's view of one incarnation of another goes from alive to gone and never back, and
+ * incarnations never decrease. Each input triggers a check of the entries that its message or a
+ * member output names, and a push/pull of all entries. Other entries are checked round-robin.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -14,11 +13,11 @@
 #include "tests/sim/cluster/private.h"
 
 enum {
-    TURN_EVERY = 8,     /* events: each look is two cache misses in a large cluster */
-    SOUND_EVERY = 4096, /* events between checks of a whole machine, which are O(members) */
+    ROUND_ROBIN_EVERY = 8,   /* events per round-robin check, which costs two cache misses */
+    FULL_CHECK_EVERY = 4096, /* events between full checks of a node, which are O(members) */
 };
 
-/* What one node believes of another. */
+/* One node's view of another. */
 struct rf_sim_belief {
     uint32_t incarnation;
     bool is_known;
@@ -27,7 +26,7 @@ struct rf_sim_belief {
 
 void rf_sim_beliefs_reset(struct rf_sim_node *node)
 {
-    free(node->beliefs); /* made anew when there is something to believe */
+    free(node->beliefs); /* reallocated on demand */
     node->beliefs = NULL;
     node->beliefs_next = 0;
     node->own_incarnation = 0;
@@ -50,12 +49,12 @@ static void check_entry(const struct rf_sim *sim, struct rf_sim_node *node,
 {
     size_t subject = rf_sim_index(sim, other->name, other->link.name.size);
     if (subject == RF_SIM_NODES_MAX) {
-        return; /* a name that packets made up */
+        return; /* not a simulated node */
     }
     struct rf_sim_belief *belief = &node->beliefs[subject];
     bool is_gone = other->state == RF_NODE_DEAD || other->state == RF_NODE_LEFT;
     bool is_where_it_was = rf_address_equal(&other->address, &sim->nodes[subject].address);
-    if (belief->is_known && is_where_it_was) { /* else its name was taken over */
+    if (belief->is_known && is_where_it_was) { /* otherwise its name was taken over */
         RF_ASSERT(other->incarnation >= belief->incarnation);
         RF_ASSERT(!belief->is_gone || is_gone || other->incarnation > belief->incarnation);
     }
@@ -77,7 +76,8 @@ void rf_sim_check_name(struct rf_sim *sim, uint32_t index, struct rf_slice name)
     }
     size_t subject = rf_sim_index(sim, (const char *)name.data, name.size);
     if (subject < sim->nodes_count) {
-        node->beliefs[subject].is_known = false; /* forgotten: it may come back as it was */
+        /* purged: it may return with the same incarnation */
+        node->beliefs[subject].is_known = false;
     }
 }
 
@@ -103,7 +103,7 @@ void rf_sim_check_all(struct rf_sim *sim, uint32_t index)
     }
 }
 
-/* Transmissions stay below the limit, which grows with the cluster: the highest so far counts. */
+/* The transmit limit grows with the cluster, so compare with the highest one so far. */
 static void check_queues(struct rf_sim_node *node)
 {
     const struct rf_swim *swim = node->serf->swim;
@@ -138,15 +138,15 @@ void rf_sim_check_node(struct rf_sim *sim, uint32_t index)
     check_queues(node);
     if (swim->nodes.count < node->table_count && node->beliefs != NULL) {
         memset(node->beliefs, 0, sim->nodes_capacity * sizeof(struct rf_sim_belief));
-        rf_sim_check_all(sim, index); /* some were forgotten, and may come back as they were */
+        rf_sim_check_all(sim, index); /* purged nodes may return with the same incarnation */
     }
     node->table_count = swim->nodes.count;
-    if (sim->events % TURN_EVERY == 0 && reserve(sim, node)) {
+    if (sim->events % ROUND_ROBIN_EVERY == 0 && reserve(sim, node)) {
         node->beliefs_next =
             node->beliefs_next + 1 < swim->nodes.count ? node->beliefs_next + 1 : 0;
         check_entry(sim, node, swim->nodes.list[node->beliefs_next]);
     }
-    if (sim->events % SOUND_EVERY == 0) {
+    if (sim->events % FULL_CHECK_EVERY == 0) {
         rf_serf_check(node->serf);
     }
 }

@@ -17,9 +17,9 @@
 
 enum {
     NODES_MIN = 16,
-    SOCKET_BUFFER = 2 << 20, /* what the driver asks for */
-    SOCKET_OVERHEAD = 768,   /* of a small datagram in it, as Linux counts */
-    READ_IN_A_ROW = 64,      /* datagrams that the driver reads before it looks at the time */
+    SOCKET_BUFFER = 2 << 20, /* the size that the driver requests */
+    SOCKET_OVERHEAD = 768,   /* per small datagram, by Linux's accounting */
+    READ_IN_A_ROW = 64,      /* datagrams that the driver reads before it runs timers */
 };
 
 #define WALL_START_NS (UINT64_C(1800000000) * RF_SIM_S)
@@ -32,7 +32,7 @@ void rf_sim_trace(struct rf_sim *sim, uint64_t word)
 
 /* ---- outputs ---- */
 
-/* Eight bytes at a time in two lanes: bytes of packets are most of what is traced. */
+/* Hashes eight bytes at a time in two lanes, since packet contents dominate the trace. */
 static void trace_bytes(struct rf_sim *sim, const uint8_t *data, size_t size)
 {
     uint64_t lanes[2] = {size, ~size};
@@ -91,7 +91,7 @@ static void on_output(struct rf_sim *sim, uint32_t index, const struct rf_output
         node->has_lost_name = true;
         break;
     default:
-        RF_ASSERT(output->type == RF_OUTPUT_NOTICE); /* others are not for drivers, or lost */
+        RF_ASSERT(output->type == RF_OUTPUT_NOTICE); /* no other output is expected */
         break;
     }
 }
@@ -122,7 +122,7 @@ static void settle(struct rf_sim *sim, uint32_t index)
     schedule(sim, index);
 }
 
-/* ---- the world ---- */
+/* ---- the simulation ---- */
 
 void rf_sim_init(struct rf_sim *sim, uint64_t seed)
 {
@@ -332,7 +332,7 @@ void rf_sim_set_meta(struct rf_sim *sim, size_t index, const char *role)
     settle(sim, (uint32_t)index);
 }
 
-int rf_sim_guest_order(struct rf_sim *sim, size_t index, struct rf_guest_order *order)
+int rf_sim_leased_request(struct rf_sim *sim, size_t index, struct rf_guest_order *order)
 {
     struct rf_sim_node *node = &sim->nodes[index];
     int code = rf_serf_leased_request(node->serf, rf_sim_local_ns(sim, node), order, NULL);
@@ -362,29 +362,29 @@ void rf_sim_inject(struct rf_sim *sim, size_t index, const uint8_t *data, size_t
     settle(sim, (uint32_t)index);
 }
 
-/* ---- acquaintance ---- */
+/* ---- pre-formed clusters ---- */
 
-static void forget_broadcasts(struct rf_broadcast_queue *queue)
+static void discard_broadcasts(struct rf_broadcast_queue *queue)
 {
     struct rf_broadcast_queue old = *queue;
     rf_broadcast_fini(queue);
     rf_broadcast_init(queue, old.count_max, old.size_max, old.names.seed);
 }
 
-/* Without what would be said to the others about it: they know. */
-static void forget_outputs(struct rf_sim_node *node)
+/* Discards the resulting broadcasts: all nodes already have them. */
+static void discard_outputs(struct rf_sim_node *node)
 {
     struct rf_output output;
     while (rf_serf_next(node->serf, &output)) {
         node->changes[RF_MEMBER_CHANGE_JOIN] += output.type == RF_OUTPUT_MEMBER;
     }
-    forget_broadcasts(&node->serf->swim->queue);
+    discard_broadcasts(&node->serf->swim->queue);
     for (size_t i = 0; i < RF_SWIM_USER_QUEUES; i++) {
-        forget_broadcasts(&node->serf->swim->user_queues[i]);
+        discard_broadcasts(&node->serf->swim->user_queues[i]);
     }
 }
 
-/* No push/pulls of newcomers, and the regular ones spread over their whole interval. */
+/* Suppresses catch-up push/pulls, and spreads the periodic ones over their interval. */
 static void be_old(struct rf_sim *sim, struct rf_sim_node *node)
 {
     struct rf_swim *swim = node->serf->swim;
@@ -396,7 +396,7 @@ static void be_old(struct rf_sim *sim, struct rf_sim_node *node)
     swim->push_pull_at_ns = rf_sim_local_ns(sim, node) + rf_random_below(&sim->random, interval_ns);
 }
 
-/* A push/pull's state of the nodes `list`; NULL: of all that run. */
+/* Encodes a push/pull with the nodes in `list`; NULL: all running nodes. */
 static uint8_t *encode_state(const struct rf_sim *sim, const uint32_t *list, size_t list_count,
                              size_t *ret_size)
 {
@@ -434,13 +434,13 @@ static void be_told(struct rf_sim *sim, uint32_t index, const struct rf_stream_m
                              state, &err);
     RF_ASSERT(code == 0);
     rf_serf_end(node->serf);
-    forget_outputs(node);
+    discard_outputs(node);
     be_old(sim, node);
     rf_sim_check_all(sim, index);
     schedule(sim, index);
 }
 
-/* Takes the state, and tells the nodes [first, end) that run of it. */
+/* Merges the state into the running nodes in [first, end), and frees it. */
 static void tell(struct rf_sim *sim, uint32_t first, uint32_t end, uint8_t *bytes, size_t size)
 {
     static const struct rf_envelope plain;
@@ -473,7 +473,7 @@ void rf_sim_acquaint_some(struct rf_sim *sim, size_t common_count, size_t known_
         list[i] = i;
     }
     for (uint32_t i = 0; i < sim->nodes_count; i++) {
-        for (size_t k = common_count; k < known_max; k++) { /* Fisher-Yates, as far as wanted */
+        for (size_t k = common_count; k < known_max; k++) { /* partial Fisher-Yates shuffle */
             size_t other = k + rf_random_below(&sim->random, sim->nodes_count - k);
             uint32_t index = list[other];
             list[other] = list[k];
@@ -482,7 +482,7 @@ void rf_sim_acquaint_some(struct rf_sim *sim, size_t common_count, size_t known_
         size_t size = 0;
         uint8_t *bytes = encode_state(sim, list, known_max, &size);
         tell(sim, i, i + 1, bytes, size);
-        sim->nodes[i].serf->swim->reverse_syncs_left = 0; /* strangers are to stay strangers */
+        sim->nodes[i].serf->swim->reverse_syncs_left = 0; /* keep the views partial */
     }
     free(list);
 }
@@ -504,8 +504,7 @@ static void on_packet(struct rf_sim *sim, uint32_t index, const struct rf_sim_pa
     settle(sim, index);
 }
 
-/* What a stream brings is parsed as a driver would. NULL: it is refused, or wants more than comes.
- */
+/* Parses a stream as the driver does. Returns NULL if it is rejected or incomplete. */
 static const struct rf_stream_message *parse(struct rf_sim *sim, struct rf_stream_parser *parser,
                                              enum rf_stream_role role,
                                              const struct rf_sim_packet *packet)
@@ -641,7 +640,7 @@ void rf_sim_hold(struct rf_sim *sim, size_t index, uint64_t duration_ns)
     node->held_until_ns = until_ns > node->held_until_ns ? until_ns : node->held_until_ns;
 }
 
-/* What came meanwhile, in the driver's order: some packets, the time, more packets, streams. */
+/* Delivers the backlog in the driver's order: some packets, timers, more packets, streams. */
 static void on_resume(struct rf_sim *sim, uint32_t index)
 {
     struct rf_sim_node *node = &sim->nodes[index];

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * events.c - what is to come: a heap of events, a heap of the nodes' next ticks, and the arena
- * that packets live in. A tick is a node's one, moved in place, so none is ever stale.
+ * events.c - the event heap, the heap of the nodes' next ticks, and the packet arena.
+ *
+ * Each node has one tick entry, which is updated in place, so there are no stale ticks.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -29,14 +30,14 @@ static uint8_t class_of(size_t size)
 
 struct rf_sim_packet *rf_sim_packet_new(struct rf_sim *sim, const uint8_t *bytes, size_t size)
 {
-    size_t whole = sizeof(struct rf_sim_packet) + size;
-    uint8_t size_class = class_of(whole);
+    size_t entire = sizeof(struct rf_sim_packet) + size;
+    uint8_t size_class = class_of(entire);
     struct rf_sim_packet *packet = sim->free_packets[size_class];
     if (packet != NULL) {
         sim->free_packets[size_class] = packet->next;
     } else {
-        packet =
-            malloc(size_class == CLASS_LARGE ? whole : (size_t)1 << (size_class + CLASS_MIN_SHIFT));
+        packet = malloc(size_class == CLASS_LARGE ? entire
+                                                  : (size_t)1 << (size_class + CLASS_MIN_SHIFT));
         RF_ASSERT(packet != NULL);
     }
     memset(packet, 0, sizeof(*packet));
@@ -116,7 +117,7 @@ struct rf_sim_event rf_sim_pop(struct rf_sim *sim)
 
 /* ---- ticks ---- */
 
-/* Of equal times the node with the smaller index is first: no history decides. */
+/* Ties go to the smaller index, so that the order does not depend on history. */
 static bool ticks_before(const struct rf_sim *sim, uint32_t a, uint32_t b)
 {
     uint64_t a_ns = sim->nodes[a].tick_at_ns;
@@ -124,27 +125,27 @@ static bool ticks_before(const struct rf_sim *sim, uint32_t a, uint32_t b)
     return a_ns < b_ns || (a_ns == b_ns && a < b);
 }
 
-static void tick_place(struct rf_sim *sim, size_t place, uint32_t index)
+static void tick_put(struct rf_sim *sim, size_t location, uint32_t index)
 {
-    sim->ticks[place] = index;
-    sim->nodes[index].tick_index = place;
+    sim->ticks[location] = index;
+    sim->nodes[index].tick_index = location;
 }
 
-static void tick_up(struct rf_sim *sim, size_t place)
+static void tick_up(struct rf_sim *sim, size_t location)
 {
-    uint32_t index = sim->ticks[place];
-    while (place > 0 && ticks_before(sim, index, sim->ticks[(place - 1) / HEAP_ARITY])) {
-        tick_place(sim, place, sim->ticks[(place - 1) / HEAP_ARITY]);
-        place = (place - 1) / HEAP_ARITY;
+    uint32_t index = sim->ticks[location];
+    while (location > 0 && ticks_before(sim, index, sim->ticks[(location - 1) / HEAP_ARITY])) {
+        tick_put(sim, location, sim->ticks[(location - 1) / HEAP_ARITY]);
+        location = (location - 1) / HEAP_ARITY;
     }
-    tick_place(sim, place, index);
+    tick_put(sim, location, index);
 }
 
-static void tick_down(struct rf_sim *sim, size_t place)
+static void tick_down(struct rf_sim *sim, size_t location)
 {
-    uint32_t index = sim->ticks[place];
+    uint32_t index = sim->ticks[location];
     for (;;) {
-        size_t child = HEAP_ARITY * place + 1;
+        size_t child = HEAP_ARITY * location + 1;
         size_t end = child + HEAP_ARITY < sim->ticks_count ? child + HEAP_ARITY : sim->ticks_count;
         size_t least = child;
         for (size_t k = child + 1; k < end; k++) {
@@ -153,16 +154,16 @@ static void tick_down(struct rf_sim *sim, size_t place)
         if (child >= end || !ticks_before(sim, sim->ticks[least], index)) {
             break;
         }
-        tick_place(sim, place, sim->ticks[least]);
-        place = least;
+        tick_put(sim, location, sim->ticks[least]);
+        location = least;
     }
-    tick_place(sim, place, index);
+    tick_put(sim, location, index);
 }
 
 void rf_sim_tick_add(struct rf_sim *sim, uint32_t index)
 {
     sim->nodes[index].tick_at_ns = UINT64_MAX;
-    tick_place(sim, sim->ticks_count++, index);
+    tick_put(sim, sim->ticks_count++, index);
 }
 
 void rf_sim_tick_set(struct rf_sim *sim, uint32_t index, uint64_t at_ns)

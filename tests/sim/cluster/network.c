@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * network.c - what becomes of packets and streams on their way.
+ * network.c - the network model for packets and streams.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -13,8 +13,8 @@ enum {
     SEGMENT_SIZE = 1448,   /* of TCP on Ethernet */
     WINDOW_SEGMENTS = 10,  /* the initial window (RFC 6928) */
     CONNECT_TRIES_MAX = 6, /* Linux' tcp_syn_retries: after 1, 2, 4 ... s */
-    RESEND_TRIES_MAX = 8,  /* then the deadlines of the machines have passed long since */
-    DATAGRAM_MAX = 16384,  /* above what machines fill: RF_SWIM_PACKET_SIZE_MAX, headers */
+    RESEND_TRIES_MAX = 8,  /* by then the exchange has long timed out */
+    DATAGRAM_MAX = 16384,  /* above RF_SWIM_PACKET_SIZE_MAX plus headers */
     CORRUPT_BYTES_MAX = 8,
 };
 
@@ -124,7 +124,7 @@ static bool is_lost(struct rf_sim *sim, const struct rf_sim_link *link, size_t f
            rf_sim_happens(sim, sim->nodes[to].in_loss_ppm);
 }
 
-/* The node at an address; nodes_count: none. */
+/* Returns the node at an address, or nodes_count. */
 static size_t node_at(const struct rf_sim *sim, const struct rf_address *address)
 {
     size_t index = (size_t)address->ip[2] * 256 + address->ip[3];
@@ -133,7 +133,7 @@ static size_t node_at(const struct rf_sim *sim, const struct rf_address *address
     return is_ours ? index : sim->nodes_count;
 }
 
-/* For how long it does not send: rf_sim_hold. */
+/* Remaining time of rf_sim_hold. */
 static uint64_t held_ns(const struct rf_sim *sim, size_t index)
 {
     uint64_t until_ns = sim->nodes[index].held_until_ns;
@@ -142,7 +142,7 @@ static uint64_t held_ns(const struct rf_sim *sim, size_t index)
 
 /* ---- packets ---- */
 
-/* Perhaps, as often as the link does it. */
+/* Applies with the link's probability. */
 static void corrupt(struct rf_sim *sim, const struct rf_sim_link *link,
                     struct rf_sim_packet *packet)
 {
@@ -207,7 +207,7 @@ void rf_sim_send_packet(struct rf_sim *sim, uint32_t from, const struct rf_outpu
 
 /* ---- streams ---- */
 
-/* How long the handshake takes; UINT64_MAX: it does not come about. */
+/* Duration of the handshake; UINT64_MAX if it fails. */
 static uint64_t connect_ns(struct rf_sim *sim, size_t from, size_t to)
 {
     uint64_t waited_ns = 0;
@@ -250,7 +250,7 @@ static uint64_t transfer_ns(struct rf_sim *sim, size_t from, size_t to, size_t s
     return spent_ns;
 }
 
-/* The stream ends with `code` at its opener, if it is not too late to matter. */
+/* Fails the stream with `code` at the node that opened it, unless it has already timed out. */
 static void fail_exchange(struct rf_sim *sim, uint64_t at_ns, uint32_t opener,
                           const struct rf_sim_packet *about, int code)
 {

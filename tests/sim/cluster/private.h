@@ -17,12 +17,12 @@ enum rf_sim_event_type {
     RF_SIM_EVENT_CALL,
 };
 
-/* Bytes on their way, from the arena of the simulator. */
+/* Bytes in flight, allocated from the arena. */
 struct rf_sim_packet {
     struct rf_sim_packet *next; /* in a backlog or a free list */
     uint8_t size_class;
-    uint8_t type;      /* enum rf_sim_event_type: PACKET, CONNECT, REPLY */
-    bool is_corrupted; /* some bytes are others than were sent */
+    uint8_t type; /* enum rf_sim_event_type: PACKET, CONNECT, REPLY */
+    bool is_corrupted;
     uint32_t from;
     uint32_t generation;  /* of the node that opened the exchange */
     uint64_t exchange_id; /* of streams */
@@ -51,9 +51,9 @@ struct rf_sim_event {
 struct rf_sim_packet *rf_sim_packet_new(struct rf_sim *sim, const uint8_t *bytes, size_t size);
 void rf_sim_packet_free(struct rf_sim *sim, struct rf_sim_packet *packet);
 void rf_sim_push(struct rf_sim *sim, struct rf_sim_event event); /* `order` is set here */
-uint64_t rf_sim_next_ns(const struct rf_sim *sim); /* of the first event in the heap */
+uint64_t rf_sim_next_ns(const struct rf_sim *sim);               /* of the first event */
 struct rf_sim_event rf_sim_pop(struct rf_sim *sim);
-void rf_sim_tick_add(struct rf_sim *sim, uint32_t index); /* a new node: never */
+void rf_sim_tick_add(struct rf_sim *sim, uint32_t index); /* a new node has no tick */
 void rf_sim_tick_set(struct rf_sim *sim, uint32_t index, uint64_t at_ns);
 void rf_sim_events_fini(struct rf_sim *sim);
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * view.c - what nodes think of each other, and the accounts of a run.
+ * view.c - the nodes' views of each other, and the statistics of a run.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -45,8 +45,8 @@ size_t rf_sim_seen_as(const struct rf_sim *sim, size_t subject, enum rf_serf_sta
     return count;
 }
 
-/* In two passes over what is there rather than n lookups: entries seen alive though they do not
- * run, and, by the count of those seen rightly, the ones that run and are not seen. */
+/* Two passes instead of n lookups: entries seen alive that are not running, and, from the number of
+ * correct entries, running nodes that are not seen. */
 static size_t disagreements_at(const struct rf_sim *sim, size_t observer, size_t running)
 {
     const struct rf_serf *serf = sim->nodes[observer].serf;
@@ -130,7 +130,7 @@ uint64_t rf_sim_digest(const struct rf_sim *sim, size_t index)
     return rf_digest_catalog(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), sum);
 }
 
-/* Of the same members by other means: each name with its metadata, in any order. */
+/* An independent, order-insensitive hash of the same members and their metadata. */
 static uint64_t fingerprint(const struct rf_sim *sim, size_t index)
 {
     const struct rf_serf *serf = sim->nodes[index].serf;
@@ -181,7 +181,7 @@ size_t rf_sim_checkpoint(const struct rf_sim *sim)
     return different;
 }
 
-/* ---- accounts ---- */
+/* ---- statistics ---- */
 
 size_t rf_sim_running(const struct rf_sim *sim)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * bootstrap.c - all members start at about the same time and join through one of them:
- * when does everybody see everybody?
+ * bootstrap.c - all members start at about the same time and join through one seed. Measures the
+ * time to complete views.
  */
 #include <math.h>
 #include <stdio.h>

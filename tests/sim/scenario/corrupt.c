@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * corrupt.c - links change bytes of packets and streams, double and reorder packets, while
- * members join, change, crash and come back, all encrypted and labelled; then the links heal. What
- * was changed must be refused, and the rest must not be worse than loss.
+ * corrupt.c - links corrupt, duplicate and reorder encrypted traffic while members join, change,
+ * crash and return.
+ *
+ * Corrupted messages must be rejected, and must do no more harm than loss.
  */
 #include <math.h>
 #include <stdio.h>
@@ -19,7 +20,7 @@ enum {
     SEEDS_OF_ALL = 3,
     CRASH_EVERY_S = 20,
     DOWN_MAX_S = 10,
-    LOSS_BORNE = 10, /* percent: with more loss than that a false death is no surprise */
+    LOSS_BORNE = 10, /* percent; false failures are expected above this */
 };
 
 struct account {
@@ -55,7 +56,7 @@ static void crash_one(struct rf_sim *sim, struct rf_watch *watch, struct rf_join
         return;
     }
     rf_sim_kill(sim, index);
-    watch->is_bad[index] = true; /* its former lives may be declared failed late */
+    watch->is_bad[index] = true; /* its earlier incarnations may be declared failed late */
     joinings[index] = (struct rf_joining){.index = index, .seeds_count = SEEDS_OF_ALL};
     rf_sim_at(sim, sim->now_ns + 1 + rf_random_below(&sim->random, DOWN_MAX_S * RF_SIM_S),
               start_again, &joinings[index]);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * crash.c - one member of a cluster at rest crashes, with its machine or alone: when does the first
- * other one declare it failed, and when do all know?
+ * crash.c - one member of an idle cluster crashes, with or without its host. Measures the time
+ * until the first and the last node declare it failed.
  */
 #include <math.h>
 
@@ -14,7 +14,7 @@ struct crash {
     size_t known;      /* others that declared it failed */
     uint64_t first_ns; /* after the crash */
     uint64_t last_ns;
-    size_t others_failed; /* declared failed, anywhere, and running */
+    size_t others_failed; /* running members declared failed by any node */
 };
 
 static void on_member(struct rf_sim *sim, size_t observer, const struct rf_output *output,
@@ -40,7 +40,7 @@ static struct crash run_one(struct rf_run *run, uint64_t seed,
     struct rf_sim sim;
     rf_run_begin(run, &sim, seed);
     rf_run_formed(&sim, run->members);
-    /* at rest: at any moment of the probes' later rounds */
+    /* crash at a random phase of the probe schedule */
     uint64_t round_ns = run->members * sim.config.swim.probe_interval_ns;
     rf_sim_run(&sim, round_ns + rf_random_below(&sim.random, round_ns));
     struct crash crash = {.victim = rf_random_below(&sim.random, run->members),
@@ -92,7 +92,7 @@ static void finish(struct rf_run *run, struct figures *figures)
     rf_samples_fini(&figures->all);
 }
 
-/* The process ends alone: its host refuses connections, and nobody has to wait for an objection. */
+/* Only the process dies: its host refuses connections, so no suspicion timeout is needed. */
 void rf_scenario_refused(struct rf_run *run)
 {
     struct figures figures = run_all(run, rf_sim_kill);
@@ -105,11 +105,12 @@ void rf_scenario_refused(struct rf_run *run)
     finish(run, &figures);
 }
 
-/* The machine ends: silence. */
+/* The host dies and is silent. */
 void rf_scenario_crash(struct rf_run *run)
 {
     struct figures figures = run_all(run, rf_sim_crash);
-    /* The aims are for 128; the time of a suspicion grows with the logarithm of the members. */
+    /* The targets are for 128 members; the suspicion timeout grows with the logarithm of that
+     * number. */
     double scale = run->members <= 10 ? 1 / log10(128) : log10((double)run->members) / log10(128);
     double suspicion_s = 4 * log10(128);
     double more_s = suspicion_s * (scale - 1);

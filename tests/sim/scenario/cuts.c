@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * cuts.c - exhaustive: for every n up to --members, every way to cut the links from some
- * members to all others in one direction, and every single link in one direction, each for as long
- * as a death takes to be forgotten; then all must see all again.
+ * cuts.c - exhaustive one-way partitions of small clusters.
+ *
+ * For every n up to --members: each subset cut from the rest in one direction, and each single
+ * link, until the dead are purged. The views must then converge.
  */
 #include <math.h>
 
@@ -12,7 +13,7 @@
 struct account {
     size_t cuts;
     size_t not_healed;
-    size_t false_deaths; /* beyond a single cut link, which others can make up for */
+    size_t false_deaths; /* for a single cut link, which indirect probes should mask */
     struct rf_samples seconds;
 };
 

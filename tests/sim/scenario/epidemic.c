@@ -1,18 +1,17 @@
 /* SPDX-License-Identifier: MIT
  *
- * epidemic.c - one member changes its tags just when the network begins to lose packets:
- * does the news spread as fast, and as far, as the analysis says?
+ * epidemic.c - compares the spread of one update under packet loss with the analytical model.
  *
- * The analysis is that of "SWIM", DSN 2002, section 4.1: with contact rate beta the part reached
- * after t rounds is 1 / (1 + (n - 1) e^(-beta t)). A round is a gossip interval, beta the fan-out
- * times the part of packets that arrive. SWIM, memberlist and we end the epidemic when each member
- * has sent the news L = 4 ceil(log10(n + 1)) times, which by the same reasoning misses a part of
- * e^(-L (1 - loss)); so the model ends there. Push/pulls would find the rest, later.
+ * The model is that of "SWIM", DSN 2002, section 4.1: with contact rate beta, the fraction reached
+ * after t rounds is 1 / (1 + (n - 1) e^(-beta t)). A round is a gossip interval, and beta is the
+ * fan-out times the delivery rate. Each member stops after L = 4 ceil(log10(n + 1)) transmissions,
+ * which misses a fraction of e^(-L (1 - loss)), so the model ends there. Push/pulls would reach the
+ * rest later.
  *
- * Each update is one of a cluster of its own, so that updates are independent and nothing is left
- * of the one before. The mean part reached is held against the model at each tenth of a second, by
- * the lower end of its confidence interval: three standard errors, which all 30 intervals together
- * keep with 96 %. So few updates cannot pass by chance, they can only fail.
+ * Each update uses a fresh cluster, so updates are independent. Every 0.1 s the model is compared
+ * with the lower confidence bound of the mean fraction reached: three standard errors, which holds
+ * for all 30 intervals together with 96 %. Too few updates therefore fail, and cannot pass by
+ * chance.
  */
 #include <math.h>
 #include <stdio.h>
@@ -28,15 +27,15 @@ enum {
 
 #define STEP_NS (RF_SIM_S / 10)
 
-static const double margin_percent = 0.5; /* of the members; below it nobody cares */
+static const double margin_percent = 0.5; /* of the members; smaller differences are ignored */
 
 struct update {
     size_t subject;
     uint64_t at_ns;
-    uint32_t counts[STEPS]; /* of members that heard of it in that step */
+    uint32_t counts[STEPS]; /* members reached in that step */
 };
 
-/* Of the parts reached, over all updates. */
+/* Of the fractions reached, over all updates. */
 struct sums {
     double updates;
     double sum[STEPS];

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * flaky.c - one member in a hundred has a bad network: which healthy members are
- * declared failed, and how often do the bad ones enter and leave rings? The faults are those of
- * "Stable and Consistent Membership at Scale with Rapid", ATC 2018, section 7.
+ * flaky.c - 1 % of the members have a lossy network. Counts healthy members declared failed, and
+ * ring changes of the lossy ones.
+ *
+ * The faults are those of "Stable and Consistent Membership at Scale with Rapid", ATC 2018, section
+ * 7.
  */
 #include <math.h>
 
@@ -13,9 +15,9 @@ enum { HEAL_LIMIT_S = 600, PERIOD_S = 20, BAD_LOSS_PERCENT = 80, STEPS = 20 };
 
 struct flaky {
     struct rf_watch watch;
-    uint64_t ring_changes; /* of bad members at healthy ones: a ring follows each event */
+    uint64_t ring_changes; /* of bad members, as seen by healthy ones */
     uint64_t end_ns;
-    bool is_in; /* the loss is of what comes to them, else of what they send */
+    bool is_in; /* inbound loss; otherwise outbound */
     bool is_on;
 };
 

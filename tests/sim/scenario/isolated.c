@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * isolated.c - one registry of a cluster is cut off for two minutes: it keeps its members, knows
- * what it is, and is itself again soon after. And a third or half of the members fall silent while
- * registries live: nobody takes itself for cut off, and the dead are out as ever.
+ * isolated.c - one registry is isolated for two minutes. It must detect that, keep its members, and
+ * recover quickly.
+ *
+ * Then a third or half of the members fall silent. No registry may consider itself isolated, and
+ * the failures must be detected as usual.
  */
 #include <math.h>
 
@@ -13,18 +15,18 @@ enum {
     REGISTRIES = 3,
     CUT_S = 120,
     DEATHS_LIMIT_S = 300,
-    OVER_AIM_S = 5, /* a call round takes 1.5 s */
+    OVER_AIM_S = 5, /* an isolation check takes 1.5 s */
     HEAL_LIMIT_S = 300,
     HEAL_AIM_S = 60,
 };
 
 struct account {
-    struct rf_samples known;  /* after the cut, the registry knows that it is cut off */
-    struct rf_samples over;   /* after the end of the cut, that it is no longer */
-    struct rf_samples healed; /* after it, equal views */
-    struct rf_samples dead;   /* after half or a third fell silent, all of them are out */
-    uint64_t taken_out;       /* of living members, by the registry that was cut off */
-    uint64_t false_cuts;      /* registries that took themselves for cut off among the living */
+    struct rf_samples known;  /* time until the registry detects its isolation */
+    struct rf_samples over;   /* time until it detects the recovery */
+    struct rf_samples healed; /* time until views are equal again */
+    struct rf_samples dead;   /* time until all silent members are declared failed */
+    uint64_t taken_out;       /* live members that the isolated registry declared failed */
+    uint64_t false_cuts;      /* registries that wrongly considered themselves isolated */
     uint64_t false_deaths;
 };
 
@@ -33,11 +35,11 @@ static double seconds(uint64_t ns)
     return (double)ns / (double)RF_SIM_S;
 }
 
-/* How long until registry 0 is cut off, or no longer; INFINITY: not within the limit. */
-static double wait_for(struct rf_sim *sim, bool is_cut_off, uint64_t limit_ns)
+/* Returns the time until registry 0 enters or leaves isolation; INFINITY after the limit. */
+static double wait_for(struct rf_sim *sim, bool is_isolated, uint64_t limit_ns)
 {
     const uint64_t start_ns = sim->now_ns;
-    while ((rf_serf_isolated_ns(sim->nodes[0].serf) != 0) != is_cut_off) {
+    while ((rf_serf_isolated_ns(sim->nodes[0].serf) != 0) != is_isolated) {
         if (sim->now_ns - start_ns >= limit_ns) {
             return (double)INFINITY;
         }
@@ -65,13 +67,13 @@ static void cut_one_off(struct rf_run *run, size_t i, struct account *account)
     rf_sim_partition(&sim, 1, true, false);
     rf_samples_add(&account->over, wait_for(&sim, false, HEAL_LIMIT_S * RF_SIM_S));
     rf_samples_add(&account->healed, rf_run_heal(&sim, HEAL_LIMIT_S * RF_SIM_S));
-    rf_sim_run(&sim, 60 * RF_SIM_S); /* what it suspects falsely would be dead by now */
+    rf_sim_run(&sim, 60 * RF_SIM_S); /* any false suspicion would have expired by now */
     account->taken_out += sim.nodes[0].changes[RF_MEMBER_CHANGE_FAILED];
     rf_run_end(run, &sim);
 }
 
 struct massacre {
-    size_t alive_from; /* the first after the dead, which follow the registries */
+    size_t alive_from; /* first survivor after the registries and the dead */
     uint64_t known;    /* deaths of the dead that registries have seen */
     uint64_t false_deaths;
 };
@@ -119,23 +121,22 @@ void rf_scenario_isolated(struct rf_run *run)
     RF_ASSERT(run->members >= 4 * REGISTRIES);
     struct account account = {0};
     for (size_t i = 0; i < run->seeds; i++) {
-        rf_run_progress(run, i, run->seeds, "cut off");
+        rf_run_progress(run, i, run->seeds, "isolated");
         cut_one_off(run, i, &account);
         silence(run, i, 3, &account);
         silence(run, i, 2, &account);
     }
-    /* A suspicion that nobody confirms takes six times the shortest, and somebody is to be probed
-     * first. */
+    /* An unconfirmed suspicion takes six times the minimum, and a probe must fail first. */
     const double death_s = 6 * 4 * fmax(1, log10((double)run->members)) + 3;
     rf_run_at_most(run, rf_samples_percentile(&account.known, 100), "s", death_s,
-                   "a registry knows that it is cut off, worst");
+                   "a registry detects its isolation, worst");
     rf_run_at_most(run, rf_samples_percentile(&account.over, 100), "s", OVER_AIM_S,
-                   "it knows that it is no longer, worst");
+                   "it detects the recovery, worst");
     rf_run_at_most(run, (double)account.taken_out, "", 0, "members that it declared failed");
     rf_run_at_most(run, rf_samples_percentile(&account.healed, 100), "s", HEAL_AIM_S,
                    "equal views after the cut, worst");
     rf_run_at_most(run, (double)account.false_cuts, "", 0,
-                   "registries that felt cut off among silent members");
+                   "registries falsely isolated among silent members");
     rf_run_at_most(run, (double)account.false_deaths, "", 0,
                    "members that run declared failed among silent ones");
     rf_run_figure(run, rf_samples_percentile(&account.dead, 100), "s",

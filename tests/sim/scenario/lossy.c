@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * lossy.c - everybody joins through one member while a tenth of all packets and segments
- * is lost, and then lives with it for a day: who is declared failed?
+ * lossy.c - all nodes join through one seed at 10 % packet loss, and run for a day. Counts false
+ * failures.
  */
 #include <math.h>
 #include <stdlib.h>
@@ -31,7 +31,7 @@ static void run_one(struct rf_run *run, size_t i, struct account *account)
     struct rf_joining *joinings = calloc(run->members, sizeof(*joinings));
     RF_ASSERT(joinings != NULL);
     for (size_t k = 1; k < run->members; k++) {
-        /* the first is the only one that they know */
+        /* the first node is the only seed */
         joinings[k] = (struct rf_joining){.index = k, .seeds_count = 1};
         rf_sim_at(&sim, start_ns + rf_random_below(&sim.random, RF_SIM_S / 10), rf_joining_step,
                   &joinings[k]);

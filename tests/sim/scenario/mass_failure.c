@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * mass_failure.c - many members die at once, with their machines or alone: when do the registries
- * know of all?
+ * mass_failure.c - many members die at once, with or without their hosts. Measures the time until
+ * the registries have detected all.
  */
 #include <math.h>
 
@@ -9,7 +9,7 @@
 #include "tests/sim/scenario/scenarios.h"
 
 enum {
-    REGISTRIES = 3, /* the first members; they live */
+    REGISTRIES = 3, /* the first members; they survive */
     LIMIT_S = 400,
     REFUSED_AIM_S = 15,
     SILENT_AIM_S = 45,
@@ -19,7 +19,7 @@ enum {
 
 struct massacre {
     size_t registries_count;
-    size_t alive_count; /* the first members, registries among them; the others die */
+    size_t alive_count; /* the first members, including the registries, survive */
     uint64_t known;     /* deaths that registries have seen */
     uint64_t false_deaths;
 };
@@ -62,7 +62,7 @@ static double seconds_since(const struct rf_sim *sim, uint64_t start_ns)
     return (double)(sim->now_ns - start_ns) / (double)RF_SIM_S;
 }
 
-/* Seconds until all registries know of all deaths; INFINITY: they do not. */
+/* Seconds until all registries have detected all failures, or INFINITY. */
 static double kill_many(struct rf_run *run, size_t seed_index, size_t members, bool is_refused,
                         struct massacre *massacre)
 {
@@ -100,11 +100,11 @@ static void report_deaths(struct rf_run *run, size_t members, size_t registries_
     }
 }
 
-/* The last of those that live leaves up to 20 s after the others' deaths. */
+/* The last survivor leaves up to 20 s after the mass failure. */
 struct leave {
-    double known_s;    /* until the others that live know; INFINITY: they do not */
-    double returned_s; /* until it knows how it went */
-    bool is_confirmed; /* what it says of that */
+    double known_s;    /* until the other survivors know, or INFINITY */
+    double returned_s; /* until the leave completes */
+    bool is_confirmed; /* its result */
 };
 
 static struct leave leave_among_dead(struct rf_run *run, size_t seed_index, size_t members,
@@ -154,7 +154,7 @@ static void report_leaves(struct rf_run *run, size_t members, size_t alive_count
                    "a leave among %zu silent dead of %zu is known to all, worst",
                    members - alive_count, members);
     rf_run_figure(run, rf_samples_percentile(&returned, 100), "s", "... and is done, worst");
-    rf_run_figure(run, unheard, "", "... of which the member said that nobody heard it");
+    rf_run_figure(run, unheard, "", "... of which reported as unconfirmed");
     rf_samples_fini(&known);
     rf_samples_fini(&returned);
 }

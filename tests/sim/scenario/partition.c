@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * partition.c - the network falls into halves for 1 s to 30 min and heals: when are all
- * views equal?
+ * partition.c - the network splits in half for 1 s to 30 min. Measures the time to equal views
+ * after it heals.
  */
 #include <math.h>
 
@@ -27,7 +27,7 @@ void rf_scenario_partition(struct rf_run *run)
             rf_sim_partition(&sim, run->members / 2, true, true);
             rf_sim_run(&sim, cuts_s[k] * RF_SIM_S);
             double healed_s = rf_run_heal(&sim, HEAL_LIMIT_S * RF_SIM_S);
-            rf_sim_run(&sim, 60 * RF_SIM_S); /* what is believed of before may come up again */
+            rf_sim_run(&sim, 60 * RF_SIM_S); /* stale updates may resurface */
             double again_s = rf_run_heal(&sim, HEAL_LIMIT_S * RF_SIM_S);
             not_healed += isinf(healed_s) || again_s > 0;
             rf_samples_add(&seconds, healed_s);

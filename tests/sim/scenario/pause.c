@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * pause.c - one, some or half of the processes are stopped for 1 to 300 s and go on: whom
- * do they declare failed on waking, and when are all views equal? In every other seed the clocks
- * stand still too, as those of a virtual machine may.
+ * pause.c - one, some or half of the processes are paused for 1 to 300 s. Counts false failures on
+ * resume, and measures the time to equal views.
+ *
+ * With every other seed the clocks stop too, as a virtual machine's may.
  */
 #include <math.h>
 #include <stdio.h>
@@ -17,8 +18,8 @@ static const uint64_t pauses_s[] = {1, 3, 10, 30, 100, 300};
 enum { PAUSES = sizeof(pauses_s) / sizeof(pauses_s[0]) };
 
 struct account {
-    uint64_t deaths_by_woken; /* of members that were not paused, at those that were */
-    uint64_t healthy_deaths;  /* of members that were not paused, anywhere */
+    uint64_t deaths_by_woken; /* unpaused members declared failed by paused ones */
+    uint64_t healthy_deaths;  /* unpaused members declared failed by any node */
     size_t not_healed;
     struct rf_samples seconds[PAUSES];
     struct rf_samples all;
@@ -39,7 +40,7 @@ static void run_one(struct rf_run *run, size_t i, size_t paused, size_t k, struc
     }
     rf_sim_run(&sim, pauses_s[k] * RF_SIM_S);
     double healed_s = rf_run_heal(&sim, HEAL_LIMIT_S * RF_SIM_S);
-    /* What a woken one suspects falsely would be dead by now. */
+    /* Any false suspicion would have expired by now. */
     rf_sim_run(&sim, 60 * RF_SIM_S);
     double again_s = rf_run_heal(&sim, HEAL_LIMIT_S * RF_SIM_S);
     account->not_healed += isinf(healed_s) || again_s > 0;

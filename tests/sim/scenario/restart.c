@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * restart.c - processes end and start again with a snapshot of what they knew
- * (gossip/disk/snapshot.h), and with no seed at all: when are all views equal? Snapshots are up to
- * half a second old, as the driver writes them, and every fourth one has come to harm.
+ * restart.c - processes restart with a snapshot (gossip/disk/snapshot.h) and no seeds. Measures the
+ * time to equal views.
+ *
+ * Snapshots are up to 0.5 s old, as with the real driver, and every fourth one is damaged.
  */
 #include <math.h>
 #include <stdlib.h>
@@ -27,7 +28,7 @@ struct kind {
     uint64_t down_min_s;
     uint64_t down_max_s;
     uint32_t loss_percent;
-    uint32_t others_gone; /* members that end for good meanwhile */
+    uint32_t others_gone; /* members that exit permanently meanwhile */
 };
 
 static const struct kind kinds[] = {
@@ -44,16 +45,16 @@ struct process {
     uint64_t restart_ns;
     struct rf_snapshot snapshot;
     bool is_damaged;
-    uint32_t incarnation; /* when it ended */
+    uint32_t incarnation; /* when it exited */
     uint32_t joins_done;
     uint32_t tries;
-    size_t known_max; /* whom it joins through, the next time */
+    size_t known_max; /* addresses in its next join attempt */
 };
 
 struct account {
     size_t restarts;
     size_t not_healed;
-    size_t not_newer; /* undamaged ones whose life went on below the incarnation before */
+    size_t not_newer; /* intact snapshots that did not yield a higher incarnation */
     struct rf_samples all;
 };
 
@@ -93,7 +94,7 @@ static void end_process(struct rf_sim *sim, void *context)
     rf_sim_kill(sim, process->index);
 }
 
-/* As gossip/node/joiner.c: 3 of those it knows, then 6, 12, 16, until it is not alone. */
+/* Like gossip/node/joiner.c: 3 previous nodes, then 6, 12 and 16, until it is not alone. */
 static void join_step(struct rf_sim *sim, void *context)
 {
     enum { PAUSE_MAX_S = 30 };
@@ -104,7 +105,8 @@ static void join_step(struct rf_sim *sim, void *context)
         return;
     }
     process->joins_done = node->joins_done;
-    (void)rf_sim_rejoin(sim, process->index, process->known_max); /* nobody: who knows it calls */
+    /* with none, it waits for a peer to reconnect */
+    (void)rf_sim_rejoin(sim, process->index, process->known_max);
     process->known_max = 2 * process->known_max < RF_SERF_JOIN_ADDRESSES_MAX
                              ? 2 * process->known_max
                              : RF_SERF_JOIN_ADDRESSES_MAX;
@@ -124,7 +126,7 @@ static void start_process(struct rf_sim *sim, void *context)
 
 /* ---- one run ---- */
 
-/* Plans the ends and starts; returns when the last one starts. */
+/* Schedules the exits and restarts. Returns the time of the last start. */
 static uint64_t plan(struct rf_sim *sim, const struct kind *kind, const struct rf_watch *watch,
                      struct process *processes)
 {
@@ -168,7 +170,7 @@ static void end_others(struct rf_sim *sim, const struct kind *kind, const struct
     }
 }
 
-/* Those that have left are gone for the views only when their processes have ended. */
+/* A member that has left counts as gone only after its process has exited. */
 static void end_left(struct rf_sim *sim)
 {
     for (size_t i = 0; i < sim->nodes_count; i++) {
@@ -211,7 +213,7 @@ static double run_one(struct rf_run *run, size_t i, const struct kind *kind,
     uint64_t start_ns = sim.now_ns;
     bool is_healed = rf_sim_run_until(&sim, rf_sim_is_converged, HEAL_LIMIT_S * RF_SIM_S);
     double healed_s = (double)(sim.now_ns - start_ns) / (double)RF_SIM_S;
-    rf_sim_run(&sim, 60 * RF_SIM_S); /* deaths of former lives may come late */
+    rf_sim_run(&sim, 60 * RF_SIM_S); /* dead messages for old incarnations may arrive late */
     double again_s = rf_run_heal(&sim, HEAL_LIMIT_S * RF_SIM_S);
     account->restarts += count;
     count_not_newer(&sim, processes, count, account);
@@ -243,7 +245,7 @@ void rf_scenario_restart(struct rf_run *run)
     }
     rf_run_figure(run, (double)account.restarts, "", "restarts in all, a quarter of them damaged");
     rf_run_at_most(run, (double)account.not_newer, "", 0,
-                   "sound snapshots that did not bring a higher incarnation");
+                   "intact snapshots that did not yield a higher incarnation");
     rf_run_at_most(run, (double)account.not_healed, "", 0,
                    "runs in which views did not become, and stay, equal");
     rf_report_distribution(&run->report, "After restarts with a snapshot",

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * scenario.h - what regsim can run. A scenario is a function in a file of its own, beside this one,
- * and a line in scenarios.c. It runs its simulations one after the other, each from a seed of its
- * own, and puts figures with their aims into run->report.
+ * scenario.h - the interface of regsim's scenarios.
+ *
+ * A scenario is a function in its own file in this directory, and a line in scenarios.c. It runs
+ * one simulation per seed, and adds figures and their targets to run->report.
  */
 #ifndef RF_TESTS_SIM_SCENARIO_SCENARIO_H
 #define RF_TESTS_SIM_SCENARIO_SCENARIO_H
@@ -16,8 +17,7 @@ struct rf_scenario {
     const char *name; /* of a-z and - */
     const char *what; /* a sentence */
     void (*run)(struct rf_run *run);
-    /* What --members, --seeds and --duration are if not given; 0: that option means nothing here.
-     */
+    /* Defaults of --members, --seeds and --duration. 0: the option does not apply. */
     size_t members;
     size_t seeds;
     uint64_t duration_s;
@@ -42,7 +42,7 @@ struct rf_run {
     double node_hours;
     uint64_t events;
     uint64_t trace;
-    int64_t blocks; /* held when the simulation began */
+    int64_t blocks; /* allocations when the simulation started */
 };
 
 /* The seed of simulation `i` of the run. */
@@ -51,11 +51,11 @@ uint64_t rf_run_seed(const struct rf_run *run, size_t i);
 /* Starts a simulation with that seed (LAN defaults, fast and perfect network). */
 void rf_run_begin(struct rf_run *run, struct rf_sim *sim, uint64_t seed);
 
-/* Ends it: sums up, frees, and asserts that all memory came back; what a scenario allocates for
- * itself between the two, it frees between them, but for samples and the report. */
+/* Ends the simulation: adds it to the totals, frees it, and asserts that nothing leaked. A scenario
+ * must free its own allocations first, except for samples and the report. */
 void rf_run_end(struct rf_run *run, struct rf_sim *sim);
 
-/* A line on the terminal, in place of the one before: "done/all text". */
+/* Overwrites the progress line on the terminal: "done/all text". */
 __attribute__((format(printf, 4, 5))) void rf_run_progress(const struct rf_run *run, size_t done,
                                                            size_t all, const char *format, ...);
 
@@ -67,15 +67,13 @@ __attribute__((format(printf, 4, 5))) void rf_run_progress(const struct rf_run *
 #define rf_run_at_least(run, value, unit, bound, ...) \
     rf_report_row(&(run)->report, value, unit, RF_AIM_AT_LEAST, bound, __VA_ARGS__)
 
-/* ---- what many scenarios begin or end with ---- */
+/* ---- common setup and teardown ---- */
 
-/* `count` nodes that have known each other for a while, their timers at random phases. */
+/* Adds `count` nodes with complete views, and timers at random phases. */
 void rf_run_formed(struct rf_sim *sim, size_t count);
 
-/*
- * The healing phase: faults end, pauses too, and all views must become equal. Returns the seconds
- * it took, INFINITY: not within `limit_ns`. Ends with a checkpoint.
- */
+/* Ends all faults and pauses, and runs until all views are equal. Returns the time in seconds, or
+ * INFINITY after `limit_ns`. Finishes with a checkpoint. */
 double rf_run_heal(struct rf_sim *sim, uint64_t limit_ns);
 
 #endif

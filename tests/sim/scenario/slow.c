@@ -1,17 +1,16 @@
 /* SPDX-License-Identifier: MIT
  *
- * slow.c - some members stall again and again: how many healthy ones are declared failed?
+ * slow.c - some members stall repeatedly. Counts healthy members declared failed.
  *
  * The experiment is that of "Lifeguard: Local Health Awareness for More Accurate Failure
- * Detection", DSN-W 2018, section V: C of 128 members do nothing for a time D, run for a time I,
- * and so on for two minutes. FP are deaths of healthy members that any member reports, FP- those
- * that healthy ones report. There the stalls of all C are simultaneous; here they are in every
- * other seed, and begin each at its own moment in the others. I takes turns with the seeds too.
+ * Detection", DSN-W 2018, section V: C of 128 members stall for a time D and run for a time I, for
+ * two minutes. FP counts failures of healthy members reported by any member, FP- those reported by
+ * healthy ones. In the paper all C stall simultaneously; here they do with every other seed, and
+ * are staggered otherwise. I also varies with the seed.
  *
- * What it is held against is this machine without Lifeguard: no awareness of itself, suspicions of
- * a fixed length, late timers that fire. Three things cannot be switched off: a suspect hears of
- * its suspicion with the ping, confirmations are gossiped, and members take turns to probe. They
- * help the plain machine, so that the comparison is the harder one.
+ * The baseline is this implementation without Lifeguard: no awareness, fixed suspicion timeouts, no
+ * pause detection. Three features cannot be disabled: suspicions attached to pings, gossiped
+ * confirmations, and the probe schedule. They favor the baseline.
  */
 #include <math.h>
 #include <stdlib.h>
@@ -57,7 +56,7 @@ static void be_plain(struct rf_swim_config *config)
 struct cell {
     size_t slow_count;
     uint64_t stall_ns;
-    bool is_process; /* the whole process stops; else it blocks in sends and receives only */
+    bool is_process; /* the entire process stops; otherwise only its I/O blocks */
     bool is_plain;
 };
 
@@ -204,7 +203,7 @@ void rf_scenario_stopped(struct rf_run *run)
     run_grid(run, true, "stopped processes");
 }
 
-/* ---- one point of it, often ---- */
+/* ---- one point of the grid, with many seeds ---- */
 
 static void run_often(struct rf_run *run, bool is_process, const char *kind)
 {

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * steady.c - a cluster at rest in which ten members crash, spread over the time. What a
- * node sends is counted as it is on the wire, compressed as the driver does; headers of IP, UDP and
- * TCP are not.
+ * steady.c - ten members of an idle cluster crash over time. Measures traffic after compression,
+ * without IP, UDP and TCP headers.
  */
 #include "core/base/assert.h"
 #include "tests/sim/scenario/scenarios.h"

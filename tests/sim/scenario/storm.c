@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * storm.c - every process ends and starts again with its incarnation lost, while others
- * remember a higher one: when are all views equal?
+ * storm.c - every process restarts without its incarnation, while peers hold a higher one. Measures
+ * the time to equal views.
  */
 #include <math.h>
 #include <stdio.h>
@@ -45,7 +45,7 @@ static void start_process(struct rf_sim *sim, void *context)
     rf_joining_step(sim, joining);
 }
 
-/* Members have changed before, and differently often: their next life begins far behind. */
+/* Gives members different incarnations, so that they restart far behind. */
 static void grow_old(struct rf_sim *sim)
 {
     for (size_t i = 0; i < sim->nodes_count; i++) {
@@ -79,7 +79,7 @@ static double run_one(struct rf_run *run, size_t i, const struct storm *storm)
     rf_sim_run(&sim, last_ns - sim.now_ns);
     bool is_healed = rf_sim_run_until(&sim, rf_sim_is_converged, HEAL_LIMIT_S * RF_SIM_S);
     double healed_s = (double)(sim.now_ns - last_ns) / (double)RF_SIM_S;
-    rf_sim_run(&sim, 60 * RF_SIM_S); /* deaths of former lives may come late */
+    rf_sim_run(&sim, 60 * RF_SIM_S); /* dead messages for old incarnations may arrive late */
     double again_s = rf_run_heal(&sim, HEAL_LIMIT_S * RF_SIM_S);
     free(joinings);
     rf_run_end(run, &sim);

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * update.c - one member changes its tags: when do the others know, by gossip?
+ * update.c - one member changes its tags. Measures how fast gossip spreads that.
  *
- * Clusters beyond WHOLE_MAX do not fit into memory. In them each member sees SEEN_MAX others at
- * random, so that gossip goes to members that are as random as before. The number of transmissions
- * follows the size of the view, so it is no larger than in a whole cluster.
+ * Clusters above FULL_VIEW_MAX do not fit into memory. There each member sees SEEN_MAX random
+ * others, so gossip targets are as random as before. The transmit limit follows the size of the
+ * view, so it is no higher than with full views.
  */
 #include <math.h>
 #include <stdio.h>
@@ -13,9 +13,9 @@
 #include "tests/sim/scenario/scenarios.h"
 
 enum {
-    WHOLE_MAX = 5000, /* a view costs 400 bytes for each member: 10 GB all together */
-    SEEN_MAX = 1500,  /* members that each one of a larger cluster sees */
-    SUBJECTS = 64,    /* of these, that all see and that change */
+    FULL_VIEW_MAX = 5000, /* a view costs 400 bytes for each member: 10 GB all together */
+    SEEN_MAX = 1500,      /* size of a partial view */
+    SUBJECTS = 64,        /* members that are in every view, and that change */
 };
 
 struct update {
@@ -36,17 +36,16 @@ static void on_member(struct rf_sim *sim, size_t observer, const struct rf_outpu
     }
 }
 
-/* Adds for each other member when it knew; INFINITY: not in time, which leaves it to a push/pull.
- */
+/* Adds each other member's delay; INFINITY if gossip missed it. */
 static void update_one(struct rf_sim *sim, size_t subjects, struct rf_samples *seconds)
 {
-    enum { WAIT_S = 3 }; /* above what the aims are */
+    enum { WAIT_S = 3 }; /* above the targets */
     struct update update = {.subject = rf_random_below(&sim->random, subjects),
                             .at_ns = sim->now_ns,
                             .seconds = seconds};
     sim->on_member = on_member;
     sim->on_member_context = &update;
-    char role[32]; /* new for sure */
+    char role[32]; /* guaranteed to differ */
     (void)snprintf(role, sizeof(role), "changed at %llu", (unsigned long long)sim->now_ns);
     rf_sim_set_meta(sim, update.subject, role);
     rf_sim_run(sim, WAIT_S * RF_SIM_S);
@@ -60,7 +59,7 @@ static void tell(struct rf_run *run, size_t members, struct rf_samples *seconds)
 {
     double aim_s = members <= 128 ? 1.9 : members <= 1000 ? 2.2 : 2.5;
     char views[48] = "";
-    if (members > WHOLE_MAX) {
+    if (members > FULL_VIEW_MAX) {
         (void)snprintf(views, sizeof(views), ", each sees %d", SEEN_MAX);
     }
     rf_run_at_most(run, rf_samples_percentile(seconds, 99.99), "s", aim_s,
@@ -71,7 +70,7 @@ static void tell(struct rf_run *run, size_t members, struct rf_samples *seconds)
     rf_report_distribution(&run->report, "One update", "seconds after it", name, seconds);
 }
 
-/* As rf_run_formed, without push/pulls, which would make each view whole. */
+/* As rf_run_formed, but without push/pulls, which would complete the views. */
 static void form_in_part(struct rf_sim *sim, size_t members)
 {
     sim->config.swim.push_pull_interval_ns = 86400 * RF_SIM_S;
@@ -80,8 +79,8 @@ static void form_in_part(struct rf_sim *sim, size_t members)
     rf_sim_run(sim, 5 * RF_SIM_S);
 }
 
-/* One cluster for all updates, each sent when the one before has been sent as often as gossip sends
- * it. */
+/* One cluster for all updates. Each is sent after the previous one has reached its transmit
+ * limit. */
 static void run_size(struct rf_run *run, size_t members)
 {
     enum { REST_S = 3 };
@@ -90,7 +89,7 @@ static void run_size(struct rf_run *run, size_t members)
     rf_run_begin(run, &sim, run->seed);
     sim.checks_beliefs = members <= 4096;
     rf_run_progress(run, 0, run->seeds, "n %zu, forming", members);
-    if (members > WHOLE_MAX) {
+    if (members > FULL_VIEW_MAX) {
         form_in_part(&sim, members);
     } else {
         rf_run_formed(&sim, members);
@@ -98,7 +97,7 @@ static void run_size(struct rf_run *run, size_t members)
     for (size_t i = 0; i < run->seeds; i++) {
         rf_run_progress(run, i, run->seeds, "n %zu", members);
         rf_sim_run(&sim, REST_S * RF_SIM_S + rf_random_below(&sim.random, RF_SIM_S));
-        update_one(&sim, members > WHOLE_MAX ? SUBJECTS : members, &seconds);
+        update_one(&sim, members > FULL_VIEW_MAX ? SUBJECTS : members, &seconds);
     }
     tell(run, members, &seconds);
     rf_samples_fini(&seconds);

@@ -125,7 +125,7 @@ def test_a_reload_applies_all_or_nothing(cluster):
     change, keys = "max-connections = 3\nbusy-poll = 20ms\nlog-level = debug\n", f'["{OTHER_KEY}"]'
     reload(change + "io = fast", keys, "r.conf:5: -io 'fast'")
     reload(change + "label = new", keys, "r.conf:5: option -label has changed: restart")
-    reload(change, "[]", "no key in it")
+    reload(change, "[]", "the array is empty")
     assert (info("connections_max"), info("waits_spun")) == (9, 0)
     assert KEY in installed_keys()
     assert " debug " not in registry.log()

@@ -50,7 +50,7 @@ def test_a_service_announces_10000_or_is_never_seen(cluster, ours, go):
         done = cluster.regfast(*register("light", seed, "-weight", "1000"), code=None)
         assert (done.returncode, done.stdout, done.stderr) == (
             1, "", "regfast: register 'light': weight 1000: only 10000 is allowed while the Go registry 'go_1' "
-            "is in the cluster, because it gives a whole group the weight of the first member that it meets\n")
+            "is in the cluster, because it applies the weight of the first member that it sees to the entire group\n")
     cluster.start(cluster.build.regfast, *register("web_1", go))
     assert until(lambda: go.heard("web_1"), "web_1 is heard") == \
         [{"group": "web", "addr": "10.0.0.1:80", "replicas": "10000"}]
@@ -72,4 +72,4 @@ def test_registries_announce_their_placement_and_warn_once_of_another(cluster, o
     assert warnings(ours) == [f"id='other' theirs='v1' ours=crc32 {same}"]
     assert sorted(warnings(other)) == [
         f"id='app_registry_1' theirs='crc32' ours=v1 {same}",
-        f"id='go_1' theirs='crc32' ours=v1 {text} beside a Go registry, start this one with -placement crc32\""]
+        f"id='go_1' theirs='crc32' ours=v1 {text} in a cluster with a Go registry, start this registry with -placement crc32\""]

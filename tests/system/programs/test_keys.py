@@ -110,8 +110,8 @@ def test_a_failure_on_one_node_is_reported_and_can_be_retried(cluster, pair):
     assert keys(a, "install", B).stdout == ""
     assert listed(b) == [(A, 2, 2), (B, 2, 0)]
 
-    assert "node 'a': failed: the key is the primary one, use another first" in keys(b, "remove", A, code=1).stderr
-    assert "node 'a': failed: the key is not in the ring of 2, install it first" in keys(b, "use", C, code=1).stderr
+    assert "node 'a': failed: the primary key cannot be removed: make another key primary first" in keys(b, "remove", A, code=1).stderr
+    assert "node 'a': failed: the key is not among the 2 installed keys: install it first" in keys(b, "use", C, code=1).stderr
 
     with b.paused():
         result = keys(a, "list", code=1)
@@ -158,9 +158,9 @@ def test_sighup_reloads_the_file(pair):
 
 def test_the_keys_stay_if_sighup_finds_a_bad_file(cluster):
     a = encrypted(cluster, "a", [B, A])
-    for spoil, reason in ((lambda: write(a.keyring, f'["{C}"'), "line 1: entry 1: the file ends behind it"),
+    for spoil, reason in ((lambda: write(a.keyring, f'["{C}"'), "line 1: entry 1: unexpected end of file after the key"),
                           (lambda: write(a.keyring, f'["{C}",\n "not a key"]'), "line 2: entry 2: key of 9 characters"),
-                          (lambda: write(a.keyring, []), "line 1: no key in it"),
+                          (lambda: write(a.keyring, []), "line 1: the array is empty"),
                           (lambda: write(a.keyring, [C], 0o644), "mode 0644"),
                           (a.keyring.unlink, "No such file")):
         spoil()
@@ -191,9 +191,9 @@ def test_bad_keys_and_labels_are_refused_at_the_start(cluster):
     for spoil, text in ((lambda: keyring.chmod(0o640), "mode 0640 lets other users read it, expected 0600"),
                         (lambda: write(keyring, ["Zm9vYmFy"]), "line 1: entry 1: key of 8 characters"),
                         (lambda: write(keyring, {"keys": []}), "expected a JSON array of keys"),
-                        (lambda: write(keyring, ""), "it is empty"),
+                        (lambda: write(keyring, ""), "the file is empty"),
                         (keyring.unlink, "create it, mode 0600"),
-                        (keyring.mkdir, "not an ordinary file")):
+                        (keyring.mkdir, "not a regular file")):
         spoil()
         assert f"keyring file '{keyring}'" in refuses(1, text, *cluster.registry_command("-keyring-file", keyring))
 
@@ -206,7 +206,7 @@ def test_key_and_label_admit_a_service_or_keep_it_out(build, cluster):
     keyring = write(Path("service.keys"), [A, C])
     admitted = {"by-key": register(a, "by-key", "-encrypt", A, "-label", "blue"),
                 "by-file": register(a, "by-file", "-keyring-file", keyring, "-label", "blue")}
-    silent = ("the peer closed without an answer: is its label another one?"
+    silent = ("the peer closed the connection without a reply: check that the labels match"
               " (is the port right? by default a registry has 7370 for gossip and 9800 for clients)")
     kept_out = [(register(registry, name, *options), f"register '{name}': not joined yet: {registry.gossip}: {why}; still trying")
                 for registry, name, options, why in (

@@ -306,9 +306,9 @@ static void reconciler_thread_shows_readers_whole_catalogs_under_churn(void **st
         const unsigned number = (unsigned)rf_random_below(&random, CHURN_MEMBERS_COUNT);
         const enum rf_member_state member_state =
             (enum rf_member_state)rf_random_below(&random, RF_MEMBER_FAILED + 1);
-        const bool is_forgotten = rf_random_below(&random, 8) == 0;
+        const bool is_removed = rf_random_below(&random, 8) == 0;
         fake_gossip_push(fixture->gossip,
-                         is_forgotten ? RF_GOSSIP_EVENT_REAPED : RF_GOSSIP_EVENT_MEMBER, number,
+                         is_removed ? RF_GOSSIP_EVENT_REAPED : RF_GOSSIP_EVENT_MEMBER, number,
                          member_state);
         (void)usleep(100); /* else the thread takes them all in a few steps */
     }
@@ -407,7 +407,7 @@ reconciler_thread_without_memory_for_a_member_asks_for_the_list_once_a_second(vo
 }
 
 /* One more than a ring can have, of whom then one leaves. The list is not to be had. */
-static void reconciler_thread_asks_for_the_list_when_there_may_be_room_but_seldom(void **state)
+static void reconciler_thread_asks_for_the_list_when_there_may_be_capacity_but_seldom(void **state)
 {
     enum { EVENTS_COUNT = 100, EVENT_INTERVAL_US = 25 * 1000 };
     struct fixture *fixture = *state;
@@ -446,7 +446,8 @@ int main(void)
             reconciler_thread_without_memory_for_a_member_asks_for_the_list_once_a_second, setup,
             teardown),
         cmocka_unit_test_setup_teardown(
-            reconciler_thread_asks_for_the_list_when_there_may_be_room_but_seldom, setup, teardown),
+            reconciler_thread_asks_for_the_list_when_there_may_be_capacity_but_seldom, setup,
+            teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -24,15 +24,15 @@ static bool may_log(struct rf_reconciler *reconciler)
     return reconciler->lines_count < RF_RECONCILER_LINES_MAX;
 }
 
-/* Whether this reason is new for this member, and a line about it is not too much. */
-static bool is_news(struct rf_reconciler *reconciler, const char *id, const char *reason)
+/* Returns true if this reason was not yet logged for this id, and the rate limit allows a line. */
+static bool should_log(struct rf_reconciler *reconciler, const char *id, const char *reason)
 {
     uint64_t hash = XXH3_64bits_withSeed(reason, strlen(reason), XXH3_64bits(id, strlen(id)));
-    uint64_t *told = &reconciler->told[hash % RF_RECONCILER_TOLD_COUNT];
-    if (*told == hash || !may_log(reconciler)) {
+    uint64_t *logged = &reconciler->logged[hash % RF_RECONCILER_LOGGED_COUNT];
+    if (*logged == hash || !may_log(reconciler)) {
         return false;
     }
-    *told = hash;
+    *logged = hash;
     reconciler->lines_count++;
     return true;
 }
@@ -50,41 +50,41 @@ static void refuse(struct rf_reconciler *reconciler, uint8_t source, const char 
     rf_counter_add(&reconciler->counters.members_refused, 1);
     reconciler->sources[source].has_omissions |= err->code == RF_ELIMIT;
     remove_member(reconciler, source, id);
-    if (is_news(reconciler, id, err->text)) {
+    if (should_log(reconciler, id, err->text)) {
         char quoted[RF_QUOTE_SIZE];
         rf_log(&reconciler->log, RF_LOG_WARN,
-               "member_refused id=%s refused_count=%llu reason=\"%s\" text=\"it gets no keys until "
-               "this is mended\"",
+               "member_refused id=%s refused_count=%llu reason=\"%s\" text=\"the member is left "
+               "out of the catalog until this is fixed\"",
                rf_text_quote(id, quoted),
                (unsigned long long)rf_counter_get(&reconciler->counters.members_refused),
                err->text);
     }
 }
 
-static void note_capped(struct rf_reconciler *reconciler, const char *id, const char *replicas)
+static void log_capped(struct rf_reconciler *reconciler, const char *id, const char *replicas)
 {
     rf_counter_add(&reconciler->counters.members_capped, 1);
-    if (is_news(reconciler, id, replicas)) {
+    if (should_log(reconciler, id, replicas)) {
         char id_quoted[RF_QUOTE_SIZE];
         char replicas_quoted[RF_QUOTE_SIZE];
-        rf_log(&reconciler->log, RF_LOG_WARN,
-               "member_capped id=%s replicas=%s used=%d text=\"its tag replicas is above the most "
-               "that counts\"",
-               rf_text_quote(id, id_quoted), rf_text_quote(replicas, replicas_quoted),
-               RF_REPLICAS_MAX);
+        rf_log(
+            &reconciler->log, RF_LOG_WARN,
+            "member_capped id=%s replicas=%s used=%d text=\"the tag replicas exceeds the maximum\"",
+            rf_text_quote(id, id_quoted), rf_text_quote(replicas, replicas_quoted),
+            RF_REPLICAS_MAX);
     }
 }
 
-static void remember_kind(struct rf_reconciler *reconciler, const char *id, bool is_go)
+static void track_go_registry(struct rf_reconciler *reconciler, const char *id, bool is_go)
 {
     const uint64_t hash = XXH3_64bits(id, strlen(id));
-    uint64_t *place = &reconciler->go_registries[hash % RF_RECONCILER_GO_COUNT];
-    if (is_go || *place == hash) {
-        *place = is_go ? hash : 0;
+    uint64_t *slot = &reconciler->go_registries[hash % RF_RECONCILER_GO_COUNT];
+    if (is_go || *slot == hash) {
+        *slot = is_go ? hash : 0;
     }
 }
 
-/* The id of a living Go registry, or NULL. */
+/* Returns the id of a Go registry that is in the ring, or NULL. */
 static const char *find_go_registry(const struct rf_reconciler *reconciler,
                                     const struct rf_catalog *catalog)
 {
@@ -101,20 +101,21 @@ static const char *find_go_registry(const struct rf_reconciler *reconciler,
     return NULL;
 }
 
-/* Warns of a registry that gives keys to other members than this one does. */
-static void note_placement(struct rf_reconciler *reconciler, const struct rf_member *registry,
-                           const char *announced)
+/* Warns about a registry whose default placement differs from ours. */
+static void log_default_placement(struct rf_reconciler *reconciler,
+                                  const struct rf_member *registry, const char *announced)
 {
     const bool is_go = announced == NULL && registry->replicas == RF_REPLICAS_GO;
     const char *theirs = is_go ? rf_placement_name(RF_PLACEMENT_CRC32) : announced;
     const char *ours = RF_PLACEMENT_SPEC_TEXT(reconciler->default_spec);
-    remember_kind(reconciler, registry->id, is_go);
-    if (theirs != NULL && strcmp(theirs, ours) != 0 && is_news(reconciler, registry->id, theirs)) {
+    track_go_registry(reconciler, registry->id, is_go);
+    if (theirs != NULL && strcmp(theirs, ours) != 0 &&
+        should_log(reconciler, registry->id, theirs)) {
         rf_log(&reconciler->log, RF_LOG_WARN,
                "placement_differs id=%s theirs=%s ours=%s text=\"clients get different owners for "
                "the same key: %s\"",
                RF_QUOTED(registry->id), RF_QUOTED(theirs), ours,
-               is_go ? "beside a Go registry, start this one with -placement crc32"
+               is_go ? "in a cluster with a Go registry, start this registry with -placement crc32"
                      : "start all registries with the same -placement");
     }
 }
@@ -139,7 +140,7 @@ static void apply_check(struct rf_reconciler *reconciler, bool is_unhealthy,
     }
 }
 
-/* Not limited by may_log: the lines of the group's members may just have reached that limit. */
+/* Exempt from may_log, since the members' own lines may have just exhausted the limit. */
 static void log_panic(void *context, const char *group, bool is_panic)
 {
     const struct rf_reconciler *reconciler = context;
@@ -153,20 +154,19 @@ static void log_panic(void *context, const char *group, bool is_panic)
     }
 }
 
-static void note_ignored(struct rf_reconciler *reconciler, const char *id,
-                         const struct rf_error *err)
+static void log_ignored(struct rf_reconciler *reconciler, const char *id,
+                        const struct rf_error *err)
 {
-    if (is_news(reconciler, id, err->text)) {
+    if (should_log(reconciler, id, err->text)) {
         rf_log(&reconciler->log, RF_LOG_WARN,
-               "tag_ignored id=%s reason=\"%s\" text=\"the member counts as if it did not have "
-               "this tag\"",
-               RF_QUOTED(id), err->text);
+               "tag_ignored id=%s reason=\"%s\" text=\"the invalid tag is ignored\"", RF_QUOTED(id),
+               err->text);
     }
 }
 
 /* Warns of a weight that gives no more points than the next smaller one. */
-static void note_heavy(struct rf_reconciler *reconciler, const struct rf_member *member,
-                       struct rf_placement_spec spec)
+static void log_excess_weight(struct rf_reconciler *reconciler, const struct rf_member *member,
+                              struct rf_placement_spec spec)
 {
     if (member->weight < 2 || rf_placement_counts_by_group(spec.placement)) {
         return;
@@ -175,16 +175,16 @@ static void note_heavy(struct rf_reconciler *reconciler, const struct rf_member 
                                               {.weight = member->weight - 1}};
     uint32_t points[2];
     if (rf_placement_spec_count_points(spec, pair, 2, points, NULL) == 0 &&
-        points[0] == points[1] && is_news(reconciler, member->id, "heavy")) {
+        points[0] == points[1] && should_log(reconciler, member->id, "heavy")) {
         rf_log(&reconciler->log, RF_LOG_WARN,
-               "member_capped id=%s weight=%u points=%u text=\"placement %s gives no member more "
-               "points: use smaller weights\"",
+               "member_capped id=%s weight=%u points=%u text=\"this is the maximum number of "
+               "points in placement %s: use smaller weights\"",
                RF_QUOTED(member->id), member->weight, points[0], rf_placement_name(spec.placement));
     }
 }
 
-/* A bad value does not cost a member its keys: older services may use these names for other things.
- */
+/* An invalid value is ignored, not refused: older services may use these tag names for other
+ * purposes. */
 static void read_placement_tags(struct rf_reconciler *reconciler,
                                 const struct rf_source_member *reported, struct rf_member *member)
 {
@@ -193,21 +193,21 @@ static void read_placement_tags(struct rf_reconciler *reconciler,
     member->placement = reported->placement;
     if (member->placement != NULL && rf_placement_spec_parse(member->placement, &spec, &err) < 0) {
         member->placement = NULL;
-        note_ignored(reconciler, member->id, &err);
+        log_ignored(reconciler, member->id, &err);
     }
     member->hash_key = reported->hash_key;
     if (member->hash_key != NULL && rf_member_check(member, &err) < 0) {
         member->hash_key = NULL;
-        note_ignored(reconciler, member->id, &err);
+        log_ignored(reconciler, member->id, &err);
     }
     const char *weight = reported->weight;
     if (weight != NULL && member->replicas > 0 &&
         (!rf_member_parse_weight(weight, &member->weight) || member->weight == 0)) {
         (void)rf_error_set(&err, -EINVAL, "weight %s: allowed 1..%d; replicas=0 drains",
                            RF_QUOTED(weight), RF_REPLICAS_MAX);
-        note_ignored(reconciler, member->id, &err);
+        log_ignored(reconciler, member->id, &err);
     }
-    note_heavy(reconciler, member, spec);
+    log_excess_weight(reconciler, member, spec);
 }
 
 /* Returns false if a source with a lower index has this id. Records the loser's omission. */
@@ -254,10 +254,10 @@ static bool put(struct rf_reconciler *reconciler, uint8_t source,
         return true;
     }
     if (capped) {
-        note_capped(reconciler, reported->id, reported->replicas);
+        log_capped(reconciler, reported->id, reported->replicas);
     }
     if (rf_member_is_in_ring(&member) && strcmp(member.group, RF_REGISTRY_GROUP) == 0) {
-        note_placement(reconciler, &member, reported->default_placement);
+        log_default_placement(reconciler, &member, reported->default_placement);
     }
     if (has_failed) {
         rf_counter_add(&reconciler->counters.member_failures, 1);
@@ -320,15 +320,15 @@ bool rf_reconciler_apply(struct rf_reconciler *reconciler, uint8_t source,
     return true;
 }
 
-/* `before` is NULL for a new group. Not limited by may_log: these lines are not repeated later. */
-static void note_vote(const struct rf_reconciler *reconciler, const struct rf_group *before,
-                      const struct rf_group *group)
+/* `before` is NULL for a new group. Exempt from may_log, since these lines are never repeated. */
+static void log_placement_change(const struct rf_reconciler *reconciler,
+                                 const struct rf_group *before, const struct rf_group *group)
 {
     if (group->spec_conflicts_count > 0 && (before == NULL || before->spec_conflicts_count == 0)) {
         rf_log(
             &reconciler->log, RF_LOG_WARN,
-            "placement_disputed group=%s used=%s spec_conflicts_count=%zu text=\"its members want "
-            "different placements, and the majority decides: give all the same -placement\"",
+            "placement_disputed group=%s used=%s spec_conflicts_count=%zu text=\"its members "
+            "request different placements, and the majority wins: give all the same -placement\"",
             RF_QUOTED(group->name), group->spec_text, group->spec_conflicts_count);
     }
     if (before != NULL && before->ring != NULL &&
@@ -339,23 +339,23 @@ static void note_vote(const struct rf_reconciler *reconciler, const struct rf_gr
     }
 }
 
-/* note_placement has warned of the groups that follow this registry's default. */
-static void note_beside_go(struct rf_reconciler *reconciler, const struct rf_group *group,
-                           const char *go_id)
+/* Groups that use this registry's default are covered by log_default_placement. */
+static void log_go_mismatch(struct rf_reconciler *reconciler, const struct rf_group *group,
+                            const char *go_id)
 {
     if (group->ring != NULL && group->spec.placement != RF_PLACEMENT_CRC32 &&
         rf_placement_spec_compare(group->spec, reconciler->default_spec) != 0 &&
-        is_news(reconciler, group->name, group->spec_text)) {
+        should_log(reconciler, group->name, group->spec_text)) {
         rf_log(&reconciler->log, RF_LOG_WARN,
                "placement_differs id=%s group=%s theirs='crc32' ours=%s text=\"clients get "
                "different owners for the same key: a Go registry ignores the tag placement, so do "
-               "not ask it for this group\"",
+               "not query it for this group\"",
                RF_QUOTED(go_id), RF_QUOTED(group->name), group->spec_text);
     }
 }
 
-/* Names only the first such member: one mistake is often made for a whole group. */
-static void note_light(struct rf_reconciler *reconciler, const struct rf_group *group)
+/* Reports only the first such member, since the mistake usually affects the entire group. */
+static void log_low_weight(struct rf_reconciler *reconciler, const struct rf_group *group)
 {
     const bool is_by_id = rf_placement_is_by_id(group->spec.placement);
     for (size_t i = 0; group->in_ring_count > 1 && i < group->members_count; i++) {
@@ -364,7 +364,7 @@ static void note_light(struct rf_reconciler *reconciler, const struct rf_group *
         if (!is_light || !rf_member_is_in_ring(member)) {
             continue;
         }
-        if (is_news(reconciler, member->id, is_by_id ? "few points" : "no keys")) {
+        if (should_log(reconciler, member->id, is_by_id ? "few points" : "no keys")) {
             rf_log(&reconciler->log, RF_LOG_WARN,
                    "member_light id=%s group=%s placement=%s weight=%u text=\"%s\"",
                    RF_QUOTED(member->id), RF_QUOTED(group->name), group->spec_text, member->weight,
@@ -377,8 +377,8 @@ static void note_light(struct rf_reconciler *reconciler, const struct rf_group *
     }
 }
 
-void rf_reconciler_note_placements(struct rf_reconciler *reconciler,
-                                   const struct rf_catalog *before, const struct rf_catalog *after)
+void rf_reconciler_log_placements(struct rf_reconciler *reconciler, const struct rf_catalog *before,
+                                  const struct rf_catalog *after)
 {
     const char *go_id = find_go_registry(reconciler, after);
     const bool is_go_new = go_id != NULL && find_go_registry(reconciler, before) == NULL;
@@ -386,11 +386,12 @@ void rf_reconciler_note_placements(struct rf_reconciler *reconciler,
         const struct rf_group *group = after->groups[i];
         const bool is_changed = group->version > before->version;
         if (is_changed) {
-            note_vote(reconciler, rf_catalog_group(before, group->name, group->name_size), group);
-            note_light(reconciler, group);
+            log_placement_change(reconciler,
+                                 rf_catalog_group(before, group->name, group->name_size), group);
+            log_low_weight(reconciler, group);
         }
         if (go_id != NULL && (is_changed || is_go_new)) {
-            note_beside_go(reconciler, group, go_id);
+            log_go_mismatch(reconciler, group, go_id);
         }
     }
 }

@@ -19,13 +19,12 @@
 
 enum {
     RF_RECONCILER_SOURCES_MAX = 4,
-    /* Remembered (member, reason) pairs that have been logged: 32 KiB. Where two fall on the same
-     * place the later one wins, so at worst a line is logged again. */
-    RF_RECONCILER_TOLD_COUNT = 4096,
-    /* Lines a minute: reasons hold what others write, so they could be new every time. What is left
-     * out is told the next time that its member is announced. */
+    /* Direct-mapped cache of logged (member, reason) pairs: 32 KiB. A collision repeats a line. */
+    RF_RECONCILER_LOGGED_COUNT = 4096,
+    /* Log lines per minute. Reasons contain text from peers, so each could be new. A suppressed
+     * line is logged when its member is next reported. */
     RF_RECONCILER_LINES_MAX = 60,
-    /* Places for Go registries. Of two on the same place the later one is remembered. */
+    /* Direct-mapped cache of the ids of Go registries. */
     RF_RECONCILER_GO_COUNT = 64,
 };
 
@@ -48,18 +47,20 @@ struct rf_reconciler_source {
     bool wants_snapshot;
 };
 
-/* Caller's storage, cache-line aligned, zeroed but for the first three. Threads: the publisher's;
- * the counters may be read by any. */
+/*
+ * Allocated by the caller, cache-line aligned. Set the first three fields and zero the rest.
+ * Threads: the reconciler thread; any thread may read the counters.
+ */
 struct rf_reconciler {
     struct rf_member_table *table; /* borrowed */
     struct rf_log log;
     struct rf_placement_spec default_spec; /* of this registry */
     struct rf_reconciler_counters counters;
-    uint64_t told[RF_RECONCILER_TOLD_COUNT];
+    uint64_t logged[RF_RECONCILER_LOGGED_COUNT];
     uint64_t go_registries[RF_RECONCILER_GO_COUNT]; /* hashes of their ids */
 
     uint64_t minute;      /* of the monotonic clock */
-    uint32_t lines_count; /* in it */
+    uint32_t lines_count; /* in that minute */
     struct rf_reconciler_source sources[RF_RECONCILER_SOURCES_MAX];
 };
 
@@ -77,10 +78,9 @@ bool rf_reconciler_apply(struct rf_reconciler *reconciler, uint8_t source,
 /* Updates the panic mode of changed groups. Call it before each commit. */
 void rf_reconciler_update_panic(struct rf_reconciler *reconciler);
 
-/* Logs the groups of a new catalog whose members begin to disagree on the placement, and those
- * whose placement has changed. Warns of a placement that a Go registry does not follow, and of a
- * member that gets next to no keys. */
-void rf_reconciler_note_placements(struct rf_reconciler *reconciler,
-                                   const struct rf_catalog *before, const struct rf_catalog *after);
+/* Logs the placement changes and conflicts in a new catalog. Warns about placements that a Go
+ * registry does not follow, and about members that get almost no keys. */
+void rf_reconciler_log_placements(struct rf_reconciler *reconciler, const struct rf_catalog *before,
+                                  const struct rf_catalog *after);
 
 #endif

@@ -196,7 +196,7 @@ static void publish_catalog(struct rf_reconciler_thread *thread)
            (unsigned long long)catalog->version, (unsigned long long)catalog->digest,
            catalog->groups_count, catalog->members_count, catalog->in_ring_count);
     const struct rf_catalog *before = rf_catalog_of(rf_publisher_current(&thread->publisher));
-    rf_reconciler_note_placements(&thread->reconciler, before, catalog);
+    rf_reconciler_log_placements(&thread->reconciler, before, catalog);
     rf_history_add(&thread->history, before, catalog, rf_clock_ns());
     rf_status_snapshot_post_history(thread->board, &thread->history);
     rf_publish(&thread->publisher, &catalog->published);
@@ -211,7 +211,7 @@ static void publish_catalog(struct rf_reconciler_thread *thread)
 
 /* ---- large groups ---- */
 
-static void *make_large(void *context)
+static void *build_large(void *context)
 {
     struct rf_reconciler_thread *thread = context;
     rf_large_group_build(thread->large);
@@ -229,8 +229,8 @@ static void begin_large(struct rf_reconciler_thread *thread)
     if (thread->large == NULL) {
         return;
     }
-    if (pthread_create(&thread->large_thread, NULL, make_large, thread) != 0) {
-        (void)make_large(thread); /* build it here, which delays other groups */
+    if (pthread_create(&thread->large_thread, NULL, build_large, thread) != 0) {
+        (void)build_large(thread); /* build it here, which delays other groups */
         thread->large_thread = pthread_self();
         return;
     }

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * gossip_metrics.h - what the gossip thread and its machines count, copied to where a server reads
- * it: names with the prefix of their table, gossip_, swim_ or serf_.
+ * gossip_metrics.h - a copy of the gossip counters that any thread can read.
+ *
+ * Names carry the prefix of their table: gossip_, swim_ or serf_.
  */
 #ifndef RF_TOOLS_REGISTRY_SOURCE_GOSSIP_METRICS_H
 #define RF_TOOLS_REGISTRY_SOURCE_GOSSIP_METRICS_H
@@ -21,11 +22,14 @@ struct rf_gossip_metrics {
     char names[RF_GOSSIP_METRICS_COUNT][RF_GOSSIP_METRIC_NAME_SIZE];
 };
 
-/* All zero, with their names. `metrics` stays where it is. */
+/* Zeroes the values and builds the names. The struct must not move afterwards. */
 void rf_gossip_metrics_init(struct rf_gossip_metrics *metrics);
 
-/* Copies what is counted now; without an answer of the gossip thread the machines' stay as they
- * were. Threads: one; waits for the gossip thread as rf_gossip_members does. */
+/*
+ * Refreshes the copy. If the gossip thread does not respond, the SWIM and Serf values stay
+ * unchanged.
+ * Threads: one. Waits for the gossip thread.
+ */
 void rf_gossip_metrics_copy(struct rf_gossip_metrics *metrics, struct rf_gossip *gossip);
 
 /* Borrowed. Threads: any may read. */

@@ -243,17 +243,17 @@ static void versions_out_of_order_are_refused(void **state)
     }
 }
 
-static void encoding_without_room_leaves_the_packer_as_it_was(void **state)
+static void encoding_without_space_leaves_the_packer_as_it_was(void **state)
 {
     (void)state;
     struct rf_message message = alive_named("node");
     struct rf_packer counting = rf_packer_counting();
     int size = rf_message_encode(&message, &counting);
     assert_true(size > 0 && counting.size == (size_t)size);
-    for (size_t room = 0; room < (size_t)size; room++) {
-        uint8_t *exact = malloc(room + 1);
+    for (size_t capacity = 0; capacity < (size_t)size; capacity++) {
+        uint8_t *exact = malloc(capacity + 1);
         assert_non_null(exact);
-        struct rf_packer packer = rf_packer(exact, room + 1);
+        struct rf_packer packer = rf_packer(exact, capacity + 1);
         rf_pack_byte(&packer, 0x2a);
         assert_int_equal(rf_message_encode(&message, &packer), -ENOBUFS);
         assert_int_equal(packer.size, 1);
@@ -363,7 +363,7 @@ int main(void)
         cmocka_unit_test(structs_with_too_many_fields_are_refused),
         cmocka_unit_test(alive_beyond_a_limit_is_refused),
         cmocka_unit_test(versions_out_of_order_are_refused),
-        cmocka_unit_test(encoding_without_room_leaves_the_packer_as_it_was),
+        cmocka_unit_test(encoding_without_space_leaves_the_packer_as_it_was),
         cmocka_unit_test(filters_that_cannot_be_read_do_not_spoil_their_query),
         cmocka_unit_test(lists_with_entries_of_another_kind_are_refused),
         cmocka_unit_test(tags_are_found_and_limited_to_what_meta_holds),

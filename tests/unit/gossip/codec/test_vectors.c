@@ -18,7 +18,7 @@
 #include "tests/support/serf_dump.h"
 #include "tests/support/vectors.h"
 
-/* Of the folder, plaintexts and replies included; a file that is missing or new shows here. */
+/* All files in the directory, so that a missing or new one is noticed. */
 enum { VECTORS_COUNT = 218 };
 
 enum { OUTPUT_SIZE = 1 << 20 };
@@ -466,7 +466,7 @@ static void lzw_vectors_compress_and_decompress_to_the_byte(void **state)
         rc = rf_lzw_encode(&workspace, bytes_of(plain), output, sizeof(output));
         assert_bytes(at, output, rc);
         assert_true(at->size <= rf_lzw_encoded_size_max(plain->size));
-        /* Exactly enough room, and one byte less. */
+        /* Exactly enough space, and one byte less. */
         assert_int_equal(rf_lzw_encode(&workspace, bytes_of(plain), output, at->size), at->size);
         assert_int_equal(rf_lzw_encode(&workspace, bytes_of(plain), output, at->size - 1),
                          -ENOBUFS);

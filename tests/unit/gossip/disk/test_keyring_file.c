@@ -22,18 +22,18 @@
 #define KEY_24 "MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3"
 #define KEY_32 "MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY="
 
-static char folder[] = "/tmp/regfast-keyring-XXXXXX";
+static char directory[] = "/tmp/regfast-keyring-XXXXXX";
 static char path[64];
 static char temporary[72];
 
 static int setup(void **state)
 {
     (void)state;
-    strcpy(strrchr(folder, '-'), "-XXXXXX");
-    if (mkdtemp(folder) == NULL) {
+    strcpy(strrchr(directory, '-'), "-XXXXXX");
+    if (mkdtemp(directory) == NULL) {
         return -1;
     }
-    snprintf(path, sizeof(path), "%s/keys", folder);
+    snprintf(path, sizeof(path), "%s/keys", directory);
     snprintf(temporary, sizeof(temporary), "%s.tmp", path);
     return 0;
 }
@@ -43,7 +43,7 @@ static int teardown(void **state)
     (void)state;
     unlink(path);
     unlink(temporary);
-    return rmdir(folder); /* fails if anything else was left there */
+    return rmdir(directory); /* fails if anything else was left there */
 }
 
 static void write_file(const char *text, mode_t mode)
@@ -114,32 +114,32 @@ static void what_is_wrong_is_named_with_line_and_entry(void **state)
         const char *text;
         const char *expected;
     } cases[] = {
-        {"", "line 1: it is empty, expected a JSON array of keys"},
-        {" \n\n ", "line 3: no array, expected"},
-        {"null", "no array"},
-        {"{\"a\": 1}", "no array"},
-        {"\"" KEY_16 "\"", "no array"},
-        {"[]", "line 1: no key in it"},
-        {"[\n]", "line 2: no key in it"},
-        {"[", "line 1: entry 1: the file ends before it"},
-        {"[\"" KEY_16, "entry 1: the file ends inside of it"},
-        {"[\"" KEY_16 "\"", "entry 1: the file ends behind it"},
-        {"[\"" KEY_16 "\",", "entry 2: the file ends before it"},
-        {"[\"" KEY_16 "\",]", "entry 2: no string, expected a key in double quotes"},
-        {"[\"" KEY_16 "\" \"" KEY_24 "\"]", "entry 1: expected ',' or ']' behind it"},
-        {"[\"" KEY_16 "\"]]", "something behind the array"},
-        {"[\"" KEY_16 "\"] []", "something behind the array"},
-        {"[7]", "entry 1: no string"},
-        {"[null]", "entry 1: no string"},
+        {"", "line 1: the file is empty, expected a JSON array of keys"},
+        {" \n\n ", "line 3: not an array, expected"},
+        {"null", "not an array"},
+        {"{\"a\": 1}", "not an array"},
+        {"\"" KEY_16 "\"", "not an array"},
+        {"[]", "line 1: the array is empty"},
+        {"[\n]", "line 2: the array is empty"},
+        {"[", "line 1: entry 1: unexpected end of file"},
+        {"[\"" KEY_16, "entry 1: unterminated string"},
+        {"[\"" KEY_16 "\"", "entry 1: unexpected end of file after the key"},
+        {"[\"" KEY_16 "\",", "entry 2: unexpected end of file"},
+        {"[\"" KEY_16 "\",]", "entry 2: not a string, expected a key in double quotes"},
+        {"[\"" KEY_16 "\" \"" KEY_24 "\"]", "entry 1: expected ',' or ']' after the key"},
+        {"[\"" KEY_16 "\"]]", "trailing data after the array"},
+        {"[\"" KEY_16 "\"] []", "trailing data after the array"},
+        {"[7]", "entry 1: not a string"},
+        {"[null]", "entry 1: not a string"},
         {"[\"" KEY_16 "\",\n\"\"]",
          "line 2: entry 2: key of 0 characters, expected base64 of 16, 24 or 32 bytes"},
         {"[\"Zm9vYmFy\"]", "entry 1: key of 8 characters, expected base64 of 16, 24 or 32 bytes"},
         {"[\"not base64 at all\"]", "entry 1: key of 17 characters that is not base64"},
         {"[\"" KEY_32 KEY_32 KEY_32 "\"]", "entry 1: key of 88 characters"},
-        {"[\"a\nb\"]", "entry 1: a string with what no key has"},
-        {"[\"\\x\"]", "entry 1: a string with what no key has"},
+        {"[\"a\nb\"]", "entry 1: invalid character in the string"},
+        {"[\"\\x\"]", "entry 1: invalid character in the string"},
         {"[\"\\u00\"]", "entry 1: "},
-        {"[\"\\u0000\"]", "entry 1: a string with what no key has"},
+        {"[\"\\u0000\"]", "entry 1: invalid character in the string"},
     };
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         struct rf_error err = {0};
@@ -167,7 +167,7 @@ static void more_keys_than_a_ring_has_are_refused(void **state)
     struct rf_error err = {0};
     struct rf_keyring *keyring;
     assert_int_equal(parse(text, &keyring, &err), RF_ELIMIT);
-    assert_non_null(strstr(err.text, "entry 17: key ring: 16 keys already"));
+    assert_non_null(strstr(err.text, "entry 17: the keyring is full (16 keys)"));
     rf_keyring_free(keyring);
 }
 
@@ -238,15 +238,15 @@ static void what_is_no_file_of_keys_is_refused(void **state)
     (void)state;
     assert_refused(-ENOENT, "create it, mode 0600");
     assert_int_equal(mkdir(path, 0700), 0);
-    assert_refused(-EINVAL, "not an ordinary file");
+    assert_refused(-EINVAL, "not a regular file");
     assert_int_equal(rmdir(path), 0);
     assert_int_equal(mkfifo(path, 0600), 0); /* does not wait for a writer */
-    assert_refused(-EINVAL, "not an ordinary file");
+    assert_refused(-EINVAL, "not a regular file");
     assert_int_equal(unlink(path), 0);
     write_file("", 0600);
-    assert_refused(-EINVAL, "line 1: it is empty");
+    assert_refused(-EINVAL, "line 1: the file is empty");
     write_file("[\"" KEY_16 "\",\n\"MDEy", 0600);
-    assert_refused(-EINVAL, "line 2: entry 2: the file ends inside of it");
+    assert_refused(-EINVAL, "line 2: entry 2: unterminated string");
     char *large = malloc(RF_KEYRING_FILE_SIZE_MAX + 2);
     memset(large, ' ', RF_KEYRING_FILE_SIZE_MAX + 1);
     large[RF_KEYRING_FILE_SIZE_MAX + 1] = '\0';
@@ -283,7 +283,7 @@ static void a_disk_that_is_full_leaves_the_file_as_it_was(void **state)
     rf_keyring_free(keyring);
 }
 
-static void a_folder_that_is_gone_is_an_error_that_names_the_file(void **state)
+static void a_directory_that_is_gone_is_an_error_that_names_the_file(void **state)
 {
     (void)state;
     struct rf_error err = {0};
@@ -312,7 +312,7 @@ static void a_link_stays_one_and_its_file_is_replaced(void **state)
     (void)state;
     char target[80];
     struct stat stat_of;
-    snprintf(target, sizeof(target), "%s/target", folder);
+    snprintf(target, sizeof(target), "%s/target", directory);
     struct rf_keyring *keyring = RING("0123456789abcdef01234567");
     assert_int_equal(rf_keyring_file_save(target, keyring, NULL), 0);
     assert_int_equal(symlink("target", path), 0);
@@ -361,7 +361,7 @@ int main(void)
         file_test(a_file_that_others_may_read_is_refused),
         file_test(what_is_no_file_of_keys_is_refused),
         file_test(a_disk_that_is_full_leaves_the_file_as_it_was),
-        cmocka_unit_test(a_folder_that_is_gone_is_an_error_that_names_the_file),
+        cmocka_unit_test(a_directory_that_is_gone_is_an_error_that_names_the_file),
         file_test(what_an_earlier_end_left_behind_is_in_nobodys_way),
         file_test(a_link_stays_one_and_its_file_is_replaced),
         cmocka_unit_test(a_copy_changes_alone_until_it_is_swapped_in),

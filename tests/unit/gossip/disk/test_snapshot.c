@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * test_snapshot.c - the records of a snapshot, whole and damaged, and machines restored from them.
+ * test_snapshot.c - snapshot records, intact and damaged, and state machines restored from them.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -67,7 +67,7 @@ static void snapshot_gives_back_what_was_put(void **state)
     assert_int_equal(snapshot.clocks.member_time, 12);
     assert_int_equal(snapshot.clocks.event_time, 22);
     assert_int_equal(snapshot.clocks.query_time, 33);
-    assert_int_equal(snapshot.previous.count, 1); /* "a" was forgotten again */
+    assert_int_equal(snapshot.previous.count, 1); /* "a" was removed again */
     const struct rf_previous_node *b =
         rf_previous_nodes_find(&snapshot.previous, rf_slice_text("b"));
     assert_non_null(b);
@@ -98,20 +98,21 @@ static void a_cut_file_costs_only_the_record_that_is_cut(void **state)
     sample(&file);
     for (size_t cut = 0; cut <= file.size; cut++) {
         struct rf_snapshot snapshot;
-        size_t whole_count = 0;
-        while (whole_count < file.records_count && file.ends[whole_count] <= cut) {
-            whole_count++;
+        size_t complete_count = 0;
+        while (complete_count < file.records_count && file.ends[complete_count] <= cut) {
+            complete_count++;
         }
         uint8_t *copy = malloc(cut + 1); /* so that a byte too far is seen */
         memcpy(copy, file.bytes, cut);
         rf_snapshot_init(&snapshot, cut);
         assert_int_equal(rf_snapshot_read(&snapshot, rf_slice(copy, cut)), 0);
-        assert_int_equal(snapshot.records_count, whole_count);
+        assert_int_equal(snapshot.records_count, complete_count);
         assert_int_equal(snapshot.skipped_size,
-                         cut - (whole_count == 0 ? 0 : file.ends[whole_count - 1]));
-        assert_int_equal(snapshot.incarnation, whole_count >= 1 ? 7 : 0);
-        assert_int_equal(snapshot.previous.count, (size_t)(whole_count == 3 || whole_count >= 5) +
-                                                      2 * (size_t)(whole_count == 4));
+                         cut - (complete_count == 0 ? 0 : file.ends[complete_count - 1]));
+        assert_int_equal(snapshot.incarnation, complete_count >= 1 ? 7 : 0);
+        assert_int_equal(snapshot.previous.count,
+                         (size_t)(complete_count == 3 || complete_count >= 5) +
+                             2 * (size_t)(complete_count == 4));
         rf_snapshot_fini(&snapshot);
         free(copy);
     }
@@ -150,7 +151,7 @@ static void a_record_that_makes_no_sense_is_passed_over(void **state)
     bytes[1] = 77; /* of a program to come */
     size -= 4;
     uint32_t crc = rf_crc32(bytes, size);
-    memcpy(bytes + size, &crc, 4); /* little-endian, as all machines that run this */
+    memcpy(bytes + size, &crc, 4); /* assumes a little-endian host */
     size += 4;
     size += rf_snapshot_put_member(bytes + size, rf_slice_text("a"), &address, true);
     rf_snapshot_init(&snapshot, 1);
@@ -180,7 +181,7 @@ static void no_more_than_the_allowed_members_are_read(void **state)
     rf_snapshot_fini(&snapshot);
 }
 
-/* ---- machines ---- */
+/* ---- restoring ---- */
 
 static const struct rf_address anywhere = {.ip = {10, 0, 0, 250}, .ip_size = 4, .port = 1};
 static struct rf_snapshot saved;
@@ -253,7 +254,7 @@ static void save(struct rf_serf *serf)
     rf_serf_free(serf);
 }
 
-static int forget_saved(void **state)
+static int discard_saved(void **state)
 {
     (void)state;
     rf_snapshot_fini(&saved);
@@ -394,7 +395,7 @@ static size_t calls(struct rf_serf *serf, uint64_t from_ns, uint64_t until_ns)
     return count;
 }
 
-static void contacts_are_called_and_forgotten_only_by_who_sees_others(void **state)
+static void previous_nodes_are_contacted_and_kept_while_alone(void **state)
 {
     (void)state;
     struct rf_serf *serf = node_new("me", NULL);
@@ -430,7 +431,7 @@ static void who_is_alone_remembers_the_failed_beyond_their_time(void **state)
     rf_serf_free(serf);
 }
 
-static void what_was_seen_before_a_restart_is_not_news_after_it(void **state)
+static void what_was_seen_before_a_restart_is_not_new_after_it(void **state)
 {
     (void)state;
     struct rf_serf *serf = node_new("me", NULL);
@@ -455,19 +456,18 @@ int main(void)
         cmocka_unit_test(a_record_that_makes_no_sense_is_passed_over),
         cmocka_unit_test(no_more_than_the_allowed_members_are_read),
         cmocka_unit_test_teardown(a_restored_node_goes_on_with_clocks_and_incarnation,
-                                  forget_saved),
+                                  discard_saved),
         cmocka_unit_test_teardown(a_restored_node_is_believed_where_it_is_remembered_dead,
-                                  forget_saved),
+                                  discard_saved),
         cmocka_unit_test_teardown(an_incarnation_at_its_end_does_not_keep_a_node_from_starting,
-                                  forget_saved),
+                                  discard_saved),
         cmocka_unit_test_teardown(members_alive_and_failed_are_saved_and_become_contacts,
-                                  forget_saved),
-        cmocka_unit_test_teardown(a_contact_ends_as_a_member_or_by_leaving, forget_saved),
-        cmocka_unit_test_teardown(contacts_are_called_and_forgotten_only_by_who_sees_others,
-                                  forget_saved),
+                                  discard_saved),
+        cmocka_unit_test_teardown(a_contact_ends_as_a_member_or_by_leaving, discard_saved),
+        cmocka_unit_test_teardown(previous_nodes_are_contacted_and_kept_while_alone, discard_saved),
         cmocka_unit_test(who_is_alone_remembers_the_failed_beyond_their_time),
-        cmocka_unit_test_teardown(what_was_seen_before_a_restart_is_not_news_after_it,
-                                  forget_saved),
+        cmocka_unit_test_teardown(what_was_seen_before_a_restart_is_not_new_after_it,
+                                  discard_saved),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

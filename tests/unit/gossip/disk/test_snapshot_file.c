@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * test_snapshot_file.c - the folder, the file and its thread, on a real file system.
+ * test_snapshot_file.c - the data directory, the snapshot file and its thread, on a real file
+ * system.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -131,7 +132,7 @@ static void a_file_that_has_doubled_is_written_anew(void **state)
     assert_int_equal(loaded.records_count, 10);
 }
 
-static void no_room_is_counted_and_a_whole_one_follows_when_there_is(void **state)
+static void a_full_disk_is_counted_and_a_full_snapshot_follows(void **state)
 {
     (void)state;
     struct rlimit before;
@@ -158,7 +159,7 @@ static void no_room_is_counted_and_a_whole_one_follows_when_there_is(void **stat
     close_file(members(7, 1, false)); /* at the end no more than before can be written */
 
     open_file();
-    assert_int_equal(loaded.previous.count, 3); /* the old file is whole */
+    assert_int_equal(loaded.previous.count, 3); /* the old file is intact */
     assert_int_equal(loaded.skipped_size, 0);
     rf_snapshot_file_submit(file, members(0, 7, true));
     assert_true(reaches(&counters.snapshot_compactions, 1));
@@ -171,22 +172,22 @@ static void what_is_behind_the_largest_size_is_not_read(void **state)
     close_file(NULL);
     int fd = openat(dir.fd, "members.snapshot", O_WRONLY | O_CLOEXEC);
     assert_true(fd >= 0);
-    assert_int_equal(ftruncate(fd, (off_t)1 << 40), 0); /* a hole takes no room */
+    assert_int_equal(ftruncate(fd, (off_t)1 << 40), 0); /* a sparse file */
     close(fd);
     open_file();
     assert_int_equal(loaded.previous.count, 3);
     assert_uint_in_range(loaded.skipped_size, 1, RF_SNAPSHOT_SIZE_MAX);
 }
 
-static void a_folder_is_of_one_holder_and_names_its_process(void **state)
+static void a_directory_is_locked_by_one_process_and_names_its_process(void **state)
 {
     (void)state;
     struct rf_data_dir other;
     struct rf_error err = {0};
     char expected[128];
     (void)snprintf(expected, sizeof(expected),
-                   "folder '%s' is in use by process %ld: each registry needs its own", path,
-                   (long)getpid());
+                   "data directory '%s' is in use by process %ld: each registry needs its own",
+                   path, (long)getpid());
     assert_int_equal(rf_data_dir_open(path, &other, &err), -EBUSY);
     assert_string_equal(err.text, expected);
     assert_int_equal(rf_data_dir_open("/nowhere/at/all", &other, &err), -ENOENT);
@@ -201,9 +202,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         CASE(what_was_given_is_read_at_the_next_start),
         CASE(a_file_that_has_doubled_is_written_anew),
-        CASE(no_room_is_counted_and_a_whole_one_follows_when_there_is),
+        CASE(a_full_disk_is_counted_and_a_full_snapshot_follows),
         CASE(what_is_behind_the_largest_size_is_not_read),
-        CASE(a_folder_is_of_one_holder_and_names_its_process),
+        CASE(a_directory_is_locked_by_one_process_and_names_its_process),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * test_snapshot_nomem.c - the snapshot is not given up for want of memory.
+ * test_snapshot_nomem.c - a failed allocation does not discard the snapshot.
  */
 #include <errno.h>
 #include <pthread.h>
@@ -21,7 +21,7 @@ static const struct rf_log no_log = {0};
 static struct rf_data_dir dir;
 static struct rf_gossip_counters counters;
 
-/* A whole snapshot. */
+/* A full snapshot. */
 static struct rf_snapshot_batch *one_member(void)
 {
     const struct rf_address address = {.ip = {10, 0, 0, 1}, .ip_size = 4, .port = 7946};

@@ -85,7 +85,7 @@ static void bad_parts_are_counted_and_the_others_come(void **state)
     }
     assert_int_equal(count, 2);
     assert_int_equal(packet.dropped_count, 3);
-    /* The last two parts cut off. */
+    /* The last two parts are truncated. */
     assert_int_equal(rf_packet_open(&packet, &plain_envelope, data, packer.size - sizeof(nack)), 0);
     count = 0;
     while (rf_packet_next(&packet, &message)) {
@@ -95,8 +95,7 @@ static void bad_parts_are_counted_and_the_others_come(void **state)
     assert_int_equal(packet.dropped_count, 4);
 }
 
-/* What decompresses to more than a packet may hold is dropped; its siblings that need no room stay.
- */
+/* A part that decompresses beyond the packet's budget is dropped; uncompressed siblings stay. */
 static void packets_decompress_to_no_more_than_their_limit(void **state)
 {
     (void)state;
@@ -209,7 +208,7 @@ static void labels_must_be_ours_or_absent_behind_a_proxy(void **state)
     cluster_fini(&cluster);
 }
 
-static void sealing_needs_exactly_the_room_that_it_uses(void **state)
+static void sealing_needs_exactly_the_space_that_it_uses(void **state)
 {
     (void)state;
     for (int variant = 0; variant < 32; variant++) {
@@ -221,11 +220,11 @@ static void sealing_needs_exactly_the_room_that_it_uses(void **state)
         uint8_t data[256];
         int size = seal(&cluster.envelope, &options, data, sizeof(data));
         assert_true(size > 0);
-        for (size_t room = 0; room <= (size_t)size; room++) {
-            uint8_t *exact = malloc(room > 0 ? room : 1);
+        for (size_t capacity = 0; capacity <= (size_t)size; capacity++) {
+            uint8_t *exact = malloc(capacity > 0 ? capacity : 1);
             assert_non_null(exact);
-            assert_int_equal(seal(&cluster.envelope, &options, exact, room),
-                             room < (size_t)size ? -ENOBUFS : size);
+            assert_int_equal(seal(&cluster.envelope, &options, exact, capacity),
+                             capacity < (size_t)size ? -ENOBUFS : size);
             free(exact);
         }
         cluster_fini(&cluster);
@@ -373,7 +372,7 @@ int main(void)
         cmocka_unit_test(empty_and_oversized_datagrams_are_refused),
         cmocka_unit_test(plaintext_is_taken_with_keys_only_if_incoming_is_not_verified),
         cmocka_unit_test(labels_must_be_ours_or_absent_behind_a_proxy),
-        cmocka_unit_test(sealing_needs_exactly_the_room_that_it_uses),
+        cmocka_unit_test(sealing_needs_exactly_the_space_that_it_uses),
         cmocka_unit_test(nonces_are_never_the_same),
         cmocka_unit_test(keyring_keeps_its_order_and_never_loses_the_primary),
         cmocka_unit_test(keyring_refuses_other_sizes_and_too_many_keys),

@@ -47,7 +47,7 @@ static void the_last_nonces_are_always_known(void **state)
     rf_replay_fini(&replay);
 }
 
-static void what_is_twice_as_old_is_forgotten_and_memory_stays(void **state)
+static void what_is_twice_as_old_is_removed_and_memory_stays(void **state)
 {
     (void)state;
     struct rf_replay replay;
@@ -66,7 +66,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_nonce_is_new_once),
         cmocka_unit_test(the_last_nonces_are_always_known),
-        cmocka_unit_test(what_is_twice_as_old_is_forgotten_and_memory_stays),
+        cmocka_unit_test(what_is_twice_as_old_is_removed_and_memory_stays),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -45,16 +45,16 @@ static int feed(const struct rf_envelope *envelope, enum rf_stream_role role, co
     return rc;
 }
 
-/* The verdict on a request to a node without key and label, whole; and in bytes the same. */
+/* The result for a request to a node without key and label, fed at once and byte by byte. */
 static int verdict(const struct rf_packer *request)
 {
     assert_false(request->is_full);
-    int whole =
+    int entire =
         feed(&plain_envelope, RF_STREAM_REQUEST, request->data, request->size, request->size);
     int bytes = feed(&plain_envelope, RF_STREAM_REQUEST, request->data, request->size, 1);
-    assert_int_equal(whole < 0, bytes < 0);
-    assert_int_equal(whole == 1, bytes == 1);
-    return whole;
+    assert_int_equal(entire < 0, bytes < 0);
+    assert_int_equal(entire == 1, bytes == 1);
+    return entire;
 }
 
 static bool is_good_stream(const struct vector *vector)
@@ -222,7 +222,7 @@ static void compress_takes_its_fields_in_any_order_and_unknown_ones(void **state
     struct rf_packer packer = rf_packer(data, sizeof(data));
     pack_compress(&packer, 100);
     assert_int_equal(verdict(&packer), 1);
-    /* An unknown field that is larger than any field may be, whole or in pieces. */
+    /* An oversized unknown field, fed at once and in pieces. */
     packer = rf_packer(data, sizeof(data));
     pack_compress(&packer, RF_STREAM_FIELD_MAX);
     assert_int_equal(verdict(&packer), RF_EMALFORMED);
@@ -442,7 +442,7 @@ static void plaintext_is_taken_with_keys_only_if_incoming_is_not_verified(void *
     cluster_fini(&cluster);
 }
 
-static void sealing_needs_exactly_the_room_that_it_uses(void **state)
+static void sealing_needs_exactly_the_space_that_it_uses(void **state)
 {
     (void)state;
     static struct rf_lzw_workspace workspace;
@@ -460,11 +460,11 @@ static void sealing_needs_exactly_the_room_that_it_uses(void **state)
         int size = rf_stream_seal(&cluster.envelope, &options, &workspace,
                                   rf_slice(message, sizeof(message)), data, size_max);
         assert_true(size > 0 && (size_t)size <= size_max);
-        for (size_t room = 0; room < (size_t)size; room++) {
-            uint8_t *exact = malloc(room > 0 ? room : 1);
+        for (size_t capacity = 0; capacity < (size_t)size; capacity++) {
+            uint8_t *exact = malloc(capacity > 0 ? capacity : 1);
             assert_non_null(exact);
             assert_int_equal(rf_stream_seal(&cluster.envelope, &options, &workspace,
-                                            rf_slice(message, sizeof(message)), exact, room),
+                                            rf_slice(message, sizeof(message)), exact, capacity),
                              -ENOBUFS);
             free(exact);
         }
@@ -490,7 +490,7 @@ int main(void)
         cmocka_unit_test(only_the_types_of_the_role_are_taken),
         cmocka_unit_test(labels_are_for_requests_and_must_be_ours),
         cmocka_unit_test(plaintext_is_taken_with_keys_only_if_incoming_is_not_verified),
-        cmocka_unit_test(sealing_needs_exactly_the_room_that_it_uses),
+        cmocka_unit_test(sealing_needs_exactly_the_space_that_it_uses),
     };
     return cmocka_run_group_tests(tests, NULL, close_parser);
 }

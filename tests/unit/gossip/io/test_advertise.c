@@ -39,20 +39,20 @@ static void assert_addr(const uint8_t *meta, size_t meta_size, const char *expec
 
 static struct rf_advertise place_with(const char *addr, const char *expected)
 {
-    struct rf_advertise place = {0};
+    struct rf_advertise location = {0};
     uint8_t meta[RF_META_SIZE_MAX];
-    int size = rf_advertise_set_tags(&place, tags_with(addr), meta, &silent, NULL);
+    int size = rf_advertise_set_tags(&location, tags_with(addr), meta, &silent, NULL);
     assert_true(size > 0);
     assert_addr(meta, (size_t)size, expected);
-    return place;
+    return location;
 }
 
 /* Looks for changes: the new address for clients, or NULL if nothing is new. */
-static void look(struct rf_advertise *place, const char *expected)
+static void look(struct rf_advertise *location, const char *expected)
 {
     uint8_t meta[RF_META_SIZE_MAX];
     size_t size = 0;
-    assert_int_equal(rf_advertise_poll(place, &no_peer, meta, &size, &silent), expected != NULL);
+    assert_int_equal(rf_advertise_poll(location, &no_peer, meta, &size, &silent), expected != NULL);
     if (expected != NULL) {
         assert_addr(meta, size, expected);
     }
@@ -64,9 +64,9 @@ static void an_address_with_a_host_stays_as_it_is(void **state)
     network(DEVICE("eth0") ADDRESS("eth0", "10.0.0.5/24"));
     const char *const given[] = {"example.org:80", "10.0.0.9:80", "127.0.0.1:80", "no address"};
     for (size_t i = 0; i < sizeof(given) / sizeof(given[0]); i++) {
-        struct rf_advertise place = place_with(given[i], given[i]);
-        assert_false(place.clients.is_auto);
-        look(&place, NULL);
+        struct rf_advertise location = place_with(given[i], given[i]);
+        assert_false(location.clients.is_auto);
+        look(&location, NULL);
     }
 }
 
@@ -74,24 +74,24 @@ static void a_network_that_comes_late_is_noticed(void **state)
 {
     (void)state;
     network("");
-    struct rf_advertise place = place_with(":80", "127.0.0.1:80");
-    look(&place, NULL);
+    struct rf_advertise location = place_with(":80", "127.0.0.1:80");
+    look(&location, NULL);
     network(DEVICE("eth0") ADDRESS("eth0", "10.0.0.5/24"));
-    look(&place, "10.0.0.5:80");
-    look(&place, NULL);
+    look(&location, "10.0.0.5:80");
+    look(&location, NULL);
 }
 
-static void an_address_stays_as_long_as_the_machine_has_it(void **state)
+static void an_address_stays_as_long_as_the_host_has_it(void **state)
 {
     (void)state;
     network(DEVICE("eth0") ADDRESS("eth0", "10.0.0.5/24") "ip route add default via 10.0.0.1 && ");
-    struct rf_advertise place = place_with("0.0.0.0:80", "10.0.0.5:80");
+    struct rf_advertise location = place_with("0.0.0.0:80", "10.0.0.5:80");
     /* Another way out, as a VPN is. */
     network(DEVICE("docker0") ADDRESS("docker0", "172.17.0.1/16"));
     network("ip route replace default via 172.17.0.2 && ");
-    look(&place, NULL);
+    look(&location, NULL);
     network("ip addr del 10.0.0.5/24 dev eth0 && ");
-    look(&place, "172.17.0.1:80");
+    look(&location, "172.17.0.1:80");
 }
 
 static void count_lost(void *context, enum rf_log_level level, const char *line)
@@ -107,18 +107,18 @@ static void that_only_loopback_is_left_is_warned_of_once(void **state)
     uint8_t meta[RF_META_SIZE_MAX];
     size_t size = 0;
     network(DEVICE("eth0") ADDRESS("eth0", "10.0.0.5/24") "ip route add default via 10.0.0.1 && ");
-    struct rf_advertise place = place_with(":80", "10.0.0.5:80");
-    assert_false(rf_advertise_poll(&place, &no_peer, meta, &size, &log));
+    struct rf_advertise location = place_with(":80", "10.0.0.5:80");
+    assert_false(rf_advertise_poll(&location, &no_peer, meta, &size, &log));
     assert_int_equal(count, 0);
     const char *const losses[] = {"ip link set eth0 down && ", "ip addr flush dev eth0 && "};
     for (int i = 0; i < 2; i++) {
         network(losses[i]);
-        assert_false(rf_advertise_poll(&place, &no_peer, meta, &size, &log));
-        assert_false(rf_advertise_poll(&place, &no_peer, meta, &size, &log));
+        assert_false(rf_advertise_poll(&location, &no_peer, meta, &size, &log));
+        assert_false(rf_advertise_poll(&location, &no_peer, meta, &size, &log));
         assert_int_equal(count, i + 1);
         network("ip link set eth0 up && ip addr replace 10.0.0.5/24 dev eth0 && "
                 "ip route replace default via 10.0.0.1 && ");
-        assert_false(rf_advertise_poll(&place, &no_peer, meta, &size, &log));
+        assert_false(rf_advertise_poll(&location, &no_peer, meta, &size, &log));
     }
 }
 
@@ -127,11 +127,11 @@ static void a_bridge_does_not_stand_in_while_the_network_is_away(void **state)
     (void)state;
     network(DEVICE("docker0") ADDRESS("docker0", "172.17.0.1/16"));
     network(DEVICE("eth0") ADDRESS("eth0", "10.0.0.5/24") "ip route add default via 10.0.0.1 && ");
-    struct rf_advertise place = place_with(":80", "10.0.0.5:80");
+    struct rf_advertise location = place_with(":80", "10.0.0.5:80");
     network("ip addr del 10.0.0.5/24 dev eth0 && ");
-    look(&place, NULL);
+    look(&location, NULL);
     network(ADDRESS("eth0", "10.0.0.6/24") "ip route add default via 10.0.0.1 && ");
-    look(&place, "10.0.0.6:80");
+    look(&location, "10.0.0.6:80");
 }
 
 static void tags_that_fit_only_without_a_host_are_refused(void **state)
@@ -146,13 +146,13 @@ static void tags_that_fit_only_without_a_host_are_refused(void **state)
     struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
     int size = rf_tags_encode(tags, 2, &packer);
     assert_true(size > 0);
-    struct rf_advertise place = {0};
+    struct rf_advertise location = {0};
     struct rf_error err = {0};
     assert_int_equal(
-        rf_advertise_set_tags(&place, rf_slice(bytes, (size_t)size), meta, &silent, &err),
+        rf_advertise_set_tags(&location, rf_slice(bytes, (size_t)size), meta, &silent, &err),
         RF_ELIMIT);
     assert_non_null(strstr(err.text, "do not fit into the allowed 512 bytes"));
-    assert_int_equal(place.meta_size, 0);
+    assert_int_equal(location.meta_size, 0);
 }
 
 int main(int argc, char **argv)
@@ -162,7 +162,7 @@ int main(int argc, char **argv)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(an_address_with_a_host_stays_as_it_is, own_network_clear),
         cmocka_unit_test_setup(a_network_that_comes_late_is_noticed, own_network_clear),
-        cmocka_unit_test_setup(an_address_stays_as_long_as_the_machine_has_it, own_network_clear),
+        cmocka_unit_test_setup(an_address_stays_as_long_as_the_host_has_it, own_network_clear),
         cmocka_unit_test_setup(that_only_loopback_is_left_is_warned_of_once, own_network_clear),
         cmocka_unit_test_setup(a_bridge_does_not_stand_in_while_the_network_is_away,
                                own_network_clear),

@@ -77,16 +77,16 @@ static void every_setting_goes_to_one_place_and_has_a_range(void **state)
         const struct rf_gossip_setting_info *info = &rf_gossip_settings_info[i];
         struct rf_gossip_settings settings = {0};
         struct rf_error err = {0};
-        assert_true(info->least <= info->most);
+        assert_true(info->min <= info->max);
         for (int profile = 0; profile < RF_GOSSIP_PROFILES_COUNT; profile++) {
-            assert_uint_in_range(info->defaults[profile], info->least, info->most);
+            assert_uint_in_range(info->defaults[profile], info->min, info->max);
         }
-        if (info->least > 0) {
-            rf_gossip_set(&settings, (enum rf_gossip_setting)i, info->least - 1);
+        if (info->min > 0) {
+            rf_gossip_set(&settings, (enum rf_gossip_setting)i, info->min - 1);
             assert_int_equal(rf_gossip_settings_check(&settings, RF_GOSSIP_LAN, &err), -EINVAL);
             assert_non_null(strstr(err.text, info->option));
         }
-        rf_gossip_set(&settings, (enum rf_gossip_setting)i, info->most + 1);
+        rf_gossip_set(&settings, (enum rf_gossip_setting)i, info->max + 1);
         assert_int_equal(rf_gossip_settings_check(&settings, RF_GOSSIP_LAN, &err), -EINVAL);
         assert_non_null(strstr(err.text, info->option));
 
@@ -139,7 +139,7 @@ static void profiles_are_told_by_name(void **state)
     assert_int_equal(rf_gossip_profile_parse("wan", &profile, NULL), 0);
     assert_int_equal(profile, RF_GOSSIP_WAN);
     assert_int_equal(rf_gossip_profile_parse("moon", &profile, &err), -EINVAL);
-    assert_string_equal(err.text, "profile 'moon': allowed are lan, wan and local");
+    assert_string_equal(err.text, "profile 'moon': expected lan, wan or local");
 }
 
 static void leaving_is_given_the_time_that_its_settings_say(void **state)

@@ -104,7 +104,7 @@ static void hear_leaving(uint64_t now_ns, const char *name)
     rf_serf_receive(serf, now_ns, &own, bytes, packer.size);
 }
 
-/* Takes the machine's streams from it, whose number is limited: the test makes up the results. */
+/* Removes the pending exchanges, whose number is limited; the test supplies the results. */
 static void end_exchanges(uint64_t now_ns)
 {
     uint64_t ids[RF_SWIM_EXCHANGES_MAX];
@@ -120,7 +120,7 @@ static void end_exchanges(uint64_t now_ns)
     }
 }
 
-/* The result for one seed, as the machine gives it. */
+/* The join result for one seed. */
 static void answer(uint64_t now_ns, size_t seed, unsigned last, int code)
 {
     end_exchanges(now_ns);
@@ -520,7 +520,7 @@ static void a_node_whose_seeds_are_itself_has_joined(void **state)
     assert_false(joiner.has_joined);
     answer(S, 1, 1, -ELOOP); /* as with a name that leads to 127.0.1.1 */
     assert_true(joiner.has_joined);
-    assert_string_equal(joiner.error, "every seed is this node itself");
+    assert_string_equal(joiner.error, "every seed is this node's own address");
     hear_alive(S, "service", 2, 1);
     rf_joiner_tick(&joiner, 10 * S);
     assert_int_equal(joiner.seeds[1].state, RF_SEED_IDLE); /* it is known now */

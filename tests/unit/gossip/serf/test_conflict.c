@@ -68,9 +68,9 @@ static void parse(struct rf_stream_parser *parser, enum rf_stream_role role, con
 static void call(size_t index, const struct rf_output *output)
 {
     const struct twin *other = &twins[1 - index];
-    struct rf_address place = address_of(1 - index);
+    struct rf_address location = address_of(1 - index);
     uint64_t exchange_id = output->exchange_id;
-    if (other->manner == IS_SILENT || !rf_address_equal(&output->address, &place)) {
+    if (other->manner == IS_SILENT || !rf_address_equal(&output->address, &location)) {
         rf_serf_exchange_done(twins[index].serf, now_ns, exchange_id, -ETIMEDOUT, NULL, NULL);
         return;
     }
@@ -109,8 +109,8 @@ static void take_outputs(size_t index)
 static void meet(void)
 {
     for (size_t i = 0; i < 2; i++) {
-        struct rf_address place = address_of(1 - i);
-        hear_alive(i, "twin", &place);
+        struct rf_address location = address_of(1 - i);
+        hear_alive(i, "twin", &location);
     }
     for (uint64_t end_ns = now_ns + 10 * S; now_ns < end_ns; now_ns += MS) {
         for (size_t i = 0; i < 2; i++) {
@@ -163,8 +163,8 @@ static void meet_an_older(enum manner manner, bool has_company)
     now_ns += 60 * S;
     twin_start(0, ANSWERS);
     if (has_company) {
-        struct rf_address place = address_of(7);
-        hear_alive(0, "company", &place);
+        struct rf_address location = address_of(7);
+        hear_alive(0, "company", &location);
     }
     meet();
 }

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * test_keys.c - the Serf machine and keys: what the cluster asks of us, and what we ask of the
- * cluster.
+ * test_keys.c - keyring queries in the Serf state machine, incoming and outgoing.
  */
 #include <errno.h>
 #include <setjmp.h>
@@ -286,7 +285,7 @@ static void a_list_of_as_many_keys_as_there_can_be_fits_into_an_answer(void **st
     assert_int_equal(seen_first(RF_OUTPUT_PACKET)->bytes_size, 1 + 264 + RF_KEYS_MAX * 47);
 }
 
-static void without_encryption_the_machine_answers_by_itself(void **state)
+static void without_encryption_the_serf_layer_answers_by_itself(void **state)
 {
     (void)state;
     key_query("_serf_use-key", 1, rf_slice(key_16, 16));
@@ -314,7 +313,7 @@ static void a_query_without_a_key_request_in_it_is_answered_as_failed(void **sta
     assert_false(answered().result);
 }
 
-static void requests_beyond_the_limit_are_refused_and_places_come_back(void **state)
+static void requests_beyond_the_limit_are_refused_and_slots_come_back(void **state)
 {
     (void)state;
     uint64_t ids[RF_SERF_KEY_REQUESTS_MAX];
@@ -477,7 +476,7 @@ static void asks_beyond_the_limit_or_while_leaving_are_refused(void **state)
     uint64_t id;
     struct rf_serf_query_params question = {.name = "_serf_ping"};
     assert_int_equal(rf_serf_send_query(serf, now_ns, &question, &id, &err), RF_ELIMIT);
-    assert_string_equal(err.text, "query: 4 are in flight already, try again later");
+    assert_string_equal(err.text, "query: 4 queries are already in flight, try again later");
     now_ns += 4 * S;
     rf_serf_tick(serf, now_ns);
     look();
@@ -542,9 +541,9 @@ int main(void)
         encrypted_test(a_list_tells_every_key_as_base64_and_the_primary_one),
         cmocka_unit_test_setup_teardown(a_list_of_as_many_keys_as_there_can_be_fits_into_an_answer,
                                         setup_long_name, teardown),
-        plain_test(without_encryption_the_machine_answers_by_itself),
+        plain_test(without_encryption_the_serf_layer_answers_by_itself),
         encrypted_test(a_query_without_a_key_request_in_it_is_answered_as_failed),
-        encrypted_test(requests_beyond_the_limit_are_refused_and_places_come_back),
+        encrypted_test(requests_beyond_the_limit_are_refused_and_slots_come_back),
         encrypted_test(a_repeated_query_asks_for_nothing_again),
         encrypted_test(alone_we_answer_ourselves_without_the_network),
         plain_test(an_ask_ends_when_all_have_answered),

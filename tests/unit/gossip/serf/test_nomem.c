@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * test_nomem.c - the Serf machine when memory runs out, at each allocation in turn.
+ * test_nomem.c - the Serf state machine when each allocation fails in turn.
  */
 #include <errno.h>
 #include <setjmp.h>
@@ -98,7 +98,7 @@ static void hear_dead(struct rf_serf *serf, const char *name)
     rf_serf_receive(serf, serf->now_ns, &there, bytes, packer.size);
 }
 
-/* Gossip comes more than once, and what is heard again is no news to the SWIM machine. */
+/* Gossip repeats messages, and the SWIM layer ignores the duplicates. */
 static void what_a_node_says_is_known_of_the_member_when_there_is_memory_again(void **state)
 {
     (void)state;
@@ -178,7 +178,7 @@ static struct rf_serf *start_with_another(void)
 {
     struct rf_serf *serf = start();
     hear_alive(serf, 1, "old");
-    pass(serf, 3 * S); /* all that is news is told */
+    pass(serf, 3 * S); /* all pending broadcasts are sent */
     has_said_intent = false;
     has_said_dead = false;
     has_asked_for_name = false;
@@ -232,7 +232,7 @@ static void who_leaves_says_so_when_there_is_memory_again(void **state)
     }
 }
 
-static void who_has_another_forgotten_hears_if_the_others_are_not_told(void **state)
+static void a_force_leave_that_is_not_broadcast_is_reported(void **state)
 {
     (void)state;
     bool has_failed = true;
@@ -289,7 +289,7 @@ int main(void)
         cmocka_unit_test(who_has_left_elsewhere_is_never_taken_for_one_that_joins),
         cmocka_unit_test(that_we_are_here_is_said_against_a_leave_when_there_is_memory_again),
         cmocka_unit_test(who_leaves_says_so_when_there_is_memory_again),
-        cmocka_unit_test(who_has_another_forgotten_hears_if_the_others_are_not_told),
+        cmocka_unit_test(a_force_leave_that_is_not_broadcast_is_reported),
         cmocka_unit_test(a_name_is_not_lost_by_a_vote_that_there_was_no_memory_to_call),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * test_operators.c - what operators ask of the Serf machine: members forgotten. And what acks
- * carry.
+ * test_operators.c - force-leave in the Serf state machine, and the payload of acks.
  */
 #include <errno.h>
 #include <setjmp.h>
@@ -122,9 +121,9 @@ static void wait_until(uint64_t until_ns)
     now_ns = until_ns;
 }
 
-/* ---- forgetting ---- */
+/* ---- force-leave ---- */
 
-static void a_failed_member_that_is_forgotten_has_left_and_others_are_told(void **state)
+static void a_failed_member_that_is_force_left_has_left_and_others_are_told(void **state)
 {
     (void)state;
     struct rf_error err = {0};
@@ -147,7 +146,7 @@ static void a_failed_member_that_is_forgotten_has_left_and_others_are_told(void 
     assert_int_equal(rf_serf_force_leave_state(serf), RF_SERF_FORCE_LEAVE_PENDING);
 }
 
-static void without_others_a_member_is_forgotten_at_once(void **state)
+static void without_others_a_force_leave_completes_at_once(void **state)
 {
     (void)state;
     hear_alive("b", 1);
@@ -184,7 +183,7 @@ static void a_member_that_refutes_is_alive_again(void **state)
     assert_status("a", RF_SERF_ALIVE);
 }
 
-static void a_member_found_dead_after_it_was_forgotten_has_left(void **state)
+static void a_member_found_dead_after_a_force_leave_has_left(void **state)
 {
     (void)state;
     hear_alive("a", 1);
@@ -194,7 +193,7 @@ static void a_member_found_dead_after_it_was_forgotten_has_left(void **state)
     assert_status("b", RF_SERF_LEFT);
 }
 
-static void what_cannot_be_forgotten_is_named_and_changes_nothing(void **state)
+static void a_rejected_force_leave_is_named_and_changes_nothing(void **state)
 {
     (void)state;
     struct rf_error err = {0};
@@ -326,16 +325,16 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(
-            a_failed_member_that_is_forgotten_has_left_and_others_are_told, setup, teardown),
-        cmocka_unit_test_setup_teardown(without_others_a_member_is_forgotten_at_once, setup,
+            a_failed_member_that_is_force_left_has_left_and_others_are_told, setup, teardown),
+        cmocka_unit_test_setup_teardown(without_others_a_force_leave_completes_at_once, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(
             an_intent_that_nobody_can_be_sent_is_late_after_the_time_it_has, setup, teardown),
         cmocka_unit_test_setup_teardown(a_member_that_refutes_is_alive_again, setup, teardown),
-        cmocka_unit_test_setup_teardown(a_member_found_dead_after_it_was_forgotten_has_left, setup,
+        cmocka_unit_test_setup_teardown(a_member_found_dead_after_a_force_leave_has_left, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(what_cannot_be_forgotten_is_named_and_changes_nothing,
-                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(a_rejected_force_leave_is_named_and_changes_nothing, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(acks_have_no_payload, setup, teardown),
         cmocka_unit_test_setup_teardown(an_ack_with_all_that_rides_on_it_keeps_the_packets_size,
                                         setup, teardown),

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * test_serf.c - the Serf machine, rule by rule.
+ * test_serf.c - the Serf state machine, rule by rule.
  */
 #include <errno.h>
 #include <setjmp.h>
@@ -48,7 +48,7 @@ static int teardown(void **state)
     return 0;
 }
 
-/* Forgets the outputs up to now, and returns how many were of that type. */
+/* Discards the pending outputs, and returns how many had that type. */
 static size_t drain(enum rf_output_type type)
 {
     size_t count = 0;
@@ -149,7 +149,7 @@ static void clocks_follow_what_they_see_and_never_wrap(void **state)
     assert_true(clock == UINT64_MAX);
 }
 
-static void absurd_times_do_not_move_a_clock(void **state)
+static void out_of_range_times_do_not_move_a_clock(void **state)
 {
     (void)state;
     hear_intent(false, "a", UINT64_MAX);
@@ -253,7 +253,7 @@ static void recent_intents_are_bounded_and_expire(void **state)
     assert_int_equal(wait_until(now_ns + 61 * S, RF_OUTPUT_NOTICE), 0);
 }
 
-static void force_leave_with_prune_forgets_a_failed_member(void **state)
+static void force_leave_with_prune_removes_a_failed_member(void **state)
 {
     (void)state;
     hear_alive("a", 1);
@@ -293,7 +293,7 @@ static void a_prune_of_the_time_of_the_leave_that_is_known_counts(void **state)
     assert_int_equal(status("b"), RF_SERF_LEFT);
 }
 
-/* It does not make us forget ourselves, so each copy that comes would count again. */
+/* This node is never removed, so each copy would count again. */
 static void a_prune_of_the_time_of_our_own_leave_is_not_passed_on(void **state)
 {
     (void)state;
@@ -354,7 +354,7 @@ static void hear_large_events(void)
     }
 }
 
-static void user_events_forgotten_for_want_of_room_are_not_new_again(void **state)
+static void user_events_evicted_from_a_full_buffer_are_not_new_again(void **state)
 {
     (void)state;
     hear_event(1, "small");
@@ -605,7 +605,7 @@ static void a_relay_is_sent_on_to_its_destination(void **state)
     assert_memory_equal(output.bytes, "\x08\x05payload", 9);
 }
 
-/* ---- leaving, reaping, reconnecting, contests ---- */
+/* ---- leaving, reaping, reconnecting, name conflicts ---- */
 
 static void members_that_failed_are_reaped_after_a_day(void **state)
 {
@@ -617,7 +617,7 @@ static void members_that_failed_are_reaped_after_a_day(void **state)
     assert_int_equal(status("a"), RF_SERF_FAILED);
     now_ns += 16 * S;
     rf_serf_tick(serf, now_ns);
-    assert_int_equal(status("a"), RF_SERF_FAILED); /* who is alone forgets nobody */
+    assert_int_equal(status("a"), RF_SERF_FAILED); /* a node that is alone reaps no failed member */
     hear_alive("b", 1);
     now_ns += 16 * S;
     rf_serf_tick(serf, now_ns);
@@ -636,7 +636,7 @@ static void tombstones_are_reaped_after_a_day(void **state)
     now_ns += 86400 * S;
     rf_serf_tick(serf, now_ns);
     assert_int_equal(status("a"), RF_SERF_LEFT);
-    hear_alive("b", 2); /* who is alone forgets nobody */
+    hear_alive("b", 2); /* a node that is alone reaps no failed member */
     now_ns += 16 * S;
     rf_serf_tick(serf, now_ns);
     assert_int_equal(status("a"), RF_SERF_NONE);
@@ -675,7 +675,7 @@ static void what_a_peer_says_makes_no_line_of_its_own(void **state)
     while (output.type != RF_OUTPUT_JOIN_RESULT) {
         assert_true(rf_serf_next(serf, &output));
     }
-    assert_string_equal(output.text, "the peer answered: no?error: forged");
+    assert_string_equal(output.text, "the peer replied with an error: no?error: forged");
 }
 
 /* Somebody at `x` has our name: the others are asked. */
@@ -689,14 +689,14 @@ static void name_is_contested(void)
     assert_true(serf->conflict.is_running);
 }
 
-/* `from` says that our name is at the address of `place`. */
-static void hear_vote(const char *from, const char *place)
+/* `from` reports our name at the address of `location`. */
+static void hear_vote(const char *from, const char *location)
 {
     uint8_t bytes[256];
     struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
     const struct rf_serf_message vote = {
         .type = RF_SERF_CONFLICT_RESPONSE,
-        .member = {.name = rf_slice_text("me"), .address = address_of(place)}};
+        .member = {.name = rf_slice_text("me"), .address = address_of(location)}};
     assert_true(rf_serf_message_encode(&vote, &packer) > 0);
     const struct rf_serf_message response = {
         .type = RF_SERF_QUERY_RESPONSE,
@@ -712,7 +712,7 @@ static size_t names_lost(void)
     return wait_until(serf->conflict.deadline_ns, RF_OUTPUT_NAME_LOST);
 }
 
-static void contest_among_two(void)
+static void conflict_among_two(void)
 {
     hear_alive("a", 1);
     hear_alive("b", 1);
@@ -722,14 +722,14 @@ static void contest_among_two(void)
 static void silence_takes_no_name_away(void **state)
 {
     (void)state;
-    contest_among_two();
+    conflict_among_two();
     assert_int_equal(names_lost(), 0);
 }
 
 static void one_vote_of_two_takes_no_name_away(void **state)
 {
     (void)state;
-    contest_among_two();
+    conflict_among_two();
     hear_vote("a", "x");
     hear_vote("a", "x");
     assert_int_equal(names_lost(), 0);
@@ -738,7 +738,7 @@ static void one_vote_of_two_takes_no_name_away(void **state)
 static void a_majority_takes_the_name_away(void **state)
 {
     (void)state;
-    contest_among_two();
+    conflict_among_two();
     hear_vote("a", "x");
     hear_vote("b", "x");
     assert_int_equal(names_lost(), 1);
@@ -783,7 +783,7 @@ static void a_push_pull_does_not_outrun_a_leave_that_is_on_its_way(void **state)
 }
 
 /* The intent of the one that took too long is still being sent when the next begins. */
-static void a_forgetting_that_was_late_does_not_end_the_next(void **state)
+static void a_force_leave_that_timed_out_does_not_end_the_next(void **state)
 {
     (void)state;
     for (char name[] = "a"; name[0] <= 'k'; name[0]++) {
@@ -907,7 +907,7 @@ static void a_leave_of_ours_that_a_push_pull_brings_is_refuted_once(void **state
 }
 
 /* 20 MiB of events that are all the same would else be compared for seconds. */
-static void a_push_pull_brings_no_more_events_than_there_is_room_for(void **state)
+static void a_push_pull_brings_no_more_events_than_fit(void **state)
 {
     (void)state;
     enum { EVENTS_MAX = RF_SERF_EVENT_SLOTS * RF_SERF_SLOT_EVENTS_MAX, COUNT = EVENTS_MAX + 10 };
@@ -1029,16 +1029,16 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         CASE(clocks_follow_what_they_see_and_never_wrap),
-        CASE(absurd_times_do_not_move_a_clock),
+        CASE(out_of_range_times_do_not_move_a_clock),
         CASE(member_transitions_are_those_of_serf),
         CASE(intents_that_are_not_newer_are_ignored_and_not_passed_on),
         CASE(a_leave_intent_about_us_is_refuted),
         CASE(recent_intents_are_bounded_and_expire),
-        CASE(force_leave_with_prune_forgets_a_failed_member),
+        CASE(force_leave_with_prune_removes_a_failed_member),
         CASE(a_prune_of_the_time_of_the_leave_that_is_known_counts),
         CASE(a_prune_of_the_time_of_our_own_leave_is_not_passed_on),
         CASE(user_events_are_passed_on_once),
-        CASE(user_events_forgotten_for_want_of_room_are_not_new_again),
+        CASE(user_events_evicted_from_a_full_buffer_are_not_new_again),
         CASE(queries_are_acked_on_request_and_passed_on_once),
         CASE(tag_filters_match_by_regular_expression_and_doubts_do_not),
         CASE(tag_filters_have_a_limit_of_repetitions),
@@ -1058,9 +1058,9 @@ int main(void)
         CASE(a_majority_takes_the_name_away),
         CASE(only_living_members_vote_and_one_for_each_address),
         CASE(a_push_pull_does_not_outrun_a_leave_that_is_on_its_way),
-        CASE(a_forgetting_that_was_late_does_not_end_the_next),
+        CASE(a_force_leave_that_timed_out_does_not_end_the_next),
         CASE(a_leave_of_ours_that_a_push_pull_brings_is_refuted_once),
-        CASE(a_push_pull_brings_no_more_events_than_there_is_room_for),
+        CASE(a_push_pull_brings_no_more_events_than_fit),
         CASE(a_push_pull_with_more_left_members_than_are_remembered_is_not_taken),
         CASE(a_push_pull_with_a_name_that_is_too_long_tells_of_the_others),
         CASE(a_join_that_ends_while_leaving_ends_in_a_leave),

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * test_unknown_peers.c - what the machines send to addresses that are no member's: answers to where
- * a packet came from, and never more bytes than came.
+ * test_unknown_peers.c - replies to unknown peers go only to the packet's source, and are never
+ * larger than the request.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -21,7 +21,7 @@
 
 static struct rf_serf *serf;
 static uint64_t now_ns;
-static const struct rf_address stranger = {.ip = {192, 0, 2, 1}, .ip_size = 4, .port = 1};
+static const struct rf_address unknown_peer = {.ip = {192, 0, 2, 1}, .ip_size = 4, .port = 1};
 static const struct rf_address victim = {.ip = {192, 0, 2, 2}, .ip_size = 4, .port = 53};
 
 static struct rf_address address_of(const char *name)
@@ -48,7 +48,7 @@ static int teardown(void **state)
 }
 
 struct sent {
-    size_t to_stranger; /* bytes */
+    size_t to_unknown_peer; /* bytes */
     size_t to_victim;
     size_t to_members;
     struct rf_address last;
@@ -60,10 +60,10 @@ static struct sent drain(void)
     struct rf_output output;
     while (rf_serf_next(serf, &output)) {
         if (output.type == RF_OUTPUT_PACKET) {
-            struct rf_address place = rf_address_unmapped(&output.address);
-            size_t *sum = rf_address_equal(&place, &stranger) ? &sent.to_stranger
-                          : rf_address_equal(&place, &victim) ? &sent.to_victim
-                                                              : &sent.to_members;
+            struct rf_address location = rf_address_unmapped(&output.address);
+            size_t *sum = rf_address_equal(&location, &unknown_peer) ? &sent.to_unknown_peer
+                          : rf_address_equal(&location, &victim)     ? &sent.to_victim
+                                                                     : &sent.to_members;
             *sum += output.bytes_size;
             sent.last = output.address;
         }
@@ -88,7 +88,7 @@ static void hear_alive(const char *name)
         .type = RF_MESSAGE_ALIVE,
         .alive = {.incarnation = 1, .node = rf_slice_text(name), .address = address_of(name)}};
     memcpy(message.alive.vsn, rf_vsn_ours, RF_VSN_SIZE);
-    (void)receive(&stranger, &message);
+    (void)receive(&unknown_peer, &message);
 }
 
 static struct rf_message ping_of(const struct rf_address *source)
@@ -108,23 +108,23 @@ static void acks_go_to_the_source_of_a_packet_or_to_a_member(void **state)
     hear_alive("a");
     struct rf_address member = address_of("a");
     struct rf_message ping = ping_of(&victim);
-    struct sent sent = receive(&stranger, &ping); /* whatever it claims */
-    assert_true(sent.to_stranger > 0 && sent.to_victim == 0 && sent.to_members == 0);
+    struct sent sent = receive(&unknown_peer, &ping); /* whatever it claims */
+    assert_true(sent.to_unknown_peer > 0 && sent.to_victim == 0 && sent.to_members == 0);
     ping = ping_of(&member);
-    sent = receive(&stranger, &ping); /* a member behind another address of its own */
-    assert_true(sent.to_stranger == 0 && rf_address_equal(&sent.last, &member));
+    sent = receive(&unknown_peer, &ping); /* a member behind another address of its own */
+    assert_true(sent.to_unknown_peer == 0 && rf_address_equal(&sent.last, &member));
     ping = ping_of(NULL);
-    sent = receive(&stranger, &ping); /* as of old peers */
-    assert_true(sent.to_stranger > 0);
+    sent = receive(&unknown_peer, &ping); /* as of old peers */
+    assert_true(sent.to_unknown_peer > 0);
     struct rf_address mapped = {
-        .ip = {[10] = 0xff, [11] = 0xff, 192, 0, 2, 1}, .ip_size = 16, .port = stranger.port};
+        .ip = {[10] = 0xff, [11] = 0xff, 192, 0, 2, 1}, .ip_size = 16, .port = unknown_peer.port};
     ping = ping_of(&mapped);
-    sent = receive(&stranger, &ping);
-    assert_true(sent.to_stranger > 0 && rf_address_equal(&sent.last, &mapped));
+    sent = receive(&unknown_peer, &ping);
+    assert_true(sent.to_unknown_peer > 0 && rf_address_equal(&sent.last, &mapped));
     struct rf_address nowhere = {.ip_size = 16, .port = 7946};
     ping = ping_of(&nowhere);
-    sent = receive(&stranger, &ping); /* of a peer bound to an empty host */
-    assert_true(sent.to_stranger > 0 && rf_address_equal(&sent.last, &stranger));
+    sent = receive(&unknown_peer, &ping); /* of a peer bound to an empty host */
+    assert_true(sent.to_unknown_peer > 0 && rf_address_equal(&sent.last, &unknown_peer));
 }
 
 static struct rf_message alive_of(const char *name, const struct rf_address *address)
@@ -142,20 +142,20 @@ static void what_an_input_says_again_and_again_is_answered_once(void **state)
     (void)state;
     hear_alive("a");
     const struct rf_address address = address_of("a");
-    const struct rf_message old_news = alive_of("a", &address);
+    const struct rf_message stale_update = alive_of("a", &address);
     const struct rf_message accusation = {
         .type = RF_MESSAGE_SUSPECT,
         .suspect = {.node = rf_slice_text("mine"), .from = rf_slice_text("a")}};
     const struct rf_message death = {.type = RF_MESSAGE_DEAD,
                                      .dead = {1, rf_slice_text("a"), rf_slice_text("a")}};
     for (int i = 0; i < 2; i++) {
-        const struct rf_message *message = i == 0 ? &accusation : &old_news;
+        const struct rf_message *message = i == 0 ? &accusation : &stale_update;
         now_ns += MS;
-        assert_true(receive(&stranger, message).to_members > 0);
-        assert_int_equal(receive(&stranger, message).to_members, 0);
+        assert_true(receive(&unknown_peer, message).to_members > 0);
+        assert_int_equal(receive(&unknown_peer, message).to_members, 0);
         now_ns += MS;
-        assert_true(receive(&stranger, message).to_members > 0);
-        (void)receive(&stranger, &death); /* of which it is told from now on */
+        assert_true(receive(&unknown_peer, message).to_members > 0);
+        (void)receive(&unknown_peer, &death); /* of which it is told from now on */
     }
 }
 
@@ -189,7 +189,7 @@ static void a_name_at_many_addresses_is_reported_once_for_each_input(void **stat
         const struct rf_address other = {.ip = {192, 0, 2, i}, .ip_size = 4, .port = 1};
         const struct rf_message claim = alive_of("a", &other);
         assert_true(rf_message_encode(&claim, &packer) > 0);
-        rf_swim_receive(serf->swim, now_ns, &stranger, rf_packer_slice(&packer));
+        rf_swim_receive(serf->swim, now_ns, &unknown_peer, rf_packer_slice(&packer));
     }
     assert_int_equal(serf->swim->stats.conflicts, 100);
     assert_int_equal(serf->swim->events.count, 1);
@@ -204,13 +204,13 @@ static void only_members_get_gossip_with_their_acks(void **state)
     struct rf_address member = address_of("a");
     struct rf_message ping = ping_of(&member);
     size_t to_member = receive(&member, &ping).to_members;
-    ping = ping_of(&stranger);
-    size_t to_stranger = receive(&stranger, &ping).to_stranger;
-    assert_true(to_stranger > 0 && to_stranger < to_member);
+    ping = ping_of(&unknown_peer);
+    size_t to_unknown_peer = receive(&unknown_peer, &ping).to_unknown_peer;
+    assert_true(to_unknown_peer > 0 && to_unknown_peer < to_member);
 }
 
 /* Pings in a compound in a compress message: a small packet that asks for many answers. */
-static void a_stranger_gets_no_more_bytes_than_its_packet_had(void **state)
+static void an_unknown_peer_gets_no_more_bytes_than_its_packet_had(void **state)
 {
     (void)state;
     static uint8_t messages[32768];
@@ -246,10 +246,10 @@ static void a_stranger_gets_no_more_bytes_than_its_packet_had(void **state)
         rf_serf_packet_begin(serf, (size_t)size);
         struct rf_slice message;
         while (rf_packet_next(&packet, &message)) {
-            rf_serf_receive(serf, now_ns, &stranger, message.data, message.size);
+            rf_serf_receive(serf, now_ns, &unknown_peer, message.data, message.size);
         }
         struct sent sent = drain();
-        assert_uint_in_range(sent.to_stranger, 0, size);
+        assert_uint_in_range(sent.to_unknown_peer, 0, size);
         assert_int_equal(sent.to_victim, 0);
     }
     struct rf_serf_stats stats;
@@ -257,7 +257,7 @@ static void a_stranger_gets_no_more_bytes_than_its_packet_had(void **state)
     assert_true(stats.swim.unknown_peers_refused > 0);
 }
 
-static void label_and_encryption_count_for_what_a_stranger_gets(void **state)
+static void label_and_encryption_count_for_what_an_unknown_peer_gets(void **state)
 {
     (void)state;
     serf->swim->config.packet_overhead = 29;
@@ -267,8 +267,8 @@ static void label_and_encryption_count_for_what_a_stranger_gets(void **state)
     assert_true(rf_message_encode(&ping, &packer) > 0);
     for (size_t size = 0; size < 200; size++) {
         rf_serf_packet_begin(serf, size);
-        rf_serf_receive(serf, now_ns, &stranger, bytes, packer.size);
-        size_t answer_size = drain().to_stranger;
+        rf_serf_receive(serf, now_ns, &unknown_peer, bytes, packer.size);
+        size_t answer_size = drain().to_unknown_peer;
         assert_true(answer_size == 0 || answer_size + 29 <= size);
         assert_true(answer_size > 0 || size < packer.size + 29);
     }
@@ -300,14 +300,14 @@ static void only_members_have_others_pinged_and_only_members_are(void **state)
     hear_alive("t");
     struct rf_address asker = address_of("s");
     struct rf_address target = address_of("t");
-    struct rf_message request = relay_request(&target, &stranger);
-    struct sent sent = receive(&stranger, &request);
-    assert_true(sent.to_stranger + sent.to_members == 0);
+    struct rf_message request = relay_request(&target, &unknown_peer);
+    struct sent sent = receive(&unknown_peer, &request);
+    assert_true(sent.to_unknown_peer + sent.to_members == 0);
     request = relay_request(&target, &victim);
     sent = receive(&asker, &request);
     assert_true(sent.to_victim + sent.to_members == 0);
     sent = tick_past_probe_timeout();
-    assert_true(sent.to_victim + sent.to_stranger + sent.to_members == 0);
+    assert_true(sent.to_victim + sent.to_unknown_peer + sent.to_members == 0);
     request = relay_request(&victim, &asker);
     sent = receive(&asker, &request);
     assert_true(sent.to_victim + sent.to_members == 0);
@@ -325,11 +325,11 @@ static struct sent deliver(const struct rf_serf_message *message)
     rf_pack_byte(&packer, RF_MESSAGE_USER);
     assert_true(rf_serf_message_encode(message, &packer) > 0);
     rf_serf_packet_begin(serf, packer.size);
-    rf_serf_receive(serf, now_ns, &stranger, bytes, packer.size);
+    rf_serf_receive(serf, now_ns, &unknown_peer, bytes, packer.size);
     return drain();
 }
 
-static void queries_and_relays_for_strangers_are_not_answered(void **state)
+static void queries_and_relays_for_unknown_peers_are_not_answered(void **state)
 {
     (void)state;
     struct rf_serf_message query = {.type = RF_SERF_QUERY,
@@ -340,12 +340,12 @@ static void queries_and_relays_for_strangers_are_not_answered(void **state)
                                               .relay_factor = 3,
                                               .name = rf_slice_text("_serf_list-keys")}};
     struct sent sent = deliver(&query);
-    assert_true(sent.to_victim + sent.to_stranger + sent.to_members == 0);
+    assert_true(sent.to_victim + sent.to_unknown_peer + sent.to_members == 0);
     assert_int_equal(rf_swim_queue_count(serf->swim, RF_QUEUE_QUERIES), 1); /* the others decide */
     struct rf_serf_message relay = {
         .type = RF_SERF_RELAY, .relay = {.dest = victim, .message = rf_slice_text("\x05payload")}};
     sent = deliver(&relay);
-    assert_true(sent.to_victim + sent.to_stranger + sent.to_members == 0);
+    assert_true(sent.to_victim + sent.to_unknown_peer + sent.to_members == 0);
     hear_alive("q");
     query.query.id = 2;
     query.query.address = address_of("q");
@@ -354,12 +354,12 @@ static void queries_and_relays_for_strangers_are_not_answered(void **state)
     assert_true(deliver(&relay).to_members > 0);
 }
 
-static void a_member_that_is_forgotten_is_a_stranger_again(void **state)
+static void a_member_that_is_removed_is_an_unknown_peer_again(void **state)
 {
     (void)state;
     hear_alive("a");
-    struct rf_address place = address_of("a");
-    assert_true(rf_swim_is_member_address(serf->swim, &place));
+    struct rf_address location = address_of("a");
+    assert_true(rf_swim_is_member_address(serf->swim, &location));
     struct rf_address mapped = {
         .ip = {[10] = 0xff, [11] = 0xff, 10, 0, 0, 'a'}, .ip_size = 16, .port = 7946};
     assert_true(rf_swim_is_member_address(serf->swim, &mapped));
@@ -367,7 +367,7 @@ static void a_member_that_is_forgotten_is_a_stranger_again(void **state)
     assert_false(rf_swim_is_member_address(serf->swim, &mapped));
     struct rf_node_table *nodes = &serf->swim->nodes;
     rf_node_table_remove(nodes, rf_node_table_find(nodes, rf_slice_text("a")));
-    assert_false(rf_swim_is_member_address(serf->swim, &place));
+    assert_false(rf_swim_is_member_address(serf->swim, &location));
 }
 
 int main(void)
@@ -382,15 +382,15 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_name_at_many_addresses_is_reported_once_for_each_input,
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(only_members_get_gossip_with_their_acks, setup, teardown),
-        cmocka_unit_test_setup_teardown(a_stranger_gets_no_more_bytes_than_its_packet_had, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(label_and_encryption_count_for_what_a_stranger_gets, setup,
-                                        teardown),
+        cmocka_unit_test_setup_teardown(an_unknown_peer_gets_no_more_bytes_than_its_packet_had,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(label_and_encryption_count_for_what_an_unknown_peer_gets,
+                                        setup, teardown),
         cmocka_unit_test_setup_teardown(only_members_have_others_pinged_and_only_members_are, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(queries_and_relays_for_strangers_are_not_answered, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(a_member_that_is_forgotten_is_a_stranger_again, setup,
+        cmocka_unit_test_setup_teardown(queries_and_relays_for_unknown_peers_are_not_answered,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(a_member_that_is_removed_is_an_unknown_peer_again, setup,
                                         teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -17,17 +17,17 @@
 
 #define MS UINT64_C(1000000)
 
-enum { PLACE = 'a', CLAIMANT = 'z' };
+enum { LOCATION = 'a', CLAIMANT = 'z' };
 
 static struct rf_swim *swim;
-static struct rf_records out; /* what the machine asks of its driver */
+static struct rf_records out; /* outputs for the driver */
 static uint64_t now_ns;
 static const struct rf_address anywhere = {.ip = {10, 0, 0, 250}, .ip_size = 4, .port = 1};
 
-/* What the machine has asked for since the last claim: the last one of each kind. */
-static uint64_t stream_to_place;
+/* The last output of each kind since the last claim. */
+static uint64_t stream_to_old_address;
 static uint64_t stream_to_claimant;
-static uint32_t packet_seq_no; /* of the ping to the place; 0: none was sent */
+static uint32_t packet_seq_no; /* of the ping to the old address; 0: none was sent */
 static size_t events;          /* joins, updates and leaves */
 
 static struct rf_address address_of(char c)
@@ -66,14 +66,14 @@ static void take_outputs(void)
     struct rf_output output;
     while (rf_output_next(&out, &output)) {
         struct rf_message message;
-        if (output.type == RF_OUTPUT_EXCHANGE && output.address.ip[3] == PLACE) {
-            stream_to_place = output.exchange_id;
+        if (output.type == RF_OUTPUT_EXCHANGE && output.address.ip[3] == LOCATION) {
+            stream_to_old_address = output.exchange_id;
         } else if (output.type == RF_OUTPUT_EXCHANGE && output.address.ip[3] == CLAIMANT) {
             stream_to_claimant = output.exchange_id;
         } else if (output.type == RF_OUTPUT_PACKET &&
                    rf_message_decode(rf_slice(output.bytes, output.bytes_size), &message) == 0 &&
                    message.type == RF_MESSAGE_PING) {
-            assert_int_equal(output.address.ip[3], PLACE); /* to no stranger */
+            assert_int_equal(output.address.ip[3], LOCATION); /* not to an unknown peer */
             packet_seq_no = message.ping.seq_no;
         }
     }
@@ -92,7 +92,7 @@ static void receive(const struct rf_message *message)
 
 static void hear_alive(const char *name, char where, uint32_t incarnation)
 {
-    stream_to_place = stream_to_claimant = 0;
+    stream_to_old_address = stream_to_claimant = 0;
     packet_seq_no = 0;
     events = 0;
     struct rf_message message = {.type = RF_MESSAGE_ALIVE,
@@ -121,30 +121,30 @@ static void wait_ms(uint64_t ms)
     take_outputs();
 }
 
-static uint8_t place_of(const char *name)
+static uint8_t location_of(const char *name)
 {
     return rf_node_table_find(&swim->nodes, rf_slice_text(name))->address.ip[3];
 }
 
 static void claim_begins(void)
 {
-    hear_alive("a", PLACE, 5);
+    hear_alive("a", LOCATION, 5);
     hear_alive("a", CLAIMANT, 1);
-    assert_int_not_equal(stream_to_place, 0);
+    assert_int_not_equal(stream_to_old_address, 0);
     assert_int_not_equal(stream_to_claimant, 0);
     assert_int_not_equal(packet_seq_no, 0);
 }
 
-static void a_name_moves_when_its_place_refuses_and_who_claims_it_answers(void **state)
+static void a_name_moves_when_its_address_refuses_and_who_claims_it_answers(void **state)
 {
     (void)state;
     claim_begins();
-    stream_ends(stream_to_place, -ECONNREFUSED);
+    stream_ends(stream_to_old_address, -ECONNREFUSED);
     stream_ends(stream_to_claimant, 0);
-    assert_int_equal(place_of("a"), PLACE); /* an ack may be on its way */
+    assert_int_equal(location_of("a"), LOCATION); /* an ack may be on its way */
     assert_int_equal(rf_swim_claims_deadline_ns(swim), now_ns + 500 * MS);
     wait_ms(500);
-    assert_int_equal(place_of("a"), CLAIMANT);
+    assert_int_equal(location_of("a"), CLAIMANT);
     assert_int_equal(events, 1); /* an update: its address is another one */
     assert_int_equal(swim->stats.address_changes, 1);
     assert_int_equal(swim->exchanges_count, 0);
@@ -154,53 +154,53 @@ static void a_name_moves_when_its_place_refuses_and_who_claims_it_answers(void *
 static void a_name_of_a_dead_node_moves_and_joins(void **state)
 {
     (void)state;
-    hear_alive("a", PLACE, 5);
+    hear_alive("a", LOCATION, 5);
     struct rf_message dead = {.type = RF_MESSAGE_DEAD,
                               .dead = {5, rf_slice_text("a"), rf_slice_text("b")}};
     receive(&dead);
     hear_alive("a", CLAIMANT, 1);
-    stream_ends(stream_to_place, -ECONNREFUSED);
+    stream_ends(stream_to_old_address, -ECONNREFUSED);
     wait_ms(700);
     assert_int_equal(events, 0);
     stream_ends(stream_to_claimant, 0); /* late, not too late */
     assert_int_equal(events, 1);
-    assert_int_equal(place_of("a"), CLAIMANT);
+    assert_int_equal(location_of("a"), CLAIMANT);
 }
 
-static void a_name_stays_when_its_place_answers_in_any_way(void **state)
+static void a_name_stays_when_its_address_answers_in_any_way(void **state)
 {
     (void)state;
     claim_begins(); /* by UDP, though a firewall refuses TCP */
     struct rf_message ack = {.type = RF_MESSAGE_ACK, .ack = {.seq_no = packet_seq_no}};
-    stream_ends(stream_to_place, -ECONNREFUSED);
+    stream_ends(stream_to_old_address, -ECONNREFUSED);
     receive(&ack);
     stream_ends(stream_to_claimant, 0);
     wait_ms(2000);
-    assert_int_equal(place_of("a"), PLACE);
+    assert_int_equal(location_of("a"), LOCATION);
 
     hear_alive("a", CLAIMANT, 1); /* by TCP, and who claims it too */
     stream_ends(stream_to_claimant, 0);
-    stream_ends(stream_to_place, 0);
+    stream_ends(stream_to_old_address, 0);
     wait_ms(2000);
-    assert_int_equal(place_of("a"), PLACE);
+    assert_int_equal(location_of("a"), LOCATION);
     assert_int_equal(swim->exchanges_count, 0);
 }
 
-static void a_name_stays_when_its_place_is_silent_or_cut_off(void **state)
+static void a_name_stays_when_its_address_is_silent_or_unreachable(void **state)
 {
     (void)state;
     static const int codes[] = {-ETIMEDOUT, -EHOSTUNREACH, -ENETUNREACH, -ECONNRESET, -EMFILE};
     claim_begins();
     for (size_t i = 0; i < sizeof(codes) / sizeof(codes[0]); i++) {
         stream_ends(stream_to_claimant, 0);
-        stream_ends(stream_to_place, codes[i]);
+        stream_ends(stream_to_old_address, codes[i]);
         wait_ms(2000);
-        assert_int_equal(place_of("a"), PLACE);
+        assert_int_equal(location_of("a"), LOCATION);
         hear_alive("a", CLAIMANT, 1);
     }
-    stream_ends(stream_to_claimant, 0); /* not a word about the place */
+    stream_ends(stream_to_claimant, 0); /* nothing about the old address */
     wait_ms(2000);
-    assert_int_equal(place_of("a"), PLACE);
+    assert_int_equal(location_of("a"), LOCATION);
     assert_int_equal(swim->stats.address_changes, 0);
 }
 
@@ -208,22 +208,22 @@ static void a_name_stays_when_who_claims_it_does_not_answer_to_it(void **state)
 {
     (void)state;
     claim_begins();
-    stream_ends(stream_to_place, -ECONNREFUSED);
+    stream_ends(stream_to_old_address, -ECONNREFUSED);
     stream_ends(stream_to_claimant, -ECONNRESET); /* so nodes of another name do */
     wait_ms(2000);
-    assert_int_equal(place_of("a"), PLACE);
+    assert_int_equal(location_of("a"), LOCATION);
 }
 
 static void a_name_is_looked_at_once_in_an_interval_and_few_at_a_time(void **state)
 {
     (void)state;
     claim_begins();
-    stream_ends(stream_to_place, 0);
+    stream_ends(stream_to_old_address, 0);
     hear_alive("a", CLAIMANT, 1);
-    assert_int_equal(stream_to_place, 0);
+    assert_int_equal(stream_to_old_address, 0);
     wait_ms(1000);
     hear_alive("a", CLAIMANT, 1);
-    assert_int_not_equal(stream_to_place, 0);
+    assert_int_not_equal(stream_to_old_address, 0);
     for (int i = 0; i < RF_SWIM_CLAIMS_MAX; i++) {
         const char name[] = {(char)('b' + i), '\0'};
         hear_alive(name, name[0], 1);
@@ -248,16 +248,16 @@ static void our_own_lateness_is_no_silence(void **state)
 {
     (void)state;
     claim_begins();
-    stream_ends(stream_to_place, -ECONNREFUSED);
+    stream_ends(stream_to_old_address, -ECONNREFUSED);
     stream_ends(stream_to_claimant, 0);
     rf_swim_claims_shift(swim, 3000 * MS);
     wait_ms(3000);
-    assert_int_equal(place_of("a"), PLACE); /* the ack may wait in our socket */
+    assert_int_equal(location_of("a"), LOCATION); /* the ack may wait in our socket */
     wait_ms(500);
-    assert_int_equal(place_of("a"), CLAIMANT);
+    assert_int_equal(location_of("a"), CLAIMANT);
 }
 
-static void our_name_at_a_place_that_refuses_is_ours_and_outbid(void **state)
+static void our_name_at_an_address_that_refuses_is_ours_and_outbid(void **state)
 {
     (void)state;
     hear_alive("me", CLAIMANT, 7); /* our own life before */
@@ -281,14 +281,14 @@ int main(void)
 {
 #define CASE(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
-        CASE(a_name_moves_when_its_place_refuses_and_who_claims_it_answers),
+        CASE(a_name_moves_when_its_address_refuses_and_who_claims_it_answers),
         CASE(a_name_of_a_dead_node_moves_and_joins),
-        CASE(a_name_stays_when_its_place_answers_in_any_way),
-        CASE(a_name_stays_when_its_place_is_silent_or_cut_off),
+        CASE(a_name_stays_when_its_address_answers_in_any_way),
+        CASE(a_name_stays_when_its_address_is_silent_or_unreachable),
         CASE(a_name_stays_when_who_claims_it_does_not_answer_to_it),
         CASE(a_name_is_looked_at_once_in_an_interval_and_few_at_a_time),
         CASE(our_own_lateness_is_no_silence),
-        CASE(our_name_at_a_place_that_refuses_is_ours_and_outbid),
+        CASE(our_name_at_an_address_that_refuses_is_ours_and_outbid),
     };
 #undef CASE
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * test_cutoff.c - a registry finds out whether it is cut off before it declares a silent member
- * dead: gossip/swim/isolation.c.
+ * test_isolation.c - a registry checks whether it is isolated before it declares a suspect dead:
+ * gossip/swim/isolation.c.
  */
 #include "tests/support/swim_trace.h"
 
@@ -38,7 +38,7 @@ static void tick_all_at(uint64_t at_ns)
     (void)rf_swim_exchange_take(swim, rf_swim_exchange_expired(swim, now_ns), &expired);
 }
 
-/* Time passes until then, in which the machine does nothing but what this is about. */
+/* Advances the time, running only the timers under test. */
 static void run_until(uint64_t at_ns)
 {
     for (;;) {
@@ -150,7 +150,7 @@ static void the_time_after_a_cut_is_fair_also_after_a_pause(void **state)
     (void)state;
     uint64_t death_ns = suspect_first(3);
     run_until(death_ns - 2000 * MS);
-    be_stopped(60000 * MS); /* a machine wakes, and its network does not yet */
+    be_stopped(60000 * MS); /* the host resumes before its network does */
     assert_int_equal(swim->stats.pauses, 1);
     run_until(now_ns + 20000 * MS);
     assert_int_not_equal(swim->isolation.since_ns, 0);
@@ -167,7 +167,7 @@ static void a_refused_connection_is_an_answer(void **state)
     run_until(death_ns - ROUND_MS * MS + 500 * MS);
     assert_string_equal(outputs(), "tcp-ping>a");
     uint64_t exchange_id = swim->isolation.targets[0].exchange_id;
-    rf_swim_isolation_tcp_done(swim, exchange_id, -EHOSTUNREACH); /* our own machine says so */
+    rf_swim_isolation_tcp_done(swim, exchange_id, -EHOSTUNREACH); /* a local error */
     run_until(now_ns);
     assert_int_equal(swim->isolation.targets_count, 1);
     rf_swim_isolation_tcp_done(swim, exchange_id, -ECONNREFUSED);

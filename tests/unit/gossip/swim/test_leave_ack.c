@@ -45,27 +45,27 @@ static bool leave(uint32_t answers, uint64_t *ret_duration_ns)
     }
 }
 
-static void a_leave_that_nobody_answers_is_unheard(void **state)
+static void a_leave_that_nobody_answers_is_unconfirmed(void **state)
 {
     (void)state;
     uint64_t duration_ns;
     know(1);
     tick_at(now_ns +
-            4000 * MS); /* a node that has just started has heard nobody, and yet is not cut off */
+            4000 * MS); /* a node that just started has no recent senders, but is not isolated */
     assert_false(leave(0, &duration_ns));
     assert_int_equal(swim->leave_ack.pings, 3);
     assert_true(duration_ns < 1000 * MS);
 }
 
-/* A whole cluster is stopped, and the last one killed. */
-static void whom_all_others_have_left_behind_is_not_cut_off(void **state)
+/* The entire cluster is stopped, and the last peer is killed. */
+static void whom_all_others_have_left_behind_is_not_isolated(void **state)
 {
     (void)state;
     uint64_t duration_ns;
     know(1);
     tick_at(now_ns + 4000 * MS);
-    const struct rf_address place = address_of("a");
-    rf_recent_senders_add(&swim->recent_senders, &swim->nodes, &place, now_ns);
+    const struct rf_address location = address_of("a");
+    rf_recent_senders_add(&swim->recent_senders, &swim->nodes, &location, now_ns);
     tick_at(now_ns + 2000 * MS);
     assert_true(leave(0, &duration_ns));
     assert_int_equal(swim->leave_ack.pings, 3);
@@ -111,8 +111,8 @@ static void a_node_without_others_has_nobody_to_tell(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        CASE(a_leave_that_nobody_answers_is_unheard),
-        CASE(whom_all_others_have_left_behind_is_not_cut_off),
+        CASE(a_leave_that_nobody_answers_is_unconfirmed),
+        CASE(whom_all_others_have_left_behind_is_not_isolated),
         CASE(one_answer_of_the_only_other_member_is_enough),
         CASE(where_most_answer_gossip_does_the_rest),
         CASE(where_few_answer_each_member_is_told),

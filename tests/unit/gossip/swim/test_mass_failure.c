@@ -94,8 +94,8 @@ static void extra_probes_without_any_answer_accuse_nobody(void **state)
     assert_int_equal(node->state, RF_NODE_ALIVE);
 }
 
-/* Where the dead are forgotten at once: gossip-to-the-dead=1ms. */
-static void a_node_that_is_forgotten_is_not_probed_any_more(void **state)
+/* With gossip-to-the-dead=1ms, dead nodes are purged at once. */
+static void a_node_that_is_removed_is_not_probed_any_more(void **state)
 {
     (void)state;
     know_others();
@@ -159,7 +159,7 @@ int main(void)
         CASE(a_helper_that_answers_begins_two_more_probes),
         CASE(silence_may_be_our_own_fault),
         CASE(extra_probes_without_any_answer_accuse_nobody),
-        CASE(a_node_that_is_forgotten_is_not_probed_any_more),
+        CASE(a_node_that_is_removed_is_not_probed_any_more),
         CASE(members_heard_last_are_asked_first),
         CASE(members_heard_last_are_told_first),
     };

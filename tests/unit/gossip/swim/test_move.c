@@ -20,9 +20,9 @@ static struct rf_swim *other;
 static struct rf_records mover_out; /* what it asks of its driver */
 static struct rf_records other_out;
 static uint64_t now_ns;
-static const struct rf_address old_place = {.ip = {10, 0, 0, 2}, .ip_size = 4, .port = 7370};
-static const struct rf_address new_place = {.ip = {10, 0, 0, 3}, .ip_size = 4, .port = 7370};
-static const struct rf_address other_place = {.ip = {10, 0, 0, 1}, .ip_size = 4, .port = 7370};
+static const struct rf_address old_location = {.ip = {10, 0, 0, 2}, .ip_size = 4, .port = 7370};
+static const struct rf_address new_location = {.ip = {10, 0, 0, 3}, .ip_size = 4, .port = 7370};
+static const struct rf_address other_location = {.ip = {10, 0, 0, 1}, .ip_size = 4, .port = 7370};
 
 static struct rf_swim *node_new(const char *name, struct rf_address address, struct rf_records *out)
 {
@@ -47,13 +47,13 @@ static int setup(void **state)
 {
     (void)state;
     now_ns = 1000 * MS;
-    mover = node_new("mover", old_place, &mover_out);
-    other = node_new("other", other_place, &other_out);
+    mover = node_new("mover", old_location, &mover_out);
+    other = node_new("other", other_location, &other_out);
     if (mover == NULL || other == NULL) {
         return -1;
     }
-    hear_alive(mover, "other", other_place, 1);
-    hear_alive(other, "mover", old_place, 1);
+    hear_alive(mover, "other", other_location, 1);
+    hear_alive(other, "mover", old_location, 1);
     return 0;
 }
 
@@ -90,7 +90,7 @@ static void gossip_for(uint64_t ms)
             }
             struct rf_slice part = rf_slice(output.bytes, output.bytes_size);
             if (output.bytes[0] != RF_MESSAGE_COMPOUND) {
-                rf_swim_receive(other, now_ns, &new_place, part);
+                rf_swim_receive(other, now_ns, &new_location, part);
                 continue;
             }
             /* type, count, sizes of 16 bits each, then the parts */
@@ -98,7 +98,7 @@ static void gossip_for(uint64_t ms)
             const uint8_t *at = output.bytes + 2 + 2 * count;
             for (size_t i = 0; i < count; i++) {
                 size_t size = (size_t)output.bytes[2 + 2 * i] << 8 | output.bytes[3 + 2 * i];
-                rf_swim_receive(other, now_ns, &new_place, rf_slice(at, size));
+                rf_swim_receive(other, now_ns, &new_location, rf_slice(at, size));
                 at += size;
             }
         }
@@ -115,13 +115,13 @@ static const struct rf_node *mover_there(void)
 static void assert_has_moved(void)
 {
     assert_int_equal(mover_there()->state, RF_NODE_ALIVE);
-    assert_true(rf_address_equal(&mover_there()->address, &new_place));
+    assert_true(rf_address_equal(&mover_there()->address, &new_location));
 }
 
 static void others_take_the_new_address_within_a_second(void **state)
 {
     (void)state;
-    assert_int_equal(rf_swim_move(mover, now_ns, &new_place, rf_slice_text("tags")), 0);
+    assert_int_equal(rf_swim_move(mover, now_ns, &new_location, rf_slice_text("tags")), 0);
     gossip_for(1000);
     assert_has_moved();
     assert_true(
@@ -129,21 +129,21 @@ static void others_take_the_new_address_within_a_second(void **state)
     assert_false(has_event(other, RF_SWIM_EVENT_CONFLICT));
 }
 
-/* A busy machine: the node wakes half a second later than it wanted to. */
+/* A busy host: the node wakes half a second late. */
 static void a_node_that_wakes_late_tells_first_that_it_has_left(void **state)
 {
     (void)state;
-    assert_int_equal(rf_swim_move(mover, now_ns, &new_place, rf_slice(NULL, 0)), 0);
-    now_ns += 500 * MS; /* no ping is due yet, which would carry the news */
+    assert_int_equal(rf_swim_move(mover, now_ns, &new_location, rf_slice(NULL, 0)), 0);
+    now_ns += 500 * MS; /* no ping is due yet that would piggyback the broadcast */
     gossip_for(1000);
     assert_has_moved();
     assert_false(has_event(other, RF_SWIM_EVENT_CONFLICT));
 }
 
-static void news_of_itself_waits_until_all_know_that_it_has_left(void **state)
+static void own_broadcast_waits_until_all_know_that_it_has_left(void **state)
 {
     (void)state;
-    assert_int_equal(rf_swim_move(mover, now_ns, &new_place, rf_slice(NULL, 0)), 0);
+    assert_int_equal(rf_swim_move(mover, now_ns, &new_location, rf_slice(NULL, 0)), 0);
     assert_int_equal(rf_swim_update(mover, now_ns, rf_slice_text("tags")), 0);
     gossip_for(1000);
     assert_has_moved();
@@ -160,7 +160,7 @@ static void others_that_hold_it_for_dead_take_the_new_address_too(void **state)
         .incarnation = 1, .node = rf_slice_text("mover"), .from = rf_slice_text("other")};
     rf_swim_dead(other, now_ns, &dead);
     assert_int_equal(mover_there()->state, RF_NODE_DEAD);
-    assert_int_equal(rf_swim_move(mover, now_ns, &new_place, rf_slice(NULL, 0)), 0);
+    assert_int_equal(rf_swim_move(mover, now_ns, &new_location, rf_slice(NULL, 0)), 0);
     gossip_for(1000);
     assert_has_moved();
 }
@@ -168,17 +168,17 @@ static void others_that_hold_it_for_dead_take_the_new_address_too(void **state)
 static void who_tells_of_the_old_address_is_no_rival_and_is_told_again(void **state)
 {
     (void)state;
-    assert_int_equal(rf_swim_move(mover, now_ns, &new_place, rf_slice(NULL, 0)), 0);
+    assert_int_equal(rf_swim_move(mover, now_ns, &new_location, rf_slice(NULL, 0)), 0);
     struct rf_output output;
     for (int i = 0; i < 500; i++, now_ns += 10 * MS) { /* nobody hears it */
         rf_swim_tick(mover, now_ns);
         while (rf_output_next(&mover_out, &output)) {
         }
     }
-    hear_alive(mover, "other", other_place, 2); /* is alive all the same */
+    hear_alive(mover, "other", other_location, 2); /* is alive all the same */
     (void)has_event(mover, RF_SWIM_EVENT_CONFLICT);
-    assert_true(rf_address_equal(&mover_there()->address, &old_place));
-    hear_alive(mover, "mover", old_place, 1);
+    assert_true(rf_address_equal(&mover_there()->address, &old_location));
+    hear_alive(mover, "mover", old_location, 1);
     assert_false(has_event(mover, RF_SWIM_EVENT_CONFLICT));
     gossip_for(1000);
     assert_has_moved();
@@ -189,15 +189,16 @@ static void who_is_called_is_told_where_it_was_called(void **state)
 {
     (void)state;
     const struct rf_address called = {.ip = {10, 0, 0, 9}, .ip_size = 4, .port = 7370};
-    assert_int_equal(rf_swim_move(mover, now_ns, &new_place, rf_slice(NULL, 0)), 0);
+    assert_int_equal(rf_swim_move(mover, now_ns, &new_location, rf_slice(NULL, 0)), 0);
     mover->move.rounds_left = 0; /* all were told, and nobody has heard it */
     mover->outbound_peer = called;
-    hear_alive(mover, "mover", old_place, 1);
+    hear_alive(mover, "mover", old_location, 1);
     struct rf_output output;
     int count = 0;
     while (rf_output_next(&mover_out, &output)) {
         if (output.type == RF_OUTPUT_PACKET && rf_address_equal(&output.address, &called)) {
-            rf_swim_receive(other, now_ns, &new_place, rf_slice(output.bytes, output.bytes_size));
+            rf_swim_receive(other, now_ns, &new_location,
+                            rf_slice(output.bytes, output.bytes_size));
             count++;
         }
     }
@@ -205,10 +206,10 @@ static void who_is_called_is_told_where_it_was_called(void **state)
     assert_has_moved();
 }
 
-static void a_stranger_with_its_name_is_a_rival_as_before(void **state)
+static void an_unknown_peer_with_its_name_is_a_rival_as_before(void **state)
 {
     (void)state;
-    assert_int_equal(rf_swim_move(mover, now_ns, &new_place, rf_slice(NULL, 0)), 0);
+    assert_int_equal(rf_swim_move(mover, now_ns, &new_location, rf_slice(NULL, 0)), 0);
     hear_alive(mover, "mover", (struct rf_address){.ip = {10, 0, 0, 9}, .ip_size = 4, .port = 7370},
                1);
     assert_true(has_event(mover, RF_SWIM_EVENT_CONFLICT));
@@ -221,14 +222,14 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(a_node_that_wakes_late_tells_first_that_it_has_left, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(news_of_itself_waits_until_all_know_that_it_has_left, setup,
+        cmocka_unit_test_setup_teardown(own_broadcast_waits_until_all_know_that_it_has_left, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(others_that_hold_it_for_dead_take_the_new_address_too,
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(who_tells_of_the_old_address_is_no_rival_and_is_told_again,
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(who_is_called_is_told_where_it_was_called, setup, teardown),
-        cmocka_unit_test_setup_teardown(a_stranger_with_its_name_is_a_rival_as_before, setup,
+        cmocka_unit_test_setup_teardown(an_unknown_peer_with_its_name_is_a_rival_as_before, setup,
                                         teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

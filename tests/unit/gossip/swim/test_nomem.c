@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * test_nomem.c - the SWIM machine when memory runs out, at each allocation in turn.
+ * test_nomem.c - the SWIM state machine when each allocation fails in turn.
  */
 #include <errno.h>
 #include <setjmp.h>
@@ -47,7 +47,7 @@ static void hear_alive(struct rf_swim *swim)
 }
 
 /* One bad version vector in a push/pull has all of it refused. */
-static void a_node_that_was_not_taken_whole_spoils_no_push_pull(void **state)
+static void a_node_that_was_stored_incompletely_spoils_no_push_pull(void **state)
 {
     (void)state;
     bool has_failed = true;
@@ -98,7 +98,7 @@ static void what_is_new_about_us_is_told_when_there_is_memory_again(void **state
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_node_that_was_not_taken_whole_spoils_no_push_pull),
+        cmocka_unit_test(a_node_that_was_stored_incompletely_spoils_no_push_pull),
         cmocka_unit_test(what_is_new_about_us_is_told_when_there_is_memory_again),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

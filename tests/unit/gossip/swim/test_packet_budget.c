@@ -25,7 +25,7 @@ enum {
 static struct rf_keyring *keyring;
 static struct rf_envelope envelope;
 static struct rf_swim *swim;
-static struct rf_records out; /* what the machine asks of its driver */
+static struct rf_records out; /* outputs for the driver */
 static struct rf_packet packet;
 static struct rf_lzw_workspace workspace;
 static uint64_t now_ns;

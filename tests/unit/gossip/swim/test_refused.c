@@ -45,7 +45,7 @@ static void first_look(const char *helper)
 }
 
 /* "a" has refused once, and the second call is on its way. */
-static const struct rf_swim_probe *second_look(const char *helper)
+static const struct rf_swim_probe *recheck(const char *helper)
 {
     const struct rf_swim_probe *look = &swim->more_probes[0];
     first_look(helper);
@@ -63,7 +63,7 @@ static const struct rf_swim_probe *second_look(const char *helper)
 static void who_refuses_twice_and_is_reached_by_no_helper_is_dead(void **state)
 {
     (void)state;
-    const struct rf_swim_probe *look = second_look("b");
+    const struct rf_swim_probe *look = recheck("b");
     assert_string_equal(refuse(look), "");
     assert_string_equal(run_ms(1), ""); /* the helper has not said anything yet */
     say(RF_MESSAGE_NACK, look->seq_no);
@@ -78,7 +78,7 @@ static void who_refuses_twice_and_is_reached_by_no_helper_is_dead(void **state)
 static void without_helpers_two_refusals_are_enough(void **state)
 {
     (void)state;
-    refuse(second_look(NULL));
+    refuse(recheck(NULL));
     assert_string_equal(run_ms(0), "leave:a");
     assert_int_equal(swim->awareness, 0);
 }
@@ -86,7 +86,7 @@ static void without_helpers_two_refusals_are_enough(void **state)
 static void a_suspect_of_others_dies_as_soon(void **state)
 {
     (void)state;
-    const struct rf_swim_probe *look = second_look("b");
+    const struct rf_swim_probe *look = recheck("b");
     hear_suspect("a", 1, "b");
     drain_queue();
     say(RF_MESSAGE_NACK, look->seq_no);
@@ -115,7 +115,7 @@ static void who_is_reached_by_a_helper_is_alive(void **state)
 static void who_refuses_tcp_and_answers_by_udp_is_alive(void **state)
 {
     (void)state;
-    const struct rf_swim_probe *look = second_look("b");
+    const struct rf_swim_probe *look = recheck("b");
     refuse(look);
     say(RF_MESSAGE_ACK, look->seq_no);
     assert_alive_and_left_alone();
@@ -124,17 +124,17 @@ static void who_refuses_tcp_and_answers_by_udp_is_alive(void **state)
 static void who_is_back_within_a_second_is_alive(void **state)
 {
     (void)state;
-    const struct rf_swim_probe *look = second_look("b");
+    const struct rf_swim_probe *look = recheck("b");
     say(RF_MESSAGE_NACK, look->seq_no);
     rf_swim_ping_acked(swim, look->exchange_id, look->seq_no);
     say(RF_MESSAGE_ACK, look->seq_no);
     assert_alive_and_left_alone();
 }
 
-static void a_helper_that_says_nothing_makes_a_suspect_and_another_look(void **state)
+static void a_helper_that_says_nothing_makes_a_suspect_and_a_recheck(void **state)
 {
     (void)state;
-    const struct rf_swim_probe *look = second_look("b");
+    const struct rf_swim_probe *look = recheck("b");
     refuse(look);
     assert_string_equal(run_ms(499), "");
     hear_alive("c", 1); /* another helper; the first one may be dead too */
@@ -150,10 +150,10 @@ static void a_helper_that_says_nothing_makes_a_suspect_and_another_look(void **s
     assert_string_equal(run_ms(0), "leave:a");
 }
 
-static void who_is_silent_at_the_second_look_is_suspected_as_ever(void **state)
+static void who_is_silent_at_the_recheck_is_suspected_as_ever(void **state)
 {
     (void)state;
-    const struct rf_swim_probe *look = second_look("b");
+    const struct rf_swim_probe *look = recheck("b");
     say(RF_MESSAGE_NACK, look->seq_no);
     run_ms(500);
     assert_int_equal(node("a")->state, RF_NODE_SUSPECT);
@@ -163,7 +163,7 @@ static void who_is_silent_at_the_second_look_is_suspected_as_ever(void **state)
 static void who_objects_meanwhile_is_alive(void **state)
 {
     (void)state;
-    const struct rf_swim_probe *look = second_look("b");
+    const struct rf_swim_probe *look = recheck("b");
     hear_alive("a", 2);
     say(RF_MESSAGE_NACK, look->seq_no);
     refuse(look);
@@ -174,7 +174,7 @@ static void who_objects_meanwhile_is_alive(void **state)
 static void refusals_from_before_a_pause_of_ours_do_not_count(void **state)
 {
     (void)state;
-    const struct rf_swim_probe *look = second_look("b");
+    const struct rf_swim_probe *look = recheck("b");
     uint64_t exchange_id = look->exchange_id;
     tick_at(now_ns + 20000 * MS); /* we were stopped, and "a" is back since */
     outputs();
@@ -185,7 +185,7 @@ static void refusals_from_before_a_pause_of_ours_do_not_count(void **state)
     assert_int_equal(swim->stats.suspicions, 0);
 }
 
-static void others_are_probed_while_a_second_look_is_due(void **state)
+static void others_are_probed_while_a_recheck_is_due(void **state)
 {
     (void)state;
     first_look("b");
@@ -198,7 +198,7 @@ static void others_are_probed_while_a_second_look_is_due(void **state)
     assert_true(swim->probe.is_active && swim->more_probes[0].is_active);
 }
 
-static void more_than_there_is_room_for_are_suspected(void **state)
+static void more_than_fit_are_suspected(void **state)
 {
     (void)state;
     first_look("b");
@@ -225,12 +225,12 @@ int main(void)
         CASE(who_is_reached_by_a_helper_is_alive),
         CASE(who_refuses_tcp_and_answers_by_udp_is_alive),
         CASE(who_is_back_within_a_second_is_alive),
-        CASE(a_helper_that_says_nothing_makes_a_suspect_and_another_look),
-        CASE(who_is_silent_at_the_second_look_is_suspected_as_ever),
+        CASE(a_helper_that_says_nothing_makes_a_suspect_and_a_recheck),
+        CASE(who_is_silent_at_the_recheck_is_suspected_as_ever),
         CASE(who_objects_meanwhile_is_alive),
         CASE(refusals_from_before_a_pause_of_ours_do_not_count),
-        CASE(others_are_probed_while_a_second_look_is_due),
-        CASE(more_than_there_is_room_for_are_suspected),
+        CASE(others_are_probed_while_a_recheck_is_due),
+        CASE(more_than_fit_are_suspected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * test_swim.c - the SWIM machine, rule by rule.
+ * test_swim.c - the SWIM state machine, rule by rule.
  */
 #include "tests/support/swim_trace.h"
 
@@ -129,7 +129,7 @@ static void nodes_above_the_limit_are_not_let_in(void **state)
     assert_int_equal(swim->stats.dropped_nodes_max, 1);
 }
 
-/* ---- suspect, dead, forgetting ---- */
+/* ---- suspect, dead, purging ---- */
 
 static void suspect_moves_only_alive_nodes(void **state)
 {
@@ -224,7 +224,7 @@ static void an_accuser_tells_the_accused_in_each_interval(void **state)
     assert_string_equal(outputs(), "");
 }
 
-static void a_confirmation_after_the_time_is_over_leaves_room_for_a_refutation(void **state)
+static void a_confirmation_after_the_time_is_over_leaves_time_for_a_refutation(void **state)
 {
     (void)state;
     const char *names[] = {"a", "b", "c", "d"};
@@ -273,7 +273,7 @@ static void dead_from_the_node_itself_is_left(void **state)
     assert_string_equal(declared_dead, "b by a");
 }
 
-static void dead_nodes_are_forgotten_after_a_while(void **state)
+static void dead_nodes_are_removed_after_a_while(void **state)
 {
     (void)state;
     hear_alive("a", 1);
@@ -309,7 +309,7 @@ static void merge_takes_death_for_a_suspicion_and_learns_no_dead(void **state)
     assert_int_equal(swim->incarnation, 5);
 }
 
-static void a_node_driven_to_absurd_incarnations_is_heard_when_it_is_called(void **state)
+static void a_node_driven_to_out_of_range_incarnations_is_heard_when_it_is_called(void **state)
 {
     (void)state;
     const uint32_t driven = UINT32_C(1) << 31; /* what refutes the highest that is believed */
@@ -361,7 +361,7 @@ static void a_node_at_the_end_of_its_incarnations_lives_as_long_as_it_answers(vo
     assert_string_equal(hear_alive("a", UINT32_MAX), "");
 }
 
-static void merge_is_refused_whole_if_one_node_speaks_another_version(void **state)
+static void merge_is_refused_entirely_if_one_node_speaks_another_version(void **state)
 {
     (void)state;
     struct rf_push_node_state states[] = {state_of("a", 1, RF_NODE_ALIVE),
@@ -411,7 +411,7 @@ static void ping_is_answered_if_it_is_for_us(void **state)
     assert_string_equal(receive(&ping), "ack>\xfa");
 }
 
-static void strangers_that_know_our_name_are_called_back_a_few_times(void **state)
+static void unknown_peers_that_know_our_name_are_called_back_a_few_times(void **state)
 {
     (void)state;
     struct rf_message ping = {
@@ -565,7 +565,7 @@ static void probes_skip_the_dead_and_ourselves(void **state)
     assert_int_equal(swim->stats.probes, 0);
 }
 
-static void the_dead_are_told_of_it_until_they_are_forgotten(void **state)
+static void the_dead_are_told_of_it_until_they_are_removed(void **state)
 {
     (void)state;
     hear_alive("a", 1);
@@ -581,7 +581,7 @@ static void the_dead_are_told_of_it_until_they_are_forgotten(void **state)
         assert_true(!is_told || now_ns - dead_ns <= 60000 * MS);
         told_count += is_told;
     }
-    assert_uint_in_range(told_count, 29, 60); /* until it is forgotten */
+    assert_uint_in_range(told_count, 29, 60); /* until it is purged */
 }
 
 /* ---- gossip and leaving ---- */
@@ -601,7 +601,7 @@ static void gossip_goes_to_the_lately_dead_but_not_to_who_left(void **state)
     assert_string_equal(outputs(), "");
 }
 
-static void news_after_a_rest_goes_out_at_once_and_then_at_the_interval(void **state)
+static void broadcast_after_idle_goes_out_at_once_and_then_at_the_interval(void **state)
 {
     (void)state;
     hear_alive("a", 1);
@@ -690,17 +690,17 @@ int main(void)
         CASE(accusations_against_us_are_refuted_with_a_higher_incarnation),
         CASE(an_accuser_is_answered_alone_however_often_it_asks),
         CASE(an_accuser_tells_the_accused_in_each_interval),
-        CASE(a_confirmation_after_the_time_is_over_leaves_room_for_a_refutation),
+        CASE(a_confirmation_after_the_time_is_over_leaves_time_for_a_refutation),
         CASE(incarnations_neither_wrap_nor_freeze_us),
         CASE(dead_from_the_node_itself_is_left),
-        CASE(dead_nodes_are_forgotten_after_a_while),
+        CASE(dead_nodes_are_removed_after_a_while),
         CASE(merge_takes_death_for_a_suspicion_and_learns_no_dead),
-        CASE(a_node_driven_to_absurd_incarnations_is_heard_when_it_is_called),
+        CASE(a_node_driven_to_out_of_range_incarnations_is_heard_when_it_is_called),
         CASE(a_node_at_the_end_of_its_incarnations_lives_as_long_as_it_answers),
-        CASE(merge_is_refused_whole_if_one_node_speaks_another_version),
+        CASE(merge_is_refused_entirely_if_one_node_speaks_another_version),
         CASE(push_pulls_get_rarer_as_the_cluster_grows),
         CASE(ping_is_answered_if_it_is_for_us),
-        CASE(strangers_that_know_our_name_are_called_back_a_few_times),
+        CASE(unknown_peers_that_know_our_name_are_called_back_a_few_times),
         CASE(members_are_not_called_back),
         CASE(messages_of_ours_carry_broadcasts),
         CASE(indirect_ping_is_relayed_and_its_ack_or_nack_returned),
@@ -710,9 +710,9 @@ int main(void)
         CASE(probe_that_tcp_answers_is_no_failure),
         CASE(probe_of_a_suspect_tells_it_of_the_suspicion),
         CASE(probes_skip_the_dead_and_ourselves),
-        CASE(the_dead_are_told_of_it_until_they_are_forgotten),
+        CASE(the_dead_are_told_of_it_until_they_are_removed),
         CASE(gossip_goes_to_the_lately_dead_but_not_to_who_left),
-        CASE(news_after_a_rest_goes_out_at_once_and_then_at_the_interval),
+        CASE(broadcast_after_idle_goes_out_at_once_and_then_at_the_interval),
         CASE(leave_is_done_when_the_others_were_told),
         CASE(update_is_announced_with_the_next_incarnation),
         CASE(configurations_out_of_range_are_refused),

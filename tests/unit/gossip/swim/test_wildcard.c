@@ -17,7 +17,7 @@
 #define MS UINT64_C(1000000)
 
 static struct rf_swim *swim;
-static struct rf_records out; /* what the machine asks of its driver */
+static struct rf_records out; /* outputs for the driver */
 static uint64_t now_ns;
 static const struct rf_address wildcard = {.ip_size = 16, .port = 7946};
 
@@ -70,7 +70,7 @@ static void hear_ping(const char *name, struct rf_address from)
     hear(&from, &message);
 }
 
-static struct rf_address place_of(const char *name)
+static struct rf_address location_of(const char *name)
 {
     return *rf_node_destination(rf_node_table_find(&swim->nodes, rf_slice_text(name)));
 }
@@ -93,11 +93,11 @@ static void a_node_with_a_wildcard_is_where_it_pings_from(void **state)
     const struct rf_address second = address_of('t', 7946);
     hear_alive("s", wildcard);
     hear_ping("s", first);
-    struct rf_address place = place_of("s");
-    assert_true(rf_address_equal(&place, &first));
+    struct rf_address location = location_of("s");
+    assert_true(rf_address_equal(&location, &first));
     hear_ping("s", second); /* it has moved */
-    place = place_of("s");
-    assert_true(rf_address_equal(&place, &second));
+    location = location_of("s");
+    assert_true(rf_address_equal(&location, &second));
     assert_int_equal(notices_count(), 1);
     const struct rf_node *node = rf_node_table_find(&swim->nodes, rf_slice_text("s"));
     assert_true(rf_address_equal(&node->address, &wildcard)); /* what others are told */
@@ -109,13 +109,13 @@ static void a_node_with_an_address_is_there_wherever_it_pings_from(void **state)
     const struct rf_address announced = address_of('s', 7946);
     hear_alive("s", announced);
     hear_ping("s", address_of('t', 7946));
-    const struct rf_address place = place_of("s");
-    assert_true(rf_address_equal(&place, &announced));
+    const struct rf_address location = location_of("s");
+    assert_true(rf_address_equal(&location, &announced));
     assert_int_equal(notices_count(), 0);
 }
 
 /* A state that somebody else tells says nothing of where the node is. */
-static void a_stream_tells_the_place_of_its_sender_only(void **state)
+static void a_stream_tells_the_address_of_its_sender_only(void **state)
 {
     (void)state;
     const struct rf_address expected = address_of('s', 7946);
@@ -123,16 +123,16 @@ static void a_stream_tells_the_place_of_its_sender_only(void **state)
     hear_alive("s", wildcard);
     swim->inbound_peer = address_of('o', 50000);
     rf_swim_wildcard_merged(swim, rf_slice_text("s"), false);
-    struct rf_address place = place_of("s");
-    assert_true(rf_address_equal(&place, &wildcard));
+    struct rf_address location = location_of("s");
+    assert_true(rf_address_equal(&location, &wildcard));
     swim->inbound_peer = address_of('s', 50000);
     rf_swim_wildcard_merged(swim, rf_slice_text("s"), false);
-    place = place_of("s");
-    assert_true(rf_address_equal(&place, &expected));
+    location = location_of("s");
+    assert_true(rf_address_equal(&location, &expected));
 }
 
 /* Each look goes through all nodes, and anybody can tell of 65536 that do not exist. */
-static void a_state_of_many_wildcards_costs_few_looks(void **state)
+static void a_state_of_many_wildcards_costs_few_scans(void **state)
 {
     (void)state;
     const struct rf_address expected = address_of('s', 7946);
@@ -147,11 +147,11 @@ static void a_state_of_many_wildcards_costs_few_looks(void **state)
     }
     swim->inbound_peer = address_of('s', 50000);
     rf_swim_wildcard_merged(swim, rf_slice_text("s"), false);
-    struct rf_address place = place_of("s");
-    assert_true(rf_address_equal(&place, &wildcard)); /* no more looks for this state */
+    struct rf_address location = location_of("s");
+    assert_true(rf_address_equal(&location, &wildcard)); /* no more looks for this state */
     hear_ping("s", expected);
-    place = place_of("s");
-    assert_true(rf_address_equal(&place, &expected));
+    location = location_of("s");
+    assert_true(rf_address_equal(&location, &expected));
 }
 
 int main(void)
@@ -161,9 +161,9 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(a_node_with_an_address_is_there_wherever_it_pings_from,
                                         setup, teardown),
-        cmocka_unit_test_setup_teardown(a_stream_tells_the_place_of_its_sender_only, setup,
+        cmocka_unit_test_setup_teardown(a_stream_tells_the_address_of_its_sender_only, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(a_state_of_many_wildcards_costs_few_looks, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_state_of_many_wildcards_costs_few_scans, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -71,7 +71,7 @@ static void suspicion_in_a_cluster_of_three_starts_at_the_minimum(void **state)
     assert_false(rf_suspicion_confirm(&suspicion, 8));
 }
 
-static void suspicion_takes_no_more_confirmations_than_it_has_room_for(void **state)
+static void suspicion_takes_no_more_confirmations_than_its_limit(void **state)
 {
     (void)state;
     struct rf_suspicion_params params = rf_suspicion_params(1000, 6, 1000 * MS, 100000);
@@ -92,7 +92,7 @@ int main(void)
         cmocka_unit_test(suspicion_gets_shorter_with_each_confirmation),
         cmocka_unit_test(suspicion_counts_every_accuser_once_and_no_more_than_k),
         cmocka_unit_test(suspicion_in_a_cluster_of_three_starts_at_the_minimum),
-        cmocka_unit_test(suspicion_takes_no_more_confirmations_than_it_has_room_for),
+        cmocka_unit_test(suspicion_takes_no_more_confirmations_than_its_limit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

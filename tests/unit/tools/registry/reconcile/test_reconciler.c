@@ -157,7 +157,7 @@ static void bad_tags_of_a_placement_count_as_absent_and_are_logged_once(void **s
 {
     struct fixture *fixture = *state;
     static const char *const cases[][5] = {
-        /* placement, weight, point; the weight that counts; the log */
+        /* placement, weight, hash key; the effective weight; the log */
         {"eu-west", "3", "p", "1000", "placement 'eu-west'"},
         {"nginx", "0.5", "p", "1", "weight '0.5': allowed 1..65535"},
         {"nginx", "0", "p", "1", "replicas=0 drains"},
@@ -196,7 +196,7 @@ static char *notes_after(struct fixture *fixture, struct node node, const char *
     assert_true(apply_nodes(fixture, 0, RF_SOURCE_UPSERT, &members));
     assert_int_equal(rf_member_table_commit(fixture->reconciler.table, &fixture->catalog, NULL), 0);
     fixture->log[0] = '\0';
-    rf_reconciler_note_placements(&fixture->reconciler, before, fixture->catalog);
+    rf_reconciler_log_placements(&fixture->reconciler, before, fixture->catalog);
     rf_catalog_free(before);
     return fixture->log;
 }
@@ -290,7 +290,7 @@ static void unhealthy_members_have_keys_only_without_a_healthy_one_whatever_was_
     }
 }
 
-static void a_group_is_panic_once_when_its_healthy_member_is_forgotten(void **state)
+static void a_group_enters_panic_once_when_its_healthy_member_is_removed(void **state)
 {
     struct fixture *fixture = *state;
     see_checked(fixture, "a", 'a');
@@ -345,7 +345,7 @@ static void each_failure_of_a_member_is_counted_once_and_it_keeps_its_place(void
     for (int i = 1; i <= 5; i++) {
         a.state = RF_MEMBER_FAILED;
         see(fixture, a);
-        see(fixture, a); /* once more, it is no news */
+        see(fixture, a); /* a repeat is not counted */
         assert_string_equal(member_table_text(fixture), "web: a 10.0.0.1:80 10 failed; ");
         a.state = RF_MEMBER_ALIVE;
         apply(fixture, RF_SOURCE_SNAPSHOT, &a, 1);
@@ -406,12 +406,12 @@ static void reconciler_leaves_ordinary_nodes_alone(void **state)
     assert_string_equal(fixture->log, "");
 }
 
-static void reconciler_refuses_absurd_members_and_keeps_the_others(void **state)
+static void reconciler_refuses_invalid_members_and_keeps_the_others(void **state)
 {
     struct fixture *fixture = *state;
     static char long_addr[500];
     memset(long_addr, 'x', sizeof(long_addr) - 1);
-    const struct node absurd[] = {
+    const struct node out_of_range[] = {
         {"zero", "web", "h:1", "-0", RF_MEMBER_ALIVE},
         {"negative", "web", "h:1", "-1", RF_MEMBER_ALIVE},
         {"letters", "web", "h:1", "abc", RF_MEMBER_ALIVE},
@@ -422,9 +422,9 @@ static void reconciler_refuses_absurd_members_and_keeps_the_others(void **state)
         {"bell\a", "web", "h:1", NULL, RF_MEMBER_ALIVE},
         {"line", "web\nforged line", "h:1", NULL, RF_MEMBER_ALIVE},
     };
-    const size_t count = sizeof(absurd) / sizeof(absurd[0]);
+    const size_t count = sizeof(out_of_range) / sizeof(out_of_range[0]);
     see(fixture, (struct node){"good", "web", "10.0.0.1:80", "5", RF_MEMBER_ALIVE});
-    apply(fixture, RF_SOURCE_UPSERT, absurd, count);
+    apply(fixture, RF_SOURCE_UPSERT, out_of_range, count);
     assert_string_equal(member_table_text(fixture), "web: good 10.0.0.1:80 5 alive; ");
     assert_int_equal(rf_counter_get(&fixture->reconciler.counters.members_refused), count);
     assert_int_equal(fixture->lines_count, count);
@@ -463,7 +463,7 @@ static void reconciler_does_not_let_others_fill_the_log(void **state)
     assert_int_equal(rf_counter_get(&fixture->reconciler.counters.members_refused), 1000);
 }
 
-static void reconciler_drops_a_member_whose_tags_turn_absurd(void **state)
+static void reconciler_drops_a_member_whose_tags_become_invalid(void **state)
 {
     struct fixture *fixture = *state;
     struct node a = {"a", "web", "10.0.0.1:80", "7", RF_MEMBER_ALIVE};
@@ -489,7 +489,7 @@ static void reconciler_caps_replicas_and_tells_it_once(void **state)
     assert_non_null(strstr(fixture->log, "65535"));
 }
 
-static void reconciler_resync_forgets_who_is_not_on_the_list(void **state)
+static void reconciler_resync_removes_who_is_not_on_the_list(void **state)
 {
     struct fixture *fixture = *state;
     const struct node before[] = {
@@ -510,8 +510,8 @@ static void reconciler_resync_forgets_who_is_not_on_the_list(void **state)
     assert_string_equal(member_table_text(fixture), "");
 }
 
-/* The catalog depends on what is gossiped now, also if it came before there was room for it. */
-static void who_was_refused_for_a_limit_is_asked_for_when_there_may_be_room(void **state)
+/* A member that was refused for a limit is admitted once there is capacity. */
+static void who_was_refused_for_a_limit_is_asked_for_when_there_may_be_capacity(void **state)
 {
     enum { FULL = 1024 }; /* of the largest weight: the points of one ring, but for one member's */
     struct fixture *fixture = *state;
@@ -604,8 +604,8 @@ int main(void)
                                         setup, teardown),
         cmocka_unit_test(
             unhealthy_members_have_keys_only_without_a_healthy_one_whatever_was_before),
-        cmocka_unit_test_setup_teardown(a_group_is_panic_once_when_its_healthy_member_is_forgotten,
-                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(
+            a_group_enters_panic_once_when_its_healthy_member_is_removed, setup, teardown),
         cmocka_unit_test_setup_teardown(a_member_without_weight_drains_until_it_has_left, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(
@@ -615,19 +615,19 @@ int main(void)
         cmocka_unit_test_setup_teardown(reconciler_follows_a_member_through_its_states, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(reconciler_leaves_ordinary_nodes_alone, setup, teardown),
-        cmocka_unit_test_setup_teardown(reconciler_refuses_absurd_members_and_keeps_the_others,
+        cmocka_unit_test_setup_teardown(reconciler_refuses_invalid_members_and_keeps_the_others,
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(reconciler_tells_a_reason_once_and_a_new_one_again, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(reconciler_does_not_let_others_fill_the_log, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(reconciler_drops_a_member_whose_tags_turn_absurd, setup,
+        cmocka_unit_test_setup_teardown(reconciler_drops_a_member_whose_tags_become_invalid, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(
-            who_was_refused_for_a_limit_is_asked_for_when_there_may_be_room, setup, teardown),
+            who_was_refused_for_a_limit_is_asked_for_when_there_may_be_capacity, setup, teardown),
         cmocka_unit_test_setup_teardown(reconciler_caps_replicas_and_tells_it_once, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(reconciler_resync_forgets_who_is_not_on_the_list, setup,
+        cmocka_unit_test_setup_teardown(reconciler_resync_removes_who_is_not_on_the_list, setup,
                                         teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
