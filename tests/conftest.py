@@ -27,7 +27,7 @@ def pytest_addoption(parser):
                      help="of the registries in tests without the marker both_engines (auto)")
     parser.addoption("--soak", default="", metavar="NAME=NUMBER,...", help="length, size and seed of a test in tests/soak")
     parser.addoption("--figures", type=Path, metavar="DIR",
-                     help="run all simulations of tests/sim/README.md, and leave their reports in DIR")
+                     help="run all simulations of docs/internals/benchmarks.md, and leave their reports in DIR")
 
 
 def build_of(config):

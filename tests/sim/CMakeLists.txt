@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: MIT
-# Clusters of Serf machines on a virtual clock: a library, the program regsim, and tests.
+# Clusters of Serf nodes on a virtual clock: a library, the program regsim, and tests.
 file(GLOB sim_sources CONFIGURE_DEPENDS cluster/*.c scenario/*.c)
 add_library(rf_sim STATIC ${sim_sources} plot.c report.c run.c watch.c)
 target_link_libraries(rf_sim PUBLIC rf_test_support rf_bench rf_gossip rf_core PkgConfig::JANSSON m)
-# Who links it has its memory blocks counted: cluster/alloc.c.
+# Programs that link it have their allocations counted: cluster/alloc.c.
 target_link_options(rf_sim INTERFACE LINKER:--wrap=malloc LINKER:--wrap=calloc LINKER:--wrap=realloc
                     LINKER:--wrap=free)
 
@@ -33,7 +33,7 @@ target_link_libraries(test_sim_leased PRIVATE rf_sim rf_cmocka)
 add_test(NAME sim.leased COMMAND test_sim_leased)
 set_tests_properties(sim.leased PROPERTIES TIMEOUT 900 LABELS sim)
 
-# Few seeds and small clusters; tests/sim/README.md has the commands behind the figures.
+# Few seeds and small clusters; docs/internals/benchmarks.md has the commands behind the figures.
 function(regsim_test name)
     add_test(NAME sim.${name} COMMAND regsim ${ARGN})
     set_tests_properties(sim.${name} PROPERTIES TIMEOUT 900 LABELS sim)

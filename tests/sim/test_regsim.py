@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The program regsim: usage, determinism, and the runs behind the figures of README.md."""
+"""The program regsim: usage, determinism, and the runs behind the figures of docs/internals/benchmarks.md."""
 import json
 import re
 
