@@ -54,8 +54,8 @@ foreach(source ${unit_sources})
     endif()
 endforeach()
 
-# rf_label(LABEL REGEX): adds the label to the matching tests of the calling directory. README.md
-# explains `full` and `realtime`.
+# rf_label(LABEL REGEX): adds the label to the matching tests of the calling directory.
+# docs/internals/testing.md explains `full` and `realtime`.
 function(rf_label label regex)
     get_property(tests DIRECTORY PROPERTY TESTS)
     list(FILTER tests INCLUDE REGEX ${regex})

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Options and fixtures of all pytest tests. tests/README.md shows how to write one."""
+"""Options and fixtures of all pytest tests. docs/internals/testing.md shows how to write one."""
 import importlib
 import os
 import sys

@@ -106,7 +106,8 @@ def archive(unpack, sandbox, tmp_path):
     shutil.copy(shutil.which("busybox"), web)
     (web / "service").write_text("#!/busybox sh\nexec /busybox httpd -f -p 8081\n")
     (web / "service").chmod(0o755)
-    documented = [line for line in (archive / "INSTALL.md").read_text().splitlines() if line.startswith(("COPY ", "ENTRYPOINT "))]
+    documented = [line for line in (archive / "docs/install.md").read_text().splitlines()
+                  if line.startswith(("COPY ", "ENTRYPOINT "))]
     (web / "Containerfile").write_text("\n".join(["FROM scratch", "COPY busybox service /", *documented]))
     sandbox.podman("build", "-t", "web", web)
     return archive

@@ -129,7 +129,7 @@ def purge(sh):
 
 
 def static_archive(sh):
-    commands = re.search(r"(?ms)^tar -xf.*?enable --now.*?$", (TOP / "tools/packaging/INSTALL.md").read_text())[0]
+    commands = re.search(r"(?ms)^tar -xf.*?enable --now.*?$", (TOP / "docs/install.md").read_text())[0]
     sh(commands.replace("sudo ", ""))
     assert sh(f"readlink /proc/{main_pid(sh)}/exe") == "/usr/local/bin/registry\n"
     assert json.loads(sh("/usr/local/bin/regfast info -json"))["engine"] == "uring"

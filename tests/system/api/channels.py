@@ -1,5 +1,26 @@
 # SPDX-License-Identifier: MIT
-"""Calls through real gRPC clients. Each channel is a process: see clients/README.md."""
+"""Calls through real gRPC clients: grpc-go and grpcio from Debian, grpc-js and connect-node from npm.
+
+Each channel is a process that runs a program in clients/. Its only argument is a JSON object:
+
+    addrs          the registries; connect-node uses the first
+    policy         pick_first or round_robin
+    tls            true to connect with TLS
+    connect, http  makes connect-node use the Connect protocol: "json" or "proto", over HTTP "1.1" or "2"
+
+Each line of input starts a call, and calls run concurrently. Messages are protobuf in base64.
+
+    in   {"id":1,"method":"/R/Match","requests":["CgN3ZWI="],"stream":false,"timeout_ms":5000}
+    out  {"id":1,"reply":"CgV3ZWItMQ=="}               for each reply
+    out  {"id":1,"code":0,"text":"","stale":false}     at the end
+
+The Go program also accepts `group` and `keys`. It then matches each key with the code generated from r.proto, and
+prints `owners`.
+
+The fixture `clients` compiles the Go program and installs package-lock.json, once per build. To change a version, edit
+package.json and run `npm install --package-lock-only --omit-lockfile-registry-resolved`. Then test with Debian's
+Node 18: connect-node declares a newer one, but works with it.
+"""
 import fcntl
 import hashlib
 import itertools

@@ -1,10 +1,9 @@
 # SPDX-License-Identifier: MIT
-"""DNS of a real registry, asked by dig, by HAProxy with the recipe of DNS.md, and by clients that misbehave."""
+"""DNS of a real registry, asked by dig, by HAProxy with the documented recipe, and by clients that misbehave."""
 import csv
 import re
 import socket
 import struct
-import textwrap
 
 import pytest
 from harness import TOP, need, run, until
@@ -174,8 +173,8 @@ def start_haproxy(cluster, dns, transport):
     need("haproxy")
     folder = cluster.dir / (transport[:3] or "udp")
     folder.mkdir()
-    page = (TOP / "net/protocol/dns/DNS.md").read_text(encoding="utf-8")
-    recipe = textwrap.dedent(re.search(r"    resolvers regfast\n(    .*\n|\n)*", page)[0])
+    page = (TOP / "docs/guides/proxies.md").read_text(encoding="utf-8")
+    recipe = re.search(r"(?ms)^(resolvers regfast\n.*?)^```", page)[1]
     (folder / "config").write_text(f"global\n maxconn 50\n stats socket {folder}/stats\n"
                                    f"frontend web\n bind {folder}/web\n default_backend web\n" +
                                    recipe.replace("tcp@127.0.0.1:8600", f"{transport}127.0.0.1:{dns.port}"))

@@ -94,7 +94,9 @@ def test_cmake_package(installed, tmp_path):
 def test_what_the_documents_name_is_installed(installed):
     docs = installed.find("share/doc/*/docs/reference/binary-protocol.md").parents[2]
     for page in docs.rglob("*.md"):
-        for name in re.findall(r"(?:\.\./)*[A-Za-z_/]*[A-Za-z_]+\.md\b|(?:client/)?examples/[a-z_]+\.c\b", page.read_text()):
+        text = page.read_text(encoding="utf-8")
+        links = re.findall(r"\]\((?!\w+:)([^)#]+)", text)
+        for name in links + re.findall(r"\b(?:client/examples/\w+\.\w+|docs/[\w/-]+\.md)\b", text):
             assert Path(f"{docs}/{name}").exists() or Path(f"{page.parent}/{name}").exists(), f"{page} names {name}"
     assert (docs / "README.md").read_bytes() == (TOP / "README.md").read_bytes()
     assert (docs / "client/examples/match.c").exists()

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-# Three registries. They need the secret regfast-gossip: see INSTALL.md.
+# Three registries. They need the secret regfast-gossip: see docs/operations/kubernetes.md.
 
 # Clients connect to regfast:9800. This name leads only to registries that are ready.
 apiVersion: v1

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
 # An example: each pod of your service is a member of the group web.
-# The entry point of its image is `regfast run`: see INSTALL.md.
+# The entry point of its image is `regfast run`: see docs/install.md.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// One transport of connect-node. README.md describes the input and the output.
+// One transport of connect-node. ../channels.py describes the input and the output.
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { readFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';

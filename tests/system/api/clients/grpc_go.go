@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 
-// One channel of grpc-go. README.md describes the input and the output.
+// One channel of grpc-go. ../channels.py describes the input and the output.
 package main
 
 import (

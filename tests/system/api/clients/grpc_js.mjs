@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-// One channel of grpc-js. README.md describes the input and the output.
+// One channel of grpc-js. ../channels.py describes the input and the output.
 import { createInterface } from 'node:readline';
 import grpc from '@grpc/grpc-js';
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""One channel of grpcio. README.md describes the input and the output."""
+"""One channel of grpcio. ../channels.py describes the input and the output."""
 import json
 import os
 import sys
