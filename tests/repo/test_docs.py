@@ -1,0 +1,58 @@
+# SPDX-License-Identifier: MIT
+"""The documentation passes tests/repo/docs, and that check finds each kind of problem."""
+import pytest
+from harness import TOP, run
+
+CHECK = TOP / "tests/repo/docs"
+
+VALID = {
+    "README.md": "![](docs/images/a.svg) [core](core/README.md) [site](https://example.com/x)",
+    "docs/README.md": "[page](guides/a-b.md#the--x-option-1)",
+    "docs/guides/a-b.md": "# The `-x` option\n# The `-x` option\n[top](#the--x-option) `core/a.c` `a[0](b)`\n"
+                          "```\n# Code\n[x](missing)\n```",
+    "docs/images/a.svg": "",
+    "core/README.md": "",
+    "core/a.c": "/* See docs/guides/a-b.md, rf_guest_add and `guest`. */\nint guest, homesickness;",
+    "gossip/serf/guest/a.c": "/* A guest. */",
+    "tests/vectors/a/README.md": "",
+}
+
+PROBLEMS = [
+    ("README.md", "[x](docs/b)", "broken link to b"),
+    ("docs/README.md", "[x](guides/a-b.md#code)", "docs/guides/a-b.md has no heading #code"),
+    ("docs/README.md", "[x](#nowhere)", "docs/README.md has no heading #nowhere"),
+    ("docs/README.md", "[x](../core/a.c)", "link to core/a.c leaves docs/; name it in backticks"),
+    ("docs/README.md", "`core/b.c`", "core/b.c does not exist"),
+    ("docs/orphan.md", "", "not reachable from docs/README.md"),
+    ("docs/images/b.svg", "", "not reachable from docs/README.md"),
+    ("core/ring/README.md", "", "pages belong in docs/"),
+    ("core/a.c", "/* See docs/b.md. */", "docs/b.md does not exist"),
+    ("tools/script", "# See WIRE.md.", "WIRE.md does not exist"),
+    ("core/a.c", "bool is_sick;", "'sick' is retired; write 'unhealthy'"),
+    ("core/a.c", "#define ROLL_CALL_MS 1", "'roll call' is retired; write 'heartbeat'"),
+    ("core/a.c", "/* Guests expire. */", "'guest' is retired; write 'leased member'"),
+    ("docs/README.md", "A guest.", "'guest' is retired; write 'leased member'"),
+]
+
+
+def write_tree(top, files):
+    for name, text in files.items():
+        (top / name).parent.mkdir(parents=True, exist_ok=True)
+        (top / name).write_text(text)
+
+
+@pytest.mark.parametrize("name, line, problem", PROBLEMS)
+def test_the_check_finds(tmp_path, name, line, problem):
+    before = VALID[name] + "\n" if name in VALID else ""
+    write_tree(tmp_path, VALID | {name: before + line})
+    number = before.count("\n") + 1
+    assert run(CHECK, tmp_path, code=1).stdout == f"{name}:{number}: {problem}\n"
+
+
+def test_the_check_accepts_a_valid_tree(tmp_path):
+    write_tree(tmp_path, VALID)
+    assert run(CHECK, tmp_path).stdout == ""
+
+
+def test_the_documentation():
+    run(CHECK, TOP)
