@@ -1,12 +1,12 @@
 # SPDX-License-Identifier: MIT
-# All but the program's own files, so that tests can link it.
+# Everything except the commands, so that tests can link it.
 file(GLOB_RECURSE sources CONFIGURE_DEPENDS io/*.c load/*.c report/*.c fixture/*.c)
 add_library(rf_bench STATIC ${sources} ring/baseline.c ring/quick.c)
 target_link_libraries(rf_bench PUBLIC rf_common rf_client rf_gossip rf_core PkgConfig::JANSSON Threads::Threads m
                       PRIVATE PkgConfig::URING PkgConfig::NGHTTP2)
 
-# What a report says of the build: how it was compiled, hardening and sanitizers included, and whether
-# its speeds mean something.
+# For the report: the compiler flags, including hardening and sanitizers, and whether the build is
+# optimized.
 string(TOUPPER "${CMAKE_BUILD_TYPE}" build_type)
 get_directory_property(options COMPILE_OPTIONS)
 list(FILTER options INCLUDE REGEX "^-[fmO]")
@@ -20,14 +20,14 @@ endif()
 set_source_files_properties(report/environment.c PROPERTIES COMPILE_DEFINITIONS
                             "BENCH_FLAGS=\"${flags}\";BENCH_IS_OPTIMIZED=${is_optimized}")
 
-# `regfast bench` starts this program (tools/regfast/bench.c). Each finds the next from its own folder,
-# regfast this program and this program the registry: in the build tree as where they are installed.
+# `regfast bench` starts this program (tools/regfast/bench.c). regfast finds it, and it finds the
+# registry, by relative paths that are the same in the build tree and when installed.
 set(helpers ${CMAKE_INSTALL_LIBEXECDIR}/regfast)
 file(RELATIVE_PATH helpers_from_bin ${CMAKE_INSTALL_FULL_BINDIR} ${CMAKE_INSTALL_FULL_LIBEXECDIR}/regfast)
 file(RELATIVE_PATH bin_from_helpers ${CMAKE_INSTALL_FULL_LIBEXECDIR}/regfast ${CMAKE_INSTALL_FULL_BINDIR})
 if(helpers_from_bin MATCHES "^\\.\\./\\.\\./")
     message(FATAL_ERROR "CMAKE_INSTALL_LIBEXECDIR is ${CMAKE_INSTALL_FULL_LIBEXECDIR}: it must be below the "
-                        "folder that CMAKE_INSTALL_BINDIR is in, ${CMAKE_INSTALL_FULL_BINDIR}/..")
+                        "parent of CMAKE_INSTALL_BINDIR, ${CMAKE_INSTALL_FULL_BINDIR}/..")
 endif()
 set(RF_BENCH_DIR ${helpers_from_bin} PARENT_SCOPE) # for tools/regfast
 
@@ -38,7 +38,7 @@ target_compile_definitions(bench PRIVATE BENCH_REGISTRY="${bin_from_helpers}/reg
 if(RF_SANITIZE)
     target_compile_definitions(bench PRIVATE BENCH_IS_SANITIZED)
 endif()
-# Where a loop begins in a cache line is worth 3 %: unrelated code shall not decide that.
+# Loop alignment changes the results by 3 %, so it must not depend on unrelated code.
 set_source_files_properties(ring/ring.c PROPERTIES COMPILE_OPTIONS -falign-loops=64)
 set_target_properties(bench PROPERTIES
                       RUNTIME_OUTPUT_DIRECTORY ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}/${helpers_from_bin})

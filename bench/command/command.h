@@ -7,7 +7,7 @@
 
 #include "bench/command/context.h"
 
-/* Commands: each prints its report and returns an exit code. */
+/* Each command prints its report and returns an exit code. */
 int rf_bench_command_load(struct rf_bench_context *context);
 int rf_bench_command_ceiling(struct rf_bench_context *context);
 int rf_bench_command_compare(struct rf_bench_context *context);

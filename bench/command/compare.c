@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * compare.c - the ceiling, registries and their peers, one after the other, in rounds.
+ * compare.c - measures the ceiling, registries and their peers in interleaved rounds.
  *
- * All servers are started once and frozen but for the one that is measured. A round measures each
- * of them at one point, so that a busy moment of the machine hits them alike; the median round
- * counts.
+ * All servers are started once, and suspended except while measured. Each round measures all of
+ * them at one grid point, so that noise affects them alike. The median round is reported.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -34,7 +33,7 @@ struct point {
 
 struct subject {
     enum rf_bench_protocol protocol;
-    enum rf_bench_engine engine; /* of the generator, and of a server that can choose */
+    enum rf_bench_engine engine; /* of the generator, and of the server if it has several */
     bool is_baseline;
     struct bench_idle idle;
     struct rf_bench_target target;
@@ -57,7 +56,7 @@ struct comparison {
 
 /* ---- what to compare ---- */
 
-/* A number at the front of *at, which moves behind it; 0: none, or more than `max`. */
+/* Parses a number and advances *at. Returns 0 if there is none, or if it exceeds `max`. */
 static uint32_t take_number(const char **at, uint32_t max)
 {
     uint32_t number = 0;
@@ -78,15 +77,17 @@ static int parse_grid(struct comparison *comparison, struct rf_error *err)
         uint32_t depth = take_number(&at, RF_BENCH_DEPTH_MAX);
         if (!has_x || connections == 0 || depth == 0 || (*at != ',' && *at != '\0')) {
             return rf_error_set(err, -EINVAL,
-                                "option -grid: '%.40s': allowed are points as 8x64, connections x "
-                                "depth, with commas between",
+                                "option -grid: '%.40s': expected CONNECTIONSxDEPTH separated by "
+                                "commas, such as 1x1,8x64",
                                 start);
         }
         if (comparison->points_count == POINTS_MAX) {
-            return rf_error_set(err, -EINVAL, "option -grid: allowed are %d points", POINTS_MAX);
+            return rf_error_set(err, -EINVAL, "option -grid: at most %d points are allowed",
+                                POINTS_MAX);
         }
         if (connections < comparison->options->load.threads) {
-            return rf_error_set(err, -EINVAL, "option -grid: %u connections for %u threads",
+            return rf_error_set(err, -EINVAL,
+                                "option -grid: %u connections are too few for %u threads",
                                 connections, comparison->options->load.threads);
         }
         comparison->points[comparison->points_count++] = (struct point){connections, depth};
@@ -107,10 +108,10 @@ static int parse_protocols(struct comparison *comparison, struct rf_error *err)
             i++;
         }
         if (i == FAMILIES_COUNT) {
-            return rf_error_set(err, -EINVAL,
-                                "option -protocols: '%.40s': allowed are binary, grpc and http, "
-                                "with commas between",
-                                at);
+            return rf_error_set(
+                err, -EINVAL,
+                "option -protocols: '%.40s': expected binary, grpc or http, separated by commas",
+                at);
         }
         if (i != BINARY && options->workload.keys_per_request > 1) {
             return rf_error_set(err, -EINVAL, "option -match-many is only for -protocols binary");
@@ -154,7 +155,7 @@ static void add_peer(struct comparison *comparison, enum rf_bench_protocol proto
 {
     const struct rf_bench_options *options = comparison->options;
     const struct rf_bench_peer *peer = rf_bench_peer_of(protocol);
-    /* Peers have no frames of many keys that would compare, and do not spin. */
+    /* Peers have no comparable multi-key requests, and no busy polling. */
     if (!options->peers || options->workload.keys_per_request > 1 || options->load.busy_poll) {
         return;
     }
@@ -240,7 +241,7 @@ static void stop_server(struct subject *subject)
     subject->fakes = NULL;
 }
 
-/* In a process of its own: a heap that has grown would change the speed, above all Go's. */
+/* Uses a separate process, because a grown heap would change the speed, especially Go's. */
 static int hold_idle(struct comparison *comparison, struct subject *subject, uint32_t count,
                      struct bench_idle *ret_idle, struct rf_error *err)
 {
@@ -262,8 +263,10 @@ static int measure_idle(struct comparison *comparison, struct subject *subject,
     }
     int code = hold_idle(comparison, subject, count, &subject->idle, err);
     if (code == 0 && subject->protocol == RF_BENCH_NGINX) {
-        /* nginx takes half of each connection's memory at its start. Only an nginx without room for
-         * the connections shows the size without them. */
+        /*
+         * nginx preallocates half of each connection's memory, so the baseline needs an instance
+         * that is not sized for the connections.
+         */
         struct bench_idle bare = {0};
         code = hold_idle(comparison, subject, 0, &bare, err);
         subject->idle.before_size = bare.before_size;
@@ -389,7 +392,7 @@ static int run(struct comparison *comparison, struct rf_error *err)
 
 int rf_bench_command_compare(struct rf_bench_context *context)
 {
-    static struct comparison comparison; /* large for a stack */
+    static struct comparison comparison; /* too large for the stack */
     struct rf_error err = {0};
     comparison.options = &context->options;
     if (parse_grid(&comparison, &err) < 0 || parse_protocols(&comparison, &err) < 0) {

@@ -21,7 +21,7 @@ int rf_bench_find_registry(struct rf_bench_options *options, struct rf_error *er
         *program = beside;
     }
     if (access(*program, X_OK) < 0) {
-        return rf_error_set(err, -errno, "%.180s: %s; name the registry program by -registry PATH",
+        return rf_error_set(err, -errno, "%.180s: %s; set the registry program with -registry PATH",
                             *program, rf_strerror(-errno));
     }
     return 0;
@@ -29,7 +29,7 @@ int rf_bench_find_registry(struct rf_bench_options *options, struct rf_error *er
 
 int rf_bench_fail(const struct rf_error *err)
 {
-    (void)fflush(stdout); /* what was printed before comes before */
+    (void)fflush(stdout); /* keep the order of the two streams */
     (void)fprintf(stderr, "regfast bench: %s\n", err->text);
     switch (err->code) {
     case -ECONNREFUSED:
@@ -74,8 +74,8 @@ int rf_bench_print(struct rf_bench_context *context, const struct bench_result *
     }
     if (errors == 0 && requests == 0) {
         (void)rf_error_set(&err, -EIO,
-                           "no request was answered while it was measured: a longer -duration may "
-                           "help, or a machine with less to do");
+                           "no request was answered during the measurement; use a longer -duration "
+                           "or a less busy host");
         return rf_bench_fail(&err);
     }
     if (requests > 0 && context->options.plot != NULL && print_plot(context, &report, &err) < 0) {

@@ -33,7 +33,7 @@ static int measure_and_print(struct rf_bench_context *context, const struct rf_b
     return code;
 }
 
-/* Measures a server of that protocol: the one that is named, or a ceiling that is started here. */
+/* Measures the given server, or else a ceiling that is started here. */
 static int run(struct rf_bench_context *context, enum rf_bench_protocol protocol, bool is_ours)
 {
     const struct rf_bench_options *options = &context->options;
@@ -53,7 +53,7 @@ static int run(struct rf_bench_context *context, enum rf_bench_protocol protocol
     }
     if (code == RF_ENOTFOUND) {
         struct rf_error hint = {0};
-        (void)rf_error_set(&hint, code, "%.160s; regfast groups lists the groups, -group names one",
+        (void)rf_error_set(&hint, code, "%.160s; select one with -group, see regfast groups",
                            err.text);
         err = hint;
     }
@@ -90,7 +90,7 @@ int rf_bench_command_members(struct rf_bench_context *context)
     }
     (void)printf("members=%u group=%s\n", config.members_count, config.group);
     if (fflush(stdout) != 0) {
-        (void)rf_error_set(&err, -EIO, "cannot print that they are there");
+        (void)rf_error_set(&err, -EIO, "cannot write to standard output");
         rf_bench_fake_members_free(fakes);
         return rf_bench_fail(&err);
     }
@@ -117,6 +117,6 @@ int rf_bench_command_respond(struct rf_bench_context *context)
         };
         code = rf_bench_respond(&config, &err);
     }
-    (void)code; /* it ends with an error only */
+    (void)code; /* it returns only on error */
     return rf_bench_fail(&err);
 }

@@ -47,21 +47,20 @@ static const struct command {
     const char *help;
     run_command *run;
     uint32_t scope;
-    const struct rf_bench_quick *lookups; /* in place of `run` */
+    const struct rf_bench_quick *lookups; /* replaces `run` */
 } commands[] = {
     {"load",
-     "Sends match requests to a registry. Shows how many it answers a second and how long an "
-     "answer "
-     "takes. Each answer is compared with a ring that is built here from the group's members.",
+     "Measures the throughput and latency of a registry with match requests. Verifies each answer "
+     "against a ring built from the group's members.",
      rf_bench_command_load, LOAD, NULL},
     {"ceiling",
-     "Shows what this machine can do: puts the same load on a program that answers every request "
-     "with the same bytes and looks at none. No registry can be faster here.",
+     "Measures the upper bound for this host: runs the same load against a server that answers "
+     "every request with fixed bytes, without parsing it.",
      rf_bench_command_ceiling, CEILING, NULL},
     {"compare",
-     "Starts a registry with each engine, the program of ceiling and, if they are installed, "
-     "the peers of each protocol. Measures all of them in turn at each point of a grid, and shows "
-     "the median of the rounds. They listen on free ports of 127.0.0.1 and are stopped at the end.",
+     "Starts the ceiling's server, a registry with each engine, and the installed peers of each "
+     "protocol, on free ports of 127.0.0.1. Measures them in interleaved rounds at each point of a "
+     "grid, and reports the median round.",
      rf_bench_command_compare, COMPARE, NULL},
     {"members",
      "Adds a group of many fake members to a running registry, and answers the registry's probes "
@@ -69,18 +68,16 @@ static const struct command {
      "them until it is stopped. Use it to measure a registry of your own with a group of any size.",
      rf_bench_command_members, MEMBERS, NULL},
     {"respond",
-     "Runs the program that ceiling measures by itself, for load from another machine. Send it "
-     "with "
-     "regfast bench load -protocol ceiling.",
+     "Runs only the ceiling's server, for load from another host. Generate the load with regfast "
+     "bench load -protocol ceiling.",
      rf_bench_command_respond, RESPOND, NULL},
     {"ring",
      "Measures how long it takes to find the owner of a key in a consistent-hash ring, without a "
      "network, and what it costs to build and to change a ring.",
      NULL, LOOKUPS, &rf_bench_ring},
     {"local",
-     "Measures regfast_local_match, which finds the owner of a key in the caller's own process: "
-     "while the group stays as it is, and while it changes. Also counts its system calls and "
-     "allocations.",
+     "Measures regfast_local_match, the in-process lookup of libregfast, with a stable and with a "
+     "changing group. Also counts its system calls and allocations.",
      NULL, LOOKUPS, &rf_bench_local},
 };
 
@@ -96,43 +93,41 @@ static const char *const protocol_choices[] = {"registry", "ceiling", NULL};
 
 static const struct rf_option table[] = {
     {"registries", "HOST:PORT",
-     "The registry's client address. Of a list, the first is measured. Also set by "
+     "Client address of the registry. Only the first of a list is measured. Also set by "
      "REGFAST_REGISTRIES.",
      RF_OPTION_HOST_PORTS, .short_name = "s", .is_given = &has_registries,
      .port_default = REGISTRY_PORT, .scope = LOAD, .default_value = "127.0.0.1:9800",
      .text = &values.load.server},
-    {"protocol", "NAME",
-     "What the server is: registry, or ceiling for one that regfast bench respond runs.",
+    {"protocol", "NAME", "Kind of server: registry, or ceiling for regfast bench respond.",
      RF_OPTION_CHOICE, .choices = protocol_choices, .scope = LOAD, .default_value = "registry",
      .number32 = &values.workload.protocol},
     {"listen", "HOST:PORT", "Address to listen on. Port 0 takes any free port and prints it.",
      RF_OPTION_BIND, .scope = RESPOND, .default_value = "127.0.0.1:0", .text = &values.listen},
-    {"connections", "N", "Number of connections, of all threads together.", RF_OPTION_NUMBER,
-     .min = 1, .max = RF_BENCH_CONNECTIONS_MAX, .scope = LOAD | CEILING | RESPOND,
-     .default_value = "8", .number32 = &values.load.connections},
-    {"depth", "N", "Requests in flight on each connection. With -rate: at most.", RF_OPTION_NUMBER,
-     .min = 1, .max = RF_BENCH_DEPTH_MAX, .scope = LOAD | CEILING, .default_value = "64",
-     .number32 = &values.load.depth},
+    {"connections", "N", "Total number of connections.", RF_OPTION_NUMBER, .min = 1,
+     .max = RF_BENCH_CONNECTIONS_MAX, .scope = LOAD | CEILING | RESPOND, .default_value = "8",
+     .number32 = &values.load.connections},
+    {"depth", "N", "Requests in flight on each connection; with -rate, the maximum.",
+     RF_OPTION_NUMBER, .min = 1, .max = RF_BENCH_DEPTH_MAX, .scope = LOAD | CEILING,
+     .default_value = "64", .number32 = &values.load.depth},
     {"threads", "N", "Threads that send requests. They share the connections.", RF_OPTION_NUMBER,
      .min = 1, .max = RF_BENCH_THREADS_MAX, .scope = RUNS, .default_value = "1",
      .number32 = &values.load.threads},
     {"group", "GROUP", "The group that all requests name, or that the fake members join.",
      RF_OPTION_TEXT, .scope = RUNS | MEMBERS, .default_value = "web",
      .text = &values.workload.group},
-    {"keys", "N", "Number of different keys. Each has 16 bytes.", RF_OPTION_NUMBER, .min = 1,
+    {"keys", "N", "Number of distinct keys, of 16 bytes each.", RF_OPTION_NUMBER, .min = 1,
      .max = RF_BENCH_KEYS_MAX, .scope = RUNS, .default_value = "10000",
      .number32 = &values.workload.keys_count},
     {"distribution", "NAME",
-     "How often each key is asked for: uniform, or zipf:EXPONENT, where key i comes in proportion "
-     "to 1 / i^EXPONENT. zipf means zipf:0.99.",
+     "Key distribution: uniform, or zipf:EXPONENT, where key i is drawn in proportion to 1 / "
+     "i^EXPONENT. zipf means zipf:0.99.",
      RF_OPTION_TEXT, .scope = RUNS, .default_value = "uniform", .text = &values.distribution},
     {"match-many", "K", "Keys in each request.", RF_OPTION_NUMBER, .min = 1,
      .max = RF_WIRE_KEYS_MAX, .scope = RUNS | RESPOND, .default_value = "1",
      .number32 = &values.workload.keys_per_request},
     {"rate", "R",
-     "Open loop: send this many requests a second, over all connections, each at its time. Its "
-     "latency counts from that time, even if it could only be sent later. 0: closed loop, the next "
-     "request goes out when one is answered.",
+     "Open loop: total requests per second, on a fixed schedule. Latency counts from the scheduled "
+     "time. 0 selects a closed loop, where each reply triggers the next request.",
      RF_OPTION_NUMBER, .max = RF_BENCH_RATE_MAX, .scope = RUNS, .default_value = "0",
      .number = &values.load.rate},
     {"warmup", "DURATION", "Time under load before the measurement begins.", RF_OPTION_DURATION,
@@ -140,34 +135,35 @@ static const struct rf_option table[] = {
     {"duration", "DURATION", "Length of the measurement.", RF_OPTION_DURATION, .min = 1,
      .max = DAY_MS, .scope = RUNS, .default_value = "2s", .number = &duration_ms},
     {"io", "ENGINE",
-     "Engine that sends the requests, and that answers them for ceiling: uring or epoll.",
+     "I/O engine of the load generator and of the ceiling's server: uring or epoll.",
      RF_OPTION_CHOICE, .choices = io_choices, .scope = LOAD | CEILING | RESPOND,
      .default_value = "uring", .number32 = &values.load.engine},
     {"busy-poll", NULL, "Spin instead of waiting for the kernel.", RF_OPTION_FLAG,
      .scope = RUNS | RESPOND, .flag = &values.load.busy_poll},
     {"cpu", "LIST",
-     "CPUs for the threads that send, in turn, as 1 or 1,3. none: any CPU. (default: any; if a "
-     "server is started here, the CPUs that it leaves free)",
+     "CPUs for the load generator's threads, such as 1 or 1,3; none for any CPU. Default: any CPU "
+     "that a server started here does not use.",
      RF_OPTION_TEXT, .scope = RUNS, .text = &values.cpu},
     {"server-cpu", "CPU",
-     "CPU for the server that is started here. none: any CPU. (default: 0, if there are two)",
+     "CPU for the server that is started here; none for any CPU. Default: 0, if there are two "
+     "CPUs.",
      RF_OPTION_TEXT, .scope = CEILING | COMPARE | RESPOND, .text = &values.server_cpu},
     {"grid", "CxD,...", "Points to measure, each CONNECTIONSxDEPTH.", RF_OPTION_TEXT,
      .scope = COMPARE, .default_value = "1x1,8x1,8x16,8x64,64x64,8x256", .text = &values.grid},
-    {"rounds", "N", "Rounds at each point. The median counts, so choose an odd number.",
+    {"rounds", "N", "Rounds at each point. The median is reported, so use an odd number.",
      RF_OPTION_NUMBER, .min = 1, .max = 101, .scope = COMPARE, .default_value = "5",
      .number32 = &values.rounds},
-    {"registry", "PATH", "Path of the registry program. (default: the one beside regfast)",
+    {"registry", "PATH", "Path of the registry program. Default: the one next to regfast.",
      RF_OPTION_TEXT, .scope = COMPARE, .text = &values.registry.program},
-    {"registry-args", "ARGUMENTS", "More arguments for the registry, with spaces between them.",
+    {"registry-args", "ARGUMENTS", "Extra arguments for the registry, separated by spaces.",
      RF_OPTION_TEXT, .scope = COMPARE, .text = &values.registry.arguments},
     {"baseline", "PATH",
-     "Another registry program, such as an older one. It is measured in the same rounds, by the "
+     "Another registry program, such as an older version, to measure in the same rounds with the "
      "binary protocol.",
      RF_OPTION_TEXT, .scope = COMPARE, .text = &values.baseline},
     {"protocols", "LIST",
-     "How the registry is asked, with commas between: binary (its peers are redis and memcached), "
-     "grpc (grpc-go), http (nginx).",
+     "Protocols to measure, separated by commas: binary (compared with redis and memcached), grpc "
+     "(grpc-go), http (nginx).",
      RF_OPTION_TEXT, .scope = COMPARE, .default_value = "binary", .text = &values.protocols},
     {"peers", NULL, "Measure the peers too. -peers=false leaves them out.", RF_OPTION_FLAG,
      .scope = COMPARE, .default_value = "true", .flag = &values.peers},
@@ -181,37 +177,36 @@ static const struct rf_option table[] = {
      .port_default = GOSSIP_PORT, .scope = MEMBERS, .default_value = "127.0.0.1:7370",
      .text = &values.gossip},
     {"churn", "DURATION",
-     "At this interval one member fails, or comes back. 0: the group does not change.",
+     "Interval at which one member leaves or rejoins. 0 keeps the group stable.",
      RF_OPTION_DURATION, .max = 3600000, .scope = MEMBERS, .default_value = "0",
      .number32 = &values.churn_ms},
     {"idle", "N",
-     "Measure each server's memory with so many open connections, after one request on each.",
+     "Measure each server's memory with this many open connections, after one request on each.",
      RF_OPTION_NUMBER, .max = RF_BENCH_IDLE_MAX, .scope = COMPARE, .default_value = "0",
      .number32 = &values.idle},
-    {"quick", NULL, "Smaller groups and few rounds: a check, not a measurement.", RF_OPTION_FLAG,
+    {"quick", NULL, "Use small groups and few rounds, as a smoke test.", RF_OPTION_FLAG,
      .scope = LOOKUPS, .flag = &values.quick},
     {"request-size", "BYTES", "Size of each request.", RF_OPTION_NUMBER, .min = 1,
      .max = RF_WIRE_REQUEST_SIZE_MAX, .scope = RESPOND, .default_value = "32",
      .number32 = &values.request_size},
-    {"check", NULL,
-     "Compare each answer with the ring that is built here. -check=false turns it off.",
+    {"check", NULL, "Verify each answer against a locally built ring. -check=false disables this.",
      RF_OPTION_FLAG, .scope = RUNS, .default_value = "true", .flag = &values.check},
     {"seed", "N", "Seed for the order of the keys.", RF_OPTION_NUMBER, .max = UINT64_MAX,
      .scope = RUNS, .default_value = "1", .number = &values.workload.seed},
     {"json", NULL, "Print JSON.", RF_OPTION_FLAG, .scope = RUNS | LOOKUPS, .flag = &values.json},
     {"csv", NULL, "Print comma-separated values.", RF_OPTION_FLAG, .scope = RUNS,
      .flag = &values.csv},
-    {"plot", "FILE", "Draw a picture too, as SVG. Needs gnuplot.", RF_OPTION_TEXT, .scope = RUNS,
+    {"plot", "FILE", "Also plot the results as SVG. Needs gnuplot.", RF_OPTION_TEXT, .scope = RUNS,
      .text = &values.plot},
-    {"help", NULL, "Print this text.", RF_OPTION_FLAG, .short_name = "h", .flag = &values.help},
+    {"help", NULL, "Print this help.", RF_OPTION_FLAG, .short_name = "h", .flag = &values.help},
     {"version", NULL, "Print the program's version.", RF_OPTION_FLAG, .flag = &values.version},
 };
 
 static const struct rf_options options = {table, sizeof(table) / sizeof(table[0])};
 
-/* ---- what the table cannot check ---- */
+/* ---- validation beyond the option table ---- */
 
-/* Digits and a point, as other numbers: no blank, sign or exponent. Returns -1 if it is none. */
+/* Accepts only digits and a decimal point. Returns -1 for anything else. */
 static double parse_decimal(const char *text)
 {
     char *end;
@@ -233,8 +228,8 @@ static int parse_distribution(const char *text, double *ret_exponent, struct rf_
     const double exponent = strncmp(text, "zipf:", 5) == 0 ? parse_decimal(text + 5) : -1;
     if (!(exponent > 0 && exponent <= 10)) {
         return rf_error_set(err, -EINVAL,
-                            "option -distribution: '%.40s': allowed are uniform, zipf and "
-                            "zipf:EXPONENT, above 0 and up to 10",
+                            "option -distribution: '%.40s': expected uniform, zipf or "
+                            "zipf:EXPONENT, with an exponent above 0 and at most 10",
                             text);
     }
     *ret_exponent = exponent;
@@ -253,7 +248,8 @@ static int parse_cpus(const char *text, struct rf_error *err)
             return code;
         }
         if (values.load.cpus_count == RF_BENCH_CPUS_MAX) {
-            return rf_error_set(err, -EINVAL, "option -cpu: allowed are %d", RF_BENCH_CPUS_MAX);
+            return rf_error_set(err, -EINVAL, "option -cpu: at most %d CPUs are allowed",
+                                RF_BENCH_CPUS_MAX);
         }
         values.load.cpus[values.load.cpus_count++] = (uint32_t)cpu;
         at = at[size] == ',' ? at + size + 1 : NULL;
@@ -261,7 +257,7 @@ static int parse_cpus(const char *text, struct rf_error *err)
     return 0;
 }
 
-/* Server and client on CPUs of their own, where they are both ours to place and there are two. */
+/* Gives the server and the generator separate CPUs, if we start both and have two CPUs. */
 static int set_cpus(uint32_t scope, struct rf_error *err)
 {
     cpu_set_t usable;
@@ -292,7 +288,7 @@ static int set_cpus(uint32_t scope, struct rf_error *err)
     return 0;
 }
 
-/* Adds the port that may be left out to the one address that the command uses. */
+/* Adds the default port to the command's address. */
 static int complete_address(uint32_t scope, struct rf_error *err)
 {
     static char text[RF_HOST_PORT_TEXT_SIZE];
@@ -350,10 +346,9 @@ static void print_help(const struct command *command)
     (void)printf("\nOptions:\n");
     rf_options_print(&options, command->scope, stdout);
     (void)printf("\n");
-    rf_options_print_text(
-        "Exit codes: 0 done, 1 failed, or there were errors in what was measured, "
-        "2 wrong usage, 4 no server answers.",
-        0, stdout);
+    rf_options_print_text("Exit status: 0 success, 1 the benchmark failed or saw errors, 2 usage "
+                          "error, 4 no server answers.",
+                          0, stdout);
 }
 
 static int fail_usage(const char *text)
@@ -362,13 +357,13 @@ static int fail_usage(const char *text)
     return RF_BENCH_USAGE;
 }
 
-/* So many connections as asked for, if the system lets us. */
+/* Raises the open file limit for the connections, if permitted. */
 static void raise_descriptors(void)
 {
     struct rlimit limit;
     if (getrlimit(RLIMIT_NOFILE, &limit) == 0) {
         limit.rlim_cur = limit.rlim_max;
-        (void)setrlimit(RLIMIT_NOFILE, &limit); /* what is missing shows when connecting */
+        (void)setrlimit(RLIMIT_NOFILE, &limit); /* a shortage is reported when connecting */
     }
 }
 
@@ -424,7 +419,7 @@ int main(int argc, char **argv)
     }
     const struct command *command = count > 0 ? find_command(argv[0]) : NULL;
     if (command == NULL) {
-        return fail_usage("which benchmark? See regfast bench --help");
+        return fail_usage("no benchmark given; see regfast bench --help");
     }
     if (values.help) {
         print_help(command);

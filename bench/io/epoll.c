@@ -26,7 +26,7 @@ int rf_bench_epoll_init(struct rf_bench_io *io, struct rf_error *err)
 void rf_bench_epoll_fini(struct rf_bench_io *io)
 {
     if (io->epoll.fd >= 0) {
-        (void)close(io->epoll.fd); /* nothing to lose */
+        (void)close(io->epoll.fd);
     }
     free(io->epoll.buffer);
 }
@@ -43,11 +43,11 @@ int rf_bench_epoll_add(struct rf_bench_io *io, uint32_t index, struct rf_error *
 static void watch(struct rf_bench_io *io, uint32_t index, uint32_t events)
 {
     struct epoll_event event = {.events = events, .data.u32 = index};
-    /* A watched socket can only be changed in vain if it is gone, which the next event tells. */
+    /* This fails only if the socket is gone, which the next event reports. */
     (void)epoll_ctl(io->epoll.fd, EPOLL_CTL_MOD, io->sockets[index].fd, &event);
 }
 
-/* Whether all is sent, or never will be: a lost connection is told by the next receive. */
+/* Returns true if everything is sent, or the connection is lost, which the next receive reports. */
 static bool send_rest(struct rf_bench_socket *socket)
 {
     ssize_t sent = send(socket->fd, socket->out, socket->out_size, MSG_NOSIGNAL | MSG_DONTWAIT);
@@ -96,7 +96,7 @@ static void close_socket(struct rf_bench_io *io, uint32_t index, int code,
                          struct rf_bench_event *ret_event)
 {
     struct rf_bench_socket *socket = &io->sockets[index];
-    (void)epoll_ctl(io->epoll.fd, EPOLL_CTL_DEL, socket->fd, NULL); /* it is watched */
+    (void)epoll_ctl(io->epoll.fd, EPOLL_CTL_DEL, socket->fd, NULL); /* cannot fail */
     socket->is_closed = true;
     socket->is_sending = false;
     ret_event->type = RF_BENCH_CLOSED;

@@ -48,11 +48,11 @@ void rf_bench_io_free(struct rf_bench_io *io)
     if (io == NULL) {
         return;
     }
-    rf_bench_uring_fini(io); /* before the sockets: the kernel lets go of their memory */
+    rf_bench_uring_fini(io); /* first, so that the kernel releases the sockets' buffers */
     rf_bench_epoll_fini(io);
     for (uint32_t i = 0; i < io->sockets_max; i++) {
         if (io->sockets[i].fd >= 0) {
-            (void)close(io->sockets[i].fd); /* nothing to lose */
+            (void)close(io->sockets[i].fd);
         }
     }
     free(io->sockets);

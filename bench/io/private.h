@@ -11,11 +11,12 @@
 #include "bench/io/io.h"
 
 enum {
-    RF_BENCH_EPOLL_EVENTS = 256,        /* of one round */
-    RF_BENCH_EPOLL_BUFFER = 256 * 1024, /* one for all: it stays in the cache */
-    RF_BENCH_URING_BUFFER = 32 * 1024, /* 256 replies of 48 bytes and room: one batch, one buffer */
-    RF_BENCH_URING_BUFFERS_MIN = 8,    /* as few as will do: they are used in turn, and each is */
-    RF_BENCH_URING_BUFFERS_MAX = 256,  /* cold after a turn */
+    RF_BENCH_EPOLL_EVENTS = 256,        /* per round */
+    RF_BENCH_EPOLL_BUFFER = 256 * 1024, /* shared by all sockets, so it stays in the cache */
+    RF_BENCH_URING_BUFFER = 32 * 1024,  /* holds a batch of 256 replies of 48 bytes */
+    RF_BENCH_URING_BUFFERS_MIN = 8, /* few, because they are used in rotation and a long rotation
+                                       evicts them from the cache */
+    RF_BENCH_URING_BUFFERS_MAX = 256,
 };
 
 struct rf_bench_socket {
@@ -29,16 +30,16 @@ struct rf_bench_socket {
 struct rf_bench_uring {
     struct io_uring ring;
     bool has_ring;
-    unsigned ready; /* completions of this round that are left */
+    unsigned ready; /* completions left in this round */
     struct io_uring_buf_ring *buffer_ring;
     uint8_t *buffers;
     unsigned buffers_count; /* a power of two */
-    int held;               /* buffer that the caller reads; -1: none */
+    int held;               /* the buffer lent to the caller; -1: none */
 };
 
 struct rf_bench_epoll {
     int fd;
-    int ready, at; /* events of this round, and the next one */
+    int ready, at; /* number of events in this round, and index of the next */
     uint8_t *buffer;
     struct epoll_event events[RF_BENCH_EPOLL_EVENTS];
 };

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * uring.c - one ring: multishot receives into provided buffers, one send a batch, and one system
- * call a round that submits the sends of the round before and waits.
+ * uring.c - multishot receives into provided buffers, one send per batch, and one system call per
+ * round, which submits the previous round's sends and waits.
  */
 #include <errno.h>
 #include <sys/mman.h>
@@ -11,7 +11,10 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 
-enum { OP_RECEIVE = 0, OP_SEND = 1 }; /* the lowest bit of user_data; the socket is above */
+enum {
+    OP_RECEIVE = 0,
+    OP_SEND = 1
+}; /* The lowest bit of user_data. The other bits are the socket's index. */
 
 enum { SPINS_BETWEEN_CLOCKS = 32 };
 
@@ -72,7 +75,7 @@ int rf_bench_uring_init(struct rf_bench_io *io, struct rf_error *err)
         return rf_error_set(err, code, "io_uring: %u buffers and %u files: %s; try --io epoll",
                             uring->buffers_count, io->sockets_max, rf_strerror(code));
     }
-    (void)io_uring_register_ring_fd(&uring->ring); /* saves a look-up, is not needed */
+    (void)io_uring_register_ring_fd(&uring->ring); /* an optional optimization */
     return 0;
 }
 
@@ -90,13 +93,15 @@ void rf_bench_uring_fini(struct rf_bench_io *io)
     }
 }
 
-/* There is room for a receive and a send of each socket, but receives that end are armed again
- * before the round's submissions have gone. */
+/*
+ * The queue holds a receive and a send per socket, but can fill up when finished receives are
+ * rearmed before the round is submitted.
+ */
 static struct io_uring_sqe *get_entry(struct rf_bench_uring *uring)
 {
     struct io_uring_sqe *entry = io_uring_get_sqe(&uring->ring);
     if (entry == NULL) {
-        (void)io_uring_submit(&uring->ring); /* what fails leaves the queue full: asserted below */
+        (void)io_uring_submit(&uring->ring); /* a failure is caught by the assertion below */
         entry = io_uring_get_sqe(&uring->ring);
     }
     RF_ASSERT(entry != NULL);
@@ -138,7 +143,7 @@ static bool has_work_to_run(struct io_uring *ring)
             (IORING_SQ_TASKRUN | IORING_SQ_CQ_OVERFLOW)) != 0;
 }
 
-/* Looks at shared memory only; the kernel is entered when it says that there is something. */
+/* Polls shared memory, and enters the kernel only when it flags pending work. */
 static int spin(struct rf_bench_uring *uring, uint64_t timeout_ns)
 {
     int code = io_uring_submit_and_get_events(&uring->ring);
@@ -158,7 +163,7 @@ static int spin(struct rf_bench_uring *uring, uint64_t timeout_ns)
                 return code;
             }
         }
-        /* Also after that: the kernel may leave the flag set though there is no work any more. */
+        /* Check the timeout here too: the kernel may leave the flag set without any work. */
         if (timeout_ns == 0 || rf_clock_ns() - start_ns >= timeout_ns) {
             break;
         }
@@ -182,7 +187,7 @@ int rf_bench_uring_wait(struct rf_bench_io *io, uint64_t timeout_ns)
 {
     struct rf_bench_uring *uring = &io->uring;
     int code = io->busy_poll ? spin(uring, timeout_ns) : block(uring, timeout_ns);
-    uring->ready = io_uring_cq_ready(&uring->ring); /* what comes later is of the next round */
+    uring->ready = io_uring_cq_ready(&uring->ring); /* later completions belong to the next round */
     return code;
 }
 

@@ -12,9 +12,9 @@ struct call {
     struct call *next_free;
     uint32_t position;
     size_t sent_size;  /* of the request's message */
-    size_t right_size; /* of the reply's message */
+    size_t right_size; /* size of the expected message */
     bool is_wrong;
-    char status[4]; /* grpc-status; empty: none has come */
+    char status[4]; /* grpc-status; empty until received */
 };
 
 struct rf_bench_grpc {
@@ -28,7 +28,7 @@ struct rf_bench_grpc {
     struct call calls[];
 };
 
-/* ---- what libnghttp2 calls ---- */
+/* ---- libnghttp2 callbacks ---- */
 
 static ssize_t on_message_wanted(nghttp2_session *session, int32_t stream, uint8_t *out,
                                  size_t size, uint32_t *flags, nghttp2_data_source *source,
@@ -209,7 +209,7 @@ ptrdiff_t rf_bench_grpc_write(struct rf_bench_grpc *grpc, uint32_t position, uin
         if (code < 0) {
             return rf_error_set(err, -EIO, "HTTP/2: %s", nghttp2_strerror(code));
         }
-        /* Call by call: otherwise libnghttp2 sends all heads first, and then all messages. */
+        /* Flush each call: otherwise libnghttp2 sends all headers first, and then all messages. */
         code = nghttp2_session_send(grpc->session);
     }
     if (code < 0) {
@@ -231,7 +231,8 @@ ptrdiff_t rf_bench_grpc_read(struct rf_bench_grpc *grpc, const struct rf_bench_o
         return rf_error_set(err, RF_EMALFORMED, "HTTP/2: %s", nghttp2_strerror((int)used));
     }
     if (!nghttp2_session_check_request_allowed(grpc->session)) {
-        return rf_error_set(err, RF_EMALFORMED, "the server sent GOAWAY, or speaks no HTTP/2");
+        return rf_error_set(err, RF_EMALFORMED,
+                            "the server sent GOAWAY, or does not support HTTP/2");
     }
     return used;
 }

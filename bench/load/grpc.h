@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * grpc.h - the client's side of one gRPC connection: unary calls of /R/Match, by libnghttp2.
- * Pure: bytes in, bytes and counts out.
+ * grpc.h - the client side of one gRPC connection: unary calls of /R/Match through libnghttp2. It
+ * does no I/O.
  *
  * The other protocols need no such state: their requests are slices of the workload, and their
- * replies come in order. Here the workload and the oracle hold only the messages.
+ * replies arrive in order. For gRPC, the workload and the oracle hold only the messages.
  */
 #ifndef RF_BENCH_LOAD_GRPC_H
 #define RF_BENCH_LOAD_GRPC_H
@@ -18,26 +18,26 @@
 struct rf_bench_grpc;
 
 /*
- * Makes a connection that has at most `depth` calls under way. Returns NULL: out of memory.
- * Ownership: `workload` is borrowed. Ended by rf_bench_grpc_free, which allows NULL.
+ * Creates a connection with at most `depth` concurrent calls. Returns NULL if out of memory.
+ * Ownership: `workload` is borrowed. Free with rf_bench_grpc_free, which accepts NULL.
  */
 struct rf_bench_grpc *rf_bench_grpc_new(const struct rf_bench_workload *workload, uint32_t depth);
 void rf_bench_grpc_free(struct rf_bench_grpc *grpc);
 
 /*
- * Begins the calls of `count` requests from `position` on. Returns the size of all that is to be
- * sent now. Call it after each read, also with a `count` of 0: HTTP/2 has bytes of its own to send.
+ * Starts calls for `count` requests from `position`. Returns the number of bytes to send. Call it
+ * after every read, even with a `count` of 0, to flush HTTP/2 control frames.
  * Lifetime: *ret_data is valid until the next call of this function.
- * Errors:   -EIO a reply was malformed, or out of memory: the connection is of no use any more.
+ * Errors: -EIO after a malformed reply or if out of memory; the connection is then unusable.
  */
 RF_NODISCARD ptrdiff_t rf_bench_grpc_write(struct rf_bench_grpc *grpc, uint32_t position,
                                            uint32_t count, const uint8_t **ret_data,
                                            struct rf_error *err);
 
 /*
- * Reads all of `data` and returns `size`. Counts the calls that end, in any order. A call is right
- * if it has the message of the oracle, and status 0. `oracle` NULL: any message is right.
- * Errors: RF_EMALFORMED these bytes are no HTTP/2, or the server ends the connection.
+ * Consumes all of `data` and returns `size`. Counts completed calls, in any order. A call is
+ * correct if it has status 0 and the oracle's message; without an oracle, any message.
+ * Errors: RF_EMALFORMED the data is not HTTP/2, or the server is closing the connection.
  */
 RF_NODISCARD ptrdiff_t rf_bench_grpc_read(struct rf_bench_grpc *grpc,
                                           const struct rf_bench_oracle *oracle, const uint8_t *data,

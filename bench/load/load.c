@@ -17,11 +17,11 @@
 #include "core/wire/wire.h"
 
 enum {
-    START_IN_NS = 1000 * 1000,  /* all threads have woken up by then */
+    START_IN_NS = 1000 * 1000,  /* time for all threads to wake up */
     TICK_NS = 20 * 1000 * 1000, /* how soon a new version of the group is noticed */
     PROGRESS_TICKS = 25,
     RETRY_TICKS = 5, /* after the group could not be fetched */
-    TRUTHS_MAX = 2,  /* fetched ones kept at a time: the current one and the next */
+    TRUTHS_MAX = 2,  /* the current one and the next */
 };
 
 int rf_bench_resolve(const char *server, struct rf_address *ret_address, struct rf_error *err)
@@ -66,7 +66,7 @@ int rf_bench_connect_and_greet(const char *server, enum rf_bench_protocol protoc
     }
     /* Eight bytes always fit a new socket. */
     if (send(fd, rf_wire_preface, RF_WIRE_PREFACE_SIZE, MSG_NOSIGNAL) != RF_WIRE_PREFACE_SIZE) {
-        int code = rf_error_set(err, -EPIPE, "%s: closed at once", server);
+        int code = rf_error_set(err, -EPIPE, "%s: the connection was closed immediately", server);
         (void)close(fd);
         return code;
     }
@@ -75,10 +75,10 @@ int rf_bench_connect_and_greet(const char *server, enum rf_bench_protocol protoc
 
 /* ---- threads ---- */
 
-/* How far the server has come at one moment. */
+/* The server's progress at one instant. */
 struct sample {
     uint64_t now_ns, answered;
-    uint64_t cpu_ns; /* 0: not known */
+    uint64_t cpu_ns; /* 0: unknown */
 };
 
 struct run {
@@ -111,7 +111,7 @@ static int check(const struct rf_bench_load_config *config, struct rf_error *err
         }
     }
     if (config->connections < config->threads) {
-        return rf_error_set(err, -EINVAL, "%u connections for %u threads: each needs one",
+        return rf_error_set(err, -EINVAL, "%u connections are too few for %u threads",
                             config->connections, config->threads);
     }
     return 0;
@@ -165,7 +165,7 @@ static bool has_failed(const struct run *run)
     return run->started < run->config->threads;
 }
 
-/* Waits until the threads that have started are ready, and lets them run or end. */
+/* Waits until all started threads are ready, then lets them run or exit. */
 static bool open_gate(struct run *run)
 {
     struct rf_bench_shared *shared = &run->shared;
@@ -183,7 +183,7 @@ static bool open_gate(struct run *run)
     return is_open;
 }
 
-/* ---- while they run ---- */
+/* ---- during the run ---- */
 
 static void free_old_oracles(struct run *run)
 {
@@ -204,7 +204,7 @@ static void replace_oracle(struct run *run)
         all_have_it = all_have_it && atomic_load(&run->threads[i].oracle_in_use) == current;
     }
     if (!all_have_it) {
-        return; /* so whoever reads, reads the current one, and all others can be freed */
+        return; /* old oracles can be freed only when all threads use the current one */
     }
     free_old_oracles(run);
     for (size_t i = 0; i < TRUTHS_MAX && place == NULL; i++) {
@@ -214,7 +214,7 @@ static void replace_oracle(struct run *run)
     struct rf_bench_oracle *oracle;
     int code = rf_bench_oracle_fetch(run->config->workload, run->config->client, &oracle, NULL);
     if (code < 0) {
-        run->retry_ticks = RETRY_TICKS; /* answers are skipped, and counted so, until then */
+        run->retry_ticks = RETRY_TICKS; /* until then, answers count as skipped */
         return;
     }
     *place = oracle;
@@ -378,7 +378,7 @@ static void free_run(struct run *run)
         struct rf_bench_thread *thread = &run->threads[i];
         for (uint32_t j = 0; j < thread->connections_count; j++) {
             if (thread->fds[j] >= 0) {
-                (void)close(thread->fds[j]); /* nothing to lose */
+                (void)close(thread->fds[j]);
             }
         }
         free(thread->fds);
@@ -396,7 +396,7 @@ static int run_threads(struct run *run, struct rf_error *err)
         watch(run);
     }
     for (uint32_t i = 0; i < run->started; i++) {
-        (void)pthread_join(run->threads[i].id, NULL); /* they are ours, and not joined yet */
+        (void)pthread_join(run->threads[i].id, NULL); /* cannot fail */
     }
     return code < 0 ? code : first_failure(run, err);
 }

@@ -21,7 +21,7 @@ static struct rf_wire_owner owner_of(const struct rf_bench_member *member)
                                   .addr = rf_slice_text(member->addr)};
 }
 
-/* As MATCH_MANY has it. */
+/* Encodes an entry of MATCH_MANY. */
 static size_t encode_entry(uint8_t *out, const struct rf_wire_owner *owner)
 {
     uint8_t *at = out;
@@ -73,7 +73,7 @@ static size_t encode_answer(uint8_t out[ANSWER_SIZE_MAX],
     return 0;
 }
 
-/* One piece of memory: answers, slots, bytes. */
+/* One allocation holds the answers, slots and bytes. */
 static struct rf_bench_oracle *allocate(size_t members_count, size_t draws_count)
 {
     struct rf_bench_oracle *oracle = calloc(1, sizeof(*oracle));

@@ -9,11 +9,10 @@
 
 enum {
     ID_OFFSET = 8,        /* of the request id in a header */
-    TEXT_LINE_MAX = 1024, /* of redis and memcached: longer than any error's text */
-    HTTP_HEAD_MAX = 1024, /* those of the registry and of nginx have less than 200 bytes */
+    TEXT_LINE_MAX = 1024, /* for Redis and memcached; longer than any error message */
+    HTTP_HEAD_MAX = 1024, /* the registry and nginx send less than 200 bytes */
 };
 
-/* A reader's place. */
 struct reader {
     const struct rf_bench_workload *workload;
     const struct rf_bench_oracle *oracle;
@@ -30,8 +29,10 @@ static uint64_t load64(const uint8_t *at)
     return value;
 }
 
-/* Words: answers are short, and a call costs more. The last one overlaps what is before it, which
- * for `size` < 8 is up to seven bytes before `a` and `b`: compared too. */
+/*
+ * Compares by words, because answers are too short to pay for a memcmp call. The last word overlaps
+ * the previous one. If `size` < 8, up to seven bytes before `a` and `b` are compared too.
+ */
 static bool is_equal(const uint8_t *a, const uint8_t *b, size_t size)
 {
     uint64_t difference = load64(a + size - 8) ^ load64(b + size - 8);
@@ -74,7 +75,7 @@ static const uint16_t *slots_of(const struct reader *reader)
 
 /* ---- the registry ---- */
 
-/* Entries may be shorter than a word; few are. */
+/* Handles the rare entries that are shorter than a word. */
 static inline bool is_entry(const uint8_t *at, const struct rf_bench_answer *answer)
 {
     return RF_LIKELY(answer->size >= 8) ? is_equal(at, answer->bytes, answer->size)
@@ -102,7 +103,7 @@ static bool is_many_right(const struct reader *reader, const uint8_t *payload, s
            are_entries_right(reader, payload + 10, payload + size);
 }
 
-/* Not as the oracle has it, or there is none: why? */
+/* Classifies a reply that differs from the oracle, or has none to compare with. */
 static void judge(struct reader *reader, const struct rf_wire_header *header,
                   const uint8_t *payload)
 {
@@ -112,11 +113,11 @@ static void judge(struct reader *reader, const struct rf_wire_header *header,
     bool has_ids = reader->workload->config.protocol == RF_BENCH_REGISTRY;
     uint8_t op = keys_count == 1 ? RF_WIRE_MATCH : RF_WIRE_MATCH_MANY;
     if (has_ids && header->request_id != reader->position) {
-        note(reader, &tally->wrong, "answered is another request", "", 0);
+        note(reader, &tally->wrong, "the reply has another request id", "", 0);
     } else if (header->status != RF_WIRE_OK) {
         note(reader, &tally->refused, "refused: ", payload, header->payload_size);
     } else if (header->op != op || header->payload_size < 8) {
-        note(reader, &tally->wrong, "answered is another operation", "", 0);
+        note(reader, &tally->wrong, "the reply has another operation", "", 0);
     } else if (oracle == NULL) {
         return;
     } else if (rf_load_le64(payload) != oracle->version) {
@@ -130,7 +131,7 @@ static void judge(struct reader *reader, const struct rf_wire_header *header,
     }
 }
 
-/* The reply at `at`, whatever it is. Returns its size, 0: it is cut, or RF_EMALFORMED. */
+/* Parses any reply at `at`. Returns its size, 0 if it is incomplete, or RF_EMALFORMED. */
 static ptrdiff_t read_frame(struct reader *reader, const uint8_t *at, size_t size)
 {
     if (size < RF_WIRE_HEADER_SIZE) {
@@ -145,7 +146,7 @@ static ptrdiff_t read_frame(struct reader *reader, const uint8_t *at, size_t siz
         return 0;
     }
     if (reader->in_flight == 0) {
-        return rf_error_set(reader->err, RF_EMALFORMED, "a reply that nobody asked for: %s %.*s",
+        return rf_error_set(reader->err, RF_EMALFORMED, "unsolicited reply: %s %.*s",
                             rf_wire_status_name(header.status),
                             header.payload_size < 120 ? (int)header.payload_size : 120,
                             (const char *)at + RF_WIRE_HEADER_SIZE);
@@ -156,9 +157,9 @@ static ptrdiff_t read_frame(struct reader *reader, const uint8_t *at, size_t siz
 }
 
 /*
- * Replies to single matches that are right, from the front. Returns how many bytes. Those of
- * another version are not checked, though most are the same but for that: they take no longer, or
- * a group that changes would be measured with a slower generator.
+ * Fast path: skips leading correct MATCH replies, and returns their size. Replies of another
+ * version count as unchecked, but also take this path, so that a changing group does not slow down
+ * the generator.
  */
 static size_t skip_right_matches(struct reader *reader, const uint8_t *data, size_t size)
 {
@@ -197,14 +198,14 @@ static size_t skip_right_matches(struct reader *reader, const uint8_t *data, siz
 
 /* ---- redis and memcached ---- */
 
-/* Size of the line at `at` with its CR LF. 0: it is cut; RF_EMALFORMED: too long for one. */
+/* Size of the line at `at`, including CR LF; 0 if incomplete; RF_EMALFORMED if too long. */
 static ptrdiff_t line_size(const uint8_t *at, size_t size, struct rf_error *err)
 {
     const uint8_t *end = memchr(at, '\n', size < TEXT_LINE_MAX ? size : TEXT_LINE_MAX);
     if (end == NULL) {
         return size < TEXT_LINE_MAX
                    ? 0
-                   : rf_error_set(err, RF_EMALFORMED, "a line of over %d bytes", TEXT_LINE_MAX);
+                   : rf_error_set(err, RF_EMALFORMED, "a line exceeds %d bytes", TEXT_LINE_MAX);
     }
     return end - at + 1;
 }
@@ -242,7 +243,7 @@ static ptrdiff_t read_text(struct reader *reader, const uint8_t *at, size_t size
     memcpy(line, at, (size_t)head_size);
     line[head_size] = '\0';
     if (reader->in_flight == 0 || !is_known_line(reader->workload->config.protocol, line)) {
-        return rf_error_set(reader->err, RF_EMALFORMED, "not an answer: '%.*s'",
+        return rf_error_set(reader->err, RF_EMALFORMED, "malformed reply: '%.*s'",
                             (int)strcspn(line, "\r\n"), line);
     }
     long rest = value_size(line);
@@ -293,7 +294,7 @@ static void judge_http(struct reader *reader, const char *head, const uint8_t *b
     }
 }
 
-/* The head's Content-Length; -1: it has none. */
+/* Returns the Content-Length, or -1 if there is none. */
 static long body_size_of(const char *head)
 {
     for (const char *at = strchr(head, '\n'); at != NULL; at = strchr(at + 1, '\n')) {
@@ -304,14 +305,15 @@ static long body_size_of(const char *head)
     return -1;
 }
 
-/* Returns the size of the reply at `at`, 0: it is cut, or RF_EMALFORMED. */
+/* Returns the size of the reply at `at`, 0 if it is incomplete, or RF_EMALFORMED. */
 static ptrdiff_t read_http(struct reader *reader, const uint8_t *at, size_t size)
 {
     const uint8_t *end = memmem(at, size < HTTP_HEAD_MAX ? size : HTTP_HEAD_MAX, "\r\n\r\n", 4);
     if (end == NULL) {
-        return size < HTTP_HEAD_MAX ? 0
-                                    : rf_error_set(reader->err, RF_EMALFORMED,
-                                                   "a head of over %d bytes", HTTP_HEAD_MAX);
+        return size < HTTP_HEAD_MAX
+                   ? 0
+                   : rf_error_set(reader->err, RF_EMALFORMED,
+                                  "the response header exceeds %d bytes", HTTP_HEAD_MAX);
     }
     const size_t head_size = (size_t)(end - at) + 4;
     char head[HTTP_HEAD_MAX + 1];
@@ -319,7 +321,7 @@ static ptrdiff_t read_http(struct reader *reader, const uint8_t *at, size_t size
     head[head_size] = '\0';
     const long body_size = body_size_of(head);
     if (reader->in_flight == 0 || body_size < 0 || body_size > RF_WIRE_REPLY_SIZE_MAX) {
-        return rf_error_set(reader->err, RF_EMALFORMED, "not an answer: '%.*s'",
+        return rf_error_set(reader->err, RF_EMALFORMED, "malformed reply: '%.*s'",
                             (int)strcspn(head, "\r"), head);
     }
     if (size - head_size < (size_t)body_size) {

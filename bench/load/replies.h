@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * replies.h - reads what a server answers, in each protocol except gRPC, and compares it with the
- * oracle. Pure: bytes in, counts out.
+ * replies.h - parses the replies of every protocol except gRPC, and compares them with the oracle.
+ * It does no I/O.
  *
- * A right answer is found by comparing its bytes: some ten instructions. Only what differs is
- * looked at more closely: another version of the group, an error, a wrong answer, or bytes that
- * are no reply at all.
+ * A correct reply is recognized by a byte comparison of about ten instructions. Only a mismatch is
+ * parsed and classified: another group version, an error, a wrong answer, or malformed data.
  */
 #ifndef RF_BENCH_LOAD_REPLIES_H
 #define RF_BENCH_LOAD_REPLIES_H
@@ -18,28 +17,27 @@
 #include "bench/load/workload.h"
 #include "core/base/error.h"
 
-/* What came so far. */
+/* Running totals of the replies. */
 struct rf_bench_tally {
-    uint64_t answered; /* replies of any kind */
-    uint64_t checked;  /* keys whose answer was compared with the oracle */
-    uint64_t skipped;  /* keys whose answer is of another version of the group */
-    uint64_t refused;  /* error replies, and redis' and memcached's misses */
-    uint64_t wrong;    /* replies with another request id, another answer, another number of them */
-    uint64_t newest_version;     /* of the replies that were skipped; 0: none */
-    struct rf_error first_error; /* text of the first refused or wrong one */
+    uint64_t answered;           /* replies of any kind */
+    uint64_t checked;            /* keys whose answer was compared with the oracle */
+    uint64_t skipped;            /* keys answered from another version of the group */
+    uint64_t refused;            /* error replies, and misses of Redis and memcached */
+    uint64_t wrong;              /* replies with a wrong request id, answer or count */
+    uint64_t newest_version;     /* among the skipped replies; 0: none */
+    struct rf_error first_error; /* describes the first refused or wrong reply */
 };
 
-/* Counts an error in `counter`, which is one of the tally's. The first error keeps its text. */
+/* Increments `counter`, a field of `tally`. Only the first error's message is kept. */
 void rf_bench_tally_note(struct rf_bench_tally *tally, uint64_t *counter, uint32_t position,
                          const char *what, const void *text, size_t text_size);
 
 /*
- * Reads the whole replies at the front of `data`, which answer the requests from *position on, at
- * most `in_flight` of them. `oracle` NULL: nothing is compared but request ids.
+ * Parses the complete replies at the start of `data`, at most `in_flight`, for the requests from
+ * *position, which is advanced. Without an oracle, only request ids are compared.
  *
- * Returns how many bytes these were; the rest is the beginning of a reply. *position has moved.
- * Errors: RF_EMALFORMED these bytes are no reply, or one to a request that was not made; the
- *         connection is of no use any more.
+ * Returns the number of bytes consumed; the rest is a partial reply.
+ * Errors: RF_EMALFORMED for a malformed or unsolicited reply; the connection is then unusable.
  */
 RF_NODISCARD ptrdiff_t rf_bench_replies_read(const struct rf_bench_workload *workload,
                                              const struct rf_bench_oracle *oracle,

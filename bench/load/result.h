@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * result.h - what one measurement found: the load generator makes it, the report
- * prints it.
+ * result.h - the result of one measurement, passed from the load generator to the report.
  */
 #ifndef RF_BENCH_LOAD_RESULT_H
 #define RF_BENCH_LOAD_RESULT_H
@@ -20,40 +19,41 @@ struct bench_idle {
 };
 
 /*
- * One point: a server under one shape of load. Where several rounds were run, all that is measured
- * is of one of them, the round whose requests_per_second is the median, so that the figures of a
- * row belong together; the errors are those of all rounds.
+ * One server under one load. With several rounds, the figures are those of the round with the
+ * median requests_per_second, so that they are consistent. Errors are totals of all rounds.
  */
 struct bench_result {
     const char *name;          /* "ceiling", "registry", "redis" and so on; static */
-    const char *engine;        /* the server's: "uring", "epoll"; NULL: it has no choice; static */
+    const char *engine;        /* the server's: "uring", "epoll" or NULL; static */
     const char *client_engine; /* the generator's: "uring", "epoll"; static */
     bool busy_poll;            /* server and generator spin instead of blocking */
-    uint32_t connections;      /* of all threads together */
+    uint32_t connections;      /* total of all threads */
     uint32_t depth;            /* requests in flight on each connection */
     uint32_t threads;          /* of the generator */
     uint32_t keys_per_request; /* 1: single matches */
     uint32_t rounds;
-    double rate;                /* open loop: intended requests a second; 0: closed loop */
+    double rate;                /* open loop: target requests per second; 0: closed loop */
     uint64_t duration_ns;       /* of the round, without its warm-up */
-    uint64_t requests;          /* measured; of an open loop those due in the round, late or not */
-    double requests_per_second; /* answered in the round, median; keys: times keys_per_request */
+    uint64_t requests;          /* measured; in an open loop, all that were due in the round */
+    double requests_per_second; /* answered, in the median round */
     double requests_per_second_min, requests_per_second_max; /* of the rounds */
     uint64_t bytes_sent, bytes_received;                     /* in the round */
     uint64_t checked; /* answers compared with the local ring, in all rounds */
-    uint64_t skipped; /* answers that could not be: the group changed meanwhile */
+    uint64_t skipped; /* answers not checked because the group changed */
     uint64_t errors;  /* error replies, wrong answers, lost connections, in all rounds */
-    double ratio;     /* of requests_per_second to that of the ceiling of the same shape and engine;
-                         0: no ceiling was measured */
+    double ratio; /* requests_per_second relative to the ceiling with the same load and engine; 0:
+                     no ceiling was measured */
 
-    /* These are known of a server that the benchmark has started; otherwise 0. */
-    double requests_per_cpu_second; /* of all its threads, kernel included; a median of its own */
-    double server_cpus;             /* how many it kept busy */
+    /* These are 0 unless the benchmark started the server. */
+    double requests_per_cpu_second; /* all threads, user and kernel time; a separate median */
+    double server_cpus;             /* CPU utilization; 1 is one full CPU */
     char server_busy_poll[RF_BENCH_SETTING_SIZE]; /* a registry's -busy-poll */
     struct bench_idle idle;
 
-    /* Nanoseconds from the send of a request, in an open loop from when it should have been sent,
-     * to its reply. Owned by whoever made the result; never NULL. */
+    /*
+     * Nanoseconds from sending a request (in an open loop, from its due time) to its reply. Owned
+     * by the result; never NULL.
+     */
     struct rf_histogram *latencies;
 };
 

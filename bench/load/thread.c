@@ -13,9 +13,9 @@
 #include "core/wire/wire.h"
 
 enum {
-    WAIT_MAX_NS = 100 * 1000 * 1000, /* to look at the clock and the oracle now and then */
-    SPIN_BELOW_NS = 200 * 1000,      /* the next send is so near that sleeping might miss it */
-    INPUT_MAX = 2 * RF_WIRE_REPLY_SIZE_MAX, /* of a cut reply and what follows it */
+    WAIT_MAX_NS = 100 * 1000 * 1000,        /* to poll the clock and the oracle regularly */
+    SPIN_BELOW_NS = 200 * 1000,             /* sleeping for less might miss the next send */
+    INPUT_MAX = 2 * RF_WIRE_REPLY_SIZE_MAX, /* a partial reply and the data after it */
 };
 
 /* Requests that were sent together. */
@@ -30,11 +30,11 @@ struct connection {
     uint64_t answered;
     uint32_t position; /* of the next reply in the workload */
     uint32_t send_position;
-    uint32_t batch_first, batch_end; /* in `batches`, which has depth + 1 places */
+    uint32_t batch_first, batch_end; /* indexes into `batches`, a ring of depth + 1 entries */
     bool is_lost;
-    bool is_dirty; /* may have something to send: in the list */
+    bool is_dirty; /* listed in `dirty` */
     struct batch *batches;
-    uint8_t *input; /* the beginning of a reply */
+    uint8_t *input; /* a partial reply */
     size_t input_size, input_max;
     struct rf_bench_grpc *grpc; /* NULL: another protocol */
 };
@@ -47,12 +47,12 @@ struct loop {
     struct rf_bench_io *io;
     struct connection *connections;
     struct batch *batches;
-    uint32_t *dirty; /* connections to look at when the round's events are done */
+    uint32_t *dirty; /* connections to flush at the end of the round */
     uint32_t dirty_count;
     uint32_t in_ring_count;
     struct rf_bench_schedule schedule;
     uint64_t scheduled; /* requests of the schedule that have become due */
-    uint64_t round_ns;  /* when this round's events were there */
+    uint64_t round_ns;  /* when this round's wait returned */
     bool is_measuring;
     bool is_stopping;
     struct rf_bench_counts before; /* what was counted before the measurement began */
@@ -121,7 +121,7 @@ static void send_due(struct loop *loop, uint32_t index, uint64_t now_ns)
         uint64_t count = until - connection->sent;
         uint64_t in_row = workload->requests_count - connection->send_position;
         if (count > in_row) {
-            count = in_row; /* the rest from the front, by another send */
+            count = in_row; /* the rest wraps around, in another send */
         }
         const uint8_t *data = NULL;
         size_t size = write_requests(loop, index, (uint32_t)count, &data);
@@ -141,7 +141,7 @@ static void send_due(struct loop *loop, uint32_t index, uint64_t now_ns)
     }
 }
 
-/* Nothing is due after the end, however late this thread comes to it. */
+/* No request is due after the end, even if this thread runs late. */
 static void schedule(struct loop *loop, uint64_t now_ns)
 {
     uint32_t count = loop->thread->connections_count;
@@ -193,7 +193,8 @@ static void record_batches(struct loop *loop, struct connection *connection, uin
                 connection->batch_first = 0;
             }
             if (connection->batch_first == connection->batch_end) {
-                connection->batch_first = connection->batch_end = 0; /* one place stays warm */
+                connection->batch_first = connection->batch_end =
+                    0; /* keeps one entry in the cache */
             }
         }
     }
@@ -202,7 +203,7 @@ static void record_batches(struct loop *loop, struct connection *connection, uin
     }
 }
 
-/* Open loop: each from when it was due; counted is what was due while measuring. */
+/* Open loop: records latency from the due time, for requests due during the measurement. */
 static void record_due(struct loop *loop, struct connection *connection, uint64_t count)
 {
     uint32_t index = (uint32_t)(connection - loop->connections);
@@ -216,7 +217,7 @@ static void record_due(struct loop *loop, struct connection *connection, uint64_
     }
 }
 
-/* Whole replies at the front of `data`. Returns their size. */
+/* Consumes the complete replies at the start of `data`, and returns their size. */
 static size_t read_replies(struct loop *loop, uint32_t index, const uint8_t *data, size_t size)
 {
     struct connection *connection = &loop->connections[index];
@@ -285,7 +286,7 @@ static void on_received(struct loop *loop, uint32_t index, const uint8_t *data, 
         }
     }
     if (!is_kept) {
-        lose(loop, index, "no memory for a cut reply");
+        lose(loop, index, "partial reply: out of memory");
     }
     mark(loop, index);
 }
@@ -303,7 +304,7 @@ static void handle_events(struct loop *loop)
             break;
         case RF_BENCH_CLOSED:
             lose(loop, event.index,
-                 event.code == 0 ? "the server has closed it" : rf_strerror(event.code));
+                 event.code == 0 ? "closed by the server" : rf_strerror(event.code));
             break;
         }
     }
@@ -411,8 +412,10 @@ static int run(struct loop *loop)
         code = run_until(loop, shared->stop_ns);
         flush(loop); /* what fell due since the last round */
     }
-    /* In a closed loop what comes after is checked but not counted; in an open one what was due
-     * before is counted however late it is. */
+    /*
+     * In a closed loop, later replies are checked but not counted. In an open loop, every request
+     * due before the end is counted, however late its reply.
+     */
     thread->counts.bytes_sent = loop->counts.bytes_sent - loop->before.bytes_sent;
     thread->counts.bytes_received = loop->counts.bytes_received - loop->before.bytes_received;
     loop->is_stopping = true;
@@ -489,7 +492,7 @@ static void tear_down(struct loop *loop)
     free(loop->batches);
 }
 
-/* Whether there is something to run. */
+/* Returns false if the run was abandoned. */
 static bool pass_gate(struct rf_bench_shared *shared)
 {
     (void)pthread_mutex_lock(&shared->mutex);

@@ -50,8 +50,7 @@ void rf_bench_draw_uniform(uint32_t *draws, size_t draws_count, uint32_t keys_co
     struct rf_random random = {seed};
     for (size_t done = 0; done < draws_count; done += keys_count) {
         size_t count = draws_count - done < keys_count ? draws_count - done : keys_count;
-        /* Each number goes to a random place among those before it (Fisher and Yates, inside out);
-         * what would go past the end of a last, cut order is left out. */
+        /* Inside-out Fisher-Yates shuffle. The last permutation may be truncated. */
         for (uint32_t number = 0; number < keys_count; number++) {
             uint64_t place = rf_random_below(&random, number + 1);
             if (number < count && place != number) {
@@ -93,7 +92,7 @@ int rf_bench_draw_zipf(uint32_t *draws, size_t draws_count, uint32_t keys_count,
     }
     struct rf_random random = {seed};
     for (size_t i = 0; i < draws_count; i++) {
-        double fraction = (double)(rf_random_next(&random) >> 11) * 0x1p-53; /* 0 <= it < 1 */
+        double fraction = (double)(rf_random_next(&random) >> 11) * 0x1p-53; /* in [0, 1) */
         draws[i] = find_weight(cumulated, keys_count, fraction * sum);
     }
     free(cumulated);
@@ -243,7 +242,7 @@ int rf_bench_workload_init(struct rf_bench_workload *workload,
                             RF_WIRE_REQUEST_SIZE_MAX);
     }
     size_t requests_size = (size_t)workload->requests_count * workload->request_size;
-    workload->requests = malloc(requests_size + 1); /* encoders of text end with a NUL */
+    workload->requests = malloc(requests_size + 1); /* the text encoders append a NUL */
     workload->draws =
         malloc((size_t)workload->requests_count * per_request * sizeof(*workload->draws));
     if (workload->requests == NULL || workload->draws == NULL) {

@@ -28,7 +28,7 @@ struct local_counts local_count(void (*run)(void *user), void *user)
 static _Thread_local volatile uint64_t allocations;
 static _Thread_local volatile uint64_t system_calls;
 
-/* glibc's own names for what is put before it. */
+/* glibc's implementations of the functions that we interpose. */
 void *__libc_malloc(size_t size);
 void *__libc_calloc(size_t count, size_t size);
 void *__libc_realloc(void *pointer, size_t size);
@@ -71,7 +71,7 @@ struct task {
     struct local_counts counts;
 };
 
-/* The call is not made, and fails. */
+/* The trapped call is not executed, and fails. */
 static void on_system_call(int signal_number, siginfo_t *info, void *context)
 {
     ucontext_t *interrupted = context;
@@ -87,7 +87,7 @@ static void on_system_call(int signal_number, siginfo_t *info, void *context)
 #endif
 }
 
-/* For the thread's life, which ends by the one call that is left to it. */
+/* The filter is permanent, and allows only the thread's exit. */
 static bool trap_system_calls(void)
 {
     struct sock_filter filter[] = {
@@ -105,7 +105,7 @@ static bool trap_system_calls(void)
 static void *run_task(void *argument)
 {
     struct task *task = argument;
-    void *volatile block = malloc(1); /* the first one of a thread makes system calls */
+    void *volatile block = malloc(1); /* a thread's first malloc makes system calls */
     free(block);
     if (!trap_system_calls()) {
         task->run(task->user);
@@ -113,7 +113,7 @@ static void *run_task(void *argument)
     }
     system_calls = 0;
     allocations = 0;
-    (void)syscall(SYS_getppid); /* the counters count */
+    (void)syscall(SYS_getppid); /* self-test of the counters */
     block = malloc(1);
     free(block);
     RF_ASSERT(system_calls >= 1 && allocations == 1);
@@ -122,7 +122,7 @@ static void *run_task(void *argument)
     task->run(task->user);
     task->counts = (struct local_counts){
         .is_counted = true, .system_calls = system_calls, .allocations = allocations};
-    (void)syscall(SYS_exit, 0); /* returning would make others */
+    (void)syscall(SYS_exit, 0); /* returning would make other system calls */
     return NULL;
 }
 

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * count.h - counts the system calls and the allocations of one thread.
+ * count.h - counts the system calls and allocations of one thread.
  *
- * Allocations by the program's own malloc and its kin, which the shared libraries call too. System
- * calls by a seccomp filter of the thread, under which each one becomes a signal: nothing is missed
- * or sampled, and a loop that makes none runs as fast as ever. What the vDSO answers is none.
+ * Allocations are counted by interposing malloc and related functions, also for shared libraries. A
+ * seccomp filter turns each system call of the thread into a signal, so the count is exact, and a
+ * loop without system calls is not slowed down. vDSO calls do not count.
  */
 #ifndef RF_BENCH_LOCAL_COUNT_H
 #define RF_BENCH_LOCAL_COUNT_H
@@ -19,8 +19,8 @@ struct local_counts {
 };
 
 /*
- * Calls `run` with `user` in a new thread, and counts what it does. Before that, it must count a
- * system call and an allocation that are made on purpose; aborts if not.
+ * Calls `run(user)` in a new thread, and returns the counts. First verifies the counters with a
+ * deliberate system call and allocation, and aborts if either is missed.
  */
 struct local_counts local_count(void (*run)(void *user), void *user);
 

@@ -154,7 +154,7 @@ static void *run(void *argument)
     while (!atomic_load(&feed->is_over) && feed->code >= 0) {
         const uint64_t begin_ns = rf_clock_ns();
         if (begin_ns < next_ns) {
-            rf_clock_sleep(RF_MS); /* early is harmless */
+            rf_clock_sleep(RF_MS); /* waking early is harmless */
             continue;
         }
         feed->code = tell_change(feed, &feed->err);
@@ -175,7 +175,7 @@ int local_feed_start(struct local_feed *feed, struct rf_error *err)
 int local_feed_stop(struct local_feed *feed, struct rf_error *err)
 {
     atomic_store(&feed->is_over, true);
-    (void)pthread_join(feed->thread, NULL); /* it only ends by returning */
+    (void)pthread_join(feed->thread, NULL); /* cannot fail */
     if (feed->code < 0) {
         return rf_error_prefix(err == NULL ? NULL : (*err = feed->err, err), feed->code, "update");
     }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * feed.h - a group for regfast bench local: what a registry would tell of it, and go on telling.
+ * feed.h - generates the watch updates that a registry would send, for regfast bench local.
  */
 #ifndef RF_BENCH_LOCAL_FEED_H
 #define RF_BENCH_LOCAL_FEED_H
@@ -14,33 +14,32 @@
 #include "core/ring/ring.h"
 
 struct local_feed {
-    struct rf_replica *replica; /* what a watch of libregfast keeps; it gets the pages directly */
+    struct rf_replica *replica; /* the state of a libregfast watch; receives the pages directly */
     uint32_t members_count;
     uint32_t replicas;
-    uint32_t interval_ms; /* of updates */
-    struct rf_ring *ring; /* of the same members, for the bare lookup; does not change */
+    uint32_t interval_ms; /* between updates */
+    struct rf_ring *ring; /* the same members, for the bare lookup; immutable */
 
     uint64_t version;
     uint64_t digest;
-    uint8_t *frame; /* a page */
+    uint8_t *frame; /* buffer for one page */
     pthread_t thread;
     atomic_bool is_over;
-    _Atomic(uint64_t) updates_count; /* while it runs */
-    _Atomic(uint64_t) updates_ns;    /* taken by them */
-    int code;                        /* of the thread */
+    _Atomic(uint64_t) updates_count;
+    _Atomic(uint64_t) updates_ns; /* total time spent on updates */
+    int code;                     /* the thread's result */
     struct rf_error err;
 };
 
-/* Makes the members, and tells the replica all of them. Ended by local_feed_fini, also after a
- * failure. */
+/* Creates the members, and sends the replica a snapshot. Call local_feed_fini even on failure. */
 RF_NODISCARD int local_feed_init(struct local_feed *feed, uint32_t members_count, uint32_t replicas,
                                  uint32_t interval_ms, struct rf_error *err);
 void local_feed_fini(struct local_feed *feed);
 
-/* From now on, each interval, a member leaves or comes back, in a thread of its own. */
+/* Starts a thread that removes or restores one member per interval. */
 RF_NODISCARD int local_feed_start(struct local_feed *feed, struct rf_error *err);
 
-/* Until now. Errors: what an update ended with. */
+/* Stops that thread. Returns the error of a failed update. */
 RF_NODISCARD int local_feed_stop(struct local_feed *feed, struct rf_error *err);
 
 #endif

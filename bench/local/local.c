@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * local.c - regfast bench local: what regfast_local_match costs, beside the bare lookup in a ring,
- * and while the group changes.
+ * local.c - regfast bench local: the cost of regfast_local_match compared with a bare ring lookup,
+ * also while the group changes.
  *
- * Every lookup has a new key of 16 bytes, hashing included. Cases take turns in rounds, so that a
- * busy moment hits them alike, and the median counts.
+ * Every lookup hashes a new 16-byte key. Cases run in interleaved rounds, so that noise affects
+ * them alike, and the median is reported.
  */
 #include "bench/local/local.h"
 
@@ -25,8 +25,8 @@
 enum {
     ROUNDS_MAX = 15,
     THREADS_MAX = 2,
-    BATCH = 64,   /* keys of one call of many, a usual number */
-    CHUNK = 8192, /* lookups between two looks at the clock */
+    BATCH = 64,   /* keys per batch call */
+    CHUNK = 8192, /* lookups between clock readings */
     AGREE_KEYS = 100 * 1000,
 };
 
@@ -40,7 +40,7 @@ static const struct set quick_sets[] = {{100, 100, 20}};
 struct plan {
     const struct set *sets;
     size_t rounds;      /* odd, for the median */
-    uint32_t intervals; /* of updates, that a case takes in each round */
+    uint32_t intervals; /* update intervals per case and round */
 };
 
 static const struct plan full_plan = {full_sets, 5, 4};
@@ -51,8 +51,8 @@ static const struct plan quick_plan = {quick_sets, 3, 3};
 struct worker {
     const struct local_feed *feed;
     struct regfast_reader *reader;
-    uint64_t next_key; /* no key comes twice, so none finds its line warm */
-    uint64_t sum;      /* keeps the compiler from leaving lookups out */
+    uint64_t next_key; /* keys never repeat, so the cache does not favor any */
+    uint64_t sum;      /* keeps the compiler from eliminating the lookups */
     int code;
 };
 
@@ -87,7 +87,7 @@ static void run_bare_batch(struct worker *worker, size_t count)
     worker->sum += sum;
 }
 
-/* Refused at once: what is left is the call. */
+/* The call is rejected immediately, which leaves only its overhead. */
 static void run_call(struct worker *worker, size_t count)
 {
     struct regfast_owner owner;
@@ -141,7 +141,7 @@ enum case_id {
 static const struct {
     const char *name;
     run_function *run;
-    enum case_id over; /* that it is compared with; itself: none */
+    enum case_id over; /* the case to compare with; itself: none */
     size_t threads_count;
     bool has_updates;
 } cases[CASES_COUNT] = {
@@ -157,9 +157,9 @@ static const struct {
 };
 
 struct result {
-    double ns;         /* of a CPU, for one lookup, in each thread */
-    double per_second; /* by the clock on the wall, all threads */
-    double ratio;      /* of ns to what it is compared with; NAN: with nothing */
+    double ns;         /* CPU time per lookup, in each thread */
+    double per_second; /* by wall-clock time, for all threads */
+    double ratio;      /* ns relative to the compared case; NAN: none */
 };
 
 struct results {
@@ -177,9 +177,9 @@ struct timed {
     struct worker worker;
     run_function *run;
     double duration_ns;
-    bool is_counted;   /* does without the clock that is a system call */
+    bool is_counted;   /* skips the CPU clock, which needs a system call */
     double elapsed_ns; /* of `lookups` */
-    double cpu_ns;     /* the same, without the time in which others had the CPU */
+    double cpu_ns;     /* the same in thread CPU time */
     uint64_t lookups;
     pthread_t thread;
 };
@@ -191,12 +191,12 @@ static double clock_ns(clockid_t clock)
     return (double)now.tv_sec * 1e9 + (double)now.tv_nsec;
 }
 
-/* The first quarter is not timed: it brings back to the cache what other cases have driven out. */
+/* The first quarter is an untimed warm-up, which reloads the cache after the other cases. */
 static void run_timed(void *argument)
 {
     struct timed *timed = argument;
     const double begin_ns = clock_ns(CLOCK_MONOTONIC);
-    double start_ns = 0; /* of what is timed */
+    double start_ns = 0; /* of the timed part */
     double start_cpu_ns = 0;
     double at_ns = begin_ns;
     while (at_ns < begin_ns + 1.25 * timed->duration_ns) {
@@ -220,8 +220,7 @@ static void *run_timed_thread(void *argument)
     return NULL;
 }
 
-static volatile uint64_t
-    sink; /* a sum nobody reads, but that the compiler must believe somebody does */
+static volatile uint64_t sink; /* keeps the compiler from eliminating the sum */
 
 static int run_case(const struct local_feed *feed, enum case_id id, uint64_t *next_key,
                     struct regfast_reader *const readers[THREADS_MAX], double duration_ns,
@@ -237,12 +236,12 @@ static int run_case(const struct local_feed *feed, enum case_id id, uint64_t *ne
             .run = cases[id].run,
             .duration_ns = duration_ns,
         };
-        *next_key += (uint64_t)1 << 40; /* more than it takes */
+        *next_key += (uint64_t)1 << 40; /* more keys than a run uses */
         code = -pthread_create(&timed[started].thread, NULL, run_timed_thread, &timed[started]);
     }
     started -= code < 0;
     for (size_t i = 0; i < started; i++) {
-        (void)pthread_join(timed[i].thread, NULL); /* it only ends by returning */
+        (void)pthread_join(timed[i].thread, NULL); /* cannot fail */
         sink = timed[i].worker.sum;
         result.ns += timed[i].cpu_ns / (double)timed[i].lookups / (double)started;
         result.per_second += (double)timed[i].lookups * 1e9 / timed[i].elapsed_ns;
@@ -266,7 +265,7 @@ static int check_agreement(const struct local_feed *feed, struct regfast_reader 
         const uint16_t slot = rf_ring_owner_inline(
             feed->ring, rf_placement_hash_inline(RF_PLACEMENT_V1, key, sizeof(key)));
         if (code < 0 || strcmp(owner.id, rf_ring_member(feed->ring, slot)->id) != 0) {
-            return rf_error_set(err, -EIO, "key %llu: the ring says %s, the library %s",
+            return rf_error_set(err, -EIO, "key %llu: the ring returns %s, but the library %s",
                                 (unsigned long long)i, rf_ring_member(feed->ring, slot)->id,
                                 code < 0 ? rf_strerror(code) : owner.id);
         }
@@ -308,7 +307,7 @@ static int measure_rounds(struct local_feed *feed, const struct set *set, const 
         result->ns = rf_bench_quick_median(ns[id], plan->rounds);
         result->per_second = rf_bench_quick_median(per_second[id], plan->rounds);
         result->ratio =
-            over == id ? (double)NAN : result->ns / results->cases[over].ns; /* done before it */
+            over == id ? (double)NAN : result->ns / results->cases[over].ns; /* already computed */
     }
     return code;
 }

@@ -6,7 +6,8 @@
 #include <sys/utsname.h>
 #include <unistd.h>
 
-static const char unoptimized[] = "this build is not optimized: speeds mean nothing";
+static const char unoptimized[] =
+    "this build is not optimized, so its timings are not representative";
 
 const char *rf_bench_plain_text(const char *text, char *ret_text, size_t size)
 {
@@ -49,7 +50,7 @@ void rf_bench_environment_read(struct rf_bench_environment *env)
     const long online = sysconf(_SC_NPROCESSORS_ONLN);
     *env = (struct rf_bench_environment){
         .cpus_online = online < 1 ? 1 : (unsigned)online,
-        .flags = BENCH_FLAGS, /* with the next from CMakeLists.txt */
+        .flags = BENCH_FLAGS, /* both macros come from CMakeLists.txt */
         .is_optimized = BENCH_IS_OPTIMIZED,
     };
 #if defined(__clang__)
@@ -69,7 +70,7 @@ void rf_bench_environment_read(struct rf_bench_environment *env)
 
 void rf_bench_environment_print(const struct rf_bench_environment *env, FILE *out)
 {
-    (void)fprintf(out, "machine  %s, %u CPUs, %s\n", env->cpu, env->cpus_online, env->kernel);
+    (void)fprintf(out, "host     %s, %u CPUs, %s\n", env->cpu, env->cpus_online, env->kernel);
     (void)fprintf(out, "build    regfast %s, %s, %s\n", RF_VERSION, env->compiler, env->flags);
     if (env->load_average >= 0) {
         (void)fprintf(out, "load     %.2f in the minute before\n", env->load_average);

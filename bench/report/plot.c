@@ -14,7 +14,7 @@ enum {
     LATENCY_POINTS_MAX = 5 * POINTS_PER_DECADE + 1, /* to the 99.999th percentile */
 };
 
-/* Has room for two curves and 1 + LATENCY_POINTS_MAX points for each result. */
+/* Holds two curves and 1 + LATENCY_POINTS_MAX points per result. */
 struct plot {
     struct rf_bench_curve *curves;
     size_t curves_count;
@@ -28,7 +28,7 @@ static void name_curve(struct rf_bench_curve *curve, const struct bench_result *
                    result->engine != NULL ? result->engine : "");
 }
 
-/* Open loops have the throughput that was asked for, or less: there is no curve to show. */
+/* An open loop's throughput is fixed by its rate, so it has no curve. */
 static bool has_throughput(const struct bench_result *result)
 {
     return result->rate <= 0 && result->requests_per_second >= 1;

@@ -9,7 +9,7 @@
 #include "core/metrics/histogram.h"
 #include "tools/common/table.h"
 
-/* Digits of a number in JSON and CSV: 40 million a second to a hundredth, 68 s in us to 10 ns. */
+/* Significant digits in JSON and CSV: two decimals for 40 million/s, and for 68 s in us. */
 #define REAL_DIGITS JSON_REAL_PRECISION(10)
 
 enum { NS_PER_US = 1000, MIB = 1024 * 1024 };
@@ -18,7 +18,7 @@ enum { NS_PER_US = 1000, MIB = 1024 * 1024 };
 
 static bool is_same_load(const struct bench_result *a, const struct bench_result *b)
 {
-    /* Rates are as the user gave them, not computed: equal ones are equal to the bit. */
+    /* Rates come from the command line, so exact comparison is safe. */
     return a->connections == b->connections && a->depth == b->depth && a->threads == b->threads &&
            a->keys_per_request == b->keys_per_request && a->busy_poll == b->busy_poll &&
            a->rate == b->rate && strcmp(a->client_engine, b->client_engine) == 0;
@@ -44,7 +44,7 @@ static bool is_registry(const struct bench_result *result)
     return is_named(result, "registry");
 }
 
-/* The peer of a registry that is asked by gRPC or HTTP; otherwise NULL. */
+/* The peer of a gRPC or HTTP registry row; otherwise NULL. */
 static const char *only_peer_of(const struct bench_result *result)
 {
     return is_named(result, "registry-grpc")   ? "grpc-go"
@@ -52,7 +52,7 @@ static const char *only_peer_of(const struct bench_result *result)
                                                : NULL;
 }
 
-/* A registry with what is not one. */
+/* A pair is a registry and a server that is not one. */
 static bool is_pair(const struct bench_result *result, const struct bench_result *other)
 {
     if (!is_same_load(result, other) || only_peer_of(other) != NULL) {
@@ -130,7 +130,7 @@ const char *rf_bench_report_load_text(const struct bench_result *result,
     }
     int size = snprintf(text, RF_BENCH_LOAD_TEXT_SIZE, "%u x %u%s%s%s", result->connections,
                         result->depth, keys, rate, result->busy_poll ? " spin" : "");
-    (void)size; /* a text is cut where it is too long */
+    (void)size; /* long text is truncated */
     return text;
 }
 
@@ -173,7 +173,7 @@ static void add_load(struct rf_table *table, const struct bench_result *result)
     rf_table_add(table, "%s", rf_bench_report_load_text(result, text));
 }
 
-/* Below what is printed, unless it has no rows. */
+/* Prints the table after the previous output, unless it is empty. */
 static int print_below(struct rf_table *table, FILE *out)
 {
     if (table->count == 0) {
@@ -185,17 +185,17 @@ static int print_below(struct rf_table *table, FILE *out)
 
 /* ---- tables ---- */
 
-/* How far the rounds lie apart, over their median. */
+/* The range of the rounds, relative to their median. */
 static double range_of(const struct bench_result *result)
 {
     return quotient(result->requests_per_second_max - result->requests_per_second_min,
                     result->requests_per_second);
 }
 
-/* What the environment cannot know beforehand: whether it stayed quiet. */
+/* Warns if the host was noisy during the run. */
 static void print_unsteady(const struct rf_bench_report *report, FILE *out)
 {
-    static const double steady = 0.2; /* a quiet machine's rounds are within some percent */
+    static const double steady = 0.2; /* rounds on an idle host differ by a few percent */
     size_t count = 0;
     double worst = 0;
     for (size_t i = 0; i < report->results_count; i++) {
@@ -205,8 +205,8 @@ static void print_unsteady(const struct rf_bench_report *report, FILE *out)
     }
     if (count > 0) {
         (void)fprintf(out,
-                      "warning  rounds of %zu of %zu rows lie more than 20 %% apart, %.0f %% at "
-                      "worst: the machine was not quiet\n",
+                      "warning  the rounds of %zu of %zu rows differ by more than 20 %%, at worst "
+                      "%.0f %%: the host was noisy\n",
                       count, report->results_count, worst * 100);
     }
 }
@@ -219,7 +219,7 @@ static void add_result(struct rf_table *table, const struct bench_result *result
     add_load(table, result);
     rf_table_add(table, "%u", result->threads);
     add_grouped(table, result->requests_per_second);
-    /* One round alone tells nothing. */
+    /* A single round has no range. */
     rf_table_add(table, result->rounds > 1 ? "%.1f" : "-", 100 * range_of(result));
     add_scaled(table, rf_histogram_quantile_ns(result->latencies, 500000), NS_PER_US);
     add_scaled(table, rf_histogram_quantile_ns(result->latencies, 990000), NS_PER_US);
@@ -248,7 +248,7 @@ static int print_results(const struct rf_bench_report *report, FILE *out)
     if (!rf_table_print(&table, out)) {
         return -ENOMEM;
     }
-    (void)fprintf(out, "checked  %llu answers; %llu more could not be\n",
+    (void)fprintf(out, "checked  %llu answers; %llu skipped because the group changed\n",
                   (unsigned long long)checked, (unsigned long long)skipped);
     print_unsteady(report, out);
     return 0;
@@ -358,7 +358,7 @@ int rf_bench_report_table(const struct rf_bench_report *report, FILE *out, struc
     return finish(out, code, err);
 }
 
-/* A run of no time has no rate, and JSON no infinity. */
+/* A zero duration gives an infinite rate, which JSON cannot represent. */
 static json_t *number_or_null(double value)
 {
     return isfinite(value) ? json_real(value) : json_null();
@@ -379,7 +379,7 @@ static json_t *us(uint64_t ns)
     return json_real((double)ns / 1000);
 }
 
-/* Takes `values`, which with a NULL in it, by want of memory, is NULL itself. */
+/* Takes ownership of `values`, which is NULL after an allocation failure. */
 static int add_all(json_t *object, json_t *values)
 {
     const int code = values == NULL ? -1 : json_object_update(object, values);
@@ -387,7 +387,7 @@ static int add_all(json_t *object, json_t *values)
     return code;
 }
 
-/* What was done, in the order in which CSV has its columns. */
+/* The load's parameters, in the order of the CSV columns. */
 static json_t *load_json(const struct bench_result *result)
 {
     return json_pack("{s:s, s:s?, s:i, s:i, s:i, s:i, s:s, s:b, s:o}", "name", result->name,
@@ -507,7 +507,7 @@ int rf_bench_report_json(const struct rf_bench_report *report, FILE *out, struct
     return finish(out, code, err);
 }
 
-/* Nothing for null, a string as it is: the only strings are names of ours. */
+/* Null is empty. Strings are our own names, and need no quoting. */
 static int print_csv_value(const json_t *value, FILE *out)
 {
     if (json_is_null(value)) {

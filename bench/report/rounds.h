@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * rounds.h - several measurements of one thing, of which the median counts.
+ * rounds.h - combines the rounds of one measurement.
  */
 #ifndef RF_BENCH_REPORT_ROUNDS_H
 #define RF_BENCH_REPORT_ROUNDS_H
@@ -10,9 +10,9 @@
 #include "bench/load/result.h"
 
 /*
- * The round of the median requests a second, with the range and the sums of all. `count` is at
- * least 1. The requests for a second of CPU have a median of their own.
- * Ownership: takes all rounds, and reorders them; the result is the caller's to end.
+ * Returns the round with the median throughput, with the range and totals of all rounds. Requests
+ * per CPU second have a separate median. `count` is at least 1.
+ * Ownership: consumes and reorders the rounds. The caller releases the result.
  */
 struct bench_result rf_bench_rounds_median(struct bench_result *rounds, size_t count);
 

@@ -16,7 +16,7 @@ void *baseline_alloc(size_t size)
         return NULL;
     }
     if (is_huge) {
-        (void)madvise(block, size, MADV_HUGEPAGE); /* a ring asks no harder */
+        (void)madvise(block, size, MADV_HUGEPAGE); /* the same advice as for a ring */
     }
     return block;
 }
@@ -129,7 +129,8 @@ int baseline_max_over_mean(const struct baseline *baseline, size_t members_count
     uint64_t before = baseline->hashes[baseline->points_count - 1];
     double max = 0;
     for (size_t i = 0; i < baseline->points_count; i++) {
-        double arc = (double)(baseline->hashes[i] - before) * 0x1p-64; /* wraps as the circle */
+        double arc =
+            (double)(baseline->hashes[i] - before) * 0x1p-64; /* wraps around like the ring */
         before = baseline->hashes[i];
         shares[baseline->owners[i]] += arc;
     }

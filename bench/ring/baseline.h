@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * baseline.h - the two usual ways to find the owner of a key, to measure ours against: a
- * binary search over the sorted points, and an index of buckets with a scan from there. Both are
- * made as well as we can: what they are compared in is the method.
+ * baseline.h - two conventional ring lookups to compare ours with: binary search over the sorted
+ * points, and a bucket index followed by a scan. Both are optimized, so that the comparison is
+ * between methods.
  */
 #ifndef RF_BENCH_RING_BASELINE_H
 #define RF_BENCH_RING_BASELINE_H
@@ -14,12 +14,17 @@
 #include "core/ring/ring.h"
 
 struct baseline {
-    /* Binary search reads the hashes only, hence two arrays: 10 bytes a point. */
+    /*
+     * Binary search reads only the hashes, so they have their own array. 10 bytes per point in
+     * total.
+     */
     uint64_t *hashes; /* ascending */
     uint16_t *owners;
     size_t points_count;
-    /* The scan wants hash and owner in one cache line, hence pairs; the last one, that stops every
-     * scan, is the first point once more, with the greatest hash. */
+    /*
+     * Pairs keep hash and owner in one cache line for the scan. The last is a sentinel: the first
+     * point again, with the maximum hash.
+     */
     struct baseline_pair {
         uint64_t hash;
         uint16_t owner;
@@ -28,12 +33,11 @@ struct baseline {
     unsigned shift;   /* 64 - bits; a bucket has one to two points on average */
 };
 
-/* Memory in huge pages where a ring would have it, so that pages are no difference; ended by free.
- */
+/* Allocates with huge pages where a ring would, for a fair comparison. Release with free. */
 void *baseline_alloc(size_t size);
 
 /*
- * Sorts all points of `members`, whose indices are the owners. Ended by baseline_fini.
+ * Sorts the points of `members`; an owner is an index into that array. Release with baseline_fini.
  * Errors: -ENOMEM.
  */
 RF_NODISCARD int baseline_init(struct baseline *baseline, const struct rf_ring_member *members,
@@ -43,12 +47,11 @@ void baseline_fini(struct baseline *baseline);
 size_t baseline_binary_size(const struct baseline *baseline);
 size_t baseline_index_size(const struct baseline *baseline);
 
-/* The greatest share of the circle that a member has, over the mean share: exact, by arc length. */
+/* The largest share of a member divided by the mean share, computed exactly from arc lengths. */
 RF_NODISCARD int baseline_max_over_mean(const struct baseline *baseline, size_t members_count,
                                         double *ret_ratio, struct rf_error *err);
 
-/* A lower bound that halves a length and moves the start by a conditional move: nothing for the
- * branch predictor to miss, so that neighbouring lookups overlap. */
+/* Branchless lower bound. Without mispredictions, consecutive lookups can overlap. */
 static inline uint16_t baseline_binary(const struct baseline *baseline, uint64_t hash)
 {
     const uint64_t *base = baseline->hashes;

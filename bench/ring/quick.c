@@ -85,7 +85,7 @@ int rf_bench_quick_run(const struct rf_bench_quick *bench, const struct rf_bench
     int code = 0;
     for (size_t set = 0; code == 0 && set < sets_count; set++) {
         code = bench->measure(is_quick, set, array, err);
-        (void)fflush(stdout); /* a set takes long: show each when it is done */
+        (void)fflush(stdout); /* sets are slow, so show each when it is done */
     }
     if (code == 0 && is_json) {
         code = print_json(array, env, err);

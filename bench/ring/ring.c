@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * ring.c - regfast bench ring: what a lookup costs in the ring and by the usual methods, and what a
- * ring costs.
+ * ring.c - regfast bench ring: the cost of a lookup in the ring and by conventional methods, and
+ * the cost of building a ring.
  *
- * Every lookup has a new key of 16 bytes, hashing included, and does not depend on the one before.
- * Methods take turns in rounds, so that a busy moment hits them alike, and the median counts.
+ * Every lookup hashes a new 16-byte key, and is independent of the previous one. Methods run in
+ * interleaved rounds, so that noise affects them alike, and the median is reported.
  */
 #include "bench/ring/ring.h"
 
@@ -21,7 +21,7 @@
 
 enum {
     ROUNDS_MAX = 31,
-    BATCH = 64,              /* keys of one request of many, a usual number */
+    BATCH = 64,              /* keys per batch call */
     AGREE_KEYS = 200 * 1000, /* on which all methods must agree first */
     ID_SIZE = 24,
     TAIL_SHARE = 10000, /* as a divisor: the lookups above the 99.99th percentile */
@@ -47,18 +47,20 @@ static const struct {
 struct subject {
     struct rf_ring *ring;
     struct baseline baseline;
-    uint64_t next_key; /* counts up: no key comes twice, so none finds its line warm */
+    uint64_t next_key; /* keys never repeat, so the cache does not favor any */
 };
 
-/* Of a key of 16 bytes; as the compiler knows the size, it hashes for that one alone. */
+/* Hashes a 16-byte key. The constant size lets the compiler specialize the hash. */
 static inline uint64_t hash_of(uint64_t number)
 {
     const uint64_t key[2] = {number, 0x6b65792d6b65792d};
     return rf_placement_hash_inline(RF_PLACEMENT_V1, key, sizeof(key));
 }
 
-/* Each looks up the keys from `first` on and returns a sum that keeps the compiler from leaving the
- * lookups out. */
+/*
+ * Each looks up the keys from `first`, and returns a sum so that the compiler cannot eliminate the
+ * lookups.
+ */
 static uint64_t run_hash(const struct subject *subject, uint64_t first, size_t count)
 {
     (void)subject; /* needs no ring */
@@ -127,7 +129,7 @@ static const struct {
     [METHOD_LINE] = {"line", run_line, run_line_batch},
 };
 
-/* Where a column does not apply; NAN itself is a float. */
+/* Marks a column that does not apply. NAN itself is a float. */
 static const double none = (double)NAN;
 
 struct result {
@@ -142,11 +144,10 @@ static double now_ns(void)
     return (double)rf_clock_ns();
 }
 
-/* A sum nobody reads, but that the compiler must believe somebody does. */
+/* Keeps the compiler from eliminating the sums. */
 static volatile uint64_t sink;
 
-/* The first half as many lookups again are not timed: they bring back to the cache what the methods
- * before have driven out, as a method has it for itself in use. */
+/* An untimed warm-up of half as many lookups reloads the cache after the other methods. */
 static double time_run(run_function *run, struct subject *subject, size_t count)
 {
     sink = run(subject, subject->next_key, count / 2);
@@ -239,8 +240,10 @@ static int time_add(const struct rf_ring *ring, uint32_t replicas, double *ret_m
     return 0;
 }
 
-/* memcpy of as many bytes as the new ring has. No page faults are in it, as they are not in an
- * update, which takes the memory of the ring before the last. */
+/*
+ * Times a memcpy of the new ring's size. Like an update, which reuses an earlier ring's memory, it
+ * has no page faults.
+ */
 static double time_memcpy(char *copy, const char *source, size_t size)
 {
     double start_ns = now_ns();
@@ -256,7 +259,7 @@ static int measure_add(const struct rf_ring *ring, uint32_t replicas, const char
     double add_ms[ROUNDS_MAX];
     double memcpy_ms[ROUNDS_MAX];
     size_t size = 0;
-    int code = time_add(ring, replicas, &add_ms[0], &size, err); /* warms up, and tells the size */
+    int code = time_add(ring, replicas, &add_ms[0], &size, err); /* warms up, and yields the size */
     char *source = code == 0 ? baseline_alloc(size) : NULL;
     char *copy = code == 0 ? baseline_alloc(size) : NULL;
     if (code == 0 && (source == NULL || copy == NULL)) {
@@ -303,7 +306,7 @@ static int make_subject(struct subject *subject, const struct rf_ring_member *me
         (double)baseline_index_size(&subject->baseline) / points_count;
     double ratio;
     code = baseline_max_over_mean(&subject->baseline, count, &ratio, err);
-    if (code == 0) { /* shares are the placement's, whichever way the owner is found */
+    if (code == 0) { /* shares depend only on the placement */
         results[METHOD_BINARY].max_over_mean = ratio;
         results[METHOD_INDEX].max_over_mean = ratio;
         results[METHOD_LINE].max_over_mean = ratio;
@@ -388,7 +391,7 @@ static void print_results(uint32_t members, uint32_t replicas,
     }
 }
 
-/* json_pack and the setters take NULL as a failure of their own, so one check at the end does. */
+/* json_pack and the setters fail on NULL, so one check at the end suffices. */
 static int append_results(json_t *array, uint32_t members, uint32_t replicas,
                           const struct result results[METHODS_COUNT], struct rf_error *err)
 {

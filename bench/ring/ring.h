@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * ring.h - regfast bench ring: lookups in the ring beside two usual methods.
+ * ring.h - regfast bench ring: compares the ring's lookup with two conventional methods.
  */
 #ifndef RF_BENCH_RING_RING_H
 #define RF_BENCH_RING_RING_H

@@ -269,7 +269,7 @@ def test_a_report_as_json_csv_and_table(bench):
     assert json.loads(output)["environment"]["cpus_online"] > 0
 
     assert re.fullmatch(r"name,engine,connections,.*\nceiling,epoll,2,4,1,.*\n", bench(*ceiling, "--csv").stdout)
-    assert re.search(r"(?s)\nmachine  .*\nbuild    .*\nload     .*\nceiling +epoll +epoll +2 x 4 +1 +[0-9 ]+ +- ",
+    assert re.search(r"(?s)\nhost     .*\nbuild    .*\nload     .*\nceiling +epoll +epoll +2 x 4 +1 +[0-9 ]+ +- ",
                      bench(*ceiling).stdout)
 
 
@@ -295,7 +295,7 @@ def test_compare_draws_a_picture(bench, engines, tmp_path):
 @pytest.mark.realtime
 def test_a_picture_that_cannot_be_written_is_an_error(build, bench, tmp_path):
     need("gnuplot")
-    refuses(1, "no-folder", build.regfast, "bench", "ceiling", "--duration", "600s", "--plot", tmp_path / "no-folder/plot.svg")
+    refuses(1, "missing", build.regfast, "bench", "ceiling", "--duration", "600s", "--plot", tmp_path / "missing/plot.svg")
     assert "-plot /dev/full: " in bench("ceiling", "--io", "epoll", *SHORT_OWN_SERVER, "--plot", "/dev/full", code=1).stderr
 
 

@@ -35,7 +35,7 @@ static void only_an_unoptimized_build_gets_a_warning(void **state)
 {
     (void)state;
     struct rf_bench_environment env = {"CPU", 2, "Linux 6.1", "gcc", "-O2", true, 0.5};
-#define HEAD "machine  CPU, 2 CPUs, Linux 6.1\nbuild    regfast " RF_VERSION ", gcc, -O2\n"
+#define HEAD "host     CPU, 2 CPUs, Linux 6.1\nbuild    regfast " RF_VERSION ", gcc, -O2\n"
     expect_lines(&env, HEAD "load     0.50 in the minute before\n");
     json_t *object = rf_bench_environment_json(&env);
     assert_int_equal(json_array_size(json_object_get(object, "warnings")), 0);

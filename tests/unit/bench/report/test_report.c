@@ -316,8 +316,9 @@ static void the_table_is_for_people(void **state)
     (void)bench_samples_add(&samples, "redis", NULL, 8, 64, 1.5e6);
     char *text = print(rf_bench_report_table);
     assert_non_null(strstr(text, "command  regfast bench compare --rounds 5 > 'a & b'\n"));
-    assert_non_null(strstr(text, "\nmachine  Some CPU"));
-    assert_non_null(strstr(text, "\nchecked  900 answers; 100 more could not be\n"));
+    assert_non_null(strstr(text, "\nhost     Some CPU"));
+    assert_non_null(
+        strstr(text, "\nchecked  900 answers; 100 skipped because the group changed\n"));
     static const char row[] = "\nregistry  uring   uring   8 x 64        1  13 900 123      5.0   "
                               "501.8   991.2     999.4  1000.0       3        0.93\n";
     assert_non_null(strstr(text, row));
@@ -342,7 +343,7 @@ static void rounds_that_lie_far_apart_are_warned_of(void **state)
     result->requests_per_second_min = result->requests_per_second * 0.9;
     result->requests_per_second_max = result->requests_per_second * 1.09;
     char *text = print(rf_bench_report_table);
-    assert_null(strstr(text, "not quiet"));
+    assert_null(strstr(text, "was noisy"));
     free(text);
     result->requests_per_second_max = result->requests_per_second * 1.4;
     (void)bench_samples_add(&samples, "redis", NULL, 8, 64, 1.5e6);
