@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 # Everything except the commands, so that tests can link it.
 file(GLOB_RECURSE sources CONFIGURE_DEPENDS io/*.c load/*.c report/*.c fixture/*.c)
-add_library(rf_bench STATIC ${sources} ring/baseline.c ring/quick.c)
+add_library(rf_bench STATIC ${sources} ring/baseline.c ring/microbench.c)
 target_link_libraries(rf_bench PUBLIC rf_common rf_client rf_gossip rf_core PkgConfig::JANSSON Threads::Threads m
                       PRIVATE PkgConfig::URING PkgConfig::NGHTTP2)
 

@@ -47,7 +47,7 @@ static const struct command {
     const char *help;
     run_command *run;
     uint32_t scope;
-    const struct rf_bench_quick *lookups; /* replaces `run` */
+    const struct rf_bench_micro *lookups; /* replaces `run` */
 } commands[] = {
     {"load",
      "Measures the throughput and latency of a registry with match requests. Verifies each answer "
@@ -402,7 +402,7 @@ static int run(const struct command *command, struct rf_bench_context *context)
     if (command->lookups == NULL) {
         return command->run(context);
     }
-    int code = rf_bench_quick_run(command->lookups, &context->environment, values.quick,
+    int code = rf_bench_micro_run(command->lookups, &context->environment, values.quick,
                                   values.json, &err);
     return code < 0 ? rf_bench_fail(&err) : end_printing();
 }

@@ -96,7 +96,7 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t stream, cons
     return 0;
 }
 
-static void judge(const struct rf_bench_grpc *grpc, const struct call *call)
+static void classify(const struct rf_bench_grpc *grpc, const struct call *call)
 {
     struct rf_bench_tally *tally = grpc->tally;
     if (strcmp(call->status, "0") != 0) {
@@ -122,7 +122,7 @@ static int on_close(nghttp2_session *session, int32_t stream, uint32_t error, vo
         return NGHTTP2_ERR_CALLBACK_FAILURE; /* our side resets the call: its reply is malformed */
     }
     struct call *call = nghttp2_session_get_stream_user_data(session, stream);
-    judge(grpc, call);
+    classify(grpc, call);
     grpc->tally->answered++;
     call->next_free = grpc->first_free;
     grpc->first_free = call;

@@ -21,7 +21,7 @@ enum {
     TICK_NS = 20 * 1000 * 1000, /* how soon a new version of the group is noticed */
     PROGRESS_TICKS = 25,
     RETRY_TICKS = 5, /* after the group could not be fetched */
-    TRUTHS_MAX = 2,  /* the current one and the next */
+    ORACLES_MAX = 2, /* the current one and the next */
 };
 
 int rf_bench_resolve(const char *server, struct rf_address *ret_address, struct rf_error *err)
@@ -86,7 +86,7 @@ struct run {
     struct rf_bench_shared shared;
     struct rf_bench_thread *threads;
     uint32_t started;
-    struct rf_bench_oracle *oracles[TRUTHS_MAX]; /* fetched while running */
+    struct rf_bench_oracle *oracles[ORACLES_MAX]; /* fetched while running */
     uint32_t retry_ticks;
     struct sample first, last; /* around the measurement */
 };
@@ -166,7 +166,7 @@ static bool has_failed(const struct run *run)
 }
 
 /* Waits until all started threads are ready, then lets them run or exit. */
-static bool open_gate(struct run *run)
+static bool open_barrier(struct run *run)
 {
     struct rf_bench_shared *shared = &run->shared;
     (void)pthread_mutex_lock(&shared->mutex);
@@ -177,7 +177,7 @@ static bool open_gate(struct run *run)
     shared->start_ns = rf_clock_ns() + START_IN_NS;
     shared->measure_ns = shared->start_ns + run->config->warmup_ns;
     shared->stop_ns = shared->measure_ns + run->config->duration_ns;
-    shared->gate = is_open ? RF_BENCH_GATE_OPEN : RF_BENCH_GATE_ABANDON;
+    shared->barrier = is_open ? RF_BENCH_BARRIER_OPEN : RF_BENCH_BARRIER_ABANDON;
     (void)pthread_cond_broadcast(&shared->changed);
     (void)pthread_mutex_unlock(&shared->mutex);
     return is_open;
@@ -187,7 +187,7 @@ static bool open_gate(struct run *run)
 
 static void free_old_oracles(struct run *run)
 {
-    for (size_t i = 0; i < TRUTHS_MAX; i++) {
+    for (size_t i = 0; i < ORACLES_MAX; i++) {
         if (run->oracles[i] != atomic_load(&run->shared.oracle)) {
             rf_bench_oracle_free(run->oracles[i]);
             run->oracles[i] = NULL;
@@ -207,7 +207,7 @@ static void replace_oracle(struct run *run)
         return; /* old oracles can be freed only when all threads use the current one */
     }
     free_old_oracles(run);
-    for (size_t i = 0; i < TRUTHS_MAX && place == NULL; i++) {
+    for (size_t i = 0; i < ORACLES_MAX && place == NULL; i++) {
         place = run->oracles[i] == NULL ? &run->oracles[i] : NULL;
     }
     RF_ASSERT(place != NULL);
@@ -221,7 +221,7 @@ static void replace_oracle(struct run *run)
     atomic_store_explicit(&run->shared.oracle, oracle, memory_order_release);
 }
 
-static void look_for_change(struct run *run)
+static void poll_group_version(struct run *run)
 {
     if (run->config->oracle == NULL || run->config->client == NULL) {
         return;
@@ -292,7 +292,7 @@ static void watch(struct run *run)
         }
         uint64_t left_ns = run->shared.stop_ns - now_ns;
         rf_clock_sleep(left_ns < TICK_NS ? left_ns : TICK_NS);
-        look_for_change(run);
+        poll_group_version(run);
         if (run->config->progress != NULL && ++ticks % PROGRESS_TICKS == 0) {
             print_progress(run, rf_clock_ns(), &last_ns, &last_answered);
         }
@@ -384,7 +384,7 @@ static void free_run(struct run *run)
         free(thread->fds);
     }
     free(run->threads);
-    for (size_t i = 0; i < TRUTHS_MAX; i++) {
+    for (size_t i = 0; i < ORACLES_MAX; i++) {
         rf_bench_oracle_free(run->oracles[i]);
     }
 }
@@ -392,7 +392,7 @@ static void free_run(struct run *run)
 static int run_threads(struct run *run, struct rf_error *err)
 {
     int code = start_threads(run, err);
-    if (open_gate(run)) {
+    if (open_barrier(run)) {
         watch(run);
     }
     for (uint32_t i = 0; i < run->started; i++) {

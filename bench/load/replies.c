@@ -104,8 +104,8 @@ static bool is_many_right(const struct reader *reader, const uint8_t *payload, s
 }
 
 /* Classifies a reply that differs from the oracle, or has none to compare with. */
-static void judge(struct reader *reader, const struct rf_wire_header *header,
-                  const uint8_t *payload)
+static void classify(struct reader *reader, const struct rf_wire_header *header,
+                     const uint8_t *payload)
 {
     struct rf_bench_tally *tally = reader->tally;
     uint32_t keys_count = reader->workload->config.keys_per_request;
@@ -151,7 +151,7 @@ static ptrdiff_t read_frame(struct reader *reader, const uint8_t *at, size_t siz
                             header.payload_size < 120 ? (int)header.payload_size : 120,
                             (const char *)at + RF_WIRE_HEADER_SIZE);
     }
-    judge(reader, &header, at + RF_WIRE_HEADER_SIZE);
+    classify(reader, &header, at + RF_WIRE_HEADER_SIZE);
     next(reader);
     return RF_WIRE_HEADER_SIZE + (ptrdiff_t)header.payload_size;
 }
@@ -278,7 +278,7 @@ static size_t skip_right_values(struct reader *reader, const uint8_t *data, size
 
 /* ---- HTTP/1.1 ---- */
 
-static void judge_http(struct reader *reader, const char *head, const uint8_t *body, size_t size)
+static void classify_http(struct reader *reader, const char *head, const uint8_t *body, size_t size)
 {
     if (strncmp(head, "HTTP/1.1 200 ", 13) != 0) {
         note(reader, &reader->tally->refused, "refused: ", head, strcspn(head, "\r"));
@@ -327,7 +327,7 @@ static ptrdiff_t read_http(struct reader *reader, const uint8_t *at, size_t size
     if (size - head_size < (size_t)body_size) {
         return 0;
     }
-    judge_http(reader, head, at + head_size, (size_t)body_size);
+    classify_http(reader, head, at + head_size, (size_t)body_size);
     next(reader);
     return (ptrdiff_t)head_size + body_size;
 }

@@ -319,7 +319,7 @@ static void begin_measuring(struct loop *loop)
 }
 
 /* The oracle may be replaced by another at any time; the one in use is not freed. */
-static void look_at_oracle(struct loop *loop)
+static void refresh_oracle(struct loop *loop)
 {
     struct rf_bench_thread *thread = loop->thread;
     const struct rf_bench_oracle *oracle =
@@ -365,7 +365,7 @@ static int run_until(struct loop *loop, uint64_t until_ns)
             return rf_error_set(&loop->thread->err, code, "waiting: %s", rf_strerror(code));
         }
         now_ns = loop->round_ns = rf_clock_ns();
-        look_at_oracle(loop);
+        refresh_oracle(loop);
         handle_events(loop);
         flush(loop);
         if (loop->is_stopping) {
@@ -493,15 +493,15 @@ static void tear_down(struct loop *loop)
 }
 
 /* Returns false if the run was abandoned. */
-static bool pass_gate(struct rf_bench_shared *shared)
+static bool pass_barrier(struct rf_bench_shared *shared)
 {
     (void)pthread_mutex_lock(&shared->mutex);
     shared->ready_count++;
     (void)pthread_cond_broadcast(&shared->changed);
-    while (shared->gate == RF_BENCH_GATE_CLOSED) {
+    while (shared->barrier == RF_BENCH_BARRIER_CLOSED) {
         (void)pthread_cond_wait(&shared->changed, &shared->mutex);
     }
-    bool is_open = shared->gate == RF_BENCH_GATE_OPEN;
+    bool is_open = shared->barrier == RF_BENCH_BARRIER_OPEN;
     (void)pthread_mutex_unlock(&shared->mutex);
     return is_open;
 }
@@ -528,9 +528,9 @@ void *rf_bench_thread_run(void *argument)
     loop.oracle = atomic_load_explicit(&shared->oracle, memory_order_acquire);
     atomic_store_explicit(&thread->oracle_in_use, loop.oracle, memory_order_release);
     thread->code = set_up(&loop);
-    if (pass_gate(shared) && thread->code == 0) {
+    if (pass_barrier(shared) && thread->code == 0) {
         thread->code = run(&loop);
-        look_at_oracle(&loop);
+        refresh_oracle(&loop);
     }
     atomic_fetch_add(&shared->ended_count, 1);
     tear_down(&loop);

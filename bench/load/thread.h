@@ -13,10 +13,10 @@
 #include "core/metrics/histogram.h"
 
 /* The state of the start barrier, at which threads wait after their setup. */
-enum rf_bench_gate {
-    RF_BENCH_GATE_CLOSED,
-    RF_BENCH_GATE_OPEN,    /* the start and end times are set */
-    RF_BENCH_GATE_ABANDON, /* a thread failed to set up, so all exit */
+enum rf_bench_barrier {
+    RF_BENCH_BARRIER_CLOSED,
+    RF_BENCH_BARRIER_OPEN,    /* the start and end times are set */
+    RF_BENCH_BARRIER_ABANDON, /* a thread failed to set up, so all exit */
 };
 
 /* Shared between the threads and their parent. */
@@ -25,7 +25,7 @@ struct rf_bench_shared {
     pthread_mutex_t mutex;
     pthread_cond_t changed; /* signals a change of the next two fields */
     uint32_t ready_count;   /* threads that finished or failed their setup */
-    enum rf_bench_gate gate;
+    enum rf_bench_barrier barrier;
     uint64_t start_ns, measure_ns, stop_ns;
     _Atomic(const struct rf_bench_oracle *) oracle;
     _Atomic(uint32_t) ended_count; /* threads that exited; all do if the server is gone */

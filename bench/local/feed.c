@@ -55,7 +55,7 @@ static int send_page(struct local_feed *feed, struct rf_wire_list *list, bool mo
     return code < 0 ? code : rf_replica_page(feed->replica, &page, 0, err);
 }
 
-static int tell_all(struct local_feed *feed, struct rf_error *err)
+static int send_snapshot(struct local_feed *feed, struct rf_error *err)
 {
     char id[ID_SIZE];
     char addr[ID_SIZE];
@@ -112,7 +112,7 @@ int local_feed_init(struct local_feed *feed, uint32_t members_count, uint32_t re
     rf_replica_connected(feed->replica, "bench");
     int code = build(feed, err);
     if (code == 0) {
-        code = tell_all(feed, err);
+        code = send_snapshot(feed, err);
     }
     return code < 0 ? code : 0;
 }
@@ -125,7 +125,7 @@ void local_feed_fini(struct local_feed *feed)
 }
 
 /* Odd versions have all members, even ones lack one. */
-static int tell_change(struct local_feed *feed, struct rf_error *err)
+static int send_change(struct local_feed *feed, struct rf_error *err)
 {
     char id[ID_SIZE];
     char addr[ID_SIZE];
@@ -157,7 +157,7 @@ static void *run(void *argument)
             rf_clock_sleep(RF_MS); /* waking early is harmless */
             continue;
         }
-        feed->code = tell_change(feed, &feed->err);
+        feed->code = send_change(feed, &feed->err);
         atomic_fetch_add(&feed->updates_ns, rf_clock_ns() - begin_ns);
         atomic_fetch_add(&feed->updates_count, 1);
         next_ns += (uint64_t)feed->interval_ms * RF_MS;

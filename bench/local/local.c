@@ -285,7 +285,7 @@ static int measure_rounds(struct local_feed *feed, const struct set *set, const 
     for (size_t i = 0; code == 0 && i < plan->rounds * CASES_COUNT; i++) {
         const enum case_id id = (enum case_id)(i % CASES_COUNT);
         struct result result = {0};
-        rf_bench_quick_progress(results->set, "case", i + 1, plan->rounds * CASES_COUNT);
+        rf_bench_micro_progress(results->set, "case", i + 1, plan->rounds * CASES_COUNT);
         if (cases[id].has_updates) {
             code = local_feed_start(feed, err);
         }
@@ -304,8 +304,8 @@ static int measure_rounds(struct local_feed *feed, const struct set *set, const 
     for (size_t id = 0; code == 0 && id < CASES_COUNT; id++) {
         struct result *result = &results->cases[id];
         const enum case_id over = cases[id].over;
-        result->ns = rf_bench_quick_median(ns[id], plan->rounds);
-        result->per_second = rf_bench_quick_median(per_second[id], plan->rounds);
+        result->ns = rf_bench_micro_median(ns[id], plan->rounds);
+        result->per_second = rf_bench_micro_median(per_second[id], plan->rounds);
         result->ratio =
             over == id ? (double)NAN : result->ns / results->cases[over].ns; /* already computed */
     }
@@ -322,7 +322,7 @@ static int measure_counts(struct local_feed *feed, const struct set *set, const 
         .duration_ns = (double)set->interval_ms * 1e6 * plan->intervals,
         .is_counted = true,
     };
-    rf_bench_quick_progress(results->set, "count", 1, 1);
+    rf_bench_micro_progress(results->set, "count", 1, 1);
     int code = local_feed_start(feed, err);
     if (code < 0) {
         return code;
@@ -340,7 +340,7 @@ static int measure_set(const struct set *set, const struct plan *plan, struct re
     struct regfast_reader *readers[THREADS_MAX] = {NULL};
     *results = (struct results){0};
     (void)snprintf(results->set, sizeof(results->set), "%u x %u", set->members, set->replicas);
-    rf_bench_quick_progress(results->set, "build", 1, 1);
+    rf_bench_micro_progress(results->set, "build", 1, 1);
     int code = local_feed_init(&feed, set->members, set->replicas, set->interval_ms, err);
     for (size_t i = 0; i < THREADS_MAX && code == 0; i++) {
         code = rf_replica_reader_new(feed.replica, &readers[i]);
@@ -361,7 +361,7 @@ static int measure_set(const struct set *set, const struct plan *plan, struct re
         regfast_reader_free(readers[i]);
     }
     local_feed_fini(&feed);
-    rf_bench_quick_progress_end();
+    rf_bench_micro_progress_end();
     return code < 0 ? rf_error_prefix(err, code, "%s", results->set) : 0;
 }
 
@@ -410,12 +410,12 @@ static int append_results(json_t *array, const struct set *set, const struct res
     int code = 0;
     for (size_t id = 0; code == 0 && id < CASES_COUNT; id++) {
         const struct result *result = &results->cases[id];
-        code = rf_bench_quick_append(
+        code = rf_bench_micro_append(
             list,
             json_pack("{s:s, s:i, s:b, s:f, s:f, s:o}", "case", cases[id].name, "threads",
                       (int)cases[id].threads_count, "has_updates", (int)cases[id].has_updates, "ns",
                       result->ns, "per_second", result->per_second, "ratio",
-                      rf_bench_quick_number(result->ratio)),
+                      rf_bench_micro_number(result->ratio)),
             err);
     }
     if (code < 0) {
@@ -431,7 +431,7 @@ static int append_results(json_t *array, const struct set *set, const struct res
         "allocations",
         is_counted ? json_integer((json_int_t)results->counts.allocations) : json_null(),
         "counted_lookups", (json_int_t)results->counted_lookups);
-    return rf_bench_quick_append(array, object, err);
+    return rf_bench_micro_append(array, object, err);
 }
 
 static int measure(bool is_quick, size_t number, json_t *array, struct rf_error *err)
@@ -454,7 +454,7 @@ static const char rows[] = "  call        a call that is refused at once\n"
                            "  bare batch  the lookup in the ring alone, 64 keys at a time\n"
                            "  local many  regfast_local_match_many, 64 keys at a time\n";
 
-const struct rf_bench_quick rf_bench_local = {
+const struct rf_bench_micro rf_bench_local = {
     .rows = rows,
     .sets_count = sizeof(full_sets) / sizeof(full_sets[0]),
     .quick_sets_count = sizeof(quick_sets) / sizeof(quick_sets[0]),

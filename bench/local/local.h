@@ -5,8 +5,8 @@
 #ifndef RF_BENCH_LOCAL_LOCAL_H
 #define RF_BENCH_LOCAL_LOCAL_H
 
-#include "bench/ring/quick.h"
+#include "bench/ring/microbench.h"
 
-extern const struct rf_bench_quick rf_bench_local;
+extern const struct rf_bench_micro rf_bench_local;
 
 #endif

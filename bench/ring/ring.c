@@ -206,7 +206,7 @@ static void measure_lookups(struct subject *subject, const char *set, const stru
     double batch[METHODS_COUNT][ROUNDS_MAX];
     double tail[ROUNDS_MAX];
     for (size_t round = 0; round < plan->rounds; round++) {
-        rf_bench_quick_progress(set, "round", round + 1, plan->rounds);
+        rf_bench_micro_progress(set, "round", round + 1, plan->rounds);
         for (size_t m = 0; m < METHODS_COUNT; m++) {
             single[m][round] = time_run(methods[m].run_single, subject, plan->lookups);
             if (methods[m].run_batch != NULL) {
@@ -215,11 +215,11 @@ static void measure_lookups(struct subject *subject, const char *set, const stru
         }
         tail[round] = time_tail(subject, plan->lookups);
     }
-    results[METHOD_LINE].ns_tail = rf_bench_quick_median(tail, plan->rounds);
+    results[METHOD_LINE].ns_tail = rf_bench_micro_median(tail, plan->rounds);
     for (size_t m = 0; m < METHODS_COUNT; m++) {
-        results[m].ns_single = rf_bench_quick_median(single[m], plan->rounds);
+        results[m].ns_single = rf_bench_micro_median(single[m], plan->rounds);
         results[m].ns_batch =
-            methods[m].run_batch != NULL ? rf_bench_quick_median(batch[m], plan->rounds) : none;
+            methods[m].run_batch != NULL ? rf_bench_micro_median(batch[m], plan->rounds) : none;
     }
 }
 
@@ -270,7 +270,7 @@ static int measure_add(const struct rf_ring *ring, uint32_t replicas, const char
         memset(copy, 1, size);
     }
     for (size_t round = 0; code == 0 && round < plan->updates; round++) {
-        rf_bench_quick_progress(set, "add a member, round", round + 1, plan->updates);
+        rf_bench_micro_progress(set, "add a member, round", round + 1, plan->updates);
         code = time_add(ring, replicas, &add_ms[round], &size, err);
         if (code == 0) {
             memcpy_ms[round] = time_memcpy(copy, source, size);
@@ -279,8 +279,8 @@ static int measure_add(const struct rf_ring *ring, uint32_t replicas, const char
     free(source);
     free(copy);
     if (code == 0) {
-        result->add_ms = rf_bench_quick_median(add_ms, plan->updates);
-        result->memcpy_ms = rf_bench_quick_median(memcpy_ms, plan->updates);
+        result->add_ms = rf_bench_micro_median(add_ms, plan->updates);
+        result->memcpy_ms = rf_bench_micro_median(memcpy_ms, plan->updates);
     }
     return code;
 }
@@ -333,7 +333,7 @@ static int measure_set(uint32_t members_count, uint32_t replicas, const struct p
         (void)snprintf(ids[i], ID_SIZE, "10.0.%u.%u:7370", i / 256, i % 256);
         members[i] = (struct rf_ring_member){.id = ids[i], .replicas = replicas};
     }
-    rf_bench_quick_progress(set, "build", 1, 1);
+    rf_bench_micro_progress(set, "build", 1, 1);
     if (code == 0) {
         code = make_subject(&subject, members, members_count, results, err);
     }
@@ -344,7 +344,7 @@ static int measure_set(uint32_t members_count, uint32_t replicas, const struct p
         measure_lookups(&subject, set, plan, results);
         code = measure_add(subject.ring, replicas, set, plan, &results[METHOD_LINE], err);
     }
-    rf_bench_quick_progress_end();
+    rf_bench_micro_progress_end();
     baseline_fini(&subject.baseline);
     rf_ring_free(subject.ring);
     free(members);
@@ -401,15 +401,15 @@ static int append_results(json_t *array, uint32_t members, uint32_t replicas,
         json_t *object =
             json_pack("{s:i, s:i, s:s, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "members",
                       (int)members, "replicas", (int)replicas, "method", methods[m].name,
-                      "ns_single", rf_bench_quick_number(result->ns_single), "ns_batch",
-                      rf_bench_quick_number(result->ns_batch), "ns_tail",
-                      rf_bench_quick_number(result->ns_tail), "bytes_per_point",
-                      rf_bench_quick_number(result->bytes_per_point), "build_ms",
-                      rf_bench_quick_number(result->build_ms), "add_ms",
-                      rf_bench_quick_number(result->add_ms), "memcpy_ms",
-                      rf_bench_quick_number(result->memcpy_ms), "max_over_mean",
-                      rf_bench_quick_number(result->max_over_mean));
-        code = rf_bench_quick_append(array, object, err);
+                      "ns_single", rf_bench_micro_number(result->ns_single), "ns_batch",
+                      rf_bench_micro_number(result->ns_batch), "ns_tail",
+                      rf_bench_micro_number(result->ns_tail), "bytes_per_point",
+                      rf_bench_micro_number(result->bytes_per_point), "build_ms",
+                      rf_bench_micro_number(result->build_ms), "add_ms",
+                      rf_bench_micro_number(result->add_ms), "memcpy_ms",
+                      rf_bench_micro_number(result->memcpy_ms), "max_over_mean",
+                      rf_bench_micro_number(result->max_over_mean));
+        code = rf_bench_micro_append(array, object, err);
     }
     return code;
 }
@@ -434,7 +434,7 @@ static const char rows[] =
     "  line    the ring of regfast: one cache line; ns/batch is for 64 keys at a time;\n"
     "          99.99 % is of lookups timed one by one, and includes the clock\n";
 
-const struct rf_bench_quick rf_bench_ring = {
+const struct rf_bench_micro rf_bench_ring = {
     .rows = rows,
     .sets_count = sizeof(sets) / sizeof(sets[0]),
     .quick_sets_count = 2,

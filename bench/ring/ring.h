@@ -5,8 +5,8 @@
 #ifndef RF_BENCH_RING_RING_H
 #define RF_BENCH_RING_RING_H
 
-#include "bench/ring/quick.h"
+#include "bench/ring/microbench.h"
 
-extern const struct rf_bench_quick rf_bench_ring;
+extern const struct rf_bench_micro rf_bench_ring;
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "bench/ring/quick.h"
+#include "bench/ring/microbench.h"
 
 #include <errno.h>
 #include <malloc.h>
@@ -12,12 +12,12 @@
 
 enum { MMAP_THRESHOLD = 1024 * 1024 };
 
-json_t *rf_bench_quick_number(double value)
+json_t *rf_bench_micro_number(double value)
 {
     return isnan(value) ? json_null() : json_real(value);
 }
 
-int rf_bench_quick_append(json_t *array, json_t *object, struct rf_error *err)
+int rf_bench_micro_append(json_t *array, json_t *object, struct rf_error *err)
 {
     return json_array_append_new(array, object) == 0
                ? 0
@@ -31,20 +31,20 @@ static int compare_doubles(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-double rf_bench_quick_median(double *values, size_t count)
+double rf_bench_micro_median(double *values, size_t count)
 {
     qsort(values, count, sizeof(values[0]), compare_doubles);
     return values[count / 2];
 }
 
-void rf_bench_quick_progress(const char *set, const char *step, size_t done, size_t all)
+void rf_bench_micro_progress(const char *set, const char *step, size_t done, size_t all)
 {
     if (isatty(STDERR_FILENO) == 1) {
         (void)fprintf(stderr, "\r\033[K%s: %s %zu/%zu", set, step, done, all);
     }
 }
 
-void rf_bench_quick_progress_end(void)
+void rf_bench_micro_progress_end(void)
 {
     if (isatty(STDERR_FILENO) == 1) {
         (void)fputs("\r\033[K", stderr);
@@ -65,7 +65,7 @@ static int print_json(json_t *results, const struct rf_bench_environment *env, s
     return 0;
 }
 
-int rf_bench_quick_run(const struct rf_bench_quick *bench, const struct rf_bench_environment *env,
+int rf_bench_micro_run(const struct rf_bench_micro *bench, const struct rf_bench_environment *env,
                        bool is_quick, bool is_json, struct rf_error *err)
 {
 #ifdef M_MMAP_THRESHOLD

@@ -3,8 +3,8 @@
  * microbench.h - the driver of regfast bench ring and regfast bench local: the loop over fixed sets
  * of members, and the JSON envelope.
  */
-#ifndef RF_BENCH_RING_QUICK_H
-#define RF_BENCH_RING_QUICK_H
+#ifndef RF_BENCH_RING_MICROBENCH_H
+#define RF_BENCH_RING_MICROBENCH_H
 
 #include <jansson.h>
 #include <stdbool.h>
@@ -13,7 +13,7 @@
 #include "bench/report/environment.h"
 #include "core/base/error.h"
 
-struct rf_bench_quick {
+struct rf_bench_micro {
     const char *rows;            /* help text that explains the table's rows */
     size_t sets_count;           /* in a full run */
     size_t quick_sets_count;     /* with --quick */
@@ -31,21 +31,21 @@ struct rf_bench_quick {
  * depend on earlier measurements.
  * Errors: those of `measure`.
  */
-RF_NODISCARD int rf_bench_quick_run(const struct rf_bench_quick *bench,
+RF_NODISCARD int rf_bench_micro_run(const struct rf_bench_micro *bench,
                                     const struct rf_bench_environment *env, bool is_quick,
                                     bool is_json, struct rf_error *err);
 
 /* Returns JSON null for NAN. */
-json_t *rf_bench_quick_number(double value);
+json_t *rf_bench_micro_number(double value);
 
 /* Takes ownership of `object`. Errors: -ENOMEM, also if `object` is NULL. */
-RF_NODISCARD int rf_bench_quick_append(json_t *array, json_t *object, struct rf_error *err);
+RF_NODISCARD int rf_bench_micro_append(json_t *array, json_t *object, struct rf_error *err);
 
 /* `count` must be odd. Sorts `values` in place. */
-double rf_bench_quick_median(double *values, size_t count);
+double rf_bench_micro_median(double *values, size_t count);
 
 /* Shows progress on a terminal, such as "100 x 100: round 2/15". The _end function erases it. */
-void rf_bench_quick_progress(const char *set, const char *step, size_t done, size_t all);
-void rf_bench_quick_progress_end(void);
+void rf_bench_micro_progress(const char *set, const char *step, size_t done, size_t all);
+void rf_bench_micro_progress_end(void);
 
 #endif
