@@ -127,12 +127,11 @@ int rf_bench_plot_script(const struct rf_bench_report *report, char **ret_script
     if (plot.curves == NULL || plot.points == NULL) {
         code = rf_error_set(err, -ENOMEM, "-plot: out of memory");
     } else {
-        char machine[sizeof(env->cpu) + sizeof(env->kernel) + 64];
-        (void)snprintf(machine, sizeof(machine), "regfast %s; %s, %u CPUs, %s", RF_VERSION,
-                       env->cpu, env->cpus_online, env->kernel);
+        char host[sizeof(env->cpu) + sizeof(env->kernel) + 64];
+        (void)snprintf(host, sizeof(host), "regfast %s; %s, %u CPUs, %s", RF_VERSION, env->cpu,
+                       env->cpus_online, env->kernel);
         add_curves(&plot, report);
-        const struct rf_bench_chart chart = {report->command, machine, plot.curves,
-                                             plot.curves_count};
+        const struct rf_bench_chart chart = {report->command, host, plot.curves, plot.curves_count};
         code = rf_bench_chart_script(&chart, ret_script, err);
     }
     free(plot.curves);

@@ -22,7 +22,7 @@ static void expect_lines(const struct rf_bench_environment *env, const char *exp
     free(text);
 }
 
-static void this_machine_is_read(void **state)
+static void this_host_is_read(void **state)
 {
     (void)state;
     struct rf_bench_environment env;
@@ -44,7 +44,8 @@ static void only_an_unoptimized_build_gets_a_warning(void **state)
 
     env.is_optimized = false;
     env.load_average = -1;
-    expect_lines(&env, HEAD "warning  this build is not optimized: speeds mean nothing\n");
+    expect_lines(&env, HEAD
+                 "warning  this build is not optimized, so its timings are not representative\n");
     object = rf_bench_environment_json(&env);
     assert_int_equal(json_array_size(json_object_get(object, "warnings")), 1);
     assert_true(json_is_null(json_object_get(object, "load_average")));
@@ -63,7 +64,7 @@ static void plain_text_is_cut_and_cleaned(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(this_machine_is_read),
+        cmocka_unit_test(this_host_is_read),
         cmocka_unit_test(only_an_unoptimized_build_gets_a_warning),
         cmocka_unit_test(plain_text_is_cut_and_cleaned),
     };

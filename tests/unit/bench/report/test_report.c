@@ -349,8 +349,8 @@ static void rounds_that_lie_far_apart_are_warned_of(void **state)
     (void)bench_samples_add(&samples, "redis", NULL, 8, 64, 1.5e6);
     text = print(rf_bench_report_table);
     assert_non_null(strstr(text,
-                           "\nwarning  rounds of 1 of 2 rows lie more than 20 % apart, 50 % at "
-                           "worst: the machine was not quiet\n"));
+                           "\nwarning  the rounds of 1 of 2 rows differ by more than 20 %, at "
+                           "worst 50 %: the host was noisy\n"));
     free(text);
 }
 
