@@ -9,7 +9,7 @@ from harness import need, run
 # With --figures they take one core for about 45 minutes, and 10 GB of memory.
 FIGURES = ["crash", "refused", "update", "update --members 10000 --seeds 3", "epidemic --members 128",
            "epidemic --members 1000 --seeds 60", "bootstrap --members 1000", "bootstrap --members 2000 --seeds 1", "steady",
-           "lossy --seeds 10", "cuts", "partition", "isolated", "massacre", "storm", "restart", "corrupt", "pause", "flaky",
+           "lossy --seeds 10", "cuts", "partition", "isolated", "mass-failure", "storm", "restart", "corrupt", "pause", "flaky",
            "lossy-few", "lifeguard", "stopped", "slow16"]
 SHORT = [
     "lossy --duration 1800s",
@@ -19,7 +19,7 @@ SHORT = [
     "corrupt --members 16 --seeds 1 --duration 60s",
     "partition --members 16 --seeds 2",
     "isolated --members 24 --seeds 2",
-    "massacre --members 64 --seeds 2",
+    "mass-failure --members 64 --seeds 2",
     "slow16 --members 32 --seeds 3",
     "flaky --members 100 --duration 120s",
     "lossy-few --members 100 --duration 120s",
