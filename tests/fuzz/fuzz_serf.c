@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * fuzz_serf.c - the input as a stream of events into two Serf machines that are given the same:
- * packets' messages, streams' messages, results of exchanges, passing time and local calls. After
- * each event the invariants must hold, and the outputs of both must be equal.
+ * fuzz_serf.c - feeds the same events to two Serf state machines: packet and stream messages,
+ * results of exchanges, elapsed time and local calls. After each event the invariants must hold,
+ * and the outputs of both must be equal.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -24,7 +24,7 @@ struct fuzz {
     struct rf_slice input;
     struct rf_serf *serfs[MACHINES];
     uint64_t now_ns;
-    uint64_t exchange_id;    /* last one that was asked for */
+    uint64_t exchange_id;    /* the last one requested */
     uint64_t key_request_id; /* likewise; 0: none, or it is done */
     struct message_rules_view view;
     struct rf_guest_order order;
@@ -62,9 +62,9 @@ static uint64_t take_ltime(struct fuzz *fuzz)
     return choice < 230 ? choice : take(fuzz, 8);
 }
 
-/* ---- messages that make sense ---- */
+/* ---- well-formed messages ---- */
 
-/* Of a plain node, a registry, or a guest of the node "a" or "b". */
+/* Tags of a plain node, a registry, or a leased member of node "a" or "b". */
 static struct rf_slice meta_of(unsigned choice)
 {
 #define GUEST_VIA "\377\204\245group\241w\243ttl\2412\255registered-by\244http\243via\241"
@@ -148,7 +148,7 @@ static int make_node_message(struct fuzz *fuzz, struct rf_packer *packer)
             .incarnation = incarnation,
             .node = name,
             .address = {.ip = {10, 0, 0, name.data[0]}, .ip_size = 4, .port = 7946}};
-        message.alive.address.ip[3] += choice > 230; /* now and then a conflict */
+        message.alive.address.ip[3] += choice > 230; /* an occasional conflict */
         message.alive.meta = meta_of(choice / 4U);
         if (rf_leased_is_meta(message.alive.meta) && choice <= 230) {
             message.alive.address.ip[3] = rf_tags_value(message.alive.meta, "via").data[0];
@@ -174,7 +174,7 @@ static void receive(struct fuzz *fuzz, struct rf_slice bytes)
     }
 }
 
-/* A stream's message, accepted or as the reply to the exchange that was asked for last. */
+/* A stream's message, accepted or as the reply to the last requested exchange. */
 static void stream(struct fuzz *fuzz, struct rf_slice bytes, bool is_reply)
 {
     struct rf_stream_parser parser;
@@ -241,7 +241,7 @@ static void pass_time(struct fuzz *fuzz, uint64_t extra_ns)
     }
 }
 
-/* The driver has done what was asked of it last. */
+/* Completes the last request to the driver. */
 static void key_done(struct fuzz *fuzz)
 {
     struct rf_slice key = rf_slice_text("0123456789abcdef");
@@ -281,7 +281,7 @@ static void local_call(struct fuzz *fuzz)
     RF_ASSERT(codes[0] == codes[1]);
 }
 
-/* An order that waits for the guest's host is repeated, as the registry does it. */
+/* Retries a registration that waits for the lease holder, as the registry does. */
 static void guest_order(struct fuzz *fuzz)
 {
     if (fuzz->order_code != -EINPROGRESS) {

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * fuzz_swim.c - the input as a stream of events into a SWIM machine: messages that are decoded and
- * applied to names that occur again and again, raw bytes, passing time, leaving, updating. The
- * machine must hold its invariants after each, whatever came.
+ * fuzz_swim.c - feeds events to a SWIM state machine: decoded messages about a small set of names,
+ * raw bytes, elapsed time, leaves and updates. The invariants must hold after each event.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -33,14 +32,14 @@ static uint64_t take(struct input *input, size_t count)
     return value;
 }
 
-/* "a".."p"; "a" is the machine itself. */
+/* "a".."p"; "a" is the local node. */
 static struct rf_slice take_name(struct input *input)
 {
     static const char names[] = "abcdefghijklmnop";
     return rf_slice(&names[take(input, 1) % 16], 1);
 }
 
-/* Small numbers mostly, now and then one near the end. */
+/* Mostly small numbers, occasionally one near the maximum. */
 static uint32_t take_incarnation(struct input *input)
 {
     uint8_t choice = (uint8_t)take(input, 1);

@@ -14,8 +14,8 @@ def report(tmp_path):
     The project has the CMake commands `cmake` and the pytest file `python`. A test may log its starts in ran/.
     """
     def report(cmake="", python="", script="run_ctest p; run_again"):
-        for folder in "ran", "tests":
-            (tmp_path / folder).mkdir()
+        for directory in "ran", "tests":
+            (tmp_path / directory).mkdir()
         (tmp_path / "CMakeLists.txt").write_text(
             f'cmake_minimum_required(VERSION 3.25)\nproject(p NONE)\ninclude(CTest)\nset(RF_SANITIZE "" CACHE STRING "")\n{cmake}')
         run("cmake", "-G", "Ninja", "-B", "build/p", cwd=tmp_path)

@@ -78,7 +78,7 @@ struct vector *vectors_all(size_t *ret_count)
     if (vectors == NULL) {
         struct dirent **entries;
         int count = scandir(VECTORS_DIR, &entries, is_hex_file, alphasort);
-        require(count > 0, "no such folder, or no vectors", VECTORS_DIR);
+        require(count > 0, "no such directory, or no vectors", VECTORS_DIR);
         vectors = calloc((size_t)count, sizeof(vectors[0]));
         require(vectors != NULL, "no memory", VECTORS_DIR);
         vectors_count = (size_t)count;

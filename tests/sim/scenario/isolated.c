@@ -72,7 +72,7 @@ static void cut_one_off(struct rf_run *run, size_t i, struct account *account)
     rf_run_end(run, &sim);
 }
 
-struct massacre {
+struct failure_counts {
     size_t alive_from; /* first survivor after the registries and the dead */
     uint64_t known;    /* deaths of the dead that registries have seen */
     uint64_t false_deaths;
@@ -81,12 +81,12 @@ struct massacre {
 static void on_member(struct rf_sim *sim, size_t observer, const struct rf_output *output,
                       void *context)
 {
-    struct massacre *massacre = context;
+    struct failure_counts *counts = context;
     if (output->change == RF_MEMBER_CHANGE_FAILED) {
         size_t index = rf_sim_index(sim, output->name, output->name_size);
-        bool is_dead = index >= REGISTRIES && index < massacre->alive_from;
-        massacre->false_deaths += !is_dead;
-        massacre->known += is_dead && observer < REGISTRIES;
+        bool is_dead = index >= REGISTRIES && index < counts->alive_from;
+        counts->false_deaths += !is_dead;
+        counts->known += is_dead && observer < REGISTRIES;
     }
 }
 
@@ -95,24 +95,24 @@ static void silence(struct rf_run *run, size_t i, size_t part, struct account *a
     struct rf_sim sim;
     begin(run, &sim, i);
     const size_t dead_count = run->members / part;
-    struct massacre massacre = {.alive_from = REGISTRIES + dead_count};
+    struct failure_counts counts = {.alive_from = REGISTRIES + dead_count};
     sim.on_member = on_member;
-    sim.on_member_context = &massacre;
-    for (size_t dead = REGISTRIES; dead < massacre.alive_from; dead++) {
+    sim.on_member_context = &counts;
+    for (size_t dead = REGISTRIES; dead < counts.alive_from; dead++) {
         rf_sim_pause(&sim, dead, 2 * DEATHS_LIMIT_S * RF_SIM_S, false);
     }
     const uint64_t start_ns = sim.now_ns;
-    while (massacre.known < REGISTRIES * dead_count &&
+    while (counts.known < REGISTRIES * dead_count &&
            sim.now_ns - start_ns < DEATHS_LIMIT_S * RF_SIM_S) {
         rf_sim_run(&sim, 100 * RF_SIM_MS);
         for (size_t registry = 0; registry < REGISTRIES; registry++) {
             account->false_cuts += rf_serf_isolated_ns(sim.nodes[registry].serf) != 0;
         }
     }
-    rf_samples_add(&account->dead, massacre.known == REGISTRIES * dead_count
+    rf_samples_add(&account->dead, counts.known == REGISTRIES * dead_count
                                        ? seconds(sim.now_ns - start_ns)
                                        : (double)INFINITY);
-    account->false_deaths += massacre.false_deaths;
+    account->false_deaths += counts.false_deaths;
     rf_run_end(run, &sim);
 }
 

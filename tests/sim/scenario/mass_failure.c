@@ -17,7 +17,7 @@ enum {
     LEAVE_AIM_S = 3,
 };
 
-struct massacre {
+struct failure_counts {
     size_t registries_count;
     size_t alive_count; /* the first members, including the registries, survive */
     uint64_t known;     /* deaths that registries have seen */
@@ -27,23 +27,23 @@ struct massacre {
 static void on_member(struct rf_sim *sim, size_t observer, const struct rf_output *output,
                       void *context)
 {
-    struct massacre *massacre = context;
+    struct failure_counts *counts = context;
     if (output->change == RF_MEMBER_CHANGE_FAILED) {
-        bool is_dead = rf_sim_index(sim, output->name, output->name_size) >= massacre->alive_count;
-        massacre->false_deaths += !is_dead;
-        massacre->known += is_dead && observer < massacre->registries_count;
+        bool is_dead = rf_sim_index(sim, output->name, output->name_size) >= counts->alive_count;
+        counts->false_deaths += !is_dead;
+        counts->known += is_dead && observer < counts->registries_count;
     }
 }
 
 static void begin(struct rf_run *run, struct rf_sim *sim, size_t seed_index, size_t members,
-                  struct massacre *massacre)
+                  struct failure_counts *counts)
 {
     rf_run_begin(run, sim, rf_run_seed(run, seed_index));
-    sim->registries_count = massacre->registries_count;
+    sim->registries_count = counts->registries_count;
     rf_run_formed(sim, members);
     rf_sim_run(sim, rf_random_below(&sim->random, 60 * RF_SIM_S));
     sim->on_member = on_member;
-    sim->on_member_context = massacre;
+    sim->on_member_context = counts;
 }
 
 static void end_many(struct rf_sim *sim, size_t first, bool is_refused)
@@ -64,18 +64,18 @@ static double seconds_since(const struct rf_sim *sim, uint64_t start_ns)
 
 /* Seconds until all registries have detected all failures, or INFINITY. */
 static double kill_many(struct rf_run *run, size_t seed_index, size_t members, bool is_refused,
-                        struct massacre *massacre)
+                        struct failure_counts *counts)
 {
     struct rf_sim sim;
-    begin(run, &sim, seed_index, members, massacre);
+    begin(run, &sim, seed_index, members, counts);
     const uint64_t start_ns = sim.now_ns;
-    const uint64_t wanted = massacre->registries_count * (members - massacre->alive_count);
-    end_many(&sim, massacre->alive_count, is_refused);
-    massacre->known = 0;
-    while (massacre->known < wanted && sim.now_ns - start_ns < LIMIT_S * RF_SIM_S) {
+    const uint64_t wanted = counts->registries_count * (members - counts->alive_count);
+    end_many(&sim, counts->alive_count, is_refused);
+    counts->known = 0;
+    while (counts->known < wanted && sim.now_ns - start_ns < LIMIT_S * RF_SIM_S) {
         rf_sim_run(&sim, 100 * RF_SIM_MS);
     }
-    double result = massacre->known >= wanted ? seconds_since(&sim, start_ns) : (double)INFINITY;
+    double result = counts->known >= wanted ? seconds_since(&sim, start_ns) : (double)INFINITY;
     rf_run_end(run, &sim);
     return result;
 }
@@ -86,11 +86,11 @@ static void report_deaths(struct rf_run *run, size_t members, size_t registries_
     for (int is_refused = 1; is_refused >= 0; is_refused--) {
         struct rf_samples samples = {0};
         for (size_t i = 0; i < run->seeds; i++) {
-            struct massacre massacre = {.registries_count = registries_count,
-                                        .alive_count = alive_count};
+            struct failure_counts counts = {.registries_count = registries_count,
+                                            .alive_count = alive_count};
             rf_run_progress(run, i, run->seeds, "%zu of %zu", members - alive_count, members);
-            rf_samples_add(&samples, kill_many(run, i, members, is_refused == 1, &massacre));
-            *false_deaths += massacre.false_deaths;
+            rf_samples_add(&samples, kill_many(run, i, members, is_refused == 1, &counts));
+            *false_deaths += counts.false_deaths;
         }
         rf_run_at_most(run, rf_samples_percentile(&samples, 100), "s",
                        is_refused == 1 ? REFUSED_AIM_S : SILENT_AIM_S,
@@ -111,8 +111,8 @@ static struct leave leave_among_dead(struct rf_run *run, size_t seed_index, size
                                      size_t alive_count)
 {
     struct rf_sim sim;
-    struct massacre massacre = {.registries_count = REGISTRIES, .alive_count = alive_count};
-    begin(run, &sim, seed_index, members, &massacre);
+    struct failure_counts counts = {.registries_count = REGISTRIES, .alive_count = alive_count};
+    begin(run, &sim, seed_index, members, &counts);
     end_many(&sim, alive_count, false);
     rf_sim_run(&sim, rf_random_below(&sim.random, 20 * RF_SIM_S));
     const size_t leaver = alive_count - 1;
@@ -159,7 +159,7 @@ static void report_leaves(struct rf_run *run, size_t members, size_t alive_count
     rf_samples_fini(&returned);
 }
 
-void rf_scenario_massacre(struct rf_run *run)
+void rf_scenario_mass_failure(struct rf_run *run)
 {
     static const size_t sizes[] = {64, 303, 1000};
     uint64_t false_deaths = 0;

@@ -34,7 +34,7 @@ const struct rf_scenario rf_scenarios[] = {
      rf_scenario_isolated, 60, 20, 0},
     {"mass-failure",
      "half of the members, or nearly all, die at once: how long until registries know",
-     rf_scenario_massacre, 1000, 5, 0},
+     rf_scenario_mass_failure, 1000, 5, 0},
     {"flaky", "20 s on, 20 s off one-way loss at 1 % of the members: who is removed, how often",
      rf_scenario_flaky, 1000, 1, 1200},
     {"lossy-few", "80 % one-way loss at 1 % of the members: who is removed, how often",

@@ -21,7 +21,7 @@ void rf_scenario_restart(struct rf_run *run);
 void rf_scenario_corrupt(struct rf_run *run);
 void rf_scenario_partition(struct rf_run *run);
 void rf_scenario_isolated(struct rf_run *run);
-void rf_scenario_massacre(struct rf_run *run);
+void rf_scenario_mass_failure(struct rf_run *run);
 void rf_scenario_flaky(struct rf_run *run);
 void rf_scenario_lossy_few(struct rf_run *run);
 void rf_scenario_lifeguard(struct rf_run *run);

@@ -34,11 +34,11 @@ static bool is_nomem(int code)
     if (code == -ENOMEM) {
         assert_true(error[0] != '\0');
     }
-    /* A connection that cannot be had for want of memory is one that is lost. */
+    /* Running out of memory while connecting counts as a lost connection. */
     return code == -ENOMEM || code == REGFAST_EUNAVAILABLE;
 }
 
-/* Repeats a call that has failed for want of memory. */
+/* Repeats a call that ran out of memory. */
 #define AGAIN(call)                                               \
     do {                                                          \
         int code_ = (call);                                       \

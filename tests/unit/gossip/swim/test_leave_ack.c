@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * test_farewell.c - a node that leaves finds out whether anybody has heard it.
+ * test_leave_ack.c - a leaving node detects whether its leave was acknowledged.
  */
 #include "tests/support/swim_trace.h"
 
