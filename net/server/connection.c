@@ -2,14 +2,14 @@
 #include "net/server/connection.h"
 
 #include <errno.h>
-#include <linux/tcp.h>
-#include <netinet/in.h>
-#include <stddef.h>
 #include <sys/socket.h>
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
-#include "net/server/worker.h"
+#include "net/server/input.h"
+#include "net/server/lifecycle.h"
+#include "net/server/output.h"
+#include "net/transport/tcp.h"
 
 /* A reset is no error of ours: HAProxy, for one, ends each health check with it. */
 static void fail(struct rf_worker *worker, struct rf_connection *connection, int code)
@@ -160,15 +160,6 @@ void rf_connections_wake(struct rf_worker *worker)
     }
 }
 
-/* Returns false if the socket is not connected any more. */
-static bool get_info(const struct rf_connection *connection, struct tcp_info *ret_info)
-{
-    socklen_t size = sizeof(*ret_info);
-    return getsockopt(connection->socket.fd, IPPROTO_TCP, TCP_INFO, ret_info, &size) == 0 &&
-           size >= offsetof(struct tcp_info, tcpi_bytes_received) +
-                       sizeof(ret_info->tcpi_bytes_received);
-}
-
 /*
  * Bytes that the kernel has received and this connection has not seen. This is the kernel's count.
  * What waits in the socket may be less: an io_uring without deferred task work takes bytes out
@@ -176,9 +167,8 @@ static bool get_info(const struct rf_connection *connection, struct tcp_info *re
  */
 static uint32_t unseen_size(const struct rf_connection *connection)
 {
-    struct tcp_info info;
-    return get_info(connection, &info) ? (uint32_t)info.tcpi_bytes_received - connection->received
-                                       : 0;
+    struct rf_tcp_bytes bytes;
+    return rf_tcp_bytes(connection->socket.fd, &bytes) ? bytes.received - connection->received : 0;
 }
 
 /* Whether to go on waiting for a peer that has made no room for the next send. The peer may take
@@ -186,8 +176,8 @@ static uint32_t unseen_size(const struct rf_connection *connection)
  * when buffers are short, a peer that takes a byte now and then must not keep them for ever. */
 static bool is_waited_for(struct rf_worker *worker, struct rf_connection *connection)
 {
-    struct tcp_info info;
-    const uint32_t taken = get_info(connection, &info) ? (uint32_t)info.tcpi_bytes_acked : 0;
+    struct rf_tcp_bytes bytes;
+    const uint32_t taken = rf_tcp_bytes(connection->socket.fd, &bytes) ? bytes.acked : 0;
     const bool goes_on = taken != connection->taken && !rf_buffer_pool_is_short(&worker->pool);
     if (connection->stall_looks == 0 || goes_on) {
         connection->stall_looks = 0;

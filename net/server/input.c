@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-#include "net/server/connection.h"
+#include "net/server/input.h"
 
-#include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <sys/socket.h>
 
 #include "core/base/assert.h"
@@ -10,7 +8,9 @@
 #include "core/value/address.h"
 #include "net/protocol/detect.h"
 #include "net/protocol/gossip/gossip.h"
-#include "net/server/worker.h"
+#include "net/server/lifecycle.h"
+#include "net/server/output.h"
+#include "net/transport/tcp.h"
 #include "net/transport/unix.h"
 
 /* The connection goes on in the next round, if there are buffers to keep its input for that long.
@@ -31,8 +31,7 @@ static void limit_silence(struct rf_connection *connection)
     const unsigned timeout_ms = connection->peer.watcher.silence_max_s * 1000U;
     if (timeout_ms != 0) {
         connection->peer.watcher.silence_max_s = 0;
-        (void)setsockopt(connection->socket.fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms,
-                         sizeof(timeout_ms)); /* fails only if the connection has ended */
+        rf_tcp_set_user_timeout(connection->socket.fd, timeout_ms);
     }
 }
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "net/server/connection.h"
+#include "net/server/lifecycle.h"
 
 #include <stdlib.h>
 #include <sys/socket.h>
@@ -7,7 +7,6 @@
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
-#include "net/server/worker.h"
 
 void rf_connection_check(const struct rf_connection *connection)
 {

@@ -5,10 +5,10 @@
  * receiving pauses, until a send has completed. So a peer that does not read costs two buffers of
  * output and a bounded piece of input, whatever it asks for.
  */
-#include "net/server/connection.h"
+#include "net/server/output.h"
 
 #include "core/base/assert.h"
-#include "net/server/worker.h"
+#include "net/server/lifecycle.h"
 
 void rf_connection_send_more(struct rf_worker *worker, struct rf_connection *connection,
                              bool is_awaited)

@@ -14,6 +14,9 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/thread.h"
+#include "net/server/connection.h"
+#include "net/server/lifecycle.h"
+#include "net/server/output.h"
 
 enum {
     /* Rounds in which a stopping worker still takes what the backlog holds: 64 accepts each on

@@ -4,9 +4,9 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/filter.h>
+#include <linux/tcp.h>
 #include <netinet/in.h>
-#include <netinet/tcp.h>
-#include <stdbool.h>
+#include <stddef.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <time.h>
@@ -178,4 +178,22 @@ int rf_listeners_inherit(unsigned inherited_count, int *fds, unsigned count, uin
     }
     *ret_port = address.port;
     return 0;
+}
+
+bool rf_tcp_bytes(int fd, struct rf_tcp_bytes *ret_bytes)
+{
+    struct tcp_info info;
+    socklen_t size = sizeof(info);
+    if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) < 0 ||
+        size < offsetof(struct tcp_info, tcpi_bytes_received) + sizeof(info.tcpi_bytes_received)) {
+        return false;
+    }
+    *ret_bytes =
+        (struct rf_tcp_bytes){(uint32_t)info.tcpi_bytes_received, (uint32_t)info.tcpi_bytes_acked};
+    return true;
+}
+
+void rf_tcp_set_user_timeout(int fd, unsigned timeout_ms)
+{
+    (void)set_option(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, (int)timeout_ms); /* it may be closed */
 }

@@ -5,6 +5,7 @@
 #ifndef RF_NET_TRANSPORT_TCP_H
 #define RF_NET_TRANSPORT_TCP_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "core/base/error.h"
@@ -52,5 +53,18 @@ RF_NODISCARD int rf_listeners_open(const char *addr, int *fds, unsigned count, u
  */
 RF_NODISCARD int rf_listeners_inherit(unsigned inherited_count, int *fds, unsigned count,
                                       uint16_t *ret_port, struct rf_error *err);
+
+/* The kernel's totals for a connection, modulo 2^32. A FIN counts as one byte. */
+struct rf_tcp_bytes {
+    uint32_t received; /* from the peer, whether or not we have read them */
+    uint32_t acked;    /* by the peer */
+};
+
+/* False if `fd` is not a connected TCP socket. */
+bool rf_tcp_bytes(int fd, struct rf_tcp_bytes *ret_bytes);
+
+/* Drops the connection if sent data stays unacknowledged for this long. The kernel's default is
+ * about 15 minutes. */
+void rf_tcp_set_user_timeout(int fd, unsigned timeout_ms);
 
 #endif
