@@ -20,8 +20,9 @@ enum {
     BATCHES_DUE_MAX = 8192 / RF_RECEIVER_BATCH,
 };
 
-#define DUE_MAX_NS UINT64_C(100000000) /* time limit for reading them: a fifth of a probe timeout \
-                                        */
+#define DUE_MAX_NS                                                                 \
+    UINT64_C(100000000) /* time limit for reading them: a fifth of a probe timeout \
+                         */
 #define LOST_EVERY_NS UINT64_C(1000000000) /* reads of the kernel's drop counter */
 
 #define ADVERTISE_EVERY_NS UINT64_C(1000000000) /* polls of the host's address: 10 us each */

@@ -25,8 +25,8 @@ void rf_monitor_ready(const struct rf_request *request)
 
 /* ---- metrics ---- */
 
-/* `before`, then a label's value in quotes. One byte that is no UTF-8 would fail the whole scrape,
- * so it is spelled out. */
+/* Writes `before`, then a quoted label value. Invalid UTF-8 is escaped, since it would fail the
+ * entire scrape. */
 static void write_label(struct rf_writer *out, const char *before, const char *text)
 {
     rf_write(out, before);

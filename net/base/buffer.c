@@ -15,7 +15,7 @@ static size_t size_all(const struct rf_buffer *buffer)
     return sizeof(*buffer) + buffer->size_max;
 }
 
-/* The class of buffers of `size` bytes in all, RF_BUFFER_CLASSES_COUNT if there is none. */
+/* The size class for `size` bytes including the header, or RF_BUFFER_CLASSES_COUNT if none fits. */
 static unsigned class_for(size_t size)
 {
     unsigned i = 0;
@@ -78,7 +78,7 @@ bool rf_buffer_reserve(struct rf_buffer_pool *pool, struct rf_buffer **buffer, s
     struct rf_buffer *old = *buffer;
     size_t used = rf_buffer_used(old);
     if (old == NULL || old->size_max - used < size) {
-        /* Half as much again, so that many small pieces are not copied over and over. */
+        /* Grow by half, to keep repeated appends amortized O(1). */
         size_t wanted = used + size;
         if (old != NULL && wanted < used + used / 2) {
             wanted = used + used / 2;
@@ -93,7 +93,7 @@ bool rf_buffer_reserve(struct rf_buffer_pool *pool, struct rf_buffer **buffer, s
             rf_buffer_put(pool, old);
         }
         *buffer = larger;
-    } else if (rf_buffer_room(old) < size) {
+    } else if (rf_buffer_space(old) < size) {
         memmove(old->data, old->data + old->begin, used);
         old->begin = 0;
         old->end = (uint32_t)used;

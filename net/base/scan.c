@@ -52,14 +52,14 @@ bool rf_scan_has_item(struct rf_slice list, const char *word)
 {
     while (list.size > 0) {
         struct rf_slice item = rf_scan_until(&list, ',');
-        if (rf_scan_is_like(rf_scan_trim(rf_scan_until(&item, ';')), word)) {
+        if (rf_scan_is_nocase(rf_scan_trim(rf_scan_until(&item, ';')), word)) {
             return true;
         }
     }
     return false;
 }
 
-/* 16 if it is no digit. */
+/* Returns 16 for a character that is not a hexadecimal digit. */
 static unsigned digit_of(char c)
 {
     const char lower = (char)(c | 0x20);

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * scan.h - takes apart the texts of a request. They are borrowed, have a size, and no NUL at the
- * end.
+ * scan.h - parsing helpers for slices of a request, which are not NUL-terminated.
  */
 #ifndef RF_NET_BASE_SCAN_H
 #define RF_NET_BASE_SCAN_H
@@ -19,14 +18,14 @@ static inline bool rf_scan_is(struct rf_slice text, const char *word)
     return text.size == strlen(word) && memcmp(text.data, word, strlen(word)) == 0;
 }
 
-/* Compares without regard to case. */
-static inline bool rf_scan_is_like(struct rf_slice text, const char *word)
+/* Case-insensitive comparison. */
+static inline bool rf_scan_is_nocase(struct rf_slice text, const char *word)
 {
     return text.size == strlen(word) &&
            (rf_scan_is(text, word) || strncasecmp((const char *)text.data, word, text.size) == 0);
 }
 
-/* If `text` begins with `word`, takes it away and returns true. */
+/* If `text` begins with `word`, removes that prefix and returns true. */
 static inline bool rf_scan_skip(struct rf_slice *text, const char *word)
 {
     const size_t size = strlen(word);
@@ -37,10 +36,10 @@ static inline bool rf_scan_skip(struct rf_slice *text, const char *word)
     return true;
 }
 
-/* Returns what stands before the first `separator`, or all. `text` keeps what stands behind it. */
+/* Returns the part before the first `separator`, or everything. `text` keeps the part after it. */
 struct rf_slice rf_scan_until(struct rf_slice *text, char separator);
 
-/* Without spaces and tabs at both ends. */
+/* Removes leading and trailing spaces and tabs. */
 struct rf_slice rf_scan_trim(struct rf_slice text);
 
 /* Whether it has a control character other than a tab. */
@@ -49,11 +48,11 @@ bool rf_scan_has_control(struct rf_slice text);
 /* Whether a list such as "a, b;q=1" has the item `word`, in any case. */
 bool rf_scan_has_item(struct rf_slice list, const char *word);
 
-/* Takes the digits, of base 10 or 16, from the beginning of `text`. False: there is none, or the
- * number has more than 64 bits. */
+/* Removes a number in base 10 or 16 from the start of `text`. False: there is no digit, or the
+ * number exceeds 64 bits. */
 bool rf_scan_number(struct rf_slice *text, unsigned base, uint64_t *ret_number);
 
-/* RF_QUOTED for such a text, up to its first NUL. */
+/* RF_QUOTED for a slice, up to its first NUL. */
 #define RF_SCAN_QUOTED(text) rf_scan_quote((text), (char[RF_QUOTE_SIZE]){""})
 const char *rf_scan_quote(struct rf_slice text, char quoted[RF_QUOTE_SIZE]);
 

@@ -9,14 +9,14 @@
 
 enum {
     FORMAT_SIZE = 512,
-    /* More than the longest list of one group, and far from what a buffer's 32 bits can count. */
+    /* Above the largest list of one group, and well within a buffer's 32-bit offsets. */
     WRITER_SIZE_MAX = 256 * 1024 * 1024,
 };
 
 bool rf_writer_grow(struct rf_writer *writer, size_t size)
 {
     const size_t size_max =
-        rf_buffer_pool_is_short(writer->pool) ? RF_WRITER_SHORT_SIZE_MAX : WRITER_SIZE_MAX;
+        rf_buffer_pool_is_critical(writer->pool) ? RF_WRITER_CRITICAL_SIZE_MAX : WRITER_SIZE_MAX;
     writer->has_failed = writer->has_failed || rf_writer_size(writer) + size > size_max ||
                          !rf_buffer_reserve(writer->pool, &writer->buffer, size);
     return !writer->has_failed;
@@ -48,7 +48,7 @@ static bool is_plain(unsigned char c)
     return c >= 0x20 && c < 0x80 && c != '"' && c != '\\' && c != '<' && c != '>' && c != '&';
 }
 
-/* Writes the first character of `text`, which is not plain. Returns its size in `text`. */
+/* Escapes the first character of `text`. Returns its size in `text`. */
 static size_t write_special(struct rf_writer *writer, const char *text)
 {
     uint32_t character;

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * writer.h - bytes that grow at the end and are taken from the beginning, in a worker's buffers.
+ * writer.h - a growing byte queue in a worker's buffer pool.
  *
- * No write reports an error. If memory is short, `has_failed` is set, and the caller looks once at
- * the end. While the pool is short, a writer gets a small buffer only: lookups go on, long lists
- * fail.
+ * Errors are sticky: a failed write sets `has_failed`, which the caller checks once at the end.
+ * While the pool is critical, a writer is limited to a small buffer, so lookups still succeed but
+ * long lists fail.
  */
 #ifndef RF_NET_BASE_WRITER_H
 #define RF_NET_BASE_WRITER_H
@@ -17,34 +17,34 @@
 #include "core/wire/wire.h"
 #include "net/base/buffer.h"
 
-/* What a writer can hold while the pool is short. */
-enum { RF_WRITER_SHORT_SIZE_MAX = RF_BUFFER_SMALL_SIZE - sizeof(struct rf_buffer) };
+/* The capacity of a writer while the pool is critical. */
+enum { RF_WRITER_CRITICAL_SIZE_MAX = RF_BUFFER_SMALL_SIZE - sizeof(struct rf_buffer) };
 
-/* Zeroed but for `pool`: empty. */
+/* To initialize, zero it and set `pool`. */
 struct rf_writer {
     struct rf_buffer_pool *pool;
     struct rf_buffer *buffer;
     bool has_failed;
 };
 
-/* The slow part of rf_writer_extend. */
+/* The slow path of rf_writer_extend. */
 bool rf_writer_grow(struct rf_writer *writer, size_t size);
 
-/* Appends `size` bytes, at least 1, which the caller fills. NULL: it has failed. */
+/* Appends `size` >= 1 bytes for the caller to fill. NULL: out of memory. */
 static inline uint8_t *rf_writer_extend(struct rf_writer *writer, size_t size)
 {
-    const bool has_room = writer->buffer != NULL && rf_buffer_room(writer->buffer) >= size;
-    if (!has_room && !rf_writer_grow(writer, size)) {
+    const bool has_space = writer->buffer != NULL && rf_buffer_space(writer->buffer) >= size;
+    if (!has_space && !rf_writer_grow(writer, size)) {
         return NULL;
     }
     writer->buffer->end += (uint32_t)size;
     return writer->buffer->data + writer->buffer->end - size;
 }
 
-/* Removes the first `size` bytes. A writer that is empty then holds no memory. */
+/* Removes the first `size` bytes. An empty writer holds no buffer. */
 void rf_writer_consume(struct rf_writer *writer, size_t size);
 
-/* Makes it empty, and forgets a failure. */
+/* Empties the writer, and resets `has_failed`. */
 static inline void rf_writer_clear(struct rf_writer *writer)
 {
     if (writer->buffer != NULL) {
@@ -68,9 +68,9 @@ static inline const uint8_t *rf_writer_data(const struct rf_writer *writer)
 
 static inline void rf_write_bytes(struct rf_writer *writer, const void *data, size_t size)
 {
-    uint8_t *room = size == 0 ? NULL : rf_writer_extend(writer, size);
-    if (room != NULL) {
-        memcpy(room, data, size);
+    uint8_t *space = size == 0 ? NULL : rf_writer_extend(writer, size);
+    if (space != NULL) {
+        memcpy(space, data, size);
     }
 }
 
@@ -82,8 +82,8 @@ static inline void rf_write(struct rf_writer *writer, const char *text)
 /* The text must be shorter than 512 bytes. */
 void rf_write_format(struct rf_writer *writer, const char *format, ...) RF_PRINTF(2, 3);
 
-/* `before`, then `text` as a JSON string. It escapes what Go's encoding/json does: also <, > and &.
- * A byte that is no UTF-8 becomes U+FFFD. */
+/* Writes `before`, then `text` as a JSON string. Like Go's encoding/json, it also escapes <, > and
+ * &, and replaces invalid UTF-8 by U+FFFD. */
 void rf_write_json(struct rf_writer *writer, const char *before, const char *text);
 
 /* Call it before each item of a JSON array: a comma, unless the array has just begun. */
@@ -91,8 +91,7 @@ void rf_write_comma(struct rf_writer *writer);
 
 enum { RF_DECIMAL_SIZE = 21 };
 
-/* Writes a number and a NUL into `text`, several times faster than snprintf. Returns where the NUL
- * is. */
+/* Writes a number and a NUL, several times faster than snprintf. Returns a pointer to the NUL. */
 char *rf_decimal(char *text, uint64_t number);
 
 #endif

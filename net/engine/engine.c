@@ -25,6 +25,6 @@ void rf_engine_wake(struct rf_engine *engine)
     do {
         written = write(engine->wake_fd, &one, sizeof(one));
     } while (written < 0 && errno == EINTR);
-    /* An eventfd takes it, or is so full of wakes that one more says nothing new. */
+    /* EAGAIN means that the counter is saturated, so a wake-up is pending anyway. */
     RF_ASSERT(written == (ssize_t)sizeof(one) || errno == EAGAIN);
 }

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * The epoll engine. Level-triggered: a socket that still has bytes after one receive is reported
- * again by the next wait, so that no connection can hold up the others and no state about what was
- * left has to be kept. All sockets receive into one buffer, which stays in the cache, since an
- * event's bytes are borrowed only until the next event.
+ * The epoll engine. It is level-triggered: a socket that still has data after one receive is
+ * reported again by the next wait, so no connection can starve the others. An event's data is
+ * borrowed only until the next event, so all sockets share one buffer, which stays in the CPU
+ * cache.
  */
 #include "net/engine/engine.h"
 
@@ -19,9 +19,9 @@
 #include "core/base/assert.h"
 
 enum {
-    STATE_RECEIVING = 1 << 0, /* wanted by the worker */
-    STATE_SENDING = 1 << 1,   /* waits for room; send_data and send_size are set */
-    STATE_ENDED = 1 << 2,     /* 0 or an error was received */
+    STATE_RECEIVING = 1 << 0, /* not paused */
+    STATE_SENDING = 1 << 1,   /* waits for EPOLLOUT; send_data and send_size are set */
+    STATE_ENDED = 1 << 2,     /* EOF or an error was received */
     STATE_CLOSED = 1 << 3,
     STATE_DUE = 1 << 4, /* in the list of due events */
 };
@@ -31,10 +31,10 @@ struct engine {
     int epoll_fd;
     int listener_fd;
     int accept_error;      /* negative: RF_EVENT_ACCEPT_FAILED is due */
-    unsigned accepts_left; /* of this wait */
+    unsigned accepts_left; /* in this wait */
     int ready_count;
-    int ready_index;              /* the entry being worked off, its bits are cleared one by one */
-    struct rf_engine_socket *due; /* RF_EVENT_CLOSED, or a receive that failed */
+    int ready_index;              /* the entry being processed */
+    struct rf_engine_socket *due; /* sockets with a pending close or receive error */
     struct epoll_event ready[RF_ENGINE_BATCH_MAX];
     uint8_t buffer[RF_ENGINE_BUFFER_SIZE];
 };
@@ -44,7 +44,7 @@ static struct engine *engine_of(struct rf_engine *base)
     return (struct engine *)base;
 }
 
-/* The listener and the eventfd are known by the addresses of these fields. */
+/* The addresses of these fields identify the listener and the eventfd in epoll events. */
 static void *tag_listener(struct engine *engine)
 {
     return &engine->listener_fd;
@@ -74,14 +74,15 @@ static void epoll_accept_start(struct rf_engine *base)
     RF_ASSERT(engine->listener_fd >= 0);
     struct epoll_event event = {.events = EPOLLIN, .data.ptr = tag_listener(engine)};
     if (epoll_ctl(engine->epoll_fd, EPOLL_CTL_ADD, engine->listener_fd, &event) < 0) {
-        engine->accept_error = -errno; /* ENOMEM, or the user's limit of watches */
+        engine->accept_error = -errno; /* ENOMEM, or max_user_watches */
     }
 }
 
 static bool epoll_accept_stop(struct rf_engine *base)
 {
     struct engine *engine = engine_of(base);
-    (void)epoll_ctl(engine->epoll_fd, EPOLL_CTL_DEL, engine->listener_fd, NULL); /* or it was out */
+    (void)epoll_ctl(engine->epoll_fd, EPOLL_CTL_DEL, engine->listener_fd,
+                    NULL); /* ENOENT is fine */
     return true;
 }
 
@@ -105,14 +106,14 @@ static int watch(struct engine *engine, struct rf_engine_socket *socket, int ope
         events |= EPOLLOUT;
     }
     if (events == 0) {
-        /* The kernel reports a hang-up whatever we ask for; to be told once is enough. */
+        /* A hang-up is always reported. Edge-triggered mode reports it only once. */
         events = EPOLLET;
     }
     struct epoll_event event = {.events = events, .data.ptr = socket};
     return epoll_ctl(engine->epoll_fd, operation, socket->fd, &event) < 0 ? -errno : 0;
 }
 
-/* Changing what is watched needs no memory, so it cannot fail. */
+/* EPOLL_CTL_MOD allocates no memory, so it cannot fail. */
 static void rewatch(struct engine *engine, struct rf_engine_socket *socket)
 {
     int error = watch(engine, socket, EPOLL_CTL_MOD);
@@ -159,13 +160,13 @@ static int send_once(struct rf_engine_socket *socket, const uint8_t *data, size_
 static int epoll_send(struct rf_engine *base, struct rf_engine_socket *socket, const uint8_t *data,
                       size_t size, bool is_awaited)
 {
-    (void)is_awaited; /* what is not taken at once is always awaited */
+    (void)is_awaited; /* a deferred send is always awaited */
     RF_ASSERT(size >= 1 && size <= INT32_MAX && (socket->state & STATE_SENDING) == 0);
     int sent = send_once(socket, data, size);
     if (sent > 0) {
         return sent;
     }
-    /* No room; or an error, which the socket reports as ready to send: then the event says it. */
+    /* The socket is full, or has an error. Either way the next EPOLLOUT gives the result. */
     socket->send_data = data;
     socket->send_size = size;
     socket->state |= STATE_SENDING;
@@ -176,8 +177,8 @@ static int epoll_send(struct rf_engine *base, struct rf_engine_socket *socket, c
 static void epoll_close(struct rf_engine *base, struct rf_engine_socket *socket)
 {
     RF_ASSERT((socket->state & STATE_CLOSED) == 0);
-    socket->state |= STATE_CLOSED; /* entries of this wait that name it are passed over */
-    (void)close(socket->fd);       /* leaves the epoll set by that; errors say nothing useful */
+    socket->state |= STATE_CLOSED; /* its remaining events in this wait are skipped */
+    (void)close(socket->fd);       /* this also removes it from the epoll set */
     socket->fd = -1;
     due_add(engine_of(base), socket, 0);
 }
@@ -249,7 +250,7 @@ static bool next_accepted(struct engine *engine, struct rf_event *ret_event)
         if (errno == EAGAIN) {
             break;
         }
-        /* A connection that was gone before we took it is no failure of ours. */
+        /* A connection that was aborted before the accept is not an error. */
         if (errno != ECONNABORTED && errno != EINTR && errno != EPROTO) {
             int error = -errno;
             engine->ready_index++;
@@ -294,14 +295,14 @@ static bool next_sent(struct engine *engine, struct rf_engine_socket *socket,
     return true;
 }
 
-/* One entry may mean two events: bytes, and room to send. */
+/* One entry may yield two events: readable and writable. */
 static bool next_of_socket(struct engine *engine, struct epoll_event *entry,
                            struct rf_event *ret_event)
 {
     struct rf_engine_socket *socket = entry->data.ptr;
     const uint32_t hangup = EPOLLHUP | EPOLLERR;
     if ((entry->events & (EPOLLIN | hangup)) != 0 && (entry->events & EPOLLRDHUP) == 0) {
-        entry->events |= EPOLLRDHUP; /* our mark that the receiving half was looked at */
+        entry->events |= EPOLLRDHUP; /* reused as a flag: the read side is handled */
         bool is_wanted =
             (socket->state & (STATE_RECEIVING | STATE_ENDED | STATE_CLOSED)) == STATE_RECEIVING;
         if (is_wanted && next_received(engine, socket, ret_event)) {
@@ -331,7 +332,7 @@ static bool epoll_next(struct rf_engine *base, struct rf_event *ret_event)
             return true;
         }
     }
-    /* Last, so that no entry of this wait can name a socket whose memory has gone. */
+    /* Last, so that no entry of this wait refers to a freed socket. */
     return next_due(engine, ret_event);
 }
 
@@ -352,7 +353,8 @@ int rf_engine_epoll_new(int listener_fd, struct rf_engine **ret_engine, struct r
 {
     struct engine *engine = calloc(1, sizeof(*engine));
     if (engine == NULL) {
-        return rf_error_set(err, -ENOMEM, "epoll engine of %zu bytes", sizeof(*engine));
+        return rf_error_set(err, -ENOMEM, "out of memory for the epoll engine (%zu bytes)",
+                            sizeof(*engine));
     }
     *engine = (struct engine){
         .base = {.ops = &epoll_ops, .wake_fd = -1}, .epoll_fd = -1, .listener_fd = listener_fd};
@@ -372,7 +374,7 @@ int rf_engine_epoll_new(int listener_fd, struct rf_engine **ret_engine, struct r
         code = rf_error_set(err, -errno, "epoll_ctl: %s", strerror(errno));
         goto fail;
     }
-    /* A connection may be gone between the report and the accept, which must not block then. */
+    /* The connection may be gone by the time of the accept, which must not block. */
     if (listener_fd >= 0 && fcntl(listener_fd, F_SETFL, O_NONBLOCK) < 0) {
         code = rf_error_set(err, -errno, "fcntl: %s", strerror(errno));
         goto fail;

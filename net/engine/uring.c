@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: MIT
  *
- * The io_uring engine. What the worker asks for is kept as bits in the socket, and its socket in a
- * list, until the next wait makes submission entries of them: so a full submission queue is a
- * matter of submitting once more, never an error, and a pause followed by a resume costs nothing.
+ * The io_uring engine. Requested operations are recorded as flags in the socket, and become SQEs
+ * only at the next wait. So a full submission queue is never an error, and a pause followed by a
+ * resume costs nothing.
  *
- * A send that nobody waits for is quiet: it must take everything at once or fail, and only a
- * failure makes a completion. So the wait that submits it ends with the next request instead of
- * with the send. When the kernel has taken all entries and shown all completions, what has not
- * failed has succeeded.
+ * A send that is not awaited is "quiet" (IOSQE_CQE_SKIP_SUCCESS): it either sends everything at
+ * once or fails, and only a failure posts a CQE. The wait that submits it thus lasts until the next
+ * request. Once the kernel has consumed all SQEs and posted all CQEs, every quiet send without a
+ * CQE has succeeded.
  *
- * Accept and receive are multishot where the kernel can: one entry arms them for life. Received
- * bytes land in buffers of one ring for the worker, so a connection that is idle has none.
+ * Accept and receive are multishot if the kernel supports it. Data arrives in the worker's ring of
+ * provided buffers, so an idle connection holds no buffer.
  */
 #include "net/engine/engine.h"
 
@@ -26,25 +26,25 @@
 #include "net/engine/uring_ring.h"
 
 enum {
-    ENTRIES_COUNT = 512, /* operations of one submission; more take more than one */
-    /* Quiet sends that may keep their buffers until something else happens, 1 MiB; with more the
-     * wait that submits them does not block. */
+    ENTRIES_COUNT = 512, /* size of the submission queue */
+    /* Quiet sends that may hold their buffers (1 MiB) until the next event. With more, the wait
+     * that submits them does not block. */
     QUIET_HELD_MAX = 16,
-    /* A multishot receive takes all that waits, up to megabytes, before any other client is served.
-     * So a socket that wants no bulk gets one only after so many short receives in a row. */
+    /* A multishot receive takes all pending data, up to megabytes, before other clients are served.
+     * So a socket without `wants_bulk` gets one only after this many consecutive short receives. */
     MULTISHOT_AFTER = 8,
     NO_BUFFER = -1,
 };
 
 enum {                           /* socket->state */
-       STATE_RECEIVING = 1 << 0, /* wanted by the worker */
-       STATE_ARMED = 1 << 1,     /* a receive is with the kernel */
-       STATE_ENDED = 1 << 2,     /* 0 or an error was received */
+       STATE_RECEIVING = 1 << 0, /* not paused */
+       STATE_ARMED = 1 << 1,     /* a receive is in the kernel */
+       STATE_ENDED = 1 << 2,     /* EOF or an error was received */
        STATE_CLOSED = 1 << 3,
        STATE_SENDING = 1 << 4,
        STATE_CANCELLING = 1 << 5, /* the armed receive is being cancelled */
-       STATE_QUIET = 1 << 6,      /* nobody waits for the send */
-       STATE_FAILED = 1 << 7,     /* a quiet send did: due_result */
+       STATE_QUIET = 1 << 6,      /* the send is not awaited */
+       STATE_FAILED = 1 << 7,     /* a quiet send failed with due_result */
 };
 
 enum { /* socket->todo */
@@ -54,7 +54,7 @@ enum { /* socket->todo */
        TODO_LISTED = 1 << 3, /* in engine->todo */
 };
 
-/* Low bits of an entry's user data: whose completion it is; the rest is the socket. */
+/* The low bits of user_data give the operation; the other bits are the socket's address. */
 enum tag {
     TAG_RECEIVE,
     TAG_SEND,
@@ -76,14 +76,14 @@ struct engine {
     bool is_accept_armed;
     bool is_wake_armed;
     uint64_t wakes;                /* the eventfd is read into this */
-    int buffer;                    /* of the event that was given out, or NO_BUFFER */
-    unsigned ready_left;           /* completions of this wait */
+    int buffer;                    /* held by the current event, or NO_BUFFER */
+    unsigned ready_left;           /* unprocessed CQEs of this wait */
     struct rf_engine_socket *todo; /* oldest first */
     struct rf_engine_socket **todo_end;
-    struct rf_engine_socket *due;   /* closed: RF_EVENT_CLOSED */
-    struct rf_engine_socket *quiet; /* sends submitted quietly */
+    struct rf_engine_socket *due;   /* sockets with a pending RF_EVENT_CLOSED */
+    struct rf_engine_socket *quiet; /* submitted quiet sends */
     unsigned quiet_count;
-    bool is_quiet_done; /* the kernel has worked off all of them */
+    bool is_quiet_done; /* the kernel has processed all of them */
 };
 
 static struct engine *engine_of(struct rf_engine *base)
@@ -120,7 +120,7 @@ static bool uring_accept_stop(struct rf_engine *base)
     return !engine->is_accept_armed;
 }
 
-/* ---- what is to be submitted ---- */
+/* ---- submission ---- */
 
 static void todo_add(struct engine *engine, struct rf_engine_socket *socket, uint8_t bit)
 {
@@ -171,7 +171,7 @@ static void uring_receive_resume(struct rf_engine *base, struct rf_engine_socket
 {
     socket->state |= STATE_RECEIVING;
     if (may_multishot(socket)) {
-        socket->todo &= (uint8_t)~TODO_CANCEL; /* not submitted yet: then there is no need */
+        socket->todo &= (uint8_t)~TODO_CANCEL; /* drop a cancellation that is not submitted yet */
     }
     receive_rearm(engine_of(base), socket);
 }
@@ -191,13 +191,13 @@ static int uring_send(struct rf_engine *base, struct rf_engine_socket *socket, c
     return 0;
 }
 
-/* Ends what has been closed once neither the kernel nor the todo list knows it. */
+/* Finishes closing a socket once it is neither in the kernel nor in the todo list. */
 static void finish_close(struct engine *engine, struct rf_engine_socket *socket)
 {
     RF_ASSERT((socket->state & STATE_CLOSED) != 0);
-    RF_ASSERT(socket->fd >= 0); /* it ends once */
+    RF_ASSERT(socket->fd >= 0);
     if (socket->inflight == 0 && (socket->todo & TODO_LISTED) == 0) {
-        (void)close(socket->fd); /* errors say nothing useful */
+        (void)close(socket->fd); /* the descriptor is released even on error */
         socket->fd = -1;
         socket->due_next = engine->due;
         engine->due = socket;
@@ -208,16 +208,16 @@ static void uring_close(struct rf_engine *base, struct rf_engine_socket *socket)
 {
     RF_ASSERT((socket->state & STATE_CLOSED) == 0);
     socket->state |= STATE_CLOSED;
-    socket->todo &= TODO_LISTED; /* nothing of it is worth submitting; the list is left by wait */
+    socket->todo &= TODO_LISTED; /* drop unsubmitted work; the next wait unlinks the socket */
     if (socket->inflight > 0) {
-        (void)shutdown(socket->fd, SHUT_RDWR); /* completes a send, and tells the peer */
+        (void)shutdown(socket->fd, SHUT_RDWR); /* completes a pending send, and notifies the peer */
     }
-    /* A multishot receive may outlive the shutdown, if unread bytes came before it (ENGINE.md). */
+    /* A multishot receive may outlive the shutdown: see docs/internals/server.md. */
     uring_receive_pause(base, socket);
     finish_close(engine_of(base), socket);
 }
 
-/* A submission entry, or NULL if the kernel takes no more for now. */
+/* Returns an SQE, or NULL if the submission queue stays full. */
 static struct io_uring_sqe *get_entry(struct engine *engine)
 {
     struct io_uring_sqe *sqe = io_uring_get_sqe(&engine->ring);
@@ -273,7 +273,7 @@ static bool submit_send(struct engine *engine, struct rf_engine_socket *socket)
     }
     io_uring_prep_send(sqe, socket->fd, socket->send_data, socket->send_size, MSG_NOSIGNAL);
     if ((socket->state & STATE_QUIET) != 0) {
-        /* WAITALL: taking less is a failure; DONTWAIT: decided within the submission. */
+        /* WAITALL makes a short send a failure; DONTWAIT makes it complete during submission. */
         sqe->msg_flags |= MSG_WAITALL | MSG_DONTWAIT;
         sqe->flags |= IOSQE_CQE_SKIP_SUCCESS;
         socket->quiet_next = engine->quiet;
@@ -285,7 +285,7 @@ static bool submit_send(struct engine *engine, struct rf_engine_socket *socket)
     return true;
 }
 
-/* Makes entries of the todo list. False: there is more than the kernel takes now. */
+/* Turns the todo list into SQEs. False: the submission queue is full. */
 static bool submit_todo(struct engine *engine)
 {
     while (engine->todo != NULL) {
@@ -322,7 +322,7 @@ static bool submit_todo(struct engine *engine)
     return true;
 }
 
-/* The listener and the eventfd. */
+/* Arms or cancels the operations on the listener and the eventfd. */
 static bool submit_standing(struct engine *engine)
 {
     if (!engine->is_wake_armed) {
@@ -339,7 +339,7 @@ static bool submit_standing(struct engine *engine)
         if (sqe == NULL) {
             return false;
         }
-        /* Not SOCK_NONBLOCK: io_uring then would report EAGAIN instead of waiting. */
+        /* With SOCK_NONBLOCK, io_uring would return EAGAIN instead of waiting. */
         if ((engine->features & RF_ENGINE_MULTISHOT_ACCEPT) != 0) {
             io_uring_prep_multishot_accept(sqe, engine->listener_fd, NULL, NULL, SOCK_CLOEXEC);
         } else {
@@ -366,9 +366,9 @@ static void recycle(struct engine *engine)
     }
 }
 
-/* Submits, and takes what has completed. With deferred task work the kernel says by a flag whether
- * there is something that only a system call would show. */
-static int submit_and_look(struct io_uring *ring)
+/* Submits and reaps without blocking. With deferred task work, a flag shows whether a system call
+ * is needed. */
+static int submit_and_peek(struct io_uring *ring)
 {
     unsigned flags = IO_URING_READ_ONCE(*ring->sq.kflags);
     if (io_uring_sq_ready(ring) == 0 &&
@@ -390,7 +390,7 @@ static int uring_wait(struct rf_engine *base, uint64_t timeout_ns)
     }
     int code;
     if (timeout_ns == 0) {
-        code = submit_and_look(&engine->ring);
+        code = submit_and_peek(&engine->ring);
     } else if (timeout_ns == UINT64_MAX) {
         code = io_uring_submit_and_wait(&engine->ring, 1);
     } else {
@@ -399,12 +399,12 @@ static int uring_wait(struct rf_engine *base, uint64_t timeout_ns)
                                             .tv_nsec = (long long)(timeout_ns % 1000000000)};
         code = io_uring_submit_and_wait_timeout(&engine->ring, &cqe, 1, &timeout, NULL);
     }
-    /* EAGAIN, EBUSY: the kernel is short of memory or wants completions taken first; what was not
-     * submitted stays in the queue. */
+    /* EAGAIN, EBUSY: the kernel is out of memory or its CQ is full. Unsubmitted SQEs stay
+     * queued. */
     if (code < 0 && code != -ETIME && code != -EINTR && code != -EAGAIN && code != -EBUSY) {
         return code;
     }
-    /* Only these: without DEFER_TASKRUN more come in all the time, and they can wait. */
+    /* Fix the count now: without DEFER_TASKRUN, new CQEs keep arriving. */
     engine->ready_left = io_uring_cq_ready(&engine->ring);
     engine->is_quiet_done =
         io_uring_sq_ready(&engine->ring) == 0 &&
@@ -412,7 +412,7 @@ static int uring_wait(struct rf_engine *base, uint64_t timeout_ns)
     return engine->ready_left > 0 || engine->due != NULL || engine->quiet_count > QUIET_HELD_MAX;
 }
 
-/* ---- what has completed ---- */
+/* ---- completion ---- */
 
 static bool on_accept(struct engine *engine, int result, unsigned flags, struct rf_event *ret_event)
 {
@@ -421,7 +421,7 @@ static bool on_accept(struct engine *engine, int result, unsigned flags, struct 
         *ret_event = (struct rf_event){.kind = RF_EVENT_ACCEPTED, .result = result};
         return true;
     }
-    /* A connection that was gone before we took it is no failure of ours. */
+    /* A connection that was aborted before the accept is not an error. */
     if (result == -ECONNABORTED || result == -EINTR || result == -EPROTO || result == -EAGAIN ||
         !engine->is_accept_wanted) {
         return false;
@@ -445,7 +445,7 @@ static bool on_receive(struct engine *engine, struct rf_engine_socket *socket, i
         finish_close(engine, socket);
         return false;
     }
-    /* ENOBUFS: every buffer was given out; they are all back before the next wait. */
+    /* ENOBUFS: all provided buffers are in use. They are recycled before the next wait. */
     if (result == -ENOBUFS) {
         engine->base.exhausted_count++;
     }
@@ -464,14 +464,14 @@ static bool on_receive(struct engine *engine, struct rf_engine_socket *socket, i
         socket->short_count =
             is_full ? 0 : socket->short_count + (socket->short_count < MULTISHOT_AFTER);
         if (!may_multishot(socket)) {
-            receive_cancel(engine, socket); /* back to single receives, which miss no reset */
+            receive_cancel(engine, socket); /* single-shot receives never miss a reset */
         }
         ret_event->data = rf_uring_buffer(&engine->buffers, (unsigned)engine->buffer);
     }
     return true;
 }
 
-/* The end of a send, by its completion or, of a quiet one, without. */
+/* Completes a send, with or without a CQE. */
 static bool finish_send(struct engine *engine, struct rf_engine_socket *socket, int result,
                         struct rf_event *ret_event)
 {
@@ -493,7 +493,7 @@ static bool finish_send(struct engine *engine, struct rf_engine_socket *socket, 
 static bool on_send(struct engine *engine, struct rf_engine_socket *socket, int result,
                     struct rf_event *ret_event)
 {
-    if ((socket->state & STATE_QUIET) != 0) { /* it is in that list, and ends there */
+    if ((socket->state & STATE_QUIET) != 0) { /* next_quiet completes it */
         socket->state |= STATE_FAILED;
         socket->due_result = result;
         return false;
@@ -501,8 +501,8 @@ static bool on_send(struct engine *engine, struct rf_engine_socket *socket, int 
     return finish_send(engine, socket, result, ret_event);
 }
 
-/* The next quiet send that has an event. One that failed for want of room is sent once more, in the
- * ordinary way. */
+/* Returns the next event of a quiet send. One that found the socket full is retried as an ordinary
+ * send. */
 static bool next_quiet(struct engine *engine, struct rf_event *ret_event)
 {
     while (engine->quiet != NULL && engine->is_quiet_done) {
@@ -522,8 +522,8 @@ static void on_cancel(struct engine *engine, struct rf_engine_socket *socket, in
 {
     RF_ASSERT(socket->inflight > 0);
     socket->inflight--;
-    /* 0: its last completion will come. ENOENT: it has. EALREADY: it was running just then and may
-     * be armed again. */
+    /* 0: the receive's last CQE will follow. ENOENT: it has been posted. EALREADY: the receive was
+     * running, and may still be armed. */
     if (result < 0 && (socket->state & STATE_ARMED) != 0) {
         socket->state &= (uint8_t)~STATE_CANCELLING;
         if ((socket->state & STATE_RECEIVING) == 0 || !may_multishot(socket)) {
@@ -538,7 +538,6 @@ static void on_cancel(struct engine *engine, struct rf_engine_socket *socket, in
 static bool on_completion(struct engine *engine, uint64_t user_data, int result, unsigned flags,
                           struct rf_event *ret_event)
 {
-    /* The user data is a pointer that we made; no other way back than a cast. */
     struct rf_engine_socket *socket =
         (struct rf_engine_socket *)(uintptr_t)(user_data & ~(uint64_t)TAG_MASK);
     switch ((enum tag)(user_data & TAG_MASK)) {
@@ -551,7 +550,7 @@ static bool on_completion(struct engine *engine, uint64_t user_data, int result,
         return false;
     case TAG_ACCEPT:
         return on_accept(engine, result, flags, ret_event);
-    case TAG_ACCEPT_CANCEL: /* the accept tells its own end */
+    case TAG_ACCEPT_CANCEL: /* the accept posts its own last CQE */
         return false;
     case TAG_WAKE:
         engine->is_wake_armed = false;
@@ -612,7 +611,8 @@ int rf_engine_uring_new(int listener_fd, unsigned features, unsigned buffers_cou
 {
     struct engine *engine = calloc(1, sizeof(*engine));
     if (engine == NULL) {
-        return rf_error_set(err, -ENOMEM, "io_uring engine of %zu bytes", sizeof(*engine));
+        return rf_error_set(err, -ENOMEM, "out of memory for the io_uring engine (%zu bytes)",
+                            sizeof(*engine));
     }
     engine->base = (struct rf_engine){.ops = &uring_ops, .wake_fd = -1};
     engine->ring.ring_fd = -1;
@@ -623,7 +623,7 @@ int rf_engine_uring_new(int listener_fd, unsigned features, unsigned buffers_cou
     struct io_uring ring;
     int code = rf_uring_init(&ring, ENTRIES_COUNT, features);
     if (code < 0) {
-        code = rf_uring_refuse(code, err);
+        code = rf_uring_init_error(code, err);
         goto fail;
     }
     engine->ring = ring;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * What of io_uring works here is found by doing it, once, on sockets that go nowhere: version
- * numbers say nothing in kernels with backports, and a container's filter may forbid any part.
+ * Detects io_uring features by trying them on private sockets. The kernel version is not reliable:
+ * distributions backport features, and a seccomp filter may forbid any of them.
  */
 #include <errno.h>
 #include <pthread.h>
@@ -21,7 +21,7 @@ struct probe {
     struct rf_uring_buffers buffers;
 };
 
-/* Submits what is prepared and takes one completion. Returns its result. */
+/* Submits the prepared SQEs, and returns the result of one CQE. */
 static int complete(struct io_uring *ring, unsigned *ret_flags)
 {
     struct io_uring_cqe *cqe = NULL;
@@ -39,7 +39,7 @@ static int complete(struct io_uring *ring, unsigned *ret_flags)
     return result;
 }
 
-/* 1: multishot receive works, 0: it does not, negative: not even the simple one. */
+/* Returns 1 if this kind of receive works, 0 if multishot is unsupported, or a negative errno. */
 static int try_receive(struct probe *probe, bool is_multishot)
 {
     int pair[2];
@@ -64,7 +64,7 @@ static int try_receive(struct probe *probe, bool is_multishot)
     if (has_buffer) {
         rf_uring_buffers_recycle(&probe->buffers, flags >> IORING_CQE_BUFFER_SHIFT);
     }
-    if ((flags & IORING_CQE_F_MORE) != 0) { /* the peer's end completes the last shot */
+    if ((flags & IORING_CQE_F_MORE) != 0) { /* closing the peer ends the multishot receive */
         (void)close(pair[1]);
         pair[1] = -1;
         (void)complete(&probe->ring, &flags);
@@ -84,7 +84,7 @@ static int try_multishot_accept(struct probe *probe)
     int listener = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
     int peer = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
     struct sockaddr_un address = {.sun_family = AF_UNIX};
-    socklen_t size = sizeof(address.sun_family); /* only that: the kernel chooses a name */
+    socklen_t size = sizeof(address.sun_family); /* autobind */
     int result = -EIO;
     unsigned flags = 0;
     if (listener < 0 || peer < 0 || bind(listener, (struct sockaddr *)&address, size) < 0 ||
@@ -108,7 +108,7 @@ static int try_multishot_accept(struct probe *probe)
     } else if (result == -EINVAL) {
         result = 0;
     }
-    /* If it is still armed it ends with the ring; nothing else is tried on that after this. */
+    /* An accept that is still armed ends with the ring, which is not used after this test. */
 done:
     if (peer >= 0) {
         (void)close(peer);
@@ -119,8 +119,8 @@ done:
     return result;
 }
 
-/* Submits a quiet send of `size` bytes and, behind it, what always completes. Returns the send's
- * result, `size` if it had no completion; *ret_is_quiet says whether it had none. */
+/* Submits a quiet send of `size` bytes, followed by an operation that always completes. Returns the
+ * send's result, or `size` if it posted no CQE; *ret_is_quiet reports the latter. */
 static int send_quietly(struct io_uring *ring, int fd, const uint8_t *data, size_t size,
                         bool *ret_is_quiet)
 {
@@ -164,16 +164,14 @@ static size_t receive_all(int fd)
     }
 }
 
-/*
- * 1: sends can be quiet, 0: not. What is sent in full must make no completion; what is cut short
- * must make one that says how much was sent, and what finds no room one that says so. Kernels
- * before 6.1 get the second wrong.
- */
+/* Returns 1 if quiet sends work, else 0. A complete send must post no CQE, a short one must report
+ * its size, and one on a full socket must report EAGAIN. Kernels before 6.1 get the short send
+ * wrong. */
 static int try_quiet_send(struct probe *probe)
 {
     static const uint8_t zeros[64 * 1024];
     int pair[2];
-    int size = 1; /* becomes the system's least */
+    int size = 1; /* the kernel raises it to its minimum */
     bool is_quiet = false;
     if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) < 0) {
         return -errno;
@@ -206,7 +204,7 @@ static bool has_operations(struct io_uring *ring)
     return has_all;
 }
 
-/* Everything but making the ring. Returns the features that work. */
+/* Returns the features that work on this ring. */
 static int try_features(struct probe *probe, unsigned features_off, struct rf_error *err)
 {
     unsigned features = 0;
@@ -260,7 +258,7 @@ static int probe_all(struct probe_call *call)
         code = rf_uring_init(&probe.ring, PROBE_ENTRIES, features);
     }
     if (code < 0) {
-        return rf_uring_refuse(code, &call->err);
+        return rf_uring_init_error(code, &call->err);
     }
     code = try_features(&probe, call->features_off, &call->err);
     io_uring_queue_exit(&probe.ring);
@@ -279,10 +277,8 @@ static void *run(void *context)
     return NULL;
 }
 
-/*
- * On a thread of its own: the kernel takes a ring apart later, and then interrupts the thread that
- * used it. The caller would find some system call ended by EINTR without any signal.
- */
+/* Runs on its own thread. The kernel tears a ring down asynchronously and then interrupts the
+ * thread that used it, so the caller would see a spurious EINTR. */
 int rf_engine_uring_probe(unsigned features_off, unsigned *ret_features, struct rf_error *err)
 {
     struct probe_call call = {.features_off = features_off};

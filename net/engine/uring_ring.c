@@ -8,7 +8,7 @@
 #include "core/base/assert.h"
 #include "net/engine/engine.h"
 
-enum { CQES_PER_SQE = 4 }; /* multishot operations complete more often than they are asked for */
+enum { CQES_PER_SQE = 4 }; /* one multishot SQE posts many CQEs */
 
 int rf_uring_init(struct io_uring *ring, unsigned entries, unsigned features)
 {
@@ -33,7 +33,7 @@ int rf_uring_init(struct io_uring *ring, unsigned entries, unsigned features)
     return 0;
 }
 
-int rf_uring_refuse(int code, struct rf_error *err)
+int rf_uring_init_error(int code, struct rf_error *err)
 {
     const char *hint = code == -ENOMEM ? " (raise the limit of locked memory)" : "";
     return rf_error_set(err, code, "io_uring_setup: %s%s", strerror(-code), hint);

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * uring_ring.h - what the io_uring engine and its probe share: making a ring, and its received
- * buffers.
+ * uring_ring.h - ring setup and provided buffers, shared by the io_uring engine and its probe.
  */
 #ifndef RF_NET_ENGINE_URING_RING_H
 #define RF_NET_ENGINE_URING_RING_H
@@ -10,7 +9,7 @@
 
 #include "core/base/error.h"
 
-/* Buffers that the kernel takes for what it receives, and gets back by rf_uring_buffers_recycle. */
+/* Provided buffers: the kernel picks one for each receive. */
 struct rf_uring_buffers {
     struct io_uring_buf_ring *ring; /* page-aligned, shared with the kernel */
     uint8_t *data;                  /* count x size */
@@ -19,19 +18,20 @@ struct rf_uring_buffers {
 };
 
 /*
- * Makes a ring. `features`: enum rf_engine_feature bits, of which RF_ENGINE_DEFER_TASKRUN counts.
- * Ownership: ended by io_uring_queue_exit. Errors: negative errno of io_uring_setup.
+ * Creates a ring. Of `features`, only RF_ENGINE_DEFER_TASKRUN matters.
+ * Ownership: end it with io_uring_queue_exit.
+ * Errors:    the negative errno of io_uring_setup.
  */
 RF_NODISCARD int rf_uring_init(struct io_uring *ring, unsigned entries, unsigned features);
 
-/* Says why rf_uring_init has failed with `code`, and returns it. */
-int rf_uring_refuse(int code, struct rf_error *err);
+/* Describes a failure of rf_uring_init in `err`, and returns `code`. */
+int rf_uring_init_error(int code, struct rf_error *err);
 
 /* Registers `count` buffers as group 0. Errors: -ENOMEM; -EINVAL the kernel has no buffer rings. */
 RF_NODISCARD int rf_uring_buffers_init(struct rf_uring_buffers *buffers, struct io_uring *ring,
                                        unsigned count, unsigned size);
 
-/* After io_uring_queue_exit of its ring. A zeroed one is allowed. */
+/* Call it after io_uring_queue_exit. Accepts a zeroed struct. */
 void rf_uring_buffers_fini(struct rf_uring_buffers *buffers);
 
 static inline uint8_t *rf_uring_buffer(const struct rf_uring_buffers *buffers, unsigned id)

@@ -15,19 +15,19 @@ static_assert((int)RF_DETECT_SIZE_MAX >= (int)RF_GOSSIP_FIRST_SIZE_MAX, "a join 
 
 enum { METHOD_SIZE_MIN = 3 };
 
-/* HTTP begins with a word in capitals. HTTP/1.1 also gets TLS, to refuse it in a way that clients
- * explain well. Returns as rf_detect. */
+/* HTTP begins with an upper-case method. TLS is also routed to HTTP/1.1, whose reply makes clients
+ * print a useful error. Returns the same as rf_detect. */
 static bool detect_http(const uint8_t *data, size_t size, const struct rf_protocol **ret_protocol)
 {
-    size_t capitals = 0;
-    while (capitals < size && data[capitals] >= 'A' && data[capitals] <= 'Z') {
-        capitals++;
+    size_t upper_count = 0;
+    while (upper_count < size && data[upper_count] >= 'A' && data[upper_count] <= 'Z') {
+        upper_count++;
     }
-    if (capitals >= RF_DETECT_SIZE_MAX || data[0] == RF_TLS_HANDSHAKE) {
+    if (upper_count >= RF_DETECT_SIZE_MAX || data[0] == RF_TLS_HANDSHAKE) {
         *ret_protocol = &rf_http_protocol;
-    } else if (capitals == size) {
+    } else if (upper_count == size) {
         return false;
-    } else if (capitals >= METHOD_SIZE_MIN && data[capitals] == ' ') {
+    } else if (upper_count >= METHOD_SIZE_MIN && data[upper_count] == ' ') {
         *ret_protocol = memcmp(data, "PRI ", 4) == 0 ? &rf_http2_protocol : &rf_http_protocol;
     } else {
         *ret_protocol = NULL;
@@ -38,7 +38,7 @@ static bool detect_http(const uint8_t *data, size_t size, const struct rf_protoc
 bool rf_detect(const uint8_t *data, size_t size, const struct rf_protocol **ret_protocol)
 {
     int code = rf_wire_preface_check(data, size, NULL);
-    if (code == 0 || code == RF_EVERSION) { /* the protocol tells clients which version it speaks */
+    if (code == 0 || code == RF_EVERSION) { /* the protocol replies with its supported version */
         *ret_protocol = &rf_binary_protocol;
         return true;
     }

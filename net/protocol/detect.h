@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * detect.h - which protocol a connection speaks, by its first bytes. One port serves all.
+ * detect.h - detects the protocol of a connection from its first bytes.
  */
 #ifndef RF_NET_PROTOCOL_DETECT_H
 #define RF_NET_PROTOCOL_DETECT_H
@@ -11,12 +11,10 @@
 
 struct rf_protocol;
 
-enum { RF_DETECT_SIZE_MAX = 8 }; /* bytes that are enough to decide: the binary preface */
+enum { RF_DETECT_SIZE_MAX = 8 }; /* always enough to decide: the binary preface */
 
-/*
- * Looks at the first `size` bytes. Returns false if more are needed to decide, never from
- * RF_DETECT_SIZE_MAX on. Otherwise *ret_protocol is set, to NULL if it is none that we speak.
- */
+/* Returns false if more than `size` bytes are needed, which never happens from RF_DETECT_SIZE_MAX
+ * on. Otherwise sets *ret_protocol, to NULL if the protocol is unknown. */
 bool rf_detect(const uint8_t *data, size_t size, const struct rf_protocol **ret_protocol);
 
 #endif

@@ -81,7 +81,7 @@ void rf_rpc_init(struct rf_rpc *call, struct rf_watcher *watcher,
 {
     const struct rf_writer empty = {.pool = context->pool};
     *call = (struct rf_rpc){
-        .request = {.begun_ns = context->now_ns, .head = empty, .body = empty},
+        .request = {.started_ns = context->now_ns, .head = empty, .body = empty},
         .reply = {.body = empty, .grpc_message = empty},
         .watcher = watcher,
         .watches = context->watches,
@@ -162,16 +162,16 @@ void rf_rpc_set_target(struct rf_rpc *call, struct rf_slice target)
 static enum rf_content content_of(struct rf_slice value)
 {
     const struct rf_slice type = rf_scan_trim(rf_scan_until(&value, ';'));
-    if (rf_scan_is_like(type, "application/grpc") ||
-        rf_scan_is_like(type, "application/grpc+proto")) {
+    if (rf_scan_is_nocase(type, "application/grpc") ||
+        rf_scan_is_nocase(type, "application/grpc+proto")) {
         return RF_CONTENT_GRPC;
     }
-    return rf_scan_is_like(type, "application/proto") ? RF_CONTENT_PROTO : RF_CONTENT_OTHER;
+    return rf_scan_is_nocase(type, "application/proto") ? RF_CONTENT_PROTO : RF_CONTENT_OTHER;
 }
 
 void rf_rpc_add_header(struct rf_rpc *call, struct rf_slice name, struct rf_slice value)
 {
-    if (rf_scan_is_like(name, "content-type")) { /* it decides the format of any error */
+    if (rf_scan_is_nocase(name, "content-type")) { /* it decides the format of any error */
         call->request.content = content_of(value);
     }
     (void)add_record(&call->request.head, name, value);
@@ -186,7 +186,7 @@ static struct rf_slice next_header(const struct rf_rpc *call, const char *name, 
         const struct rf_slice found = rf_slice(record + RECORD_HEAD_SIZE, rf_load_le16(record));
         const struct rf_slice value = rf_slice(found.data + found.size, rf_load_le16(record + 2));
         *offset += RECORD_HEAD_SIZE + found.size + value.size;
-        if (rf_scan_is_like(found, name)) {
+        if (rf_scan_is_nocase(found, name)) {
             return value;
         }
     }
@@ -359,7 +359,7 @@ void rf_rpc_refuse_head(struct rf_rpc *call, unsigned status)
 
 uint64_t rf_rpc_await_request(struct rf_rpc *call, const struct rf_service_context *context)
 {
-    const uint64_t deadline_ns = call->request.begun_ns + context->timeout_ns;
+    const uint64_t deadline_ns = call->request.started_ns + context->timeout_ns;
     if (context->now_ns < deadline_ns) {
         return deadline_ns;
     }

@@ -64,7 +64,7 @@ struct rf_rpc_field {
 };
 
 struct rf_rpc_request {
-    uint64_t begun_ns;
+    uint64_t started_ns;
     enum rf_http_method method;
     enum rf_content content;
     bool is_complete;

@@ -19,7 +19,7 @@ void rf_rpcs_wake(struct rf_watcher *watcher, struct rf_watches *watches)
         struct rf_rpc *call = ((struct call_watch *)watch)->call;
         RF_ASSERT(call->watch == watch);
         call->is_woken = true;
-        rf_watch_told(watches, watch, NULL, false);
+        rf_watch_notified(watches, watch, NULL, false);
     }
 }
 
@@ -42,7 +42,7 @@ static bool start_watch(struct rf_rpc *call, const struct rf_service_context *co
         return false;
     }
     /* A waiting call holds on to its buffers. */
-    struct call_watch *own = rf_buffer_pool_is_scarce(context->pool) ? NULL : malloc(sizeof(*own));
+    struct call_watch *own = rf_buffer_pool_is_low(context->pool) ? NULL : malloc(sizeof(*own));
     if (own == NULL) {
         rf_rpc_fail_memory(call);
         return false;
@@ -64,7 +64,7 @@ static void watch_group(struct rf_rpc *call, const struct rf_service_context *co
                         struct rf_slice name, uint64_t wake_ns)
 {
     if (call->watch != NULL || start_watch(call, context, name)) {
-        rf_watch_knows(call->watch, rf_watch_group(call->watch, context->catalog));
+        rf_watch_observed(call->watch, rf_watch_group(call->watch, context->catalog));
         rf_rpc_sleep(call, context, wake_ns);
     }
 }
@@ -119,7 +119,7 @@ bool rf_rpc_long_poll(struct rf_rpc *call, const struct rf_service_context *cont
     if (!parse_since(call, since, &known) || (wait.size > 0 && !parse_wait(call, wait, &wait_ns))) {
         return false;
     }
-    const uint64_t end_ns = call->request.begun_ns + wait_ns;
+    const uint64_t end_ns = call->request.started_ns + wait_ns;
     if (rf_version_is(known, version) && context->now_ns < end_ns && !context->is_stopping) {
         watch_group(call, context, name, end_ns);
         return false;

@@ -7,7 +7,7 @@
 static void put(struct rf_alarms *alarms, size_t at, struct rf_alarm_entry entry)
 {
     alarms->heap[at] = entry;
-    entry.alarm->place = (uint32_t)at + 1;
+    entry.alarm->position = (uint32_t)at + 1;
 }
 
 /* Moves the hole `at` up or down until `entry` belongs there. */
@@ -42,13 +42,13 @@ void rf_alarms_fini(struct rf_alarms *alarms)
 void rf_alarm_set(struct rf_alarms *alarms, struct rf_alarm *alarm, uint64_t deadline_ns)
 {
     if (deadline_ns != 0) {
-        const size_t at = rf_alarm_is_set(alarm) ? alarm->place - 1 : alarms->count++;
+        const size_t at = rf_alarm_is_set(alarm) ? alarm->position - 1 : alarms->count++;
         RF_ASSERT(at < alarms->capacity);
         sift(alarms, at, (struct rf_alarm_entry){deadline_ns, alarm});
     } else if (rf_alarm_is_set(alarm)) {
-        const size_t at = alarm->place - 1;
+        const size_t at = alarm->position - 1;
         RF_ASSERT(alarms->heap[at].alarm == alarm);
-        alarm->place = 0;
+        alarm->position = 0;
         alarms->count--;
         if (at < alarms->count) {
             sift(alarms, at, alarms->heap[alarms->count]);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * alarms.h - deadlines of any length, the earliest first: a binary heap. Threads: one.
+ * alarms.h - a binary min-heap of deadlines. Threads: one.
  */
 #ifndef RF_NET_SERVER_ALARMS_H
 #define RF_NET_SERVER_ALARMS_H
@@ -11,9 +11,9 @@
 
 #include "core/base/error.h"
 
-/* Embedded in what is to be woken. Zeroed: not set. */
+/* Embedded in its owner. Zeroed: not set. */
 struct rf_alarm {
-    uint32_t place; /* in the heap, from 1 */
+    uint32_t position; /* in the heap, from 1 */
 };
 
 /* Zeroed: empty. All fields are private. */
@@ -26,13 +26,14 @@ struct rf_alarms {
     size_t capacity;
 };
 
-/* Makes room for one more alarm than `count`, for which there is room. False: out of memory. */
+/* Grows the capacity from at least `count` to at least `count` + 1. False: out of memory. */
 RF_NODISCARD bool rf_alarms_reserve(struct rf_alarms *alarms, size_t count);
 
-/* No alarm may be set any more. */
+/* The heap must be empty. */
 void rf_alarms_fini(struct rf_alarms *alarms);
 
-/* Sets or moves an alarm for which room was reserved. A deadline of 0 clears it. Cost: O(log n). */
+/* Sets or moves an alarm; its capacity must be reserved. A deadline of 0 clears it. Cost: O(log
+ * n). */
 void rf_alarm_set(struct rf_alarms *alarms, struct rf_alarm *alarm, uint64_t deadline_ns);
 
 /* Clears the earliest alarm and returns it. There must be one. */
@@ -40,7 +41,7 @@ struct rf_alarm *rf_alarms_take(struct rf_alarms *alarms);
 
 static inline bool rf_alarm_is_set(const struct rf_alarm *alarm)
 {
-    return alarm->place != 0;
+    return alarm->position != 0;
 }
 
 /* The earliest deadline; UINT64_MAX: none. */

@@ -11,7 +11,7 @@
 #include "net/server/output.h"
 #include "net/transport/tcp.h"
 
-/* A reset is no error of ours: HAProxy, for one, ends each health check with it. */
+/* A reset is not counted as an error: HAProxy, for example, ends every health check with one. */
 static void fail(struct rf_worker *worker, struct rf_connection *connection, int code)
 {
     if (code != -ECONNRESET && code != -EPIPE) {
@@ -19,7 +19,7 @@ static void fail(struct rf_worker *worker, struct rf_connection *connection, int
     } else if (!connection->is_peer_done) {
         rf_counter_add(&worker->counters.connections_closed_by_peer, 1);
     }
-    rf_connection_abandon(worker, connection, NULL);
+    rf_connection_abort(worker, connection, NULL);
 }
 
 void rf_connection_received(struct rf_worker *worker, struct rf_connection *connection,
@@ -37,7 +37,7 @@ void rf_connection_received(struct rf_worker *worker, struct rf_connection *conn
         connection->drain_left = 0;
         rf_counter_add(&worker->counters.connections_closed_by_peer, 1);
         if (connection->phase == RF_CONNECTION_LINGERING) {
-            rf_connection_abandon(worker, connection, NULL);
+            rf_connection_abort(worker, connection, NULL);
         }
     } else {
         size_t size = (size_t)event->result;
@@ -54,14 +54,14 @@ void rf_connection_received(struct rf_worker *worker, struct rf_connection *conn
     rf_connection_mark_dirty(worker, connection);
 }
 
-/* Nothing is being sent: a connection that was blocked goes on. */
-static void go_on(struct rf_worker *worker, struct rf_connection *connection)
+/* Unblocks a connection that has no send pending. */
+static void resume_after_send(struct rf_worker *worker, struct rf_connection *connection)
 {
     const bool was_blocked = connection->phase == RF_CONNECTION_BLOCKED;
     if (was_blocked) {
         connection->phase = RF_CONNECTION_SERVING;
     }
-    rf_connection_tell_overdue(worker, connection);
+    rf_connection_notify_overdue(worker, connection);
     if (was_blocked) {
         rf_connection_resume(worker, connection);
     }
@@ -82,12 +82,12 @@ void rf_connection_sent(struct rf_worker *worker, struct rf_connection *connecti
     rf_counter_add(&worker->counters.bytes_sent, (uint64_t)result);
     rf_connection_send_more(worker, connection, true);
     if (connection->sending == NULL) {
-        go_on(worker, connection);
+        resume_after_send(worker, connection);
     }
     rf_connection_mark_dirty(worker, connection);
 }
 
-/* Whether all requests are answered, none will come, and the protocol has nothing more to tell. */
+/* Whether all requests are answered, no more will be read, and the protocol has nothing to send. */
 static bool is_finished(const struct rf_worker *worker, struct rf_connection *connection)
 {
     const bool is_drained = worker->is_stopping && connection->drain_left == 0;
@@ -110,7 +110,7 @@ void rf_connections_flush(struct rf_worker *worker)
         if (is_finished(worker, connection)) {
             rf_connection_begin_draining(worker, connection);
         }
-        rf_connection_undo_dirty(worker, connection);
+        rf_connection_clear_dirty(worker, connection);
         if (connection->sending == NULL && connection->filling != NULL) {
             bool is_awaited = connection->phase != RF_CONNECTION_SERVING || worker->is_stopping ||
                               connection->peer.watcher.count > 0;
@@ -125,7 +125,7 @@ void rf_connections_flush(struct rf_worker *worker)
 
 /* ---- deadlines ---- */
 
-/* The connection whose timer of that kind ends first, or NULL. */
+/* The connection whose timer of this kind expires first, or NULL. */
 static struct rf_connection *first_of_timer(const struct rf_worker *worker, int kind)
 {
     return RF_LIST_FIRST(&worker->timers[kind].connections, struct rf_connection, in_timer);
@@ -150,9 +150,9 @@ void rf_connections_wake(struct rf_worker *worker)
         struct rf_connection *connection =
             RF_CONTAINER(rf_alarms_take(&worker->alarms), struct rf_connection, alarm);
         if (connection->phase == RF_CONNECTION_BLOCKED && connection->sending == NULL) {
-            /* Its next turn. It has lost its place if it was due meanwhile. */
+            /* Its next turn. If a watch became due meanwhile, it must be queued again. */
             rf_watches_resume(&worker->watches, &connection->peer.watcher);
-            go_on(worker, connection);
+            resume_after_send(worker, connection);
         } else {
             rf_connection_resume(worker, connection);
         }
@@ -160,75 +160,72 @@ void rf_connections_wake(struct rf_worker *worker)
     }
 }
 
-/*
- * Bytes that the kernel has received and this connection has not seen. This is the kernel's count.
- * What waits in the socket may be less: an io_uring without deferred task work takes bytes out
- * early. The end of a peer counts as one byte.
- */
-static uint32_t unseen_size(const struct rf_connection *connection)
+/* Bytes that the kernel has received and the connection has not seen yet. FIONREAD would miss some:
+ * an io_uring without deferred task work removes data from the socket early. */
+static uint32_t unread_size(const struct rf_connection *connection)
 {
     struct rf_tcp_bytes bytes;
     return rf_tcp_bytes(connection->socket.fd, &bytes) ? bytes.received - connection->received : 0;
 }
 
-/* Whether to go on waiting for a peer that has made no room for the next send. The peer may take
- * bytes all the same, since the kernel reports room only when there are some tens of KiB of it. But
- * when buffers are short, a peer that takes a byte now and then must not keep them for ever. */
-static bool is_waited_for(struct rf_worker *worker, struct rf_connection *connection)
+/* Whether to keep waiting for a blocked send. The peer may be reading slowly, since the kernel
+ * reports a socket as writable only when tens of KiB are free. But while the pool is critical, such
+ * a peer must not hold its buffers indefinitely. */
+static bool keeps_waiting(struct rf_worker *worker, struct rf_connection *connection)
 {
     struct rf_tcp_bytes bytes;
     const uint32_t taken = rf_tcp_bytes(connection->socket.fd, &bytes) ? bytes.acked : 0;
-    const bool goes_on = taken != connection->taken && !rf_buffer_pool_is_short(&worker->pool);
-    if (connection->stall_looks == 0 || goes_on) {
-        connection->stall_looks = 0;
+    const bool is_progressing =
+        taken != connection->taken && !rf_buffer_pool_is_critical(&worker->pool);
+    if (connection->stall_polls == 0 || is_progressing) {
+        connection->stall_polls = 0;
         connection->taken = taken;
     }
-    connection->stall_looks++;
-    if (connection->stall_looks > RF_STALL_LOOKS) {
+    connection->stall_polls++;
+    if (connection->stall_polls > RF_STALL_POLLS) {
         return false;
     }
     rf_connection_start_timer(worker, connection, RF_TIMER_STALL);
     return true;
 }
 
-/* Buffers are short: closes connections whose clients do not send the rest of a request. While
- * there are enough buffers, a client may take its time. */
-static void end_cut_requests(struct rf_worker *worker)
+/* Closes connections with an overdue partial request, for as long as the pool is critical. */
+static void close_partial_requests(struct rf_worker *worker)
 {
     const uint64_t timeout_ns = (uint64_t)worker->config.stall_timeout_ms * RF_MS;
-    worker->cut_look_ns = worker->now_ns + (uint64_t)RF_CUT_LOOK_MS * RF_MS;
+    worker->partial_scan_ns = worker->now_ns + (uint64_t)RF_PARTIAL_SCAN_MS * RF_MS;
     for (struct rf_connection *connection =
              RF_LIST_FIRST(&worker->all, struct rf_connection, in_all);
-         connection != NULL && rf_buffer_pool_is_short(&worker->pool);
+         connection != NULL && rf_buffer_pool_is_critical(&worker->pool);
          connection = RF_LIST_NEXT(connection, struct rf_connection, in_all)) {
-        if (connection->cut_ns > 0 && worker->now_ns - connection->cut_ns >= timeout_ns &&
-            unseen_size(connection) == 0) {
-            rf_connection_abandon(worker, connection, &worker->counters.connections_closed_memory);
+        if (connection->partial_ns > 0 && worker->now_ns - connection->partial_ns >= timeout_ns &&
+            unread_size(connection) == 0) {
+            rf_connection_abort(worker, connection, &worker->counters.connections_closed_memory);
         }
     }
 }
 
-/* Keeps the last eighth of the buffers free for clients that read. Closes the connections whose
- * send has waited longest, but none that began in this round. */
+/* Keeps an eighth of the pool free for clients that read. Closes the connections with the oldest
+ * blocked sends, except those that began in this round. */
 static void end_stalled_sends(struct rf_worker *worker)
 {
     const uint64_t newest_ns = worker->now_ns + worker->timers[RF_TIMER_STALL].timeout_ns;
-    uint64_t closing_size = 0; /* comes back when the engine is done with it */
+    uint64_t closing_size = 0; /* freed when the engine reports the close */
     struct rf_connection *connection;
     while (rf_buffer_pool_excess(&worker->pool) > closing_size &&
            (connection = first_of_timer(worker, RF_TIMER_STALL)) != NULL &&
            connection->deadline_ns < newest_ns) {
         closing_size += connection->sending->size_max;
-        rf_connection_abandon(worker, connection, &worker->counters.connections_closed_memory);
+        rf_connection_abort(worker, connection, &worker->counters.connections_closed_memory);
     }
 }
 
-/* Whether a client that has sent nothing lately may stay. It may wait for an answer. And if this
- * process was stopped for a while, more has come than one round takes. */
-static bool may_be_silent(const struct rf_connection *connection)
+/* An idle client may be waiting for a reply. And after this process was paused, its data may still
+ * be unread. */
+static bool may_stay_idle(const struct rf_connection *connection)
 {
     return (connection->protocol != NULL && connection->protocol->has_no_idle_timeout) ||
-           rf_alarm_is_set(&connection->alarm) || unseen_size(connection) > 0;
+           rf_alarm_is_set(&connection->alarm) || unread_size(connection) > 0;
 }
 
 void rf_connections_expire(struct rf_worker *worker)
@@ -243,19 +240,19 @@ void rf_connections_expire(struct rf_worker *worker)
         struct rf_connection *connection;
         while ((connection = first_of_timer(worker, i)) != NULL &&
                connection->deadline_ns <= worker->now_ns) {
-            if (i == RF_TIMER_STALL && is_waited_for(worker, connection)) {
+            if (i == RF_TIMER_STALL && keeps_waiting(worker, connection)) {
                 continue;
             }
-            if ((i == RF_TIMER_IDLE || i == RF_TIMER_DETECT) && may_be_silent(connection)) {
+            if ((i == RF_TIMER_IDLE || i == RF_TIMER_DETECT) && may_stay_idle(connection)) {
                 rf_connection_start_timer(worker, connection, (enum rf_timer_kind)i);
                 continue;
             }
-            rf_connection_abandon(worker, connection, counted[i]);
+            rf_connection_abort(worker, connection, counted[i]);
         }
     }
     end_stalled_sends(worker);
-    if (rf_buffer_pool_is_short(&worker->pool) && worker->now_ns >= worker->cut_look_ns) {
-        end_cut_requests(worker);
+    if (rf_buffer_pool_is_critical(&worker->pool) && worker->now_ns >= worker->partial_scan_ns) {
+        close_partial_requests(worker);
     }
 }
 
@@ -267,7 +264,7 @@ void rf_connections_drain(struct rf_worker *worker)
         if (connection->phase >= RF_CONNECTION_DRAINING) {
             continue;
         }
-        connection->drain_left = connection->is_peer_done ? 0 : unseen_size(connection);
+        connection->drain_left = connection->is_peer_done ? 0 : unread_size(connection);
         if (connection->protocol == NULL) {
             rf_alarm_set(&worker->alarms, &connection->alarm,
                          connection->active_ns + RF_FIRST_BYTES_AT_STOP_MS * RF_MS);
@@ -289,16 +286,16 @@ unsigned rf_connections_drop(struct rf_worker *worker)
             connection->drain_left > 0) {
             waiting_count++;
         }
-        rf_connection_abandon(worker, connection, NULL);
+        rf_connection_abort(worker, connection, NULL);
     }
     return waiting_count;
 }
 
-void rf_connections_shut(struct rf_worker *worker)
+void rf_connections_shutdown(struct rf_worker *worker)
 {
     RF_LIST_EACH(connection, &worker->all, struct rf_connection, in_all) {
         if (connection->socket.fd >= 0) {
-            (void)shutdown(connection->socket.fd, SHUT_RDWR); /* it may have ended already */
+            (void)shutdown(connection->socket.fd, SHUT_RDWR); /* fails if it is already closed */
         }
     }
 }

@@ -11,28 +11,25 @@ void rf_connection_received(struct rf_worker *worker, struct rf_connection *conn
                             const struct rf_event *event);
 void rf_connection_sent(struct rf_worker *worker, struct rf_connection *connection, int result);
 
-/* Sends what the events of a round have put into outputs: one send for each connection. */
+/* Sends the output of this round, with one send per connection. */
 void rf_connections_flush(struct rf_worker *worker);
 
-/* Calls the protocols whose deadline has come. Call it once in a round, before outputs are flushed.
- */
+/* Runs the protocols whose deadlines have passed. Call it once per round, before the flush. */
 void rf_connections_wake(struct rf_worker *worker);
 
-/* Closes connections whose deadline is over and, if buffers are short, those whose clients do not
- * send the rest of a request, or do not read. */
+/* Closes connections that have timed out and, if buffers are critical, those of slow clients. */
 void rf_connections_expire(struct rf_worker *worker);
 
 /* The earliest deadline, UINT64_MAX: none. */
 uint64_t rf_connections_deadline_ns(const struct rf_worker *worker);
 
-/* Begins to end all connections, with the next flush: each answers what it had received until now.
- */
+/* Starts a graceful close of all connections. Each first answers what it has received so far. */
 void rf_connections_drain(struct rf_worker *worker);
 
-/* Closes all. Returns how many had replies waiting. */
+/* Aborts all connections. Returns how many had unsent replies. */
 unsigned rf_connections_drop(struct rf_worker *worker);
 
-/* Shows all peers the end, without the engine, which has failed; nothing is freed. */
-void rf_connections_shut(struct rf_worker *worker);
+/* Shuts down all sockets after the engine has failed. Frees nothing. */
+void rf_connections_shutdown(struct rf_worker *worker);
 
 #endif

@@ -13,32 +13,27 @@
 #include "net/transport/tcp.h"
 #include "net/transport/unix.h"
 
-/* The connection goes on in the next round, if there are buffers to keep its input for that long.
- */
+/* Defers the connection to the next round, or closes it if there are no buffers for its input. */
 static void end_turn(struct rf_worker *worker, struct rf_connection *connection, size_t left_size)
 {
     if (left_size > 0 && rf_buffer_pool_excess(&worker->pool) > 0) {
-        rf_connection_abandon(worker, connection, &worker->counters.connections_closed_memory);
+        rf_connection_abort(worker, connection, &worker->counters.connections_closed_memory);
         return;
     }
     connection->phase = RF_CONNECTION_BLOCKED;
     rf_alarm_set(&worker->alarms, &connection->alarm, worker->now_ns + 1);
 }
 
-/* By itself the kernel repeats unacknowledged bytes for a quarter of an hour. */
-static void limit_silence(struct rf_connection *connection)
+static void apply_ack_timeout(struct rf_connection *connection)
 {
-    const unsigned timeout_ms = connection->peer.watcher.silence_max_s * 1000U;
+    const unsigned timeout_ms = connection->peer.watcher.ack_timeout_s * 1000U;
     if (timeout_ms != 0) {
-        connection->peer.watcher.silence_max_s = 0;
+        connection->peer.watcher.ack_timeout_s = 0;
         rf_tcp_set_user_timeout(connection->socket.fd, timeout_ms);
     }
 }
 
-/*
- * Gives bytes to the protocol. Returns how many it consumed. It stops early if the connection
- * blocks or ends.
- */
+/* Passes data to the protocol until the connection blocks or ends. Returns the bytes consumed. */
 static size_t feed(struct rf_worker *worker, struct rf_connection *connection,
                    const struct rf_service_context *context, const uint8_t *data, size_t size)
 {
@@ -46,27 +41,27 @@ static size_t feed(struct rf_worker *worker, struct rf_connection *connection,
     struct rf_protocol_result result = {.need = 1};
     enum rf_protocol_status status;
     do {
-        struct rf_buffer *out = rf_connection_room(worker, connection, result.need);
+        struct rf_buffer *out = rf_connection_reserve_output(worker, connection, result.need);
         if (out == NULL) {
             return consumed;
         }
         status =
             connection->protocol->feed(&connection->peer, context, data + consumed, size - consumed,
-                                       out->data + out->end, rf_buffer_room(out), &result);
+                                       out->data + out->end, rf_buffer_space(out), &result);
         consumed += result.consumed;
-        limit_silence(connection);
+        apply_ack_timeout(connection);
         rf_connection_take_output(worker, connection, status, &result);
         if (result.is_turn_over) {
-            RF_ASSERT(status == RF_PROTOCOL_ROOM);
+            RF_ASSERT(status == RF_PROTOCOL_NEED_OUTPUT);
             end_turn(worker, connection, size - consumed);
             return consumed;
         }
-    } while (status == RF_PROTOCOL_ROOM);
+    } while (status == RF_PROTOCOL_NEED_OUTPUT);
     connection->need = (uint32_t)result.need;
     return consumed;
 }
 
-/* Answers from `input`, as far as there are whole requests and room. */
+/* Feeds the buffered input. */
 static void feed_held(struct rf_worker *worker, struct rf_connection *connection,
                       const struct rf_service_context *context)
 {
@@ -77,7 +72,7 @@ static void feed_held(struct rf_worker *worker, struct rf_connection *connection
     }
     size_t consumed =
         feed(worker, connection, context, input->data + input->begin, rf_buffer_used(input));
-    if (connection->input == NULL) { /* ended, and the input with it */
+    if (connection->input == NULL) { /* closing the connection has freed it */
         return;
     }
     input->begin += (uint32_t)consumed;
@@ -93,25 +88,25 @@ static void hold(struct rf_worker *worker, struct rf_connection *connection, con
     if (size == 0) {
         return;
     }
-    /* Much may still come that was under way before receiving paused. Other connections need the
+    /* Data that was in flight before the pause can still be large, and other connections need the
      * buffers. */
     const bool is_blocked = connection->phase == RF_CONNECTION_BLOCKED;
-    bool is_too_much = is_blocked && rf_buffer_pool_is_short(&worker->pool) &&
-                       rf_buffer_used(connection->input) + size > RF_INPUT_HELD_SHORT_MAX;
+    bool is_too_much = is_blocked && rf_buffer_pool_is_critical(&worker->pool) &&
+                       rf_buffer_used(connection->input) + size > RF_INPUT_HELD_CRITICAL_MAX;
     if (is_too_much || !rf_buffer_append(&worker->pool, &connection->input, data, size)) {
-        rf_connection_abandon(worker, connection, &worker->counters.connections_closed_memory);
+        rf_connection_abort(worker, connection, &worker->counters.connections_closed_memory);
         return;
     }
     if (is_blocked && !connection->is_paused &&
         (rf_buffer_used(connection->input) >= RF_INPUT_HELD_MAX ||
-         rf_buffer_pool_is_scarce(&worker->pool))) {
+         rf_buffer_pool_is_low(&worker->pool))) {
         connection->is_paused = true;
         rf_engine_receive_pause(worker->engine, &connection->socket);
     }
 }
 
-/* Answers new bytes. The first ones complete the request that was cut, if there is one. The others
- * are answered from where they are. If the last request is cut, it is kept. */
+/* Processes new data. Its first bytes complete any partial request; the rest is parsed in place. A
+ * partial request at the end is buffered. */
 static void take(struct rf_worker *worker, struct rf_connection *connection,
                  const struct rf_service_context *context, const uint8_t *data, size_t size)
 {
@@ -144,17 +139,17 @@ static void count_batch(struct rf_worker *worker)
     worker->batch_answered = 0;
 }
 
-/* Remembers since when the client owes the rest of a request. Each answer starts the time again. */
-static void note_cut(const struct rf_worker *worker, struct rf_connection *connection)
+/* Records when the current partial request began. Each reply restarts the clock. */
+static void track_partial(const struct rf_worker *worker, struct rf_connection *connection)
 {
     if (connection->input == NULL || connection->phase == RF_CONNECTION_BLOCKED) {
-        connection->cut_ns = 0;
-    } else if (connection->cut_ns == 0 || worker->batch_answered > 0) {
-        connection->cut_ns = worker->now_ns;
+        connection->partial_ns = 0;
+    } else if (connection->partial_ns == 0 || worker->batch_answered > 0) {
+        connection->partial_ns = worker->now_ns;
     }
 }
 
-/* Answers inside one epoch section: new bytes, or (data NULL) what was held. */
+/* Processes new data, or the buffered input if `data` is NULL, in one epoch section. */
 static void answer(struct rf_worker *worker, struct rf_connection *connection, const uint8_t *data,
                    size_t size)
 {
@@ -169,12 +164,12 @@ static void answer(struct rf_worker *worker, struct rf_connection *connection, c
         take(worker, connection, &context, data, size);
     }
     rf_reader_leave(&worker->reader);
-    note_cut(worker, connection);
+    track_partial(worker, connection);
     count_batch(worker);
     rf_connection_drop_unfilled(worker, connection);
 }
 
-/* One line in ten minutes is enough: the node tries again for ever, and logs our answer itself. */
+/* Rate-limited: the node retries indefinitely, and logs our reply itself. */
 static void log_gossip(struct rf_worker *worker, const struct rf_connection *connection)
 {
     if (worker->now_ns < worker->gossip_log_at_ns) {
@@ -195,7 +190,7 @@ static void log_gossip(struct rf_worker *worker, const struct rf_connection *con
            rf_address_format(&address, text), gossip != NULL ? gossip : "that of -bind");
 }
 
-/* The first bytes. They may come one by one, so that some are held. */
+/* Detects the protocol. The first bytes may arrive one at a time, so they are buffered. */
 static void detect(struct rf_worker *worker, struct rf_connection *connection, const uint8_t *data,
                    size_t size)
 {
@@ -213,7 +208,7 @@ static void detect(struct rf_worker *worker, struct rf_connection *connection, c
         return;
     }
     if (connection->protocol == NULL) {
-        rf_connection_abandon(worker, connection, &worker->counters.connections_closed_unknown);
+        rf_connection_abort(worker, connection, &worker->counters.connections_closed_unknown);
         return;
     }
     if (connection->protocol == &rf_gossip_protocol) {
@@ -235,7 +230,7 @@ void rf_connection_take_input(struct rf_worker *worker, struct rf_connection *co
         answer(worker, connection, data, size);
     } else if (connection->phase == RF_CONNECTION_BLOCKED) {
         hold(worker, connection, data, size);
-    } /* else it is too late for requests: dropped */
+    } /* otherwise the connection is closing, and input is discarded */
 }
 
 void rf_connection_resume(struct rf_worker *worker, struct rf_connection *connection)

@@ -7,11 +7,11 @@
 
 #include "net/server/state.h"
 
-/* Answers new bytes, keeps them until they can be answered, or drops them if it is too late. */
+/* Processes new data, buffers it if the connection is blocked, or discards it if it is closing. */
 void rf_connection_take_input(struct rf_worker *worker, struct rf_connection *connection,
                               const uint8_t *data, size_t size);
 
-/* Lets the protocol go on without new bytes: there is room again, or its deadline has come. */
+/* Runs the protocol without new data: output space is available, or its deadline has passed. */
 void rf_connection_resume(struct rf_worker *worker, struct rf_connection *connection);
 
 #endif

@@ -19,7 +19,7 @@ void rf_connection_check(const struct rf_connection *connection)
     RF_ASSERT(connection->protocol != NULL || phase != RF_CONNECTION_SERVING);
     RF_ASSERT(!connection->is_paused || phase == RF_CONNECTION_BLOCKED ||
               phase == RF_CONNECTION_DRAINING);
-    if (phase >= RF_CONNECTION_DRAINING) { /* no requests any more */
+    if (phase >= RF_CONNECTION_DRAINING) {
         RF_ASSERT(connection->input == NULL && connection->peer.watcher.count == 0);
         RF_ASSERT(!rf_alarm_is_set(&connection->alarm));
     }
@@ -55,7 +55,7 @@ void rf_connection_mark_dirty(struct rf_worker *worker, struct rf_connection *co
     }
 }
 
-void rf_connection_undo_dirty(struct rf_worker *worker, struct rf_connection *connection)
+void rf_connection_clear_dirty(struct rf_worker *worker, struct rf_connection *connection)
 {
     if (connection->is_dirty) {
         connection->is_dirty = false;
@@ -82,7 +82,7 @@ void rf_connection_open(struct rf_worker *worker, int fd)
     rf_connection_start_timer(worker, connection, RF_TIMER_DETECT);
 }
 
-/* Frees all that only requests need. */
+/* Frees the protocol's state, the watches and the input. */
 static void end_requests(struct rf_worker *worker, struct rf_connection *connection)
 {
     if (connection->protocol != NULL && connection->protocol->end != NULL) {
@@ -94,8 +94,8 @@ static void end_requests(struct rf_worker *worker, struct rf_connection *connect
     connection->input = NULL;
 }
 
-void rf_connection_abandon(struct rf_worker *worker, struct rf_connection *connection,
-                           struct rf_counter *counter)
+void rf_connection_abort(struct rf_worker *worker, struct rf_connection *connection,
+                         struct rf_counter *counter)
 {
     if (connection->phase == RF_CONNECTION_CLOSED) {
         return;
@@ -108,7 +108,7 @@ void rf_connection_abandon(struct rf_worker *worker, struct rf_connection *conne
     }
     connection->phase = RF_CONNECTION_CLOSED;
     timer_stop(worker, connection);
-    rf_connection_undo_dirty(worker, connection);
+    rf_connection_clear_dirty(worker, connection);
     rf_buffer_put(&worker->pool, connection->filling);
     connection->filling = NULL;
     rf_engine_close(worker->engine, &connection->socket);
@@ -136,12 +136,12 @@ void rf_connection_finish_draining(struct rf_worker *worker, struct rf_connectio
 {
     bool is_idle = worker->now_ns - connection->active_ns >= (uint64_t)RF_LINGER_TIMEOUT_MS * RF_MS;
     if (connection->is_peer_done || (worker->is_stopping && is_idle)) {
-        /* Nothing can be on its way that closing would destroy. */
-        rf_connection_abandon(worker, connection, NULL);
+        /* No input can be in flight, so closing cannot cause a reset that destroys replies. */
+        rf_connection_abort(worker, connection, NULL);
         return;
     }
     connection->phase = RF_CONNECTION_LINGERING;
-    (void)shutdown(connection->socket.fd, SHUT_WR); /* fails if the peer is gone: we will see */
+    (void)shutdown(connection->socket.fd, SHUT_WR); /* an error shows up in the next receive */
     if (connection->is_paused) {
         connection->is_paused = false;
         rf_engine_receive_resume(worker->engine, &connection->socket);

@@ -7,32 +7,32 @@
 
 #include "net/server/state.h"
 
-/* Takes over a descriptor, or closes it if there is no memory. */
+/* Takes ownership of an accepted descriptor. Closes it if out of memory. */
 void rf_connection_open(struct rf_worker *worker, int fd);
 
-/* Ends it at once, and adds 1 to `counter`, unless it is NULL. What the engine still reads from
- * stays until RF_EVENT_CLOSED. */
-void rf_connection_abandon(struct rf_worker *worker, struct rf_connection *connection,
-                           struct rf_counter *counter);
+/* Closes the connection at once, and increments `counter` unless it is NULL. The buffer that is
+ * being sent stays until RF_EVENT_CLOSED. */
+void rf_connection_abort(struct rf_worker *worker, struct rf_connection *connection,
+                         struct rf_counter *counter);
 
-/* RF_EVENT_CLOSED has come: frees it. */
+/* Frees the connection, on RF_EVENT_CLOSED. */
 void rf_connection_closed(struct rf_worker *worker, struct rf_connection *connection);
 
-/* No more requests and watches: what is in the outputs is sent, then the connection is closed. */
+/* Ends requests and watches. The remaining output is sent, and then the connection is closed. */
 void rf_connection_begin_draining(struct rf_worker *worker, struct rf_connection *connection);
 
-/* Everything is sent. */
+/* Call it when all output has been sent. */
 void rf_connection_finish_draining(struct rf_worker *worker, struct rf_connection *connection);
 
-/* There may be something to flush at the end of this round. */
+/* Adds the connection to those that are flushed at the end of this round. */
 void rf_connection_mark_dirty(struct rf_worker *worker, struct rf_connection *connection);
-void rf_connection_undo_dirty(struct rf_worker *worker, struct rf_connection *connection);
+void rf_connection_clear_dirty(struct rf_worker *worker, struct rf_connection *connection);
 
-/* Starts a timer, which replaces the one that runs. */
+/* Starts a timer, and cancels any other. A connection has at most one. */
 void rf_connection_start_timer(struct rf_worker *worker, struct rf_connection *connection,
                                enum rf_timer_kind kind);
 
-/* Asserts what can be together once the events of a round are handled. */
+/* Asserts the invariants that hold once a round's events are handled. */
 void rf_connection_check(const struct rf_connection *connection);
 
 #endif

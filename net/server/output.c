@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * Output is two buffers: one that the engine is sending, one that is being filled. A reply that
- * does not fit while both are in use blocks the connection: its input is kept, and from a limit on
- * receiving pauses, until a send has completed. So a peer that does not read costs two buffers of
- * output and a bounded piece of input, whatever it asks for.
+ * Output is double-buffered: the engine sends one buffer while the protocol fills the other. If a
+ * reply fits in neither, the connection blocks until a send completes. Its input is buffered up to
+ * a limit, and then receiving pauses. So a peer that does not read costs two output buffers and a
+ * bounded amount of input, whatever it requests.
  */
 #include "net/server/output.h"
 
@@ -19,7 +19,7 @@ void rf_connection_send_more(struct rf_worker *worker, struct rf_connection *con
             rf_engine_send(worker->engine, &connection->socket, buffer->data + buffer->begin,
                            rf_buffer_used(buffer), is_awaited);
         if (taken == 0) {
-            connection->stall_looks = 0;
+            connection->stall_polls = 0;
             rf_connection_start_timer(worker, connection, RF_TIMER_STALL);
             return;
         }
@@ -42,46 +42,47 @@ void rf_connection_send_filled(struct rf_worker *worker, struct rf_connection *c
     rf_connection_send_more(worker, connection, is_awaited);
 }
 
-/* What became of making room for an answer. BLOCKED: until a send has completed. */
-enum room { ROOM_MADE, ROOM_BLOCKED, ROOM_NO_MEMORY };
+/* SPACE_BLOCKED lasts until a send completes. */
+enum space { SPACE_READY, SPACE_BLOCKED, SPACE_NO_MEMORY };
 
-static enum room make_room(struct rf_worker *worker, struct rf_connection *connection, size_t need)
+static enum space make_space(struct rf_worker *worker, struct rf_connection *connection,
+                             size_t need)
 {
     if (rf_buffer_used(connection->filling) > 0) {
         if (connection->sending != NULL) {
-            return ROOM_BLOCKED;
+            return SPACE_BLOCKED;
         }
         rf_connection_send_filled(worker, connection, true);
     }
-    /* Buffers are scarce: the rest is for connections whose peers read. */
-    if (connection->sending != NULL && rf_buffer_pool_is_scarce(&worker->pool)) {
-        return ROOM_BLOCKED;
+    /* Leave the remaining buffers to connections whose peers read. */
+    if (connection->sending != NULL && rf_buffer_pool_is_low(&worker->pool)) {
+        return SPACE_BLOCKED;
     }
     if (connection->filling != NULL) { /* empty and too small */
         rf_buffer_put(&worker->pool, connection->filling);
         connection->filling = NULL;
     }
-    const bool is_sparing =
-        !connection->protocol->wants_bulk && rf_buffer_pool_is_scarce(&worker->pool);
-    size_t size = is_sparing ? need : RF_BUFFER_LARGE_SIZE - sizeof(struct rf_buffer);
+    const bool is_minimal =
+        !connection->protocol->wants_bulk && rf_buffer_pool_is_low(&worker->pool);
+    size_t size = is_minimal ? need : RF_BUFFER_LARGE_SIZE - sizeof(struct rf_buffer);
     connection->filling = rf_buffer_get(&worker->pool, need > size ? need : size);
-    return connection->filling == NULL ? ROOM_NO_MEMORY : ROOM_MADE;
+    return connection->filling == NULL ? SPACE_NO_MEMORY : SPACE_READY;
 }
 
-struct rf_buffer *rf_connection_room(struct rf_worker *worker, struct rf_connection *connection,
-                                     size_t need)
+struct rf_buffer *rf_connection_reserve_output(struct rf_worker *worker,
+                                               struct rf_connection *connection, size_t need)
 {
-    if (connection->filling != NULL && rf_buffer_room(connection->filling) >= need) {
+    if (connection->filling != NULL && rf_buffer_space(connection->filling) >= need) {
         return connection->filling;
     }
-    switch (make_room(worker, connection, need)) {
-    case ROOM_MADE:
+    switch (make_space(worker, connection, need)) {
+    case SPACE_READY:
         return connection->filling;
-    case ROOM_BLOCKED:
+    case SPACE_BLOCKED:
         connection->phase = RF_CONNECTION_BLOCKED;
         break;
-    case ROOM_NO_MEMORY:
-        rf_connection_abandon(worker, connection, &worker->counters.connections_closed_memory);
+    case SPACE_NO_MEMORY:
+        rf_connection_abort(worker, connection, &worker->counters.connections_closed_memory);
         break;
     }
     return NULL;
@@ -99,7 +100,7 @@ void rf_connection_take_output(struct rf_worker *worker, struct rf_connection *c
                                enum rf_protocol_status status,
                                const struct rf_protocol_result *result)
 {
-    RF_ASSERT(result->written <= rf_buffer_room(connection->filling));
+    RF_ASSERT(result->written <= rf_buffer_space(connection->filling));
     connection->filling->end += (uint32_t)result->written;
     worker->batch_answered += result->answered;
     rf_alarm_set(&worker->alarms, &connection->alarm, result->deadline_ns);
@@ -108,42 +109,41 @@ void rf_connection_take_output(struct rf_worker *worker, struct rf_connection *c
     }
 }
 
-/* A buffer with `need` bytes of room for what a client is told. NULL: there is none until the
- * present send is over, or the connection has ended. */
-static struct rf_buffer *room_to_tell(struct rf_worker *worker, struct rf_connection *connection,
-                                      size_t need)
+/* Returns a buffer with `need` free bytes for a watch update. NULL: a send is pending, or the
+ * connection has been closed. */
+static struct rf_buffer *reserve_for_notify(struct rf_worker *worker,
+                                            struct rf_connection *connection, size_t need)
 {
     if (connection->phase != RF_CONNECTION_SERVING || connection->sending != NULL) {
         return NULL;
     }
     if (connection->filling == NULL) {
         connection->filling = rf_buffer_get(&worker->pool, need);
-    } else if (rf_buffer_room(connection->filling) < need &&
-               make_room(worker, connection, need) == ROOM_BLOCKED) {
+    } else if (rf_buffer_space(connection->filling) < need &&
+               make_space(worker, connection, need) == SPACE_BLOCKED) {
         return NULL;
     }
     if (connection->filling == NULL) {
-        rf_connection_abandon(worker, connection, &worker->counters.connections_closed_memory);
+        rf_connection_abort(worker, connection, &worker->counters.connections_closed_memory);
     }
     return connection->filling;
 }
 
-/* Lets the protocol write one page for a client that is due. While something is being sent, the
- * client waits. */
-static void tell(struct rf_worker *worker, struct rf_connection *connection,
-                 const struct rf_service_context *context)
+/* Lets the protocol write one page of a watch update, unless a send is pending. */
+static void notify(struct rf_worker *worker, struct rf_connection *connection,
+                   const struct rf_service_context *context)
 {
     struct rf_protocol_result result = {.need = 1};
     enum rf_protocol_status status;
     do {
-        struct rf_buffer *out = room_to_tell(worker, connection, result.need);
+        struct rf_buffer *out = reserve_for_notify(worker, connection, result.need);
         if (out == NULL) {
             return;
         }
-        status = connection->protocol->tell(&connection->peer, context, out->data + out->end,
-                                            rf_buffer_room(out), &result);
+        status = connection->protocol->notify(&connection->peer, context, out->data + out->end,
+                                              rf_buffer_space(out), &result);
         rf_connection_take_output(worker, connection, status, &result);
-    } while (status == RF_PROTOCOL_ROOM);
+    } while (status == RF_PROTOCOL_NEED_OUTPUT);
     if (result.written > 0) {
         connection->is_watch_late = false;
         rf_connection_mark_dirty(worker, connection);
@@ -151,32 +151,32 @@ static void tell(struct rf_worker *worker, struct rf_connection *connection,
     rf_connection_drop_unfilled(worker, connection);
 }
 
-void rf_connections_tell(struct rf_worker *worker)
+void rf_connections_notify(struct rf_worker *worker)
 {
     struct rf_watches *watches = &worker->watches;
     if (rf_watches_deadline_ns(watches) > worker->now_ns) {
         return;
     }
     const struct rf_service_context context = rf_worker_enter(worker);
-    rf_watches_look(watches, context.catalog, worker->now_ns);
-    for (int i = 0; i < RF_TELL_ROUND_MAX; i++) {
+    rf_watches_scan(watches, context.catalog, worker->now_ns);
+    for (int i = 0; i < RF_NOTIFY_ROUND_MAX; i++) {
         struct rf_watcher *watcher = rf_watches_take(watches);
         if (watcher == NULL) {
             break;
         }
-        tell(worker, RF_CONTAINER(watcher, struct rf_connection, peer.watcher), &context);
+        notify(worker, RF_CONTAINER(watcher, struct rf_connection, peer.watcher), &context);
     }
     rf_reader_leave(&worker->reader);
 }
 
-void rf_connection_tell_overdue(struct rf_worker *worker, struct rf_connection *connection)
+void rf_connection_notify_overdue(struct rf_worker *worker, struct rf_connection *connection)
 {
     const bool is_due = rf_watcher_first(&connection->peer.watcher) != NULL;
     const bool is_overdue = is_due && connection->is_watch_late;
     connection->is_watch_late = is_due && !is_overdue;
     if (is_overdue) {
         const struct rf_service_context context = rf_worker_enter(worker);
-        tell(worker, connection, &context);
+        notify(worker, connection, &context);
         rf_reader_leave(&worker->reader);
     }
 }

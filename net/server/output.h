@@ -7,34 +7,34 @@
 
 #include "net/server/state.h"
 
-/* Looks which groups have changed, and tells up to RF_TELL_ROUND_MAX clients that watch them. Call
- * it once in a round, before outputs are flushed. */
-void rf_connections_tell(struct rf_worker *worker);
+/* Scans for changed groups, and notifies up to RF_NOTIFY_ROUND_MAX watchers. Call it once per
+ * round, before the flush. */
+void rf_connections_notify(struct rf_worker *worker);
 
-/* Call it when a send is over and nothing else is being sent. If the client was due already at the
- * end of the send before, answers have taken all the room since. Then it is told a page now, before
- * the next answers: so a client that asks without a pause hears of changes, too. */
-void rf_connection_tell_overdue(struct rf_worker *worker, struct rf_connection *connection);
+/* Call it after a send, when no other is pending. If a watch was already due after the previous
+ * send, replies have crowded it out, and it gets one page now. So a client that pipelines requests
+ * without pause still receives updates. */
+void rf_connection_notify_overdue(struct rf_worker *worker, struct rf_connection *connection);
 
-/* The buffer that is being filled, with `need` bytes of room for the next answer. NULL: there is
- * none, and the connection is blocked now, or closed since memory is short. */
-struct rf_buffer *rf_connection_room(struct rf_worker *worker, struct rf_connection *connection,
-                                     size_t need);
+/* Returns the buffer being filled, with `need` free bytes. NULL: the connection is now blocked, or
+ * was closed because buffers ran out. */
+struct rf_buffer *rf_connection_reserve_output(struct rf_worker *worker,
+                                               struct rf_connection *connection, size_t need);
 
-/* The protocol has written into the buffer that is being filled. */
+/* Commits what the protocol has written to the buffer being filled. */
 void rf_connection_take_output(struct rf_worker *worker, struct rf_connection *connection,
                                enum rf_protocol_status status,
                                const struct rf_protocol_result *result);
 
-/* Gives back a buffer into which nothing was written. */
+/* Releases the buffer being filled if it is empty. */
 void rf_connection_drop_unfilled(struct rf_worker *worker, struct rf_connection *connection);
 
-/* Sends the buffer that was being filled; the other one is free. `is_awaited`: there is something
- * to do as soon as it is sent. */
+/* Starts to send the filled buffer; no other send may be pending. `is_awaited`: the worker must run
+ * again as soon as the send completes. */
 void rf_connection_send_filled(struct rf_worker *worker, struct rf_connection *connection,
                                bool is_awaited);
 
-/* Hands what is being sent to the engine, as far as it takes it. */
+/* Passes the rest of the buffer being sent to the engine. */
 void rf_connection_send_more(struct rf_worker *worker, struct rf_connection *connection,
                              bool is_awaited);
 

@@ -34,7 +34,7 @@ struct rf_server {
     int listener_fds[RF_WORKERS_MAX]; /* of the workers, then surplus ones; -1: closed */
     struct rf_worker *workers; /* [workers_count + 1]; the last one serves the admin socket */
     const struct rf_server_counters **counters; /* one for each worker */
-    const struct rf_histogram **latencies;      /* likewise */
+    const struct rf_histogram **latencies;      /* one for each worker */
     struct rf_info_source info;
 };
 
@@ -74,9 +74,9 @@ int rf_busy_poll_parse(const char *text, uint32_t *ret_busy_poll_us, struct rf_e
     return 0;
 }
 
-/* ---- which engine ---- */
+/* ---- engine selection ---- */
 
-/* Whether `code` says that io_uring is not there, rather than that something has run out. */
+/* Whether `code` means that io_uring is unavailable, rather than that a resource is exhausted. */
 static bool is_uring_missing(int code)
 {
     return code == -ENOSYS || code == -EPERM || code == -EACCES || code == -EINVAL;
@@ -173,7 +173,7 @@ static char *copy_text(const char *text)
     return strdup(text == NULL ? "" : text);
 }
 
-/* Memory for `count` workers, all zero. */
+/* Allocates the arrays for `count` workers. */
 static int reserve(struct rf_server *server, const struct rf_server_config *config, unsigned count)
 {
     static_assert(sizeof(struct rf_worker) % CACHE_LINE_SIZE == 0, "no two share a line");
@@ -246,8 +246,8 @@ static int start_workers(struct rf_server *server, const struct rf_server_config
     uint64_t buffers_size_max =
         config->buffers_size_max == 0 ? RF_BUFFERS_SIZE_MAX_DEFAULT : config->buffers_size_max;
     buffers_size_max /= server->workers_count;
-    if (buffers_size_max < RF_BUFFERS_SIZE_MAX_LEAST) {
-        buffers_size_max = RF_BUFFERS_SIZE_MAX_LEAST;
+    if (buffers_size_max < RF_BUFFERS_WORKER_SIZE_MIN) {
+        buffers_size_max = RF_BUFFERS_WORKER_SIZE_MIN;
     }
     struct rf_worker_config worker_config = {
         .engine_kind = server->engine_kind,
@@ -280,7 +280,7 @@ static int start_workers(struct rf_server *server, const struct rf_server_config
         }
         int code = rf_worker_start(&server->workers[i], &worker_config, err);
         for (unsigned started = i; code < 0 && started > 0; started--) {
-            rf_worker_dismiss(&server->workers[started - 1]);
+            rf_worker_cancel(&server->workers[started - 1]);
         }
         if (code == -EMFILE || code == -ENFILE) {
             struct rf_error before = err == NULL ? (struct rf_error){0} : *err;
@@ -297,10 +297,10 @@ static int start_workers(struct rf_server *server, const struct rf_server_config
     return 0;
 }
 
-/* Each worker's io_uring takes locked memory, of which the trial needs less than they do. Who lets
- * the server choose wants one that starts. */
-static int start_workers_by_some_engine(struct rf_server *server,
-                                        const struct rf_server_config *config, struct rf_error *err)
+/* The workers' rings need more locked memory than the probe did. With RF_IO_AUTO, fall back to
+ * epoll if it runs out. */
+static int start_workers_with_fallback(struct rf_server *server,
+                                       const struct rf_server_config *config, struct rf_error *err)
 {
     struct rf_error why = {0};
     int code = start_workers(server, config, &why);
@@ -317,7 +317,8 @@ static int start_workers_by_some_engine(struct rf_server *server,
 static int choose_instance(uint64_t *ret_instance)
 {
     uint64_t random;
-    if (getrandom(&random, sizeof(random), 0) != sizeof(random)) { /* whole, if so small */
+    if (getrandom(&random, sizeof(random), 0) !=
+        sizeof(random)) { /* a read this small is never short */
         return -errno;
     }
     *ret_instance = random | 1;
@@ -333,7 +334,8 @@ int rf_server_start(const struct rf_server_config *config, struct rf_server **re
     }
     struct rf_server *server = calloc(1, sizeof(*server));
     if (server == NULL) {
-        return rf_error_set(err, -ENOMEM, "server of %zu bytes", sizeof(*server));
+        return rf_error_set(err, -ENOMEM, "out of memory for the server (%zu bytes)",
+                            sizeof(*server));
     }
     server->log = config->log;
     for (unsigned i = 0; i < RF_WORKERS_MAX; i++) {
@@ -341,14 +343,14 @@ int rf_server_start(const struct rf_server_config *config, struct rf_server **re
     }
     code = choose_instance(&server->info.instance);
     if (code < 0) {
-        code = rf_error_set(err, code, "random number of this start: %s", strerror(-code));
+        code = rf_error_set(err, code, "cannot generate the instance id: %s", strerror(-code));
         goto fail;
     }
     unsigned count = config->workers == 0 ? usable_cores() : config->workers;
     count = count > RF_WORKERS_MAX ? RF_WORKERS_MAX : count;
     code = reserve(server, config, count);
     if (code < 0) {
-        code = rf_error_set(err, code, "server of %u workers: no memory", count);
+        code = rf_error_set(err, code, "out of memory for %u workers", count);
         goto fail;
     }
     code = choose_engine(server, config, err);
@@ -362,7 +364,7 @@ int rf_server_start(const struct rf_server_config *config, struct rf_server **re
     if (code < 0) {
         goto fail;
     }
-    code = start_workers_by_some_engine(server, config, err);
+    code = start_workers_with_fallback(server, config, err);
     if (code < 0) {
         goto fail;
     }
@@ -390,7 +392,7 @@ const int *rf_server_listeners(const struct rf_server *server)
     return server->listener_fds;
 }
 
-void rf_server_change(struct rf_server *server, const struct rf_server_config *config)
+void rf_server_reconfigure(struct rf_server *server, const struct rf_server_config *config)
 {
     atomic_store(&server->info.connections_max,
                  or_default(config->connections_max, RF_CONNECTIONS_MAX_DEFAULT));
@@ -458,7 +460,7 @@ void rf_server_notify(struct rf_server *server)
 unsigned rf_server_stop(struct rf_server *server, unsigned timeout_ms)
 {
     while (!server->has_begun && server->started_count > 0) {
-        rf_worker_dismiss(&server->workers[--server->started_count]);
+        rf_worker_cancel(&server->workers[--server->started_count]);
     }
     uint64_t deadline_ns = rf_clock_ns() + (uint64_t)timeout_ms * RF_MS;
     for (unsigned i = 0; i < server->started_count; i++) {
@@ -483,7 +485,7 @@ void rf_server_free(struct rf_server *server)
     if (server == NULL) {
         return;
     }
-    (void)rf_server_stop(server, 0); /* who wants to know how many were dropped stops before */
+    (void)rf_server_stop(server, 0); /* a caller that needs the count stops it first */
     free(server->workers);
     free(server->counters);
     free(server->latencies);

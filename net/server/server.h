@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: MIT
  *
- * server.h - the TCP server that answers clients from the published catalog.
+ * server.h - the TCP server that serves clients from the published catalog.
  *
- * One port for every protocol: a connection's first bytes say which it speaks. One worker thread
- * per usable core, each with its own listening socket (SO_REUSEPORT), engine, connections and
- * buffers; workers share nothing that they write. How a worker lives, and the table of
- * limits, is in net/server/SERVER.md.
+ * All protocols share one port, and are detected from a connection's first bytes. There is one
+ * worker thread per usable core, each with its own listener (SO_REUSEPORT), engine, connections and
+ * buffers. Workers share no mutable data. See docs/internals/server.md and
+ * docs/reference/limits.md.
  */
 #ifndef RF_NET_SERVER_SERVER_H
 #define RF_NET_SERVER_SERVER_H
@@ -17,49 +17,47 @@
 #include "core/base/log.h"
 #include "core/metrics/counters.h"
 #include "core/sync/publish.h"
+#include "net/server/spin.h"
 #include "net/service/counters.h"
 #include "net/service/info.h"
 
 enum {
-    /* Connections of one server, all workers together: 65536 idle ones are some 16 MiB, and one
-     * descriptor each is what a service may have on common systems. */
+    /* Across all workers. 65536 idle connections take about 16 MiB, and fit common open file
+     * limits. */
     RF_CONNECTIONS_MAX_DEFAULT = 65536,
     RF_CONNECTIONS_MAX = 4 * 1024 * 1024,
 
-    /* A connection has to say which protocol it speaks in this time: one that says nothing cannot
-     * be told from a scan. */
+    /* A connection must send enough to identify its protocol within this time. */
     RF_DETECT_TIMEOUT_MS_DEFAULT = 30 * 1000,
-    /* A reader that took no byte for this long while replies wait is closed. */
+    /* A client that reads none of its pending replies for this long is disconnected. */
     RF_STALL_TIMEOUT_MS_DEFAULT = 10 * 1000,
 };
 
-/* Bytes of input and output buffers of all connections together: what slow readers and senders can
- * cost at most. One of them costs no more than some 2 MiB, and usually 128 KiB
- * (net/server/SERVER.md). */
+/* Limit on the I/O buffers of all connections together. One slow client usually holds 128 KiB, and
+ * at most about 2 MiB. */
 #define RF_BUFFERS_SIZE_MAX_DEFAULT ((uint64_t)1 << 30)
-#define RF_BUFFERS_SIZE_MAX_LEAST ((uint64_t)8 << 20) /* of each worker: some of the largest */
+#define RF_BUFFERS_WORKER_SIZE_MIN ((uint64_t)8 << 20) /* several of the largest replies */
 
-/* Busy polling (net/server/spin.h): how long a worker polls before it blocks. */
-#define RF_BUSY_POLL_ADAPTIVE UINT32_MAX /* only while requests come closely enough to pay */
 enum { RF_BUSY_POLL_US_MAX = 1000 * 1000 };
 
-/* "adaptive", or a duration up to RF_BUSY_POLL_US_MAX. Errors: -EINVAL names what is allowed. */
+/* Parses "adaptive", or a duration up to RF_BUSY_POLL_US_MAX. Errors: -EINVAL. */
 RF_NODISCARD int rf_busy_poll_parse(const char *text, uint32_t *ret_busy_poll_us,
                                     struct rf_error *err);
 
-/* How the workers do their input and output. */
+/* The choice of I/O engine. */
 enum rf_io {
-    RF_IO_AUTO,  /* io_uring, or epoll where the system has or allows no io_uring */
-    RF_IO_URING, /* io_uring, or an error */
+    RF_IO_AUTO,  /* io_uring if it is available, otherwise epoll */
+    RF_IO_URING, /* io_uring, or fail */
     RF_IO_EPOLL,
 };
 
-/* "auto", "uring", "epoll"; parse: -EINVAL names what is allowed. */
+/* The names are "auto", "uring" and "epoll". Errors of the parser: -EINVAL. */
 const char *rf_io_name(enum rf_io io);
 RF_NODISCARD int rf_io_parse(const char *name, enum rf_io *ret_io, struct rf_error *err);
 
 struct rf_server_config {
-    const char *addr; /* "HOST:PORT"; an empty host: every IPv4 address; port 0: any free one */
+    const char
+        *addr; /* "HOST:PORT"; an empty host means all IPv4 addresses, port 0 any free port */
     enum rf_io io;
     unsigned workers; /* 0: one per core that this process may use (sched_getaffinity) */
 
@@ -70,49 +68,45 @@ struct rf_server_config {
     uint64_t buffers_size_max; /* bytes */
     uint32_t detect_timeout_ms;
     uint32_t stall_timeout_ms;
-    uint32_t idle_timeout_ms; /* a connection without a byte for so long is closed; 0: never */
+    uint32_t idle_timeout_ms; /* 0: idle connections stay open */
 
     struct rf_publisher *publisher; /* of catalogs (core/catalog/catalog.h); outlives the server */
     struct rf_log log;              /* copied; what its context points to outlives the server */
 
     const char *version; /* of the program, for `info`: "0.1.0" */
     const char *node_id; /* of this node, for `info` */
-    /* What the rest of the program counts, for `info`: RF_INFO_OTHERS_MAX at most all told, with
-     * names of at most 32 bytes. The counters and the tables outlive the server. */
+    /* Counters of the rest of the program, for INFO and /metrics: at most RF_INFO_OTHERS_MAX in
+     * total, with names of at most 32 bytes. They outlive the server. */
     struct rf_counters_view counters[RF_INFO_VIEWS_MAX];
     const struct rf_request_counters *dns_requests; /* may be NULL; outlives the server */
-    struct rf_status_snapshot *status; /* for the page; may be NULL; outlives the server */
-    struct rf_write_queue
-        *writes; /* takes writes by HTTP; NULL: they are refused; outlives the server */
+    struct rf_status_snapshot *status; /* for the web UI; may be NULL; outlives the server */
+    struct rf_write_queue *writes;     /* for registrations; may be NULL; outlives the server */
 
     /* The admin socket, served by one more worker. Both are borrowed, and outlive the server. */
     struct rf_write_queue *admin; /* NULL: there is none */
     int admin_fd;                 /* a listening Unix socket */
 
-    /* A restart that keeps the port open. */
-    const int
-        *inherited_fds; /* rf_server_listeners of an earlier process; the server closes them */
-    unsigned inherited_count; /* 0: it opens `addr`; at most RF_WORKERS_MAX */
+    /* For a restart that keeps the port open. */
+    const int *inherited_fds; /* from rf_server_listeners; the server closes them */
+    unsigned inherited_count; /* 0: open `addr`; at most RF_WORKERS_MAX */
     bool is_held;             /* clients wait in the backlog until rf_server_begin */
-    bool hands_over; /* from rf_server_stop on, new clients wait in the backlog for the next process
-                      */
+    bool hands_over;          /* on stop, leave the backlog to the next process */
 
-    unsigned io_features_off;  /* for tests: enum rf_engine_feature bits to take for missing */
-    unsigned io_buffers_count; /* for tests: of each io_uring worker, a power of two; 0: enough */
+    unsigned io_features_off;  /* for tests: enum rf_engine_feature bits to disable */
+    unsigned io_buffers_count; /* for tests: provided buffers per worker; 0: the default */
 };
 
 struct rf_server; /* private to server.c */
 
 /*
- * Opens the port and starts the workers; connections are answered when this returns.
+ * Opens the port and starts the workers. Unless `is_held`, clients are served when it returns.
  *
- * Ownership: strings in `config` are copied. The caller owns *ret_server: rf_server_stop, then
- *            rf_server_free.
- * Threads:   one thread calls the functions of a server. Workers block every signal.
- * Errors:    -EINVAL a bad address or a value out of range; -EADDRINUSE, -EACCES,
- *            -EADDRNOTAVAIL the port cannot be had; -EHOSTUNREACH the host's name has no address;
- *            with RF_IO_URING -ENOSYS, -EPERM, -EACCES, -EINVAL io_uring is not there; -ENOMEM,
- *            -EMFILE. The text names the value and says what to do.
+ * Ownership: strings in `config` are copied. The caller ends *ret_server with rf_server_stop and
+ *            then rf_server_free.
+ * Threads:   one thread controls a server. Workers block all signals.
+ * Errors:    -EINVAL a bad address or a value out of range; -EADDRINUSE, -EACCES, -EADDRNOTAVAIL
+ *            the port cannot be bound; -EHOSTUNREACH the host name does not resolve; with
+ *            RF_IO_URING, those of rf_engine_uring_probe; -ENOMEM; -EMFILE.
  * Cost:      may block for seconds to resolve a host name.
  */
 RF_NODISCARD int rf_server_start(const struct rf_server_config *config,
@@ -124,47 +118,46 @@ void rf_server_begin(struct rf_server *server);
 /* The listening sockets, one for each worker. Lifetime: until rf_server_stop. */
 const int *rf_server_listeners(const struct rf_server *server);
 
-/* Takes over `connections_max` and `busy_poll_us`. Clients beyond a lower limit stay connected. */
-void rf_server_change(struct rf_server *server, const struct rf_server_config *config);
+/* Applies `connections_max` and `busy_poll_us`. A lower limit disconnects no client. */
+void rf_server_reconfigure(struct rf_server *server, const struct rf_server_config *config);
 
-/* Wakes all workers. Returns the time since which each of them has handled a wake. Never blocks. */
+/* Wakes all workers, and returns the oldest time at which one last handled a wake-up. Never
+ * blocks. */
 uint64_t rf_server_heartbeat(struct rf_server *server);
 
-/* The port that it listens on, also where the configuration said 0. */
+/* The bound port, which differs from the configured one if that was 0. */
 uint16_t rf_server_port(const struct rf_server *server);
 
 /*
- * Tells clients at which gossip address ("HOST:PORT") a new member joins the cluster. Until then
- * `info` names none.
+ * Sets the gossip address ("HOST:PORT") that clients are given for joining the cluster.
  * Lifetime: `address` is borrowed and outlives the server.
  */
 void rf_server_set_gossip(struct rf_server *server, const char *address);
 
-/* From now on the server reports that it is not ready, so that load balancers turn away. It still
- * answers. */
+/* Makes readiness probes fail, so that load balancers stop sending clients. Requests are still
+ * served. */
 void rf_server_set_leaving(struct rf_server *server);
 
-/* "uring" or "epoll"; and why that one, for logs and `info`. Lifetime: the server's. */
+/* "uring" or "epoll", and the reason for that choice. Lifetime: the server's. */
 const char *rf_server_engine_name(const struct rf_server *server);
 const char *rf_server_engine_reason(const struct rf_server *server);
 
 unsigned rf_server_workers_count(const struct rf_server *server);
 
-/* What worker `index` counts. Lifetime: the server's. Threads: any may read. */
+/* The counters of worker `index`. Lifetime: the server's. Threads: any may read. */
 const struct rf_server_counters *rf_server_counters(const struct rf_server *server, unsigned index);
 
-/* Tells the workers that something was published, for those who watch. Threads: any; not together
- * with, or after, rf_server_stop. Never blocks. */
+/* Notifies the workers that have watchers of a new catalog. Never blocks. Threads: any, but not
+ * during or after rf_server_stop. */
 void rf_server_notify(struct rf_server *server);
 
 /*
- * Stops accepting, answers every request that had been received when it was called, hands over the
- * replies, closes, and ends the workers. Replies are not cut: the server closes its half and
- * waits until the peer has closed too. Stopping again does nothing.
+ * Stops gracefully: accepts no more connections, answers every request received so far, and ends
+ * the workers. It half-closes each connection and waits for the peer to close, so that no reply is
+ * lost. A second call does nothing.
  *
- * Returns how many connections had to be dropped at `timeout_ms` with replies still waiting for
- * their reader; 0 if all went well.
- * Cost: blocks, at most `timeout_ms` and some scheduling.
+ * Returns how many connections were dropped with unsent replies at `timeout_ms`.
+ * Cost: blocks for up to about `timeout_ms`.
  */
 unsigned rf_server_stop(struct rf_server *server, unsigned timeout_ms);
 

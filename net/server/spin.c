@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "net/server/spin.h"
 
-#include "net/server/server.h"
-
 void rf_spin_init(struct rf_spin *spin, uint32_t busy_poll_us)
 {
     spin->is_adaptive = busy_poll_us == RF_BUSY_POLL_ADAPTIVE;

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * spin.h - how long a worker polls before it blocks.
+ * spin.h - decides how long a worker busy-polls before it blocks.
  *
- * To be woken costs tens of microseconds, to find bytes while polling less than one; but polling
- * takes a core. Adaptive: only as long as requests come so closely that most waits are shorter than
- * what waking up costs. A pure machine: the worker tells how long it waited for requests.
+ * A wake-up costs tens of microseconds and a poll less than one, but polling occupies a core. The
+ * adaptive mode polls only while the mean wait for a request is shorter than about two wake-ups.
+ * This module does no I/O: the worker reports its waiting times.
  */
 #ifndef RF_NET_SERVER_SPIN_H
 #define RF_NET_SERVER_SPIN_H
@@ -12,16 +12,18 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+/* As `busy_poll_us`: poll only while requests arrive frequently. */
+#define RF_BUSY_POLL_ADAPTIVE UINT32_MAX
+
 enum {
-    /* Polling at most so long, and only while the mean wait is shorter: about what a blocking
-     * request and its reply take between two processes (57 us measured), and as much again for
-     * slower machines. One client that waits for each reply makes a worker poll; one request in a
-     * hundred microseconds does not. */
+    /* The longest adaptive poll, and the mean wait below which polling is on. It is about twice a
+     * blocking round trip between two processes (57 us). So one client that sends requests back to
+     * back keeps a worker polling. */
     RF_SPIN_ADAPTIVE_NS = 100 * 1000,
-    /* A longer wait counts as this: one of them is enough to end polling, some ten short ones to
-     * begin again. */
+    /* Longer waits are clamped to this. One of them turns polling off, and about ten short ones
+     * turn it on again. */
     RF_SPIN_GAP_NS_MAX = 1000 * 1000,
-    RF_SPIN_WEIGHT = 8, /* of what was so far against one wait: the mean is of about so many */
+    RF_SPIN_WEIGHT = 8, /* the moving average covers about this many waits */
 };
 
 struct rf_spin {
@@ -39,16 +41,16 @@ static inline uint64_t rf_spin_ns(const struct rf_spin *spin)
     return spin->gap_ns <= RF_SPIN_ADAPTIVE_NS ? spin->limit_ns : 0;
 }
 
-/* Requests have come, `gap_ns` after those before were answered. */
+/* Records that requests arrived `gap_ns` after the previous ones were answered. */
 void rf_spin_waited(struct rf_spin *spin, uint64_t gap_ns);
 
-/* Lets the core's other thread have what polling would take. */
+/* A spin-wait hint, which frees resources for the core's other hardware thread. */
 static inline void rf_spin_pause(void)
 {
 #if defined(__x86_64__)
     __builtin_ia32_pause();
 #elif defined(__aarch64__)
-    __asm__ volatile("isb" : : : "memory"); /* `yield` is nothing on most of them */
+    __asm__ volatile("isb" : : : "memory"); /* `yield` is a no-op on most cores */
 #endif
 }
 

@@ -27,27 +27,26 @@
 #include "net/service/info.h"
 
 enum {
-    /* After the server has closed its half, the peer has this long to close the other one. To close
-     * at once could destroy answers that the peer has not read yet. */
+    /* After our half-close, the peer has this long to close. Closing at once could cause a reset,
+     * which destroys replies that the peer has not read yet. */
     RF_LINGER_TIMEOUT_MS = 1000,
-    /* Input that is kept while the output is full. Then receiving pauses. This is the size of the
-     * largest request, so that a whole one is there when the output has room. */
+    /* Input that is buffered while the output is full; then receiving pauses. It holds the largest
+     * request. */
     RF_INPUT_HELD_MAX = 64 * 1024,
-    /* The same while buffers are short: a connection that needs more is closed. Two receives. */
-    RF_INPUT_HELD_SHORT_MAX = 16 * 1024,
-    /* How often the kernel is asked, within the stall time, whether the peer has taken bytes. */
-    RF_STALL_LOOKS = 4,
-    /* Time between two searches for requests whose rest does not come, while buffers are short.
-     * With 65536 connections a search takes a few milliseconds. */
-    RF_CUT_LOOK_MS = 1000,
-    /* Watchers that are told a page in one round: some 100 us if pages are small. */
-    RF_TELL_ROUND_MAX = 16,
-    /* Protocols that are called for their deadline in one round. */
+    /* The same while the pool is critical, two receives. A connection that needs more is closed. */
+    RF_INPUT_HELD_CRITICAL_MAX = 16 * 1024,
+    /* How often per stall timeout the kernel is polled for the peer's progress. */
+    RF_STALL_POLLS = 4,
+    /* Interval between scans for overdue partial requests, while the pool is critical. A scan of
+     * 65536 connections takes a few milliseconds. */
+    RF_PARTIAL_SCAN_MS = 1000,
+    /* Watchers that get a page per round: about 100 us for small pages. */
+    RF_NOTIFY_ROUND_MAX = 16,
+    /* Expired protocol deadlines that are handled per round. */
     RF_WAKE_ROUND_MAX = 64,
-    /* A server that stops waits this long for the first bytes of a client that has just connected.
-     */
+    /* A stopping server waits this long for the first bytes of a new connection. */
     RF_FIRST_BYTES_AT_STOP_MS = 250,
-    /* Time between two log lines of a worker about nodes that join at the wrong port. */
+    /* Minimum interval, per worker, between log lines about joins on the client port. */
     RF_GOSSIP_LOG_PAUSE_MS = 600 * 1000,
 };
 
@@ -60,13 +59,13 @@ enum rf_timer_kind {
     RF_TIMER_KINDS_COUNT,
 };
 
-/* A connection only goes down this list, but for BLOCKED, which returns to SERVING. */
+/* Phases only advance, except that BLOCKED returns to SERVING. */
 enum rf_connection_phase {
     RF_CONNECTION_DETECTING, /* its protocol is not known yet */
     RF_CONNECTION_SERVING,
-    RF_CONNECTION_BLOCKED,   /* until a send makes room, or until its next turn */
-    RF_CONNECTION_DRAINING,  /* no more requests; waits until all answers are sent */
-    RF_CONNECTION_LINGERING, /* our half is closed, waits for the peer's */
+    RF_CONNECTION_BLOCKED,   /* until a send completes, or until its next turn */
+    RF_CONNECTION_DRAINING,  /* reads no more requests; sends its remaining output */
+    RF_CONNECTION_LINGERING, /* half-closed; waits for the peer to close */
     RF_CONNECTION_CLOSED,    /* waits for RF_EVENT_CLOSED */
 };
 
@@ -75,32 +74,31 @@ struct rf_connection {
     uint8_t phase;                  /* enum rf_connection_phase */
     uint8_t timer;                  /* enum rf_timer_kind: the list it is in */
     bool is_paused;                 /* receiving is paused */
-    bool is_peer_done;              /* the peer has closed its half */
-    bool is_dirty;                  /* in the list of those to flush */
-    uint8_t stall_looks;            /* at a peer that takes no bytes: RF_STALL_LOOKS */
-    bool is_watch_late;      /* a watch was due when the last send was over, and is not told yet */
-    uint32_t need;           /* bytes of `input` without which there is nothing to do; 0: any */
-    uint32_t received;       /* bytes so far, modulo 2^32 */
-    uint32_t taken;          /* bytes that the peer had taken at the last look, modulo 2^32 */
-    uint32_t drain_left;     /* while stopping: bytes that had been received and must be answered */
-    struct rf_alarm alarm;   /* the protocol's deadline */
-    uint64_t active_ns;      /* last time that bytes came */
-    uint64_t cut_ns;         /* since when `input` is the beginning of a request; 0: it is not */
-    uint64_t deadline_ns;    /* of the timer */
-    struct rf_buffer *input; /* of a cut request, or what waits while blocked */
-    struct rf_buffer *filling;    /* replies that come next */
-    struct rf_buffer *sending;    /* replies that the engine has */
+    bool is_peer_done;              /* EOF was received */
+    bool is_dirty;                  /* in the worker's `dirty` list */
+    uint8_t stall_polls;            /* without progress, up to RF_STALL_POLLS */
+    bool is_watch_late;             /* a watch has been due since the previous send */
+    uint32_t need;                  /* size that `input` must reach; 0: any new data will do */
+    uint32_t received;              /* bytes so far, modulo 2^32 */
+    uint32_t taken;                 /* bytes acknowledged at the last stall poll, modulo 2^32 */
+    uint32_t drain_left;            /* while stopping: unread bytes that must still be answered */
+    struct rf_alarm alarm;          /* the protocol's deadline */
+    uint64_t active_ns;             /* when data last arrived */
+    uint64_t partial_ns;       /* since when `input` has held a partial request; 0: it does not */
+    uint64_t deadline_ns;      /* of the timer */
+    struct rf_buffer *input;   /* a partial request, or input buffered while blocked */
+    struct rf_buffer *filling; /* output that is being written */
+    struct rf_buffer *sending; /* output that the engine is sending */
     struct rf_list_link in_timer; /* the list of its timer */
     struct rf_list_link in_all;
     struct rf_list_link in_dirty;
-    const struct rf_protocol *protocol; /* NULL: too few bytes have come to know it */
+    const struct rf_protocol *protocol; /* NULL until it is detected */
     struct rf_peer peer;                /* the protocol's */
 };
 
 static_assert(sizeof(struct rf_connection) <= 256, "an idle connection costs next to nothing");
 
-/* Connections in the order of their deadlines: all of a kind wait equally long, so the newest is
- * always the last. */
+/* All timers of one kind have the same timeout, so appending keeps the list sorted. */
 struct rf_timer_list {
     struct rf_list connections;
     uint64_t timeout_ns; /* 0: this kind is off */
@@ -114,8 +112,8 @@ struct rf_worker_config {
     unsigned engine_buffers_count;
     unsigned index;
     bool is_admin;          /* it serves the admin socket */
-    int listener_fd;        /* the server's */
-    const int *surplus_fds; /* listeners without a worker (listener.h); the server's */
+    int listener_fd;        /* borrowed */
+    const int *surplus_fds; /* inherited listeners without a worker (tcp.h); borrowed */
     unsigned surplus_count;
     bool hands_over; /* as in rf_server_config */
     struct rf_publisher *publisher;
@@ -130,34 +128,33 @@ struct rf_worker_config {
 
 struct rf_worker {
     struct rf_server_counters counters; /* first: cache-line aligned */
-    struct rf_histogram latency;        /* of requests: from the end of the wait that brought one to
-                                           when its reply was handed to the engine */
+    struct rf_histogram latency;        /* from the end of the wait until the reply is passed on */
     struct rf_worker_config config;
 
-    /* The loop's own. */
+    /* Used only by the worker's thread. */
     struct rf_engine *engine;
-    bool is_ended; /* in order: its engine is freed by the join, since a wake may still be coming */
+    bool is_ended; /* it ended cleanly; the join frees the engine, after any late wake-up */
     struct rf_reader reader;
     struct rf_buffer_pool pool;
     struct rf_list all;   /* connections */
-    struct rf_list dirty; /* those with something to flush */
+    struct rf_list dirty; /* connections to flush */
     struct rf_timer_list timers[RF_TIMER_KINDS_COUNT];
     struct rf_alarms alarms;
     uint64_t now_ns;      /* when the last wait ended */
     uint64_t answered_ns; /* when the last requests were answered */
     struct rf_spin spin;
     struct rf_watches watches;
-    size_t batch_answered;     /* requests of the batch under way */
-    size_t round_answered;     /* of the round under way */
-    uint64_t accept_at_ns;     /* UINT64_MAX: accepting, or stopping */
-    uint64_t log_at_ns;        /* no accept trouble is logged before */
-    uint64_t gossip_log_at_ns; /* that a node joins at the wrong port is not logged before */
-    uint64_t cut_look_ns;      /* no look at cut requests before */
-    uint64_t goodbye_ns;       /* while stopping: clients may ask until then */
+    size_t batch_answered;     /* requests answered in the current batch */
+    size_t round_answered;     /* and in the current round */
+    uint64_t accept_at_ns;     /* when to resume accepting; UINT64_MAX: not paused */
+    uint64_t log_at_ns;        /* earliest next log line about accepting */
+    uint64_t gossip_log_at_ns; /* earliest next log line about a join on this port */
+    uint64_t partial_scan_ns;  /* earliest next scan for partial requests */
+    uint64_t drain_end_ns;     /* while stopping: new requests are served until then */
     bool is_stopping;
     bool has_accepted; /* since the start of this round */
 
-    /* Between the server's thread and this one. */
+    /* Shared with the controlling thread. */
     pthread_t thread;
     sem_t started; /* start_code and start_error are set */
     int start_code;
@@ -166,12 +163,11 @@ struct rf_worker {
     _Atomic(int) stop; /* enum rf_stop */
     _Atomic(uint64_t) stop_deadline_ns;
     _Atomic(unsigned) dropped_count;
-    _Atomic(uint32_t) busy_poll_us; /* taken over at the next wake */
-    _Atomic(uint64_t) woken_ns;     /* when it has last handled a wake */
+    _Atomic(uint32_t) busy_poll_us; /* applied at the next wake-up */
+    _Atomic(uint64_t) woken_ns;     /* when it last handled a wake-up */
 };
 
-/* What a worker's connections answer from now. Opens an epoch section, which rf_reader_leave
- * closes. */
+/* Opens an epoch section, which rf_reader_leave closes, and returns the context for it. */
 static inline struct rf_service_context rf_worker_enter(struct rf_worker *worker)
 {
     return (struct rf_service_context){
@@ -183,7 +179,7 @@ static inline struct rf_service_context rf_worker_enter(struct rf_worker *worker
         .now_ns = worker->now_ns,
         .timeout_ns = worker->config.stall_timeout_ms * RF_MS,
         .is_stopping = worker->is_stopping,
-        .goodbye_ns = worker->goodbye_ns,
+        .drain_end_ns = worker->drain_end_ns,
     };
 }
 

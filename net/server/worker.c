@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * A worker's thread: wait, take every event, flush what they made, look at the clock. All its
- * decisions about accepting and stopping are here; those about one connection are in connection.c.
+ * The event loop of a worker: wait, handle the events, flush the output, expire timers. Accepting
+ * and stopping are handled here, single connections in connection.c.
  */
 #include "net/server/worker.h"
 
@@ -19,12 +19,12 @@
 #include "net/server/output.h"
 
 enum {
-    /* Rounds in which a stopping worker still takes what the backlog holds: 64 accepts each on
-     * epoll, so it is empty long before unless clients flood it. */
+    /* Rounds in which a stopping worker still empties its backlog. With 64 accepts per round, only
+     * a flood outlasts them. */
     STOP_ACCEPT_ROUNDS_MAX = 64,
 };
 
-/* Whether to log trouble with accepting now; it tends to come by the thousand. */
+/* Rate-limits the log lines about accepting. */
 static bool may_log(struct rf_worker *worker)
 {
     if (worker->now_ns < worker->log_at_ns) {
@@ -36,8 +36,7 @@ static bool may_log(struct rf_worker *worker)
 
 /* ---- accepting ---- */
 
-/* Each worker writes its own gauge only, so while several accept at once the limit may be passed
- * by as many as there are workers: far less than what a lock for each accept would cost. */
+/* The check takes no lock, so concurrent accepts can exceed the limit by the number of workers. */
 static bool is_at_limit(const struct rf_worker *worker)
 {
     const struct rf_info_source *info = worker->config.info;
@@ -54,7 +53,7 @@ static bool is_at_limit(const struct rf_worker *worker)
 static void on_accepted(struct rf_worker *worker, int fd)
 {
     worker->has_accepted = true;
-    if (worker->is_stopping) { /* taken just before the listener was shut down: too late */
+    if (worker->is_stopping) { /* accepted just before the listener was shut down */
         (void)close(fd);
         return;
     }
@@ -125,7 +124,7 @@ static struct rf_connection *connection_of(struct rf_engine_socket *socket)
     return (struct rf_connection *)socket; /* its first member */
 }
 
-/* Looks for events again and again until `end_ns`. Returns as rf_engine_wait. */
+/* Busy-polls until `end_ns`. Returns the same as rf_engine_wait. */
 static int poll_events(struct rf_worker *worker, uint64_t end_ns)
 {
     rf_counter_add(&worker->counters.waits_spun, 1);
@@ -146,7 +145,7 @@ static int poll_events(struct rf_worker *worker, uint64_t end_ns)
 static int wait_events(struct rf_worker *worker, uint64_t deadline_ns)
 {
     int code = 0;
-    /* From the last request on, not from the last event: what else happens does not make more. */
+    /* Measured from the last request: other events do not predict more requests. */
     uint64_t spin_ns = rf_spin_ns(&worker->spin);
     uint64_t end_ns = rf_earlier(worker->answered_ns + spin_ns, deadline_ns);
     if (spin_ns > 0 && end_ns > worker->now_ns) {
@@ -164,7 +163,7 @@ static int wait_events(struct rf_worker *worker, uint64_t deadline_ns)
     return code < 0 ? code : 0;
 }
 
-/* One clock read for all requests of a round, however many batches they came in. */
+/* Reads the clock once for all requests of a round. */
 static void count_round(struct rf_worker *worker)
 {
     rf_counter_set(&worker->counters.buffers_exhausted, worker->engine->exhausted_count);
@@ -177,7 +176,7 @@ static void count_round(struct rf_worker *worker)
     }
 }
 
-/* Waits until `deadline_ns` at most and handles everything that happened. */
+/* One iteration of the event loop, which waits until `deadline_ns` at most. */
 static int run_round(struct rf_worker *worker, uint64_t deadline_ns)
 {
     int code = wait_events(worker, deadline_ns);
@@ -203,12 +202,12 @@ static int run_round(struct rf_worker *worker, uint64_t deadline_ns)
         case RF_EVENT_CLOSED:
             rf_connection_closed(worker, connection_of(event.socket));
             break;
-        case RF_EVENT_WOKEN: /* the loop looks at `stop` after each round */
+        case RF_EVENT_WOKEN: /* the loop checks `stop` after each round */
             on_woken(worker);
             break;
         }
     }
-    rf_connections_tell(worker);
+    rf_connections_notify(worker);
     rf_connections_wake(worker);
     rf_connections_flush(worker);
     rf_connections_expire(worker);
@@ -216,7 +215,7 @@ static int run_round(struct rf_worker *worker, uint64_t deadline_ns)
     return 0;
 }
 
-/* When the clock gives something to do, for a connection or a watcher. */
+/* The earliest deadline of any connection or watch. */
 static uint64_t next_deadline_ns(const struct rf_worker *worker)
 {
     return rf_earlier(rf_connections_deadline_ns(worker), rf_watches_deadline_ns(&worker->watches));
@@ -236,7 +235,7 @@ static int serve(struct rf_worker *worker)
     return code;
 }
 
-/* Takes what the backlog holds, then no more. */
+/* Empties the backlog, and then shuts down the listener. */
 static int stop_accepting(struct rf_worker *worker)
 {
     int code = 0;
@@ -245,7 +244,7 @@ static int stop_accepting(struct rf_worker *worker)
         code = run_round(worker, 0);
     }
     worker->is_stopping = true;
-    worker->goodbye_ns = worker->now_ns + RF_GOODBYE_MS * RF_MS;
+    worker->drain_end_ns = worker->now_ns + RF_DRAIN_MS * RF_MS;
     worker->accept_at_ns = UINT64_MAX;
     (void)shutdown(worker->config.listener_fd, SHUT_RDWR);
     return code;
@@ -259,11 +258,11 @@ static int hand_over(struct rf_worker *worker)
         code = run_round(worker, worker->now_ns + RF_MS);
     }
     worker->is_stopping = true;
-    worker->goodbye_ns = worker->now_ns + RF_HAND_OVER_GOODBYE_MS * RF_MS;
+    worker->drain_end_ns = worker->now_ns + RF_HAND_OVER_DRAIN_MS * RF_MS;
     return code;
 }
 
-/* Closes what is left, whatever waits, and sees all of it closed. */
+/* Aborts the remaining connections, and waits until they are closed. */
 static int drop_all(struct rf_worker *worker)
 {
     unsigned dropped_count = rf_connections_drop(worker);
@@ -315,7 +314,7 @@ static int set_up(struct rf_worker *worker, struct rf_error *err)
     worker->timers[RF_TIMER_DETECT].timeout_ns = (uint64_t)config->detect_timeout_ms * RF_MS;
     worker->timers[RF_TIMER_IDLE].timeout_ns = (uint64_t)config->idle_timeout_ms * RF_MS;
     worker->timers[RF_TIMER_STALL].timeout_ns =
-        (uint64_t)config->stall_timeout_ms * RF_MS / RF_STALL_LOOKS;
+        (uint64_t)config->stall_timeout_ms * RF_MS / RF_STALL_POLLS;
     worker->timers[RF_TIMER_LINGER].timeout_ns = (uint64_t)RF_LINGER_TIMEOUT_MS * RF_MS;
     worker->accept_at_ns = UINT64_MAX;
     worker->now_ns = rf_clock_ns();
@@ -329,8 +328,8 @@ static int set_up(struct rf_worker *worker, struct rf_error *err)
 static void *run(void *context)
 {
     struct rf_worker *worker = context;
-    (void)pthread_setname_np(
-        pthread_self(), worker->config.is_admin ? "rf-admin-http" : "rf-worker"); /* for people */
+    (void)pthread_setname_np(pthread_self(), worker->config.is_admin ? "rf-admin-http"
+                                                                     : "rf-worker"); /* cosmetic */
     worker->start_code = set_up(worker, &worker->start_error);
     bool is_set_up = worker->start_code == 0;
     (void)sem_post(&worker->started);
@@ -346,15 +345,14 @@ static void *run(void *context)
         code = code == 0 ? drain(worker) : code;
     }
     if (code < 0) {
-        /* The engine is of no use any more, and with it every connection: their memory may still be
-         * the kernel's, but their peers see the end. The other workers go on; this one's port
-         * closes. */
+        /* The kernel may still use the connections' memory, so they are shut down but not freed.
+         * The other workers continue. */
         rf_log(worker->config.log, RF_LOG_ERROR,
                "worker_failed worker=%u error=\"%s\" text=\"its clients are disconnected, and the "
-               "other workers go on: restart this process soon\"",
+               "other workers continue: restart this process soon\"",
                worker->config.index, strerror(-code));
         (void)shutdown(worker->config.listener_fd, SHUT_RDWR);
-        rf_connections_shut(worker);
+        rf_connections_shutdown(worker);
         return NULL;
     }
     rf_reader_fini(&worker->reader);
@@ -396,7 +394,7 @@ void rf_worker_begin(struct rf_worker *worker)
     (void)sem_post(&worker->begin); /* cannot fail: it is posted once */
 }
 
-void rf_worker_dismiss(struct rf_worker *worker)
+void rf_worker_cancel(struct rf_worker *worker)
 {
     atomic_store_explicit(&worker->stop, RF_STOP_UNUSED, memory_order_release);
     rf_worker_begin(worker);
@@ -412,7 +410,7 @@ void rf_worker_stop(struct rf_worker *worker, uint64_t deadline_ns)
 
 void rf_worker_notify(struct rf_worker *worker)
 {
-    if (rf_watches_are_there(&worker->watches)) {
+    if (rf_watches_are_active(&worker->watches)) {
         rf_engine_wake(worker->engine);
     }
 }

@@ -8,22 +8,21 @@
 #include "net/server/state.h"
 
 enum {
-    /* Accepting again after there were no descriptors or memory: soon enough for a client that
-     * waits in the backlog, too seldom to cost anything. */
+    /* Pause after an accept has failed because descriptors or memory ran out. */
     RF_ACCEPT_PAUSE_MS = 100,
-    /* Instead of RF_GOODBYE_MS if new clients wait for the next process meanwhile. */
-    RF_HAND_OVER_GOODBYE_MS = 500,
+    /* Replaces RF_DRAIN_MS while new clients are waiting for the next process. */
+    RF_HAND_OVER_DRAIN_MS = 500,
     RF_ADMIN_CONNECTIONS_MAX = 16,
     RF_ADMIN_IDLE_TIMEOUT_MS = 60 * 1000,
     RF_ADMIN_BUFFERS_SIZE_MAX = 64 << 20, /* a keyring report has an entry for each node */
-    /* The same line is logged at most so often for each worker, however often it happens. */
+    /* Minimum interval, per worker, between repeats of a log line. */
     RF_LOG_PAUSE_MS = 10 * 1000,
 };
 
 /*
- * Starts a thread and waits until it has all that it needs. It accepts nobody before
- * rf_worker_begin. `worker` is zeroed, cache-line aligned.
- * Errors: those of the engine and of threads. Then there is nothing to join.
+ * Starts the thread and waits until it is initialized. It accepts no connection before
+ * rf_worker_begin. `worker` is zeroed and cache-line aligned.
+ * Errors: those of the engine and of pthread_create. There is then nothing to join.
  */
 RF_NODISCARD int rf_worker_start(struct rf_worker *worker, const struct rf_worker_config *config,
                                  struct rf_error *err);
@@ -31,16 +30,16 @@ RF_NODISCARD int rf_worker_start(struct rf_worker *worker, const struct rf_worke
 /* Lets a started worker serve. */
 void rf_worker_begin(struct rf_worker *worker);
 
-/* Ends a started worker that has not begun; its listener stays as it is. */
-void rf_worker_dismiss(struct rf_worker *worker);
+/* Ends a started worker that has not begun, without changing its listener. */
+void rf_worker_cancel(struct rf_worker *worker);
 
-/* Asks a worker to stop as rf_server_stop says, until `deadline_ns` of the monotonic clock. */
+/* Starts the stop that rf_server_stop describes. `deadline_ns` is on the monotonic clock. */
 void rf_worker_stop(struct rf_worker *worker, uint64_t deadline_ns);
 
-/* Something was published. Threads: any, until rf_worker_stop. */
+/* Signals a new catalog. Threads: any, until rf_worker_stop. */
 void rf_worker_notify(struct rf_worker *worker);
 
-/* Waits until it has. Returns how many connections were dropped with replies waiting. */
+/* Waits for the thread to end. Returns how many connections were dropped with unsent replies. */
 unsigned rf_worker_join(struct rf_worker *worker);
 
 #endif

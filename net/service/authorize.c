@@ -12,7 +12,7 @@ static bool is_listed(const char *list, const char *host)
     struct rf_slice rest = rf_slice_text(list);
     while (rest.size > 0) {
         struct rf_slice item = rf_scan_trim(rf_scan_until(&rest, ','));
-        if (rf_scan_is_like(rf_scan_until(&item, ':'), host)) {
+        if (rf_scan_is_nocase(rf_scan_until(&item, ':'), host)) {
             return true;
         }
     }

@@ -33,7 +33,7 @@ struct rf_service_context {
     uint64_t now_ns;
     uint64_t timeout_ns; /* for a client to complete its request, or to read part of its reply */
     bool is_stopping;
-    uint64_t goodbye_ns; /* while stopping: new requests are served until then */
+    uint64_t drain_end_ns; /* while stopping: new requests are served until then */
 };
 
 #endif

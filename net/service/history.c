@@ -13,12 +13,12 @@ struct burst {
     size_t count;
 };
 
-static struct rf_standing standing_of(const struct rf_member *member)
+static struct rf_member_summary summary_of(const struct rf_member *member)
 {
     return member == NULL
-               ? (struct rf_standing){0}
-               : (struct rf_standing){true, member->state, member->replicas, member->is_unhealthy,
-                                      rf_member_is_in_ring(member)};
+               ? (struct rf_member_summary){0}
+               : (struct rf_member_summary){true, member->state, member->replicas,
+                                            member->is_unhealthy, rf_member_is_in_ring(member)};
 }
 
 /* Either `before` or `after` may be NULL. */
@@ -34,7 +34,7 @@ static void add_change(struct burst *burst, const struct rf_member *before,
     RF_ASSERT(member != NULL);
     struct rf_change *change = &history->changes[history->added_count++ % RF_HISTORY_CHANGES_MAX];
     *change = (struct rf_change){
-        .at_ns = burst->at_ns, .before = standing_of(before), .after = standing_of(after)};
+        .at_ns = burst->at_ns, .before = summary_of(before), .after = summary_of(after)};
     (void)snprintf(change->group, sizeof(change->group), "%s", member->group); /* names fit */
     (void)snprintf(change->id, sizeof(change->id), "%s", member->id);
 }

@@ -8,14 +8,14 @@
 #include "core/catalog/catalog.h"
 
 enum {
-    RF_HISTORY_CHANGES_MAX = 100, /* more than a person reads; 55 KiB */
+    RF_HISTORY_CHANGES_MAX = 100, /* 55 KiB */
     /* Changes of one group in one catalog. The rest is only counted, so that a large group does
      * not push the changes of all other groups out. */
     RF_HISTORY_BURST_MAX = 10,
 };
 
 /* A member before or after a change. */
-struct rf_standing {
+struct rf_member_summary {
     bool is_listed; /* false: the group does not have this member */
     enum rf_member_state state;
     uint32_t weight;
@@ -28,8 +28,8 @@ struct rf_change {
     uint64_t at_ns;
     char group[RF_NAME_SIZE_MAX + 1];
     char id[RF_NAME_SIZE_MAX + 1];
-    struct rf_standing before;
-    struct rf_standing after;
+    struct rf_member_summary before;
+    struct rf_member_summary after;
     uint32_t more_count; /* further changes of this group at that time, which have no entry */
 };
 
@@ -39,12 +39,14 @@ struct rf_history {
     struct rf_change changes[RF_HISTORY_CHANGES_MAX];
 };
 
-/* Adds the differences between two catalogs, and drops the oldest changes to make room.
- * Cost: O(groups), plus O(members) for each group that has changed. */
+/*
+ * Adds the differences between two catalogs. The oldest changes are overwritten.
+ * Cost: O(groups), plus O(members) for each group that has changed.
+ */
 void rf_history_add(struct rf_history *history, const struct rf_catalog *before,
                     const struct rf_catalog *after, uint64_t now_ns);
 
-/* The newest change has the index 0. Returns NULL behind the oldest change. */
+/* Index 0 is the newest change. Returns NULL past the oldest. */
 const struct rf_change *rf_history_change(const struct rf_history *history, size_t index);
 
 #endif

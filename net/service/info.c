@@ -16,7 +16,7 @@ static_assert(RF_WIRE_HEADER_SIZE + 2 + 13 * (36 + RF_INFO_TEXT_SIZE_MAX) +
                   RF_INFO_REPLY_SIZE_MAX,
               "every row fits");
 
-/* A reply being written: after the first row that does not fit nothing is added. */
+/* A reply in progress. After the first row that does not fit, nothing more is added. */
 struct rows {
     struct rf_wire_list list;
     int code;

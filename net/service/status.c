@@ -11,48 +11,48 @@
 struct rf_status_snapshot {
     struct rf_publisher history;
     struct rf_publisher survey;
-    atomic_bool has_interest;
+    atomic_bool has_demand;
 };
 
-struct note {
+struct blob {
     struct rf_published published;
     unsigned char bytes[];
 };
 
-static void note_free(struct rf_published *published)
+static void blob_free(struct rf_published *published)
 {
     free(published);
 }
 
-static struct note *note_new(size_t size)
+static struct blob *blob_new(size_t size)
 {
-    struct note *note = calloc(1, sizeof(*note) + size);
-    if (note != NULL) {
-        note->published.free = note_free;
+    struct blob *blob = calloc(1, sizeof(*blob) + size);
+    if (blob != NULL) {
+        blob->published.free = blob_free;
     }
-    return note;
+    return blob;
 }
 
-static void post_note(struct rf_publisher *publisher, const void *value, size_t size)
+static void publish_blob(struct rf_publisher *publisher, const void *value, size_t size)
 {
-    struct note *note = note_new(size);
-    if (note != NULL) {
-        memcpy(note->bytes, value, size);
-        rf_publish(publisher, &note->published);
+    struct blob *blob = blob_new(size);
+    if (blob != NULL) {
+        memcpy(blob->bytes, value, size);
+        rf_publish(publisher, &blob->published);
     }
-    (void)rf_publisher_reclaim(publisher); /* a later post frees a note that is being read now */
+    (void)rf_publisher_reclaim(publisher); /* a value that is being read is freed by a later call */
 }
 
 /* Reads are rare, so workers keep no reader for them. */
-static int read_note(struct rf_publisher *publisher, void *ret_value, size_t size)
+static int read_blob(struct rf_publisher *publisher, void *ret_value, size_t size)
 {
     struct rf_reader reader;
     int code = rf_reader_init(&reader, publisher);
     if (code < 0) {
         return code;
     }
-    const struct note *note = (const struct note *)rf_reader_enter(&reader);
-    memcpy(ret_value, note->bytes, size);
+    const struct blob *blob = (const struct blob *)rf_reader_enter(&reader);
+    memcpy(ret_value, blob->bytes, size);
     rf_reader_leave(&reader);
     rf_reader_fini(&reader);
     return 0;
@@ -60,64 +60,64 @@ static int read_note(struct rf_publisher *publisher, void *ret_value, size_t siz
 
 struct rf_status_snapshot *rf_status_snapshot_new(void)
 {
-    struct rf_status_snapshot *board =
-        aligned_alloc(alignof(struct rf_status_snapshot), sizeof(*board));
-    struct note *history = note_new(sizeof(struct rf_history));
-    struct note *survey = note_new(sizeof(struct rf_survey));
-    if (board == NULL || history == NULL || survey == NULL) {
-        free(board);
+    struct rf_status_snapshot *status =
+        aligned_alloc(alignof(struct rf_status_snapshot), sizeof(*status));
+    struct blob *history = blob_new(sizeof(struct rf_history));
+    struct blob *survey = blob_new(sizeof(struct rf_survey));
+    if (status == NULL || history == NULL || survey == NULL) {
+        free(status);
         free(history);
         free(survey);
         return NULL;
     }
-    rf_publisher_init(&board->history, &history->published);
-    rf_publisher_init(&board->survey, &survey->published);
-    atomic_init(&board->has_interest, false);
-    return board;
+    rf_publisher_init(&status->history, &history->published);
+    rf_publisher_init(&status->survey, &survey->published);
+    atomic_init(&status->has_demand, false);
+    return status;
 }
 
-void rf_status_snapshot_free(struct rf_status_snapshot *board)
+void rf_status_snapshot_free(struct rf_status_snapshot *status)
 {
-    if (board != NULL) {
-        rf_publisher_fini(&board->history);
-        rf_publisher_fini(&board->survey);
-        free(board);
+    if (status != NULL) {
+        rf_publisher_fini(&status->history);
+        rf_publisher_fini(&status->survey);
+        free(status);
     }
 }
 
-void rf_status_snapshot_post_history(struct rf_status_snapshot *board,
-                                     const struct rf_history *history)
+void rf_status_snapshot_set_history(struct rf_status_snapshot *status,
+                                    const struct rf_history *history)
 {
-    post_note(&board->history, history, sizeof(*history));
+    publish_blob(&status->history, history, sizeof(*history));
 }
 
-void rf_status_snapshot_post_survey(struct rf_status_snapshot *board,
-                                    const struct rf_survey *survey)
+void rf_status_snapshot_set_survey(struct rf_status_snapshot *status,
+                                   const struct rf_survey *survey)
 {
-    post_note(&board->survey, survey, sizeof(*survey));
+    publish_blob(&status->survey, survey, sizeof(*survey));
 }
 
-int rf_status_snapshot_read_history(struct rf_status_snapshot *board,
+int rf_status_snapshot_read_history(struct rf_status_snapshot *status,
                                     struct rf_history *ret_history)
 {
-    if (board == NULL) {
+    if (status == NULL) {
         *ret_history = (struct rf_history){0};
         return 0;
     }
-    return read_note(&board->history, ret_history, sizeof(*ret_history));
+    return read_blob(&status->history, ret_history, sizeof(*ret_history));
 }
 
-int rf_status_snapshot_read_survey(struct rf_status_snapshot *board, struct rf_survey *ret_survey)
+int rf_status_snapshot_read_survey(struct rf_status_snapshot *status, struct rf_survey *ret_survey)
 {
-    if (board == NULL) {
+    if (status == NULL) {
         *ret_survey = (struct rf_survey){0};
         return 0;
     }
-    atomic_store(&board->has_interest, true);
-    return read_note(&board->survey, ret_survey, sizeof(*ret_survey));
+    atomic_store(&status->has_demand, true);
+    return read_blob(&status->survey, ret_survey, sizeof(*ret_survey));
 }
 
-bool rf_status_snapshot_take_interest(struct rf_status_snapshot *board)
+bool rf_status_snapshot_take_demand(struct rf_status_snapshot *status)
 {
-    return atomic_exchange(&board->has_interest, false);
+    return atomic_exchange(&status->has_demand, false);
 }

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * status.h - where other threads post what the page shows beside the catalog: the history of
- * changes, and a survey of all registries.
+ * status.h - data that other threads provide for the web UI: the history of changes, and a survey
+ * of all registries.
  *
- * Both are published as catalogs are, so a worker never waits for a writer.
+ * Both are published like catalogs, so a worker never waits for a writer.
  */
 #ifndef RF_NET_SERVICE_STATUS_H
 #define RF_NET_SERVICE_STATUS_H
@@ -20,7 +20,7 @@ struct rf_survey_answer {
     struct rf_error error; /* its text is empty if the registry has answered */
 };
 
-/* All-zero: there was no survey yet. */
+/* Zeroed: no survey has run yet. */
 struct rf_survey {
     uint64_t at_ns; /* when it began */
     size_t count;
@@ -28,28 +28,28 @@ struct rf_survey {
     struct rf_survey_answer answers[RF_SURVEY_REGISTRIES_MAX]; /* this registry is the first */
 };
 
-struct rf_status_snapshot; /* private to board.c */
+struct rf_status_snapshot; /* private */
 
-/* A board with an empty history and no survey. NULL: out of memory. */
+/* Starts with an empty history and no survey. NULL: out of memory. */
 struct rf_status_snapshot *rf_status_snapshot_new(void);
 
-/* No other thread may use the board any more. NULL is allowed. */
-void rf_status_snapshot_free(struct rf_status_snapshot *board);
+/* No other thread may still use it. Accepts NULL. */
+void rf_status_snapshot_free(struct rf_status_snapshot *status);
 
-/* Post a copy. If memory is short, readers get the older value until the next post.
- * Threads: one for the history, and one for the survey. */
-void rf_status_snapshot_post_history(struct rf_status_snapshot *board,
-                                     const struct rf_history *history);
-void rf_status_snapshot_post_survey(struct rf_status_snapshot *board,
-                                    const struct rf_survey *survey);
+/* Publish a copy. If out of memory, readers keep the older value. Threads: one for the history, and
+ * one for the survey. */
+void rf_status_snapshot_set_history(struct rf_status_snapshot *status,
+                                    const struct rf_history *history);
+void rf_status_snapshot_set_survey(struct rf_status_snapshot *status,
+                                   const struct rf_survey *survey);
 
-/* Copy the last post. A `board` of NULL reads as empty. Threads: any. Errors: -ENOMEM. */
-RF_NODISCARD int rf_status_snapshot_read_history(struct rf_status_snapshot *board,
+/* Copy the latest value. A NULL `status` reads as empty. Threads: any. Errors: -ENOMEM. */
+RF_NODISCARD int rf_status_snapshot_read_history(struct rf_status_snapshot *status,
                                                  struct rf_history *ret_history);
-RF_NODISCARD int rf_status_snapshot_read_survey(struct rf_status_snapshot *board,
+RF_NODISCARD int rf_status_snapshot_read_survey(struct rf_status_snapshot *status,
                                                 struct rf_survey *ret_survey);
 
-/* Whether the survey was read since the last call. Only then is a new survey of any use. */
-bool rf_status_snapshot_take_interest(struct rf_status_snapshot *board);
+/* Whether the survey was read since the last call. Surveys run only on demand. */
+bool rf_status_snapshot_take_demand(struct rf_status_snapshot *status);
 
 #endif

@@ -24,7 +24,7 @@ static inline bool rf_version_is(struct rf_version a, struct rf_version b)
 /* Returns `text`. */
 const char *rf_version_format(struct rf_version version, char text[RF_VERSION_TEXT_SIZE]);
 
-/* Also takes it as an ETag: in quotes, weak or not. False: it is no version. */
+/* Also accepts a strong or weak ETag. False: `text` is not a version. */
 bool rf_version_parse(struct rf_slice text, struct rf_version *ret_version);
 
 #endif

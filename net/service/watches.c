@@ -10,17 +10,17 @@
 #include "core/base/clock.h"
 #include "core/base/random.h"
 
-#define VERSION_ANOTHER UINT64_MAX /* of no group, nor of one that is absent */
+#define VERSION_UNKNOWN UINT64_MAX /* differs from every real version, and from 0 */
 
-/* A group that somebody watches, whether or not it exists. */
+/* A watched group, which need not exist. */
 struct rf_watched {
     struct rf_hash_table_link by_name;
-    struct rf_list_link look; /* among all groups, in the order of a look */
+    struct rf_list_link scan; /* in rf_watches.scan */
     struct rf_list watches;   /* by `in_group` */
-    uint64_t version;         /* of the last update that began; 0: absent; or VERSION_ANOTHER */
-    uint64_t told_ns;         /* when that was */
-    uint64_t window_ns;       /* from then on */
-    void *kept;               /* by a protocol: rf_watch_kept */
+    uint64_t version;         /* at the last notification; 0: absent; or VERSION_UNKNOWN */
+    uint64_t notified_ns;     /* time of the last notification */
+    uint64_t window_ns;       /* no other is sent for this long after it */
+    void *cache;              /* see rf_watch_cache */
     size_t name_size;
     char name[];
 };
@@ -38,17 +38,17 @@ void rf_watches_fini(struct rf_watches *watches)
     rf_hash_table_fini(&watches->groups);
 }
 
-bool rf_watches_are_there(const struct rf_watches *watches)
+bool rf_watches_are_active(const struct rf_watches *watches)
 {
-    /* A watch that begins says so before the catalog is looked at, and this is called after the
-     * catalog was published: so one of both sees the other. */
+    /* A new watch sets the flag before it reads the catalog, and the publisher reads the flag after
+     * publishing. So at least one of them sees the other. */
     atomic_thread_fence(memory_order_seq_cst);
-    return atomic_load_explicit(&watches->are_there, memory_order_seq_cst);
+    return atomic_load_explicit(&watches->are_active, memory_order_seq_cst);
 }
 
 /* ---- groups by name ---- */
 
-/* Clients choose the names, and do not know the seed. */
+/* Seeded, because clients choose the names. */
 static uint64_t hash_of(const struct rf_watches *watches, struct rf_slice name)
 {
     return XXH3_64bits_withSeed(name.data, name.size, watches->hash_seed);
@@ -80,23 +80,23 @@ static struct rf_watched *make_watched(struct rf_watches *watches, struct rf_sli
     watched->name_size = name.size;
     memcpy(watched->name, name.data, name.size);
     rf_hash_table_insert(&watches->groups, &watched->by_name, hash_of(watches, name));
-    rf_list_append(&watches->look, &watched->look);
+    rf_list_append(&watches->scan, &watched->scan);
     return watched;
 }
 
 static void drop_watched(struct rf_watches *watches, struct rf_watched *watched)
 {
-    if (watches->look_at == watched) {
-        watches->look_at = RF_LIST_NEXT(watched, struct rf_watched, look);
+    if (watches->scan_group == watched) {
+        watches->scan_group = RF_LIST_NEXT(watched, struct rf_watched, scan);
     }
-    rf_list_remove(&watches->look, &watched->look);
+    rf_list_remove(&watches->scan, &watched->scan);
     rf_hash_table_remove(&watches->groups, &watched->by_name);
     rf_hash_table_shrink(&watches->groups);
-    free(watched->kept);
+    free(watched->cache);
     free(watched);
 }
 
-/* ---- who is told next ---- */
+/* ---- the queue of watchers ---- */
 
 void rf_watches_resume(struct rf_watches *watches, struct rf_watcher *watcher)
 {
@@ -138,24 +138,26 @@ static void set_due(struct rf_watch *watch, bool is_due)
 static void set_count(struct rf_watches *watches, size_t count)
 {
     watches->count = count;
-    /* Before the catalog is looked at: who publishes after that sees that there is a watcher. */
-    atomic_store_explicit(&watches->are_there, count > 0, memory_order_seq_cst);
+    /* Must precede reading the catalog: see rf_watches_are_active. */
+    atomic_store_explicit(&watches->are_active, count > 0, memory_order_seq_cst);
 }
 
 int rf_watch_start(struct rf_watches *watches, struct rf_watcher *watcher, struct rf_watch *watch,
                    struct rf_slice group, struct rf_error *err)
 {
     if (watcher->count == RF_WATCHES_CONNECTION_MAX) {
-        return rf_error_set(err, RF_ELIMIT, "%d watches on this connection, the most",
+        return rf_error_set(err, RF_ELIMIT, "this connection has reached its limit of %d watches",
                             RF_WATCHES_CONNECTION_MAX);
     }
     if (watches->count == RF_WATCHES_WORKER_MAX) {
-        return rf_error_set(err, RF_ELIMIT, "the server has %d watches here, the most",
-                            RF_WATCHES_WORKER_MAX);
+        return rf_error_set(
+            err, RF_ELIMIT,
+            "this worker has reached its limit of %d watches; retry on another connection",
+            RF_WATCHES_WORKER_MAX);
     }
     struct rf_watched *watched = make_watched(watches, group);
     if (watched == NULL) {
-        return rf_error_set(err, -ENOMEM, "no memory for one more watch");
+        return rf_error_set(err, -ENOMEM, "out of memory for a new watch; retry later");
     }
     *watch = (struct rf_watch){.watcher = watcher, .group = watched, .is_due = true};
     rf_list_append(&watched->watches, &watch->in_group);
@@ -172,8 +174,8 @@ void rf_watch_end(struct rf_watches *watches, struct rf_watch *watch)
     struct rf_watcher *watcher = watch->watcher;
     struct rf_watched *watched = watch->group;
     RF_ASSERT(watcher->count > 0 && watches->count >= watcher->count);
-    if (watches->look_watch == watch) {
-        watches->look_watch = RF_LIST_NEXT(watch, struct rf_watch, in_group);
+    if (watches->scan_watch == watch) {
+        watches->scan_watch = RF_LIST_NEXT(watch, struct rf_watch, in_group);
     }
     rf_list_remove(watch->is_due ? &watcher->due : &watcher->others, &watch->in_watcher);
     if (watcher->due.first == NULL) {
@@ -197,20 +199,20 @@ void rf_watches_end(struct rf_watches *watches, struct rf_watcher *watcher)
     }
 }
 
-/* ---- looking for changes ---- */
+/* ---- scanning for changes ---- */
 
-/* If the group has changed as soon as its last window was over, the next one is twice as long. */
+/* The coalescing window doubles while the group keeps changing. */
 static void begin_window(struct rf_watched *watched, uint64_t now_ns)
 {
     const uint64_t window_min_ns = (uint64_t)RF_WATCH_WINDOW_MS_MIN * RF_MS;
     const uint64_t window_max_ns = (uint64_t)RF_WATCH_WINDOW_MS_MAX * RF_MS;
-    if (watched->window_ns == 0 || now_ns - watched->told_ns >= 2 * watched->window_ns) {
+    if (watched->window_ns == 0 || now_ns - watched->notified_ns >= 2 * watched->window_ns) {
         watched->window_ns = window_min_ns;
     } else {
         watched->window_ns =
             2 * watched->window_ns < window_max_ns ? 2 * watched->window_ns : window_max_ns;
     }
-    watched->told_ns = now_ns;
+    watched->notified_ns = now_ns;
 }
 
 uint64_t rf_watched_version(const struct rf_catalog *catalog, struct rf_slice name)
@@ -222,16 +224,16 @@ uint64_t rf_watched_version(const struct rf_catalog *catalog, struct rf_slice na
     return group == NULL ? 0 : group->version;
 }
 
-/* Whether its watchers are to be told. */
-static bool look_at_group(struct rf_watches *watches, const struct rf_catalog *catalog,
-                          struct rf_watched *watched, uint64_t now_ns)
+/* Whether the group's watchers must be notified. */
+static bool check_group(struct rf_watches *watches, const struct rf_catalog *catalog,
+                        struct rf_watched *watched, uint64_t now_ns)
 {
     const uint64_t version =
         rf_watched_version(catalog, rf_slice(watched->name, watched->name_size));
     if (version == watched->version) {
         return false;
     }
-    const uint64_t end_ns = watched->told_ns + watched->window_ns;
+    const uint64_t end_ns = watched->notified_ns + watched->window_ns;
     if (now_ns < end_ns) {
         watches->window_ns = end_ns < watches->window_ns ? end_ns : watches->window_ns;
         return false;
@@ -243,35 +245,35 @@ static bool look_at_group(struct rf_watches *watches, const struct rf_catalog *c
 
 void rf_watches_published(struct rf_watches *watches)
 {
-    if (watches->look_ns < watches->window_ns) {
-        watches->window_ns = watches->look_ns;
+    if (watches->scan_ns < watches->window_ns) {
+        watches->window_ns = watches->scan_ns;
     }
 }
 
-static bool is_looking(const struct rf_watches *watches)
+static bool is_scanning(const struct rf_watches *watches)
 {
-    return watches->look_at != NULL || watches->look_watch != NULL;
+    return watches->scan_group != NULL || watches->scan_watch != NULL;
 }
 
-void rf_watches_look(struct rf_watches *watches, const struct rf_catalog *catalog, uint64_t now_ns)
+void rf_watches_scan(struct rf_watches *watches, const struct rf_catalog *catalog, uint64_t now_ns)
 {
-    if (!is_looking(watches) && watches->window_ns <= now_ns) {
+    if (!is_scanning(watches) && watches->window_ns <= now_ns) {
         watches->window_ns = UINT64_MAX;
-        watches->look_ns = now_ns + watches->groups.count * RF_WATCH_LOOK_NS;
-        watches->look_at = RF_LIST_FIRST(&watches->look, struct rf_watched, look);
+        watches->scan_ns = now_ns + watches->groups.count * RF_WATCH_SCAN_NS;
+        watches->scan_group = RF_LIST_FIRST(&watches->scan, struct rf_watched, scan);
     }
-    for (int i = 0; i < RF_WATCH_LOOK_ROUND_MAX && is_looking(watches); i++) {
-        if (watches->look_watch != NULL) {
-            struct rf_watch *watch = watches->look_watch;
-            watches->look_watch = RF_LIST_NEXT(watch, struct rf_watch, in_group);
+    for (int i = 0; i < RF_WATCH_SCAN_ROUND_MAX && is_scanning(watches); i++) {
+        if (watches->scan_watch != NULL) {
+            struct rf_watch *watch = watches->scan_watch;
+            watches->scan_watch = RF_LIST_NEXT(watch, struct rf_watch, in_group);
             if (!watch->is_due) {
                 set_due(watch, true);
                 rf_watches_resume(watches, watch->watcher);
             }
         } else {
-            struct rf_watched *watched = watches->look_at;
-            watches->look_at = RF_LIST_NEXT(watched, struct rf_watched, look);
-            watches->look_watch = look_at_group(watches, catalog, watched, now_ns)
+            struct rf_watched *watched = watches->scan_group;
+            watches->scan_group = RF_LIST_NEXT(watched, struct rf_watched, scan);
+            watches->scan_watch = check_group(watches, catalog, watched, now_ns)
                                       ? RF_LIST_FIRST(&watched->watches, struct rf_watch, in_group)
                                       : NULL;
         }
@@ -280,10 +282,10 @@ void rf_watches_look(struct rf_watches *watches, const struct rf_catalog *catalo
 
 uint64_t rf_watches_deadline_ns(const struct rf_watches *watches)
 {
-    return watches->queue.first != NULL || is_looking(watches) ? 0 : watches->window_ns;
+    return watches->queue.first != NULL || is_scanning(watches) ? 0 : watches->window_ns;
 }
 
-/* ---- telling ---- */
+/* ---- notification ---- */
 
 const struct rf_group *rf_watch_group(const struct rf_watch *watch,
                                       const struct rf_catalog *catalog)
@@ -291,26 +293,26 @@ const struct rf_group *rf_watch_group(const struct rf_watch *watch,
     return rf_catalog_group(catalog, watch->group->name, watch->group->name_size);
 }
 
-void **rf_watch_kept(const struct rf_watch *watch)
+void **rf_watch_cache(const struct rf_watch *watch)
 {
     struct rf_watched *watched = watch->group;
-    return watched->watches.first == watched->watches.last ? NULL : &watched->kept;
+    return watched->watches.first == watched->watches.last ? NULL : &watched->cache;
 }
 
-void rf_watch_knows(const struct rf_watch *watch, const struct rf_group *group)
+void rf_watch_observed(const struct rf_watch *watch, const struct rf_group *group)
 {
     if (group != NULL && watch->group->version == 0) {
-        /* The last look did not see this group. If the group ends before the next look, that look
-         * would find nothing new, and the client would not hear of the end. */
-        watch->group->version = VERSION_ANOTHER;
+        /* The last scan did not see this group. If it disappeared before the next scan, that scan
+         * would find no change, and the client would miss the removal. */
+        watch->group->version = VERSION_UNKNOWN;
     }
 }
 
-void rf_watch_told(struct rf_watches *watches, struct rf_watch *watch, const struct rf_group *group,
-                   bool is_more)
+void rf_watch_notified(struct rf_watches *watches, struct rf_watch *watch,
+                       const struct rf_group *group, bool is_more)
 {
     RF_ASSERT(watch->is_due);
-    rf_watch_knows(watch, group);
+    rf_watch_observed(watch, group);
     set_due(watch, is_more);
     leave_queue(watches, watch->watcher);
     if (!is_more) {

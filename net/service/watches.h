@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: MIT
  *
- * watches.h - who watches which group on a worker, and who is to be told.
+ * watches.h - the watches of one worker, and the order in which they are notified.
  *
- * Whoever publishes wakes the workers that have watchers (rf_server_notify). A worker looks which
- * of the watched groups have changed. Their watchers are then due: they stand in a queue. What a
- * watcher is told is the business of its protocol. It takes the watch whose turn it is
- * (rf_watcher_first), and reports when it has told it (rf_watch_told).
+ * The publisher wakes the workers that have watches (rf_server_notify). A worker then scans its
+ * watched groups for changes. The watchers of a changed group become due, and are queued. The
+ * protocol takes the next due watch (rf_watcher_first), writes an update, and reports it
+ * (rf_watch_notified).
  *
- * Threads: one; rf_watches_are_there is for any.
+ * Threads: one, except for rf_watches_are_active.
  */
 #ifndef RF_NET_SERVICE_WATCHES_H
 #define RF_NET_SERVICE_WATCHES_H
@@ -25,22 +25,22 @@
 #include "net/service/counters.h"
 
 enum {
-    RF_WATCHES_CONNECTION_MAX = 256, /* of one connection: some 100 KiB */
-    RF_WATCHES_WORKER_MAX = 262144,  /* of one worker: some 100 MiB */
-    RF_WATCH_WINDOW_MS_MIN = 50,     /* between two updates of a group */
-    RF_WATCH_WINDOW_MS_MAX = 1000,   /* while changes do not stop */
-    /* After a look at the groups that are watched, pause so long for each: a tenth of the time
-     * goes into looking at most, however many are watched and however often somebody publishes. */
-    RF_WATCH_LOOK_NS = 1000,
-    /* Groups that are looked at, and watches found to be due, in one round: some 100 us. The look
-     * goes on in the next one. */
-    RF_WATCH_LOOK_ROUND_MAX = 1024,
+    RF_WATCHES_CONNECTION_MAX = 256, /* per connection: about 100 KiB */
+    RF_WATCHES_WORKER_MAX = 262144,  /* per worker: about 100 MiB */
+    RF_WATCH_WINDOW_MS_MIN = 50,     /* changes within this time are coalesced */
+    RF_WATCH_WINDOW_MS_MAX = 1000,   /* the window grows to this under constant change */
+    /* Pause after a scan, per watched group. It limits scanning to a tenth of the worker's time,
+     * whatever the number of groups and the rate of changes. */
+    RF_WATCH_SCAN_NS = 1000,
+    /* Groups and watches that a scan visits per round, about 100 us. It continues in the next
+     * round. */
+    RF_WATCH_SCAN_ROUND_MAX = 1024,
 };
 
 struct rf_watched;
 
-/* A group that one watcher watches: the first field of what a protocol keeps of it. All fields are
- * private. */
+/* One watcher's watch of one group. It is the first field of the protocol's own struct. All fields
+ * are private. */
 struct rf_watch {
     struct rf_watcher *watcher;
     struct rf_watched *group;
@@ -49,47 +49,47 @@ struct rf_watch {
     struct rf_list_link in_group;   /* among the watches of its group */
 };
 
-/* One that watches groups, embedded in a connection. Zeroed: it watches none. */
+/* The watches of one connection, embedded in it. Zeroed: none. */
 struct rf_watcher {
-    struct rf_list due;           /* its watches that have something to tell, in order */
-    struct rf_list others;        /* and those that have not */
-    struct rf_list_link in_queue; /* of the watchers that are due */
+    struct rf_list due;           /* watches with a pending update, in order */
+    struct rf_list others;        /* all other watches */
+    struct rf_list_link in_queue; /* in rf_watches.queue */
     bool is_queued;
     uint16_t count; /* of its watches */
-    /* Set by a route: close the connection if the client's machine acknowledges no bytes for this
-     * long. The connection tells the kernel, and sets it back to 0. */
-    uint16_t silence_max_s;
+    /* Set by a handler: close the connection if the client's host acknowledges no data for this
+     * long. The connection applies it as TCP_USER_TIMEOUT, and resets it to 0. */
+    uint16_t ack_timeout_s;
 };
 
-/* Of one worker. */
+/* Per worker. */
 struct rf_watches {
     struct rf_server_counters *counters;
-    struct rf_hash_table groups; /* that are watched, by name */
+    struct rf_hash_table groups; /* struct rf_watched, by name */
     uint64_t hash_seed;
     size_t count;         /* of watches */
     struct rf_list queue; /* watchers that are due, in order */
-    /* The earliest end of a window that something waits for; UINT64_MAX: none. */
+    /* When the next scan is needed; UINT64_MAX: not before the next publication. */
     uint64_t window_ns;
-    uint64_t look_ns; /* no look before */
-    /* All groups. While a look is under way: the next of them, and the next watch of the one before
-     * it, which has changed. */
-    struct rf_list look;
-    struct rf_watched *look_at;
-    struct rf_watch *look_watch;
-    _Atomic(bool) are_there; /* count > 0, for those who publish */
+    uint64_t scan_ns; /* earliest time of the next scan */
+    /* All watched groups. During a scan: the next group, and the next watch of the previous group
+     * if that has changed. */
+    struct rf_list scan;
+    struct rf_watched *scan_group;
+    struct rf_watch *scan_watch;
+    _Atomic(bool) are_active; /* count > 0, read by the publisher */
 };
 
 void rf_watches_init(struct rf_watches *watches, struct rf_server_counters *counters);
 void rf_watches_fini(struct rf_watches *watches); /* all watches have ended */
 
-/* Whether a worker has to be woken for what was published just now. Threads: any. */
-bool rf_watches_are_there(const struct rf_watches *watches);
+/* Whether the worker must be woken for a catalog that was just published. Threads: any. */
+bool rf_watches_are_active(const struct rf_watches *watches);
 
 /*
- * A client watches a group from now on; it is due at once. An empty name means all groups.
- * Ownership: `watch` is at the beginning of a block from malloc, which rf_watches_end frees. After
+ * Starts a watch, which is due at once. An empty name watches all groups.
+ * Ownership: `watch` is the start of a block from malloc, which is freed when the watch ends. After
  *            an error it stays the caller's.
- * Errors:    RF_ELIMIT a limit above; -ENOMEM.
+ * Errors:    RF_ELIMIT too many watches on the connection or worker; -ENOMEM.
  */
 RF_NODISCARD int rf_watch_start(struct rf_watches *watches, struct rf_watcher *watcher,
                                 struct rf_watch *watch, struct rf_slice group,
@@ -101,25 +101,24 @@ void rf_watch_end(struct rf_watches *watches, struct rf_watch *watch);
 /* Ends all watches of a watcher, and frees them. */
 void rf_watches_end(struct rf_watches *watches, struct rf_watcher *watcher);
 
-/* Something was published: rf_watches_look has something to do, as soon as it may. */
+/* Schedules a scan, after a catalog was published. */
 void rf_watches_published(struct rf_watches *watches);
 
-/* Looks for groups that have changed, or goes on with that. Call once in a round. */
-void rf_watches_look(struct rf_watches *watches, const struct rf_catalog *catalog, uint64_t now_ns);
+/* Starts or continues a scan for changed groups. Call it once per round. */
+void rf_watches_scan(struct rf_watches *watches, const struct rf_catalog *catalog, uint64_t now_ns);
 
-/* When there is something to look for, or a watcher to be told: 0 at once, UINT64_MAX: not until
- * something happens. */
+/* When there is next a scan or a notification to do. 0: now; UINT64_MAX: none is scheduled. */
 uint64_t rf_watches_deadline_ns(const struct rf_watches *watches);
 
 /* Takes the next watcher that is due out of the queue. NULL: none is. */
 struct rf_watcher *rf_watches_take(struct rf_watches *watches);
 
-/* All that a watcher was told is sent: if it is due, it is queued again. */
+/* Call it when a watcher's output has been sent. If it is still due, it is queued again. */
 void rf_watches_resume(struct rf_watches *watches, struct rf_watcher *watcher);
 
 /* ---- for the protocol ---- */
 
-/* The watch of a watcher whose turn it is to be told; NULL: none is due. */
+/* The watcher's next due watch, or NULL. */
 static inline struct rf_watch *rf_watcher_first(const struct rf_watcher *watcher)
 {
     return RF_LIST_FIRST(&watcher->due, struct rf_watch, in_watcher);
@@ -132,16 +131,16 @@ uint64_t rf_watched_version(const struct rf_catalog *catalog, struct rf_slice na
 const struct rf_group *rf_watch_group(const struct rf_watch *watch,
                                       const struct rf_catalog *catalog);
 
-/* Where a protocol keeps what others who watch the same group need, too: a block from malloc, which
- * is freed when nobody watches the group any more, or NULL. Returns NULL if there are no others. */
-void **rf_watch_kept(const struct rf_watch *watch);
+/* A slot where a protocol may cache data for the other watchers of the same group: NULL, or a block
+ * from malloc that is freed with the last watch. Returns NULL if there are no other watchers. */
+void **rf_watch_cache(const struct rf_watch *watch);
 
-/* The client has learned of `group` (may be NULL) outside its turn. */
-void rf_watch_knows(const struct rf_watch *watch, const struct rf_group *group);
+/* Records that the client has seen `group` (may be NULL) outside a notification. */
+void rf_watch_observed(const struct rf_watch *watch, const struct rf_group *group);
 
-/* The watch whose turn it was knows `group` now, as far as it fit the page that was written.
- * `is_more`: the rest follows when that page is sent. */
-void rf_watch_told(struct rf_watches *watches, struct rf_watch *watch, const struct rf_group *group,
-                   bool is_more);
+/* Records that a due watch was sent a page of `group`. `is_more`: further pages follow when that
+ * one has been sent. */
+void rf_watch_notified(struct rf_watches *watches, struct rf_watch *watch,
+                       const struct rf_group *group, bool is_more);
 
 #endif

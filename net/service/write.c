@@ -29,7 +29,7 @@ static struct rf_write_outcome poll_later(const struct rf_service_context *conte
 int rf_service_new_write(const struct rf_service_context *context, struct rf_write_queue *queue,
                          struct rf_pending_write **ret_pending, struct rf_error *err)
 {
-    if (rf_buffer_pool_is_scarce(context->pool)) { /* a waiting call holds on to its buffers */
+    if (rf_buffer_pool_is_low(context->pool)) { /* a waiting call holds on to its buffers */
         return rf_error_set(err, -ENOMEM, RF_LOW_BUFFERS_TEXT);
     }
     struct rf_pending_write *pending = rf_pending_write_new(queue);

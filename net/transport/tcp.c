@@ -20,7 +20,7 @@ static int set_option(int fd, int level, int option, int value)
     return setsockopt(fd, level, option, &value, sizeof(value)) < 0 ? -errno : 0;
 }
 
-/* What accepted sockets inherit, so that it is set once instead of for each connection. */
+/* Accepted sockets inherit these options, which saves system calls per connection. */
 static int set_inherited(int fd)
 {
     int code = set_option(fd, IPPROTO_TCP, TCP_NODELAY, 1);
@@ -36,11 +36,10 @@ static int set_inherited(int fd)
 }
 
 /*
- * A listening socket. The first one listens alone and only then is made to share the port: anyone
- * else who has it, shared or not, refuses it that, and from then on nobody else's first can
- * succeed. (Sharing from the start would let a second registry of the same user take half of
- * the connections without a word. Bound only, two could start at the same moment: SO_REUSEADDR lets
- * both bind until one listens.)
+ * Opens a listening socket. The first one listens exclusively, and gets SO_REUSEPORT only
+ * afterwards. So it fails if any other process has the port. With SO_REUSEPORT from the start, a
+ * second registry of the same user would silently take half of the connections. Binding is not
+ * enough: SO_REUSEADDR lets two sockets bind until one listens.
  */
 static int open_listening(const struct rf_address *address, bool is_first)
 {
@@ -50,9 +49,9 @@ static int open_listening(const struct rf_address *address, bool is_first)
     if (fd < 0) {
         return -errno;
     }
-    int code = set_option(fd, SOL_SOCKET, SO_REUSEADDR, 1); /* an earlier run's may linger */
+    int code = set_option(fd, SOL_SOCKET, SO_REUSEADDR, 1); /* for TIME_WAIT */
     if (code == 0 && sockaddr.ss_family == AF_INET6) {
-        /* "[::]" is every address, IPv4 ones too, whatever the system's default is. */
+        /* "[::]" includes IPv4, regardless of net.ipv6.bindv6only. */
         code = set_option(fd, IPPROTO_IPV6, IPV6_V6ONLY, 0);
     }
     code = code == 0 ? set_inherited(fd) : code;
@@ -69,14 +68,14 @@ static int open_listening(const struct rf_address *address, bool is_first)
     return fd;
 }
 
-/* The first one, which may have to wait for what an earlier run has left. */
+/* Retries while a previous process still holds the port. */
 static int open_first(const struct rf_address *address)
 {
     int fd = open_listening(address, true);
     for (int waited_ms = 0; fd == -EADDRINUSE && waited_ms < RF_LISTENER_IN_USE_MS;
          waited_ms += RF_LISTENER_RETRY_MS) {
         const struct timespec pause = {.tv_nsec = RF_LISTENER_RETRY_MS * 1000000L};
-        (void)nanosleep(&pause, NULL); /* a signal makes it short */
+        (void)nanosleep(&pause, NULL); /* EINTR is harmless */
         fd = open_listening(address, true);
     }
     return fd;
@@ -99,7 +98,7 @@ static int refuse(int code, const char *addr, struct rf_error *err)
     if (code == -EADDRINUSE) {
         why = "the port is in use: stop the program that uses it, or choose another -addr";
     } else if (code == -EADDRNOTAVAIL) {
-        why = "this machine does not have that address: choose another -addr";
+        why = "this host does not have that address: choose another -addr";
     } else if (code == -EACCES) {
         why = "ports below 1024 need privileges: choose another -addr";
     } else if (code == -EMFILE || code == -ENFILE) {
@@ -133,14 +132,14 @@ int rf_listeners_open(const char *addr, int *fds, unsigned count, uint16_t *ret_
             return refuse(fd, addr, err);
         }
         fds[opened] = fd;
-        address.port = bound_address(fd).port; /* where it was 0 */
+        address.port = bound_address(fd).port; /* resolves port 0 */
     }
     *ret_port = address.port;
     return 0;
 }
 
-/* From now on a new connection goes to one of the first `count` sockets of the port of `fd`. This
- * outlasts the process, so each process that inherits the sockets has to say it again. */
+/* Steers new connections to the first `count` sockets of the port. The filter outlives the process,
+ * so each process that inherits the sockets must set it again. */
 static void steer(int fd, unsigned count)
 {
     struct sock_filter steps[] = {
@@ -149,7 +148,7 @@ static void steer(int fd, unsigned count)
         BPF_STMT(BPF_RET | BPF_A, 0),
     };
     const struct sock_fprog program = {sizeof(steps) / sizeof(steps[0]), steps};
-    /* If this fails, a client is reset that connects just when a surplus socket is shut down. */
+    /* On failure, a client that connects just as a surplus socket is shut down gets a reset. */
     (void)setsockopt(fd, SOL_SOCKET, SO_ATTACH_REUSEPORT_CBPF, &program, sizeof(program));
 }
 
@@ -159,7 +158,7 @@ int rf_listeners_inherit(unsigned inherited_count, int *fds, unsigned count, uin
     RF_ASSERT(inherited_count >= 1 && count >= 1);
     const struct rf_address address = bound_address(fds[0]);
     for (unsigned i = 0; i < inherited_count; i++) {
-        /* The earlier process may have had another engine, or other values. */
+        /* The previous process may have used another engine, or other options. */
         (void)fcntl(fds[i], F_SETFL, i < count ? 0 : O_NONBLOCK);
         (void)set_inherited(fds[i]);
     }
@@ -174,7 +173,7 @@ int rf_listeners_inherit(unsigned inherited_count, int *fds, unsigned count, uin
     steer(fds[0], count);
     if (inherited_count > count) {
         const struct timespec pause = {.tv_nsec = RF_LISTENER_HANDSHAKE_MS * 1000000L};
-        (void)nanosleep(&pause, NULL); /* a signal makes it short */
+        (void)nanosleep(&pause, NULL); /* EINTR is harmless */
     }
     *ret_port = address.port;
     return 0;
@@ -195,5 +194,6 @@ bool rf_tcp_bytes(int fd, struct rf_tcp_bytes *ret_bytes)
 
 void rf_tcp_set_user_timeout(int fd, unsigned timeout_ms)
 {
-    (void)set_option(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, (int)timeout_ms); /* it may be closed */
+    (void)set_option(fd, IPPROTO_TCP, TCP_USER_TIMEOUT,
+                     (int)timeout_ms); /* fails only if it is closed */
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * tcp.h - the listening sockets of one port, one for each worker.
+ * tcp.h - the TCP listeners of the client port, one per worker, and TCP-level socket operations.
  */
 #ifndef RF_NET_TRANSPORT_TCP_H
 #define RF_NET_TRANSPORT_TCP_H
@@ -11,44 +11,41 @@
 #include "core/base/error.h"
 
 enum {
-    /* Connections that wait to be accepted, for each worker; the system may allow fewer
-     * (net.core.somaxconn, 4096 by default). */
+    /* Per worker. The kernel caps it at net.core.somaxconn, 4096 by default. */
     RF_LISTENER_BACKLOG = 4096,
-    /* A peer that vanished without a word is found by keep-alive probes: after 60 s of silence
-     * every 10 s, six times, the connection is closed after two minutes. */
+    /* Keep-alive closes the connection of a dead peer after two minutes. */
     RF_LISTENER_KEEPALIVE_IDLE_S = 60,
     RF_LISTENER_KEEPALIVE_INTERVAL_S = 10,
     RF_LISTENER_KEEPALIVE_PROBES = 6,
-    /* Bytes that the kernel holds for a peer whose window is full. Without it they grow to 4 MiB
-     * (net.ipv4.tcp_wmem) for each one that does not read, and some hundred of those exhaust what
-     * the machine has for all of its TCP. */
+    /* TCP_NOTSENT_LOWAT. Without it, each peer that does not read holds up to 4 MiB in the kernel
+     * (net.ipv4.tcp_wmem), and a few hundred of them exhaust the host's TCP memory. */
     RF_LISTENER_UNSENT_MAX = 64 * 1024,
-    /* So long is waited for a port that is in use: the kernel closes what an io_uring has some
-     * time after its process has ended, if that was killed, and who restarts it is faster. */
+    /* How long to wait for a port that is in use. The kernel closes the sockets of a killed
+     * process's io_uring asynchronously, so a quick restart can find the port still bound. */
     RF_LISTENER_IN_USE_MS = 1000,
     RF_LISTENER_RETRY_MS = 10,
-    /* Time for a client that has begun to connect to finish: a round trip. */
+    /* Time for a handshake in progress to complete: one round trip. */
     RF_LISTENER_HANDSHAKE_MS = 100,
 };
 
 /*
- * Opens `count` sockets on "HOST:PORT"; the kernel spreads connections over them. They share
- * the port with each other, never with another process, not even with one that would share it.
+ * Opens `count` listening sockets on "HOST:PORT". The kernel balances connections across them. The
+ * port is never shared with another process.
  *
- * Ownership: descriptors are the caller's; -1 where there is none.
- * Errors:    -EINVAL, -EHOSTUNREACH the address; -EADDRINUSE, -EACCES, ...: "cannot listen on ...".
+ * Ownership: the caller closes the descriptors; after a failure they are -1.
+ * Errors:    -EINVAL, -EHOSTUNREACH a bad address; -EADDRINUSE, -EACCES and others from bind.
  * Cost:      may block to resolve a host name, and for RF_LISTENER_IN_USE_MS if the port is in use.
  */
 RF_NODISCARD int rf_listeners_open(const char *addr, int *fds, unsigned count, uint16_t *ret_port,
                                    struct rf_error *err);
 
 /*
- * Goes on with the sockets of an earlier process. They are the first `inherited_count` of `fds`, in
- * the order in which they were opened. If `count` is greater, more are opened. If it is smaller,
- * the surplus ones get no more connections: the caller accepts what they hold, and shuts them down.
+ * Adopts the sockets of a previous process: the first `inherited_count` of `fds`, in the order in
+ * which they were opened. If `count` is greater, more are opened. If it is smaller, the surplus
+ * sockets get no new connections; the caller must empty their backlogs and shut them down.
  *
- * Ownership: descriptors are the caller's, also after an error.
- * Errors:    -EMFILE, ...: "cannot listen on ...".
+ * Ownership: the caller closes the descriptors, also after an error.
+ * Errors:    -EMFILE and others from socket and bind.
  * Cost:      blocks for RF_LISTENER_HANDSHAKE_MS if there is a surplus.
  */
 RF_NODISCARD int rf_listeners_inherit(unsigned inherited_count, int *fds, unsigned count,

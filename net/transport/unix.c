@@ -15,7 +15,7 @@
 
 enum {
     BACKLOG = 16,
-    LOCK_TRIES_MAX = 100, /* each is lost only to a process that removes its lock just then */
+    LOCK_TRIES_MAX = 100, /* a try fails only if another process unlinks the lock just then */
 };
 
 #define LOCK_SUFFIX ".lock"
@@ -74,42 +74,42 @@ static int lock(const char *path, struct rf_error *err)
         if (flock(fd, LOCK_EX | LOCK_NB) < 0) {
             int code = errno == EWOULDBLOCK ? fail_in_use(err, path)
                                             : fail(err, lock_path.text, "cannot lock");
-            (void)close(fd); /* nothing was written */
+            (void)close(fd);
             return code;
         }
         if (is_file_at(fd, lock_path.text)) {
             return fd;
         }
-        (void)close(fd); /* whose file it was has removed it meanwhile: again, with a new one */
+        (void)close(fd); /* its previous owner has unlinked it: retry */
     }
-    return rf_error_set(err, -EAGAIN, "admin socket '%s': other processes take and leave it", path);
+    return rf_error_set(err, -EAGAIN, "admin socket '%s': cannot get its lock; retry", path);
 }
 
 static void unlock(int lock_fd, const char *path)
 {
     struct lock_path lock_path = lock_path_of(path);
     if (is_file_at(lock_fd, lock_path.text)) {
-        (void)unlink(lock_path.text); /* left behind it harms nobody */
+        (void)unlink(lock_path.text); /* a leftover lock file is harmless */
     }
-    (void)close(lock_fd); /* nothing was written */
+    (void)close(lock_fd);
 }
 
 /* ---- the socket ---- */
 
-/* Removes what a killed process has left; the lock is held. */
+/* Removes the socket of a killed process. The caller holds the lock. */
 static int remove_stale(const char *path, struct rf_error *err)
 {
     struct stat status;
     if (lstat(path, &status) < 0) {
-        return errno == ENOENT ? 0 : fail(err, path, "cannot look at it");
+        return errno == ENOENT ? 0 : fail(err, path, "cannot stat");
     }
     if (!S_ISSOCK(status.st_mode)) {
         return rf_error_set(err, -EEXIST,
-                            "admin socket '%s': there is something that is no socket; remove it "
+                            "admin socket '%s': the path exists and is not a socket; remove it "
                             "or choose another path with -admin",
                             path);
     }
-    /* Not only registries make sockets: whoever answers at this one keeps it. */
+    /* The socket may belong to another program, which does not use our lock. */
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (fd < 0) {
         return fail(err, path, "socket");
@@ -117,7 +117,7 @@ static int remove_stale(const char *path, struct rf_error *err)
     struct sockaddr_un address = address_of(path);
     bool is_served =
         connect(fd, (struct sockaddr *)&address, sizeof(address)) == 0 || errno != ECONNREFUSED;
-    (void)close(fd); /* nothing was written */
+    (void)close(fd);
     if (is_served) {
         return fail_in_use(err, path);
     }
@@ -133,12 +133,12 @@ static int listen_at(struct rf_unix_listener *listener, struct rf_error *err)
     }
     struct sockaddr_un address = address_of(path);
     struct stat status;
-    /* The file gets its mode from the unbound socket. The umask would do it too, but is the whole
-     * process's, whose other threads may make files just now. */
+    /* The file inherits the mode of the unbound socket. Changing the umask instead would affect
+     * other threads. */
     if (fchmod(fd, 0600) < 0 || bind(fd, (struct sockaddr *)&address, sizeof(address)) < 0 ||
         lstat(path, &status) < 0 || listen(fd, BACKLOG) < 0) {
         int code = fail(err, path, "cannot listen");
-        (void)close(fd); /* nothing was written */
+        (void)close(fd);
         return code;
     }
     listener->fd = fd;
@@ -183,9 +183,9 @@ void rf_unix_listener_close(struct rf_unix_listener *listener)
     struct stat status;
     if (lstat(listener->path, &status) == 0 && status.st_dev == listener->device &&
         status.st_ino == listener->inode) {
-        (void)unlink(listener->path); /* left behind it is replaced by the next start */
+        (void)unlink(listener->path); /* the next start replaces a leftover */
     }
-    (void)close(listener->fd); /* a listener has nothing to lose */
+    (void)close(listener->fd);
     unlock(listener->lock_fd, listener->path);
 }
 

@@ -111,8 +111,8 @@ static void dialogue_feed(struct dialogue *d)
         const enum rf_protocol_status status = dialogue_call(d, capacity, &result);
         d->idle_feeds_count = result.consumed + result.written > 0 ? 0 : d->idle_feeds_count + 1;
         RF_ASSERT(d->idle_feeds_count <= DIALOGUE_IDLE_FEEDS_MAX);
-        RF_ASSERT(!result.is_turn_over || status == RF_PROTOCOL_ROOM);
-        if (status == RF_PROTOCOL_MORE) {
+        RF_ASSERT(!result.is_turn_over || status == RF_PROTOCOL_NEED_OUTPUT);
+        if (status == RF_PROTOCOL_NEED_INPUT) {
             RF_ASSERT(result.need == 0 || result.need > (size_t)(d->in_end - d->in));
             RF_ASSERT(result.deadline_ns == 0 || result.deadline_ns > d->context.now_ns);
             RF_ASSERT(d->in_end - d->in <= DIALOGUE_HELD_MAX);
@@ -138,12 +138,12 @@ static void dialogue_run_writes(struct rf_write_queue *writes)
 /* The end of a worker's round: watchers are notified, and deadlines are kept. */
 static void dialogue_round(struct dialogue *d)
 {
-    rf_watches_look(d->context.watches, d->context.catalog, d->context.now_ns);
+    rf_watches_scan(d->context.watches, d->context.catalog, d->context.now_ns);
     if (dialogue_is_open(d) && rf_watches_take(d->context.watches) != NULL) {
         struct rf_protocol_result result;
         uint8_t out[1];
-        RF_ASSERT(d->protocol->tell(&d->peer, &d->context, out, sizeof(out), &result) ==
-                  RF_PROTOCOL_MORE);
+        RF_ASSERT(d->protocol->notify(&d->peer, &d->context, out, sizeof(out), &result) ==
+                  RF_PROTOCOL_NEED_INPUT);
         RF_ASSERT(result.written == 0 && rf_watcher_first(&d->peer.watcher) == NULL);
         d->deadline_ns = result.deadline_ns;
     }
@@ -177,7 +177,7 @@ static void dialogue_event(struct dialogue *d, uint8_t event)
         rf_watches_published(context->watches);
     } else if (event == EVENT_STOP && !context->is_stopping) {
         context->is_stopping = true;
-        context->goodbye_ns = context->now_ns + RF_GOODBYE_MS * RF_MS;
+        context->drain_end_ns = context->now_ns + RF_DRAIN_MS * RF_MS;
         d->deadline_ns = context->now_ns;
     } else if (event >= EVENT_POOL_FIRST && event <= EVENT_POOL_LAST) {
         dialogue_squeeze(d, event - EVENT_POOL_FIRST);

@@ -56,7 +56,8 @@ static void send_all(struct rf_peer *peer, const struct rf_service_context *cont
     static uint8_t page[RF_WIRE_PAGE_SIZE_MAX];
     while (rf_watcher_first(&peer->watcher) != NULL) {
         struct rf_protocol_result result;
-        if (rf_binary_protocol.tell(peer, context, page, capacity, &result) == RF_PROTOCOL_ROOM) {
+        if (rf_binary_protocol.notify(peer, context, page, capacity, &result) ==
+            RF_PROTOCOL_NEED_OUTPUT) {
             RF_ASSERT(result.written == 0 && result.need > capacity && result.need <= sizeof(page));
             capacity = result.need;
             continue;
@@ -76,7 +77,7 @@ static void converse(struct replies *out, const uint8_t *data, size_t size, size
         .catalog = catalog, .info = &info, .counters = &counters, .watches = &watches};
     memset(&counters, 0, sizeof(counters));
     out->size = 0;
-    out->status = RF_PROTOCOL_MORE;
+    out->status = RF_PROTOCOL_NEED_INPUT;
     out->is_full = false;
     size_t begin = 0;
     size_t end = 0;
@@ -101,13 +102,13 @@ static void converse(struct replies *out, const uint8_t *data, size_t size, size
             out->size += result.written;
             begin += result.consumed;
             RF_ASSERT(begin <= end);
-            if (out->status == RF_PROTOCOL_MORE) {
+            if (out->status == RF_PROTOCOL_NEED_INPUT) {
                 RF_ASSERT(result.need > end - begin && result.need <= RF_BINARY_NEED_MAX);
-            } else if (out->status == RF_PROTOCOL_ROOM) {
-                RF_ASSERT(result.need <= RF_BINARY_ROOM_MAX);
+            } else if (out->status == RF_PROTOCOL_NEED_OUTPUT) {
+                RF_ASSERT(result.need <= RF_BINARY_OUTPUT_MAX);
                 capacity_now = result.need;
             }
-        } while (out->status == RF_PROTOCOL_ROOM);
+        } while (out->status == RF_PROTOCOL_NEED_OUTPUT);
     }
     send_all(&peer, &context, capacity < RF_WIRE_PAGE_SIZE_MAX ? capacity : RF_WIRE_PAGE_SIZE_MAX);
     rf_watches_end(&watches, &peer.watcher);
@@ -141,7 +142,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     size -= 2;
     converse(&in_pieces, data, size, piece, capacity);
     check_frames(&in_pieces);
-    converse(&at_once, data, size, size, RF_BINARY_ROOM_MAX / 2);
+    converse(&at_once, data, size, size, RF_BINARY_OUTPUT_MAX / 2);
     check_frames(&at_once);
     size_t common = at_once.size < in_pieces.size ? at_once.size : in_pieces.size;
     RF_ASSERT(memcmp(at_once.data, in_pieces.data, common) == 0);

@@ -58,10 +58,10 @@ static int on_header_field(llhttp_t *parser, const char *data, size_t size)
     struct reference *reference = parser->data;
     const struct rf_slice name = rf_slice(data, size);
     reference->has_special_field |=
-        rf_scan_is_like(name, "proxy-connection") ||
+        rf_scan_is_nocase(name, "proxy-connection") ||
         (reference->is_in_trailers &&
-         (rf_scan_is_like(name, "connection") || rf_scan_is_like(name, "content-length") ||
-          rf_scan_is_like(name, "transfer-encoding")));
+         (rf_scan_is_nocase(name, "connection") || rf_scan_is_nocase(name, "content-length") ||
+          rf_scan_is_nocase(name, "transfer-encoding")));
     return 0;
 }
 
@@ -149,7 +149,7 @@ static void compare(const struct reference *reference, const struct rf_http_pars
     RF_ASSERT(reference->error == HPE_PAUSED);
     RF_ASSERT(reference->size == size);
     RF_ASSERT(method_of(reference) == request->method);
-    RF_ASSERT((reference->parser.http_minor == 0) == parser->is_old);
+    RF_ASSERT((reference->parser.http_minor == 0) == parser->is_http10);
     RF_ASSERT(rf_scan_skip(&target, "http://") || rf_slice_equal(rf_rpc_target(call), target));
     RF_ASSERT(is_equal(&request->body, bytes_of(&reference->body)));
     RF_ASSERT(reference->keeps_alive == !parser->wants_close);

@@ -237,9 +237,9 @@ static bool configure_post(struct rf_http_request *request, const struct rf_http
 {
     static char type_header[] = "Content-Type: application/json";
     static const struct curl_slist headers = {.data = type_header};
-    return use_socket(request) && SET(URL, post->url) && SET(HTTPHEADER, &headers) &&
-           SET(POSTFIELDS, post->json) && SET(TIMEOUT_MS, (long)post->timeout_ms) &&
-           SET(WRITEDATA, body);
+    return use_socket(request) && SET(UNIX_SOCKET_PATH, post->path) && SET(URL, post->url) &&
+           SET(HTTPHEADER, &headers) && SET(POSTFIELDS, post->json) &&
+           SET(TIMEOUT_MS, (long)post->timeout_ms) && SET(WRITEDATA, body);
 }
 
 int rf_http_post(const struct rf_http_post *post, char **ret_body, struct rf_error *err)

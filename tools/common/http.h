@@ -43,7 +43,8 @@ struct rf_http_progress rf_http_request_step(struct rf_http_request *request);
 void rf_http_request_free(struct rf_http_request *request);
 
 struct rf_http_post {
-    int fd;           /* connected and non-blocking; stays the caller's */
+    int fd;           /* a connected, non-blocking Unix socket; stays the caller's */
+    const char *path; /* of the Unix socket; without it libcurl treats `fd` as TCP, and fails */
     const char *url;  /* its host is only sent in the Host header */
     const char *json; /* the request body */
     uint64_t timeout_ms;

@@ -238,7 +238,7 @@ static const struct cli_command commands[] = {
         .example = "$ regfast force-leave web-3\n"
                    "MEMBER  STATE\n"
                    "web-3   left",
-        .run = rf_cli_forget,
+        .run = rf_cli_force_leave,
         .arguments_min = 1,
         .arguments_max = 1,
         .section = CLI_SECTION_OPERATE,
@@ -255,7 +255,7 @@ static const struct cli_command commands[] = {
         .example = "$ regfast keyring list\n"
                    "KEY                       NODES  IN USE\n"
                    "pUqJrVyVRj5jsiYEkM/tFQ==      3       3",
-        .run = rf_cli_keys,
+        .run = rf_cli_keyring,
         .arguments_min = 1,
         .arguments_max = 2,
         .section = CLI_SECTION_OPERATE,

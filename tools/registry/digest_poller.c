@@ -119,11 +119,11 @@ void rf_digest_poller_tick(struct rf_digest_poller *poller, struct rf_status_sna
         return;
     }
     if (poller->survey.count > 0) {
-        rf_status_snapshot_post_survey(status, &poller->survey);
+        rf_status_snapshot_set_survey(status, &poller->survey);
         poller->survey.count = 0;
     }
     struct rf_reader reader;
-    if (rf_status_snapshot_take_interest(status) && rf_reader_init(&reader, catalogs) == 0) {
+    if (rf_status_snapshot_take_demand(status) && rf_reader_init(&reader, catalogs) == 0) {
         list_registries(&poller->survey, rf_catalog_of(rf_reader_enter(&reader)), own_id);
         rf_reader_leave(&reader);
         rf_reader_fini(&reader);

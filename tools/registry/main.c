@@ -140,7 +140,7 @@ static int start_server(struct registry *registry, struct rf_error *err)
     server_config.publisher = rf_reconciler_thread_publisher(registry->reconciler);
     server_config.log = registry->log;
     server_config.writes = rf_clerk_desk(registry->clerk);
-    server_config.status = rf_reconciler_thread_board(registry->reconciler);
+    server_config.status = rf_reconciler_thread_status(registry->reconciler);
     server_config.inherited_fds = registry->listeners.fds;
     server_config.inherited_count = registry->listeners.count;
     server_config.is_held = true;
@@ -396,7 +396,7 @@ static int reload_keys(const struct registry *registry, struct rf_error *err)
 static void apply_reload(struct registry *registry, struct rf_registry_config *next)
 {
     next->server.connections_max = limit_connections(next);
-    rf_server_change(registry->server, &next->server);
+    rf_server_reconfigure(registry->server, &next->server);
     atomic_store(&registry->log_level, next->log_level);
     if (next->sources.path != NULL) {
         rf_log(&registry->log, RF_LOG_INFO,
@@ -528,7 +528,7 @@ static void poll_threads(struct registry *registry)
         const struct rf_watchdog_thread threads[] = {
             {"gossip", gossip_answers ? rf_clock_ns() : 0},
             {"reconciler", rf_reconciler_thread_moved_ns(registry->reconciler)},
-            {"dns", registry->dns != NULL ? rf_dns_server_moved_ns(registry->dns) : UINT64_MAX},
+            {"dns", registry->dns != NULL ? rf_dns_server_heartbeat_ns(registry->dns) : UINT64_MAX},
             {"clerk", registry->clerk != NULL ? rf_clerk_heartbeat(registry->clerk) : UINT64_MAX},
             {"worker", rf_server_heartbeat(registry->server)},
         };
@@ -542,7 +542,7 @@ static int wait_for_end(struct registry *registry, const sigset_t *signals)
     const struct timespec second = {.tv_sec = 1};
     for (;;) {
         rf_digest_poller_tick(
-            &registry->digest_poller, rf_reconciler_thread_board(registry->reconciler),
+            &registry->digest_poller, rf_reconciler_thread_status(registry->reconciler),
             rf_reconciler_thread_publisher(registry->reconciler), registry->config.gossip.name);
         rf_process_metrics_sample(&registry->process_metrics);
         int signal_number = sigtimedwait(signals, NULL, &second);

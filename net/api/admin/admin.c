@@ -35,7 +35,9 @@ static int parse_force_leave(const struct rf_request *request, json_t *body,
     int prune = 0;
     json_error_t error;
     if (json_unpack_ex(body, &error, 0, "{s:s, s?:b !}", "name", &name, "prune", &prune) < 0) {
-        return rf_error_set(err, -EINVAL, "%s; expected the string name and optionally the boolean prune", error.text);
+        return rf_error_set(err, -EINVAL,
+                            "%s; expected the string name and optionally the boolean prune",
+                            error.text);
     }
     admin->op = RF_ADMIN_FORCE_LEAVE;
     admin->prune = prune != 0;
@@ -58,7 +60,9 @@ static int parse_keyring(const struct rf_request *request, json_t *body,
     json_error_t error;
     if (json_unpack_ex(body, &error, 0, "{s?:s, s?:I !}", "key", &key, "relay",
                        &admin->relay_factor) < 0) {
-        return rf_error_set(err, -EINVAL, "%s; expected the string key and optionally the integer relay", error.text);
+        return rf_error_set(err, -EINVAL,
+                            "%s; expected the string key and optionally the integer relay",
+                            error.text);
     }
     if ((key == NULL) != (admin->op == RF_ADMIN_KEYRING_LIST)) {
         return rf_error_set(err, -EINVAL, "keyring %s %s", rf_admin_op_name(admin->op),

@@ -73,16 +73,17 @@ static struct outcome answer_question(const struct rf_dns_context *context,
 {
     const struct rf_dns_query *query = reply->query;
     if (query->class != RF_DNS_CLASS_IN) {
-        return (struct outcome){RF_DNS_REFUSED, "a registry knows only the class IN"};
+        return (struct outcome){RF_DNS_REFUSED, "only class IN is served"};
     }
     if (query->type == RF_DNS_AXFR || query->type == RF_DNS_IXFR) {
-        return (struct outcome){RF_DNS_REFUSED, "the zone cannot be transferred: forward queries"};
+        return (struct outcome){RF_DNS_REFUSED,
+                                "zone transfers are not supported; forward queries instead"};
     }
     const struct rf_dns_name name = rf_dns_name_of(query);
     switch (name.kind) {
     case RF_DNS_NAME_FOREIGN:
         return (struct outcome){RF_DNS_REFUSED,
-                                "a registry knows only names that end in ." RF_DNS_ZONE};
+                                "this server is authoritative only for names in ." RF_DNS_ZONE};
     case RF_DNS_NAME_UNKNOWN:
         return (struct outcome){RF_DNS_NXDOMAIN,
                                 "ask for GROUP.regfast, KEY.GROUP.regfast or _GROUP._tcp.regfast; "
@@ -99,7 +100,7 @@ static struct outcome answer_question(const struct rf_dns_context *context,
             rf_dns_add_zone(reply, RF_DNS_ANSWER);
         }
         break;
-    case RF_DNS_NAME_BRANCH: /* NXDOMAIN would deny all names below it too: RFC 8020 */
+    case RF_DNS_NAME_NON_TERMINAL: /* NXDOMAIN would deny all names below it too: RFC 8020 */
         break;
     }
     *ret_method = RF_METHOD_SCHEMA;
@@ -146,6 +147,6 @@ size_t rf_dns_answer(const struct rf_dns_context *context, const uint8_t *in, si
     }
     rf_requests_count(&counters->requests, RF_VIA_DNS, method, code_of(outcome.code), 1);
     rf_counter_add(&counters->dns_replies_truncated,
-                   outcome.code == RF_DNS_NOERROR && reply.is_cut);
+                   outcome.code == RF_DNS_NOERROR && reply.is_truncated);
     return rf_dns_reply_end(&reply, outcome.code, outcome.why);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * dns.h - answers one DNS query from a catalog. DNS.md has the names and their records.
+ * dns.h - answers one DNS query from a catalog, as described in docs/reference/dns.md.
  */
 #ifndef RF_NET_API_DNS_DNS_H
 #define RF_NET_API_DNS_DNS_H

@@ -91,7 +91,7 @@ static enum rf_dns_name_kind classify(char labels[LABELS_MAX][RF_DNS_LABEL_SIZE_
         return RF_DNS_NAME_ZONE;
     }
     if (count == 2 && (is_service || is_address)) {
-        return RF_DNS_NAME_BRANCH;
+        return RF_DNS_NAME_NON_TERMINAL;
     }
     if (is_service && labels[2][0] == '_') {
         strcpy(name->group, labels[2] + 1);

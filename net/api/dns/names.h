@@ -12,19 +12,19 @@
 #define RF_DNS_ZONE "regfast"
 
 enum rf_dns_name_kind {
-    RF_DNS_NAME_FOREIGN, /* outside the zone */
-    RF_DNS_NAME_UNKNOWN, /* inside, and none of the following */
-    RF_DNS_NAME_ZONE,    /* regfast. */
-    RF_DNS_NAME_BRANCH,  /* _tcp.regfast. and by-ip.regfast.: only names below them have records */
-    RF_DNS_NAME_GROUP,   /* [KEY.]GROUP.regfast. */
-    RF_DNS_NAME_SERVICE, /* [KEY.]_GROUP._tcp.regfast.: has SRV records only */
-    RF_DNS_NAME_ADDRESS, /* 10-0-0-7-8081.by-ip.regfast. */
+    RF_DNS_NAME_FOREIGN,      /* outside the zone */
+    RF_DNS_NAME_UNKNOWN,      /* inside, and none of the following */
+    RF_DNS_NAME_ZONE,         /* regfast. */
+    RF_DNS_NAME_NON_TERMINAL, /* _tcp.regfast. and by-ip.regfast., which have no records */
+    RF_DNS_NAME_GROUP,        /* [KEY.]GROUP.regfast. */
+    RF_DNS_NAME_SERVICE,      /* [KEY.]_GROUP._tcp.regfast.: has SRV records only */
+    RF_DNS_NAME_ADDRESS,      /* 10-0-0-7-8081.by-ip.regfast. */
 };
 
 struct rf_dns_name {
     enum rf_dns_name_kind kind;
     char group[RF_DNS_LABEL_SIZE_MAX + 1]; /* in lower case */
-    char key[RF_DNS_LABEL_SIZE_MAX + 1];   /* in lower case; empty: the whole group */
+    char key[RF_DNS_LABEL_SIZE_MAX + 1];   /* in lower case; empty: all members */
     struct rf_address address;             /* without the port */
 };
 
@@ -40,7 +40,7 @@ struct rf_dns_name rf_dns_name_of(const struct rf_dns_query *query);
 size_t rf_dns_find_group(const struct rf_catalog *catalog, const char *label,
                          const struct rf_group **ret_group);
 
-/* A member's `addr`, as DNS can tell it. */
+/* A member's `addr`, parsed for DNS. */
 struct rf_dns_host {
     struct rf_address address; /* without an IP address if `addr` has a name; port 0: it has none */
     struct rf_host_port text;

@@ -51,7 +51,7 @@ static const struct rf_member *next_in_ring(struct walk *walk)
 /* NULL at the end, and when the reply is full. */
 static const struct rf_member *next_host(struct walk *walk, struct rf_dns_host *ret_host)
 {
-    while (walk->left > 0 && !walk->reply->is_cut) {
+    while (walk->left > 0 && !walk->reply->is_truncated) {
         walk->left--;
         const struct rf_member *member = next_in_ring(walk);
         if (rf_dns_host_parse(member->addr, ret_host)) {

@@ -10,7 +10,7 @@
 #include "core/value/member.h"
 #include "net/protocol/dns/message.h"
 
-/* Bounds the work for one query. The largest reply has room for fewer records. */
+/* Bounds the work per query. Even the largest reply holds fewer records. */
 enum { RF_DNS_MEMBERS_MAX = 4096 };
 
 /* A group, or the owner of a key. Only members in the ring get records. */

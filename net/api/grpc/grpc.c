@@ -48,7 +48,7 @@ static const struct method {
      RF_METHOD_SCHEMA, rf_grpc_reflect, &reflection__request__descriptor},
 };
 
-/* NULL: the call has failed, in grpc-go's words. */
+/* NULL: the call has failed, with grpc-go's message. */
 static const struct method *find_method(struct rf_rpc *call)
 {
     struct rf_slice name = rf_rpc_target(call);
@@ -99,7 +99,7 @@ static void answer_only_message(struct rf_rpc *call, const struct rf_service_con
     }
 }
 
-/* One message in each round of the worker, however many have come. */
+/* Handles one message per round of the worker, however many have arrived. */
 static void answer_next_message(struct rf_rpc *call, const struct rf_service_context *context,
                                 const struct method *method)
 {
@@ -115,7 +115,7 @@ static void answer_next_message(struct rf_rpc *call, const struct rf_service_con
     }
 }
 
-/* Whether a stream may begin or go on. If not, the call has failed. */
+/* Whether a stream may start or continue. If not, the call has failed. */
 static bool admit_stream(struct rf_rpc *call, const struct rf_service_context *context,
                          const struct method *method)
 {
@@ -124,7 +124,7 @@ static bool admit_stream(struct rf_rpc *call, const struct rf_service_context *c
     } else if (rf_writer_size(&call->request.body) > STREAM_REQUEST_SIZE_MAX) {
         rf_rpc_fail(call, RF_CODE_TOO_LARGE, "%s takes at most %d bytes at once", method->name,
                     STREAM_REQUEST_SIZE_MAX);
-    } else if (call->reply.status == 0 && rf_buffer_pool_is_scarce(context->pool)) {
+    } else if (call->reply.status == 0 && rf_buffer_pool_is_low(context->pool)) {
         rf_rpc_fail_memory(call);
     }
     return !call->reply.is_complete;

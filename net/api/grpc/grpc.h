@@ -8,7 +8,7 @@
 
 #include "net/rpc/call.h"
 
-/* Answers as far as the request has come. */
+/* Routes a gRPC call, whose request may still be incomplete. */
 void rf_grpc_answer(struct rf_rpc *call, const struct rf_service_context *context);
 
 #endif

@@ -5,11 +5,11 @@
 #include "core/base/text.h"
 #include "core/value/bytes.h"
 
-/* protobuf-c takes up to some 100 bytes for a field, which may have 2. The limit is enough for
- * thousands of fields; millions would stall the worker. */
+/* protobuf-c needs up to about 100 bytes per field, and a field can be as short as 2 bytes. The
+ * limit allows thousands of fields; millions would stall the worker. */
 enum { DECODED_SIZE_MIN = 512, DECODED_PER_BYTE = 64, DECODED_FIELDS_SIZE_MAX = 512 * 1024 };
 
-/* grpc-go's code and first words for a message that cannot be read. */
+/* Uses grpc-go's status and message prefix for an undecodable message. */
 static void refuse(struct rf_rpc *call, const char *reason)
 {
     rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT, "grpc: error unmarshalling request: %s", reason);
@@ -62,7 +62,7 @@ static void *arena_take(void *context, size_t size)
 
 static void arena_keep(void *context, void *block)
 {
-    (void)context; /* all is freed at once */
+    (void)context; /* the arena is freed at once */
     (void)block;
 }
 
@@ -73,9 +73,9 @@ const void *rf_protobuf_decode(struct rf_rpc *call, const ProtobufCMessageDescri
     struct arena arena = {.left = bytes.size + (fields_size < DECODED_FIELDS_SIZE_MAX
                                                     ? fields_size
                                                     : DECODED_FIELDS_SIZE_MAX)};
-    const bool is_short = rf_buffer_pool_is_short(memory->pool);
-    if (is_short) { /* enough for a lookup, whose bytes are few fields */
-        arena.left = RF_WRITER_SHORT_SIZE_MAX;
+    const bool is_critical = rf_buffer_pool_is_critical(memory->pool);
+    if (is_critical) { /* enough for a lookup, which has few fields */
+        arena.left = RF_WRITER_CRITICAL_SIZE_MAX;
     }
     arena.next = rf_writer_extend(memory, arena.left);
     if (arena.next == NULL) {
@@ -84,7 +84,7 @@ const void *rf_protobuf_decode(struct rf_rpc *call, const ProtobufCMessageDescri
     }
     ProtobufCAllocator allocator = {arena_take, arena_keep, &arena};
     const void *message = protobuf_c_message_unpack(type, &allocator, bytes.size, bytes.data);
-    if (message == NULL && arena.is_full && is_short) {
+    if (message == NULL && arena.is_full && is_critical) {
         rf_rpc_fail_memory(call);
     } else if (message == NULL && arena.is_full) {
         rf_rpc_fail(call, RF_CODE_TOO_LARGE, "the message has too many fields; allowed are %d keys",
@@ -104,17 +104,17 @@ void rf_protobuf_add(struct rf_rpc *call, const ProtobufCMessage *part)
         rf_write_bytes(out, (uint8_t[RF_GRPC_PREFIX_SIZE]){0}, RF_GRPC_PREFIX_SIZE);
     }
     const size_t size = protobuf_c_message_get_packed_size(part);
-    uint8_t *room = size == 0 ? NULL : rf_writer_extend(out, size);
-    if (room == NULL) {
+    uint8_t *space = size == 0 ? NULL : rf_writer_extend(out, size);
+    if (space == NULL) {
         return;
     }
-    uint8_t *prefix = room + protobuf_c_message_pack(part, room) - rf_writer_size(out);
+    uint8_t *prefix = space + protobuf_c_message_pack(part, space) - rf_writer_size(out);
     if (is_grpc) {
         rf_store_be32(prefix + 1, (uint32_t)(rf_writer_size(out) - RF_GRPC_PREFIX_SIZE));
     }
 }
 
-ProtobufCBinaryData rf_protobuf_name(const char *name, struct rf_protobuf_name *room)
+ProtobufCBinaryData rf_protobuf_name(const char *name, struct rf_protobuf_name *space)
 {
     static const uint8_t replacement[] = {0xef, 0xbf, 0xbd};
     size_t ascii_size = 0;
@@ -125,7 +125,7 @@ ProtobufCBinaryData rf_protobuf_name(const char *name, struct rf_protobuf_name *
         return (ProtobufCBinaryData){ascii_size, (uint8_t *)name};
     }
     RF_ASSERT(strlen(name) <= RF_NAME_SIZE_MAX);
-    uint8_t *out = room->bytes;
+    uint8_t *out = space->bytes;
     while (*name != '\0') {
         uint32_t character;
         size_t size = rf_text_character(name, &character);
@@ -137,5 +137,5 @@ ProtobufCBinaryData rf_protobuf_name(const char *name, struct rf_protobuf_name *
             *out++ = (uint8_t)*name++;
         }
     }
-    return (ProtobufCBinaryData){(size_t)(out - room->bytes), room->bytes};
+    return (ProtobufCBinaryData){(size_t)(out - space->bytes), space->bytes};
 }

@@ -12,12 +12,11 @@
 
 #include "net/rpc/call.h"
 
-/* Answers one message of a request, which has the type that the method takes. */
+/* Handles one decoded request message, of the type that the method table names. */
 typedef void rf_grpc_method(struct rf_rpc *call, const struct rf_service_context *context,
                             const void *message);
 
-/* Finds the first message of the request. False: it has not come whole yet, or the call has failed.
- */
+/* Finds the first message of the request. False: it is incomplete, or the call has failed. */
 bool rf_protobuf_find(struct rf_rpc *call, struct rf_slice *ret_bytes);
 
 /* Decodes a message into `memory`, which the caller clears afterwards. NULL: the call has failed.
@@ -25,10 +24,9 @@ bool rf_protobuf_find(struct rf_rpc *call, struct rf_slice *ret_bytes);
 const void *rf_protobuf_decode(struct rf_rpc *call, const ProtobufCMessageDescriptor *type,
                                struct rf_slice bytes, struct rf_writer *memory);
 
-/*
- * Adds to the one message that a method replies in one run. Parts of one type merge, and their
- * lists are joined. So a long list is written item by item, and needs no array.
- */
+/* Appends to the single message that a method sends per run. Concatenated protobuf messages merge,
+ * and their repeated fields are joined. So a long list can be written item by item, without an
+ * array. */
 void rf_protobuf_add(struct rf_rpc *call, const ProtobufCMessage *part);
 
 /* A field of a request. */
@@ -37,7 +35,7 @@ static inline struct rf_slice rf_protobuf_bytes(ProtobufCBinaryData field)
     return rf_slice(field.len == 0 ? (const uint8_t *)"" : field.data, field.len);
 }
 
-/* A text of our own as a field, which borrows it. */
+/* Wraps a string as a field, which borrows it. */
 static inline ProtobufCBinaryData rf_protobuf_text(const char *text)
 {
     return (ProtobufCBinaryData){strlen(text), (uint8_t *)text};
@@ -47,8 +45,8 @@ struct rf_protobuf_name {
     uint8_t bytes[3 * RF_NAME_SIZE_MAX];
 };
 
-/* An id, group or address as a field, which borrows it or `room`. A byte that is no UTF-8 becomes
- * U+FFFD: clients would refuse the whole message. */
-ProtobufCBinaryData rf_protobuf_name(const char *name, struct rf_protobuf_name *room);
+/* Wraps an id, group or address as a field, which borrows it or `space`. Invalid UTF-8 becomes
+ * U+FFFD, because clients would reject the entire message. */
+ProtobufCBinaryData rf_protobuf_name(const char *name, struct rf_protobuf_name *space);
 
 #endif

@@ -74,9 +74,9 @@ void rf_grpc_health_watch(struct rf_rpc *call, const struct rf_service_context *
 
 /* ---- reflection ---- */
 
-static bool is_part(struct rf_slice symbol, const char *whole, const char *part)
+static bool is_part(struct rf_slice symbol, const char *parent, const char *part)
 {
-    return rf_scan_skip(&symbol, whole) && rf_scan_skip(&symbol, ".") && rf_scan_is(symbol, part);
+    return rf_scan_skip(&symbol, parent) && rf_scan_skip(&symbol, ".") && rf_scan_is(symbol, part);
 }
 
 /* None of our messages contains itself, so the recursion ends. */

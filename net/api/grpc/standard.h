@@ -7,7 +7,7 @@
 
 #include "net/api/grpc/protobuf.h"
 
-/* How often a Watch of health looks. A registry takes a second or more to leave. */
+/* Poll interval of Health.Watch. A registry takes a second or more to leave. */
 enum { RF_HEALTH_POLL_MS = 500 };
 
 rf_grpc_method rf_grpc_health_check, rf_grpc_health_watch, rf_grpc_reflect;

@@ -7,7 +7,7 @@
 #include "net/api/find.h"
 #include "net/service/status.h"
 
-enum { PLACES_COUNT = 180 }; /* as many marks as a telephone can show around a ring */
+enum { SAMPLES_COUNT = 180 }; /* as many marks as a phone can show around a ring */
 
 /* Made by bundle.py. */
 extern const struct rf_slice rf_ui_file;
@@ -80,10 +80,10 @@ void rf_ui_ring(const struct rf_request *request)
         return;
     }
     struct rf_writer *out = rf_request_reply_json(request);
-    rf_write(out, "{\"places\":[");
-    for (uint64_t i = 0; i < PLACES_COUNT; i++) {
+    rf_write(out, "{\"samples\":[");
+    for (uint64_t i = 0; i < SAMPLES_COUNT; i++) {
         uint16_t slots[2];
-        const size_t count = rf_ring_owners(group->ring, UINT64_MAX / PLACES_COUNT * i, 2, slots);
+        const size_t count = rf_ring_owners(group->ring, UINT64_MAX / SAMPLES_COUNT * i, 2, slots);
         rf_write_comma(out);
         rf_write_json(out, "[", group->by_slot[slots[0]]->id);
         if (count == 2) {
@@ -94,14 +94,15 @@ void rf_ui_ring(const struct rf_request *request)
     rf_write(out, "]}\n");
 }
 
-static void write_standing(struct rf_writer *out, const char *before, struct rf_standing standing)
+static void write_summary(struct rf_writer *out, const char *before,
+                          struct rf_member_summary summary)
 {
     rf_write(out, before);
-    if (standing.is_listed) {
+    if (summary.is_listed) {
         rf_write_format(out, "{\"state\":\"%s\",\"health\":\"%s\",\"in_ring\":%s,\"weight\":%u}",
-                        rf_member_state_name(standing.state),
-                        rf_member_health_name(standing.is_unhealthy),
-                        standing.in_ring ? "true" : "false", standing.weight);
+                        rf_member_state_name(summary.state),
+                        rf_member_health_name(summary.is_unhealthy),
+                        summary.in_ring ? "true" : "false", summary.weight);
     } else {
         rf_write(out, "null");
     }
@@ -122,8 +123,8 @@ void rf_ui_changes(const struct rf_request *request)
         rf_write_format(out, "{\"age_ms\":%" PRIu64, age_ms(request, change->at_ns));
         rf_write_json(out, ",\"group\":", change->group);
         rf_write_json(out, ",\"id\":", change->id);
-        write_standing(out, ",\"before\":", change->before);
-        write_standing(out, ",\"after\":", change->after);
+        write_summary(out, ",\"before\":", change->before);
+        write_summary(out, ",\"after\":", change->after);
         rf_write_format(out, ",\"more\":%u}", change->more_count);
     }
     rf_write(out, "]}\n");

@@ -34,8 +34,8 @@ function sectionOf({ state, health, in_ring }) {
 const CLUSTER_STATES = {
   connected: ["good", "live", ""],
   joining: ["warn", "not joined", "This registry has not joined the others yet. Groups and members may be missing."],
-  isolated: ["warn", "cut off", "This registry is cut off from the cluster. You see its last list."],
-  unavailable: ["bad", "cut off", "This registry has been cut off for too long, and answers no lookups. Open another one."],
+  isolated: ["warn", "isolated", "This registry is isolated from the cluster. You see its last list."],
+  unavailable: ["bad", "isolated", "This registry has been isolated for too long, and answers no lookups. Open another one."],
 };
 
 const view = {
@@ -262,11 +262,11 @@ const recounts = () => /^(ketama|ring_hash)(:|$)/.test(data.group.placement);
 const passesToNext = () => !recounts() && !/^haproxy/.test(data.group.placement);
 
 function placeMarks(out) {
-  return (data.ring.places ?? []).map(([owner, next], i, all) => {
+  return (data.ring.samples ?? []).map(([owner, next], i, all) => {
     const moves = owner === out?.id;
     const position = i / all.length;
     return svg("path", {
-      class: `place ${color(moves && passesToNext() ? next : owner)} ${out && !moves ? "faint" : ""}`,
+      class: `sample ${color(moves && passesToNext() ? next : owner)} ${out && !moves ? "faint" : ""}`,
       d: `M${point(position, 126)}L${point(position, moves ? 154 : 146)}`,
     });
   });
@@ -276,10 +276,10 @@ const isThin = (member) => member.share < SHARE_MIN;
 
 function shareArcs(out) {
   let end = 0;
-  const next = (share, look, title) => {
+  const next = (share, style, title) => {
     const gap = share < 1 ? Math.min(0.002, share / 8) : 0;
     const d = arc(end + gap, (end += share) - gap, 100);
-    return svg("path", { class: `share ${look}`, d }, svg("title", {}, `${title}: ${percent(share)}`));
+    return svg("path", { class: `share ${style}`, d }, svg("title", {}, `${title}: ${percent(share)}`));
   };
   const arcs = owners().filter((member) => !isThin(member) || member === out)
     .map(({ id, share }) => next(share, `${color(id)} ${out && id !== out.id ? "faint" : ""}`, id));
@@ -291,7 +291,7 @@ function shareArcs(out) {
 function drawCaption(out) {
   const shares = owners().filter(isThin).map((member) => member.share).sort((a, b) => a - b);
   fill("caption",
-    note(out ? "Outside: long marks would get a new owner." : "Outside: who owns each place on the ring."),
+    note(out ? "Outside: long marks would get a new owner." : "Outside: who owns each position on the ring."),
     note("Inside: each member’s share of all keys."),
     shares.length && note(`Gray: ${counted(shares.length, "small share")}, from ${percent(shares[0])} to ${percent(shares.at(-1))}.`),
     data.answer?.owner && note("The dot is your key."));
@@ -324,15 +324,15 @@ function drawAnswer(out) {
   fill("answer",
     fact("owner", moves ? "Owner now" : "Owner", dotted(owner.id), owner.addr),
     fact("next", moves && passesToNext() ? "Would move to" : "Next in line", next ? dotted(next.id) : "none", next?.addr ?? "the owner is alone"),
-    fact("position", "Place on the ring", percent(position), `hash ${hash}`));
+    fact("position", "Position on the ring", percent(position), `hash ${hash}`));
 }
 
 function memberRow({ id, addr, in_ring, weight, share }) {
   const main = [bold(dotted(id)), note(name(addr), ` weight\u00a0${weight}`)];
   if (!in_ring) return row(main);
-  const [text, look] = id === view.without ? ["Put back", "chosen"] : ["Take out", ""];
+  const [text, style] = id === view.without ? ["Put back", "chosen"] : ["Take out", ""];
   return row(main, html("span", {}, percent(share)),
-    button("take-out", id, text, { class: look, "aria-label": `${text} ${id}` }));
+    button("take-out", id, text, { class: style, "aria-label": `${text} ${id}` }));
 }
 
 function drawMembers() {

@@ -52,7 +52,7 @@ static void hold(const struct rf_request *request, struct registration *registra
     struct rf_guest_order *lease = &registration->pending->order;
     struct rf_writer *out = rf_request_reply_events(request);
     if (lease->op == RF_GUEST_PUT) {
-        call->watcher->silence_max_s = (uint16_t)lease->ttl_s;
+        call->watcher->ack_timeout_s = (uint16_t)lease->ttl_s;
         rf_write(out, "event: registered\ndata: ");
         write_result(out, lease);
         rf_write(out, "\n");

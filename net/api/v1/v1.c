@@ -225,8 +225,7 @@ static void write_event(struct rf_writer *out, const struct rf_request *request,
     rf_write_format(out, "id: %s\ndata: {", update->version);
     write_group_head(out, request, group);
     rf_write_format(out, ",\"snapshot\":%s,\"stale\":%s,\"removed\":[",
-                    update->base == 0 ? "true" : "false",
-                    update->is_stale ? "true" : "false");
+                    update->base == 0 ? "true" : "false", update->is_stale ? "true" : "false");
     for (size_t i = 0; update->base > 0 && i < group->tombstones_count; i++) {
         if (group->tombstones[i].version > update->base) {
             rf_write_comma(out);

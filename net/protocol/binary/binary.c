@@ -10,10 +10,10 @@
 
 enum {
     ERROR_SIZE_MAX = RF_WIRE_HEADER_SIZE + RF_WIRE_ERROR_TEXT_SIZE_MAX,
-    KEYS_AT_ONCE = 64, /* of MATCH_MANY: hashes and slots of so many fit a page of stack */
+    KEYS_AT_ONCE = 64, /* keys per step of MATCH_MANY; their hashes and slots fit in a page */
 };
 
-/* What the next input is: the phase of a peer. */
+/* The phase of a peer: what the next input is. */
 enum { PREFACE, REQUESTS, NOTHING };
 
 /* One call of feed. */
@@ -36,11 +36,11 @@ struct run {
 
 enum answer {
     ANSWERED,
-    NO_ROOM, /* run->need is set, nothing is written */
+    NO_SPACE, /* nothing was written; run->need is set */
     CLOSE,
 };
 
-/* A request whose frame is whole. */
+/* A complete request frame. */
 struct request {
     struct rf_wire_header header;
     const uint8_t *payload;
@@ -51,22 +51,22 @@ static uint8_t *out_at(const struct run *run)
     return run->out + run->written;
 }
 
-static size_t out_room(const struct run *run)
+static size_t out_space(const struct run *run)
 {
     return run->out_size - run->written;
 }
 
-static enum answer no_room(struct run *run, size_t need)
+static enum answer no_space(struct run *run, size_t need)
 {
     run->need = need;
-    return NO_ROOM;
+    return NO_SPACE;
 }
 
-/* Takes the size of an encoded frame, 0 if it did not fit. */
+/* Commits an encoded frame of `size` bytes; 0 means that it did not fit. */
 static enum answer wrote(struct run *run, size_t size, size_t need)
 {
     if (size == 0) {
-        return no_room(run, need);
+        return no_space(run, need);
     }
     run->written += size;
     return ANSWERED;
@@ -101,7 +101,7 @@ static enum rf_wire_status status_of(enum rf_code code)
 static enum answer reply_error(struct run *run, const struct rf_wire_header *header,
                                enum rf_code code, const char *text)
 {
-    size_t size = rf_wire_error_encode(out_at(run), out_room(run), header->op, status_of(code),
+    size_t size = rf_wire_error_encode(out_at(run), out_space(run), header->op, status_of(code),
                                        header->request_id, text);
     run->code = code;
     return wrote(run, size, ERROR_SIZE_MAX);
@@ -130,8 +130,8 @@ static void count_requests(const struct run *run, enum rf_method method, enum rf
     rf_requests_count(&run->context->counters->requests, RF_VIA_BINARY, method, code, count);
 }
 
-/* Names of one size, each within a frame: so there are a head and a size before it, and the 8 bytes
- * that a short name ends with can be loaded. A call costs more than comparing a name does. */
+/* Compares two names of equal size, faster than a call to memcmp. Both lie within frames, so the 8
+ * bytes that end a short name can be loaded safely. */
 static inline bool is_same(const uint8_t *a, const uint8_t *b, size_t size)
 {
     static_assert(RF_WIRE_HEADER_SIZE >= 8, "8 bytes may be loaded before a name");
@@ -170,16 +170,16 @@ static struct rf_wire_owner owner_of(const struct rf_member *member)
 
 /* ---- match ---- */
 
-/* MATCH requests that follow each other and name one group: run->found. */
+/* Consecutive MATCH requests for one group, run->found. */
 struct matches {
     size_t count;
     uint64_t hashes[RF_BINARY_MATCHES_MAX];
     uint32_t request_ids[RF_BINARY_MATCHES_MAX];
-    size_t ends[RF_BINARY_MATCHES_MAX]; /* of frames, in the input */
+    size_t ends[RF_BINARY_MATCHES_MAX]; /* where each frame ends in the input */
 };
 
-/* Parses them and hashes their keys. Stops before the first that is something else, not whole,
- * malformed, or of another group. */
+/* Parses a batch and hashes its keys. Stops at the first frame that is not a complete, valid MATCH
+ * for the same group. */
 static void parse_matches(struct run *run, struct matches *matches)
 {
     const uint64_t head_max = RF_WIRE_REQUEST_SIZE_MAX - RF_WIRE_HEADER_SIZE;
@@ -217,16 +217,16 @@ static enum answer reply_no_owner(struct run *run, uint32_t request_id)
     return reply_result(run, &header, &run->found);
 }
 
-/* A member that is too long to be encoded beforehand, or the end of the output. */
+/* The slow path: the member is too long to be pre-encoded, or the output is nearly full. */
 static enum answer reply_owner(struct run *run, uint32_t request_id, uint16_t slot)
 {
     struct rf_wire_owner owner = owner_of(run->found.group->by_slot[slot]);
-    size_t size = rf_wire_match_reply_encode(out_at(run), out_room(run), request_id,
+    size_t size = rf_wire_match_reply_encode(out_at(run), out_space(run), request_id,
                                              run->found.group->version, &owner);
     return wrote(run, size, RF_WIRE_MATCH_REPLY_SIZE_MAX);
 }
 
-/* Returns how many were answered; less than all only without room. */
+/* Returns how many were answered: all, unless the output is full. */
 static size_t reply_owners(struct run *run, const struct matches *matches)
 {
     uint16_t slots[RF_BINARY_MATCHES_MAX];
@@ -235,7 +235,7 @@ static size_t reply_owners(struct run *run, const struct matches *matches)
     const uint64_t version = run->found.group->version;
     const size_t count = matches->count;
     for (size_t i = 0; i < count; i++) {
-        uint8_t *out = out_at(run); /* not in *run, which every store through it might change */
+        uint8_t *out = out_at(run); /* a local copy, since each store could alias *run */
         const uint8_t *end = run->out + run->out_size;
         for (; i < count && end - out >= RF_WIRE_MATCH_REPLY_SHORT_CAPACITY; i++) {
             const struct rf_wire_owner_short *owner = &owners[slots[i]];
@@ -261,7 +261,7 @@ static size_t reply_no_owners(struct run *run, const struct matches *matches)
     return i;
 }
 
-/* Answers the first request, a MATCH, and those like it that follow. */
+/* Answers a MATCH, together with those that follow it for the same group. */
 static enum answer answer_matches(struct run *run, const struct request *first)
 {
     struct matches matches;
@@ -271,9 +271,9 @@ static enum answer answer_matches(struct run *run, const struct request *first)
         struct rf_wire_match_request request;
         int code = rf_wire_match_request_decode(first->payload, first->header.payload_size,
                                                 &request, &err);
-        RF_ASSERT(code == RF_EMALFORMED); /* so it ends the connection, or would be read for ever */
+        RF_ASSERT(code == RF_EMALFORMED); /* this closes the connection, so it is not read again */
         const enum answer answer = reply_refused(run, &first->header, code, &err);
-        count_requests(run, RF_METHOD_MATCH, run->code, answer != NO_ROOM);
+        count_requests(run, RF_METHOD_MATCH, run->code, answer != NO_SPACE);
         return answer;
     }
     const size_t offset = run->written;
@@ -288,10 +288,10 @@ static enum answer answer_matches(struct run *run, const struct request *first)
         count_requests(run, RF_METHOD_MATCH, run->found.code, answered);
         rf_counter_add(&run->context->counters->keys_matched, answered);
     }
-    return answered == matches.count ? ANSWERED : NO_ROOM;
+    return answered == matches.count ? ANSWERED : NO_SPACE;
 }
 
-/* Appends the members in `slots` to an owners reply. False: no room. */
+/* Appends the members in `slots` to an owners reply. False: the output is full. */
 static bool add_owners(struct rf_wire_list *list, const struct rf_group *group,
                        const uint16_t *slots, size_t count)
 {
@@ -300,7 +300,7 @@ static bool add_owners(struct rf_wire_list *list, const struct rf_group *group,
         if (done == count) {
             return true;
         }
-        /* A member that is too long to be encoded beforehand, or the end of the output. */
+        /* The member is too long to be pre-encoded, or the output is nearly full. */
         struct rf_wire_owner owner = owner_of(group->by_slot[slots[done]]);
         if (rf_wire_owners_reply_add(list, &owner) < 0) {
             return false;
@@ -308,7 +308,7 @@ static bool add_owners(struct rf_wire_list *list, const struct rf_group *group,
     }
 }
 
-/* Takes up to KEYS_AT_ONCE keys and hashes them. Returns how many; stops before one that is cut. */
+/* Hashes up to KEYS_AT_ONCE keys, and returns their number. Stops at a truncated key. */
 static size_t hash_keys(struct rf_placement_spec spec, struct rf_wire_cursor *keys,
                         const uint8_t *end, uint64_t hashes[KEYS_AT_ONCE])
 {
@@ -320,8 +320,8 @@ static size_t hash_keys(struct rf_placement_spec spec, struct rf_wire_cursor *ke
     return count;
 }
 
-/* A request that is not as it must be: its decoder says how. Texts are for here alone, as room for
- * one costs more to clear than some keys to answer. */
+/* Decodes an invalid request again to get the message. The fast path has no rf_error, because
+ * clearing one costs more than several lookups. */
 static enum answer refuse_match_many(struct run *run, const struct request *request)
 {
     struct rf_wire_match_many_request many;
@@ -332,8 +332,8 @@ static enum answer refuse_match_many(struct run *run, const struct request *requ
     return reply_refused(run, &request->header, code, &err);
 }
 
-/* Keys are checked, hashed and answered by so many at once as hide the latency of memory; if one is
- * malformed, what was written for those before it is not kept. */
+/* Keys are validated, hashed and answered in batches, to hide memory latency. A malformed key
+ * discards the output so far. */
 static enum answer answer_match_many(struct run *run, const struct request *request)
 {
     const uint8_t *payload = request->payload;
@@ -349,8 +349,8 @@ static enum answer answer_match_many(struct run *run, const struct request *requ
                    : reply_result(run, &request->header, &run->found);
     }
     struct rf_wire_list list;
-    bool has_room =
-        rf_wire_owners_reply_begin(&list, out_at(run), out_room(run), RF_WIRE_MATCH_MANY,
+    bool has_space =
+        rf_wire_owners_reply_begin(&list, out_at(run), out_space(run), RF_WIRE_MATCH_MANY,
                                    request->header.request_id, group->version) == 0;
     while (many.keys.left > 0) {
         uint64_t hashes[KEYS_AT_ONCE];
@@ -359,17 +359,17 @@ static enum answer answer_match_many(struct run *run, const struct request *requ
         if (count == 0) {
             return refuse_match_many(run, request);
         }
-        if (has_room) {
+        if (has_space) {
             rf_ring_owner_batch(group->ring, hashes, count, slots);
-            has_room = add_owners(&list, group, slots, count);
+            has_space = add_owners(&list, group, slots, count);
         }
     }
     if (many.keys.at != many.keys_end) {
         return refuse_match_many(run, request);
     }
     size_t need = RF_WIRE_OWNERS_REPLY_SIZE_MAX(many.count);
-    if (!has_room) {
-        return no_room(run, need);
+    if (!has_space) {
+        return no_space(run, need);
     }
     rf_counter_add(&run->context->counters->keys_matched, many.count);
     return wrote(run, rf_wire_list_end(&list, false), need);
@@ -393,33 +393,31 @@ static enum answer answer_owners(struct run *run, const struct request *request)
     size_t count = rf_ring_owners(group->ring, hash, owners.count, slots);
     size_t need = RF_WIRE_OWNERS_REPLY_SIZE_MAX(count);
     struct rf_wire_list list;
-    code = rf_wire_owners_reply_begin(&list, out_at(run), out_room(run), RF_WIRE_OWNERS,
+    code = rf_wire_owners_reply_begin(&list, out_at(run), out_space(run), RF_WIRE_OWNERS,
                                       request->header.request_id, group->version);
     if (code < 0 || !add_owners(&list, group, slots, count)) {
-        return no_room(run, need);
+        return no_space(run, need);
     }
     rf_counter_add(&run->context->counters->keys_matched, 1);
     return wrote(run, rf_wire_list_end(&list, false), need);
 }
 
-/* ---- lists in pages ---- */
+/* ---- paginated lists ---- */
 
-static size_t page_room(const struct run *run)
+static size_t page_space(const struct run *run)
 {
-    size_t room = out_room(run);
-    return room < RF_WIRE_PAGE_SIZE_MAX ? room : RF_WIRE_PAGE_SIZE_MAX;
+    size_t space = out_space(run);
+    return space < RF_WIRE_PAGE_SIZE_MAX ? space : RF_WIRE_PAGE_SIZE_MAX;
 }
 
-/*
- * Ends a page. If it was cut short by the room that happened to be left, it is not written: what a
- * page holds shall not depend on what was asked before it.
- */
-static enum answer end_page(struct run *run, struct rf_wire_list *list, bool is_cut)
+/* Ends a page. A page that was truncated only because the buffer was nearly full is discarded, so
+ * that its content never depends on earlier requests. */
+static enum answer end_page(struct run *run, struct rf_wire_list *list, bool is_truncated)
 {
-    if (is_cut && page_room(run) < RF_WIRE_PAGE_SIZE_MAX) {
-        return no_room(run, RF_WIRE_PAGE_SIZE_MAX);
+    if (is_truncated && page_space(run) < RF_WIRE_PAGE_SIZE_MAX) {
+        return no_space(run, RF_WIRE_PAGE_SIZE_MAX);
     }
-    return wrote(run, rf_wire_list_end(list, is_cut), RF_WIRE_PAGE_SIZE_MAX);
+    return wrote(run, rf_wire_list_end(list, is_truncated), RF_WIRE_PAGE_SIZE_MAX);
 }
 
 /* The first of `count` sorted names that is greater than `after`. */
@@ -465,10 +463,10 @@ static enum answer answer_members(struct run *run, const struct request *request
     }
     run->is_stale = found.is_stale;
     struct rf_wire_list list;
-    if (rf_wire_members_reply_begin(&list, out_at(run), page_room(run), request->header.request_id,
+    if (rf_wire_members_reply_begin(&list, out_at(run), page_space(run), request->header.request_id,
                                     group->version, group->digest,
                                     rf_slice_text(group->spec_text)) < 0) {
-        return no_room(run, RF_WIRE_PAGE_SIZE_MAX);
+        return no_space(run, RF_WIRE_PAGE_SIZE_MAX);
     }
     size_t i = first_after(group->members, group->members_count, members.after, member_id_at);
     for (; code == 0 && i < group->members_count; i++) {
@@ -494,9 +492,9 @@ static enum answer answer_groups(struct run *run, const struct request *request)
     }
     run->is_stale = result.is_stale;
     struct rf_wire_list list;
-    if (rf_wire_groups_reply_begin(&list, out_at(run), page_room(run), request->header.request_id,
+    if (rf_wire_groups_reply_begin(&list, out_at(run), page_space(run), request->header.request_id,
                                    catalog->version, catalog->digest) < 0) {
-        return no_room(run, RF_WIRE_PAGE_SIZE_MAX);
+        return no_space(run, RF_WIRE_PAGE_SIZE_MAX);
     }
     size_t i = first_after(catalog->groups, catalog->groups_count, after, group_name_at);
     for (; code == 0 && i < catalog->groups_count; i++) {
@@ -523,7 +521,7 @@ static enum answer answer_info(struct run *run, const struct request *request)
         return reply_refused(run, &request->header, code, &err);
     }
     size_t size =
-        rf_info_reply_encode(out_at(run), out_room(run), request->header.request_id,
+        rf_info_reply_encode(out_at(run), out_space(run), request->header.request_id,
                              run->context->info, run->context->catalog, run->context->now_ns);
     return wrote(run, size, RF_INFO_REPLY_SIZE_MAX);
 }
@@ -540,7 +538,7 @@ static enum answer answer_ping(struct run *run, const struct request *request)
     const struct rf_result result = rf_service_list(run->context->catalog);
     run->is_stale = result.is_stale || result.code != RF_CODE_OK;
     size_t size =
-        rf_wire_frame_encode(out_at(run), out_room(run), RF_WIRE_PING, RF_WIRE_OK,
+        rf_wire_frame_encode(out_at(run), out_space(run), RF_WIRE_PING, RF_WIRE_OK,
                              request->header.request_id, rf_slice(request->payload, payload_size));
     return wrote(run, size, RF_WIRE_HEADER_SIZE + payload_size);
 }
@@ -554,8 +552,8 @@ static enum answer answer_watch(struct run *run, const struct request *request)
     if (code < 0) {
         return reply_refused(run, &request->header, code, &err);
     }
-    if (out_room(run) < ERROR_SIZE_MAX) { /* what was noted cannot be asked again */
-        return no_room(run, ERROR_SIZE_MAX);
+    if (out_space(run) < ERROR_SIZE_MAX) { /* check first: starting a watch cannot be repeated */
+        return no_space(run, ERROR_SIZE_MAX);
     }
     code = rf_binary_watch_start(run->peer, run->context, &watch, request->header.request_id, &err);
     return code == 0 ? ANSWERED
@@ -565,7 +563,7 @@ static enum answer answer_watch(struct run *run, const struct request *request)
 static enum answer answer_unknown(struct run *run, const struct request *request)
 {
     struct rf_error err = {0};
-    (void)rf_error_set(&err, RF_EUNSUPPORTED, "operation %u is unknown, known are 1..%d",
+    (void)rf_error_set(&err, RF_EUNSUPPORTED, "operation %u is unknown; supported are 1..%d",
                        request->header.op, RF_WIRE_WATCH);
     return reply_error(run, &request->header, RF_CODE_UNIMPLEMENTED, err.text);
 }
@@ -597,34 +595,34 @@ static enum answer answer_one(struct run *run, const struct request *request)
     if (run->is_stale && run->code == RF_CODE_OK) {
         mark_stale(run, offset);
     }
-    count_requests(run, operation->method, run->code, answer != NO_ROOM);
+    count_requests(run, operation->method, run->code, answer != NO_SPACE);
     if (answer == ANSWERED) {
         run->answered++;
     }
-    if (answer != NO_ROOM) {
+    if (answer != NO_SPACE) {
         run->consumed += RF_WIRE_HEADER_SIZE + request->header.payload_size;
     }
     return answer;
 }
 
-/* Whatever the reason, where the next frame begins is not to be trusted. */
+/* Always closes: after a bad header, the start of the next frame is unknown. */
 static enum answer refuse_header(struct run *run, const struct rf_wire_header *header)
 {
     struct rf_error err = {0};
     int code = rf_wire_request_header_check(header, &err);
     enum answer answer = reply_refused(run, header, code, &err);
-    count_requests(run, RF_METHOD_UNKNOWN, run->code, answer != NO_ROOM);
+    count_requests(run, RF_METHOD_UNKNOWN, run->code, answer != NO_SPACE);
     return answer == ANSWERED ? CLOSE : answer;
 }
 
-/* Answers until the input is used up, the output is full, or the connection is to end. */
+/* Answers until the input is consumed, the output is full, or the connection must close. */
 static enum rf_protocol_status answer_all(struct run *run)
 {
     for (;;) {
         size_t left = run->in_size - run->consumed;
         if (left < RF_WIRE_HEADER_SIZE) {
             run->need = RF_WIRE_HEADER_SIZE;
-            return RF_PROTOCOL_MORE;
+            return RF_PROTOCOL_NEED_INPUT;
         }
         const uint8_t *frame = run->in + run->consumed;
         struct request request = {rf_wire_header_load(frame), frame + RF_WIRE_HEADER_SIZE};
@@ -633,19 +631,19 @@ static enum rf_protocol_status answer_all(struct run *run)
             answer = refuse_header(run, &request.header);
         } else if (left - RF_WIRE_HEADER_SIZE < request.header.payload_size) {
             run->need = RF_WIRE_HEADER_SIZE + request.header.payload_size;
-            return RF_PROTOCOL_MORE;
+            return RF_PROTOCOL_NEED_INPUT;
         } else if (request.header.op == RF_WIRE_MATCH) {
             answer = answer_matches(run, &request);
         } else {
             answer = answer_one(run, &request);
         }
         if (answer != ANSWERED) {
-            return answer == CLOSE ? RF_PROTOCOL_CLOSE : RF_PROTOCOL_ROOM;
+            return answer == CLOSE ? RF_PROTOCOL_CLOSE : RF_PROTOCOL_NEED_OUTPUT;
         }
     }
 }
 
-/* The preface, once. Returns whether requests may follow. */
+/* Returns whether the preface is complete and valid. */
 static bool take_preface(struct run *run, enum rf_protocol_status *ret_status)
 {
     struct rf_error err = {0};
@@ -657,14 +655,14 @@ static bool take_preface(struct run *run, enum rf_protocol_status *ret_status)
     }
     if (code == RF_EMORE) {
         run->need = RF_WIRE_PREFACE_SIZE;
-        *ret_status = RF_PROTOCOL_MORE;
+        *ret_status = RF_PROTOCOL_NEED_INPUT;
         return false;
     }
     *ret_status = RF_PROTOCOL_CLOSE;
     if (code == RF_EVERSION) {
         const struct rf_wire_header none = {.op = RF_WIRE_NONE};
-        if (reply_error(run, &none, RF_CODE_UNIMPLEMENTED, err.text) == NO_ROOM) {
-            *ret_status = RF_PROTOCOL_ROOM;
+        if (reply_error(run, &none, RF_CODE_UNIMPLEMENTED, err.text) == NO_SPACE) {
+            *ret_status = RF_PROTOCOL_NEED_OUTPUT;
         } else {
             count_requests(run, RF_METHOD_UNKNOWN, run->code, 1);
         }
@@ -689,11 +687,12 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_servic
     if (status == RF_PROTOCOL_CLOSE) {
         rf_counter_add(&context->counters->connections_closed_malformed, peer->phase != NOTHING);
         peer->phase = NOTHING;
-        run.consumed = in_size; /* what follows has no meaning any more */
+        run.consumed = in_size; /* discard the rest */
         run.need = 0;
     }
     RF_ASSERT(run.consumed <= in_size && run.written <= out_size);
-    RF_ASSERT(status != RF_PROTOCOL_ROOM || run.need > out_size - run.written); /* it will help */
+    RF_ASSERT(status != RF_PROTOCOL_NEED_OUTPUT ||
+              run.need > out_size - run.written); /* guarantees progress */
     *ret_result = (struct rf_protocol_result){.consumed = run.consumed,
                                               .written = run.written,
                                               .answered = run.answered,
@@ -702,4 +701,4 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_servic
 }
 
 const struct rf_protocol rf_binary_protocol = {
-    .feed = feed, .tell = rf_binary_tell, .finish = rf_binary_finish, .wants_bulk = true};
+    .feed = feed, .notify = rf_binary_notify, .finish = rf_binary_finish, .wants_bulk = true};

@@ -9,16 +9,16 @@
 #include "net/protocol/protocol.h"
 
 enum {
-    /* Free output that is always enough for the next answer. */
-    RF_BINARY_ROOM_MAX = RF_WIRE_REPLY_SIZE_MAX,
-    /* Input that always holds a whole request. */
+    /* Output space that always holds the next reply. */
+    RF_BINARY_OUTPUT_MAX = RF_WIRE_REPLY_SIZE_MAX,
+    /* Input that always holds a complete request. */
     RF_BINARY_NEED_MAX = RF_WIRE_REQUEST_SIZE_MAX,
-    /* MATCH requests parsed, hashed and prefetched before the first of them is answered: enough
-     * to hide the latency of memory, few enough to stay in registers' reach. */
+    /* MATCH requests that are parsed, hashed and prefetched as one batch: enough to hide memory
+     * latency, and few enough to stay in the L1 cache. */
     RF_BINARY_MATCHES_MAX = 64,
 };
 
-/* Only a WATCH allocates memory, and the first pages for those who watch one group. */
+/* Only watches allocate memory. */
 extern const struct rf_protocol rf_binary_protocol;
 
 #endif

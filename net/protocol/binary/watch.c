@@ -15,8 +15,8 @@ struct binary_watch {
     uint32_t request_id;
 };
 
-/* The last update of a group that fit one page, to be copied: what it began and ended with. */
-struct kept_page {
+/* The last single-page update of a group, with the cursor before and after it. */
+struct cached_page {
     struct rf_watch_cursor before, after;
     size_t size;
     uint8_t frame[];
@@ -28,7 +28,7 @@ int rf_binary_watch_start(struct rf_peer *peer, const struct rf_service_context 
 {
     struct binary_watch *binary = calloc(1, sizeof(*binary));
     if (binary == NULL) {
-        return rf_error_set(err, -ENOMEM, "no memory for one more watch");
+        return rf_error_set(err, -ENOMEM, "out of memory for a new watch; retry later");
     }
     binary->request_id = request_id;
     if (request->instance == context->info->instance) {
@@ -42,38 +42,39 @@ int rf_binary_watch_start(struct rf_peer *peer, const struct rf_service_context 
     return code;
 }
 
-/* Whether the page that was kept is what this watcher needs, too. */
-static bool fits(const struct kept_page *page, const struct rf_watch_cursor *cursor,
+/* Whether the cached page is the one that this watcher needs. */
+static bool fits(const struct cached_page *page, const struct rf_watch_cursor *cursor,
                  const struct rf_group *group)
 {
-    return !cursor->is_under_way && group != NULL && page->after.version == group->version &&
+    return !cursor->is_in_progress && group != NULL && page->after.version == group->version &&
            !page->after.is_absent && page->before.version == cursor->version &&
            page->before.is_absent == cursor->is_absent;
 }
 
-static void keep(void **kept, const struct rf_watch_cursor *before,
-                 const struct rf_watch_cursor *after, const uint8_t *frame, size_t size)
+static void store_page(void **cache, const struct rf_watch_cursor *before,
+                       const struct rf_watch_cursor *after, const uint8_t *frame, size_t size)
 {
-    struct kept_page *page = realloc(*kept, sizeof(*page) + size);
-    if (page == NULL) { /* it is encoded again, then */
-        free(*kept);
+    struct cached_page *page = realloc(*cache, sizeof(*page) + size);
+    if (page == NULL) { /* later watchers encode their own */
+        free(*cache);
     } else {
         page->before = *before;
         page->after = *after;
         page->size = size;
         memcpy(page->frame, frame, size);
     }
-    *kept = page;
+    *cache = page;
 }
 
-/* Writes the next page of a watch, or the same one as for others. Returns its size, 0: no room. */
+/* Writes the next page of a watch, from the cache if possible. Returns its size; 0: it does not
+ * fit. */
 static size_t write_page(struct binary_watch *binary, const struct rf_group *group,
-                         const struct rf_service_context *context, uint8_t *out, size_t room)
+                         const struct rf_service_context *context, uint8_t *out, size_t space)
 {
-    void **kept = rf_watch_kept(&binary->watch);
-    const struct kept_page *page = kept == NULL ? NULL : *kept;
+    void **cache = rf_watch_cache(&binary->watch);
+    const struct cached_page *page = cache == NULL ? NULL : *cache;
     if (page != NULL && fits(page, &binary->cursor, group)) {
-        if (room < page->size) {
+        if (space < page->size) {
             return 0;
         }
         memcpy(out, page->frame, page->size);
@@ -84,17 +85,17 @@ static size_t write_page(struct binary_watch *binary, const struct rf_group *gro
     }
     const struct rf_watch_cursor before = binary->cursor;
     size_t size = rf_watch_page_encode(&binary->cursor, group, context->catalog,
-                                       context->info->instance, binary->request_id, out, room);
-    if (size > 0 && kept != NULL && group != NULL && !before.is_under_way &&
-        !binary->cursor.is_under_way) {
-        keep(kept, &before, &binary->cursor, out, size);
+                                       context->info->instance, binary->request_id, out, space);
+    if (size > 0 && cache != NULL && group != NULL && !before.is_in_progress &&
+        !binary->cursor.is_in_progress) {
+        store_page(cache, &before, &binary->cursor, out, size);
     }
     return size;
 }
 
-enum rf_protocol_status rf_binary_tell(struct rf_peer *peer,
-                                       const struct rf_service_context *context, uint8_t *out,
-                                       size_t out_size, struct rf_protocol_result *ret_result)
+enum rf_protocol_status rf_binary_notify(struct rf_peer *peer,
+                                         const struct rf_service_context *context, uint8_t *out,
+                                         size_t out_size, struct rf_protocol_result *ret_result)
 {
     struct binary_watch *binary = (struct binary_watch *)rf_watcher_first(&peer->watcher);
     RF_ASSERT(binary != NULL);
@@ -105,7 +106,7 @@ enum rf_protocol_status rf_binary_tell(struct rf_peer *peer,
         if (size == 0) {
             RF_ASSERT(out_size < RF_WIRE_PAGE_SIZE_MAX);
             ret_result->need = RF_WIRE_PAGE_SIZE_MAX;
-            return RF_PROTOCOL_ROOM;
+            return RF_PROTOCOL_NEED_OUTPUT;
         }
         /* The client keeps its copy, so a stream is never ended as unavailable. */
         const struct rf_result found = rf_service_resolve(context->catalog, group, RF_NEED_MEMBERS);
@@ -116,8 +117,8 @@ enum rf_protocol_status rf_binary_tell(struct rf_peer *peer,
         rf_counter_add(&context->counters->watch_bytes, size);
         ret_result->written = size;
     }
-    rf_watch_told(context->watches, &binary->watch, group, binary->cursor.is_under_way);
-    return RF_PROTOCOL_MORE;
+    rf_watch_notified(context->watches, &binary->watch, group, binary->cursor.is_in_progress);
+    return RF_PROTOCOL_NEED_INPUT;
 }
 
 bool rf_binary_finish(struct rf_peer *peer, bool is_stopping)
@@ -125,7 +126,7 @@ bool rf_binary_finish(struct rf_peer *peer, bool is_stopping)
     const struct rf_watch *watch = is_stopping ? NULL : rf_watcher_first(&peer->watcher);
     for (; watch != NULL; watch = RF_LIST_NEXT(watch, struct rf_watch, in_watcher)) {
         const struct binary_watch *binary = (const struct binary_watch *)watch;
-        if (binary->cursor.is_under_way || !binary->cursor.is_told) {
+        if (binary->cursor.is_in_progress || !binary->cursor.has_sent) {
             return false;
         }
     }

@@ -5,38 +5,38 @@
 
 #include "core/base/assert.h"
 
-/* All forgotten ids go into the first page, with room to spare. */
-enum { FORGOTTEN_SIZE_MAX = RF_TOMBSTONES_MAX * (2 + RF_NAME_SIZE_MAX) };
-static_assert(RF_WIRE_HEADER_SIZE + 28 + RF_PLACEMENT_SPEC_TEXT_SIZE + FORGOTTEN_SIZE_MAX + 1 +
+/* All tombstones fit in the first page. */
+enum { TOMBSTONES_SIZE_MAX = RF_TOMBSTONES_MAX * (2 + RF_NAME_SIZE_MAX) };
+static_assert(RF_WIRE_HEADER_SIZE + 28 + RF_PLACEMENT_SPEC_TEXT_SIZE + TOMBSTONES_SIZE_MAX + 1 +
                       RF_WIRE_OWNER_SIZE_MAX + 4 + RF_NAME_SIZE_MAX <=
                   RF_WIRE_PAGE_SIZE_MAX,
-              "a page gets beyond the forgotten ones");
+              "a page holds all tombstones and a member");
 
-/* Begins a list of what is new since `base`. */
+/* Begins a pass over the members that have changed since `base`. */
 static void begin_list(struct rf_watch_cursor *cursor, const struct rf_group *group, uint64_t base)
 {
-    cursor->is_under_way = true;
+    cursor->is_in_progress = true;
     cursor->is_absent = false;
     cursor->base = base;
     cursor->target = group->version;
     cursor->after_size = 0;
 }
 
-/* Decides what the next page begins with. Returns whether that page is `whole`. */
+/* Decides how the next page begins. Returns whether it begins a snapshot. */
 static bool choose_list(struct rf_watch_cursor *cursor, const struct rf_group *group)
 {
-    if (cursor->is_under_way && rf_group_has_delta_since(group, cursor->target)) {
+    if (cursor->is_in_progress && rf_group_has_delta_since(group, cursor->target)) {
         return false;
     }
-    /* An update that cannot be ended, since what happened after its first page is not known any
-     * more, leaves the watcher with a part of something. */
-    bool is_snapshot = cursor->is_under_way || cursor->is_absent ||
+    /* If the delta since the first page is no longer available, an update in progress cannot be
+     * completed, and the watcher needs a snapshot. */
+    bool is_snapshot = cursor->is_in_progress || cursor->is_absent ||
                        !rf_group_has_delta_since(group, cursor->version);
     begin_list(cursor, group, is_snapshot ? 0 : cursor->version);
     return is_snapshot;
 }
 
-static int add_forgotten(struct rf_wire_list *list, const struct rf_group *group, uint64_t base)
+static int add_tombstones(struct rf_wire_list *list, const struct rf_group *group, uint64_t base)
 {
     int code = 0;
     for (size_t i = 0; code == 0 && i < group->tombstones_count; i++) {
@@ -47,7 +47,7 @@ static int add_forgotten(struct rf_wire_list *list, const struct rf_group *group
     return code;
 }
 
-/* The position of the first member that the list has not told yet. */
+/* The index of the first member that this pass has not sent yet. */
 static size_t next_member(const struct rf_watch_cursor *cursor, const struct rf_group *group)
 {
     const struct rf_slice after = rf_slice(cursor->after, cursor->after_size);
@@ -64,7 +64,7 @@ static size_t next_member(const struct rf_watch_cursor *cursor, const struct rf_
     return low;
 }
 
-/* Adds members until the list is through (0) or the page is full (-ENOBUFS). */
+/* Adds members until the pass is complete (0) or the page is full (-ENOBUFS). */
 static int add_members(struct rf_watch_cursor *cursor, struct rf_wire_list *list,
                        const struct rf_group *group)
 {
@@ -84,14 +84,14 @@ static int add_members(struct rf_watch_cursor *cursor, struct rf_wire_list *list
     return code;
 }
 
-/* Adds the list from where it is, and then what has changed since it began. */
+/* Continues the current pass, and then adds what has changed since it began. */
 static int add_changes(struct rf_watch_cursor *cursor, struct rf_wire_list *list,
                        const struct rf_group *group)
 {
     for (;;) {
         int code = 0;
         if (cursor->base > 0 && cursor->after_size == 0) {
-            code = add_forgotten(list, group, cursor->base);
+            code = add_tombstones(list, group, cursor->base);
         }
         if (code == 0) {
             code = add_members(cursor, list, group);
@@ -100,7 +100,7 @@ static int add_changes(struct rf_watch_cursor *cursor, struct rf_wire_list *list
             return code;
         }
         if (cursor->target == group->version) {
-            cursor->is_under_way = false;
+            cursor->is_in_progress = false;
             cursor->version = cursor->target;
             return 0;
         }
@@ -121,7 +121,7 @@ static size_t encode_absent(struct rf_watch_cursor *cursor, const struct rf_cata
         return 0;
     }
     *cursor =
-        (struct rf_watch_cursor){.version = catalog->version, .is_absent = true, .is_told = true};
+        (struct rf_watch_cursor){.version = catalog->version, .is_absent = true, .has_sent = true};
     return rf_wire_list_end(&list, false);
 }
 
@@ -130,9 +130,9 @@ size_t rf_watch_page_encode(struct rf_watch_cursor *cursor, const struct rf_grou
                             uint32_t request_id, uint8_t *out, size_t out_size)
 {
     RF_ASSERT(rf_watch_is_behind(cursor, group));
-    const size_t room = out_size < RF_WIRE_PAGE_SIZE_MAX ? out_size : RF_WIRE_PAGE_SIZE_MAX;
+    const size_t space = out_size < RF_WIRE_PAGE_SIZE_MAX ? out_size : RF_WIRE_PAGE_SIZE_MAX;
     if (group == NULL) {
-        return encode_absent(cursor, catalog, instance, request_id, out, room);
+        return encode_absent(cursor, catalog, instance, request_id, out, space);
     }
     const struct rf_watch_cursor before = *cursor;
     const struct rf_wire_watch_head head = {.instance = instance,
@@ -141,15 +141,14 @@ size_t rf_watch_page_encode(struct rf_watch_cursor *cursor, const struct rf_grou
                                             .is_snapshot = choose_list(cursor, group),
                                             .placement = rf_slice_text(group->spec_text)};
     struct rf_wire_list list;
-    int code = rf_wire_watch_reply_begin(&list, out, room, request_id, &head);
+    int code = rf_wire_watch_reply_begin(&list, out, space, request_id, &head);
     if (code == 0) {
         code = add_changes(cursor, &list, group);
     }
-    if (code < 0 && room < RF_WIRE_PAGE_SIZE_MAX) { /* pages are not made by the room that happens
-                                                       to be left */
+    if (code < 0 && space < RF_WIRE_PAGE_SIZE_MAX) { /* only a full page may be split */
         *cursor = before;
         return 0;
     }
-    cursor->is_told = true;
-    return rf_wire_list_end(&list, cursor->is_under_way);
+    cursor->has_sent = true;
+    return rf_wire_list_end(&list, cursor->is_in_progress);
 }

@@ -1,13 +1,11 @@
 /* SPDX-License-Identifier: MIT
  *
- * watch_page.h - what a watcher does not know yet, as pages of WATCH
- * (docs/reference/binary-protocol.md): a pure machine.
+ * watch_page.h - encodes the pages of a WATCH update (docs/reference/binary-protocol.md). No I/O.
  *
- * A watcher is where it is, and whatever the group is now brings it up to date: so nothing is
- * queued for it, however slowly it reads. While the pages of one update are on their way the group
- * may change; then the members that come later in the list are told as they are by then, and at the
- * end of the list, in the same update and if there is room on the same page, what changed since
- * its first page. So an update ends, however often the group changes between two pages.
+ * Each page is computed from the watcher's cursor and the current group, so nothing is queued for a
+ * slow reader. The group may change between two pages of an update. The remaining members are then
+ * sent in their newer state, followed by everything that has changed since the first page. So an
+ * update always ends, however often the group changes.
  */
 #ifndef RF_NET_PROTOCOL_BINARY_WATCH_PAGE_H
 #define RF_NET_PROTOCOL_BINARY_WATCH_PAGE_H
@@ -19,35 +17,32 @@
 #include "core/catalog/catalog.h"
 #include "core/wire/wire.h"
 
-struct rf_watch_cursor { /* zeroed: knows nothing */
-    uint64_t version;    /* of the group, as the watcher knows it; 0: it knows nothing */
-    bool is_absent;      /* it knows that there is no such group */
-    bool is_told;        /* something was told since it began to watch */
-    bool is_under_way;   /* an update has begun; the rest is of that one */
-    uint64_t base;       /* the changes after this version are told; 0: everything is */
-    uint64_t target;     /* the version of the group when the list began */
-    uint8_t after_size;  /* the last id that was told of the list; 0: none yet */
+struct rf_watch_cursor { /* zeroed: nothing sent, no known version */
+    uint64_t version;    /* the group's version that the watcher has; 0: none */
+    bool is_absent;      /* the watcher knows that the group does not exist */
+    bool has_sent;       /* at least one page has been sent */
+    bool is_in_progress; /* an update has begun; the next fields describe it */
+    uint64_t base;       /* changes after this version are sent; 0: a snapshot */
+    uint64_t target;     /* the group's version when the pass began */
+    uint8_t after_size;  /* size of `after`, the last id sent in this pass; 0: none yet */
     char after[RF_NAME_SIZE_MAX];
 };
 
-/* Whether there is something to tell: who begins to watch is told, even if nothing has changed.
- * `group` is NULL if it does not exist. */
+/* Whether there is a page to send. A new watch always gets one. `group` is NULL if it does not
+ * exist. */
 static inline bool rf_watch_is_behind(const struct rf_watch_cursor *cursor,
                                       const struct rf_group *group)
 {
-    if (cursor->is_under_way || !cursor->is_told) {
+    if (cursor->is_in_progress || !cursor->has_sent) {
         return true;
     }
     return group == NULL ? !cursor->is_absent
                          : cursor->is_absent || cursor->version != group->version;
 }
 
-/*
- * Writes the next page of what the watcher, which is behind, does not know. Returns the size of the
- * frame, or 0 if it needs more room: RF_WIRE_PAGE_SIZE_MAX is always enough, and a page is
- * never larger; the cursor is then as before. Afterwards `is_under_way` tells whether more pages
- * follow.
- */
+/* Encodes the next page for a watcher that is behind. Returns the size of the frame, at most
+ * RF_WIRE_PAGE_SIZE_MAX, or 0 if `out_size` is too small; the cursor is then unchanged. Afterwards
+ * `is_in_progress` shows whether more pages follow. */
 size_t rf_watch_page_encode(struct rf_watch_cursor *cursor, const struct rf_group *group,
                             const struct rf_catalog *catalog, uint64_t instance,
                             uint32_t request_id, uint8_t *out, size_t out_size);

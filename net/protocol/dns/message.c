@@ -52,7 +52,7 @@ static size_t measure_name(const uint8_t *data, size_t size, bool may_point)
     return 0;
 }
 
-/* Of the records after the question only that of EDNS means something here. */
+/* Of the records after the question, only OPT (EDNS) is used. */
 static enum rf_dns_code decode_records(struct rf_dns_query *query, size_t at, size_t size)
 {
     const uint8_t *data = query->data;
@@ -155,7 +155,7 @@ size_t rf_dns_reply_add(struct rf_dns_reply *reply, enum rf_dns_section section,
 {
     RF_ASSERT(record.name_at <= RF_DNS_POINTER_MAX);
     if (reply->size + 2 + RECORD_FIELDS_SIZE + record.size > reply->size_max) {
-        reply->is_cut |= section == RF_DNS_ANSWER;
+        reply->is_truncated |= section == RF_DNS_ANSWER;
         return 0;
     }
     put16(reply, POINTER << 8 | record.name_at);
@@ -183,7 +183,7 @@ static void add_edns(struct rf_dns_reply *reply, enum rf_dns_code code, const ch
     if (says_why) {
         put16(reply, EXTENDED_ERROR);
         put16(reply, 2 + why_size);
-        put16(reply, 0); /* "other": the text says it */
+        put16(reply, 0); /* EDE code 0, "other" */
         put(reply, why, why_size);
     }
     count_record(reply, RF_DNS_ADDITIONAL);
@@ -196,8 +196,8 @@ size_t rf_dns_reply_end(struct rf_dns_reply *reply, enum rf_dns_code code, const
     if (code == RF_DNS_NOERROR || code == RF_DNS_NXDOMAIN) {
         flags |= FLAG_AUTHORITATIVE;
     }
-    /* The flag means "ask again over TCP". Over TCP it would only spoil a useful answer. */
-    if (reply->is_cut && reply->transport == RF_DNS_UDP) {
+    /* TC means "retry over TCP", so over TCP it would only spoil a usable answer. */
+    if (reply->is_truncated && reply->transport == RF_DNS_UDP) {
         flags |= FLAG_TRUNCATED;
     }
     rf_store_be16(reply->data + FLAGS_AT, (uint16_t)flags);

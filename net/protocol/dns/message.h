@@ -17,8 +17,8 @@ enum {
     RF_DNS_POINTER_MAX = 0x3fff,  /* a record can refer to a name up to this offset */
     RF_DNS_QUERY_SIZE_MAX = 1232, /* the longest name with cookie and padding needs less than 500 */
     RF_DNS_REPLY_SIZE_MAX = 65535,
-    /* Only a client that asks for it gets so much. HAProxy does not ask again over TCP, and is
-     * often configured for this size. */
+    /* Used only if the client advertises it. HAProxy does not retry over TCP, and is often
+     * configured for this size. */
     RF_DNS_DATAGRAM_SIZE_MAX = 8192,
     RF_DNS_TTL_S = 1,
     RF_DNS_CLASS_IN = 1,
@@ -59,12 +59,12 @@ struct rf_dns_query {
     uint16_t datagram_size_max; /* as EDNS says */
 };
 
-/* False for a reply, and for less than a header. These get no reply: two servers would go on
- * answering each other. */
+/* False for a response, and for less than a header. These get no reply, which prevents loops
+ * between servers. */
 bool rf_dns_is_query(const uint8_t *data, size_t size);
 
-/* Reads what rf_dns_is_query accepts. Returns NOERROR, FORMERR, NOTIMP or BADVERS. *ret_query is
- * good for a reply in each case. */
+/* Decodes a message that rf_dns_is_query accepts. Returns NOERROR, FORMERR, NOTIMP or BADVERS.
+ * *ret_query is usable for a reply in every case. */
 enum rf_dns_code rf_dns_query_decode(const uint8_t *data, size_t size,
                                      struct rf_dns_query *ret_query);
 
@@ -72,9 +72,9 @@ struct rf_dns_reply {
     const struct rf_dns_query *query;
     uint8_t *data;
     size_t size;
-    size_t size_max; /* without the room that is kept for EDNS */
+    size_t size_max; /* excluding the space reserved for EDNS */
     enum rf_dns_transport transport;
-    bool is_cut; /* a record of the answer section did not fit */
+    bool is_truncated; /* a record of the answer section did not fit */
 };
 
 struct rf_dns_record {
@@ -96,8 +96,8 @@ size_t rf_dns_reply_add(struct rf_dns_reply *reply, enum rf_dns_section section,
 
 unsigned rf_dns_reply_count(const struct rf_dns_reply *reply, enum rf_dns_section section);
 
-/* Returns the size of the reply. `why` (may be NULL) is for people: a client with EDNS gets it if
- * it fits. */
+/* Returns the size of the reply. `why` (may be NULL) is sent as an extended error if the client
+ * supports EDNS and it fits. */
 size_t rf_dns_reply_end(struct rf_dns_reply *reply, enum rf_dns_code code, const char *why);
 
 #endif

@@ -6,14 +6,14 @@
 
 #include "core/base/assert.h"
 
-/* The beginnings of memberlist's streams; gossip/codec/message.h has the types. A byte is right if
- * it is equal where the mask has bits. */
+/* Prefixes of memberlist streams; the types are in gossip/codec/message.h. Only the bits in `mask`
+ * are compared. */
 static const struct {
     enum rf_gossip_first kind;
     size_t size;
     uint8_t bytes[RF_GOSSIP_FIRST_SIZE_MAX];
     uint8_t mask[RF_GOSSIP_FIRST_SIZE_MAX];
-} beginnings[] = {
+} prefixes[] = {
     /* pushPull, a map of three with a short name first */
     {RF_GOSSIP_FIRST_PLAIN, 3, {0x06, 0x83, 0xa0}, {0xff, 0xff, 0xf0}},
     /* compress, a map of two: "Algo" */
@@ -22,21 +22,21 @@ static const struct {
      {0x09, 0x82, 0xa4, 'A', 'l', 'g', 'o'},
      {0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff}},
     /* encrypt, a big-endian size below 16 MiB, version 0 or 1 */
-    {RF_GOSSIP_FIRST_SEALED, 6, {0x0a, 0, 0, 0, 0, 0}, {0xff, 0xff, 0, 0, 0, 0xfe}},
+    {RF_GOSSIP_FIRST_ENCRYPTED, 6, {0x0a, 0, 0, 0, 0, 0}, {0xff, 0xff, 0, 0, 0, 0xfe}},
     /* hasLabel, its size, a label in ASCII */
-    {RF_GOSSIP_FIRST_SEALED, 3, {0xf4, 0, 0}, {0xff, 0, 0x80}},
+    {RF_GOSSIP_FIRST_ENCRYPTED, 3, {0xf4, 0, 0}, {0xff, 0, 0x80}},
 };
 
 enum rf_gossip_first rf_gossip_first(const uint8_t *data, size_t size)
 {
-    for (size_t i = 0; i < sizeof(beginnings) / sizeof(beginnings[0]); i++) {
+    for (size_t i = 0; i < sizeof(prefixes) / sizeof(prefixes[0]); i++) {
         size_t right = 0;
-        while (right < size && right < beginnings[i].size &&
-               (data[right] & beginnings[i].mask[right]) == beginnings[i].bytes[right]) {
+        while (right < size && right < prefixes[i].size &&
+               (data[right] & prefixes[i].mask[right]) == prefixes[i].bytes[right]) {
             right++;
         }
-        if (right == beginnings[i].size) {
-            return beginnings[i].kind;
+        if (right == prefixes[i].size) {
+            return prefixes[i].kind;
         }
         if (right == size) {
             return RF_GOSSIP_FIRST_MORE;
@@ -70,12 +70,12 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_servic
     *ret_result = (struct rf_protocol_result){0};
     if (first == RF_GOSSIP_FIRST_MORE) {
         ret_result->need = in_size + 1;
-        return RF_PROTOCOL_MORE;
+        return RF_PROTOCOL_NEED_INPUT;
     }
     if (first == RF_GOSSIP_FIRST_PLAIN) {
         if (out_size < RF_GOSSIP_REFUSAL_SIZE_MAX) {
             ret_result->need = RF_GOSSIP_REFUSAL_SIZE_MAX;
-            return RF_PROTOCOL_ROOM;
+            return RF_PROTOCOL_NEED_OUTPUT;
         }
         const char *address = atomic_load_explicit(&context->info->gossip, memory_order_acquire);
         ret_result->written = rf_gossip_refusal_encode(out, address);

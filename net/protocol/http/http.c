@@ -10,10 +10,10 @@
 #include "net/base/scan.h"
 
 enum {
-    /* Free output with which any step can be taken: a head, and a part of the body. */
-    STEP_ROOM = 2 * RF_RPC_FIELDS_SIZE_MAX,
-    CHUNK_FRAME_SIZE = 32, /* around a chunk, and the last chunk behind it */
-    WORK_PER_BYTE = 2,     /* of lines: parsing costs more than writing */
+    /* Output space that is enough for any step: the reply's head and part of its body. */
+    STEP_SPACE = 2 * RF_RPC_FIELDS_SIZE_MAX,
+    CHUNK_FRAME_SIZE = 32, /* the framing of a chunk, plus the last chunk */
+    WORK_PER_BYTE = 2,     /* parsing a byte costs more than writing one */
 };
 
 /* The state of a connection, from the first byte of a request to the last of its reply. */
@@ -21,7 +21,7 @@ struct exchange {
     struct rf_rpc call;
     struct rf_http_parser parser;
     bool has_sent_head;
-    bool is_chunked; /* the reply is */
+    bool is_chunked; /* of the reply */
     bool is_last;
 };
 
@@ -36,7 +36,7 @@ struct run {
     uint64_t deadline_ns;
 };
 
-enum next { GO_ON, WAIT, CLOSE };
+enum next { CONTINUE, WAIT, CLOSE };
 
 static void end(struct rf_peer *peer)
 {
@@ -56,9 +56,9 @@ static void put(struct run *run, const char *text)
 static void put_head(struct run *run, struct exchange *exchange)
 {
     const struct rf_rpc *call = &exchange->call;
-    const bool is_old = exchange->parser.is_old;
+    const bool is_http10 = exchange->parser.is_http10;
     exchange->has_sent_head = true;
-    exchange->is_chunked = !call->reply.is_complete && !is_old;
+    exchange->is_chunked = !call->reply.is_complete && !is_http10;
     exchange->is_last = exchange->parser.wants_close || !call->request.is_complete ||
                         !call->reply.is_complete || run->context->is_stopping;
     put(run, "HTTP/1.1 ");
@@ -76,7 +76,7 @@ static void put_head(struct run *run, struct exchange *exchange)
     if (exchange->is_chunked) {
         put(run, "\r\nTransfer-Encoding: chunked");
     }
-    if (exchange->is_last || is_old) {
+    if (exchange->is_last || is_http10) {
         put(run, exchange->is_last ? "\r\nConnection: close" : "\r\nConnection: keep-alive");
     }
     put(run, "\r\n\r\n");
@@ -86,8 +86,8 @@ static void put_body(struct run *run, struct exchange *exchange)
 {
     struct rf_writer *body = &exchange->call.reply.body;
     RF_ASSERT(run->out_end - run->out > CHUNK_FRAME_SIZE);
-    const size_t room = (size_t)(run->out_end - run->out) - CHUNK_FRAME_SIZE;
-    const size_t size = rf_writer_size(body) < room ? rf_writer_size(body) : room;
+    const size_t space = (size_t)(run->out_end - run->out) - CHUNK_FRAME_SIZE;
+    const size_t size = rf_writer_size(body) < space ? rf_writer_size(body) : space;
     if (size == 0 || exchange->call.request.method == RF_HTTP_HEAD) {
         rf_writer_clear(body);
         return;
@@ -102,21 +102,21 @@ static void put_body(struct run *run, struct exchange *exchange)
     }
 }
 
-/* Between two requests. When the server stops, a request may be on its way: its reply says goodbye.
- */
+/* Runs between two requests. While the server stops, a request may still be in flight; its reply
+ * has "Connection: close". */
 static enum next begin(struct run *run)
 {
     const struct rf_service_context *context = run->context;
     const struct rf_slice first = {run->in,
                                    run->in_end - run->in < 2 ? (size_t)(run->in_end - run->in) : 2};
-    if (rf_scan_is(first, "\r\n")) { /* old clients send it after a body; it begins no request */
+    if (rf_scan_is(first, "\r\n")) { /* old clients send an extra CRLF after a body */
         run->in += first.size;
         run->work_size += first.size;
-        return GO_ON;
+        return CONTINUE;
     }
     if (first.size == 0 || rf_scan_is(first, "\r")) {
-        run->deadline_ns = context->is_stopping ? context->goodbye_ns : 0;
-        return context->is_stopping && context->now_ns >= context->goodbye_ns ? CLOSE : WAIT;
+        run->deadline_ns = context->is_stopping ? context->drain_end_ns : 0;
+        return context->is_stopping && context->now_ns >= context->drain_end_ns ? CLOSE : WAIT;
     }
     struct exchange *exchange = calloc(1, sizeof(*exchange));
     if (exchange == NULL) {
@@ -125,7 +125,7 @@ static enum next begin(struct run *run)
     }
     rf_rpc_init(&exchange->call, &run->peer->watcher, context);
     run->peer->state = exchange;
-    return GO_ON;
+    return CONTINUE;
 }
 
 static enum next read_request(struct run *run, struct exchange *exchange)
@@ -135,8 +135,7 @@ static enum next read_request(struct run *run, struct exchange *exchange)
     const size_t used =
         rf_http_parse(&exchange->parser, call, run->in, (size_t)(run->in_end - run->in));
     run->in += used;
-    if (!call->reply
-             .is_complete) { /* a refusal goes out at once; a body counts when it is decoded */
+    if (!call->reply.is_complete) { /* a body is charged when it is decoded */
         run->work_size +=
             WORK_PER_BYTE * (used - (rf_writer_size(&call->request.body) - body_size));
     }
@@ -145,16 +144,16 @@ static enum next read_request(struct run *run, struct exchange *exchange)
         put(run, "HTTP/1.1 100 Continue\r\n\r\n");
     }
     if (call->request.is_complete) {
-        return GO_ON;
+        return CONTINUE;
     }
-    const bool is_cut = used < RF_HTTP_STEP_SIZE; /* the connection keeps the rest of the input */
-    if (is_cut && run->in_end - run->in > RF_WRITER_SHORT_SIZE_MAX &&
-        rf_buffer_pool_is_short(run->context->pool)) {
+    const bool is_partial = used < RF_HTTP_STEP_SIZE; /* the connection buffers the rest */
+    if (is_partial && run->in_end - run->in > RF_WRITER_CRITICAL_SIZE_MAX &&
+        rf_buffer_pool_is_critical(run->context->pool)) {
         rf_rpc_fail_memory(call);
     }
     run->deadline_ns = rf_rpc_await_request(call, run->context);
     rf_counter_add(&run->context->counters->connections_closed_malformed, call->reply.is_complete);
-    return call->reply.is_complete || !is_cut ? GO_ON : WAIT;
+    return call->reply.is_complete || !is_partial ? CONTINUE : WAIT;
 }
 
 static enum next write_reply(struct run *run, struct exchange *exchange)
@@ -169,9 +168,9 @@ static enum next write_reply(struct run *run, struct exchange *exchange)
     }
     put_body(run, exchange);
     if (rf_writer_size(&call->reply.body) > 0 || rf_rpc_is_due(call, run->context)) {
-        return GO_ON;
+        return CONTINUE;
     }
-    if (!call->reply.is_complete) { /* the connection keeps what comes meanwhile */
+    if (!call->reply.is_complete) { /* the connection buffers pipelined requests */
         const bool is_flooded = run->in_end - run->in > RF_RPC_HEAD_SIZE_MAX;
         rf_counter_add(&run->context->counters->connections_closed_malformed, is_flooded);
         run->deadline_ns = call->wake_ns;
@@ -182,7 +181,7 @@ static enum next write_reply(struct run *run, struct exchange *exchange)
     }
     const bool is_last = exchange->is_last;
     end(run->peer);
-    return is_last ? CLOSE : GO_ON;
+    return is_last ? CLOSE : CONTINUE;
 }
 
 static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_service_context *context,
@@ -195,8 +194,8 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_servic
                       .in_end = in + in_size,
                       .out = (char *)out,
                       .out_end = (char *)out + out_size};
-    enum next next = GO_ON;
-    while (next == GO_ON && run.out_end - run.out >= STEP_ROOM &&
+    enum next next = CONTINUE;
+    while (next == CONTINUE && run.out_end - run.out >= STEP_SPACE &&
            run.work_size < RF_RPC_TURN_SIZE) {
         struct exchange *exchange = peer->state;
         if (exchange == NULL) {
@@ -211,22 +210,24 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_servic
         .consumed = (size_t)(run.in - in),
         .written = (size_t)(run.out - (char *)out),
         .answered = run.answered,
-        .need = next == GO_ON ? STEP_ROOM : 0,
+        .need = next == CONTINUE ? STEP_SPACE : 0,
         .deadline_ns = next == WAIT ? run.deadline_ns : 0,
-        .is_turn_over = next == GO_ON && run.work_size >= RF_RPC_TURN_SIZE,
+        .is_turn_over = next == CONTINUE && run.work_size >= RF_RPC_TURN_SIZE,
     };
-    return next == GO_ON ? RF_PROTOCOL_ROOM : next == WAIT ? RF_PROTOCOL_MORE : RF_PROTOCOL_CLOSE;
+    return next == CONTINUE ? RF_PROTOCOL_NEED_OUTPUT
+           : next == WAIT   ? RF_PROTOCOL_NEED_INPUT
+                            : RF_PROTOCOL_CLOSE;
 }
 
-enum rf_protocol_status rf_http_tell(struct rf_peer *peer, const struct rf_service_context *context,
-                                     uint8_t *out, size_t out_size,
-                                     struct rf_protocol_result *ret_result)
+enum rf_protocol_status rf_http_notify(struct rf_peer *peer,
+                                       const struct rf_service_context *context, uint8_t *out,
+                                       size_t out_size, struct rf_protocol_result *ret_result)
 {
     (void)out;
     (void)out_size;
     rf_rpcs_wake(&peer->watcher, context->watches);
     *ret_result = (struct rf_protocol_result){.deadline_ns = context->now_ns};
-    return RF_PROTOCOL_MORE;
+    return RF_PROTOCOL_NEED_INPUT;
 }
 
-const struct rf_protocol rf_http_protocol = {.feed = feed, .tell = rf_http_tell, .end = end};
+const struct rf_protocol rf_http_protocol = {.feed = feed, .notify = rf_http_notify, .end = end};

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * http.h - the server's side of HTTP/1.1: one call after the other. An idle connection has no
- * state.
+ * http.h - the server side of HTTP/1.1, one call at a time. An idle connection has no state.
  */
 #ifndef RF_NET_PROTOCOL_HTTP_HTTP_H
 #define RF_NET_PROTOCOL_HTTP_HTTP_H
@@ -11,9 +10,9 @@
 
 extern const struct rf_protocol rf_http_protocol;
 
-/* `tell` of both versions of HTTP: it wakes the calls, and leaves the writing to `feed`. */
-enum rf_protocol_status rf_http_tell(struct rf_peer *peer, const struct rf_service_context *context,
-                                     uint8_t *out, size_t out_size,
-                                     struct rf_protocol_result *ret_result);
+/* `notify` of both versions of HTTP: it wakes the calls, and leaves the writing to `feed`. */
+enum rf_protocol_status rf_http_notify(struct rf_peer *peer,
+                                       const struct rf_service_context *context, uint8_t *out,
+                                       size_t out_size, struct rf_protocol_result *ret_result);
 
 #endif

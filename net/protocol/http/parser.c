@@ -53,7 +53,7 @@ static bool are_extensions(struct rf_slice text)
     return text.size == 0;
 }
 
-/* "/path" also of "http://host/path", which clients send to a proxy. */
+/* Reduces the absolute form "http://host/path" to "/path" (RFC 9112, 3.2.2). */
 static struct rf_slice without_host(struct rf_slice target)
 {
     if (!rf_scan_skip(&target, "http://")) {
@@ -76,8 +76,8 @@ static void take_request_line(struct rf_http_parser *parser, struct rf_rpc *call
                     RF_SCAN_QUOTED(line));
         return;
     }
-    parser->is_old = parser->wants_close = rf_scan_is(version, "1.0");
-    if (!parser->is_old && !rf_scan_is(version, "1.1")) {
+    parser->is_http10 = parser->wants_close = rf_scan_is(version, "1.0");
+    if (!parser->is_http10 && !rf_scan_is(version, "1.1")) {
         rf_rpc_fail_http(call, 505, "HTTP version %s: allowed are 1.1 and 1.0",
                          RF_SCAN_QUOTED(version));
         return;
@@ -94,11 +94,11 @@ static void take_length(struct rf_http_parser *parser, struct rf_rpc *call, stru
     if (parser->has_length) {
         rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT,
                     "the body has two lengths; send one Content-Length or one Transfer-Encoding");
-    } else if (is_coding && (parser->is_old || !rf_scan_is_like(value, "chunked"))) {
+    } else if (is_coding && (parser->is_http10 || !rf_scan_is_nocase(value, "chunked"))) {
         rf_rpc_fail(call, RF_CODE_UNIMPLEMENTED,
                     "Transfer-Encoding %s: allowed is chunked, in HTTP/1.1", RF_SCAN_QUOTED(value));
     } else if (!is_coding && (!rf_scan_number(&rest, 10, &parser->left) || rest.size > 0)) {
-        rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT, "Content-Length %s is no number of bytes",
+        rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT, "Content-Length %s is not a number",
                     RF_SCAN_QUOTED(value));
     }
     parser->has_length = true;
@@ -108,26 +108,26 @@ static void take_length(struct rf_http_parser *parser, struct rf_rpc *call, stru
 static void take_header(struct rf_http_parser *parser, struct rf_rpc *call, struct rf_slice name,
                         struct rf_slice value)
 {
-    if (rf_scan_is_like(name, "host")) {
+    if (rf_scan_is_nocase(name, "host")) {
         if (parser->has_host) {
-            rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT, "the header Host comes twice");
+            rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT, "the Host header appears twice");
         }
         parser->has_host = true;
         rf_rpc_add_header(call, name, value);
-    } else if (rf_scan_is_like(name, "content-length")) {
+    } else if (rf_scan_is_nocase(name, "content-length")) {
         take_length(parser, call, value, false);
-    } else if (rf_scan_is_like(name, "transfer-encoding")) {
+    } else if (rf_scan_is_nocase(name, "transfer-encoding")) {
         take_length(parser, call, value, true);
-    } else if (rf_scan_is_like(name, "connection")) {
+    } else if (rf_scan_is_nocase(name, "connection")) {
         parser->has_close |= rf_scan_has_item(value, "close");
         parser->wants_close =
             parser->has_close || (parser->wants_close && !rf_scan_has_item(value, "keep-alive"));
-    } else if (rf_scan_is_like(name, "expect")) {
-        if (!rf_scan_is_like(value, "100-continue")) {
+    } else if (rf_scan_is_nocase(name, "expect")) {
+        if (!rf_scan_is_nocase(value, "100-continue")) {
             rf_rpc_fail_http(call, 417, "Expect %s: allowed is 100-continue",
                              RF_SCAN_QUOTED(value));
         }
-        parser->has_expect = !parser->is_old;
+        parser->has_expect = !parser->is_http10;
     } else {
         rf_rpc_add_header(call, name, value);
     }
@@ -145,15 +145,15 @@ static void take_field(struct rf_http_parser *parser, struct rf_rpc *call, struc
     if (name.size == line.size || !is_token(name)) {
         rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT, "the header %s is not NAME: VALUE",
                     RF_SCAN_QUOTED(line));
-    } else if (parser->step == HEADER) { /* trailers mean nothing to us */
+    } else if (parser->step == HEADER) { /* trailers are ignored */
         take_header(parser, call, name, rf_scan_trim(value));
     }
 }
 
 static void end_head(struct rf_http_parser *parser, struct rf_rpc *call)
 {
-    if (!parser->has_host && !parser->is_old) {
-        rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT, "the header Host is missing");
+    if (!parser->has_host && !parser->is_http10) {
+        rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT, "the Host header is missing");
     } else if (!parser->is_chunked && parser->left == 0) {
         rf_rpc_end_request(call);
     } else if (rf_rpc_admit_body(call, parser->left)) {
@@ -182,7 +182,7 @@ static void take_line(struct rf_http_parser *parser, struct rf_rpc *call, struct
         take_chunk_size(parser, call, line);
     } else if (parser->step == CHUNK_END) {
         if (line.size > 0) {
-            rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT, "a chunk is longer than its size says");
+            rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT, "a chunk is longer than its declared size");
         }
         parser->step = CHUNK_SIZE;
     } else if (line.size > 0) {
@@ -195,7 +195,7 @@ static void take_line(struct rf_http_parser *parser, struct rf_rpc *call, struct
     }
 }
 
-/* Returns the size of the first line; 0: its end has not come. */
+/* Returns the size of the first line, or 0 if it is incomplete. */
 static size_t read_line(struct rf_http_parser *parser, struct rf_rpc *call, const uint8_t *in,
                         size_t in_size)
 {

@@ -43,10 +43,10 @@ static bool take_regular(struct rf_http2_block *block, struct rf_http2_stream *s
     if (!nghttp2_check_header_name(name.data, name.size) || rf_scan_is(name, "connection") ||
         rf_scan_is(name, "keep-alive") || rf_scan_is(name, "proxy-connection") ||
         rf_scan_is(name, "transfer-encoding") || rf_scan_is(name, "upgrade") ||
-        (rf_scan_is(name, "te") && !rf_scan_is_like(value, "trailers"))) {
+        (rf_scan_is(name, "te") && !rf_scan_is_nocase(value, "trailers"))) {
         return false;
     }
-    if (block->is_trailer) { /* trailers mean nothing to us */
+    if (block->is_trailer) { /* trailers are ignored */
         return true;
     }
     if (rf_scan_is(name, "content-length")) {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * block.h - validates the decoded fields of a request (RFC 9113, 8.2 and 8.3), and copies them into
- * its call. README.md says why libnghttp2's own validation is turned off.
+ * its call. docs/internals/server.md explains why libnghttp2's own validation is turned off.
  */
 #ifndef RF_NET_PROTOCOL_HTTP2_BLOCK_H
 #define RF_NET_PROTOCOL_HTTP2_BLOCK_H

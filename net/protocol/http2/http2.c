@@ -8,10 +8,10 @@
 #include "net/service/lookup.h"
 
 enum {
-    REQUESTS_SIZE_MAX = 2 * RF_GRPC_MESSAGE_SIZE_MAX, /* that one connection keeps */
-    STREAMS_SHORT_MAX = 8, /* that a connection may keep open while buffers are short */
-    JOIN_WAIT_MS = 2000,   /* from the start; clients of the Go registry give a call 5 s */
-    JOIN_LOOK_MS = 20,
+    REQUESTS_SIZE_MAX = 2 * RF_GRPC_MESSAGE_SIZE_MAX, /* buffered per connection */
+    STREAMS_CRITICAL_MAX = 8, /* open per connection while the pool is critical */
+    JOIN_WAIT_MS = 2000,      /* from the start; clients of the Go registry time out after 5 s */
+    JOIN_POLL_MS = 20,
 };
 
 /* One pass over the streams that stay open. */
@@ -21,7 +21,7 @@ struct pass {
     uint64_t deadline_ns; /* 0: another pass is needed at once */
 };
 
-/* Ends a stream whose client is late. Returns when to look again. */
+/* Resets a stream whose client has timed out. Returns the stream's next deadline. */
 static uint64_t expire(struct rf_http2_session *session, struct rf_http2_stream *stream)
 {
     const struct rf_service_context *context = session->context;
@@ -30,12 +30,12 @@ static uint64_t expire(struct rf_http2_session *session, struct rf_http2_stream 
     if (call->reply.is_complete || stream->unsent_size > 0) {
         nghttp2_session *nghttp2 = session->nghttp2;
         const bool is_sent = nghttp2_session_get_stream_local_close(nghttp2, stream->id) == 1;
-        /* With an open window of its own it only waits for its turn. */
-        const bool is_in_line =
-            !is_sent && session->moved_ns > stream->moved_ns &&
+        /* If its own window is open, it is only waiting for other streams. */
+        const bool is_queued =
+            !is_sent && session->progress_ns > stream->progress_ns &&
             nghttp2_session_get_stream_remote_window_size(nghttp2, stream->id) > 0;
         const uint64_t end_ns =
-            (is_in_line ? session->moved_ns : stream->moved_ns) + context->timeout_ns;
+            (is_queued ? session->progress_ns : stream->progress_ns) + context->timeout_ns;
         if (context->now_ns < end_ns) {
             return end_ns;
         }
@@ -43,7 +43,7 @@ static uint64_t expire(struct rf_http2_session *session, struct rf_http2_stream 
         return UINT64_MAX;
     }
     if (!call->request.is_complete && call->reply.status == 0) {
-        /* Only whole headers tell which form the error must have. */
+        /* The format of the error depends on headers that may not have arrived yet. */
         return session->block_id == stream->id ? UINT64_MAX : rf_rpc_await_request(call, context);
     }
     return call->wake_ns > context->now_ns ? call->wake_ns
@@ -55,10 +55,10 @@ static void limit(struct rf_http2_session *session, struct rf_http2_stream *stre
 {
     const struct rf_rpc_request *request = &stream->call.request;
     const size_t size = rf_writer_size(&request->head) + rf_writer_size(&request->body);
-    /* Watches do not count: none begins while buffers are scarce. */
-    const bool is_one_too_many = stream->call.watch == NULL && ++pass->count > STREAMS_SHORT_MAX &&
-                                 rf_buffer_pool_is_short(session->context->pool);
-    if (is_one_too_many || pass->requests_size + size > REQUESTS_SIZE_MAX) {
+    /* Watches are exempt: none starts while buffers are low. */
+    const bool is_over_limit = stream->call.watch == NULL && ++pass->count > STREAMS_CRITICAL_MAX &&
+                               rf_buffer_pool_is_critical(session->context->pool);
+    if (is_over_limit || pass->requests_size + size > REQUESTS_SIZE_MAX) {
         stream->call.reply.code = RF_CODE_RESOURCE_EXHAUSTED;
         rf_http2_reset(session, stream,
                        stream->is_submitted ? NGHTTP2_ENHANCE_YOUR_CALM : NGHTTP2_REFUSED_STREAM);
@@ -68,17 +68,17 @@ static void limit(struct rf_http2_session *session, struct rf_http2_stream *stre
     }
 }
 
-/* Serves all streams, the oldest first, and holds them to the limits. Returns the next deadline; 0:
- * call it again. */
-static uint64_t tend_streams(struct rf_http2_session *session)
+/* Serves all streams, oldest first, and enforces the limits. Returns the next deadline, or 0 if
+ * another pass is needed. */
+static uint64_t serve_streams(struct rf_http2_session *session)
 {
     struct pass pass = {.deadline_ns = UINT64_MAX};
     session->next = RF_LIST_FIRST(&session->streams, struct rf_http2_stream, link);
-    while (session->next != NULL && rf_http2_can_go_on(session)) {
+    while (session->next != NULL && rf_http2_can_continue(session)) {
         struct rf_http2_stream *stream = session->next;
         session->next = RF_LIST_NEXT(stream, struct rf_http2_stream, link);
         const size_t unsent_size = session->unsent_size;
-        if (rf_http2_serve(session, stream) && rf_http2_can_go_on(session)) {
+        if (rf_http2_serve(session, stream) && rf_http2_can_continue(session)) {
             limit(session, stream, &pass);
         }
         if (session->unsent_size < unsent_size) { /* an older call may have waited for that */
@@ -88,58 +88,57 @@ static uint64_t tend_streams(struct rf_http2_session *session)
     return pass.deadline_ns;
 }
 
-/* The first GOAWAY refuses no call, since some clients do not repeat a refused one. The second
- * names the last call. Returns when to go on. */
-static uint64_t say_goodbye(struct rf_http2_session *session)
+/* Graceful shutdown (RFC 9113, 6.8). The first GOAWAY refuses no stream, because some clients do
+ * not retry refused ones. The second names the last stream. Returns the next deadline. */
+static uint64_t send_goaways(struct rf_http2_session *session)
 {
     const struct rf_service_context *context = session->context;
     nghttp2_session *nghttp2 = session->nghttp2;
-    if (session->goaways_count == 0 && rf_http2_can_go_on(session)) {
+    if (session->goaways_count == 0 && rf_http2_can_continue(session)) {
         rf_http2_flush(session, nghttp2_submit_shutdown_notice(nghttp2));
         session->goaways_count++;
     }
-    if (session->goaways_count == 1 && context->now_ns >= context->goodbye_ns &&
-        rf_http2_can_go_on(session)) {
+    if (session->goaways_count == 1 && context->now_ns >= context->drain_end_ns &&
+        rf_http2_can_continue(session)) {
         const int32_t last_id = nghttp2_session_get_last_proc_stream_id(nghttp2);
         rf_http2_flush(session, nghttp2_submit_goaway(nghttp2, NGHTTP2_FLAG_NONE, last_id,
                                                       NGHTTP2_NO_ERROR, NULL, 0));
         session->goaways_count++;
     }
-    return session->goaways_count == 1 ? context->goodbye_ns : UINT64_MAX;
+    return session->goaways_count == 1 ? context->drain_end_ns : UINT64_MAX;
 }
 
-/* A client that stops within a frame or within headers holds memory, and none of its streams can go
- * on. Returns when to look again. */
-static uint64_t await_rest(struct rf_http2_session *session)
+/* A client that stalls within a frame or header block holds memory and blocks all its streams.
+ * Returns the deadline for the rest. */
+static uint64_t await_partial_frame(struct rf_http2_session *session)
 {
     const struct rf_service_context *context = session->context;
-    if (session->cut_ns == 0) {
-        session->cut_ns = context->now_ns;
+    if (session->partial_ns == 0) {
+        session->partial_ns = context->now_ns;
     }
-    const uint64_t end_ns = session->cut_ns + context->timeout_ns;
+    const uint64_t end_ns = session->partial_ns + context->timeout_ns;
     if (context->now_ns >= end_ns) {
-        rf_http2_fail(session, NGHTTP2_ENHANCE_YOUR_CALM,
-                      "the rest of a frame or of the headers did not come");
+        rf_http2_fail(session, NGHTTP2_ENHANCE_YOUR_CALM, "timed out in a frame or header block");
     }
     return end_ns;
 }
 
-/* Takes frames and answers their calls, as far as the room and the turn allow. Returns a deadline.
- */
+/* Processes frames and answers their calls, until the output is full or the turn is over. Returns a
+ * deadline. */
 static uint64_t take_frames(struct rf_http2_session *session, const uint8_t *in, size_t in_size,
                             struct rf_protocol_result *result)
 {
-    while (rf_http2_can_go_on(session) && !rf_http2_is_turn_over(session)) {
+    while (rf_http2_can_continue(session) && !rf_http2_is_turn_over(session)) {
         const size_t left = in_size - result->consumed;
         result->need = rf_http2_need(session, in + result->consumed, left);
         if (result->need > left) {
-            return left > 0 || session->block_id != 0 ? await_rest(session) : UINT64_MAX;
+            return left > 0 || session->block_id != 0 ? await_partial_frame(session) : UINT64_MAX;
         }
         struct rf_http2_stream *stream =
             rf_http2_receive(session, in + result->consumed, result->need);
         result->consumed += result->need;
         if (session->block_id == 0) {
-            session->cut_ns = 0;
+            session->partial_ns = 0;
         }
         if (stream != NULL) {
             (void)rf_http2_serve(session, stream);
@@ -148,14 +147,15 @@ static uint64_t take_frames(struct rf_http2_session *session, const uint8_t *in,
     return UINT64_MAX;
 }
 
-static enum rf_protocol_status converse(struct rf_http2_session *session, const uint8_t *in,
-                                        size_t in_size, struct rf_protocol_result *result)
+static enum rf_protocol_status serve_session(struct rf_http2_session *session, const uint8_t *in,
+                                             size_t in_size, struct rf_protocol_result *result)
 {
     /* A backlog of DATA would fill the output, and keep resets, PINGs and our GOAWAY waiting. */
     session->is_data_paused = session->unsent_size > 0;
     rf_http2_flush(session, 0); /* our SETTINGS, or what did not fit before */
     /* Before streams end, so that their clients start the next ones elsewhere. */
-    const uint64_t goodbye_ns = session->context->is_stopping ? say_goodbye(session) : UINT64_MAX;
+    const uint64_t drain_end_ns =
+        session->context->is_stopping ? send_goaways(session) : UINT64_MAX;
     session->work_size = 0;
     const uint64_t rest_ns = take_frames(session, in, in_size, result);
     const bool has_read_enough = rf_http2_is_turn_over(session);
@@ -164,10 +164,10 @@ static enum rf_protocol_status converse(struct rf_http2_session *session, const 
     session->work_size = 0; /* new calls must not starve the streams that wait */
     uint64_t deadline_ns;
     do {
-        deadline_ns = tend_streams(session);
+        deadline_ns = serve_streams(session);
     } while (deadline_ns == 0);
     /* libnghttp2 stops reading when no stream is left after a final GOAWAY of either side. */
-    if (rf_http2_can_go_on(session) && !nghttp2_session_want_read(session->nghttp2)) {
+    if (rf_http2_can_continue(session) && !nghttp2_session_want_read(session->nghttp2)) {
         if (session->goaways_count < 2) {
             rf_http2_flush(session,
                            nghttp2_session_terminate_session(session->nghttp2, NGHTTP2_NO_ERROR));
@@ -178,18 +178,18 @@ static enum rf_protocol_status converse(struct rf_http2_session *session, const 
         return RF_PROTOCOL_CLOSE;
     }
     result->is_turn_over = has_read_enough || rf_http2_is_turn_over(session);
-    if (result->is_turn_over || !rf_http2_has_room(session)) {
-        result->need = RF_HTTP2_STEP_ROOM;
-        return RF_PROTOCOL_ROOM;
+    if (result->is_turn_over || !rf_http2_has_space(session)) {
+        result->need = RF_HTTP2_STEP_SPACE;
+        return RF_PROTOCOL_NEED_OUTPUT;
     }
-    deadline_ns = rf_earlier(deadline_ns, rf_earlier(goodbye_ns, rest_ns));
+    deadline_ns = rf_earlier(deadline_ns, rf_earlier(drain_end_ns, rest_ns));
     result->deadline_ns = deadline_ns == UINT64_MAX ? 0 : deadline_ns;
-    return RF_PROTOCOL_MORE;
+    return RF_PROTOCOL_NEED_INPUT;
 }
 
-/* A gRPC client uses a connection as soon as it has our SETTINGS, and does not repeat a call that
- * got UNAVAILABLE. So the SETTINGS wait for the join, and the client stays with other registries.
- * The input waits too, as long as it is small. */
+/* A gRPC client uses a connection as soon as it has our SETTINGS, and does not retry UNAVAILABLE.
+ * So the SETTINGS are delayed until the join, which keeps the client on other registries. Its input
+ * is buffered meanwhile, as long as it is small. */
 static bool waits_for_join(const struct rf_service_context *context, size_t in_size)
 {
     return rf_service_is_starting(context, JOIN_WAIT_MS * RF_MS) &&
@@ -216,12 +216,12 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_servic
 {
     if (peer->state == NULL && waits_for_join(context, in_size)) {
         *ret_result =
-            (struct rf_protocol_result){.deadline_ns = context->now_ns + JOIN_LOOK_MS * RF_MS};
-        return RF_PROTOCOL_MORE;
+            (struct rf_protocol_result){.deadline_ns = context->now_ns + JOIN_POLL_MS * RF_MS};
+        return RF_PROTOCOL_NEED_INPUT;
     }
-    *ret_result = (struct rf_protocol_result){.need = RF_HTTP2_STEP_ROOM};
-    if (out_size < RF_HTTP2_STEP_ROOM) {
-        return RF_PROTOCOL_ROOM;
+    *ret_result = (struct rf_protocol_result){.need = RF_HTTP2_STEP_SPACE};
+    if (out_size < RF_HTTP2_STEP_SPACE) {
+        return RF_PROTOCOL_NEED_OUTPUT;
     }
     if (peer->state == NULL && (peer->state = begin()) == NULL) {
         rf_counter_add(&context->counters->connections_closed_memory, 1);
@@ -233,7 +233,7 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_servic
     session->out = out;
     session->out_end = out + out_size;
     session->answered = 0;
-    const enum rf_protocol_status status = converse(session, in, in_size, ret_result);
+    const enum rf_protocol_status status = serve_session(session, in, in_size, ret_result);
     ret_result->written = (size_t)(session->out - out);
     ret_result->answered = session->answered;
     return status;
@@ -246,4 +246,4 @@ static void end(struct rf_peer *peer)
 }
 
 const struct rf_protocol rf_http2_protocol = {
-    .feed = feed, .tell = rf_http_tell, .end = end, .has_no_idle_timeout = true};
+    .feed = feed, .notify = rf_http_notify, .end = end, .has_no_idle_timeout = true};

@@ -7,13 +7,13 @@
 
 enum {
     FIELD_OVERHEAD = 32, /* RFC 9113, 6.5.2 */
-    /* Decoded. Above RF_RPC_HEAD_SIZE_MAX the call fails, above this size the connection. */
+    /* Decoded size. Above RF_RPC_HEAD_SIZE_MAX the call fails; above this, the connection. */
     BLOCK_SIZE_MAX = 4 * RF_RPC_HEAD_SIZE_MAX,
-    /* What counts against the turn. One full receive of any frames but large DATA ends it. */
+    /* Costs charged to the turn. A full receive buffer of any frames except large DATA ends it. */
     WORK_PER_FRAME = 32,
     WORK_PER_BYTE = 2,
     WORK_PER_SETTINGS = RF_HTTP2_STREAMS_MAX, /* it may change the window of each stream */
-    HEADER_BYTES_PER_WORK = 16,               /* decoded ones: a byte can stand for 4 KiB */
+    HEADER_BYTES_PER_WORK = 16, /* of decoded bytes; one input byte can expand to 4 KiB */
 };
 
 static int on_begin_headers(nghttp2_session *nghttp2, const nghttp2_frame *frame, void *user)
@@ -39,7 +39,7 @@ static int on_header(nghttp2_session *nghttp2, const nghttp2_frame *frame, const
     session->work_size += size / HEADER_BYTES_PER_WORK;
     session->block.size += size;
     if (session->block.size > BLOCK_SIZE_MAX) {
-        rf_http2_fail(session, NGHTTP2_ENHANCE_YOUR_CALM, "the headers have too many bytes");
+        rf_http2_fail(session, NGHTTP2_ENHANCE_YOUR_CALM, "the header block is too large");
         return NGHTTP2_ERR_CALLBACK_FAILURE;
     }
     struct rf_http2_stream *stream = rf_http2_find(session, frame->hd.stream_id);
@@ -76,9 +76,10 @@ static bool end_part(const struct rf_http2_session *session, struct rf_http2_str
             rf_rpc_refuse_head(&stream->call, 431);
         }
     }
-    /* curl cuts a body short when it gets a refusal. */
-    const bool is_cut = is_last && stream->received_size < stream->length && !stream->is_submitted;
-    if (is_cut || (stream->has_length && stream->received_size > stream->length)) {
+    /* curl truncates a body when it receives an error reply. */
+    const bool is_partial =
+        is_last && stream->received_size < stream->length && !stream->is_submitted;
+    if (is_partial || (stream->has_length && stream->received_size > stream->length)) {
         return false;
     }
     if (is_last) {
@@ -128,7 +129,7 @@ size_t rf_http2_need(const struct rf_http2_session *session, const uint8_t *in, 
 struct rf_http2_stream *rf_http2_receive(struct rf_http2_session *session, const uint8_t *in,
                                          size_t size)
 {
-    RF_ASSERT(rf_http2_can_go_on(session));
+    RF_ASSERT(rf_http2_can_continue(session));
     int32_t id = 0;
     if (session->has_preface) { /* no callback reports the frames that libnghttp2 ignores */
         const uint8_t type = in[3];

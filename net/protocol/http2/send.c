@@ -31,13 +31,13 @@ static void add_grpc_status(struct headers *headers, const struct rf_rpc_reply *
 }
 
 /* Call it when the reply has grown or was sent. */
-static void note_progress(struct rf_http2_session *session, struct rf_http2_stream *stream)
+static void record_progress(struct rf_http2_session *session, struct rf_http2_stream *stream)
 {
     RF_ASSERT(session->unsent_size >= stream->unsent_size);
     session->unsent_size -= stream->unsent_size;
     stream->unsent_size = rf_writer_size(&stream->call.reply.body);
     session->unsent_size += stream->unsent_size;
-    stream->moved_ns = session->context->now_ns;
+    stream->progress_ns = session->context->now_ns;
 }
 
 /* Chooses the size of the next DATA frame, which on_send_data then writes. libnghttp2's own buffer
@@ -54,11 +54,11 @@ static ssize_t on_read_body(nghttp2_session *nghttp2, int32_t id, uint8_t *buffe
         stream->is_deferred = true;
         return NGHTTP2_ERR_DEFERRED;
     }
-    if (session->is_data_paused || !rf_http2_can_go_on(session)) {
+    if (session->is_data_paused || !rf_http2_can_continue(session)) {
         return NGHTTP2_ERR_PAUSE;
     }
-    const size_t room = (size_t)(session->out_end - session->out) - RF_HTTP2_HEAD_SIZE;
-    const size_t size_max = room < window ? room : window;
+    const size_t space = (size_t)(session->out_end - session->out) - RF_HTTP2_HEAD_SIZE;
+    const size_t size_max = space < window ? space : window;
     *flags |= NGHTTP2_DATA_FLAG_NO_COPY;
     if (size > size_max) {
         return (ssize_t)size_max;
@@ -89,8 +89,8 @@ static int on_send_data(nghttp2_session *nghttp2, nghttp2_frame *frame, const ui
     session->out = mempcpy(session->out, head, RF_HTTP2_HEAD_SIZE);
     session->out = mempcpy(session->out, rf_writer_data(body), size);
     rf_writer_consume(body, size);
-    note_progress(session, stream);
-    session->moved_ns = session->context->now_ns;
+    record_progress(session, stream);
+    session->progress_ns = session->context->now_ns;
     return 0;
 }
 
@@ -137,26 +137,26 @@ static int resume_reply(struct rf_http2_session *session, struct rf_http2_stream
 
 static bool may_answer(const struct rf_http2_session *session)
 {
-    const bool is_scarce = rf_buffer_pool_is_scarce(session->context->pool);
+    const bool is_low = rf_buffer_pool_is_low(session->context->pool);
     return !rf_http2_is_turn_over(session) &&
-           session->unsent_size < (is_scarce ? 1 : RF_HTTP2_UNSENT_SIZE_MAX);
+           session->unsent_size < (is_low ? 1 : RF_HTTP2_UNSENT_SIZE_MAX);
 }
 
 bool rf_http2_serve(struct rf_http2_session *session, struct rf_http2_stream *stream)
 {
     const int32_t id = stream->id;
-    while (stream != NULL && rf_http2_can_go_on(session)) {
+    while (stream != NULL && rf_http2_can_continue(session)) {
         const struct rf_rpc_reply *reply = &stream->call.reply;
         const bool has_more = reply->is_complete || rf_writer_size(&reply->body) > 0;
         if (stream->is_submitted ? stream->is_deferred && has_more : reply->status != 0) {
             const int result =
                 (stream->is_submitted ? resume_reply : submit_reply)(session, stream);
-            note_progress(session, stream);
+            record_progress(session, stream);
             rf_http2_flush(session, result);
             stream = session->has_failed ? NULL : rf_http2_find(session, id);
         } else if (rf_rpc_is_due(&stream->call, session->context) && may_answer(session)) {
             session->work_size += rf_api_answer(&stream->call, session->context);
-            note_progress(session, stream);
+            record_progress(session, stream);
         } else {
             break;
         }

@@ -7,13 +7,13 @@
 
 #include "net/protocol/http2/session.h"
 
-/* Unsent replies of a client that opens no window. From this size on, its other calls wait. */
+/* Limit on a connection's unsent replies. Above it, its other calls wait. */
 enum { RF_HTTP2_UNSENT_SIZE_MAX = 1024 * 1024 };
 
 void rf_http2_set_send_callbacks(nghttp2_session_callbacks *callbacks);
 
-/* Goes as far as the request, the room, the turn and the windows allow. Returns false if the stream
- * was freed or the session has failed. */
+/* Advances a stream as far as its request, the output, the turn and flow control allow. Returns
+ * false if the stream was freed or the session has failed. */
 bool rf_http2_serve(struct rf_http2_session *session, struct rf_http2_stream *stream);
 
 #endif

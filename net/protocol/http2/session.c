@@ -6,14 +6,14 @@
 #include "core/value/bytes.h"
 
 enum {
-    /* Our windows never hold a client back: each frame is taken at once, and bodies have limits. */
+    /* Our windows never block a client: each frame is consumed at once, and bodies have limits. */
     WINDOW_SIZE = 1 << 30,
     DEFLATE_TABLE_SIZE = 512, /* enough for the headers that replies repeat */
     /* libnghttp2 counts frames that it ignores, in some versions also DATA in flight to a stream
-     * that we have reset. Allow a whole message on each stream. */
+     * that we have reset. Allow one maximum-size message per stream. */
     GLITCHES_BURST = RF_HTTP2_STREAMS_MAX * (RF_GRPC_MESSAGE_SIZE_MAX / RF_HTTP2_PAYLOAD_SIZE_MAX),
     GLITCHES_PER_S = 10000,
-    WORK_PER_RESET = RF_HTTP2_TURN_SIZE / 16, /* calls that are given up get short turns */
+    WORK_PER_RESET = RF_HTTP2_TURN_SIZE / 16, /* resets shorten the turn */
 };
 
 /* ---- streams ---- */
@@ -111,10 +111,10 @@ static ssize_t on_send(nghttp2_session *nghttp2, const uint8_t *frame, size_t si
     (void)nghttp2;
     (void)flags;
     struct rf_http2_session *session = user;
-    if (!rf_http2_can_go_on(session)) {
+    if (!rf_http2_can_continue(session)) {
         return NGHTTP2_ERR_WOULDBLOCK;
     }
-    RF_ASSERT(size <= RF_HTTP2_STEP_ROOM);
+    RF_ASSERT(size <= RF_HTTP2_STEP_SPACE);
     session->out = mempcpy(session->out, frame, size);
     return (ssize_t)size;
 }

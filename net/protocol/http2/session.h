@@ -11,7 +11,7 @@
 #include "net/rpc/call.h"
 
 enum {
-    /* A connection that has all the watches that it may have can make as many other calls. */
+    /* A connection at its watch limit can still make as many other calls. */
     RF_HTTP2_STREAMS_MAX = 2 * RF_WATCHES_CONNECTION_MAX,
     /* Each missed deadline is a reset, and a busy channel misses thousands in one bad second. */
     RF_HTTP2_RESETS_BURST = 10000,
@@ -19,9 +19,9 @@ enum {
 
     RF_HTTP2_HEAD_SIZE = 9,            /* of a frame */
     RF_HTTP2_PAYLOAD_SIZE_MAX = 16384, /* the default of SETTINGS_MAX_FRAME_SIZE */
-    /* Free output that holds any frame except DATA, which is cut to fit. */
-    RF_HTTP2_STEP_ROOM = 4 * RF_RPC_FIELDS_SIZE_MAX,
-    /* Some 60 lookups: one connection carries the calls of many threads. */
+    /* Output space that holds any frame except DATA, which is split to fit. */
+    RF_HTTP2_STEP_SPACE = 4 * RF_RPC_FIELDS_SIZE_MAX,
+    /* About 60 lookups: one connection carries the calls of many threads. */
     RF_HTTP2_TURN_SIZE = 2 * RF_RPC_TURN_SIZE,
 };
 
@@ -34,8 +34,8 @@ struct rf_http2_stream {
     uint64_t received_size; /* of the body */
     bool is_submitted;      /* libnghttp2 has the headers of the reply */
     bool is_deferred;       /* libnghttp2 waits for more of the body */
-    size_t unsent_size;     /* its part of the session's */
-    uint64_t moved_ns;      /* when its reply last grew or was sent */
+    size_t unsent_size;     /* its share of the session's unsent_size */
+    uint64_t progress_ns;   /* when its reply last grew or was sent */
 };
 
 /* The header block that is being decoded. */
@@ -52,11 +52,11 @@ struct rf_http2_session {
     struct rf_http2_stream *next; /* of a loop over `streams`; it advances if that one closes */
     int32_t block_id;             /* the stream whose header block is incomplete; 0: none */
     struct rf_http2_block block;
-    uint64_t resets_ns; /* when all resets so far are forgiven */
-    size_t unsent_size; /* of all replies */
-    uint64_t moved_ns;  /* when DATA was last sent */
-    uint64_t cut_ns;    /* since when the rest of a frame or of headers is missing; 0: none is */
-    unsigned goaways_count; /* of the two that a stop sends */
+    uint64_t resets_ns;     /* when the reset rate limiter's bucket is empty again */
+    size_t unsent_size;     /* of all replies */
+    uint64_t progress_ns;   /* when DATA was last sent */
+    uint64_t partial_ns;    /* since when a frame or header block has been incomplete; 0: none is */
+    unsigned goaways_count; /* sent so far, of the two in a graceful shutdown */
     bool has_preface;
     bool has_failed; /* a GOAWAY with an error was written; `nghttp2` must not be used any more */
 
@@ -84,16 +84,16 @@ static inline struct rf_http2_stream *rf_http2_find(const struct rf_http2_sessio
     return nghttp2_session_get_stream_user_data(session->nghttp2, id);
 }
 
-static inline bool rf_http2_has_room(const struct rf_http2_session *session)
+static inline bool rf_http2_has_space(const struct rf_http2_session *session)
 {
-    return session->out_end - session->out >= RF_HTTP2_STEP_ROOM;
+    return session->out_end - session->out >= RF_HTTP2_STEP_SPACE;
 }
 
 /* If this is true after rf_http2_flush, libnghttp2 holds only DATA that is paused or waits for
  * a window. */
-static inline bool rf_http2_can_go_on(const struct rf_http2_session *session)
+static inline bool rf_http2_can_continue(const struct rf_http2_session *session)
 {
-    return !session->has_failed && rf_http2_has_room(session);
+    return !session->has_failed && rf_http2_has_space(session);
 }
 
 static inline bool rf_http2_is_turn_over(const struct rf_http2_session *session)

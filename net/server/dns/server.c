@@ -24,7 +24,7 @@ struct rf_dns_server {
     int listener;
     uint64_t accept_again_ns;
     uint64_t accepted_ns;
-    _Atomic(uint64_t) moved_ns;
+    _Atomic(uint64_t) progress_ns;
     struct rf_dns_source source;
     struct rf_dns_tcp tcp;
     struct rf_dns_udp udp;
@@ -66,7 +66,7 @@ static void *run(void *context)
         struct pollfd polled[POLLED_COUNT];
         wait_for_work(server, polled);
         const uint64_t now_ns = rf_clock_ns();
-        atomic_store_explicit(&server->moved_ns, now_ns, memory_order_relaxed);
+        atomic_store_explicit(&server->progress_ns, now_ns, memory_order_relaxed);
         if (polled[DATAGRAMS].revents != 0) {
             rf_dns_udp_serve(&server->udp);
         }
@@ -133,9 +133,9 @@ int rf_dns_server_start(const struct rf_dns_server_config *config,
     return 0;
 }
 
-uint64_t rf_dns_server_moved_ns(struct rf_dns_server *server)
+uint64_t rf_dns_server_heartbeat_ns(struct rf_dns_server *server)
 {
-    return atomic_load_explicit(&server->moved_ns, memory_order_relaxed);
+    return atomic_load_explicit(&server->progress_ns, memory_order_relaxed);
 }
 
 void rf_dns_server_free(struct rf_dns_server *server)

@@ -15,7 +15,7 @@ enum {
     RF_DNS_FDS = 5, /* beside the connections: two sockets, epoll, the stop signal, one accept */
 };
 
-/* All is borrowed, and outlives the server. */
+/* All fields are borrowed, and outlive the server. */
 struct rf_dns_server_config {
     struct rf_dns_sockets sockets;
     unsigned connections_max;       /* >= 1 */
@@ -26,18 +26,18 @@ struct rf_dns_server_config {
 struct rf_dns_server; /* private to server.c */
 
 /*
- * Starts to answer, first the queries that have waited in the sockets.
+ * Starts the thread, which first answers the queries that are queued in the sockets.
  * Ownership: the caller ends *ret_server with rf_dns_server_free.
- * Errors:    -ENOMEM, -EMFILE, -EAGAIN; those of setsockopt for sockets of a wrong kind.
+ * Errors:    -ENOMEM, -EMFILE, -EAGAIN; those of setsockopt for sockets of the wrong type.
  */
 RF_NODISCARD int rf_dns_server_start(const struct rf_dns_server_config *config,
                                      struct rf_dns_server **ret_server, struct rf_error *err);
 
-/* When the thread has last made a round; it makes at least one a second. Threads: any. */
-uint64_t rf_dns_server_moved_ns(struct rf_dns_server *server);
+/* When the thread last ran its loop, which it does at least once a second. Threads: any. */
+uint64_t rf_dns_server_heartbeat_ns(struct rf_dns_server *server);
 
-/* Ends the thread and closes the connections. A client that has just connected gets 250 ms to ask.
- * What waits in the two sockets stays there for the next server. NULL is allowed. */
+/* Ends the thread and closes the connections. A new client gets 250 ms to send its query. Anything
+ * queued in the two sockets stays for the next server. Accepts NULL. */
 void rf_dns_server_free(struct rf_dns_server *server);
 
 #endif

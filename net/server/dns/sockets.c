@@ -64,7 +64,7 @@ static const char *explain(int code)
     case -EADDRINUSE:
         return "the port is in use: stop the program that uses it, or choose another -dns";
     case -EADDRNOTAVAIL:
-        return "this machine does not have that address: choose another -dns";
+        return "this host does not have that address: choose another -dns";
     case -EACCES:
         return "ports below 1024 need the capability CAP_NET_BIND_SERVICE: choose another -dns";
     default:
@@ -79,14 +79,14 @@ int rf_dns_sockets_open(const char *addr, struct rf_dns_sockets *ret_sockets, st
     int code = rf_host_port_parse_bind(addr, RF_DNS_PORT_DEFAULT, &host_port, err);
     code = code < 0 ? code : rf_host_port_resolve(&host_port, &address, 1, err);
     if (code < 0) {
-        return rf_error_prefix(err, code, "cannot answer DNS on %s", addr);
+        return rf_error_prefix(err, code, "cannot serve DNS on %s", addr);
     }
     code = open_both(&address, ret_sockets);
     for (int i = 1; code == -EADDRINUSE && i < PORT_TRIES; i++) {
         (void)poll(NULL, 0, RF_LISTENER_RETRY_MS);
         code = open_both(&address, ret_sockets);
     }
-    return code < 0 ? rf_error_set(err, code, "cannot answer DNS on %s: %s", addr, explain(code))
+    return code < 0 ? rf_error_set(err, code, "cannot serve DNS on %s: %s", addr, explain(code))
                     : 0;
 }
 

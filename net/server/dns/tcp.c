@@ -11,7 +11,7 @@
 #include "core/value/bytes.h"
 
 enum {
-    PREFIX_SIZE = 2,           /* the size of a message comes before it */
+    PREFIX_SIZE = 2,           /* each message has a length prefix */
     TURN_CONNECTIONS_MAX = 16, /* then UDP has its turn */
 };
 
@@ -81,7 +81,7 @@ bool rf_dns_tcp_accept(struct rf_dns_tcp *tcp, int listener, uint64_t now_ns)
     return true;
 }
 
-/* False: the connection is over. */
+/* False: the connection must be closed. */
 static bool send_reply(const struct rf_dns_tcp *tcp, struct connection *connection)
 {
     const ssize_t size = send(connection->fd, connection->out + connection->sent_size,
@@ -94,7 +94,7 @@ static bool send_reply(const struct rf_dns_tcp *tcp, struct connection *connecti
     return events == connection->awaited || await(tcp, connection, EPOLL_CTL_MOD, events);
 }
 
-/* False: the connection is over. */
+/* False: the connection must be closed. */
 static bool answer(struct rf_dns_tcp *tcp, struct connection *connection, uint64_t now_ns)
 {
     const size_t size =
@@ -109,7 +109,7 @@ static bool answer(struct rf_dns_tcp *tcp, struct connection *connection, uint64
     return size > 0 && send_reply(tcp, connection);
 }
 
-/* False: the connection is over. */
+/* False: the connection must be closed. */
 static bool receive_query(struct rf_dns_tcp *tcp, struct connection *connection, uint64_t now_ns)
 {
     for (;;) {
@@ -137,10 +137,10 @@ void rf_dns_tcp_serve(struct rf_dns_tcp *tcp, uint64_t now_ns)
     const int count = epoll_wait(tcp->epoll, events, TURN_CONNECTIONS_MAX, 0);
     for (int i = 0; i < count; i++) {
         struct connection *connection = events[i].data.ptr;
-        const bool goes_on = connection->awaited == EPOLLOUT
-                                 ? send_reply(tcp, connection)
-                                 : receive_query(tcp, connection, now_ns);
-        if (!goes_on) {
+        const bool is_progressing = connection->awaited == EPOLLOUT
+                                        ? send_reply(tcp, connection)
+                                        : receive_query(tcp, connection, now_ns);
+        if (!is_progressing) {
             end(tcp, connection);
         }
     }

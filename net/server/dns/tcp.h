@@ -9,7 +9,7 @@
 #include "core/base/list.h"
 #include "net/server/dns/source.h"
 
-/* A connection without a whole query for this time is closed. */
+/* A connection without a complete query for this long is closed. */
 enum { RF_DNS_IDLE_MS = 30 * 1000 };
 
 /* The caller sets the first three fields, and zeroes the others. */
@@ -21,11 +21,11 @@ struct rf_dns_tcp {
     struct rf_list connections; /* the one whose last query is oldest comes first */
 };
 
-/* Accepts a connection if one waits. At the limit it replaces the one that is idle for longest, so
- * silent clients lock no other out. False: out of descriptors or memory; try again later. */
+/* Accepts a pending connection. At the limit it evicts the one that has been idle longest, so that
+ * idle clients cannot lock others out. False: out of descriptors or memory; retry later. */
 bool rf_dns_tcp_accept(struct rf_dns_tcp *tcp, int listener, uint64_t now_ns);
 
-/* Gives some of the connections that are ready a turn of one query. */
+/* Serves one query on each of a bounded number of ready connections. */
 void rf_dns_tcp_serve(struct rf_dns_tcp *tcp, uint64_t now_ns);
 
 /* Closes idle connections; all at UINT64_MAX. Returns when to call it again; UINT64_MAX: never. */

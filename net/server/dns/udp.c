@@ -9,7 +9,7 @@ enum { TURN_QUERIES_MAX = 64 }; /* then TCP has its turn */
 
 /* Makes the destination of a query the source of its reply. For a wildcard socket the kernel may
  * choose another address, and the client would drop the reply. The routes choose the interface. */
-static void turn_around(struct cmsghdr *control)
+static void set_reply_source(struct cmsghdr *control)
 {
     if (control->cmsg_level == IPPROTO_IP && control->cmsg_type == IP_PKTINFO) {
         struct in_pktinfo info;
@@ -25,7 +25,7 @@ static void turn_around(struct cmsghdr *control)
     }
 }
 
-/* False: no datagram waits. One that is too long is cut, and so is malformed. */
+/* False: no datagram is pending. An oversized one is truncated, and thus malformed. */
 static bool serve_one(struct rf_dns_udp *udp)
 {
     uint8_t query[RF_DNS_QUERY_SIZE_MAX];
@@ -46,12 +46,12 @@ static bool serve_one(struct rf_dns_udp *udp)
     }
     struct cmsghdr *control = CMSG_FIRSTHDR(&message);
     if (control != NULL) {
-        turn_around(control);
+        set_reply_source(control);
     }
     bytes.iov_base = udp->reply;
     bytes.iov_len = rf_dns_source_answer(udp->source, RF_DNS_UDP, query, (size_t)size, udp->reply);
     if (bytes.iov_len > 0 && sendmsg(udp->fd, &message, MSG_DONTWAIT) < 0) {
-        rf_counter_add(&udp->source->counters->dns_io_errors, 1); /* the client asks again */
+        rf_counter_add(&udp->source->counters->dns_io_errors, 1); /* the client will retry */
     }
     return true;
 }

@@ -13,8 +13,7 @@ struct rf_dns_udp {
     uint8_t reply[RF_DNS_REPLY_SIZE_MAX];
 };
 
-/* Answers some of the queries that wait, each from the address to which it was sent. Never blocks.
- */
+/* Answers a bounded number of pending queries, each from its destination address. Never blocks. */
 void rf_dns_udp_serve(struct rf_dns_udp *udp);
 
 #endif

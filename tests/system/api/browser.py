@@ -10,7 +10,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-PATIENCE_S = 120
+TIMEOUT_S = 120
 OPTIONS = ["--headless", "--remote-debugging-pipe", "--disable-gpu", "--disable-dev-shm-usage", "--disable-quic",
            "--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync",
            "--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1", "--hide-scrollbars"]
@@ -47,7 +47,7 @@ class Browser:
 
     def receive(self):
         while b"\0" not in self.unread:
-            is_ready = select.select([self.process.stdout], [], [], PATIENCE_S)[0]
+            is_ready = select.select([self.process.stdout], [], [], TIMEOUT_S)[0]
             data = is_ready and os.read(self.process.stdout.fileno(), 1 << 20)
             if not data:
                 raise RuntimeError(f"Chromium does not answer:\n{(self.home / 'log').read_text(errors='replace')}")

@@ -26,11 +26,11 @@ def report_of(run):
 
 
 def test_each_protocol_is_measured_beside_its_peer(cluster):
-    folder = cluster.dir
+    directory = cluster.dir
     # This name needs escapes in a path, and two bytes for its length in a message.
     report = report_of(compare(cluster, "-protocols", "grpc,http", "-idle", "100", "-group", "a/%?" + "b" * 130,
-                               TMPDIR=folder))
-    assert os.listdir(folder) == []
+                               TMPDIR=directory))
+    assert os.listdir(directory) == []
     assert {(ratio["name"], ratio["over"]) for ratio in report["ratios"]} == \
         {("registry-grpc", "grpc-go"), ("registry-http", "nginx")}
     for result in report["results"]:

@@ -141,7 +141,7 @@ def test_a_second_registry_cannot_have_the_port(cluster, dns):
     second = cluster.start(cluster.build.registry, "-addr", "127.0.0.1:0",
                            "-bind", "127.0.0.1:0", "-dns", addr)
     assert second.wait() == 1
-    assert f"cannot answer DNS on {addr}: the port is in use" in second.log()
+    assert f"cannot serve DNS on {addr}: the port is in use" in second.log()
 
 
 def test_a_wildcard_answers_from_the_address_that_was_asked(cluster):
@@ -171,19 +171,19 @@ def test_silent_clients_lock_no_other_out(cluster):
 def start_haproxy(cluster, dns, transport):
     """Returns a function that tells the weights of the servers in use, by their addresses."""
     need("haproxy")
-    folder = cluster.dir / (transport[:3] or "udp")
-    folder.mkdir()
+    directory = cluster.dir / (transport[:3] or "udp")
+    directory.mkdir()
     page = (TOP / "docs/guides/proxies.md").read_text(encoding="utf-8")
     recipe = re.search(r"(?ms)^(resolvers regfast\n.*?)^```", page)[1]
-    (folder / "config").write_text(f"global\n maxconn 50\n stats socket {folder}/stats\n"
-                                   f"frontend web\n bind {folder}/web\n default_backend web\n" +
+    (directory / "config").write_text(f"global\n maxconn 50\n stats socket {directory}/stats\n"
+                                   f"frontend web\n bind {directory}/web\n default_backend web\n" +
                                    recipe.replace("tcp@127.0.0.1:8600", f"{transport}127.0.0.1:{dns.port}"))
-    haproxy = cluster.start("haproxy", "-db", "-f", folder / "config")
+    haproxy = cluster.start("haproxy", "-db", "-f", directory / "config")
 
     def servers():
         assert haproxy.running(), haproxy.log()
         with socket.socket(socket.AF_UNIX) as stats, stats.makefile() as table:
-            if stats.connect_ex(f"{folder}/stats") != 0:
+            if stats.connect_ex(f"{directory}/stats") != 0:
                 return None
             stats.sendall(b"show stat -1 4 -1\n")
             return {row["addr"]: int(row["weight"]) for row in csv.DictReader(table) if "MAINT" not in row["status"]}

@@ -19,13 +19,13 @@ KEYS = ["".join(CHANCE.choices("abcdefgh0123:/{}é€", k=1 + i % 40)) for i in 
 class Case:
     @pytest.fixture(autouse=True)
     def start_up(self, cluster):
-        self.cluster, self.folder = cluster, cluster.dir
+        self.cluster, self.directory = cluster, cluster.dir
 
     def regfast(self, *arguments, text=""):
         return self.cluster.regfast(*arguments, input=text, code=None)
 
     def write(self, name, text):
-        path = self.folder / name
+        path = self.directory / name
         path.parent.mkdir(exist_ok=True)
         path.write_text(text)
         return path
@@ -121,10 +121,10 @@ class TestFiles(Case):
     def test_includes_are_followed_but_not_in_a_circle(self):
         self.write("sites/a.conf", "upstream a { include servers; }\ninclude main;")
         self.write("servers", "server a:1; server b:1;")
-        os.mkfifo(self.folder / "pipe")
+        os.mkfifo(self.directory / "pipe")
         path = self.write("main", "include sites/*.conf; include sites/*.none;\n\ninclude gone;\ninclude pipe;\ninclude no/*;")
         [pool] = self.read(path, [(2, "includes itself"), (3, "No such file"), (4, "not a regular file"), (5, "directory")])
-        assert (pool["file"], len(pool["servers"])) == (f"{self.folder}/sites/a.conf", 2)
+        assert (pool["file"], len(pool["servers"])) == (f"{self.directory}/sites/a.conf", 2)
 
     def test_shared_points_move_only_if_ids_sort_otherwise_than_lines(self):
         path = self.write("ties", """upstream a { hash $uri consistent; server a; server unix:a; }
@@ -144,7 +144,7 @@ class TestFiles(Case):
 
     def test_what_is_no_configuration_is_refused(self):
         for arguments, code, text in [
-            ([self.folder / "gone"], 1, "No such file"), ([self.folder], 1, "Is a directory"), (["/dev/zero"], 1, "16 MiB"),
+            ([self.directory / "gone"], 1, "No such file"), ([self.directory], 1, "Is a directory"), (["/dev/zero"], 1, "16 MiB"),
             (["/dev/null"], 3, "no upstream"), (["-format", "haproxy", SAMPLES / "nginx.conf"], 3, "no backend"),
         ]:
             run = self.regfast("import", *arguments)
@@ -171,7 +171,7 @@ class TestPrograms(Case):
     def ask(self, pool, request, end, pattern):
         """Sends a request for each key to the pool's socket, and returns what `pattern` finds in the replies."""
         with socket.socket(socket.AF_UNIX) as peer, peer.makefile("rb") as replies:
-            until(lambda: peer.connect_ex(f"{self.folder}/{pool['name']}") == 0 or not self.program.running(),
+            until(lambda: peer.connect_ex(f"{self.directory}/{pool['name']}") == 0 or not self.program.running(),
                   "the program listens")
             assert self.program.running(), self.program.log()
             peer.settimeout(60)
@@ -191,9 +191,9 @@ class TestPrograms(Case):
         assert self.differences(pool["placement"], servers, KEYS, owners) == 0, pool["placement"]
 
     def test_nginx(self):
-        paths = " ".join(f"{kind}_temp_path {self.folder};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
+        paths = " ".join(f"{kind}_temp_path {self.directory};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
         path = self.write("file", f"""
-            daemon off; master_process off; pid {self.folder}/pid; events {{}}
+            daemon off; master_process off; pid {self.directory}/pid; events {{}}
             http {{
                 access_log off; keepalive_requests 1000000; {paths}
                 upstream pool {{  # the servers need not answer: nginx says which one it tried
@@ -206,7 +206,7 @@ class TestPrograms(Case):
                     server unix:/nonexistent:1 max_fails=0;
                 }}
                 server {{
-                    listen unix:{self.folder}/pool;
+                    listen unix:{self.directory}/pool;
                     location / {{ proxy_pass http://pool; proxy_next_upstream off; add_header owner $upstream_addr always; }}
                 }}
             }}""")
@@ -216,7 +216,7 @@ class TestPrograms(Case):
 
     def test_haproxy_with_each_hash(self):
         hashes = ["", *(name + more for name in ("sdbm", "djb2", "wt6", "crc32") for more in ("", " avalanche"))]
-        end = self.folder / "end"
+        end = self.directory / "end"
         path = self.write("file", f"""
             global
                 maxconn 100
@@ -228,7 +228,7 @@ class TestPrograms(Case):
                 bind {end}
                 http-request return status 204\n""" + "".join(f"""
             listen pool{i}
-                bind {self.folder}/pool{i}
+                bind {self.directory}/pool{i}
                 hash-type consistent {name}
                 http-response set-header owner %s
                 server a {end}
@@ -254,8 +254,8 @@ class TestPrograms(Case):
         hashes = "md5 fnv1a_64 fnv1_64 fnv1a_32 fnv1_32 murmur crc32a crc32 crc16 hsieh jenkins one_at_a_time".split()
         settings = [f"hash: {name}" for name in hashes] + ['hash_tag: "{}"', 'hash_tag: "::"']
         servers = [f"{self.cache()}:1", f"{self.cache()}:3 named", f"{self.cache()}:2 old:11211", f"{self.cache()}:1 /odd",
-                   self.cache(f"{self.folder}/cache") + ":2"]
-        path = self.write("file", "".join(f"pool{i}:\n  listen: {self.folder}/pool{i}\n  {setting}\n  servers:\n" +
+                   self.cache(f"{self.directory}/cache") + ":2"]
+        path = self.write("file", "".join(f"pool{i}:\n  listen: {self.directory}/pool{i}\n  {setting}\n  servers:\n" +
                                           "".join(f"   - {server}\n" for server in servers) for i, setting in enumerate(settings)))
         # Its statistics need a port. A cache holds this one on 127.0.0.1, so it is free on another address.
         self.start("nutcracker", "-c", path, "-a", "127.0.9.9", "-s", servers[0].split(":")[1])

@@ -62,8 +62,8 @@ class TestPage:
         for width in 360, 840, 1400:
             for scheme in "dark", "light":
                 self.browser.look(width, scheme)
-                if folder := os.environ.get("RF_SCREENSHOTS"):
-                    self.browser.screenshot(f"{folder}/{scene}-{width}-{scheme}.png")
+                if directory := os.environ.get("RF_SCREENSHOTS"):
+                    self.browser.screenshot(f"{directory}/{scene}-{width}-{scheme}.png")
                 assert self.browser.evaluate(FLAWS) == [], f"{scene}, {width} pixels, {scheme}"
                 backgrounds.add(self.browser.evaluate("getComputedStyle(document.body).backgroundColor"))
         assert len(backgrounds) == 2
@@ -109,7 +109,7 @@ class TestPage:
         assert explained["position"] == pytest.approx(self.browser.evaluate("""
             (({ cx, cy }) => (Math.atan2(cx.baseVal.value, -cy.baseVal.value) / 2 / Math.PI + 1) % 1)
             (document.querySelector(".pin"))"""), abs=5e-4)
-        assert len(self.browser.texts("#ring .place")) == 180
+        assert len(self.browser.texts("#ring .sample")) == 180
         self.see("#ring .share", *(f"{m['id']}: {m['share']:.1%}" for m in registry.get("/v1/groups/web")["members"]))
         self.check("key")
 

@@ -32,13 +32,13 @@ def test_status_counts_lookups_and_their_latency(registry):
 def test_ring_and_changes_follow_the_members(registry):
     assert registry.get("/v1/ring/web")["code"] == "not_found"
     registry.service("web", "web-1", "10.0.0.1:80", "-weight", "1")
-    assert registry.get("/v1/ring/web") == {"places": [["web-1"]] * 180}
+    assert registry.get("/v1/ring/web") == {"samples": [["web-1"]] * 180}
     registry.service("web", "web-2", "10.0.0.2:80", "-weight", "1")
-    places = registry.get("/v1/ring/web")["places"]
+    samples = registry.get("/v1/ring/web")["samples"]
     for key in range(50):  # The ring has two arcs, so a key has the owners of a place beside it.
         answer = registry.get(f"/v1/explain/web/{key}")
         index = int(answer["position"] * 180)
-        assert [answer["owner"]["id"], answer["next"]["id"]] in (places * 2)[index:index + 2]
+        assert [answer["owner"]["id"], answer["next"]["id"]] in (samples * 2)[index:index + 2]
 
     changes = registry.get("/v1/changes")["changes"]
     assert changes[0].pop("age_ms") <= changes[-1]["age_ms"]

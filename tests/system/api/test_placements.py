@@ -20,8 +20,8 @@ class TestPlacements:
     @pytest.fixture(autouse=True)
     def start_up(self, cluster):
         self.cluster = cluster
-        self.folder = self.cluster.dir
-        self.front = f"{self.folder}/front.sock"
+        self.directory = self.cluster.dir
+        self.front = f"{self.directory}/front.sock"
         self.registry = cluster.registry()
 
     def regfast(self, *arguments, text=None, code=0):
@@ -65,9 +65,9 @@ class TestPlacements:
         assert "".join(self.owners_by_http(URLS[:500])) == "".join(theirs[:500])
 
     def nginx(self, name, http):
-        paths = "".join(f"{kind}_temp_path {self.folder};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
-        config = self.folder / f"{name}.conf"
-        config.write_text(f"daemon off; master_process off; pid {self.folder}/{name}.pid; events {{}}"
+        paths = "".join(f"{kind}_temp_path {self.directory};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
+        config = self.directory / f"{name}.conf"
+        config.write_text(f"daemon off; master_process off; pid {self.directory}/{name}.pid; events {{}}"
                           f"http {{ access_log off; keepalive_requests 100000; {paths} {http} }}")
         need("nginx")
         return self.cluster.start("nginx", "-e", "stderr", "-c", config)
@@ -124,7 +124,7 @@ class TestPlacements:
     @pytest.mark.full
     def test_haproxy_has_the_same_owners_also_after_one_is_down(self):
         servers = {name: self.upstream(name) for name in WEIGHTS}
-        config = self.folder / "haproxy.cfg"
+        config = self.directory / "haproxy.cfg"
         config.write_text("\n".join([
             "global", "nbthread 1", "maxconn 50", "listen web", "mode http", f"bind {self.front}",
             *(f"timeout {kind} 60s" for kind in ("connect", "client", "server", "check")),

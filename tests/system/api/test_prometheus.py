@@ -83,11 +83,11 @@ def test_many_groups_and_odd_names(cluster):
 class Prometheus:
     def __init__(self, cluster, registry):
         need("prometheus")
-        folder = cluster.dir
-        (folder / "config.yml").write_text(CONFIG.replace("ADDR", registry.addr))
+        directory = cluster.dir
+        (directory / "config.yml").write_text(CONFIG.replace("ADDR", registry.addr))
         self.addr = f"127.0.0.1:{cluster.reserve_port()}"
-        prometheus = cluster.start("prometheus", f"--config.file={folder}/config.yml",
-                                   f"--storage.tsdb.path={folder}/data", f"--web.listen-address={self.addr}")
+        prometheus = cluster.start("prometheus", f"--config.file={directory}/config.yml",
+                                   f"--storage.tsdb.path={directory}/data", f"--web.listen-address={self.addr}")
         prometheus.wait_for("Server is ready")
 
     def expect(self, query, ids):

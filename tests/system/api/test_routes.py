@@ -44,7 +44,7 @@ CASES = {
     "/v1/match/web/alice?without=web-1": ok(TWO),
     "/v1/match/web/alice?without=web-2": ok(ONE),
     "/v1/match/registry-group/k?without=registry-1":
-        error(404, "not_found", "without 'registry-1' no member of the group has keys"),
+        error(404, "not_found", "without 'registry-1', no member of the group is in its ring"),
     "/v1/match/wbe/alice": NO_GROUP,
     "/v1/match/idle/alice": NO_OWNER,
     "/v1/match//alice": wrong("the group name is empty"),

@@ -193,11 +193,11 @@ class TestServices:
             assert text in run.output()
 
     def test_a_program_that_is_there_and_not_found(self):
-        folder = self.cluster.dir
-        (folder / "my-service").write_text("#!/no/such\n")
-        (folder / "my-service").chmod(0o755)
+        directory = self.cluster.dir
+        (directory / "my-service").write_text("#!/no/such\n")
+        (directory / "my-service").chmod(0o755)
         for program, text in (("my-service", "write ./ before"), ("./my-service", "its interpreter is missing")):
-            self.start([program], before=("env", "-C", folder, "PATH=/usr/bin")).says(text)
+            self.start([program], before=("env", "-C", directory, "PATH=/usr/bin")).says(text)
 
     def test_a_path_as_check_is_a_command_that_is_not_found(self):
         for interval in ("200ms", "1s", "5s"):  # on a busy machine the shell may be too slow

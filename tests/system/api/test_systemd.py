@@ -72,11 +72,11 @@ class TestSystemd:
     @pytest.fixture(autouse=True)
     def start_up(self, cluster):
         self.cluster = cluster
-        self.folder = self.cluster.dir
-        self.manager = Manager(self.cluster.defer, ("@" if self.cluster.engine == "epoll" else "") + f"{self.folder}/notify")
+        self.directory = self.cluster.dir
+        self.manager = Manager(self.cluster.defer, ("@" if self.cluster.engine == "epoll" else "") + f"{self.directory}/notify")
 
     def start(self, *options, workers=2):
-        return self.manager.start(self.cluster, "-dns", "127.0.0.1:0", "-data-dir", self.folder, "-workers", str(workers), *options)
+        return self.manager.start(self.cluster, "-dns", "127.0.0.1:0", "-data-dir", self.directory, "-workers", str(workers), *options)
 
     def connect(self, addr):
         connection = http.client.HTTPConnection(addr, timeout=60)
@@ -181,7 +181,7 @@ class TestSystemd:
                 self.ptrace(PTRACE_DETACH, thread)
 
     def test_a_refused_reload_shows_in_the_status(self):
-        file = Path(self.folder, "r.conf")
+        file = Path(self.directory, "r.conf")
         file.touch()
         registry = self.start("-config", file)
         assert "\n<6>started " in registry.log()
@@ -192,7 +192,7 @@ class TestSystemd:
 
     def test_the_unit(self):
         need("systemd-analyze")
-        unit = Path(self.folder, "regfast.service")
+        unit = Path(self.directory, "regfast.service")
         text = (TOP / "tools/packaging/systemd/regfast.service").read_text()
         unit.write_text(text.replace("/usr/bin/registry", f'"{self.cluster.build.registry}"'))
         for check in ["verify", "--man=no", "--recursive-errors=no"], ["security", "--offline=true", "--threshold=15"]:

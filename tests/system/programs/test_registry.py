@@ -179,7 +179,7 @@ def test_the_admin_socket_is_private_and_removed_at_the_end(cluster):
 
 
 def test_refuses_an_impossible_admin_socket(cluster):
-    for path, text in ((TOO_LONG, "allowed are 107"), ("nowhere/a", "nowhere/a"), (".", "no socket")):
+    for path, text in ((TOO_LONG, "allowed are 107"), ("nowhere/a", "nowhere/a"), (".", "not a socket")):
         refuses(1, text, *cluster.registry_command("-admin", path), cwd=cluster.dir)
 
 

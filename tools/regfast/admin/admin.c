@@ -55,7 +55,7 @@ static int exchange(const struct cli_options *options, const char *path, const c
 {
     char url[128];
     (void)snprintf(url, sizeof(url), "http://localhost%s", path);
-    struct rf_http_post post = {.url = url, .json = json};
+    struct rf_http_post post = {.path = options->admin, .url = url, .json = json};
     const uint64_t start_ms = rf_clock_ns() / RF_MS;
     int code = open_socket(options->admin, options->timeout_ms, &post.fd);
     if (code < 0) {

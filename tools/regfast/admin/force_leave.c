@@ -7,7 +7,7 @@
 #include "tools/common/table.h"
 #include "tools/regfast/program.h"
 
-int rf_cli_forget(const struct cli_options *options)
+int rf_cli_force_leave(const struct cli_options *options)
 {
     json_t *result = NULL;
     json_t *request = json_pack("{s:o, s:b}", "name", rf_cli_json_name(options->arguments[0]),

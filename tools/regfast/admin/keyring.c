@@ -47,7 +47,7 @@ static int print(const json_t *result)
     return status;
 }
 
-int rf_cli_keys(const struct cli_options *options)
+int rf_cli_keyring(const struct cli_options *options)
 {
     char **arguments = options->arguments;
     const bool is_list = strcmp(arguments[0], "list") == 0;

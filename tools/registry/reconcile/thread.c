@@ -198,7 +198,7 @@ static void publish_catalog(struct rf_reconciler_thread *thread)
     const struct rf_catalog *before = rf_catalog_of(rf_publisher_current(&thread->publisher));
     rf_reconciler_log_placements(&thread->reconciler, before, catalog);
     rf_history_add(&thread->history, before, catalog, rf_clock_ns());
-    rf_status_snapshot_post_history(thread->board, &thread->history);
+    rf_status_snapshot_set_history(thread->board, &thread->history);
     rf_publish(&thread->publisher, &catalog->published);
     thread->is_retired = true;
     thread->trim_at_ns = rf_clock_ns() + RF_MEMBER_TABLE_TRIM_AFTER_MS * RF_MS;
@@ -386,7 +386,7 @@ struct rf_publisher *rf_reconciler_thread_publisher(struct rf_reconciler_thread 
     return &thread->publisher;
 }
 
-struct rf_status_snapshot *rf_reconciler_thread_board(struct rf_reconciler_thread *thread)
+struct rf_status_snapshot *rf_reconciler_thread_status(struct rf_reconciler_thread *thread)
 {
     return thread->board;
 }

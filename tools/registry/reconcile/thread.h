@@ -35,7 +35,7 @@ RF_NODISCARD int rf_reconciler_thread_new(struct rf_placement_spec default_spec,
 struct rf_publisher *rf_reconciler_thread_publisher(struct rf_reconciler_thread *thread);
 
 /* Where the thread posts the history of changes. Valid as long as `thread`. */
-struct rf_status_snapshot *rf_reconciler_thread_board(struct rf_reconciler_thread *thread);
+struct rf_status_snapshot *rf_reconciler_thread_status(struct rf_reconciler_thread *thread);
 
 /* Valid as long as `thread`. Threads: any. */
 struct rf_counters_view rf_reconciler_thread_counters(const struct rf_reconciler_thread *thread);

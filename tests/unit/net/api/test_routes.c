@@ -58,7 +58,7 @@ static const char *say(const char *text)
                                        (uint8_t *)heard + size, result.need, &result);
         text += result.consumed;
         size += result.written;
-    } while (status == RF_PROTOCOL_ROOM);
+    } while (status == RF_PROTOCOL_NEED_OUTPUT);
     heard[size] = '\0';
     return heard;
 }
@@ -79,9 +79,9 @@ static const char *get(const char *target)
 static const char *after(uint64_t seconds)
 {
     context.now_ns += seconds * RF_S;
-    rf_watches_look(&watches, context.catalog, context.now_ns);
+    rf_watches_scan(&watches, context.catalog, context.now_ns);
     if (rf_watches_take(&watches) != NULL) {
-        rf_http_protocol.tell(&peer, &context, NULL, 0, &result);
+        rf_http_protocol.notify(&peer, &context, NULL, 0, &result);
     }
     return result.deadline_ns != 0 && result.deadline_ns <= context.now_ns ? say("") : "";
 }
@@ -287,9 +287,9 @@ static void a_server_that_stops_waits_a_moment_for_one_more_request(void **state
 {
     (void)state;
     context.is_stopping = true;
-    context.goodbye_ns = context.now_ns + RF_S;
+    context.drain_end_ns = context.now_ns + RF_S;
     assert_string_equal(say(""), "");
-    assert_int_equal(status, RF_PROTOCOL_MORE);
+    assert_int_equal(status, RF_PROTOCOL_NEED_INPUT);
     assert_string_equal(after(1), "");
     assert_int_equal(status, RF_PROTOCOL_CLOSE);
 }

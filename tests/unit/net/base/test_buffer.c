@@ -18,7 +18,7 @@ static void buffer_is_at_least_as_large_as_asked_for(void **state)
     for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
         struct rf_buffer *buffer = rf_buffer_get(&pool, sizes[i]);
         assert_non_null(buffer);
-        assert_true(rf_buffer_room(buffer) >= sizes[i]);
+        assert_true(rf_buffer_space(buffer) >= sizes[i]);
         assert_int_equal(rf_buffer_used(buffer), 0);
         memset(buffer->data, 0xaa, buffer->size_max);
         rf_buffer_put(&pool, buffer);

@@ -65,10 +65,12 @@ static void patterns_match_segments_and_the_rest_of_a_path(void **state)
     };
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         begin();
-        assert_ptr_equal(route(cases[i].target), cases[i].index < 0 ? NULL : &routes[cases[i].index]);
+        assert_ptr_equal(route(cases[i].target),
+                         cases[i].index < 0 ? NULL : &routes[cases[i].index]);
         if (cases[i].x != NULL) {
             assert_slice(rf_request_param(&request, "x"), cases[i].x);
-            assert_slice(rf_request_param(&request, cases[i].index == 0 ? "y" : "rest"), cases[i].last);
+            assert_slice(rf_request_param(&request, cases[i].index == 0 ? "y" : "rest"),
+                         cases[i].last);
         }
         end();
     }

@@ -35,7 +35,7 @@ static void put(const char *group, const char *id, const char *addr, uint32_t we
     assert_int_equal(rf_member_table_put(table, &member, NULL), 1);
 }
 
-static const char *state_of(struct rf_standing standing)
+static const char *state_of(struct rf_member_summary standing)
 {
     return standing.is_listed ? rf_member_state_name(standing.state) : "-";
 }

@@ -137,7 +137,7 @@ static bool run_round(void)
 {
     static uint8_t page[RF_WIRE_PAGE_SIZE_MAX];
     const struct rf_service_context context = context_of(rf_catalog_of(rf_reader_enter(&reader)));
-    rf_watches_look(&watches, context.catalog, now_ns);
+    rf_watches_scan(&watches, context.catalog, now_ns);
     for (unsigned i = 0; i < PAGES_ROUND_MAX; i++) {
         struct rf_watcher *watcher = rf_watches_take(&watches);
         if (watcher == NULL) {
@@ -145,8 +145,8 @@ static bool run_round(void)
         }
         struct rf_peer *peer = RF_CONTAINER(watcher, struct rf_peer, watcher);
         struct rf_protocol_result result;
-        assert_int_equal(rf_binary_tell(peer, &context, page, sizeof(page), &result),
-                         RF_PROTOCOL_MORE);
+        assert_int_equal(rf_binary_notify(peer, &context, page, sizeof(page), &result),
+                         RF_PROTOCOL_NEED_INPUT);
         if (result.written > 0 && peer >= peers && peer < peers + PEERS) {
             told[rf_wire_header_load(page).request_id]++;
         }
@@ -213,8 +213,8 @@ static void look_over_many_groups_takes_as_many_rounds(void **state)
     assert_false(run_round());
     change_group(7, true, "a");
     publish();
-    assert_uint_in_range(run_rounds(), GROUPS / RF_WATCH_LOOK_ROUND_MAX,
-                         2 * (GROUPS / RF_WATCH_LOOK_ROUND_MAX));
+    assert_uint_in_range(run_rounds(), GROUPS / RF_WATCH_SCAN_ROUND_MAX,
+                         2 * (GROUPS / RF_WATCH_SCAN_ROUND_MAX));
     for (unsigned i = 0; i < GROUPS; i++) {
         assert_int_equal(told[i], i == 7 ? 1 : 0);
     }
@@ -223,12 +223,12 @@ static void look_over_many_groups_takes_as_many_rounds(void **state)
 static void group_with_many_watchers_takes_several_rounds_to_look_at(void **state)
 {
     (void)state;
-    static struct rf_peer many[4 * RF_WATCH_LOOK_ROUND_MAX];
-    for (unsigned i = 0; i < 4 * RF_WATCH_LOOK_ROUND_MAX; i++) {
+    static struct rf_peer many[4 * RF_WATCH_SCAN_ROUND_MAX];
+    for (unsigned i = 0; i < 4 * RF_WATCH_SCAN_ROUND_MAX; i++) {
         watch(&many[i], 3);
     }
     (void)run_rounds();
-    for (unsigned i = 0; i < 4 * RF_WATCH_LOOK_ROUND_MAX; i += 2) {
+    for (unsigned i = 0; i < 4 * RF_WATCH_SCAN_ROUND_MAX; i += 2) {
         rf_watches_end(&watches, &many[i].watcher);
     }
     pass_ms(1000);
@@ -236,7 +236,7 @@ static void group_with_many_watchers_takes_several_rounds_to_look_at(void **stat
     publish();
     told_nothing();
     assert_true(run_round()); /* it is at those watchers now, one of whom ends */
-    for (unsigned i = 4 * RF_WATCH_LOOK_ROUND_MAX; i-- > 0;) {
+    for (unsigned i = 4 * RF_WATCH_SCAN_ROUND_MAX; i-- > 0;) {
         rf_watches_end(&watches, &many[i].watcher);
     }
     (void)run_rounds();
@@ -248,7 +248,7 @@ static void what_is_published_during_a_look_is_told_once(void **state)
     (void)state;
     const unsigned numbers[] = {0, 1, 2000, 9000, GROUPS - 1};
     const size_t count = sizeof(numbers) / sizeof(numbers[0]);
-    for (unsigned rounds = 0; rounds < GROUPS / RF_WATCH_LOOK_ROUND_MAX + 2; rounds++) {
+    for (unsigned rounds = 0; rounds < GROUPS / RF_WATCH_SCAN_ROUND_MAX + 2; rounds++) {
         const char *addr = rounds % 2 == 0 ? "b" : "c";
         change_group(5000, rounds % 2 == 0, "a"); /* makes it look */
         publish();
@@ -260,7 +260,7 @@ static void what_is_published_during_a_look_is_told_once(void **state)
             change_group(numbers[i], true, addr);
         }
         publish();
-        pass_ms(GROUPS * RF_WATCH_LOOK_NS / RF_MS + 1); /* the next look may begin */
+        pass_ms(GROUPS * RF_WATCH_SCAN_NS / RF_MS + 1); /* the next look may begin */
         (void)run_rounds();
         for (size_t i = 0; i < count; i++) {
             assert_int_equal(told[numbers[i]], 1);
@@ -278,7 +278,7 @@ static void group_that_ends_during_a_look_is_told_to_have_ended(void **state)
     (void)state;
     const unsigned numbers[] = {0, 1, 2000, 9000, GROUPS - 1};
     const size_t count = sizeof(numbers) / sizeof(numbers[0]);
-    for (unsigned rounds = 0; rounds < GROUPS / RF_WATCH_LOOK_ROUND_MAX + 2; rounds++) {
+    for (unsigned rounds = 0; rounds < GROUPS / RF_WATCH_SCAN_ROUND_MAX + 2; rounds++) {
         for (size_t i = 0; i < count; i++) {
             change_group(numbers[i], true, "a");
         }
@@ -296,7 +296,7 @@ static void group_that_ends_during_a_look_is_told_to_have_ended(void **state)
             change_group(numbers[i], false, NULL);
         }
         publish();
-        pass_ms(GROUPS * RF_WATCH_LOOK_NS / RF_MS + 1);
+        pass_ms(GROUPS * RF_WATCH_SCAN_NS / RF_MS + 1);
         (void)run_rounds();
         pass_ms(3000);
         (void)run_rounds();

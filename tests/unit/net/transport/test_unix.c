@@ -126,7 +126,7 @@ static void socket_never_replaces_what_is_no_socket(void **state)
     struct rf_unix_listener listener;
     struct rf_error err = {0};
     assert_int_equal(rf_unix_listener_open(socket_path, &listener, &err), -EEXIST);
-    assert_non_null(strstr(err.text, "no socket"));
+    assert_non_null(strstr(err.text, "not a socket"));
     assert_int_equal(unlink(socket_path), 0);
 }
 

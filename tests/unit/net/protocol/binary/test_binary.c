@@ -211,7 +211,7 @@ static void converse(struct replies *out, const uint8_t *data, size_t size, size
     memset(&counters, 0, sizeof(counters));
     out->size = 0;
     out->read = 0;
-    out->status = RF_PROTOCOL_MORE;
+    out->status = RF_PROTOCOL_NEED_INPUT;
     size_t begin = 0;
     size_t end = 0;
     while (end < size && out->status != RF_PROTOCOL_CLOSE) {
@@ -234,13 +234,13 @@ static void converse(struct replies *out, const uint8_t *data, size_t size, size
             begin += result.consumed;
             free(in);
             free(reply);
-            if (out->status == RF_PROTOCOL_ROOM) {
-                assert_true(result.need <= RF_BINARY_ROOM_MAX);
+            if (out->status == RF_PROTOCOL_NEED_OUTPUT) {
+                assert_true(result.need <= RF_BINARY_OUTPUT_MAX);
                 room_now = result.need;
-            } else if (out->status == RF_PROTOCOL_MORE) {
+            } else if (out->status == RF_PROTOCOL_NEED_INPUT) {
                 assert_true(result.need > end - begin && result.need <= RF_BINARY_NEED_MAX);
             }
-        } while (out->status == RF_PROTOCOL_ROOM);
+        } while (out->status == RF_PROTOCOL_NEED_OUTPUT);
     }
 }
 
@@ -332,7 +332,7 @@ static void binary_match_without_an_owner_is_not_found(void **state)
         add_match(groups[i], "alice");
         converse_whole();
         (void)only_reply(RF_WIRE_NOT_FOUND);
-        assert_int_equal(replies.status, RF_PROTOCOL_MORE);
+        assert_int_equal(replies.status, RF_PROTOCOL_NEED_INPUT);
         assert_int_equal(requests_with_code(&counters.requests, RF_CODE_NOT_FOUND), 1);
     }
 }
@@ -578,11 +578,12 @@ static struct rf_wire_watch_reply first_page(void)
     static uint8_t page[RF_WIRE_PAGE_SIZE_MAX];
     const struct rf_service_context context = context_now();
     struct rf_protocol_result result;
-    assert_int_equal(rf_binary_protocol.tell(&peer, &context, page, 1, &result), RF_PROTOCOL_ROOM);
+    assert_int_equal(rf_binary_protocol.notify(&peer, &context, page, 1, &result),
+                     RF_PROTOCOL_NEED_OUTPUT);
     assert_int_equal(result.written, 0);
     assert_true(result.need <= sizeof(page));
-    assert_int_equal(rf_binary_protocol.tell(&peer, &context, page, result.need, &result),
-                     RF_PROTOCOL_MORE);
+    assert_int_equal(rf_binary_protocol.notify(&peer, &context, page, result.need, &result),
+                     RF_PROTOCOL_NEED_INPUT);
     const struct rf_wire_header header = rf_wire_header_load(page);
     struct rf_wire_watch_reply reply;
     assert_int_equal(result.written, RF_WIRE_HEADER_SIZE + header.payload_size);
@@ -632,9 +633,9 @@ static void binary_watch_that_is_refused_says_why_and_the_connection_goes_on(voi
     assert_int_equal(watches.count, RF_WATCHES_CONNECTION_MAX);
     assert_int_equal(requests_with_code(&counters.requests, RF_CODE_RESOURCE_EXHAUSTED), 1);
     assert_text(expect_reply(RF_WIRE_WATCH, RF_WIRE_TOO_LARGE, RF_WATCHES_CONNECTION_MAX),
-                "256 watches on this connection, the most");
+                "this connection has reached its limit of 256 watches");
     (void)expect_reply(RF_WIRE_PING, RF_WIRE_OK, RF_WATCHES_CONNECTION_MAX + 1);
-    assert_int_equal(replies.status, RF_PROTOCOL_MORE);
+    assert_int_equal(replies.status, RF_PROTOCOL_NEED_INPUT);
 }
 
 static void binary_watch_that_is_malformed_does_not_begin_and_closes(void **state)
@@ -767,7 +768,7 @@ static void binary_count_over_its_limit_is_refused_and_the_connection_goes_on(vo
     converse_whole();
     (void)expect_reply(RF_WIRE_OWNERS, RF_WIRE_TOO_LARGE, 0);
     (void)expect_reply(RF_WIRE_PING, RF_WIRE_OK, 1);
-    assert_int_equal(replies.status, RF_PROTOCOL_MORE);
+    assert_int_equal(replies.status, RF_PROTOCOL_NEED_INPUT);
 }
 
 static void binary_other_version_is_told_and_closed(void **state)
@@ -865,7 +866,7 @@ static void binary_cut_anywhere_answers_what_was_whole(void **state)
             continue; /* the keys of a batch look all alike */
         }
         converse(&other_replies, stream.data, size, size, SMALL_ROOM);
-        assert_int_equal(other_replies.status, RF_PROTOCOL_MORE);
+        assert_int_equal(other_replies.status, RF_PROTOCOL_NEED_INPUT);
         assert_true(other_replies.size <= replies.size);
         assert_memory_equal(other_replies.data, replies.data, other_replies.size);
     }

@@ -14,7 +14,7 @@
 #include "tests/support/failing_alloc.h"
 #include "tests/support/sample_catalog.h"
 
-static const char why[] = "no memory for one more watch";
+static const char why[] = "out of memory for a new watch; retry later";
 
 static size_t make_requests(uint8_t *out, size_t room)
 {
@@ -42,7 +42,7 @@ static bool watch_with_failing(const struct rf_catalog *catalog, size_t number)
     const size_t size = make_requests(in, sizeof(in));
     failing_alloc_in = number;
     assert_int_equal(rf_binary_protocol.feed(&peer, &context, in, size, out, sizeof(out), &result),
-                     RF_PROTOCOL_MORE);
+                     RF_PROTOCOL_NEED_INPUT);
     const bool has_failed = failing_alloc_in == 0;
     failing_alloc_in = 0;
     assert_int_equal(result.answered, 2);

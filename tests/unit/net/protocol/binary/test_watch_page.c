@@ -196,7 +196,7 @@ static int take_page(size_t room)
         rf_wire_watch_reply_decode(frame + RF_WIRE_HEADER_SIZE, header.payload_size, &page, NULL),
         0);
     assert_int_equal(page.head.instance, INSTANCE);
-    assert_int_equal(page.more, watcher.cursor.is_under_way);
+    assert_int_equal(page.more, watcher.cursor.is_in_progress);
     apply(&page);
     free(frame);
     if (!watcher.is_more) {

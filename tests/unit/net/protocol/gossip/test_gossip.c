@@ -26,10 +26,10 @@ static void gossip_that_joins_is_known_by_its_first_bytes(void **state)
         {"live-stream-join-request-serf094", RF_GOSSIP_FIRST_PLAIN},
         {"live-stream-join-request-serf0102", RF_GOSSIP_FIRST_PLAIN},
         {"stream-pushpull-compressed", RF_GOSSIP_FIRST_PLAIN},
-        {"live-stream-enc-join-request", RF_GOSSIP_FIRST_SEALED},
-        {"live-stream-enc-v0-join-request", RF_GOSSIP_FIRST_SEALED},
-        {"live-stream-label-join-request", RF_GOSSIP_FIRST_SEALED},
-        {"live-stream-label-enc-join-request", RF_GOSSIP_FIRST_SEALED},
+        {"live-stream-enc-join-request", RF_GOSSIP_FIRST_ENCRYPTED},
+        {"live-stream-enc-v0-join-request", RF_GOSSIP_FIRST_ENCRYPTED},
+        {"live-stream-label-join-request", RF_GOSSIP_FIRST_ENCRYPTED},
+        {"live-stream-label-enc-join-request", RF_GOSSIP_FIRST_ENCRYPTED},
     };
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         const struct vector *vector = vectors_find(cases[i].name);
