@@ -237,8 +237,8 @@ static bool configure_post(struct rf_http_request *request, const struct rf_http
 {
     static char type_header[] = "Content-Type: application/json";
     static const struct curl_slist headers = {.data = type_header};
-    return use_socket(request) && SET(UNIX_SOCKET_PATH, post->path) && SET(URL, post->url) &&
-           SET(HTTPHEADER, &headers) && SET(POSTFIELDS, post->json) &&
+    return SET(UNIX_SOCKET_PATH, post->path) && SET(PROXY, "") && SET(NOSIGNAL, 1L) &&
+           SET(URL, post->url) && SET(HTTPHEADER, &headers) && SET(POSTFIELDS, post->json) &&
            SET(TIMEOUT_MS, (long)post->timeout_ms) && SET(WRITEDATA, body);
 }
 
@@ -248,11 +248,13 @@ int rf_http_post(const struct rf_http_post *post, char **ret_body, struct rf_err
     char *text = NULL;
     size_t size;
     FILE *body = open_memstream(&text, &size);
-    struct rf_http_request request = {.easy = curl.easy_init(), .fd = post->fd};
+    struct rf_http_request request = {.easy = curl.easy_init()};
     CURLcode code = CURLE_OUT_OF_MEMORY;
     long status = 0;
+    long error = 0;
     if (body != NULL && request.easy != NULL && configure_post(&request, post, body)) {
         code = curl.easy_perform(request.easy);
+        (void)curl.easy_getinfo(request.easy, CURLINFO_OS_ERRNO, &error); /* or it stays 0 */
     }
     if (code == CURLE_OK) {
         code = curl.easy_getinfo(request.easy, CURLINFO_RESPONSE_CODE, &status);
@@ -263,6 +265,13 @@ int rf_http_post(const struct rf_http_post *post, char **ret_body, struct rf_err
     }
     if (code != CURLE_OK) {
         free(text);
+        /* libcurl does not wait for a full backlog, and 7.88.1 reports no errno for it. */
+        if (error == ENOTCONN || error == EAGAIN || (code == CURLE_COULDNT_CONNECT && error == 0)) {
+            return rf_error_set(err, -EAGAIN, "the backlog is full");
+        }
+        if (code == CURLE_COULDNT_CONNECT) {
+            return rf_error_set(err, (int)-error, "%s", strerror((int)error));
+        }
         return rf_error_set(err, code == CURLE_OPERATION_TIMEDOUT ? -ETIMEDOUT : -EIO, "%s",
                             describe(code));
     }

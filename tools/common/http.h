@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * http.h - HTTP requests by libcurl, on a socket that the caller has connected.
+ * http.h - HTTP requests by libcurl: health checks, and calls to the admin socket.
  *
- * A health check is one GET. It sends no credentials, and only its status is used. So the server's
- * certificate is not verified, as in the probes of Kubernetes. No redirect is followed, and no
- * proxy is used.
+ * A health check is one GET on a socket that the caller has connected. It sends no credentials, and
+ * only its status is used. So the server's certificate is not verified, as in the probes of
+ * Kubernetes. No redirect is followed, and no proxy is used.
  *
  * Threads: one at a time for each request. No call blocks, except rf_http_load and rf_http_post.
  */
@@ -43,8 +43,7 @@ struct rf_http_progress rf_http_request_step(struct rf_http_request *request);
 void rf_http_request_free(struct rf_http_request *request);
 
 struct rf_http_post {
-    int fd;           /* a connected, non-blocking Unix socket; stays the caller's */
-    const char *path; /* of the Unix socket; without it libcurl treats `fd` as TCP, and fails */
+    const char *path; /* of the Unix socket */
     const char *url;  /* its host is only sent in the Host header */
     const char *json; /* the request body */
     uint64_t timeout_ms;
@@ -54,7 +53,7 @@ struct rf_http_post {
  * Sends a POST and blocks until the response is complete. Returns its status, and sets *ret_body to
  * its NUL-terminated body, which the caller frees. The body has no size limit: trust the server.
  *
- * Errors: -ETIMEDOUT; -EIO any other failure.
+ * Errors: -EAGAIN the backlog is full, and nothing was sent; those of connect; -ETIMEDOUT; -EIO.
  */
 RF_NODISCARD int rf_http_post(const struct rf_http_post *post, char **ret_body,
                               struct rf_error *err);

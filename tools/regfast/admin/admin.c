@@ -3,72 +3,40 @@
  * admin.c - the client of the admin API (docs/reference/admin-api.md).
  */
 #include <errno.h>
-#include <fcntl.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
-#include <sys/time.h>
 #include <sys/un.h>
-#include <unistd.h>
 
 #include "core/base/clock.h"
 #include "tools/common/http.h"
 #include "tools/regfast/program.h"
 
-/* Only a blocking connect waits while the backlog of a Unix socket is full. */
-static int connect_within(int fd, const struct sockaddr_un *address, uint64_t timeout_ms)
-{
-    const struct timeval timeout = {.tv_sec = (time_t)(timeout_ms / 1000),
-                                    .tv_usec = (suseconds_t)(timeout_ms % 1000 * 1000)};
-    if (setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof(timeout)) < 0) {
-        return -errno;
-    }
-    if (connect(fd, (const struct sockaddr *)address, sizeof(*address)) < 0) {
-        return errno == EAGAIN ? -ETIMEDOUT : -errno;
-    }
-    return fcntl(fd, F_SETFL, O_NONBLOCK) < 0 ? -errno : 0;
-}
-
-static int open_socket(const char *path, uint64_t timeout_ms, int *ret_fd)
-{
-    struct sockaddr_un address = {.sun_family = AF_UNIX};
-    if (strlen(path) >= sizeof(address.sun_path)) {
-        return -ENAMETOOLONG;
-    }
-    memcpy(address.sun_path, path, strlen(path) + 1);
-    int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    if (fd < 0) {
-        return -errno;
-    }
-    int code = connect_within(fd, &address, timeout_ms);
-    if (code < 0) {
-        (void)close(fd); /* nothing was written */
-        return code;
-    }
-    *ret_fd = fd;
-    return 0;
-}
+enum { RETRY_MS = 10 };
 
 /* Returns the HTTP status, or a negative code. */
 static int exchange(const struct cli_options *options, const char *path, const char *json,
                     char **ret_body, struct rf_error *err)
 {
+    if (strlen(options->admin) >= sizeof(((struct sockaddr_un *)0)->sun_path)) {
+        return rf_error_set(err, -ENAMETOOLONG, "%s", strerror(ENAMETOOLONG));
+    }
+    int code = rf_http_load(err);
+    if (code < 0) {
+        return code;
+    }
     char url[128];
     (void)snprintf(url, sizeof(url), "http://localhost%s", path);
-    struct rf_http_post post = {.path = options->admin, .url = url, .json = json};
-    const uint64_t start_ms = rf_clock_ns() / RF_MS;
-    int code = open_socket(options->admin, options->timeout_ms, &post.fd);
-    if (code < 0) {
-        return rf_error_set(err, code, "%s", strerror(-code));
-    }
-    const uint64_t used_ms = rf_clock_ns() / RF_MS - start_ms;
-    post.timeout_ms = used_ms < options->timeout_ms ? options->timeout_ms - used_ms : 1;
-    code = rf_http_load(err);
-    if (code == 0) {
+    const uint64_t end_ms = rf_clock_ns() / RF_MS + options->timeout_ms;
+    for (uint64_t now_ms; (now_ms = rf_clock_ns() / RF_MS) < end_ms;) {
+        const struct rf_http_post post = {options->admin, url, json, end_ms - now_ms};
         code = rf_http_post(&post, ret_body, err);
+        if (code != -EAGAIN) {
+            return code;
+        }
+        (void)poll(NULL, 0, RETRY_MS);
     }
-    (void)close(post.fd); /* the exchange is over */
-    return code;
+    return rf_error_set(err, -ETIMEDOUT, "%s", strerror(ETIMEDOUT));
 }
 
 static int fail_exchange(const struct cli_options *options, const struct rf_error *err)
