@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Hostile bytes, each with a name and the replies that RFC 9112, RFC 9113 and net/api/HTTP.md allow.
+"""Hostile bytes, each with a name and the replies that RFC 9112, RFC 9113 and docs/reference/http-grpc.md allow.
 
 A reply is a regular expression for a text of raw.py.
 """

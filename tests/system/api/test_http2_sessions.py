@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""What a server must add to libnghttp2's sessions. net/protocol/http2/README.md lists the rules."""
+"""What a server must add to libnghttp2's sessions. docs/internals/server.md lists the rules."""
 import ctypes
 import resource
 
