@@ -47,7 +47,8 @@ int rf_without_init(struct rf_without *without, const struct rf_group *group, st
     if (id.size == 0) {
         return 0;
     }
-    if (group->in_ring_count == 1 && rf_scan_is(id, rf_group_owner(group, 0)->id)) {
+    if (group->in_ring_count == 1 &&
+        rf_scan_is(id, group->by_slot[rf_ring_owner(group->ring, 0)]->id)) {
         return rf_error_set(err, RF_ENOTFOUND, "without %s, no member of the group is in its ring",
                             RF_SCAN_QUOTED(id));
     }
