@@ -391,7 +391,7 @@ static void step(struct rf_random *random, struct in_ring *ring, struct counts *
         }
     }
     if (connected == NULL || rf_random_below(random, 40) == 0) {
-        counts->lost += cursor.is_under_way || has_page_left;
+        counts->lost += cursor.is_in_progress || has_page_left;
         connect_to(&servers[rf_random_below(random, SERVERS)]);
         counts->resumed += cursor.version > 0;
     }
