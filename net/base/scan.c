@@ -88,6 +88,8 @@ bool rf_scan_number(struct rf_slice *text, unsigned base, uint64_t *ret_number)
 const char *rf_scan_quote(struct rf_slice text, char quoted[RF_QUOTE_SIZE])
 {
     char cut[RF_QUOTE_SIZE] = "";
-    memcpy(cut, text.data, text.size < sizeof(cut) ? text.size : sizeof(cut) - 1);
+    if (text.size > 0) { /* an absent header has no `data` */
+        memcpy(cut, text.data, text.size < sizeof(cut) ? text.size : sizeof(cut) - 1);
+    }
     return rf_text_quote(cut, quoted);
 }

@@ -46,6 +46,11 @@ bool rf_pending_write_is_done(const struct rf_pending_write *pending)
     return atomic_load(&pending->refs) == 1;
 }
 
+bool rf_pending_write_is_abandoned(const struct rf_pending_write *pending)
+{
+    return atomic_load(&pending->refs) == 1;
+}
+
 void rf_pending_write_release(struct rf_pending_write *pending)
 {
     if (pending != NULL && atomic_fetch_sub(&pending->refs, 1) == 1) {

@@ -83,6 +83,9 @@ uint64_t rf_pending_write_next_poll_ns(const struct rf_pending_write *pending, u
 
 /* ---- for the control thread ---- */
 
+/* Whether the client of a taken write has disconnected. */
+bool rf_pending_write_is_abandoned(const struct rf_pending_write *pending);
+
 /* Appends the submitted writes to `writes`, oldest first. Read `wake_fd` before the call. */
 void rf_write_queue_take(struct rf_write_queue *queue, struct rf_list *writes);
 

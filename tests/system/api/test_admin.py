@@ -136,7 +136,8 @@ def test_clients_may_disconnect_at_any_moment(registry):
     assert request(registry, "POST", "/v1/admin/keyring/list")[0] == 200
 
 
-def test_a_slow_request_delays_neither_other_requests_nor_shutdown(cluster):
+def start_slow_request(cluster):
+    """Returns a registry whose admin thread waits for a stuck disk, and the connection of that request."""
     (cluster.dir / "keys").write_text(json.dumps([KEY]))
     (cluster.dir / "keys").chmod(0o600)
     registry = cluster.registry("-admin", cluster.dir / "admin.sock", "-keyring-file", cluster.dir / "keys",
@@ -145,6 +146,22 @@ def test_a_slow_request_delays_neither_other_requests_nor_shutdown(cluster):
     slow = cluster.enter(contextlib.closing(connect(registry)))
     slow.request("POST", "/v1/admin/keyring/install", json.dumps({"key": OTHER_KEY}))
     until((cluster.dir / "keys.tmp").exists)
+    return registry, slow
+
+
+@pytest.mark.realtime  # the disk timeout must not end the slow request first
+def test_a_queued_request_is_dropped_if_its_client_disconnects(cluster):
+    registry, _ = start_slow_request(cluster)
+    with contextlib.closing(connect(registry)) as connection:
+        connection.request("POST", "/v1/admin/force-leave", json.dumps({"name": "abandoned"}))
+    until(lambda: b'method="force_leave",code="cancelled"} 1' in registry.request("GET", "/metrics").body)
+    assert request(registry, "POST", "/v1/admin/force-leave", {"name": "awaited"})[0] == 404
+    registry.wait_for("member='awaited'")
+    assert "abandoned" not in registry.log()
+
+
+def test_a_slow_request_delays_neither_other_requests_nor_shutdown(cluster):
+    registry, slow = start_slow_request(cluster)
     assert request(registry, "GET", "/v1/match/registry-group/key")[0] == 200
     registry.stop()
     response = slow.getresponse()

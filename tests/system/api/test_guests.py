@@ -222,3 +222,9 @@ class TestCluster:
         assert "Suspect seen" not in agent.output()
         curl(self.second, "DELETE", "seen")
         until(lambda: "EventMemberLeave" in agent.output(), "the member has left", 90)
+
+
+def test_a_write_without_a_host_header_is_refused(cluster):
+    with cluster.registry("-http-write").connect() as connection, connection.makefile("rb") as reply:
+        connection.sendall(b"DELETE /v1/groups/web/members/web-1 HTTP/1.0\r\n\r\n")
+        assert reply.readline() == b"HTTP/1.1 403 Forbidden\r\n"

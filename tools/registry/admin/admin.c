@@ -58,7 +58,9 @@ static void *run(void *context)
     while (!atomic_load(&admin->is_stopping)) {
         struct rf_pending_write *pending = take_next(admin);
         if (pending != NULL) {
-            execute(admin, pending);
+            if (!rf_pending_write_is_abandoned(pending)) {
+                execute(admin, pending);
+            }
             rf_pending_write_release(pending);
         } else { /* after a failure of either call the loop just runs again */
             eventfd_t count;
