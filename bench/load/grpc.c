@@ -21,7 +21,7 @@ struct rf_bench_grpc {
     nghttp2_session *session;
     const struct rf_bench_workload *workload;
     const struct rf_bench_oracle *oracle; /* during a read */
-    struct rf_bench_tally *tally;         /* during a read; otherwise NULL */
+    struct rf_bench_totals *totals;       /* during a read; otherwise NULL */
     uint8_t *output;
     size_t output_size, output_max;
     struct call *first_free;
@@ -98,19 +98,19 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t stream, cons
 
 static void classify(const struct rf_bench_grpc *grpc, const struct call *call)
 {
-    struct rf_bench_tally *tally = grpc->tally;
+    struct rf_bench_totals *totals = grpc->totals;
     if (strcmp(call->status, "0") != 0) {
         const char *status = call->status[0] != '\0' ? call->status : "none";
-        rf_bench_tally_note(tally, &tally->refused, call->position, "refused: gRPC status ", status,
-                            strlen(status));
+        rf_bench_totals_note(totals, &totals->refused, call->position, "refused: gRPC status ",
+                             status, strlen(status));
     } else if (grpc->oracle == NULL) {
         return;
     } else if (call->is_wrong ||
                call->right_size != rf_bench_oracle_answer(grpc->oracle, call->position)->size) {
-        rf_bench_tally_note(tally, &tally->wrong, call->position,
-                            "not the member that the local ring gives", "", 0);
+        rf_bench_totals_note(totals, &totals->wrong, call->position,
+                             "not the member that the local ring gives", "", 0);
     } else {
-        tally->checked++;
+        totals->checked++;
     }
 }
 
@@ -118,12 +118,12 @@ static int on_close(nghttp2_session *session, int32_t stream, uint32_t error, vo
 {
     (void)error; /* a call that was reset has no status */
     struct rf_bench_grpc *grpc = user;
-    if (grpc->tally == NULL) {
+    if (grpc->totals == NULL) {
         return NGHTTP2_ERR_CALLBACK_FAILURE; /* our side resets the call: its reply is malformed */
     }
     struct call *call = nghttp2_session_get_stream_user_data(session, stream);
     classify(grpc, call);
-    grpc->tally->answered++;
+    grpc->totals->answered++;
     call->next_free = grpc->first_free;
     grpc->first_free = call;
     return 0;
@@ -220,13 +220,13 @@ ptrdiff_t rf_bench_grpc_write(struct rf_bench_grpc *grpc, uint32_t position, uin
 }
 
 ptrdiff_t rf_bench_grpc_read(struct rf_bench_grpc *grpc, const struct rf_bench_oracle *oracle,
-                             const uint8_t *data, size_t size, struct rf_bench_tally *tally,
+                             const uint8_t *data, size_t size, struct rf_bench_totals *totals,
                              struct rf_error *err)
 {
     grpc->oracle = oracle;
-    grpc->tally = tally;
+    grpc->totals = totals;
     const ssize_t used = nghttp2_session_mem_recv(grpc->session, data, size);
-    grpc->tally = NULL;
+    grpc->totals = NULL;
     if (used < 0) {
         return rf_error_set(err, RF_EMALFORMED, "HTTP/2: %s", nghttp2_strerror((int)used));
     }

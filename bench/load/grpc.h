@@ -41,7 +41,7 @@ RF_NODISCARD ptrdiff_t rf_bench_grpc_write(struct rf_bench_grpc *grpc, uint32_t 
  */
 RF_NODISCARD ptrdiff_t rf_bench_grpc_read(struct rf_bench_grpc *grpc,
                                           const struct rf_bench_oracle *oracle, const uint8_t *data,
-                                          size_t size, struct rf_bench_tally *tally,
+                                          size_t size, struct rf_bench_totals *totals,
                                           struct rf_error *err);
 
 #endif

@@ -342,11 +342,11 @@ static int sum_up(const struct run *run, struct bench_result *result, struct rf_
         answered += thread->counts.answered;
         result->bytes_sent += thread->counts.bytes_sent;
         result->bytes_received += thread->counts.bytes_received;
-        result->checked += thread->tally.checked;
-        result->skipped += thread->tally.skipped;
+        result->checked += thread->totals.checked;
+        result->skipped += thread->totals.skipped;
         result->errors +=
-            thread->tally.refused + thread->tally.wrong + thread->lost + thread->lost_connections;
-        note_error(first_error, &thread->tally.first_error);
+            thread->totals.refused + thread->totals.wrong + thread->lost + thread->lost_connections;
+        note_error(first_error, &thread->totals.first_error);
         note_error(first_error, &thread->lost_error);
     }
     result->requests_per_second = (double)answered * 1e9 / (double)config->duration_ns;

@@ -18,7 +18,7 @@ struct reader {
     const struct rf_bench_oracle *oracle;
     uint32_t position;
     uint64_t in_flight;
-    struct rf_bench_tally *tally;
+    struct rf_bench_totals *totals;
     struct rf_error *err;
 };
 
@@ -49,23 +49,23 @@ static void next(struct reader *reader)
         reader->position = 0;
     }
     reader->in_flight--;
-    reader->tally->answered++;
+    reader->totals->answered++;
 }
 
-void rf_bench_tally_note(struct rf_bench_tally *tally, uint64_t *counter, uint32_t position,
-                         const char *what, const void *text, size_t text_size)
+void rf_bench_totals_note(struct rf_bench_totals *totals, uint64_t *counter, uint32_t position,
+                          const char *what, const void *text, size_t text_size)
 {
-    if ((*counter)++ == 0 && tally->first_error.code == 0) {
+    if ((*counter)++ == 0 && totals->first_error.code == 0) {
         int shown = text_size < 120 ? (int)text_size : 120;
-        (void)rf_error_set(&tally->first_error, RF_EMALFORMED, "request %u: %s%.*s", position, what,
-                           shown, (const char *)text);
+        (void)rf_error_set(&totals->first_error, RF_EMALFORMED, "request %u: %s%.*s", position,
+                           what, shown, (const char *)text);
     }
 }
 
 static void note(struct reader *reader, uint64_t *counter, const char *what, const void *text,
                  size_t text_size)
 {
-    rf_bench_tally_note(reader->tally, counter, reader->position, what, text, text_size);
+    rf_bench_totals_note(reader->totals, counter, reader->position, what, text, text_size);
 }
 
 static const uint16_t *slots_of(const struct reader *reader)
@@ -107,26 +107,26 @@ static bool is_many_right(const struct reader *reader, const uint8_t *payload, s
 static void classify(struct reader *reader, const struct rf_wire_header *header,
                      const uint8_t *payload)
 {
-    struct rf_bench_tally *tally = reader->tally;
+    struct rf_bench_totals *totals = reader->totals;
     uint32_t keys_count = reader->workload->config.keys_per_request;
     const struct rf_bench_oracle *oracle = reader->oracle;
     bool has_ids = reader->workload->config.protocol == RF_BENCH_REGISTRY;
     uint8_t op = keys_count == 1 ? RF_WIRE_MATCH : RF_WIRE_MATCH_MANY;
     if (has_ids && header->request_id != reader->position) {
-        note(reader, &tally->wrong, "the reply has another request id", "", 0);
+        note(reader, &totals->wrong, "the reply has another request id", "", 0);
     } else if (header->status != RF_WIRE_OK) {
-        note(reader, &tally->refused, "refused: ", payload, header->payload_size);
+        note(reader, &totals->refused, "refused: ", payload, header->payload_size);
     } else if (header->op != op || header->payload_size < 8) {
-        note(reader, &tally->wrong, "the reply has another operation", "", 0);
+        note(reader, &totals->wrong, "the reply has another operation", "", 0);
     } else if (oracle == NULL) {
         return;
     } else if (rf_load_le64(payload) != oracle->version) {
-        tally->skipped += keys_count;
-        tally->newest_version = rf_load_le64(payload);
+        totals->skipped += keys_count;
+        totals->newest_version = rf_load_le64(payload);
     } else if (keys_count > 1 && is_many_right(reader, payload, header->payload_size)) {
-        tally->checked += keys_count;
+        totals->checked += keys_count;
     } else {
-        note(reader, &tally->wrong, "not the member that the local ring gives: ", payload + 8,
+        note(reader, &totals->wrong, "not the member that the local ring gives: ", payload + 8,
              header->payload_size - 8);
     }
 }
@@ -181,16 +181,16 @@ static size_t skip_right_matches(struct reader *reader, const uint8_t *data, siz
         const uint64_t version = rf_load_le64(data + at + VERSION_OFFSET);
         if (RF_UNLIKELY(version != oracle->version)) {
             skipped++;
-            reader->tally->newest_version = version;
+            reader->totals->newest_version = version;
         }
         at += answer->size;
         left--;
         position = position + 1 == requests_count ? 0 : position + 1;
     }
     uint64_t count = reader->in_flight - left;
-    reader->tally->answered += count;
-    reader->tally->checked += count - skipped;
-    reader->tally->skipped += skipped;
+    reader->totals->answered += count;
+    reader->totals->checked += count - skipped;
+    reader->totals->skipped += skipped;
     reader->position = position;
     reader->in_flight = left;
     return at;
@@ -251,9 +251,9 @@ static ptrdiff_t read_text(struct reader *reader, const uint8_t *at, size_t size
         return 0;
     }
     if (rest < 0) {
-        note(reader, &reader->tally->refused, "refused: ", line, strcspn(line, "\r\n"));
+        note(reader, &reader->totals->refused, "refused: ", line, strcspn(line, "\r\n"));
     } else if (reader->oracle != NULL) {
-        note(reader, &reader->tally->wrong, "not the value that was stored: ", at + head_size,
+        note(reader, &reader->totals->wrong, "not the value that was stored: ", at + head_size,
              (size_t)rest - 2);
     }
     next(reader);
@@ -270,7 +270,7 @@ static size_t skip_right_values(struct reader *reader, const uint8_t *data, size
             break;
         }
         at += answer->size;
-        reader->tally->checked++;
+        reader->totals->checked++;
         next(reader);
     }
     return at;
@@ -281,14 +281,14 @@ static size_t skip_right_values(struct reader *reader, const uint8_t *data, size
 static void classify_http(struct reader *reader, const char *head, const uint8_t *body, size_t size)
 {
     if (strncmp(head, "HTTP/1.1 200 ", 13) != 0) {
-        note(reader, &reader->tally->refused, "refused: ", head, strcspn(head, "\r"));
+        note(reader, &reader->totals->refused, "refused: ", head, strcspn(head, "\r"));
     } else if (reader->oracle != NULL) {
         const struct rf_bench_answer *answer =
             rf_bench_oracle_answer(reader->oracle, reader->position);
         if (size == answer->size && memcmp(body, answer->bytes, size) == 0) {
-            reader->tally->checked++;
+            reader->totals->checked++;
         } else {
-            note(reader, &reader->tally->wrong, "not the member that the local ring gives: ", body,
+            note(reader, &reader->totals->wrong, "not the member that the local ring gives: ", body,
                  size);
         }
     }
@@ -335,9 +335,9 @@ static ptrdiff_t read_http(struct reader *reader, const uint8_t *at, size_t size
 ptrdiff_t rf_bench_replies_read(const struct rf_bench_workload *workload,
                                 const struct rf_bench_oracle *oracle, uint32_t *position,
                                 uint64_t in_flight, const uint8_t *data, size_t size,
-                                struct rf_bench_tally *tally, struct rf_error *err)
+                                struct rf_bench_totals *totals, struct rf_error *err)
 {
-    struct reader reader = {workload, oracle, *position, in_flight, tally, err};
+    struct reader reader = {workload, oracle, *position, in_flight, totals, err};
     enum rf_bench_protocol protocol = workload->config.protocol;
     bool is_wire = protocol == RF_BENCH_REGISTRY || protocol == RF_BENCH_CEILING;
     bool is_http = protocol == RF_BENCH_REGISTRY_HTTP || protocol == RF_BENCH_NGINX;

@@ -18,7 +18,7 @@
 #include "core/base/error.h"
 
 /* Running totals of the replies. */
-struct rf_bench_tally {
+struct rf_bench_totals {
     uint64_t answered;           /* replies of any kind */
     uint64_t checked;            /* keys whose answer was compared with the oracle */
     uint64_t skipped;            /* keys answered from another version of the group */
@@ -28,9 +28,9 @@ struct rf_bench_tally {
     struct rf_error first_error; /* describes the first refused or wrong reply */
 };
 
-/* Increments `counter`, a field of `tally`. Only the first error's message is kept. */
-void rf_bench_tally_note(struct rf_bench_tally *tally, uint64_t *counter, uint32_t position,
-                         const char *what, const void *text, size_t text_size);
+/* Increments `counter`, a field of `totals`. Only the first error's message is kept. */
+void rf_bench_totals_note(struct rf_bench_totals *totals, uint64_t *counter, uint32_t position,
+                          const char *what, const void *text, size_t text_size);
 
 /*
  * Parses the complete replies at the start of `data`, at most `in_flight`, for the requests from
@@ -43,6 +43,6 @@ RF_NODISCARD ptrdiff_t rf_bench_replies_read(const struct rf_bench_workload *wor
                                              const struct rf_bench_oracle *oracle,
                                              uint32_t *position, uint64_t in_flight,
                                              const uint8_t *data, size_t size,
-                                             struct rf_bench_tally *tally, struct rf_error *err);
+                                             struct rf_bench_totals *totals, struct rf_error *err);
 
 #endif

@@ -221,20 +221,20 @@ static void record_due(struct loop *loop, struct connection *connection, uint64_
 static size_t read_replies(struct loop *loop, uint32_t index, const uint8_t *data, size_t size)
 {
     struct connection *connection = &loop->connections[index];
-    struct rf_bench_tally *tally = &loop->thread->tally;
+    struct rf_bench_totals *totals = &loop->thread->totals;
     struct rf_error err = {0};
-    uint64_t before = tally->answered;
+    uint64_t before = totals->answered;
     ptrdiff_t used =
         connection->grpc != NULL
-            ? rf_bench_grpc_read(connection->grpc, loop->oracle, data, size, tally, &err)
+            ? rf_bench_grpc_read(connection->grpc, loop->oracle, data, size, totals, &err)
             : rf_bench_replies_read(loop->workload, loop->oracle, &connection->position,
-                                    connection->sent - connection->answered, data, size, tally,
+                                    connection->sent - connection->answered, data, size, totals,
                                     &err);
     if (used < 0) {
         lose(loop, index, err.text);
         return size;
     }
-    uint64_t count = tally->answered - before;
+    uint64_t count = totals->answered - before;
     loop->counts.answered += loop->is_measuring ? count : 0;
     if (loop->config->rate == 0) {
         record_batches(loop, connection, count);
@@ -328,9 +328,9 @@ static void refresh_oracle(struct loop *loop)
         loop->oracle = oracle;
         atomic_store_explicit(&thread->oracle_in_use, oracle, memory_order_release);
     }
-    atomic_store_explicit(&thread->answered, thread->tally.answered, memory_order_relaxed);
-    if (thread->tally.newest_version != 0) {
-        atomic_store_explicit(&thread->newest_version, thread->tally.newest_version,
+    atomic_store_explicit(&thread->answered, thread->totals.answered, memory_order_relaxed);
+    if (thread->totals.newest_version != 0) {
+        atomic_store_explicit(&thread->newest_version, thread->totals.newest_version,
                               memory_order_relaxed);
     }
 }

@@ -52,7 +52,7 @@ struct rf_bench_thread {
     /* Valid after the thread has ended. */
     _Alignas(64) struct rf_histogram latencies;
     struct rf_bench_counts counts; /* during the measurement only */
-    struct rf_bench_tally tally;   /* during the entire run */
+    struct rf_bench_totals totals; /* during the entire run */
     uint64_t lost;                 /* requests without a reply */
     uint64_t lost_connections;     /* including idle ones */
     struct rf_error lost_error;    /* the reason for the loss */

@@ -42,7 +42,7 @@ struct rf_reconciler_thread {
     struct rf_publisher publisher;
     struct rf_reconciler reconciler;
     struct rf_history history;
-    struct rf_status_snapshot *board;
+    struct rf_status_snapshot *status;
     struct input inputs[RF_RECONCILER_SOURCES_MAX];
     uint8_t inputs_count; /* 0: the thread is not running */
     uint64_t tick_at_ns;
@@ -198,7 +198,7 @@ static void publish_catalog(struct rf_reconciler_thread *thread)
     const struct rf_catalog *before = rf_catalog_of(rf_publisher_current(&thread->publisher));
     rf_reconciler_log_placements(&thread->reconciler, before, catalog);
     rf_history_add(&thread->history, before, catalog, rf_clock_ns());
-    rf_status_snapshot_set_history(thread->board, &thread->history);
+    rf_status_snapshot_set_history(thread->status, &thread->history);
     rf_publish(&thread->publisher, &catalog->published);
     thread->is_retired = true;
     thread->trim_at_ns = rf_clock_ns() + RF_MEMBER_TABLE_TRIM_AFTER_MS * RF_MS;
@@ -344,8 +344,8 @@ int rf_reconciler_thread_new(struct rf_placement_spec default_spec, bool waits_f
         goto fail;
     }
     rf_member_table_set_large(thread->reconciler.table, LARGE_POINTS);
-    thread->board = rf_status_snapshot_new();
-    if (thread->board == NULL) {
+    thread->status = rf_status_snapshot_new();
+    if (thread->status == NULL) {
         ret = rf_error_set(err, -ENOMEM, "reconciler: out of memory");
         goto fail;
     }
@@ -362,7 +362,7 @@ int rf_reconciler_thread_new(struct rf_placement_spec default_spec, bool waits_f
     return 0;
 
 fail:
-    rf_status_snapshot_free(thread->board);
+    rf_status_snapshot_free(thread->status);
     rf_member_table_free(thread->reconciler.table);
     if (thread->stop_fd >= 0) {
         (void)close(thread->stop_fd);
@@ -388,7 +388,7 @@ struct rf_publisher *rf_reconciler_thread_publisher(struct rf_reconciler_thread 
 
 struct rf_status_snapshot *rf_reconciler_thread_status(struct rf_reconciler_thread *thread)
 {
-    return thread->board;
+    return thread->status;
 }
 
 void rf_reconciler_thread_set_notify(struct rf_reconciler_thread *thread,
@@ -455,7 +455,7 @@ void rf_reconciler_thread_free(struct rf_reconciler_thread *thread)
         return;
     }
     rf_publisher_fini(&thread->publisher);
-    rf_status_snapshot_free(thread->board);
+    rf_status_snapshot_free(thread->status);
     rf_member_table_free(thread->reconciler.table);
     (void)pthread_mutex_destroy(&thread->notify_lock);
     (void)close(thread->stop_fd);

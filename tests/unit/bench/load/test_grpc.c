@@ -18,7 +18,7 @@ static const char *const messages[] = {"\0\0\0\0\15\12\1a\22\3web\32\3h:1",
 static struct rf_bench_workload workload;
 static struct rf_bench_oracle *oracle;
 static struct rf_bench_grpc *grpc;
-static struct rf_bench_tally tally;
+static struct rf_bench_totals totals;
 static const uint8_t *written;
 
 /* Hands in a frame byte by byte. Returns whether the connection goes on. */
@@ -27,7 +27,7 @@ static bool receive(uint8_t type, uint8_t flags, uint32_t stream, const char *pa
     uint8_t frame[64] = {0, 0, size, type, flags, 0, 0, 0, (uint8_t)stream};
     memcpy(frame + 9, payload, size);
     for (size_t i = 0; i < 9U + size; i++) {
-        if (rf_bench_grpc_read(grpc, oracle, frame + i, 1, &tally, NULL) != 1) {
+        if (rf_bench_grpc_read(grpc, oracle, frame + i, 1, &totals, NULL) != 1) {
             return false;
         }
     }
@@ -61,7 +61,7 @@ static int begin(void **state)
     assert_int_equal(rf_bench_oracle_build(&workload, RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), 0,
                                            members, 2, &oracle, NULL),
                      0);
-    tally = (struct rf_bench_tally){0};
+    totals = (struct rf_bench_totals){0};
     grpc = rf_bench_grpc_new(&workload, DEPTH);
     assert_true(receive(SETTINGS, 0, 0, "", 0));
     assert_true(rf_bench_grpc_write(grpc, 0, DEPTH, &written, NULL) > 0);
@@ -85,8 +85,8 @@ static void replies_in_any_order_are_checked_and_make_room(void **state)
     }
     assert_true(rf_bench_grpc_write(grpc, DEPTH, DEPTH, &written, NULL) > 0);
     reply(DEPTH, right(DEPTH), MESSAGE_SIZE, '0');
-    assert_int_equal(tally.answered, DEPTH + 1);
-    assert_int_equal(tally.checked, DEPTH + 1);
+    assert_int_equal(totals.answered, DEPTH + 1);
+    assert_int_equal(totals.checked, DEPTH + 1);
 }
 
 static void any_other_message_is_wrong(void **state)
@@ -96,8 +96,8 @@ static void any_other_message_is_wrong(void **state)
     reply(1, right(1), MESSAGE_SIZE - 1, '0');
     reply(2, right(2), MESSAGE_SIZE + 1, '0');
     reply(3, "", 0, '0');
-    assert_int_equal(tally.wrong, 4);
-    assert_int_equal(tally.checked, 0);
+    assert_int_equal(totals.wrong, 4);
+    assert_int_equal(totals.checked, 0);
 }
 
 static void a_call_without_status_0_is_refused(void **state)
@@ -107,9 +107,9 @@ static void a_call_without_status_0_is_refused(void **state)
     assert_true(receive(RESET, 0, 3, "\0\0\0\7", 4));
     assert_true(receive(HEADERS, END_HEADERS, 5, "\x88", 1));
     assert_true(receive(DATA, END_STREAM, 5, right(2), MESSAGE_SIZE));
-    assert_int_equal(tally.refused, 3);
-    assert_int_equal(tally.checked, 0);
-    assert_string_equal(tally.first_error.text, "request 0: refused: gRPC status 2");
+    assert_int_equal(totals.refused, 3);
+    assert_int_equal(totals.checked, 0);
+    assert_string_equal(totals.first_error.text, "request 0: refused: gRPC status 2");
 }
 
 static void a_ping_is_answered_without_a_call(void **state)

@@ -30,7 +30,7 @@ struct fixture {
     size_t size;
     size_t ends[REPLIES]; /* of each reply */
     uint32_t position;
-    struct rf_bench_tally tally;
+    struct rf_bench_totals totals;
     struct rf_error err;
 };
 
@@ -123,7 +123,7 @@ static ptrdiff_t read_stream(struct fixture *fixture, const uint8_t *data, size_
     memcpy(copy + 1, data, size);
     ptrdiff_t used =
         rf_bench_replies_read(&fixture->workload, fixture->oracle, &fixture->position, in_flight,
-                              copy + 1, size, &fixture->tally, &fixture->err);
+                              copy + 1, size, &fixture->totals, &fixture->err);
     free(copy);
     return used;
 }
@@ -143,9 +143,10 @@ static void right_replies_are_all_checked(void **state)
         struct fixture *fixture = fixture_new(kinds[kind].protocol, kinds[kind].keys_per_request);
         assert_int_equal(read_stream(fixture, fixture->stream, fixture->size, REPLIES),
                          fixture->size);
-        assert_int_equal(fixture->tally.answered, REPLIES);
-        assert_int_equal(fixture->tally.checked, REPLIES * kinds[kind].keys_per_request);
-        assert_int_equal(fixture->tally.wrong + fixture->tally.refused + fixture->tally.skipped, 0);
+        assert_int_equal(fixture->totals.answered, REPLIES);
+        assert_int_equal(fixture->totals.checked, REPLIES * kinds[kind].keys_per_request);
+        assert_int_equal(fixture->totals.wrong + fixture->totals.refused + fixture->totals.skipped,
+                         0);
         assert_int_equal(fixture->position, REPLIES);
         fixture_free(fixture);
     }
@@ -163,15 +164,15 @@ static void replies_may_be_cut_anywhere(void **state)
                                                      : 0;
             size_t end = whole == 0 ? 0 : fixture->ends[whole - 1];
             fixture->position = 0;
-            memset(&fixture->tally, 0, sizeof(fixture->tally));
+            memset(&fixture->totals, 0, sizeof(fixture->totals));
             assert_int_equal(read_stream(fixture, fixture->stream, cut, REPLIES), end);
             assert_int_equal(fixture->position, whole);
             size_t rest = fixture->size - end;
             assert_int_equal(read_stream(fixture, fixture->stream + end, rest, REPLIES - whole),
                              rest);
-            assert_int_equal(fixture->tally.answered, REPLIES);
-            assert_int_equal(fixture->tally.checked, REPLIES * kinds[kind].keys_per_request);
-            assert_int_equal(fixture->tally.wrong, 0);
+            assert_int_equal(fixture->totals.answered, REPLIES);
+            assert_int_equal(fixture->totals.checked, REPLIES * kinds[kind].keys_per_request);
+            assert_int_equal(fixture->totals.wrong, 0);
         }
         fixture_free(fixture);
     }
@@ -186,13 +187,13 @@ static void no_changed_byte_passes(void **state)
         struct fixture *fixture = fixture_new(kinds[kind].protocol, kinds[kind].keys_per_request);
         for (size_t i = 0; i < fixture->ends[0]; i++) {
             fixture->position = 0;
-            memset(&fixture->tally, 0, sizeof(fixture->tally));
+            memset(&fixture->totals, 0, sizeof(fixture->totals));
             fixture->stream[i] ^= 1;
             ptrdiff_t used = read_stream(fixture, fixture->stream, fixture->ends[0], 1);
-            assert_true(used <= 0 || fixture->tally.checked == 0);
-            assert_true(used < 0 || (used == 0 && fixture->tally.answered == 0) ||
-                        fixture->tally.wrong + fixture->tally.refused +
-                                fixture->tally.skipped / kinds[kind].keys_per_request ==
+            assert_true(used <= 0 || fixture->totals.checked == 0);
+            assert_true(used < 0 || (used == 0 && fixture->totals.answered == 0) ||
+                        fixture->totals.wrong + fixture->totals.refused +
+                                fixture->totals.skipped / kinds[kind].keys_per_request ==
                             1);
             fixture->stream[i] ^= 1;
         }
@@ -209,11 +210,11 @@ static void another_owner_is_a_wrong_answer_and_the_next_is_right(void **state)
     uint8_t reply[256];
     size_t size = rf_wire_match_reply_encode(reply, sizeof(reply), 0, VERSION, &wrong);
     assert_int_equal(read_stream(fixture, reply, size, REPLIES), size);
-    assert_int_equal(fixture->tally.wrong, 1);
-    assert_non_null(strstr(fixture->tally.first_error.text, "local ring"));
+    assert_int_equal(fixture->totals.wrong, 1);
+    assert_non_null(strstr(fixture->totals.first_error.text, "local ring"));
     size_t rest = fixture->ends[1] - fixture->ends[0];
     assert_int_equal(read_stream(fixture, fixture->stream + fixture->ends[0], rest, 1), rest);
-    assert_int_equal(fixture->tally.checked, 1);
+    assert_int_equal(fixture->totals.checked, 1);
     fixture_free(fixture);
 }
 
@@ -225,9 +226,9 @@ static void another_version_is_skipped_and_told(void **state)
         fixture->size = 0;
         append_reply(fixture, 0, VERSION + 1);
         assert_int_equal(read_stream(fixture, fixture->stream, fixture->size, 1), fixture->size);
-        assert_int_equal(fixture->tally.skipped, kinds[kind].keys_per_request);
-        assert_int_equal(fixture->tally.newest_version, VERSION + 1);
-        assert_int_equal(fixture->tally.wrong, 0);
+        assert_int_equal(fixture->totals.skipped, kinds[kind].keys_per_request);
+        assert_int_equal(fixture->totals.newest_version, VERSION + 1);
+        assert_int_equal(fixture->totals.wrong, 0);
         fixture_free(fixture);
     }
 }
@@ -246,11 +247,11 @@ static void moved_keys_of_another_version_are_skipped(void **state)
     append_reply(fixture, 3, VERSION + 2);
     append_reply(fixture, 4, VERSION);
     assert_int_equal(read_stream(fixture, fixture->stream, fixture->size, 5), fixture->size);
-    assert_int_equal(fixture->tally.answered, 5);
-    assert_int_equal(fixture->tally.checked, 2);
-    assert_int_equal(fixture->tally.skipped, 3);
-    assert_int_equal(fixture->tally.newest_version, VERSION + 2);
-    assert_int_equal(fixture->tally.wrong, 0);
+    assert_int_equal(fixture->totals.answered, 5);
+    assert_int_equal(fixture->totals.checked, 2);
+    assert_int_equal(fixture->totals.skipped, 3);
+    assert_int_equal(fixture->totals.newest_version, VERSION + 2);
+    assert_int_equal(fixture->totals.wrong, 0);
     fixture_free(fixture);
 }
 
@@ -262,8 +263,8 @@ static void refusals_are_errors_with_their_text(void **state)
     size_t size = rf_wire_error_encode(reply, sizeof(reply), RF_WIRE_MATCH, RF_WIRE_NOT_FOUND, 0,
                                        "no such group");
     assert_int_equal(read_stream(fixture, reply, size, 1), size);
-    assert_int_equal(fixture->tally.refused, 1);
-    assert_non_null(strstr(fixture->tally.first_error.text, "no such group"));
+    assert_int_equal(fixture->totals.refused, 1);
+    assert_non_null(strstr(fixture->totals.first_error.text, "no such group"));
     fixture_free(fixture);
 
     static const struct {
@@ -284,7 +285,7 @@ static void refusals_are_errors_with_their_text(void **state)
             assert_int_equal(read_stream(fixture, (const uint8_t *)texts[i].text, cut, 1), 0);
         }
         assert_int_equal(read_stream(fixture, (const uint8_t *)texts[i].text, size, 1), size);
-        assert_int_equal(fixture->tally.refused, 1);
+        assert_int_equal(fixture->totals.refused, 1);
         assert_int_equal(fixture->position, 1);
         fixture_free(fixture);
     }
@@ -342,9 +343,9 @@ static void unchecked_replies_are_counted_and_their_ids_compared(void **state)
     fixture->oracle = NULL;
     rf_store_le32(fixture->stream + fixture->ends[0] + 8, 77); /* the second's request id */
     assert_int_equal(read_stream(fixture, fixture->stream, fixture->size, REPLIES), fixture->size);
-    assert_int_equal(fixture->tally.answered, REPLIES);
-    assert_int_equal(fixture->tally.checked, 0);
-    assert_int_equal(fixture->tally.wrong, 1);
+    assert_int_equal(fixture->totals.answered, REPLIES);
+    assert_int_equal(fixture->totals.checked, 0);
+    assert_int_equal(fixture->totals.wrong, 1);
     fixture_free(fixture);
 }
 
@@ -358,7 +359,7 @@ static void positions_begin_again_at_the_end(void **state)
     append_reply(fixture, 0, VERSION);
     fixture->position = last;
     assert_int_equal(read_stream(fixture, fixture->stream, fixture->size, 2), fixture->size);
-    assert_int_equal(fixture->tally.checked, 2);
+    assert_int_equal(fixture->totals.checked, 2);
     assert_int_equal(fixture->position, 1);
     fixture_free(fixture);
 }
@@ -382,8 +383,8 @@ static void the_ceiling_gives_everybody_the_same_bytes(void **state)
         for (int i = 0; i < 3; i++) {
             assert_int_equal(read_stream(fixture, reply, size, 3), size);
         }
-        assert_int_equal(fixture->tally.checked, 3 * keys);
-        assert_int_equal(fixture->tally.wrong, 0);
+        assert_int_equal(fixture->totals.checked, 3 * keys);
+        assert_int_equal(fixture->totals.wrong, 0);
         fixture_free(fixture);
     }
 }
@@ -398,10 +399,10 @@ static void http_replies_are_checked_when_they_are_whole(void **state)
     fixture->stream[fixture->ends[0] + strlen("HTTP/1.1 ")] = '5';
     fixture->stream[fixture->ends[2] - 4] ^= 1;
     assert_int_equal(read_stream(fixture, fixture->stream, fixture->size, REPLIES), fixture->size);
-    assert_int_equal(fixture->tally.checked, REPLIES - 2);
-    assert_int_equal(fixture->tally.refused, 1);
-    assert_int_equal(fixture->tally.wrong, 1);
-    assert_string_equal(fixture->tally.first_error.text, "request 1: refused: HTTP/1.1 500 OK");
+    assert_int_equal(fixture->totals.checked, REPLIES - 2);
+    assert_int_equal(fixture->totals.refused, 1);
+    assert_int_equal(fixture->totals.wrong, 1);
+    assert_string_equal(fixture->totals.first_error.text, "request 1: refused: HTTP/1.1 500 OK");
     fixture_free(fixture);
 }
 
