@@ -271,6 +271,9 @@ static void watch_is_not_emptied_by_a_registry_that_knows_less(void **state)
     struct regfast_owner owner;
     served_begin(&first, NULL);
     served_check(served_start(&second, NULL, served_io, &err), &err);
+    /* Until a registry lists itself, it reports that it is still starting. */
+    served_put(&second, RF_REGISTRY_GROUP, "second", second.addr, 100, RF_MEMBER_ALIVE);
+    served_publish(&second);
     open_client_of_both(true);
     eventually(is_live);
     assert_int_equal(regfast_reader_new(watch, &reader), 0);
