@@ -21,7 +21,8 @@
 
 enum {
     POINTS_MAX = 16,
-    SUBJECTS_MAX = 14, /* ceiling, baseline and three protocols with two engines; four peers */
+    SUBJECTS_MAX =
+        18, /* ceiling, three protocols and their baselines with two engines; four peers */
     ROUNDS_MAX = 101,
 };
 
@@ -119,15 +120,17 @@ static int parse_protocols(struct comparison *comparison, struct rf_error *err)
         comparison->is_wanted[i] = true;
         at += size;
     } while (*at++ == ',');
-    if (options->baseline != NULL && !comparison->is_wanted[BINARY]) {
-        return rf_error_set(err, -EINVAL, "option -baseline needs binary among the -protocols");
-    }
     return 0;
 }
 
 static const char *name_of(const struct subject *subject)
 {
-    return subject->is_baseline ? "baseline" : rf_bench_protocol_name(subject->protocol);
+    if (!subject->is_baseline) {
+        return rf_bench_protocol_name(subject->protocol);
+    }
+    return subject->protocol == RF_BENCH_REGISTRY_GRPC   ? "baseline-grpc"
+           : subject->protocol == RF_BENCH_REGISTRY_HTTP ? "baseline-http"
+                                                         : "baseline";
 }
 
 static struct subject *add(struct comparison *comparison, enum rf_bench_protocol protocol,
@@ -145,7 +148,7 @@ static void add_engines(struct comparison *comparison, enum rf_bench_protocol pr
     enum rf_bench_engine engine = comparison->has_uring ? RF_BENCH_URING : RF_BENCH_EPOLL;
     for (; engine <= RF_BENCH_EPOLL; engine++) {
         (void)add(comparison, protocol, engine);
-        if (protocol == RF_BENCH_REGISTRY && comparison->options->baseline != NULL) {
+        if (rf_bench_is_registry(protocol) && comparison->options->baseline != NULL) {
             add(comparison, protocol, engine)->is_baseline = true;
         }
     }

@@ -158,8 +158,8 @@ static const struct rf_option table[] = {
     {"registry-args", "ARGUMENTS", "Extra arguments for the registry, separated by spaces.",
      RF_OPTION_TEXT, .scope = COMPARE, .text = &values.registry.arguments},
     {"baseline", "PATH",
-     "Another registry program, such as an older version, to measure in the same rounds with the "
-     "binary protocol.",
+     "Another registry program, such as an older version, to measure in the same rounds with "
+     "each protocol.",
      RF_OPTION_TEXT, .scope = COMPARE, .text = &values.baseline},
     {"protocols", "LIST",
      "Protocols to measure, separated by commas: binary (compared with redis and memcached), grpc "

@@ -58,6 +58,10 @@ static bool is_pair(const struct bench_result *result, const struct bench_result
     if (!is_same_load(result, other) || only_peer_of(other) != NULL) {
         return false;
     }
+    if (is_named(other, "baseline-grpc") || is_named(other, "baseline-http")) {
+        return is_named(result,
+                        is_named(other, "baseline-grpc") ? "registry-grpc" : "registry-http");
+    }
     if (!is_registry(result)) {
         const char *peer = only_peer_of(result);
         return peer != NULL && is_named(other, peer);

@@ -35,7 +35,7 @@ struct rf_bench_ratio {
  * Each "registry" is paired with the ceiling of its engine and with each peer that has the same
  * connections, depth, threads, keys per request, rate, polling and generator engine. For a ceiling,
  * the throughput ratio is the result's own `ratio`, if set. "registry-grpc" is paired only with
- * "grpc-go", and "registry-http" only with "nginx".
+ * "grpc-go" and "baseline-grpc", and "registry-http" only with "nginx" and "baseline-http".
  */
 bool rf_bench_report_next_ratio(const struct rf_bench_report *report, size_t *position,
                                 struct rf_bench_ratio *ret_ratio);

@@ -125,7 +125,6 @@ def test_output_that_cannot_be_written_is_an_error(bench, arguments):
     ("8by8", ["compare", "--grid", "1x1,8by8"]),
     ("'htt'", ["compare", "--protocols", "grpc,htt"]),
     ("match-many", ["compare", "--protocols", "grpc", "--match-many", "2"]),
-    ("baseline", ["compare", "--protocols", "http", "--baseline", "/bin/true"]),
     ("threads", ["compare", "--grid", "1x1", "--threads", "2"]),
     *((word, [name, word]) for name in ("ring", "local") for word in ("-no-such-option", "surplus", "-csv")),
 ])
