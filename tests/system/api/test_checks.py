@@ -79,4 +79,4 @@ def test_a_missing_libcurl_is_named_at_the_start(cluster, build):
     for command in ([build.regfast, "run", "-group", "web", "-port", "1", "-check", "http://:1/", "--", "true"],
                     cluster.registry_command("-http-write")):
         done = run(*command, code=None, env={"LD_LIBRARY_PATH": cluster.dir})
-        assert done.returncode != 0 and "HTTP checks need libcurl: " in done.stderr and "install libcurl" in done.stderr
+        assert done.returncode != 0 and "cannot load libcurl: " in done.stderr and "install libcurl" in done.stderr

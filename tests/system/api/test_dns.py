@@ -93,7 +93,7 @@ def test_dig_asks_again_over_tcp(dns):
 def test_errors_and_edns(dns):
     for arguments, pattern in {
         "nothing.regfast": r"NXDOMAIN.*no such group.*\nregfast\.\s+1\s+IN\s+SOA\s+regfast\. regfast\. [\d ]+ 1\n",
-        "web.example": r"REFUSED.*flags: qr rd;.*end in \.regfast",
+        "web.example": r"REFUSED.*flags: qr rd;.*names in \.regfast",
         "+edns=1 +noednsnegotiation web.regfast": r"BADVERS.*ANSWER: 0,.*version: 0,",
         "+dnssec +ednsopt=100 +ednsflags=0x40 +zflag web.regfast": r"rd; QUERY: 1, ANSWER: 1,.*flags: do; udp: 1232\n;;",
     }.items():

@@ -85,7 +85,7 @@ def test_the_script_of_the_page_joins_drains_and_leaves(cluster, registry):
 def test_wrong_requests(registry):
     for fields, words in [
         ({"addr": None}, "addr is missing"), ({"addr": ":80"}, "is a wildcard address"), ({"addr": "x\0y:1"}, "printable"),
-        ({"ttl": 0}, "1..3600"), ({"ttl": "9s"}, "no number"), ({"weight": 1.5}, "0..65535"), ({"tll": 1}, "unknown field 'tll'"),
+        ({"ttl": 0}, "1..3600"), ({"ttl": "9s"}, "not a number"), ({"weight": 1.5}, "0..65535"), ({"tll": 1}, "unknown field 'tll'"),
         ({"check": "http://169.254.169.254/"}, "must use the host of addr"), ({"check": "touch x"}, "'touch x'"),
         ({"check": "http://10.0.0.1@example.com/"}, "example.com"), ({"placement": "best"}, "'best'"),
         ({"hash_key": "p" * 250, "group": "g" * 160}, "512 bytes"), ({"group": "registry-group"}, "for registries"),

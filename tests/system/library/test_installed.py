@@ -145,7 +145,7 @@ def test_the_manual_is_reproducible(installed, tmp_path):
     ("---- regfast_match:.*----", "---- asking ----", 'a part begins with "---- PAGE: what it is ----"'),
     ("(?m)^REGFAST_API const char", "const char", "neither a struct"),
     ("---- regfast_match:", "---- regfast_asking:", "no page"),
-    ("-EINVAL an address is not HOST:PORT", r"-EIO; \g<0>", "it is not said when"),
+    ("-EINVAL an address is not HOST:PORT", r"-EIO; \g<0>", "the condition is not documented"),
 ])
 def test_the_generator_of_the_manual_refuses_a_malformed_header(tmp_path, pattern, replacement, error):
     (tmp_path / "regfast.h").write_text(re.sub(pattern, replacement, HEADER.read_text()))

@@ -100,7 +100,7 @@ def test_a_failure_on_one_node_is_reported_and_can_be_retried(cluster, pair):
     obstacle.mkdir()
     result = keys(a, "install", B, code=1)
     assert f"node 'b': failed: keyring file '{b.keyring}': not written" in result.stderr
-    assert "keys install: of 2 nodes 2 have answered, 1 of them that it failed" in result.stderr
+    assert "keyring install: 2 of 2 nodes responded, 1 with an error" in result.stderr
     assert result.stdout == ""
     result = json.loads(keys(a, "install", B, "--json", code=1).stdout)
     assert (result["nodes_count"], result["answers_count"], result["errors_count"]) == (2, 2, 1)
@@ -116,7 +116,7 @@ def test_a_failure_on_one_node_is_reported_and_can_be_retried(cluster, pair):
     with b.paused():
         result = keys(a, "list", code=1)
     assert "node 'b': no-answer" in result.stderr
-    assert "keys list: of 2 nodes 1 have answered, 0 of them that it failed" in result.stderr
+    assert "keyring list: 1 of 2 nodes responded, 0 with an error" in result.stderr
     assert result.stdout == f"{A}\t1\t1\n{B}\t1\t0\n"
 
 
