@@ -181,12 +181,13 @@ void rf_rpc_add_header(struct rf_rpc *call, struct rf_slice name, struct rf_slic
 static struct rf_slice next_header(const struct rf_rpc *call, const char *name, size_t *offset)
 {
     const struct rf_writer *head = &call->request.head;
+    const size_t name_size = strlen(name);
     while (*offset < rf_writer_size(head)) {
         const uint8_t *record = rf_writer_data(head) + *offset;
         const struct rf_slice found = rf_slice(record + RECORD_HEAD_SIZE, rf_load_le16(record));
         const struct rf_slice value = rf_slice(found.data + found.size, rf_load_le16(record + 2));
         *offset += RECORD_HEAD_SIZE + found.size + value.size;
-        if (rf_scan_is_nocase(found, name)) {
+        if (found.size == name_size && rf_scan_is_nocase(found, name)) {
             return value;
         }
     }

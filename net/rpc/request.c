@@ -10,11 +10,17 @@ bool rf_request_init(struct rf_request *request, struct rf_rpc *call,
                      const struct rf_service_context *context)
 {
     const struct rf_slice target = rf_rpc_target(call);
-    *request = (struct rf_request){
-        .call = call, .context = context, .query = target, .memory = {.pool = context->pool}};
+    /* Field by field: zeroing `params` is measurable in a lookup. */
+    request->call = call;
+    request->context = context;
+    request->query = target;
+    request->params_count = 0;
+    request->decoded = NULL;
+    request->memory = (struct rf_writer){.pool = context->pool};
     request->path = rf_scan_until(&request->query, '?');
     if (memchr(target.data, '%', target.size) == NULL &&
-        memchr(request->query.data, '+', request->query.size) == NULL) {
+        (request->query.size == 0 ||
+         memchr(request->query.data, '+', request->query.size) == NULL)) {
         return true;
     }
     request->decoded = rf_writer_extend(&request->memory, target.size);
@@ -65,7 +71,7 @@ struct rf_slice rf_request_malformed(const struct rf_request *request)
 {
     struct rf_slice name;
     struct rf_slice value;
-    for (size_t i = 0; i < request->params_count; i++) {
+    for (size_t i = 0; request->decoded != NULL && i < request->params_count; i++) {
         if (!decode(request, request->params[i].value, '+', &value)) {
             return request->params[i].value;
         }
@@ -81,11 +87,15 @@ struct rf_slice rf_request_malformed(const struct rf_request *request)
 
 struct rf_slice rf_request_param(const struct rf_request *request, const char *name)
 {
+    const struct rf_slice wanted = rf_slice_text(name);
     size_t i = 0;
-    while (i < request->params_count && !rf_scan_is(request->params[i].name, name)) {
+    while (i < request->params_count && !rf_slice_equal(request->params[i].name, wanted)) {
         i++;
     }
     RF_ASSERT(i < request->params_count);
+    if (request->decoded == NULL) {
+        return request->params[i].value;
+    }
     struct rf_slice value = rf_slice_text("");
     (void)decode(request, request->params[i].value, '+', &value); /* see rf_request_malformed */
     return value;

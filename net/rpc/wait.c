@@ -85,7 +85,10 @@ static bool parse_since(struct rf_rpc *call, struct rf_slice since, struct rf_ve
 static struct rf_version version_in_header(const struct rf_rpc *call, const char *name)
 {
     struct rf_version version = {0};
-    (void)rf_version_parse(rf_rpc_header(call, name), &version);
+    const struct rf_slice value = rf_rpc_header(call, name);
+    if (value.size > 0) {
+        (void)rf_version_parse(value, &version);
+    }
     return version;
 }
 
