@@ -142,6 +142,7 @@ class TestOwnService:
             reply, expected = channel.ask(V1 + "Members", {"group": group}), registry.get(f"/v1/groups/{group}")
             for member, other in zip(reply["members"], expected["members"], strict=True):
                 assert member.pop("share", 0) == pytest.approx(other.pop("share"), abs=5e-6)
+                member.setdefault("in_ring", False)
             assert {"panic": False, **reply, "name": group} == expected  # proto3 omits defaults
 
     def test_the_text_of_an_error_arrives_whole(self, channel):
