@@ -24,7 +24,6 @@
 #include "tools/registry/admin/admin.h"
 #include "tools/registry/config.h"
 #include "tools/registry/digest_poller.h"
-#include "tools/registry/guest/clerk.h"
 #include "tools/registry/metrics.h"
 #include "tools/registry/process_metrics.h"
 #include "tools/registry/reconcile/thread.h"
@@ -76,7 +75,6 @@ struct registry {
     struct rf_dns_server *dns;
     struct rf_gossip *gossip;
     struct rf_gossip_source gossip_source;
-    struct rf_clerk *clerk; /* NULL: no -http-write */
     struct rf_digest_poller digest_poller;
     struct rf_data_dir data_dir;               /* open only with -data-dir */
     struct rf_admin *admin;                    /* NULL without an admin socket */
@@ -125,7 +123,7 @@ static uint32_t limit_connections(const struct rf_registry_config *config)
         return config->server.connections_max;
     }
     const uint64_t left = limit.rlim_cur > always_open ? limit.rlim_cur - always_open : 2;
-    const uint64_t wanted = FDS_KEPT + (config->http_write ? RF_CLERK_FDS_MAX : 0);
+    const uint64_t wanted = FDS_KEPT;
     const uint64_t kept = left / 2 < wanted ? left / 2 : wanted;
     return left - kept < config->server.connections_max ? (uint32_t)(left - kept)
                                                         : config->server.connections_max;
@@ -139,7 +137,6 @@ static int start_server(struct registry *registry, struct rf_error *err)
     server_config.connections_max = registry->connections_max;
     server_config.publisher = rf_reconciler_thread_publisher(registry->reconciler);
     server_config.log = registry->log;
-    server_config.writes = rf_clerk_desk(registry->clerk);
     server_config.status = rf_reconciler_thread_status(registry->reconciler);
     server_config.inherited_fds = registry->listeners.fds;
     server_config.inherited_count = registry->listeners.count;
@@ -239,7 +236,6 @@ static int start_gossip(struct registry *registry, struct rf_error *err)
     gossip_config.log = registry->log;
     gossip_config.has_consumer = true;
     gossip_config.is_registry = true;
-    gossip_config.hosts_leased = config->http_write;
     int ret = rf_gossip_start(&gossip_config, &registry->gossip, err);
     if (ret < 0) {
         return ret;
@@ -331,10 +327,6 @@ static int start(struct registry *registry, struct rf_error *err)
                                            registry->config.data_dir != NULL,
                                        &registry->log, &registry->reconciler, err);
     }
-    if (ret == 0 && registry->config.http_write) {
-        ret = rf_clerk_new(registry->config.http_hosts, registry->config.advertise,
-                           &registry->clerk, err);
-    }
     if (ret == 0) {
         ret = open_admin(registry, err);
     }
@@ -346,9 +338,6 @@ static int start(struct registry *registry, struct rf_error *err)
     }
     if (ret == 0) {
         ret = start_gossip(registry, err);
-    }
-    if (ret == 0 && registry->clerk != NULL) {
-        ret = rf_clerk_start(registry->clerk, registry->gossip, &registry->log, err);
     }
     if (ret == 0 && registry->admin != NULL) {
         ret = rf_admin_start(registry->admin, registry->gossip, err);
@@ -529,7 +518,6 @@ static void poll_threads(struct registry *registry)
             {"gossip", gossip_answers ? rf_clock_ns() : 0},
             {"reconciler", rf_reconciler_thread_moved_ns(registry->reconciler)},
             {"dns", registry->dns != NULL ? rf_dns_server_heartbeat_ns(registry->dns) : UINT64_MAX},
-            {"clerk", registry->clerk != NULL ? rf_clerk_heartbeat(registry->clerk) : UINT64_MAX},
             {"worker", rf_server_heartbeat(registry->server)},
         };
         rf_watchdog_tick(&registry->watchdog, threads, sizeof(threads) / sizeof(threads[0]));
@@ -597,7 +585,6 @@ static void fini(struct registry *registry)
     }
     rf_server_free(registry->server);
     rf_admin_free(registry->admin);
-    rf_clerk_free(registry->clerk);
     rf_dns_server_free(registry->dns);
     if (registry->reconciler != NULL) {
         rf_reconciler_thread_stop(registry->reconciler);

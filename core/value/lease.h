@@ -1,0 +1,63 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * lease.h - a request to register, renew or deregister a member by lease, and its result.
+ *
+ * The APIs create requests, and the lease table executes them. docs/internals/leases.md has the rules.
+ */
+#ifndef RF_CORE_VALUE_LEASE_H
+#define RF_CORE_VALUE_LEASE_H
+
+#include "core/value/member.h"
+
+enum {
+    RF_LEASE_TTL_S_DEFAULT = 30,
+    RF_LEASE_TTL_S_MAX = 3600,
+    RF_LEASE_CLOSE_GRACE_S_MAX = RF_LEASE_TTL_S_MAX, /* the TTL ends a longer one anyway */
+};
+
+/* JSON numbers are exact up to this value. */
+#define RF_LEASE_INSTANCE_MAX ((UINT64_C(1) << 53) - 1)
+
+enum rf_lease_op {
+    RF_LEASE_PUT,    /* register, update or renew */
+    RF_LEASE_DELETE, /* deregister */
+    /* For a held connection. These repeat its PUT, with `held_instance` set. */
+    RF_LEASE_RENEW,  /* renew with the newest fields of the instance, from any registry */
+    RF_LEASE_CLOSED, /* the client has closed the connection: end the lease if `addr` refuses */
+};
+
+/* The strings are borrowed and validated. Optional ones are NULL if absent. */
+struct rf_lease_request {
+    enum rf_lease_op op;
+    const char *group;
+    const char *id;
+    uint64_t instance;      /* 1..RF_LEASE_INSTANCE_MAX; 0: the client gave none */
+    uint64_t held_instance; /* the `instance` in the result of the connection's PUT */
+    const char *addr;       /* optional for RF_LEASE_DELETE, which ignores the fields below */
+    const char *check;      /* optional; see core/value/check_target.h */
+    const char *placement;  /* optional */
+    const char *hash_key;   /* optional */
+    const char *meta;       /* optional; see core/value/meta.h */
+    bool has_weight;
+    uint32_t weight;        /* 0..RF_REPLICAS_MAX; 0 drains */
+    uint32_t ttl_s;         /* 1..RF_LEASE_TTL_S_MAX */
+    uint32_t close_grace_s; /* how long the lease outlives a refusal after RF_LEASE_CLOSED */
+};
+
+/*
+ * A request ends with 0 or one of these errors:
+ *   -EEXIST    a greater instance is listed, and this lease is stored as its standby; or nothing is
+ *              stored, because a gossiping member has the name or a Go registry is alive
+ *   -EIDRM     the instance was deleted
+ *   RF_ELIMIT  a limit, which the text names; nothing is stored
+ *   -ENOMEM, -ESHUTDOWN
+ */
+struct rf_lease_result {
+    uint64_t instance; /* of the stored lease; 0: none was stored */
+    uint32_t ttl_s;    /* of that lease */
+    /* With 0: false if the write is stored, but no majority of the registries has confirmed it. The
+     * client must then send it to the next registry too. This takes precedence over -EEXIST. */
+    bool is_confirmed;
+};
+
+#endif
