@@ -1,0 +1,161 @@
+/* SPDX-License-Identifier: MIT */
+#include "core/value/meta.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/base/text.h"
+
+static const char *quote(struct rf_slice text, char quoted[RF_QUOTE_SIZE])
+{
+    char start[RF_QUOTE_SIZE + 1] = "";
+    if (text.size > 0) {
+        memcpy(start, text.data, text.size < RF_QUOTE_SIZE ? text.size : RF_QUOTE_SIZE);
+    }
+    return rf_text_quote(start, quoted);
+}
+
+#define QUOTED(text) quote((text), (char[RF_QUOTE_SIZE]){""})
+
+static bool is_valid_text(struct rf_slice text)
+{
+    for (size_t at = 0; at < text.size;) {
+        uint32_t character = (uint8_t)text.data[at];
+        size_t size = 1;
+        if (character >= 0x80) {
+            char bytes[5] = ""; /* the slice has no NUL */
+            memcpy(bytes, text.data + at, text.size - at < 4 ? text.size - at : 4);
+            size = rf_text_character(bytes, &character);
+        }
+        if (size == 0 || character < 0x20 || (character >= 0x7f && character < 0xa0)) {
+            return false;
+        }
+        at += size;
+    }
+    return true;
+}
+
+int rf_meta_pair_check(struct rf_meta_pair pair, struct rf_error *err)
+{
+    if (pair.key.size == 0) {
+        return rf_error_set(err, -EINVAL, "meta: the key of the value %s is empty",
+                            QUOTED(pair.value));
+    }
+    if (!is_valid_text(pair.key) || memchr(pair.key.data, '=', pair.key.size) != NULL) {
+        return rf_error_set(err, -EINVAL,
+                            "meta: key %s: expected UTF-8 without '=' and control characters",
+                            QUOTED(pair.key));
+    }
+    if (!is_valid_text(pair.value)) {
+        return rf_error_set(err, -EINVAL,
+                            "meta: key %s: value %s: expected UTF-8 without control characters",
+                            QUOTED(pair.key), QUOTED(pair.value));
+    }
+    return 0;
+}
+
+int rf_meta_pair_parse(const char *text, struct rf_meta_pair *ret_pair, struct rf_error *err)
+{
+    const char *equals = strchr(text, '=');
+    if (equals == NULL) {
+        return rf_error_set(err, -EINVAL, "meta %s: expected KEY=VALUE", RF_QUOTED(text));
+    }
+    *ret_pair = (struct rf_meta_pair){.key = {text, (size_t)(equals - text)},
+                                      .value = rf_slice_text(equals + 1)};
+    return rf_meta_pair_check(*ret_pair, err);
+}
+
+static int compare_keys(const void *a, const void *b)
+{
+    const struct rf_slice x = ((const struct rf_meta_pair *)a)->key;
+    const struct rf_slice y = ((const struct rf_meta_pair *)b)->key;
+    const int order = memcmp(x.data, y.data, x.size < y.size ? x.size : y.size);
+    return order != 0 ? order : (x.size > y.size) - (x.size < y.size);
+}
+
+static int check_limits(size_t count, size_t size, struct rf_error *err)
+{
+    if (count > RF_META_PAIRS_MAX) {
+        return rf_error_set(err, -EINVAL, "meta: %zu pairs, allowed %d", count, RF_META_PAIRS_MAX);
+    }
+    if (size > RF_META_SIZE_MAX) {
+        return rf_error_set(err, -EINVAL, "meta: %zu bytes of keys and values, allowed %d", size,
+                            RF_META_SIZE_MAX);
+    }
+    return 0;
+}
+
+static char *append(char *at, struct rf_slice text, char end)
+{
+    if (text.size > 0) {
+        memcpy(at, text.data, text.size);
+    }
+    at[text.size] = end;
+    return at + text.size + 1;
+}
+
+int rf_meta_build(struct rf_meta_pair *pairs, size_t count, char buffer[RF_META_TEXT_SIZE],
+                  const char **ret_meta, struct rf_error *err)
+{
+    size_t size = 0;
+    int code = 0;
+    for (size_t i = 0; code == 0 && i < count; i++) {
+        code = rf_meta_pair_check(pairs[i], err);
+        size += pairs[i].key.size + pairs[i].value.size;
+    }
+    code = code != 0 ? code : check_limits(count, size, err);
+    if (code != 0) {
+        return code;
+    }
+    if (count > 1) {
+        qsort(pairs, count, sizeof(pairs[0]), compare_keys);
+    }
+    char *at = buffer;
+    for (size_t i = 0; i < count; i++) {
+        if (i > 0 && compare_keys(&pairs[i - 1], &pairs[i]) == 0) {
+            return rf_error_set(err, -EINVAL, "meta: key %s is given twice", QUOTED(pairs[i].key));
+        }
+        at = append(append(at, pairs[i].key, '='), pairs[i].value, '\n');
+    }
+    *at = '\0';
+    *ret_meta = count == 0 ? NULL : buffer;
+    return 0;
+}
+
+bool rf_meta_next(const char **at, struct rf_meta_pair *ret_pair)
+{
+    const char *equals = *at == NULL ? NULL : strchr(*at, '=');
+    const char *end = equals == NULL ? NULL : strchr(equals, '\n');
+    if (end == NULL) {
+        return false;
+    }
+    *ret_pair = (struct rf_meta_pair){.key = {*at, (size_t)(equals - *at)},
+                                      .value = {equals + 1, (size_t)(end - equals - 1)}};
+    *at = end + 1;
+    return true;
+}
+
+int rf_meta_check(const char *meta, struct rf_error *err)
+{
+    struct rf_meta_pair previous = {0};
+    struct rf_meta_pair pair;
+    const char *at = meta;
+    size_t count = 0;
+    for (; rf_meta_next(&at, &pair); count++) {
+        const int code = rf_meta_pair_check(pair, err);
+        if (code != 0) {
+            return code;
+        }
+        if (count > 0 && compare_keys(&previous, &pair) >= 0) {
+            return rf_error_set(err, -EINVAL, "meta: key %s is repeated or out of order",
+                                QUOTED(pair.key));
+        }
+        previous = pair;
+    }
+    if (meta != NULL && (count == 0 || *at != '\0')) {
+        return rf_error_set(err, -EINVAL, "meta %s: expected KEY=VALUE and a newline",
+                            RF_QUOTED(at));
+    }
+    return meta == NULL ? 0 : check_limits(count, (size_t)(at - meta) - 2 * count, err);
+}

@@ -1,0 +1,53 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * meta.h - a member's metadata: string pairs in one canonical string.
+ *
+ * The string is "key=value\n" for each pair, sorted bytewise by key, or NULL if there is no pair.
+ * Equal metadata therefore has equal strings. Keys and values are UTF-8 without control characters.
+ * Keys are unique, not empty, and contain no "=".
+ */
+#ifndef RF_CORE_VALUE_META_H
+#define RF_CORE_VALUE_META_H
+
+#include "core/base/error.h"
+#include "core/base/slice.h"
+
+enum {
+    RF_META_SIZE_MAX = 4096, /* bytes of all keys and values */
+    RF_META_PAIRS_MAX = 256,
+    RF_META_TEXT_SIZE = RF_META_SIZE_MAX + 2 * RF_META_PAIRS_MAX + 1, /* of the string and NUL */
+};
+
+struct rf_meta_pair {
+    struct rf_slice key;
+    struct rf_slice value;
+};
+
+/* Validates one pair, apart from its size. Errors: -EINVAL. */
+RF_NODISCARD int rf_meta_pair_check(struct rf_meta_pair pair, struct rf_error *err);
+
+/* Splits "KEY=VALUE" at the first "=". *ret_pair borrows from `text`. Errors: -EINVAL. */
+RF_NODISCARD int rf_meta_pair_parse(const char *text, struct rf_meta_pair *ret_pair,
+                                    struct rf_error *err);
+
+/*
+ * Sorts `pairs` in place and writes their canonical string to `buffer`. *ret_meta is `buffer`, or
+ * NULL if `count` is 0.
+ * Errors: -EINVAL an invalid or duplicate key, an invalid value, or a limit above.
+ */
+RF_NODISCARD int rf_meta_build(struct rf_meta_pair *pairs, size_t count,
+                               char buffer[RF_META_TEXT_SIZE], const char **ret_meta,
+                               struct rf_error *err);
+
+/* Validates a string from outside. NULL is valid, "" is not. Errors: -EINVAL. */
+RF_NODISCARD int rf_meta_check(const char *meta, struct rf_error *err);
+
+/*
+ * Reads the pair at *at and advances *at. Returns false at the end, and if *at is NULL.
+ *
+ *   struct rf_meta_pair pair;
+ *   for (const char *at = meta; rf_meta_next(&at, &pair);) { ... }
+ */
+bool rf_meta_next(const char **at, struct rf_meta_pair *ret_pair);
+
+#endif
