@@ -21,7 +21,7 @@ static const char *quote(struct rf_slice text, char quoted[RF_QUOTE_SIZE])
 static bool is_valid_text(struct rf_slice text)
 {
     for (size_t at = 0; at < text.size;) {
-        uint32_t character = (uint8_t)text.data[at];
+        uint32_t character = text.data[at];
         size_t size = 1;
         if (character >= 0x80) {
             char bytes[5] = ""; /* the slice has no NUL */
@@ -61,17 +61,16 @@ int rf_meta_pair_parse(const char *text, struct rf_meta_pair *ret_pair, struct r
     if (equals == NULL) {
         return rf_error_set(err, -EINVAL, "meta %s: expected KEY=VALUE", RF_QUOTED(text));
     }
-    *ret_pair = (struct rf_meta_pair){.key = {text, (size_t)(equals - text)},
+    *ret_pair = (struct rf_meta_pair){.key = rf_slice(text, (size_t)(equals - text)),
                                       .value = rf_slice_text(equals + 1)};
     return rf_meta_pair_check(*ret_pair, err);
 }
 
 static int compare_keys(const void *a, const void *b)
 {
-    const struct rf_slice x = ((const struct rf_meta_pair *)a)->key;
-    const struct rf_slice y = ((const struct rf_meta_pair *)b)->key;
-    const int order = memcmp(x.data, y.data, x.size < y.size ? x.size : y.size);
-    return order != 0 ? order : (x.size > y.size) - (x.size < y.size);
+    const struct rf_meta_pair *x = a;
+    const struct rf_meta_pair *y = b;
+    return rf_slice_compare(x->key, y->key);
 }
 
 static int check_limits(size_t count, size_t size, struct rf_error *err)
@@ -130,8 +129,8 @@ bool rf_meta_next(const char **at, struct rf_meta_pair *ret_pair)
     if (end == NULL) {
         return false;
     }
-    *ret_pair = (struct rf_meta_pair){.key = {*at, (size_t)(equals - *at)},
-                                      .value = {equals + 1, (size_t)(end - equals - 1)}};
+    *ret_pair = (struct rf_meta_pair){.key = rf_slice(*at, (size_t)(equals - *at)),
+                                      .value = rf_slice(equals + 1, (size_t)(end - equals - 1))};
     *at = end + 1;
     return true;
 }
