@@ -17,13 +17,16 @@
 
 #include "core/base/error.h"
 #include "core/base/log.h"
+#include "core/base/slice.h"
 #include "core/value/address.h"
-#include "core/value/guest.h"
 #include "core/value/member.h"
 #include "gossip/base/counters.h"
 #include "gossip/base/data_dir.h"
 #include "gossip/base/limits.h"
 #include "gossip/base/settings.h"
+
+/* The first byte of a stream between registries. No memberlist message type has this value. */
+enum { RF_GOSSIP_PEER_STREAM_BYTE = 0xB7 };
 
 struct rf_gossip_tag {
     const char *name;
@@ -87,14 +90,9 @@ struct rf_gossip_config {
     const struct rf_data_dir *data_dir;
     struct rf_log log; /* called on the gossip thread and on helper threads */
     bool has_consumer; /* queue events for rf_gossip_event_next */
-    /* This node serves clients from its member list, so it checks whether it is isolated before it
-     * declares an unresponsive member failed. While isolated it declares no failures; see
-     * RF_GOSSIP_EVENT_ISOLATION. Members with the same tag `group` count as registries too. */
-    bool is_registry;
     /* `bind` is a loopback address. Rebind to a free port on all addresses as soon as a member on
      * another host is seen. Do not use rf_gossip_bound with this. */
     bool widens_bind;
-    bool hosts_leased; /* accept requests for leased members that other registries forward */
     /* On a name conflict, wait until the name is free instead of shutting down with
      * RF_GOSSIP_EVENT_NAME_LOST. A waiting node is not a member; peers keep the other node. */
     bool waits_for_name;
@@ -110,6 +108,11 @@ struct rf_gossip_config {
      * API. */
     void (*on_state)(void *context, enum rf_gossip_state state);
     void *on_state_context;
+    /* Optional. Takes ownership of an incoming connection that starts with
+     * RF_GOSSIP_PEER_STREAM_BYTE. `fd` is non-blocking, and no byte has been read. Called on the
+     * gossip thread; it must not block. NULL: such connections are rejected. */
+    void (*on_peer_stream)(void *context, int fd);
+    void *on_peer_stream_context;
 };
 
 /*
@@ -181,6 +184,25 @@ RF_NODISCARD int rf_gossip_set_unhealthy(struct rf_gossip *gossip, bool is_unhea
 /* The bound address. Constant, and valid for the node's lifetime. */
 const struct rf_address *rf_gossip_bound(const struct rf_gossip *gossip);
 
+/* The cluster label; empty if there is none. Constant, and valid for the node's lifetime. */
+struct rf_slice rf_gossip_label(const struct rf_gossip *gossip);
+
+/*
+ * Reports that a registry was just heard at that gossip address by another path. If this node has
+ * not joined, is isolated, or does not hold the node there as alive, it exchanges state with it, at
+ * most once a second per address. Success ends isolation; with `is_monitoring` it starts a new
+ * isolation check instead.
+ * Threads: any. Does not wait.
+ */
+void rf_gossip_reconnect(struct rf_gossip *gossip, const struct rf_address *address);
+
+/*
+ * Sets how this node detects isolation. Initially it does not. If an isolated node stops holding
+ * failures, its suspects get the minimum suspicion timeout to refute.
+ * Threads: any. Does not wait.
+ */
+void rf_gossip_set_isolation(struct rf_gossip *gossip, struct rf_gossip_isolation isolation);
+
 /* ---- members ---- */
 
 /* A cluster member as this node sees it; may be this node. Strings are NUL-terminated. An embedded
@@ -221,7 +243,8 @@ enum rf_gossip_event_kind {
     /* Another node won a conflict over this node's name, by vote or by age. The sockets are closed;
      * the program should report this and exit. */
     RF_GOSSIP_EVENT_NAME_LOST,
-    RF_GOSSIP_EVENT_ISOLATION, /* `isolated_ns` changed */
+    /* `isolated_ns`, `seed_registries_count` or `has_exchanged` changed */
+    RF_GOSSIP_EVENT_ISOLATION,
     /*
      * The initial member list is complete: all members learned while joining precede this event.
      * That remains true for the node's lifetime, even if it is isolated later. Sent after a
@@ -235,9 +258,14 @@ enum rf_gossip_event_kind {
 struct rf_gossip_event {
     enum rf_gossip_event_kind kind;
     struct rf_gossip_members members; /* one for MEMBER and REAPED, all for RESYNC, else none */
-    /* When this registry became isolated (rf_clock_boot_ns), or 0. Isolated means that no other
-     * registry responds, and fewer than a quarter of up to 16 members do. Set in every event. */
+    /* When this registry became isolated (rf_clock_boot_ns), or 0. See struct
+     * rf_gossip_isolation. This and the following fields are set in every event. */
     uint64_t isolated_ns;
+    /* Other registries with RF_PEER_TAG that the seeds name (node/seed_count.h). An upper bound,
+     * which falls as seeds are resolved and respond: until its first lookup ends, a host name other
+     * than localhost counts as 8. */
+    uint32_t seed_registries_count;
+    bool has_exchanged; /* a push/pull with another node has completed, in either direction */
 };
 
 /* Returns a descriptor that polls readable while rf_gossip_event_next may return an event, or -1
@@ -279,31 +307,6 @@ struct rf_gossip_force_leave_result {
 RF_NODISCARD int rf_gossip_force_leave(struct rf_gossip *gossip, const char *name, bool prune,
                                        struct rf_gossip_force_leave_result *ret_result,
                                        struct rf_error *err);
-
-/* ---- leased members (docs/internals/gossip.md); they appear in lists and events as usual ---- */
-
-/*
- * Applies a request, or forwards it to the registry that hosts the member. Zero `forward` before
- * the first call.
- * Errors: -EINPROGRESS the host has not replied yet, so repeat the call shortly with the same
- *         request; -EINVAL invalid id, or tags too long; -EEXIST the id belongs to a node or to
- *         another group; -EPERM see `checks_weight`; RF_ENOTFOUND no such member to renew or
- *         delete; RF_ELIMIT too many leased members; -ESHUTDOWN; -ETIMEDOUT; -ENOMEM.
- * Threads: any. Waits for the gossip thread.
- */
-RF_NODISCARD int rf_gossip_leased_request(struct rf_gossip *gossip, struct rf_guest_order *order,
-                                          struct rf_error *err);
-
-/* As rf_gossip_members, but only the leased members hosted here that have a health check. */
-RF_NODISCARD int rf_gossip_leased_to_check(struct rf_gossip *gossip,
-                                           struct rf_gossip_members **ret_members);
-
-/*
- * Broadcasts the health of a leased member hosted here; other names are ignored.
- * Errors: -ESHUTDOWN, -ETIMEDOUT, -ENOMEM.
- * Threads: any.
- */
-int rf_gossip_leased_set_unhealthy(struct rf_gossip *gossip, const char *name, bool is_unhealthy);
 
 /* ---- keys ---- */
 
@@ -376,6 +379,19 @@ void rf_gossip_keys_report_free(struct rf_gossip_keys_report *report);
  * Threads: any. Blocks on the disk, for a few seconds at most.
  */
 RF_NODISCARD int rf_gossip_keys_reload(struct rf_gossip *gossip, struct rf_error *err);
+
+struct rf_keyring; /* envelope/keyring.h */
+
+/*
+ * If the keys changed since *generation (initially 0), frees *keyring, replaces it with a private
+ * copy, or NULL if there are no keys, and updates *generation. A change is visible here before the
+ * node acknowledges it.
+ * Ownership: the caller frees the last *keyring with rf_keyring_free.
+ * Errors: -ENOMEM; both arguments are unchanged then.
+ * Threads: any. Does not wait for the gossip thread.
+ */
+RF_NODISCARD int rf_gossip_keyring_update(struct rf_gossip *gossip, uint64_t *generation,
+                                          struct rf_keyring **keyring);
 
 /* ---- status and counters ---- */
 

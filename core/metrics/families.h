@@ -94,7 +94,7 @@
     X(COUNTER, regfast_gossip_sync_attempts_total, "reason",                                       \
       "Attempts to exchange state outside the periodic push/pull, by reason.")                     \
     X(COUNTER, regfast_gossip_events_total, "event",                                               \
-      "Name conflicts, member removals, queries, keyring requests and lease changes handled by "   \
+      "Name conflicts, member removals, queries and keyring requests handled by "                  \
       "gossip.")                                                                                   \
     X(COUNTER, regfast_gossip_messages_received_total, "layer,type",                               \
       "Gossip messages received, including duplicates.")                                           \

@@ -13,6 +13,8 @@
 #define RF_REGISTRY_GROUP "registry-group" /* the group of the registries */
 /* A registry advertises its -placement in this tag. The Go registry does not. */
 #define RF_PLACEMENT_TAG "default-placement"
+/* A registry that speaks the peer protocol advertises its version in this tag. */
+#define RF_PEER_TAG "peer-version"
 #define RF_REPLICAS_DEFAULT_TEXT "1000" /* RF_REPLICAS_DEFAULT as a tag */
 #define RF_REPLICAS_GO_TEXT "10000"     /* RF_REPLICAS_GO as a tag */
 /* An unhealthy member has the tag check=failed. Other values are ignored. */

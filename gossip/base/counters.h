@@ -123,14 +123,9 @@ struct rf_swim_stats {
     X(queries_matched, regfast_gossip_events_total, "query")                                 \
     X(reaped, regfast_gossip_events_total, "member_reaped")                                  \
     X(force_leaves, regfast_gossip_events_total, "force_leave")                              \
-    X(leases_expired, regfast_gossip_events_total, "lease_expired")                          \
-    X(leases_taken_over, regfast_gossip_events_total, "lease_taken_over")                    \
-    X(lease_requests_forwarded, regfast_gossip_events_total, "lease_request_forwarded")      \
     X(members_failed, regfast_gossip_members, "failed")                                      \
     X(members_left, regfast_gossip_members, "left")                                          \
     X(members, regfast_gossip_table_entries, "members")                                      \
-    X(leased_members, regfast_gossip_table_entries, "leased_members")                        \
-    X(leases_held, regfast_gossip_table_entries, "local_leases")                             \
     X(snapshot_peers, regfast_gossip_table_entries, "snapshot_peers")                        \
     X(intents, regfast_gossip_table_entries, "intents")                                      \
     X(queries_kept, regfast_gossip_table_entries, "queries")                                 \

@@ -90,11 +90,9 @@ struct rf_output {
         struct { /* RF_OUTPUT_MEMBER */
             uint64_t status_ltime;
             enum rf_member_change change;
-            uint8_t status;              /* enum rf_serf_status */
-            bool is_leased;              /* `address` is that of the hosting registry */
-            uint32_t hosted_incarnation; /* of a live leased member hosted here, else 0 */
+            uint8_t status; /* enum rf_serf_status */
         };
-        struct { /* RF_OUTPUT_JOIN_RESULT */
+        struct { /* RF_OUTPUT_JOIN_RESULT; `name`: the peer, if it has RF_PEER_TAG */
             uint64_t join_id;
             uint32_t pending_count; /* addresses of this join still in progress */
         };

@@ -19,6 +19,15 @@
 #include "core/base/error.h"
 #include "core/value/duration.h"
 
+/* How a registry detects its isolation (swim/isolation.c). With both false it never is isolated. */
+struct rf_gossip_isolation {
+    /* Run an isolation check before declaring a node failed, and declare none while isolated. */
+    bool holds_failures;
+    /* Check once per probe interval, also without suspects. Nodes with RF_PEER_TAG are not asked: a
+     * quarter of the other sampled nodes must respond, if there are any. */
+    bool is_monitoring;
+};
+
 /* memberlist's timing presets. */
 enum rf_gossip_profile {
     RF_GOSSIP_LAN,   /* one site */

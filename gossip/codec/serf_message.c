@@ -44,6 +44,7 @@ static const struct rf_field push_pull_fields[] = {
     RF_FIELD(struct rf_serf_push_pull, ltime, "LTime", U64, 0),
     RF_FIELD(struct rf_serf_push_pull, left_members, "LeftMembers", ARRAY, 2),
     RF_FIELD(struct rf_serf_push_pull, query_ltime, "QueryLTime", U64, 5),
+    RF_FIELD(struct rf_serf_push_pull, registry, "Registry", STRING, 6),
     RF_FIELD(struct rf_serf_push_pull, status_ltimes, "StatusLTimes", MAP, 1),
 };
 
@@ -384,9 +385,10 @@ static void close_slot(struct rf_serf_push_pull_writer *writer)
 
 void rf_serf_push_pull_begin(struct rf_serf_push_pull_writer *writer, struct rf_packer *packer,
                              uint64_t ltime, uint64_t event_ltime, uint64_t query_ltime,
-                             uint32_t slots_count)
+                             uint32_t slots_count, struct rf_slice registry)
 {
     *writer = (struct rf_serf_push_pull_writer){
+        .registry = registry,
         .packer = packer,
         .start = packer->size,
         .query_ltime = query_ltime,
@@ -395,7 +397,7 @@ void rf_serf_push_pull_begin(struct rf_serf_push_pull_writer *writer, struct rf_
         .part = PART_EVENTS,
     };
     rf_pack_byte(packer, RF_SERF_PUSH_PULL);
-    rf_pack_map(packer, 6);
+    rf_pack_map(packer, registry.size > 0 ? 7 : 6);
     pack_key(packer, "EventLTime");
     rf_pack_uint(packer, event_ltime);
     pack_key(packer, "Events");
@@ -459,6 +461,10 @@ void rf_serf_push_pull_status_ltimes(struct rf_serf_push_pull_writer *writer, ui
     writer->entries_left = count;
     pack_key(writer->packer, "QueryLTime");
     rf_pack_uint(writer->packer, writer->query_ltime);
+    if (writer->registry.size > 0) {
+        pack_key(writer->packer, "Registry");
+        rf_pack_raw(writer->packer, writer->registry);
+    }
     pack_key(writer->packer, "StatusLTimes");
     rf_pack_map(writer->packer, count);
 }

@@ -40,9 +40,6 @@ enum rf_serf_type {
     RF_SERF_RELAY = 9,
 };
 
-/* regfast extension: a message between registries (gossip/serf/guest/forward.c). */
-enum { RF_SERF_LEASED_NOTE = 0x67 };
-
 /* Returns "leave", "join" and so on, or NULL for an unknown type. */
 const char *rf_serf_type_name(uint8_t type);
 
@@ -65,6 +62,8 @@ struct rf_serf_push_pull {
     struct rf_slice status_ltimes; /* map of name to LTime: rf_cursor_map, rf_cursor_next_uint */
     struct rf_slice left_members;  /* array of names: rf_cursor_array, rf_cursor_next_raw */
     struct rf_slice events;        /* array: rf_cursor_array, rf_serf_next_event_slot */
+    /* regfast extension, which Serf ignores: the sender's name, if it has RF_PEER_TAG */
+    struct rf_slice registry;
 };
 
 struct rf_serf_user_event {
@@ -215,6 +214,7 @@ bool rf_serf_next_event(struct rf_cursor *cursor, struct rf_slice *ret_name,
  * Run it with a counting packer first to get the size.
  */
 struct rf_serf_push_pull_writer {
+    struct rf_slice registry;
     struct rf_packer *packer;
     size_t start;
     uint64_t query_ltime;
@@ -228,7 +228,7 @@ struct rf_serf_push_pull_writer {
 
 void rf_serf_push_pull_begin(struct rf_serf_push_pull_writer *writer, struct rf_packer *packer,
                              uint64_t ltime, uint64_t event_ltime, uint64_t query_ltime,
-                             uint32_t slots_count);
+                             uint32_t slots_count, struct rf_slice registry);
 void rf_serf_push_pull_slot_nil(struct rf_serf_push_pull_writer *writer);
 void rf_serf_push_pull_slot(struct rf_serf_push_pull_writer *writer, uint64_t ltime,
                             uint32_t events_count);

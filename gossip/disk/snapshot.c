@@ -12,10 +12,9 @@ enum {
     MARKER = 0xd7, /* arbitrary, but rare in names, addresses and small numbers */
     HEAD_SIZE = 4,
     CRC_SIZE = 4,
-    PAYLOAD_SIZE_MAX = RF_SNAPSHOT_LEASED_SIZE_MAX - HEAD_SIZE - CRC_SIZE,
+    PAYLOAD_SIZE_MAX = 1024, /* of any record type, also an unknown one */
     CLOCKS_SIZE = 24,
     MEMBER_HEAD_SIZE = 4, /* state, port, ip size */
-    LEASED_HEAD_SIZE = 5, /* incarnation, name size */
 };
 
 enum record_type {
@@ -23,15 +22,11 @@ enum record_type {
     RECORD_CLOCKS = 2,
     RECORD_MEMBER = 3,
     RECORD_REMOVE = 4,
-    RECORD_LEASED = 5,
-    RECORD_RUNNING = 6,
 };
 
 static_assert(HEAD_SIZE + MEMBER_HEAD_SIZE + 16 + RF_GOSSIP_NAME_SIZE_MAX + CRC_SIZE ==
                   RF_SNAPSHOT_RECORD_SIZE_MAX,
               "the longest member");
-static_assert(LEASED_HEAD_SIZE + RF_GOSSIP_NAME_SIZE_MAX + RF_META_SIZE_MAX == PAYLOAD_SIZE_MAX,
-              "the longest");
 
 /* ---- writing ---- */
 
@@ -90,38 +85,17 @@ size_t rf_snapshot_put_remove(uint8_t at[RF_SNAPSHOT_RECORD_SIZE_MAX], struct rf
     return record_end(at, RECORD_REMOVE, name.size);
 }
 
-size_t rf_snapshot_put_leased(uint8_t at[RF_SNAPSHOT_LEASED_SIZE_MAX], struct rf_slice name,
-                              struct rf_slice meta, uint32_t incarnation)
-{
-    check_name(name);
-    RF_ASSERT(meta.size > 0 && meta.size <= RF_META_SIZE_MAX);
-    uint8_t *payload = at + HEAD_SIZE;
-    rf_store_le32(payload, incarnation);
-    payload[4] = (uint8_t)name.size;
-    memcpy(payload + LEASED_HEAD_SIZE, name.data, name.size);
-    memcpy(payload + LEASED_HEAD_SIZE + name.size, meta.data, meta.size);
-    return record_end(at, RECORD_LEASED, LEASED_HEAD_SIZE + name.size + meta.size);
-}
-
-size_t rf_snapshot_put_running(uint8_t at[RF_SNAPSHOT_RECORD_SIZE_MAX], uint64_t wall_s)
-{
-    rf_store_le64(at + HEAD_SIZE, wall_s);
-    return record_end(at, RECORD_RUNNING, sizeof(wall_s));
-}
-
 /* ---- reading ---- */
 
 void rf_snapshot_init(struct rf_snapshot *snapshot, uint64_t seed)
 {
     memset(snapshot, 0, sizeof(*snapshot));
     rf_previous_nodes_init(&snapshot->previous, seed);
-    rf_name_table_init(&snapshot->leased_table.names, seed);
 }
 
 void rf_snapshot_fini(struct rf_snapshot *snapshot)
 {
     rf_previous_nodes_fini(&snapshot->previous);
-    rf_leased_table_fini(&snapshot->leased_table);
 }
 
 static bool is_name(struct rf_slice name)
@@ -154,32 +128,6 @@ static void read_clocks(struct rf_snapshot *snapshot, struct rf_slice payload)
     }
 }
 
-static void remove_leased(struct rf_snapshot *snapshot, struct rf_slice name)
-{
-    rf_leased_table_remove(&snapshot->leased_table,
-                           rf_leased_table_find(&snapshot->leased_table, name));
-}
-
-static int read_leased(struct rf_snapshot *snapshot, struct rf_slice payload)
-{
-    if (payload.size < LEASED_HEAD_SIZE || payload.size - LEASED_HEAD_SIZE < payload.data[4]) {
-        return 0;
-    }
-    const struct rf_slice name = rf_slice(payload.data + LEASED_HEAD_SIZE, payload.data[4]);
-    const struct rf_slice meta = rf_slice_after(payload, LEASED_HEAD_SIZE + name.size);
-    remove_leased(snapshot, name);
-    if (!is_name(name) || meta.size > RF_META_SIZE_MAX || !rf_leased_is_meta(meta) ||
-        snapshot->leased_table.count == RF_GUESTS_HOSTED_MAX) {
-        return 0;
-    }
-    struct rf_leased *leased = rf_leased_table_add(&snapshot->leased_table, name, meta);
-    if (leased == NULL) {
-        return -ENOMEM;
-    }
-    leased->incarnation = rf_load_le32(payload.data);
-    return 0;
-}
-
 static int read_member(struct rf_snapshot *snapshot, struct rf_slice payload)
 {
     if (payload.size < MEMBER_HEAD_SIZE) {
@@ -197,7 +145,6 @@ static int read_member(struct rf_snapshot *snapshot, struct rf_slice payload)
     if (rf_slice_equal_text(name, snapshot->name)) {
         return 0;
     }
-    remove_leased(snapshot, name);
     int code = rf_previous_nodes_put(&snapshot->previous, name, &address, payload.data[0] == 1);
     if (code == RF_ELIMIT) {
         snapshot->dropped_count++;
@@ -219,12 +166,6 @@ static int read_record(struct rf_snapshot *snapshot, uint8_t type, struct rf_sli
         return read_member(snapshot, payload);
     case RECORD_REMOVE:
         rf_previous_nodes_remove(&snapshot->previous, payload);
-        remove_leased(snapshot, payload);
-        return 0;
-    case RECORD_LEASED:
-        return read_leased(snapshot, payload);
-    case RECORD_RUNNING:
-        snapshot->running_s = payload.size == sizeof(uint64_t) ? rf_load_le64(payload.data) : 0;
         return 0;
     default:
         return 0;

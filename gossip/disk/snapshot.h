@@ -5,7 +5,7 @@
  * A snapshot is a sequence of records, each with a CRC. Later records override earlier ones, so the
  * file is updated by appending, and compacted by writing a full snapshot. After a truncated or
  * corrupt record the reader scans for the next valid one, so damage affects only the records that
- * it touches. At worst the node rejoins more slowly, or misjudges a leased member for one TTL.
+ * it touches. At worst the node rejoins more slowly.
  *
  *     marker d7 | type u8 | payload size u16 | payload | CRC-32 of the above u32 (little-endian)
  *
@@ -13,10 +13,9 @@
  *     2 clocks  member, event and query time, u64 each
  *     3 member  1 alive or 0 failed u8, port u16, ip size (4 or 16) u8, ip, name
  *     4 remove  name
- *     5 leased  incarnation u32, name size u8, name, tags: a member that this node hosts
- *     6 running Unix time in seconds u64: when this node last hosted leased members
  *
- * Unknown record types are skipped, so that an older release can read a newer file.
+ * Unknown record types are skipped, so that an older release can read a newer file. Types 5
+ * and 6 are reserved.
  *
  * Pure: no file, clock or thread. rf_serf_config.restore (serf.h) restores a node from it.
  */
@@ -29,13 +28,11 @@
 
 #include "core/base/error.h"
 #include "gossip/codec/message.h"
-#include "gossip/table/leased.h"
 #include "gossip/table/previous_nodes.h"
 
 enum {
-    /* Header, the longest payload except a leased member's (an IPv6 member), and CRC. */
+    /* Header, the longest payload (an IPv6 member), and CRC. */
     RF_SNAPSHOT_RECORD_SIZE_MAX = 4 + 20 + RF_GOSSIP_NAME_SIZE_MAX + 4,
-    RF_SNAPSHOT_LEASED_SIZE_MAX = 4 + 5 + RF_GOSSIP_NAME_SIZE_MAX + RF_META_SIZE_MAX + 4,
     /* Read limit: twice a full snapshot of RF_PREVIOUS_NODES_MAX nodes, plus appended records. */
     RF_SNAPSHOT_SIZE_MAX = 64 << 20,
 };
@@ -51,12 +48,10 @@ struct rf_snapshot {
     char name[RF_GOSSIP_NAME_SIZE_MAX + 1]; /* of the node that wrote it; empty: unknown */
     uint32_t incarnation;                   /* the last one that it used; 0: unknown */
     struct rf_snapshot_clocks clocks;
-    struct rf_previous_nodes previous;   /* live and failed members, excluding the node itself */
-    struct rf_leased_table leased_table; /* hosted by the node: names, tags and incarnations */
-    uint64_t running_s;                  /* Unix time at which it last hosted them */
-    size_t records_count;                /* valid records */
-    size_t skipped_size;                 /* bytes outside valid records */
-    size_t dropped_count;                /* members beyond RF_PREVIOUS_NODES_MAX */
+    struct rf_previous_nodes previous; /* live and failed members, excluding the node itself */
+    size_t records_count;              /* valid records */
+    size_t skipped_size;               /* bytes outside valid records */
+    size_t dropped_count;              /* members beyond RF_PREVIOUS_NODES_MAX */
 };
 
 /* Initializes an empty snapshot. Release it with rf_snapshot_fini. */
@@ -79,8 +74,5 @@ size_t rf_snapshot_put_clocks(uint8_t at[RF_SNAPSHOT_RECORD_SIZE_MAX],
 size_t rf_snapshot_put_member(uint8_t at[RF_SNAPSHOT_RECORD_SIZE_MAX], struct rf_slice name,
                               const struct rf_address *address, bool is_alive);
 size_t rf_snapshot_put_remove(uint8_t at[RF_SNAPSHOT_RECORD_SIZE_MAX], struct rf_slice name);
-size_t rf_snapshot_put_leased(uint8_t at[RF_SNAPSHOT_LEASED_SIZE_MAX], struct rf_slice name,
-                              struct rf_slice meta, uint32_t incarnation);
-size_t rf_snapshot_put_running(uint8_t at[RF_SNAPSHOT_RECORD_SIZE_MAX], uint64_t wall_s);
 
 #endif

@@ -191,18 +191,15 @@ static int slot_take(struct rf_streams *streams, int fd, enum stream_state state
     return slot;
 }
 
-void rf_streams_close(struct rf_streams *streams, int slot)
+/* Frees the slot, and returns its descriptor. */
+static int slot_release(struct rf_streams *streams, int slot)
 {
-    if (slot < 0) {
-        return;
-    }
     struct stream *stream = &streams->slots[slot];
     RF_ASSERT(stream->state != STATE_FREE);
     int fd = stream->fd;
     stream->fd = -1; /* before close: a child forked now must not close a reused number */
     /* a child may hold a copy */
     (void)epoll_ctl(streams->config.epoll_fd, EPOLL_CTL_DEL, fd, NULL);
-    close(fd);
     rf_stream_parser_fini(&stream->parser);
     free(stream->output);
     streams->buffered_size -= stream->accounted_size;
@@ -212,6 +209,14 @@ void rf_streams_close(struct rf_streams *streams, int slot)
     *stream = (struct stream){.state = STATE_FREE, .generation = stream->generation};
     rf_counter_subtract(&streams->config.counters->streams, 1);
     rf_counter_set(&streams->config.counters->stream_bytes, streams->buffered_size);
+    return fd;
+}
+
+void rf_streams_close(struct rf_streams *streams, int slot)
+{
+    if (slot >= 0) {
+        close(slot_release(streams, slot));
+    }
 }
 
 void rf_streams_close_in_child(struct rf_streams *streams)
@@ -461,9 +466,27 @@ static struct rf_stream_result feed(struct rf_streams *streams, int slot, size_t
     };
 }
 
+/* Peeks at the first byte of an incoming stream, and hands a peer stream over. Returns true if the
+ * stream is to be read as gossip now. */
+static bool dispatch(struct rf_streams *streams, int slot)
+{
+    uint8_t first;
+    const ssize_t size = recv(streams->slots[slot].fd, &first, 1, MSG_PEEK);
+    if (size == 1 && first == streams->config.peer_byte) {
+        streams->config.on_peer_stream(streams->config.on_peer_stream_context,
+                                       slot_release(streams, slot));
+        return false;
+    }
+    return size >= 0 || (errno != EAGAIN && errno != EINTR);
+}
+
 static struct rf_stream_result read_message(struct rf_streams *streams, int slot)
 {
     struct stream *stream = &streams->slots[slot];
+    if (stream->is_accepted && !stream->has_received && streams->config.on_peer_stream != NULL &&
+        !dispatch(streams, slot)) {
+        return no_result;
+    }
     for (int i = 0; i < RF_STREAM_READS_MAX; i++) {
         ssize_t size = recv(stream->fd, streams->read_buffer, RF_STREAM_READ_SIZE, 0);
         if (size < 0 && errno == EINTR) {

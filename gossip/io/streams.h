@@ -44,6 +44,11 @@ struct rf_streams_config {
     struct rf_gossip_counters *counters;
     struct rf_replay *replay; /* nonces seen on streams */
     uint64_t timeout_ns;      /* for incoming streams */
+    /* Optional. Takes over an incoming connection that starts with `peer_byte`, with nothing read.
+     */
+    void (*on_peer_stream)(void *context, int fd);
+    void *on_peer_stream_context;
+    uint8_t peer_byte;
 };
 
 enum rf_stream_result_type {

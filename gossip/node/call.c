@@ -187,7 +187,6 @@ void rf_driver_call_end(void *argument, int code, const struct rf_error *err)
 /* ---- public functions ---- */
 
 struct list_argument {
-    bool only_checked;
     struct rf_gossip_members *members;
 };
 
@@ -197,7 +196,7 @@ static int list_members(struct rf_gossip *gossip, uint64_t now_ns, void *argumen
     struct list_argument *list = argument;
     (void)now_ns;
     (void)err;
-    list->members = rf_member_list_new(gossip->serf, list->only_checked);
+    list->members = rf_member_list_new(gossip->serf);
     return list->members == NULL ? -ENOMEM : 0;
 }
 
@@ -206,26 +205,15 @@ static void drop_members(void *argument)
     rf_gossip_members_free(((struct list_argument *)argument)->members);
 }
 
-static int get_members(struct rf_gossip *gossip, bool only_checked,
-                       struct rf_gossip_members **ret_members)
+int rf_gossip_members(struct rf_gossip *gossip, struct rf_gossip_members **ret_members)
 {
-    struct list_argument list = {.only_checked = only_checked};
+    struct list_argument list = {0};
     int code =
         rf_driver_call_long(gossip, list_members, drop_members, &list, sizeof(list), 0, NULL);
     if (code == 0) {
         *ret_members = list.members;
     }
     return code;
-}
-
-int rf_gossip_members(struct rf_gossip *gossip, struct rf_gossip_members **ret_members)
-{
-    return get_members(gossip, false, ret_members);
-}
-
-int rf_gossip_leased_to_check(struct rf_gossip *gossip, struct rf_gossip_members **ret_members)
-{
-    return get_members(gossip, true, ret_members);
 }
 
 enum rf_gossip_state rf_driver_state(const struct rf_gossip *gossip)

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: MIT */
 #include "gossip/node/joiner.h"
 
+#include <arpa/inet.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "core/base/assert.h"
+#include "gossip/codec/tags.h"
 
 int rf_joiner_init(struct rf_joiner *joiner, const char *const *seeds, size_t seeds_count,
                    struct rf_error *err)
@@ -42,6 +44,7 @@ void rf_joiner_fini(struct rf_joiner *joiner)
 {
     for (size_t i = 0; i < joiner->seeds_count; i++) {
         rf_lookup_free(joiner->seeds[i].lookup);
+        rf_lookup_free(joiner->seeds[i].name_lookup);
     }
     free(joiner->seeds);
     joiner->seeds = NULL;
@@ -69,6 +72,138 @@ void rf_joiner_begin(struct rf_joiner *joiner, uint64_t now_ns, const struct rf_
     bool has_anybody = joiner->seeds_count > 0 || rf_serf_rejoin_count(serf) > 0;
     joiner->known.next_ns = has_anybody ? now_ns : UINT64_MAX;
     joiner->has_joined = !has_anybody;
+}
+
+/* ---- the registries that the seeds name ---- */
+
+static bool is_counted_before(const struct rf_joiner *joiner, const struct rf_seed *seed,
+                              size_t index)
+{
+    const uint64_t id = seed->nodes.targets[index].registry_id;
+    for (const struct rf_seed *other = joiner->seeds; other < seed; other++) {
+        if (rf_seed_nodes_has(&other->nodes, other->nodes.targets_count, id)) {
+            return true;
+        }
+    }
+    return rf_seed_nodes_has(&seed->nodes, index, id);
+}
+
+static void recount(struct rf_joiner *joiner)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < joiner->seeds_count; i++) {
+        const struct rf_seed *seed = &joiner->seeds[i];
+        count += rf_seed_nodes_unknown_count(&seed->nodes);
+        for (size_t j = 0; j < seed->nodes.targets_count; j++) {
+            count += seed->nodes.targets[j].registry_id != 0 && !is_counted_before(joiner, seed, j);
+        }
+    }
+    joiner->registries_count = (uint32_t)count;
+}
+
+/* `registry`: the name of the node at `address` if it has RF_PEER_TAG, else empty. */
+static void identify(struct rf_joiner *joiner, struct rf_seed *seed,
+                     const struct rf_address *address, struct rf_slice registry)
+{
+    if (joiner->own_name == NULL) {
+        return;
+    }
+    const bool is_other = registry.size > 0 && !rf_slice_equal_text(registry, joiner->own_name);
+    rf_seed_nodes_identify(
+        &seed->nodes,
+        (struct rf_seed_target){*address, is_other ? rf_name_hash(0, registry) | 1 : 0});
+    recount(joiner);
+}
+
+/* The same for an address that this attempt joins. A client address with several nodes behind it
+ * yields the gossip address of only one, so those nodes are identified by their tag `addr`. */
+static void identify_joined(struct rf_joiner *joiner, struct rf_seed *seed,
+                            const struct rf_address *address, struct rf_slice registry)
+{
+    if (!seed->is_asked || seed->nodes.size <= 1) {
+        identify(joiner, seed, address, registry);
+    }
+}
+
+static struct rf_slice registry_name(const struct rf_serf_member_view *member)
+{
+    const bool is_peer =
+        rf_tags_value(rf_slice(member->meta, member->meta_size), RF_PEER_TAG).size > 0;
+    return rf_slice(member->name, is_peer ? member->name_size : 0);
+}
+
+/* Returns true if the member gossips or serves clients at that address. */
+static bool is_at(const struct rf_serf_member_view *member, const struct rf_address *address)
+{
+    char text[RF_ADDRESS_TEXT_SIZE];
+    const struct rf_slice meta = rf_slice(member->meta, member->meta_size);
+    return member->status == RF_SERF_ALIVE &&
+           (rf_address_equal(&member->address, address) ||
+            (rf_slice_equal_text(rf_tags_value(meta, "group"), RF_REGISTRY_GROUP) &&
+             rf_slice_equal_text(rf_tags_value(meta, "addr"), rf_address_format(address, text))));
+}
+
+static void identify_member(struct rf_joiner *joiner, struct rf_seed *seed,
+                            const struct rf_serf_member_view *member)
+{
+    for (size_t i = 0; i < seed->nodes.addresses_count; i++) {
+        if (is_at(member, &seed->nodes.addresses[i])) {
+            identify(joiner, seed, &seed->nodes.addresses[i], registry_name(member));
+        }
+    }
+}
+
+void rf_joiner_member(struct rf_joiner *joiner, const struct rf_serf_member_view *member)
+{
+    for (size_t i = 0; i < joiner->seeds_count; i++) {
+        identify_member(joiner, &joiner->seeds[i], member);
+    }
+}
+
+/* A lookup has ended with `count` addresses, or an error. `is_name`: it resolved the seed's name,
+ * and did not query it. */
+static void count_found(struct rf_joiner *joiner, struct rf_seed *seed,
+                        const struct rf_address *found, int count, bool is_name)
+{
+    if (joiner->own_name == NULL) {
+        return;
+    }
+    if (is_name) {
+        rf_seed_nodes_resolved(&seed->nodes, found, count > 0 ? (size_t)count : 0);
+    }
+    struct rf_serf_member_view member;
+    for (size_t cursor = 0; count > 0 && rf_serf_member_next(joiner->serf, &cursor, &member);) {
+        if (is_name) {
+            identify_member(joiner, seed, &member);
+        } else if (is_at(&member, &found[0])) {
+            identify_joined(joiner, seed, &found[0], registry_name(&member));
+        }
+    }
+    recount(joiner);
+}
+
+static void name_lookup_poll(struct rf_joiner *joiner, struct rf_seed *seed)
+{
+    struct rf_address found[RF_LOOKUP_ADDRESSES_MAX];
+    const int count = rf_lookup_take(seed->name_lookup, found, NULL);
+    if (count != -EINPROGRESS) {
+        rf_lookup_free(seed->name_lookup);
+        seed->name_lookup = NULL;
+        count_found(joiner, seed, found, count, true);
+    }
+}
+
+void rf_joiner_count_registries(struct rf_joiner *joiner, const char *own_name)
+{
+    joiner->own_name = own_name;
+    for (size_t i = 0; i < joiner->seeds_count; i++) {
+        const char *host = joiner->seeds[i].host_port.host;
+        uint8_t ip[16];
+        joiner->seeds[i].nodes.is_unresolved = strcmp(host, "localhost") != 0 &&
+                                               inet_pton(AF_INET, host, ip) != 1 &&
+                                               inet_pton(AF_INET6, host, ip) != 1;
+    }
+    recount(joiner);
 }
 
 /* ---- backoff ---- */
@@ -206,6 +341,11 @@ static void seed_begin(struct rf_joiner *joiner, struct rf_seed *seed)
 {
     struct rf_error err = {0};
     RF_ASSERT(seed->lookup == NULL);
+    if (seed->is_asked && joiner->own_name != NULL && seed->name_lookup == NULL &&
+        rf_lookup_start(&seed->host_port, joiner->wake_fd, &seed->name_lookup, NULL) < 0) {
+        seed_failed(joiner, seed, "no resources to resolve its name");
+        return;
+    }
     int code = seed->is_asked
                    ? rf_lookup_start_by(joiner->find_gossip, &seed->host_port, joiner->wake_fd,
                                         &seed->lookup, &err)
@@ -251,6 +391,7 @@ static size_t seed_pick(struct rf_joiner *joiner, struct rf_seed *seed,
     size_t count = 0;
     for (size_t i = 0; i < found_count; i++) {
         if (is_own(joiner, &found[i])) {
+            identify_joined(joiner, seed, &found[i], rf_slice(NULL, 0));
             continue;
         }
         bool is_live = joiner->is_settled && rf_serf_is_alive_at(joiner->serf, &found[i]);
@@ -279,6 +420,7 @@ static void seed_resolved(struct rf_joiner *joiner, struct rf_seed *seed)
     }
     rf_lookup_free(seed->lookup);
     seed->lookup = NULL;
+    count_found(joiner, seed, found, found_count, !seed->is_asked);
     if (found_count == RF_ENOTFOUND && seed->is_asked) {
         seed_try_other_protocol(joiner, seed);
         return;
@@ -406,6 +548,9 @@ void rf_joiner_tick(struct rf_joiner *joiner, uint64_t now_ns)
         if (seed->state == RF_SEED_IDLE && seed->next_ns <= now_ns) {
             seed_due(joiner, seed);
         }
+        if (seed->name_lookup != NULL) {
+            name_lookup_poll(joiner, seed);
+        }
         if (seed->state == RF_SEED_RESOLVING) {
             seed_resolved(joiner, seed);
         }
@@ -445,6 +590,9 @@ static void address_done(struct rf_joiner *joiner, struct rf_seed *seed,
                          const struct rf_output *output)
 {
     RF_ASSERT(seed->state == RF_SEED_JOINING && seed->join_id == output->join_id);
+    if (output->code == 0 || output->code == -ELOOP) {
+        identify_joined(joiner, seed, &output->address, rf_slice(output->name, output->name_size));
+    }
     if (output->code == -ELOOP) {
         if (joiner->own_count < RF_JOIN_OWN_MAX) {
             joiner->own[joiner->own_count++] = output->address;
@@ -538,6 +686,29 @@ void rf_joiner_result(struct rf_joiner *joiner, uint64_t now_ns, const struct rf
             }
             return;
         }
+    }
+    if (output->code == 0) {
+        settle(joiner); /* started by rf_joiner_heard */
+    }
+}
+
+void rf_joiner_heard(struct rf_joiner *joiner, uint64_t now_ns, const struct rf_address *address)
+{
+    if (is_own(joiner, address) || (joiner->has_joined && rf_serf_isolated_ns(joiner->serf) == 0 &&
+                                    rf_serf_is_healthy_at(joiner->serf, address))) {
+        return;
+    }
+    struct rf_joiner_heard *slot = NULL;
+    for (size_t i = 0; i < RF_JOIN_HEARD_MAX; i++) {
+        if (joiner->heard[i].until_ns <= now_ns) {
+            slot = &joiner->heard[i];
+        } else if (rf_address_equal(&joiner->heard[i].address, address)) {
+            return;
+        }
+    }
+    uint64_t join_id;
+    if (slot != NULL && rf_serf_join(joiner->serf, now_ns, address, 1, &join_id, NULL) == 0) {
+        *slot = (struct rf_joiner_heard){*address, now_ns + RF_JOIN_PAUSE_MIN_NS};
     }
 }
 

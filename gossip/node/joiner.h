@@ -36,6 +36,7 @@
 #include "gossip/base/output.h"
 #include "gossip/gossip.h"
 #include "gossip/io/resolver.h"
+#include "gossip/node/seed_count.h"
 #include "gossip/serf/serf.h"
 
 #define RF_JOIN_PAUSE_MIN_NS UINT64_C(1000000000)
@@ -52,6 +53,7 @@ enum {
      * both sides a full push/pull. */
     RF_JOIN_KNOWN_MIN = 3,
     RF_JOIN_KNOWN_MAX = RF_SERF_JOIN_ADDRESSES_MAX,
+    RF_JOIN_HEARD_MAX = 16, /* addresses that rf_joiner_heard may contact per second */
 };
 
 enum rf_seed_state {
@@ -77,6 +79,8 @@ struct rf_seed {
     uint64_t join_id;
     struct rf_address joined[RF_LOOKUP_ADDRESSES_MAX]; /* addresses that were joined */
     size_t joined_count;
+    struct rf_seed_nodes nodes;
+    struct rf_lookup *name_lookup; /* resolves the name for `nodes`, while `lookup` queries it */
 };
 
 /* Attempts through previous nodes and failed members. */
@@ -89,6 +93,12 @@ struct rf_joiner_known {
     uint64_t next_ns;  /* next attempt; UINT64_MAX: there never was a node to join */
     uint64_t since_ns; /* start of the backoff */
     uint64_t join_id;
+};
+
+/* An attempt of rf_joiner_heard. */
+struct rf_joiner_heard {
+    struct rf_address address;
+    uint64_t until_ns; /* no further attempt at that address before then */
 };
 
 struct rf_joiner {
@@ -110,6 +120,9 @@ struct rf_joiner {
     uint64_t recall_end_ns;         /* see RF_JOIN_RECALL_NS */
     uint64_t tries_count;           /* through seeds and previous nodes */
     char error[RF_ERROR_TEXT_SIZE]; /* last failure; cleared by a successful join */
+    struct rf_joiner_heard heard[RF_JOIN_HEARD_MAX];
+    const char *own_name;      /* borrowed; NULL: registries are not counted */
+    uint32_t registries_count; /* see seed_registries_count in gossip.h */
 };
 
 /*
@@ -124,6 +137,15 @@ void rf_joiner_fini(struct rf_joiner *joiner);
 void rf_joiner_begin(struct rf_joiner *joiner, uint64_t now_ns, const struct rf_address *advertised,
                      const struct rf_address *bound, int wake_fd, const struct rf_log *log,
                      struct rf_gossip_counters *counters, struct rf_serf *serf, uint64_t seed);
+
+/* Starts to maintain `registries_count`. Call after rf_joiner_begin. */
+void rf_joiner_count_registries(struct rf_joiner *joiner, const char *own_name);
+
+/* A member is new or has changed. Updates `registries_count`. */
+void rf_joiner_member(struct rf_joiner *joiner, const struct rf_serf_member_view *member);
+
+/* See rf_gossip_reconnect. */
+void rf_joiner_heard(struct rf_joiner *joiner, uint64_t now_ns, const struct rf_address *address);
 
 /* Collects resolved names and starts due attempts. Call after each wakeup and deadline. */
 void rf_joiner_tick(struct rf_joiner *joiner, uint64_t now_ns);

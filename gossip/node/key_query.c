@@ -95,8 +95,7 @@ static int note_expected(struct rf_gossip *gossip, struct rf_key_query *query)
     struct rf_serf_member_view member;
     int code = 0;
     while (code == 0 && rf_serf_member_next(gossip->serf, &cursor, &member)) {
-        if (!member.is_leased &&
-            (member.status == RF_SERF_ALIVE || member.status == RF_SERF_LEAVING)) {
+        if (member.status == RF_SERF_ALIVE || member.status == RF_SERF_LEAVING) {
             code = note(query, RECORD_EXPECTED, rf_slice(member.name, member.name_size),
                         rf_slice(NULL, 0));
         }

@@ -96,7 +96,10 @@ static int ring_prepare(struct rf_gossip *gossip, const struct rf_key_job *job,
 static void ring_replace(struct rf_gossip *gossip, struct rf_keyring *next)
 {
     RF_ASSERT(gossip->key_jobs_count > 0 && !gossip->is_keyring_busy);
+    pthread_mutex_lock(&gossip->shared_mutex);
     rf_keyring_swap(gossip->keyring, next);
+    gossip->keyring_generation++;
+    pthread_mutex_unlock(&gossip->shared_mutex);
     rf_keyring_free(next);
     rf_counter_set(&gossip->counters.keys, rf_keyring_count(gossip->keyring));
 }
@@ -185,6 +188,26 @@ int rf_gossip_keyring_check(const char *path, struct rf_error *err)
     int code = rf_keyring_file_load(path, &keyring, err);
     if (code == 0) {
         rf_keyring_free(keyring);
+    }
+    return code;
+}
+
+/* The copy reads only keys and flags, not the cipher contexts that the gossip thread is using. */
+int rf_gossip_keyring_update(struct rf_gossip *gossip, uint64_t *generation,
+                             struct rf_keyring **keyring)
+{
+    struct rf_keyring *copy = NULL;
+    int code = 0;
+    pthread_mutex_lock(&gossip->shared_mutex);
+    const uint64_t current = gossip->keyring_generation;
+    if (current != *generation && rf_keyring_count(gossip->keyring) > 0) {
+        code = rf_keyring_copy(gossip->keyring, &copy, NULL);
+    }
+    pthread_mutex_unlock(&gossip->shared_mutex);
+    if (code == 0 && current != *generation) {
+        rf_keyring_free(*keyring);
+        *keyring = copy;
+        *generation = current;
     }
     return code;
 }

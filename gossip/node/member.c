@@ -112,47 +112,6 @@ int rf_gossip_force_leave(struct rf_gossip *gossip, const char *name, bool prune
     return code;
 }
 
-/* ---- leased members ---- */
-
-static int apply_leased_request(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
-                                struct rf_error *err)
-{
-    if (!gossip->is_open) {
-        return rf_error_set(err, -ESHUTDOWN,
-                            "this registry has left the cluster; retry on another registry");
-    }
-    return rf_serf_leased_request(gossip->serf, now_ns, argument, err);
-}
-
-int rf_gossip_leased_request(struct rf_gossip *gossip, struct rf_guest_order *order,
-                             struct rf_error *err)
-{
-    return rf_driver_call(gossip, apply_leased_request, order, sizeof(*order), err);
-}
-
-struct health_argument {
-    char name[RF_NAME_SIZE_MAX + 1];
-    bool is_unhealthy;
-};
-
-static int set_leased_unhealthy(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
-                                struct rf_error *err)
-{
-    const struct health_argument *health = argument;
-    if (!gossip->is_open) {
-        return rf_error_set(err, -ESHUTDOWN, "gossip: the node has left");
-    }
-    rf_serf_leased_set_unhealthy(gossip->serf, now_ns, health->name, health->is_unhealthy);
-    return 0;
-}
-
-int rf_gossip_leased_set_unhealthy(struct rf_gossip *gossip, const char *name, bool is_unhealthy)
-{
-    struct health_argument health = {.is_unhealthy = is_unhealthy};
-    memcpy(health.name, name, strnlen(name, RF_NAME_SIZE_MAX));
-    return rf_driver_call(gossip, set_leased_unhealthy, &health, sizeof(health), NULL);
-}
-
 /* ---- this node's tags ---- */
 
 static int announce(struct rf_gossip *gossip, uint64_t now_ns, struct rf_slice tags,

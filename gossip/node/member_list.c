@@ -106,29 +106,15 @@ static void *block_new(size_t header_size, const struct measure *measure, struct
     return block;
 }
 
-static bool is_any(const struct rf_serf_member_view *member)
-{
-    (void)member;
-    return true;
-}
-
-static bool is_checked_here(const struct rf_serf_member_view *member)
-{
-    return member->is_hosted && rf_tags_value(meta_of(member), RF_GUEST_CHECK_TAG).size > 0;
-}
-
-/* Builds a block of all members that satisfy `is_wanted`. */
+/* Builds a block of all members. */
 static void *block_of_all(size_t header_size, const struct rf_serf *serf,
-                          bool (*is_wanted)(const struct rf_serf_member_view *member),
                           struct rf_gossip_members *ret_members)
 {
     struct measure measure = {0};
     struct rf_serf_member_view member;
     size_t cursor = 0;
     while (rf_serf_member_next(serf, &cursor, &member)) {
-        if (is_wanted(&member)) {
-            measure_member(&measure, &member);
-        }
+        measure_member(&measure, &member);
     }
     struct writer writer = {0};
     void *block = block_new(header_size, &measure, &writer);
@@ -138,19 +124,16 @@ static void *block_of_all(size_t header_size, const struct rf_serf *serf,
     *ret_members = (struct rf_gossip_members){measure.members_count, writer.members};
     cursor = 0;
     while (rf_serf_member_next(serf, &cursor, &member)) {
-        if (is_wanted(&member)) {
-            write_member(&writer, &member);
-        }
+        write_member(&writer, &member);
     }
     RF_ASSERT(writer.members == ret_members->items + ret_members->count);
     return block;
 }
 
-struct rf_gossip_members *rf_member_list_new(const struct rf_serf *serf, bool only_checked)
+struct rf_gossip_members *rf_member_list_new(const struct rf_serf *serf)
 {
     struct rf_gossip_members members;
-    struct rf_gossip_members *list =
-        block_of_all(sizeof(*list), serf, only_checked ? is_checked_here : is_any, &members);
+    struct rf_gossip_members *list = block_of_all(sizeof(*list), serf, &members);
     if (list != NULL) {
         *list = members;
     }
@@ -160,7 +143,7 @@ struct rf_gossip_members *rf_member_list_new(const struct rf_serf *serf, bool on
 struct rf_gossip_event *rf_member_event_resync_new(const struct rf_serf *serf)
 {
     struct rf_gossip_members members;
-    struct rf_gossip_event *event = block_of_all(sizeof(*event), serf, is_any, &members);
+    struct rf_gossip_event *event = block_of_all(sizeof(*event), serf, &members);
     if (event != NULL) {
         *event = (struct rf_gossip_event){.kind = RF_GOSSIP_EVENT_RESYNC, .members = members};
     }

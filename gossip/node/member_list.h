@@ -13,8 +13,8 @@
 /* Maps a Serf status to the public member state. */
 enum rf_member_state rf_member_state_of(enum rf_serf_status status);
 
-/* All members, or only the hosted leased members with a health check. NULL if out of memory. */
-struct rf_gossip_members *rf_member_list_new(const struct rf_serf *serf, bool only_checked);
+/* All members. NULL if out of memory. */
+struct rf_gossip_members *rf_member_list_new(const struct rf_serf *serf);
 
 /* An event about one member. NULL if out of memory. */
 struct rf_gossip_event *rf_member_event_new(enum rf_gossip_event_kind kind,

@@ -3,7 +3,7 @@
  * node.h - internals of the driver behind gossip.h. Each file calls only those listed before it.
  *
  * - call.c: runs functions on the gossip thread for other threads
- * - member.c: force-leave, leased members, and this node's tags and weight
+ * - member.c: force-leave, and this node's tags and weight
  * - log.c: rate-limited logging
  * - snapshot.c: collects changes for the snapshot file
  * - key_query.c: cluster-wide keyring operations
@@ -80,7 +80,6 @@ struct rf_driver_snapshot {
     uint64_t next_ns;                 /* earliest time of the next batch */
     struct rf_snapshot_clocks clocks; /* as last recorded */
     uint32_t incarnation;
-    uint64_t hosting_s;
 };
 
 struct rf_call; /* call.c */
@@ -123,6 +122,13 @@ struct rf_gossip {
     sem_t left;
     atomic_int leave_code; /* result of rf_gossip_leave; written before `left` is posted */
     struct rf_events events;
+    /* Guards the next four fields and changes of `keyring`. Never held across I/O. */
+    pthread_mutex_t shared_mutex;
+    uint64_t keyring_generation;
+    struct rf_gossip_isolation isolation_wanted;
+    struct rf_address heard[RF_JOIN_HEARD_MAX]; /* from rf_gossip_reconnect */
+    size_t heard_count;
+    atomic_bool has_hints; /* `isolation_wanted` or `heard` changed */
 
     /* owned by the gossip thread */
     int epoll_fd;
@@ -151,9 +157,11 @@ struct rf_gossip {
     bool is_leaving;
     bool has_left;
     bool has_lost_name;
-    enum rf_gossip_state state; /* as last passed to on_state */
-    bool has_sent_joined;       /* RF_GOSSIP_EVENT_JOINED was queued */
-    uint64_t isolated_ns;       /* rf_serf_isolated_ns, as last sent to the consumer */
+    enum rf_gossip_state state;     /* as last passed to on_state */
+    bool has_sent_joined;           /* RF_GOSSIP_EVENT_JOINED was queued */
+    uint64_t isolated_ns;           /* rf_serf_isolated_ns, as last sent to the consumer */
+    uint32_t seed_registries_count; /* likewise */
+    bool has_exchanged;             /* likewise */
     bool close_wanted;
     uint64_t lost_at_ns;       /* next read of the kernel's drop counter */
     uint64_t accept_resume_ns; /* UINT64_MAX: accepting is not paused */

@@ -36,7 +36,7 @@ static void put(struct rf_gossip *gossip, const uint8_t *record, size_t size)
         rf_counter_add(&gossip->counters.snapshot_records_dropped, 1);
         return;
     }
-    RF_ASSERT(size > 0 && size <= RF_SNAPSHOT_LEASED_SIZE_MAX);
+    RF_ASSERT(size > 0 && size <= RF_SNAPSHOT_RECORD_SIZE_MAX);
     memcpy(snapshot->bytes + snapshot->size, record, size);
     snapshot->size += size;
 }
@@ -47,16 +47,10 @@ void rf_driver_snapshot_member(struct rf_gossip *gossip, const struct rf_output 
     if (gossip->snapshot.file == NULL || rf_slice_equal_text(name, gossip->name)) {
         return;
     }
-    uint8_t record[RF_SNAPSHOT_LEASED_SIZE_MAX];
-    if (output->hosted_incarnation != 0) {
-        const struct rf_slice meta = rf_slice(output->bytes, output->bytes_size);
-        put(gossip, record, rf_snapshot_put_leased(record, name, meta, output->hosted_incarnation));
-        return;
-    }
+    uint8_t record[RF_SNAPSHOT_RECORD_SIZE_MAX];
     enum rf_serf_status status = (enum rf_serf_status)output->status;
     bool is_live = status == RF_SERF_ALIVE || status == RF_SERF_LEAVING;
-    bool is_gone =
-        output->is_leased || output->change == RF_MEMBER_CHANGE_REAP || status == RF_SERF_LEFT;
+    bool is_gone = output->change == RF_MEMBER_CHANGE_REAP || status == RF_SERF_LEFT;
     size_t size = is_gone ? rf_snapshot_put_remove(record, name)
                           : rf_snapshot_put_member(record, name, &output->address, is_live);
     put(gossip, record, size);
@@ -81,11 +75,6 @@ static void put_clocks(struct rf_gossip *gossip)
     if (memcmp(&clocks, &snapshot->clocks, sizeof(clocks)) != 0) {
         put(gossip, record, rf_snapshot_put_clocks(record, &clocks));
     }
-    const uint64_t hosting_s = rf_serf_hosting_s(gossip->serf);
-    if (hosting_s != snapshot->hosting_s) {
-        put(gossip, record, rf_snapshot_put_running(record, hosting_s));
-    }
-    snapshot->hosting_s = hosting_s;
     snapshot->incarnation = incarnation;
     snapshot->clocks = clocks;
 }

@@ -143,8 +143,6 @@ static int serf_start(struct rf_gossip *gossip, const struct rf_gossip_config *c
     serf_config.swim.packet_overhead = rf_packet_overhead(&gossip->envelope);
     serf_config.swim.wall_ns = rf_clock_wall_ns();
     serf_config.is_encrypted = rf_keyring_count(gossip->keyring) > 0;
-    serf_config.is_registry = config->is_registry;
-    serf_config.hosts_leased = config->hosts_leased;
     serf_config.waits_for_name = config->waits_for_name;
     serf_config.starts_hidden = config->checks_weight;
     serf_config.restore = restore;
@@ -161,6 +159,9 @@ static int serf_start(struct rf_gossip *gossip, const struct rf_gossip_config *c
         .counters = &gossip->counters,
         .replay = &gossip->streams_replay,
         .timeout_ns = serf_config.swim.tcp_timeout_ns,
+        .on_peer_stream = config->on_peer_stream,
+        .on_peer_stream_context = config->on_peer_stream_context,
+        .peer_byte = RF_GOSSIP_PEER_STREAM_BYTE,
     };
     code = rf_streams_new(&streams_config, &gossip->streams, err);
     if (code == 0) {
@@ -245,6 +246,8 @@ static struct rf_gossip *gossip_new(const struct rf_gossip_config *config)
     gossip->accept_resume_ns = UINT64_MAX;
     gossip->resync_retry_ns = UINT64_MAX;
     pthread_mutex_init(&gossip->call_mutex, NULL);
+    pthread_mutex_init(&gossip->shared_mutex, NULL);
+    gossip->keyring_generation = 1;
     sem_init(&gossip->left, 0, 0);
     return gossip;
 }
@@ -311,6 +314,10 @@ static int start(struct rf_gossip *gossip, const struct rf_gossip_config *config
         return rf_error_prefix(err, code, "gossip");
     }
     gossip->joiner.find_gossip = config->find_gossip;
+    if (gossip->has_consumer) {
+        rf_joiner_count_registries(&gossip->joiner, gossip->name);
+        gossip->seed_registries_count = gossip->joiner.registries_count;
+    }
     code = rf_driver_listen(gossip);
     if (code < 0) {
         return rf_error_set(err, code, "gossip: cannot watch the sockets: %s", rf_strerror(code));
@@ -366,12 +373,18 @@ void rf_gossip_free(struct rf_gossip *gossip)
     }
     sem_destroy(&gossip->left);
     pthread_mutex_destroy(&gossip->call_mutex);
+    pthread_mutex_destroy(&gossip->shared_mutex);
     free(gossip);
 }
 
 const struct rf_address *rf_gossip_bound(const struct rf_gossip *gossip)
 {
     return &gossip->bound;
+}
+
+struct rf_slice rf_gossip_label(const struct rf_gossip *gossip)
+{
+    return gossip->envelope.label;
 }
 
 const struct rf_gossip_counters *rf_gossip_counters(const struct rf_gossip *gossip)

@@ -99,11 +99,18 @@ static void exchange_begin(struct rf_gossip *gossip, uint64_t now_ns,
     }
 }
 
+static void event_stamp(const struct rf_gossip *gossip, struct rf_gossip_event *event)
+{
+    event->isolated_ns = gossip->isolated_ns;
+    event->seed_registries_count = gossip->seed_registries_count;
+    event->has_exchanged = gossip->has_exchanged;
+}
+
 static void event_put(struct rf_gossip *gossip, struct rf_gossip_event *event)
 {
     RF_ASSERT(gossip->has_consumer);
     if (event != NULL) {
-        event->isolated_ns = gossip->isolated_ns;
+        event_stamp(gossip, event);
     }
     rf_events_put(&gossip->events, event);
 }
@@ -113,9 +120,8 @@ static void member_changed(struct rf_gossip *gossip, uint64_t now_ns,
 {
     rf_driver_log_member(gossip, output);
     rf_driver_snapshot_member(gossip, output);
-    if (!output->is_leased &&
-        (output->change == RF_MEMBER_CHANGE_LEAVE || output->change == RF_MEMBER_CHANGE_FAILED ||
-         output->change == RF_MEMBER_CHANGE_REAP)) {
+    if (output->change == RF_MEMBER_CHANGE_LEAVE || output->change == RF_MEMBER_CHANGE_FAILED ||
+        output->change == RF_MEMBER_CHANGE_REAP) {
         rf_joiner_gone(&gossip->joiner, now_ns, &output->address);
     }
     if (!gossip->has_consumer) {
@@ -129,6 +135,7 @@ static void member_changed(struct rf_gossip *gossip, uint64_t now_ns,
         .meta_size = output->bytes_size,
         .status = (enum rf_serf_status)output->status,
     };
+    rf_joiner_member(&gossip->joiner, &member);
     event_put(gossip,
               rf_member_event_new(output->change == RF_MEMBER_CHANGE_REAP ? RF_GOSSIP_EVENT_REAPED
                                                                           : RF_GOSSIP_EVENT_MEMBER,
@@ -214,21 +221,24 @@ static void poll_state(struct rf_gossip *gossip)
     }
 }
 
-/* Runs after the outputs, so that the new value applies only to later events. */
+/* Runs after the outputs, so that the new values apply only to later events. */
 static void poll_isolation(struct rf_gossip *gossip)
 {
-    uint64_t isolated_ns = rf_serf_isolated_ns(gossip->serf);
-    if (gossip->isolated_ns == isolated_ns) {
+    const uint64_t isolated_ns = rf_serf_isolated_ns(gossip->serf);
+    const bool has_exchanged = rf_serf_has_exchanged(gossip->serf);
+    if (gossip->isolated_ns == isolated_ns && gossip->has_exchanged == has_exchanged &&
+        gossip->seed_registries_count == gossip->joiner.registries_count) {
         return;
     }
-    gossip->isolated_ns = isolated_ns;
-    if (isolated_ns != 0) {
+    if (gossip->isolated_ns == 0 && isolated_ns != 0) {
         rf_log(&gossip->log, RF_LOG_WARN,
-               "isolated text=\"no other registry and few members respond: the local network may "
-               "be down, so no member is declared failed\"");
-    } else {
-        rf_log(&gossip->log, RF_LOG_INFO, "isolation_ended text=\"peers respond again\"");
+               "isolated text=\"few nodes respond: the local network may be down\"");
+    } else if (gossip->isolated_ns != 0 && isolated_ns == 0) {
+        rf_log(&gossip->log, RF_LOG_INFO, "isolation_ended");
     }
+    gossip->isolated_ns = isolated_ns;
+    gossip->has_exchanged = has_exchanged;
+    gossip->seed_registries_count = gossip->joiner.registries_count;
     if (gossip->has_consumer) {
         event_put(gossip, rf_member_event_bare_new(RF_GOSSIP_EVENT_ISOLATION));
     }
@@ -633,6 +643,53 @@ static void call_serve(struct rf_gossip *gossip, uint64_t now_ns)
     }
 }
 
+void rf_gossip_set_isolation(struct rf_gossip *gossip, struct rf_gossip_isolation isolation)
+{
+    pthread_mutex_lock(&gossip->shared_mutex);
+    const bool is_changed = gossip->isolation_wanted.holds_failures != isolation.holds_failures ||
+                            gossip->isolation_wanted.is_monitoring != isolation.is_monitoring;
+    gossip->isolation_wanted = isolation;
+    pthread_mutex_unlock(&gossip->shared_mutex);
+    if (is_changed) {
+        atomic_store(&gossip->has_hints, true);
+        rf_driver_wake(gossip);
+    }
+}
+
+void rf_gossip_reconnect(struct rf_gossip *gossip, const struct rf_address *address)
+{
+    pthread_mutex_lock(&gossip->shared_mutex);
+    size_t i = 0;
+    while (i < gossip->heard_count && !rf_address_equal(&gossip->heard[i], address)) {
+        i++;
+    }
+    if (i == gossip->heard_count && i < RF_JOIN_HEARD_MAX) {
+        gossip->heard[gossip->heard_count++] = *address;
+    }
+    pthread_mutex_unlock(&gossip->shared_mutex);
+    atomic_store(&gossip->has_hints, true);
+    rf_driver_wake(gossip);
+}
+
+/* Applies rf_gossip_set_isolation and rf_gossip_reconnect. */
+static void hints_serve(struct rf_gossip *gossip, uint64_t now_ns)
+{
+    if (!gossip->is_open || !atomic_exchange(&gossip->has_hints, false)) {
+        return;
+    }
+    struct rf_address heard[RF_JOIN_HEARD_MAX];
+    pthread_mutex_lock(&gossip->shared_mutex);
+    const struct rf_gossip_isolation isolation = gossip->isolation_wanted;
+    const size_t heard_count = gossip->heard_count;
+    memcpy(heard, gossip->heard, sizeof(heard));
+    gossip->heard_count = 0;
+    pthread_mutex_unlock(&gossip->shared_mutex);
+    for (size_t i = 0; i < heard_count; i++) {
+        rf_joiner_heard(&gossip->joiner, now_ns, &heard[i]);
+    }
+    rf_serf_set_isolation(gossip->serf, now_ns, isolation);
+}
+
 static void consumer_serve(struct rf_gossip *gossip)
 {
     uint64_t now_ns = rf_clock_boot_ns();
@@ -644,7 +701,7 @@ static void consumer_serve(struct rf_gossip *gossip)
             rf_counter_add(&gossip->counters.resyncs, 1);
             rf_driver_log(gossip, RF_TOPIC_RESYNC, RF_LOG_INFO, "resync members=%zu",
                           list->members.count);
-            list->isolated_ns = gossip->isolated_ns;
+            event_stamp(gossip, list);
             rf_events_put_list(&gossip->events, list);
             /* the event may have been lost; a list does not imply it */
             gossip->has_sent_joined = false;
@@ -690,6 +747,7 @@ void *rf_driver_run(void *context)
         }
         uint64_t now_ns = rf_clock_boot_ns();
         rf_driver_keys_poll(gossip, now_ns);
+        hints_serve(gossip, now_ns);
         outputs_do(gossip, now_ns);
         call_serve(gossip, now_ns);
         if (gossip->has_consumer) {

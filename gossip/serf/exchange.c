@@ -9,6 +9,18 @@
 #include "core/base/text.h"
 #include "gossip/serf/private.h"
 
+/* Every node lists itself, so a list with only this node is our own reply. This works only while we
+ * know no other node. */
+static bool is_own_state(const struct rf_serf *serf, const struct rf_stream_message *reply)
+{
+    const struct rf_node *self = rf_swim_self(serf->swim);
+    struct rf_push_node_state state;
+    struct rf_unpacker nodes = rf_unpacker(reply->push_pull.nodes);
+    return reply->push_pull.header.nodes_count == 1 && rf_stream_next_node(&nodes, &state, NULL) &&
+           rf_slice_equal(state.name, self->link.name) &&
+           rf_address_equal(&state.address, &self->address);
+}
+
 /* Merges the nodes first, because Serf's state refers to their members. */
 static int merge(struct rf_serf *serf, const struct rf_address *peer, bool is_inbound,
                  const struct rf_stream_message *message, struct rf_error *err)
@@ -17,6 +29,8 @@ static int merge(struct rf_serf *serf, const struct rf_address *peer, bool is_in
     if (code < 0) {
         return code;
     }
+    serf->has_exchanged |=
+        message->push_pull.header.nodes_count > 0 && !is_own_state(serf, message);
     rf_serf_drain(serf);
     rf_serf_merge_state(serf, message->push_pull.user_state);
     return 0;
@@ -109,17 +123,34 @@ static void announce(struct rf_serf *serf)
     }
 }
 
+/* Returns the name of the regfast registry that sent this push/pull; empty for any other sender. */
+static struct rf_slice sending_registry(const struct rf_stream_message *reply)
+{
+    struct rf_serf_message state;
+    const struct rf_slice bytes = reply->push_pull.user_state;
+    return bytes.size > 0 && rf_serf_message_decode(bytes, &state) == 0 &&
+                   state.type == RF_SERF_PUSH_PULL &&
+                   state.push_pull.registry.size <= RF_GOSSIP_NAME_SIZE_MAX
+               ? state.push_pull.registry
+               : rf_slice(NULL, 0);
+}
+
+/* `reply` is read only if `code` is 0. */
 static void push_pull_done(struct rf_serf *serf, const struct rf_swim_exchange *exchange, int code,
-                           const char *text)
+                           const char *text, const struct rf_stream_message *reply)
 {
     RF_ASSERT(exchange->purpose != RF_EXCHANGE_NONE && exchange->purpose != RF_EXCHANGE_PING);
     rf_swim_push_pull_done(serf->swim, serf->now_ns, exchange, code);
     if (exchange->purpose == RF_EXCHANGE_JOIN) {
+        struct rf_slice registry = rf_slice(NULL, 0);
         if (code == 0) {
             announce(serf);
+            registry = sending_registry(reply);
         }
         const struct rf_output output = {.type = RF_OUTPUT_JOIN_RESULT,
                                          .address = exchange->address,
+                                         .name = (const char *)registry.data,
+                                         .name_size = registry.size,
                                          .text = text,
                                          .join_id = exchange->join_id,
                                          .code = code,
@@ -132,23 +163,11 @@ static void push_pull_done(struct rf_serf *serf, const struct rf_swim_exchange *
     }
 }
 
-/* Every node lists itself, so a list with only this node is our own reply. This works only while we
- * know no other node. */
-static bool is_own_state(const struct rf_serf *serf, const struct rf_stream_message *reply)
-{
-    const struct rf_node *self = rf_swim_self(serf->swim);
-    struct rf_push_node_state state;
-    struct rf_unpacker nodes = rf_unpacker(reply->push_pull.nodes);
-    return reply->push_pull.header.nodes_count == 1 && rf_stream_next_node(&nodes, &state, NULL) &&
-           rf_slice_equal(state.name, self->link.name) &&
-           rf_address_equal(&state.address, &self->address);
-}
-
 /* The peer replied to our empty list, and does not know this node yet. */
 static void preview_done(struct rf_serf *serf, const struct rf_swim_exchange *preview)
 {
     if (serf->is_hidden) {
-        push_pull_done(serf, preview, RF_EMALFORMED, "the reply lists no members");
+        push_pull_done(serf, preview, RF_EMALFORMED, "the reply lists no members", NULL);
         return;
     }
     uint64_t exchange_id = rf_swim_push_pull(serf->swim, serf->now_ns, &preview->address,
@@ -188,7 +207,7 @@ static void exchange_done(struct rf_serf *serf, uint64_t exchange_id, int code, 
         (void)rf_error_set(&err, code, "%s", text != NULL ? text : rf_strerror(code));
     }
     rf_text_clean(err.text); /* it may contain text from the peer */
-    push_pull_done(serf, &exchange, code, code == 0 ? NULL : err.text);
+    push_pull_done(serf, &exchange, code, code == 0 ? NULL : err.text, reply);
 }
 
 void rf_serf_exchange_done(struct rf_serf *serf, uint64_t now_ns, uint64_t exchange_id, int code,
@@ -246,6 +265,11 @@ int rf_serf_join(struct rf_serf *serf, uint64_t now_ns, const struct rf_address 
     rf_serf_end(serf);
     *ret_join_id = serf->join_id;
     return 0;
+}
+
+bool rf_serf_has_exchanged(const struct rf_serf *serf)
+{
+    return serf->has_exchanged;
 }
 
 bool rf_serf_is_hidden(const struct rf_serf *serf)

@@ -17,12 +17,6 @@ static int check_target(const struct rf_serf *serf, struct rf_slice name, bool p
     if (name.size == 0 || name.size > RF_GOSSIP_NAME_SIZE_MAX) {
         return rf_error_set(err, RF_ENOTFOUND, "no member has a name of %zu bytes", name.size);
     }
-    if (rf_leased_table_find(serf->leased_table, name) != NULL) {
-        return rf_error_set(err, -EINVAL,
-                            "member %s is a leased member: deregister it with DELETE. It is "
-                            "removed five minutes later",
-                            quoted);
-    }
     if (member == NULL && !prune) {
         return rf_error_set(err, RF_ENOTFOUND, "no member %s", quoted);
     }

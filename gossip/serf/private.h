@@ -56,19 +56,6 @@ static inline bool rf_member_entry_is_live(const struct rf_member_entry *member)
     return member->status == RF_SERF_ALIVE || member->status == RF_SERF_LEAVING;
 }
 
-static inline enum rf_serf_status rf_leased_status(const struct rf_leased *leased)
-{
-    return leased->state == RF_NODE_ALIVE  ? RF_SERF_ALIVE
-           : leased->state == RF_NODE_LEFT ? RF_SERF_LEFT
-                                           : RF_SERF_FAILED;
-}
-
-static inline bool rf_node_is_registry(const struct rf_node *node)
-{
-    return rf_slice_equal_text(rf_tags_value(rf_slice(node->meta, node->meta_size), "group"),
-                               RF_REGISTRY_GROUP);
-}
-
 struct rf_event {
     struct rf_event *next;
     uint32_t name_size;
@@ -159,10 +146,7 @@ struct rf_serf {
     size_t members_capacity;
     size_t status_counts[5]; /* by enum rf_serf_status */
 
-    struct rf_leased_table
-        *leased_table;          /* rf_swim_leased; no name is both here and in `members` */
-    uint64_t leased_scan_at_ns; /* next scan of that table; UINT64_MAX: none is needed */
-    bool are_leases_frozen;     /* this node appeared isolated at the last scan */
+    bool has_exchanged; /* see rf_serf_has_exchanged */
 
     struct rf_previous_nodes previous; /* from the snapshot, and not yet members again */
     size_t previous_next;              /* next index for rf_serf_rejoin_pick */
@@ -276,8 +260,6 @@ void rf_serf_announce_join(struct rf_serf *serf);
 void rf_serf_announce_leave(struct rf_serf *serf);
 /* Returns a Lamport time for an intent on behalf of another member, and advances the clock. */
 uint64_t rf_serf_proxy_ltime(struct rf_serf *serf);
-/* Broadcasts a join or leave intent for a leased member. Only Serf agents need it. */
-void rf_serf_announce_leased_intent(struct rf_serf *serf, struct rf_leased *leased);
 /* Both return true if the intent should be rebroadcast. */
 bool rf_serf_join_intent(struct rf_serf *serf, uint64_t ltime, struct rf_slice name);
 bool rf_serf_leave_intent(struct rf_serf *serf, uint64_t ltime, struct rf_slice name, bool prune);
@@ -304,54 +286,6 @@ int rf_serf_make_push_pull(struct rf_serf *serf, bool join, uint8_t **ret_bytes,
 void rf_serf_merge_state(struct rf_serf *serf, struct rf_slice user_state);
 /* Opens the stream of a push/pull, with our state. */
 void rf_serf_open_push_pull(struct rf_serf *serf, const struct rf_swim_event *due);
-
-/* guest/record.c */
-/* Returns true if a live node has that name, which no leased member may then take. */
-bool rf_serf_is_node_live(const struct rf_serf *serf, struct rf_slice name);
-/* Returns the other node that hosts the member, or NULL. */
-const struct rf_node *rf_serf_leased_host(const struct rf_serf *serf,
-                                          const struct rf_leased *leased);
-/* Send the member's state: by gossip; to one node; by gossip and to each registry. */
-void rf_serf_leased_gossip(struct rf_serf *serf, const struct rf_leased *leased);
-void rf_serf_leased_notify(struct rf_serf *serf, const struct rf_leased *leased,
-                           const struct rf_node *to);
-void rf_serf_leased_announce(struct rf_serf *serf, const struct rf_leased *leased);
-/* Applies an alive message. The caller sets `end_ns`. Returns NULL if full or out of memory. */
-struct rf_leased *rf_serf_leased_accept(struct rf_serf *serf, const struct rf_alive *alive,
-                                        bool is_hosted);
-/* Sets `end_ns` to `seconds` from now. */
-void rf_serf_leased_keep(struct rf_serf *serf, struct rf_leased *leased, uint32_t seconds);
-void rf_serf_leased_end(struct rf_serf *serf, struct rf_leased *leased,
-                        enum rf_node_state_type state);
-void rf_serf_leased_reap(struct rf_serf *serf, struct rf_leased *leased);
-void rf_serf_leased_check(const struct rf_serf *serf);
-
-/* guest/host.c */
-/*
- * Applies a request locally, whichever node was the host. Only a put needs `meta` and may name an
- * unknown member.
- * Errors: -EINVAL the tags do not fit; RF_ELIMIT; -ENOMEM.
- */
-RF_NODISCARD int rf_serf_host_do(struct rf_serf *serf, enum rf_guest_op op, struct rf_slice name,
-                                 struct rf_slice meta);
-void rf_serf_host_delete(struct rf_serf *serf, struct rf_leased *leased);
-void rf_serf_host_set_unhealthy(struct rf_serf *serf, const struct rf_leased *leased,
-                                bool is_unhealthy);
-/* Broadcasts the member at this node's address, with an incarnation above `accused`. */
-void rf_serf_host_refute(struct rf_serf *serf, struct rf_leased *leased, uint32_t accused);
-
-/* guest/rules.c */
-void rf_serf_on_leased(struct rf_serf *serf, struct rf_slice name, struct rf_slice bytes);
-void rf_serf_leased_restore(struct rf_serf *serf, const struct rf_snapshot *snapshot);
-void rf_serf_leased_scan_soon(struct rf_serf *serf); /* a host may have joined or left */
-void rf_serf_leased_shift(struct rf_serf *serf, uint64_t pause_ns);
-void rf_serf_leased_tick(struct rf_serf *serf);
-
-/* guest/forward.c */
-/* Returns -EINPROGRESS, or -EHOSTUNREACH if the host is gone, silent, or rejected the request. */
-int rf_serf_forward(struct rf_serf *serf, struct rf_guest_order *order,
-                    const struct rf_leased *leased, struct rf_slice meta);
-void rf_serf_on_leased_note(struct rf_serf *serf, struct rf_slice bytes);
 
 /* query/name_wait.c */
 void rf_serf_wait_for_name(struct rf_serf *serf);   /* idempotent */
@@ -387,9 +321,6 @@ void rf_serf_own_queries_check(const struct rf_serf *serf);
 /* Errors: -ENOBUFS the payload is too large, and nothing was sent. */
 RF_NODISCARD int rf_serf_respond(struct rf_serf *serf, const struct rf_serf_query *query,
                                  uint32_t flags, struct rf_slice payload);
-/* If the query comes from a Serf agent, sends the response for each hosted leased member. */
-void rf_serf_respond_for_leased(struct rf_serf *serf, const struct rf_serf_query *query,
-                                struct rf_slice payload);
 
 /* query/keys.c */
 /* Maps a query name to its keyring operation. Returns false for other queries. */

@@ -56,15 +56,6 @@ static int check_config(const struct rf_serf_config *config, struct rf_error *er
     return rf_serf_check_settings(config, err);
 }
 
-static bool has_our_group(struct rf_slice ours, struct rf_slice theirs)
-{
-    const struct rf_slice name = rf_slice_text("group");
-    struct rf_slice our_group;
-    struct rf_slice their_group;
-    return rf_tags_find(ours, name, &our_group) && rf_tags_find(theirs, name, &their_group) &&
-           rf_slice_equal(our_group, their_group);
-}
-
 static void start(struct rf_serf *serf, const struct rf_serf_config *config, uint64_t now_ns)
 {
     serf->config = *config;
@@ -82,8 +73,6 @@ static void start(struct rf_serf *serf, const struct rf_serf_config *config, uin
     serf->force_leave_until_ns = UINT64_MAX;
     serf->intent_at_ns = UINT64_MAX;
     serf->resync_at_ns = UINT64_MAX;
-    serf->leased_table = rf_swim_leased(serf->swim);
-    serf->leased_scan_at_ns = UINT64_MAX;
     serf->reap_at_ns = now_ns + config->reap_interval_ns;
     serf->reconnect_at_ns = now_ns + config->reconnect_interval_ns;
     rf_name_table_init(&serf->members, rf_random_next(rf_swim_random(serf->swim)));
@@ -107,7 +96,6 @@ int rf_serf_new(const struct rf_serf_config *config, uint64_t seed, uint64_t now
         strcmp(config->restore->name, config->swim.name) == 0) {
         swim_config.incarnation = config->restore->incarnation;
     }
-    swim_config.is_registry = config->is_registry ? has_our_group : NULL;
     code = rf_swim_new(&swim_config, &serf->out, seed, now_ns, &serf->swim, err);
     if (code < 0) {
         free(serf);
@@ -120,9 +108,6 @@ int rf_serf_new(const struct rf_serf_config *config, uint64_t seed, uint64_t now
         (config->restore != NULL && rf_serf_restore(serf, config->restore) < 0)) {
         rf_serf_free(serf);
         return rf_error_set(err, -ENOMEM, "node '%s': out of memory", config->swim.name);
-    }
-    if (config->restore != NULL) {
-        rf_serf_leased_restore(serf, config->restore);
     }
     *ret_serf = serf;
     return 0;
@@ -155,7 +140,6 @@ static void shift_timers(struct rf_serf *serf, uint64_t pause_ns)
     if (serf->leave_at_ns != UINT64_MAX) {
         serf->leave_at_ns += pause_ns;
     }
-    rf_serf_leased_shift(serf, pause_ns);
 }
 
 void rf_serf_begin(struct rf_serf *serf, uint64_t now_ns)
@@ -229,10 +213,6 @@ static void on_relay(struct rf_serf *serf, const struct rf_serf_relay *relay)
 
 void rf_serf_on_user(struct rf_serf *serf, struct rf_slice bytes)
 {
-    if (bytes.size > 0 && bytes.data[0] == RF_SERF_LEASED_NOTE) {
-        rf_serf_on_leased_note(serf, bytes);
-        return;
-    }
     struct rf_serf_message message;
     int code = rf_serf_message_decode(bytes, &message);
     if (code < 0) {
@@ -313,10 +293,6 @@ void rf_serf_drain(struct rf_serf *serf)
         case RF_SWIM_EVENT_LEAVE:
         case RF_SWIM_EVENT_UPDATE:
             on_node(serf, &event);
-            rf_serf_leased_scan_soon(serf);
-            break;
-        case RF_SWIM_EVENT_LEASED:
-            rf_serf_on_leased(serf, event.name, event.bytes);
             break;
         case RF_SWIM_EVENT_CONFLICT:
             rf_serf_on_conflict(serf, event.name, &event.address);
@@ -335,7 +311,6 @@ void rf_serf_drain(struct rf_serf *serf)
             break;
         case RF_SWIM_EVENT_LOST:
             rf_serf_resync_nodes(serf);
-            rf_serf_leased_scan_soon(serf);
             break;
         }
     }
@@ -467,8 +442,6 @@ void rf_serf_get_stats(const struct rf_serf *serf, struct rf_serf_stats *ret_sta
     ret_stats->members_failed = serf->status_counts[RF_SERF_FAILED];
     ret_stats->members_left = serf->status_counts[RF_SERF_LEFT];
     ret_stats->snapshot_peers = serf->previous.count;
-    ret_stats->leased_members = serf->leased_table->count;
-    ret_stats->leases_held = serf->leased_table->hosted_count;
     ret_stats->intents = serf->intents.table.count;
     ret_stats->intent_queue_depth = rf_swim_queue_count(serf->swim, RF_QUEUE_INTENTS);
     ret_stats->query_queue_depth = rf_swim_queue_count(serf->swim, RF_QUEUE_QUERIES);
@@ -480,11 +453,17 @@ void rf_serf_get_stats(const struct rf_serf *serf, struct rf_serf_stats *ret_sta
     ret_stats->query_time = serf->query_time;
 }
 
+void rf_serf_set_isolation(struct rf_serf *serf, uint64_t now_ns, struct rf_gossip_isolation mode)
+{
+    rf_serf_begin(serf, now_ns);
+    rf_swim_set_isolation(serf->swim, now_ns, mode);
+    rf_serf_end(serf);
+}
+
 void rf_serf_check(const struct rf_serf *serf)
 {
     rf_swim_check(serf->swim);
     rf_serf_members_check(serf);
-    rf_serf_leased_check(serf);
     rf_serf_previous_check(serf);
     rf_serf_events_check(serf);
     rf_serf_own_queries_check(serf);

@@ -69,10 +69,6 @@ struct rf_serf_config {
     uint64_t recent_intent_ns;
     size_t members_max;
     size_t intents_max;
-    /* Detect isolation, and keep silent members during it. Nodes with the same tag `group` count as
-     * registries too. */
-    bool is_registry;
-    bool hosts_leased; /* accept requests for leased members that other registries forward */
     /* On a name conflict, wait instead of emitting RF_OUTPUT_NAME_LOST. See rf_serf_is_waiting. */
     bool waits_for_name;
     bool starts_hidden; /* see rf_serf_show */
@@ -270,17 +266,14 @@ struct rf_serf_member_view {
     uint8_t vsn[RF_VSN_SIZE];
     enum rf_serf_status status;
     uint64_t status_ltime;
-    bool is_leased;
-    bool is_hosted; /* a leased member hosted by this node */
 };
 
-/* Iterates over all members in no particular order, including this node and leased members. Start
- * with *cursor = 0; returns false at the end. Pointers are valid until the next input. O(1) per
- * step. */
+/* Iterates over all members in no particular order, including this node. Start with *cursor = 0;
+ * returns false at the end. Pointers are valid until the next input. O(1) per step. */
 bool rf_serf_member_next(const struct rf_serf *serf, size_t *cursor,
                          struct rf_serf_member_view *ret_member);
 
-/* Finds a member by name, excluding leased members. Returns false if there is none. */
+/* Finds a member by name. Returns false if there is none. */
 bool rf_serf_member_find(const struct rf_serf *serf, const char *name, size_t name_size,
                          struct rf_serf_member_view *ret_member);
 
@@ -291,14 +284,14 @@ size_t rf_serf_members_count(const struct rf_serf *serf); /* in any status */
 /* alive or leaving, including this node */
 size_t rf_serf_alive_count(const struct rf_serf *serf);
 
-/* For the snapshot: Unix time of the last input in seconds, or 0 if no leased member is hosted. */
-uint64_t rf_serf_hosting_s(const struct rf_serf *serf);
+/* Returns true once a push/pull with another node has been merged. */
+bool rf_serf_has_exchanged(const struct rf_serf *serf);
 
-/* Inputs behind the functions of the same names in gossip.h. */
-RF_NODISCARD int rf_serf_leased_request(struct rf_serf *serf, uint64_t now_ns,
-                                        struct rf_guest_order *order, struct rf_error *err);
-void rf_serf_leased_set_unhealthy(struct rf_serf *serf, uint64_t now_ns, const char *name,
-                                  bool is_unhealthy);
+/* Returns true if a node at that address is alive and not suspected. O(1). */
+bool rf_serf_is_healthy_at(const struct rf_serf *serf, const struct rf_address *address);
+
+/* The input behind rf_gossip_set_isolation. */
+void rf_serf_set_isolation(struct rf_serf *serf, uint64_t now_ns, struct rf_gossip_isolation mode);
 
 /* When this registry became isolated; 0: it is not, as far as it can tell. */
 uint64_t rf_serf_isolated_ns(const struct rf_serf *serf);

@@ -69,7 +69,6 @@ void rf_serf_tick(struct rf_serf *serf, uint64_t now_ns)
     rf_serf_waiting_tick(serf);
     rf_serf_own_queries_tick(serf);
     members_tick(serf);
-    rf_serf_leased_tick(serf);
     limits_tick(serf);
     rf_serf_end(serf);
 }
@@ -83,7 +82,6 @@ uint64_t rf_serf_deadline_ns(const struct rf_serf *serf)
     deadline_ns = rf_earlier(deadline_ns, serf->intent_at_ns);
     deadline_ns = rf_earlier(deadline_ns, serf->resync_at_ns);
     deadline_ns = rf_earlier(deadline_ns, serf->reap_at_ns);
-    deadline_ns = rf_earlier(deadline_ns, serf->leased_scan_at_ns);
     deadline_ns = rf_earlier(deadline_ns, serf->reconnect_at_ns);
     deadline_ns = rf_earlier(deadline_ns, rf_serf_own_queries_deadline_ns(serf));
     return rf_earlier(deadline_ns, serf->conflict.deadline_ns);

@@ -5,16 +5,17 @@
  * A node that loses its network finds all peers silent and would declare them dead one by one. A
  * registry would then route clients away from live members. So before it declares a suspect dead, a
  * registry runs an isolation check: it pings up to 16 nodes at once. It is not isolated if another
- * registry responds, or a quarter of the targets. A refused connection counts as a response,
- * because it proves that the host is reachable.
+ * registry responds, or a quarter of the targets. A refused connection is no response:
+ * a firewall may reject all traffic of this node.
  *
  * While the registry is isolated, suspicions do not expire and checks run back to back. Dead
  * messages from other nodes still apply.
  *
+ * A registry that hears no majority of registries monitors: it checks once per probe interval, and
+ * asks only nodes without RF_PEER_TAG, since the registries that it hears may share its partition.
+ *
  * The pings name no node: any response from the address proves reachability.
  */
-#include <errno.h>
-
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "gossip/swim/private.h"
@@ -40,7 +41,8 @@ static bool is_target(const struct rf_node *node, const void *context)
             return false;
         }
     }
-    return node != swim->self && rf_node_is_live(node);
+    return node != swim->self && rf_node_is_live(node) &&
+           !(isolation->mode.is_monitoring && rf_node_is_peer(node));
 }
 
 static void add_target(struct rf_swim *swim, const struct rf_node *node)
@@ -49,7 +51,8 @@ static void add_target(struct rf_swim *swim, const struct rf_node *node)
     RF_ASSERT(isolation->targets_count < RF_SWIM_ISOLATION_TARGETS_MAX);
     RF_ASSERT(node != swim->self);
     isolation->targets[isolation->targets_count++] = (struct rf_swim_isolation_target){
-        .address = *rf_node_destination(node), .is_registry = rf_swim_is_registry(swim, node)};
+        .address = *rf_node_destination(node),
+        .is_registry = !isolation->mode.is_monitoring && rf_node_is_registry(node)};
     rf_swim_ping_direct(swim, rf_node_destination(node), rf_slice(NULL, 0), ++swim->seq_no);
     RF_ASSERT(swim->seq_no - isolation->first_seq_no == isolation->targets_count - 1);
 }
@@ -63,13 +66,15 @@ static void round_begin(struct rf_swim *swim, uint64_t now_ns)
     isolation->first_seq_no = swim->seq_no + 1;
     isolation->streams_at_ns = now_ns + swim->config.probe_timeout_ns;
     isolation->end_ns = now_ns + round_ns(swim);
-    if (swim->suspects.count > 0) {
+    isolation->monitor_at_ns = now_ns + swim->config.probe_interval_ns;
+    if (swim->suspects.count > 0 && is_target(swim->suspects.list[0], swim)) {
         add_target(swim, swim->suspects.list[0]);
     }
     size_t start = rf_random_below(&swim->random, table->count);
-    for (size_t i = 0; i < table->count && isolation->targets_count < 1 + REGISTRIES_MAX; i++) {
+    const size_t count_max = isolation->mode.is_monitoring ? 0 : 1 + REGISTRIES_MAX;
+    for (size_t i = 0; i < table->count && isolation->targets_count < count_max; i++) {
         const struct rf_node *node = table->list[(start + i) % table->count];
-        if (is_target(node, swim) && rf_swim_is_registry(swim, node)) {
+        if (is_target(node, swim) && rf_node_is_registry(node)) {
             add_target(swim, node);
         }
     }
@@ -83,7 +88,7 @@ static void round_begin(struct rf_swim *swim, uint64_t now_ns)
     swim->stats.isolation_checks += isolation->targets_count > 0;
 }
 
-/* Retries silent targets over TCP, which is refused if only the process is gone. */
+/* Retries silent targets over TCP, since UDP may be blocked. */
 static void ping_silent_by_tcp(struct rf_swim *swim)
 {
     struct rf_swim_isolation *isolation = &swim->isolation;
@@ -101,7 +106,6 @@ static void ping_silent_by_tcp(struct rf_swim *swim)
 static void round_end(struct rf_swim *swim)
 {
     struct rf_swim_isolation *isolation = &swim->isolation;
-    RF_ASSERT(isolation->targets_count > 0);
     for (size_t i = 0; i < isolation->targets_count; i++) {
         struct rf_swim_exchange exchange;
         (void)rf_swim_exchange_take(swim, isolation->targets[i].exchange_id, &exchange);
@@ -142,12 +146,47 @@ static void on_reachable(struct rf_swim *swim, uint64_t now_ns)
 {
     struct rf_swim_isolation *isolation = &swim->isolation;
     round_end(swim);
-    /* Longer than a check, so that it covers the deadline that triggered this one. */
-    isolation->reached_until_ns = now_ns + 2 * round_ns(swim);
+    /* Long enough to cover the deadline that triggered this check, and to await the next check. */
+    const uint64_t interval_ns = swim->config.probe_interval_ns;
+    isolation->reached_until_ns =
+        now_ns + round_ns(swim) + (interval_ns > round_ns(swim) ? interval_ns : round_ns(swim));
     if (isolation->since_ns != 0) {
         isolation->since_ns = 0;
         extend_suspicions(swim, now_ns);
         rf_swim_catch_up(swim, now_ns, true);
+    }
+}
+
+void rf_swim_isolation_exchanged(struct rf_swim *swim, uint64_t now_ns,
+                                 const struct rf_address *peer)
+{
+    const struct rf_node *node = rf_node_table_at(&swim->nodes, peer, NULL);
+    if (swim->isolation.since_ns == 0 || node == NULL || !rf_node_is_registry(node)) {
+        return;
+    }
+    if (swim->isolation.mode.is_monitoring) {
+        round_end(swim); /* the next check starts at once */
+    } else {
+        on_reachable(swim, now_ns);
+    }
+}
+
+void rf_swim_set_isolation(struct rf_swim *swim, uint64_t now_ns, struct rf_gossip_isolation mode)
+{
+    struct rf_swim_isolation *isolation = &swim->isolation;
+    const struct rf_gossip_isolation old = isolation->mode;
+    isolation->mode = mode;
+    if (old.holds_failures && !mode.holds_failures && isolation->since_ns != 0) {
+        extend_suspicions(swim, now_ns);
+    }
+    if (old.is_monitoring != mode.is_monitoring) {
+        round_end(swim); /* it asked by the other rule */
+        isolation->reached_until_ns = 0;
+        isolation->monitor_at_ns = now_ns;
+    }
+    if (!mode.holds_failures && !mode.is_monitoring) {
+        on_reachable(swim, now_ns);
+        isolation->reached_until_ns = 0;
     }
 }
 
@@ -164,7 +203,7 @@ void rf_swim_isolation_tcp_done(struct rf_swim *swim, uint64_t exchange_id, int 
     struct rf_swim_isolation *isolation = &swim->isolation;
     for (size_t i = 0; i < isolation->targets_count; i++) {
         if (isolation->targets[i].exchange_id == exchange_id) {
-            isolation->targets[i].has_answered |= code == 0 || code == -ECONNREFUSED;
+            isolation->targets[i].has_answered |= code == 0;
         }
     }
 }
@@ -175,6 +214,13 @@ void rf_swim_isolation_tcp_done(struct rf_swim *swim, uint64_t exchange_id, int 
 static uint64_t due_ns(const struct rf_swim *swim, uint64_t now_ns)
 {
     if (swim->isolation.since_ns != 0) {
+        return now_ns;
+    }
+    if (swim->isolation.mode.is_monitoring) {
+        return swim->isolation.monitor_at_ns;
+    }
+    if (swim->isolation.wanted_ns > now_ns &&
+        !rf_swim_is_reached(swim, swim->isolation.wanted_ns)) {
         return now_ns;
     }
     if (swim->suspects.count == 0) {
@@ -203,16 +249,13 @@ static void round_tick(struct rf_swim *swim, uint64_t now_ns)
 void rf_swim_isolation_tick(struct rf_swim *swim, uint64_t now_ns)
 {
     struct rf_swim_isolation *isolation = &swim->isolation;
-    if (swim->config.is_registry == NULL) {
-        return;
-    }
     if (isolation->targets_count > 0) {
         round_tick(swim, now_ns);
     }
     if (isolation->targets_count == 0 && due_ns(swim, now_ns) <= now_ns) {
         round_begin(swim, now_ns);
         if (isolation->targets_count == 0) {
-            isolation->since_ns = 0; /* all peers left or were declared dead by others */
+            on_reachable(swim, now_ns); /* there is no node to ask */
         }
     }
 }
@@ -220,9 +263,6 @@ void rf_swim_isolation_tick(struct rf_swim *swim, uint64_t now_ns)
 uint64_t rf_swim_isolation_deadline_ns(const struct rf_swim *swim)
 {
     const struct rf_swim_isolation *isolation = &swim->isolation;
-    if (swim->config.is_registry == NULL) {
-        return UINT64_MAX;
-    }
     if (isolation->targets_count == 0) {
         return due_ns(swim, swim->seen_ns);
     }

@@ -92,10 +92,6 @@ static void merge_node(struct rf_swim *swim, uint64_t now_ns,
         .incarnation = state->incarnation, .node = state->name, .from = swim->self->link.name};
     struct rf_dead dead = {
         .incarnation = state->incarnation, .node = state->name, .from = state->name};
-    if (state->state != RF_NODE_ALIVE && rf_leased_is_meta(state->meta) &&
-        rf_leased_table_find(&swim->leased_table, state->name) == NULL) {
-        return; /* a leased member's tombstone does not apply to a node that now has its name */
-    }
     switch (state->state) {
     case RF_NODE_ALIVE:
         if (rf_address_is_wildcard(&alive.address)) {
@@ -146,31 +142,18 @@ int rf_swim_merge(struct rf_swim *swim, uint64_t now_ns, const struct rf_address
     swim->inbound_peer = (struct rf_address){0};
     swim->stats.dropped_malformed += dropped_count;
     swim->stats.push_pulls++;
-    if (message->push_pull.header.nodes_count != swim->nodes.count + swim->leased_table.count) {
+    if (message->push_pull.header.nodes_count != swim->nodes.count) {
         rf_swim_catch_up_mismatch(swim);
     }
     return 0;
-}
-
-static int leased_encode(const struct rf_leased *leased, struct rf_packer *packer)
-{
-    struct rf_push_node_state state = {.name = leased->link.name,
-                                       .address = leased->address,
-                                       .meta = leased->meta,
-                                       .incarnation = leased->incarnation,
-                                       .state = leased->state};
-    memcpy(state.vsn, rf_vsn_ours, RF_VSN_SIZE);
-    return rf_push_node_state_encode(&state, packer);
 }
 
 int rf_swim_state_encode(const struct rf_swim *swim, bool join, struct rf_slice user_state,
                          struct rf_packer *packer)
 {
     size_t start = packer->size;
-    struct rf_push_pull_header header = {.nodes_count =
-                                             swim->nodes.count + swim->leased_table.count,
-                                         .user_state_size = user_state.size,
-                                         .join = join};
+    struct rf_push_pull_header header = {
+        .nodes_count = swim->nodes.count, .user_state_size = user_state.size, .join = join};
     int code = rf_push_pull_header_encode(&header, packer);
     for (size_t i = 0; i < swim->nodes.count && code >= 0; i++) {
         const struct rf_node *node = swim->nodes.list[i];
@@ -181,9 +164,6 @@ int rf_swim_state_encode(const struct rf_swim *swim, bool join, struct rf_slice 
                                            .state = node->state};
         memcpy(state.vsn, node->vsn, RF_VSN_SIZE);
         code = rf_push_node_state_encode(&state, packer);
-    }
-    for (size_t i = 0; i < swim->leased_table.count && code >= 0; i++) {
-        code = leased_encode(swim->leased_table.list[i], packer);
     }
     rf_pack_bytes(packer, user_state);
     return rf_packer_end(packer, start);

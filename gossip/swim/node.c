@@ -3,7 +3,20 @@
  * node.c - applies changes to a node, or to this one, once rules.c has decided them.
  */
 #include "core/base/assert.h"
+#include "core/value/member.h"
+#include "gossip/codec/tags.h"
 #include "gossip/swim/private.h"
+
+bool rf_node_is_registry(const struct rf_node *node)
+{
+    return rf_slice_equal_text(rf_tags_value(rf_slice(node->meta, node->meta_size), "group"),
+                               RF_REGISTRY_GROUP);
+}
+
+bool rf_node_is_peer(const struct rf_node *node)
+{
+    return rf_tags_value(rf_slice(node->meta, node->meta_size), RF_PEER_TAG).size > 0;
+}
 
 bool rf_swim_is_self(const struct rf_swim *swim, struct rf_slice name)
 {
@@ -12,8 +25,7 @@ bool rf_swim_is_self(const struct rf_swim *swim, struct rf_slice name)
 
 bool rf_swim_answers_to(const struct rf_swim *swim, struct rf_slice name)
 {
-    return name.size == 0 || rf_swim_is_self(swim, name) ||
-           rf_leased_table_find_hosted(&swim->leased_table, name) != NULL;
+    return name.size == 0 || rf_swim_is_self(swim, name);
 }
 
 void rf_swim_awareness_add(struct rf_swim *swim, int64_t add)

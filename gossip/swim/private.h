@@ -88,7 +88,10 @@ struct rf_swim_leave_ack {
 
 /* Isolation detection: isolation.c. */
 struct rf_swim_isolation {
-    uint64_t since_ns;         /* when the node became isolated; 0: it is not */
+    struct rf_gossip_isolation mode;
+    uint64_t monitor_at_ns; /* next check while monitoring */
+    uint64_t wanted_ns; /* a node that refused a connection may be declared dead then; 0: none */
+    uint64_t since_ns;  /* when the node became isolated; 0: it is not */
     uint64_t reached_until_ns; /* peers responded, so no check is needed before this time */
     struct rf_swim_isolation_target targets[RF_SWIM_ISOLATION_TARGETS_MAX];
     size_t targets_count;   /* 0: no check is in progress */
@@ -114,10 +117,8 @@ struct rf_swim {
     struct rf_random random;
     struct rf_node_table nodes;
     struct rf_node *self;
-    struct rf_leased_table leased_table;
     struct rf_suspects suspects;
     struct rf_broadcast_queue queue;
-    struct rf_broadcast_queue leased_queue;
     uint32_t seq_no;      /* last one used */
     uint32_t incarnation; /* last one used */
     bool is_leaving;
@@ -200,7 +201,7 @@ struct rf_swim {
     /* leave_ack.c */
     struct rf_swim_leave_ack leave_ack;
 
-    /* isolation.c */
+    /* isolation.c, probe/probe.c */
     struct rf_swim_isolation isolation;
 };
 
@@ -219,13 +220,6 @@ static inline uint64_t rf_swim_intervals_ago_ns(const struct rf_swim *swim, uint
 {
     uint64_t past_ns = intervals * swim->config.probe_interval_ns;
     return now_ns > past_ns ? now_ns - past_ns : 0;
-}
-
-/* Returns true if `node` is a registry. Only call it if this node is one. */
-static inline bool rf_swim_is_registry(const struct rf_swim *swim, const struct rf_node *node)
-{
-    return swim->config.is_registry(rf_slice(swim->self->meta, swim->self->meta_size),
-                                    rf_slice(node->meta, node->meta_size));
 }
 
 /* events.c */
@@ -320,8 +314,7 @@ void rf_swim_probe_end(struct rf_swim *swim, struct rf_swim_probe *probe);
 void rf_swim_probe_abandon(struct rf_swim *swim, const struct rf_node *node);
 
 /* node.c */
-/* Returns true if we acknowledge pings for `name`: it is empty, ours, or a hosted leased
- * member's. */
+/* Returns true if we acknowledge pings for `name`: it is empty or ours. */
 bool rf_swim_answers_to(const struct rf_swim *swim, struct rf_slice name);
 void rf_swim_awareness_add(struct rf_swim *swim, int64_t add);
 /* Broadcasts an alive message with an incarnation above `accused`. */
@@ -362,7 +355,7 @@ void rf_swim_claims_shift(struct rf_swim *swim, uint64_t pause_ns);
  * isolated. */
 static inline bool rf_swim_is_reached(const struct rf_swim *swim, uint64_t at_ns)
 {
-    return swim->config.is_registry == NULL || at_ns <= swim->isolation.reached_until_ns;
+    return !swim->isolation.mode.holds_failures || at_ns <= swim->isolation.reached_until_ns;
 }
 
 /* rules.c: state transitions for alive, suspect and dead messages */
@@ -385,6 +378,8 @@ uint64_t rf_swim_sync_deadline_ns(const struct rf_swim *swim);
 void rf_swim_isolation_tick(struct rf_swim *swim, uint64_t now_ns);
 uint64_t rf_swim_isolation_deadline_ns(const struct rf_swim *swim);
 void rf_swim_isolation_shift(struct rf_swim *swim, uint64_t pause_ns); /* after a local pause */
+void rf_swim_isolation_exchanged(struct rf_swim *swim, uint64_t now_ns,
+                                 const struct rf_address *peer);
 void rf_swim_isolation_acked(struct rf_swim *swim, uint32_t seq_no);
 /* Reports the result of a TCP ping; 0: acknowledged. Ignored unless it belongs to a check. */
 void rf_swim_isolation_tcp_done(struct rf_swim *swim, uint64_t exchange_id, int code);

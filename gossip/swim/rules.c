@@ -28,30 +28,6 @@ static bool is_out_of_range(struct rf_swim *swim, uint32_t known, uint32_t incar
     return result;
 }
 
-/* The Serf layer handles messages about leased members. */
-static void emit_leased(struct rf_swim *swim, struct rf_slice name, uint32_t incarnation,
-                        const struct rf_message *message)
-{
-    const struct rf_leased *leased = rf_leased_table_find(&swim->leased_table, name);
-    if (is_out_of_range(swim, leased == NULL ? 0 : leased->incarnation, incarnation)) {
-        return;
-    }
-    uint8_t bytes[RF_SWIM_MESSAGE_SIZE_MAX];
-    struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
-    int size = rf_message_encode(message, &packer);
-    RF_ASSERT(size > 0);
-    const struct rf_swim_event event = {
-        .type = RF_SWIM_EVENT_LEASED, .name = name, .bytes = rf_packer_slice(&packer)};
-    swim->stats.dropped_memory += !rf_swim_emit(swim, &event);
-}
-
-/* `node` has that name, or is NULL. A live node takes precedence over a leased member. */
-static bool is_leased(const struct rf_swim *swim, const struct rf_node *node, struct rf_slice name)
-{
-    return (node == NULL || !rf_node_is_live(node)) &&
-           rf_leased_table_find(&swim->leased_table, name) != NULL;
-}
-
 /* ---- alive ---- */
 
 /* Each side's current versions must lie within the other's ranges, as check_versions requires. */
@@ -258,10 +234,7 @@ void rf_swim_alive(struct rf_swim *swim, uint64_t now_ns, const struct rf_alive 
     if (alive.address.port == 0) {
         alive.address.port = swim->config.address.port;
     }
-    if (!is_bootstrap && rf_leased_is_meta(alive.meta)) {
-        emit_leased(swim, alive.node, alive.incarnation,
-                    &(struct rf_message){.type = RF_MESSAGE_ALIVE, .alive = alive});
-    } else if (rf_swim_is_self(swim, alive.node)) {
+    if (rf_swim_is_self(swim, alive.node)) {
         on_alive_self(swim, now_ns, &alive, is_bootstrap);
     } else {
         RF_ASSERT(!is_bootstrap);
@@ -303,11 +276,6 @@ static void keep_open(const struct rf_swim *swim, uint64_t now_ns, struct rf_sus
 void rf_swim_suspect(struct rf_swim *swim, uint64_t now_ns, const struct rf_suspect *suspect)
 {
     struct rf_node *node = rf_node_table_find(&swim->nodes, suspect->node);
-    if (is_leased(swim, node, suspect->node)) {
-        emit_leased(swim, suspect->node, suspect->incarnation,
-                    &(struct rf_message){.type = RF_MESSAGE_SUSPECT, .suspect = *suspect});
-        return;
-    }
     if (node == NULL || suspect->incarnation < node->incarnation) {
         if (node == swim->self) {
             rf_swim_answer_accuser(swim, now_ns, suspect->from);
@@ -399,11 +367,6 @@ static void log_dead(struct rf_swim *swim, const struct rf_node *node, struct rf
 void rf_swim_dead(struct rf_swim *swim, uint64_t now_ns, const struct rf_dead *dead)
 {
     struct rf_node *node = rf_node_table_find(&swim->nodes, dead->node);
-    if (is_leased(swim, node, dead->node)) {
-        emit_leased(swim, dead->node, dead->incarnation,
-                    &(struct rf_message){.type = RF_MESSAGE_DEAD, .dead = *dead});
-        return;
-    }
     if (node == NULL || dead->incarnation < node->incarnation) {
         if (node == swim->self) {
             rf_swim_answer_accuser(swim, now_ns, dead->from);

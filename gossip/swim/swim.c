@@ -108,12 +108,10 @@ static int check_config(const struct rf_swim_config *config, struct rf_error *er
 static void start(struct rf_swim *swim, const struct rf_swim_config *config, uint64_t now_ns)
 {
     rf_node_table_init(&swim->nodes, config->nodes_max, rf_random_next(&swim->random));
-    rf_name_table_init(&swim->leased_table.names, swim->nodes.names.seed);
     uint64_t queue_seed = rf_random_next(&swim->random);
     /* The payload of an otherwise empty packet. */
     size_t size_max = config->packet_size - 2 - config->packet_overhead - 2;
     rf_broadcast_init(&swim->queue, config->queue_max, size_max, queue_seed);
-    rf_broadcast_init(&swim->leased_queue, config->queue_max, size_max, queue_seed);
     for (size_t i = 0; i < RF_SWIM_USER_QUEUES; i++) {
         rf_broadcast_init(&swim->user_queues[i], RF_SWIM_USER_QUEUE_MAX, size_max - 1, queue_seed);
     }
@@ -184,9 +182,7 @@ void rf_swim_free(struct rf_swim *swim)
         return;
     }
     rf_node_table_fini(&swim->nodes);
-    rf_leased_table_fini(&swim->leased_table);
     rf_broadcast_fini(&swim->queue);
-    rf_broadcast_fini(&swim->leased_queue);
     for (size_t i = 0; i < RF_SWIM_USER_QUEUES; i++) {
         rf_broadcast_fini(&swim->user_queues[i]);
     }
@@ -333,6 +329,16 @@ bool rf_swim_exchange_done(struct rf_swim *swim, uint64_t now_ns, uint64_t excha
            ret_exchange->purpose != RF_EXCHANGE_PING;
 }
 
+void rf_swim_push_pull_done(struct rf_swim *swim, uint64_t now_ns,
+                            const struct rf_swim_exchange *exchange, int code)
+{
+    swim->stats.push_pulls_failed += code < 0;
+    if (code == 0 && exchange->purpose != RF_EXCHANGE_PERIODIC) {
+        rf_swim_catch_up(swim, now_ns, false); /* we joined, or a partition may have healed */
+        rf_swim_isolation_exchanged(swim, now_ns, &exchange->address);
+    }
+}
+
 /* ---- accessors ---- */
 
 const struct rf_node *rf_swim_self(const struct rf_swim *swim)
@@ -343,11 +349,6 @@ const struct rf_node *rf_swim_self(const struct rf_swim *swim)
 const struct rf_node_table *rf_swim_nodes(const struct rf_swim *swim)
 {
     return &swim->nodes;
-}
-
-struct rf_leased_table *rf_swim_leased(struct rf_swim *swim)
-{
-    return &swim->leased_table;
 }
 
 struct rf_random *rf_swim_random(struct rf_swim *swim)
@@ -365,15 +366,6 @@ uint64_t rf_swim_rival_gone_ns(const struct rf_swim *swim)
     return swim->rival_gone_ns;
 }
 
-bool rf_swim_may_be_isolated(const struct rf_swim *swim, uint64_t now_ns)
-{
-    const size_t live_count = swim->nodes.state_counts[RF_NODE_ALIVE] + swim->suspects.count;
-    const uint64_t last_packet_ns = swim->recent_senders.last[swim->recent_senders.newest].at_ns;
-    return rf_swim_isolated_ns(swim) != 0 ||
-           (live_count > 1 &&
-            last_packet_ns < rf_swim_intervals_ago_ns(swim, now_ns, RF_SWIM_RECENT_INTERVALS));
-}
-
 uint64_t rf_swim_isolated_ns(const struct rf_swim *swim)
 {
     return swim->isolation.since_ns;
@@ -382,7 +374,7 @@ uint64_t rf_swim_isolated_ns(const struct rf_swim *swim)
 void rf_swim_get_stats(const struct rf_swim *swim, struct rf_swim_stats *ret_stats)
 {
     *ret_stats = swim->stats;
-    ret_stats->broadcasts_dropped = swim->queue.dropped + swim->leased_queue.dropped;
+    ret_stats->broadcasts_dropped = swim->queue.dropped;
     for (size_t i = 0; i < RF_SWIM_USER_QUEUES; i++) {
         ret_stats->broadcasts_dropped += swim->user_queues[i].dropped;
     }
@@ -398,7 +390,6 @@ void rf_swim_check(const struct rf_swim *swim)
 {
     rf_node_table_check(&swim->nodes);
     rf_broadcast_check(&swim->queue);
-    rf_broadcast_check(&swim->leased_queue);
     for (size_t i = 0; i < RF_SWIM_USER_QUEUES; i++) {
         rf_broadcast_check(&swim->user_queues[i]);
     }

@@ -28,7 +28,6 @@
 #include "gossip/codec/message.h"
 #include "gossip/envelope/stream.h"
 #include "gossip/table/broadcast.h"
-#include "gossip/table/leased.h"
 #include "gossip/table/nodes.h"
 
 enum {
@@ -74,10 +73,6 @@ struct rf_swim_config {
     uint32_t awareness_max; /* exclusive bound of the awareness score */
     uint32_t gossip_nodes;
     bool tcp_pings;
-    /* Returns true if a node with metadata `theirs` is a registry like this one, with `ours`. If
-     * set, this node checks whether it is isolated before it declares a suspect dead (isolation.c).
-     * NULL: this node is not a registry. */
-    bool (*is_registry)(struct rf_slice ours, struct rf_slice theirs);
     /* sizes */
     size_t packet_size;     /* budget for compound messages */
     size_t packet_overhead; /* label (2 + length) plus encryption (29), if used */
@@ -102,9 +97,7 @@ enum rf_swim_event_type {
     RF_SWIM_EVENT_UPDATE,   /* its address or metadata changed */
     RF_SWIM_EVENT_CONFLICT, /* a message claims `name` for `address` */
     RF_SWIM_EVENT_USER,     /* `bytes`: the body of a user message, without its type byte */
-    /* `bytes`: an alive, suspect or dead message about leased member `name` */
-    RF_SWIM_EVENT_LEASED,
-    RF_SWIM_EVENT_LEFT, /* our leave was broadcast, or timed out */
+    RF_SWIM_EVENT_LEFT,     /* our leave was broadcast, or timed out */
     /* open a push/pull to `address`: `exchange_id`, `deadline_ns`, `is_join` */
     RF_SWIM_EVENT_PUSH_PULL,
     RF_SWIM_EVENT_NOTICE, /* an event to log: `notice`, `name`, `address`, `text` */
@@ -170,11 +163,6 @@ bool rf_swim_take_answer(struct rf_swim *swim);
 
 /* Sends a message without piggybacking. */
 void rf_swim_send_direct(struct rf_swim *swim, const struct rf_address *to,
-                         const struct rf_message *message);
-
-/* Broadcasts a message about a leased member. It replaces a queued one with the same non-empty
- * name. */
-void rf_swim_queue_about(struct rf_swim *swim, struct rf_slice name,
                          const struct rf_message *message);
 
 /* Sends a user message directly, without piggybacking. */
@@ -279,15 +267,18 @@ RF_NODISCARD int rf_swim_move(struct rf_swim *swim, uint64_t now_ns,
  * address. */
 void rf_swim_move_silently(struct rf_swim *swim);
 
+/* The input behind rf_gossip_set_isolation. */
+void rf_swim_set_isolation(struct rf_swim *swim, uint64_t now_ns, struct rf_gossip_isolation mode);
+
 /* ---- accessors ---- */
+
+/* Whether the node is in the group of the registries, and whether it has RF_PEER_TAG. */
+bool rf_node_is_registry(const struct rf_node *node);
+bool rf_node_is_peer(const struct rf_node *node);
 
 /* Valid for the state machine's lifetime. */
 const struct rf_node *rf_swim_self(const struct rf_swim *swim);
 const struct rf_node_table *rf_swim_nodes(const struct rf_swim *swim); /* includes this node */
-
-/* The Serf layer maintains this table. The SWIM layer includes it in push/pulls, and acknowledges
- * pings for hosted members. Valid for the state machine's lifetime. */
-struct rf_leased_table *rf_swim_leased(struct rf_swim *swim);
 
 /* The generator shared by both layers, so that equal seeds give equal runs. */
 struct rf_random *rf_swim_random(struct rf_swim *swim);
@@ -298,8 +289,6 @@ uint64_t rf_swim_named_ns(const struct rf_swim *swim);
 uint64_t rf_swim_rival_gone_ns(const struct rf_swim *swim);
 /* When this registry became isolated; 0: it is not. */
 uint64_t rf_swim_isolated_ns(const struct rf_swim *swim);
-/* Returns true if it is isolated, or if all peers just fell silent. Confirming that takes 30 s. */
-bool rf_swim_may_be_isolated(const struct rf_swim *swim, uint64_t now_ns);
 
 /* Returns true if `name` is this node's name. */
 bool rf_swim_is_self(const struct rf_swim *swim, struct rf_slice name);

@@ -27,8 +27,6 @@ struct fuzz {
     uint64_t exchange_id;    /* the last one requested */
     uint64_t key_request_id; /* likewise; 0: none, or it is done */
     struct message_rules_view view;
-    struct rf_guest_order order;
-    int order_code;
 };
 
 static uint64_t take(struct fuzz *fuzz, size_t count)
@@ -64,26 +62,13 @@ static uint64_t take_ltime(struct fuzz *fuzz)
 
 /* ---- well-formed messages ---- */
 
-/* Tags of a plain node, a registry, or a leased member of node "a" or "b". */
+/* Tags of a plain node, a service, a Go registry, or a regfast registry. */
 static struct rf_slice meta_of(unsigned choice)
 {
-#define GUEST_VIA "\377\204\245group\241w\243ttl\2412\255registered-by\244http\243via\241"
-    static const char *const metas[] = {"", "\377\201\245group\256registry-group", GUEST_VIA "a",
-                                        GUEST_VIA "b"};
+    static const char *const metas[] = {"", "\377\201\245group\241w",
+                                        "\377\201\245group\256registry-group",
+                                        "\377\202\245group\256registry-group\254peer-version\2411"};
     return rf_slice_text(metas[choice % 4]);
-}
-
-static void make_guest_note(struct fuzz *fuzz, struct rf_packer *packer)
-{
-    rf_pack_byte(packer, RF_MESSAGE_USER);
-    rf_pack_byte(packer, RF_SERF_LEASED_NOTE);
-    for (int i = 0; i < 3; i++) { /* kind, operation, id */
-        rf_pack_uint(packer, take(fuzz, 1) % 4);
-    }
-    rf_pack_raw(packer, take_name(fuzz));
-    rf_pack_raw(packer, take_name(fuzz));
-    const uint8_t choice = (uint8_t)take(fuzz, 1);
-    rf_pack_raw(packer, choice < 128 ? meta_of(choice) : take_bytes(fuzz));
 }
 
 static int make_serf_message(struct fuzz *fuzz, struct rf_packer *packer)
@@ -150,9 +135,6 @@ static int make_node_message(struct fuzz *fuzz, struct rf_packer *packer)
             .address = {.ip = {10, 0, 0, name.data[0]}, .ip_size = 4, .port = 7946}};
         message.alive.address.ip[3] += choice > 230; /* an occasional conflict */
         message.alive.meta = meta_of(choice / 4U);
-        if (rf_leased_is_meta(message.alive.meta) && choice <= 230) {
-            message.alive.address.ip[3] = rf_tags_value(message.alive.meta, "via").data[0];
-        }
         memcpy(message.alive.vsn, rf_vsn_ours, RF_VSN_SIZE);
     } else if (choice % 4 == 2) {
         message.type = RF_MESSAGE_DEAD;
@@ -281,19 +263,14 @@ static void local_call(struct fuzz *fuzz)
     RF_ASSERT(codes[0] == codes[1]);
 }
 
-/* Retries a registration that waits for the lease holder, as the registry does. */
-static void guest_order(struct fuzz *fuzz)
+static void set_isolation(struct fuzz *fuzz)
 {
-    if (fuzz->order_code != -EINPROGRESS) {
-        fuzz->order =
-            (struct rf_guest_order){.group = "w", .addr = "h:1", .check = "tcp", .ttl_s = 2};
-        fuzz->order.op = (enum rf_guest_op)(take(fuzz, 1) % RF_GUEST_OPS_COUNT);
-        fuzz->order.id[0] = (char)take_name(fuzz).data[0];
+    const uint64_t choice = take(fuzz, 1);
+    const struct rf_gossip_isolation mode = {.holds_failures = (choice & 1) != 0,
+                                             .is_monitoring = (choice & 2) != 0};
+    for (int i = 0; i < MACHINES; i++) {
+        rf_serf_set_isolation(fuzz->serfs[i], fuzz->now_ns, mode);
     }
-    struct rf_guest_order twin = fuzz->order;
-    fuzz->order_code = rf_serf_leased_request(fuzz->serfs[0], fuzz->now_ns, &fuzz->order, NULL);
-    RF_ASSERT(rf_serf_leased_request(fuzz->serfs[1], fuzz->now_ns, &twin, NULL) ==
-              fuzz->order_code);
 }
 
 static void one_event(struct fuzz *fuzz)
@@ -334,13 +311,7 @@ static void one_event(struct fuzz *fuzz)
         key_done(fuzz);
         break;
     case 13:
-        guest_order(fuzz);
-        break;
-    case 14:
-        make_guest_note(fuzz, &packer);
-        if (!packer.is_full) {
-            receive(fuzz, rf_packer_slice(&packer));
-        }
+        set_isolation(fuzz);
         break;
     default:
         local_call(fuzz);
@@ -383,8 +354,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     config.intents_max = 4;
     uint64_t seed = take(&fuzz, 2);
     config.is_encrypted = seed % 2 != 0;
-    config.is_registry = seed % 4 < 2;
-    config.hosts_leased = config.is_registry;
     for (int i = 0; i < MACHINES; i++) {
         int code = rf_serf_new(&config, seed, fuzz.now_ns, &fuzz.serfs[i], NULL);
         RF_ASSERT(code == 0);

@@ -967,8 +967,8 @@ SCENARIO(a_registry_that_nobody_answers_tells_that_it_is_isolated)
 {
     struct rf_gossip_config *config = node_config("a");
     config->has_consumer = true;
-    config->is_registry = true;
     struct node a = node_start(config);
+    rf_gossip_set_isolation(a.gossip, (struct rf_gossip_isolation){.holds_failures = true});
     char value[16];
     const struct rf_gossip_tag tags[] = {{"n", value}};
     for (int i = 0; i < RF_GOSSIP_EVENTS_MAX + 10; i++) { /* the event itself does not fit */
@@ -979,7 +979,11 @@ SCENARIO(a_registry_that_nobody_answers_tells_that_it_is_isolated)
     assert_soon(isolation_checks(&a) >= 2); /* the first has ended */
     assert_true(wait_for_isolation(&a, RF_GOSSIP_EVENT_RESYNC) > 0);
     assert_true(node_sees(&a, "silent", RF_MEMBER_ALIVE));
-    close(silent); /* its host now refuses connections, so it is reachable */
+    close(silent); /* its host now refuses connections, as a firewall would */
+    const uint64_t checks = isolation_checks(&a);
+    assert_soon(isolation_checks(&a) >= checks + 3);
+    assert_true(node_sees(&a, "silent", RF_MEMBER_ALIVE));
+    rf_gossip_set_isolation(a.gossip, (struct rf_gossip_isolation){0});
     assert_int_equal(wait_for_isolation(&a, RF_GOSSIP_EVENT_ISOLATION), 0);
     assert_event(&a, "silent", RF_MEMBER_FAILED);
     node_kill(&a);

@@ -551,16 +551,16 @@ SCENARIO(keys_change_under_load_without_a_member_lost)
         assert_done(node, RF_GOSSIP_KEYS_REMOVE, keys[i % 3], NODES);
         char address[64];
         snprintf(address, sizeof(address), "%s", nodes[0].address);
-        keys_file("guest", keys[(i + 1) % 3], NULL);
-        struct node leased = file_node("guest", label, address);
-        assert_eventually(node_members_count(&leased) == NODES + 1);
-        node_leave(&leased);
+        keys_file("visitor", keys[(i + 1) % 3], NULL);
+        struct node visitor = file_node("visitor", label, address);
+        assert_eventually(node_members_count(&visitor) == NODES + 1);
+        node_leave(&visitor);
         /* Otherwise it would be waited for. Under this load a node may miss the update until its
          * next push/pull, within 30 s. A node that never knew the visitor need not learn that it
          * left. */
         for (int j = 0; j < NODES; j++) {
-            assert_within_ms(45000, !node_sees(&nodes[j], "guest", RF_MEMBER_ALIVE) &&
-                                        !node_sees(&nodes[j], "guest", RF_MEMBER_LEAVING));
+            assert_within_ms(45000, !node_sees(&nodes[j], "visitor", RF_MEMBER_ALIVE) &&
+                                        !node_sees(&nodes[j], "visitor", RF_MEMBER_LEAVING));
         }
     }
     (void)threads_join();
@@ -568,7 +568,7 @@ SCENARIO(keys_change_under_load_without_a_member_lost)
     for (int i = 0; i < NODES; i++) {
         /* The visitor is gone; a node that missed its leave intent sees it as failed. */
         assert_int_equal(log_count(names[i], "member_failed"),
-                         log_count(names[i], "member_failed name='guest'"));
+                         log_count(names[i], "member_failed name='visitor'"));
         assert_int_equal(node_status(&nodes[i]).alive_count, NODES);
         assert_true(file_has(names[i], keys[ROTATIONS % 3], NULL));
     }

@@ -27,12 +27,6 @@ target_link_libraries(test_sim_storm PRIVATE rf_sim rf_cmocka)
 add_test(NAME sim.storm COMMAND test_sim_storm)
 set_tests_properties(sim.storm PROPERTIES TIMEOUT 900 LABELS sim)
 
-add_executable(test_sim_leased test_leased.c)
-set_target_properties(test_sim_leased PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
-target_link_libraries(test_sim_leased PRIVATE rf_sim rf_cmocka)
-add_test(NAME sim.leased COMMAND test_sim_leased)
-set_tests_properties(sim.leased PROPERTIES TIMEOUT 900 LABELS sim)
-
 # Few seeds and small clusters; docs/internals/benchmarks.md has the commands behind the figures.
 function(regsim_test name)
     add_test(NAME sim.${name} COMMAND regsim ${ARGN})

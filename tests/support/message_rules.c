@@ -182,9 +182,6 @@ static const char *check_query(const struct rf_serf_query *query)
 
 static const char *check_serf(struct rf_slice bytes)
 {
-    if (bytes.size > 0 && bytes.data[0] == RF_SERF_LEASED_NOTE) {
-        return NULL; /* an agent only logs the unknown type: tests/system/api/test_guests.py */
-    }
     struct rf_serf_message message;
     if (rf_serf_message_decode(bytes, &message) < 0) {
         return "a Serf message can be decoded";

@@ -80,10 +80,10 @@ static inline void trace_packet(const struct rf_output *output)
 static inline const char *outputs(void)
 {
     static const char *const event_names[] = {
-        [RF_SWIM_EVENT_JOIN] = "join",     [RF_SWIM_EVENT_LEAVE] = "leave",
-        [RF_SWIM_EVENT_UPDATE] = "update", [RF_SWIM_EVENT_CONFLICT] = "conflict",
-        [RF_SWIM_EVENT_USER] = "user",     [RF_SWIM_EVENT_LEFT] = "left",
-        [RF_SWIM_EVENT_LEASED] = "guest",  [RF_SWIM_EVENT_PUSH_PULL] = "pushPull"};
+        [RF_SWIM_EVENT_JOIN] = "join",         [RF_SWIM_EVENT_LEAVE] = "leave",
+        [RF_SWIM_EVENT_UPDATE] = "update",     [RF_SWIM_EVENT_CONFLICT] = "conflict",
+        [RF_SWIM_EVENT_USER] = "user",         [RF_SWIM_EVENT_LEFT] = "left",
+        [RF_SWIM_EVENT_PUSH_PULL] = "pushPull"};
     trace[0] = 0;
     struct rf_swim_event event;
     while (rf_swim_next(swim, &event)) {

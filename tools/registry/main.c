@@ -235,11 +235,11 @@ static int start_gossip(struct registry *registry, struct rf_error *err)
     gossip_config.data_dir = config->data_dir != NULL ? &registry->data_dir : NULL;
     gossip_config.log = registry->log;
     gossip_config.has_consumer = true;
-    gossip_config.is_registry = true;
     int ret = rf_gossip_start(&gossip_config, &registry->gossip, err);
     if (ret < 0) {
         return ret;
     }
+    rf_gossip_set_isolation(registry->gossip, (struct rf_gossip_isolation){.holds_failures = true});
     struct rf_gossip_status status;
     ret = rf_gossip_get_status(registry->gossip, &status);
     if (ret < 0) {

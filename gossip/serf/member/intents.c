@@ -95,21 +95,6 @@ uint64_t rf_serf_proxy_ltime(struct rf_serf *serf)
     return ltime;
 }
 
-void rf_serf_announce_leased_intent(struct rf_serf *serf, struct rf_leased *leased)
-{
-    const uint64_t ltime = rf_serf_proxy_ltime(serf);
-    struct rf_serf_message message = {.type = RF_SERF_JOIN,
-                                      .join = {.ltime = ltime, .node = leased->link.name}};
-    if (leased->state != RF_NODE_ALIVE) {
-        message = (struct rf_serf_message){.type = RF_SERF_LEAVE,
-                                           .leave = {.ltime = ltime, .node = leased->link.name}};
-    }
-    leased->intent_ltime = ltime;
-    if (rf_serf_others_alive(serf) > 0) {
-        (void)rf_serf_queue_intent(serf, &message, RF_BROADCAST_QUIET); /* counted if dropped */
-    }
-}
-
 /* ---- applying intents ---- */
 
 static bool witness(struct rf_serf *serf, uint64_t ltime, struct rf_slice name)
@@ -187,12 +172,6 @@ bool rf_serf_leave_intent(struct rf_serf *serf, uint64_t ltime, struct rf_slice 
                           bool has_prune)
 {
     if (!witness(serf, ltime, name)) {
-        return false;
-    }
-    struct rf_leased *leased = rf_leased_table_find_hosted(serf->leased_table, name);
-    if (leased != NULL && ltime > leased->intent_ltime) {
-        serf->stats.refuted_leaves++;
-        rf_serf_announce_leased_intent(serf, leased);
         return false;
     }
     struct rf_member_entry *member = rf_serf_member(serf, name);

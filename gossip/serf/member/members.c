@@ -171,9 +171,6 @@ static struct rf_member_entry *member_add(struct rf_serf *serf, const struct rf_
         goto fail;
     }
     rf_previous_nodes_remove(&serf->previous, name);
-    rf_leased_table_remove(
-        serf->leased_table,
-        rf_leased_table_find(serf->leased_table, name)); /* a node takes precedence */
     member->list_index = serf->members.table.count - 1;
     serf->members_list[member->list_index] = member;
     serf->status_counts[RF_SERF_ALIVE]++;
@@ -255,6 +252,17 @@ void rf_serf_resync_nodes(struct rf_serf *serf)
 
 /* ---- reaping and reconnecting ---- */
 
+bool rf_serf_is_healthy_at(const struct rf_serf *serf, const struct rf_address *address)
+{
+    const struct rf_node *node = NULL;
+    while ((node = rf_node_table_at(rf_swim_nodes(serf->swim), address, node)) != NULL) {
+        if (node->state == RF_NODE_ALIVE) {
+            return true;
+        }
+    }
+    return false;
+}
+
 uint64_t rf_serf_isolated_ns(const struct rf_serf *serf)
 {
     return rf_swim_isolated_ns(serf->swim);
@@ -312,31 +320,13 @@ static void view(const struct rf_member_entry *member, struct rf_serf_member_vie
     memcpy(ret_member->vsn, member->vsn, RF_VSN_SIZE);
 }
 
-static void view_leased(const struct rf_leased *leased, struct rf_serf_member_view *ret_member)
-{
-    *ret_member = (struct rf_serf_member_view){.name = leased->name,
-                                               .name_size = leased->link.name.size,
-                                               .address = leased->address,
-                                               .meta = leased->meta.data,
-                                               .meta_size = leased->meta.size,
-                                               .status = rf_leased_status(leased),
-                                               .is_leased = true,
-                                               .is_hosted = leased->is_hosted};
-    memcpy(ret_member->vsn, rf_vsn_ours, RF_VSN_SIZE);
-}
-
 bool rf_serf_member_next(const struct rf_serf *serf, size_t *cursor,
                          struct rf_serf_member_view *ret_member)
 {
-    const size_t members_count = serf->members.table.count;
-    if (*cursor >= members_count + serf->leased_table->count) {
+    if (*cursor >= serf->members.table.count) {
         return false;
     }
-    if (*cursor < members_count) {
-        view(serf->members_list[*cursor], ret_member);
-    } else {
-        view_leased(serf->leased_table->list[*cursor - members_count], ret_member);
-    }
+    view(serf->members_list[*cursor], ret_member);
     (*cursor)++;
     return true;
 }

@@ -76,12 +76,6 @@ void rf_serf_get_clocks(const struct rf_serf *serf, struct rf_snapshot_clocks *r
     *ret_incarnation = rf_swim_self(serf->swim)->incarnation;
 }
 
-uint64_t rf_serf_hosting_s(const struct rf_serf *serf)
-{
-    const uint64_t wall_ns = serf->config.swim.wall_ns + (serf->now_ns - serf->start_ns);
-    return serf->leased_table->hosted_count > 0 ? wall_ns / RF_S : 0;
-}
-
 struct dump {
     uint8_t *bytes;
     size_t size;
@@ -115,27 +109,12 @@ static void put_members(const struct rf_serf *serf, struct dump *dump, bool is_a
     }
 }
 
-static void put_leased(const struct rf_serf *serf, struct dump *dump)
-{
-    for (size_t i = 0; i < serf->leased_table->count; i++) {
-        const struct rf_leased *leased = serf->leased_table->list[i];
-        if (leased->is_hosted) {
-            dump->size += rf_snapshot_put_leased(dump->bytes + dump->size, leased->link.name,
-                                                 leased->meta, leased->incarnation);
-        }
-    }
-    if (serf->leased_table->hosted_count > 0) {
-        dump->size += rf_snapshot_put_running(dump->bytes + dump->size, rf_serf_hosting_s(serf));
-    }
-}
-
 int rf_serf_snapshot(const struct rf_serf *serf, uint8_t **ret_bytes, size_t *ret_size)
 {
     size_t records_max = serf->members.table.count + serf->previous.count;
     records_max = records_max < RF_PREVIOUS_NODES_MAX ? records_max : RF_PREVIOUS_NODES_MAX;
     struct dump dump = {.records_left = records_max};
-    dump.bytes = malloc((records_max + 3) * RF_SNAPSHOT_RECORD_SIZE_MAX +
-                        serf->leased_table->hosted_count * RF_SNAPSHOT_LEASED_SIZE_MAX);
+    dump.bytes = malloc((records_max + 2) * RF_SNAPSHOT_RECORD_SIZE_MAX);
     if (dump.bytes == NULL) {
         return -ENOMEM;
     }
@@ -146,7 +125,6 @@ int rf_serf_snapshot(const struct rf_serf *serf, uint8_t **ret_bytes, size_t *re
     dump.size += rf_snapshot_put_clocks(dump.bytes + dump.size, &clocks);
     put_members(serf, &dump, true);
     put_members(serf, &dump, false);
-    put_leased(serf, &dump);
     *ret_bytes = dump.bytes;
     *ret_size = dump.size;
     return 0;

@@ -55,9 +55,11 @@ static uint64_t status_ltime_to_send(const struct rf_serf *serf,
  * receiver would infer a leave after the join, and keep the member in status leaving for good. */
 static int pack_state(const struct rf_serf *serf, struct rf_packer *packer)
 {
+    const struct rf_node *self = rf_swim_self(serf->swim);
     struct rf_serf_push_pull_writer writer;
     rf_serf_push_pull_begin(&writer, packer, serf->member_time, serf->event_time, serf->query_time,
-                            used_slots(serf));
+                            used_slots(serf),
+                            rf_node_is_peer(self) ? self->link.name : rf_slice(NULL, 0));
     pack_events(serf, &writer);
     uint32_t left_count = 0;
     for (size_t i = 0; i < serf->members.table.count; i++) {

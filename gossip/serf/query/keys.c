@@ -37,9 +37,6 @@ static int respond(struct rf_serf *serf, const struct rf_serf_query *query,
     struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
     struct rf_serf_message message = {.type = RF_SERF_KEY_RESPONSE, .key_response = *response};
     int code = rf_serf_message_encode(&message, &packer);
-    if (code >= 0 && response->result) {
-        rf_serf_respond_for_leased(serf, query, rf_packer_slice(&packer));
-    }
     return code < 0 ? code : rf_serf_respond(serf, query, 0, rf_packer_slice(&packer));
 }
 

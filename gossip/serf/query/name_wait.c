@@ -21,14 +21,6 @@ enum {
     QUIET_INTERVALS = 5, /* probe intervals without a TCP ping, after which all registries agree */
 };
 
-static bool is_registry(const struct rf_node *node)
-{
-    struct rf_slice group;
-    return node->state == RF_NODE_ALIVE &&
-           rf_tags_find(rf_slice(node->meta, node->meta_size), rf_slice_text("group"), &group) &&
-           rf_slice_equal_text(group, RF_REGISTRY_GROUP);
-}
-
 /* Without a registry, notifies any member: a Serf agent accepts the name once it has purged the old
  * node. */
 static void notify(struct rf_serf *serf)
@@ -40,7 +32,7 @@ static void notify(struct rf_serf *serf)
     size_t sent_count = 0;
     for (size_t i = 0; i < table->count && sent_count < ANNOUNCE_MAX; i++) {
         const struct rf_node *node = table->list[(start + i) % table->count];
-        if (node != self && is_registry(node)) {
+        if (rf_node_is_alive_other(node, self) && rf_node_is_registry(node)) {
             rf_swim_send_alive(serf->swim, rf_node_destination(node));
             sent_count++;
         }

@@ -69,28 +69,3 @@ int rf_serf_respond(struct rf_serf *serf, const struct rf_serf_query *query, uin
     relay_response(serf, query, rf_packer_slice(&packer));
     return 0;
 }
-
-/* A Serf agent treats a key change as failed unless every member responds. regfast registries do
- * not expect responses from leased members. */
-void rf_serf_respond_for_leased(struct rf_serf *serf, const struct rf_serf_query *query,
-                                struct rf_slice payload)
-{
-    const struct rf_node *origin =
-        rf_node_table_find(rf_swim_nodes(serf->swim), query->source_node);
-    if (origin == NULL || rf_node_is_registry(origin)) {
-        return;
-    }
-    for (size_t i = 0; i < serf->leased_table->count; i++) {
-        const struct rf_leased *leased = serf->leased_table->list[i];
-        const struct rf_serf_message message = {.type = RF_SERF_QUERY_RESPONSE,
-                                                .query_response = {.ltime = query->ltime,
-                                                                   .id = query->id,
-                                                                   .from = leased->link.name,
-                                                                   .payload = payload}};
-        uint8_t bytes[RF_QUERY_RESPONSE_SIZE_MAX];
-        struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
-        if (leased->is_hosted && rf_serf_message_encode(&message, &packer) > 0) {
-            rf_swim_send_user(serf->swim, rf_node_destination(origin), rf_packer_slice(&packer));
-        }
-    }
-}

@@ -32,7 +32,7 @@ bool rf_swim_all_peers_silent(const struct rf_swim *swim, uint64_t now_ns)
 static struct rf_node *find_peer_registry(struct rf_swim *swim, uint64_t now_ns)
 {
     const struct rf_node_table *table = &swim->nodes;
-    if (swim->config.is_registry == NULL) {
+    if (!rf_node_is_registry(swim->self)) {
         return NULL;
     }
     if (swim->peer_registry_at_ns <= now_ns) {
@@ -41,7 +41,7 @@ static struct rf_node *find_peer_registry(struct rf_swim *swim, uint64_t now_ns)
         size_t start = rf_random_below(&swim->random, table->count);
         for (size_t i = 0; i < table->count && swim->peer_registry.ip_size == 0; i++) {
             const struct rf_node *node = table->list[(start + i) % table->count];
-            if (rf_node_is_alive_other(node, swim->self) && rf_swim_is_registry(swim, node)) {
+            if (rf_node_is_alive_other(node, swim->self) && rf_node_is_registry(node)) {
                 swim->peer_registry = node->address;
             }
         }

@@ -279,11 +279,11 @@ static void on_refused(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_pro
 
 /* Returns true if the process has exited: its host refused twice, and no helper reaches it. Silent
  * helpers may have died with it, so only recent senders must nack, and none if all members are
- * silent. */
+ * silent. A firewall can refuse too, so an isolation check must have succeeded. */
 static bool has_ended(const struct rf_swim *swim, uint64_t now_ns,
                       const struct rf_swim_probe *probe)
 {
-    if (!probe->is_recheck || !probe->is_refused) {
+    if (!probe->is_recheck || !probe->is_refused || !rf_swim_is_reached(swim, now_ns)) {
         return false;
     }
     return probe->nacks == probe->nacks_expected ||
@@ -427,6 +427,8 @@ void rf_swim_ping_refused(struct rf_swim *swim, uint64_t now_ns, uint64_t exchan
         if (probe->is_active && probe->exchange_id == exchange_id) {
             probe->is_refused = true;
             probe->refused_ns = now_ns;
+            swim->isolation.wanted_ns =
+                now_ns + swim->config.probe_interval_ns + swim->config.probe_timeout_ns;
             if (!probe->is_recheck) {
                 on_refused(swim, now_ns, probe);
                 start_extra(swim, now_ns, EXTRA_PROBES);

@@ -5,30 +5,17 @@
 #include "core/base/assert.h"
 #include "gossip/swim/private.h"
 
-static bool queue(struct rf_broadcast_queue *into, struct rf_slice name,
-                  const struct rf_message *message, enum rf_broadcast_notice notice)
-{
-    uint8_t bytes[RF_SWIM_MESSAGE_SIZE_MAX];
-    struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
-    int size = rf_message_encode(message, &packer);
-    RF_ASSERT(size > 0); /* the buffer fits two names of 255 bytes and 512 of metadata */
-    return rf_broadcast_queue(into, name, rf_packer_slice(&packer), notice);
-}
-
-void rf_swim_queue_about(struct rf_swim *swim, struct rf_slice name,
-                         const struct rf_message *message)
-{
-    (void)queue(&swim->leased_queue, name, message,
-                RF_BROADCAST_QUIET); /* a push/pull repairs a loss */
-}
-
 /* Queues a broadcast about a node. The queue counts a failed allocation. A broadcast about this
  * node is retried later, because no other node can originate it. */
 void rf_swim_queue_broadcast(struct rf_swim *swim, const struct rf_node *node,
                              const struct rf_message *message, enum rf_broadcast_notice notice)
 {
-    rf_broadcast_cancel(&swim->leased_queue, node->link.name);
-    bool is_queued = queue(&swim->queue, node->link.name, message, notice);
+    uint8_t bytes[RF_SWIM_MESSAGE_SIZE_MAX];
+    struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
+    int size = rf_message_encode(message, &packer);
+    RF_ASSERT(size > 0); /* the buffer fits two names of 255 bytes and 512 of metadata */
+    bool is_queued =
+        rf_broadcast_queue(&swim->queue, node->link.name, rf_packer_slice(&packer), notice);
     if (node == swim->self) {
         swim->needs_own_broadcast = !is_queued;
     }

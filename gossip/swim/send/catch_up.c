@@ -89,12 +89,3 @@ uint64_t rf_swim_catch_up_deadline_ns(const struct rf_swim *swim)
 {
     return swim->catch_up_at_ns;
 }
-
-void rf_swim_push_pull_done(struct rf_swim *swim, uint64_t now_ns,
-                            const struct rf_swim_exchange *exchange, int code)
-{
-    swim->stats.push_pulls_failed += code < 0;
-    if (code == 0 && exchange->purpose != RF_EXCHANGE_PERIODIC) {
-        rf_swim_catch_up(swim, now_ns, false); /* we joined, or a partition may have healed */
-    }
-}

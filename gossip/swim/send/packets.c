@@ -63,8 +63,7 @@ static void builder_send(struct rf_swim *swim, struct builder *builder, const st
 }
 
 /*
- * Fills the packet from the node queue, then from the user queues. Leased members come last: a
- * thousand of them fill all packets for minutes, and registries are notified of them directly.
+ * Fills the packet from the node queue, then from the user queues.
  *
  * Deviation from memberlist: a broadcast is sent at least 12 times. With nine nodes memberlist's
  * limit is 4, so one change in twenty misses a node until a push/pull, up to a minute later.
@@ -90,14 +89,11 @@ static void builder_fill(struct rf_swim *swim, struct builder *builder, size_t b
         limits.bytes -= rf_broadcast_take(&swim->user_queues[i], &limits, sink);
     }
     sink->prefix = -1;
-    limits.overhead = PART_OVERHEAD;
-    limits.count = RF_COMPOUND_PARTS_MAX - sink->count;
-    (void)rf_broadcast_take(&swim->leased_queue, &limits, sink); /* the packet is complete */
 }
 
 static bool has_broadcasts(const struct rf_swim *swim)
 {
-    size_t count = swim->queue.count + swim->leased_queue.count;
+    size_t count = swim->queue.count;
     for (size_t i = 0; i < RF_SWIM_USER_QUEUES; i++) {
         count += swim->user_queues[i].count;
     }

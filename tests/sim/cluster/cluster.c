@@ -209,8 +209,8 @@ void rf_sim_start_node(struct rf_sim *sim, size_t index, const char *name)
     config.swim.name = name;
     config.swim.address = node->address;
     config.swim.meta = meta;
-    config.is_registry = index < sim->registries_count;
-    config.swim.meta_size = default_meta(node, config.is_registry, meta);
+    const bool is_registry = index < sim->registries_count;
+    config.swim.meta_size = default_meta(node, is_registry, meta);
     config.swim.wall_ns = WALL_START_NS + sim->now_ns - sim->clock_error_ns +
                           rf_random_below(&sim->random, 2 * sim->clock_error_ns + 1);
     struct rf_error err = {0};
@@ -222,6 +222,10 @@ void rf_sim_start_node(struct rf_sim *sim, size_t index, const char *name)
     RF_ASSERT(code == 0);
     if (name != node->name) {
         (void)snprintf(node->name, sizeof(node->name), "%s", name);
+    }
+    if (is_registry) {
+        rf_serf_set_isolation(node->serf, rf_sim_local_ns(sim, node),
+                              (struct rf_gossip_isolation){.holds_failures = true});
     }
     node->generation++;
     node->has_left = false;
@@ -330,14 +334,6 @@ void rf_sim_set_meta(struct rf_sim *sim, size_t index, const char *role)
                                 strlen(role), NULL);
     RF_ASSERT(code == 0);
     settle(sim, (uint32_t)index);
-}
-
-int rf_sim_leased_request(struct rf_sim *sim, size_t index, struct rf_guest_order *order)
-{
-    struct rf_sim_node *node = &sim->nodes[index];
-    int code = rf_serf_leased_request(node->serf, rf_sim_local_ns(sim, node), order, NULL);
-    settle(sim, (uint32_t)index);
-    return code;
 }
 
 static void receive(struct rf_sim *sim, uint32_t index, const struct rf_address *from,

@@ -198,7 +198,6 @@ void rf_sim_join(struct rf_sim *sim, size_t index, size_t seed_index);
 size_t rf_sim_rejoin(struct rf_sim *sim, size_t index, size_t count_max);
 void rf_sim_leave(struct rf_sim *sim, size_t index);
 void rf_sim_set_meta(struct rf_sim *sim, size_t index, const char *role);
-int rf_sim_leased_request(struct rf_sim *sim, size_t index, struct rf_guest_order *order);
 
 /* Injects a message into a node, as a packet from an unknown peer. */
 void rf_sim_inject(struct rf_sim *sim, size_t index, const uint8_t *data, size_t size);

@@ -153,7 +153,7 @@ static int rewrite_push_pull(struct rf_slice bytes, struct rf_packer *packer)
     struct rf_cursor slots = rf_cursor_array(push_pull->events);
     struct rf_serf_push_pull_writer writer;
     rf_serf_push_pull_begin(&writer, packer, push_pull->ltime, push_pull->event_ltime,
-                            push_pull->query_ltime, slots.count);
+                            push_pull->query_ltime, slots.count, rf_slice(NULL, 0));
     struct rf_serf_event_slot slot;
     uint32_t next = 0;
     uint32_t index;

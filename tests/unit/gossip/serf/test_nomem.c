@@ -131,7 +131,7 @@ static size_t make_state(uint8_t *bytes, size_t size)
 {
     struct rf_packer packer = rf_packer(bytes, size);
     struct rf_serf_push_pull_writer writer;
-    rf_serf_push_pull_begin(&writer, &packer, 40, 1, 1, 0);
+    rf_serf_push_pull_begin(&writer, &packer, 40, 1, 1, 0, rf_slice(NULL, 0));
     rf_serf_push_pull_left_members(&writer, 1);
     rf_serf_push_pull_left_member(&writer, rf_slice_text("a"));
     rf_serf_push_pull_status_ltimes(&writer, 1);

@@ -894,7 +894,7 @@ static void a_leave_of_ours_that_a_push_pull_brings_is_refuted_once(void **state
     uint8_t bytes[256];
     struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
     struct rf_serf_push_pull_writer writer;
-    rf_serf_push_pull_begin(&writer, &packer, 31, 1, 1, 0);
+    rf_serf_push_pull_begin(&writer, &packer, 31, 1, 1, 0, rf_slice(NULL, 0));
     rf_serf_push_pull_left_members(&writer, 0);
     rf_serf_push_pull_status_ltimes(&writer, 1);
     rf_serf_push_pull_status_ltime(&writer, rf_slice_text("me"), 30);
@@ -914,7 +914,7 @@ static void a_push_pull_brings_no_more_events_than_fit(void **state)
     static uint8_t bytes[COUNT * 32];
     struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
     struct rf_serf_push_pull_writer writer;
-    rf_serf_push_pull_begin(&writer, &packer, 1, 1, 1, 1);
+    rf_serf_push_pull_begin(&writer, &packer, 1, 1, 1, 1, rf_slice(NULL, 0));
     rf_serf_push_pull_slot(&writer, 7, COUNT);
     for (int i = 0; i < COUNT; i++) {
         rf_serf_push_pull_event(&writer, rf_slice_text("e"), rf_slice(NULL, 0));
@@ -938,7 +938,7 @@ static void a_push_pull_with_more_left_members_than_are_remembered_is_not_taken(
         struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
         struct rf_serf_push_pull_writer writer;
         serf->config.members_max = 2;
-        rf_serf_push_pull_begin(&writer, &packer, 1, 1, 1, 0);
+        rf_serf_push_pull_begin(&writer, &packer, 1, 1, 1, 0, rf_slice(NULL, 0));
         rf_serf_push_pull_left_members(&writer, count);
         for (uint32_t i = 0; i < count; i++) {
             rf_serf_push_pull_left_member(&writer, rf_slice_text(names[i]));
@@ -963,7 +963,7 @@ static void a_push_pull_with_a_name_that_is_too_long_tells_of_the_others(void **
     hear_alive("a", 1);
     struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
     struct rf_serf_push_pull_writer writer;
-    rf_serf_push_pull_begin(&writer, &packer, 40, 50, 60, 0);
+    rf_serf_push_pull_begin(&writer, &packer, 40, 50, 60, 0, rf_slice(NULL, 0));
     rf_serf_push_pull_left_members(&writer, 2);
     rf_serf_push_pull_left_member(&writer, too_long);
     rf_serf_push_pull_left_member(&writer, rf_slice_text("a"));

@@ -9,23 +9,23 @@
 
 enum { SUSPICION_MS = 4000, ROUND_MS = 1500 };
 
-static bool is_registry(struct rf_slice ours, struct rf_slice theirs)
+static void set_mode(bool holds_failures, bool is_monitoring)
 {
-    (void)ours;
-    return rf_slice_equal(theirs, rf_slice_text("registry"));
+    rf_swim_set_isolation(swim, now_ns,
+                          (struct rf_gossip_isolation){holds_failures, is_monitoring});
 }
 
 static int setup_registry(void **state)
 {
     int code = setup(state);
-    swim->config.is_registry = is_registry;
+    set_mode(true, false);
     return code;
 }
 
 static void hear_registry(const char *name)
 {
     struct rf_message message = alive(name, 1);
-    message.alive.meta = rf_slice_text("registry");
+    message.alive.meta = rf_slice_text("\377\202\245group\256registry-group\254peer-version\2411");
     receive(&message);
 }
 
@@ -114,7 +114,7 @@ static void a_silent_member_dies_in_time_if_another_answers(void **state)
 static void who_is_no_registry_calls_nobody(void **state)
 {
     (void)state;
-    swim->config.is_registry = NULL;
+    set_mode(false, false);
     run_until(suspect_first(3));
     assert_string_equal(outputs(), "leave:a");
 }
@@ -158,7 +158,7 @@ static void the_time_after_a_cut_is_fair_also_after_a_pause(void **state)
     assert_int_equal(node("a")->suspicion->deadline_ns, now_ns + SUSPICION_MS * MS);
 }
 
-static void a_refused_connection_is_an_answer(void **state)
+static void a_refused_connection_is_no_answer(void **state)
 {
     (void)state;
     uint64_t death_ns = suspect_first(1);
@@ -171,6 +171,9 @@ static void a_refused_connection_is_an_answer(void **state)
     run_until(now_ns);
     assert_int_equal(swim->isolation.targets_count, 1);
     rf_swim_isolation_tcp_done(swim, exchange_id, -ECONNREFUSED);
+    run_until(now_ns);
+    assert_int_equal(swim->isolation.targets_count, 1);
+    rf_swim_isolation_tcp_done(swim, exchange_id, 0);
     run_until(now_ns);
     assert_int_equal(swim->isolation.targets_count, 0);
     assert_int_equal(swim->exchanges_count, 0);
@@ -241,6 +244,54 @@ static void a_pause_in_a_round_cuts_nobody_off(void **state)
     assert_int_equal(node("a")->state, RF_NODE_SUSPECT);
 }
 
+static void held_suspects_may_refute_before_they_expire(void **state)
+{
+    (void)state;
+    run_until(suspect_first(3) + 60000 * MS);
+    set_mode(false, false);
+    assert_int_equal(swim->isolation.since_ns, 0);
+    const uint64_t fair_ns = now_ns + SUSPICION_MS * MS;
+    run_until(fair_ns - 1);
+    assert_int_equal(node("a")->state, RF_NODE_SUSPECT);
+    run_until(fair_ns);
+    assert_int_equal(node("a")->state, RF_NODE_DEAD);
+}
+
+static void monitoring_asks_only_nodes_that_are_no_peers(void **state)
+{
+    (void)state;
+    hear_registry("r");
+    drain_queue();
+    set_mode(false, true);
+    run_until(now_ns + 5000 * MS);
+    assert_string_equal(outputs(), "");
+    assert_int_equal(swim->isolation.since_ns, 0);
+    hear_alive("a", 1);
+    drain_queue();
+    run_until(now_ns + 1000 * MS);
+    assert_string_equal(outputs(), "ping>a");
+    run_until(now_ns + ROUND_MS * MS);
+    assert_int_not_equal(swim->isolation.since_ns, 0);
+    const struct rf_address registry = address_of("r");
+    rf_swim_isolation_exchanged(swim, now_ns, &registry);
+    run_until(now_ns);
+    assert_int_not_equal(swim->isolation.since_ns, 0);
+    answer("a");
+    assert_int_equal(swim->isolation.since_ns, 0);
+}
+
+static void a_push_pull_with_a_registry_ends_isolation(void **state)
+{
+    (void)state;
+    hear_registry("r");
+    run_until(suspect_first(3));
+    assert_int_not_equal(swim->isolation.since_ns, 0);
+    const struct rf_swim_exchange exchange = {.purpose = RF_EXCHANGE_JOIN,
+                                              .address = address_of("r")};
+    rf_swim_push_pull_done(swim, now_ns, &exchange, 0);
+    assert_int_equal(swim->isolation.since_ns, 0);
+}
+
 #define REGISTRY_CASE(name) cmocka_unit_test_setup_teardown(name, setup_registry, teardown)
 
 int main(void)
@@ -250,10 +301,13 @@ int main(void)
         REGISTRY_CASE(who_is_no_registry_calls_nobody),
         REGISTRY_CASE(nobody_dies_while_nobody_answers),
         REGISTRY_CASE(the_time_after_a_cut_is_fair_also_after_a_pause),
-        REGISTRY_CASE(a_refused_connection_is_an_answer),
+        REGISTRY_CASE(a_refused_connection_is_no_answer),
         REGISTRY_CASE(a_quarter_of_the_nodes_called_is_enough),
         REGISTRY_CASE(one_registry_is_enough_and_all_are_called),
         REGISTRY_CASE(what_others_say_of_the_dead_is_believed),
+        REGISTRY_CASE(held_suspects_may_refute_before_they_expire),
+        REGISTRY_CASE(monitoring_asks_only_nodes_that_are_no_peers),
+        REGISTRY_CASE(a_push_pull_with_a_registry_ends_isolation),
         REGISTRY_CASE(a_pause_in_a_round_cuts_nobody_off),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
