@@ -160,7 +160,7 @@ static int apply_change(struct rf_replica *replica, const struct rf_wire_change 
     char hash_key[RF_NAME_SIZE_MAX + 1];
     (void)copy_name(id, change->member.owner.id);
     if (change->is_removed) {
-        (void)rf_member_table_remove(replica->table, id); /* it may be unknown */
+        (void)rf_member_table_remove(replica->table, replica->group, id); /* it may be unknown */
         return 0;
     }
     const struct rf_member member = {
@@ -196,8 +196,8 @@ static bool are_all_gone(struct rf_replica *replica, const struct rf_view *view)
     for (size_t slot = 0; slot < rf_ring_slots_count(view->ring); slot++) {
         struct rf_member received;
         if (view->group->by_slot[slot] != NULL) {
-            view->is_gone[slot] |=
-                rf_member_table_find(replica->table, view->group->by_slot[slot]->id, &received);
+            view->is_gone[slot] |= rf_member_table_find(replica->table, replica->group,
+                                                        view->group->by_slot[slot]->id, &received);
             are_all &= view->is_gone[slot] != 0;
         }
     }
@@ -300,8 +300,8 @@ static bool is_missing_members(const struct rf_replica *replica, const struct rf
     for (size_t slot = 0; slot < rf_ring_slots_count(view->ring); slot++) {
         struct rf_member received;
         if (view->group->by_slot[slot] != NULL) {
-            bool is_known =
-                rf_member_table_find(replica->table, view->group->by_slot[slot]->id, &received);
+            bool is_known = rf_member_table_find(replica->table, replica->group,
+                                                 view->group->by_slot[slot]->id, &received);
             known_count += is_known;
             unknown_count += !is_known;
         }

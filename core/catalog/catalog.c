@@ -83,7 +83,7 @@ void rf_catalog_index_unref(struct rf_catalog_index *index)
 
 const char *rf_cluster_state_name(enum rf_cluster_state cluster_state)
 {
-    static const char *const names[] = {"connected", "joining", "isolated", "unavailable"};
+    static const char *const names[] = {"current", "alone", "stale", "unavailable"};
     return names[cluster_state];
 }
 
@@ -104,6 +104,18 @@ const struct rf_group *rf_catalog_group(const struct rf_catalog *catalog, const 
             }
         }
     }
+}
+
+static int compare_id(const void *id, const void *member)
+{
+    return rf_slice_compare(*(const struct rf_slice *)id,
+                            rf_slice_text(((const struct rf_member *)member)->id));
+}
+
+const struct rf_member *rf_group_member(const struct rf_group *group, struct rf_slice id)
+{
+    return bsearch(&id, group->members, group->members_count, sizeof(group->members[0]),
+                   compare_id);
 }
 
 void rf_catalog_free(struct rf_catalog *catalog)

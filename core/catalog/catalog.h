@@ -15,6 +15,7 @@
 #include <stdint.h>
 
 #include "core/base/error.h"
+#include "core/catalog/freshness.h"
 #include "core/ring/ring.h"
 #include "core/sync/publish.h"
 #include "core/value/member.h"
@@ -40,10 +41,11 @@ struct rf_tombstone {
 /* An immutable snapshot of one group. */
 struct rf_group {
     const char *name;
-    size_t name_size;              /* bytes, without the NUL */
-    uint64_t version;              /* the catalog version of its last change; local to this node */
-    uint64_t digest;               /* of the members in the ring; equal on all nodes that agree */
-    const struct rf_ring *ring;    /* NULL: no member is in the ring */
+    size_t name_size;           /* bytes, without the NUL */
+    uint64_t version;           /* the catalog version of its last change; local to this node */
+    uint64_t digest;            /* of the members in the ring; equal on all nodes that agree */
+    const struct rf_ring *ring; /* NULL: no member is in the ring */
+    uint8_t wait_s;             /* rf_freshness_wait_s of the longest TTL of its running members */
     struct rf_placement_spec spec; /* hash keys with this */
     /* Sorted by id, including left and failed members. Tags are resolved for the placement:
      * `replicas` and `weight` both hold the effective weight, `hash_key` is the hashed string or
@@ -72,23 +74,13 @@ struct rf_group {
     size_t spec_conflicts_count; /* running members that request another placement */
 };
 
-/* The state of a registry's connection to the gossip cluster. */
-enum rf_cluster_state {
-    RF_CLUSTER_CONNECTED = 0,
-    RF_CLUSTER_JOINING,     /* has not joined any of its seeds; may be missing members */
-    RF_CLUSTER_ISOLATED,    /* almost no member responds; the catalog may be stale */
-    RF_CLUSTER_UNAVAILABLE, /* isolated for so long that the catalog is unusable */
-};
-
-/* "connected", "joining", "isolated", "unavailable". */
-const char *rf_cluster_state_name(enum rf_cluster_state cluster_state);
-
 struct rf_catalog {
     struct rf_published published; /* must be first */
     uint64_t version;              /* starts at 1; local to this node */
     uint64_t digest; /* of the default placement and all rings: equal digests mean equal answers */
     struct rf_placement_spec default_spec; /* for members without a placement tag */
-    enum rf_cluster_state cluster_state;
+    struct rf_freshness freshness;
+    uint8_t wait_s;                       /* the longest of its groups, at least RF_WAIT_S_MIN */
     const struct rf_group *const *groups; /* sorted by name */
     size_t groups_count;
     size_t members_count; /* in all groups, including left and failed members */
@@ -102,6 +94,16 @@ struct rf_catalog {
  */
 const struct rf_group *rf_catalog_group(const struct rf_catalog *catalog, const void *name,
                                         size_t name_size);
+
+/* Finds a member in any state, or returns NULL. Cost: O(log members). */
+const struct rf_member *rf_group_member(const struct rf_group *group, struct rf_slice id);
+
+/* The state of a group. NULL gives the registry's own state, which applies to unknown groups. */
+static inline enum rf_cluster_state rf_catalog_state(const struct rf_catalog *catalog,
+                                                     const struct rf_group *group)
+{
+    return rf_freshness_state(catalog->freshness, group == NULL ? RF_WAIT_S_MIN : group->wait_s);
+}
 
 /* The member that owns `hash`, or NULL if the group's ring is empty. */
 static inline const struct rf_member *rf_group_owner(const struct rf_group *group, uint64_t hash)
@@ -141,20 +143,25 @@ RF_NODISCARD int rf_member_table_new(struct rf_placement_spec default_spec,
 void rf_member_table_free(struct rf_member_table *table); /* its catalogs stay valid */
 
 /*
- * Inserts a member, or replaces the member with the same id, even in another group. Strings are
- * copied. Returns 1 if anything changed, otherwise 0.
+ * Inserts a member, or replaces the member with the same group and id. Strings are copied.
+ * Returns 1 if anything changed, otherwise 0.
  * Errors: RF_ELIMIT a limit above or of the ring; -EINVAL rf_member_check fails, or the placement
  * is unknown; -ENOMEM. On failure the table is unchanged.
  */
 RF_NODISCARD int rf_member_table_put(struct rf_member_table *table, const struct rf_member *member,
                                      struct rf_error *err);
 
+/* Returns 0, or the error other than -ENOMEM with which a put would fail. */
+RF_NODISCARD int rf_member_table_check_put(const struct rf_member_table *table,
+                                           const struct rf_member *member, struct rf_error *err);
+
 /*
- * Changes a member's state. Returns 1 if it changed, or 0 if it did not or the id is unknown.
+ * Changes a member's state. Returns 1 if it changed, or 0 if it did not or the member is unknown.
  * Errors: RF_ELIMIT, -EINVAL as for a put; the table is unchanged.
  */
-RF_NODISCARD int rf_member_table_set_state(struct rf_member_table *table, const char *id,
-                                           enum rf_member_state state, struct rf_error *err);
+RF_NODISCARD int rf_member_table_set_state(struct rf_member_table *table, const char *group,
+                                           const char *id, enum rf_member_state state,
+                                           struct rf_error *err);
 
 /*
  * Updates the panic mode of each changed group. If a group has unhealthy active members but no
@@ -163,18 +170,18 @@ RF_NODISCARD int rf_member_table_set_state(struct rf_member_table *table, const 
  *
  * A registry calls this before it commits or takes a large group. A client's replica does not: it
  * receives the result.
- * Cost: O(groups), plus O(members) for each changed group.
+ * Cost: O(1) if nothing has changed since the last call. Otherwise O(groups), plus O(members) for
+ * each changed group.
  */
 typedef void rf_member_table_on_panic(void *context, const char *group, bool is_panic);
 void rf_member_table_update_panic(struct rf_member_table *table,
                                   rf_member_table_on_panic *on_change, void *context);
 
-/* Sets the cluster state of future catalogs (initially connected). Returns whether it changed. */
-bool rf_member_table_set_cluster_state(struct rf_member_table *table,
-                                       enum rf_cluster_state cluster_state);
+/* Sets the freshness of future catalogs (initially current). Returns whether it changed. */
+bool rf_member_table_set_freshness(struct rf_member_table *table, struct rf_freshness freshness);
 
 /* Removes a member. Returns 1 if it existed, otherwise 0. */
-int rf_member_table_remove(struct rf_member_table *table, const char *id);
+int rf_member_table_remove(struct rf_member_table *table, const char *group, const char *id);
 
 /* The number of members, including left and failed ones. */
 size_t rf_member_table_members_count(const struct rf_member_table *table);
@@ -183,7 +190,7 @@ size_t rf_member_table_members_count(const struct rf_member_table *table);
  * Finds a member in any state.
  * Lifetime: its strings are valid until the table changes.
  */
-bool rf_member_table_find(const struct rf_member_table *table, const char *id,
+bool rf_member_table_find(const struct rf_member_table *table, const char *group, const char *id,
                           struct rf_member *ret_member);
 
 /* The totals that the next commit will give a group; zeros if it has no members. */
@@ -207,12 +214,17 @@ size_t rf_member_table_sweep(struct rf_member_table *table);
 /*
  * For a table that several sources fill. Each member records the source that put it last, and a
  * sweep removes the members of one source only. rf_member_table_put and rf_member_table_sweep use
- * source 0. rf_member_table_source returns -1 for an unknown id.
+ * source 0. rf_member_table_source returns -1 for an unknown member.
+ *
+ * `on_sweep` may be NULL. It is called before a member is removed, and may save it by a put from
+ * another source. It must not change the table in any other way.
  */
 RF_NODISCARD int rf_member_table_put_from(struct rf_member_table *table, uint8_t source,
                                           const struct rf_member *member, struct rf_error *err);
-size_t rf_member_table_sweep_from(struct rf_member_table *table, uint8_t source);
-int rf_member_table_source(const struct rf_member_table *table, const char *id);
+typedef void rf_member_table_on_sweep(void *context, const char *group, const char *id);
+size_t rf_member_table_sweep_from(struct rf_member_table *table, uint8_t source,
+                                  rf_member_table_on_sweep *on_sweep, void *context);
+int rf_member_table_source(const struct rf_member_table *table, const char *group, const char *id);
 
 /*
  * Creates the next catalog. Groups changed since the last commit are rebuilt, and the others are

@@ -251,7 +251,9 @@ static size_t strings_size(const struct rf_member_table_group *group,
     size_t size = group->name_size + 1;
     for (size_t i = 0; i < group->members_count; i++) {
         const struct rf_member member = resolved(group, group->next_entries[i]);
-        size += rf_text_size(member.id) + rf_text_size(member.addr) + rf_text_size(member.hash_key);
+        size += rf_text_size(member.id) + rf_text_size(member.addr) +
+                rf_text_size(member.hash_key) + rf_text_size(member.meta) +
+                rf_text_size(member.output);
     }
     for (size_t i = 0; i < tombstones->count; i++) {
         size += strlen(tombstones->list[i].id) + 1;
@@ -298,6 +300,8 @@ static void fill_block(struct rf_group_block *block, const struct rf_member_tabl
         members[i].group = block->group.name;
         members[i].addr = rf_text_put(&strings, members[i].addr);
         members[i].hash_key = rf_text_put(&strings, members[i].hash_key);
+        members[i].meta = rf_text_put(&strings, members[i].meta);
+        members[i].output = rf_text_put(&strings, members[i].output);
         changed[i] = entry->changed;
         block->group.state_counts[members[i].state]++;
         block->group.unhealthy_count +=
@@ -324,6 +328,18 @@ static void fill_block(struct rf_group_block *block, const struct rf_member_tabl
     block->group.changed = changed;
     block->group.tombstones = list;
     fill_shares(block, shares, slots_count);
+}
+
+static uint8_t wait_s_of(const struct rf_member_table_group *group)
+{
+    uint32_t ttl_s = 0;
+    for (size_t i = 0; i < group->members_count; i++) {
+        const struct rf_member *member = &group->next_entries[i]->member;
+        if (member->ttl_s > ttl_s && rf_member_state_is_running(member->state)) {
+            ttl_s = member->ttl_s;
+        }
+    }
+    return rf_freshness_wait_s(ttl_s);
 }
 
 /* On success, takes over the reference to `shared`. */
@@ -355,6 +371,7 @@ static struct rf_group_block *make_block(const struct rf_member_table *table,
                 .name_size = group->name_size,
                 .version = table->version + 1,
                 .digest = rf_totals_digest(&group->totals),
+                .wait_s = wait_s_of(group),
                 .spec = group->totals.spec,
                 .spec_conflicts_count = group->totals.spec_conflicts_count,
                 .ring = shared == NULL ? NULL : shared->ring,
@@ -527,12 +544,14 @@ static struct rf_catalog *make_catalog(const struct rf_member_table *table)
     size_t count = 0;
     size_t members_count = 0;
     size_t in_ring_count = 0;
+    uint8_t wait_s = RF_WAIT_S_MIN;
     bool is_renamed = table->index == NULL;
     for (size_t i = 0; i < table->groups_count; i++) {
         const struct rf_group_block *block = next_block(table->groups[i]);
         is_renamed |= (block == NULL) != (table->groups[i]->committed == NULL);
         if (block != NULL) {
             groups[count++] = &block->group;
+            wait_s = block->group.wait_s > wait_s ? block->group.wait_s : wait_s;
             groups_sum += block->group.digest;
             members_count += block->group.members_count;
             in_ring_count += block->group.in_ring_count;
@@ -543,7 +562,8 @@ static struct rf_catalog *make_catalog(const struct rf_member_table *table)
         .version = table->version + 1,
         .digest = rf_digest_catalog(table->default_spec, groups_sum),
         .default_spec = table->default_spec,
-        .cluster_state = table->cluster_state,
+        .freshness = table->freshness,
+        .wait_s = wait_s,
         .groups = groups,
         .groups_count = count,
         .members_count = members_count,

@@ -18,6 +18,7 @@ int rf_member_table_new(struct rf_placement_spec default_spec,
         return rf_error_set(err, -ENOMEM, "member table");
     }
     table->default_spec = default_spec;
+    table->freshness = rf_freshness_of(RF_CLUSTER_CURRENT);
     /* Names are untrusted, so the seed is secret. No output depends on it. */
     table->hash_seed = rf_random_seed();
     table->is_dirty = true; /* the first commit always creates a catalog */
@@ -25,11 +26,10 @@ int rf_member_table_new(struct rf_placement_spec default_spec,
     return 0;
 }
 
-bool rf_member_table_set_cluster_state(struct rf_member_table *table,
-                                       enum rf_cluster_state cluster_state)
+bool rf_member_table_set_freshness(struct rf_member_table *table, struct rf_freshness freshness)
 {
-    bool is_changed = table->cluster_state != cluster_state;
-    table->cluster_state = cluster_state;
+    const bool is_changed = !rf_freshness_is_equal(table->freshness, freshness);
+    table->freshness = freshness;
     table->is_dirty |= is_changed;
     return is_changed;
 }
@@ -37,7 +37,8 @@ bool rf_member_table_set_cluster_state(struct rf_member_table *table,
 bool rf_member_table_entry_set(struct rf_member_table_entry *entry, const struct rf_member *member)
 {
     char *at = malloc(rf_text_size(member->addr) + rf_text_size(member->hash_key) +
-                      rf_text_size(member->placement));
+                      rf_text_size(member->placement) + rf_text_size(member->meta) +
+                      rf_text_size(member->output));
     if (at == NULL) {
         return false;
     }
@@ -48,6 +49,8 @@ bool rf_member_table_entry_set(struct rf_member_table_entry *entry, const struct
     entry->member.addr = rf_text_put(&at, member->addr);
     entry->member.hash_key = rf_text_put(&at, member->hash_key);
     entry->member.placement = rf_text_put(&at, member->placement);
+    entry->member.meta = rf_text_put(&at, member->meta);
+    entry->member.output = rf_text_put(&at, member->output);
     return true;
 }
 
@@ -91,30 +94,33 @@ size_t rf_member_table_members_count(const struct rf_member_table *table)
     return table->members_count;
 }
 
-/* ---- entries by id ---- */
+/* ---- entries by group and id ---- */
 
-static uint64_t hash_of(const struct rf_member_table *table, const char *id)
+static uint64_t hash_of(const struct rf_member_table *table, const char *group, const char *id)
 {
-    return XXH3_64bits_withSeed(id, strlen(id), table->hash_seed);
+    return XXH3_64bits_withSeed(id, strlen(id),
+                                XXH3_64bits_withSeed(group, strlen(group), table->hash_seed));
 }
 
-static struct rf_member_table_entry *find_entry(const struct rf_member_table *table, const char *id)
+static struct rf_member_table_entry *find_entry(const struct rf_member_table *table,
+                                                const char *group, const char *id)
 {
-    struct rf_hash_table_link *link = rf_hash_table_find(&table->entries, hash_of(table, id));
+    struct rf_hash_table_link *link =
+        rf_hash_table_find(&table->entries, hash_of(table, group, id));
     for (; link != NULL; link = rf_hash_table_next(link)) {
         struct rf_member_table_entry *entry =
-            RF_CONTAINER(link, struct rf_member_table_entry, by_id);
-        if (strcmp(entry->id, id) == 0) {
+            RF_CONTAINER(link, struct rf_member_table_entry, by_name);
+        if (strcmp(entry->id, id) == 0 && strcmp(entry->group->name, group) == 0) {
             return entry;
         }
     }
     return NULL;
 }
 
-bool rf_member_table_find(const struct rf_member_table *table, const char *id,
+bool rf_member_table_find(const struct rf_member_table *table, const char *group, const char *id,
                           struct rf_member *ret_member)
 {
-    const struct rf_member_table_entry *entry = find_entry(table, id);
+    const struct rf_member_table_entry *entry = find_entry(table, group, id);
     if (entry == NULL) {
         return false;
     }
@@ -200,6 +206,8 @@ void rf_member_table_group_drop_if_unused(struct rf_member_table *table,
 static void touch(struct rf_member_table *table, struct rf_member_table_group *group)
 {
     group->is_dirty = true;
+    group->is_panic_due = true;
+    table->is_panic_due = true;
     table->is_dirty = true;
 }
 
@@ -243,25 +251,6 @@ static void sums_subtract(struct rf_member_table *table, const struct rf_member_
 
 /* ---- changes ---- */
 
-/*
- * The points of all rings without the member `before` (may be NULL). If `before` is in `group`, it
- * is also subtracted from *totals, which are that group's.
- */
-static uint64_t points_without(const struct rf_member_table *table,
-                               const struct rf_member_table_entry *before,
-                               const struct rf_member_table_group *group, struct rf_totals *totals)
-{
-    if (before == NULL) {
-        return table->points_count;
-    }
-    struct rf_totals rest = before->group->totals;
-    rf_totals_subtract(&rest, &before->member, before->vote);
-    if (before->group == group) {
-        *totals = rest;
-    }
-    return table->points_count - rf_totals_points(&before->group->totals) + rf_totals_points(&rest);
-}
-
 /* Tries the change on a copy of the group's totals. */
 static int check_totals(const struct rf_member_table *table,
                         const struct rf_member_table_entry *before,
@@ -269,8 +258,10 @@ static int check_totals(const struct rf_member_table *table,
                         struct rf_placement_spec vote, struct rf_error *err)
 {
     struct rf_totals totals = group != NULL ? group->totals : (struct rf_totals){0};
-    uint64_t other_groups = points_without(table, before, group, &totals);
-    other_groups -= rf_totals_points(&totals);
+    const uint64_t other_groups = table->points_count - rf_totals_points(&totals);
+    if (before != NULL) {
+        rf_totals_subtract(&totals, &before->member, before->vote);
+    }
     if (!rf_totals_add(&totals, member, vote)) {
         return rf_error_set(
             err, RF_ELIMIT,
@@ -299,20 +290,19 @@ static int check_limits(const struct rf_member_table *table,
 {
     char id[RF_QUOTE_SIZE];
     char name[RF_QUOTE_SIZE];
-    const struct rf_member_table_group *group = find_group(table, member->group);
+    const struct rf_member_table_group *group =
+        before != NULL ? before->group : find_group(table, member->group);
     if (before == NULL && table->members_count >= RF_MEMBERS_MAX) {
         return rf_error_set(err, RF_ELIMIT, "member %s: the limit of %d members is reached",
                             rf_text_quote(member->id, id), RF_MEMBERS_MAX);
     }
     const bool is_first = group == NULL || group->members_count == 0;
-    const bool frees_one = before != NULL && before->group->members_count == 1;
-    if (is_first && table->groups_used - frees_one >= RF_GROUPS_MAX) {
+    if (is_first && table->groups_used >= RF_GROUPS_MAX) {
         return rf_error_set(
             err, RF_ELIMIT, "member %s: group %s: the limit of %d groups is reached",
             rf_text_quote(member->id, id), rf_text_quote(member->group, name), RF_GROUPS_MAX);
     }
-    const bool has_slot =
-        before != NULL && before->group == group && rf_member_is_in_ring(&before->member);
+    const bool has_slot = before != NULL && rf_member_is_in_ring(&before->member);
     if (rf_member_is_in_ring(member) && !has_slot && group != NULL &&
         group->in_ring_count >= RF_RING_SLOTS_MAX) {
         return rf_error_set(
@@ -327,7 +317,7 @@ static void remove_entry(struct rf_member_table *table, struct rf_member_table_e
 {
     RF_ASSERT(!entry->is_removed);
     struct rf_member_table_group *group = entry->group;
-    rf_hash_table_remove(&table->entries, &entry->by_id);
+    rf_hash_table_remove(&table->entries, &entry->by_name);
     sums_subtract(table, entry);
     if (!entry->is_fresh || entry->is_taken) {
         entry->is_removed = true;
@@ -344,7 +334,9 @@ static bool has_texts(const struct rf_member_table_entry *entry, const struct rf
 {
     return strcmp(entry->member.addr, member->addr) == 0 &&
            rf_text_is_equal(entry->member.hash_key, member->hash_key) &&
-           rf_text_is_equal(entry->member.placement, member->placement);
+           rf_text_is_equal(entry->member.placement, member->placement) &&
+           rf_text_is_equal(entry->member.meta, member->meta) &&
+           rf_text_is_equal(entry->member.output, member->output);
 }
 
 /* Allocates only if a string has changed. */
@@ -354,17 +346,21 @@ static int change_entry(struct rf_member_table *table, struct rf_member_table_en
 {
     const struct rf_member_table_entry before = *entry;
     if (!has_texts(entry, member) && !rf_member_table_entry_set(entry, member)) {
-        return rf_error_set(err, -ENOMEM, "out of memory for a member's address");
+        return rf_error_set(err, -ENOMEM, "out of memory for a member's address and metadata");
     }
     sums_subtract(table, &before);
     if (before.texts != entry->texts) {
         free(before.texts);
     }
-    entry->member.replicas = member->replicas;
-    entry->member.weight = member->weight;
-    entry->member.state = member->state;
-    entry->member.is_unhealthy = member->is_unhealthy;
-    entry->member.in_panic = member->in_panic;
+    const struct rf_member texts = entry->member;
+    entry->member = *member;
+    entry->member.id = texts.id;
+    entry->member.group = texts.group;
+    entry->member.addr = texts.addr;
+    entry->member.hash_key = texts.hash_key;
+    entry->member.placement = texts.placement;
+    entry->member.meta = texts.meta;
+    entry->member.output = texts.output;
     entry->vote = vote;
     sums_add(table, entry);
     return 1;
@@ -387,10 +383,9 @@ static struct rf_member_table_entry *make_entry(struct rf_member_table_group *gr
     return entry;
 }
 
-/* `before` is the member with the same id in another group, or NULL. */
 static int insert_entry(struct rf_member_table *table, uint8_t source,
-                        struct rf_member_table_entry *before, const struct rf_member *member,
-                        struct rf_placement_spec vote, struct rf_error *err)
+                        const struct rf_member *member, struct rf_placement_spec vote,
+                        struct rf_error *err)
 {
     struct rf_member_table_group *group = find_group(table, member->group);
     group = group != NULL ? group : add_group(table, member->group);
@@ -403,49 +398,61 @@ static int insert_entry(struct rf_member_table *table, uint8_t source,
         rf_member_table_group_drop_if_unused(table, group);
         return rf_error_set(err, -ENOMEM, "out of memory for a new member");
     }
-    RF_ASSERT(before == NULL || before->group != group);
     entry->vote = vote;
     entry->generation = table->generation;
     entry->source = source;
     entry->is_fresh = true;
     rf_list_append(&group->fresh, &entry->fresh);
     group->fresh_count++;
-    if (before != NULL) {
-        remove_entry(table, before);
-    }
     sums_add(table, entry);
-    rf_hash_table_insert(&table->entries, &entry->by_id, hash_of(table, entry->id));
+    rf_hash_table_insert(&table->entries, &entry->by_name, hash_of(table, group->name, entry->id));
     RF_ASSERT(table->entries.count == table->members_count);
     return 1;
+}
+
+/* Validates a member and parses its placement. */
+static int read_vote(const struct rf_member_table *table, const struct rf_member *member,
+                     struct rf_placement_spec *ret_vote, struct rf_error *err)
+{
+    *ret_vote = table->default_spec;
+    const int code = rf_member_check(member, err);
+    return code != 0 || member->placement == NULL
+               ? code
+               : rf_placement_spec_parse(member->placement, ret_vote, err);
+}
+
+int rf_member_table_check_put(const struct rf_member_table *table, const struct rf_member *member,
+                              struct rf_error *err)
+{
+    struct rf_placement_spec vote;
+    const int code = read_vote(table, member, &vote, err);
+    return code != 0 ? code
+                     : check_limits(table, find_entry(table, member->group, member->id), member,
+                                    vote, err);
 }
 
 int rf_member_table_put_from(struct rf_member_table *table, uint8_t source,
                              const struct rf_member *member, struct rf_error *err)
 {
-    struct rf_placement_spec vote = table->default_spec;
-    int code = rf_member_check(member, err);
-    if (code == 0 && member->placement != NULL) {
-        code = rf_placement_spec_parse(member->placement, &vote, err);
-    }
+    struct rf_placement_spec vote;
+    int code = read_vote(table, member, &vote, err);
     if (code != 0) {
         return code;
     }
-    struct rf_member_table_entry *before = find_entry(table, member->id);
-    bool is_same_group = false;
-    if (before != NULL) {
+    struct rf_member_table_entry *before = find_entry(table, member->group, member->id);
+    if (before == NULL) {
+        code = check_limits(table, NULL, member, vote, err);
+        return code != 0 ? code : insert_entry(table, source, member, vote, err);
+    }
+    if (!rf_member_is_equal(&before->member, member)) {
+        code = check_limits(table, before, member, vote, err);
+        code = code != 0 ? code : change_entry(table, before, member, vote, err);
+    }
+    if (code >= 0 || before->source == source) {
         before->generation = table->generation;
         before->source = source;
-        is_same_group = strcmp(before->group->name, member->group) == 0;
-        if (rf_member_is_equal(&before->member, member)) {
-            return 0;
-        }
     }
-    code = check_limits(table, before, member, vote, err);
-    if (code != 0) {
-        return code;
-    }
-    return is_same_group ? change_entry(table, before, member, vote, err)
-                         : insert_entry(table, source, before, member, vote, err);
+    return code;
 }
 
 int rf_member_table_put(struct rf_member_table *table, const struct rf_member *member,
@@ -454,16 +461,16 @@ int rf_member_table_put(struct rf_member_table *table, const struct rf_member *m
     return rf_member_table_put_from(table, 0, member, err);
 }
 
-int rf_member_table_source(const struct rf_member_table *table, const char *id)
+int rf_member_table_source(const struct rf_member_table *table, const char *group, const char *id)
 {
-    const struct rf_member_table_entry *entry = find_entry(table, id);
+    const struct rf_member_table_entry *entry = find_entry(table, group, id);
     return entry == NULL ? -1 : entry->source;
 }
 
-int rf_member_table_set_state(struct rf_member_table *table, const char *id,
+int rf_member_table_set_state(struct rf_member_table *table, const char *group, const char *id,
                               enum rf_member_state state, struct rf_error *err)
 {
-    struct rf_member_table_entry *entry = find_entry(table, id);
+    struct rf_member_table_entry *entry = find_entry(table, group, id);
     if (entry == NULL || entry->member.state == state) {
         return 0;
     }
@@ -487,9 +494,9 @@ int rf_member_table_entry_set_panic(struct rf_member_table *table,
     return code != 0 ? code : change_entry(table, entry, &member, entry->vote, NULL);
 }
 
-int rf_member_table_remove(struct rf_member_table *table, const char *id)
+int rf_member_table_remove(struct rf_member_table *table, const char *group, const char *id)
 {
-    struct rf_member_table_entry *entry = find_entry(table, id);
+    struct rf_member_table_entry *entry = find_entry(table, group, id);
     if (entry == NULL) {
         return 0;
     }
@@ -505,27 +512,39 @@ void rf_member_table_mark(struct rf_member_table *table)
 struct sweep {
     struct rf_member_table *table;
     uint8_t source;
+    rf_member_table_on_sweep *on_sweep;
+    void *context;
     size_t removed_count;
 };
+
+static bool is_unmarked(const struct sweep *sweep, const struct rf_member_table_entry *entry)
+{
+    return entry->source == sweep->source && entry->generation != sweep->table->generation;
+}
 
 static void sweep_entry(struct rf_hash_table_link *link, void *context)
 {
     struct sweep *sweep = context;
-    struct rf_member_table_entry *entry = RF_CONTAINER(link, struct rf_member_table_entry, by_id);
-    if (entry->source == sweep->source && entry->generation != sweep->table->generation) {
+    struct rf_member_table_entry *entry = RF_CONTAINER(link, struct rf_member_table_entry, by_name);
+    if (is_unmarked(sweep, entry) && sweep->on_sweep != NULL) {
+        sweep->on_sweep(sweep->context, entry->group->name, entry->id);
+    }
+    if (is_unmarked(sweep, entry)) {
         remove_entry(sweep->table, entry);
         sweep->removed_count++;
     }
 }
 
-size_t rf_member_table_sweep_from(struct rf_member_table *table, uint8_t source)
+size_t rf_member_table_sweep_from(struct rf_member_table *table, uint8_t source,
+                                  rf_member_table_on_sweep *on_sweep, void *context)
 {
-    struct sweep sweep = {.table = table, .source = source};
+    struct sweep sweep = {
+        .table = table, .source = source, .on_sweep = on_sweep, .context = context};
     rf_hash_table_visit(&table->entries, sweep_entry, &sweep);
     return sweep.removed_count;
 }
 
 size_t rf_member_table_sweep(struct rf_member_table *table)
 {
-    return rf_member_table_sweep_from(table, 0);
+    return rf_member_table_sweep_from(table, 0, NULL, NULL);
 }

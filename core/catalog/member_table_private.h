@@ -19,10 +19,10 @@
  * slot.
  */
 struct rf_member_table_entry {
-    struct rf_hash_table_link by_id;
+    struct rf_hash_table_link by_name;
     struct rf_member_table_group *group;
     struct rf_member member;       /* with unresolved tags */
-    char *texts;                   /* storage for addr, hash_key and placement */
+    char *texts;                   /* storage for the strings other than id and group */
     struct rf_placement_spec vote; /* its placement, or the default */
     uint64_t changed;    /* the version of the first commit that includes its last change */
     uint64_t generation; /* the mark generation of its last put */
@@ -52,6 +52,7 @@ struct rf_member_table_group {
     bool is_taken;        /* a copy is being built */
     uint64_t turn;        /* takes_count when it was last taken; 0: never */
     bool is_panic;        /* as of the last rf_member_table_update_panic */
+    bool is_panic_due;    /* changed since then */
     bool is_deferred;     /* the current commit skips it */
     struct rf_list fresh; /* entries added since the last commit */
     size_t fresh_count;
@@ -72,8 +73,8 @@ struct rf_member_table_group {
 
 struct rf_member_table {
     struct rf_placement_spec default_spec;
-    enum rf_cluster_state cluster_state;
-    struct rf_hash_table entries; /* by id */
+    struct rf_freshness freshness;
+    struct rf_hash_table entries; /* by group and id */
     uint64_t hash_seed;
 
     /* Sorted by name. An empty group stays until the commit that removes it. */
@@ -90,6 +91,7 @@ struct rf_member_table {
     uint64_t large_points; /* threshold for large groups; 0: disabled */
     uint64_t takes_count;  /* calls of rf_large_group_take that returned a group */
     bool has_deferred;     /* the last commit deferred a large group */
+    bool is_panic_due;     /* set in some group */
     bool is_dirty;
     uint64_t version;               /* of the last commit; 0: none yet */
     struct rf_catalog_index *index; /* of the last commit */

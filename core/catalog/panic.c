@@ -43,17 +43,19 @@ static void apply_panic(struct scan *scan, struct rf_member_table_entry *entry)
 void rf_member_table_update_panic(struct rf_member_table *table,
                                   rf_member_table_on_panic *on_change, void *context)
 {
-    for (size_t i = 0; table->is_dirty && i < table->groups_count; i++) {
+    for (size_t i = 0; table->is_panic_due && i < table->groups_count; i++) {
         struct rf_member_table_group *group = table->groups[i];
-        if (!group->is_dirty) {
+        if (!group->is_panic_due) {
             continue;
         }
         struct scan scan = {.table = table};
         walk(group, &scan, find_healthy);
         walk(group, &scan, apply_panic);
+        group->is_panic_due = false;
         if (scan.is_panic != group->is_panic) {
             group->is_panic = scan.is_panic;
             on_change(context, group->name, scan.is_panic);
         }
     }
+    table->is_panic_due = false;
 }

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "core/base/text.h"
+#include "core/value/meta.h"
 
 const char *rf_member_state_name(enum rf_member_state state)
 {
@@ -23,13 +24,43 @@ const char *rf_member_state_name(enum rf_member_state state)
     return "unknown";
 }
 
+const char *rf_member_source_name(enum rf_member_source source)
+{
+    static const char *const names[RF_MEMBER_SOURCES_COUNT] = {"gossip", "lease"};
+    return (unsigned)source < RF_MEMBER_SOURCES_COUNT ? names[source] : "unknown";
+}
+
+const char *rf_member_reason_name(enum rf_member_reason reason)
+{
+    static const char *const names[RF_MEMBER_REASONS_COUNT] = {
+        "registered", "replaced", "recovered", "draining",
+        "stopped",    "crashed",  "expired",   "check_failed"};
+    return (unsigned)reason < RF_MEMBER_REASONS_COUNT ? names[reason] : "unknown";
+}
+
+bool rf_member_tag_is_reserved(struct rf_slice name)
+{
+    static const char *const names[] = {
+        "group",     "addr",       "replicas",          "weight",         "hash-key",
+        "placement", RF_CHECK_TAG, RF_CHECK_OUTPUT_TAG, RF_PLACEMENT_TAG, "peer-version"};
+    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+        if (rf_slice_equal_text(name, names[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool rf_member_is_equal(const struct rf_member *a, const struct rf_member *b)
 {
     return a->state == b->state && a->is_unhealthy == b->is_unhealthy &&
            a->in_panic == b->in_panic && a->replicas == b->replicas && a->weight == b->weight &&
            strcmp(a->id, b->id) == 0 && strcmp(a->group, b->group) == 0 &&
            strcmp(a->addr, b->addr) == 0 && rf_text_is_equal(a->hash_key, b->hash_key) &&
-           rf_text_is_equal(a->placement, b->placement);
+           rf_text_is_equal(a->placement, b->placement) && a->since_ms == b->since_ms &&
+           a->instance == b->instance && a->ttl_s == b->ttl_s && a->source == b->source &&
+           a->reason == b->reason && rf_text_is_equal(a->meta, b->meta) &&
+           rf_text_is_equal(a->output, b->output);
 }
 
 static int check_name(const char *what, const char *id, const char *name, struct rf_error *err)
@@ -62,6 +93,12 @@ int rf_member_check(const struct rf_member *member, struct rf_error *err)
     }
     if (code == 0 && member->hash_key != NULL) {
         code = check_name("hash_key", member->id, member->hash_key, err);
+    }
+    if (code == 0 && member->output != NULL) {
+        code = check_name("output", member->id, member->output, err);
+    }
+    if (code == 0 && rf_meta_check(member->meta, err) < 0) {
+        code = rf_error_prefix(err, -EINVAL, "member %s", RF_QUOTED(member->id));
     }
     if (code != 0) {
         return code;

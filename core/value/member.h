@@ -9,6 +9,7 @@
 #include <stdint.h>
 
 #include "core/base/error.h"
+#include "core/base/slice.h"
 
 #define RF_REGISTRY_GROUP "registry-group" /* the group of the registries */
 /* A registry advertises its -placement in this tag. The Go registry does not. */
@@ -20,12 +21,14 @@
 /* An unhealthy member has the tag check=failed. Other values are ignored. */
 #define RF_CHECK_TAG "check"
 #define RF_CHECK_FAILED "failed"
+#define RF_CHECK_OUTPUT_TAG "check-output" /* the start of the failed check's output */
 
 enum {
     RF_NAME_SIZE_MAX = 255,     /* bytes of an id, group or address: one length byte on the wire */
     RF_REPLICAS_MAX = 65535,    /* points per member; keeps a ring's total within 32 bits */
     RF_REPLICAS_DEFAULT = 1000, /* if the tag is absent */
     RF_REPLICAS_GO = 10000,     /* what the Go registry and its services advertise */
+    RF_OUTPUT_SIZE_MAX = 255,   /* bytes of a check's output */
 };
 
 /* The values are those of the binary protocol. */
@@ -33,13 +36,38 @@ enum rf_member_state {
     RF_MEMBER_ALIVE,
     RF_MEMBER_LEAVING,  /* has announced that it will leave, and still serves its keys */
     RF_MEMBER_LEFT,     /* has left gracefully; still listed for a while */
-    RF_MEMBER_FAILED,   /* declared dead by gossip; still listed for a while */
+    RF_MEMBER_FAILED,   /* has crashed, or its lease has expired; still listed for a while */
     RF_MEMBER_DRAINING, /* alive or leaving with weight 0: finishes its work */
 };
 
 enum { RF_MEMBER_STATES_COUNT = RF_MEMBER_DRAINING + 1 };
 
-/* Strings are NUL-terminated, 1..RF_NAME_SIZE_MAX bytes, free of control characters. */
+/* How a member has registered. The values are those of the binary protocol. */
+enum rf_member_source {
+    RF_MEMBER_GOSSIP,
+    RF_MEMBER_LEASE,
+};
+
+enum { RF_MEMBER_SOURCES_COUNT = RF_MEMBER_LEASE + 1 };
+
+/* Why a member has its state and health. The values are those of the binary protocol. */
+enum rf_member_reason {
+    RF_REASON_REGISTERED,
+    RF_REASON_REPLACED,  /* it took over from another instance */
+    RF_REASON_RECOVERED, /* its check passes again */
+    RF_REASON_DRAINING,
+    RF_REASON_STOPPED, /* a planned stop */
+    RF_REASON_CRASHED,
+    RF_REASON_EXPIRED, /* its lease was not renewed */
+    RF_REASON_CHECK_FAILED,
+};
+
+enum { RF_MEMBER_REASONS_COUNT = RF_REASON_CHECK_FAILED + 1 };
+
+/*
+ * A member is named by its group and id. Strings are NUL-terminated and, except for `meta`, have
+ * 1..RF_NAME_SIZE_MAX bytes and no control characters.
+ */
 struct rf_member {
     const char *id;
     const char *group;
@@ -53,10 +81,29 @@ struct rf_member {
     uint32_t weight;       /* replaces `replicas`; up to RF_REPLICAS_MAX */
     const char *hash_key;  /* hashed instead of `addr` */
     const char *placement; /* the member's vote for its group's placement */
+
+    /* Rings and digests do not depend on the fields below. */
+    const char *meta;   /* see meta.h; NULL if none */
+    const char *output; /* of the failed check: printable UTF-8; optional */
+    uint64_t since_ms;  /* Unix time at which it got its present state and health */
+    uint64_t instance;  /* of its lease, otherwise 0 */
+    uint32_t ttl_s;     /* likewise */
+    enum rf_member_source source;
+    enum rf_member_reason reason;
 };
 
 /* "alive", "leaving", "left", "failed" or "draining". */
 const char *rf_member_state_name(enum rf_member_state state);
+
+/* "gossip" or "lease". */
+const char *rf_member_source_name(enum rf_member_source source);
+
+/* "registered", "replaced", "recovered", "draining", "stopped", "crashed", "expired" or
+ * "check_failed". */
+const char *rf_member_reason_name(enum rf_member_reason reason);
+
+/* Whether regfast interprets the gossip tag with this name. The other tags are metadata. */
+bool rf_member_tag_is_reserved(struct rf_slice name);
 
 /* "healthy" or "unhealthy". */
 static inline const char *rf_member_health_name(bool is_unhealthy)

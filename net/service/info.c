@@ -148,8 +148,8 @@ size_t rf_info_reply_encode(uint8_t *out, size_t out_size, uint32_t request_id,
     if (gossip != NULL) {
         add_text(&rows, "gossip", gossip);
     }
-    add_u64(&rows, "joined", catalog->cluster_state == RF_CLUSTER_CONNECTED);
-    add_text(&rows, "cluster_state", rf_cluster_state_name(catalog->cluster_state));
+    add_u64(&rows, "joined", rf_catalog_state(catalog, NULL) == RF_CLUSTER_CURRENT);
+    add_text(&rows, "cluster_state", rf_cluster_state_name(rf_catalog_state(catalog, NULL)));
     add_u64(&rows, "version", catalog->version);
     add_text(&rows, "digest", digest);
     add_text(&rows, "placement", RF_PLACEMENT_SPEC_TEXT(catalog->default_spec));

@@ -1,49 +1,48 @@
 /* SPDX-License-Identifier: MIT */
 #include "net/service/lookup.h"
 
-#include <string.h>
-
-#include "core/base/clock.h"
-
 #define STARTING "this registry is starting"
 
-static const char *const messages[] = {
-    [RF_CLUSTER_CONNECTED] = NULL,
-    [RF_CLUSTER_JOINING] =
-        "this registry has not joined the cluster yet; retry on another registry",
-    [RF_CLUSTER_ISOLATED] = "this registry is isolated from the cluster; retry on another registry",
-    [RF_CLUSTER_UNAVAILABLE] =
-        "this registry has been isolated for too long; retry on another registry",
+static const char *const messages[RF_CLUSTER_STATES_COUNT] = {
+    [RF_CLUSTER_STALE] =
+        "this registry is not synchronized with the cluster; retry on another registry",
+    [RF_CLUSTER_UNAVAILABLE] = "this registry has not joined the cluster yet; retry on another "
+                               "registry, or check -registries",
 };
 
-static struct rf_result unavailable(const struct rf_catalog *catalog)
+static struct rf_result answer(enum rf_cluster_state state, const struct rf_group *group)
 {
-    return (struct rf_result){.code = RF_CODE_UNAVAILABLE,
-                              .message = messages[catalog->cluster_state]};
+    return (struct rf_result){.state = state,
+                              .is_stale = state == RF_CLUSTER_STALE,
+                              .group = group,
+                              .message = messages[state]};
 }
 
-static struct rf_result stale(const struct rf_catalog *catalog, const struct rf_group *group)
+static struct rf_result unavailable(enum rf_cluster_state state, const char *message)
 {
-    return (struct rf_result){
-        .is_stale = true, .group = group, .message = messages[catalog->cluster_state]};
+    return (struct rf_result){.code = RF_CODE_UNAVAILABLE, .state = state, .message = message};
 }
 
 struct rf_result rf_service_resolve(const struct rf_catalog *catalog, const struct rf_group *group,
                                     enum rf_need need)
 {
-    const enum rf_cluster_state state = catalog->cluster_state;
+    const enum rf_cluster_state state = rf_catalog_state(catalog, group);
     const bool is_found = group != NULL && (need == RF_NEED_MEMBERS || group->ring != NULL);
     if (is_found && state != RF_CLUSTER_UNAVAILABLE) {
-        return state == RF_CLUSTER_ISOLATED ? stale(catalog, group)
-                                            : (struct rf_result){.group = group};
+        return answer(state, group);
     }
-    if (state != RF_CLUSTER_CONNECTED) { /* other registries may know the group */
-        return unavailable(catalog);
+    if (state >= RF_CLUSTER_STALE) { /* other registries may know the group */
+        return unavailable(state, messages[state]);
+    }
+    if (group == NULL && catalog->freshness.may_lack_groups) {
+        return unavailable(state, "this registry does not know the group, but it started less than "
+                                  "30 s ago and leases may not have been renewed yet; retry");
     }
     if (catalog->groups_count == 0) { /* the first real catalog lists the registry itself */
-        return (struct rf_result){.code = RF_CODE_UNAVAILABLE, .message = STARTING};
+        return unavailable(state, STARTING);
     }
     return (struct rf_result){.code = RF_CODE_NOT_FOUND,
+                              .state = state,
                               .is_ring_empty = group != NULL,
                               .message = group == NULL ? "no such group"
                                                        : "no member of the group is in its ring"};
@@ -61,11 +60,9 @@ struct rf_result rf_service_find(const struct rf_catalog *catalog, struct rf_sli
 
 struct rf_result rf_service_list(const struct rf_catalog *catalog)
 {
-    if (catalog->cluster_state == RF_CLUSTER_UNAVAILABLE) {
-        return unavailable(catalog);
-    }
-    return catalog->cluster_state == RF_CLUSTER_CONNECTED ? (struct rf_result){0}
-                                                          : stale(catalog, NULL);
+    const enum rf_cluster_state state = rf_freshness_state(catalog->freshness, catalog->wait_s);
+    return state == RF_CLUSTER_UNAVAILABLE ? unavailable(state, messages[state])
+                                           : answer(state, NULL);
 }
 
 const char *rf_service_unready_reason(const struct rf_service_context *context)
@@ -78,20 +75,11 @@ const char *rf_service_unready_reason(const struct rf_service_context *context)
     if (catalog->groups_count == 0) {
         return STARTING;
     }
-    if (catalog->cluster_state != RF_CLUSTER_JOINING) {
-        return messages[catalog->cluster_state];
-    }
-    const struct rf_group *registries =
-        rf_catalog_group(catalog, RF_REGISTRY_GROUP, strlen(RF_REGISTRY_GROUP));
-    const bool has_services =
-        catalog->in_ring_count > (registries == NULL ? 0 : registries->in_ring_count);
-    return has_services && !rf_service_is_starting(context, RF_READY_ALONE_MS * RF_MS)
-               ? NULL
-               : "this registry has not joined the cluster yet; check -registries";
+    return messages[rf_catalog_state(catalog, NULL)];
 }
 
 bool rf_service_is_starting(const struct rf_service_context *context, uint64_t wait_ns)
 {
-    return context->catalog->cluster_state == RF_CLUSTER_JOINING && !context->is_stopping &&
-           context->now_ns < context->info->started_ns + wait_ns;
+    return rf_catalog_state(context->catalog, NULL) == RF_CLUSTER_UNAVAILABLE &&
+           !context->is_stopping && context->now_ns < context->info->started_ns + wait_ns;
 }

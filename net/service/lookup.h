@@ -2,14 +2,16 @@
  *
  * lookup.h - the read side of the service layer: find a group, list groups, look up keys.
  *
- * These functions alone interpret the catalog's cluster state, and decide between current, stale,
- * not found and unavailable. An API only translates the result.
+ * These functions alone interpret the catalog's freshness. An API only translates the result.
  *
- *     cluster state   known group   unknown group   list of groups
- *     connected       current       not found       current
- *     joining         current       unavailable     stale
- *     isolated        stale         unavailable     stale
- *     unavailable     unavailable   unavailable     unavailable
+ *     state         known group   empty ring    unknown group   list of groups
+ *     current       current       not found     not found       current
+ *     alone         alone         not found     not found       alone
+ *     stale         stale         unavailable   unavailable     stale
+ *     unavailable   unavailable   unavailable   unavailable     unavailable
+ *
+ * A known group has its own state, an unknown one the registry's, and the list the worst of any
+ * group. An unknown group is also unavailable while the registry may lack groups.
  *
  * Lifetime: results are valid until the end of the epoch section. No function allocates or blocks.
  */
@@ -20,12 +22,7 @@
 #include "net/service/code.h"
 #include "net/service/context.h"
 
-enum {
-    RF_OWNERS_DEFAULT = 2, /* primary and backup */
-    /* A registry that reaches no other registry becomes ready after this time, if services have
-     * joined it. Otherwise the last registry of a cluster could never restart. */
-    RF_READY_ALONE_MS = 60 * 1000,
-};
+enum { RF_OWNERS_DEFAULT = 2 }; /* primary and backup */
 
 enum rf_need {
     RF_NEED_MEMBERS, /* any group will do */
@@ -34,10 +31,11 @@ enum rf_need {
 
 struct rf_result {
     enum rf_code code;            /* OK, INVALID_ARGUMENT, NOT_FOUND or UNAVAILABLE */
+    enum rf_cluster_state state;  /* of what was requested; also set with an error */
     bool is_stale;                /* with OK: the data may be out of date or incomplete */
     bool is_ring_empty;           /* with NOT_FOUND: the group exists, but has no owner for keys */
     const struct rf_group *group; /* with OK, if a group was requested; otherwise NULL */
-    const char *message;          /* static; NULL if the result is OK and current */
+    const char *message;          /* static; NULL if the result is OK, and current or alone */
 };
 
 /* Finds a group by its exact name. An empty name is INVALID_ARGUMENT. */

@@ -106,8 +106,7 @@ struct rf_write_outcome rf_service_poll_registration(const struct rf_service_con
     }
     /* Such a registry applies the write, because it may be the last one. But no other registry
      * learns of it, so the client must try the others too. */
-    const enum rf_cluster_state state = context->catalog->cluster_state;
-    if (state == RF_CLUSTER_JOINING || state == RF_CLUSTER_UNAVAILABLE) {
+    if (rf_catalog_state(context->catalog, NULL) == RF_CLUSTER_UNAVAILABLE) {
         return failure(RF_CODE_UNAVAILABLE, rf_service_list(context->catalog).message);
     }
     if (pending->result.code < 0) {

@@ -63,14 +63,15 @@ static const struct rf_catalog *dialogue_catalog(size_t index)
     catalogs[0] = sample_commit(table);
     sample_put(table, "web", "\"\\<\xc3\xa4", "10.0.0.4:80", 10, RF_MEMBER_ALIVE);
     catalogs[1] = sample_commit(table);
+    RF_ASSERT(rf_member_table_remove(table, "web", "web-1") == 1);
     sample_put(table, "new", "web-1", "10.0.0.1:80", 10, RF_MEMBER_ALIVE);
     catalogs[2] = sample_commit(table);
-    RF_ASSERT(rf_member_table_remove(table, "web-1") == 1);
+    RF_ASSERT(rf_member_table_remove(table, "new", "web-1") == 1);
     catalogs[3] = sample_commit(table);
-    const enum rf_cluster_state cluster_states[] = {RF_CLUSTER_JOINING, RF_CLUSTER_ISOLATED,
-                                                    RF_CLUSTER_UNAVAILABLE, RF_CLUSTER_CONNECTED};
+    const enum rf_cluster_state cluster_states[] = {RF_CLUSTER_ALONE, RF_CLUSTER_STALE,
+                                                    RF_CLUSTER_UNAVAILABLE, RF_CLUSTER_CURRENT};
     for (size_t i = 4; i < DIALOGUE_CATALOGS_COUNT; i++) {
-        RF_ASSERT(rf_member_table_set_cluster_state(table, cluster_states[i - 4]));
+        RF_ASSERT(rf_member_table_set_freshness(table, rf_freshness_of(cluster_states[i - 4])));
         catalogs[i] = sample_commit(table);
     }
     rf_member_table_free(table);

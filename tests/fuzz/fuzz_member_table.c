@@ -121,10 +121,12 @@ static void step(struct rf_member_table *table, struct input *input, struct rf_c
 {
     char id[TEXT_SIZE];
     switch (next_byte(input) % 8) {
-    case 0:
+    case 0: {
+        const char group[] = {'g', (char)('a' + next_byte(input) % 4), '\0'};
         next_text(input, id);
-        (void)rf_member_table_remove(table, id); /* whether it was there is the input's affair */
+        (void)rf_member_table_remove(table, group, id); /* it may be unknown */
         break;
+    }
     case 1:
         rf_member_table_mark(table);
         break;

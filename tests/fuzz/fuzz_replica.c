@@ -55,7 +55,7 @@ static uint64_t digest_with(const struct rf_replica *replica, struct rf_wire_cur
         char addr[RF_NAME_SIZE_MAX + 1] = {0};
         memcpy(id, change.member.owner.id.data, change.member.owner.id.size);
         if (change.is_removed) {
-            (void)rf_member_table_remove(table, id);
+            (void)rf_member_table_remove(table, "web", id);
             continue;
         }
         memcpy(addr, change.member.owner.addr.data, change.member.owner.addr.size);

@@ -255,7 +255,8 @@ static void change_one(struct rf_member_table *table, struct rf_random *random, 
     const uint64_t id_index = rf_random_below(random, IDS_COUNT);
     (void)snprintf(id, sizeof(id), "%s-%llu", group_names[group_index],
                    (unsigned long long)id_index);
-    if (rf_random_below(random, 2) == 0 && rf_member_table_remove(table, id) == 1) {
+    if (rf_random_below(random, 2) == 0 &&
+        rf_member_table_remove(table, group_names[group_index], id) == 1) {
         return;
     }
     const uint64_t state = rf_random_below(random, 16); /* mostly alive */

@@ -64,7 +64,8 @@ void rf_ui_status(const struct rf_request *request)
     rf_write_json(out, "{\"id\":", info->node_id);
     rf_write_json(out, ",\"program_version\":", info->program_version);
     rf_write_json(out, ",\"gossip\":", gossip != NULL ? gossip : "");
-    rf_write_json(out, ",\"cluster_state\":", rf_cluster_state_name(catalog->cluster_state));
+    rf_write_json(out,
+                  ",\"cluster_state\":", rf_cluster_state_name(rf_catalog_state(catalog, NULL)));
     rf_write_json(out, ",\"placement\":", RF_PLACEMENT_SPEC_TEXT(catalog->default_spec));
     rf_write_json(out, ",\"version\":", rf_version_format(version, text));
     rf_write_format(out, ",\"instance\":\"%016" PRIx64 "\",\"uptime_ms\":%" PRIu64, info->instance,

@@ -26,7 +26,7 @@ static char error[REGFAST_ERROR_SIZE];
 
 static void set_cluster_state(struct served *served, enum rf_cluster_state cluster_state)
 {
-    (void)rf_member_table_set_cluster_state(served->table, cluster_state);
+    (void)rf_member_table_set_freshness(served->table, rf_freshness_of(cluster_state));
     served_publish(served);
 }
 
@@ -80,13 +80,13 @@ static uint64_t connections_count(const struct served *served)
 static void isolated_registry_is_left_for_a_better_one(void **state)
 {
     (void)state;
-    begin(RF_CLUSTER_ISOLATED, RF_CLUSTER_CONNECTED);
+    begin(RF_CLUSTER_STALE, RF_CLUSTER_CURRENT);
     answered_by("web", &second);
     end();
-    begin(RF_CLUSTER_UNAVAILABLE, RF_CLUSTER_CONNECTED);
+    begin(RF_CLUSTER_UNAVAILABLE, RF_CLUSTER_CURRENT);
     answered_by("web", &second);
     end();
-    begin(RF_CLUSTER_JOINING, RF_CLUSTER_CONNECTED);
+    begin(RF_CLUSTER_UNAVAILABLE, RF_CLUSTER_CURRENT);
     answered_by("web", &first); /* which knows it */
     answered_by("db", &second);
     end();
@@ -95,7 +95,7 @@ static void isolated_registry_is_left_for_a_better_one(void **state)
 static void stale_answers_are_taken_if_nobody_has_better_ones(void **state)
 {
     (void)state;
-    begin(RF_CLUSTER_ISOLATED, RF_CLUSTER_ISOLATED);
+    begin(RF_CLUSTER_STALE, RF_CLUSTER_STALE);
     for (int i = 0; i < CALLS_COUNT; i++) {
         assert_int_equal(ask("web"), 0);
     }
@@ -113,7 +113,7 @@ static void list_of_a_registry_that_is_isolated_is_complete(void **state)
 {
     (void)state;
     struct regfast_member_list *list;
-    begin(RF_CLUSTER_ISOLATED, RF_CLUSTER_ISOLATED);
+    begin(RF_CLUSTER_STALE, RF_CLUSTER_STALE);
     assert_int_equal(regfast_members(client, "web", &list, error, sizeof(error)), 0);
     assert_int_equal(list->count, 4);
     regfast_member_list_free(list);
@@ -123,7 +123,7 @@ static void list_of_a_registry_that_is_isolated_is_complete(void **state)
 static void group_is_unavailable_where_it_cannot_be_known(void **state)
 {
     (void)state;
-    static const enum rf_cluster_state cluster_states[] = {RF_CLUSTER_JOINING, RF_CLUSTER_ISOLATED,
+    static const enum rf_cluster_state cluster_states[] = {RF_CLUSTER_UNAVAILABLE, RF_CLUSTER_STALE,
                                                            RF_CLUSTER_UNAVAILABLE};
     for (size_t i = 0; i < sizeof(cluster_states) / sizeof(cluster_states[0]); i++) {
         begin(cluster_states[i], cluster_states[i]);
@@ -131,8 +131,8 @@ static void group_is_unavailable_where_it_cannot_be_known(void **state)
         assert_int_equal(ask("nobody"), REGFAST_EUNAVAILABLE);
         assert_int_equal(ask("web"),
                          cluster_states[i] == RF_CLUSTER_UNAVAILABLE ? REGFAST_EUNAVAILABLE : 0);
-        set_cluster_state(&first, RF_CLUSTER_CONNECTED);
-        set_cluster_state(&second, RF_CLUSTER_CONNECTED);
+        set_cluster_state(&first, RF_CLUSTER_CURRENT);
+        set_cluster_state(&second, RF_CLUSTER_CURRENT);
         assert_int_equal(ask("nobody"), REGFAST_ENOTFOUND);
         end();
     }
@@ -159,15 +159,15 @@ static void copy_is_stale_while_its_registry_is_isolated(void **state)
 {
     (void)state;
     struct regfast_watch *watch;
-    begin(RF_CLUSTER_CONNECTED, RF_CLUSTER_CONNECTED);
+    begin(RF_CLUSTER_CURRENT, RF_CLUSTER_CURRENT);
     assert_int_equal(regfast_watch(client, "web", &watch, error, sizeof(error)), 0);
     eventually(watch, REGFAST_WATCH_LIVE, first.addr);
-    set_cluster_state(&first, RF_CLUSTER_ISOLATED);
+    set_cluster_state(&first, RF_CLUSTER_STALE);
     eventually(watch, REGFAST_WATCH_LIVE, second.addr);
-    set_cluster_state(&second, RF_CLUSTER_ISOLATED);
+    set_cluster_state(&second, RF_CLUSTER_STALE);
     eventually(watch, REGFAST_WATCH_STALE, second.addr);
-    set_cluster_state(&first, RF_CLUSTER_CONNECTED);
-    set_cluster_state(&second, RF_CLUSTER_CONNECTED);
+    set_cluster_state(&first, RF_CLUSTER_CURRENT);
+    set_cluster_state(&second, RF_CLUSTER_CURRENT);
     for (uint64_t end_ms = served_now_ms() + TIMEOUT_MS;;) {
         struct regfast_watch_status status = {.size = sizeof(status)};
         assert_int_equal(regfast_watch_status(watch, &status), 0);
@@ -185,14 +185,14 @@ static void copy_of_a_group_that_cannot_be_known_stays_empty(void **state)
     (void)state;
     struct regfast_watch *watch;
     struct regfast_watch_status status = {.size = sizeof(status)};
-    begin(RF_CLUSTER_JOINING, RF_CLUSTER_JOINING);
+    begin(RF_CLUSTER_UNAVAILABLE, RF_CLUSTER_UNAVAILABLE);
     assert_int_equal(regfast_watch(client, "nobody", &watch, error, sizeof(error)), 0);
     assert_int_equal(regfast_watch_wait(watch, 0, 5 * HEARTBEAT_MS, error, sizeof(error)),
                      -ETIMEDOUT);
     assert_int_equal(regfast_watch_status(watch, &status), 0);
     assert_int_equal(status.state, REGFAST_WATCH_EMPTY);
-    set_cluster_state(&first, RF_CLUSTER_CONNECTED);
-    set_cluster_state(&second, RF_CLUSTER_CONNECTED);
+    set_cluster_state(&first, RF_CLUSTER_CURRENT);
+    set_cluster_state(&second, RF_CLUSTER_CURRENT);
     if (regfast_watch_wait(watch, 0, TIMEOUT_MS, error, sizeof(error)) < 0) {
         fail_msg("%s", error);
     }

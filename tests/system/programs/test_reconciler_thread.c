@@ -129,9 +129,9 @@ static void reconciler_thread_publishes_what_events_say(void **state)
 
 static void wait_for_cluster_state(struct rf_reader *reader, enum rf_cluster_state cluster_state)
 {
-    enum rf_cluster_state now = RF_CLUSTER_CONNECTED;
+    enum rf_cluster_state now = RF_CLUSTER_CURRENT;
     for (int ms = 0; ms < WAIT_MS; ms++) {
-        now = rf_catalog_of(rf_reader_enter(reader))->cluster_state;
+        now = rf_catalog_state(rf_catalog_of(rf_reader_enter(reader)), NULL);
         rf_reader_leave(reader);
         if (now == cluster_state) {
             return;
@@ -146,26 +146,18 @@ static void reconciler_thread_says_how_well_the_registry_hears_the_others(void *
 {
     struct fixture *fixture = *state;
     struct rf_gossip *gossip = fixture->gossip;
-    const uint64_t five_minutes_ns = 300 * RF_S;
     struct rf_reader *reader = new_reader(fixture);
-    wait_for_cluster_state(reader, RF_CLUSTER_JOINING); /* already the first catalog */
+    wait_for_cluster_state(reader, RF_CLUSTER_UNAVAILABLE); /* already the first catalog */
     start(fixture);
     fake_gossip_push(gossip, RF_GOSSIP_EVENT_MEMBER, 0, RF_MEMBER_ALIVE);
     wait_for_alive(reader, 1);
-    wait_for_cluster_state(reader, RF_CLUSTER_JOINING);
-    fake_gossip_push_bare(gossip, RF_GOSSIP_EVENT_JOINED, 0);
-    wait_for_cluster_state(reader, RF_CLUSTER_CONNECTED);
-    fake_gossip_push_bare(gossip, RF_GOSSIP_EVENT_ISOLATION, rf_clock_boot_ns());
-    wait_for_cluster_state(reader, RF_CLUSTER_ISOLATED);
-    fake_gossip_push_bare(gossip, RF_GOSSIP_EVENT_ISOLATION, 0);
-    wait_for_cluster_state(reader, RF_CLUSTER_CONNECTED);
-    /* Nothing more happens but that the time is over. */
-    fake_gossip_push_bare(gossip, RF_GOSSIP_EVENT_ISOLATION,
-                          rf_clock_boot_ns() - five_minutes_ns + 2 * RF_S);
-    wait_for_cluster_state(reader, RF_CLUSTER_ISOLATED);
     wait_for_cluster_state(reader, RF_CLUSTER_UNAVAILABLE);
+    fake_gossip_push_bare(gossip, RF_GOSSIP_EVENT_JOINED, 0);
+    wait_for_cluster_state(reader, RF_CLUSTER_CURRENT);
+    fake_gossip_push_bare(gossip, RF_GOSSIP_EVENT_ISOLATION, rf_clock_boot_ns());
+    wait_for_cluster_state(reader, RF_CLUSTER_STALE);
     fake_gossip_push_bare(gossip, RF_GOSSIP_EVENT_ISOLATION, 0);
-    wait_for_cluster_state(reader, RF_CLUSTER_CONNECTED);
+    wait_for_cluster_state(reader, RF_CLUSTER_CURRENT);
     free_reader(reader);
 }
 
@@ -183,19 +175,19 @@ static void the_least_fresh_of_two_sources_sets_the_cluster_state(void **state)
     fake_gossip_push_bare(first, RF_GOSSIP_EVENT_JOINED, 0);
     fake_gossip_push(first, RF_GOSSIP_EVENT_MEMBER, 9, RF_MEMBER_ALIVE);
     wait_for_alive(reader, 1);
-    wait_for_cluster_state(reader, RF_CLUSTER_JOINING);
+    wait_for_cluster_state(reader, RF_CLUSTER_UNAVAILABLE);
     fake_gossip_push_resync(second, 3);
     fake_gossip_push_bare(second, RF_GOSSIP_EVENT_JOINED, 0);
-    wait_for_cluster_state(reader, RF_CLUSTER_CONNECTED);
+    wait_for_cluster_state(reader, RF_CLUSTER_CURRENT);
     wait_for_alive(reader, 4);
 
     fake_gossip_push_bare(second, RF_GOSSIP_EVENT_ISOLATION, rf_clock_boot_ns());
-    wait_for_cluster_state(reader, RF_CLUSTER_ISOLATED);
+    wait_for_cluster_state(reader, RF_CLUSTER_STALE);
     fake_gossip_push(first, RF_GOSSIP_EVENT_REAPED, 9, RF_MEMBER_ALIVE);
     wait_for_alive(reader, 3);
-    wait_for_cluster_state(reader, RF_CLUSTER_ISOLATED);
+    wait_for_cluster_state(reader, RF_CLUSTER_STALE);
     fake_gossip_push_bare(second, RF_GOSSIP_EVENT_ISOLATION, 0);
-    wait_for_cluster_state(reader, RF_CLUSTER_CONNECTED);
+    wait_for_cluster_state(reader, RF_CLUSTER_CURRENT);
 
     free_reader(reader);
     rf_reconciler_thread_stop(fixture->thread);

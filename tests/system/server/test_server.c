@@ -307,7 +307,7 @@ static void *publish_often(void *context)
     for (int i = 0; i < 300; i++) {
         char id[32];
         snprintf(id, sizeof(id), "web-%d", 4 + i % 5);
-        if (rf_member_table_remove(table, id) == 0) {
+        if (rf_member_table_remove(table, "web", id) == 0) {
             sample_put(table, "web", id, "10.0.0.9:80", 50, RF_MEMBER_ALIVE);
         }
         rf_publish(&of->publisher, &sample_commit(table)->published);

@@ -130,7 +130,7 @@ static void watcher_is_told_at_once_and_then_what_changes(void **state)
         assert_int_equal(reply.head.version, version);
         assert_true(reply.head.digest == group_now("web")->digest);
     }
-    assert_int_equal(rf_member_table_remove(table, "web-9"), 1);
+    assert_int_equal(rf_member_table_remove(table, "web", "web-9"), 1);
     publish();
     reply = take_page(fd, 1);
     struct rf_wire_change gone;
@@ -153,7 +153,7 @@ static void watcher_of_a_group_that_does_not_exist_is_told_when_it_does(void **s
     publish();
     reply = take_page(fd, 1);
     assert_true(reply.head.is_snapshot && reply.count == 1);
-    assert_int_equal(rf_member_table_remove(table, "new-1"), 1);
+    assert_int_equal(rf_member_table_remove(table, "new", "new-1"), 1);
     publish();
     reply = take_page(fd, 1);
     assert_true(reply.head.is_snapshot && reply.head.digest == 0 && reply.count == 0);
@@ -173,7 +173,7 @@ static void group_that_ends_is_told_to_who_came_since_it_is_there(void **state)
     publish();
     int fd = connect_watch("new", 0, 0);
     assert_int_equal(take_page(fd, 1).count, 1);
-    assert_int_equal(rf_member_table_remove(table, "new-1"), 1);
+    assert_int_equal(rf_member_table_remove(table, "new", "new-1"), 1);
     publish();
     struct rf_wire_watch_reply reply = take_page(fd, 1);
     assert_true(page_is_absent(&reply));
@@ -182,7 +182,7 @@ static void group_that_ends_is_told_to_who_came_since_it_is_there(void **state)
     publish();
     int late_fd = connect_watch("new", 0, 0);
     assert_int_equal(take_page(late_fd, 1).count, 1);
-    assert_int_equal(rf_member_table_remove(table, "new-1"), 1);
+    assert_int_equal(rf_member_table_remove(table, "new", "new-1"), 1);
     publish();
     reply = take_page(late_fd, 1);
     assert_true(page_is_absent(&reply));

@@ -162,18 +162,18 @@ static bool is_connected(const struct cli_options *options, int *ret_status)
         *ret_status = rf_cli_fail_call(options, NULL, code, error);
         return false;
     }
-    const char *cluster_state = "connected"; /* assumed if the registry does not report it */
+    const char *cluster_state = "current"; /* assumed if the registry does not report it */
     for (size_t i = 0; i < list->count; i++) {
         if (strcmp(list->entries[i].name, "cluster_state") == 0 &&
             list->entries[i].type == REGFAST_INFO_TEXT) {
             cluster_state = list->entries[i].text;
         }
     }
-    const bool is_ok = strcmp(cluster_state, "connected") == 0;
+    const bool is_ok = strcmp(cluster_state, "current") == 0 || strcmp(cluster_state, "alone") == 0;
     if (!is_ok) {
         *ret_status = rf_cli_fail(
             REGFAST_EUNAVAILABLE,
-            strcmp(cluster_state, "joining") == 0
+            strcmp(cluster_state, "unavailable") == 0
                 ? "%s answers, but it has not joined any of its -registries; see its log"
                 : "%s answers, but it is isolated from the other registries",
             regfast_server(options->client));

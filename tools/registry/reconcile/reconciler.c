@@ -37,19 +37,11 @@ static bool should_log(struct rf_reconciler *reconciler, const char *id, const c
     return true;
 }
 
-static void remove_member(struct rf_reconciler *reconciler, uint8_t source, const char *id)
-{
-    if (rf_member_table_source(reconciler->table, id) == source) {
-        (void)rf_member_table_remove(reconciler->table, id);
-    }
-}
-
-static void refuse(struct rf_reconciler *reconciler, uint8_t source, const char *id,
-                   const struct rf_error *err)
+static void log_refused(struct rf_reconciler *reconciler, uint8_t source, const char *id,
+                        const struct rf_error *err)
 {
     rf_counter_add(&reconciler->counters.members_refused, 1);
     reconciler->sources[source].has_omissions |= err->code == RF_ELIMIT;
-    remove_member(reconciler, source, id);
     if (should_log(reconciler, id, err->text)) {
         char quoted[RF_QUOTE_SIZE];
         rf_log(&reconciler->log, RF_LOG_WARN,
@@ -120,23 +112,17 @@ static void log_default_placement(struct rf_reconciler *reconciler,
     }
 }
 
-/* Sets the health. Panic mode is updated later, once per commit. */
-static void apply_check(struct rf_reconciler *reconciler, bool is_unhealthy,
-                        struct rf_member *member)
+static void log_health(struct rf_reconciler *reconciler, const struct rf_member *before,
+                       const struct rf_member *member)
 {
-    struct rf_member before;
-    member->is_unhealthy = is_unhealthy;
-    const bool was_unhealthy =
-        rf_member_table_find(reconciler->table, member->id, &before) && before.is_unhealthy;
-    if (!rf_member_state_is_active(member->state)) {
-        return;
-    }
-    member->in_panic = member->is_unhealthy && was_unhealthy && before.in_panic;
-    if (member->is_unhealthy != was_unhealthy && may_log(reconciler)) {
+    const bool was_unhealthy = before != NULL && before->is_unhealthy;
+    if (rf_member_state_is_active(member->state) && member->is_unhealthy != was_unhealthy &&
+        may_log(reconciler)) {
         reconciler->lines_count++;
-        rf_log(&reconciler->log, RF_LOG_INFO, "member_%s id=%s group=%s",
+        rf_log(&reconciler->log, RF_LOG_INFO, "member_%s id=%s group=%s%s%s",
                rf_member_health_name(member->is_unhealthy), RF_QUOTED(member->id),
-               RF_QUOTED(member->group));
+               RF_QUOTED(member->group), member->output == NULL ? "" : " output=",
+               member->output == NULL ? "" : RF_QUOTED(member->output));
     }
 }
 
@@ -183,84 +169,258 @@ static void log_excess_weight(struct rf_reconciler *reconciler, const struct rf_
     }
 }
 
+/* A reported member, converted for the table. */
+struct candidate {
+    struct rf_member member;
+    struct rf_member before; /* the listed member; its strings are valid until the table changes */
+    bool is_listed;
+    bool is_capped;
+    struct rf_placement_spec spec; /* that it requests */
+    struct rf_error ignored[3];    /* why tags were ignored */
+    size_t ignored_count;
+    char output[RF_OUTPUT_SIZE_MAX + 1];
+};
+
 /* An invalid value is ignored, not refused: older services may use these tag names for other
  * purposes. */
-static void read_placement_tags(struct rf_reconciler *reconciler,
-                                const struct rf_source_member *reported, struct rf_member *member)
+static void read_placement_tags(const struct rf_source_member *reported,
+                                struct candidate *candidate)
 {
-    struct rf_error err;
-    struct rf_placement_spec spec = reconciler->default_spec;
+    struct rf_member *member = &candidate->member;
+    struct rf_error *err = candidate->ignored;
     member->placement = reported->placement;
-    if (member->placement != NULL && rf_placement_spec_parse(member->placement, &spec, &err) < 0) {
+    if (member->placement != NULL &&
+        rf_placement_spec_parse(member->placement, &candidate->spec, err) < 0) {
         member->placement = NULL;
-        log_ignored(reconciler, member->id, &err);
+        err++;
     }
     member->hash_key = reported->hash_key;
-    if (member->hash_key != NULL && rf_member_check(member, &err) < 0) {
+    if (member->hash_key != NULL && rf_member_check(member, err) < 0) {
         member->hash_key = NULL;
-        log_ignored(reconciler, member->id, &err);
+        err++;
     }
     const char *weight = reported->weight;
     if (weight != NULL && member->replicas > 0 &&
         (!rf_member_parse_weight(weight, &member->weight) || member->weight == 0)) {
-        (void)rf_error_set(&err, -EINVAL, "weight %s: allowed 1..%d; replicas=0 drains",
+        (void)rf_error_set(err++, -EINVAL, "weight %s: allowed 1..%d; replicas=0 drains",
                            RF_QUOTED(weight), RF_REPLICAS_MAX);
-        log_ignored(reconciler, member->id, &err);
     }
-    log_excess_weight(reconciler, member, spec);
+    candidate->ignored_count = (size_t)(err - candidate->ignored);
 }
 
-/* Returns false if a source with a lower index has this id. Records the loser's omission. */
-static bool takes_precedence(struct rf_reconciler *reconciler, uint8_t source, const char *id)
+/* Panic mode is updated later, once per commit. */
+static void read_health(const struct rf_source_member *reported, struct candidate *candidate)
 {
-    const int other = rf_member_table_source(reconciler->table, id);
-    if (other < 0 || other == source) {
+    struct rf_member *member = &candidate->member;
+    member->is_unhealthy = reported->is_unhealthy;
+    member->in_panic = member->is_unhealthy && rf_member_state_is_active(member->state) &&
+                       candidate->is_listed && candidate->before.in_panic;
+    if (member->is_unhealthy && reported->output != NULL && reported->output[0] != '\0') {
+        const size_t size = strnlen(reported->output, RF_OUTPUT_SIZE_MAX);
+        memcpy(candidate->output, reported->output, size);
+        candidate->output[size] = '\0';
+        rf_text_clean(candidate->output);
+        member->output = candidate->output;
+    }
+}
+
+static enum rf_member_reason reason_of(const struct rf_member *member, bool is_replacement,
+                                       bool was_unhealthy)
+{
+    if (member->state == RF_MEMBER_FAILED) {
+        return RF_REASON_CRASHED;
+    }
+    if (member->state == RF_MEMBER_LEFT || member->state == RF_MEMBER_LEAVING) {
+        return RF_REASON_STOPPED;
+    }
+    if (member->is_unhealthy) {
+        return RF_REASON_CHECK_FAILED;
+    }
+    if (member->state == RF_MEMBER_DRAINING) {
+        return RF_REASON_DRAINING;
+    }
+    if (is_replacement) {
+        return RF_REASON_REPLACED;
+    }
+    return was_unhealthy ? RF_REASON_RECOVERED : RF_REASON_REGISTERED;
+}
+
+/* For a source that keeps no times. `before` may be NULL. */
+static void derive_reason(const struct rf_member *before, struct rf_member *member)
+{
+    const bool is_replacement = before != NULL && (member->reason == RF_REASON_REPLACED ||
+                                                   before->source != member->source ||
+                                                   strcmp(before->addr, member->addr) != 0);
+    if (before != NULL && !is_replacement && before->state == member->state &&
+        before->is_unhealthy == member->is_unhealthy) {
+        member->reason = before->reason;
+        member->since_ms = before->since_ms;
+        return;
+    }
+    member->reason = reason_of(member, is_replacement,
+                               before != NULL && before->is_unhealthy &&
+                                   rf_member_state_is_running(before->state));
+    member->since_ms = rf_clock_wall_ns() / RF_MS;
+}
+
+/* Errors: as for rf_member_from_tags. */
+static int convert(const struct rf_reconciler *reconciler, const struct rf_source_member *reported,
+                   struct candidate *ret_candidate, struct rf_error *err)
+{
+    struct rf_member *member = &ret_candidate->member;
+    const int code =
+        rf_member_from_tags(reported->id, reported->group, reported->addr, reported->replicas,
+                            reported->state, member, &ret_candidate->is_capped, err);
+    if (code < 0) {
+        return code;
+    }
+    ret_candidate->is_listed =
+        rf_member_table_find(reconciler->table, member->group, member->id, &ret_candidate->before);
+    ret_candidate->spec = reconciler->default_spec;
+    read_placement_tags(reported, ret_candidate);
+    read_health(reported, ret_candidate);
+    member->meta = reported->meta;
+    member->instance = reported->instance;
+    member->ttl_s = reported->ttl_s;
+    member->source = reported->source;
+    member->reason = reported->reason;
+    member->since_ms = reported->since_ms;
+    if (member->since_ms == 0) {
+        derive_reason(ret_candidate->is_listed ? &ret_candidate->before : NULL, member);
+    }
+    return 0;
+}
+
+int rf_reconciler_admit(struct rf_reconciler *reconciler, const struct rf_source_member *reported,
+                        struct rf_error *err)
+{
+    struct candidate candidate;
+    const int code = convert(reconciler, reported, &candidate, err);
+    if (code < 0) {
+        return code == -ENOENT ? 0 : code;
+    }
+    return rf_member_table_check_put(reconciler->table, &candidate.member, err);
+}
+
+/* Puts a member into the table, and logs what is noteworthy. Errors: those of the put. */
+static int store(struct rf_reconciler *reconciler, uint8_t source,
+                 const struct rf_source_member *reported, const struct candidate *candidate,
+                 struct rf_error *err)
+{
+    const struct rf_member *member = &candidate->member;
+    const struct rf_member *before = candidate->is_listed ? &candidate->before : NULL;
+    for (size_t i = 0; i < candidate->ignored_count; i++) {
+        log_ignored(reconciler, member->id, &candidate->ignored[i]);
+    }
+    log_excess_weight(reconciler, member, candidate->spec);
+    const int code = rf_member_table_put_from(reconciler->table, source, member, err);
+    if (code < 0) {
+        return code;
+    }
+    log_health(reconciler, before, member);
+    if (candidate->is_capped) {
+        log_capped(reconciler, member->id, reported->replicas);
+    }
+    if (rf_member_is_in_ring(member) && strcmp(member->group, RF_REGISTRY_GROUP) == 0) {
+        log_default_placement(reconciler, member, reported->default_placement);
+    }
+    if (member->state == RF_MEMBER_FAILED && before != NULL &&
+        rf_member_state_is_running(before->state)) {
+        rf_counter_add(&reconciler->counters.member_failures, 1);
+    }
+    return 0;
+}
+
+/* ---- precedence between sources ---- */
+
+enum { RANK_NONE = 2 * RF_RECONCILER_SOURCES_MAX };
+
+/* The lowest rank wins. */
+static int rank_of(int source, enum rf_member_state state)
+{
+    return source + (rf_member_state_is_running(state) ? 0 : RF_RECONCILER_SOURCES_MAX);
+}
+
+static bool can_find(const struct rf_reconciler_source *state)
+{
+    return state->source != NULL && state->source->find != NULL;
+}
+
+/* Replaces the listed member, which is from `source` and has `rank`, by a better one from another
+ * source. Returns whether it did. */
+static bool hand_over(struct rf_reconciler *reconciler, uint8_t source, int rank, const char *group,
+                      const char *id)
+{
+    bool is_replaced = false;
+    for (uint8_t other = 0; other < RF_RECONCILER_SOURCES_MAX; other++) {
+        struct rf_reconciler_source *state = &reconciler->sources[other];
+        struct rf_source_member reported;
+        struct candidate candidate;
+        if (other == source || !can_find(state) ||
+            !state->source->find(state->source, group, id, &reported) ||
+            rank_of(other, reported.state) >= rank ||
+            convert(reconciler, &reported, &candidate, NULL) < 0) {
+            continue;
+        }
+        if (store(reconciler, other, &reported, &candidate, NULL) < 0) {
+            state->has_omissions = true;
+        } else {
+            rank = rank_of(other, reported.state);
+            is_replaced = true;
+        }
+    }
+    return is_replaced;
+}
+
+static void remove_member(struct rf_reconciler *reconciler, uint8_t source,
+                          const struct rf_source_member *reported)
+{
+    const char *group = reported->group;
+    if (group != NULL && rf_member_table_source(reconciler->table, group, reported->id) == source &&
+        !hand_over(reconciler, source, RANK_NONE, group, reported->id)) {
+        (void)rf_member_table_remove(reconciler->table, group, reported->id);
+    }
+}
+
+/* Returns false if another source has a better member. Records the loser's omission. */
+static bool takes_precedence(struct rf_reconciler *reconciler, uint8_t source,
+                             const struct candidate *candidate)
+{
+    const struct rf_member *member = &candidate->member;
+    const int other = candidate->is_listed
+                          ? rf_member_table_source(reconciler->table, member->group, member->id)
+                          : source;
+    if (other == source) {
         return true;
     }
-    reconciler->sources[source < other ? other : source].has_omissions = true;
-    return source < other;
+    const bool wins = rank_of(source, member->state) < rank_of(other, candidate->before.state);
+    struct rf_reconciler_source *loser = &reconciler->sources[wins ? other : source];
+    loser->has_omissions |= !can_find(loser);
+    return wins;
 }
+
+/* ---- events ---- */
 
 /* Returns false if an allocation failed. */
 static bool put(struct rf_reconciler *reconciler, uint8_t source,
                 const struct rf_source_member *reported)
 {
     struct rf_error err = {0};
-    struct rf_member member;
-    bool capped = false;
-    int ret = rf_member_from_tags(reported->id, reported->group, reported->addr, reported->replicas,
-                                  reported->state, &member, &capped, &err);
-    if (ret == -ENOENT) {
-        remove_member(reconciler, source, reported->id); /* it may have had a group before */
+    struct candidate candidate;
+    int code = convert(reconciler, reported, &candidate, &err);
+    if (code == -ENOENT || (code == 0 && !takes_precedence(reconciler, source, &candidate))) {
         return true;
     }
-    if (ret == 0 && !takes_precedence(reconciler, source, member.id)) {
-        return true;
-    }
-    struct rf_member before;
-    const bool has_failed = ret == 0 && member.state == RF_MEMBER_FAILED &&
-                            rf_member_table_find(reconciler->table, member.id, &before) &&
-                            before.state != RF_MEMBER_FAILED;
-    if (ret == 0) {
-        read_placement_tags(reconciler, reported, &member);
-        apply_check(reconciler, reported->is_unhealthy, &member);
-        ret = rf_member_table_put_from(reconciler->table, source, &member, &err);
-    }
-    if (ret == -ENOMEM) {
+    code = code < 0 ? code : store(reconciler, source, reported, &candidate, &err);
+    if (code == -ENOMEM) {
         return false;
     }
-    if (ret < 0) {
-        refuse(reconciler, source, reported->id, &err);
-        return true;
-    }
-    if (capped) {
-        log_capped(reconciler, reported->id, reported->replicas);
-    }
-    if (rf_member_is_in_ring(&member) && strcmp(member.group, RF_REGISTRY_GROUP) == 0) {
-        log_default_placement(reconciler, &member, reported->default_placement);
-    }
-    if (has_failed) {
-        rf_counter_add(&reconciler->counters.member_failures, 1);
+    if (code < 0) {
+        log_refused(reconciler, source, reported->id, &err);
+        remove_member(reconciler, source, reported);
+    } else if (!rf_member_state_is_running(reported->state)) {
+        (void)hand_over(reconciler, source, rank_of(source, reported->state), reported->group,
+                        reported->id);
     }
     return true;
 }
@@ -281,16 +441,28 @@ static bool put_all(struct rf_reconciler *reconciler, uint8_t source,
     return complete;
 }
 
+struct sweep {
+    struct rf_reconciler *reconciler;
+    uint8_t source;
+};
+
+static void on_sweep(void *context, const char *group, const char *id)
+{
+    const struct sweep *sweep = context;
+    (void)hand_over(sweep->reconciler, sweep->source, RANK_NONE, group, id);
+}
+
 static bool apply_snapshot(struct rf_reconciler *reconciler, uint8_t source,
                            const struct rf_source_event *event)
 {
     struct rf_reconciler_source *state = &reconciler->sources[source];
-    *state = (struct rf_reconciler_source){0};
+    *state = (struct rf_reconciler_source){.source = state->source};
     rf_member_table_mark(reconciler->table);
     bool complete = put_all(reconciler, source, event);
     /* After a failed allocation, unlisted members stay until the next snapshot. */
     if (complete) {
-        (void)rf_member_table_sweep_from(reconciler->table, source);
+        (void)rf_member_table_sweep_from(reconciler->table, source, on_sweep,
+                                         &(struct sweep){reconciler, source});
     }
     if (state->has_omissions) { /* they may fit now that others are gone */
         state->has_omissions = false;
@@ -313,7 +485,7 @@ bool rf_reconciler_apply(struct rf_reconciler *reconciler, uint8_t source,
         return apply_snapshot(reconciler, source, event);
     case RF_SOURCE_REMOVE:
         for (size_t i = 0; i < event->count; i++) {
-            remove_member(reconciler, source, event->members[i].id);
+            remove_member(reconciler, source, &event->members[i]);
         }
         break;
     }

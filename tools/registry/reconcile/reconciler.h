@@ -4,7 +4,8 @@
  *
  * The table depends on what the sources currently report, never on the order of their events. An
  * invalid member is left out, even if an earlier version of it was valid; it is counted, and logged
- * once per reason. If several sources report the same id, the one with the lowest index wins.
+ * once per reason. If several sources report the same group and id, a running member beats one that
+ * has left or failed, and then the source with the lowest index wins.
  */
 #ifndef RF_TOOLS_REGISTRY_RECONCILE_RECONCILER_H
 #define RF_TOOLS_REGISTRY_RECONCILE_RECONCILER_H
@@ -41,15 +42,17 @@ enum { RF_RECONCILER_COUNTERS_COUNT = RF_COUNTERS_COUNT(RF_RECONCILER_COUNTERS) 
 extern const struct rf_counter_info rf_reconciler_counters_info[RF_RECONCILER_COUNTERS_COUNT];
 
 struct rf_reconciler_source {
-    /* Since its last snapshot, a member was left out because of a limit or of another source. */
+    struct rf_source *source; /* borrowed, for its `find`; may be NULL */
+    /* Since its last snapshot, a member was left out because of a limit or, if it has no `find`, of
+     * another source. */
     bool has_omissions;
     /* The table has changed since, so a snapshot might admit that member. */
     bool wants_snapshot;
 };
 
 /*
- * Allocated by the caller, cache-line aligned. Set the first three fields and zero the rest.
- * Threads: the reconciler thread; any thread may read the counters.
+ * Allocated by the caller, cache-line aligned. Set the first three fields and `sources[i].source`,
+ * and zero the rest. Threads: the reconciler thread; any thread may read the counters.
  */
 struct rf_reconciler {
     struct rf_member_table *table; /* borrowed */
@@ -74,6 +77,11 @@ struct rf_reconciler {
  */
 bool rf_reconciler_apply(struct rf_reconciler *reconciler, uint8_t source,
                          const struct rf_source_event *event);
+
+/* Returns 0, or the RF_ELIMIT or -EINVAL with which an upsert of `reported` would be refused now.
+ * Changes nothing and logs nothing. */
+RF_NODISCARD int rf_reconciler_admit(struct rf_reconciler *reconciler,
+                                     const struct rf_source_member *reported, struct rf_error *err);
 
 /* Updates the panic mode of changed groups. Call it before each commit. */
 void rf_reconciler_update_panic(struct rf_reconciler *reconciler);

@@ -21,7 +21,6 @@ enum {
     RETRY_INTERVAL_MS = 1000,      /* after a failed allocation */
     OMISSIONS_INTERVAL_MS = 10000, /* between snapshots that might admit omitted members */
     TICK_INTERVAL_MS = 1000,
-    STALE_MS_MAX = 5 * 60 * 1000, /* stale data is served for this long */
 
     /* Per source, so that a steady stream of events cannot postpone a publication. */
     EVENTS_PER_CATALOG_MAX = 4096,
@@ -127,42 +126,25 @@ static void tick_sources(struct rf_reconciler_thread *thread)
     }
 }
 
-/* The freshness of the least fresh source. */
-static struct rf_source_freshness combined_freshness(const struct rf_reconciler_thread *thread)
-{
-    struct rf_source_freshness all = {.is_synced = true};
-    for (uint8_t i = 0; i < thread->inputs_count; i++) {
-        const struct rf_source *source = thread->inputs[i].source;
-        const struct rf_source_freshness one = source->freshness(source);
-        all.is_synced &= one.is_synced;
-        if (one.stale_since_ns != 0 &&
-            (all.stale_since_ns == 0 || one.stale_since_ns < all.stale_since_ns)) {
-            all.stale_since_ns = one.stale_since_ns;
-        }
-    }
-    return all;
-}
-
+/* Publishes the state of the least fresh source. */
 static void update_cluster_state(struct rf_reconciler_thread *thread)
 {
-    static const char *const texts[] = {
-        [RF_CLUSTER_CONNECTED] = "serving current data",
-        [RF_CLUSTER_JOINING] =
-            "lookups of unknown groups are unavailable until the registry has joined",
-        [RF_CLUSTER_ISOLATED] = "few members respond: serving stale data for up to five minutes",
-        [RF_CLUSTER_UNAVAILABLE] = "isolated for five minutes: lookups now fail on this registry",
-    };
-    const struct rf_source_freshness freshness = combined_freshness(thread);
-    thread->is_synced |= freshness.is_synced;
-    enum rf_cluster_state state = thread->is_synced ? RF_CLUSTER_CONNECTED : RF_CLUSTER_JOINING;
-    if (freshness.stale_since_ns != 0) {
-        const bool is_expired =
-            rf_clock_boot_ns() - freshness.stale_since_ns >= STALE_MS_MAX * RF_MS;
-        state = is_expired ? RF_CLUSTER_UNAVAILABLE : RF_CLUSTER_ISOLATED;
+    enum rf_cluster_state state = RF_CLUSTER_CURRENT;
+    for (uint8_t i = 0; i < thread->inputs_count; i++) {
+        const struct rf_source *source = thread->inputs[i].source;
+        if (source->freshness != NULL) {
+            const enum rf_cluster_state one =
+                rf_freshness_state(source->freshness(source), RF_WAIT_S_MIN);
+            state = one > state ? one : state;
+        }
     }
-    if (rf_member_table_set_cluster_state(thread->reconciler.table, state)) {
-        rf_log(&thread->reconciler.log, state == RF_CLUSTER_CONNECTED ? RF_LOG_INFO : RF_LOG_WARN,
-               "cluster_state=%s text=\"%s\"", rf_cluster_state_name(state), texts[state]);
+    thread->is_synced |= state != RF_CLUSTER_UNAVAILABLE;
+    if (thread->is_synced && state == RF_CLUSTER_UNAVAILABLE) {
+        state = RF_CLUSTER_CURRENT; /* it does not wait for a join */
+    }
+    if (rf_member_table_set_freshness(thread->reconciler.table, rf_freshness_of(state))) {
+        rf_log(&thread->reconciler.log, state == RF_CLUSTER_CURRENT ? RF_LOG_INFO : RF_LOG_WARN,
+               "cluster_state=%s", rf_cluster_state_name(state));
         thread->is_commit_wanted = true;
     }
 }
@@ -350,8 +332,9 @@ int rf_reconciler_thread_new(struct rf_placement_spec default_spec, bool waits_f
         goto fail;
     }
     thread->is_synced = !waits_for_sync;
-    (void)rf_member_table_set_cluster_state(
-        thread->reconciler.table, waits_for_sync ? RF_CLUSTER_JOINING : RF_CLUSTER_CONNECTED);
+    (void)rf_member_table_set_freshness(
+        thread->reconciler.table,
+        rf_freshness_of(waits_for_sync ? RF_CLUSTER_UNAVAILABLE : RF_CLUSTER_CURRENT));
     ret = rf_member_table_commit(thread->reconciler.table, &first, err);
     if (ret < 0) {
         goto fail;
@@ -407,6 +390,7 @@ int rf_reconciler_thread_start(struct rf_reconciler_thread *thread,
     RF_ASSERT(thread->inputs_count == 0);
     RF_ASSERT(sources_count >= 1 && sources_count <= RF_RECONCILER_SOURCES_MAX);
     for (size_t i = 0; i < sources_count; i++) {
+        thread->reconciler.sources[i].source = sources[i];
         thread->inputs[thread->inputs_count++] = (struct input){.source = sources[i]};
     }
     int code = pthread_create(&thread->thread, NULL, run, thread);

@@ -5,8 +5,21 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
+#include <xxhash.h>
 
 #include "core/base/container.h"
+#include "core/base/random.h"
+#include "core/base/text.h"
+
+/* Events lack a node's previous values, so they are kept here. */
+struct known_node {
+    struct rf_hash_table_link by_name;
+    uint64_t generation;
+    struct rf_address address;
+    const char *group;
+    const char *meta;
+    char name[]; /* followed by the two strings above */
+};
 
 static struct rf_gossip_source *self_of(const struct rf_source *source)
 {
@@ -27,8 +40,93 @@ struct rf_source_member rf_gossip_source_member(const struct rf_gossip_member *n
         .hash_key = rf_gossip_member_tag(node, "hash-key"),
         .placement = rf_gossip_member_tag(node, "placement"),
         .default_placement = rf_gossip_member_tag(node, RF_PLACEMENT_TAG),
+        .output = rf_gossip_member_tag(node, RF_CHECK_OUTPUT_TAG),
+        .source = RF_MEMBER_GOSSIP,
     };
 }
+
+const char *rf_gossip_source_meta(const struct rf_gossip_member *node,
+                                  char buffer[RF_META_TEXT_SIZE])
+{
+    struct rf_meta_pair pairs[RF_META_PAIRS_MAX];
+    size_t count = 0;
+    for (size_t i = 0; i < node->tags_count && count < RF_META_PAIRS_MAX; i++) {
+        const struct rf_gossip_tag *tag = &node->tags[i];
+        const struct rf_meta_pair pair = {rf_slice_text(tag->name), rf_slice_text(tag->value)};
+        if (!rf_member_tag_is_reserved(pair.key) && rf_meta_pair_check(pair, NULL) == 0 &&
+            rf_gossip_member_tag(node, tag->name) == tag->value) { /* of duplicates, only one */
+            pairs[count++] = pair;
+        }
+    }
+    const char *meta = NULL;
+    return rf_meta_build(pairs, count, buffer, &meta, NULL) == 0 ? meta : NULL;
+}
+
+/* ---- known nodes ---- */
+
+static uint64_t hash_of(const struct rf_gossip_source *self, const char *name)
+{
+    return XXH3_64bits_withSeed(name, strlen(name), self->hash_seed);
+}
+
+static struct known_node *find_known(const struct rf_gossip_source *self, const char *name)
+{
+    struct rf_hash_table_link *link = rf_hash_table_find(&self->nodes, hash_of(self, name));
+    for (; link != NULL; link = rf_hash_table_next(link)) {
+        struct known_node *known = RF_CONTAINER(link, struct known_node, by_name);
+        if (strcmp(known->name, name) == 0) {
+            return known;
+        }
+    }
+    return NULL;
+}
+
+static void forget(struct rf_gossip_source *self, struct known_node *known)
+{
+    if (known != NULL) {
+        rf_hash_table_remove(&self->nodes, &known->by_name);
+        free(known);
+    }
+}
+
+static void forget_if_old(struct rf_hash_table_link *link, void *context)
+{
+    struct rf_gossip_source *self = context;
+    struct known_node *known = RF_CONTAINER(link, struct known_node, by_name);
+    if (known->generation != self->generation) {
+        forget(self, known);
+    }
+}
+
+/* Records a node that has a group, and completes its member. Returns 0 or -ENOMEM. */
+static int remember(struct rf_gossip_source *self, const struct rf_gossip_member *node,
+                    struct rf_source_member *member)
+{
+    char buffer[RF_META_TEXT_SIZE];
+    const char *meta = rf_gossip_source_meta(node, buffer);
+    struct known_node *known = malloc(sizeof(*known) + rf_text_size(node->name) +
+                                      rf_text_size(member->group) + rf_text_size(meta));
+    if (known == NULL || !rf_hash_table_reserve(&self->nodes)) {
+        free(known);
+        return -ENOMEM;
+    }
+    struct known_node *before = find_known(self, node->name);
+    if (before != NULL && !rf_address_equal(&before->address, &node->address)) {
+        member->reason = RF_REASON_REPLACED;
+    }
+    forget(self, before);
+    known->generation = self->generation;
+    known->address = node->address;
+    char *at = known->name;
+    (void)rf_text_put(&at, node->name);
+    known->group = rf_text_put(&at, member->group);
+    known->meta = rf_text_put(&at, meta);
+    rf_hash_table_insert(&self->nodes, &known->by_name, hash_of(self, node->name));
+    member->meta = known->meta;
+    return 0;
+}
+
+/* ---- events ---- */
 
 static void release_event(struct rf_gossip_source *self)
 {
@@ -40,6 +138,7 @@ static void release_event(struct rf_gossip_source *self)
     self->members = NULL;
     self->event = NULL;
     self->list = NULL;
+    self->is_event_pending = false;
 }
 
 /* Returns 0 or -ENOMEM. */
@@ -51,22 +150,54 @@ static int convert(struct rf_gossip_source *self, enum rf_source_event_kind kind
     if (self->members == NULL) {
         return -ENOMEM;
     }
+    self->generation += kind == RF_SOURCE_SNAPSHOT;
     for (size_t i = 0; i < nodes->count; i++) {
         self->members[i] = rf_gossip_source_member(&nodes->items[i]);
+        if (kind == RF_SOURCE_REMOVE || self->members[i].group == NULL) {
+            forget(self, find_known(self, nodes->items[i].name));
+        } else if (remember(self, &nodes->items[i], &self->members[i]) < 0) {
+            return -ENOMEM;
+        }
+    }
+    if (kind == RF_SOURCE_SNAPSHOT) {
+        rf_hash_table_visit(&self->nodes, forget_if_old, self);
     }
     *ret_event = (struct rf_source_event){kind, self->members, nodes->count};
     return 0;
 }
 
+/* If the event's node has changed or dropped its group, returns its removal from the old one. */
+static bool leaves_group(struct rf_gossip_source *self, struct rf_source_event *ret_event)
+{
+    if (self->event->kind != RF_GOSSIP_EVENT_MEMBER &&
+        self->event->kind != RF_GOSSIP_EVENT_REAPED) {
+        return false;
+    }
+    const struct rf_gossip_member *node = &self->event->members.items[0];
+    const struct known_node *known = find_known(self, node->name);
+    if (known == NULL || rf_text_is_equal(known->group, rf_gossip_member_tag(node, "group"))) {
+        return false;
+    }
+    self->single = (struct rf_source_member){.id = known->name, .group = known->group};
+    *ret_event = (struct rf_source_event){RF_SOURCE_REMOVE, &self->single, 1};
+    return true;
+}
+
 static int next(struct rf_source *source, struct rf_source_event *ret_event)
 {
     struct rf_gossip_source *self = self_of(source);
-    release_event(self);
-    self->event = rf_gossip_event_next(self->gossip);
-    if (self->event == NULL) {
-        return 0;
+    if (!self->is_event_pending) {
+        release_event(self);
+        self->event = rf_gossip_event_next(self->gossip);
+        if (self->event == NULL) {
+            return 0;
+        }
     }
-    self->freshness.stale_since_ns = self->event->isolated_ns;
+    self->is_event_pending = !self->is_event_pending && leaves_group(self, ret_event);
+    if (self->is_event_pending) {
+        return 1;
+    }
+    self->isolated_ns = self->event->isolated_ns;
 
     /* An event without members becomes an empty upsert. */
     enum rf_source_event_kind kind = RF_SOURCE_UPSERT;
@@ -78,7 +209,7 @@ static int next(struct rf_source *source, struct rf_source_event *ret_event)
         kind = RF_SOURCE_SNAPSHOT;
         break;
     case RF_GOSSIP_EVENT_JOINED:
-        self->freshness.is_synced = true;
+        self->is_synced = true;
         break;
     case RF_GOSSIP_EVENT_NAME_LOST:
         (void)kill(getpid(), RF_SIGNAL_NAME_LOST); /* a process may always signal itself */
@@ -99,9 +230,13 @@ static int snapshot(struct rf_source *source, struct rf_source_event *ret_event)
     return code < 0 ? code : convert(self, RF_SOURCE_SNAPSHOT, self->list, ret_event);
 }
 
-static struct rf_source_freshness freshness(const struct rf_source *source)
+static struct rf_freshness freshness(const struct rf_source *source)
 {
-    return self_of(source)->freshness;
+    const struct rf_gossip_source *self = self_of(source);
+    if (!self->is_synced) {
+        return rf_freshness_of(RF_CLUSTER_UNAVAILABLE);
+    }
+    return rf_freshness_of(self->isolated_ns != 0 ? RF_CLUSTER_STALE : RF_CLUSTER_CURRENT);
 }
 
 static void tick(struct rf_source *source)
@@ -113,6 +248,7 @@ static void tick(struct rf_source *source)
 void rf_gossip_source_init(struct rf_gossip_source *source)
 {
     memset(source, 0, sizeof(*source));
+    source->hash_seed = rf_random_seed();
     rf_gossip_metrics_init(&source->metrics);
 }
 
@@ -132,4 +268,7 @@ struct rf_source *rf_gossip_source_attach(struct rf_gossip_source *source, struc
 void rf_gossip_source_fini(struct rf_gossip_source *source)
 {
     release_event(source);
+    source->generation++;
+    rf_hash_table_visit(&source->nodes, forget_if_old, source);
+    rf_hash_table_fini(&source->nodes);
 }

@@ -7,6 +7,8 @@
 
 #include <signal.h>
 
+#include "core/base/hash_table.h"
+#include "core/value/meta.h"
 #include "gossip/gossip.h"
 #include "tools/registry/source/gossip_metrics.h"
 #include "tools/registry/source/source.h"
@@ -19,9 +21,16 @@ struct rf_gossip_source {
     struct rf_source source;
     struct rf_gossip_metrics metrics; /* refreshed once a second; any thread may read them */
 
+    /* As of the last event. Threads: the reconciler's. */
+    bool is_synced;       /* the initial members have been delivered; never reset */
+    uint64_t isolated_ns; /* as in struct rf_gossip_event */
+
     /* private */
     struct rf_gossip *gossip;
-    struct rf_source_freshness freshness;
+    struct rf_hash_table nodes; /* what was last reported of each node that has a group */
+    uint64_t hash_seed;
+    uint64_t generation;   /* counts snapshots */
+    bool is_event_pending; /* `event` is still to be returned, after the removal that it causes */
     struct rf_gossip_event *event; /* the last event borrows from one of these two */
     struct rf_gossip_members *list;
     struct rf_source_member *members; /* of the last event: &single, or allocated */
@@ -38,7 +47,11 @@ struct rf_source *rf_gossip_source_attach(struct rf_gossip_source *source,
 /* Call after the reconciler thread has stopped. Accepts a zeroed struct. */
 void rf_gossip_source_fini(struct rf_gossip_source *source);
 
-/* Maps a node's tags to a member, which borrows from `node`. */
+/* Maps a node's tags to a member, which borrows from `node`. It has no `meta`. */
 struct rf_source_member rf_gossip_source_member(const struct rf_gossip_member *node);
+
+/* Returns the node's unreserved tags as metadata in `buffer`, or NULL. Skips invalid pairs. */
+const char *rf_gossip_source_meta(const struct rf_gossip_member *node,
+                                  char buffer[RF_META_TEXT_SIZE]);
 
 #endif

@@ -18,6 +18,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "core/catalog/freshness.h"
 #include "core/value/member.h"
 
 /* A member as its source describes it. The strings are not validated; all but `id` may be NULL. */
@@ -32,11 +33,22 @@ struct rf_source_member {
     const char *hash_key;
     const char *placement;
     const char *default_placement; /* registries only */
+
+    /* As in struct rf_member. */
+    const char *meta;
+    const char *output; /* any bytes; the reconciler truncates and cleans it */
+    uint64_t instance;
+    uint32_t ttl_s;
+    enum rf_member_source source;
+    /* With since_ms 0 the reconciler derives both from the change that it sees. The source may then
+     * set RF_REASON_REPLACED, once, if it knows that another process has the name now. */
+    uint64_t since_ms;
+    enum rf_member_reason reason;
 };
 
 enum rf_source_event_kind {
     RF_SOURCE_UPSERT,   /* these members are new or have changed */
-    RF_SOURCE_REMOVE,   /* these members are gone; only `id` is read */
+    RF_SOURCE_REMOVE,   /* these members are gone; only `group` and `id` are read */
     RF_SOURCE_SNAPSHOT, /* all members of this source; replaces its earlier events */
 };
 
@@ -45,12 +57,6 @@ struct rf_source_event {
     enum rf_source_event_kind kind;
     const struct rf_source_member *members;
     size_t count;
-};
-
-/* How current a source's members are, as of the last event that `next` returned. */
-struct rf_source_freshness {
-    bool is_synced;          /* it has delivered its initial members; never reset */
-    uint64_t stale_since_ns; /* when it lost its upstream (rf_clock_boot_ns); 0: it is current */
 };
 
 /* Threads: the functions are called on the reconciler thread only. */
@@ -66,7 +72,13 @@ struct rf_source {
      * negative code the reconciler tries again later. */
     int (*snapshot)(struct rf_source *source, struct rf_source_event *ret_event);
 
-    struct rf_source_freshness (*freshness)(const struct rf_source *source);
+    /* Optional. Finds a member in any state, so that it can replace one of another source at once.
+     * *ret_member borrows from the source until its next call. */
+    bool (*find)(struct rf_source *source, const char *group, const char *id,
+                 struct rf_source_member *ret_member);
+
+    /* Optional. How current the members are, as of the last event that `next` returned. */
+    struct rf_freshness (*freshness)(const struct rf_source *source);
 
     /* Optional housekeeping. Called about once a second, after pending changes are published. */
     void (*tick)(struct rf_source *source);

@@ -265,7 +265,7 @@ static void begin(uint64_t key, double factor)
     loads[wanted]++;
     const struct rf_group *group = group_now();
     struct rf_member member = {0};
-    assert_true(rf_member_table_find(table, owner.id, &member));
+    assert_true(rf_member_table_find(table, "web", owner.id, &member));
     const double share = (double)member.replicas / (double)rf_ring_points_count(group->ring);
     assert_true((double)loads[wanted] <=
                 ceil(factor * (double)sum_of_loads() * share * (1 + 1e-12)));
@@ -298,7 +298,7 @@ static void change_members(struct rf_random *random)
     case 1: {
         char id[16];
         (void)snprintf(id, sizeof(id), "m%d", number);
-        (void)rf_member_table_remove(table, id);
+        (void)rf_member_table_remove(table, "web", id);
         break;
     }
     default:

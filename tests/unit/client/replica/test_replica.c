@@ -102,7 +102,7 @@ static void forget(struct server *server, int number)
 {
     char id[RF_NAME_SIZE_MAX + 1];
     id_of(number, id);
-    (void)rf_member_table_remove(server->table, id);
+    (void)rf_member_table_remove(server->table, "web", id);
 }
 
 /* ---- the connection ---- */
@@ -297,7 +297,7 @@ static void change_something(struct rf_random *random, struct server *server)
                                          : all_states < 4                  ? RF_MEMBER_FAILED
                                          : rf_random_below(random, 2) == 0 ? RF_MEMBER_LEFT
                                                                            : RF_MEMBER_FAILED;
-            const int code = rf_member_table_set_state(server->table, id, state, NULL);
+            const int code = rf_member_table_set_state(server->table, "web", id, state, NULL);
             assert_true(code >= 0 || code == -EINVAL); /* who drains has no weight to fail with */
         }
         break;

@@ -100,8 +100,8 @@ static void members_come_sorted_in_sorted_groups(void **state)
     assert_int_equal(first->in_ring_count, 4);
     assert_int_equal(put_alive("web", "bb"), 1);
     assert_int_equal(put_alive("web", "0"), 1);
-    assert_int_equal(rf_member_table_remove(table, "b"), 1);
-    assert_int_equal(rf_member_table_remove(table, "b"), 0);
+    assert_int_equal(rf_member_table_remove(table, "web", "b"), 1);
+    assert_int_equal(rf_member_table_remove(table, "web", "b"), 0);
     struct rf_catalog *second = commit();
     assert_string_equal(show(second, text, sizeof(text)), "db: y(leaving) z; web: 0 a bb c(left)");
     assert_string_equal(show(first, text, sizeof(text)), "db: y(leaving) z; web: a b c(left)");
@@ -205,12 +205,12 @@ static void nothing_changed_makes_no_catalog(void **state)
     assert_int_equal(put_alive("web", "a"), 1);
     struct rf_catalog *first = commit();
     assert_int_equal(put_alive("web", "a"), 0);
-    assert_int_equal(rf_member_table_remove(table, "nobody"), 0);
+    assert_int_equal(rf_member_table_remove(table, "web", "nobody"), 0);
     assert_nothing_to_commit();
     rf_catalog_free(first);
 }
 
-static void a_member_that_moves_is_in_one_group_only(void **state)
+static void one_id_may_be_in_several_groups(void **state)
 {
     (void)state;
     char text[200];
@@ -219,13 +219,15 @@ static void a_member_that_moves_is_in_one_group_only(void **state)
     struct rf_catalog *first = commit();
     assert_int_equal(put_alive("db", "a"), 1);
     struct rf_catalog *second = commit();
-    assert_string_equal(show(second, text, sizeof(text)), "db: a; web: b");
+    assert_string_equal(show(second, text, sizeof(text)), "db: a; web: a b");
+    assert_int_equal(rf_member_table_remove(table, "web", "a"), 1);
+    assert_int_equal(rf_member_table_remove(table, "web", "b"), 1);
     assert_int_equal(put_alive("db", "b"), 1);
     struct rf_catalog *third = commit();
     assert_string_equal(show(third, text, sizeof(text)), "db: a b");
     assert_null(group_of(third, "web"));
-    assert_int_equal(put_alive("x", "a"), 1); /* there and back before a commit */
-    assert_int_equal(put_alive("db", "a"), 1);
+    assert_int_equal(put_alive("x", "a"), 1); /* added and removed before a commit */
+    assert_int_equal(rf_member_table_remove(table, "x", "a"), 1);
     struct rf_catalog *fourth = commit();
     assert_string_equal(show(fourth, text, sizeof(text)), "db: a b");
     assert_int_equal(fourth->digest, third->digest);
@@ -328,7 +330,7 @@ int main(void)
         MEMBER_TABLE_TEST(an_address_change_keeps_the_ring_but_not_version_and_digest),
         MEMBER_TABLE_TEST(leaving_keeps_ring_and_digest_left_and_failed_do_not),
         MEMBER_TABLE_TEST(nothing_changed_makes_no_catalog),
-        MEMBER_TABLE_TEST(a_member_that_moves_is_in_one_group_only),
+        MEMBER_TABLE_TEST(one_id_may_be_in_several_groups),
         MEMBER_TABLE_TEST(sweep_forgets_who_was_not_named_since_the_mark),
         MEMBER_TABLE_TEST(group_names_are_found_by_size_not_by_nul),
         MEMBER_TABLE_TEST(group_names_cannot_be_picked_for_one_bucket),

@@ -72,10 +72,10 @@ static void change_something(struct rf_member_table *changed, struct rf_random *
     char id[16];
     (void)snprintf(id, sizeof(id), "m%u", (unsigned)rf_random_below(random, IDS));
     if (rf_random_below(random, 3) == 0) {
-        (void)rf_member_table_remove(changed, id);
+        (void)rf_member_table_remove(changed, "web", id);
         return;
     }
-    /* Sometimes in another group, which is as good as gone for the one that is looked at. */
+    /* Sometimes in another group, which must not affect the one that is looked at. */
     const struct rf_member member = {
         .id = id,
         .group = rf_random_below(random, 8) == 0 ? "db" : "web",
@@ -143,8 +143,9 @@ static struct rf_large_group *end_and_take(struct rf_large_group *large)
 static void assert_equal_catalogs(struct rf_member_table *a, struct rf_member_table *b)
 {
     struct rf_catalog *catalogs[2] = {NULL, NULL};
-    (void)rf_member_table_set_cluster_state(a, RF_CLUSTER_ISOLATED); /* so that there is one */
-    (void)rf_member_table_set_cluster_state(b, RF_CLUSTER_ISOLATED);
+    (void)rf_member_table_set_freshness(
+        a, rf_freshness_of(RF_CLUSTER_STALE)); /* so that there is one */
+    (void)rf_member_table_set_freshness(b, rf_freshness_of(RF_CLUSTER_STALE));
     assert_int_equal(rf_member_table_commit(a, &catalogs[0], NULL), 0);
     assert_int_equal(rf_member_table_commit(b, &catalogs[1], NULL), 0);
     assert_int_equal(catalogs[0]->digest, catalogs[1]->digest);
@@ -203,8 +204,8 @@ static void groups_that_are_made_apart_change_as_others_do(void **state)
                 rf_catalog_free(catalog);
             } while (large != NULL);
             assert_equal_catalogs(table, plain);
-            (void)rf_member_table_set_cluster_state(table, RF_CLUSTER_CONNECTED);
-            (void)rf_member_table_set_cluster_state(plain, RF_CLUSTER_CONNECTED);
+            (void)rf_member_table_set_freshness(table, rf_freshness_of(RF_CLUSTER_CURRENT));
+            (void)rf_member_table_set_freshness(plain, rf_freshness_of(RF_CLUSTER_CURRENT));
         }
     }
     assert_true(usable > STEPS);
@@ -310,7 +311,7 @@ static void a_group_remembers_so_many_tombstones_and_no_more(void **state)
         rf_catalog_free(catalog);
         put("goes");
         rf_catalog_free(commit());
-        assert_int_equal(rf_member_table_remove(table, "goes"), 1);
+        assert_int_equal(rf_member_table_remove(table, "web", "goes"), 1);
         catalog = commit();
         const struct rf_group *group = rf_catalog_group(catalog, "web", 3);
         bool is_full = i >= RF_TOMBSTONES_MAX;
@@ -332,7 +333,7 @@ static void more_removals_at_once_than_fit_leave_nothing_to_go_on_from(void **st
     rf_catalog_free(commit());
     for (int i = 0; i < RF_TOMBSTONES_MAX + 1; i++) {
         (void)snprintf(id, sizeof(id), "m%d", i);
-        assert_int_equal(rf_member_table_remove(table, id), 1);
+        assert_int_equal(rf_member_table_remove(table, "web", id), 1);
     }
     struct rf_catalog *catalog = commit();
     assert_int_equal(rf_catalog_group(catalog, "web", 3)->since, 2);
@@ -344,7 +345,7 @@ static void a_group_that_came_back_has_no_past(void **state)
     (void)state;
     put("a");
     rf_catalog_free(commit());
-    assert_int_equal(rf_member_table_remove(table, "a"), 1);
+    assert_int_equal(rf_member_table_remove(table, "web", "a"), 1);
     rf_catalog_free(commit());
     put("b");
     struct rf_catalog *catalog = commit();

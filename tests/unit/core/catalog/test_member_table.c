@@ -63,7 +63,7 @@ static void model_put(struct model *model, struct rf_member_table *table, struct
 {
     struct model_member *member = &model->members[rf_random_below(random, IDS_COUNT)];
     struct model_member next = *member;
-    if (!member->is_there || rf_random_below(random, 4) == 0) {
+    if (!member->is_there) {
         next.group = (int)rf_random_below(random, GROUPS_COUNT);
     }
     if (!member->is_there || rf_random_below(random, 2) == 0) {
@@ -81,9 +81,6 @@ static void model_put(struct model *model, struct rf_member_table *table, struct
     const struct rf_member wanted = member_of(&next);
     assert_int_equal(rf_member_table_put(table, &wanted, NULL), !is_equal);
     if (!is_equal) {
-        if (member->is_there) {
-            touch(model, member->group);
-        }
         touch(model, next.group);
     }
     *member = next;
@@ -99,7 +96,8 @@ static void model_remove(struct model *model, struct rf_member_table *table,
                          struct rf_random *random)
 {
     struct model_member *member = &model->members[rf_random_below(random, IDS_COUNT)];
-    assert_int_equal(rf_member_table_remove(table, member->id), member->is_there);
+    assert_int_equal(rf_member_table_remove(table, group_names[member->group], member->id),
+                     member->is_there);
     if (member->is_there) {
         model_forget(model, member);
     }
@@ -291,7 +289,7 @@ static struct rf_catalog *arrive(struct rf_random *random)
             rf_catalog_free(catalog);
         }
         (void)snprintf(id, sizeof(id), "%u", extra);
-        assert_int_equal(rf_member_table_remove(table, id), 1);
+        assert_int_equal(rf_member_table_remove(table, "web", id), 1);
     }
     for (uint32_t i = 0; i < COUNT; i++) {
         put_number(table, i, "10.0.0.1:80");
@@ -415,11 +413,12 @@ static void the_member_after_the_last_is_refused(void **state)
     put_many(table, "web", 0, RF_MEMBERS_MAX, 1, RF_MEMBER_LEFT);
     assert_int_equal(put(table, "web", "x", 1, RF_MEMBER_LEFT, &err), RF_ELIMIT);
     assert_string_equal(err.text, "member 'x': the limit of 262144 members is reached");
-    assert_int_equal(put(table, "db", "0", 1, RF_MEMBER_ALIVE, NULL), 1); /* known: may change */
+    assert_int_equal(put(table, "web", "0", 1, RF_MEMBER_ALIVE, NULL), 1); /* known: may change */
+    assert_int_equal(put(table, "db", "0", 1, RF_MEMBER_ALIVE, NULL), RF_ELIMIT);
     assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
     assert_int_equal(catalog->members_count, RF_MEMBERS_MAX);
     rf_catalog_free(catalog);
-    assert_int_equal(rf_member_table_remove(table, "1"), 1);
+    assert_int_equal(rf_member_table_remove(table, "web", "1"), 1);
     assert_int_equal(put(table, "web", "x", 1, RF_MEMBER_LEFT, NULL), 1);
     rf_member_table_free(table);
 }
@@ -442,12 +441,13 @@ static void the_group_after_the_last_is_refused(void **state)
     assert_int_equal(catalog->groups_count, RF_GROUPS_MAX);
     rf_catalog_check(catalog);
     rf_catalog_free(catalog);
-    assert_int_equal(put(table, "more", "9", 1, RF_MEMBER_ALIVE, NULL), 1); /* leaves g9 empty */
+    assert_int_equal(rf_member_table_remove(table, "g9", "9"), 1);
+    assert_int_equal(put(table, "more", "9", 1, RF_MEMBER_ALIVE, NULL), 1);
     assert_int_equal(put(table, "still", "x", 1, RF_MEMBER_ALIVE, NULL), RF_ELIMIT);
     for (uint32_t i = 0; i < RF_GROUPS_MAX; i += 2) { /* many groups end at once */
-        char id[16];
-        (void)snprintf(id, sizeof(id), "%u", i);
-        assert_int_equal(rf_member_table_remove(table, id), 1);
+        char name[16];
+        (void)snprintf(name, sizeof(name), "g%u", i);
+        assert_int_equal(rf_member_table_remove(table, name, name + 1), 1);
     }
     assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
     assert_int_equal(catalog->groups_count, RF_GROUPS_MAX / 2);

@@ -83,9 +83,9 @@ static uint64_t run_scenario(void)
     struct rf_catalog *first = commit_again(table, &versions_count);
     put_again(table, "g1", 1, 1 + 1 % 3, "h:2"); /* address only */
     put_again(table, "g2", 2, 9, "h:1");         /* weight */
-    put_again(table, "g3", 4, 1, "h:1");         /* moves */
+    put_again(table, "g3", 4, 1, "h:1");         /* an id of another group */
     put_again(table, "new", 1000, 5, "h:1");     /* new group */
-    assert_int_equal(rf_member_table_remove(table, "5"), 1);
+    assert_int_equal(rf_member_table_remove(table, "g5", "5"), 1);
     struct rf_catalog *second = commit_again(table, &versions_count);
     assert_true(second->digest != first->digest);
     assert_int_equal(second->version, versions_count);
@@ -176,7 +176,7 @@ static void a_group_without_memory_does_not_keep_others_from_changing(void **sta
     failing_alloc_in = 0;
     rf_catalog_check(catalogs[3]);
     assert_null(group_in(catalogs[3], "0"));
-    assert_int_equal(rf_member_table_remove(table, "z"), 1);
+    assert_int_equal(rf_member_table_remove(table, "0", "z"), 1);
     struct rf_catalog *none = NULL;
     assert_int_equal(rf_member_table_commit(table, &none, NULL), 0);
     if (none != NULL) {

@@ -165,7 +165,7 @@ static void change(struct rf_random *random, size_t i, const char *spec)
     const uint64_t what = i == 0 ? 3 : rf_random_below(random, 9);
     if (what == 0) {
         oracle[i].id = NULL;
-        (void)rf_member_table_remove(table, ids[i]);
+        (void)rf_member_table_remove(table, "web", ids[i]);
         return;
     }
     struct rf_member *member = &oracle[i];
@@ -237,13 +237,13 @@ static void most_living_members_decide_and_then_the_smaller_name(void **state)
     assert_vote("v1", 1);
     assert_int_equal(put("d", "ketama:md5", 0), 1);
     assert_vote("ketama", 2);
-    assert_int_equal(rf_member_table_set_state(table, "b", RF_MEMBER_DRAINING, NULL), 1);
+    assert_int_equal(rf_member_table_set_state(table, "web", "b", RF_MEMBER_DRAINING, NULL), 1);
     struct rf_member unhealthy;
-    assert_true(rf_member_table_find(table, "d", &unhealthy));
+    assert_true(rf_member_table_find(table, "web", "d", &unhealthy));
     unhealthy.is_unhealthy = true;
     assert_int_equal(rf_member_table_put(table, &unhealthy, NULL), 1);
     assert_vote("ketama", 2);
-    assert_int_equal(rf_member_table_set_state(table, "b", RF_MEMBER_FAILED, NULL), 1);
+    assert_int_equal(rf_member_table_set_state(table, "web", "b", RF_MEMBER_FAILED, NULL), 1);
     assert_vote("v1", 1);
     assert_int_equal(put("a", "v9", 0), -EINVAL);
 }
@@ -276,7 +276,7 @@ static void light_member_has_no_slot_until_the_heavy_one_goes(void **state)
         assert_int_equal(commit()->in_ring_count, 2);
         assert_int_equal(rf_ring_members_count(commit()->ring), 1);
         assert_true(commit()->shares[0] == 0);
-        assert_int_equal(rf_member_table_remove(table, "b"), 1);
+        assert_int_equal(rf_member_table_remove(table, "web", "b"), 1);
         assert_vote("ketama", 0);
         assert_true(commit()->shares[0] == 1);
     }

@@ -101,7 +101,7 @@ static void join(const char *group, const char *id)
 
 static void set_cluster_state(enum rf_cluster_state cluster_state)
 {
-    assert_true(rf_member_table_set_cluster_state(table, cluster_state));
+    assert_true(rf_member_table_set_freshness(table, rf_freshness_of(cluster_state)));
     publish();
 }
 
@@ -184,14 +184,14 @@ static void each_route_says_how_far_the_registry_can_be_trusted(void **state)
         {"/members?group=web", "/members?group=new"},
         {"/v1/sd/prometheus?group=web", "/v1/sd/prometheus?group=new"},
     };
-    for (int cluster_state = RF_CLUSTER_JOINING; cluster_state <= RF_CLUSTER_UNAVAILABLE;
+    for (int cluster_state = RF_CLUSTER_ALONE; cluster_state <= RF_CLUSTER_UNAVAILABLE;
          cluster_state++) {
         set_cluster_state(cluster_state);
         for (size_t i = 0; i < sizeof(routes) / sizeof(routes[0]); i++) {
             assert_has(get(routes[i][0]),
                        cluster_state == RF_CLUSTER_UNAVAILABLE ? " 503 " : " 200 ");
             assert_int_equal(strstr(heard, "\r\nregfast-stale: 1\r\n") != NULL,
-                             cluster_state == RF_CLUSTER_ISOLATED);
+                             cluster_state == RF_CLUSTER_STALE);
             assert_has(get(routes[i][1]), " 503 ");
             assert_null(strstr(heard, "ETag"));
         }
@@ -205,7 +205,7 @@ static void each_route_says_how_far_the_registry_can_be_trusted(void **state)
 static void a_registry_alone_is_ready_after_a_minute_if_services_have_joined(void **state)
 {
     (void)state;
-    set_cluster_state(RF_CLUSTER_JOINING);
+    set_cluster_state(RF_CLUSTER_ALONE);
     after(58);
     assert_has(get("/readyz"), "has not joined the cluster");
     after(1);
@@ -216,7 +216,7 @@ static void a_registry_alone_is_ready_after_a_minute_if_services_have_joined(voi
     assert_has(get("/readyz"), "is starting");
     join(RF_REGISTRY_GROUP, "n");
     assert_has(get("/readyz"), "has not joined the cluster");
-    set_cluster_state(RF_CLUSTER_CONNECTED);
+    set_cluster_state(RF_CLUSTER_CURRENT);
     assert_has(get("/readyz"), " 200 ");
     info.is_leaving = true;
     assert_has(get("/readyz"), "is leaving");
@@ -276,7 +276,7 @@ static void a_stream_goes_on_after_a_break_and_tells_when_it_is_stale(void **sta
     assert_has(
         get_with("/v1/groups/web?since=" INSTANCE "-1", EVENTS "Last-Event-ID: " INSTANCE "-2\r\n"),
         "\"members\":[{\"id\":\"web-5\"");
-    set_cluster_state(RF_CLUSTER_ISOLATED);
+    set_cluster_state(RF_CLUSTER_STALE);
     assert_has(after(5), "\"snapshot\":false,\"stale\":true,\"removed\":[],\"members\":[]}");
     set_cluster_state(RF_CLUSTER_UNAVAILABLE);
     assert_string_equal(after(5), "0\r\n\r\n");
@@ -350,7 +350,7 @@ static void shares_are_what_keys_find_also_in_a_large_group(void **state)
 {
     (void)state;
     rf_member_table_set_large(table, 100);
-    assert_int_equal(rf_member_table_set_state(table, "web-1", RF_MEMBER_FAILED, NULL), 1);
+    assert_int_equal(rf_member_table_set_state(table, "web", "web-1", RF_MEMBER_FAILED, NULL), 1);
     join("web", "web-0");
     struct rf_large_group *large = rf_large_group_take(table);
     rf_large_group_build(large);

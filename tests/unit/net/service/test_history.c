@@ -75,11 +75,12 @@ static void each_kind_of_change_is_found(void **state)
     assert_string_equal(commit(), "web/b alive 1 > alive 2;");
     put("web", "b", "h:2", 2);
     assert_string_equal(commit(), "web/b alive 2 > alive 2;");
-    assert_int_equal(rf_member_table_set_state(table, "c", RF_MEMBER_FAILED, NULL), 1);
+    assert_int_equal(rf_member_table_set_state(table, "web", "c", RF_MEMBER_FAILED, NULL), 1);
     assert_string_equal(commit(), "web/c alive 1 > failed 1;");
-    assert_int_equal(rf_member_table_remove(table, "a") + rf_member_table_remove(table, "c"), 2);
+    assert_int_equal(
+        rf_member_table_remove(table, "web", "a") + rf_member_table_remove(table, "web", "c"), 2);
     assert_string_equal(commit(), "web/c failed 1 > - 0;web/a alive 1 > - 0;");
-    assert_true(rf_member_table_set_cluster_state(table, RF_CLUSTER_ISOLATED));
+    assert_true(rf_member_table_set_freshness(table, rf_freshness_of(RF_CLUSTER_STALE)));
     assert_string_equal(commit(), "");
 }
 

@@ -25,15 +25,15 @@ static void results_follow_the_cluster_state(void **state)
 {
     (void)state;
     static const char *const rows[][3] = {
-        [RF_CLUSTER_CONNECTED] = {"ok", "not_found", "ok"},
-        [RF_CLUSTER_JOINING] = {"ok", "unavailable", "stale"},
-        [RF_CLUSTER_ISOLATED] = {"stale", "unavailable", "stale"},
+        [RF_CLUSTER_CURRENT] = {"ok", "not_found", "ok"},
+        [RF_CLUSTER_ALONE] = {"ok", "not_found", "ok"},
+        [RF_CLUSTER_STALE] = {"stale", "unavailable", "stale"},
         [RF_CLUSTER_UNAVAILABLE] = {"unavailable", "unavailable", "unavailable"},
     };
     struct rf_member_table *table = sample_member_table();
     struct rf_catalog *catalog = sample_commit(table);
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
-        catalog->cluster_state = (enum rf_cluster_state)i;
+        catalog->freshness = rf_freshness_of((enum rf_cluster_state)i);
         assert_string_equal(find(catalog, "web", RF_NEED_OWNER), rows[i][0]);
         assert_string_equal(find(catalog, "gone", RF_NEED_MEMBERS), rows[i][0]);
         assert_string_equal(find(catalog, "gone", RF_NEED_OWNER), rows[i][1]);

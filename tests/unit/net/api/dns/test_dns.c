@@ -270,9 +270,9 @@ static void a_registry_that_cannot_know_denies_no_group(void **state)
     EXPECT("web.regfast", a, "SERVFAIL");
     add("web", "10.0.0.1:80");
     put("gone", "10.0.0.2:80", 10, RF_MEMBER_FAILED);
-    for (enum rf_cluster_state cluster_state = RF_CLUSTER_JOINING;
+    for (enum rf_cluster_state cluster_state = RF_CLUSTER_ALONE;
          cluster_state <= RF_CLUSTER_UNAVAILABLE; cluster_state++) {
-        rf_member_table_set_cluster_state(table, cluster_state);
+        rf_member_table_set_freshness(table, rf_freshness_of(cluster_state));
         EXPECT("web.regfast", a,
                cluster_state == RF_CLUSTER_UNAVAILABLE ? "SERVFAIL" : "OK; 10.0.0.1");
         EXPECT("db.regfast", a, "SERVFAIL");

@@ -341,16 +341,16 @@ static void binary_match_without_an_owner_is_not_found(void **state)
 static void binary_answers_say_how_well_the_registry_hears_the_others(void **state)
 {
     (void)state;
-    static const enum rf_cluster_state cluster_states[] = {RF_CLUSTER_JOINING, RF_CLUSTER_ISOLATED,
+    static const enum rf_cluster_state cluster_states[] = {RF_CLUSTER_ALONE, RF_CLUSTER_STALE,
                                                            RF_CLUSTER_UNAVAILABLE};
     stream_start();
     add_everything();
     converse(&other_replies, stream.data, stream.size, stream.size, REPLIES_SIZE);
     for (size_t i = 0; i < sizeof(cluster_states) / sizeof(cluster_states[0]); i++) {
         const enum rf_cluster_state cluster_state = cluster_states[i];
-        catalog->cluster_state = cluster_state;
+        catalog->freshness = rf_freshness_of(cluster_state);
         converse_whole();
-        catalog->cluster_state = RF_CLUSTER_CONNECTED;
+        catalog->freshness = rf_freshness_of(RF_CLUSTER_CURRENT);
         for (size_t good_at = 0; good_at < other_replies.size;) {
             const struct rf_wire_header good = rf_wire_header_load(other_replies.data + good_at);
             uint8_t status = good.status;
@@ -360,7 +360,7 @@ static void binary_answers_say_how_well_the_registry_hears_the_others(void **sta
                        (cluster_state == RF_CLUSTER_UNAVAILABLE && good.status == RF_WIRE_OK &&
                         good.op != RF_WIRE_INFO)) {
                 status = RF_WIRE_UNAVAILABLE;
-            } else if ((cluster_state == RF_CLUSTER_ISOLATED || good.op == RF_WIRE_GROUPS) &&
+            } else if ((cluster_state == RF_CLUSTER_STALE || good.op == RF_WIRE_GROUPS) &&
                        good.status == RF_WIRE_OK && good.op != RF_WIRE_INFO) {
                 status = RF_WIRE_STALE;
             }

@@ -89,7 +89,7 @@ static void forget(int number)
 {
     char id[ID_SIZE + 1];
     id_of(number, id);
-    (void)rf_member_table_remove(table, id);
+    (void)rf_member_table_remove(table, "web", id);
 }
 
 static void commit(void)

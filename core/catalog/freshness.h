@@ -1,0 +1,73 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * freshness.h - how far a registry can vouch for its catalog.
+ *
+ * A registry knows all leases of a group only after it has listened for the group's longest TTL,
+ * so the state is per group. docs/internals/leases.md has the rules.
+ */
+#ifndef RF_CORE_CATALOG_FRESHNESS_H
+#define RF_CORE_CATALOG_FRESHNESS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* From best to worst. */
+enum rf_cluster_state {
+    RF_CLUSTER_CURRENT,     /* has heard a majority of the registries for long enough */
+    RF_CLUSTER_ALONE,       /* has no majority, but has heard its members for long enough */
+    RF_CLUSTER_STALE,       /* may miss members, or list dead ones */
+    RF_CLUSTER_UNAVAILABLE, /* knows too little to answer lookups */
+};
+
+enum { RF_CLUSTER_STATES_COUNT = RF_CLUSTER_UNAVAILABLE + 1 };
+
+/* The range of a group's waiting time, in seconds. */
+enum { RF_WAIT_S_MIN = 3, RF_WAIT_S_MAX = 60 };
+
+struct rf_freshness {
+    uint8_t current_s;    /* groups that wait at most this long are current; 0..RF_WAIT_S_MAX */
+    uint8_t alone_s;      /* likewise alone, unless they are current */
+    bool is_unavailable;  /* the other groups are unavailable, rather than stale */
+    bool may_lack_groups; /* an unknown group may have leases that were not renewed here yet */
+};
+
+/* "current", "alone", "stale" or "unavailable". */
+const char *rf_cluster_state_name(enum rf_cluster_state cluster_state);
+
+/* The waiting time of a group whose longest TTL is `ttl_s`; 0 stands for no leases. */
+static inline uint8_t rf_freshness_wait_s(uint32_t ttl_s)
+{
+    if (ttl_s < RF_WAIT_S_MIN) {
+        return RF_WAIT_S_MIN;
+    }
+    return ttl_s > RF_WAIT_S_MAX ? RF_WAIT_S_MAX : (uint8_t)ttl_s;
+}
+
+/* The state of a group with this waiting time. RF_WAIT_S_MIN gives the registry's own state. */
+static inline enum rf_cluster_state rf_freshness_state(struct rf_freshness freshness,
+                                                       uint8_t wait_s)
+{
+    if (wait_s <= freshness.current_s) {
+        return RF_CLUSTER_CURRENT;
+    }
+    if (wait_s <= freshness.alone_s) {
+        return RF_CLUSTER_ALONE;
+    }
+    return freshness.is_unavailable ? RF_CLUSTER_UNAVAILABLE : RF_CLUSTER_STALE;
+}
+
+/* The freshness that gives every group this state. */
+static inline struct rf_freshness rf_freshness_of(enum rf_cluster_state state)
+{
+    return (struct rf_freshness){.current_s = state == RF_CLUSTER_CURRENT ? RF_WAIT_S_MAX : 0,
+                                 .alone_s = state == RF_CLUSTER_ALONE ? RF_WAIT_S_MAX : 0,
+                                 .is_unavailable = state == RF_CLUSTER_UNAVAILABLE};
+}
+
+static inline bool rf_freshness_is_equal(struct rf_freshness a, struct rf_freshness b)
+{
+    return a.current_s == b.current_s && a.alone_s == b.alone_s &&
+           a.is_unavailable == b.is_unavailable && a.may_lack_groups == b.may_lack_groups;
+}
+
+#endif
