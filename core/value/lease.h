@@ -2,7 +2,8 @@
  *
  * lease.h - a request to register, renew or deregister a member by lease, and its result.
  *
- * The APIs create requests, and the lease table executes them. docs/internals/leases.md has the rules.
+ * The APIs create requests, and the lease table executes them. docs/internals/leases.md has the
+ * rules.
  */
 #ifndef RF_CORE_VALUE_LEASE_H
 #define RF_CORE_VALUE_LEASE_H
@@ -38,6 +39,8 @@ struct rf_lease_request {
     const char *placement;  /* optional */
     const char *hash_key;   /* optional */
     const char *meta;       /* optional; see core/value/meta.h */
+    const char *output;     /* optional; of the client's own check, if `is_unhealthy` */
+    bool is_unhealthy;      /* the client's own check fails */
     bool has_weight;
     uint32_t weight;        /* 0..RF_REPLICAS_MAX; 0 drains */
     uint32_t ttl_s;         /* 1..RF_LEASE_TTL_S_MAX */

@@ -14,7 +14,9 @@ size_t rf_api_answer(struct rf_rpc *call, const struct rf_service_context *conte
     struct rf_rpc_reply *reply = &call->reply;
     const unsigned status_before = reply->status;
     call->wake_ns = 0;
-    if (request->head.has_failed) {
+    if (call->resume != NULL) {
+        call->resume(call, context);
+    } else if (request->head.has_failed) {
         rf_rpc_fail_memory(call);
     } else if (request->content == RF_CONTENT_GRPC || request->content == RF_CONTENT_PROTO) {
         rf_grpc_answer(call, context);
@@ -40,8 +42,8 @@ size_t rf_api_answer(struct rf_rpc *call, const struct rf_service_context *conte
         reply->version = (struct rf_version){0};
     }
     reply->is_complete |= request->is_complete && call->wake_ns == 0;
-    if (reply->is_complete) {
-        RF_ASSERT(reply->status != 0);
+    RF_ASSERT(!reply->is_complete || reply->status != 0);
+    if (reply->is_complete || call->resume != NULL) {
         rf_writer_clear(&request->head);
         request->target_offset = request->target_size = 0;
         rf_writer_clear(&request->body);

@@ -30,6 +30,9 @@ static const struct {
     [RF_CODE_NOT_FOUND] = {404, RF_GRPC_NOT_FOUND, "not_found"},
     [RF_CODE_ALREADY_EXISTS] = {409, RF_GRPC_ALREADY_EXISTS, "already_exists"},
     [RF_CODE_PERMISSION_DENIED] = {403, RF_GRPC_PERMISSION_DENIED, "permission_denied"},
+    [RF_CODE_UNCONFIRMED] = {503, RF_GRPC_UNAVAILABLE, "unavailable"}, /* if it ends a stream */
+    [RF_CODE_SUPERSEDED] = {409, RF_GRPC_ABORTED, "aborted"},
+    [RF_CODE_DELETED] = {410, RF_GRPC_FAILED_PRECONDITION, "failed_precondition"},
     [RF_CODE_TOO_LARGE] = {413, RF_GRPC_RESOURCE_EXHAUSTED, "resource_exhausted"},
     [RF_CODE_RESOURCE_EXHAUSTED] = {429, RF_GRPC_RESOURCE_EXHAUSTED, "resource_exhausted"},
     [RF_CODE_FAILED_PRECONDITION] = {409, RF_GRPC_FAILED_PRECONDITION, "failed_precondition"},
@@ -43,6 +46,7 @@ static const struct status {
     const char *reason;
 } statuses[] = {
     {200, RF_CODE_OK, "OK"},
+    {202, RF_CODE_UNCONFIRMED, "Accepted"},
     {304, RF_CODE_OK, "Not Modified"},
     {400, RF_CODE_INVALID_ARGUMENT, "Bad Request"},
     {403, RF_CODE_PERMISSION_DENIED, "Forbidden"},
@@ -50,6 +54,7 @@ static const struct status {
     {405, RF_CODE_UNIMPLEMENTED, "Method Not Allowed"},
     {408, RF_CODE_DEADLINE_EXCEEDED, "Request Timeout"},
     {409, RF_CODE_ALREADY_EXISTS, "Conflict"},
+    {410, RF_CODE_DELETED, "Gone"},
     {413, RF_CODE_TOO_LARGE, "Content Too Large"},
     {414, RF_CODE_TOO_LARGE, "URI Too Long"},
     {415, RF_CODE_UNIMPLEMENTED, "Unsupported Media Type"},
@@ -249,6 +254,13 @@ struct rf_writer *rf_rpc_reply(struct rf_rpc *call, unsigned status, const char 
     call->reply.status = status;
     call->reply.type = type;
     return &call->reply.body;
+}
+
+struct rf_writer *rf_rpc_reply_events(struct rf_rpc *call)
+{
+    rf_rpc_set_reply_header(call, "Cache-Control", "no-cache");
+    rf_rpc_set_reply_header(call, "X-Accel-Buffering", "no"); /* nginx would buffer */
+    return rf_rpc_reply(call, 200, "text/event-stream");
 }
 
 void rf_rpc_set_reply_header(struct rf_rpc *call, const char *name, const char *value)

@@ -53,6 +53,7 @@ enum rf_grpc_code {
     RF_GRPC_PERMISSION_DENIED = 7,
     RF_GRPC_RESOURCE_EXHAUSTED = 8,
     RF_GRPC_FAILED_PRECONDITION = 9,
+    RF_GRPC_ABORTED = 10,
     RF_GRPC_UNIMPLEMENTED = 12,
     RF_GRPC_INTERNAL = 13,
     RF_GRPC_UNAVAILABLE = 14,
@@ -91,10 +92,13 @@ struct rf_rpc {
     struct rf_rpc_request request;
     struct rf_rpc_reply reply;
     enum rf_method method; /* set by the router, for metrics */
-    bool is_woken;         /* request data has arrived, or the watched group has changed */
+    bool is_woken;         /* by request data, a change of the watched group, or a write */
+    bool is_cancelled;     /* the client has reset the stream */
     uint64_t wake_ns;      /* when the call is due again; 0: no timer */
     void *state;           /* the handler's: see rf_rpc_state */
     void (*state_fini)(void *state);
+    /* If a handler sets it, it runs from then on instead, and the request's buffers are freed. */
+    void (*resume)(struct rf_rpc *call, const struct rf_service_context *context);
     struct rf_watch *watch; /* NULL: the call waits for no group */
     struct rf_watcher *watcher;
     struct rf_watches *watches;
@@ -173,6 +177,9 @@ void *rf_rpc_state(struct rf_rpc *call, size_t size, void (*fini)(void *state));
 
 /* Begins the reply, and returns the writer for its body. */
 struct rf_writer *rf_rpc_reply(struct rf_rpc *call, unsigned status, const char *type);
+
+/* Begins or continues a stream of server-sent events. */
+struct rf_writer *rf_rpc_reply_events(struct rf_rpc *call);
 
 /* Adds or replaces a header, before the reply is sent. Both strings are static. */
 void rf_rpc_set_reply_header(struct rf_rpc *call, const char *name, const char *value);

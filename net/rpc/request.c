@@ -101,7 +101,8 @@ struct rf_slice rf_request_param(const struct rf_request *request, const char *n
     return value;
 }
 
-struct rf_slice rf_request_query(const struct rf_request *request, const char *name)
+/* `data` is NULL if there is no such parameter. */
+static struct rf_slice find_query(const struct rf_request *request, const char *name)
 {
     for (struct rf_slice rest = request->query; rest.size > 0;) {
         struct rf_slice found;
@@ -111,7 +112,18 @@ struct rf_slice rf_request_query(const struct rf_request *request, const char *n
             return value;
         }
     }
-    return rf_slice_text("");
+    return (struct rf_slice){0};
+}
+
+struct rf_slice rf_request_query(const struct rf_request *request, const char *name)
+{
+    const struct rf_slice value = find_query(request, name);
+    return value.data == NULL ? rf_slice_text("") : value;
+}
+
+bool rf_request_has_query(const struct rf_request *request, const char *name)
+{
+    return find_query(request, name).data != NULL;
 }
 
 /* jansson needs about 200 bytes and 100 ns per value, and a value can be as short as 2 bytes. */
@@ -145,11 +157,4 @@ json_t *rf_request_json(const struct rf_request *request, size_t flags, const ch
                 example, json == NULL ? error.text : "it is an array");
     json_decref(json);
     return NULL;
-}
-
-struct rf_writer *rf_request_reply_events(const struct rf_request *request)
-{
-    rf_rpc_set_reply_header(request->call, "Cache-Control", "no-cache");
-    rf_rpc_set_reply_header(request->call, "X-Accel-Buffering", "no"); /* nginx would buffer */
-    return rf_rpc_reply(request->call, 200, "text/event-stream");
 }

@@ -43,6 +43,9 @@ struct rf_slice rf_request_param(const struct rf_request *request, const char *n
  * pairs are skipped, as in Go's net/url. Cost: O(size of the query). */
 struct rf_slice rf_request_query(const struct rf_request *request, const char *name);
 
+/* Whether the query has this parameter, even with an empty value. */
+bool rf_request_has_query(const struct rf_request *request, const char *name);
+
 /* Parses the body as a JSON object, which the caller releases with json_decref. NULL: the call has
  * failed, with a message that shows `example`. `flags` are jansson's decoding flags. */
 json_t *rf_request_json(const struct rf_request *request, size_t flags, const char *example);
@@ -52,8 +55,5 @@ static inline struct rf_writer *rf_request_reply_json(const struct rf_request *r
 {
     return rf_rpc_reply(request->call, 200, "application/json");
 }
-
-/* Begins or continues a stream of server-sent events. */
-struct rf_writer *rf_request_reply_events(const struct rf_request *request);
 
 #endif

@@ -17,6 +17,7 @@ static void fail(struct rf_worker *worker, struct rf_connection *connection, int
     if (code != -ECONNRESET && code != -EPIPE) {
         rf_counter_add(&worker->counters.io_errors, 1);
     } else if (!connection->is_peer_done) {
+        connection->peer.watcher.is_closed_by_client = true;
         rf_counter_add(&worker->counters.connections_closed_by_peer, 1);
     }
     rf_connection_abort(worker, connection, NULL);
@@ -34,6 +35,7 @@ void rf_connection_received(struct rf_worker *worker, struct rf_connection *conn
     }
     if (event->result == 0) {
         connection->is_peer_done = true;
+        connection->peer.watcher.is_closed_by_client = true;
         connection->drain_left = 0;
         rf_counter_add(&worker->counters.connections_closed_by_peer, 1);
         if (connection->phase == RF_CONNECTION_LINGERING) {

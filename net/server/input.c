@@ -10,7 +10,6 @@
 #include "net/protocol/gossip/gossip.h"
 #include "net/server/lifecycle.h"
 #include "net/server/output.h"
-#include "net/transport/tcp.h"
 #include "net/transport/unix.h"
 
 /* Defers the connection to the next round, or closes it if there are no buffers for its input. */
@@ -22,15 +21,6 @@ static void end_turn(struct rf_worker *worker, struct rf_connection *connection,
     }
     connection->phase = RF_CONNECTION_BLOCKED;
     rf_alarm_set(&worker->alarms, &connection->alarm, worker->now_ns + 1);
-}
-
-static void apply_ack_timeout(struct rf_connection *connection)
-{
-    const unsigned timeout_ms = connection->peer.watcher.ack_timeout_s * 1000U;
-    if (timeout_ms != 0) {
-        connection->peer.watcher.ack_timeout_s = 0;
-        rf_tcp_set_user_timeout(connection->socket.fd, timeout_ms);
-    }
 }
 
 /* Passes data to the protocol until the connection blocks or ends. Returns the bytes consumed. */
@@ -49,7 +39,6 @@ static size_t feed(struct rf_worker *worker, struct rf_connection *connection,
             connection->protocol->feed(&connection->peer, context, data + consumed, size - consumed,
                                        out->data + out->end, rf_buffer_space(out), &result);
         consumed += result.consumed;
-        apply_ack_timeout(connection);
         rf_connection_take_output(worker, connection, status, &result);
         if (result.is_turn_over) {
             RF_ASSERT(status == RF_PROTOCOL_NEED_OUTPUT);

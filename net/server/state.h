@@ -25,6 +25,7 @@
 #include "net/server/spin.h"
 #include "net/service/counters.h"
 #include "net/service/info.h"
+#include "net/service/write.h"
 
 enum {
     /* After our half-close, the peer has this long to close. Closing at once could cause a reset,
@@ -144,6 +145,7 @@ struct rf_worker {
     uint64_t answered_ns; /* when the last requests were answered */
     struct rf_spin spin;
     struct rf_watches watches;
+    struct rf_writes writes;
     size_t batch_answered;     /* requests answered in the current batch */
     size_t round_answered;     /* and in the current round */
     uint64_t accept_at_ns;     /* when to resume accepting; UINT64_MAX: not paused */
@@ -175,6 +177,7 @@ static inline struct rf_service_context rf_worker_enter(struct rf_worker *worker
         .info = worker->config.info,
         .counters = &worker->counters,
         .watches = &worker->watches,
+        .writes = &worker->writes,
         .pool = &worker->pool,
         .now_ns = worker->now_ns,
         .timeout_ns = worker->config.stall_timeout_ms * RF_MS,

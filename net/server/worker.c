@@ -17,6 +17,7 @@
 #include "net/server/connection.h"
 #include "net/server/lifecycle.h"
 #include "net/server/output.h"
+#include "net/server/writes.h"
 
 enum {
     /* Rounds in which a stopping worker still empties its backlog. With 64 accepts per round, only
@@ -117,6 +118,7 @@ static void on_woken(struct rf_worker *worker)
     }
     atomic_store_explicit(&worker->woken_ns, worker->now_ns, memory_order_relaxed);
     rf_watches_published(&worker->watches);
+    rf_worker_collect_writes(worker);
 }
 
 static struct rf_connection *connection_of(struct rf_engine_socket *socket)
@@ -209,6 +211,7 @@ static int run_round(struct rf_worker *worker, uint64_t deadline_ns)
     }
     rf_connections_notify(worker);
     rf_connections_wake(worker);
+    rf_worker_submit_writes(worker);
     rf_connections_flush(worker);
     rf_connections_expire(worker);
     count_round(worker);
@@ -310,6 +313,12 @@ static int set_up(struct rf_worker *worker, struct rf_error *err)
         rf_engine_free(worker->engine);
         return rf_error_set(err, code, "reader of the catalog: %s", strerror(-code));
     }
+    worker->writes = (struct rf_writes){.inbox = rf_write_inbox_new(worker->engine->wake_fd)};
+    if (worker->writes.inbox == NULL) {
+        rf_reader_fini(&worker->reader);
+        rf_engine_free(worker->engine);
+        return rf_error_set(err, -ENOMEM, "out of memory");
+    }
     worker->pool.size_max = config->buffers_size_max;
     worker->timers[RF_TIMER_DETECT].timeout_ns = (uint64_t)config->detect_timeout_ms * RF_MS;
     worker->timers[RF_TIMER_IDLE].timeout_ns = (uint64_t)config->idle_timeout_ms * RF_MS;
@@ -355,6 +364,7 @@ static void *run(void *context)
         rf_connections_shutdown(worker);
         return NULL;
     }
+    rf_write_inbox_close(worker->writes.inbox);
     rf_reader_fini(&worker->reader);
     rf_buffer_pool_fini(&worker->pool);
     rf_alarms_fini(&worker->alarms);

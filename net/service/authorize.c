@@ -3,6 +3,7 @@
 
 #include <errno.h>
 
+#include "core/value/address.h"
 #include "net/base/scan.h"
 #include "net/service/write_queue.h"
 
@@ -32,20 +33,27 @@ static bool is_own_host(const struct rf_write_queue *queue, struct rf_slice head
             is_listed(queue->advertise, address.host) || is_listed(queue->hosts, address.host));
 }
 
-int rf_authorize_registration(const struct rf_service_context *context, bool has_origin,
-                              struct rf_slice host, struct rf_error *err)
+int rf_authorize_lease(const struct rf_service_context *context, struct rf_error *err)
 {
-    const struct rf_write_queue *queue = context->info->writes;
-    if (queue == NULL) {
+    if (context->info->writes == NULL) {
         return rf_error_set(
             err, -EACCES,
-            "registration over HTTP is disabled; start the registry with -http-write");
+            "registration by lease is disabled; start the registry with -allow-leases");
+    }
+    return 0;
+}
+
+int rf_authorize_http_lease(const struct rf_service_context *context, bool has_origin,
+                            struct rf_slice host, struct rf_error *err)
+{
+    if (rf_authorize_lease(context, err) < 0) {
+        return -EACCES;
     }
     if (has_origin) {
         return rf_error_set(err, -EACCES,
                             "writes from web pages are not allowed; do not send the Origin header");
     }
-    if (!is_own_host(queue, host)) {
+    if (!is_own_host(context->info->writes, host)) {
         return rf_error_set(err, -EACCES,
                             "Host %s is not a name of this registry; use its IP address, or add "
                             "the name to its -http-hosts",

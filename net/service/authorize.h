@@ -8,16 +8,18 @@
 #include "core/base/slice.h"
 #include "net/service/context.h"
 
+/* Writing a lease needs -allow-leases. Errors: -EACCES. */
+RF_NODISCARD int rf_authorize_lease(const struct rf_service_context *context, struct rf_error *err);
+
 /*
- * Registration needs -http-write, and must not come from a web page. A browser sends Origin with
+ * Over HTTP and gRPC, it must also not come from a web page. A browser sends Origin with
  * every PUT and DELETE. After DNS rebinding, a page reaches this port under its own site's name, so
  * `host`, the value of the Host header, must name this registry.
  *
  * Errors: -EACCES.
  */
-RF_NODISCARD int rf_authorize_registration(const struct rf_service_context *context,
-                                           bool has_origin, struct rf_slice host,
-                                           struct rf_error *err);
+RF_NODISCARD int rf_authorize_http_lease(const struct rf_service_context *context, bool has_origin,
+                                         struct rf_slice host, struct rf_error *err);
 
 /* Administration needs a connection to the admin socket. Errors: -EACCES. */
 RF_NODISCARD int rf_authorize_admin(const struct rf_service_context *context, struct rf_error *err);

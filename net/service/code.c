@@ -36,6 +36,10 @@ enum rf_code rf_code_of_error(int error)
     case -EEXIST:
     case -EPERM:
         return RF_CODE_ALREADY_EXISTS;
+    case -EIDRM:
+        return RF_CODE_DELETED;
+    case -ECANCELED:
+        return RF_CODE_CANCELLED;
     case -EACCES:
         return RF_CODE_PERMISSION_DENIED;
     case -E2BIG:

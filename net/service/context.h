@@ -14,6 +14,8 @@
 #include "net/service/info.h"
 #include "net/service/watches.h"
 
+struct rf_writes;
+
 /* Who sent the request. All zero: an anonymous client on the client port. */
 struct rf_principal {
     bool is_admin; /* connected to the admin socket; only then are `uid` and `pid` set */
@@ -28,6 +30,7 @@ struct rf_service_context {
     const struct rf_info_source *info;
     struct rf_server_counters *counters; /* per worker */
     struct rf_watches *watches;          /* per worker */
+    struct rf_writes *writes;            /* per worker */
     struct rf_buffer_pool *pool;         /* per worker */
     struct rf_principal principal;
     uint64_t now_ns;

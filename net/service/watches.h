@@ -55,10 +55,8 @@ struct rf_watcher {
     struct rf_list others;        /* all other watches */
     struct rf_list_link in_queue; /* in rf_watches.queue */
     bool is_queued;
-    uint16_t count; /* of its watches */
-    /* Set by a handler: close the connection if the client's host acknowledges no data for this
-     * long. The connection applies it as TCP_USER_TIMEOUT, and resets it to 0. */
-    uint16_t ack_timeout_s;
+    uint16_t count;           /* of its watches */
+    bool is_closed_by_client; /* the connection has received a FIN or RST */
 };
 
 /* Per worker. */

@@ -2,137 +2,274 @@
 #include "net/service/write.h"
 
 #include <errno.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "core/base/clock.h"
-#include "net/service/lookup.h"
+#include "core/catalog/lease_request.h"
 
-enum {
-    TIMEOUT_MS = 10 * 1000, /* forwarding to a dead registry takes 1 s, or 5 s with -profile wan */
-    CATALOG_WAIT_MS = 500,  /* only the ring of a very large group takes longer to publish */
-    REFUSAL_WAIT_MS = 5000, /* a member that is not listed by then was refused */
-};
+enum { ACK_RETRIES_PER_HEARTBEAT = 4 };
 
-static struct rf_write_outcome failure(enum rf_code code, const char *message)
+int rf_lease_text_copy(const char *name, struct rf_slice value, struct rf_lease_text *space,
+                       const char **ret_text, struct rf_error *err)
 {
-    return (struct rf_write_outcome){.code = code, .message = message};
-}
-
-static struct rf_write_outcome poll_later(const struct rf_service_context *context,
-                                          const struct rf_pending_write *pending)
-{
-    return (struct rf_write_outcome){.poll_ns =
-                                         rf_pending_write_next_poll_ns(pending, context->now_ns)};
-}
-
-int rf_service_new_write(const struct rf_service_context *context, struct rf_write_queue *queue,
-                         struct rf_pending_write **ret_pending, struct rf_error *err)
-{
-    if (rf_buffer_pool_is_low(context->pool)) { /* a waiting call holds on to its buffers */
-        return rf_error_set(err, -ENOMEM, RF_LOW_BUFFERS_TEXT);
+    if (value.size > RF_NAME_SIZE_MAX) {
+        return rf_error_set(err, -EINVAL, "%s has %zu bytes, allowed 1..%d", name, value.size,
+                            RF_NAME_SIZE_MAX);
     }
-    struct rf_pending_write *pending = rf_pending_write_new(queue);
-    if (pending == NULL) {
-        return rf_error_set(err, -ENOMEM, "too many pending writes (limit %d); retry later",
-                            RF_PENDING_WRITES_MAX);
+    *(char *)mempcpy(space->text, value.data, value.size) = '\0';
+    if (strlen(space->text) != value.size) {
+        return rf_error_set(err, -EINVAL, "%s has a NUL: only printable characters are allowed",
+                            name);
     }
-    *ret_pending = pending;
+    *ret_text = space->text;
     return 0;
 }
 
-/* ---- registration ---- */
+/* ---- the phases of a write ---- */
 
-void rf_service_submit_registration(const struct rf_service_context *context,
-                                    struct rf_pending_write *pending)
+static void stage(struct rf_writes *writes, struct rf_pending_write *pending)
 {
-    pending->order.forward = (struct rf_guest_forward){0};
-    rf_pending_write_submit(pending, context->now_ns);
+    pending->origin.phase = RF_WRITE_STAGED;
+    pending->origin.has_input_end = false;
+    rf_list_append(&writes->staged, &pending->link);
 }
 
-static int compare_id(const void *id, const void *member)
+static void set_done(struct rf_pending_write *pending)
 {
-    return strcmp(id, ((const struct rf_member *)member)->id);
+    pending->origin.phase = RF_WRITE_DONE;
+    if (pending->origin.is_woken != NULL) {
+        *pending->origin.is_woken = true;
+    }
 }
 
-static const struct rf_member *find_member(const struct rf_catalog *catalog,
-                                           const struct rf_guest_order *request)
+void rf_writes_submit(struct rf_writes *writes, struct rf_pending_write *pending)
 {
-    const struct rf_group *group =
-        rf_catalog_group(catalog, request->group, strlen(request->group));
-    return group == NULL ? NULL
-                         : bsearch(request->id, group->members, group->members_count,
-                                   sizeof(group->members[0]), compare_id);
+    rf_list_remove(&writes->staged, &pending->link);
+    pending->origin.phase = RF_WRITE_SUBMITTED;
+    rf_pending_write_submit(pending, writes->inbox);
 }
 
-static bool is_applied(const struct rf_member *member, const struct rf_guest_order *request)
+void rf_writes_drop(struct rf_writes *writes, struct rf_pending_write *pending, int error)
 {
-    if (member == NULL || member->state == RF_MEMBER_LEFT || member->state == RF_MEMBER_FAILED) {
-        return request->op == RF_GUEST_DELETE;
-    }
-    return request->op == RF_GUEST_RENEW ||
-           (request->op == RF_GUEST_PUT && strcmp(member->addr, request->addr) == 0 &&
-            (request->has_weight ? member->replicas == request->weight : member->replicas > 0));
+    rf_list_remove(&writes->staged, &pending->link);
+    (void)rf_error_set(&pending->result, error,
+                       "not executed, because the client has closed the connection or its deadline "
+                       "has passed; keep the connection open until the reply");
+    set_done(pending);
 }
 
-/* Waits for the catalog to show a registration that gossip has accepted. */
-static struct rf_write_outcome confirm(const struct rf_service_context *context,
-                                       const struct rf_pending_write *pending, uint64_t waited_ms)
+/* Disposes of a write whose caller has gone, and which the consumer does not have. */
+static void dispose(struct rf_pending_write *pending)
 {
-    const struct rf_member *member = find_member(context->catalog, &pending->order);
-    const bool is_missing = member == NULL && pending->order.op == RF_GUEST_PUT;
-    const uint64_t wait_ms =
-        is_missing && !context->is_stopping ? REFUSAL_WAIT_MS : CATALOG_WAIT_MS;
-    if (!is_applied(member, &pending->order) && waited_ms < wait_ms) {
-        return poll_later(context, pending);
+    struct rf_lease_request *lease = &pending->lease;
+    if (pending->origin.is_client_closed && lease->op == RF_LEASE_PUT) {
+        lease->held_instance = pending->lease_result.instance;
     }
-    if (is_missing) {
-        return failure(RF_CODE_UNAVAILABLE,
-                       "the member is not listed; its group may have too many points or "
-                       "placements: see member_refused in the registry's log");
+    if (pending->origin.is_client_closed && lease->held_instance != 0) {
+        lease->op = RF_LEASE_CLOSED;
+        rf_pending_write_submit(pending, NULL);
+    } else {
+        rf_pending_write_free(pending);
     }
-    return (struct rf_write_outcome){0};
 }
 
-struct rf_write_outcome rf_service_poll_registration(const struct rf_service_context *context,
-                                                     const struct rf_pending_write *pending)
+void rf_writes_collect(struct rf_writes *writes,
+                       void (*wake)(void *context, struct rf_watcher *watcher), void *context)
 {
-    const uint64_t waited_ms = (context->now_ns - pending->submitted_ns) / RF_MS;
-    if (!rf_pending_write_is_done(pending)) {
-        return context->is_stopping || waited_ms >= TIMEOUT_MS
-                   ? failure(RF_CODE_UNAVAILABLE, "this registry is shutting down or overloaded; "
-                                                  "retry on another registry")
-                   : poll_later(context, pending);
+    struct rf_list returned = {0};
+    rf_write_inbox_take(writes->inbox, &returned);
+    while (returned.first != NULL) {
+        struct rf_pending_write *pending =
+            RF_CONTAINER(returned.first, struct rf_pending_write, link);
+        rf_list_remove(&returned, &pending->link);
+        if (pending->origin.watcher == NULL) {
+            dispose(pending);
+        } else if (pending->needs_recheck) {
+            stage(writes, pending);
+        } else {
+            set_done(pending);
+            wake(context, pending->origin.watcher);
+        }
     }
-    /* Such a registry applies the write, because it may be the last one. But no other registry
-     * learns of it, so the client must try the others too. */
-    if (rf_catalog_state(context->catalog, NULL) == RF_CLUSTER_UNAVAILABLE) {
-        return failure(RF_CODE_UNAVAILABLE, rf_service_list(context->catalog).message);
+}
+
+void rf_service_end_write(struct rf_writes *writes, struct rf_pending_write *pending,
+                          bool is_cancelled)
+{
+    if (pending == NULL) {
+        return;
     }
-    if (pending->result.code < 0) {
-        return failure(rf_code_of_error(pending->result.code), pending->result.text);
+    struct rf_write_origin *origin = &pending->origin;
+    origin->is_client_closed |= is_cancelled || origin->watcher->is_closed_by_client;
+    origin->is_client_closed &= origin->is_held;
+    origin->watcher = NULL;
+    if (origin->phase == RF_WRITE_SUBMITTED) {
+        rf_pending_write_abandon(pending);
+        return;
     }
-    return confirm(context, pending, waited_ms);
+    if (origin->phase == RF_WRITE_STAGED) {
+        rf_list_remove(&writes->staged, &pending->link);
+    }
+    dispose(pending);
+}
+
+/* `lease` is NULL for an admin request. NULL: -ENOMEM. */
+static struct rf_pending_write *start(const struct rf_service_context *context,
+                                      const struct rf_write_caller *caller,
+                                      const struct rf_lease_request *lease, struct rf_error *err)
+{
+    if (rf_buffer_pool_is_low(context->pool)) {
+        (void)rf_error_set(err, -ENOMEM, RF_LOW_BUFFERS_TEXT);
+        return NULL;
+    }
+    struct rf_pending_write *pending =
+        rf_pending_write_new(lease == NULL ? context->info->admin : context->info->writes, lease);
+    if (pending == NULL) {
+        (void)rf_error_set(err, -ENOMEM,
+                           "pending writes and held connections have reached their limit of %d "
+                           "MiB, or memory is exhausted; retry on another registry",
+                           RF_PENDING_WRITES_SIZE_MAX >> 20);
+        return NULL;
+    }
+    pending->origin = (struct rf_write_origin){
+        .watcher = caller->watcher,
+        .is_woken = caller->is_woken,
+        .is_held = caller->is_held && lease != NULL && lease->op == RF_LEASE_PUT,
+        .timeout_ms = caller->timeout_ms,
+        .staged_ns = context->now_ns,
+    };
+    stage(context->writes, pending);
+    return pending;
+}
+
+static struct rf_write_step waiting(uint64_t wake_ns)
+{
+    return (struct rf_write_step){.event = RF_WRITE_WAITING, .wake_ns = wake_ns};
+}
+
+static struct rf_write_step ended(enum rf_code code, const char *message)
+{
+    return (struct rf_write_step){.event = RF_WRITE_ENDED, .code = code, .message = message};
+}
+
+/* ---- leases ---- */
+
+int rf_service_start_lease(const struct rf_service_context *context,
+                           const struct rf_write_caller *caller,
+                           const struct rf_lease_request *request,
+                           struct rf_pending_write **ret_pending, struct rf_error *err)
+{
+    if (rf_lease_request_check(request, err) < 0) {
+        return -EINVAL;
+    }
+    *ret_pending = start(context, caller, request, err);
+    return *ret_pending == NULL ? -ENOMEM : 0;
+}
+
+static struct rf_write_step result_of(const struct rf_pending_write *pending)
+{
+    const struct rf_lease_result *result = &pending->lease_result;
+    const int error = pending->result.code;
+    struct rf_write_step step = ended(RF_CODE_OK, NULL);
+    if (error == -EEXIST && result->instance != 0) {
+        step = ended(RF_CODE_SUPERSEDED, pending->result.text);
+    } else if (error < 0) {
+        step = ended(rf_code_of_error(error), pending->result.text);
+    } else if (!result->is_confirmed) {
+        step = ended(RF_CODE_UNCONFIRMED, "stored, but not confirmed by a majority of the "
+                                          "registries; send it to the next registry too");
+    }
+    const bool is_delete = pending->lease.op == RF_LEASE_DELETE;
+    step.instance = is_delete ? pending->lease.instance : result->instance;
+    step.ttl_s = is_delete ? 0 : result->ttl_s;
+    return step;
+}
+
+/* Handles the result of a write, and schedules the next renewal of a held connection. */
+static struct rf_write_step take_result(const struct rf_service_context *context,
+                                        struct rf_pending_write *pending)
+{
+    struct rf_write_origin *origin = &pending->origin;
+    struct rf_lease_request *lease = &pending->lease;
+    const bool is_renewal = lease->op == RF_LEASE_RENEW;
+    struct rf_write_step step = result_of(pending);
+    /* Another connection may have changed the TTL. The client knows only its own. */
+    const uint64_t ttl_s = step.ttl_s == 0 ? lease->ttl_s : rf_earlier(step.ttl_s, lease->ttl_s);
+    uint64_t interval_ns =
+        rf_earlier(ttl_s * RF_S / RF_HEARTBEATS_PER_TTL, RF_HEARTBEAT_MS_MAX * RF_MS);
+    if (is_renewal && pending->result.code == -EAGAIN) {
+        step = waiting(0);
+        interval_ns /= ACK_RETRIES_PER_HEARTBEAT;
+    } else if (step.code != RF_CODE_OK || !origin->is_held) {
+        origin->is_client_closed = step.code == RF_CODE_CANCELLED;
+        origin->is_held &= origin->is_client_closed;
+        return step;
+    } else if (is_renewal) {
+        step.event = RF_WRITE_RENEWED;
+    } else {
+        step.event = RF_WRITE_REGISTERED;
+        lease->op = RF_LEASE_RENEW;
+        lease->held_instance = step.instance;
+        origin->timeout_ms = 0;
+    }
+    origin->phase = RF_WRITE_IDLE;
+    origin->renew_ns = origin->staged_ns + interval_ns;
+    step.wake_ns = origin->renew_ns > context->now_ns ? origin->renew_ns : context->now_ns + 1;
+    return step;
+}
+
+struct rf_write_step rf_service_step_lease(const struct rf_service_context *context,
+                                           struct rf_pending_write *pending)
+{
+    struct rf_write_origin *origin = &pending->origin;
+    if (origin->phase == RF_WRITE_DONE && !(context->is_stopping && origin->is_held)) {
+        return take_result(context, pending);
+    }
+    if (context->is_stopping) {
+        origin->is_held = false;
+        return ended(RF_CODE_UNAVAILABLE,
+                     "this registry is shutting down; retry on another registry");
+    }
+    if (origin->phase == RF_WRITE_IDLE) {
+        if (context->now_ns < origin->renew_ns) {
+            return waiting(origin->renew_ns);
+        }
+        origin->staged_ns = context->now_ns;
+        stage(context->writes, pending);
+    }
+    const uint64_t deadline_ns = origin->staged_ns + RF_WRITE_TIMEOUT_MS * RF_MS;
+    if (context->now_ns < deadline_ns) {
+        return waiting(deadline_ns);
+    }
+    origin->is_held = false;
+    return ended(RF_CODE_UNAVAILABLE, "this registry is overloaded; retry on another registry");
 }
 
 /* ---- administration ---- */
 
-void rf_service_submit_admin(const struct rf_service_context *context,
-                             struct rf_pending_write *pending)
+int rf_service_start_admin(const struct rf_service_context *context,
+                           const struct rf_write_caller *caller,
+                           const struct rf_admin_request *request,
+                           struct rf_pending_write **ret_pending, struct rf_error *err)
 {
+    struct rf_pending_write *pending = start(context, caller, NULL, err);
+    if (pending == NULL) {
+        return -ENOMEM;
+    }
+    pending->admin = *request;
     pending->admin.uid = context->principal.uid;
     pending->admin.pid = context->principal.pid;
-    rf_pending_write_submit(pending, context->now_ns);
+    *ret_pending = pending;
+    return 0;
 }
 
 /* No timeout is needed here: every admin operation has its own. */
-struct rf_write_outcome rf_service_poll_admin(const struct rf_service_context *context,
-                                              const struct rf_pending_write *pending)
+struct rf_write_step rf_service_step_admin(const struct rf_service_context *context,
+                                           struct rf_pending_write *pending)
 {
-    if (!rf_pending_write_is_done(pending)) {
-        return poll_later(context, pending);
+    if (pending->origin.phase != RF_WRITE_DONE) {
+        return waiting(context->now_ns + RF_WRITE_TIMEOUT_MS * RF_MS);
     }
     const int code = pending->result.code;
-    return code < 0 ? failure(rf_code_of_error(code), pending->result.text)
-                    : (struct rf_write_outcome){0};
+    return code < 0 ? ended(rf_code_of_error(code), pending->result.text) : ended(RF_CODE_OK, NULL);
 }

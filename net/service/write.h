@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * write.h - the write side of the service layer: registration and administration.
+ * write.h - the write side of the service layer: leases and administration.
  *
- * A write is created, submitted, and then polled until it has an outcome.
+ * A handler starts a write, and calls its step function at once, when it is woken, and at the time
+ * that the last step has named. A write is first staged. The worker submits it only when it has
+ * read all earlier input of the connection, and the client has neither closed nor cancelled.
  */
 #ifndef RF_NET_SERVICE_WRITE_H
 #define RF_NET_SERVICE_WRITE_H
@@ -11,33 +13,94 @@
 #include "net/service/context.h"
 #include "net/service/write_queue.h"
 
-struct rf_write_outcome {
-    uint64_t poll_ns; /* not 0: there is no outcome yet; poll again at this time */
-    enum rf_code code;
-    const char *message; /* of an error; valid until the write is submitted again or released */
+enum {
+    RF_WRITE_TIMEOUT_MS = 10 * 1000, /* of a lease write; only an overloaded registry reaches it */
+    RF_HEARTBEATS_PER_TTL = 3,       /* on a held connection */
+    RF_HEARTBEAT_MS_MAX = 5000,      /* the longest interval between them */
 };
 
-/* The caller fills in *ret_pending, and ends it with rf_pending_write_release.
- * Errors: -ENOMEM memory or buffers are low, or too many writes are pending. */
-RF_NODISCARD int rf_service_new_write(const struct rf_service_context *context,
-                                      struct rf_write_queue *queue,
-                                      struct rf_pending_write **ret_pending, struct rf_error *err);
+/* The writes of one worker. */
+struct rf_writes {
+    struct rf_write_inbox *inbox;
+    struct rf_list staged; /* by `link` */
+};
 
-/* Submits `pending->order`. A write that is done may be submitted again, as a renewal. */
-void rf_service_submit_registration(const struct rf_service_context *context,
-                                    struct rf_pending_write *pending);
+/* Who waits for a write. Both pointers must be valid until rf_service_end_write. */
+struct rf_write_caller {
+    struct rf_watcher *watcher; /* of the connection, whose protocol is run when a write is done */
+    bool *is_woken;             /* set before that; may be NULL */
+    bool is_held;               /* renew a PUT for as long as the connection lasts */
+    uint32_t timeout_ms;        /* the client's deadline; 0: none */
+};
 
-/* Reports success only when this registry's catalog shows the change, so that a client reads its
- * own write. */
-struct rf_write_outcome rf_service_poll_registration(const struct rf_service_context *context,
-                                                     const struct rf_pending_write *pending);
+enum rf_write_event {
+    RF_WRITE_WAITING,
+    RF_WRITE_REGISTERED, /* held: the PUT is confirmed */
+    RF_WRITE_RENEWED,    /* held: send a heartbeat */
+    RF_WRITE_ENDED,      /* with `code`; no further step is allowed */
+};
 
-/* Submits `pending->admin` on behalf of the context's principal. */
-void rf_service_submit_admin(const struct rf_service_context *context,
-                             struct rf_pending_write *pending);
+struct rf_write_step {
+    enum rf_write_event event;
+    uint64_t wake_ns; /* unless ended: the latest time for the next step */
+    enum rf_code code;
+    const char *message; /* unless the code is RF_CODE_OK; valid until rf_service_end_write */
+    uint64_t instance;   /* of the stored lease; 0: none */
+    uint32_t ttl_s;      /* likewise */
+};
 
-/* On success the result is in `pending->response`. */
-struct rf_write_outcome rf_service_poll_admin(const struct rf_service_context *context,
-                                              const struct rf_pending_write *pending);
+/* ---- for handlers ---- */
+
+/* Storage for a string field of a lease request. */
+struct rf_lease_text {
+    char text[RF_NAME_SIZE_MAX + 1];
+};
+
+/* Copies `value` into `space`, and points *ret_text to it. Errors: -EINVAL it is too long or
+ * contains a NUL. */
+RF_NODISCARD int rf_lease_text_copy(const char *name, struct rf_slice value,
+                                    struct rf_lease_text *space, const char **ret_text,
+                                    struct rf_error *err);
+
+/*
+ * Validates, copies and stages an authorized PUT or DELETE.
+ * Ownership: the caller ends *ret_pending with rf_service_end_write.
+ * Errors:    -EINVAL; -ENOMEM memory or buffers are low, or too many writes are pending.
+ */
+RF_NODISCARD int rf_service_start_lease(const struct rf_service_context *context,
+                                        const struct rf_write_caller *caller,
+                                        const struct rf_lease_request *request,
+                                        struct rf_pending_write **ret_pending,
+                                        struct rf_error *err);
+struct rf_write_step rf_service_step_lease(const struct rf_service_context *context,
+                                           struct rf_pending_write *pending);
+
+/* The same for an admin request, on behalf of the context's principal. After a success the result
+ * is in `pending->response`. */
+RF_NODISCARD int rf_service_start_admin(const struct rf_service_context *context,
+                                        const struct rf_write_caller *caller,
+                                        const struct rf_admin_request *request,
+                                        struct rf_pending_write **ret_pending,
+                                        struct rf_error *err);
+struct rf_write_step rf_service_step_admin(const struct rf_service_context *context,
+                                           struct rf_pending_write *pending);
+
+/* Releases a write in any phase; NULL is allowed. If it still holds a lease, and the client has
+ * closed the connection or `is_cancelled`, RF_LEASE_CLOSED is submitted. */
+void rf_service_end_write(struct rf_writes *writes, struct rf_pending_write *pending,
+                          bool is_cancelled);
+
+/* ---- for the worker ---- */
+
+/* Submits a staged write. */
+void rf_writes_submit(struct rf_writes *writes, struct rf_pending_write *pending);
+
+/* Ends a staged write without executing it. `error` is -ECANCELED if the client has gone, or
+ * -EAGAIN for a renewal whose last heartbeat is not acknowledged. */
+void rf_writes_drop(struct rf_writes *writes, struct rf_pending_write *pending, int error);
+
+/* Takes the writes that have returned, and calls `wake` for the connection of each that is done. */
+void rf_writes_collect(struct rf_writes *writes,
+                       void (*wake)(void *context, struct rf_watcher *watcher), void *context);
 
 #endif

@@ -1,10 +1,20 @@
 /* SPDX-License-Identifier: MIT */
 #include "net/service/write_queue.h"
 
+#include <pthread.h>
 #include <stdlib.h>
 #include <sys/eventfd.h>
 
 #include "core/base/clock.h"
+#include "core/base/text.h"
+
+struct rf_write_inbox {
+    _Atomic(struct rf_pending_write *) newest;
+    atomic_size_t refs;   /* the worker's, and one for each write that is not completed yet */
+    pthread_mutex_t lock; /* orders completions with the close; a running worker never takes it */
+    bool is_closed;
+    int wake_fd;
+};
 
 const char *rf_admin_op_name(enum rf_admin_op op)
 {
@@ -12,69 +22,171 @@ const char *rf_admin_op_name(enum rf_admin_op op)
     return names[op];
 }
 
-struct rf_pending_write *rf_pending_write_new(struct rf_write_queue *queue)
+/* ---- lock-free stacks ---- */
+
+static void push(_Atomic(struct rf_pending_write *) *stack, struct rf_pending_write *pending,
+                 int wake_fd)
 {
-    const bool is_allowed = atomic_fetch_add(&queue->pending_count, 1) < RF_PENDING_WRITES_MAX;
-    struct rf_pending_write *pending = is_allowed ? calloc(1, sizeof(*pending)) : NULL;
+    struct rf_pending_write *newest = atomic_load(stack);
+    do {
+        pending->earlier = newest;
+    } while (!atomic_compare_exchange_weak(stack, &newest, pending));
+    if (newest == NULL) {
+        (void)eventfd_write(wake_fd, 1); /* fails only if it is already signalled */
+    }
+}
+
+/* Empties the stack. Returns the oldest write; `earlier` then leads to the later ones. */
+static struct rf_pending_write *pop_all(_Atomic(struct rf_pending_write *) *stack)
+{
+    struct rf_pending_write *oldest = NULL;
+    for (struct rf_pending_write *pending = atomic_exchange(stack, NULL); pending != NULL;) {
+        struct rf_pending_write *earlier = pending->earlier;
+        pending->earlier = oldest;
+        oldest = pending;
+        pending = earlier;
+    }
+    return oldest;
+}
+
+/* ---- inboxes ---- */
+
+struct rf_write_inbox *rf_write_inbox_new(int wake_fd)
+{
+    struct rf_write_inbox *inbox = calloc(1, sizeof(*inbox));
+    if (inbox != NULL) {
+        atomic_init(&inbox->refs, 1);
+        (void)pthread_mutex_init(&inbox->lock, NULL); /* cannot fail without attributes */
+        inbox->wake_fd = wake_fd;
+    }
+    return inbox;
+}
+
+static void inbox_unref(struct rf_write_inbox *inbox)
+{
+    if (atomic_fetch_sub(&inbox->refs, 1) == 1) {
+        (void)pthread_mutex_destroy(&inbox->lock);
+        free(inbox);
+    }
+}
+
+void rf_write_inbox_take(struct rf_write_inbox *inbox, struct rf_list *writes)
+{
+    for (struct rf_pending_write *pending = pop_all(&inbox->newest); pending != NULL;
+         pending = pending->earlier) {
+        rf_list_append(writes, &pending->link);
+    }
+}
+
+void rf_write_inbox_close(struct rf_write_inbox *inbox)
+{
+    (void)pthread_mutex_lock(&inbox->lock);
+    inbox->is_closed = true;
+    (void)pthread_mutex_unlock(&inbox->lock);
+    for (struct rf_pending_write *pending = pop_all(&inbox->newest); pending != NULL;) {
+        struct rf_pending_write *later = pending->earlier;
+        rf_pending_write_free(pending);
+        pending = later;
+    }
+    inbox_unref(inbox);
+}
+
+/* ---- writes ---- */
+
+struct rf_pending_write *rf_pending_write_new(struct rf_write_queue *queue,
+                                              const struct rf_lease_request *lease)
+{
+    struct rf_lease_request copy = lease == NULL ? (struct rf_lease_request){0} : *lease;
+    const char **const texts[] = {&copy.group,     &copy.id,       &copy.addr, &copy.check,
+                                  &copy.placement, &copy.hash_key, &copy.meta, &copy.output};
+    size_t size = sizeof(struct rf_pending_write);
+    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+        size += rf_text_size(*texts[i]);
+    }
+    const bool is_allowed =
+        atomic_fetch_add(&queue->pending_size, size) + size <= RF_PENDING_WRITES_SIZE_MAX;
+    struct rf_pending_write *pending = is_allowed ? calloc(1, size) : NULL;
     if (pending == NULL) {
-        atomic_fetch_sub(&queue->pending_count, 1);
+        atomic_fetch_sub(&queue->pending_size, size);
         return NULL;
     }
+    char *at = pending->strings;
+    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+        *texts[i] = rf_text_put(&at, *texts[i]);
+    }
+    if (lease != NULL) {
+        pending->lease = copy;
+    }
+    pending->is_lease = lease != NULL;
     pending->queue = queue;
-    atomic_init(&pending->refs, 1);
+    pending->size = (uint32_t)size;
     return pending;
 }
 
-void rf_pending_write_submit(struct rf_pending_write *pending, uint64_t now_ns)
+void rf_pending_write_free(struct rf_pending_write *pending)
 {
-    RF_ASSERT(rf_pending_write_is_done(pending));
-    struct rf_write_queue *queue = pending->queue;
-    pending->submitted_ns = now_ns;
-    pending->retry_ns = 0;
-    atomic_fetch_add(&pending->refs, 1);
-    struct rf_pending_write *newest = atomic_load(&queue->newest);
-    do {
-        pending->earlier = newest;
-    } while (!atomic_compare_exchange_weak(&queue->newest, &newest, pending));
-    if (newest == NULL) {
-        (void)eventfd_write(queue->wake_fd, 1); /* fails only if it is already signalled */
-    }
+    atomic_fetch_sub(&pending->queue->pending_size, pending->size);
+    free(pending->response);
+    free(pending);
 }
 
-bool rf_pending_write_is_done(const struct rf_pending_write *pending)
+void rf_pending_write_submit(struct rf_pending_write *pending, struct rf_write_inbox *inbox)
 {
-    return atomic_load(&pending->refs) == 1;
+    /* Only one recheck, so that a slow consumer still makes progress. */
+    const bool may_recheck = pending->is_lease && inbox != NULL && !pending->needs_recheck;
+    pending->recheck_ns = may_recheck ? rf_clock_ns() + RF_WRITE_RECHECK_MS * RF_MS : 0;
+    pending->needs_recheck = false;
+    pending->result.code = 0;
+    pending->result.text[0] = '\0';
+    pending->lease_result = (struct rf_lease_result){0};
+    pending->version = pending->deadline_ns = 0;
+    pending->inbox = inbox;
+    atomic_store(&pending->is_abandoned, false);
+    if (inbox != NULL) {
+        atomic_fetch_add(&inbox->refs, 1);
+    }
+    push(&pending->queue->newest, pending, pending->queue->wake_fd);
+}
+
+void rf_pending_write_abandon(struct rf_pending_write *pending)
+{
+    atomic_store(&pending->is_abandoned, true);
 }
 
 bool rf_pending_write_is_abandoned(const struct rf_pending_write *pending)
 {
-    return atomic_load(&pending->refs) == 1;
+    return atomic_load(&pending->is_abandoned);
 }
 
-void rf_pending_write_release(struct rf_pending_write *pending)
+void rf_pending_write_complete(struct rf_pending_write *pending)
 {
-    if (pending != NULL && atomic_fetch_sub(&pending->refs, 1) == 1) {
-        atomic_fetch_sub(&pending->queue->pending_count, 1);
-        free(pending->response);
-        free(pending);
+    struct rf_write_inbox *inbox = pending->inbox;
+    if (inbox == NULL) {
+        rf_pending_write_free(pending);
+        return;
     }
-}
-
-uint64_t rf_pending_write_next_poll_ns(const struct rf_pending_write *pending, uint64_t now_ns)
-{
-    return now_ns + rf_earlier(RF_MS + (now_ns - pending->submitted_ns) / 2, 50 * RF_MS);
+    (void)pthread_mutex_lock(&inbox->lock);
+    if (inbox->is_closed) {
+        rf_pending_write_free(pending);
+    } else {
+        push(&inbox->newest, pending, inbox->wake_fd);
+    }
+    (void)pthread_mutex_unlock(&inbox->lock);
+    inbox_unref(inbox);
 }
 
 void rf_write_queue_take(struct rf_write_queue *queue, struct rf_list *writes)
 {
-    struct rf_list newest_first = {0};
-    for (struct rf_pending_write *pending = atomic_exchange(&queue->newest, NULL); pending != NULL;
-         pending = pending->earlier) {
-        rf_list_append(&newest_first, &pending->link);
-    }
-    while (newest_first.last != NULL) {
-        struct rf_list_link *oldest = newest_first.last;
-        rf_list_remove(&newest_first, oldest);
-        rf_list_append(writes, oldest);
+    struct rf_pending_write *pending = pop_all(&queue->newest);
+    const uint64_t now_ns = pending == NULL ? 0 : rf_clock_ns();
+    while (pending != NULL) {
+        struct rf_pending_write *later = pending->earlier;
+        if (pending->recheck_ns != 0 && pending->recheck_ns <= now_ns) {
+            pending->needs_recheck = true;
+            rf_pending_write_complete(pending);
+        } else {
+            rf_list_append(writes, &pending->link);
+        }
+        pending = later;
     }
 }

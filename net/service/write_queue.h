@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * write_queue.h - passes writes from the workers to one control thread, without a lock.
+ * write_queue.h - passes writes from the workers to one consumer thread, and back.
  *
- * A worker must not block, so it submits a write and then polls until the write is done.
+ * A write belongs to one thread at a time. Its worker submits it to the queue. The consumer takes
+ * it, executes it and completes it, which puts it into the worker's inbox and wakes the worker.
  */
 #ifndef RF_NET_SERVICE_WRITE_QUEUE_H
 #define RF_NET_SERVICE_WRITE_QUEUE_H
@@ -10,10 +11,15 @@
 #include <stdatomic.h>
 
 #include "core/base/list.h"
-#include "core/value/guest.h"
+#include "core/value/lease.h"
 
-/* 2 KiB each. An open connection holds one, and every leased member may have its own. */
-enum { RF_PENDING_WRITES_MAX = RF_GUESTS_MAX };
+enum {
+    /* Memory of all writes of a queue. Each held connection keeps one, of usually 0.8 KiB. */
+    RF_PENDING_WRITES_SIZE_MAX = 256 << 20,
+    /* A lease write that has waited longer, as in a paused process, is not executed before its
+     * worker has checked again that the client is still connected. */
+    RF_WRITE_RECHECK_MS = 500,
+};
 
 enum rf_admin_op {
     RF_ADMIN_FORCE_LEAVE,
@@ -30,63 +36,108 @@ struct rf_admin_request {
     enum rf_admin_op op;
     char argument[RF_NAME_SIZE_MAX + 1]; /* a member's name, or a key in base64; empty: none */
     bool prune;                          /* force-leave */
-    long long relay_factor;              /* keyring; the control thread checks its range */
+    long long relay_factor;              /* keyring; the consumer checks its range */
     uint32_t uid, pid;                   /* of the client, for the log */
 };
 
+enum rf_write_phase {
+    RF_WRITE_IDLE,      /* new, or between the renewals of a held connection */
+    RF_WRITE_STAGED,    /* waits in its worker until the connection has been checked */
+    RF_WRITE_SUBMITTED, /* belongs to the queue, the consumer or the inbox */
+    RF_WRITE_DONE,      /* has its result */
+};
+
+struct rf_watcher;
+
+/* The part of a write that only its worker uses. */
+struct rf_write_origin {
+    struct rf_watcher *watcher; /* identifies the connection; NULL: the caller has gone */
+    bool *is_woken;             /* set when the write is done; may be NULL */
+    enum rf_write_phase phase;
+    bool is_held;          /* renewed for as long as the connection lasts */
+    bool is_client_closed; /* RF_LEASE_CLOSED follows when the write returns */
+    bool has_input_end;
+    uint32_t input_end;  /* bytes that the kernel had received when the write was staged */
+    uint32_t acked;      /* bytes that the client had acknowledged at the last submission */
+    uint32_t timeout_ms; /* the client's deadline, from the arrival of its request; 0: none */
+    uint64_t staged_ns;
+    uint64_t renew_ns;
+};
+
 struct rf_pending_write {
-    /* From rf_pending_write_submit until the write is done, only the control thread may change
-     * these fields. */
-    union { /* each queue carries one kind */
-        struct rf_guest_order order;
+    union {                            /* each queue carries one kind */
+        struct rf_lease_request lease; /* validated; the write owns the strings */
         struct rf_admin_request admin;
     };
+
+    /* Zeroed on submission. The consumer sets them. */
     struct rf_error result; /* code 0: success */
-    char *response;         /* of an admin request: JSON from malloc, freed with the write */
-    uint64_t submitted_ns;
-    uint64_t retry_ns;
+    struct rf_lease_result lease_result;
+    char *response; /* of an admin request: JSON from malloc, freed with the write */
+
+    /* For the consumer's own use, until it completes the write. */
+    uint64_t version;
+    uint64_t deadline_ns;
     struct rf_list_link link;
 
     /* private */
+    struct rf_write_origin origin;
     struct rf_write_queue *queue;
+    struct rf_write_inbox *inbox; /* NULL: nobody waits for the result */
     struct rf_pending_write *earlier;
-    atomic_int refs; /* the worker's, and the control thread's until the write is done */
+    uint64_t recheck_ns; /* monotonic; 0: never */
+    uint32_t size;
+    bool is_lease;
+    bool needs_recheck; /* it has returned without being executed */
+    atomic_bool is_abandoned;
+    char strings[];
 };
 
-/* Owned by the control thread, and zeroed except for the first three fields. Outlives the server.
- */
+/* Owned by the consumer, and zeroed except for the first three fields. It outlives the server, and
+ * all its writes must be completed before it is freed. */
 struct rf_write_queue {
     int wake_fd;           /* a non-blocking eventfd, signalled when writes are submitted */
     const char *hosts;     /* comma-separated names allowed in the Host header; may be NULL */
     const char *advertise; /* "HOST:PORT" with one more such name; may be NULL */
     _Atomic(struct rf_pending_write *) newest;
-    atomic_uint pending_count;
+    atomic_size_t pending_size;
 };
 
-/* ---- for workers ---- */
-
-/* Returns a zeroed write, or NULL at RF_PENDING_WRITES_MAX or when out of memory. */
-struct rf_pending_write *rf_pending_write_new(struct rf_write_queue *queue);
-
-/* Queues a write that is new or done. */
-void rf_pending_write_submit(struct rf_pending_write *pending, uint64_t now_ns);
-bool rf_pending_write_is_done(const struct rf_pending_write *pending);
-
-/* ---- for both sides ---- */
-
-/* Drops the caller's reference. For the control thread this marks the write as done. NULL is
- * allowed. */
-void rf_pending_write_release(struct rf_pending_write *pending);
-
-/* When to poll again, with backoff: most writes take under a millisecond, some take a second. */
-uint64_t rf_pending_write_next_poll_ns(const struct rf_pending_write *pending, uint64_t now_ns);
-
-/* ---- for the control thread ---- */
-
-/* Whether the client of a taken write has disconnected. */
-bool rf_pending_write_is_abandoned(const struct rf_pending_write *pending);
+/* ---- for the consumer ---- */
 
 /* Appends the submitted writes to `writes`, oldest first. Read `wake_fd` before the call. */
 void rf_write_queue_take(struct rf_write_queue *queue, struct rf_list *writes);
+
+/* Whether the client of a taken write has gone, so that it should be completed without being
+ * executed. Never true for RF_LEASE_CLOSED. */
+bool rf_pending_write_is_abandoned(const struct rf_pending_write *pending);
+
+/* Ends the consumer's use of a write, which must not be in a list, and wakes its worker. Writes
+ * that are completed together cause one wake-up. The worker or connection may have gone. */
+void rf_pending_write_complete(struct rf_pending_write *pending);
+
+/* ---- for workers ---- */
+
+/* `wake_fd` is an eventfd, borrowed until rf_write_inbox_close. NULL: out of memory. */
+struct rf_write_inbox *rf_write_inbox_new(int wake_fd);
+
+/* Appends the writes that have returned to `writes`, oldest first. */
+void rf_write_inbox_take(struct rf_write_inbox *inbox, struct rf_list *writes);
+
+/* All writes must have been abandoned. The inbox is freed when the last one is completed. */
+void rf_write_inbox_close(struct rf_write_inbox *inbox);
+
+/* Returns a write with a copy of `lease`, or a zeroed admin request if that is NULL. Returns NULL
+ * at RF_PENDING_WRITES_SIZE_MAX or when out of memory. */
+struct rf_pending_write *rf_pending_write_new(struct rf_write_queue *queue,
+                                              const struct rf_lease_request *lease);
+void rf_pending_write_free(struct rf_pending_write *pending);
+
+/* Passes the write to the consumer. It returns through `inbox`; if that is NULL, it is freed on
+ * completion. */
+void rf_pending_write_submit(struct rf_pending_write *pending, struct rf_write_inbox *inbox);
+
+/* Tells the consumer that nobody waits for a submitted write. It still returns. */
+void rf_pending_write_abandon(struct rf_pending_write *pending);
 
 #endif

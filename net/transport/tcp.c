@@ -15,6 +15,8 @@
 #include "core/base/assert.h"
 #include "core/value/address.h"
 
+enum { STATE_ESTABLISHED = 1 }; /* <netinet/tcp.h> has it, but conflicts with <linux/tcp.h> */
+
 static int set_option(int fd, int level, int option, int value)
 {
     return setsockopt(fd, level, option, &value, sizeof(value)) < 0 ? -errno : 0;
@@ -187,8 +189,10 @@ bool rf_tcp_bytes(int fd, struct rf_tcp_bytes *ret_bytes)
         size < offsetof(struct tcp_info, tcpi_bytes_received) + sizeof(info.tcpi_bytes_received)) {
         return false;
     }
-    *ret_bytes =
-        (struct rf_tcp_bytes){(uint32_t)info.tcpi_bytes_received, (uint32_t)info.tcpi_bytes_acked};
+    *ret_bytes = (struct rf_tcp_bytes){.received = (uint32_t)info.tcpi_bytes_received,
+                                       .acked = (uint32_t)info.tcpi_bytes_acked,
+                                       .idle_ms = info.tcpi_last_data_recv,
+                                       .is_established = info.tcpi_state == STATE_ESTABLISHED};
     return true;
 }
 

@@ -53,8 +53,10 @@ RF_NODISCARD int rf_listeners_inherit(unsigned inherited_count, int *fds, unsign
 
 /* The kernel's totals for a connection, modulo 2^32. A FIN counts as one byte. */
 struct rf_tcp_bytes {
-    uint32_t received; /* from the peer, whether or not we have read them */
-    uint32_t acked;    /* by the peer */
+    uint32_t received;   /* from the peer, whether or not we have read them */
+    uint32_t acked;      /* by the peer */
+    uint32_t idle_ms;    /* since data last arrived */
+    bool is_established; /* neither side has closed or reset it */
 };
 
 /* False if `fd` is not a connected TCP socket. */

@@ -12,8 +12,8 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "net/protocol/protocol.h"
-#include "net/service/write_queue.h"
 #include "tests/support/sample_catalog.h"
+#include "tests/support/sample_writes.h"
 
 enum {
     DIALOGUE_PLAN_SIZE = 8,
@@ -123,17 +123,11 @@ static void dialogue_feed(struct dialogue *d)
     }
 }
 
-/* Stands in for the control thread. Requests for an id that begins with x fail. */
-static void dialogue_run_writes(struct rf_write_queue *writes)
+static void dialogue_wake(void *context, struct rf_watcher *watcher)
 {
-    struct rf_list queued = {0};
-    rf_write_queue_take(writes, &queued);
-    struct rf_pending_write *pending;
-    while ((pending = RF_LIST_FIRST(&queued, struct rf_pending_write, link)) != NULL) {
-        rf_list_remove(&queued, &pending->link);
-        pending->result.code = pending->order.id[0] == 'x' ? RF_ENOTFOUND : 0;
-        rf_pending_write_release(pending);
-    }
+    (void)watcher;
+    struct dialogue *d = context;
+    d->deadline_ns = d->context.now_ns;
 }
 
 /* The end of a worker's round: watchers are notified, and deadlines are kept. */
@@ -149,7 +143,7 @@ static void dialogue_round(struct dialogue *d)
         d->deadline_ns = result.deadline_ns;
     }
     if (d->deadline_ns != 0 && d->deadline_ns <= d->context.now_ns) {
-        dialogue_run_writes(d->context.info->writes);
+        sample_run_writes(&d->context, dialogue_wake, d);
         dialogue_feed(d);
     }
 }
@@ -241,12 +235,14 @@ static struct dialogue dialogue_run(const struct rf_protocol *protocol, const ui
     static struct rf_buffer_pool pool = {.size_max = DIALOGUE_POOL_SIZE};
     static struct rf_watches watches;
     rf_watches_init(&watches, &counters);
+    struct rf_writes own_writes = {.inbox = rf_write_inbox_new(-1)};
     struct dialogue d = {
         .protocol = protocol,
         .context = {.catalog = dialogue_catalog(0),
                     .info = &info,
                     .counters = &counters,
                     .watches = &watches,
+                    .writes = &own_writes,
                     .pool = &pool,
                     .now_ns = RF_S,
                     .timeout_ns = 10 * RF_S},
@@ -256,9 +252,11 @@ static struct dialogue dialogue_run(const struct rf_protocol *protocol, const ui
         .output = output,
     };
     dialogue_play(&d, plan, data + size);
+    d.peer.watcher.is_closed_by_client = d.is_gone;
     protocol->end(&d.peer);
-    dialogue_run_writes(&writes);
-    RF_ASSERT(atomic_load(&writes.pending_count) == 0);
+    sample_run_writes(&d.context, dialogue_wake, &d);
+    rf_write_inbox_close(own_writes.inbox);
+    RF_ASSERT(atomic_load(&writes.pending_size) == 0);
     pool.size -= d.others_size;
     RF_ASSERT(pool.size == 0 && watches.count == 0);
     rf_buffer_pool_fini(&pool);

@@ -112,8 +112,8 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 	Total memory for the buffers of slow clients, in MiB. A connection that exceeds it is closed. Each worker gets at least
 	8 MiB. Default: 1024.
 
-*-http-write*
-	Allow registration over HTTP. Anyone who can reach -addr can then add, change and remove leased members.
+*-allow-leases*
+	Allow registration by lease. Anyone who can reach -addr can then add, change and remove leased members.
 
 *-http-hosts* NAME,...
 	Host names accepted in the Host header of writes. IP addresses, localhost and -advertise are always accepted.

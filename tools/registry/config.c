@@ -230,12 +230,12 @@ static const struct rf_option table[] = {
      .max = MIB_MAX,
      .default_value = "1024",
      .number = &values.buffers_mib},
-    {.name = "http-write",
-     .help = "Allow registration over HTTP. Anyone who can reach -addr can then add, change and "
+    {.name = "allow-leases",
+     .help = "Allow registration by lease. Anyone who can reach -addr can then add, change and "
              "remove leased members.",
      .type = RF_OPTION_FLAG,
      .scope = HELP_CLIENTS,
-     .flag = &values.http_write},
+     .flag = &values.allow_leases},
     {.name = "http-hosts",
      .value_name = "NAME,...",
      .help = "Host names accepted in the Host header of writes. IP addresses, localhost and "

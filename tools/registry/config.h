@@ -44,7 +44,7 @@ struct rf_registry_config {
     const char *placement;
     struct rf_placement_spec spec; /* parsed from `placement` */
     enum rf_log_level log_level;
-    bool http_write;
+    bool allow_leases;
     const char *http_hosts; /* comma-separated, or NULL */
 
     /* Raw values; the parsed forms are in `server` and `gossip`. */

@@ -71,9 +71,15 @@ static int parse_keyring(const struct rf_request *request, json_t *body,
     return key == NULL ? 0 : set_argument(admin, "key", key, err);
 }
 
-static void release(void *state)
+struct admin_call {
+    struct rf_writes *writes;
+    struct rf_pending_write *pending;
+};
+
+static void fini(void *state)
 {
-    rf_pending_write_release(*(struct rf_pending_write **)state);
+    const struct admin_call *admin = state;
+    rf_service_end_write(admin->writes, admin->pending, false);
 }
 
 /* False: the call has failed. */
@@ -89,35 +95,38 @@ static bool submit(const struct rf_request *request, parser *parse, const char *
         return false;
     }
     struct rf_error err = {0};
-    int code = rf_service_new_write(context, context->info->admin, pending, &err);
+    struct rf_admin_request admin = {0};
+    int code = parse(request, body, &admin, &err);
     if (code == 0) {
-        code = parse(request, body, &(*pending)->admin, &err);
+        const struct rf_write_caller caller = {.watcher = request->call->watcher,
+                                               .is_woken = &request->call->is_woken};
+        code = rf_service_start_admin(context, &caller, &admin, pending, &err);
     }
     json_decref(body);
     if (code < 0) {
         rf_rpc_fail_error(request->call, &err);
         return false;
     }
-    rf_service_submit_admin(context, *pending);
     return true;
 }
 
 static void run(const struct rf_request *request, parser *parse, const char *example)
 {
     struct rf_rpc *call = request->call;
-    struct rf_pending_write **pending =
-        rf_rpc_state(call, sizeof(struct rf_pending_write *), release);
-    if (pending == NULL || (*pending == NULL && !submit(request, parse, example, pending))) {
+    struct admin_call *admin = rf_rpc_state(call, sizeof(*admin), fini);
+    if (admin == NULL ||
+        (admin->pending == NULL && !submit(request, parse, example, &admin->pending))) {
         return;
     }
-    const struct rf_write_outcome outcome = rf_service_poll_admin(request->context, *pending);
-    if (outcome.poll_ns != 0) {
-        rf_rpc_sleep(call, request->context, outcome.poll_ns);
-    } else if (outcome.code != RF_CODE_OK) {
-        rf_rpc_fail(call, outcome.code, "%s", outcome.message);
+    admin->writes = request->context->writes;
+    const struct rf_write_step step = rf_service_step_admin(request->context, admin->pending);
+    if (step.event == RF_WRITE_WAITING) {
+        rf_rpc_sleep(call, request->context, step.wake_ns);
+    } else if (step.code != RF_CODE_OK) {
+        rf_rpc_fail(call, step.code, "%s", step.message);
     } else {
         struct rf_writer *out = rf_request_reply_json(request);
-        rf_write(out, (*pending)->response);
+        rf_write(out, admin->pending->response);
         rf_write(out, "\n");
     }
 }

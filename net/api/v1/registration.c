@@ -1,101 +1,244 @@
 /* SPDX-License-Identifier: MIT */
 #include "net/api/v1/registration.h"
 
-#include "core/base/clock.h"
-#include "net/api/v1/registration_request.h"
-#include "net/rpc/wait.h"
-#include "net/service/authorize.h"
-#include "net/service/write.h"
+#include <errno.h>
+#include <inttypes.h>
 
-enum { RENEWALS_PER_TTL = 3 };
+#include "core/value/meta.h"
+#include "net/base/scan.h"
+#include "net/rpc/lease.h"
 
-struct registration {
-    struct rf_pending_write *pending;
-    bool is_submitted; /* false between the renewals of a held registration */
+#define EXAMPLE "{\"addr\":\"10.0.0.5:8081\",\"ttl\":30}"
+
+/* A request with the storage for its strings. */
+struct parsed {
+    struct rf_lease_request lease;
+    struct rf_lease_text group, id, addr, check, placement, hash_key, output;
+    char meta[RF_META_TEXT_SIZE];
 };
 
-static void registration_fini(void *state)
+/* ---- the request ---- */
+
+static struct rf_slice slice_of(const json_t *string)
 {
-    rf_pending_write_release(((struct registration *)state)->pending);
+    return rf_slice(json_string_value(string), json_string_length(string));
+}
+
+static int read_text(const char *name, const json_t *value, struct rf_lease_text *space,
+                     const char **ret_text, struct rf_error *err)
+{
+    if (!json_is_string(value)) {
+        return rf_error_set(err, -EINVAL, "%s is not a string; put it in quotes", name);
+    }
+    return rf_lease_text_copy(name, slice_of(value), space, ret_text, err);
+}
+
+static int read_number(const char *name, const json_t *value, uint64_t min, uint64_t max,
+                       uint64_t *ret_number, struct rf_error *err)
+{
+    const double number = json_number_value(value);
+    if (!json_is_number(value)) {
+        return rf_error_set(err, -EINVAL, "%s is not a number; write it without quotes or unit",
+                            name);
+    }
+    if (number < (double)min || number > (double)max || number > (double)(uint64_t)number) {
+        return rf_error_set(err, -EINVAL, "%s %g: expected an integer in %" PRIu64 "..%" PRIu64,
+                            name, number, min, max);
+    }
+    *ret_number = (uint64_t)number;
+    return 0;
+}
+
+static int read_u32(const char *name, const json_t *value, uint32_t min, uint32_t max,
+                    uint32_t *ret_number, struct rf_error *err)
+{
+    uint64_t number = 0;
+    const int code = read_number(name, value, min, max, &number, err);
+    *ret_number = (uint32_t)number;
+    return code;
+}
+
+static int read_meta(json_t *object, struct parsed *parsed, struct rf_error *err)
+{
+    if (!json_is_object(object)) {
+        return rf_error_set(err, -EINVAL, "meta is not an object; write it as {\"zone\":\"a\"}");
+    }
+    if (json_object_size(object) > RF_META_PAIRS_MAX) {
+        return rf_error_set(err, -EINVAL, "meta has %zu pairs, allowed are %d",
+                            json_object_size(object), RF_META_PAIRS_MAX);
+    }
+    struct rf_meta_pair pairs[RF_META_PAIRS_MAX];
+    size_t count = 0;
+    for (void *at = json_object_iter(object); at != NULL; at = json_object_iter_next(object, at)) {
+        const char *key = json_object_iter_key(at);
+        const json_t *value = json_object_iter_value(at);
+        if (!json_is_string(value)) {
+            return rf_error_set(err, -EINVAL, "meta %s is not a string; put it in quotes",
+                                RF_QUOTED(key));
+        }
+        pairs[count++] = (struct rf_meta_pair){rf_slice_text(key), slice_of(value)};
+    }
+    return rf_meta_build(pairs, count, parsed->meta, &parsed->lease.meta, err);
+}
+
+static int read_text_field(const char *name, const json_t *value, struct parsed *parsed,
+                           struct rf_error *err)
+{
+    struct rf_lease_request *lease = &parsed->lease;
+    const struct {
+        const char *name;
+        struct rf_lease_text *space;
+        const char **text;
+    } fields[] = {
+        {"addr", &parsed->addr, &lease->addr},
+        {"check", &parsed->check, &lease->check},
+        {"placement", &parsed->placement, &lease->placement},
+        {"hash_key", &parsed->hash_key, &lease->hash_key},
+        {"output", &parsed->output, &lease->output},
+    };
+    for (size_t i = 0; i < sizeof(fields) / sizeof(fields[0]); i++) {
+        if (strcmp(name, fields[i].name) == 0) {
+            return read_text(name, value, fields[i].space, fields[i].text, err);
+        }
+    }
+    return rf_error_set(err, -EINVAL,
+                        "unknown field %s; allowed are addr, weight, ttl, instance, close_grace, "
+                        "meta, check, healthy, output, placement and hash_key",
+                        RF_QUOTED(name));
+}
+
+static int read_field(const char *name, json_t *value, struct parsed *parsed, struct rf_error *err)
+{
+    struct rf_lease_request *lease = &parsed->lease;
+    if (strcmp(name, "ttl") == 0) {
+        return read_u32(name, value, 1, RF_LEASE_TTL_S_MAX, &lease->ttl_s, err);
+    }
+    if (strcmp(name, "weight") == 0) {
+        lease->has_weight = true;
+        return read_u32(name, value, 0, RF_REPLICAS_MAX, &lease->weight, err);
+    }
+    if (strcmp(name, "close_grace") == 0) {
+        return read_u32(name, value, 0, RF_LEASE_CLOSE_GRACE_S_MAX, &lease->close_grace_s, err);
+    }
+    if (strcmp(name, "instance") == 0) {
+        return read_number(name, value, 1, RF_LEASE_INSTANCE_MAX, &lease->instance, err);
+    }
+    if (strcmp(name, "healthy") == 0) {
+        lease->is_unhealthy = json_is_false(value);
+        return json_is_boolean(value)
+                   ? 0
+                   : rf_error_set(err, -EINVAL, "healthy is not a boolean; write true or false");
+    }
+    return strcmp(name, "meta") == 0 ? read_meta(value, parsed, err)
+                                     : read_text_field(name, value, parsed, err);
+}
+
+static int read_body(json_t *body, struct parsed *parsed, struct rf_error *err)
+{
+    parsed->lease.ttl_s = RF_LEASE_TTL_S_DEFAULT;
+    for (void *at = json_object_iter(body); at != NULL; at = json_object_iter_next(body, at)) {
+        json_t *value = json_object_iter_value(at);
+        if (!json_is_null(value) && read_field(json_object_iter_key(at), value, parsed, err) < 0) {
+            return -EINVAL;
+        }
+    }
+    return 0;
+}
+
+/* An empty value is an error: it is an unset shell variable, and would delete other instances. */
+static int read_query(const struct rf_request *request, struct parsed *parsed, struct rf_error *err)
+{
+    struct rf_lease_request *lease = &parsed->lease;
+    const struct rf_slice malformed = rf_request_malformed(request);
+    const struct rf_slice instance = rf_request_query(request, "instance");
+    struct rf_slice rest = instance;
+    if (malformed.size > 0) {
+        return rf_error_set(err, -EINVAL, "%s is not validly percent-encoded",
+                            RF_SCAN_QUOTED(malformed));
+    }
+    if (rf_request_has_query(request, "instance") &&
+        (!rf_scan_number(&rest, 10, &lease->instance) || rest.size > 0 || lease->instance == 0)) {
+        return rf_error_set(err, -EINVAL, "instance %s: expected an integer in 1..%" PRIu64,
+                            RF_SCAN_QUOTED(instance), RF_LEASE_INSTANCE_MAX);
+    }
+    return rf_request_has_query(request, "addr")
+               ? rf_lease_text_copy("addr", rf_request_query(request, "addr"), &parsed->addr,
+                                    &lease->addr, err)
+               : 0;
 }
 
 /* False: the call has failed. */
-static bool begin(const struct rf_request *request, struct registration *registration)
+static bool parse(const struct rf_request *request, struct parsed *parsed)
 {
-    struct rf_rpc *call = request->call;
-    const struct rf_service_context *context = request->context;
+    struct rf_lease_request *lease = &parsed->lease;
     struct rf_error err = {0};
-    call->method =
-        call->request.method == RF_HTTP_DELETE ? RF_METHOD_DEREGISTER : RF_METHOD_REGISTER;
-    if (rf_authorize_registration(context, rf_rpc_header(call, "origin").data != NULL,
-                                  rf_rpc_header(call, "host"), &err) < 0 ||
-        rf_service_new_write(context, context->info->writes, &registration->pending, &err) < 0) {
-        rf_rpc_fail_error(call, &err);
-        return false;
+    int code = rf_lease_text_copy("group", rf_request_param(request, "group"), &parsed->group,
+                                  &lease->group, &err);
+    if (code == 0) {
+        code = rf_lease_text_copy("id", rf_request_param(request, "id"), &parsed->id, &lease->id,
+                                  &err);
     }
-    return rf_registration_parse(request, &registration->pending->order);
+    if (code == 0 && lease->op == RF_LEASE_DELETE) {
+        code = read_query(request, parsed, &err);
+    } else if (code == 0) {
+        json_t *body = rf_request_json(request, JSON_ALLOW_NUL, EXAMPLE);
+        if (body == NULL) {
+            return false;
+        }
+        code = read_body(body, parsed, &err);
+        json_decref(body);
+    }
+    if (code < 0) {
+        rf_rpc_fail(request->call, RF_CODE_INVALID_ARGUMENT, "%s", err.text);
+    }
+    return code == 0;
 }
 
-static void write_result(struct rf_writer *out, const struct rf_guest_order *lease)
+/* ---- the reply ---- */
+
+static void write_result(struct rf_writer *out, const struct rf_lease_request *lease,
+                         const struct rf_write_step *step)
 {
-    rf_write_json(out, "{\"id\":", lease->id);
-    rf_write_json(out, ",\"group\":", lease->group);
-    rf_write_json(out, ",\"via\":", lease->via);
-    rf_write_format(out, ",\"ttl\":%u}\n", lease->op == RF_GUEST_DELETE ? 0 : lease->ttl_s);
+    rf_write_json(out, "{\"group\":", lease->group);
+    rf_write_json(out, ",\"id\":", lease->id);
+    rf_write_format(out, ",\"instance\":%" PRIu64 ",\"ttl\":%u", step->instance, step->ttl_s);
+    if (step->code != RF_CODE_OK) {
+        rf_write_json(out, ",\"message\":", step->message);
+    }
+    rf_write(out, "}\n");
 }
 
-/* Renews the lease for as long as the client stays connected. Each renewal sends bytes, so a host
- * that has died is detected by the missing TCP acknowledgement. */
-static void hold(const struct rf_request *request, struct registration *registration)
+static void encode(struct rf_rpc *call, const struct rf_lease_request *lease,
+                   const struct rf_write_step *step)
 {
-    struct rf_rpc *call = request->call;
-    struct rf_guest_order *lease = &registration->pending->order;
-    struct rf_writer *out = rf_request_reply_events(request);
-    if (lease->op == RF_GUEST_PUT) {
-        call->watcher->ack_timeout_s = (uint16_t)lease->ttl_s;
-        rf_write(out, "event: registered\ndata: ");
-        write_result(out, lease);
+    struct rf_writer *out = &call->reply.body;
+    if (step->event == RF_WRITE_REGISTERED) {
+        rf_write(rf_rpc_reply_events(call), "event: registered\ndata: ");
+        write_result(out, lease, step);
         rf_write(out, "\n");
-    } else {
+    } else if (step->event == RF_WRITE_RENEWED) {
         rf_write(out, ":\n\n");
+    } else if (call->reply.status != 0) { /* the event stream has begun */
+        rf_write_json(out, "event: ended\ndata: {\"reason\":", rf_code_name(step->code));
+        rf_write_json(out, ",\"message\":", step->message);
+        rf_write(out, "}\n\n");
+    } else if (step->code == RF_CODE_OK || step->code == RF_CODE_UNCONFIRMED) {
+        write_result(rf_rpc_reply(call, step->code == RF_CODE_OK ? 200 : 202, "application/json"),
+                     lease, step);
+        call->reply.code = step->code;
+        call->reply.is_complete = true;
     }
-    lease->op = RF_GUEST_RENEW;
-    registration->is_submitted = false;
-    const uint64_t pause_ns =
-        rf_earlier(lease->ttl_s * RF_S / RENEWALS_PER_TTL, RF_STREAM_POLL_MS * RF_MS);
-    rf_rpc_sleep(call, request->context, request->context->now_ns + pause_ns);
-}
-
-static void fail(struct rf_rpc *call, const struct rf_write_outcome *outcome)
-{
-    if (call->reply.status != 0) { /* the event stream has begun */
-        rf_write_json(&call->reply.body, "event: ended\ndata: {\"message\":", outcome->message);
-        rf_write(&call->reply.body, "}\n\n");
-    }
-    rf_rpc_fail(call, outcome->code, "%s", outcome->message);
 }
 
 void rf_v1_registration(const struct rf_request *request)
 {
     struct rf_rpc *call = request->call;
-    struct registration *registration =
-        rf_rpc_state(call, sizeof(*registration), registration_fini);
-    if (registration == NULL || (registration->pending == NULL && !begin(request, registration))) {
-        return;
-    }
-    struct rf_pending_write *pending = registration->pending;
-    if (!registration->is_submitted) {
-        registration->is_submitted = true;
-        rf_service_submit_registration(request->context, pending);
-    }
-    const struct rf_write_outcome outcome = rf_service_poll_registration(request->context, pending);
-    if (outcome.poll_ns != 0) {
-        rf_rpc_sleep(call, request->context, outcome.poll_ns);
-    } else if (outcome.code != RF_CODE_OK) {
-        fail(call, &outcome);
-    } else if (pending->order.op != RF_GUEST_DELETE && rf_rpc_accepts(call, "text/event-stream")) {
-        hold(request, registration);
-    } else {
-        write_result(rf_request_reply_json(request), &pending->order);
+    const bool is_delete = call->request.method == RF_HTTP_DELETE;
+    call->method = is_delete ? RF_METHOD_DEREGISTER : RF_METHOD_REGISTER;
+    struct parsed parsed;
+    parsed.lease = (struct rf_lease_request){.op = is_delete ? RF_LEASE_DELETE : RF_LEASE_PUT};
+    if (rf_rpc_authorize_lease(call, request->context) && parse(request, &parsed)) {
+        rf_rpc_run_lease(call, request->context, &parsed.lease,
+                         !is_delete && rf_rpc_accepts(call, "text/event-stream"), encode);
     }
 }

@@ -250,7 +250,7 @@ static void watch_group(const struct rf_request *request)
     call->method = RF_METHOD_WATCH;
     if (rf_rpc_follow(call, request->context, rf_request_param(request, "group"),
                       rf_request_query(request, "since"), &update)) {
-        write_event(rf_request_reply_events(request), request, &update);
+        write_event(rf_rpc_reply_events(request->call), request, &update);
     } else if (!call->reply.is_complete && !call->is_woken) { /* woken by the timer: keep-alive */
         rf_write(&call->reply.body, ":\n\n");
     }

@@ -55,8 +55,9 @@ static void limit(struct rf_http2_session *session, struct rf_http2_stream *stre
 {
     const struct rf_rpc_request *request = &stream->call.request;
     const size_t size = rf_writer_size(&request->head) + rf_writer_size(&request->body);
-    /* Watches are exempt: none starts while buffers are low. */
-    const bool is_over_limit = stream->call.watch == NULL && ++pass->count > STREAMS_CRITICAL_MAX &&
+    /* Watches and writes are exempt: none starts while buffers are low. */
+    const bool is_over_limit = stream->call.watch == NULL && stream->call.resume == NULL &&
+                               ++pass->count > STREAMS_CRITICAL_MAX &&
                                rf_buffer_pool_is_critical(session->context->pool);
     if (is_over_limit || pass->requests_size + size > REQUESTS_SIZE_MAX) {
         stream->call.reply.code = RF_CODE_RESOURCE_EXHAUSTED;

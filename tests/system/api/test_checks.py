@@ -41,7 +41,7 @@ def test_health_follows_the_status_and_ignores_redirects_and_proxies(cluster, mo
     for variable in ("http_proxy", "https_proxy", "all_proxy"):
         monkeypatch.setenv(variable, "http://127.0.0.1:1")
     url = f"{scheme}://{server.addr}/a/../health?deep=1"
-    registry = cluster.registry("-http-write")
+    registry = cluster.registry("-allow-leases")
     registry.service("web", "other", "127.0.0.1:1")
     if checker == "register":
         checking = registry.service("web", "it", server.addr, "-check", url)
@@ -77,6 +77,6 @@ def test_only_http_checks_load_libcurl(cluster, build):
 def test_a_missing_libcurl_is_named_at_the_start(cluster, build):
     (cluster.dir / "libcurl.so.4").touch()
     for command in ([build.regfast, "run", "-group", "web", "-port", "1", "-check", "http://:1/", "--", "true"],
-                    cluster.registry_command("-http-write")):
+                    cluster.registry_command("-allow-leases")):
         done = run(*command, code=None, env={"LD_LIBRARY_PATH": cluster.dir})
         assert done.returncode != 0 and "cannot load libcurl: " in done.stderr and "install libcurl" in done.stderr

@@ -15,7 +15,7 @@ CURL = ["curl", "-qsSgN", "--noproxy", "*"]
 VERSIONS = ["--http1.1", "--http2-prior-knowledge"]
 KEY = base64.b64encode(bytes(range(32))).decode()
 OWN_HOST = "127.0.14.1"  # no other test uses it, so a free port stays free
-WRITE = ["-http-write", "-workers", "1", "-gossip-option", "leave-propagate=1ms"]
+WRITE = ["-allow-leases", "-workers", "1", "-gossip-option", "leave-propagate=1ms"]
 
 
 def curl(registry, method, name, *arguments, group="web"):
@@ -225,6 +225,6 @@ class TestCluster:
 
 
 def test_a_write_without_a_host_header_is_refused(cluster):
-    with cluster.registry("-http-write").connect() as connection, connection.makefile("rb") as reply:
+    with cluster.registry("-allow-leases").connect() as connection, connection.makefile("rb") as reply:
         connection.sendall(b"DELETE /v1/groups/web/members/web-1 HTTP/1.0\r\n\r\n")
         assert reply.readline() == b"HTTP/1.1 403 Forbidden\r\n"

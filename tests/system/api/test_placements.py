@@ -157,7 +157,7 @@ class TestPlacements:
         self.leave_as_foretold("b", heavy)
 
     def test_without_builds_no_large_ring(self):
-        self.registry = self.cluster.registry("-placement", "haproxy", "-http-write")
+        self.registry = self.cluster.registry("-placement", "haproxy", "-allow-leases")
 
         def put(name, weight):
             self.request("PUT", f"/v1/groups/web/members/{name}", {"addr": f"{name}:80", "weight": weight, "ttl": 600})

@@ -163,7 +163,7 @@ class TestSystemd:
 
     @pytest.mark.realtime
     def test_one_stuck_thread_starves_the_watchdog(self):
-        registry = self.start("-http-write")
+        registry = self.start("-allow-leases")
         threads = {(task / "comm").read_text().strip(): int(task.name)
                    for task in Path(f"/proc/{registry.pid}/task").iterdir()}
         for name in ("worker", "reconciler", "clerk") if self.cluster.engine == "uring" else ("dns", "gossip"):

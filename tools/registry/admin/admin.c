@@ -61,7 +61,7 @@ static void *run(void *context)
             if (!rf_pending_write_is_abandoned(pending)) {
                 execute(admin, pending);
             }
-            rf_pending_write_release(pending);
+            rf_pending_write_complete(pending);
         } else { /* after a failure of either call the loop just runs again */
             eventfd_t count;
             (void)poll(&(struct pollfd){.fd = admin->queue.wake_fd, .events = POLLIN}, 1, -1);
@@ -129,7 +129,8 @@ void rf_admin_free(struct rf_admin *admin)
         RF_ASSERT(code == 0);
     }
     for (struct rf_pending_write *pending; (pending = take_next(admin)) != NULL;) {
-        rf_pending_write_release(pending);
+        (void)rf_error_set(&pending->result, -ESHUTDOWN, "this registry is shutting down");
+        rf_pending_write_complete(pending);
     }
     (void)close(admin->queue.wake_fd);
     free(admin);

@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * lease_request.h - validates a lease request, whether it comes from a client or from a peer.
+ */
+#ifndef RF_CORE_CATALOG_LEASE_REQUEST_H
+#define RF_CORE_CATALOG_LEASE_REQUEST_H
+
+#include "core/base/error.h"
+#include "core/value/lease.h"
+
+/* Checks all fields that the request's operation uses. Errors: -EINVAL; the text names the field.
+ */
+RF_NODISCARD int rf_lease_request_check(const struct rf_lease_request *request,
+                                        struct rf_error *err);
+
+#endif

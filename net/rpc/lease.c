@@ -1,0 +1,92 @@
+/* SPDX-License-Identifier: MIT */
+#include "net/rpc/lease.h"
+
+#include "net/base/scan.h"
+#include "net/rpc/wait.h"
+#include "net/service/authorize.h"
+
+struct lease_call {
+    struct rf_rpc *call;
+    struct rf_writes *writes;
+    struct rf_pending_write *pending;
+    rf_lease_encoder *encode;
+};
+
+static void fini(void *state)
+{
+    const struct lease_call *lease = state;
+    rf_service_end_write(lease->writes, lease->pending, lease->call->is_cancelled);
+}
+
+static void resume(struct rf_rpc *call, const struct rf_service_context *context)
+{
+    struct lease_call *lease = call->state;
+    const struct rf_write_step step = rf_service_step_lease(context, lease->pending);
+    if (step.event != RF_WRITE_WAITING) {
+        lease->encode(call, &lease->pending->lease, &step);
+    }
+    if (step.event != RF_WRITE_ENDED) {
+        rf_rpc_sleep(call, context, step.wake_ns);
+        return;
+    }
+    if (step.code != RF_CODE_OK) {
+        rf_rpc_fail(call, step.code, "%s", step.message);
+    }
+    fini(lease); /* a write that has timed out must not be executed while the reply is sent */
+    lease->pending = NULL;
+}
+
+/* The gRPC deadline in milliseconds, rounded up; 0 if there is none or it is very long. */
+static uint32_t timeout_ms_of(const struct rf_rpc *call)
+{
+    static const struct {
+        const char *unit;
+        uint64_t ns;
+    } units[] = {{"n", 1}, {"u", 1000}, {"m", 1000000}, {"S", 1000000000}, {"M", 60000000000}};
+    struct rf_slice text =
+        rf_rpc_is_grpc(call) ? rf_rpc_header(call, "grpc-timeout") : (struct rf_slice){0};
+    uint64_t count;
+    if (text.size == 0 || !rf_scan_number(&text, 10, &count) || count > 99999999) {
+        return 0;
+    }
+    for (size_t i = 0; i < sizeof(units) / sizeof(units[0]); i++) {
+        if (rf_scan_is(text, units[i].unit)) {
+            const uint64_t ms = count * units[i].ns / 1000000 + 1;
+            return ms > UINT32_MAX ? 0 : (uint32_t)ms;
+        }
+    }
+    return 0;
+}
+
+bool rf_rpc_authorize_lease(struct rf_rpc *call, const struct rf_service_context *context)
+{
+    struct rf_error err = {0};
+    if (rf_authorize_http_lease(context, rf_rpc_header(call, "origin").data != NULL,
+                                rf_rpc_header(call, "host"), &err) < 0) {
+        rf_rpc_fail_error(call, &err);
+        return false;
+    }
+    return true;
+}
+
+void rf_rpc_run_lease(struct rf_rpc *call, const struct rf_service_context *context,
+                      const struct rf_lease_request *request, bool is_held,
+                      rf_lease_encoder *encode)
+{
+    struct lease_call *lease = rf_rpc_state(call, sizeof(*lease), fini);
+    if (lease == NULL) {
+        return;
+    }
+    *lease = (struct lease_call){.call = call, .writes = context->writes, .encode = encode};
+    const struct rf_write_caller caller = {.watcher = call->watcher,
+                                           .is_woken = &call->is_woken,
+                                           .is_held = is_held,
+                                           .timeout_ms = timeout_ms_of(call)};
+    struct rf_error err = {0};
+    if (rf_service_start_lease(context, &caller, request, &lease->pending, &err) < 0) {
+        rf_rpc_fail_error(call, &err);
+        return;
+    }
+    call->resume = resume;
+    resume(call, context);
+}

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * lease.h - runs a lease write for a call. HTTP and gRPC differ only in how they encode it.
+ */
+#ifndef RF_NET_RPC_LEASE_H
+#define RF_NET_RPC_LEASE_H
+
+#include "net/rpc/call.h"
+#include "net/service/write.h"
+
+/* Writes the reply for a step other than RF_WRITE_WAITING. If the step has a code other than
+ * RF_CODE_OK, the call fails afterwards, unless this has completed its reply. */
+typedef void rf_lease_encoder(struct rf_rpc *call, const struct rf_lease_request *request,
+                              const struct rf_write_step *step);
+
+/* Whether the call may write leases. If not, it has failed. */
+bool rf_rpc_authorize_lease(struct rf_rpc *call, const struct rf_service_context *context);
+
+/* Executes `request`, which is copied, and takes over the call: its handler is not run again. */
+void rf_rpc_run_lease(struct rf_rpc *call, const struct rf_service_context *context,
+                      const struct rf_lease_request *request, bool is_held,
+                      rf_lease_encoder *encode);
+
+#endif

@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * A registry that was paused finds requests whose clients gave up long ago, and may since have
+ * written something newer elsewhere. So a write is submitted only after the input behind it has
+ * been processed, which may cancel it, and only if the kernel has seen no FIN or RST.
+ */
+#include "net/server/writes.h"
+
+#include <errno.h>
+
+#include "net/transport/tcp.h"
+
+static struct rf_connection *connection_of(struct rf_watcher *watcher)
+{
+    return RF_CONTAINER(watcher, struct rf_connection, peer.watcher);
+}
+
+static void wake(void *context, struct rf_watcher *watcher)
+{
+    struct rf_worker *worker = context;
+    rf_alarm_set(&worker->alarms, &connection_of(watcher)->alarm, worker->now_ns);
+}
+
+void rf_worker_collect_writes(struct rf_worker *worker)
+{
+    rf_writes_collect(&worker->writes, wake, worker);
+}
+
+/* Whether the protocol has seen the input up to the offset `end`. */
+static bool has_processed(const struct rf_connection *connection, uint32_t end)
+{
+    const size_t unseen_size =
+        connection->phase == RF_CONNECTION_BLOCKED ? rf_buffer_used(connection->input) : 0;
+    return (int32_t)(connection->received - (uint32_t)unseen_size - end) >= 0;
+}
+
+/* Returns 0 to submit the write, RF_EMORE to leave it staged, or an error for rf_writes_drop. */
+static int check(struct rf_pending_write *pending)
+{
+    struct rf_write_origin *origin = &pending->origin;
+    const struct rf_connection *connection = connection_of(origin->watcher);
+    if (origin->has_input_end && !has_processed(connection, origin->input_end)) {
+        return RF_EMORE;
+    }
+    struct rf_tcp_bytes tcp;
+    if (!pending->is_lease || !rf_tcp_bytes(connection->socket.fd, &tcp)) {
+        return 0;
+    }
+    if (!tcp.is_established || (origin->timeout_ms != 0 && tcp.idle_ms > origin->timeout_ms)) {
+        return -ECANCELED;
+    }
+    if (!origin->has_input_end && !has_processed(connection, tcp.received)) {
+        origin->has_input_end = true;
+        origin->input_end = tcp.received;
+        return RF_EMORE;
+    }
+    /* A reply has been sent since the last submission. A live host has acknowledged it. */
+    if (pending->lease.op == RF_LEASE_RENEW && tcp.acked == origin->acked &&
+        !pending->needs_recheck) {
+        return -EAGAIN;
+    }
+    if (pending->lease.op == RF_LEASE_PUT && origin->is_held) {
+        rf_tcp_set_user_timeout(connection->socket.fd, pending->lease.ttl_s * 1000);
+    }
+    origin->acked = tcp.acked;
+    return 0;
+}
+
+void rf_worker_submit_writes(struct rf_worker *worker)
+{
+    struct rf_list_link *next = worker->writes.staged.first;
+    while (next != NULL) {
+        struct rf_pending_write *pending = RF_CONTAINER(next, struct rf_pending_write, link);
+        next = next->next;
+        const int code = check(pending);
+        if (code == 0) {
+            rf_writes_submit(&worker->writes, pending);
+        } else if (code != RF_EMORE) {
+            rf_writes_drop(&worker->writes, pending, code);
+            wake(worker, pending->origin.watcher);
+        }
+    }
+}

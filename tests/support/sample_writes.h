@@ -1,0 +1,54 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * sample_writes.h - stands in for the worker and the consumer of lease writes.
+ */
+#ifndef RF_TESTS_SUPPORT_SAMPLE_WRITES_H
+#define RF_TESTS_SUPPORT_SAMPLE_WRITES_H
+
+#include <errno.h>
+
+#include "core/base/assert.h"
+#include "core/catalog/lease_request.h"
+#include "net/service/write.h"
+
+/* The first letter of the id decides: x is deleted, s superseded, u unconfirmed, and r is deleted
+ * at its first renewal. */
+static inline void sample_execute(struct rf_pending_write *pending)
+{
+    const struct rf_lease_request *lease = &pending->lease;
+    const char kind = lease->id[0];
+    RF_ASSERT(rf_lease_request_check(lease, NULL) == 0);
+    if (kind == 'x' || (kind == 'r' && lease->op == RF_LEASE_RENEW)) {
+        (void)rf_error_set(&pending->result, -EIDRM, "deleted");
+        return;
+    }
+    if (kind == 's') {
+        (void)rf_error_set(&pending->result, -EEXIST, "standby");
+    }
+    pending->lease_result = (struct rf_lease_result){lease->instance == 0 ? 7 : lease->instance,
+                                                     lease->ttl_s, kind != 'u'};
+}
+
+/* Executes all staged writes. `wake` is called for each that is done. */
+static inline void sample_run_writes(const struct rf_service_context *context,
+                                     void (*wake)(void *, struct rf_watcher *), void *wake_context)
+{
+    struct rf_writes *writes = context->writes;
+    struct rf_write_queue *queue = context->info->writes;
+    while (writes->staged.first != NULL || atomic_load(&queue->newest) != NULL) {
+        struct rf_pending_write *pending;
+        while ((pending = RF_LIST_FIRST(&writes->staged, struct rf_pending_write, link)) != NULL) {
+            rf_writes_submit(writes, pending);
+        }
+        struct rf_list taken = {0};
+        rf_write_queue_take(queue, &taken);
+        while ((pending = RF_LIST_FIRST(&taken, struct rf_pending_write, link)) != NULL) {
+            rf_list_remove(&taken, &pending->link);
+            sample_execute(pending);
+            rf_pending_write_complete(pending);
+        }
+        rf_writes_collect(writes, wake, wake_context);
+    }
+}
+
+#endif
