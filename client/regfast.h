@@ -110,8 +110,8 @@ struct regfast_options {
  *
  * An address at which another kind of server listens is treated as unreachable.
  *
- * An isolated registry marks its answers as stale. The client then tries another registry, and
- * returns the stale answer only if there is no current one.
+ * A registry marks answers that are not current. The client then tries the other registries. It
+ * prefers a current answer, then one from a registry that is alone, and last a stale one.
  *
  * Each connection resolves the host name again, in a temporary thread. If the name has several
  * addresses, the client starts with the one that worked last time, adds another attempt every 250
@@ -138,6 +138,23 @@ REGFAST_API void regfast_close(struct regfast_client *client);
  * Lifetime: until the next call on this client, from any thread.
  */
 REGFAST_API const char *regfast_server(const struct regfast_client *client);
+
+/* How far a registry can vouch for its answer about a group. */
+enum regfast_cluster_state {
+    REGFAST_CLUSTER_CURRENT = 0, /* it hears a majority of the registries */
+    REGFAST_CLUSTER_ALONE = 1, /* it has no majority, and lists the members that it hears itself */
+    REGFAST_CLUSTER_STALE = 2, /* it may miss members, or list dead ones */
+    REGFAST_CLUSTER_UNAVAILABLE = 3, /* it knows too little to answer */
+};
+
+/* The name of a state: "current", "alone", "stale", "unavailable", or "unknown". */
+REGFAST_API const char *regfast_cluster_state_name(enum regfast_cluster_state state);
+
+/*
+ * The state of the answer to the last completed call on this client, from any thread. It is
+ * REGFAST_CLUSTER_UNAVAILABLE before the first call, and after one that got no answer.
+ */
+REGFAST_API enum regfast_cluster_state regfast_server_state(const struct regfast_client *client);
 
 /*
  * ---- regfast_match: find the owner of a key ----
@@ -287,7 +304,7 @@ enum regfast_member_state {
     REGFAST_MEMBER_ALIVE = 0,    /* running */
     REGFAST_MEMBER_LEAVING = 1,  /* has announced that it will leave, and still serves its keys */
     REGFAST_MEMBER_LEFT = 2,     /* has left gracefully; not in the ring */
-    REGFAST_MEMBER_FAILED = 3,   /* has stopped responding to gossip; not in the ring */
+    REGFAST_MEMBER_FAILED = 3,   /* has crashed, or its lease has expired; not in the ring */
     REGFAST_MEMBER_DRAINING = 4, /* running with weight 0, to finish its work; not in the ring */
 };
 
@@ -303,14 +320,52 @@ enum regfast_health {
 /* The name of a health value: "healthy", "unhealthy", or "unknown". */
 REGFAST_API const char *regfast_health_name(enum regfast_health health);
 
+/* How a member has registered. */
+enum regfast_source {
+    REGFAST_SOURCE_GOSSIP = 0, /* it gossips */
+    REGFAST_SOURCE_LEASE = 1,  /* it renews a lease */
+};
+
+/* The name of a source: "gossip", "lease", or "unknown". */
+REGFAST_API const char *regfast_source_name(enum regfast_source source);
+
+/* Why a member has its state and health. */
+enum regfast_reason {
+    REGFAST_REASON_REGISTERED = 0,   /* it has joined, or come back */
+    REGFAST_REASON_REPLACED = 1,     /* it took over from another instance with its id */
+    REGFAST_REASON_RECOVERED = 2,    /* its check passes again */
+    REGFAST_REASON_DRAINING = 3,     /* it has set its weight to 0 */
+    REGFAST_REASON_STOPPED = 4,      /* a planned stop */
+    REGFAST_REASON_CRASHED = 5,      /* it ended without leaving */
+    REGFAST_REASON_EXPIRED = 6,      /* its lease was not renewed */
+    REGFAST_REASON_CHECK_FAILED = 7, /* its check fails */
+};
+
+/* The name of a reason: "registered", "check_failed" and so on, or "unknown". */
+REGFAST_API const char *regfast_reason_name(enum regfast_reason reason);
+
+/* One pair of a member's metadata. Both strings are UTF-8 without control characters. */
+struct regfast_meta {
+    const char *key;   /* not empty, and without "=" */
+    const char *value; /* may be empty */
+};
+
 struct regfast_member {
     const char *id;
     const char *addr;
     uint32_t weight;
     enum regfast_member_state state;
     enum regfast_health health;
-    int in_ring;          /* 1: it can own keys; 0: it cannot */
-    const char *hash_key; /* the string that the placement hashes; NULL: the id */
+    int in_ring;                     /* 1: it can own keys; 0: it cannot */
+    const char *hash_key;            /* the string that the placement hashes; NULL: the id */
+    const struct regfast_meta *meta; /* sorted by key */
+    size_t meta_count;
+    enum regfast_source source;
+    enum regfast_reason reason;
+    uint64_t since_ms;  /* Unix time at which it got its state and health */
+    const char *output; /* of its failed check; NULL: none */
+    uint64_t instance;  /* of its lease; otherwise 0 */
+    uint32_t ttl_s;     /* of its lease; otherwise 0 */
 };
 
 struct regfast_member_list {
@@ -341,8 +396,9 @@ struct regfast_group {
     uint32_t in_ring_count; /* members in the ring */
     uint64_t version;
     uint64_t digest;
-    const char *placement; /* as in struct regfast_member_list */
-    int panic;             /* as in struct regfast_member_list */
+    const char *placement;                    /* as in struct regfast_member_list */
+    int panic;                                /* as in struct regfast_member_list */
+    enum regfast_cluster_state cluster_state; /* of this group, on the registry that answered */
 };
 
 struct regfast_group_list {
@@ -434,9 +490,10 @@ REGFAST_API int regfast_watch_wait(struct regfast_watch *watch, uint64_t updates
 
 enum regfast_watch_state {
     REGFAST_WATCH_EMPTY = 0, /* there is no copy yet */
-    REGFAST_WATCH_LIVE = 1,  /* a registry has recently confirmed the copy */
+    REGFAST_WATCH_LIVE = 1,  /* a current registry has recently confirmed the copy */
     REGFAST_WATCH_STALE = 2, /* no registry has confirmed the copy for twice the client's
-                                heartbeat_ms, or the last update was refused */
+                                heartbeat_ms, the registry is stale, or its update was refused */
+    REGFAST_WATCH_ALONE = 3, /* like REGFAST_WATCH_LIVE, but the registry is alone */
 };
 
 /* The freshness of a watch's copy. */
@@ -687,6 +744,12 @@ struct regfast_register_options {
     void (*on_state)(void *context, int state);
     void *on_state_context; /* the `context` of `on_state` */
     int starts_unhealthy;   /* non-zero: join as unhealthy, for a service that is not ready yet */
+    /* Metadata that clients see in struct regfast_member: up to 256 pairs with unique keys, and
+     * 4096 bytes of keys and values. A gossiping member has about 400 bytes, and cannot use the
+     * keys group, addr, replicas, weight, hash-key, placement, check, check-output,
+     * default-placement and peer-version */
+    const struct regfast_meta *meta;
+    size_t meta_count; /* number of pairs in `meta` */
 };
 
 /*
@@ -708,8 +771,8 @@ struct regfast_register_options {
  *
  * Ownership: All strings are copied. Free *ret_registration with regfast_registration_free.
  * Errors: -EINVAL an option is invalid, and the message names it; REGFAST_ELIMIT there are too many
- * registries, or `group`, `addr` and `hash_key` exceed the 512 bytes of gossip metadata; -ENOENT
- * `keyring_file` does not exist; -EHOSTUNREACH the host name in `bind` cannot be resolved;
+ * registries, or `group`, `addr`, `hash_key` and `meta` exceed the 512 bytes of gossip tags;
+ * -ENOENT `keyring_file` does not exist; -EHOSTUNREACH the host name in `bind` cannot be resolved;
  * -EADDRINUSE, -EADDRNOTAVAIL the address `bind` cannot be used; -ENOMEM.
  */
 REGFAST_API int regfast_register(const struct regfast_register_options *options,
@@ -778,6 +841,14 @@ REGFAST_API int regfast_set_weight(struct regfast_registration *registration, ui
  */
 REGFAST_API int regfast_set_healthy(struct regfast_registration *registration, int is_healthy,
                                     char *errbuf, size_t errbuf_size);
+
+/*
+ * Like regfast_set_healthy with 0, and publishes why: `output` appears in struct regfast_member. It
+ * is truncated to 64 bytes, and left out if the gossip tags have no room. NULL is allowed.
+ * Errors: as regfast_set_healthy.
+ */
+REGFAST_API int regfast_set_unhealthy(struct regfast_registration *registration, const char *output,
+                                      char *errbuf, size_t errbuf_size);
 
 /*
  * Leaves the group gracefully: notifies the cluster, so that the keys move at once. This usually

@@ -173,13 +173,12 @@ RF_NODISCARD int rf_gossip_set_tags(struct rf_gossip *gossip, const struct rf_go
                                     size_t tags_count, struct rf_error *err);
 
 /*
- * Adds or removes the tag check=failed. rf_gossip_set_tags preserves it.
- * Errors: RF_ELIMIT the tag does not fit; -EPERM the weight was rejected; -ESHUTDOWN the node has
- *         left; -ETIMEDOUT.
- * Threads: any.
+ * Adds or removes the tag check=failed, and check-output with the start of `output` (may be NULL)
+ * if it fits. rf_gossip_set_tags preserves them. Errors: RF_ELIMIT the tag does not fit; -EPERM the
+ * weight was rejected; -ESHUTDOWN the node has left; -ETIMEDOUT. Threads: any.
  */
 RF_NODISCARD int rf_gossip_set_unhealthy(struct rf_gossip *gossip, bool is_unhealthy,
-                                         struct rf_error *err);
+                                         const char *output, struct rf_error *err);
 
 /* The bound address. Constant, and valid for the node's lifetime. */
 const struct rf_address *rf_gossip_bound(const struct rf_gossip *gossip);

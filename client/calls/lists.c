@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "client/calls/request.h"
+#include "client/replica/member_list.h"
 #include "core/base/text.h"
 #include "core/catalog/catalog.h"
 
@@ -194,37 +195,28 @@ static int decode_members(struct rf_slice payload, struct page *ret_page, struct
     return 0;
 }
 
+static void visit_members(const struct pages *pages, struct rf_member_list_builder *builder,
+                          void (*visit)(struct rf_member_list_builder *builder,
+                                        const struct rf_member *member))
+{
+    struct rf_wire_cursor left = {pages->data, pages->count};
+    struct rf_wire_member entry;
+    while (rf_wire_members_next(&left, &entry)) {
+        struct rf_wire_member_texts texts;
+        const struct rf_member member = rf_wire_member_load(&entry, NULL, &texts);
+        visit(builder, &member);
+    }
+}
+
 static struct regfast_member_list *make_members(const struct pages *pages)
 {
-    /* A string needs as many bytes as on the wire: the NUL replaces the length prefix. */
+    struct rf_member_list_builder builder = {0};
+    visit_members(pages, &builder, rf_member_list_measure);
     struct regfast_member_list *list =
-        allocate(sizeof(*list), sizeof(struct regfast_member), pages->count,
-                 pages->size + rf_text_size(pages->placement));
-    if (list == NULL) {
-        return NULL;
+        rf_member_list_allocate(&builder, pages->version, pages->digest, pages->placement);
+    if (list != NULL) {
+        visit_members(pages, &builder, rf_member_list_add);
     }
-    struct regfast_member *members = (struct regfast_member *)(list + 1);
-    char *strings = (char *)(members + pages->count);
-    struct rf_wire_cursor left = {pages->data, pages->count};
-    struct rf_wire_member member;
-    list->panic = 0;
-    for (size_t i = 0; rf_wire_members_next(&left, &member); i++) {
-        members[i].id = put_string(&strings, member.owner.id);
-        members[i].addr = put_string(&strings, member.owner.addr);
-        members[i].weight = member.replicas;
-        members[i].state = (enum regfast_member_state)member.state;
-        members[i].health =
-            (member.flags & RF_WIRE_UNHEALTHY) != 0 ? REGFAST_UNHEALTHY : REGFAST_HEALTHY;
-        members[i].in_ring = rf_wire_member_is_in_ring(&member);
-        list->panic |= (member.flags & RF_WIRE_IN_PANIC) != 0;
-        members[i].hash_key =
-            member.hash_key.size > 0 ? put_string(&strings, member.hash_key) : NULL;
-    }
-    list->placement = rf_text_put(&strings, pages->placement);
-    list->version = pages->version;
-    list->digest = pages->digest;
-    list->count = pages->count;
-    list->members = members;
     return list;
 }
 
@@ -285,6 +277,7 @@ static struct regfast_group_list *make_groups(const struct pages *pages)
         groups[i].name = put_string(&strings, group.name);
         groups[i].members_count = group.members_count;
         groups[i].in_ring_count = group.in_ring_count;
+        groups[i].cluster_state = (enum regfast_cluster_state)group.state;
         groups[i].panic = group.is_panic;
         groups[i].version = group.version;
         groups[i].digest = group.digest;

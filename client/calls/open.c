@@ -93,6 +93,7 @@ static int client_init(struct regfast_client *client, const char *registries,
                        const struct regfast_options *options, struct rf_error *err)
 {
     client->process = getpid();
+    atomic_init(&client->server_state, RF_CLUSTER_UNAVAILABLE);
     client->call_timeout_ns = options->call_timeout_ms * RF_MS;
     rf_session_init(&client->session, options->heartbeat_ms * RF_MS);
     int code = rf_link_init(&client->link, options->connect_timeout_ms * RF_MS, err);
@@ -174,4 +175,17 @@ void regfast_close(struct regfast_client *client)
 const char *regfast_server(const struct regfast_client *client)
 {
     return client != NULL ? client->server : "";
+}
+
+enum regfast_cluster_state regfast_server_state(const struct regfast_client *client)
+{
+    return client != NULL ? (enum regfast_cluster_state)atomic_load(&client->server_state)
+                          : REGFAST_CLUSTER_UNAVAILABLE;
+}
+
+const char *regfast_cluster_state_name(enum regfast_cluster_state state)
+{
+    return (unsigned)state < RF_CLUSTER_STATES_COUNT
+               ? rf_cluster_state_name((enum rf_cluster_state)state)
+               : "unknown";
 }

@@ -14,10 +14,12 @@
 #include "client/regfast.h"
 #include "core/base/clock.h"
 #include "core/base/error.h"
+#include "core/base/text.h"
 #include "core/ring/placement.h"
 #include "core/value/address.h"
 #include "core/value/entries.h"
 #include "core/value/member.h"
+#include "core/value/meta.h"
 #include "gossip/base/key.h"
 #include "gossip/gossip.h"
 
@@ -26,7 +28,7 @@ enum {
     WAIT_STEP_MS = 10,               /* poll interval while waiting for the join */
     NAME_SIZE = RF_NAME_SIZE_MAX + 1,
     WEIGHT_SIZE = 16,
-    TAGS_MAX = 6,
+    TAGS_MAX = 6, /* without metadata */
 };
 
 /* Use a free port: a registry or another service may run on the same host. */
@@ -45,7 +47,8 @@ struct regfast_registration {
     char placement[NAME_SIZE]; /* "": unset, also in the next two */
     char hash_key[NAME_SIZE];
     char weight[WEIGHT_SIZE];
-    struct rf_gossip_tag tags[TAGS_MAX]; /* see tags_list */
+    struct rf_meta_strings meta;
+    struct rf_gossip_tag tags[TAGS_MAX + RF_META_PAIRS_MAX]; /* see tags_list */
 };
 
 /* ---- state ---- */
@@ -171,7 +174,78 @@ static size_t tags_list(struct regfast_registration *registration)
             registration->tags[count++] = all[i];
         }
     }
+    const struct rf_meta_strings *meta = &registration->meta;
+    for (size_t i = 0; i < meta->count; i++) {
+        registration->tags[count++] = (struct rf_gossip_tag){meta->keys[i], meta->values[i]};
+    }
     return count;
+}
+
+/* *ret_meta is the canonical string in `buffer`, or NULL. Errors: -EINVAL. */
+static int read_meta(const struct regfast_register_options *options, char buffer[RF_META_TEXT_SIZE],
+                     const char **ret_meta, struct rf_error *err)
+{
+    struct rf_meta_pair pairs[RF_META_PAIRS_MAX];
+    if (options->meta_count > RF_META_PAIRS_MAX) {
+        return rf_error_set(err, -EINVAL, "meta: %zu pairs, allowed %d", options->meta_count,
+                            RF_META_PAIRS_MAX);
+    }
+    if (options->meta_count > 0 && options->meta == NULL) {
+        return rf_error_set(err, -EINVAL, "meta is NULL, but meta_count is %zu",
+                            options->meta_count);
+    }
+    for (size_t i = 0; i < options->meta_count; i++) {
+        pairs[i] = (struct rf_meta_pair){rf_slice_text(options->meta[i].key),
+                                         rf_slice_text(options->meta[i].value)};
+    }
+    return rf_meta_build(pairs, options->meta_count, buffer, ret_meta, err);
+}
+
+/* An upper bound on the encoded size of tags. */
+static size_t tags_size(const struct rf_gossip_tag *tags, size_t count)
+{
+    size_t size = 0;
+    for (size_t i = 0; i < count; i++) {
+        const size_t name_size = strlen(tags[i].name);
+        const size_t value_size = strlen(tags[i].value);
+        size += name_size + (name_size < 32 ? 1 : 3) + value_size + (value_size < 32 ? 1 : 3);
+    }
+    return size;
+}
+
+/* Adds the metadata to the tags. It must leave room for the tags that may be set later. */
+static int meta_tags_set(struct regfast_registration *registration,
+                         const struct regfast_register_options *options, struct rf_error *err)
+{
+    enum { HEAD_SIZE = 4, CHECK_SIZE = 13, WEIGHT_TAGS_SIZE = 14, HOST_SIZE = 49 };
+    char buffer[RF_META_TEXT_SIZE];
+    const char *meta = NULL;
+    const int code = read_meta(options, buffer, &meta, err);
+    if (code < 0 || meta == NULL) {
+        return code;
+    }
+    const size_t own_count = tags_list(registration);
+    const size_t used = tags_size(registration->tags, own_count) + HEAD_SIZE + CHECK_SIZE +
+                        WEIGHT_TAGS_SIZE + (registration->addr[0] == ':' ? HOST_SIZE : 0);
+    rf_meta_split(meta, &registration->meta);
+    for (size_t i = 0; i < registration->meta.count; i++) {
+        if (rf_member_tag_is_reserved(rf_slice_text(registration->meta.keys[i]))) {
+            return rf_error_set(err, -EINVAL,
+                                "meta: key %s is a reserved gossip tag; choose another key",
+                                RF_QUOTED(registration->meta.keys[i]));
+        }
+    }
+    const size_t size =
+        tags_size(registration->tags + own_count, tags_list(registration) - own_count);
+    if (used + size > RF_GOSSIP_META_SIZE_MAX) {
+        return rf_error_set(err, RF_ELIMIT,
+                            "meta needs %zu bytes of gossip tags, but only %zu of %d are free; "
+                            "shorten it, or register by lease",
+                            size,
+                            used < RF_GOSSIP_META_SIZE_MAX ? RF_GOSSIP_META_SIZE_MAX - used : 0,
+                            RF_GOSSIP_META_SIZE_MAX);
+    }
+    return 0;
 }
 
 /*
@@ -197,7 +271,8 @@ static int configure(struct regfast_registration *registration,
     if ((code = check_id(options->id, err)) < 0 ||
         (code = addr_set(options->addr, registration->addr, err)) < 0 ||
         (code = check_weight(options->weight, 1, err)) < 0 ||
-        (code = tags_set(registration, options, err)) < 0) {
+        (code = tags_set(registration, options, err)) < 0 ||
+        (code = meta_tags_set(registration, options, err)) < 0) {
         return code;
     }
     *ret_config = (struct rf_gossip_config){
@@ -435,15 +510,27 @@ int regfast_set_weight(struct regfast_registration *registration, uint32_t weigh
     return rf_client_report(code, &err, errbuf, errbuf_size);
 }
 
-int regfast_set_healthy(struct regfast_registration *registration, int is_healthy, char *errbuf,
-                        size_t errbuf_size)
+static int set_health(struct regfast_registration *registration, bool is_unhealthy,
+                      const char *output, char *errbuf, size_t errbuf_size)
 {
     struct rf_error err = {0};
     int code = check_open(registration, &err);
     if (code == 0) {
-        code = rf_gossip_set_unhealthy(registration->gossip, is_healthy == 0, &err);
+        code = rf_gossip_set_unhealthy(registration->gossip, is_unhealthy, output, &err);
     }
     return rf_client_report(code, &err, errbuf, errbuf_size);
+}
+
+int regfast_set_healthy(struct regfast_registration *registration, int is_healthy, char *errbuf,
+                        size_t errbuf_size)
+{
+    return set_health(registration, is_healthy == 0, NULL, errbuf, errbuf_size);
+}
+
+int regfast_set_unhealthy(struct regfast_registration *registration, const char *output,
+                          char *errbuf, size_t errbuf_size)
+{
+    return set_health(registration, true, output, errbuf, errbuf_size);
 }
 
 int regfast_leave(struct regfast_registration *registration, uint32_t timeout_ms)

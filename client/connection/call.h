@@ -12,6 +12,7 @@
 
 #include "core/base/error.h"
 #include "core/base/list.h"
+#include "core/catalog/freshness.h"
 
 /* One request until it completes. Embedded in a struct that says where the result goes. */
 struct rf_call {
@@ -26,9 +27,11 @@ struct rf_call {
     uint64_t sent_ns;
     size_t misses;     /* registries that could not be reached */
     uint32_t attempts; /* attempts that failed after sending */
-    bool has_stale;    /* a stale reply was decoded; it is returned unless a better one arrives */
-    int stale_code;    /* the result of that reply */
-    bool is_sent;      /* on the current connection */
+    /* A reply that is not current is returned unless another one arrives. */
+    bool has_answer;
+    int answer_code; /* its result; `err` has the text of an error */
+    enum rf_cluster_state answer_state;
+    bool is_sent; /* on the current connection */
     bool is_done;
     bool is_submitted;   /* asynchronous: moves to the completed list */
     int code;            /* the result */

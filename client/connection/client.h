@@ -11,6 +11,7 @@
 #define RF_CLIENT_CONNECTION_CLIENT_H
 
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -52,7 +53,6 @@ struct regfast_client {
     uint64_t connect_deadline_ns; /* for a connection attempt without pending calls */
     uint64_t up_ns;               /* when the link came up; 0: it is not up */
     uint64_t serial;              /* counts connections; versions are comparable only within one */
-    bool is_stale;                /* the registry reports that it is isolated */
     struct rf_calls calls;        /* pending, oldest first */
     uint64_t calls_deadline_ns;   /* no attempt expires before this */
     struct rf_calls done;         /* completed asynchronous calls */
@@ -64,6 +64,7 @@ struct regfast_client {
     uint64_t wake_ns;                   /* the background thread's next timeout */
     bool is_changed;                    /* a watch has changed since waiters were last notified */
     char server[RF_REGISTRY_TEXT_SIZE]; /* the registry that sent the last reply */
+    atomic_int server_state;            /* enum rf_cluster_state of the last completed call */
     uint8_t out[RF_WIRE_REQUEST_SIZE_MAX]; /* the request of a blocking call */
 };
 

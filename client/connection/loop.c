@@ -76,6 +76,7 @@ static bool is_foreign_peer(const struct regfast_client *client, int code)
 static void fail_connection(struct regfast_client *client, int code, struct rf_error *err)
 {
     uint64_t now_ns = rf_clock_ns();
+    client->registry->state = RF_CLUSTER_UNAVAILABLE; /* no longer worth returning to */
     bool was_reached = client->up_ns != 0 && !is_foreign_peer(client, code);
     if (was_reached && code != -ETIMEDOUT) {
         rf_registries_postpone_unproven(&client->registries, now_ns);
@@ -138,7 +139,6 @@ static void begin_session(struct regfast_client *client, uint64_t now_ns)
     struct rf_error err;
     client->up_ns = now_ns;
     client->serial++;
-    client->is_stale = false;
     client->failure.code = 0;
     client->watches.is_incomplete = false;
     int code = rf_session_begin(&client->session, now_ns, &err);
@@ -242,18 +242,22 @@ static void flush(struct regfast_client *client)
     }
 }
 
-/* Handles a stale reply. Another registry may have a current one. */
-static void take_stale(struct regfast_client *client, struct rf_call *call, int code)
+/* Completes a call with a result or "not found", unless another registry may have a better answer.
+ */
+static void take_answer(struct regfast_client *client, struct rf_call *call, int code,
+                        enum rf_cluster_state state)
 {
-    RF_ASSERT(code >= 0);
-    if (!rf_registries_mark_stale(client->registry, rf_clock_ns())) {
-        rf_call_finish(client, call, code, NULL);
+    struct rf_error err;
+    call->has_answer = true;
+    call->answer_code = code;
+    call->answer_state = state;
+    client->registry->state = state;
+    if (state == RF_CLUSTER_CURRENT ||
+        !rf_registries_mark_state(&client->registries, client->registry, state, rf_clock_ns())) {
+        rf_call_finish(client, call, code, &call->err);
         return;
     }
-    struct rf_error err;
-    call->has_stale = true;
-    call->stale_code = code;
-    (void)rf_error_set(&err, RF_EUNAVAILABLE, "this registry is isolated from the cluster");
+    (void)rf_error_set(&err, RF_EUNAVAILABLE, "this registry is %s", rf_cluster_state_name(state));
     switch_registry(client, &err);
 }
 
@@ -262,13 +266,12 @@ static void take_reply(struct regfast_client *client, const struct rf_session_ev
     struct rf_call *call = event->token;
     struct rf_error err;
     RF_ASSERT(call->is_sent && !call->is_done);
+    const enum rf_cluster_state state = rf_session_state_of(event->header.status);
     memcpy(client->server, client->registry->text, sizeof(client->server));
     if (rf_wire_is_answer(event->header.status)) {
         int code = call->take(call, event->payload, event->header.payload_size, &err);
-        if (code >= 0 && event->header.status == RF_WIRE_STALE) {
-            take_stale(client, call, code);
-        } else if (code >= 0) {
-            rf_call_finish(client, call, code, NULL);
+        if (code >= 0) {
+            take_answer(client, call, code, state);
         } else if (rf_dial_is_local(code)) {
             (void)rf_error_prefix(&err, code, "%s", client->server);
             rf_call_finish(client, call, code, &err);
@@ -278,12 +281,19 @@ static void take_reply(struct regfast_client *client, const struct rf_session_ev
         return;
     }
     int code = rf_session_read_error(&event->header, event->payload, &err);
-    if (code == RF_EUNAVAILABLE && rf_registries_mark_stale(client->registry, rf_clock_ns())) {
+    if (code == RF_EUNAVAILABLE &&
+        rf_registries_mark_state(&client->registries, client->registry, RF_CLUSTER_UNAVAILABLE,
+                                 rf_clock_ns())) {
         switch_registry(client, &err);
         return;
     }
     struct rf_error own = err;
     (void)rf_error_prefix(&own, code, "%s", client->server);
+    if (code == RF_ENOTFOUND) {
+        call->err = own;
+        take_answer(client, call, code, state);
+        return;
+    }
     rf_call_finish(client, call, code, &own);
     if (code == RF_EMALFORMED) { /* the registry will close; other calls are retried */
         fail_connection(client, -ECONNRESET, &err);

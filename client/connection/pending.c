@@ -47,16 +47,19 @@ void rf_call_finish(struct regfast_client *client, struct rf_call *call, int cod
 {
     RF_ASSERT(!call->is_done);
     rf_calls_remove(&client->calls, call);
-    if (call->has_stale && (code == RF_EUNAVAILABLE || code == -ETIMEDOUT)) {
-        code = call->stale_code; /* no registry had a better answer */
-    }
+    const bool is_unanswered = code == RF_EUNAVAILABLE || code == -ETIMEDOUT;
+    atomic_store_explicit(&client->server_state,
+                          call->has_answer ? (int)call->answer_state : RF_CLUSTER_UNAVAILABLE,
+                          memory_order_relaxed);
     call->code = code;
-    if (code < 0) {
+    if (call->has_answer && is_unanswered) {
+        call->code = call->answer_code; /* no registry had a better answer */
+    } else if (code < 0) {
         RF_ASSERT(err != NULL);
         call->err = *err;
         call->err.code = code;
     }
-    if (code == RF_ENOTFOUND) {
+    if (call->code == RF_ENOTFOUND) {
         name_group(call, &call->err);
     }
     call->is_done = true;

@@ -152,6 +152,7 @@ bool rf_registries_mark_incomplete(const struct rf_registries *registries,
 {
     RF_ASSERT(is_listed(registries, registry));
     registry->avoid_until_ns = now_ns + RF_REGISTRY_AVOID_MS * RF_MS;
+    registry->state = RF_CLUSTER_UNAVAILABLE;
     for (size_t i = 0; i < registries->count; i++) {
         const struct rf_registry *other = &registries->entries[i];
         if (other != registry && other->avoid_until_ns <= now_ns && other->backoff_ns <= now_ns) {
@@ -161,13 +162,23 @@ bool rf_registries_mark_incomplete(const struct rf_registries *registries,
     return false;
 }
 
-bool rf_registries_mark_stale(struct rf_registry *registry, uint64_t now_ns)
+bool rf_registries_mark_state(const struct rf_registries *registries, struct rf_registry *registry,
+                              enum rf_cluster_state state, uint64_t now_ns)
 {
-    bool is_new = registry->avoid_until_ns <= now_ns;
-    if (is_new) {
+    RF_ASSERT(is_listed(registries, registry) && state != RF_CLUSTER_CURRENT);
+    registry->state = state;
+    if (registry->avoid_until_ns <= now_ns) {
         registry->avoid_until_ns = now_ns + RF_REGISTRY_AVOID_MS * RF_MS;
+        return true;
     }
-    return is_new;
+    for (size_t i = 0; i < registries->count; i++) {
+        const struct rf_registry *other = &registries->entries[i];
+        if (other->avoid_until_ns > now_ns && other->state != RF_CLUSTER_CURRENT &&
+            other->state < state) {
+            return true;
+        }
+    }
+    return false;
 }
 
 void rf_registries_postpone_unproven(struct rf_registries *registries, uint64_t now_ns)

@@ -19,6 +19,7 @@
 
 #include "core/base/error.h"
 #include "core/base/random.h"
+#include "core/catalog/freshness.h"
 #include "core/value/address.h"
 
 enum {
@@ -42,6 +43,7 @@ struct rf_registry {
     uint64_t failed_ns;               /* 0: never */
     uint64_t backoff_ns;              /* end of the backoff */
     uint64_t avoid_until_ns;          /* until then, its data is considered stale or incomplete */
+    enum rf_cluster_state state;      /* that it last reported; valid until then, if not current */
 };
 
 struct rf_registries {
@@ -82,11 +84,12 @@ bool rf_registries_mark_incomplete(const struct rf_registries *registries,
                                    struct rf_registry *registry, uint64_t now_ns);
 
 /*
- * Marks an isolated registry. Returns whether to reconnect, which is true at most once per
- * RF_REGISTRY_AVOID_MS. Even the same entry is worth reconnecting to, since it may be a load
- * balancer.
+ * Marks a registry that has reported `state`, which is not current. Returns whether to reconnect:
+ * once per RF_REGISTRY_AVOID_MS, and whenever another registry has recently reported a better
+ * state. Even the same entry is worth reconnecting to, since it may be a load balancer.
  */
-bool rf_registries_mark_stale(struct rf_registry *registry, uint64_t now_ns);
+bool rf_registries_mark_state(const struct rf_registries *registries, struct rf_registry *registry,
+                              enum rf_cluster_state state, uint64_t now_ns);
 
 /*
  * Call when a registry has closed the connection, which proves that its host is reachable. Moves

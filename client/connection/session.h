@@ -22,6 +22,7 @@
 #include <stdint.h>
 
 #include "core/base/error.h"
+#include "core/catalog/freshness.h"
 #include "core/wire/wire.h"
 
 enum {
@@ -132,5 +133,21 @@ bool rf_session_is_within_reply(const struct rf_session *session);
 /* Decodes the code and message of an error reply. */
 int rf_session_read_error(const struct rf_wire_header *header, const uint8_t *payload,
                           struct rf_error *err);
+
+/* The registry's state, as far as the status of a reply shows it. */
+static inline enum rf_cluster_state rf_session_state_of(uint8_t status)
+{
+    switch (status) {
+    case RF_WIRE_ALONE:
+    case RF_WIRE_NOT_FOUND_ALONE:
+        return RF_CLUSTER_ALONE;
+    case RF_WIRE_STALE:
+        return RF_CLUSTER_STALE;
+    case RF_WIRE_UNAVAILABLE:
+        return RF_CLUSTER_UNAVAILABLE;
+    default:
+        return RF_CLUSTER_CURRENT;
+    }
+}
 
 #endif

@@ -35,6 +35,7 @@ static int begin(struct regfast_watch *watch, uint64_t now_ns, struct rf_error *
         return code;
     }
     watch->is_begun = true;
+    watch->state = RF_CLUSTER_CURRENT;
     rf_replica_connected(watch->replica, client->registry->text);
     return 0;
 }
@@ -93,13 +94,26 @@ static void on_changed(struct regfast_watch *watch)
     }
 }
 
-/* The registry reports that it is isolated. */
-static int on_stale(struct regfast_client *client, uint64_t now_ns, struct rf_error *err)
+/* Errors: RF_EUNAVAILABLE another registry may be in a better state. */
+static int on_state(struct regfast_client *client, enum rf_cluster_state state, uint64_t now_ns,
+                    struct rf_error *err)
 {
-    client->is_stale = true;
-    return rf_registries_mark_stale(client->registry, now_ns)
-               ? rf_error_set(err, RF_EUNAVAILABLE, "this registry is isolated from the cluster")
-               : 0;
+    if (state == RF_CLUSTER_CURRENT ||
+        !rf_registries_mark_state(&client->registries, client->registry, state, now_ns)) {
+        return 0;
+    }
+    return rf_error_set(err, RF_EUNAVAILABLE, "this registry is %s", rf_cluster_state_name(state));
+}
+
+static int apply_page(struct regfast_watch *watch, const struct rf_wire_watch_reply *page,
+                      uint64_t now_ns, struct rf_error *err)
+{
+    if (watch->state == RF_CLUSTER_STALE) {
+        return rf_replica_stale_page(watch->replica, page, now_ns, err);
+    }
+    const int code = rf_replica_page(watch->replica, page, now_ns, err);
+    rf_replica_set_alone(watch->replica, watch->state == RF_CLUSTER_ALONE);
+    return code;
 }
 
 static int on_page(struct regfast_watch *watch, const struct rf_session_event *event,
@@ -111,16 +125,22 @@ static int on_page(struct regfast_watch *watch, const struct rf_session_event *e
     if (!rf_wire_is_answer(event->header.status)) {
         return rf_session_read_error(&event->header, event->payload, err);
     }
-    const bool is_stale = event->header.status == RF_WIRE_STALE;
-    int code = is_stale ? on_stale(client, now_ns, err) : 0;
+    watch->state = rf_session_state_of(event->header.status);
+    if (watch->state == RF_CLUSTER_STALE) {
+        rf_replica_mark_stale(watch->replica);
+    }
+    int code = on_state(client, watch->state, now_ns, err);
+    code = code < 0
+               ? code
+               : rf_wire_watch_reply_decode(event->payload, event->header.payload_size, &page, err);
     if (code < 0) {
         return code;
     }
-    code = rf_wire_watch_reply_decode(event->payload, event->header.payload_size, &page, err);
-    if (code == 0) {
-        code = is_stale ? rf_replica_stale_page(watch->replica, &page, now_ns, err)
-                        : rf_replica_page(watch->replica, &page, now_ns, err);
+    if (watch->state != RF_CLUSTER_STALE && !rf_replica_can_apply(watch->replica, &page)) {
+        return rf_error_set(err, RF_EUNAVAILABLE,
+                            "this registry is no longer stale: resynchronizing");
     }
+    code = apply_page(watch, &page, now_ns, err);
     if (code == 1) {
         on_changed(watch);
     }
@@ -136,20 +156,12 @@ static int on_page(struct regfast_watch *watch, const struct rf_session_event *e
     return code;
 }
 
-static int on_heartbeat(struct regfast_client *client, const struct rf_session_event *event,
-                        uint64_t now_ns, struct rf_error *err)
+/* Pages report each change of state at once. A heartbeat is the time to look for a better one. */
+static int on_heartbeat(struct regfast_client *client, uint64_t now_ns, struct rf_error *err)
 {
-    if (event->header.status == RF_WIRE_STALE) {
-        for (struct regfast_watch *watch = first(client); watch != NULL; watch = next(watch)) {
-            rf_replica_mark_stale(watch->replica);
-        }
-        return on_stale(client, now_ns, err);
-    }
-    if (client->is_stale) {
-        return rf_error_set(err, RF_EUNAVAILABLE,
-                            "this registry is no longer isolated: resynchronizing");
-    }
+    enum rf_cluster_state worst = RF_CLUSTER_CURRENT;
     for (struct regfast_watch *watch = first(client); watch != NULL; watch = next(watch)) {
+        worst = watch->state > worst ? watch->state : worst;
         if (rf_replica_heartbeat(watch->replica, now_ns)) {
             on_changed(watch);
         }
@@ -157,7 +169,7 @@ static int on_heartbeat(struct regfast_client *client, const struct rf_session_e
     if (client->watches.is_discovery_pending) {
         take_registries(client);
     }
-    return 0;
+    return on_state(client, worst, now_ns, err);
 }
 
 int rf_client_watches_event(struct regfast_client *client, const struct rf_session_event *event,
@@ -179,7 +191,7 @@ int rf_client_watches_event(struct regfast_client *client, const struct rf_sessi
         }
         break;
     case RF_SESSION_HEARTBEAT:
-        code = on_heartbeat(client, event, now_ns, err);
+        code = on_heartbeat(client, now_ns, err);
         break;
     }
     return code;

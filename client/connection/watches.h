@@ -16,7 +16,8 @@ struct regfast_watch {
     struct rf_list_link link;
     struct regfast_client *client;
     struct rf_replica *replica;
-    bool is_begun; /* started on the current connection */
+    bool is_begun;               /* started on the current connection */
+    enum rf_cluster_state state; /* of the last page on this connection */
     char group[RF_NAME_SIZE_MAX + 1];
 };
 

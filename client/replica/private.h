@@ -28,6 +28,7 @@ struct rf_replica {
     bool is_disconnected; /* no usable connection: pages are rejected */
     bool is_updating;     /* an update is partly received */
     bool is_snapshot;     /* that update is a snapshot */
+    bool has_skipped;     /* a stale page was not applied, so the next deltas have no base */
     uint64_t updating_instance;
     uint64_t refuse_until_ns;     /* incomplete updates are refused until then; 0: not refusing */
     bool is_current;              /* an update was accepted on this connection */
@@ -36,6 +37,7 @@ struct rf_replica {
     /* Guards the fields below, and publishing to `hazard`, for status and member queries. */
     pthread_mutex_t mutex;
     struct regfast_watch_status status; /* except its age and state */
+    bool is_alone;                      /* the registry of the last update is alone */
     uint64_t confirmed_ns;              /* when a registry last confirmed the copy */
     char refusal[RF_ERROR_TEXT_SIZE];   /* why the last update was refused, or "" */
 };

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/replica/member_list.h"
 #include "client/replica/private.h"
 #include "core/base/assert.h"
 #include "core/base/clock.h"
@@ -78,6 +79,7 @@ void rf_replica_connected(struct rf_replica *replica, const char *server)
 {
     abandon_update(replica);
     replica->is_disconnected = false;
+    replica->has_skipped = false;
     (void)snprintf(replica->server, sizeof(replica->server), "%s", server);
 }
 
@@ -155,26 +157,13 @@ static int apply_change(struct rf_replica *replica, const struct rf_wire_change 
                         struct rf_error *err)
 {
     RF_ASSERT(replica->is_updating);
-    char id[RF_NAME_SIZE_MAX + 1];
-    char addr[RF_NAME_SIZE_MAX + 1];
-    char hash_key[RF_NAME_SIZE_MAX + 1];
-    (void)copy_name(id, change->member.owner.id);
+    struct rf_wire_member_texts texts;
+    const struct rf_member member = rf_wire_member_load(&change->member, replica->group, &texts);
     if (change->is_removed) {
-        (void)rf_member_table_remove(replica->table, replica->group, id); /* it may be unknown */
+        (void)rf_member_table_remove(replica->table, member.group,
+                                     member.id); /* it may be unknown */
         return 0;
     }
-    const struct rf_member member = {
-        .id = id,
-        .group = replica->group,
-        .addr = copy_name(addr, change->member.owner.addr),
-        .replicas = change->member.replicas,
-        .state = change->member.state,
-        .is_unhealthy = (change->member.flags & RF_WIRE_UNHEALTHY) != 0,
-        .in_panic = (change->member.flags & RF_WIRE_IN_PANIC) != 0,
-        .weight = change->member.replicas,
-        .hash_key =
-            change->member.hash_key.size > 0 ? copy_name(hash_key, change->member.hash_key) : NULL,
-    };
     int code = rf_member_table_put(replica->table, &member, err);
     if (code == RF_ELIMIT && replica->is_snapshot && rf_member_table_sweep(replica->table) > 0) {
         /* Members from before the snapshot may be using up the limit. They are normally kept
@@ -422,9 +411,15 @@ static int take_page(struct rf_replica *replica, const struct rf_wire_watch_repl
     return page->more ? 0 : end_update(replica, &page->head, now_ns, err);
 }
 
+bool rf_replica_can_apply(const struct rf_replica *replica, const struct rf_wire_watch_reply *page)
+{
+    return !replica->has_skipped || page->head.is_snapshot;
+}
+
 int rf_replica_page(struct rf_replica *replica, const struct rf_wire_watch_reply *page,
                     uint64_t now_ns, struct rf_error *err)
 {
+    replica->has_skipped = false;
     int code = take_page(replica, page, now_ns, err);
     if (code < 0 && code != RF_EUNAVAILABLE) {
         rf_replica_disconnected(replica);
@@ -432,12 +427,20 @@ int rf_replica_page(struct rf_replica *replica, const struct rf_wire_watch_reply
     return code;
 }
 
+void rf_replica_set_alone(struct rf_replica *replica, bool is_alone)
+{
+    (void)pthread_mutex_lock(&replica->mutex);
+    replica->is_alone = is_alone;
+    (void)pthread_mutex_unlock(&replica->mutex);
+}
+
 void rf_replica_mark_stale(struct rf_replica *replica)
 {
     replica->is_current = false;
+    replica->refuse_until_ns = 0; /* a heartbeat must not publish what a stale registry has sent */
     (void)pthread_mutex_lock(&replica->mutex);
     (void)snprintf(replica->refusal, sizeof(replica->refusal),
-                   "%s: this registry is isolated from the cluster", replica->server);
+                   "%s: this registry is not synchronized with the cluster", replica->server);
     (void)pthread_mutex_unlock(&replica->mutex);
 }
 
@@ -448,8 +451,10 @@ int rf_replica_stale_page(struct rf_replica *replica, const struct rf_wire_watch
     const bool has_better = view->kind != RF_VIEW_UNKNOWN && view->instance != page->head.instance;
     const bool is_empty = page->changes.left == 0 && page->head.digest == 0;
     int code = 0;
-    if (replica->is_updating || (!has_better && !is_empty)) {
+    if (replica->is_updating || (!has_better && !is_empty && rf_replica_can_apply(replica, page))) {
         code = rf_replica_page(replica, page, now_ns, err);
+    } else {
+        replica->has_skipped = true;
     }
     if (code >= 0) {
         rf_replica_mark_stale(replica);
@@ -476,49 +481,27 @@ void rf_replica_status(struct rf_replica *replica, uint64_t now_ns, uint64_t sta
         ret_status->state = REGFAST_WATCH_EMPTY;
     } else {
         bool is_stale = replica->refusal[0] != '\0' || age_ns > stale_after_ns;
-        ret_status->state = is_stale ? REGFAST_WATCH_STALE : REGFAST_WATCH_LIVE;
+        const uint32_t live = replica->is_alone ? REGFAST_WATCH_ALONE : REGFAST_WATCH_LIVE;
+        ret_status->state = is_stale ? REGFAST_WATCH_STALE : live;
         ret_status->age_ms = age_ns / RF_MS;
     }
     (void)pthread_mutex_unlock(&replica->mutex);
-}
-
-static size_t list_strings_size(const struct rf_group *group)
-{
-    size_t size = RF_PLACEMENT_SPEC_TEXT_SIZE;
-    for (size_t i = 0; group != NULL && i < group->members_count; i++) {
-        const struct rf_member *member = &group->members[i];
-        size +=
-            rf_text_size(member->id) + rf_text_size(member->addr) + rf_text_size(member->hash_key);
-    }
-    return size;
 }
 
 static struct regfast_member_list *make_list(const struct rf_view *view)
 {
     const struct rf_group *group = view->group;
     const size_t count = group == NULL ? 0 : group->members_count;
-    struct regfast_member_list *list =
-        malloc(sizeof(*list) + count * sizeof(list->members[0]) + list_strings_size(group));
-    if (list == NULL) {
-        return NULL;
-    }
-    struct regfast_member *members = (struct regfast_member *)(list + 1);
-    char *strings = (char *)(members + count);
+    struct rf_member_list_builder builder = {0};
     for (size_t i = 0; i < count; i++) {
-        members[i].id = rf_text_put(&strings, group->members[i].id);
-        members[i].addr = rf_text_put(&strings, group->members[i].addr);
-        members[i].weight = group->members[i].replicas;
-        members[i].state = (enum regfast_member_state)group->members[i].state;
-        members[i].health = group->members[i].is_unhealthy ? REGFAST_UNHEALTHY : REGFAST_HEALTHY;
-        members[i].in_ring = rf_member_is_in_ring(&group->members[i]);
-        members[i].hash_key = rf_text_put(&strings, group->members[i].hash_key);
+        rf_member_list_measure(&builder, &group->members[i]);
     }
-    list->placement = rf_placement_spec_format(view->spec, strings);
-    list->version = view->version;
-    list->digest = group == NULL ? 0 : group->digest;
-    list->panic = group != NULL && group->is_panic;
-    list->count = count;
-    list->members = members;
+    struct regfast_member_list *list =
+        rf_member_list_allocate(&builder, view->version, group == NULL ? 0 : group->digest,
+                                RF_PLACEMENT_SPEC_TEXT(view->spec));
+    for (size_t i = 0; list != NULL && i < count; i++) {
+        rf_member_list_add(&builder, &group->members[i]);
+    }
     return list;
 }
 
@@ -538,9 +521,4 @@ int rf_replica_members(struct rf_replica *replica, struct regfast_member_list **
     }
     *ret_list = list;
     return 0;
-}
-
-void regfast_member_list_free(struct regfast_member_list *list)
-{
-    free(list);
 }

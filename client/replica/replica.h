@@ -55,14 +55,20 @@ RF_NODISCARD int rf_replica_page(struct rf_replica *replica, const struct rf_wir
                                  uint64_t now_ns, struct rf_error *err);
 
 /*
- * Applies a page from an isolated registry, but only if nothing is published yet or the published
+ * Applies a page from a stale registry, but only if nothing is published yet or the published
  * state came from the same registry. The copy becomes stale either way. Returns as rf_replica_page.
  */
 RF_NODISCARD int rf_replica_stale_page(struct rf_replica *replica,
                                        const struct rf_wire_watch_reply *page, uint64_t now_ns,
                                        struct rf_error *err);
 
-/* The registry has become isolated: the copy is stale until the next page. */
+/* False if `page` continues one that rf_replica_stale_page has skipped. Watch again then. */
+bool rf_replica_can_apply(const struct rf_replica *replica, const struct rf_wire_watch_reply *page);
+
+/* Records whether the registry is alone, for the status. */
+void rf_replica_set_alone(struct rf_replica *replica, bool is_alone);
+
+/* The registry has become stale: the copy is stale until the next page. */
 void rf_replica_mark_stale(struct rf_replica *replica);
 
 /*

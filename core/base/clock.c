@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 #include "core/base/clock.h"
 
+#include <stdbool.h>
+#include <string.h>
+
 static uint64_t read_clock(clockid_t clock)
 {
     struct timespec now;
@@ -32,4 +35,47 @@ void rf_clock_sleep(uint64_t ns)
 {
     const struct timespec time = rf_clock_timespec(ns);
     (void)nanosleep(&time, NULL);
+}
+
+static void put_digits(char *at, size_t size, uint64_t number)
+{
+    for (; size > 0; number /= 10) {
+        at[--size] = (char)('0' + number % 10);
+    }
+}
+
+static bool is_leap(uint64_t year)
+{
+    return year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
+}
+
+static uint64_t days_before(uint64_t year) /* since 1970 */
+{
+    return (year - 1970) * 365 + (year - 1969) / 4 - (year - 1901) / 100 + (year - 1601) / 400;
+}
+
+/* Without gmtime_r, which takes a process-wide lock. */
+const char *rf_clock_format(uint64_t unix_ms, char text[RF_TIME_TEXT_SIZE])
+{
+    const uint64_t day_ms = 86400000;
+    const uint64_t ms = rf_earlier(unix_ms, days_before(10000) * day_ms - 1);
+    uint64_t year = 1970 + ms / day_ms / 366;
+    while (days_before(year + 1) <= ms / day_ms) {
+        year++;
+    }
+    const uint8_t lengths[] = {31, is_leap(year) ? 29 : 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31};
+    uint64_t day = ms / day_ms - days_before(year);
+    size_t month = 0;
+    for (; month < 11 && day >= lengths[month]; month++) {
+        day -= lengths[month];
+    }
+    strcpy(text, "0000-00-00T00:00:00.000Z");
+    put_digits(text, 4, year);
+    put_digits(text + 5, 2, month + 1);
+    put_digits(text + 8, 2, day + 1);
+    put_digits(text + 11, 2, ms / 3600000 % 24);
+    put_digits(text + 14, 2, ms / 60000 % 60);
+    put_digits(text + 17, 2, ms / 1000 % 60);
+    put_digits(text + 20, 3, ms);
+    return text;
 }

@@ -33,6 +33,12 @@ static inline uint64_t rf_earlier(uint64_t a_ns, uint64_t b_ns)
 
 struct timespec rf_clock_timespec(uint64_t ns);
 
+enum { RF_TIME_TEXT_SIZE = 32 };
+
+/* Formats a Unix time in milliseconds as in RFC 3339: "2026-01-31T23:59:59.123Z". Times after the
+ * year 9999 are clamped. Returns `text`. */
+const char *rf_clock_format(uint64_t unix_ms, char text[RF_TIME_TEXT_SIZE]);
+
 /* Sleeps for `ns`, or until a signal arrives. */
 void rf_clock_sleep(uint64_t ns);
 

@@ -16,6 +16,9 @@
     X(GAUGE, regfast_info, "version,node,placement,engine,engine_reason",                          \
       "Version and configuration of this registry. Always 1.")                                     \
     X(GAUGE, regfast_ready, "", "1 if the registry is ready (/readyz returns 200), otherwise 0.")  \
+    X(GAUGE, regfast_cluster_state, "scope,state",                                                 \
+      "1 for the present state: current, alone, stale or unavailable. The scope is registry, or "  \
+      "groups for the worst state of any group.")                                                  \
     X(GAUGE, regfast_workers, "", "Worker threads that serve clients.")                            \
     X(COUNTER, regfast_catalog_updates_total, "",                                                  \
       "Versions of the catalog published since the start.")                                        \

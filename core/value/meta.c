@@ -78,9 +78,9 @@ static int check_limits(size_t count, size_t size, struct rf_error *err)
     if (count > RF_META_PAIRS_MAX) {
         return rf_error_set(err, -EINVAL, "meta: %zu pairs, allowed %d", count, RF_META_PAIRS_MAX);
     }
-    if (size > RF_META_SIZE_MAX) {
+    if (size > RF_META_BYTES_MAX) {
         return rf_error_set(err, -EINVAL, "meta: %zu bytes of keys and values, allowed %d", size,
-                            RF_META_SIZE_MAX);
+                            RF_META_BYTES_MAX);
     }
     return 0;
 }
@@ -133,6 +133,18 @@ bool rf_meta_next(const char **at, struct rf_meta_pair *ret_pair)
                                       .value = rf_slice(equals + 1, (size_t)(end - equals - 1))};
     *at = end + 1;
     return true;
+}
+
+void rf_meta_split(const char *meta, struct rf_meta_strings *ret_strings)
+{
+    char *at = ret_strings->text;
+    size_t count = 0;
+    for (struct rf_meta_pair pair; rf_meta_next(&meta, &pair); count++) {
+        ret_strings->keys[count] = at;
+        ret_strings->values[count] = append(at, pair.key, '\0');
+        at = append(ret_strings->values[count], pair.value, '\0');
+    }
+    ret_strings->count = count;
 }
 
 int rf_meta_check(const char *meta, struct rf_error *err)

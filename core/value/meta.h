@@ -13,9 +13,9 @@
 #include "core/base/slice.h"
 
 enum {
-    RF_META_SIZE_MAX = 4096, /* bytes of all keys and values */
+    RF_META_BYTES_MAX = 4096, /* bytes of all keys and values */
     RF_META_PAIRS_MAX = 256,
-    RF_META_TEXT_SIZE = RF_META_SIZE_MAX + 2 * RF_META_PAIRS_MAX + 1, /* of the string and NUL */
+    RF_META_TEXT_SIZE = RF_META_BYTES_MAX + 2 * RF_META_PAIRS_MAX + 1, /* of the string and NUL */
 };
 
 struct rf_meta_pair {
@@ -49,5 +49,16 @@ RF_NODISCARD int rf_meta_check(const char *meta, struct rf_error *err);
  *   for (const char *at = meta; rf_meta_next(&at, &pair);) { ... }
  */
 bool rf_meta_next(const char **at, struct rf_meta_pair *ret_pair);
+
+/* The pairs as NUL-terminated strings, which point into `text`. About 9 KiB. */
+struct rf_meta_strings {
+    size_t count;
+    char *keys[RF_META_PAIRS_MAX];
+    char *values[RF_META_PAIRS_MAX];
+    char text[RF_META_TEXT_SIZE];
+};
+
+/* `meta` must be valid. */
+void rf_meta_split(const char *meta, struct rf_meta_strings *ret_strings);
 
 #endif

@@ -12,11 +12,12 @@ enum {
     INFO_HEAD_SIZE = 2,                  /* count */
     WATCH_HEAD_SIZE = 3 * 8 + 1 + 1 + 2, /* instance, version, digest, snapshot, more, count */
     MEMBER_TAIL_SIZE = 3,                /* replicas, status */
+    MEMBER_DETAILS_SIZE = 22,            /* source, reason, ttl, since, instance */
     GROUP_TAIL_SIZE = 24,                /* members, in ring, flags, version, digest */
     INFO_VALUE_HEAD_SIZE = 3,            /* type, size */
 };
 
-enum { STATE_MASK = 0x0f, GROUP_PANIC = 1 };
+enum { STATE_MASK = 0x0f, GROUP_PANIC = 1, GROUP_STATE_SHIFT = 1, GROUP_FLAGS_MAX = 7 };
 
 /* The first byte of a change. */
 enum { CHANGE_MEMBER = 0, CHANGE_REMOVED = 1 };
@@ -72,6 +73,12 @@ static uint8_t *put_name(uint8_t *at, struct rf_slice name)
     at[0] = (uint8_t)name.size;
     memcpy(at + 1, name.data, name.size);
     return at + 1 + name.size;
+}
+
+static uint8_t *put_name_or_none(uint8_t *at, struct rf_slice name)
+{
+    at[0] = 0;
+    return name.size > 0 ? put_name(at, name) : at + 1;
 }
 
 /* The placement follows the list's head. */
@@ -195,9 +202,52 @@ struct rf_wire_member rf_wire_member_of(const struct rf_member *member)
         .state = member->state,
         .flags = (uint8_t)((member->is_unhealthy ? RF_WIRE_UNHEALTHY : 0) |
                            (member->in_panic ? RF_WIRE_IN_PANIC : 0)),
-        .hash_key =
-            rf_slice(member->hash_key, member->hash_key != NULL ? strlen(member->hash_key) : 0),
+        .hash_key = rf_slice_text(member->hash_key),
+        .source = (uint8_t)member->source,
+        .reason = (uint8_t)member->reason,
+        .ttl_s = member->ttl_s,
+        .since_ms = member->since_ms,
+        .instance = member->instance,
+        .output = rf_slice_text(member->output),
+        .meta = rf_slice_text(member->meta),
     };
+}
+
+/* Returns NULL for an empty slice. */
+static const char *load_text(char **at, struct rf_slice bytes)
+{
+    if (bytes.size == 0) {
+        return NULL;
+    }
+    char *text = memcpy(*at, bytes.data, bytes.size);
+    text[bytes.size] = '\0';
+    *at += bytes.size + 1;
+    return text;
+}
+
+struct rf_member rf_wire_member_load(const struct rf_wire_member *entry, const char *group,
+                                     struct rf_wire_member_texts *texts)
+{
+    struct rf_member member = {
+        .group = group,
+        .replicas = entry->replicas,
+        .weight = entry->replicas,
+        .state = entry->state,
+        .is_unhealthy = (entry->flags & RF_WIRE_UNHEALTHY) != 0,
+        .in_panic = (entry->flags & RF_WIRE_IN_PANIC) != 0,
+        .source = (enum rf_member_source)entry->source,
+        .reason = (enum rf_member_reason)entry->reason,
+        .ttl_s = entry->ttl_s,
+        .since_ms = entry->since_ms,
+        .instance = entry->instance,
+    };
+    char *at = texts->bytes;
+    member.id = load_text(&at, entry->owner.id);
+    member.addr = load_text(&at, entry->owner.addr);
+    member.hash_key = load_text(&at, entry->hash_key);
+    member.output = load_text(&at, entry->output);
+    member.meta = load_text(&at, entry->meta);
+    return member;
 }
 
 bool rf_wire_member_is_in_ring(const struct rf_wire_member *member)
@@ -220,11 +270,21 @@ static void load_member_tail(const uint8_t *at, struct rf_wire_member *member)
     member->flags = (uint8_t)(at[2] & ~STATE_MASK);
 }
 
+static void load_member_details(const uint8_t *at, struct rf_wire_member *member)
+{
+    member->source = at[0];
+    member->reason = at[1];
+    member->ttl_s = rf_load_le32(at + 2);
+    member->since_ms = rf_load_le64(at + 6);
+    member->instance = rf_load_le64(at + 14);
+}
+
 static void load_group_tail(const uint8_t *at, struct rf_wire_group *group)
 {
     group->members_count = rf_load_le32(at);
     group->in_ring_count = rf_load_le16(at + 4);
-    group->is_panic = rf_load_le16(at + 6) == GROUP_PANIC;
+    group->is_panic = (at[6] & GROUP_PANIC) != 0;
+    group->state = at[6] >> GROUP_STATE_SHIFT;
     group->version = rf_load_le64(at + 8);
     group->digest = rf_load_le64(at + 16);
 }
@@ -232,7 +292,8 @@ static void load_group_tail(const uint8_t *at, struct rf_wire_group *group)
 static size_t member_size(const struct rf_wire_member *member)
 {
     return 2 + member->owner.id.size + member->owner.addr.size + MEMBER_TAIL_SIZE + 1 +
-           member->hash_key.size;
+           member->hash_key.size + MEMBER_DETAILS_SIZE + 1 + member->output.size + 2 +
+           member->meta.size;
 }
 
 static void put_member(uint8_t *at, const struct rf_wire_member *member)
@@ -241,9 +302,16 @@ static void put_member(uint8_t *at, const struct rf_wire_member *member)
     at = put_name(put_name(at, member->owner.id), member->owner.addr);
     rf_store_le16(at, member->replicas);
     at[2] = (uint8_t)(member->state | member->flags);
-    at[MEMBER_TAIL_SIZE] = 0;
-    if (member->hash_key.size > 0) {
-        (void)put_name(at + MEMBER_TAIL_SIZE, member->hash_key);
+    at = put_name_or_none(at + MEMBER_TAIL_SIZE, member->hash_key);
+    at[0] = member->source;
+    at[1] = member->reason;
+    rf_store_le32(at + 2, member->ttl_s);
+    rf_store_le64(at + 6, member->since_ms);
+    rf_store_le64(at + 14, member->instance);
+    at = put_name_or_none(at + MEMBER_DETAILS_SIZE, member->output);
+    rf_store_le16(at, (uint16_t)member->meta.size);
+    if (member->meta.size > 0) {
+        memcpy(at + 2, member->meta.data, member->meta.size);
     }
 }
 
@@ -289,7 +357,8 @@ int rf_wire_groups_reply_add(struct rf_wire_list *list, const struct rf_wire_gro
     rf_store_le32(at, group->members_count);
     RF_ASSERT(group->in_ring_count <= UINT16_MAX);
     rf_store_le16(at + 4, (uint16_t)group->in_ring_count);
-    rf_store_le16(at + 6, group->is_panic ? GROUP_PANIC : 0);
+    rf_store_le16(at + 6, (uint16_t)(group->state << GROUP_STATE_SHIFT |
+                                     (group->is_panic ? GROUP_PANIC : 0)));
     rf_store_le64(at + 8, group->version);
     rf_store_le64(at + 16, group->digest);
     (void)put_name(at + GROUP_TAIL_SIZE, group->placement);
@@ -383,6 +452,23 @@ static bool take_owner(struct input *input, void *ret_owner)
     return take_name(input, &ret->id) && take_name(input, &ret->addr);
 }
 
+static bool take_meta(struct input *input, struct rf_slice *ret_meta)
+{
+    if (input->end - input->at < 2) {
+        return false;
+    }
+    const struct rf_slice meta = rf_slice(input->at + 2, rf_load_le16(input->at));
+    if (meta.size >= RF_META_TEXT_SIZE || meta.size > (size_t)(input->end - meta.data)) {
+        return false;
+    }
+    char text[RF_META_TEXT_SIZE];
+    char *at = text;
+    input->at = meta.data + meta.size;
+    *ret_meta = meta;
+    return memchr(meta.data, '\0', meta.size) == NULL &&
+           rf_meta_check(load_text(&at, meta), NULL) == 0;
+}
+
 static bool take_member(struct input *input, void *ret_member)
 {
     struct rf_wire_member *ret = ret_member;
@@ -391,7 +477,13 @@ static bool take_member(struct input *input, void *ret_member)
     }
     load_member_tail(input->at, ret);
     input->at += MEMBER_TAIL_SIZE;
-    return is_valid_member(ret) && take_name_or_none(input, &ret->hash_key);
+    if (!is_valid_member(ret) || !take_name_or_none(input, &ret->hash_key) ||
+        input->end - input->at < MEMBER_DETAILS_SIZE) {
+        return false;
+    }
+    load_member_details(input->at, ret);
+    input->at += MEMBER_DETAILS_SIZE;
+    return take_name_or_none(input, &ret->output) && take_meta(input, &ret->meta);
 }
 
 static bool take_change(struct input *input, void *ret_change)
@@ -409,7 +501,7 @@ static bool take_group(struct input *input, void *ret_group)
 {
     struct rf_wire_group *ret = ret_group;
     if (!take_name(input, &ret->name) || input->end - input->at < GROUP_TAIL_SIZE ||
-        rf_load_le16(input->at + 6) > GROUP_PANIC) {
+        rf_load_le16(input->at + 6) > GROUP_FLAGS_MAX) {
         return false;
     }
     load_group_tail(input->at, ret);
@@ -659,6 +751,11 @@ bool rf_wire_members_next(struct rf_wire_cursor *members, struct rf_wire_member 
     load_member_tail(members->at, ret_member);
     members->at += MEMBER_TAIL_SIZE;
     ret_member->hash_key = next_name(members);
+    load_member_details(members->at, ret_member);
+    members->at += MEMBER_DETAILS_SIZE;
+    ret_member->output = next_name(members);
+    ret_member->meta = rf_slice(members->at + 2, rf_load_le16(members->at));
+    members->at += 2 + ret_member->meta.size;
     return true;
 }
 

@@ -16,8 +16,9 @@ enum { PREFACE_VERSION_OFFSET = 4 };
 
 const char *rf_wire_status_name(uint8_t status)
 {
-    static const char *const names[] = {"ok",        "not found",   "malformed", "unsupported",
-                                        "too large", "unavailable", "internal",  "stale"};
+    static const char *const names[] = {"ok",        "not found",       "malformed", "unsupported",
+                                        "too large", "unavailable",     "internal",  "stale",
+                                        "alone",     "not found, alone"};
     return status < sizeof(names) / sizeof(names[0]) ? names[status] : "unknown status";
 }
 
@@ -49,8 +50,10 @@ int rf_wire_code_of(uint8_t status)
     switch (status) {
     case RF_WIRE_OK:
     case RF_WIRE_STALE:
+    case RF_WIRE_ALONE:
         return 0;
     case RF_WIRE_NOT_FOUND:
+    case RF_WIRE_NOT_FOUND_ALONE:
         return RF_ENOTFOUND;
     case RF_WIRE_MALFORMED:
         return RF_EMALFORMED;

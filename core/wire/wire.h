@@ -27,6 +27,7 @@
 #include "core/base/slice.h"
 #include "core/value/bytes.h"
 #include "core/value/member.h"
+#include "core/value/meta.h"
 
 enum {
     RF_WIRE_VERSION = 1,
@@ -78,12 +79,14 @@ enum rf_wire_status {
     RF_WIRE_UNAVAILABLE = 5, /* not synchronized, or shutting down: retry on another registry */
     RF_WIRE_INTERNAL = 6,    /* server error, such as out of memory; the connection stays open */
     RF_WIRE_STALE = 7,       /* like RF_WIRE_OK, but possibly outdated: try another registry too */
+    RF_WIRE_ALONE = 8, /* like RF_WIRE_OK, from a registry without a majority: prefer another one */
+    RF_WIRE_NOT_FOUND_ALONE = 9, /* like RF_WIRE_NOT_FOUND, from such a registry */
 };
 
 /* Whether the payload is a result rather than an error message. */
 static inline bool rf_wire_is_answer(uint8_t status)
 {
-    return status == RF_WIRE_OK || status == RF_WIRE_STALE;
+    return status == RF_WIRE_OK || status == RF_WIRE_STALE || status == RF_WIRE_ALONE;
 }
 
 struct rf_wire_header {
@@ -344,7 +347,26 @@ struct rf_wire_member {
     enum rf_member_state state;
     struct rf_slice hash_key; /* empty: the id */
     uint8_t flags;
+    uint8_t source; /* enum rf_member_source, or a newer value */
+    uint8_t reason; /* enum rf_member_reason, likewise */
+    uint32_t ttl_s;
+    uint64_t since_ms;
+    uint64_t instance;
+    struct rf_slice output; /* empty: none */
+    struct rf_slice meta;   /* as in core/value/meta.h, without the NUL; empty: none */
 };
+
+/* Id, addr, hash key and output; the fixed fields; the metadata. */
+enum { RF_WIRE_MEMBER_SIZE_MAX = 4 * (1 + RF_NAME_SIZE_MAX) + 25 + 2 + RF_META_TEXT_SIZE - 1 };
+
+/* Storage for the strings of one member. */
+struct rf_wire_member_texts {
+    char bytes[RF_WIRE_MEMBER_SIZE_MAX];
+};
+
+/* Converts a decoded entry to a catalog member. Its strings are in *texts, except for `group`. */
+struct rf_member rf_wire_member_load(const struct rf_wire_member *entry, const char *group,
+                                     struct rf_wire_member_texts *texts);
 
 /* Whether the member can own keys. */
 bool rf_wire_member_is_in_ring(const struct rf_wire_member *member);
@@ -360,6 +382,7 @@ struct rf_wire_group {
     uint64_t digest;
     struct rf_slice placement;
     bool is_panic;
+    uint8_t state; /* 0 current, 1 alone, 2 stale, 3 unavailable */
 };
 
 enum rf_wire_info_type {

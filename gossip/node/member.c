@@ -139,9 +139,21 @@ static int announce_with(struct rf_gossip *gossip, uint64_t now_ns, struct rf_sl
     return size < 0 ? size : announce(gossip, now_ns, rf_slice(bytes, (size_t)size), err);
 }
 
-static struct rf_gossip_tag check_tag(bool is_unhealthy)
+/* Broadcasts `tags` with those for `health`. */
+static int announce_health(struct rf_gossip *gossip, uint64_t now_ns, struct rf_slice tags,
+                           const struct rf_driver_health *health, struct rf_error *err)
 {
-    return (struct rf_gossip_tag){RF_CHECK_TAG, is_unhealthy ? RF_CHECK_FAILED : ""};
+    const struct rf_gossip_tag check = {RF_CHECK_TAG, health->is_unhealthy ? RF_CHECK_FAILED : ""};
+    const char *const outputs[] = {health->output, ""}; /* the second, if the first does not fit */
+    int code = RF_ELIMIT;
+    for (size_t i = 0; i < 2 && code == RF_ELIMIT; i++) {
+        uint8_t bytes[RF_META_SIZE_MAX];
+        const int size = rf_driver_tags_with(
+            tags, (struct rf_gossip_tag){RF_CHECK_OUTPUT_TAG, outputs[i]}, bytes, err);
+        code = size < 0 ? size
+                        : announce_with(gossip, now_ns, rf_slice(bytes, (size_t)size), check, err);
+    }
+    return code;
 }
 
 static int check_weight(const struct rf_serf *serf, struct rf_slice tags, struct rf_error *err)
@@ -180,8 +192,9 @@ static int set_tags(struct rf_gossip *gossip, uint64_t now_ns, void *argument, s
     }
     int code = gossip->checks_weight ? check_weight(gossip->serf, tags, err) : 0;
     if (code == 0) {
-        code = gossip->is_unhealthy ? announce_with(gossip, now_ns, tags, check_tag(true), err)
-                                    : announce(gossip, now_ns, tags, err);
+        code = gossip->health.is_unhealthy
+                   ? announce_health(gossip, now_ns, tags, &gossip->health, err)
+                   : announce(gossip, now_ns, tags, err);
     }
     if (code == 0) {
         gossip->chooses_weight = false;
@@ -204,24 +217,30 @@ int rf_gossip_set_tags(struct rf_gossip *gossip, const struct rf_gossip_tag *tag
 static int set_unhealthy(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
                          struct rf_error *err)
 {
-    const bool is_unhealthy = *(const bool *)argument;
+    const struct rf_driver_health *health = argument;
     const struct rf_slice tags = rf_slice(gossip->advertise.meta, gossip->advertise.meta_size);
     if (!gossip->is_open || gossip->is_leaving) {
         return fail_gone(gossip, err);
     }
-    if (is_unhealthy == gossip->is_unhealthy) {
+    if (health->is_unhealthy == gossip->health.is_unhealthy &&
+        strcmp(health->output, gossip->health.output) == 0) {
         return 0;
     }
-    int code = announce_with(gossip, now_ns, tags, check_tag(is_unhealthy), err);
+    int code = announce_health(gossip, now_ns, tags, health, err);
     if (code == 0) {
-        gossip->is_unhealthy = is_unhealthy;
+        gossip->health = *health;
     }
     return code;
 }
 
-int rf_gossip_set_unhealthy(struct rf_gossip *gossip, bool is_unhealthy, struct rf_error *err)
+int rf_gossip_set_unhealthy(struct rf_gossip *gossip, bool is_unhealthy, const char *output,
+                            struct rf_error *err)
 {
-    return rf_driver_call(gossip, set_unhealthy, &is_unhealthy, sizeof(is_unhealthy), err);
+    struct rf_driver_health health = {.is_unhealthy = is_unhealthy};
+    if (is_unhealthy && output != NULL) {
+        memcpy(health.output, output, strnlen(output, sizeof(health.output) - 1));
+    }
+    return rf_driver_call(gossip, set_unhealthy, &health, sizeof(health), err);
 }
 
 static int take_go_weight(struct rf_gossip *gossip, uint64_t now_ns, struct rf_slice tags,

@@ -150,7 +150,10 @@ struct rf_gossip {
     struct rf_address advertised;
     struct rf_driver_snapshot snapshot;
     struct rf_error refusal; /* why the weight was rejected before joining; code 0: it was not */
-    bool is_unhealthy;       /* see rf_gossip_set_unhealthy */
+    struct rf_driver_health {
+        bool is_unhealthy;
+        char output[64 + 1]; /* empty: none */
+    } health;                /* see rf_gossip_set_unhealthy */
     bool chooses_weight;
     bool widens_bind; /* cleared once it has rebound */
     bool is_open;     /* the sockets are open */

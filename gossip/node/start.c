@@ -236,7 +236,7 @@ static struct rf_gossip *gossip_new(const struct rf_gossip_config *config)
     gossip->checks_weight = config->checks_weight;
     gossip->chooses_weight = config->chooses_weight;
     gossip->widens_bind = config->widens_bind;
-    gossip->is_unhealthy = config->starts_unhealthy;
+    gossip->health.is_unhealthy = config->starts_unhealthy;
     gossip->on_state = config->on_state;
     gossip->on_state_context = config->on_state_context;
     gossip->wake_fd = -1;

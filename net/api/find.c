@@ -8,7 +8,7 @@ const struct rf_group *rf_api_find(struct rf_rpc *call, const struct rf_service_
                                    struct rf_slice name, enum rf_need need)
 {
     const struct rf_result result = rf_service_find(context->catalog, name, need);
-    call->reply.is_stale = result.is_stale;
+    call->reply.state = result.state;
     if (result.is_ring_empty) {
         rf_rpc_fail(call, result.code,
                     "no member of the group %s is in its ring: all have failed, left or drained",
@@ -20,6 +20,25 @@ const struct rf_group *rf_api_find(struct rf_rpc *call, const struct rf_service_
         rf_rpc_fail(call, result.code, "%s", result.message);
     }
     return result.group;
+}
+
+const struct rf_member *rf_api_find_member(struct rf_rpc *call,
+                                           const struct rf_service_context *context,
+                                           struct rf_slice name, struct rf_slice id,
+                                           const struct rf_group **ret_group)
+{
+    const struct rf_member *member = NULL;
+    const struct rf_result result = rf_service_find_member(context->catalog, name, id, &member);
+    call->reply.state = result.state;
+    if (result.code == RF_CODE_NOT_FOUND) {
+        rf_rpc_fail(call, result.code,
+                    "no member %s in the group %s; /v1/groups/GROUP lists the members",
+                    RF_SCAN_QUOTED(id), RF_SCAN_QUOTED(name));
+    } else if (result.code != RF_CODE_OK) {
+        rf_rpc_fail(call, result.code, "%s", result.message);
+    }
+    *ret_group = result.group;
+    return member;
 }
 
 static bool long_poll(const struct rf_request *request, struct rf_slice name)
@@ -42,7 +61,7 @@ bool rf_api_get_list(const struct rf_request *request)
         return false;
     }
     const struct rf_result result = rf_service_list(request->context->catalog);
-    request->call->reply.is_stale = result.is_stale;
+    request->call->reply.state = result.state;
     if (result.code != RF_CODE_OK) {
         rf_rpc_fail(request->call, result.code, "%s", result.message);
     }

@@ -2,8 +2,8 @@
  *
  * find.h - translates the service layer's results into HTTP and gRPC replies.
  *
- * Each function marks the reply if the result is stale. NULL or false: the call has failed, or,
- * where noted, is suspended.
+ * Each function marks the reply if the result is stale or alone. NULL or false: the call has
+ * failed, or, where noted, is suspended.
  */
 #ifndef RF_NET_API_FIND_H
 #define RF_NET_API_FIND_H
@@ -16,6 +16,12 @@ const struct rf_group *rf_api_find(struct rf_rpc *call, const struct rf_service_
 
 /* rf_api_find for the `{group}` of a GET, with ETag and long poll. May suspend the call. */
 const struct rf_group *rf_api_get_group(const struct rf_request *request, enum rf_need need);
+
+/* rf_service_find_member. Sets *ret_group if it finds the member. */
+const struct rf_member *rf_api_find_member(struct rf_rpc *call,
+                                           const struct rf_service_context *context,
+                                           struct rf_slice name, struct rf_slice id,
+                                           const struct rf_group **ret_group);
 
 /* rf_service_list for a GET, with ETag and long poll. May suspend the call. */
 bool rf_api_get_list(const struct rf_request *request);

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: MIT */
 #include "net/api/monitor.h"
 
+#include <ctype.h>
 #include <inttypes.h>
 #include <string.h>
 
 #include "core/base/clock.h"
 #include "core/base/text.h"
+#include "core/value/meta.h"
 #include "net/api/find.h"
 
 void rf_monitor_live(const struct rf_request *request)
@@ -59,6 +61,14 @@ static void write_metric(struct rf_writer *out, enum rf_metric metric, uint64_t 
     rf_write_format(out, "%s %" PRIu64 "\n", rf_metric_families[metric].name, value);
 }
 
+static void write_states(struct rf_writer *out, const char *scope, enum rf_cluster_state now)
+{
+    for (int state = 0; state < RF_CLUSTER_STATES_COUNT; state++) {
+        rf_write_format(out, "regfast_cluster_state{scope=\"%s\",state=\"%s\"} %d\n", scope,
+                        rf_cluster_state_name(state), state == (int)now);
+    }
+}
+
 static void write_node(struct rf_writer *out, const struct rf_service_context *context)
 {
     const struct rf_info_source *info = context->info;
@@ -71,6 +81,9 @@ static void write_node(struct rf_writer *out, const struct rf_service_context *c
     write_label(out, ",engine_reason=", info->engine_reason);
     rf_write(out, "} 1\n");
     write_metric(out, RF_METRIC_regfast_ready, rf_service_unready_reason(context) == NULL);
+    write_family(out, RF_METRIC_regfast_cluster_state);
+    write_states(out, "registry", rf_catalog_state(catalog, NULL));
+    write_states(out, "groups", rf_service_list(catalog).state);
     write_metric(out, RF_METRIC_regfast_workers, info->workers_count);
     write_metric(out, RF_METRIC_regfast_connections_max, info->connections_max);
     write_metric(out, RF_METRIC_regfast_catalog_updates_total, catalog->version);
@@ -218,6 +231,23 @@ void rf_monitor_metrics(const struct rf_request *request)
 
 /* ---- service discovery ---- */
 
+/* A label name may contain only letters, digits and "_". */
+static void write_meta_labels(struct rf_writer *out, const char *meta)
+{
+    struct rf_meta_strings strings;
+    rf_meta_split(meta, &strings);
+    for (size_t i = 0; i < strings.count; i++) {
+        for (char *c = strings.keys[i]; *c != '\0'; c++) {
+            if (!isalnum((unsigned char)*c)) {
+                *c = '_';
+            }
+        }
+        rf_write(out, ",\"__meta_regfast_meta_");
+        rf_write(out, strings.keys[i]);
+        rf_write_json(out, "\":", strings.values[i]);
+    }
+}
+
 static void write_targets(struct rf_writer *out, const struct rf_group *group)
 {
     for (size_t i = 0; i < group->members_count; i++) {
@@ -232,6 +262,9 @@ static void write_targets(struct rf_writer *out, const struct rf_group *group)
                 out, ",\"__meta_regfast_health\":", rf_member_health_name(member->is_unhealthy));
             rf_write_json(out, ",\"__meta_regfast_in_ring\":",
                           rf_member_is_in_ring(member) ? "true" : "false");
+            rf_write_json(out,
+                          ",\"__meta_regfast_source\":", rf_member_source_name(member->source));
+            write_meta_labels(out, member->meta);
             rf_write_format(out, ",\"__meta_regfast_weight\":\"%u\"}}", member->replicas);
         }
     }
@@ -245,11 +278,12 @@ void rf_monitor_targets(const struct rf_request *request)
     const struct rf_slice name = rf_request_query(request, "group");
     const struct rf_result result =
         name.size == 0 ? rf_service_list(catalog) : rf_service_find(catalog, name, RF_NEED_MEMBERS);
-    if (result.code == RF_CODE_UNAVAILABLE || (name.size == 0 && result.is_stale)) {
+    if (result.code == RF_CODE_UNAVAILABLE ||
+        (name.size == 0 && result.state == RF_CLUSTER_STALE)) {
         rf_rpc_fail(request->call, RF_CODE_UNAVAILABLE, "%s", result.message);
         return;
     }
-    request->call->reply.is_stale = result.is_stale;
+    request->call->reply.state = result.state;
     struct rf_writer *out = rf_rpc_reply(request->call, 200, "application/json");
     rf_write(out, "[");
     if (result.group != NULL) {

@@ -13,11 +13,22 @@
 /* clang-format off */
 #define ALLOW_ONLY_GET {1U << RF_HTTP_GET, "GET", RF_SEE_SCHEMA}
 #define ALLOW_ONLY_POST {1U << RF_HTTP_POST, "POST", "for one key use GET /v1/match/GROUP/KEY"}
-#define ALLOW_PUT_DELETE {1U << RF_HTTP_PUT | 1U << RF_HTTP_DELETE, "PUT, DELETE", RF_SEE_SCHEMA}
+#define ALLOW_MEMBER {1U << RF_HTTP_GET | 1U << RF_HTTP_HEAD | 1U << RF_HTTP_PUT | \
+                      1U << RF_HTTP_DELETE, "GET, HEAD, PUT, DELETE", RF_SEE_SCHEMA}
 /* HAProxy's health checks use OPTIONS by default. */
 #define ALLOW_PROBES {1U << RF_HTTP_GET | 1U << RF_HTTP_HEAD | 1U << RF_HTTP_OPTIONS, \
                       "GET, HEAD, OPTIONS", RF_SEE_SCHEMA}
 /* clang-format on */
+
+static void answer_member(const struct rf_request *request)
+{
+    const struct rf_rpc *call = request->call;
+    if (call->request.method == RF_HTTP_GET || call->request.method == RF_HTTP_HEAD) {
+        rf_v1_member(request);
+    } else {
+        rf_v1_registration(request);
+    }
+}
 
 /* Searched in order, so the hot routes come first. net/api/v1/openapi.json describes each one. */
 static const struct rf_route routes[] = {
@@ -28,8 +39,7 @@ static const struct rf_route routes[] = {
     {"/v1/explain/{group}/{key...}", RF_ALLOW_GET, RF_METHOD_EXPLAIN, rf_v1_explain, 0},
     {"/v1/groups", RF_ALLOW_GET, RF_METHOD_GROUPS, rf_v1_groups, 0},
     {"/v1/groups/{group}", RF_ALLOW_GET, RF_METHOD_MEMBERS, rf_v1_group, 0},
-    {"/v1/groups/{group}/members/{id}", ALLOW_PUT_DELETE, RF_METHOD_REGISTER, rf_v1_registration,
-     0},
+    {"/v1/groups/{group}/members/{id}", ALLOW_MEMBER, RF_METHOD_REGISTER, answer_member, 0},
     {"/openapi.json", RF_ALLOW_GET, RF_METHOD_SCHEMA, rf_v1_openapi, 0},
 
     {"/members", ALLOW_ONLY_GET, RF_METHOD_MEMBERS, rf_legacy_members, RF_ROUTE_LEGACY},

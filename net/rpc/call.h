@@ -79,11 +79,11 @@ struct rf_rpc_reply {
     enum rf_code code; /* the outcome, for metrics */
     const char *type;  /* Content-Type, static; NULL: no body */
     struct rf_rpc_field extra[RF_RPC_EXTRA_FIELDS_MAX];
-    struct rf_version version; /* ETag */
-    bool is_cached;            /* If-None-Match has this version: a 200 becomes a 304 */
-    bool is_stale;
-    bool is_complete;      /* nothing more will be added */
-    struct rf_writer body; /* the part that is not sent yet */
+    struct rf_version version;   /* ETag */
+    bool is_cached;              /* If-None-Match has this version: a 200 becomes a 304 */
+    enum rf_cluster_state state; /* for the header regfast-stale */
+    bool is_complete;            /* nothing more will be added */
+    struct rf_writer body;       /* the part that is not sent yet */
     enum rf_grpc_code grpc_code;
     struct rf_writer grpc_message; /* percent-encoded */
 };

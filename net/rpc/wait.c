@@ -64,7 +64,9 @@ static void watch_group(struct rf_rpc *call, const struct rf_service_context *co
                         struct rf_slice name, uint64_t wake_ns)
 {
     if (call->watch != NULL || start_watch(call, context, name)) {
-        rf_watch_observed(call->watch, rf_watch_group(call->watch, context->catalog));
+        const struct rf_group *group = rf_watch_group(call->watch, context->catalog);
+        rf_watch_observed(call->watch, group);
+        rf_watch_observed_state(call->watch, rf_watched_state(context->catalog, group));
         rf_rpc_sleep(call, context, wake_ns);
     }
 }
@@ -111,6 +113,12 @@ static bool parse_wait(struct rf_rpc *call, struct rf_slice wait, uint64_t *ret_
     return true;
 }
 
+static bool is_awaited(const struct rf_catalog *catalog, struct rf_slice name)
+{
+    return name.size > 0 &&
+           rf_service_is_awaited(catalog, rf_catalog_group(catalog, name.data, name.size));
+}
+
 bool rf_rpc_long_poll(struct rf_rpc *call, const struct rf_service_context *context,
                       struct rf_slice name, struct rf_slice since, struct rf_slice wait)
 {
@@ -123,7 +131,8 @@ bool rf_rpc_long_poll(struct rf_rpc *call, const struct rf_service_context *cont
         return false;
     }
     const uint64_t end_ns = call->request.started_ns + wait_ns;
-    if (rf_version_is(known, version) && context->now_ns < end_ns && !context->is_stopping) {
+    if (context->now_ns < end_ns && !context->is_stopping &&
+        (rf_version_is(known, version) || is_awaited(context->catalog, name))) {
         watch_group(call, context, name, end_ns);
         return false;
     }
@@ -145,12 +154,16 @@ bool rf_rpc_follow(struct rf_rpc *call, const struct rf_service_context *context
     if (cursor->version.instance == 0 && !parse_since(call, since, &cursor->version)) {
         return false;
     }
+    if (is_awaited(context->catalog, name)) {
+        watch_group(call, context, name, context->now_ns + RF_STREAM_POLL_MS * RF_MS);
+        return false;
+    }
     const struct rf_result found = rf_service_find_watched(context->catalog, name);
     if (found.code != RF_CODE_OK) {
         rf_rpc_fail(call, found.code, "%s", found.message);
         return false;
     }
-    call->reply.is_stale = found.is_stale;
+    call->reply.state = found.state;
     watch_group(call, context, name, context->now_ns + RF_STREAM_POLL_MS * RF_MS);
     return !call->reply.is_complete && rf_service_next_update(context, &found, cursor, ret_update);
 }

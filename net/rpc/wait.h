@@ -9,7 +9,7 @@
 #include "net/service/update.h"
 
 enum {
-    /* An idle stream runs this often, to notice a change of the cluster state and to send a
+    /* An idle stream runs this often, to send a
      * keep-alive. Proxies commonly close a connection after 60 s of silence. */
     RF_STREAM_POLL_MS = 5000,
     RF_WAIT_MS_MAX = 10 * 60 * 1000, /* of a long poll; few proxies wait longer */

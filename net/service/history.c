@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "core/base/assert.h"
+#include "core/base/text.h"
 
 /* The changes of one group in one catalog. */
 struct burst {
@@ -15,10 +16,13 @@ struct burst {
 
 static struct rf_member_summary summary_of(const struct rf_member *member)
 {
-    return member == NULL
-               ? (struct rf_member_summary){0}
-               : (struct rf_member_summary){true, member->state, member->replicas,
-                                            member->is_unhealthy, rf_member_is_in_ring(member)};
+    return member == NULL ? (struct rf_member_summary){0}
+                          : (struct rf_member_summary){true,
+                                                       member->state,
+                                                       member->replicas,
+                                                       member->is_unhealthy,
+                                                       rf_member_is_in_ring(member),
+                                                       member->reason};
 }
 
 /* Either `before` or `after` may be NULL. */
@@ -42,8 +46,9 @@ static void add_change(struct burst *burst, const struct rf_member *before,
 static bool is_same(const struct rf_member *a, const struct rf_member *b)
 {
     return a->state == b->state && a->is_unhealthy == b->is_unhealthy &&
-           a->in_panic == b->in_panic && a->replicas == b->replicas &&
-           strcmp(a->addr, b->addr) == 0;
+           a->in_panic == b->in_panic && a->replicas == b->replicas && a->reason == b->reason &&
+           a->instance == b->instance && strcmp(a->addr, b->addr) == 0 &&
+           rf_text_is_equal(a->meta, b->meta);
 }
 
 /* Both groups list their members by id. */

@@ -21,9 +21,10 @@ struct rf_member_summary {
     uint32_t weight;
     bool is_unhealthy;
     bool in_ring;
+    enum rf_member_reason reason;
 };
 
-/* If `before` equals `after`, the member's address has changed. */
+/* If `before` equals `after`, the member's address, instance or metadata has changed. */
 struct rf_change {
     uint64_t at_ns;
     char group[RF_NAME_SIZE_MAX + 1];

@@ -12,10 +12,7 @@ static const char *const messages[RF_CLUSTER_STATES_COUNT] = {
 
 static struct rf_result answer(enum rf_cluster_state state, const struct rf_group *group)
 {
-    return (struct rf_result){.state = state,
-                              .is_stale = state == RF_CLUSTER_STALE,
-                              .group = group,
-                              .message = messages[state]};
+    return (struct rf_result){.state = state, .group = group, .message = messages[state]};
 }
 
 static struct rf_result unavailable(enum rf_cluster_state state, const char *message)
@@ -56,6 +53,25 @@ struct rf_result rf_service_find(const struct rf_catalog *catalog, struct rf_sli
                                   .message = "the group name is empty"};
     }
     return rf_service_resolve(catalog, rf_catalog_group(catalog, name.data, name.size), need);
+}
+
+struct rf_result rf_service_find_member(const struct rf_catalog *catalog, struct rf_slice group,
+                                        struct rf_slice id, const struct rf_member **ret_member)
+{
+    const struct rf_result found = rf_service_find(catalog, group, RF_NEED_MEMBERS);
+    if (found.code != RF_CODE_OK) {
+        return found;
+    }
+    const struct rf_member *member = rf_group_member(found.group, id);
+    if (member != NULL) {
+        *ret_member = member;
+        return found;
+    }
+    if (found.state == RF_CLUSTER_STALE) {
+        return unavailable(found.state, found.message);
+    }
+    return (struct rf_result){
+        .code = RF_CODE_NOT_FOUND, .state = found.state, .message = "no such member"};
 }
 
 struct rf_result rf_service_list(const struct rf_catalog *catalog)

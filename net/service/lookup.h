@@ -32,7 +32,6 @@ enum rf_need {
 struct rf_result {
     enum rf_code code;            /* OK, INVALID_ARGUMENT, NOT_FOUND or UNAVAILABLE */
     enum rf_cluster_state state;  /* of what was requested; also set with an error */
-    bool is_stale;                /* with OK: the data may be out of date or incomplete */
     bool is_ring_empty;           /* with NOT_FOUND: the group exists, but has no owner for keys */
     const struct rf_group *group; /* with OK, if a group was requested; otherwise NULL */
     const char *message;          /* static; NULL if the result is OK, and current or alone */
@@ -45,6 +44,19 @@ struct rf_result rf_service_find(const struct rf_catalog *catalog, struct rf_sli
 /* Like rf_service_find, for a caller that has resolved the name itself. NULL: no match. */
 struct rf_result rf_service_resolve(const struct rf_catalog *catalog, const struct rf_group *group,
                                     enum rf_need need);
+
+/* Finds a member in any state. *ret_member is set if the result is OK. A stale registry does not
+ * deny a member: that is UNAVAILABLE. */
+struct rf_result rf_service_find_member(const struct rf_catalog *catalog, struct rf_slice group,
+                                        struct rf_slice id, const struct rf_member **ret_member);
+
+/* Whether a watch or long poll of this group, NULL if unknown, should wait for it to appear. */
+static inline bool rf_service_is_awaited(const struct rf_catalog *catalog,
+                                         const struct rf_group *group)
+{
+    return group == NULL && catalog->freshness.may_lack_groups &&
+           rf_catalog_state(catalog, NULL) < RF_CLUSTER_STALE;
+}
 
 /* Decides whether `catalog->groups` may be served. */
 struct rf_result rf_service_list(const struct rf_catalog *catalog);

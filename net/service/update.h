@@ -12,14 +12,14 @@
 struct rf_update_cursor {
     struct rf_version version; /* initially the version that the client resumes from, or zero */
     bool has_sent;
-    bool is_stale;
+    enum rf_cluster_state state;
 };
 
 /* The members, and in a delta also the removals, whose version is above `base`. */
 struct rf_update {
     const struct rf_group *group; /* an empty group if it does not exist */
     uint64_t base;                /* 0: a snapshot */
-    bool is_stale;
+    enum rf_cluster_state state;
     char version[RF_VERSION_TEXT_SIZE];
 };
 

@@ -15,12 +15,13 @@
 /* A watched group, which need not exist. */
 struct rf_watched {
     struct rf_hash_table_link by_name;
-    struct rf_list_link scan; /* in rf_watches.scan */
-    struct rf_list watches;   /* by `in_group` */
-    uint64_t version;         /* at the last notification; 0: absent; or VERSION_UNKNOWN */
-    uint64_t notified_ns;     /* time of the last notification */
-    uint64_t window_ns;       /* no other is sent for this long after it */
-    void *cache;              /* see rf_watch_cache */
+    struct rf_list_link scan;    /* in rf_watches.scan */
+    struct rf_list watches;      /* by `in_group` */
+    uint64_t version;            /* at the last notification; 0: absent; or VERSION_UNKNOWN */
+    enum rf_cluster_state state; /* at the last notification */
+    uint64_t notified_ns;        /* time of the last notification */
+    uint64_t window_ns;          /* no other is sent for this long after it */
+    void *cache;                 /* see rf_watch_cache */
     size_t name_size;
     char name[];
 };
@@ -224,13 +225,24 @@ uint64_t rf_watched_version(const struct rf_catalog *catalog, struct rf_slice na
     return group == NULL ? 0 : group->version;
 }
 
+enum rf_cluster_state rf_watched_state(const struct rf_catalog *catalog,
+                                       const struct rf_group *group)
+{
+    const enum rf_cluster_state state = rf_catalog_state(catalog, group);
+    const bool may_exist =
+        group == NULL && (catalog->freshness.may_lack_groups || catalog->groups_count == 0);
+    return may_exist && state < RF_CLUSTER_STALE ? RF_CLUSTER_STALE : state;
+}
+
 /* Whether the group's watchers must be notified. */
 static bool check_group(struct rf_watches *watches, const struct rf_catalog *catalog,
                         struct rf_watched *watched, uint64_t now_ns)
 {
     const uint64_t version =
         rf_watched_version(catalog, rf_slice(watched->name, watched->name_size));
-    if (version == watched->version) {
+    const enum rf_cluster_state state =
+        rf_watched_state(catalog, rf_catalog_group(catalog, watched->name, watched->name_size));
+    if (version == watched->version && state == watched->state) {
         return false;
     }
     const uint64_t end_ns = watched->notified_ns + watched->window_ns;
@@ -240,6 +252,7 @@ static bool check_group(struct rf_watches *watches, const struct rf_catalog *cat
     }
     begin_window(watched, now_ns);
     watched->version = version;
+    watched->state = state;
     return true;
 }
 
@@ -304,6 +317,13 @@ void rf_watch_observed(const struct rf_watch *watch, const struct rf_group *grou
     if (group != NULL && watch->group->version == 0) {
         /* The last scan did not see this group. If it disappeared before the next scan, that scan
          * would find no change, and the client would miss the removal. */
+        watch->group->version = VERSION_UNKNOWN;
+    }
+}
+
+void rf_watch_observed_state(const struct rf_watch *watch, enum rf_cluster_state state)
+{
+    if (state != watch->group->state) { /* it might change back before the next scan */
         watch->group->version = VERSION_UNKNOWN;
     }
 }

@@ -136,6 +136,13 @@ void **rf_watch_cache(const struct rf_watch *watch);
 /* Records that the client has seen `group` (may be NULL) outside a notification. */
 void rf_watch_observed(const struct rf_watch *watch, const struct rf_group *group);
 
+/* The same for the group's rf_watched_state. */
+void rf_watch_observed_state(const struct rf_watch *watch, enum rf_cluster_state state);
+
+/* The state whose changes wake a watch. A group that is unknown (NULL), but may exist, is stale. */
+enum rf_cluster_state rf_watched_state(const struct rf_catalog *catalog,
+                                       const struct rf_group *group);
+
 /* Records that a due watch was sent a page of `group`. `is_more`: further pages follow when that
  * one has been sent. */
 void rf_watch_notified(struct rf_watches *watches, struct rf_watch *watch,

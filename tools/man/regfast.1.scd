@@ -106,7 +106,7 @@ Without a command, *regfast* prints all groups with their members. In a pipe, li
 
 *ping*
 	Prints which registry answers, and the duration of one request. Exits with 4 if none answers, or if that registry is
-	still joining or is isolated.
+	stale or unavailable.
 
 *bench* [BENCHMARK [OPTION]...]
 	Benchmarks a registry or this host:

@@ -266,7 +266,7 @@ static const struct cli_command commands[] = {
         .arguments = "",
         .summary = "measure the round-trip time to a registry",
         .help = "Prints which registry answers, and the duration of one request. Exits with 4\n"
-                "if none answers, or if that registry is still joining or is isolated.",
+                "if none answers, or if that registry is stale or unavailable.",
         .example = "$ regfast ping\n"
                    "REGISTRY        TIME\n"
                    "127.0.0.1:9800  43 us",
@@ -398,6 +398,10 @@ static const struct rf_option table[] = {
      "Placement of the group: v1, crc32, nginx, ketama, ring_hash or haproxy. Use the same on all "
      "its members. Default: the -placement of the registries.",
      RF_OPTION_TEXT, .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.registration.placement},
+    {"meta", "KEY=VALUE",
+     "Metadata that clients see with this member, such as zone=eu-1. May be repeated. In total "
+     "about 400 bytes by gossip, and 4096 by lease.",
+     RF_OPTION_TEXT_LIST, .scope = CLI_SCOPE_REGISTER, .list = &rf_cli_values.meta},
     {"hash-key", "TEXT",
      "Text that the placement hashes for this member, such as cache1:80 from a server line of "
      "nginx. Ignored by v1 and crc32. Default: -addr.",

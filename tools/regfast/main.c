@@ -10,6 +10,7 @@
 #include "core/value/address.h"
 #include "core/value/entries.h"
 #include "core/value/member.h"
+#include "core/value/meta.h"
 #include "tools/common/options.h"
 #include "tools/common/standard_fds.h"
 #include "tools/regfast/commands.h"
@@ -105,6 +106,32 @@ static int set_seeds(void)
     return CLI_OK;
 }
 
+/* Converts the -meta options. Returns an exit code. */
+static int read_meta(void)
+{
+    static struct rf_meta_pair pairs[RF_OPTION_LIST_MAX];
+    static struct rf_meta_strings strings;
+    static struct regfast_meta meta[RF_META_PAIRS_MAX];
+    const struct rf_option_list *list = &rf_cli_values.meta;
+    struct rf_error err;
+    int code = 0;
+    for (size_t i = 0; code == 0 && i < list->count; i++) {
+        code = rf_meta_pair_parse(list->texts[i], &pairs[i], &err);
+    }
+    char buffer[RF_META_TEXT_SIZE];
+    const char *text = NULL;
+    if (code < 0 || rf_meta_build(pairs, list->count, buffer, &text, &err) < 0) {
+        return rf_cli_fail(-EINVAL, "-%s", err.text);
+    }
+    rf_meta_split(text, &strings);
+    for (size_t i = 0; i < strings.count; i++) {
+        meta[i] = (struct regfast_meta){strings.keys[i], strings.values[i]};
+    }
+    rf_cli_values.registration.meta = meta;
+    rf_cli_values.registration.meta_count = strings.count;
+    return CLI_OK;
+}
+
 /* Removes the gossip key from the environment, so that child processes do not inherit it. */
 static void take_key(struct regfast_register_options *registration)
 {
@@ -116,6 +143,21 @@ static void take_key(struct regfast_register_options *registration)
     (void)unsetenv("REGFAST_ENCRYPT"); /* fails only for a bad name */
 }
 
+static void warn_unless_current(int status)
+{
+    const enum regfast_cluster_state state = regfast_server_state(rf_cli_values.client);
+    if ((status != CLI_OK && status != CLI_NOT_FOUND) ||
+        (state != REGFAST_CLUSTER_ALONE && state != REGFAST_CLUSTER_STALE)) {
+        return;
+    }
+    (void)fflush(stdout); /* keep the order of the two streams */
+    (void)fprintf(
+        stderr, "regfast: warning: %s\n",
+        state == REGFAST_CLUSTER_ALONE
+            ? "the registry is alone: it hears no majority of the registries, and may miss members"
+            : "the answer is stale: no registry is synchronized with the cluster");
+}
+
 static int run_command(const struct cli_command *command, int arguments_count, char **arguments)
 {
     if ((command->scope & (CLI_SCOPE_QUERY | CLI_SCOPE_REGISTER)) != 0 &&
@@ -123,7 +165,8 @@ static int run_command(const struct cli_command *command, int arguments_count, c
         return CLI_USAGE;
     }
     if ((command->scope & CLI_SCOPE_REGISTER) != 0) {
-        const int status = read_own_weight() != CLI_OK ? CLI_USAGE : set_seeds();
+        const int status =
+            read_own_weight() != CLI_OK || read_meta() != CLI_OK ? CLI_USAGE : set_seeds();
         if (status != CLI_OK) {
             return status;
         }
@@ -151,6 +194,7 @@ static int run_command(const struct cli_command *command, int arguments_count, c
         }
     }
     int status = command->run(&rf_cli_values);
+    warn_unless_current(status);
     regfast_close(rf_cli_values.client);
     return status;
 }

@@ -48,6 +48,7 @@ struct cli_options {
     bool version;
     /* register and run. NULL: not given. */
     struct regfast_register_options registration;
+    struct rf_option_list meta; /* KEY=VALUE */
     uint32_t drain_ms;
     bool has_drain;
     const char *check;
@@ -118,6 +119,10 @@ json_t *rf_cli_json_members(const struct regfast_member_list *list);
 
 /* The HEALTH column: "-" for a member that has left or failed. */
 const char *rf_cli_health(const struct regfast_member *member);
+
+/* Add one cell: the reason with the check's output; the metadata as K=V,... or "-". */
+void rf_cli_add_reason(struct rf_table *table, const struct regfast_member *member);
+void rf_cli_add_meta(struct rf_table *table, const struct regfast_member *member);
 
 /* Prints the document on one line and frees it. NULL is reported as out of memory. */
 int rf_cli_print_json(json_t *document);

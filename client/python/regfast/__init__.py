@@ -29,13 +29,15 @@ from ._client import Client
 from ._library import Error, NotFoundError, UnavailableError, version
 from ._membership import Membership, register
 from ._register import Registration, RegistrationState
-from ._values import Group, GroupList, Health, Member, MemberList, MemberState, Owner, ReplicaSet
+from ._values import ClusterState, Group, GroupList, Health, Member, MemberList, MemberState
+from ._values import Owner, Reason, ReplicaSet, Source
 from ._watch import Watch, WatchState, WatchStatus
 
 __all__ = [
     "Change",
     "Changes",
     "Client",
+    "ClusterState",
     "Error",
     "Group",
     "GroupList",
@@ -46,9 +48,11 @@ __all__ = [
     "Membership",
     "NotFoundError",
     "Owner",
+    "Reason",
     "Registration",
     "RegistrationState",
     "ReplicaSet",
+    "Source",
     "UnavailableError",
     "Watch",
     "WatchState",

@@ -23,16 +23,19 @@ class Change:
 
     members: MemberList  # the complete current list
     joined: tuple[Member, ...]  # running now, but not before
-    changed: tuple[Member, ...]  # still running, with another address, weight, state or health
+    changed: tuple[Member, ...]  # still running, with another address, weight, state, health or meta
     gone: tuple[Member, ...]  # left or failed; with their previous values
     is_stale: bool  # no registry has confirmed the list recently
+    is_alone: bool = False  # the list comes from a registry that has no majority
 
 
-def change_of(before: Change | None, members: MemberList, is_stale: bool) -> Change | None:
+def change_of(before: Change | None, members: MemberList, state: WatchState) -> Change | None:
     """Returns None if nothing differs, as after a failover to an identical registry."""
     old = {m.id: m for m in before.members if m.is_running} if before else {}
     new = {m.id: m for m in members if m.is_running}
-    if before and (old, before.members.digest, before.is_stale) == (new, members.digest, is_stale):
+    is_stale, is_alone = state is WatchState.STALE, state is WatchState.ALONE
+    now = new, members.digest, is_stale, is_alone
+    if before and (old, before.members.digest, before.is_stale, before.is_alone) == now:
         return None
     return Change(
         members,
@@ -40,6 +43,7 @@ def change_of(before: Change | None, members: MemberList, is_stale: bool) -> Cha
         changed=tuple(m for m in new.values() if old.get(m.id, m) != m),
         gone=tuple(m for m in old.values() if m.id not in new),
         is_stale=is_stale,
+        is_alone=is_alone,
     )
 
 
@@ -51,7 +55,7 @@ class Follower(threading.Thread):
         self.client = client
         self.copy = client.watch(group)
         self.deadline = time.monotonic() + timeout
-        self.newest: tuple[MemberList, bool] | None = None
+        self.newest: tuple[MemberList, WatchState] | None = None
         self.error: Exception | None = None
         self.is_closed = False
         self.wakers: set[Callable[[], object]] = set()
@@ -75,7 +79,7 @@ class Follower(threading.Thread):
                 status = self.copy.status
             if (status.updates, status.state) != (updates, state):
                 updates, state = status.updates, status.state
-                self.newest = self.copy.members(), state is WatchState.STALE
+                self.newest = self.copy.members(), state
                 self.wake()
 
     def wake(self) -> None:
@@ -106,7 +110,7 @@ class Changes:
 
     def __init__(self, follower: Follower) -> None:
         self._follower = follower
-        self._seen: tuple[MemberList, bool] | None = None
+        self._seen: tuple[MemberList, WatchState] | None = None
         self._last_change: Change | None = None
         self.match = follower.copy.match
         self.match_many = follower.copy.match_many

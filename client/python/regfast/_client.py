@@ -10,7 +10,7 @@ from typing import Self
 from . import _library
 from ._guard import Guard
 from ._library import bytes_of, call, key_of, lib, text_of
-from ._values import Group, GroupList, MemberList, Owner
+from ._values import ClusterState, Group, GroupList, MemberList, Owner
 from ._values import c_keys_of, member_list_of, owner_of, owners_of_count
 from ._watch import Watch
 
@@ -98,6 +98,12 @@ class Client:
         with self._open() as handle:
             return text_of(lib.regfast_server(handle))
 
+    @property
+    def server_state(self) -> ClusterState:
+        """The state of the answer to the last completed call, from any thread."""
+        with self._open() as handle:
+            return ClusterState(lib.regfast_server_state(handle))
+
     def match(self, group: str, key: bytes | str) -> Owner:
         """Finds the owner of a key.
 
@@ -159,6 +165,7 @@ class Client:
                     g.digest,
                     text_of(g.placement),
                     bool(g.panic),
+                    ClusterState(g.cluster_state),
                 )
                 for g in read.groups[: read.count]
             )

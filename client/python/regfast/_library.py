@@ -47,6 +47,10 @@ class CReplicaSet(Structure):
     _fields_ = [("digest", c_uint64), ("primary", COwner), ("backup", COwner)]
 
 
+class CMeta(Structure):
+    _fields_ = [("key", c_char_p), ("value", c_char_p)]
+
+
 class CMember(Structure):
     _fields_ = [
         ("id", c_char_p),
@@ -56,6 +60,14 @@ class CMember(Structure):
         ("health", c_int),
         ("in_ring", c_int),
         ("hash_key", c_char_p),
+        ("meta", POINTER(CMeta)),
+        ("meta_count", c_size_t),
+        ("source", c_int),
+        ("reason", c_int),
+        ("since_ms", c_uint64),
+        ("output", c_char_p),
+        ("instance", c_uint64),
+        ("ttl_s", c_uint32),
     ]
 
 
@@ -79,6 +91,7 @@ class CGroup(Structure):
         ("digest", c_uint64),
         ("placement", c_char_p),
         ("panic", c_int),
+        ("cluster_state", c_int),
     ]
 
 
@@ -134,6 +147,8 @@ class RegisterOptions(Structure):
         ("on_state", c_void_p),
         ("on_state_context", c_void_p),
         ("starts_unhealthy", c_int),
+        ("meta", POINTER(CMeta)),
+        ("meta_count", c_size_t),
     ]
 
 
@@ -143,6 +158,7 @@ STRUCTS: dict[str, type[Structure]] = {
     "regfast_key": CKey,
     "regfast_owner": COwner,
     "regfast_replica_set": CReplicaSet,
+    "regfast_meta": CMeta,
     "regfast_member": CMember,
     "regfast_member_list": CMemberList,
     "regfast_group": CGroup,
@@ -162,6 +178,7 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "regfast_open": (c_int, [c_char_p, POINTER(Options), POINTER(c_void_p), *ERRBUF]),
     "regfast_close": (None, [c_void_p]),
     "regfast_server": (c_char_p, [c_void_p]),
+    "regfast_server_state": (c_int, [c_void_p]),
     "regfast_match": (c_int, [c_void_p, c_char_p, c_char_p, c_size_t, POINTER(COwner), *ERRBUF]),
     "regfast_match_many": (
         c_int,
@@ -196,6 +213,7 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "regfast_registration_wait": (c_int, [c_void_p, c_uint32, *ERRBUF]),
     "regfast_set_weight": (c_int, [c_void_p, c_uint32, *ERRBUF]),
     "regfast_set_healthy": (c_int, [c_void_p, c_int, *ERRBUF]),
+    "regfast_set_unhealthy": (c_int, [c_void_p, c_char_p, *ERRBUF]),
     "regfast_leave": (c_int, [c_void_p, c_uint32]),
     "regfast_drain": (c_int, [c_void_p, c_uint32, c_uint32]),
     "regfast_registration_free": (None, [c_void_p]),

@@ -5,7 +5,7 @@ import ctypes
 import enum
 import errno
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from types import TracebackType
 from typing import Self
@@ -51,6 +51,7 @@ class Registration:
         weight: int | None = None,
         placement: str | None = None,
         hash_key: str | None = None,
+        meta: Mapping[str, str] | None = None,
         bind: str | None = None,
         bind_advertise: str | None = None,
         encrypt: str | None = None,
@@ -77,9 +78,12 @@ class Registration:
             "label": label,
             "profile": profile,
         }
+        pairs = [(bytes_of(k, "meta key"), bytes_of(v, "meta")) for k, v in (meta or {}).items()]
         options = _library.RegisterOptions(
             size=ctypes.sizeof(_library.RegisterOptions),
             weight=weight or 0,
+            meta=(_library.CMeta * len(pairs))(*pairs),
+            meta_count=len(pairs),
             **{name: bytes_of(text, name) for name, text in texts.items() if text is not None},
         )
         call("regfast_register", options, ctypes.byref(self._handle))
@@ -148,10 +152,14 @@ class Registration:
         with self._open() as handle:
             call("regfast_set_weight", handle, weight)
 
-    def set_healthy(self, is_healthy: bool) -> None:
-        """Sets the health. An unhealthy member is removed from the ring, except in panic mode."""
+    def set_healthy(self, is_healthy: bool, output: str = "") -> None:
+        """Sets the health. An unhealthy member is removed from the ring, except in panic mode.
+        Clients see the first 64 bytes of `output` as its reason."""
         with self._open() as handle:
-            call("regfast_set_healthy", handle, bool(is_healthy))
+            if is_healthy:
+                call("regfast_set_healthy", handle, True)
+            else:
+                call("regfast_set_unhealthy", handle, bytes_of(output, "output"))
 
     def leave(self, drain: float = 0.0, timeout: float = 12.0) -> None:
         """Leaves the group, after draining for `drain` seconds; 1.5 is a good value.

@@ -3,8 +3,8 @@
 
 import ctypes
 import enum
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 
 from . import _library
 from ._library import key_of, lib, text_of
@@ -32,6 +32,45 @@ class Health(enum.IntEnum):
     UNHEALTHY = 1
 
 
+class Source(enum.IntEnum):
+    """How a member has registered."""
+
+    GOSSIP = 0
+    LEASE = 1
+    UNKNOWN = -1  # a source of a newer registry
+
+    @classmethod
+    def _missing_(cls, value: object) -> "Source":
+        return cls.UNKNOWN
+
+
+class Reason(enum.IntEnum):
+    """Why a member has its state and health."""
+
+    REGISTERED = 0
+    REPLACED = 1  # it took over from another instance with its id
+    RECOVERED = 2  # its check passes again
+    DRAINING = 3
+    STOPPED = 4  # a planned stop
+    CRASHED = 5
+    EXPIRED = 6  # its lease was not renewed
+    CHECK_FAILED = 7
+    UNKNOWN = -1  # a reason of a newer registry
+
+    @classmethod
+    def _missing_(cls, value: object) -> "Reason":
+        return cls.UNKNOWN
+
+
+class ClusterState(enum.IntEnum):
+    """How far a registry can vouch for its answer about a group."""
+
+    CURRENT = 0  # it hears a majority of the registries
+    ALONE = 1  # it has no majority, and lists the members that it hears itself
+    STALE = 2  # it may miss members, or list dead ones
+    UNAVAILABLE = 3  # it knows too little to answer
+
+
 @dataclass(frozen=True, slots=True)
 class Owner:
     """The member that owns a key."""
@@ -52,6 +91,8 @@ class ReplicaSet:
 
 @dataclass(frozen=True, slots=True)
 class Member:
+    """Comparisons ignore `reason` and `since`, which may differ between registries."""
+
     id: str
     addr: str
     weight: int
@@ -59,6 +100,13 @@ class Member:
     health: Health
     in_ring: bool  # it can own keys
     hash_key: str | None = None  # the string that the placement hashes; None: the id
+    meta: Mapping[str, str] = field(default_factory=dict, hash=False)
+    source: Source = Source.GOSSIP
+    reason: Reason = field(default=Reason.REGISTERED, compare=False)
+    since: float = field(default=0.0, compare=False)  # Unix time of its state and health
+    output: str | None = None  # of its failed check
+    instance: int = 0  # of its lease
+    ttl: int = 0  # of its lease, in seconds
 
     @property
     def is_running(self) -> bool:
@@ -92,6 +140,7 @@ class Group:
     digest: int
     placement: str
     panic: bool  # as in MemberList
+    cluster_state: ClusterState = ClusterState.CURRENT
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,22 +162,30 @@ def owner_of(owner: _library.COwner) -> Owner:
     return Owner(text_of(owner.id), text_of(owner.addr), owner.version)
 
 
+def member_of(m: _library.CMember) -> Member:
+    return Member(
+        id=text_of(m.id),
+        addr=text_of(m.addr),
+        weight=m.weight,
+        state=MemberState(m.state),
+        health=Health(m.health),
+        in_ring=bool(m.in_ring),
+        hash_key=text_of(m.hash_key) if m.hash_key else None,
+        meta={text_of(pair.key): text_of(pair.value) for pair in m.meta[: m.meta_count]},
+        source=Source(m.source),
+        reason=Reason(m.reason),
+        since=m.since_ms / 1000,
+        output=text_of(m.output) if m.output else None,
+        instance=m.instance,
+        ttl=m.ttl_s,
+    )
+
+
 def member_list_of(c_list: "ctypes._Pointer[_library.CMemberList]") -> MemberList:
     """Copies the list and frees it."""
     try:
         read = c_list.contents
-        members = tuple(
-            Member(
-                text_of(m.id),
-                text_of(m.addr),
-                m.weight,
-                MemberState(m.state),
-                Health(m.health),
-                bool(m.in_ring),
-                text_of(m.hash_key) if m.hash_key else None,
-            )
-            for m in read.members[: read.count]
-        )
+        members = tuple(map(member_of, read.members[: read.count]))
         placement = text_of(read.placement)
         return MemberList(read.version, read.digest, members, placement, bool(read.panic))
     finally:

@@ -25,6 +25,7 @@ class WatchState(enum.IntEnum):
     EMPTY = 0  # there is no copy yet
     LIVE = 1  # the copy is current
     STALE = 2  # the copy may be old: no registry has confirmed it for a while
+    ALONE = 3  # like LIVE, but the registry has no majority
 
 
 @dataclass(frozen=True, slots=True)

@@ -61,9 +61,9 @@ static struct outcome answer_group(const struct rf_dns_context *context,
     if (!has_addr) {
         return (struct outcome){RF_DNS_NOERROR, "DNS needs members whose addr is HOST:PORT"};
     }
-    if (result.is_stale) {
+    if (result.state == RF_CLUSTER_STALE) {
         return (struct outcome){RF_DNS_NOERROR,
-                                "stale: this registry is isolated from the cluster"};
+                                "stale: this registry is not synchronized with the cluster"};
     }
     return (struct outcome){RF_DNS_NOERROR, NULL};
 }

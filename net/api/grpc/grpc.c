@@ -36,6 +36,8 @@ static const struct method {
      &regfast__v1__owners_request__descriptor},
     {"regfast.v1.Registry", "Members", UNARY, RF_METHOD_MEMBERS, rf_grpc_members,
      &regfast__v1__members_request__descriptor},
+    {"regfast.v1.Registry", "GetMember", UNARY, RF_METHOD_MEMBERS, rf_grpc_get_member,
+     &regfast__v1__get_member_request__descriptor},
     {"regfast.v1.Registry", "Watch", SERVER_STREAM, RF_METHOD_WATCH, rf_grpc_watch,
      &regfast__v1__watch_request__descriptor},
     {"grpc.health.v1.Health", "Check", UNARY, RF_METHOD_HEALTH, rf_grpc_health_check,

@@ -6,6 +6,7 @@
 #include <regfast.pb-c.h>
 #include <stdio.h>
 
+#include "core/value/meta.h"
 #include "net/api/find.h"
 #include "net/api/legacy/find.h"
 #include "net/rpc/wait.h"
@@ -137,7 +138,7 @@ void rf_grpc_owners(struct rf_rpc *call, const struct rf_service_context *contex
     }
 }
 
-/* MembersResponse and WatchResponse have four fields in common, so these two write both. */
+/* MembersResponse and WatchResponse have most fields in common, so these two write both. */
 static void add_version(struct rf_rpc *call, const struct rf_service_context *context,
                         const struct rf_group *group)
 {
@@ -148,30 +149,82 @@ static void add_version(struct rf_rpc *call, const struct rf_service_context *co
     part.version = rf_protobuf_text(
         rf_version_format((struct rf_version){context->info->instance, group->version}, version));
     part.digest = rf_protobuf_text(digest);
+    part.cluster_state = rf_protobuf_text(rf_cluster_state_name(call->reply.state));
     part.panic = group->is_panic;
     part.placement = rf_protobuf_text(group->spec_text);
     rf_protobuf_add(call, &part.base);
 }
 
+/* A Member message and the memory of its fields. */
+struct member_message {
+    Regfast__V1__Member item;
+    struct names names;
+    struct rf_protobuf_name hash_key, output;
+    struct rf_meta_strings meta;
+    Regfast__V1__Member__MetaEntry entries[RF_META_PAIRS_MAX];
+    Regfast__V1__Member__MetaEntry *pointers[RF_META_PAIRS_MAX];
+};
+
+static void fill_meta(struct member_message *message, const char *meta)
+{
+    rf_meta_split(meta, &message->meta);
+    for (size_t i = 0; i < message->meta.count; i++) {
+        regfast__v1__member__meta_entry__init(&message->entries[i]);
+        message->entries[i].key = message->meta.keys[i];
+        message->entries[i].value = message->meta.values[i];
+        message->pointers[i] = &message->entries[i];
+    }
+    message->item.n_meta = message->meta.count;
+    message->item.meta = message->pointers;
+}
+
+static void fill_member(struct member_message *message, const struct rf_member *member, float share)
+{
+    Regfast__V1__Member *item = &message->item;
+    regfast__v1__member__init(item);
+    item->id = rf_protobuf_name(member->id, &message->names.id);
+    item->addr = rf_protobuf_name(member->addr, &message->names.addr);
+    item->state = rf_protobuf_text(rf_member_state_name(member->state));
+    item->health = rf_protobuf_text(rf_member_health_name(member->is_unhealthy));
+    item->in_ring = rf_member_is_in_ring(member);
+    item->weight = member->replicas;
+    item->share = (double)share;
+    if (member->hash_key != NULL) {
+        item->hash_key = rf_protobuf_name(member->hash_key, &message->hash_key);
+    }
+    item->source = rf_protobuf_text(rf_member_source_name(member->source));
+    item->reason = rf_protobuf_text(rf_member_reason_name(member->reason));
+    item->since_ms = member->since_ms;
+    if (member->output != NULL) {
+        item->output = rf_protobuf_name(member->output, &message->output);
+    }
+    item->ttl = member->ttl_s;
+    item->instance = member->instance;
+    fill_meta(message, member->meta);
+}
+
 static void add_member(struct rf_rpc *call, const struct rf_member *member, float share)
 {
-    struct names names;
-    Regfast__V1__Member item = REGFAST__V1__MEMBER__INIT;
-    item.id = rf_protobuf_name(member->id, &names.id);
-    item.addr = rf_protobuf_name(member->addr, &names.addr);
-    item.state = rf_protobuf_text(rf_member_state_name(member->state));
-    item.health = rf_protobuf_text(rf_member_health_name(member->is_unhealthy));
-    item.in_ring = rf_member_is_in_ring(member);
-    item.weight = member->replicas;
-    item.share = (double)share;
-    struct rf_protobuf_name hash_key;
-    if (member->hash_key != NULL) {
-        item.hash_key = rf_protobuf_name(member->hash_key, &hash_key);
-    }
+    struct member_message message;
+    fill_member(&message, member, share);
     Regfast__V1__MembersResponse part = REGFAST__V1__MEMBERS_RESPONSE__INIT;
     part.n_members = 1;
-    part.members = (Regfast__V1__Member *[]){&item};
+    part.members = (Regfast__V1__Member *[]){&message.item};
     rf_protobuf_add(call, &part.base);
+}
+
+void rf_grpc_get_member(struct rf_rpc *call, const struct rf_service_context *context,
+                        const void *message)
+{
+    const Regfast__V1__GetMemberRequest *request = message;
+    const struct rf_group *group;
+    const struct rf_member *member = rf_api_find_member(
+        call, context, rf_protobuf_bytes(request->group), rf_protobuf_bytes(request->id), &group);
+    if (member != NULL) {
+        struct member_message response;
+        fill_member(&response, member, group->shares[member - group->members]);
+        rf_protobuf_add(call, &response.item.base);
+    }
 }
 
 void rf_grpc_members(struct rf_rpc *call, const struct rf_service_context *context,
@@ -220,6 +273,6 @@ void rf_grpc_watch(struct rf_rpc *call, const struct rf_service_context *context
     }
     Regfast__V1__WatchResponse flags = REGFAST__V1__WATCH_RESPONSE__INIT;
     flags.snapshot = update.base == 0;
-    flags.stale = update.is_stale;
+    flags.stale = update.state == RF_CLUSTER_STALE;
     rf_protobuf_add(call, &flags.base);
 }

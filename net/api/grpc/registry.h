@@ -11,6 +11,7 @@
 rf_grpc_method rf_grpc_legacy_match, rf_grpc_legacy_members;
 
 /* regfast.proto */
-rf_grpc_method rf_grpc_match, rf_grpc_match_many, rf_grpc_owners, rf_grpc_members, rf_grpc_watch;
+rf_grpc_method rf_grpc_match, rf_grpc_match_many, rf_grpc_owners, rf_grpc_members,
+    rf_grpc_get_member, rf_grpc_watch;
 
 #endif

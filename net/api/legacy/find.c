@@ -12,7 +12,7 @@ const struct rf_group *rf_legacy_find(struct rf_rpc *call, const struct rf_servi
                                       struct rf_slice name, enum rf_need need)
 {
     const struct rf_result result = rf_service_find(context->catalog, name, need);
-    call->reply.is_stale = result.is_stale;
+    call->reply.state = result.state;
     if (result.code == RF_CODE_UNAVAILABLE) {
         rf_rpc_fail(call, result.code, "%s", result.message);
     } else if (result.code != RF_CODE_OK) {

@@ -31,7 +31,7 @@ static const struct rf_group *find_group(const struct rf_request *request, enum 
     struct rf_rpc *call = request->call;
     const struct rf_result result =
         rf_service_find(request->context->catalog, rf_request_query(request, "group"), need);
-    call->reply.is_stale = result.is_stale;
+    call->reply.state = result.state;
     call->reply.code = result.code;
     if (result.code != RF_CODE_OK) {
         const bool is_unavailable = result.code == RF_CODE_UNAVAILABLE;

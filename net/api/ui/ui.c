@@ -100,10 +100,12 @@ static void write_summary(struct rf_writer *out, const char *before,
 {
     rf_write(out, before);
     if (summary.is_listed) {
-        rf_write_format(out, "{\"state\":\"%s\",\"health\":\"%s\",\"in_ring\":%s,\"weight\":%u}",
-                        rf_member_state_name(summary.state),
-                        rf_member_health_name(summary.is_unhealthy),
-                        summary.in_ring ? "true" : "false", summary.weight);
+        rf_write_format(
+            out,
+            "{\"state\":\"%s\",\"health\":\"%s\",\"in_ring\":%s,\"weight\":%u,\"reason\":\"%s\"}",
+            rf_member_state_name(summary.state), rf_member_health_name(summary.is_unhealthy),
+            summary.in_ring ? "true" : "false", summary.weight,
+            rf_member_reason_name(summary.reason));
     } else {
         rf_write(out, "null");
     }

@@ -32,10 +32,10 @@ function sectionOf({ state, health, in_ring }) {
 }
 
 const CLUSTER_STATES = {
-  connected: ["good", "live", ""],
-  joining: ["warn", "not joined", "This registry has not joined the others yet. Groups and members may be missing."],
-  isolated: ["warn", "isolated", "This registry is isolated from the cluster. You see its last list."],
-  unavailable: ["bad", "isolated", "This registry has been isolated for too long, and answers no lookups. Open another one."],
+  current: ["good", "current", ""],
+  alone: ["warn", "alone", "This registry hears no majority of the registries. You see the members that it hears itself."],
+  stale: ["warn", "stale", "This registry is not synchronized with the cluster. Members may be missing, or listed although they are gone."],
+  unavailable: ["bad", "unavailable", "This registry has not joined the others yet, and answers no lookups. Open another one."],
 };
 
 const view = {
@@ -327,8 +327,13 @@ function drawAnswer(out) {
     fact("position", "Position on the ring", percent(position), `hash ${hash}`));
 }
 
-function memberRow({ id, addr, in_ring, weight, share }) {
-  const main = [bold(dotted(id)), note(name(addr), ` weight\u00a0${weight}`)];
+const metaTexts = (meta) => Object.entries(meta).map(([key, value]) => `${key}=${value}`);
+
+function memberRow({ id, addr, in_ring, weight, share, reason, since, output, source, meta }) {
+  const age = duration(Math.max(0, Date.now() - Date.parse(since)));
+  const main = [bold(dotted(id)), note(name(addr), ` weight\u00a0${weight}`),
+    note(`${reason.replace("_", " ")} ${age} ago · ${source}`, output && [" · ", name(output)]),
+    Object.keys(meta).length && note(name(metaTexts(meta).join(" ")))];
   if (!in_ring) return row(main);
   const [text, style] = id === view.without ? ["Put back", "chosen"] : ["Take out", ""];
   return row(main, html("span", {}, percent(share)),
@@ -336,7 +341,7 @@ function memberRow({ id, addr, in_ring, weight, share }) {
 }
 
 function drawMembers() {
-  const members = filtered($("members-filter"), data.group.members ?? [], ({ id, addr }) => `${id} ${addr}`);
+  const members = filtered($("members-filter"), data.group.members ?? [], ({ id, addr, meta }) => [id, addr, ...metaTexts(meta)].join(" "));
   const sections = Object.entries(STATES).map(([state, { tone, label, hint }]) => {
     const inState = members.filter((member) => sectionOf(member) === state);
     return inState.length && html("div", { id: state },
@@ -376,7 +381,7 @@ function drawPreview(out) {
 
 function drawGroup() {
   const out = owners().find((member) => member.id === data.preview?.id);
-  $("welcome").hidden = Boolean(data.group) || data.status.cluster_state !== "connected";
+  $("welcome").hidden = Boolean(data.group) || data.status.cluster_state !== "current";
   $("group").hidden = !data.group;
   $("preview").hidden = !out;
   fill("first-command",
@@ -406,7 +411,7 @@ function groupLink(group) {
   const href = `#${new URLSearchParams({ group: group.name })}`;
   return html("li", {}, html("a", { id: `link:${href}`, href, "aria-current": group.name === view.group },
     bold(name(group.name)),
-    note(counted(group.members, "member"),
+    note(counted(group.members, "member"), group.cluster_state !== "current" && ` · ${group.cluster_state}`,
       ...["unhealthy",  "failed"].map((state) => group[state] && [" · ", html("span", { class: "failed" }, `${group[state]} ${state}`)]))));
 }
 
@@ -463,16 +468,18 @@ function drawRegistries() {
 function describe({ before, after }) {
   if (!after) return "was removed";
   if (!before) return sectionOf(after) === "alive" ? "joined" : `appeared as ${STATES[sectionOf(after)].label ?? sectionOf(after)}`;
+  if (after.reason === "replaced" && before.reason !== "replaced") return "was replaced";
+  if (after.reason === "expired") return "expired";
   if (before.health !== after.health && before.state === after.state && !(after.health === "unhealthy" && after.in_ring)) return `is ${after.health}`;
   if (before.state !== after.state) return STATES[after.state].change;
   if (sectionOf(before) !== sectionOf(after)) return STATES[sectionOf(after)].change;
-  return before.weight !== after.weight ? `changed its weight to ${after.weight}` : "changed its address";
+  return before.weight !== after.weight ? `changed its weight to ${after.weight}` : "changed its address or metadata";
 }
 
 function changeRow(change) {
   const text = describe(change);
   return row(
-    [bold(name(change.id)), " ", text === STATES.failed.change ? badge("bad", text) : text,
+    [bold(name(change.id)), " ", [STATES.failed.change, "expired"].includes(text) ? badge("bad", text) : text,
       note("in ", name(change.group), change.more && `, with ${counted(change.more, "more change")}`)],
     html("span", { class: "note" }, `${duration(change.age_ms)} ago`));
 }

@@ -3,6 +3,8 @@
 
 #include <inttypes.h>
 
+#include "core/base/clock.h"
+#include "core/value/meta.h"
 #include "net/api/find.h"
 #include "net/base/scan.h"
 #include "net/rpc/wait.h"
@@ -24,6 +26,33 @@ static void write_owner(struct rf_writer *out, const struct rf_member *member)
     rf_write(out, "}");
 }
 
+static void write_meta(struct rf_writer *out, const char *meta)
+{
+    struct rf_meta_strings strings;
+    rf_meta_split(meta, &strings);
+    rf_write(out, ",\"meta\":{");
+    for (size_t i = 0; i < strings.count; i++) {
+        rf_write_json(out, i == 0 ? "" : ",", strings.keys[i]);
+        rf_write_json(out, ":", strings.values[i]);
+    }
+    rf_write(out, "}");
+}
+
+static void write_details(struct rf_writer *out, const struct rf_member *member)
+{
+    char since[RF_TIME_TEXT_SIZE];
+    rf_write_json(out, ",\"reason\":", rf_member_reason_name(member->reason));
+    rf_write_json(out, ",\"since\":", rf_clock_format(member->since_ms, since));
+    if (member->output != NULL) {
+        rf_write_json(out, ",\"output\":", member->output);
+    }
+    rf_write_json(out, ",\"source\":", rf_member_source_name(member->source));
+    if (member->source == RF_MEMBER_LEASE) {
+        rf_write_format(out, ",\"ttl\":%u,\"instance\":%" PRIu64, member->ttl_s, member->instance);
+    }
+    write_meta(out, member->meta);
+}
+
 /* Leaves the object open. */
 static void begin_member(struct rf_writer *out, const struct rf_member *member)
 {
@@ -38,6 +67,7 @@ static void begin_member(struct rf_writer *out, const struct rf_member *member)
     if (member->hash_key != NULL) {
         rf_write_json(out, ",\"hash_key\":", member->hash_key);
     }
+    write_details(out, member);
 }
 
 static void write_member(struct rf_writer *out, const struct rf_group *group,
@@ -195,6 +225,11 @@ void rf_v1_explain(const struct rf_request *request)
 
 /* ---- lists ---- */
 
+static void write_state(struct rf_writer *out, enum rf_cluster_state state)
+{
+    rf_write_json(out, ",\"cluster_state\":", rf_cluster_state_name(state));
+}
+
 void rf_v1_groups(const struct rf_request *request)
 {
     const struct rf_catalog *catalog = request->context->catalog;
@@ -204,6 +239,7 @@ void rf_v1_groups(const struct rf_request *request)
     struct rf_writer *out = rf_request_reply_json(request);
     rf_write(out, "{");
     write_version(out, request, catalog->version, catalog->digest);
+    write_state(out, request->call->reply.state);
     rf_write(out, ",\"groups\":[");
     for (size_t i = 0; i < catalog->groups_count; i++) {
         const struct rf_group *group = catalog->groups[i];
@@ -213,6 +249,7 @@ void rf_v1_groups(const struct rf_request *request)
                         group->members_count, group->in_ring_count,
                         group->state_counts[RF_MEMBER_FAILED], group->unhealthy_count);
         write_group_head(out, request, group);
+        write_state(out, rf_catalog_state(catalog, group));
         rf_write(out, "}");
     }
     rf_write(out, "]}\n");
@@ -224,8 +261,10 @@ static void write_event(struct rf_writer *out, const struct rf_request *request,
     const struct rf_group *group = update->group;
     rf_write_format(out, "id: %s\ndata: {", update->version);
     write_group_head(out, request, group);
+    write_state(out, update->state);
     rf_write_format(out, ",\"snapshot\":%s,\"stale\":%s,\"removed\":[",
-                    update->base == 0 ? "true" : "false", update->is_stale ? "true" : "false");
+                    update->base == 0 ? "true" : "false",
+                    update->state == RF_CLUSTER_STALE ? "true" : "false");
     for (size_t i = 0; update->base > 0 && i < group->tombstones_count; i++) {
         if (group->tombstones[i].version > update->base) {
             rf_write_comma(out);
@@ -251,8 +290,9 @@ static void watch_group(const struct rf_request *request)
     if (rf_rpc_follow(call, request->context, rf_request_param(request, "group"),
                       rf_request_query(request, "since"), &update)) {
         write_event(rf_rpc_reply_events(request->call), request, &update);
-    } else if (!call->reply.is_complete && !call->is_woken) { /* woken by the timer: keep-alive */
-        rf_write(&call->reply.body, ":\n\n");
+    } else if (!call->reply.is_complete && (!call->is_woken || call->reply.status == 0)) {
+        /* A keep-alive, or the start of a stream that waits for its group. */
+        rf_write(rf_rpc_reply_events(call), ":\n\n");
     }
 }
 
@@ -277,6 +317,22 @@ void rf_v1_group(const struct rf_request *request)
         write_member(out, group, &group->members[i]);
     }
     rf_write(out, "]}\n");
+}
+
+void rf_v1_member(const struct rf_request *request)
+{
+    request->call->method = RF_METHOD_MEMBERS;
+    const struct rf_group *group = rf_api_get_group(request, RF_NEED_MEMBERS);
+    const struct rf_member *member =
+        group == NULL ? NULL
+                      : rf_api_find_member(request->call, request->context,
+                                           rf_request_param(request, "group"),
+                                           rf_request_param(request, "id"), &group);
+    if (member != NULL) {
+        struct rf_writer *out = rf_request_reply_json(request);
+        write_member(out, group, member);
+        rf_write(out, "\n");
+    }
 }
 
 void rf_v1_openapi(const struct rf_request *request)

@@ -8,6 +8,6 @@
 #include "net/rpc/router.h"
 
 rf_handler rf_v1_match, rf_v1_match_many, rf_v1_owners, rf_v1_explain;
-rf_handler rf_v1_groups, rf_v1_group, rf_v1_openapi;
+rf_handler rf_v1_groups, rf_v1_group, rf_v1_member, rf_v1_openapi;
 
 #endif

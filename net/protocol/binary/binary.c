@@ -28,10 +28,10 @@ struct run {
     size_t written;
     size_t answered;
     size_t need;
-    struct rf_slice group_name; /* of the last lookup, points into `in`; empty: none yet */
-    struct rf_result found;     /* the result of that lookup */
-    enum rf_code code;          /* of the reply that is being written */
-    bool is_stale;              /* likewise */
+    struct rf_slice group_name;  /* of the last lookup, points into `in`; empty: none yet */
+    struct rf_result found;      /* the result of that lookup */
+    enum rf_code code;           /* of the reply that is being written */
+    enum rf_cluster_state state; /* likewise */
 };
 
 enum answer {
@@ -72,12 +72,17 @@ static enum answer wrote(struct run *run, size_t size, size_t need)
     return ANSWERED;
 }
 
-/* Marks the replies from `offset` on as stale. Patching them keeps this off the fast path. */
-static void mark_stale(const struct run *run, size_t offset)
+/* Marks the replies from `offset` on as not current. Patching them keeps this off the fast path. */
+static void mark_state(const struct run *run, size_t offset, enum rf_cluster_state state)
 {
     for (uint8_t *frame = run->out + offset; frame < out_at(run);) {
-        rf_wire_set_status(frame, RF_WIRE_STALE);
-        frame += RF_WIRE_HEADER_SIZE + rf_wire_header_load(frame).payload_size;
+        const struct rf_wire_header header = rf_wire_header_load(frame);
+        if (header.status == RF_WIRE_OK) {
+            rf_wire_set_status(frame, rf_binary_status_of(state));
+        } else if (header.status == RF_WIRE_NOT_FOUND) { /* a stale registry does not say that */
+            rf_wire_set_status(frame, RF_WIRE_NOT_FOUND_ALONE);
+        }
+        frame += RF_WIRE_HEADER_SIZE + header.payload_size;
     }
 }
 
@@ -158,7 +163,7 @@ static const struct rf_group *find_group(struct run *run, struct rf_slice name)
         run->group_name = name;
         run->found = rf_service_find(run->context->catalog, name, RF_NEED_OWNER);
     }
-    run->is_stale = run->found.is_stale;
+    run->state = run->found.state;
     return run->found.group;
 }
 
@@ -279,8 +284,8 @@ static enum answer answer_matches(struct run *run, const struct request *first)
     const size_t offset = run->written;
     const size_t answered =
         run->found.group != NULL ? reply_owners(run, &matches) : reply_no_owners(run, &matches);
-    if (RF_UNLIKELY(run->found.is_stale)) {
-        mark_stale(run, offset);
+    if (RF_UNLIKELY(run->found.state != RF_CLUSTER_CURRENT)) {
+        mark_state(run, offset, run->found.state);
     }
     if (answered > 0) {
         run->consumed = matches.ends[answered - 1];
@@ -458,10 +463,10 @@ static enum answer answer_members(struct run *run, const struct request *request
     const struct rf_result found =
         rf_service_find(run->context->catalog, members.group, RF_NEED_MEMBERS);
     const struct rf_group *group = found.group;
+    run->state = found.state;
     if (group == NULL) {
         return reply_result(run, &request->header, &found);
     }
-    run->is_stale = found.is_stale;
     struct rf_wire_list list;
     if (rf_wire_members_reply_begin(&list, out_at(run), page_space(run), request->header.request_id,
                                     group->version, group->digest,
@@ -490,7 +495,7 @@ static enum answer answer_groups(struct run *run, const struct request *request)
     if (result.code != RF_CODE_OK) {
         return reply_result(run, &request->header, &result);
     }
-    run->is_stale = result.is_stale;
+    run->state = result.state;
     struct rf_wire_list list;
     if (rf_wire_groups_reply_begin(&list, out_at(run), page_space(run), request->header.request_id,
                                    catalog->version, catalog->digest) < 0) {
@@ -503,6 +508,7 @@ static enum answer answer_groups(struct run *run, const struct request *request)
                                             .members_count = (uint32_t)group->members_count,
                                             .in_ring_count = (uint32_t)group->in_ring_count,
                                             .is_panic = group->is_panic,
+                                            .state = (uint8_t)rf_catalog_state(catalog, group),
                                             .version = group->version,
                                             .digest = group->digest,
                                             .placement = rf_slice_text(group->spec_text)};
@@ -535,8 +541,7 @@ static enum answer answer_ping(struct run *run, const struct request *request)
         return reply_refused(run, &request->header, code, &err);
     }
     /* Clients use PING to find a registry that is current. */
-    const struct rf_result result = rf_service_list(run->context->catalog);
-    run->is_stale = result.is_stale || result.code != RF_CODE_OK;
+    run->state = rf_catalog_state(run->context->catalog, NULL);
     size_t size =
         rf_wire_frame_encode(out_at(run), out_space(run), RF_WIRE_PING, RF_WIRE_OK,
                              request->header.request_id, rf_slice(request->payload, payload_size));
@@ -590,10 +595,10 @@ static enum answer answer_one(struct run *run, const struct request *request)
         &operations[op < sizeof(operations) / sizeof(operations[0]) ? op : RF_WIRE_NONE];
     const size_t offset = run->written;
     run->code = RF_CODE_OK;
-    run->is_stale = false;
+    run->state = RF_CLUSTER_CURRENT;
     const enum answer answer = operation->answer(run, request);
-    if (run->is_stale && run->code == RF_CODE_OK) {
-        mark_stale(run, offset);
+    if (run->state != RF_CLUSTER_CURRENT) {
+        mark_state(run, offset, run->state);
     }
     count_requests(run, operation->method, run->code, answer != NO_SPACE);
     if (answer == ANSWERED) {

@@ -7,12 +7,12 @@
 
 #include "core/base/assert.h"
 #include "net/protocol/binary/watch_page.h"
-#include "net/service/lookup.h"
 
 struct binary_watch {
     struct rf_watch watch; /* first */
     struct rf_watch_cursor cursor;
     uint32_t request_id;
+    enum rf_wire_status status; /* of the last page */
 };
 
 /* The last single-page update of a group, with the cursor before and after it. */
@@ -101,6 +101,13 @@ enum rf_protocol_status rf_binary_notify(struct rf_peer *peer,
     RF_ASSERT(binary != NULL);
     const struct rf_group *group = rf_watch_group(&binary->watch, context->catalog);
     *ret_result = (struct rf_protocol_result){0};
+    /* The client keeps its copy, so a stream is never ended as unavailable. */
+    const enum rf_cluster_state state = rf_watched_state(context->catalog, group);
+    const enum rf_wire_status status = rf_binary_status_of(state);
+    rf_watch_observed_state(&binary->watch, state);
+    if (status != binary->status) {
+        binary->cursor.has_sent = false; /* forces a page, even an empty one */
+    }
     if (rf_watch_is_behind(&binary->cursor, group)) {
         size_t size = write_page(binary, group, context, out, out_size);
         if (size == 0) {
@@ -108,11 +115,8 @@ enum rf_protocol_status rf_binary_notify(struct rf_peer *peer,
             ret_result->need = RF_WIRE_PAGE_SIZE_MAX;
             return RF_PROTOCOL_NEED_OUTPUT;
         }
-        /* The client keeps its copy, so a stream is never ended as unavailable. */
-        const struct rf_result found = rf_service_resolve(context->catalog, group, RF_NEED_MEMBERS);
-        if (found.is_stale || found.code == RF_CODE_UNAVAILABLE) {
-            rf_wire_set_status(out, RF_WIRE_STALE);
-        }
+        rf_wire_set_status(out, status);
+        binary->status = status;
         rf_counter_add(&context->counters->watch_pages, 1);
         rf_counter_add(&context->counters->watch_bytes, size);
         ret_result->written = size;

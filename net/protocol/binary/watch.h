@@ -24,4 +24,13 @@ enum rf_protocol_status rf_binary_notify(struct rf_peer *peer,
  * first update of each watch, and for any update in progress. */
 bool rf_binary_finish(struct rf_peer *peer, bool is_stopping);
 
+/* The status of a successful reply in this state. */
+static inline enum rf_wire_status rf_binary_status_of(enum rf_cluster_state state)
+{
+    if (state == RF_CLUSTER_CURRENT) {
+        return RF_WIRE_OK;
+    }
+    return state == RF_CLUSTER_ALONE ? RF_WIRE_ALONE : RF_WIRE_STALE;
+}
+
 #endif

@@ -8,7 +8,7 @@
 /* All tombstones fit in the first page. */
 enum { TOMBSTONES_SIZE_MAX = RF_TOMBSTONES_MAX * (2 + RF_NAME_SIZE_MAX) };
 static_assert(RF_WIRE_HEADER_SIZE + 28 + RF_PLACEMENT_SPEC_TEXT_SIZE + TOMBSTONES_SIZE_MAX + 1 +
-                      RF_WIRE_OWNER_SIZE_MAX + 4 + RF_NAME_SIZE_MAX <=
+                      RF_WIRE_MEMBER_SIZE_MAX <=
                   RF_WIRE_PAGE_SIZE_MAX,
               "a page holds all tombstones and a member");
 

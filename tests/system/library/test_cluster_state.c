@@ -86,10 +86,35 @@ static void isolated_registry_is_left_for_a_better_one(void **state)
     begin(RF_CLUSTER_UNAVAILABLE, RF_CLUSTER_CURRENT);
     answered_by("web", &second);
     end();
-    begin(RF_CLUSTER_UNAVAILABLE, RF_CLUSTER_CURRENT);
-    answered_by("web", &first); /* which knows it */
-    answered_by("db", &second);
+    begin(RF_CLUSTER_ALONE, RF_CLUSTER_CURRENT);
+    answered_by("web", &second);
+    assert_int_equal(regfast_server_state(client), REGFAST_CLUSTER_CURRENT);
     end();
+    begin(RF_CLUSTER_ALONE, RF_CLUSTER_CURRENT);
+    answered_by("db", &second); /* which the first one denies */
+    end();
+}
+
+static void registry_that_is_alone_is_preferred_to_a_stale_one(void **state)
+{
+    (void)state;
+    for (int i = 0; i < 2; i++) {
+        struct served *alone = i == 0 ? &first : &second;
+        struct served *stale = i == 0 ? &second : &first;
+        begin(i == 0 ? RF_CLUSTER_ALONE : RF_CLUSTER_STALE,
+              i == 0 ? RF_CLUSTER_STALE : RF_CLUSTER_ALONE);
+        for (int call = 0; call < CALLS_COUNT; call++) {
+            answered_by("web", alone);
+            assert_int_equal(regfast_server_state(client), REGFAST_CLUSTER_ALONE);
+        }
+        assert_int_equal(ask("nobody"), REGFAST_ENOTFOUND);
+        assert_true(connections_count(&first) + connections_count(&second) <= 4);
+        served_stop(alone);
+        answered_by("web", stale);
+        assert_int_equal(regfast_server_state(client), REGFAST_CLUSTER_STALE);
+        served_begin(alone, NULL);
+        end();
+    }
 }
 
 static void stale_answers_are_taken_if_nobody_has_better_ones(void **state)
@@ -123,7 +148,7 @@ static void list_of_a_registry_that_is_isolated_is_complete(void **state)
 static void group_is_unavailable_where_it_cannot_be_known(void **state)
 {
     (void)state;
-    static const enum rf_cluster_state cluster_states[] = {RF_CLUSTER_UNAVAILABLE, RF_CLUSTER_STALE,
+    static const enum rf_cluster_state cluster_states[] = {RF_CLUSTER_STALE,
                                                            RF_CLUSTER_UNAVAILABLE};
     for (size_t i = 0; i < sizeof(cluster_states) / sizeof(cluster_states[0]); i++) {
         begin(cluster_states[i], cluster_states[i]);
@@ -180,6 +205,33 @@ static void copy_is_stale_while_its_registry_is_isolated(void **state)
     end();
 }
 
+static void copy_follows_a_registry_that_is_alone_if_none_is_current(void **state)
+{
+    (void)state;
+    struct regfast_watch *watch;
+    struct regfast_watch_status status = {.size = sizeof(status)};
+    struct regfast_member_list *list;
+    begin(RF_CLUSTER_STALE, RF_CLUSTER_ALONE);
+    assert_int_equal(regfast_watch(client, "db", &watch, error, sizeof(error)), 0);
+    eventually(watch, REGFAST_WATCH_ALONE, second.addr);
+    assert_int_equal(regfast_watch_status(watch, &status), 0);
+    struct rf_member member;
+    assert_true(rf_member_table_find(second.table, "db", "db-1", &member));
+    member.meta = "zone=b\n";
+    assert_int_equal(rf_member_table_put(second.table, &member, NULL), 1);
+    served_publish(&second);
+    assert_int_equal(regfast_watch_wait(watch, status.updates, TIMEOUT_MS, error, sizeof(error)),
+                     0);
+    assert_int_equal(regfast_watch_members(watch, &list, error, sizeof(error)), 0);
+    assert_int_equal(list->digest, status.digest);
+    assert_int_equal(list->members[0].meta_count, 1);
+    assert_string_equal(list->members[0].meta[0].value, "b");
+    regfast_member_list_free(list);
+    set_cluster_state(&second, RF_CLUSTER_CURRENT);
+    eventually(watch, REGFAST_WATCH_LIVE, second.addr);
+    end();
+}
+
 static void copy_of_a_group_that_cannot_be_known_stays_empty(void **state)
 {
     (void)state;
@@ -206,6 +258,8 @@ int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(isolated_registry_is_left_for_a_better_one),
+        cmocka_unit_test(registry_that_is_alone_is_preferred_to_a_stale_one),
+        cmocka_unit_test(copy_follows_a_registry_that_is_alone_if_none_is_current),
         cmocka_unit_test(stale_answers_are_taken_if_nobody_has_better_ones),
         cmocka_unit_test(list_of_a_registry_that_is_isolated_is_complete),
         cmocka_unit_test(group_is_unavailable_where_it_cannot_be_known),

@@ -605,7 +605,8 @@ static int put_page(const struct rf_wire_header *request, uint64_t version, cons
                     uint8_t *out)
 {
     struct rf_wire_list list;
-    struct rf_wire_member member = {{rf_slice_text(id), RF_SLICE("a")}, 1, RF_MEMBER_ALIVE, {0}, 0};
+    struct rf_wire_member member = {
+        .owner = {rf_slice_text(id), RF_SLICE("a")}, .replicas = 1, .state = RF_MEMBER_ALIVE};
     if (rf_wire_members_reply_begin(&list, out, OUT_SIZE, request->request_id, version, 1,
                                     rf_slice("v1", 2)) < 0 ||
         rf_wire_members_reply_add(&list, &member) < 0) {

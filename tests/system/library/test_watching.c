@@ -507,7 +507,7 @@ static void pretend_to_send(int fd, enum manner manner)
                                             .is_snapshot = true,
                                             .placement = RF_SLICE("v1")};
     const struct rf_wire_member member = {
-        {RF_SLICE("web-1"), RF_SLICE("a:1")}, 1, RF_MEMBER_ALIVE, {0}, 0};
+        .owner = {RF_SLICE("web-1"), RF_SLICE("a:1")}, .replicas = 1, .state = RF_MEMBER_ALIVE};
     struct rf_wire_watch_head empty = head;
     empty.digest = 0;
     if (rf_wire_watch_reply_begin(&list, out, sizeof(out), 0,

@@ -16,8 +16,12 @@
 enum { VERSION = 3 };
 
 static const struct rf_wire_member members[] = {
-    {{RF_SLICE("one"), RF_SLICE("10.0.0.1:80")}, 100, RF_MEMBER_ALIVE, {0}, 0},
-    {{RF_SLICE("two"), RF_SLICE("10.0.0.2:80")}, 100, RF_MEMBER_ALIVE, {0}, 0},
+    {.owner = {RF_SLICE("one"), RF_SLICE("10.0.0.1:80")},
+     .replicas = 100,
+     .state = RF_MEMBER_ALIVE},
+    {.owner = {RF_SLICE("two"), RF_SLICE("10.0.0.2:80")},
+     .replicas = 100,
+     .state = RF_MEMBER_ALIVE},
 };
 
 static size_t answer(const struct rf_wire_header *header, uint8_t *out, size_t size)

@@ -9,7 +9,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/base/clock.h"
 #include "core/base/text.h"
+#include "core/value/meta.h"
 #include "tools/regfast/program.h"
 
 /* Escapes control characters, because names come from untrusted peers. */
@@ -86,14 +88,52 @@ json_t *rf_cli_json_name(const char *name)
     return rf_cli_json_text(name, strlen(name));
 }
 
+static json_t *json_meta(const struct regfast_member *member)
+{
+    json_t *meta = json_object();
+    for (size_t i = 0; i < member->meta_count; i++) {
+        if (json_object_set_new(meta, member->meta[i].key, json_string(member->meta[i].value)) <
+            0) {
+            json_decref(meta);
+            return NULL;
+        }
+    }
+    return meta;
+}
+
 json_t *rf_cli_json_member(const struct regfast_member *member)
 {
+    char since[RF_TIME_TEXT_SIZE];
+    const bool is_leased = member->source == REGFAST_SOURCE_LEASE;
     json_t *hash_key = member->hash_key != NULL ? rf_cli_json_name(member->hash_key) : NULL;
-    return json_pack("{s:o, s:o, s:I, s:s, s:s, s:b, s:o*}", "id", rf_cli_json_name(member->id),
-                     "addr", rf_cli_json_name(member->addr), "weight", (json_int_t)member->weight,
-                     "state", regfast_member_state_name(member->state), "health",
-                     regfast_health_name(member->health), "in_ring", member->in_ring, "hash_key",
-                     hash_key);
+    json_t *output = member->output != NULL ? rf_cli_json_name(member->output) : NULL;
+    return json_pack(
+        "{s:o, s:o, s:I, s:s, s:s, s:b, s:o*, s:s, s:s, s:o*, s:s, s:o*, s:o*, s:o}", "id",
+        rf_cli_json_name(member->id), "addr", rf_cli_json_name(member->addr), "weight",
+        (json_int_t)member->weight, "state", regfast_member_state_name(member->state), "health",
+        regfast_health_name(member->health), "in_ring", member->in_ring, "hash_key", hash_key,
+        "reason", regfast_reason_name(member->reason), "since",
+        rf_clock_format(member->since_ms, since), "output", output, "source",
+        regfast_source_name(member->source), "ttl", is_leased ? json_integer(member->ttl_s) : NULL,
+        "instance", is_leased ? json_integer((json_int_t)member->instance) : NULL, "meta",
+        json_meta(member));
+}
+
+void rf_cli_add_reason(struct rf_table *table, const struct regfast_member *member)
+{
+    rf_table_add(table, "%s%s%s", regfast_reason_name(member->reason),
+                 member->output != NULL ? ": " : "", member->output != NULL ? member->output : "");
+}
+
+void rf_cli_add_meta(struct rf_table *table, const struct regfast_member *member)
+{
+    char text[RF_META_TEXT_SIZE] = "-";
+    char *at = text;
+    for (size_t i = 0; i < member->meta_count; i++) { /* the library has checked the size */
+        at = stpcpy(stpcpy(stpcpy(stpcpy(at, i == 0 ? "" : ","), member->meta[i].key), "="),
+                    member->meta[i].value);
+    }
+    rf_table_add(table, "%s", text);
 }
 
 const char *rf_cli_health(const struct regfast_member *member)

@@ -22,11 +22,12 @@ static int print_groups_json(const struct regfast_group_list *list)
         const struct regfast_group *group = &list->groups[i];
         (void)json_array_append_new(
             groups,
-            json_pack("{s:o, s:I, s:I, s:I, s:o, s:o, s:b}", "name", rf_cli_json_name(group->name),
-                      "members", (json_int_t)group->members_count, "in_ring",
-                      (json_int_t)group->in_ring_count, "version", (json_int_t)group->version,
-                      "digest", rf_cli_json_digest(group->digest), "placement",
-                      rf_cli_json_name(group->placement), "panic", group->panic));
+            json_pack("{s:o, s:I, s:I, s:I, s:o, s:o, s:b, s:s}", "name",
+                      rf_cli_json_name(group->name), "members", (json_int_t)group->members_count,
+                      "in_ring", (json_int_t)group->in_ring_count, "version",
+                      (json_int_t)group->version, "digest", rf_cli_json_digest(group->digest),
+                      "placement", rf_cli_json_name(group->placement), "panic", group->panic,
+                      "cluster_state", regfast_cluster_state_name(group->cluster_state)));
     }
     return rf_cli_print_json(json_pack("{s:I, s:o, s:o}", "version", (json_int_t)list->version,
                                        "digest", rf_cli_json_digest(list->digest), "groups",
@@ -97,7 +98,12 @@ static int print_groups_for_terminal(const struct cli_options *options,
             continue;
         }
         code = count_faults(options->client, group->name, &faults, error);
-        rf_table_add(&table, "%s", group->name);
+        if (group->cluster_state == REGFAST_CLUSTER_CURRENT) {
+            rf_table_add(&table, "%s", group->name);
+        } else {
+            rf_table_add(&table, "%s (%s)", group->name,
+                         regfast_cluster_state_name(group->cluster_state));
+        }
         rf_table_add(&table, "%" PRIu32, group->in_ring_count);
         rf_table_add(&table, "%zu%s", faults.unhealthy_count, group->panic ? " (panic)" : "");
         rf_table_add(&table, "%zu", faults.failed_count);

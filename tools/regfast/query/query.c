@@ -7,8 +7,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/base/clock.h"
 #include "tools/common/options.h"
 #include "tools/common/table.h"
+#include "tools/common/terminal.h"
 #include "tools/regfast/print/failure.h"
 #include "tools/regfast/program.h"
 
@@ -65,12 +67,39 @@ int rf_cli_owners(const struct cli_options *options)
 
 /* ---- members ---- */
 
+/* A terminal gets the age, and a script the time. */
+static void add_since(struct rf_table *table, uint64_t since_ms)
+{
+    static const struct {
+        uint64_t s;
+        const char *name;
+    } units[] = {{86400, "d"}, {3600, "h"}, {60, "m"}, {1, "s"}};
+    char text[RF_TIME_TEXT_SIZE];
+    if (!rf_terminal(stdout).is_tty) {
+        rf_table_add(table, "%s", rf_clock_format(since_ms, text));
+        return;
+    }
+    const uint64_t now_ms = rf_clock_wall_ns() / RF_MS;
+    const uint64_t age_s = (now_ms - rf_earlier(now_ms, since_ms)) / 1000;
+    size_t i = 0;
+    while (units[i].s > 1 && age_s < units[i].s) {
+        i++;
+    }
+    rf_table_add(table, "%" PRIu64 "%s", age_s / units[i].s, units[i].name);
+}
+
 static int print_members(const struct regfast_member_list *list)
 {
-    static const struct rf_column columns[] = {{"MEMBER", RF_TEXT},   {"ADDR", RF_TEXT},
-                                               {"WEIGHT", RF_NUMBER}, {"STATE", RF_STATE},
-                                               {"HEALTH", RF_STATE},  {"IN RING", RF_TEXT}};
+    static const struct rf_column columns[] = {
+        {"MEMBER", RF_TEXT},     {"ADDR", RF_TEXT},    {"WEIGHT", RF_NUMBER}, {"STATE", RF_STATE},
+        {"HEALTH", RF_STATE},    {"IN RING", RF_TEXT}, {"REASON", RF_TEXT},   {"AGE", RF_NUMBER},
+        {"SOURCE", RF_VERBATIM}, {"META", RF_TEXT}};
     struct rf_table table = {RF_TABLE(columns), .is_list = true};
+    bool has_meta = !rf_terminal(stdout).is_tty; /* a script gets every column */
+    for (size_t i = 0; i < list->count; i++) {
+        has_meta |= list->members[i].meta_count > 0;
+    }
+    table.columns_count -= !has_meta;
     for (size_t i = 0; i < list->count; i++) {
         const struct regfast_member *member = &list->members[i];
         rf_table_add(&table, "%s", member->id);
@@ -79,6 +108,12 @@ static int print_members(const struct regfast_member_list *list)
         rf_table_add(&table, "%s", regfast_member_state_name(member->state));
         rf_table_add(&table, "%s", rf_cli_health(member));
         rf_table_add(&table, "%s", member->in_ring ? "yes" : "no");
+        rf_cli_add_reason(&table, member);
+        add_since(&table, member->since_ms);
+        rf_table_add(&table, "%s", regfast_source_name(member->source));
+        if (has_meta) {
+            rf_cli_add_meta(&table, member);
+        }
     }
     return rf_cli_print_table(&table);
 }
@@ -175,7 +210,7 @@ static bool is_connected(const struct cli_options *options, int *ret_status)
             REGFAST_EUNAVAILABLE,
             strcmp(cluster_state, "unavailable") == 0
                 ? "%s answers, but it has not joined any of its -registries; see its log"
-                : "%s answers, but it is isolated from the other registries",
+                : "%s answers, but it is stale: it is not synchronized with the other registries",
             regfast_server(options->client));
     }
     regfast_info_list_free(list);

@@ -20,13 +20,10 @@
 #include "tools/common/terminal.h"
 #include "tools/regfast/program.h"
 
-enum {
-    TIME_SIZE = 32,
-};
-
 static const struct rf_column columns[] = {
     {"TIME", RF_VERBATIM}, {"CHANGE", RF_VERBATIM}, {"MEMBER", RF_TEXT},  {"ADDR", RF_TEXT},
-    {"WEIGHT", RF_NUMBER}, {"STATE", RF_STATE},     {"HEALTH", RF_STATE}, {"IN RING", RF_TEXT}};
+    {"WEIGHT", RF_NUMBER}, {"STATE", RF_STATE},     {"HEALTH", RF_STATE}, {"IN RING", RF_TEXT},
+    {"REASON", RF_TEXT},   {"META", RF_TEXT}};
 
 struct watcher {
     const struct cli_options *options;
@@ -44,20 +41,16 @@ struct watcher {
 
 /* ---- output ---- */
 
-static void format_time(char ret_text[TIME_SIZE])
+static void format_time(char ret_text[RF_TIME_TEXT_SIZE])
 {
-    struct timespec now;
-    struct tm parts;
-    (void)clock_gettime(CLOCK_REALTIME, &now); /* cannot fail for this clock */
-    size_t size = strftime(ret_text, TIME_SIZE, "%Y-%m-%dT%H:%M:%S", gmtime_r(&now.tv_sec, &parts));
-    (void)snprintf(ret_text + size, TIME_SIZE - size, ".%03ldZ", now.tv_nsec / RF_MS);
+    (void)rf_clock_format(rf_clock_wall_ns() / RF_MS, ret_text);
 }
 
 /* Adds a table row. A terminal gets the local time without a date. */
 static int add_change(struct watcher *watcher, const char *change,
                       const struct regfast_member *member)
 {
-    char text[TIME_SIZE];
+    char text[RF_TIME_TEXT_SIZE];
     format_time(text);
     if (rf_terminal(stdout).is_tty) {
         struct tm parts;
@@ -73,6 +66,8 @@ static int add_change(struct watcher *watcher, const char *change,
     rf_table_add(table, "%s", regfast_member_state_name(member->state));
     rf_table_add(table, "%s", rf_cli_health(member));
     rf_table_add(table, "%s", member->in_ring ? "yes" : "no");
+    rf_cli_add_reason(table, member);
+    rf_cli_add_meta(table, member);
     return CLI_OK;
 }
 
@@ -81,7 +76,7 @@ static int print_change(struct watcher *watcher, const struct regfast_watch_stat
                         const char *change, const struct regfast_member *member,
                         const struct regfast_member *was)
 {
-    char text[TIME_SIZE];
+    char text[RF_TIME_TEXT_SIZE];
     if (!watcher->options->json) {
         return add_change(watcher, change, member);
     }
@@ -93,11 +88,11 @@ static int print_change(struct watcher *watcher, const struct regfast_watch_stat
                   was != NULL ? rf_cli_json_member(was) : json_null()));
 }
 
-/* Reports that the replica became stale or live, or refused an update. */
+/* Reports that the replica became stale, alone or live, or refused an update. */
 static int print_state(const struct watcher *watcher, const struct regfast_watch_status *status,
                        const char *state, const char *why)
 {
-    char text[TIME_SIZE];
+    char text[RF_TIME_TEXT_SIZE];
     if (watcher->options->json) {
         format_time(text);
         return rf_cli_print_json(
@@ -113,11 +108,25 @@ static int print_state(const struct watcher *watcher, const struct regfast_watch
 
 /* ---- comparing ---- */
 
+static bool has_equal_meta(const struct regfast_member *a, const struct regfast_member *b)
+{
+    bool is_same = a->meta_count == b->meta_count;
+    for (size_t i = 0; is_same && i < a->meta_count; i++) {
+        is_same = strcmp(a->meta[i].key, b->meta[i].key) == 0 &&
+                  strcmp(a->meta[i].value, b->meta[i].value) == 0;
+    }
+    return is_same;
+}
+
+/* For a gossiping member, each registry has its own `since` and `reason`. They are ignored, so that
+ * a failover is no change. */
 static bool is_equal(const struct regfast_member *a, const struct regfast_member *b)
 {
     return strcmp(a->addr, b->addr) == 0 && a->weight == b->weight && a->state == b->state &&
            a->health == b->health && a->in_ring == b->in_ring &&
-           rf_text_is_equal(a->hash_key, b->hash_key);
+           rf_text_is_equal(a->hash_key, b->hash_key) && a->source == b->source &&
+           a->instance == b->instance && rf_text_is_equal(a->output, b->output) &&
+           has_equal_meta(a, b);
 }
 
 /* Both lists are sorted by id. */
@@ -185,7 +194,8 @@ static int handle_state(struct watcher *watcher, const struct regfast_watch_stat
     bool was_stale = watcher->state == REGFAST_WATCH_STALE;
     bool is_stale = status->state == REGFAST_WATCH_STALE ||
                     (status->state == REGFAST_WATCH_EMPTY && is_timeout_over);
-    if (is_stale == was_stale) {
+    const bool is_alone = status->state == REGFAST_WATCH_ALONE;
+    if (is_stale == was_stale && is_alone == (watcher->state == REGFAST_WATCH_ALONE)) {
         return CLI_OK;
     }
     if (is_stale) {
@@ -194,8 +204,8 @@ static int handle_state(struct watcher *watcher, const struct regfast_watch_stat
         return code == 0 ? CLI_OK : print_state(watcher, status, "stale", error);
     }
     watcher->state = status->state;
-    return status->state == REGFAST_WATCH_LIVE
-               ? print_state(watcher, status, "live", status->server)
+    return status->state != REGFAST_WATCH_EMPTY
+               ? print_state(watcher, status, is_alone ? "alone" : "live", status->server)
                : CLI_OK;
 }
 

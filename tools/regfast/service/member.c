@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "core/base/clock.h"
 
@@ -51,7 +52,13 @@ static int follow_join(struct cli_member *member, uint64_t now_ns, char error[RE
 static int announce_health(struct cli_member *member, char error[REGFAST_ERROR_SIZE])
 {
     const bool is_unhealthy = member->checker.health.is_unhealthy;
-    int code = regfast_set_healthy(member->registration, !is_unhealthy, error, REGFAST_ERROR_SIZE);
+    if (!member->was_unhealthy) { /* later failures are not broadcast */
+        strcpy(member->output, member->checker.reason);
+    }
+    int code =
+        is_unhealthy
+            ? regfast_set_unhealthy(member->registration, member->output, error, REGFAST_ERROR_SIZE)
+            : regfast_set_healthy(member->registration, 1, error, REGFAST_ERROR_SIZE);
     if (code < 0 || is_unhealthy == member->was_unhealthy) {
         return code == -ETIMEDOUT ? 0 : code; /* the next step retries */
     }

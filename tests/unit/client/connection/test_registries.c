@@ -158,10 +158,12 @@ static void isolated_registry_is_left_once_in_a_while(void **state)
     uint64_t now_ns = 1000 * ns_per_ms;
     init("a:1", true, 1);
     struct rf_registry *registry = &registries.entries[0];
-    assert_true(rf_registries_mark_stale(registry, now_ns));
+    assert_true(rf_registries_mark_state(&registries, registry, RF_CLUSTER_STALE, now_ns));
     now_ns += (uint64_t)(RF_REGISTRY_AVOID_MS - 1) * ns_per_ms;
-    assert_false(rf_registries_mark_stale(registry, now_ns)); /* which does not prolong it */
-    assert_true(rf_registries_mark_stale(registry, now_ns + ns_per_ms));
+    assert_false(rf_registries_mark_state(&registries, registry, RF_CLUSTER_STALE,
+                                          now_ns)); /* which does not prolong it */
+    assert_true(
+        rf_registries_mark_state(&registries, registry, RF_CLUSTER_STALE, now_ns + ns_per_ms));
 }
 
 static void discover(const char *text)

@@ -248,11 +248,11 @@ static void sweep_forgets_who_was_not_named_since_the_mark(void **state)
     struct rf_catalog *first = commit();
     rf_member_table_mark(table);
     assert_int_equal(put_alive("web", "b"), 0); /* as it was: named all the same */
-    assert_int_equal(put_alive("web", "f"), 1); /* moved */
+    assert_int_equal(put_alive("web", "f"), 1); /* does not name "f" of "db" */
     assert_int_equal(put_alive("web", "x"), 1); /* new */
     /* Not fit to be a member: names nobody. */
     assert_int_equal(put("web", "c", "h:1", 0, RF_MEMBER_ALIVE), -EINVAL);
-    assert_int_equal(rf_member_table_sweep(table), 6);
+    assert_int_equal(rf_member_table_sweep(table), 7);
     assert_int_equal(rf_member_table_members_count(table), 3);
     struct rf_catalog *second = commit();
     assert_string_equal(show(second, text, sizeof(text)), "web: b f x");

@@ -289,7 +289,7 @@ static struct rf_catalog *arrive(struct rf_random *random)
             rf_catalog_free(catalog);
         }
         (void)snprintf(id, sizeof(id), "%u", extra);
-        assert_int_equal(rf_member_table_remove(table, "web", id), 1);
+        assert_int_equal(rf_member_table_remove(table, group_names[extra % GROUPS_COUNT], id), 1);
     }
     for (uint32_t i = 0; i < COUNT; i++) {
         put_number(table, i, "10.0.0.1:80");

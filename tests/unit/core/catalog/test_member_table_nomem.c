@@ -140,6 +140,7 @@ static void a_group_without_memory_does_not_keep_others_from_changing(void **sta
     assert_int_equal(rf_member_table_commit(table, &catalogs[0], NULL), 0);
 
     put_alive(table, "a", "a-2", "h:2");
+    assert_int_equal(rf_member_table_remove(table, "b", "b-1"), 1);
     put_alive(table, "a", "b-1", "h:2"); /* moves to where there is no memory */
     put_alive(table, "c", "c-1", "h:2");
     put_alive(table, "a-new", "n", "h:2");

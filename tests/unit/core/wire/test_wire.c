@@ -274,6 +274,12 @@ static void wire_document_members_is_read_and_written(void **state)
     assert_true(rf_wire_members_next(&reply.members, &member));
     assert_member(&member, "web-3", "[::1]:80", 65535, RF_MEMBER_FAILED);
     assert_text(member.hash_key, "b");
+    struct rf_wire_member_texts texts;
+    const struct rf_member loaded = rf_wire_member_load(&member, "web", &texts);
+    assert_true(loaded.source == RF_MEMBER_LEASE && loaded.reason == RF_REASON_CRASHED);
+    assert_true(loaded.ttl_s == 30 && loaded.since_ms == 1767225600000 && loaded.instance == 7);
+    assert_string_equal(loaded.output, "no");
+    assert_string_equal(loaded.meta, "a=1\nb=2\n");
     assert_text(reply.placement, "ketama");
     assert_false(rf_wire_members_next(&reply.members, &member));
 }
@@ -283,15 +289,16 @@ static void a_weight_of_nothing_is_taken_of_members_out_of_the_ring_only(void **
     (void)state;
     for (int i = 0; i < RF_MEMBER_STATES_COUNT; i++) {
         uint8_t out[VECTOR_SIZE_MAX];
-        struct rf_wire_member member = {
-            {text("web-2"), text("10.0.0.2:80")}, 1, (enum rf_member_state)i, {0}, 0};
+        struct rf_wire_member member = {.owner = {text("web-2"), text("10.0.0.2:80")},
+                                        .replicas = 1,
+                                        .state = (enum rf_member_state)i};
         struct rf_wire_members_reply reply;
         struct rf_wire_list list;
         assert_int_equal(
             rf_wire_members_reply_begin(&list, out, sizeof(out), 4, 42, 1, rf_slice("v1", 2)), 0);
         assert_int_equal(rf_wire_members_reply_add(&list, &member), 0);
         const size_t size = rf_wire_list_end(&list, false);
-        rf_store_le16(&out[size - 4], 0); /* its weight, before its state and point */
+        rf_store_le16(&out[size - 29], 0); /* its weight */
         const int code = rf_wire_members_reply_decode(out + RF_WIRE_HEADER_SIZE,
                                                       size - RF_WIRE_HEADER_SIZE, &reply, NULL);
         assert_int_equal(code, rf_member_state_is_active(member.state) ? RF_EMALFORMED : 0);
@@ -326,7 +333,7 @@ static void panic_is_the_only_flag_of_a_group(void **state)
 {
     (void)state;
     uint8_t out[VECTOR_SIZE_MAX];
-    struct rf_wire_group group = {text("g"), 70000, UINT16_MAX, 1, 1, text("v1"), true};
+    struct rf_wire_group group = {text("g"), 70000, UINT16_MAX, 1, 1, text("v1"), true, 0};
     struct rf_wire_groups_reply reply;
     struct rf_wire_list list;
     assert_int_equal(rf_wire_groups_reply_begin(&list, out, sizeof(out), 1, 1, 1), 0);
@@ -381,8 +388,8 @@ static void wire_document_groups_is_read_and_written(void **state)
     assert_int_equal(after.size, 0);
 
     const struct rf_wire_group groups[] = {
-        {text("registry-group"), 3, 3, 7, 1, text("v1"), false},
-        {text("web"), 5, 4, 42, 0x0123456789abcdef, text("nginx"), false},
+        {text("registry-group"), 3, 3, 7, 1, text("v1"), false, 0},
+        {text("web"), 5, 4, 42, 0x0123456789abcdef, text("nginx"), false, 0},
     };
     struct rf_wire_groups_reply reply;
     struct rf_wire_group entry;
@@ -580,7 +587,7 @@ static void wire_replies_that_could_mislead_a_client_are_refused(void **state)
             rf_wire_members_reply_begin(&list, out, sizeof(out), 1, 1, 1, rf_slice("v1", 2)), 0);
         for (size_t j = 0; j < 2; j++) {
             struct rf_wire_member member = {
-                {text(ids[i][j]), text("x")}, 1, RF_MEMBER_LEFT, {0}, 0};
+                .owner = {text(ids[i][j]), text("x")}, .replicas = 1, .state = RF_MEMBER_LEFT};
             assert_int_equal(rf_wire_members_reply_add(&list, &member), 0);
         }
         size_t size = rf_wire_list_end(&list, false);
@@ -593,7 +600,7 @@ static void wire_replies_that_could_mislead_a_client_are_refused(void **state)
     size_t size = rf_wire_list_end(&list, true);
     assert_int_equal(rf_wire_members_reply_decode(out + 12, size - 12, &page, &err), RF_EMALFORMED);
     struct rf_wire_groups_reply groups;
-    struct rf_wire_group more_alive = {text("g"), 1, 2, 1, 1, text("v1"), false};
+    struct rf_wire_group more_alive = {text("g"), 1, 2, 1, 1, text("v1"), false, 0};
     assert_int_equal(rf_wire_groups_reply_begin(&list, out, sizeof(out), 1, 1, 1), 0);
     assert_int_equal(rf_wire_groups_reply_add(&list, &more_alive), 0);
     size = rf_wire_list_end(&list, false);

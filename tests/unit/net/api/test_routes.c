@@ -180,6 +180,7 @@ static void each_route_says_how_far_the_registry_can_be_trusted(void **state)
         {"/v1/owners/web/k", "/v1/owners/gone/k"},
         {"/v1/explain/web/k", "/v1/explain/new/k"},
         {"/v1/groups/web", "/v1/groups/new"},
+        {"/v1/groups/web/members/web-1", "/v1/groups/new/members/web-1"},
         {"/match?group=web", "/match?group=new"},
         {"/members?group=web", "/members?group=new"},
         {"/v1/sd/prometheus?group=web", "/v1/sd/prometheus?group=new"},
@@ -192,27 +193,34 @@ static void each_route_says_how_far_the_registry_can_be_trusted(void **state)
                        cluster_state == RF_CLUSTER_UNAVAILABLE ? " 503 " : " 200 ");
             assert_int_equal(strstr(heard, "\r\nregfast-stale: 1\r\n") != NULL,
                              cluster_state == RF_CLUSTER_STALE);
-            assert_has(get(routes[i][1]), " 503 ");
-            assert_null(strstr(heard, "ETag"));
+            assert_int_equal(strstr(heard, "\r\nregfast-stale: alone\r\n") != NULL,
+                             cluster_state == RF_CLUSTER_ALONE);
+            if (cluster_state == RF_CLUSTER_ALONE) {
+                assert_has(get(routes[i][1]), "\r\nregfast-stale: alone\r\n");
+                assert_null(strstr(heard, " 503 "));
+            } else {
+                assert_has(get(routes[i][1]), " 503 ");
+                assert_null(strstr(heard, "ETag"));
+            }
         }
         assert_has(get("/v1/groups"),
                    cluster_state == RF_CLUSTER_UNAVAILABLE ? " 503 " : "regfast-stale");
-        assert_has(get("/readyz"), " 503 ");
+        assert_has(get("/readyz"), cluster_state == RF_CLUSTER_ALONE ? " 200 " : " 503 ");
         assert_has(get("/livez"), " 200 ");
+        char series[128];
+        snprintf(series, sizeof(series),
+                 "regfast_cluster_state{scope=\"registry\",state=\"%s\"} 1\n",
+                 rf_cluster_state_name(cluster_state));
+        assert_has(get("/metrics"), series);
     }
 }
 
-static void a_registry_alone_is_ready_after_a_minute_if_services_have_joined(void **state)
+static void a_registry_is_ready_from_its_first_catalog_until_it_leaves(void **state)
 {
     (void)state;
-    set_cluster_state(RF_CLUSTER_ALONE);
-    after(58);
-    assert_has(get("/readyz"), "has not joined the cluster");
-    after(1);
-    assert_has(get("/readyz"), " 200 ");
     rf_member_table_mark(table);
     rf_member_table_sweep(table);
-    publish();
+    set_cluster_state(RF_CLUSTER_UNAVAILABLE);
     assert_has(get("/readyz"), "is starting");
     join(RF_REGISTRY_GROUP, "n");
     assert_has(get("/readyz"), "has not joined the cluster");
@@ -220,6 +228,55 @@ static void a_registry_alone_is_ready_after_a_minute_if_services_have_joined(voi
     assert_has(get("/readyz"), " 200 ");
     info.is_leaving = true;
     assert_has(get("/readyz"), "is leaving");
+}
+
+static void leave(const char *group, const char *id)
+{
+    assert_int_equal(rf_member_table_remove(table, group, id), 1);
+    publish();
+}
+
+static void one_member_is_returned_with_its_details(void **state)
+{
+    (void)state;
+    assert_has(get("/v1/groups/web/members/x"), "no member 'x' in the group 'web'");
+    assert_has(get("/v1/groups/db/members/web-1"), " 404 ");
+    const struct rf_member member = {.id = "web-1",
+                                     .group = "db",
+                                     .addr = "h:1",
+                                     .replicas = 1,
+                                     .is_unhealthy = true,
+                                     .meta = "a.b=\"\nzone=\n",
+                                     .output = "refused",
+                                     .since_ms = 1709251199999,
+                                     .instance = 7,
+                                     .ttl_s = 9,
+                                     .source = RF_MEMBER_LEASE,
+                                     .reason = RF_REASON_CHECK_FAILED};
+    assert_int_equal(rf_member_table_put(table, &member, NULL), 1);
+    publish();
+    assert_has(
+        get("/v1/groups/db/members/web-1"),
+        "\"reason\":\"check_failed\",\"since\":\"2024-02-29T23:59:59.999Z\",\"output\":\"refused\","
+        "\"source\":\"lease\",\"ttl\":9,\"instance\":7,\"meta\":{\"a.b\":\"\\\"\",\"zone\":\"\"}");
+    assert_has(get("/v1/groups/web/members/web-1"), "\"source\":\"gossip\",\"meta\":{}");
+    assert_has(get("/v1/sd/prometheus?group=db"), "\"__meta_regfast_meta_a_b\":\"\\\"\"");
+}
+
+static void a_group_that_may_exist_is_awaited(void **state)
+{
+    (void)state;
+    assert_true(rf_member_table_set_freshness(
+        table, (struct rf_freshness){.current_s = RF_WAIT_S_MAX, .may_lack_groups = true}));
+    publish();
+    assert_has(get("/v1/groups/new"), "started less than 30 s ago");
+    assert_string_equal(get("/v1/groups/new?wait=30s"), "");
+    join("new", "a");
+    assert_has(after(1), " 200 ");
+    assert_has(get_with("/v1/groups/never", EVENTS), " 200 ");
+    assert_null(strstr(heard, "data:"));
+    set_cluster_state(RF_CLUSTER_CURRENT);
+    assert_has(after(1), "\"members\":[]}");
 }
 
 static void a_long_poll_ends_by_a_change_by_time_or_by_a_stop(void **state)
@@ -262,9 +319,9 @@ static void a_stream_follows_a_group_from_before_its_beginning_to_after_its_end(
     join("new", "b");
     assert_has(after(1),
                "\"snapshot\":false,\"stale\":false,\"removed\":[],\"members\":[{\"id\":\"b\"");
-    join("other", "a");
+    leave("new", "a");
     assert_has(after(1), "\"removed\":[\"a\"],\"members\":[]}");
-    join("other", "b");
+    leave("new", "b");
     assert_has(after(1), empty);
 }
 
@@ -276,8 +333,10 @@ static void a_stream_goes_on_after_a_break_and_tells_when_it_is_stale(void **sta
     assert_has(
         get_with("/v1/groups/web?since=" INSTANCE "-1", EVENTS "Last-Event-ID: " INSTANCE "-2\r\n"),
         "\"members\":[{\"id\":\"web-5\"");
+    set_cluster_state(RF_CLUSTER_ALONE);
+    assert_has(after(1), "\"cluster_state\":\"alone\",\"snapshot\":false,\"stale\":false");
     set_cluster_state(RF_CLUSTER_STALE);
-    assert_has(after(5), "\"snapshot\":false,\"stale\":true,\"removed\":[],\"members\":[]}");
+    assert_has(after(1), "\"snapshot\":false,\"stale\":true,\"removed\":[],\"members\":[]}");
     set_cluster_state(RF_CLUSTER_UNAVAILABLE);
     assert_string_equal(after(5), "0\r\n\r\n");
     assert_int_equal(status, RF_PROTOCOL_CLOSE);
@@ -386,7 +445,9 @@ int main(void)
         TEST(first_bytes_tell_the_version_of_http),
         TEST(a_control_character_is_found_beside_any_byte_at_any_place),
         TEST(each_route_says_how_far_the_registry_can_be_trusted),
-        TEST(a_registry_alone_is_ready_after_a_minute_if_services_have_joined),
+        TEST(a_registry_is_ready_from_its_first_catalog_until_it_leaves),
+        TEST(one_member_is_returned_with_its_details),
+        TEST(a_group_that_may_exist_is_awaited),
         TEST(a_long_poll_ends_by_a_change_by_time_or_by_a_stop),
         TEST(a_stream_follows_a_group_from_before_its_beginning_to_after_its_end),
         TEST(a_stream_goes_on_after_a_break_and_tells_when_it_is_stale),

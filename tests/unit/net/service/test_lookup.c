@@ -10,9 +10,12 @@
 
 static const char *describe(struct rf_result result)
 {
-    assert_int_equal(result.message == NULL, result.code == RF_CODE_OK && !result.is_stale);
+    assert_int_equal(result.message == NULL,
+                     result.code == RF_CODE_OK && result.state < RF_CLUSTER_STALE);
     assert_true(result.code == RF_CODE_OK || result.group == NULL);
-    return result.is_stale ? "stale" : rf_code_name(result.code);
+    return result.code == RF_CODE_OK && result.state != RF_CLUSTER_CURRENT
+               ? rf_cluster_state_name(result.state)
+               : rf_code_name(result.code);
 }
 
 static const char *find(const struct rf_catalog *catalog, const char *name, enum rf_need need)
@@ -26,7 +29,7 @@ static void results_follow_the_cluster_state(void **state)
     (void)state;
     static const char *const rows[][3] = {
         [RF_CLUSTER_CURRENT] = {"ok", "not_found", "ok"},
-        [RF_CLUSTER_ALONE] = {"ok", "not_found", "ok"},
+        [RF_CLUSTER_ALONE] = {"alone", "not_found", "alone"},
         [RF_CLUSTER_STALE] = {"stale", "unavailable", "stale"},
         [RF_CLUSTER_UNAVAILABLE] = {"unavailable", "unavailable", "unavailable"},
     };
@@ -39,8 +42,53 @@ static void results_follow_the_cluster_state(void **state)
         assert_string_equal(find(catalog, "gone", RF_NEED_OWNER), rows[i][1]);
         assert_string_equal(find(catalog, "unknown", RF_NEED_MEMBERS), rows[i][1]);
         assert_string_equal(find(catalog, "", RF_NEED_MEMBERS), "invalid_argument");
+        const struct rf_member *member;
+        const struct rf_slice web = RF_SLICE("web");
+        assert_string_equal(
+            describe(rf_service_find_member(catalog, web, rf_slice_text("web-1"), &member)),
+            rows[i][0]);
+        assert_string_equal(
+            describe(rf_service_find_member(catalog, web, rf_slice_text("web-"), &member)),
+            rows[i][1]);
         assert_string_equal(describe(rf_service_list(catalog)), rows[i][2]);
     }
+    rf_catalog_free(catalog);
+    rf_member_table_free(table);
+}
+
+static void each_group_waits_for_the_longest_ttl_of_its_running_members(void **state)
+{
+    (void)state;
+    static const struct rf_member members[] = {
+        {.id = "a", .group = "short", .addr = "h:1", .replicas = 1, .ttl_s = 5},
+        {.id = "b",
+         .group = "short",
+         .addr = "h:1",
+         .replicas = 1,
+         .state = RF_MEMBER_FAILED,
+         .ttl_s = 50},
+        {.id = "a", .group = "medium", .addr = "h:1", .replicas = 1, .ttl_s = 1},
+        {.id = "b", .group = "medium", .addr = "h:1", .replicas = 1, .ttl_s = 10},
+        {.id = "a", .group = "long", .addr = "h:1", .replicas = 1, .ttl_s = 3600},
+    };
+    struct rf_member_table *table = sample_member_table();
+    for (size_t i = 0; i < sizeof(members) / sizeof(members[0]); i++) {
+        assert_int_equal(rf_member_table_put(table, &members[i], NULL), 1);
+    }
+    assert_true(
+        rf_member_table_set_freshness(table, (struct rf_freshness){.current_s = 5, .alone_s = 59}));
+    struct rf_catalog *catalog = sample_commit(table);
+    assert_string_equal(find(catalog, "web", RF_NEED_OWNER), "ok");
+    assert_string_equal(find(catalog, "short", RF_NEED_OWNER), "ok");
+    assert_string_equal(find(catalog, "medium", RF_NEED_OWNER), "alone");
+    assert_string_equal(find(catalog, "long", RF_NEED_OWNER), "stale");
+    assert_string_equal(find(catalog, "unknown", RF_NEED_OWNER), "not_found");
+    assert_string_equal(describe(rf_service_list(catalog)), "stale");
+
+    catalog->freshness = (struct rf_freshness){.current_s = RF_WAIT_S_MAX, .may_lack_groups = true};
+    assert_string_equal(find(catalog, "long", RF_NEED_OWNER), "ok");
+    assert_string_equal(find(catalog, "unknown", RF_NEED_OWNER), "unavailable");
+    assert_string_equal(describe(rf_service_list(catalog)), "ok");
     rf_catalog_free(catalog);
     rf_member_table_free(table);
 }
@@ -57,6 +105,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(results_follow_the_cluster_state),
+        cmocka_unit_test(each_group_waits_for_the_longest_ttl_of_its_running_members),
         cmocka_unit_test(a_registry_that_does_not_list_itself_yet_denies_no_group),
     };
     return cmocka_run_group_tests_name("lookup", tests, NULL, NULL);

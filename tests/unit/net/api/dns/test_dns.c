@@ -270,7 +270,7 @@ static void a_registry_that_cannot_know_denies_no_group(void **state)
     EXPECT("web.regfast", a, "SERVFAIL");
     add("web", "10.0.0.1:80");
     put("gone", "10.0.0.2:80", 10, RF_MEMBER_FAILED);
-    for (enum rf_cluster_state cluster_state = RF_CLUSTER_ALONE;
+    for (enum rf_cluster_state cluster_state = RF_CLUSTER_STALE;
          cluster_state <= RF_CLUSTER_UNAVAILABLE; cluster_state++) {
         rf_member_table_set_freshness(table, rf_freshness_of(cluster_state));
         EXPECT("web.regfast", a,
@@ -278,7 +278,9 @@ static void a_registry_that_cannot_know_denies_no_group(void **state)
         EXPECT("db.regfast", a, "SERVFAIL");
         EXPECT("gone.regfast", a, "SERVFAIL");
     }
-    assert_int_equal(requests_with_code(&counters.requests, RF_CODE_UNAVAILABLE), 8);
+    assert_int_equal(requests_with_code(&counters.requests, RF_CODE_UNAVAILABLE), 6);
+    rf_member_table_set_freshness(table, rf_freshness_of(RF_CLUSTER_ALONE));
+    EXPECT("web.regfast", a, "OK; 10.0.0.1");
 }
 
 static void a_large_group_fills_the_size_that_the_client_allows(void **state)

@@ -354,18 +354,27 @@ static void binary_answers_say_how_well_the_registry_hears_the_others(void **sta
         for (size_t good_at = 0; good_at < other_replies.size;) {
             const struct rf_wire_header good = rf_wire_header_load(other_replies.data + good_at);
             uint8_t status = good.status;
-            if (good.op == RF_WIRE_PING) {
-                status = RF_WIRE_STALE;
-            } else if (good.status == RF_WIRE_NOT_FOUND ||
-                       (cluster_state == RF_CLUSTER_UNAVAILABLE && good.status == RF_WIRE_OK &&
-                        good.op != RF_WIRE_INFO)) {
-                status = RF_WIRE_UNAVAILABLE;
-            } else if ((cluster_state == RF_CLUSTER_STALE || good.op == RF_WIRE_GROUPS) &&
-                       good.status == RF_WIRE_OK && good.op != RF_WIRE_INFO) {
-                status = RF_WIRE_STALE;
+            const bool is_alone = cluster_state == RF_CLUSTER_ALONE;
+            if (good.status == RF_WIRE_NOT_FOUND) {
+                status = is_alone ? RF_WIRE_NOT_FOUND_ALONE : RF_WIRE_UNAVAILABLE;
+            } else if (good.status == RF_WIRE_OK && good.op != RF_WIRE_INFO) {
+                const bool is_refused =
+                    cluster_state == RF_CLUSTER_UNAVAILABLE && good.op != RF_WIRE_PING;
+                status = is_refused ? RF_WIRE_UNAVAILABLE
+                         : is_alone ? RF_WIRE_ALONE
+                                    : RF_WIRE_STALE;
             }
             const struct rf_slice payload = expect_reply(good.op, status, good.request_id);
-            if (rf_wire_is_answer(status) && good.op != RF_WIRE_INFO) {
+            struct rf_wire_groups_reply groups;
+            struct rf_wire_group group;
+            if (rf_wire_is_answer(status) && good.op == RF_WIRE_GROUPS) {
+                assert_int_equal(payload.size, good.payload_size);
+                assert_int_equal(
+                    rf_wire_groups_reply_decode(payload.data, payload.size, &groups, NULL), 0);
+                while (rf_wire_groups_next(&groups.groups, &group)) {
+                    assert_int_equal(group.state, cluster_state);
+                }
+            } else if (rf_wire_is_answer(status) && good.op != RF_WIRE_INFO) {
                 assert_int_equal(payload.size, good.payload_size);
                 assert_memory_equal(payload.data,
                                     other_replies.data + good_at + RF_WIRE_HEADER_SIZE,

@@ -1,0 +1,86 @@
+/* SPDX-License-Identifier: MIT */
+#include "client/replica/member_list.h"
+
+#include <stdlib.h>
+
+#include "core/base/text.h"
+#include "core/value/meta.h"
+
+void rf_member_list_measure(struct rf_member_list_builder *builder, const struct rf_member *member)
+{
+    struct rf_meta_pair pair;
+    for (const char *at = member->meta; rf_meta_next(&at, &pair);) {
+        builder->pairs_count++;
+    }
+    builder->members_count++;
+    builder->strings_size += rf_text_size(member->id) + rf_text_size(member->addr) +
+                             rf_text_size(member->hash_key) + rf_text_size(member->output) +
+                             rf_text_size(member->meta);
+}
+
+struct regfast_member_list *rf_member_list_allocate(struct rf_member_list_builder *builder,
+                                                    uint64_t version, uint64_t digest,
+                                                    const char *placement)
+{
+    struct regfast_member_list *list =
+        malloc(sizeof(*list) + builder->members_count * sizeof(struct regfast_member) +
+               builder->pairs_count * sizeof(struct regfast_meta) + builder->strings_size +
+               rf_text_size(placement));
+    if (list == NULL) {
+        return NULL;
+    }
+    builder->list = list;
+    builder->next_member = (struct regfast_member *)(list + 1);
+    builder->next_pair = (struct regfast_meta *)(builder->next_member + builder->members_count);
+    builder->next_string = (char *)(builder->next_pair + builder->pairs_count);
+    *list = (struct regfast_member_list){
+        .version = version, .digest = digest, .members = builder->next_member};
+    list->placement = rf_text_put(&builder->next_string, placement);
+    return list;
+}
+
+void rf_member_list_add(struct rf_member_list_builder *builder, const struct rf_member *member)
+{
+    struct rf_meta_strings meta;
+    rf_meta_split(member->meta, &meta);
+    struct regfast_member *out = builder->next_member++;
+    *out = (struct regfast_member){
+        .weight = member->replicas,
+        .state = (enum regfast_member_state)member->state,
+        .health = member->is_unhealthy ? REGFAST_UNHEALTHY : REGFAST_HEALTHY,
+        .in_ring = rf_member_is_in_ring(member),
+        .meta = builder->next_pair,
+        .meta_count = meta.count,
+        .source = (enum regfast_source)member->source,
+        .reason = (enum regfast_reason)member->reason,
+        .since_ms = member->since_ms,
+        .instance = member->instance,
+        .ttl_s = member->ttl_s,
+    };
+    char **strings = &builder->next_string;
+    out->id = rf_text_put(strings, member->id);
+    out->addr = rf_text_put(strings, member->addr);
+    out->hash_key = rf_text_put(strings, member->hash_key);
+    out->output = rf_text_put(strings, member->output);
+    for (size_t i = 0; i < meta.count; i++, builder->next_pair++) {
+        builder->next_pair->key = rf_text_put(strings, meta.keys[i]);
+        builder->next_pair->value = rf_text_put(strings, meta.values[i]);
+    }
+    builder->list->panic |= member->in_panic;
+    builder->list->count++;
+}
+
+void regfast_member_list_free(struct regfast_member_list *list)
+{
+    free(list);
+}
+
+const char *regfast_source_name(enum regfast_source source)
+{
+    return rf_member_source_name((enum rf_member_source)source);
+}
+
+const char *regfast_reason_name(enum regfast_reason reason)
+{
+    return rf_member_reason_name((enum rf_member_reason)reason);
+}

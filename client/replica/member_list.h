@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * member_list.h - builds a struct regfast_member_list in one allocation, in two passes: measure
+ * every member, allocate, and add the same members.
+ */
+#ifndef RF_CLIENT_REPLICA_MEMBER_LIST_H
+#define RF_CLIENT_REPLICA_MEMBER_LIST_H
+
+#include "client/regfast.h"
+#include "core/value/member.h"
+
+/* Zero it first. */
+struct rf_member_list_builder {
+    size_t members_count;
+    size_t pairs_count;
+    size_t strings_size;
+    struct regfast_member_list *list;
+    struct regfast_member *next_member;
+    struct regfast_meta *next_pair;
+    char *next_string;
+};
+
+void rf_member_list_measure(struct rf_member_list_builder *builder, const struct rf_member *member);
+
+/* Returns an empty list for regfast_member_list_free, or NULL if out of memory. */
+struct regfast_member_list *rf_member_list_allocate(struct rf_member_list_builder *builder,
+                                                    uint64_t version, uint64_t digest,
+                                                    const char *placement);
+
+void rf_member_list_add(struct rf_member_list_builder *builder, const struct rf_member *member);
+
+#endif
