@@ -820,7 +820,8 @@ REGFAST_API int regfast_registration_fd(const struct regfast_registration *regis
 /*
  * Sets the weight, 0..65535, and returns at once. Clients see the change within about a second.
  * With weight 0 the member is removed from the ring and listed as REGFAST_MEMBER_DRAINING, until it
- * gets a weight again.
+ * gets a weight again. If another process waits for its id meanwhile, the member leaves, and that
+ * process takes over at once.
  * Errors: -EINVAL the weight is too large; -ESHUTDOWN it has left; -ETIMEDOUT the gossip thread did
  * not respond, and the weight may still change later; -EPERM a Go registry is in the cluster, and
  * the weight is not 10000.

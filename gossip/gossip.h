@@ -164,10 +164,9 @@ RF_NODISCARD int rf_gossip_leave(struct rf_gossip *gossip, uint32_t timeout_ms);
 void rf_gossip_free(struct rf_gossip *gossip);
 
 /*
- * Replaces the tags and broadcasts them.
- * Errors: as rf_gossip_start for tags; -EPERM see `checks_weight`; -ESHUTDOWN the node has left;
- *         -ETIMEDOUT.
- * Threads: any.
+ * Replaces the tags and broadcasts them. A node with replicas=0 leaves as soon as another node
+ * waits for its name, and hands the name over. Errors: as rf_gossip_start for tags; -EPERM see
+ * `checks_weight`; -ESHUTDOWN the node has left; -ETIMEDOUT. Threads: any.
  */
 RF_NODISCARD int rf_gossip_set_tags(struct rf_gossip *gossip, const struct rf_gossip_tag *tags,
                                     size_t tags_count, struct rf_error *err);

@@ -34,6 +34,7 @@ enum {
 /* Use a free port: a registry or another service may run on the same host. */
 #define BIND_DEFAULT ":0"
 #define BIND_LOCAL "127.0.0.1:0"
+#define BIND_LOCAL_V6 "[::1]:0"
 
 struct regfast_registration {
     struct rf_gossip *gossip; /* NULL once it has left */
@@ -327,7 +328,7 @@ static int start(struct regfast_registration *registration,
     config.seeds_count = (size_t)seeds_count;
     if (options->bind == NULL && options->bind_advertise == NULL &&
         are_local(seeds, config.seeds_count)) {
-        config.bind = BIND_LOCAL;
+        config.bind = seeds_count > 0 && seeds[0][0] == '[' ? BIND_LOCAL_V6 : BIND_LOCAL;
         config.widens_bind = true;
     }
     if (options->encrypt != NULL) {

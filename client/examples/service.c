@@ -29,6 +29,12 @@ enum {
     HOST_SIZE = 200,
 };
 
+static int has_ipv6(void)
+{
+    int fd = socket(AF_INET6, SOCK_STREAM, 0);
+    return fd >= 0 && close(fd) == 0;
+}
+
 /* Listens on "HOST:PORT". Writes the address with the real port to `ret_addr`: PORT may be 0. */
 static int listen_on(const char *text, char *ret_addr, size_t addr_size)
 {
@@ -43,7 +49,10 @@ static int listen_on(const char *text, char *ret_addr, size_t addr_size)
     snprintf(host, sizeof(host), "%.*s", (int)((size_t)(colon - text) - 2 * is_bracketed),
              text + is_bracketed);
     struct addrinfo *found;
-    const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_PASSIVE};
+    const struct addrinfo hints = {.ai_family =
+                                       host[0] == '\0' && has_ipv6() ? AF_INET6 : AF_UNSPEC,
+                                   .ai_socktype = SOCK_STREAM,
+                                   .ai_flags = AI_PASSIVE};
     int code = getaddrinfo(host[0] != '\0' ? host : NULL, colon + 1, &hints, &found);
     if (code != 0) {
         fprintf(stderr, "service: %s: %s\n", text, gai_strerror(code));
@@ -52,8 +61,11 @@ static int listen_on(const char *text, char *ret_addr, size_t addr_size)
     struct sockaddr_storage own;
     socklen_t own_size = sizeof(own);
     const int on = 1;
+    const int off = 0;
     int fd = socket(found->ai_family, SOCK_STREAM, 0);
     if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) < 0 ||
+        (found->ai_family == AF_INET6 &&
+         setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &off, sizeof(off)) < 0) ||
         bind(fd, found->ai_addr, found->ai_addrlen) < 0 || listen(fd, SOMAXCONN) < 0 ||
         getsockname(fd, (struct sockaddr *)&own, &own_size) < 0 ||
         getnameinfo((struct sockaddr *)&own, own_size, NULL, 0, port, sizeof(port),

@@ -6,6 +6,7 @@
 #include <netdb.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "core/base/text.h"
 
@@ -108,7 +109,7 @@ void rf_address_from_sockaddr(const struct sockaddr *sockaddr, struct rf_address
         address.ip_size = IPV6_SIZE;
         address.port = ntohs(sin6.sin6_port);
     }
-    *ret_address = address;
+    *ret_address = rf_address_unmapped(&address);
 }
 
 /* The host and port substrings of an address. */
@@ -285,6 +286,26 @@ int rf_host_port_resolve(const struct rf_host_port *host_port, struct rf_address
                             rf_text_quote(host_port->host, quoted));
     }
     return count;
+}
+
+struct rf_address rf_address_any(uint16_t port)
+{
+    const int fd = socket(AF_INET6, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    return (struct rf_address){.ip_size = fd >= 0 ? IPV6_SIZE : IPV4_SIZE, .port = port};
+}
+
+int rf_host_port_resolve_bind(const struct rf_host_port *host_port, struct rf_address *ret_address,
+                              struct rf_error *err)
+{
+    if (host_port->host[0] == '\0') {
+        *ret_address = rf_address_any(host_port->port);
+        return 0;
+    }
+    const int count = rf_host_port_resolve(host_port, ret_address, 1, err);
+    return count < 0 ? count : 0;
 }
 
 bool rf_address_is_loopback(const struct rf_address *address)

@@ -48,8 +48,8 @@ const char *rf_address_format(const struct rf_address *address, char text[RF_ADD
 bool rf_address_is_wildcard(const struct rf_address *address);
 
 /*
- * Convert to and from socket addresses. An IPv4-mapped address becomes a sockaddr_in. An empty
- * address gives size 0. A family other than AF_INET and AF_INET6 gives an empty address.
+ * Convert to and from socket addresses. An IPv4-mapped address becomes a plain one, either way. An
+ * empty address gives size 0. A family other than AF_INET and AF_INET6 gives an empty address.
  */
 socklen_t rf_address_to_sockaddr(const struct rf_address *address, struct sockaddr_storage *ret);
 void rf_address_from_sockaddr(const struct sockaddr *sockaddr, struct rf_address *ret_address);
@@ -89,6 +89,15 @@ bool rf_host_is_any(const char *host);
 RF_NODISCARD int rf_host_port_resolve(const struct rf_host_port *host_port,
                                       struct rf_address *addresses, int addresses_max,
                                       struct rf_error *err);
+
+/* The wildcard for both address families, [::]; 0.0.0.0 if this process cannot open IPv6 sockets.
+ */
+struct rf_address rf_address_any(uint16_t port);
+
+/* Resolves a listen address as rf_host_port_resolve does, but an empty host gives rf_address_any.
+ * Returns 0 on success. */
+RF_NODISCARD int rf_host_port_resolve_bind(const struct rf_host_port *host_port,
+                                           struct rf_address *ret_address, struct rf_error *err);
 
 /* The type of rf_host_port_resolve, for substituting another resolver. */
 typedef int rf_resolve(const struct rf_host_port *host_port, struct rf_address *addresses,

@@ -118,7 +118,7 @@ int rf_resolve_own(const struct rf_host_port *host_port, struct rf_address *ret_
     static const uint8_t debian[4] = {127, 0, 1, 1};
     struct rf_address address;
     struct in_addr literal;
-    int code = rf_host_port_resolve(host_port, &address, 1, err);
+    int code = rf_host_port_resolve_bind(host_port, &address, err);
     if (code < 0) {
         return code;
     }

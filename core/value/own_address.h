@@ -34,8 +34,8 @@ enum rf_own_source rf_own_address(const struct rf_address *peer, bool ipv4_only,
 struct rf_address rf_first_peer(const char *const *peers, size_t peers_count);
 
 /*
- * Resolves a local address like rf_host_port_resolve. Debian's /etc/hosts maps the host name to
- * 127.0.1.1, which other hosts cannot reach; such a name gives 0.0.0.0 instead.
+ * Resolves a local address like rf_host_port_resolve_bind. Debian's /etc/hosts maps the host name
+ * to 127.0.1.1, which other hosts cannot reach; such a name gives 0.0.0.0 instead.
  * Errors: -EHOSTUNREACH with the resolver's message.
  */
 RF_NODISCARD int rf_resolve_own(const struct rf_host_port *host_port,

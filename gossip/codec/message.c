@@ -52,6 +52,8 @@ static const struct rf_field ping_fields[] = {
     RF_FIELD(struct rf_ping, source_node, "SourceNode", STRING, 4, .omit_empty = true,
              .limit = NAME_SIZE_MAX),
     RF_FIELD(struct rf_ping, source.port, "SourcePort", U16, 3, .omit_empty = true),
+    RF_FIELD(struct rf_ping, successor_meta, "Successor", STRING, 6, .omit_empty = true,
+             .limit = RF_META_SIZE_MAX),
 };
 
 static const struct rf_field indirect_ping_fields[] = {

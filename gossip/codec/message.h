@@ -66,6 +66,8 @@ struct rf_ping {
     struct rf_address source; /* where to send the ack; without IP or port: the packet's source */
     struct rf_slice source_node;
     uint64_t age_ms; /* regfast extension: the uptime of a sender with the same name, or 0 */
+    /* regfast extension: the tags of a sender that waits for the receiver's name, or empty */
+    struct rf_slice successor_meta;
 };
 
 struct rf_indirect_ping {

@@ -407,6 +407,17 @@ static size_t seed_pick(struct rf_joiner *joiner, struct rf_seed *seed,
     return count;
 }
 
+/* The route to a seed decides the advertised address, and more nodes can reach an IPv4 one. */
+static const struct rf_address *prefer_ipv4(const struct rf_address *addresses, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (addresses[i].ip_size == 4) {
+            return &addresses[i];
+        }
+    }
+    return &addresses[0];
+}
+
 /* Joins the resolved addresses, if the lookup is complete. */
 static void seed_resolved(struct rf_joiner *joiner, struct rf_seed *seed)
 {
@@ -429,8 +440,9 @@ static void seed_resolved(struct rf_joiner *joiner, struct rf_seed *seed)
         seed_failed(joiner, seed, err.text);
         return;
     }
-    if (seed == joiner->seeds && !rf_address_is_loopback(&found[0])) {
-        joiner->first = found[0];
+    const struct rf_address *first = prefer_ipv4(found, (size_t)found_count);
+    if (seed == joiner->seeds && !rf_address_is_loopback(first)) {
+        joiner->first = *first;
     }
     size_t count = seed_pick(joiner, seed, found, (size_t)found_count, addresses);
     if (count == 0 && seed->joined_count == 0) {
@@ -492,10 +504,12 @@ static void known_begin(struct rf_joiner *joiner)
     struct rf_joiner_known *known = &joiner->known;
     struct rf_address picked[RF_JOIN_KNOWN_MAX];
     struct rf_address addresses[RF_JOIN_KNOWN_MAX];
+    struct rf_slice names[RF_JOIN_KNOWN_MAX];
     bool is_last = false;
     RF_ASSERT(!known->is_joining && !joiner->is_settled);
     RF_ASSERT(known->count_max <= RF_JOIN_KNOWN_MAX);
-    size_t picked_count = rf_serf_rejoin_pick(joiner->serf, picked, known->count_max, &is_last);
+    size_t picked_count =
+        rf_serf_rejoin_pick(joiner->serf, picked, names, known->count_max, &is_last);
     known->is_exhausted = known->is_exhausted || is_last;
     known->has_success = false;
     known->count_max =
@@ -503,6 +517,7 @@ static void known_begin(struct rf_joiner *joiner)
     size_t count = 0;
     for (size_t i = 0; i < picked_count; i++) {
         if (!is_own(joiner, &picked[i])) {
+            names[count] = names[i];
             addresses[count++] = picked[i];
         }
     }
@@ -512,7 +527,8 @@ static void known_begin(struct rf_joiner *joiner)
         return;
     }
     count_try(joiner);
-    if (rf_serf_join(joiner->serf, joiner->now_ns, addresses, count, &known->join_id, &err) < 0) {
+    if (rf_serf_rejoin(joiner->serf, joiner->now_ns, addresses, names, count, &known->join_id,
+                       &err) < 0) {
         rf_log(joiner->log, RF_LOG_DEBUG, "rejoin_failed error=\"%s\"", err.text);
         known_rest(joiner);
     } else {

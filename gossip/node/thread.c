@@ -325,11 +325,12 @@ static bool lists_member_beyond_loopback(const struct rf_gossip *gossip,
 static void widen_bind(struct rf_gossip *gossip, uint64_t now_ns)
 {
     struct rf_gossip_sockets sockets;
-    if (rf_gossip_sockets_open(&(struct rf_address){.ip_size = 4}, &sockets, NULL) < 0) {
+    const struct rf_address any = rf_address_any(0);
+    if (rf_gossip_sockets_open(&any, &sockets, NULL) < 0) {
         return;
     }
     struct rf_advertise advertise = gossip->advertise;
-    rf_advertise_auto_gossip(&advertise, sockets.bound.port, true, &gossip->log);
+    rf_advertise_auto_gossip(&advertise, sockets.bound.port, any.ip_size == 4, &gossip->log);
     uint8_t meta[RF_META_SIZE_MAX];
     const int size =
         rf_advertise_set_tags(&advertise, rf_slice(gossip->advertise.meta, advertise.meta_size),
@@ -624,10 +625,6 @@ static void time_passed(struct rf_gossip *gossip)
         rf_joiner_tick(&gossip->joiner, now_ns);
         outputs_do(gossip, now_ns);
     }
-    if (gossip->is_open && !gossip->is_leaving &&
-        atomic_load_explicit(&gossip->leave_wanted, memory_order_acquire)) {
-        leave_begin(gossip, now_ns);
-    }
 }
 
 /* ---- other threads ---- */
@@ -750,6 +747,11 @@ void *rf_driver_run(void *context)
         hints_serve(gossip, now_ns);
         outputs_do(gossip, now_ns);
         call_serve(gossip, now_ns);
+        if (gossip->is_open && !gossip->is_leaving &&
+            (atomic_load_explicit(&gossip->leave_wanted, memory_order_acquire) ||
+             rf_serf_should_hand_over(gossip->serf))) {
+            leave_begin(gossip, now_ns);
+        }
         if (gossip->has_consumer) {
             consumer_serve(gossip);
         }

@@ -163,6 +163,15 @@ static void push_pull_done(struct rf_serf *serf, const struct rf_swim_exchange *
     }
 }
 
+/* Continues an exchange that has just ended with the push/pull proper. */
+static void push_pull_after(struct rf_serf *serf, const struct rf_swim_exchange *ended)
+{
+    if (rf_swim_push_pull(serf->swim, serf->now_ns, &ended->address, rf_slice(NULL, 0),
+                          ended->purpose, ended->join_id) == 0) {
+        push_pull_done(serf, ended, RF_ELIMIT, "too many streams", NULL);
+    }
+}
+
 /* The peer replied to our empty list, and does not know this node yet. */
 static void preview_done(struct rf_serf *serf, const struct rf_swim_exchange *preview)
 {
@@ -170,9 +179,7 @@ static void preview_done(struct rf_serf *serf, const struct rf_swim_exchange *pr
         push_pull_done(serf, preview, RF_EMALFORMED, "the reply lists no members", NULL);
         return;
     }
-    uint64_t exchange_id = rf_swim_push_pull(serf->swim, serf->now_ns, &preview->address,
-                                             preview->purpose, preview->join_id);
-    RF_ASSERT(exchange_id != 0); /* the preview's slot was just freed */
+    push_pull_after(serf, preview);
 }
 
 static void exchange_done(struct rf_serf *serf, uint64_t exchange_id, int code, const char *text,
@@ -187,9 +194,15 @@ static void exchange_done(struct rf_serf *serf, uint64_t exchange_id, int code, 
     if (!is_push_pull) {
         return;
     }
+    if (exchange.is_name_check && is_ack) {
+        push_pull_after(serf, &exchange);
+        return;
+    }
     struct rf_error err = {0};
-    if (code == 0 && reply != NULL && reply->type == RF_MESSAGE_PUSH_PULL &&
-        is_own_state(serf, reply)) {
+    if (exchange.is_name_check && (code == 0 || code == -ECONNRESET)) {
+        code = rf_error_set(&err, -ECONNRESET, "the node there has another name, label or key");
+    } else if (code == 0 && reply != NULL && reply->type == RF_MESSAGE_PUSH_PULL &&
+               is_own_state(serf, reply)) {
         code = rf_error_set(&err, -ELOOP, "the address is this node's own");
     } else if (code == 0 && reply != NULL && reply->type == RF_MESSAGE_PUSH_PULL) {
         if (exchange_id <= serf->last_preview_id) {
@@ -232,6 +245,13 @@ void rf_serf_exchanges_tick(struct rf_serf *serf)
 int rf_serf_join(struct rf_serf *serf, uint64_t now_ns, const struct rf_address *addresses,
                  size_t addresses_count, uint64_t *ret_join_id, struct rf_error *err)
 {
+    return rf_serf_rejoin(serf, now_ns, addresses, NULL, addresses_count, ret_join_id, err);
+}
+
+int rf_serf_rejoin(struct rf_serf *serf, uint64_t now_ns, const struct rf_address *addresses,
+                   const struct rf_slice *names, size_t addresses_count, uint64_t *ret_join_id,
+                   struct rf_error *err)
+{
     if (addresses_count == 0) {
         return rf_error_set(err, -EINVAL, "join: no address");
     }
@@ -258,8 +278,9 @@ int rf_serf_join(struct rf_serf *serf, uint64_t now_ns, const struct rf_address 
     rf_serf_begin(serf, now_ns);
     serf->join_id++;
     for (size_t i = 0; i < addresses_count; i++) {
-        uint64_t exchange_id =
-            rf_swim_push_pull(serf->swim, now_ns, &addresses[i], RF_EXCHANGE_JOIN, serf->join_id);
+        uint64_t exchange_id = rf_swim_push_pull(serf->swim, now_ns, &addresses[i],
+                                                 names != NULL ? names[i] : rf_slice(NULL, 0),
+                                                 RF_EXCHANGE_JOIN, serf->join_id);
         RF_ASSERT(exchange_id != 0);
     }
     rf_serf_end(serf);

@@ -174,9 +174,10 @@ struct rf_serf {
     uint64_t limits_at_ns;       /* next check for drops caused by limits */
     uint64_t limits_seen[4];     /* drop counts at the last check */
     struct rf_name_conflict conflict;
-    uint64_t last_preview_id; /* push/pulls up to this exchange id were previews */
-    bool is_hidden;           /* see rf_serf_show */
-    bool is_waiting;          /* another node holds our name: query/name_wait.c */
+    uint64_t last_preview_id;      /* push/pulls up to this exchange id were previews */
+    bool is_hidden;                /* see rf_serf_show */
+    bool is_waiting;               /* another node holds our name: query/name_wait.c */
+    struct rf_address name_holder; /* the address of that node */
     uint64_t waiting_since_ns;
     uint64_t announce_at_ns;    /* next announcement to the registries; UINT64_MAX: none */
     uint64_t announce_until_ns; /* end of the announcements after we got the name */

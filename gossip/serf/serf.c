@@ -421,7 +421,7 @@ int rf_serf_leave(struct rf_serf *serf, uint64_t now_ns, struct rf_error *err)
     rf_serf_begin(serf, now_ns);
     serf->leave_step = RF_LEAVE_INTENT;
     rf_serf_announce_leave(serf);
-    if (rf_serf_others_alive(serf) > 0) {
+    if (rf_serf_others_alive(serf) > 0 && !rf_swim_has_successor(serf->swim)) {
         serf->leave_at_ns =
             now_ns + rf_earlier(serf->config.broadcast_timeout_ns,
                                 INTENT_ROUNDS * serf->config.swim.gossip_interval_ns);

@@ -192,9 +192,16 @@ void rf_serf_get_clocks(const struct rf_serf *serf, struct rf_snapshot_clocks *r
 
 /* Picks addresses for rejoining the cluster, and returns their number. Each round yields every
  * previous node once, formerly live ones first, and then some failed members. *ret_is_last is set
- * at the end of a round. */
+ * at the end of a round. The names are valid for a directly following rf_serf_rejoin. */
 size_t rf_serf_rejoin_pick(struct rf_serf *serf, struct rf_address *ret_addresses,
-                           size_t addresses_max, bool *ret_is_last);
+                           struct rf_slice *ret_names, size_t addresses_max, bool *ret_is_last);
+
+/* As rf_serf_join, but an address is joined only if the node there has that name. `names` may be
+ * NULL. */
+RF_NODISCARD int rf_serf_rejoin(struct rf_serf *serf, uint64_t now_ns,
+                                const struct rf_address *addresses, const struct rf_slice *names,
+                                size_t addresses_count, uint64_t *ret_join_id,
+                                struct rf_error *err);
 
 /* Returns the number of previous nodes and failed members. */
 size_t rf_serf_rejoin_count(const struct rf_serf *serf);
@@ -283,6 +290,10 @@ bool rf_serf_is_alive_at(const struct rf_serf *serf, const struct rf_address *ad
 size_t rf_serf_members_count(const struct rf_serf *serf); /* in any status */
 /* alive or leaving, including this node */
 size_t rf_serf_alive_count(const struct rf_serf *serf);
+
+/* Returns true if this node has weight 0, and another node waits for its name. A leave passes the
+ * name on (swim/handover.c). */
+bool rf_serf_should_hand_over(const struct rf_serf *serf);
 
 /* Returns true once a push/pull with another node has been merged. */
 bool rf_serf_has_exchanged(const struct rf_serf *serf);

@@ -12,6 +12,9 @@
  * a live node's name. Silence alone is not enough, since the local network may be at fault, unless
  * the node has already been declared dead.
  *
+ * Many nodes may restart at once. Their claims wait in a queue for streams, which refusals free
+ * within a round trip.
+ *
  * A node whose own name is claimed probes the other address too. If that refuses connections, it
  * was a previous run of this node, and votes for it are ignored (gossip/serf/query/conflict.c).
  */
@@ -25,9 +28,10 @@
 enum { TIMEOUT_MULT = 3 }; /* a lost SYN is retransmitted after 1 s */
 
 struct rf_swim_claim {
-    bool is_open;      /* false: unused slot */
-    bool is_gone;      /* the old address refuses connections, or the node is dead */
-    bool has_answered; /* the claimant acknowledged a ping for that name */
+    bool is_started;        /* false: it waits for free streams */
+    uint32_t streams_count; /* in flight */
+    bool is_gone;           /* the old address refuses connections, or the node is dead */
+    bool has_answered;      /* the claimant acknowledged a ping for that name */
     uint32_t seq_no;
     uint64_t settle_ns; /* wait until then for an ack from the old address */
     uint64_t deadline_ns;
@@ -38,26 +42,18 @@ struct rf_swim_claim {
     uint8_t bytes[RF_GOSSIP_NAME_SIZE_MAX + RF_META_SIZE_MAX];
 };
 
-static void claim_close(struct rf_swim *swim, struct rf_swim_claim *claim)
+/* Frees the claim at `index`. Later ones move down. */
+static void claim_close(struct rf_swim *swim, size_t index)
 {
-    RF_ASSERT(claim->is_open);
+    struct rf_swim_claim *claim = swim->claims[index];
     struct rf_swim_exchange exchange;
     (void)rf_swim_exchange_take(swim, claim->old_exchange_id, &exchange);
     (void)rf_swim_exchange_take(swim, claim->claimant_id, &exchange);
-    claim->is_open = false;
-}
-
-static struct rf_swim_claim *free_slot(struct rf_swim *swim)
-{
-    if (swim->claims == NULL) {
-        swim->claims = calloc(RF_SWIM_CLAIMS_MAX, sizeof(swim->claims[0]));
+    free(claim);
+    swim->claims_count--;
+    for (size_t i = index; i < swim->claims_count; i++) {
+        swim->claims[i] = swim->claims[i + 1];
     }
-    for (size_t i = 0; i < RF_SWIM_CLAIMS_MAX && swim->claims != NULL; i++) {
-        if (!swim->claims[i].is_open) {
-            return &swim->claims[i];
-        }
-    }
-    return NULL;
 }
 
 static void copy_alive(struct rf_swim_claim *claim, const struct rf_alive *alive)
@@ -73,6 +69,49 @@ static void copy_alive(struct rf_swim_claim *claim, const struct rf_alive *alive
     claim->alive.meta = rf_slice(meta, alive->meta.size);
 }
 
+/* Probes both addresses. Returns false if the claim is obsolete, or too many streams are open. */
+static bool claim_start(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_claim *claim)
+{
+    const struct rf_slice name = claim->alive.node;
+    const struct rf_node *node = rf_node_table_find(&swim->nodes, name);
+    if (node == NULL || swim->is_leaving ||
+        rf_address_equal(&node->address, &claim->alive.address)) {
+        return false;
+    }
+    const bool is_self = node == swim->self;
+    swim->stats.name_checks++;
+    claim->is_started = true;
+    claim->streams_count = is_self ? 1 : 2;
+    claim->is_gone = node->state == RF_NODE_DEAD;
+    claim->has_answered = is_self;
+    claim->seq_no = ++swim->seq_no;
+    claim->settle_ns = now_ns + (is_self ? 0 : swim->config.probe_timeout_ns);
+    claim->deadline_ns = now_ns + TIMEOUT_MULT * swim->config.probe_timeout_ns;
+    claim->old_address = is_self ? claim->alive.address : node->address;
+    claim->old_exchange_id =
+        rf_swim_ping_by_tcp(swim, &claim->old_address, name, claim->seq_no,
+                            claim->is_gone ? claim->settle_ns : claim->deadline_ns);
+    if (!is_self) {
+        claim->claimant_id = rf_swim_ping_by_tcp(swim, &claim->alive.address, name, claim->seq_no,
+                                                 claim->deadline_ns);
+        rf_swim_ping_direct(swim, &claim->old_address, name, claim->seq_no);
+    }
+    return claim->old_exchange_id != 0 && (is_self || claim->claimant_id != 0);
+}
+
+/* Starts the oldest queued claims, as far as streams are free. The started ones come first. */
+static void start_queued(struct rf_swim *swim, uint64_t now_ns)
+{
+    uint32_t streams_count = 0;
+    for (size_t i = 0; i < swim->claims_count && streams_count + 2 <= RF_SWIM_CLAIM_STREAMS_MAX;) {
+        if (swim->claims[i]->is_started || claim_start(swim, now_ns, swim->claims[i])) {
+            streams_count += swim->claims[i++]->streams_count;
+        } else {
+            claim_close(swim, i);
+        }
+    }
+}
+
 void rf_swim_claim(struct rf_swim *swim, uint64_t now_ns, struct rf_node *node,
                    const struct rf_alive *alive)
 {
@@ -84,47 +123,28 @@ void rf_swim_claim(struct rf_swim *swim, uint64_t now_ns, struct rf_node *node,
     if (swim->is_leaving || is_same_address || node->claim_at_ns > now_ns) {
         return;
     }
-    struct rf_swim_claim *claim = free_slot(swim);
+    struct rf_swim_claim *claim =
+        swim->claims_count < RF_SWIM_CLAIMS_MAX ? calloc(1, sizeof(*claim)) : NULL;
     if (claim == NULL) {
         swim->stats.name_checks_dropped++;
         return; /* the claim will be repeated */
     }
     node->claim_at_ns = now_ns + swim->config.probe_interval_ns;
-    swim->stats.name_checks++;
-    bool is_self = node == swim->self;
-    *claim = (struct rf_swim_claim){
-        .is_open = true,
-        .is_gone = node->state == RF_NODE_DEAD,
-        .has_answered = is_self,
-        .seq_no = ++swim->seq_no,
-        .settle_ns = now_ns + (is_self ? 0 : swim->config.probe_timeout_ns),
-        .deadline_ns = now_ns + TIMEOUT_MULT * swim->config.probe_timeout_ns,
-        .old_address = is_self ? alive->address : node->address,
-    };
+    claim->deadline_ns = now_ns + TIMEOUT_MULT * swim->config.probe_timeout_ns;
     copy_alive(claim, alive);
-    claim->old_exchange_id = rf_swim_ping_by_tcp(swim, &claim->old_address, node->link.name,
-                                                 claim->seq_no, claim->deadline_ns);
-    if (!is_self) {
-        claim->claimant_id = rf_swim_ping_by_tcp(swim, &alive->address, node->link.name,
-                                                 claim->seq_no, claim->deadline_ns);
-        rf_swim_ping_direct(swim, &claim->old_address, node->link.name, claim->seq_no);
-    }
-    if (claim->old_exchange_id == 0 || (!is_self && claim->claimant_id == 0)) {
-        claim_close(swim, claim); /* too many streams */
-    }
+    swim->claims[swim->claims_count++] = claim;
+    start_queued(swim, now_ns);
 }
 
-/* Applies the claim once all conditions are met. */
-static void settle(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_claim *claim)
+/* Applies the claim and returns true, once all conditions are met. */
+static bool settle(struct rf_swim *swim, uint64_t now_ns, const struct rf_swim_claim *claim)
 {
-    RF_ASSERT(claim->is_open);
     if (!claim->is_gone || !claim->has_answered || now_ns < claim->settle_ns) {
-        return;
+        return false;
     }
-    claim_close(swim, claim);
     struct rf_node *node = rf_node_table_find(&swim->nodes, claim->alive.node);
     if (node == NULL || swim->is_leaving) {
-        return;
+        return true;
     }
     if (node == swim->self) {
         swim->rival_gone_ns = now_ns;
@@ -137,69 +157,70 @@ static void settle(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_claim *
         rf_swim_accept(swim, now_ns, node, &claim->alive);
         rf_swim_notice(swim, RF_NOTICE_MOVED, node, NULL);
     }
+    return true;
 }
 
 void rf_swim_claims_acked(struct rf_swim *swim, uint32_t seq_no)
 {
-    for (size_t i = 0; i < RF_SWIM_CLAIMS_MAX && swim->claims != NULL; i++) {
-        struct rf_swim_claim *claim = &swim->claims[i];
-        if (claim->is_open && claim->seq_no == seq_no) {
-            claim_close(swim, claim); /* the node is still at its old address */
+    for (size_t i = 0; i < swim->claims_count; i++) {
+        if (swim->claims[i]->is_started && swim->claims[i]->seq_no == seq_no) {
+            claim_close(swim, i); /* the node is still at its old address */
+            start_queued(swim, swim->seen_ns);
+            return;
         }
     }
 }
 
 void rf_swim_claims_tcp_done(struct rf_swim *swim, uint64_t now_ns, uint64_t exchange_id, int code)
 {
-    for (size_t i = 0; i < RF_SWIM_CLAIMS_MAX && swim->claims != NULL; i++) {
-        struct rf_swim_claim *claim = &swim->claims[i];
-        if (!claim->is_open) {
+    for (size_t i = 0; i < swim->claims_count && exchange_id != 0; i++) {
+        struct rf_swim_claim *claim = swim->claims[i];
+        const bool is_old = claim->old_exchange_id == exchange_id;
+        if (!is_old && claim->claimant_id != exchange_id) {
             continue;
         }
-        if (claim->old_exchange_id == exchange_id &&
-            (code == -ECONNREFUSED || (claim->is_gone && code < 0))) {
-            claim->is_gone = true;
-        } else if (claim->claimant_id == exchange_id && code == 0) {
-            claim->has_answered = true;
-        } else if (claim->old_exchange_id == exchange_id || claim->claimant_id == exchange_id) {
-            claim_close(swim, claim);
-            continue;
+        const bool is_confirmed =
+            is_old ? code == -ECONNREFUSED || (claim->is_gone && code < 0) : code == 0;
+        claim->streams_count -= claim->streams_count > 0;
+        claim->is_gone |= is_confirmed && is_old;
+        claim->has_answered |= is_confirmed && !is_old;
+        if (!is_confirmed || settle(swim, now_ns, claim)) {
+            claim_close(swim, i);
         }
-        settle(swim, now_ns, claim);
+        start_queued(swim, now_ns);
+        return;
     }
 }
 
 void rf_swim_claims_tick(struct rf_swim *swim, uint64_t now_ns)
 {
-    for (size_t i = 0; i < RF_SWIM_CLAIMS_MAX && swim->claims != NULL; i++) {
-        struct rf_swim_claim *claim = &swim->claims[i];
-        if (claim->is_open) {
-            settle(swim, now_ns, claim);
-        }
-        if (claim->is_open && claim->deadline_ns <= now_ns) {
-            claim_close(swim, claim);
+    for (size_t i = 0; i < swim->claims_count;) {
+        const struct rf_swim_claim *claim = swim->claims[i];
+        if (settle(swim, now_ns, claim) || claim->deadline_ns <= now_ns) {
+            swim->stats.name_checks_dropped += !claim->is_started;
+            claim_close(swim, i);
+        } else {
+            i++;
         }
     }
+    start_queued(swim, now_ns);
 }
 
 uint64_t rf_swim_claims_deadline_ns(const struct rf_swim *swim)
 {
     uint64_t deadline_ns = UINT64_MAX;
-    for (size_t i = 0; i < RF_SWIM_CLAIMS_MAX && swim->claims != NULL; i++) {
-        const struct rf_swim_claim *claim = &swim->claims[i];
-        if (claim->is_open) {
-            bool is_seen = claim->is_gone && claim->has_answered;
-            uint64_t next_ns = is_seen ? claim->settle_ns : claim->deadline_ns;
-            deadline_ns = rf_earlier(deadline_ns, next_ns);
-        }
+    for (size_t i = 0; i < swim->claims_count; i++) {
+        const struct rf_swim_claim *claim = swim->claims[i];
+        bool is_seen = claim->is_gone && claim->has_answered;
+        deadline_ns = rf_earlier(deadline_ns, is_seen ? claim->settle_ns : claim->deadline_ns);
     }
     return deadline_ns;
 }
 
 void rf_swim_claims_shift(struct rf_swim *swim, uint64_t pause_ns)
 {
-    for (size_t i = 0; i < RF_SWIM_CLAIMS_MAX && swim->claims != NULL; i++) {
-        swim->claims[i].settle_ns += pause_ns;
-        swim->claims[i].deadline_ns += pause_ns;
+    for (size_t i = 0; i < swim->claims_count; i++) {
+        swim->claims[i]->settle_ns += pause_ns;
+        swim->claims[i]->deadline_ns += pause_ns;
     }
 }

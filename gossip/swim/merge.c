@@ -220,7 +220,7 @@ void rf_swim_sync_tick(struct rf_swim *swim, uint64_t now_ns)
         struct rf_node *partner = NULL;
         if (rf_node_table_pick(&swim->nodes, &swim->random, rf_node_is_alive_other, swim->self,
                                &partner, 1) == 1) {
-            (void)rf_swim_push_pull(swim, now_ns, rf_node_destination(partner),
+            (void)rf_swim_push_pull(swim, now_ns, rf_node_destination(partner), partner->link.name,
                                     RF_EXCHANGE_PERIODIC, 0);
             /* if all streams are busy, skip this interval */
         }
@@ -263,6 +263,9 @@ void rf_swim_leave(struct rf_swim *swim, uint64_t now_ns, struct rf_slice intent
     rf_swim_dead(swim, now_ns, &dead);
     RF_ASSERT(swim->self->state == RF_NODE_LEFT);
     swim->leave_deadline_ns = now_ns + timeout_ns;
+    if (rf_swim_has_successor(swim)) {
+        rf_swim_hand_over(swim, intent);
+    }
     rf_swim_leave_ack_begin(swim, now_ns, intent);
     if (rf_node_table_live_count(&swim->nodes) == 0) {
         emit_left(swim);

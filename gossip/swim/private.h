@@ -13,12 +13,13 @@
 #include "gossip/table/suspects.h"
 
 enum {
-    RF_SWIM_RELAYS_MAX = 512,      /* indirect pings in flight: 3 helpers per probe, 500 ms each */
-    RF_SWIM_MORE_PROBES_MAX = 128, /* besides the regular probe; each lasts about a second */
-    RF_SWIM_TRANSMITS_MIN = 12,    /* for broadcasts that nothing waits for: send/packets.c */
-    RF_SWIM_REVERSE_SYNCS_MAX = 3, /* push/pulls with unknown peers that ping us: send/reply.c */
-    RF_SWIM_CLAIMS_MAX = 8,        /* name claims verified concurrently; two streams each */
-    RF_SWIM_OLD_ADDRESSES_MAX = 4, /* former addresses of this node that are remembered */
+    RF_SWIM_RELAYS_MAX = 512,       /* indirect pings in flight: 3 helpers per probe, 500 ms each */
+    RF_SWIM_MORE_PROBES_MAX = 128,  /* besides the regular probe; each lasts about a second */
+    RF_SWIM_TRANSMITS_MIN = 12,     /* for broadcasts that nothing waits for: send/packets.c */
+    RF_SWIM_REVERSE_SYNCS_MAX = 3,  /* push/pulls with unknown peers that ping us: send/reply.c */
+    RF_SWIM_CLAIMS_MAX = 256,       /* name claims, queued or being verified */
+    RF_SWIM_CLAIM_STREAMS_MAX = 24, /* streams in flight for them; two per claim */
+    RF_SWIM_OLD_ADDRESSES_MAX = 4,  /* former addresses of this node that are remembered */
     RF_SWIM_ISOLATION_TARGETS_MAX = 16, /* nodes pinged in one isolation check: isolation.c */
     /* Incarnations count refutations and updates, so legitimate values stay far below 2^31. Above
      * that only small steps are accepted, which keeps a node's incarnation from being exhausted. */
@@ -86,6 +87,14 @@ struct rf_swim_leave_ack {
     size_t intent_size;
 };
 
+/* A node that waits for this node's name: handover.c. */
+struct rf_swim_successor {
+    uint64_t until_ns; /* it counts as waiting until then */
+    struct rf_address address;
+    size_t meta_size;
+    uint8_t meta[RF_META_SIZE_MAX];
+};
+
 /* Isolation detection: isolation.c. */
 struct rf_swim_isolation {
     struct rf_gossip_isolation mode;
@@ -122,9 +131,10 @@ struct rf_swim {
     uint32_t seq_no;      /* last one used */
     uint32_t incarnation; /* last one used */
     bool is_leaving;
-    bool needs_own_broadcast;        /* our latest alive or leave message could not be queued */
-    uint32_t died;                   /* members declared dead in this probe interval, by any node */
-    uint64_t seen_ns;                /* time of the last input */
+    bool has_news;            /* a node changed since the last push/pulls that replaced gossip */
+    bool needs_own_broadcast; /* our latest alive or leave message could not be queued */
+    uint32_t died;            /* members declared dead in this probe interval, by any node */
+    uint64_t seen_ns;         /* time of the last input */
     struct rf_address outbound_peer; /* during a merge: the peer that we connected to, else empty */
     struct rf_records *out;          /* struct rf_output; owned by the Serf layer */
     struct rf_swim_stats stats;
@@ -133,9 +143,10 @@ struct rf_swim {
     struct rf_records events; /* struct rf_swim_event */
 
     /* swim.c, send/reply.c */
-    bool has_packet;    /* the driver calls rf_swim_packet_begin */
-    size_t packet_left; /* reply bytes that an unknown peer may still get for this packet */
-    bool has_acked;     /* this packet has had its one full reply */
+    bool has_packet;     /* the driver calls rf_swim_packet_begin */
+    size_t packet_left;  /* reply bytes that an unknown peer may still get for this packet */
+    bool is_misdirected; /* this packet began with a ping for another node */
+    bool has_acked;      /* this packet has had its one full reply */
     uint32_t reverse_syncs_left; /* remaining push/pulls with unknown peers */
     uint64_t reverse_sync_at_ns; /* earliest time of the next one */
 
@@ -183,8 +194,9 @@ struct rf_swim {
     uint64_t named_ns; /* when we were last pinged by name; 0: never */
 
     /* claim.c */
-    struct rf_swim_claim *claims; /* RF_SWIM_CLAIMS_MAX entries; lazily allocated */
-    uint64_t rival_gone_ns;       /* when a rival for our name was last found gone; 0: never */
+    struct rf_swim_claim *claims[RF_SWIM_CLAIMS_MAX]; /* owned; oldest first */
+    size_t claims_count;
+    uint64_t rival_gone_ns; /* when a rival for our name was last found gone; 0: never */
 
     /* rules.c */
     uint64_t verify_at_ns; /* rate limit for verifying an out-of-range incarnation */
@@ -197,6 +209,9 @@ struct rf_swim {
     struct rf_address
         inbound_peer;       /* during a merge: the peer that connected; its port is ephemeral */
     uint32_t inbound_scans; /* scans of the node table to identify it: wildcard.c */
+
+    /* handover.c */
+    struct rf_swim_successor successor;
 
     /* leave_ack.c */
     struct rf_swim_leave_ack leave_ack;
@@ -339,6 +354,11 @@ void rf_swim_leave_ack_received(struct rf_swim *swim, uint32_t seq_no);
 bool rf_swim_leave_ack_is_over(const struct rf_swim *swim, uint64_t now_ns);
 /* also true if there are no peers */
 bool rf_swim_leave_ack_is_confirmed(const struct rf_swim *swim);
+
+/* handover.c */
+void rf_swim_on_successor(struct rf_swim *swim, uint64_t now_ns, const struct rf_ping *ping);
+void rf_swim_hand_over(struct rf_swim *swim,
+                       struct rf_slice intent); /* `intent`: see rf_swim_leave */
 
 /* claim.c */
 /* `alive` claims the name of `node`, possibly ours, for another address. Starts to verify it. */

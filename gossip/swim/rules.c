@@ -151,7 +151,7 @@ static void verify_with_node(struct rf_swim *swim, uint64_t now_ns,
         return; /* the message will be repeated */
     }
     swim->verify_at_ns = now_ns + swim->config.gossip_interval_ns;
-    (void)rf_swim_push_pull(swim, now_ns, address, RF_EXCHANGE_PERIODIC, 0);
+    (void)rf_swim_push_pull(swim, now_ns, address, rf_slice(NULL, 0), RF_EXCHANGE_PERIODIC, 0);
 }
 
 /* Handles an alive message about this node. `is_bootstrap`: it was generated locally. */

@@ -190,7 +190,9 @@ void rf_swim_free(struct rf_swim *swim)
     rf_probe_schedule_fini(&swim->schedule);
     rf_suspects_fini(&swim->suspects);
     free(swim->relays);
-    free(swim->claims);
+    for (size_t i = 0; i < swim->claims_count; i++) {
+        free(swim->claims[i]);
+    }
     free(swim);
 }
 
@@ -225,6 +227,7 @@ static void on_ack(struct rf_swim *swim, const struct rf_ack *ack)
 void rf_swim_packet_begin(struct rf_swim *swim, size_t size)
 {
     swim->has_packet = true;
+    swim->is_misdirected = false;
     swim->packet_left = size;
     swim->has_acked = false;
 }
@@ -292,6 +295,9 @@ void rf_swim_receive(struct rf_swim *swim, uint64_t now_ns, const struct rf_addr
         swim->has_acked = false;
     }
     RF_ASSERT(now_ns == swim->seen_ns);
+    if (swim->is_misdirected) {
+        return; /* the piggybacked gossip may be that of another cluster */
+    }
     struct rf_message message;
     int code = rf_message_decode(bytes, &message);
     if (code < 0) {

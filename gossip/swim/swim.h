@@ -98,7 +98,7 @@ enum rf_swim_event_type {
     RF_SWIM_EVENT_CONFLICT, /* a message claims `name` for `address` */
     RF_SWIM_EVENT_USER,     /* `bytes`: the body of a user message, without its type byte */
     RF_SWIM_EVENT_LEFT,     /* our leave was broadcast, or timed out */
-    /* open a push/pull to `address`: `exchange_id`, `deadline_ns`, `is_join` */
+    /* open a push/pull to `address`: `name`, `exchange_id`, `deadline_ns`, `is_join` */
     RF_SWIM_EVENT_PUSH_PULL,
     RF_SWIM_EVENT_NOTICE, /* an event to log: `notice`, `name`, `address`, `text` */
     RF_SWIM_EVENT_LOST,   /* events were lost (out of memory): rescan all nodes */
@@ -198,13 +198,18 @@ struct rf_swim_exchange {
     uint64_t join_id;
     struct rf_address address;
     uint64_t deadline_ns;
+    bool is_name_check; /* the ping that precedes a push/pull with a named node */
 };
 
 /* Registers a push/pull with `address` and emits RF_SWIM_EVENT_PUSH_PULL, on which the Serf layer
  * adds its state and opens the stream. Returns the exchange id, or 0 if RF_SWIM_EXCHANGES_MAX are
- * in flight. */
+ * in flight.
+ *
+ * `name` is the node that is expected there, or empty for any. A remembered address may belong to
+ * another cluster by now, so the Serf layer first pings that name over TCP. */
 uint64_t rf_swim_push_pull(struct rf_swim *swim, uint64_t now_ns, const struct rf_address *address,
-                           enum rf_exchange_purpose purpose, uint64_t join_id);
+                           struct rf_slice name, enum rf_exchange_purpose purpose,
+                           uint64_t join_id);
 
 /* Returns the id of an exchange that is past its deadline, or 0. */
 uint64_t rf_swim_exchange_expired(const struct rf_swim *swim, uint64_t now_ns);
@@ -251,6 +256,12 @@ RF_NODISCARD int rf_swim_update(struct rf_swim *swim, uint64_t now_ns, struct rf
  * the exchange id, or 0 if too many are in flight. */
 uint64_t rf_swim_ping_with_age(struct rf_swim *swim, const struct rf_address *address,
                                uint64_t age_ms, uint64_t deadline_ns);
+
+/* Tells the node that holds our name that we wait for it. Repeat it once per probe interval. */
+void rf_swim_ask_for_name(struct rf_swim *swim, const struct rf_address *holder);
+
+/* Returns true if another node waits for our name. rf_swim_leave passes the name on to it. */
+bool rf_swim_has_successor(const struct rf_swim *swim);
 
 /* Sends our alive message directly to `to`. */
 void rf_swim_send_alive(struct rf_swim *swim, const struct rf_address *to);

@@ -119,7 +119,7 @@ int rf_listeners_open(const char *addr, int *fds, unsigned count, uint16_t *ret_
     if (code < 0) {
         return rf_error_prefix(err, code, "cannot listen");
     }
-    code = rf_host_port_resolve(&host_port, &address, 1, err);
+    code = rf_host_port_resolve_bind(&host_port, &address, err);
     if (code < 0) {
         return rf_error_prefix(err, code, "cannot listen on %s", addr);
     }

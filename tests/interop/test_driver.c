@@ -26,6 +26,7 @@
 #include "core/value/own_address.h"
 #include "fixture.h"
 #include "gossip/codec/message.h"
+#include "gossip/envelope/keyring.h"
 #include "nodes.h"
 
 static const uint8_t key_a[] = "0123456789abcdef0123456789abcdef";
@@ -651,25 +652,32 @@ SCENARIO(without_descriptors_it_waits_and_goes_on)
 
 /* ---- the consumer ---- */
 
-/* The next event but RF_GOSSIP_EVENT_JOINED, after which `has_joined` is set. */
-static struct rf_gossip_event *event_wait_also(const struct node *node, int timeout_ms,
-                                               bool *has_joined)
+static struct rf_gossip_event *event_wait_any(const struct node *node, int timeout_ms)
 {
     uint64_t deadline_ms = now_ms() + (uint64_t)timeout_ms;
     for (;;) {
         struct rf_gossip_event *event = rf_gossip_event_next(node->gossip);
-        if (event != NULL && event->kind == RF_GOSSIP_EVENT_JOINED) {
-            assert_int_equal(event->members.count, 0);
-            rf_gossip_event_free(event);
-            *has_joined = true;
-            continue;
-        }
-        if (event != NULL || now_ms() >= deadline_ms) {
+        const uint64_t at_ms = now_ms();
+        if (event != NULL || at_ms >= deadline_ms) {
             return event;
         }
         struct pollfd poll_fd = {.fd = rf_gossip_event_fd(node->gossip), .events = POLLIN};
-        (void)poll(&poll_fd, 1, (int)(deadline_ms - now_ms()));
+        (void)poll(&poll_fd, 1, (int)(deadline_ms - at_ms));
     }
+}
+
+/* Skips the events about this node's contact with the cluster. JOINED sets *has_joined. */
+static struct rf_gossip_event *event_wait_also(const struct node *node, int timeout_ms,
+                                               bool *has_joined)
+{
+    struct rf_gossip_event *event;
+    while ((event = event_wait_any(node, timeout_ms)) != NULL &&
+           (event->kind == RF_GOSSIP_EVENT_JOINED || event->kind == RF_GOSSIP_EVENT_ISOLATION)) {
+        assert_int_equal(event->members.count, 0);
+        *has_joined |= event->kind == RF_GOSSIP_EVENT_JOINED;
+        rf_gossip_event_free(event);
+    }
+    return event;
 }
 
 static struct rf_gossip_event *event_wait(const struct node *node, int timeout_ms)
@@ -945,7 +953,7 @@ SCENARIO(a_node_that_leaves_during_its_look_stays_unseen)
 static uint64_t wait_for_isolation(const struct node *node, enum rf_gossip_event_kind kind)
 {
     for (;;) {
-        struct rf_gossip_event *event = event_wait(node, FIXTURE_EVENTUALLY_MS);
+        struct rf_gossip_event *event = event_wait_any(node, FIXTURE_EVENTUALLY_MS);
         assert_non_null(event);
         bool is_it = event->kind == kind;
         uint64_t isolated_ns = event->isolated_ns;
@@ -986,6 +994,123 @@ SCENARIO(a_registry_that_nobody_answers_tells_that_it_is_isolated)
     rf_gossip_set_isolation(a.gossip, (struct rf_gossip_isolation){0});
     assert_int_equal(wait_for_isolation(&a, RF_GOSSIP_EVENT_ISOLATION), 0);
     assert_event(&a, "silent", RF_MEMBER_FAILED);
+    node_kill(&a);
+}
+
+/* ---- what a registry's peer streams need ---- */
+
+static struct rf_gossip_config *peer_config(const char *name)
+{
+    static const struct rf_gossip_tag tags[] = {{"group", RF_REGISTRY_GROUP}, {RF_PEER_TAG, "1"}};
+    struct rf_gossip_config *config = node_config(name);
+    config->tags = tags;
+    config->tags_count = 2;
+    return config;
+}
+
+static void take_stream(void *context, int fd)
+{
+    atomic_store((atomic_int *)context, fd);
+}
+
+SCENARIO(a_peer_stream_is_handed_over_unread)
+{
+    static atomic_int taken = -1;
+    struct rf_gossip_config *config = peer_config("a");
+    config->on_peer_stream = take_stream;
+    config->on_peer_stream_context = &taken;
+    struct node a = node_start(config);
+    struct sockaddr_storage sockaddr;
+    const socklen_t size = rf_address_to_sockaddr(rf_gossip_bound(a.gossip), &sockaddr);
+    const int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    assert_int_equal(connect(fd, (struct sockaddr *)&sockaddr, size), 0);
+    const uint8_t sent[] = {RF_GOSSIP_PEER_STREAM_BYTE, 1};
+    assert_int_equal(write(fd, sent, sizeof(sent)), sizeof(sent));
+    assert_soon(atomic_load(&taken) >= 0);
+    struct node b = node_start_at("b", a.address);
+    assert_soon(node_sees(&b, "a", RF_MEMBER_ALIVE));
+    node_kill(&a);
+    uint8_t received[4];
+    assert_int_equal(read(taken, received, sizeof(received)), sizeof(sent));
+    assert_memory_equal(received, sent, sizeof(sent));
+    close(taken);
+    close(fd);
+    node_kill(&b);
+}
+
+/* Reads the pending events, and keeps the last one's values in `last`. None may be too low. */
+static bool has_seed_count(const struct node *node, uint32_t count, struct rf_gossip_event *last)
+{
+    struct rf_gossip_event *event;
+    while ((event = rf_gossip_event_next(node->gossip)) != NULL) {
+        *last = *event;
+        rf_gossip_event_free(event);
+        assert_true(last->seed_registries_count >= count);
+    }
+    return last->seed_registries_count == count;
+}
+
+SCENARIO(seeds_count_each_other_registry_once)
+{
+    struct rf_gossip_config *config = peer_config("b");
+    config->bind = "0.0.0.0:0";
+    config->advertise = fixture_host();
+    struct node b = node_start(config);
+    struct node service = node_start_at("service", NULL);
+    char seeds_of_b[2][64]; /* it advertises only the first */
+    snprintf(seeds_of_b[0], 64, "%s:%u", fixture_host(), rf_gossip_bound(b.gossip)->port);
+    snprintf(seeds_of_b[1], 64, "127.0.0.1:%u", rf_gossip_bound(b.gossip)->port);
+    const char *const seeds[] = {seeds_of_b[0], seeds_of_b[1], service.address, "127.0.0.1:1"};
+    config = peer_config("a");
+    config->has_consumer = true;
+    config->seeds = seeds;
+    config->seeds_count = 4;
+    struct node a = node_start(config);
+    struct rf_gossip_event last = {0};
+    assert_soon(has_seed_count(&a, 2, &last) && last.has_exchanged);
+    node_kill(&b);
+    node_kill(&service);
+    assert_eventually(node_sees(&a, "b", RF_MEMBER_FAILED));
+    assert_true(has_seed_count(&a, 2, &last));
+    node_kill(&a);
+}
+
+SCENARIO(a_registry_that_was_heard_elsewhere_is_joined)
+{
+    static const char *const seeds[] = {"127.0.0.1:1"};
+    struct node b = node_start(peer_config("b"));
+    struct rf_gossip_config *config = peer_config("a");
+    config->has_consumer = true;
+    config->seeds = seeds;
+    config->seeds_count = 1;
+    struct node a = node_start(config);
+    rf_gossip_reconnect(a.gossip, rf_gossip_bound(b.gossip));
+    assert_int_equal(wait_for_isolation(&a, RF_GOSSIP_EVENT_JOINED), 0);
+    assert_true(node_sees(&a, "b", RF_MEMBER_ALIVE));
+    node_kill(&a);
+    node_kill(&b);
+}
+
+SCENARIO(a_key_change_is_visible_to_other_threads_when_it_is_acknowledged)
+{
+    static const uint8_t bytes[16] = {1};
+    static const struct rf_gossip_key key = {bytes, sizeof(bytes)};
+    struct rf_gossip_config *config = node_config("a");
+    config->keys = &key;
+    config->keys_count = 1;
+    struct node a = node_start(config);
+    uint64_t generation = 0;
+    struct rf_keyring *keyring = NULL;
+    assert_int_equal(rf_gossip_keyring_update(a.gossip, &generation, &keyring), 0);
+    assert_int_equal(rf_keyring_count(keyring), 1);
+    const struct rf_gossip_keys_request request = {.op = RF_GOSSIP_KEYS_INSTALL,
+                                                   .key = "MDEyMzQ1Njc4OWFiY2RlZg=="};
+    struct rf_gossip_keys_report *report;
+    assert_int_equal(rf_gossip_keys_query(a.gossip, &request, &report, NULL), 0);
+    rf_gossip_keys_report_free(report);
+    assert_int_equal(rf_gossip_keyring_update(a.gossip, &generation, &keyring), 0);
+    assert_int_equal(rf_keyring_count(keyring), 2);
+    rf_keyring_free(keyring);
     node_kill(&a);
 }
 
@@ -1134,6 +1259,10 @@ int main(int argc, char **argv)
         scenario_test(a_consumer_that_falls_behind_still_hears_that_the_name_is_lost),
         scenario_test(a_node_that_leaves_during_its_look_stays_unseen),
         scenario_test(a_registry_that_nobody_answers_tells_that_it_is_isolated),
+        scenario_test(a_peer_stream_is_handed_over_unread),
+        scenario_test(seeds_count_each_other_registry_once),
+        scenario_test(a_registry_that_was_heard_elsewhere_is_joined),
+        scenario_test(a_key_change_is_visible_to_other_threads_when_it_is_acknowledged),
         scenario_test(news_never_go_back_in_time_under_overload),
         scenario_test(many_threads_may_call_at_once),
     };

@@ -440,10 +440,10 @@ static int set_addr(struct rf_registry_config *config, struct rf_error *err)
     return 0;
 }
 
-/* Whether binding `host` also binds `other`. [::] covers both IPv4 and IPv6. */
+/* Whether binding `host` also binds `other`. An empty host and [::] cover both IPv4 and IPv6. */
 static bool covers(const char *host, const char *other)
 {
-    return strcmp(host, other) == 0 ||
+    return strcmp(host, other) == 0 || host[0] == '\0' ||
            (rf_host_is_any(host) && (strchr(host, ':') != NULL || strchr(other, ':') == NULL));
 }
 

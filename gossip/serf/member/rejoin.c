@@ -138,10 +138,11 @@ size_t rf_serf_rejoin_count(const struct rf_serf *serf)
 }
 
 size_t rf_serf_rejoin_pick(struct rf_serf *serf, struct rf_address *ret_addresses,
-                           size_t addresses_max, bool *ret_is_last)
+                           struct rf_slice *ret_names, size_t addresses_max, bool *ret_is_last)
 {
     size_t count = 0;
     while (count < addresses_max && serf->previous_next < serf->previous.count) {
+        ret_names[count] = serf->previous.list[serf->previous_next]->link.name;
         ret_addresses[count++] = serf->previous.list[serf->previous_next++]->address;
     }
     *ret_is_last = serf->previous_next >= serf->previous.count;
@@ -154,21 +155,25 @@ size_t rf_serf_rejoin_pick(struct rf_serf *serf, struct rf_address *ret_addresse
         const struct rf_member_entry *member =
             serf->members_list[(start + i) % serf->members.table.count];
         if (member->status == RF_SERF_FAILED) {
+            ret_names[count] = member->link.name;
             ret_addresses[count++] = member->address;
         }
     }
     return count;
 }
 
-static const struct rf_address *absent_address(const struct rf_serf *serf, size_t index)
+static const struct rf_address *absent_address(const struct rf_serf *serf, size_t index,
+                                               struct rf_slice *ret_name)
 {
     if (index < serf->previous.count) {
+        *ret_name = serf->previous.list[index]->link.name;
         return &serf->previous.list[index]->address;
     }
     index -= serf->previous.count;
     for (size_t i = 0; i < serf->members.table.count; i++) {
         const struct rf_member_entry *member = serf->members_list[i];
         if (member->status == RF_SERF_FAILED && index-- == 0) {
+            *ret_name = member->link.name;
             return &member->address;
         }
     }
@@ -187,8 +192,9 @@ void rf_serf_reconnect(struct rf_serf *serf)
         return;
     }
     size_t index = rf_random_below(rf_swim_random(serf->swim), absent_count);
-    if (rf_swim_push_pull(serf->swim, serf->now_ns, absent_address(serf, index),
-                          RF_EXCHANGE_RECONNECT, 0) != 0) {
+    struct rf_slice name = {0};
+    const struct rf_address *address = absent_address(serf, index, &name);
+    if (rf_swim_push_pull(serf->swim, serf->now_ns, address, name, RF_EXCHANGE_RECONNECT, 0) != 0) {
         serf->stats.reconnects++;
     }
 }

@@ -279,7 +279,8 @@ static void put_exchange(struct rf_serf *serf, const struct rf_swim_event *due,
                                      .bytes_size = message.size,
                                      .exchange_id = due->exchange_id,
                                      .deadline_ns = due->deadline_ns,
-                                     .expect = RF_EXPECT_PUSH_PULL};
+                                     .expect =
+                                         due->name.size > 0 ? RF_EXPECT_ACK : RF_EXPECT_PUSH_PULL};
     (void)rf_output_put(&serf->out, &output); /* if lost, the exchange times out */
 }
 
@@ -294,8 +295,23 @@ static void open_preview(struct rf_serf *serf, const struct rf_swim_event *due)
     put_exchange(serf, due, rf_packer_slice(&packer));
 }
 
+/* Sends a ping, which only the expected node acknowledges. */
+static void open_name_check(struct rf_serf *serf, const struct rf_swim_event *due)
+{
+    uint8_t bytes[RF_GOSSIP_NAME_SIZE_MAX + 64];
+    struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
+    const struct rf_message ping = {.type = RF_MESSAGE_PING, .ping = {.node = due->name}};
+    int size = rf_message_encode(&ping, &packer);
+    RF_ASSERT(size > 0);
+    put_exchange(serf, due, rf_packer_slice(&packer));
+}
+
 void rf_serf_open_push_pull(struct rf_serf *serf, const struct rf_swim_event *due)
 {
+    if (due->name.size > 0) {
+        open_name_check(serf, due);
+        return;
+    }
     if (serf->is_hidden) {
         open_preview(serf, due);
         return;

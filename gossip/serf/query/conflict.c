@@ -230,6 +230,7 @@ void rf_serf_on_conflict(struct rf_serf *serf, struct rf_slice name, const struc
     if (!is_ours || serf->leave_step != RF_LEAVE_NOT) {
         return;
     }
+    serf->name_holder = *other;
     if (serf->config.waits_for_name && rf_swim_named_ns(serf->swim) == 0) {
         rf_serf_wait_for_name(serf); /* no member knows us yet, so there is nothing to vote about */
     } else if (!is_deciding(serf) && !serf->is_waiting) {

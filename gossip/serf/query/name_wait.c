@@ -74,7 +74,18 @@ void rf_serf_waiting_tick(struct rf_serf *serf)
         return;
     }
     notify(serf);
+    if (serf->is_waiting) {
+        rf_swim_ask_for_name(serf->swim, &serf->name_holder);
+    }
     serf->announce_at_ns = serf->now_ns + serf->config.swim.probe_interval_ns;
+}
+
+bool rf_serf_should_hand_over(const struct rf_serf *serf)
+{
+    const struct rf_node *self = rf_swim_self(serf->swim);
+    return rf_swim_has_successor(serf->swim) && !serf->is_waiting &&
+           rf_slice_equal_text(rf_tags_value(rf_slice(self->meta, self->meta_size), "replicas"),
+                               "0");
 }
 
 bool rf_serf_is_waiting(const struct rf_serf *serf)

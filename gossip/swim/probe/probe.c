@@ -16,6 +16,7 @@ enum {
     SWEEP_INTERVALS = 10,  /* probe intervals in which all nodes are probed after a mass failure */
     MASS_FAILURE_MIN = 8,  /* failed extra probes per interval that indicate a mass failure, */
     MASS_FAILURE_PART = 3, /* if they are at least 1/n of all extra probes */
+    WITHOUT_UDP_MAX = 8, /* push/pulls, and probes of suspects, per interval while UDP is blocked */
     TCP_RETRY_PART = 50, /* a TCP ping without a free stream is retried after 1/n of an interval */
 };
 
@@ -164,18 +165,21 @@ static void count_failure(struct rf_swim *swim, const struct rf_swim_probe *prob
 
 /* ---- mass failures ---- */
 
+static bool is_being_probed(struct rf_swim *swim, const struct rf_node *node)
+{
+    for (size_t i = 0; i < rf_swim_probes_end(swim); i++) {
+        if (rf_swim_probe_at(swim, i)->is_active && rf_swim_probe_at(swim, i)->node == node) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Returns true if the node is neither being probed nor already suspected by us. */
 static bool is_worth_a_probe(struct rf_swim *swim, const struct rf_node *node)
 {
-    if (node == swim->self || !rf_node_is_live(node) || rf_swim_is_accuser(swim, node)) {
-        return false;
-    }
-    for (size_t i = 0; i < rf_swim_probes_end(swim); i++) {
-        if (rf_swim_probe_at(swim, i)->is_active && rf_swim_probe_at(swim, i)->node == node) {
-            return false;
-        }
-    }
-    return true;
+    return node != swim->self && rf_node_is_live(node) && !rf_swim_is_accuser(swim, node) &&
+           !is_being_probed(swim, node);
 }
 
 /* Returns the next candidate in the list, whose order differs on each node; NULL if none is
@@ -192,6 +196,23 @@ static struct rf_node *extra_target(struct rf_swim *swim)
     return NULL;
 }
 
+/* Returns false if no slot is free. */
+static bool start_extra_at(struct rf_swim *swim, uint64_t now_ns, struct rf_node *node)
+{
+    const uint64_t timeout_ns = swim->config.probe_timeout_ns;
+    struct rf_swim_probe *probe = rf_swim_probe_slot(swim);
+    if (probe == NULL) {
+        return false;
+    }
+    *probe = (struct rf_swim_probe){.is_extra = true,
+                                    .tcp_ping_ns = now_ns + timeout_ns / 2,
+                                    .timeout_ns = now_ns + timeout_ns,
+                                    .expiry_ns = now_ns + 5 * timeout_ns / 2};
+    swim->stats.probes++;
+    probe_start(swim, probe, node);
+    return true;
+}
+
 /*
  * Deviation from memberlist, which probes one node per interval and takes minutes to detect
  * hundreds of simultaneous failures. Each failed probe starts two extra probes, so their number
@@ -201,22 +222,14 @@ static struct rf_node *extra_target(struct rf_swim *swim)
  */
 static void start_extra(struct rf_swim *swim, uint64_t now_ns, size_t count)
 {
-    const struct rf_swim_config *config = &swim->config;
     if (swim->nodes.count <= MASS_FAILURE_MIN) {
         return; /* regular probes cover all nodes within seconds */
     }
     for (size_t i = 0; i < count; i++) {
         struct rf_node *node = extra_target(swim);
-        struct rf_swim_probe *probe = node == NULL ? NULL : rf_swim_probe_slot(swim);
-        if (probe == NULL) {
+        if (node == NULL || !start_extra_at(swim, now_ns, node)) {
             break;
         }
-        *probe = (struct rf_swim_probe){.is_extra = true,
-                                        .tcp_ping_ns = now_ns + config->probe_timeout_ns / 2,
-                                        .timeout_ns = now_ns + config->probe_timeout_ns,
-                                        .expiry_ns = now_ns + 5 * config->probe_timeout_ns / 2};
-        swim->stats.probes++;
-        probe_start(swim, probe, node);
     }
 }
 
@@ -239,6 +252,34 @@ static void sweep_after_mass_failure(struct rf_swim *swim, uint64_t now_ns)
     }
 }
 
+/*
+ * Not in memberlist. If only TCP works there is no gossip, and registries would disagree until
+ * their periodic push/pulls meet. So a registry sends each change to the others by push/pull. A
+ * death arrives there as a suspicion, so suspects are probed at once.
+ */
+static void replace_gossip(struct rf_swim *swim, uint64_t now_ns)
+{
+    if (!rf_node_is_registry(swim->self) || !rf_swim_all_peers_silent(swim, now_ns)) {
+        return;
+    }
+    size_t left = swim->has_news ? WITHOUT_UDP_MAX : 0;
+    swim->has_news = false;
+    for (size_t i = 0;
+         i < swim->nodes.count && left > 0 && rf_swim_exchanges_count(swim) < TCP_PINGS_MAX; i++) {
+        const struct rf_node *node = swim->nodes.list[i];
+        if (rf_node_is_alive_other(node, swim->self) && rf_node_is_registry(node)) {
+            (void)rf_swim_push_pull(swim, now_ns, rf_node_destination(node), node->link.name,
+                                    RF_EXCHANGE_PERIODIC, 0);
+            left--;
+        }
+    }
+    for (size_t i = 0; i < swim->suspects.count && i < WITHOUT_UDP_MAX; i++) {
+        if (!is_being_probed(swim, swim->suspects.list[i])) {
+            (void)start_extra_at(swim, now_ns, swim->suspects.list[i]);
+        }
+    }
+}
+
 /* The probe expired without an ack over UDP. */
 static void probe_expire(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_probe *expired)
 {
@@ -248,6 +289,13 @@ static void probe_expire(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_p
         swim->stats.probes_tcp++;
         rf_swim_notice(swim, RF_NOTICE_UDP_BROKEN, probe.node, NULL);
         probe_succeed(swim, expired);
+        if (probe.node->state == RF_NODE_SUSPECT) { /* it can refute only in a push/pull */
+            (void)rf_swim_push_pull(swim, now_ns, rf_node_destination(probe.node),
+                                    probe.node->link.name, RF_EXCHANGE_PERIODIC, 0);
+        }
+        if (expired == &swim->probe) {
+            replace_gossip(swim, now_ns);
+        }
         return;
     }
     count_failure(swim, &probe);

@@ -75,7 +75,12 @@ void rf_swim_on_ping(struct rf_swim *swim, uint64_t now_ns, const struct rf_addr
                      const struct rf_ping *ping)
 {
     if (!rf_swim_answers_to(swim, ping->node)) {
-        return; /* meant for a previous owner of this address */
+        swim->is_misdirected = swim->has_packet; /* meant for a previous owner of this address */
+        return;
+    }
+    if (ping->successor_meta.size > 0) {
+        rf_swim_on_successor(swim, now_ns, ping);
+        return;
     }
     struct rf_message ack = {.type = RF_MESSAGE_ACK, .ack = {.seq_no = ping->seq_no}};
     rf_swim_answer(swim, from, &ping->source, &ack);

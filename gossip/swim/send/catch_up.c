@@ -70,7 +70,7 @@ void rf_swim_catch_up_tick(struct rf_swim *swim, uint64_t now_ns)
     swim->catch_up_rechecks -= swim->catch_up_rechecks > 0;
     struct rf_node *partner = swim->is_leaving ? NULL : catch_up_partner(swim);
     if (partner != NULL && rf_swim_push_pull(swim, now_ns, rf_node_destination(partner),
-                                             RF_EXCHANGE_PERIODIC, 0) != 0) {
+                                             partner->link.name, RF_EXCHANGE_PERIODIC, 0) != 0) {
         swim->stats.push_pulls_early++; /* if all streams are busy, skip this step */
     }
     RF_ASSERT(swim->catch_up_step < CATCH_UP_STEPS);

@@ -80,18 +80,20 @@ uint64_t rf_swim_exchange_expired(const struct rf_swim *swim, uint64_t now_ns)
 }
 
 uint64_t rf_swim_push_pull(struct rf_swim *swim, uint64_t now_ns, const struct rf_address *address,
-                           enum rf_exchange_purpose purpose, uint64_t join_id)
+                           struct rf_slice name, enum rf_exchange_purpose purpose, uint64_t join_id)
 {
     RF_ASSERT(purpose != RF_EXCHANGE_PING);
     RF_ASSERT(join_id == 0 || purpose == RF_EXCHANGE_JOIN);
     struct rf_swim_exchange exchange = {.purpose = purpose,
                                         .join_id = join_id,
+                                        .is_name_check = name.size > 0,
                                         .address = *address,
                                         .deadline_ns = now_ns + swim->config.tcp_timeout_ns};
     uint64_t exchange_id = rf_swim_exchange_open(swim, &exchange);
     if (exchange_id != 0) {
         const struct rf_swim_event event = {.type = RF_SWIM_EVENT_PUSH_PULL,
                                             .address = *address,
+                                            .name = name,
                                             .exchange_id = exchange_id,
                                             .deadline_ns = exchange.deadline_ns,
                                             .is_join = purpose != RF_EXCHANGE_PERIODIC};

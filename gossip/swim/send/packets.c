@@ -243,6 +243,17 @@ static void prefer_recent(struct rf_swim *swim, uint64_t now_ns, struct rf_node 
     }
 }
 
+/* Deviation from memberlist, which gossips everything to a dead node. Its address may belong to a
+ * node of another cluster by now, so it is sent only what it needs in order to refute. */
+static void send_dead(struct rf_swim *swim, const struct rf_node *node)
+{
+    const struct rf_message message = {.type = RF_MESSAGE_DEAD,
+                                       .dead = {.incarnation = node->incarnation,
+                                                .node = node->link.name,
+                                                .from = swim->self->link.name}};
+    rf_swim_send_together(swim, node, &message, 1);
+}
+
 static bool has_something_to_do(const struct rf_swim *swim)
 {
     return swim->needs_own_broadcast || swim->move.rounds_left > 0 || has_broadcasts(swim);
@@ -267,6 +278,10 @@ void rf_swim_gossip_tick(struct rf_swim *swim, uint64_t now_ns)
         prefer_recent(swim, now_ns, targets, targets_count);
     }
     for (size_t i = 0; i < targets_count && has_broadcasts(swim); i++) {
+        if (targets[i]->state == RF_NODE_DEAD) {
+            send_dead(swim, targets[i]);
+            continue;
+        }
         struct builder builder;
         builder_init(&builder);
         builder_fill(swim, &builder, budget_after(swim, 0));

@@ -72,7 +72,7 @@ void rf_swim_reverse_sync(struct rf_swim *swim, uint64_t now_ns, const struct rf
 {
     if (swim->reverse_syncs_left == 0 || now_ns < swim->reverse_sync_at_ns || swim->is_leaving ||
         rf_swim_is_member_address(swim, from) ||
-        rf_swim_push_pull(swim, now_ns, from, RF_EXCHANGE_RECONNECT, 0) == 0) {
+        rf_swim_push_pull(swim, now_ns, from, rf_slice(NULL, 0), RF_EXCHANGE_RECONNECT, 0) == 0) {
         return;
     }
     swim->reverse_syncs_left--;

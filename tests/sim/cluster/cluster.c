@@ -307,12 +307,13 @@ size_t rf_sim_rejoin(struct rf_sim *sim, size_t index, size_t count_max)
     struct rf_sim_node *node = &sim->nodes[index];
     struct rf_address addresses[RF_SERF_JOIN_ADDRESSES_MAX];
     RF_ASSERT(count_max <= RF_SERF_JOIN_ADDRESSES_MAX);
+    struct rf_slice names[RF_SERF_JOIN_ADDRESSES_MAX];
     bool is_last;
-    size_t count = rf_serf_rejoin_pick(node->serf, addresses, count_max, &is_last);
+    size_t count = rf_serf_rejoin_pick(node->serf, addresses, names, count_max, &is_last);
     if (count > 0) {
         uint64_t join_id;
-        int code =
-            rf_serf_join(node->serf, rf_sim_local_ns(sim, node), addresses, count, &join_id, NULL);
+        int code = rf_serf_rejoin(node->serf, rf_sim_local_ns(sim, node), addresses, names, count,
+                                  &join_id, NULL);
         RF_ASSERT(code == 0);
         settle(sim, (uint32_t)index);
     }

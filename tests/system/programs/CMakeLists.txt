@@ -3,6 +3,9 @@
 add_executable(without_uring without_uring.c)
 set_target_properties(without_uring PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
 
+add_executable(without_ipv6 without_ipv6.c)
+set_target_properties(without_ipv6 PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
+
 add_executable(stuck_disk stuck_disk.c)
 set_target_properties(stuck_disk PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
 

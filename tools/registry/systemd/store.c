@@ -55,7 +55,7 @@ static bool resolve(const char *addr, uint16_t port_default, struct rf_address *
 {
     struct rf_host_port host_port;
     return addr != NULL && rf_host_port_parse_bind(addr, port_default, &host_port, NULL) == 0 &&
-           rf_host_port_resolve(&host_port, ret_address, 1, NULL) >= 0;
+           rf_host_port_resolve_bind(&host_port, ret_address, NULL) == 0;
 }
 
 static void take_out(const struct rf_notify *notify, const char *name, unsigned index)

@@ -118,7 +118,7 @@ static void structs_are_taken_in_every_form(void **state)
     assert_int_equal(decode_ping(BYTES("\x91\x07"), &ping), 0);
     assert_int_equal(ping.seq_no, 7);
     assert_int_equal(
-        decode_ping(BYTES("\x97\x07\xa1n\xa4\x7f\0\0\x01\xcd\x1f\x0a\xa1s\xc0\x90"), &ping), 0);
+        decode_ping(BYTES("\x98\x07\xa1n\xa4\x7f\0\0\x01\xcd\x1f\x0a\xa1s\xc0\xc0\x90"), &ping), 0);
     assert_int_equal(ping.source.port, 7946);
     assert_int_equal(ping.source.ip_size, 4);
     /* With map16, nil fields, and the last of two equal keys. */

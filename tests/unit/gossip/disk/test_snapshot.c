@@ -351,13 +351,14 @@ static void members_alive_and_failed_are_saved_and_become_contacts(void **state)
     assert_int_equal(rf_serf_members_count(serf), 1); /* they are no members yet */
     struct rf_address picks[4];
     bool is_last = false;
-    assert_int_equal(rf_serf_rejoin_pick(serf, picks, 1, &is_last), 1);
+    struct rf_slice names[4];
+    assert_int_equal(rf_serf_rejoin_pick(serf, picks, names, 1, &is_last), 1);
     assert_int_equal(picks[0].ip[3], 'a'); /* the alive first */
     assert_false(is_last);
-    assert_int_equal(rf_serf_rejoin_pick(serf, picks, 4, &is_last), 1);
+    assert_int_equal(rf_serf_rejoin_pick(serf, picks, names, 4, &is_last), 1);
     assert_int_equal(picks[0].ip[3], 'f');
     assert_true(is_last);
-    assert_int_equal(rf_serf_rejoin_pick(serf, picks, 4, &is_last), 2); /* and round again */
+    assert_int_equal(rf_serf_rejoin_pick(serf, picks, names, 4, &is_last), 2); /* and round again */
 
     rf_snapshot_fini(&saved);
     save(serf); /* and survive another restart without having been met */

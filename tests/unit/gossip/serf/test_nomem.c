@@ -273,6 +273,8 @@ static void a_name_is_not_lost_by_a_vote_that_there_was_no_memory_to_call(void *
         pass(serf, serf->now_ns + 10 * S);
         assert_true(has_asked_for_name || has_failed);
         has_asked_for_name = false;
+        hear_alive_of(serf, "a", 2,
+                      ""); /* it has failed meanwhile, and only live nodes are asked */
         hear_alive_of(serf, "me", 1, "");
         take_outputs(serf);
         pass(serf, serf->now_ns + 10 * S);

@@ -225,7 +225,7 @@ static void a_name_is_looked_at_once_in_an_interval_and_few_at_a_time(void **sta
     hear_alive("a", CLAIMANT, 1);
     assert_int_not_equal(stream_to_old_address, 0);
     for (int i = 0; i < RF_SWIM_CLAIMS_MAX; i++) {
-        const char name[] = {(char)('b' + i), '\0'};
+        const char name[] = {(char)('b' + i % 16), (char)('a' + i / 16), '\0'};
         hear_alive(name, name[0], 1);
         struct rf_message message = {
             .type = RF_MESSAGE_ALIVE,
@@ -239,7 +239,11 @@ static void a_name_is_looked_at_once_in_an_interval_and_few_at_a_time(void **sta
         rf_records_clear(&swim->events);
     }
     assert_int_equal(swim->stats.name_checks_dropped, 1);
-    assert_int_equal(swim->exchanges_count, 2 * RF_SWIM_CLAIMS_MAX);
+    assert_int_equal(swim->exchanges_count, RF_SWIM_CLAIM_STREAMS_MAX);
+    const uint64_t checks = swim->stats.name_checks;
+    rf_swim_claims_acked(swim, swim->seq_no); /* the next in the queue takes its streams */
+    assert_int_equal(swim->stats.name_checks, checks + 1);
+    rf_records_clear(&out);
     wait_ms(1500);
     assert_int_equal(swim->exchanges_count, 0);
 }

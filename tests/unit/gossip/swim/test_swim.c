@@ -389,7 +389,9 @@ static void push_pulls_get_rarer_as_the_cluster_grows(void **state)
         swim->push_pull_at_ns = now_ns;
         rf_swim_sync_tick(swim, now_ns);
         assert_int_equal(swim->push_pull_at_ns - now_ns, cases[i].scale * 30000 * MS);
-        assert_string_equal(outputs(), "pushPull:");
+        const char *opened = outputs(); /* one push/pull, which names its partner */
+        assert_memory_equal(opened, "pushPull:n", 10);
+        assert_null(strchr(opened, ' '));
     }
 }
 
