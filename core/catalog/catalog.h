@@ -260,6 +260,7 @@ RF_NODISCARD int rf_member_table_commit(struct rf_member_table *table,
 struct rf_large_group;
 
 void rf_member_table_set_large(struct rf_member_table *table, uint64_t points_count);
+bool rf_member_table_has_deferred(const struct rf_member_table *table); /* by the last commit */
 struct rf_large_group *rf_large_group_take(struct rf_member_table *table);
 void rf_large_group_build(struct rf_large_group *large);
 RF_NODISCARD int rf_large_group_end(struct rf_member_table *table, struct rf_large_group *large,

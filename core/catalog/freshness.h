@@ -64,6 +64,19 @@ static inline struct rf_freshness rf_freshness_of(enum rf_cluster_state state)
                                  .is_unavailable = state == RF_CLUSTER_UNAVAILABLE};
 }
 
+/* The freshness that gives each group the worse of its two states. */
+static inline struct rf_freshness rf_freshness_worst(struct rf_freshness a, struct rf_freshness b)
+{
+    const uint8_t a_s = a.alone_s > a.current_s ? a.alone_s : a.current_s;
+    const uint8_t b_s = b.alone_s > b.current_s ? b.alone_s : b.current_s;
+    const uint8_t alone_s = a_s < b_s ? a_s : b_s;
+    const uint8_t current_s = a.current_s < b.current_s ? a.current_s : b.current_s;
+    return (struct rf_freshness){.current_s = current_s,
+                                 .alone_s = alone_s > current_s ? alone_s : 0,
+                                 .is_unavailable = a.is_unavailable || b.is_unavailable,
+                                 .may_lack_groups = a.may_lack_groups || b.may_lack_groups};
+}
+
 static inline bool rf_freshness_is_equal(struct rf_freshness a, struct rf_freshness b)
 {
     return a.current_s == b.current_s && a.alone_s == b.alone_s &&

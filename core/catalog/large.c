@@ -122,6 +122,11 @@ static void mark_taken(const struct rf_member_table_group *copy, bool is_taken)
     }
 }
 
+bool rf_member_table_has_deferred(const struct rf_member_table *table)
+{
+    return table->has_deferred;
+}
+
 struct rf_large_group *rf_large_group_take(struct rf_member_table *table)
 {
     struct rf_member_table_group *group = table->has_deferred ? find_next(table) : NULL;

@@ -43,6 +43,13 @@
       "Member announcements ignored because of invalid tags or a catalog limit.")                  \
     X(COUNTER, regfast_members_capped_total, "",                                                   \
       "Member announcements whose weight was lowered to the maximum.")                             \
+    X(GAUGE, regfast_registries, "count",                                                          \
+      "The cluster size, the registries that are heard, and those with a direct peer stream. "     \
+      "Each includes this registry.")                                                              \
+    X(GAUGE, regfast_leases_held, "", "Leases that were last renewed at this registry.")           \
+    X(COUNTER, regfast_peer_streams_total, "event",                                                \
+      "Streams to other registries that were opened, lost, or rejected because of a key, a label " \
+      "or invalid data.")                                                                          \
     X(COUNTER, regfast_requests_total, "protocol,method,code",                                     \
       "Completed requests, by protocol, method and result code. A stream counts once.")            \
     X(HISTOGRAM, regfast_request_duration_seconds, "",                                             \

@@ -23,8 +23,8 @@
 struct rf_gossip_isolation {
     /* Run an isolation check before declaring a node failed, and declare none while isolated. */
     bool holds_failures;
-    /* Check once per probe interval, also without suspects. Nodes with RF_PEER_TAG are not asked: a
-     * quarter of the other sampled nodes must respond, if there are any. */
+    /* Check once per probe interval, also without suspects. Nodes with RF_PEER_TAG are not asked:
+     * one of the other sampled nodes must respond, if there are any. */
     bool is_monitoring;
 };
 

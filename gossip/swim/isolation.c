@@ -13,6 +13,7 @@
  *
  * A registry that hears no majority of registries monitors: it checks once per probe interval, and
  * asks only nodes without RF_PEER_TAG, since the registries that it hears may share its partition.
+ * One response is then enough: the registry serves the members that it hears.
  *
  * The pings name no node: any response from the address proves reachability.
  */
@@ -51,8 +52,7 @@ static void add_target(struct rf_swim *swim, const struct rf_node *node)
     RF_ASSERT(isolation->targets_count < RF_SWIM_ISOLATION_TARGETS_MAX);
     RF_ASSERT(node != swim->self);
     isolation->targets[isolation->targets_count++] = (struct rf_swim_isolation_target){
-        .address = *rf_node_destination(node),
-        .is_registry = !isolation->mode.is_monitoring && rf_node_is_registry(node)};
+        .address = *rf_node_destination(node), .is_registry = rf_node_is_registry(node)};
     rf_swim_ping_direct(swim, rf_node_destination(node), rf_slice(NULL, 0), ++swim->seq_no);
     RF_ASSERT(swim->seq_no - isolation->first_seq_no == isolation->targets_count - 1);
 }
@@ -134,7 +134,7 @@ static bool is_answered(const struct rf_swim_isolation *isolation)
     size_t answers_count = 0;
     for (size_t i = 0; i < isolation->targets_count; i++) {
         const struct rf_swim_isolation_target *target = &isolation->targets[i];
-        if (target->has_answered && target->is_registry) {
+        if (target->has_answered && (target->is_registry || isolation->mode.is_monitoring)) {
             return true;
         }
         answers_count += target->has_answered;

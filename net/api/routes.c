@@ -62,6 +62,8 @@ static const struct rf_route routes[] = {
 
     {"/v1/admin/force-leave", RF_ALLOW_POST, RF_METHOD_FORCE_LEAVE, rf_admin_force_leave,
      RF_ROUTE_ADMIN},
+    {"/v1/admin/cluster-size", RF_ALLOW_POST, RF_METHOD_CLUSTER_SIZE, rf_admin_cluster_size,
+     RF_ROUTE_ADMIN},
     {"/v1/admin/keyring/{operation}", RF_ALLOW_POST, RF_METHOD_KEYRING, rf_admin_keyring,
      RF_ROUTE_ADMIN},
 };

@@ -41,6 +41,7 @@
     X(REGISTER, "register")                                                        \
     X(DEREGISTER, "deregister")                                                    \
     X(FORCE_LEAVE, "force_leave")                                                  \
+    X(CLUSTER_SIZE, "cluster_size")                                                \
     X(KEYRING, "keyring")                                                          \
     X(INFO, "info")                                                                \
     X(PING, "ping")                                                                \

@@ -2,7 +2,6 @@
 #include "net/service/status.h"
 
 #include <stdalign.h>
-#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -11,7 +10,6 @@
 struct rf_status_snapshot {
     struct rf_publisher history;
     struct rf_publisher survey;
-    atomic_bool has_demand;
 };
 
 struct blob {
@@ -72,7 +70,6 @@ struct rf_status_snapshot *rf_status_snapshot_new(void)
     }
     rf_publisher_init(&status->history, &history->published);
     rf_publisher_init(&status->survey, &survey->published);
-    atomic_init(&status->has_demand, false);
     return status;
 }
 
@@ -113,11 +110,5 @@ int rf_status_snapshot_read_survey(struct rf_status_snapshot *status, struct rf_
         *ret_survey = (struct rf_survey){0};
         return 0;
     }
-    atomic_store(&status->has_demand, true);
     return read_blob(&status->survey, ret_survey, sizeof(*ret_survey));
-}
-
-bool rf_status_snapshot_take_demand(struct rf_status_snapshot *status)
-{
-    return atomic_exchange(&status->has_demand, false);
 }

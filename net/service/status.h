@@ -49,7 +49,4 @@ RF_NODISCARD int rf_status_snapshot_read_history(struct rf_status_snapshot *stat
 RF_NODISCARD int rf_status_snapshot_read_survey(struct rf_status_snapshot *status,
                                                 struct rf_survey *ret_survey);
 
-/* Whether the survey was read since the last call. Surveys run only on demand. */
-bool rf_status_snapshot_take_demand(struct rf_status_snapshot *status);
-
 #endif

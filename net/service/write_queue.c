@@ -18,7 +18,8 @@ struct rf_write_inbox {
 
 const char *rf_admin_op_name(enum rf_admin_op op)
 {
-    static const char *const names[] = {"force-leave", "list", "install", "use", "remove"};
+    static const char *const names[] = {"force-leave", "cluster-size", "list",
+                                        "install",     "use",          "remove"};
     return names[op];
 }
 

@@ -23,13 +23,14 @@ enum {
 
 enum rf_admin_op {
     RF_ADMIN_FORCE_LEAVE,
+    RF_ADMIN_CLUSTER_SIZE,
     RF_ADMIN_KEYRING_LIST,
     RF_ADMIN_KEYRING_INSTALL,
     RF_ADMIN_KEYRING_USE,
     RF_ADMIN_KEYRING_REMOVE,
 };
 
-/* "force-leave", "list", "install", "use", "remove". */
+/* "force-leave", "cluster-size", "list", "install", "use", "remove". */
 const char *rf_admin_op_name(enum rf_admin_op op);
 
 struct rf_admin_request {
@@ -37,6 +38,7 @@ struct rf_admin_request {
     char argument[RF_NAME_SIZE_MAX + 1]; /* a member's name, or a key in base64; empty: none */
     bool prune;                          /* force-leave */
     long long relay_factor;              /* keyring; the consumer checks its range */
+    uint32_t size;                       /* cluster-size; 0 only reads it */
     uint32_t uid, pid;                   /* of the client, for the log */
 };
 

@@ -245,6 +245,20 @@ static const struct cli_command commands[] = {
         .scope = CLI_SCOPE_ADMIN | CLI_SCOPE_FORCE_LEAVE,
     },
     {
+        .name = "cluster-size",
+        .arguments = "[N]",
+        .summary = "show or set the number of registries",
+        .help = "A registry is current while it hears more than half of this number. Set it\n"
+                "when registries have died and will not be replaced. Uses the admin socket.",
+        .example = "$ regfast cluster-size 1\n"
+                   "SIZE  HEARD  CONNECTED\n"
+                   "   1      1          1",
+        .run = rf_cli_cluster_size,
+        .arguments_max = 1,
+        .section = CLI_SECTION_OPERATE,
+        .scope = CLI_SCOPE_ADMIN,
+    },
+    {
         .name = "keyring",
         .arguments = "list | install KEY | use KEY | remove KEY",
         .summary = "list or rotate the gossip encryption keys",

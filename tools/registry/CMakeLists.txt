@@ -1,9 +1,20 @@
 # SPDX-License-Identifier: MIT
+set(generated ${CMAKE_CURRENT_BINARY_DIR}/generated)
+set(lease ${CMAKE_CURRENT_SOURCE_DIR}/source/lease)
+file(MAKE_DIRECTORY ${generated})
+add_custom_command(OUTPUT ${generated}/peer.pb-c.c ${generated}/peer.pb-c.h DEPENDS ${lease}/peer.proto
+    COMMAND ${PROTOC} -I${lease} --plugin=protoc-gen-c=${PROTOC_GEN_C} --c_out=${generated} peer.proto)
+add_library(rf_peer_generated STATIC ${generated}/peer.pb-c.c)
+target_include_directories(rf_peer_generated SYSTEM PUBLIC ${generated})
+target_link_libraries(rf_peer_generated PUBLIC PkgConfig::PROTOBUF_C)
+target_compile_options(rf_peer_generated PRIVATE -w)
+
 # Everything but main is a library, for the tests.
 file(GLOB_RECURSE sources CONFIGURE_DEPENDS *.c)
 list(REMOVE_ITEM sources ${CMAKE_CURRENT_SOURCE_DIR}/main.c)
 add_library(rf_registry STATIC ${sources})
-target_link_libraries(rf_registry PUBLIC rf_common rf_client rf_net rf_gossip rf_core PkgConfig::INIH PkgConfig::JANSSON Threads::Threads)
+target_link_libraries(rf_registry PUBLIC rf_common rf_client rf_net rf_gossip rf_core rf_peer_generated
+                      PkgConfig::INIH PkgConfig::JANSSON Threads::Threads)
 
 add_executable(registry main.c)
 target_link_libraries(registry PRIVATE rf_registry)

@@ -15,6 +15,7 @@
 #include "gossip/base/key.h"
 #include "net/server/dns/sockets.h"
 #include "tools/common/options.h"
+#include "tools/registry/source/lease/state/leases.h"
 
 enum {
     CLIENT_PORT = 9800,
@@ -92,8 +93,8 @@ static const struct rf_option table[] = {
      .text = &values.registries},
     {.name = "data-dir",
      .value_name = "DIR",
-     .help = "Directory for the member snapshot, used to rejoin the cluster after a restart, and "
-             "for the admin socket. Each registry needs its own. Created if its parent exists.",
+     .help = "Directory for the admin socket, and for the members and the cluster size, which "
+             "are used after a restart. Each registry needs its own. Created if its parent exists.",
      .type = RF_OPTION_TEXT,
      .scope = HELP_FIRST,
      .text = &values.data_dir},
@@ -236,6 +237,15 @@ static const struct rf_option table[] = {
      .type = RF_OPTION_FLAG,
      .scope = HELP_CLIENTS,
      .flag = &values.allow_leases},
+    {.name = "cluster-size",
+     .value_name = "N",
+     .help = "Number of registries from which a majority is counted. It applies to the entire "
+             "cluster at each start. 0: the saved size, or else the registries in -registries.",
+     .type = RF_OPTION_NUMBER,
+     .scope = HELP_OPERATION,
+     .max = RF_LEASES_SIZE_MAX,
+     .default_value = "0",
+     .number32 = &values.cluster_size},
     {.name = "http-hosts",
      .value_name = "NAME,...",
      .help = "Host names accepted in the Host header of writes. IP addresses, localhost and "

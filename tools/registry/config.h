@@ -45,6 +45,7 @@ struct rf_registry_config {
     struct rf_placement_spec spec; /* parsed from `placement` */
     enum rf_log_level log_level;
     bool allow_leases;
+    uint32_t cluster_size;  /* 0: not given */
     const char *http_hosts; /* comma-separated, or NULL */
 
     /* Raw values; the parsed forms are in `server` and `gossip`. */

@@ -23,11 +23,12 @@
 #include "tools/common/standard_fds.h"
 #include "tools/registry/admin/admin.h"
 #include "tools/registry/config.h"
-#include "tools/registry/digest_poller.h"
 #include "tools/registry/metrics.h"
 #include "tools/registry/process_metrics.h"
 #include "tools/registry/reconcile/thread.h"
 #include "tools/registry/source/gossip.h"
+#include "tools/registry/source/lease/frame.h"
+#include "tools/registry/source/lease/source.h"
 #include "tools/registry/systemd/store.h"
 #include "tools/registry/systemd/watchdog.h"
 
@@ -49,8 +50,7 @@ enum {
     /* Descriptors. */
     FDS_ALWAYS_OPEN = 32,
     FDS_OF_WORKER = 4,
-    FDS_KEPT =
-        256, /* up to 192 for gossip streams, 16 for the admin socket, 48 for the digest poller */
+    FDS_KEPT = 256, /* up to 192 for gossip streams, 16 for the admin socket, 48 for peers */
 };
 
 static_assert((int)RF_STORE_SOCKETS_MAX == (int)RF_WORKERS_MAX, "a socket for each worker");
@@ -75,7 +75,7 @@ struct registry {
     struct rf_dns_server *dns;
     struct rf_gossip *gossip;
     struct rf_gossip_source gossip_source;
-    struct rf_digest_poller digest_poller;
+    struct rf_lease_source *leases;
     struct rf_data_dir data_dir;               /* open only with -data-dir */
     struct rf_admin *admin;                    /* NULL without an admin socket */
     char advertised[RF_REGISTRY_ADDRESS_SIZE]; /* the client address */
@@ -123,7 +123,7 @@ static uint32_t limit_connections(const struct rf_registry_config *config)
         return config->server.connections_max;
     }
     const uint64_t left = limit.rlim_cur > always_open ? limit.rlim_cur - always_open : 2;
-    const uint64_t wanted = FDS_KEPT;
+    const uint64_t wanted = FDS_KEPT + (config->allow_leases ? RF_LEASE_SOURCE_FDS_MAX : 0);
     const uint64_t kept = left / 2 < wanted ? left / 2 : wanted;
     return left - kept < config->server.connections_max ? (uint32_t)(left - kept)
                                                         : config->server.connections_max;
@@ -137,6 +137,7 @@ static int start_server(struct registry *registry, struct rf_error *err)
     server_config.connections_max = registry->connections_max;
     server_config.publisher = rf_reconciler_thread_publisher(registry->reconciler);
     server_config.log = registry->log;
+    server_config.writes = rf_lease_source_queue(registry->leases);
     server_config.status = rf_reconciler_thread_status(registry->reconciler);
     server_config.inherited_fds = registry->listeners.fds;
     server_config.inherited_count = registry->listeners.count;
@@ -158,6 +159,7 @@ static int start_server(struct registry *registry, struct rf_error *err)
         (struct rf_counters_view){.info = rf_process_counters_info,
                                   .counters = &registry->process_metrics.counters,
                                   .count = RF_PROCESS_COUNTERS_COUNT};
+    server_config.counters[4] = rf_lease_source_counters(registry->leases);
     int ret = rf_server_start(&server_config, &registry->server, err);
     if (ret < 0) {
         return ret;
@@ -227,6 +229,7 @@ static int start_gossip(struct registry *registry, struct rf_error *err)
         {"addr", registry->advertised},
         {"replicas", RF_REPLICAS_GO_TEXT}, /* a Go registry ignores members without this tag */
         {RF_PLACEMENT_TAG, RF_PLACEMENT_SPEC_TEXT(config->spec)},
+        {RF_PEER_TAG, RF_PEER_VERSION_TEXT},
     };
     struct rf_gossip_config gossip_config = config->gossip;
     gossip_config.tags = tags;
@@ -235,11 +238,12 @@ static int start_gossip(struct registry *registry, struct rf_error *err)
     gossip_config.data_dir = config->data_dir != NULL ? &registry->data_dir : NULL;
     gossip_config.log = registry->log;
     gossip_config.has_consumer = true;
+    gossip_config.on_peer_stream = rf_lease_source_accept;
+    gossip_config.on_peer_stream_context = registry->leases;
     int ret = rf_gossip_start(&gossip_config, &registry->gossip, err);
     if (ret < 0) {
         return ret;
     }
-    rf_gossip_set_isolation(registry->gossip, (struct rf_gossip_isolation){.holds_failures = true});
     struct rf_gossip_status status;
     ret = rf_gossip_get_status(registry->gossip, &status);
     if (ret < 0) {
@@ -250,9 +254,13 @@ static int start_gossip(struct registry *registry, struct rf_error *err)
     }
     follow_address(registry, &status);
     rf_reconciler_thread_set_notify(registry->reconciler, notify_server, registry->server);
-    struct rf_source *const sources[] = {
+    struct rf_source *sources[2] = {
         rf_gossip_source_attach(&registry->gossip_source, registry->gossip),
     };
+    ret = rf_lease_source_start(registry->leases, &registry->gossip_source, &sources[1], err);
+    if (ret < 0) {
+        return ret;
+    }
     return rf_reconciler_thread_start(registry->reconciler, sources,
                                       sizeof(sources) / sizeof(sources[0]), err);
 }
@@ -263,6 +271,21 @@ static int open_data_dir(struct registry *registry, struct rf_error *err)
     return registry->config.data_dir == NULL
                ? 0
                : rf_data_dir_open(registry->config.data_dir, &registry->data_dir, err);
+}
+
+static int open_leases(struct registry *registry, struct rf_error *err)
+{
+    const struct rf_registry_config *config = &registry->config;
+    const struct rf_lease_source_config leases = {
+        .name = config->gossip.name,
+        .allows_leases = config->allow_leases,
+        .hosts = config->http_hosts,
+        .advertise = config->advertise,
+        .cluster_size = config->cluster_size,
+        .data_dir_fd = registry->data_dir.fd,
+        .log = registry->log,
+    };
+    return rf_lease_source_new(&leases, &registry->leases, err);
 }
 
 /* Failing to open the socket is fatal only if -admin was given explicitly. */
@@ -295,7 +318,7 @@ static void wait_for_members(const struct registry *registry)
         return;
     }
     const uint64_t end_ns = rf_clock_ns() + MEMBERS_WAIT_MS * RF_MS;
-    while (!rf_reconciler_thread_has_members(registry->reconciler) && rf_clock_ns() < end_ns) {
+    while (!rf_lease_source_is_settled(registry->leases) && rf_clock_ns() < end_ns) {
         (void)poll(NULL, 0, 1);
     }
 }
@@ -322,10 +345,11 @@ static int start(struct registry *registry, struct rf_error *err)
     rf_gossip_source_init(&registry->gossip_source);
     int ret = open_data_dir(registry, err);
     if (ret == 0) {
-        ret = rf_reconciler_thread_new(registry->config.spec,
-                                       registry->config.gossip.seeds_count > 0 ||
-                                           registry->config.data_dir != NULL,
-                                       &registry->log, &registry->reconciler, err);
+        ret = rf_reconciler_thread_new(registry->config.spec, &registry->log, &registry->reconciler,
+                                       err);
+    }
+    if (ret == 0) {
+        ret = open_leases(registry, err);
     }
     if (ret == 0) {
         ret = open_admin(registry, err);
@@ -340,7 +364,7 @@ static int start(struct registry *registry, struct rf_error *err)
         ret = start_gossip(registry, err);
     }
     if (ret == 0 && registry->admin != NULL) {
-        ret = rf_admin_start(registry->admin, registry->gossip, err);
+        ret = rf_admin_start(registry->admin, registry->gossip, registry->leases, err);
     }
     return ret;
 }
@@ -518,6 +542,7 @@ static void poll_threads(struct registry *registry)
             {"gossip", gossip_answers ? rf_clock_ns() : 0},
             {"reconciler", rf_reconciler_thread_moved_ns(registry->reconciler)},
             {"dns", registry->dns != NULL ? rf_dns_server_heartbeat_ns(registry->dns) : UINT64_MAX},
+            {"leases", rf_lease_source_moved_ns(registry->leases)},
             {"worker", rf_server_heartbeat(registry->server)},
         };
         rf_watchdog_tick(&registry->watchdog, threads, sizeof(threads) / sizeof(threads[0]));
@@ -529,9 +554,8 @@ static int wait_for_end(struct registry *registry, const sigset_t *signals)
 {
     const struct timespec second = {.tv_sec = 1};
     for (;;) {
-        rf_digest_poller_tick(
-            &registry->digest_poller, rf_reconciler_thread_status(registry->reconciler),
-            rf_reconciler_thread_publisher(registry->reconciler), registry->config.gossip.name);
+        rf_lease_source_tick(registry->leases, rf_reconciler_thread_publisher(registry->reconciler),
+                             rf_reconciler_thread_status(registry->reconciler));
         rf_process_metrics_sample(&registry->process_metrics);
         int signal_number = sigtimedwait(signals, NULL, &second);
         if (signal_number == SIGTERM || signal_number == SIGINT) {
@@ -574,6 +598,7 @@ static void leave(struct registry *registry)
             "%u ms\"",
             dropped, stop_ms);
     }
+    rf_lease_source_leave(registry->leases, rf_reconciler_thread_publisher(registry->reconciler));
     rf_log(&registry->log, RF_LOG_INFO, "stopped");
 }
 
@@ -589,8 +614,10 @@ static void fini(struct registry *registry)
     if (registry->reconciler != NULL) {
         rf_reconciler_thread_stop(registry->reconciler);
     }
+    rf_lease_source_stop(registry->leases);
     rf_gossip_source_fini(&registry->gossip_source);
     rf_gossip_free(registry->gossip);
+    rf_lease_source_free(registry->leases);
     rf_reconciler_thread_free(registry->reconciler);
     rf_data_dir_close(&registry->data_dir);
     rf_notify_fini(&registry->notify);

@@ -6,6 +6,7 @@
 #include "tools/registry/process_metrics.h"
 #include "tools/registry/reconcile/reconciler.h"
 #include "tools/registry/source/gossip_metrics.h"
+#include "tools/registry/source/lease/shared.h"
 
 static void print_series(FILE *stream, enum rf_metric family, const struct rf_counter_info *rows,
                          size_t count)
@@ -28,6 +29,7 @@ void rf_registry_print_metrics(FILE *stream)
         print_series(stream, i, rf_server_counters_info, RF_SERVER_COUNTERS_COUNT);
         print_series(stream, i, rf_dns_counters_info, RF_DNS_COUNTERS_COUNT);
         print_series(stream, i, rf_reconciler_counters_info, RF_RECONCILER_COUNTERS_COUNT);
+        print_series(stream, i, rf_lease_counters_info, RF_LEASE_COUNTERS_COUNT);
         print_series(stream, i, gossip.info, RF_GOSSIP_METRICS_COUNT);
         print_series(stream, i, rf_process_counters_info, RF_PROCESS_COUNTERS_COUNT);
     }

@@ -44,6 +44,23 @@ static int parse_force_leave(const struct rf_request *request, json_t *body,
     return set_argument(admin, "name", name, err);
 }
 
+static int parse_cluster_size(const struct rf_request *request, json_t *body,
+                              struct rf_admin_request *admin, struct rf_error *err)
+{
+    (void)request;
+    json_int_t size = 0;
+    json_error_t error;
+    if (json_unpack_ex(body, &error, 0, "{s?:I !}", "size", &size) < 0) {
+        return rf_error_set(err, -EINVAL, "%s; expected optionally the integer size", error.text);
+    }
+    if (json_object_size(body) > 0 && (size < 1 || size > UINT32_MAX)) {
+        return rf_error_set(err, -EINVAL, "size %lld: expected the number of registries", size);
+    }
+    admin->op = RF_ADMIN_CLUSTER_SIZE;
+    admin->size = (uint32_t)size;
+    return 0;
+}
+
 static int parse_keyring(const struct rf_request *request, json_t *body,
                          struct rf_admin_request *admin, struct rf_error *err)
 {
@@ -134,6 +151,11 @@ static void run(const struct rf_request *request, parser *parse, const char *exa
 void rf_admin_force_leave(const struct rf_request *request)
 {
     run(request, parse_force_leave, "{\"name\":\"web-3\"}");
+}
+
+void rf_admin_cluster_size(const struct rf_request *request)
+{
+    run(request, parse_cluster_size, "{\"size\":3}");
 }
 
 void rf_admin_keyring(const struct rf_request *request)

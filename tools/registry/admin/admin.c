@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <poll.h>
 #include <pthread.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
@@ -21,6 +22,7 @@ struct rf_admin {
     struct rf_list taken; /* from the queue, and not executed yet */
     struct rf_log log;
     struct rf_gossip *gossip; /* NULL: the thread is not running */
+    struct rf_lease_source *leases;
     pthread_t thread;
     atomic_bool is_stopping;
 };
@@ -40,13 +42,20 @@ static void execute(const struct rf_admin *admin, struct rf_pending_write *pendi
 {
     const struct rf_admin_request *request = &pending->admin;
     struct rf_error *err = &pending->result;
-    err->code = rf_admin_execute(admin->gossip, request, &pending->response, err);
+    err->code = rf_admin_execute(admin->gossip, admin->leases, request, &pending->response, err);
     rf_text_clean(err->text);
     const bool is_failed = err->code < 0;
-    const bool is_force_leave = request->op == RF_ADMIN_FORCE_LEAVE; /* never log a key */
-    rf_log(&admin->log, RF_LOG_INFO, "admin command=%s %s=%s uid=%u pid=%u result=%s%s%s%s",
-           is_force_leave ? "force-leave" : "keyring", is_force_leave ? "member" : "operation",
-           is_force_leave ? RF_QUOTED(request->argument) : rf_admin_op_name(request->op),
+    char command[RF_QUOTE_SIZE + 32]; /* never log a key */
+    if (request->op == RF_ADMIN_FORCE_LEAVE) {
+        (void)snprintf(command, sizeof(command), "force-leave member=%s",
+                       RF_QUOTED(request->argument));
+    } else if (request->op == RF_ADMIN_CLUSTER_SIZE) {
+        (void)snprintf(command, sizeof(command), "cluster-size size=%u", request->size);
+    } else {
+        (void)snprintf(command, sizeof(command), "keyring operation=%s",
+                       rf_admin_op_name(request->op));
+    }
+    rf_log(&admin->log, RF_LOG_INFO, "admin command=%s uid=%u pid=%u result=%s%s%s%s", command,
            request->uid, request->pid,
            rf_code_name(is_failed ? rf_code_of_error(err->code) : RF_CODE_OK),
            is_failed ? " error=\"" : "", is_failed ? err->text : "", is_failed ? "\"" : "");
@@ -104,9 +113,11 @@ struct rf_write_queue *rf_admin_queue(struct rf_admin *admin)
     return &admin->queue;
 }
 
-int rf_admin_start(struct rf_admin *admin, struct rf_gossip *gossip, struct rf_error *err)
+int rf_admin_start(struct rf_admin *admin, struct rf_gossip *gossip, struct rf_lease_source *leases,
+                   struct rf_error *err)
 {
     admin->gossip = gossip;
+    admin->leases = leases;
     const int code = pthread_create(&admin->thread, NULL, run, admin);
     if (code != 0) {
         admin->gossip = NULL;

@@ -12,6 +12,7 @@
 #include "core/base/log.h"
 #include "gossip/gossip.h"
 #include "net/service/write_queue.h"
+#include "tools/registry/source/lease/source.h"
 
 struct rf_admin; /* private */
 
@@ -27,9 +28,10 @@ RF_NODISCARD int rf_admin_new(const char *path, const struct rf_log *log,
 int rf_admin_listener(const struct rf_admin *admin);
 struct rf_write_queue *rf_admin_queue(struct rf_admin *admin);
 
-/* Starts the thread. `gossip` must outlive `admin`. Errors: -EAGAIN no more threads. */
+/* Starts the thread. `gossip` and `leases` must outlive `admin`. Errors: -EAGAIN no more threads.
+ */
 RF_NODISCARD int rf_admin_start(struct rf_admin *admin, struct rf_gossip *gossip,
-                                struct rf_error *err);
+                                struct rf_lease_source *leases, struct rf_error *err);
 
 /* Removes the socket and waits for the request in progress. Call it after the server is freed. NULL
  * is allowed. */

@@ -99,13 +99,31 @@ static int keyring(struct rf_gossip *gossip, const struct rf_admin_request *requ
     return 0;
 }
 
-int rf_admin_execute(struct rf_gossip *gossip, const struct rf_admin_request *request,
-                     char **ret_response, struct rf_error *err)
+static int cluster_size(struct rf_lease_source *leases, const struct rf_admin_request *request,
+                        json_t **ret_result, struct rf_error *err)
+{
+    struct rf_leases_status status;
+    const int code = rf_lease_source_set_size(leases, request->size, &status, err);
+    if (code == 0) {
+        *ret_result = json_pack("{s:i, s:i, s:i}", "size", (int)status.size, "heard",
+                                (int)status.heard_count, "connected", (int)status.connected_count);
+    }
+    return code;
+}
+
+int rf_admin_execute(struct rf_gossip *gossip, struct rf_lease_source *leases,
+                     const struct rf_admin_request *request, char **ret_response,
+                     struct rf_error *err)
 {
     json_t *result = NULL;
-    const int code = request->op == RF_ADMIN_FORCE_LEAVE
-                         ? force_leave(gossip, request, &result, err)
-                         : keyring(gossip, request, &result, err);
+    int code;
+    if (request->op == RF_ADMIN_FORCE_LEAVE) {
+        code = force_leave(gossip, request, &result, err);
+    } else if (request->op == RF_ADMIN_CLUSTER_SIZE) {
+        code = cluster_size(leases, request, &result, err);
+    } else {
+        code = keyring(gossip, request, &result, err);
+    }
     if (code < 0) {
         return code;
     }

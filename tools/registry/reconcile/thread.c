@@ -21,6 +21,7 @@ enum {
     RETRY_INTERVAL_MS = 1000,      /* after a failed allocation */
     OMISSIONS_INTERVAL_MS = 10000, /* between snapshots that might admit omitted members */
     TICK_INTERVAL_MS = 1000,
+    LARGE_WAIT_MS = 5000, /* under constant change, some large group is always being built */
 
     /* Per source, so that a steady stream of events cannot postpone a publication. */
     EVENTS_PER_CATALOG_MAX = 4096,
@@ -45,10 +46,10 @@ struct rf_reconciler_thread {
     struct input inputs[RF_RECONCILER_SOURCES_MAX];
     uint8_t inputs_count; /* 0: the thread is not running */
     uint64_t tick_at_ns;
-    bool is_synced; /* all sources have delivered their initial members */
+    struct rf_freshness freshness; /* of the member table */
+    uint64_t improve_at_ns;        /* when a better one stops waiting for large groups; 0: none */
     pthread_t thread;
     int stop_fd;
-    atomic_bool has_members;
     _Atomic(uint64_t) moved_ns;
     pthread_mutex_t notify_lock; /* held while `notify` runs */
     void (*notify)(void *context);
@@ -126,26 +127,73 @@ static void tick_sources(struct rf_reconciler_thread *thread)
     }
 }
 
-/* Publishes the state of the least fresh source. */
-static void update_cluster_state(struct rf_reconciler_thread *thread)
+static int admit(void *context, const struct rf_source_member *member, struct rf_error *err)
 {
-    enum rf_cluster_state state = RF_CLUSTER_CURRENT;
+    return rf_reconciler_admit(context, member, err);
+}
+
+/* Returns when the sources want the next round. */
+static uint64_t report_catalog(struct rf_reconciler_thread *thread)
+{
+    const struct rf_catalog *catalog = rf_catalog_of(rf_publisher_current(&thread->publisher));
+    uint64_t next_ns = UINT64_MAX;
+    for (uint8_t i = 0; i < thread->inputs_count; i++) {
+        struct rf_source *source = thread->inputs[i].source;
+        if (source->published != NULL) {
+            next_ns = rf_earlier(next_ns, source->published(source, catalog));
+        }
+    }
+    return next_ns;
+}
+
+/* ---- freshness ---- */
+
+static struct rf_freshness least_fresh(const struct rf_reconciler_thread *thread)
+{
+    struct rf_freshness freshness = rf_freshness_of(RF_CLUSTER_CURRENT);
     for (uint8_t i = 0; i < thread->inputs_count; i++) {
         const struct rf_source *source = thread->inputs[i].source;
         if (source->freshness != NULL) {
-            const enum rf_cluster_state one =
-                rf_freshness_state(source->freshness(source), RF_WAIT_S_MIN);
-            state = one > state ? one : state;
+            freshness = rf_freshness_worst(freshness, source->freshness(source));
         }
     }
-    thread->is_synced |= state != RF_CLUSTER_UNAVAILABLE;
-    if (thread->is_synced && state == RF_CLUSTER_UNAVAILABLE) {
-        state = RF_CLUSTER_CURRENT; /* it does not wait for a join */
+    return freshness;
+}
+
+static void set_freshness(struct rf_reconciler_thread *thread, struct rf_freshness freshness)
+{
+    static const char *const texts[] = {
+        [RF_CLUSTER_CURRENT] = "a majority of the registries is heard",
+        [RF_CLUSTER_ALONE] = "no majority of the registries is heard: serving the members that "
+                             "reach this one. If the others are gone for good, run regfast "
+                             "cluster-size",
+        [RF_CLUSTER_STALE] = "serving the last ring, until a majority of the registries or the "
+                             "members are heard",
+        [RF_CLUSTER_UNAVAILABLE] = "no lookups until a registry or a member is reached",
+    };
+    const enum rf_cluster_state before = rf_freshness_state(thread->freshness, RF_WAIT_S_MIN);
+    const enum rf_cluster_state state = rf_freshness_state(freshness, RF_WAIT_S_MIN);
+    if (state != before) {
+        const bool is_expected = state == RF_CLUSTER_CURRENT || before == RF_CLUSTER_UNAVAILABLE;
+        rf_log(&thread->reconciler.log, is_expected ? RF_LOG_INFO : RF_LOG_WARN,
+               "cluster_state=%s text=\"%s\"", rf_cluster_state_name(state), texts[state]);
     }
-    if (rf_member_table_set_freshness(thread->reconciler.table, rf_freshness_of(state))) {
-        rf_log(&thread->reconciler.log, state == RF_CLUSTER_CURRENT ? RF_LOG_INFO : RF_LOG_WARN,
-               "cluster_state=%s", rf_cluster_state_name(state));
-        thread->is_commit_wanted = true;
+    thread->freshness = freshness;
+    thread->is_commit_wanted |= rf_member_table_set_freshness(thread->reconciler.table, freshness);
+}
+
+/* A better state must not be published before the members that justify it. */
+static void improve_freshness(struct rf_reconciler_thread *thread, struct rf_freshness freshness)
+{
+    const bool is_building =
+        thread->large != NULL || rf_member_table_has_deferred(thread->reconciler.table);
+    if (rf_freshness_is_equal(freshness, thread->freshness)) {
+        thread->improve_at_ns = 0;
+    } else if (is_building && thread->improve_at_ns == 0) {
+        thread->improve_at_ns = rf_clock_ns() + LARGE_WAIT_MS * RF_MS;
+    } else if (!thread->is_commit_wanted &&
+               (!is_building || rf_clock_ns() >= thread->improve_at_ns)) {
+        set_freshness(thread, freshness);
     }
 }
 
@@ -161,6 +209,9 @@ static void log_failure(const struct rf_reconciler_thread *thread, const char *w
 
 static void publish_catalog(struct rf_reconciler_thread *thread)
 {
+    if (!thread->is_commit_wanted || rf_clock_ns() < thread->commit_at_ns) {
+        return;
+    }
     struct rf_error err = {0};
     struct rf_catalog *catalog = NULL;
     const struct rf_log *log = &thread->reconciler.log;
@@ -263,9 +314,12 @@ static void *run(void *context)
     for (uint8_t i = 0; i < thread->inputs_count; i++) {
         fds[SOURCES + i] = (struct pollfd){.fd = thread->inputs[i].source->fd, .events = POLLIN};
     }
-    for (;;) {
-        int ready = poll(fds, SOURCES + (nfds_t)thread->inputs_count,
-                         thread->is_retired ? RECLAIM_INTERVAL_MS : TICK_INTERVAL_MS);
+    for (uint64_t next_ns = 0;;) {
+        const uint64_t now_ns = rf_clock_ns();
+        const uint64_t wait_ms = next_ns > now_ns ? (next_ns - now_ns) / RF_MS + 1 : 0;
+        int ready = poll(
+            fds, SOURCES + (nfds_t)thread->inputs_count,
+            (int)rf_earlier(wait_ms, thread->is_retired ? RECLAIM_INTERVAL_MS : TICK_INTERVAL_MS));
         RF_ASSERT(ready >= 0 || errno == EINTR || errno == ENOMEM);
         if (ready > 0 && (fds[STOP].revents & POLLIN) != 0) {
             return NULL;
@@ -279,25 +333,23 @@ static void *run(void *context)
         for (uint8_t i = 0; i < thread->inputs_count; i++) {
             take_snapshot_if_due(thread, i);
         }
-        update_cluster_state(thread);
+        const struct rf_freshness freshness = least_fresh(thread);
+        set_freshness(thread, rf_freshness_worst(thread->freshness, freshness));
         rf_reconciler_update_panic(&thread->reconciler);
-        if (thread->is_commit_wanted && rf_clock_ns() >= thread->commit_at_ns) {
-            publish_catalog(thread);
-        }
+        publish_catalog(thread);
+        improve_freshness(thread, freshness);
+        publish_catalog(thread);
+        next_ns = report_catalog(thread);
         thread->is_retired = rf_publisher_reclaim(&thread->publisher);
         begin_large(thread); /* reuses the memory of the ring that was just freed */
         trim(thread);
         tick_sources(thread);
-        if (thread->is_synced && !thread->is_commit_wanted && thread->large == NULL) {
-            atomic_store(&thread->has_members, true);
-        }
         atomic_store(&thread->moved_ns, rf_clock_ns());
     }
 }
 
-int rf_reconciler_thread_new(struct rf_placement_spec default_spec, bool waits_for_sync,
-                             const struct rf_log *log, struct rf_reconciler_thread **ret_thread,
-                             struct rf_error *err)
+int rf_reconciler_thread_new(struct rf_placement_spec default_spec, const struct rf_log *log,
+                             struct rf_reconciler_thread **ret_thread, struct rf_error *err)
 {
     /* The catalog's readers rely on cache-line alignment of what ck embeds. */
     struct rf_reconciler_thread *thread = NULL;
@@ -331,10 +383,8 @@ int rf_reconciler_thread_new(struct rf_placement_spec default_spec, bool waits_f
         ret = rf_error_set(err, -ENOMEM, "reconciler: out of memory");
         goto fail;
     }
-    thread->is_synced = !waits_for_sync;
-    (void)rf_member_table_set_freshness(
-        thread->reconciler.table,
-        rf_freshness_of(waits_for_sync ? RF_CLUSTER_UNAVAILABLE : RF_CLUSTER_CURRENT));
+    thread->freshness = rf_freshness_of(RF_CLUSTER_UNAVAILABLE);
+    (void)rf_member_table_set_freshness(thread->reconciler.table, thread->freshness);
     ret = rf_member_table_commit(thread->reconciler.table, &first, err);
     if (ret < 0) {
         goto fail;
@@ -391,6 +441,8 @@ int rf_reconciler_thread_start(struct rf_reconciler_thread *thread,
     RF_ASSERT(sources_count >= 1 && sources_count <= RF_RECONCILER_SOURCES_MAX);
     for (size_t i = 0; i < sources_count; i++) {
         thread->reconciler.sources[i].source = sources[i];
+        sources[i]->admit = admit;
+        sources[i]->admit_context = &thread->reconciler;
         thread->inputs[thread->inputs_count++] = (struct input){.source = sources[i]};
     }
     int code = pthread_create(&thread->thread, NULL, run, thread);
@@ -400,11 +452,6 @@ int rf_reconciler_thread_start(struct rf_reconciler_thread *thread,
     }
     (void)pthread_setname_np(thread->thread, "rf-reconciler"); /* cosmetic */
     return 0;
-}
-
-bool rf_reconciler_thread_has_members(struct rf_reconciler_thread *thread)
-{
-    return atomic_load(&thread->has_members);
 }
 
 uint64_t rf_reconciler_thread_moved_ns(struct rf_reconciler_thread *thread)

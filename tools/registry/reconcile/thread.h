@@ -21,13 +21,12 @@
 struct rf_reconciler_thread; /* opaque */
 
 /*
- * Publishes an empty catalog, without starting the thread. With `waits_for_sync` the cluster state
- * is "joining" until every source is synchronized.
+ * Publishes an empty catalog in the state "unavailable", without starting the thread.
  * Ownership: the caller frees *ret_thread with rf_reconciler_thread_free.
  * Errors: -ENOMEM, -EMFILE.
  */
 RF_NODISCARD int rf_reconciler_thread_new(struct rf_placement_spec default_spec,
-                                          bool waits_for_sync, const struct rf_log *log,
+                                          const struct rf_log *log,
                                           struct rf_reconciler_thread **ret_thread,
                                           struct rf_error *err);
 
@@ -56,9 +55,6 @@ void rf_reconciler_thread_set_notify(struct rf_reconciler_thread *thread,
 RF_NODISCARD int rf_reconciler_thread_start(struct rf_reconciler_thread *thread,
                                             struct rf_source *const *sources, size_t sources_count,
                                             struct rf_error *err);
-
-/* Returns true once the initial members of all sources are published. Threads: any. */
-bool rf_reconciler_thread_has_members(struct rf_reconciler_thread *thread);
 
 /* When the thread last completed an iteration, which it does at least once a second. Threads: any.
  */

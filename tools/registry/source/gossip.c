@@ -2,6 +2,7 @@
 #include "tools/registry/source/gossip.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -15,7 +16,10 @@
 struct known_node {
     struct rf_hash_table_link by_name;
     uint64_t generation;
+    struct rf_list_link in_registries;
     struct rf_address address;
+    enum rf_node_kind kind;
+    enum rf_member_state state;
     const char *group;
     const char *meta;
     char name[]; /* followed by the two strings above */
@@ -85,6 +89,11 @@ static void forget(struct rf_gossip_source *self, struct known_node *known)
 {
     if (known != NULL) {
         rf_hash_table_remove(&self->nodes, &known->by_name);
+        self->summary.counts[known->kind] -= rf_member_state_is_running(known->state);
+        if (known->kind == RF_NODE_REGISTRY) {
+            rf_list_remove(&self->registries, &known->in_registries);
+            self->summary.registries_version++;
+        }
         free(known);
     }
 }
@@ -96,6 +105,45 @@ static void forget_if_old(struct rf_hash_table_link *link, void *context)
     if (known->generation != self->generation) {
         forget(self, known);
     }
+}
+
+static void classify(struct rf_gossip_source *self, const struct rf_gossip_member *node,
+                     struct known_node *known)
+{
+    known->state = node->state;
+    if (strcmp(known->group, RF_REGISTRY_GROUP) != 0) {
+        known->kind = RF_NODE_SERVICE;
+    } else if (rf_gossip_member_tag(node, RF_PEER_TAG) == NULL) {
+        known->kind = RF_NODE_GO_REGISTRY;
+    } else {
+        known->kind = RF_NODE_REGISTRY;
+        rf_list_append(&self->registries, &known->in_registries);
+        self->summary.registries_version++;
+    }
+    self->summary.counts[known->kind] += rf_member_state_is_running(known->state);
+}
+
+static void list_registries(const struct rf_gossip_source *source, bool are_running,
+                            struct rf_gossip_registries *registries)
+{
+    const struct rf_list_link *link = source->registries.last;
+    for (; link != NULL && registries->count < RF_GOSSIP_REGISTRIES_MAX; link = link->previous) {
+        const struct known_node *known = RF_CONTAINER(link, struct known_node, in_registries);
+        if (rf_member_state_is_running(known->state) == are_running) {
+            struct rf_gossip_registry *registry = &registries->items[registries->count++];
+            (void)snprintf(registry->name, sizeof(registry->name), "%s", known->name);
+            registry->address = known->address;
+            registry->state = known->state;
+        }
+    }
+}
+
+void rf_gossip_source_registries(const struct rf_gossip_source *source,
+                                 struct rf_gossip_registries *ret_registries)
+{
+    ret_registries->count = 0;
+    list_registries(source, true, ret_registries);
+    list_registries(source, false, ret_registries);
 }
 
 /* Records a node that has a group, and completes its member. Returns 0 or -ENOMEM. */
@@ -122,6 +170,7 @@ static int remember(struct rf_gossip_source *self, const struct rf_gossip_member
     known->group = rf_text_put(&at, member->group);
     known->meta = rf_text_put(&at, meta);
     rf_hash_table_insert(&self->nodes, &known->by_name, hash_of(self, node->name));
+    classify(self, node, known);
     member->meta = known->meta;
     return 0;
 }
@@ -150,6 +199,7 @@ static int convert(struct rf_gossip_source *self, enum rf_source_event_kind kind
     if (self->members == NULL) {
         return -ENOMEM;
     }
+    self->summary.version++;
     self->generation += kind == RF_SOURCE_SNAPSHOT;
     for (size_t i = 0; i < nodes->count; i++) {
         self->members[i] = rf_gossip_source_member(&nodes->items[i]);
@@ -197,7 +247,8 @@ static int next(struct rf_source *source, struct rf_source_event *ret_event)
     if (self->is_event_pending) {
         return 1;
     }
-    self->isolated_ns = self->event->isolated_ns;
+    self->summary.is_isolated = self->event->isolated_ns != 0;
+    self->summary.seeds_count = self->event->seed_registries_count;
 
     /* An event without members becomes an empty upsert. */
     enum rf_source_event_kind kind = RF_SOURCE_UPSERT;
@@ -207,15 +258,18 @@ static int next(struct rf_source *source, struct rf_source_event *ret_event)
         break;
     case RF_GOSSIP_EVENT_RESYNC:
         kind = RF_SOURCE_SNAPSHOT;
+        self->summary.has_exchanged |= self->event->has_exchanged;
         break;
     case RF_GOSSIP_EVENT_JOINED:
-        self->is_synced = true;
+        self->summary.has_exchanged = true;
         break;
     case RF_GOSSIP_EVENT_NAME_LOST:
         (void)kill(getpid(), RF_SIGNAL_NAME_LOST); /* a process may always signal itself */
         break;
+    case RF_GOSSIP_EVENT_ISOLATION: /* it follows the members of the exchange */
+        self->summary.has_exchanged |= self->event->has_exchanged;
+        break;
     case RF_GOSSIP_EVENT_MEMBER:
-    case RF_GOSSIP_EVENT_ISOLATION:
         break;
     }
     const int code = convert(self, kind, &self->event->members, ret_event);
@@ -228,15 +282,6 @@ static int snapshot(struct rf_source *source, struct rf_source_event *ret_event)
     release_event(self);
     const int code = rf_gossip_members(self->gossip, &self->list);
     return code < 0 ? code : convert(self, RF_SOURCE_SNAPSHOT, self->list, ret_event);
-}
-
-static struct rf_freshness freshness(const struct rf_source *source)
-{
-    const struct rf_gossip_source *self = self_of(source);
-    if (!self->is_synced) {
-        return rf_freshness_of(RF_CLUSTER_UNAVAILABLE);
-    }
-    return rf_freshness_of(self->isolated_ns != 0 ? RF_CLUSTER_STALE : RF_CLUSTER_CURRENT);
 }
 
 static void tick(struct rf_source *source)
@@ -259,7 +304,6 @@ struct rf_source *rf_gossip_source_attach(struct rf_gossip_source *source, struc
         .fd = rf_gossip_event_fd(gossip),
         .next = next,
         .snapshot = snapshot,
-        .freshness = freshness,
         .tick = tick,
     };
     return &source->source;

@@ -8,6 +8,7 @@
 #include <signal.h>
 
 #include "core/base/hash_table.h"
+#include "core/base/list.h"
 #include "core/value/meta.h"
 #include "gossip/gossip.h"
 #include "tools/registry/source/gossip_metrics.h"
@@ -17,16 +18,47 @@
  * exit. Must be blocked in every thread; one thread waits for it. */
 enum { RF_SIGNAL_NAME_LOST = SIGUSR1 };
 
+enum rf_node_kind {
+    RF_NODE_SERVICE,
+    RF_NODE_REGISTRY,    /* it has peer streams */
+    RF_NODE_GO_REGISTRY, /* any other member of the registries' group */
+};
+
+enum {
+    RF_NODE_KINDS_COUNT = RF_NODE_GO_REGISTRY + 1,
+    RF_GOSSIP_REGISTRIES_MAX = 64, /* twice the largest cluster, for those that were replaced */
+};
+
+/* What the lease source needs in order to judge whether this registry is current. */
+struct rf_gossip_summary {
+    uint64_t version;                     /* increases with every event */
+    uint64_t registries_version;          /* increases when a registry may have changed */
+    uint32_t counts[RF_NODE_KINDS_COUNT]; /* running nodes that have a group, this one included */
+    uint32_t seeds_count;                 /* other registries that the seeds name */
+    bool has_exchanged;                   /* state with a node, or there is none to contact */
+    bool is_isolated;
+};
+
+struct rf_gossip_registry {
+    char name[RF_NAME_SIZE_MAX + 1];
+    struct rf_address address;
+    enum rf_member_state state;
+};
+
+struct rf_gossip_registries {
+    size_t count;
+    struct rf_gossip_registry items[RF_GOSSIP_REGISTRIES_MAX];
+};
+
 struct rf_gossip_source {
     struct rf_source source;
     struct rf_gossip_metrics metrics; /* refreshed once a second; any thread may read them */
 
-    /* As of the last event. Threads: the reconciler's. */
-    bool is_synced;       /* the initial members have been delivered; never reset */
-    uint64_t isolated_ns; /* as in struct rf_gossip_event */
+    struct rf_gossip *gossip;
+    struct rf_gossip_summary summary; /* as of the last event. Threads: the reconciler's. */
 
     /* private */
-    struct rf_gossip *gossip;
+    struct rf_list registries;  /* the nodes of kind RF_NODE_REGISTRY */
     struct rf_hash_table nodes; /* what was last reported of each node that has a group */
     uint64_t hash_seed;
     uint64_t generation;   /* counts snapshots */
@@ -43,6 +75,11 @@ void rf_gossip_source_init(struct rf_gossip_source *source);
 /* Makes `source` the consumer of `gossip`, which is borrowed and must have `has_consumer` set. */
 struct rf_source *rf_gossip_source_attach(struct rf_gossip_source *source,
                                           struct rf_gossip *gossip);
+
+/* Lists the registries with peer streams, this one included: first the running ones, then those
+ * that departed last. Threads: the reconciler's. */
+void rf_gossip_source_registries(const struct rf_gossip_source *source,
+                                 struct rf_gossip_registries *ret_registries);
 
 /* Call after the reconciler thread has stopped. Accepts a zeroed struct. */
 void rf_gossip_source_fini(struct rf_gossip_source *source);

@@ -18,7 +18,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "core/catalog/freshness.h"
+#include "core/catalog/catalog.h"
 #include "core/value/member.h"
 
 /* A member as its source describes it. The strings are not validated; all but `id` may be NULL. */
@@ -82,6 +82,14 @@ struct rf_source {
 
     /* Optional housekeeping. Called about once a second, after pending changes are published. */
     void (*tick)(struct rf_source *source);
+
+    /* Optional. Called after each round of events with the published catalog, which is valid until
+     * the next call. Returns the latest time for the next round (rf_clock_ns), or UINT64_MAX. */
+    uint64_t (*published)(struct rf_source *source, const struct rf_catalog *catalog);
+
+    /* Set by the reconciler, for a source that takes writes: see rf_reconciler_admit. */
+    int (*admit)(void *context, const struct rf_source_member *member, struct rf_error *err);
+    void *admit_context;
 };
 
 #endif

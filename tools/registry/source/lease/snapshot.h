@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * snapshot.h - the file "registry.snapshot" in the data directory: the cluster size, and the last
+ * ring.
+ *
+ *     "RFSN" | version u8 | CRC-32 of the rest u32, little-endian | the message Snapshot of
+ * peer.proto
+ *
+ * The file is replaced atomically, by a thread of its own. It never restores a lease.
+ *
+ * Threads: one.
+ */
+#ifndef RF_TOOLS_REGISTRY_SOURCE_LEASE_SNAPSHOT_H
+#define RF_TOOLS_REGISTRY_SOURCE_LEASE_SNAPSHOT_H
+
+#include <pthread.h>
+
+#include "core/base/log.h"
+#include "core/catalog/catalog.h"
+#include "tools/registry/source/lease/state/leases.h"
+
+/* Set the first two fields, and zero the rest. */
+struct rf_ring_snapshot {
+    int dir_fd; /* borrowed; -1: there is no data directory, and nothing is read or written */
+    struct rf_log log;
+
+    struct rf_snapshot_job *job; /* the write in progress, or NULL */
+    pthread_t thread;
+    bool is_saved;   /* the file has the following version and settings */
+    bool is_failing; /* only the first of consecutive failures is logged */
+    uint64_t version;
+    struct rf_lease_settings settings;
+    uint64_t next_ns;
+};
+
+/*
+ * Creates the state machine from `config` and the file. A file that is damaged, unreadable or of a
+ * newer version is ignored with a warning. Returns NULL if out of memory.
+ */
+struct rf_leases *rf_ring_snapshot_load(struct rf_ring_snapshot *snapshot,
+                                        struct rf_leases_config config, struct rf_lease_time time);
+
+/* Starts a write if anything has changed, unless one is in progress or was too recent. A failure is
+ * logged, and retried by a later call. Does not wait for the disk. */
+void rf_ring_snapshot_save(struct rf_ring_snapshot *snapshot, const struct rf_catalog *catalog,
+                           const struct rf_lease_settings *settings);
+
+/* Waits a second at most for the write in progress, and lets the next one start at once. */
+void rf_ring_snapshot_wait(struct rf_ring_snapshot *snapshot);
+
+#endif

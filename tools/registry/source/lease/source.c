@@ -1,0 +1,463 @@
+/* SPDX-License-Identifier: MIT */
+#include "tools/registry/source/lease/source.h"
+
+#include <errno.h>
+#include <stdalign.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
+
+#include "core/base/clock.h"
+#include "core/base/grow.h"
+#include "core/base/random.h"
+#include "core/base/text.h"
+#include "tools/registry/source/lease/snapshot.h"
+#include "tools/registry/source/lease/writes.h"
+
+enum {
+    EVENT_MEMBERS_MAX = 64, /* with the reconciler's limit on events, one catalog holds any burst */
+    WRITES_PER_LOCK_MAX = 64,
+    LEAVE_TIMEOUT_MS = 500,
+};
+
+/* Members that were copied out of the state machine, so that the reconciler needs no lock. */
+struct copies {
+    struct rf_source_member *members;
+    size_t count;
+    size_t capacity;
+    char **blocks; /* their strings */
+    size_t blocks_capacity;
+    bool is_failed;
+};
+
+struct rf_lease_source {
+    struct rf_lease_shared shared;
+    struct rf_source interface;
+    struct rf_lease_source_config config;
+    struct rf_peer_streams *streams;
+    struct rf_checks checks;
+    struct rf_ring_snapshot snapshot;
+    atomic_bool is_settled;
+    atomic_bool is_restored; /* the published catalog has the members of the snapshot */
+
+    /* The reconciler thread's. */
+    struct rf_lease_writes writes;
+    struct rf_gossip_source *gossip;
+    uint64_t gossip_version;
+    uint64_t registries_version;
+    struct copies event;
+    struct copies found;
+    struct rf_freshness freshness;
+    bool is_drained; /* the last call of `next` found no event */
+};
+
+static struct rf_lease_source *self_of(const struct rf_source *interface)
+{
+    return RF_CONTAINER(interface, struct rf_lease_source, interface);
+}
+
+/* ---- events ---- */
+
+static void clear(struct copies *copies)
+{
+    while (copies->count > 0) {
+        free(copies->blocks[--copies->count]);
+    }
+    if (copies->capacity > 2 * (size_t)EVENT_MEMBERS_MAX) { /* after a snapshot */
+        free(copies->members);
+        free(copies->blocks);
+        *copies = (struct copies){0};
+    }
+    copies->is_failed = false;
+}
+
+static void copy_member(void *context, const struct rf_lease_view *view)
+{
+    struct copies *copies = context;
+    char weight_text[RF_WEIGHT_TEXT_SIZE];
+    struct rf_source_member member = {.group = view->group, .id = view->id};
+    if (view->lease != NULL) {
+        member = rf_lease_source_member(view->lease, weight_text);
+        member.state = view->state;
+        member.reason = view->reason;
+        member.since_ms = view->since_ms;
+        member.is_unhealthy = view->is_unhealthy;
+        member.output = view->output;
+    }
+    const char **texts[] = {&member.group,    &member.id,        &member.addr,
+                            &member.replicas, &member.weight,    &member.hash_key,
+                            &member.meta,     &member.placement, &member.output};
+    enum { TEXTS_COUNT = sizeof(texts) / sizeof(texts[0]) };
+    size_t size = 0;
+    for (size_t i = 0; i < TEXTS_COUNT; i++) {
+        size += rf_text_size(*texts[i]);
+    }
+    char *at = RF_GROW(copies->members, copies->count, copies->capacity) &&
+                       RF_GROW(copies->blocks, copies->count, copies->blocks_capacity)
+                   ? malloc(size)
+                   : NULL;
+    if (at == NULL) {
+        copies->is_failed = true;
+        return;
+    }
+    copies->blocks[copies->count] = at;
+    for (size_t i = 0; i < TEXTS_COUNT; i++) {
+        *texts[i] = rf_text_put(&at, *texts[i]);
+    }
+    copies->members[copies->count++] = member;
+}
+
+/* Passes on what the gossip source has delivered, which the reconciler has applied by now. */
+static void follow_gossip(struct rf_lease_source *self, struct rf_leases *leases)
+{
+    const struct rf_gossip_summary *summary = &self->gossip->summary;
+    if (summary->version == self->gossip_version) {
+        return;
+    }
+    self->gossip_version = summary->version;
+    self->writes.has_go_registry = summary->counts[RF_NODE_GO_REGISTRY] > 0;
+    self->writes.wakes_streams = true;
+    const uint32_t registries_count = summary->counts[RF_NODE_REGISTRY];
+    rf_leases_set_gossip(leases, &(struct rf_leases_gossip){
+                                     .has_exchanged = summary->has_exchanged,
+                                     .is_isolated = summary->is_isolated,
+                                     .has_go_registry = self->writes.has_go_registry,
+                                     .services_count = summary->counts[RF_NODE_SERVICE],
+                                     .peers_count = registries_count > 0 ? registries_count - 1 : 0,
+                                     .seeds_count = summary->seeds_count,
+                                 });
+    if (summary->registries_version != self->registries_version) {
+        self->registries_version = summary->registries_version;
+        struct rf_gossip_registries registries;
+        rf_gossip_source_registries(self->gossip, &registries);
+        rf_peer_streams_set_registries(self->streams, &registries);
+    }
+}
+
+/* A worse state applies at once, a better one only when the reconciler has all members. */
+static void follow_freshness(struct rf_lease_source *self, const struct rf_leases *leases)
+{
+    const struct rf_freshness now = rf_leases_status(leases).freshness;
+    self->freshness = self->is_drained ? now : rf_freshness_worst(self->freshness, now);
+}
+
+/* Returns false if there are no changes. */
+static bool take_changes(struct rf_lease_source *self, struct rf_leases *leases,
+                         struct rf_source_event *ret_event)
+{
+    struct rf_lease_view view;
+    if (!rf_leases_peek_change(leases, &view)) {
+        return false;
+    }
+    const bool is_listed = view.lease != NULL;
+    do {
+        copy_member(&self->event, &view);
+        rf_leases_consume_change(leases);
+    } while (self->event.count < EVENT_MEMBERS_MAX && rf_leases_peek_change(leases, &view) &&
+             (view.lease != NULL) == is_listed);
+    *ret_event = (struct rf_source_event){is_listed ? RF_SOURCE_UPSERT : RF_SOURCE_REMOVE,
+                                          self->event.members, self->event.count};
+    return true;
+}
+
+static int next(struct rf_source *interface, struct rf_source_event *ret_event)
+{
+    struct rf_lease_source *self = self_of(interface);
+    if (self->is_drained) {
+        rf_lease_clear_wake(&self->shared, RF_THREAD_RECONCILER);
+    }
+    clear(&self->event);
+    *ret_event = (struct rf_source_event){.kind = RF_SOURCE_UPSERT};
+    struct rf_leases *leases = rf_lease_lock(&self->shared);
+    follow_gossip(self, leases);
+    self->is_drained = false;
+    for (int i = 0; i < WRITES_PER_LOCK_MAX && !self->is_drained; i++) {
+        if (take_changes(self, leases, ret_event)) {
+            break;
+        }
+        self->is_drained = !rf_lease_writes_execute(&self->writes);
+    }
+    follow_freshness(self, leases);
+    rf_lease_unlock(&self->shared);
+    rf_lease_writes_flush(&self->writes);
+    return self->event.is_failed ? -ENOMEM : !self->is_drained;
+}
+
+static int snapshot(struct rf_source *interface, struct rf_source_event *ret_event)
+{
+    struct rf_lease_source *self = self_of(interface);
+    clear(&self->event);
+    rf_leases_visit(rf_lease_lock(&self->shared), copy_member, &self->event);
+    rf_lease_unlock(&self->shared);
+    *ret_event =
+        (struct rf_source_event){RF_SOURCE_SNAPSHOT, self->event.members, self->event.count};
+    return self->event.is_failed ? -ENOMEM : 0;
+}
+
+static bool find(struct rf_source *interface, const char *group, const char *id,
+                 struct rf_source_member *ret_member)
+{
+    struct rf_lease_source *self = self_of(interface);
+    struct rf_lease_view view;
+    clear(&self->found);
+    if (rf_leases_find(rf_lease_lock(&self->shared), group, id, &view)) {
+        copy_member(&self->found, &view);
+    }
+    rf_lease_unlock(&self->shared);
+    if (self->found.count > 0) {
+        *ret_member = self->found.members[0];
+    }
+    return self->found.count > 0;
+}
+
+static struct rf_freshness freshness(const struct rf_source *interface)
+{
+    return self_of(interface)->freshness;
+}
+
+static uint64_t published(struct rf_source *interface, const struct rf_catalog *catalog)
+{
+    struct rf_lease_source *self = self_of(interface);
+    self->writes.catalog = catalog;
+    struct rf_leases *leases = rf_lease_lock(&self->shared);
+    rf_leases_set_digest(leases, catalog->digest);
+    const uint64_t next_ns = rf_lease_writes_review(&self->writes);
+    const struct rf_leases_status status = rf_leases_status(leases);
+    rf_lease_unlock(&self->shared);
+    rf_lease_writes_flush(&self->writes);
+    if (!self->is_drained) {
+        return 0;
+    }
+    atomic_store(&self->is_restored, true);
+    atomic_store(&self->is_settled,
+                 catalog->freshness.current_s > 0 || (status.size == 1 && status.has_majority &&
+                                                      !catalog->freshness.is_unavailable));
+    return next_ns;
+}
+
+/* ---- for the owner's thread ---- */
+
+static void add_registry(struct rf_survey *survey, const struct rf_member *member)
+{
+    struct rf_survey_answer *answer = &survey->answers[survey->count++];
+    (void)snprintf(answer->id, sizeof(answer->id), "%s", member->id);
+    (void)snprintf(answer->addr, sizeof(answer->addr), "%s", member->addr);
+}
+
+/* Includes failed registries: they may still serve clients, from a different catalog. */
+static void list_registries(const struct rf_lease_source *self, const struct rf_leases *leases,
+                            const struct rf_catalog *catalog, struct rf_survey *survey)
+{
+    const struct rf_group *group =
+        rf_catalog_group(catalog, RF_REGISTRY_GROUP, strlen(RF_REGISTRY_GROUP));
+    for (size_t i = 0; group != NULL && i < group->members_count; i++) {
+        if (strcmp(group->members[i].id, self->config.name) == 0) {
+            add_registry(survey, &group->members[i]);
+            survey->answers[0].digest = catalog->digest;
+        }
+    }
+    for (size_t i = 0; group != NULL && survey->count > 0 && i < group->members_count; i++) {
+        const struct rf_member *member = &group->members[i];
+        if (member->state == RF_MEMBER_LEFT || strcmp(member->id, self->config.name) == 0) {
+            continue;
+        }
+        if (survey->count == RF_SURVEY_REGISTRIES_MAX) {
+            survey->omitted_count++;
+            continue;
+        }
+        struct rf_survey_answer *answer = &survey->answers[survey->count];
+        add_registry(survey, member);
+        if (!rf_leases_peer_digest(leases, member->id, &answer->digest)) {
+            (void)rf_error_set(&answer->error, -ENOTCONN,
+                               "no peer stream: it is unreachable, or is a Go registry");
+        }
+    }
+}
+
+/* `status` may be NULL. Without memory for a reader, the next call tries again. */
+void rf_lease_source_tick(struct rf_lease_source *source, struct rf_publisher *catalogs,
+                          struct rf_status_snapshot *status)
+{
+    struct rf_reader reader;
+    if (!atomic_load(&source->is_restored) || rf_reader_init(&reader, catalogs) < 0) {
+        return;
+    }
+    const struct rf_catalog *catalog = rf_catalog_of(rf_reader_enter(&reader));
+    struct rf_survey survey = {.at_ns = rf_clock_ns()};
+    const struct rf_leases *leases = rf_lease_lock(&source->shared);
+    const struct rf_lease_settings settings = rf_leases_status(leases).settings;
+    list_registries(source, leases, catalog, &survey);
+    rf_lease_unlock(&source->shared);
+    rf_ring_snapshot_save(&source->snapshot, catalog, &settings);
+    rf_reader_leave(&reader);
+    rf_reader_fini(&reader);
+    if (status != NULL) {
+        rf_status_snapshot_set_survey(status, &survey);
+    }
+}
+
+void rf_lease_source_leave(struct rf_lease_source *source, struct rf_publisher *catalogs)
+{
+    struct rf_lease_shared *shared = &source->shared;
+    const uint64_t version = rf_leases_leave(rf_lease_lock(shared));
+    rf_lease_unlock(shared);
+    rf_lease_wake(shared, RF_THREAD_STREAMS);
+    const uint64_t end_ns = rf_clock_ns() + LEAVE_TIMEOUT_MS * RF_MS;
+    for (bool is_complete = false; !is_complete && rf_clock_ns() < end_ns;) {
+        rf_clock_sleep(RF_MS);
+        is_complete = rf_leases_confirmation(rf_lease_lock(shared), version).is_complete;
+        rf_lease_unlock(shared);
+    }
+    rf_ring_snapshot_wait(&source->snapshot);
+    if (source->snapshot.job == NULL) { /* otherwise the disk is unresponsive */
+        rf_lease_source_tick(source, catalogs, NULL);
+        rf_ring_snapshot_wait(&source->snapshot);
+    }
+}
+
+int rf_lease_source_set_size(struct rf_lease_source *source, uint32_t size,
+                             struct rf_leases_status *ret_status, struct rf_error *err)
+{
+    struct rf_leases *leases = rf_lease_lock(&source->shared);
+    const int code = size != 0 ? rf_leases_set_size(leases, size, err) : 0;
+    *ret_status = rf_leases_status(leases);
+    rf_lease_unlock(&source->shared);
+    rf_lease_wake(&source->shared, RF_THREAD_STREAMS);
+    return code;
+}
+
+bool rf_lease_source_is_settled(struct rf_lease_source *source)
+{
+    return atomic_load(&source->is_settled);
+}
+
+uint64_t rf_lease_source_moved_ns(struct rf_lease_source *source)
+{
+    return rf_earlier(rf_peer_streams_moved_ns(source->streams),
+                      atomic_load(&source->checks.moved_ns));
+}
+
+/* ---- start and end ---- */
+
+static int init(struct rf_lease_source *self, struct rf_error *err)
+{
+    const struct rf_lease_source_config *config = &self->config;
+    for (size_t i = 0; i < RF_LEASE_THREADS_COUNT; i++) {
+        self->shared.wake_fds[i] = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+        if (self->shared.wake_fds[i] < 0) {
+            return rf_error_set(err, -errno, "leases: eventfd: %s", strerror(errno));
+        }
+    }
+    const struct rf_leases_config leases = {
+        .name = config->name, .run = rf_random_seed() | 1, .allows_leases = config->allows_leases};
+    self->shared.leases = rf_ring_snapshot_load(&self->snapshot, leases, rf_lease_time_now());
+    self->streams = rf_peer_streams_new(&self->shared, config->name, leases.run);
+    if (self->shared.leases == NULL || self->streams == NULL) {
+        return rf_error_set(err, -ENOMEM, "leases: out of memory");
+    }
+    const int fd = self->shared.wake_fds[RF_THREAD_RECONCILER];
+    self->interface = (struct rf_source){.fd = fd,
+                                         .next = next,
+                                         .snapshot = snapshot,
+                                         .find = find,
+                                         .freshness = freshness,
+                                         .published = published};
+    self->writes = (struct rf_lease_writes){
+        .queue = {.wake_fd = fd, .hosts = config->hosts, .advertise = config->advertise},
+        .shared = &self->shared,
+        .probes = &self->checks.probes,
+        .source = &self->interface,
+    };
+    self->freshness = rf_freshness_of(RF_CLUSTER_UNAVAILABLE);
+    return config->cluster_size != 0
+               ? rf_leases_set_size(self->shared.leases, config->cluster_size, err)
+               : 0;
+}
+
+int rf_lease_source_new(const struct rf_lease_source_config *config,
+                        struct rf_lease_source **ret_source, struct rf_error *err)
+{
+    if (config->allows_leases && rf_http_load(err) < 0) {
+        return rf_error_prefix(err, -ELIBACC, "-allow-leases");
+    }
+    struct rf_lease_source *self = aligned_alloc(alignof(struct rf_lease_source), sizeof(*self));
+    if (self == NULL) {
+        return rf_error_set(err, -ENOMEM, "leases: out of memory");
+    }
+    memset(self, 0, sizeof(*self));
+    memset(self->shared.wake_fds, -1, sizeof(self->shared.wake_fds));
+    (void)pthread_mutex_init(&self->shared.mutex, NULL); /* cannot fail with no attributes */
+    self->config = *config;
+    self->shared.log = self->snapshot.log = config->log;
+    self->snapshot.dir_fd = config->data_dir_fd;
+    const int code = init(self, err);
+    if (code < 0) {
+        rf_lease_source_free(self);
+        return code;
+    }
+    *ret_source = self;
+    return 0;
+}
+
+struct rf_write_queue *rf_lease_source_queue(struct rf_lease_source *source)
+{
+    return source->config.allows_leases ? &source->writes.queue : NULL;
+}
+
+struct rf_counters_view rf_lease_source_counters(const struct rf_lease_source *source)
+{
+    return (struct rf_counters_view){.info = rf_lease_counters_info,
+                                     .counters = &source->shared.counters,
+                                     .count = RF_LEASE_COUNTERS_COUNT};
+}
+
+void rf_lease_source_accept(void *source, int fd)
+{
+    rf_peer_streams_accept(((struct rf_lease_source *)source)->streams, fd);
+}
+
+int rf_lease_source_start(struct rf_lease_source *source, struct rf_gossip_source *gossip,
+                          struct rf_source **ret_interface, struct rf_error *err)
+{
+    source->gossip = gossip;
+    int code = rf_checks_start(&source->checks, &source->shared);
+    if (code == 0) {
+        code = rf_peer_streams_start(source->streams, gossip->gossip);
+    }
+    *ret_interface = &source->interface;
+    return code < 0 ? rf_error_set(err, code, "leases: thread: %s", strerror(-code)) : 0;
+}
+
+void rf_lease_source_stop(struct rf_lease_source *source)
+{
+    if (source != NULL) {
+        atomic_store(&source->shared.is_stopping, true);
+        rf_peer_streams_stop(source->streams);
+    }
+}
+
+void rf_lease_source_free(struct rf_lease_source *source)
+{
+    if (source == NULL) {
+        return;
+    }
+    rf_checks_fini(&source->checks);
+    rf_lease_writes_fini(&source->writes);
+    rf_peer_streams_free(source->streams);
+    rf_leases_free(source->shared.leases);
+    struct copies *const copies[] = {&source->event, &source->found};
+    for (size_t i = 0; i < 2; i++) {
+        clear(copies[i]);
+        free(copies[i]->members);
+        free(copies[i]->blocks);
+    }
+    for (size_t i = 0; i < RF_LEASE_THREADS_COUNT; i++) {
+        if (source->shared.wake_fds[i] >= 0) {
+            (void)close(source->shared.wake_fds[i]);
+        }
+    }
+    (void)pthread_mutex_destroy(&source->shared.mutex);
+    free(source);
+}

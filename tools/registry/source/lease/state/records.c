@@ -1,0 +1,431 @@
+/* SPDX-License-Identifier: MIT */
+#include <stdlib.h>
+#include <string.h>
+#include <xxhash.h>
+
+#include "core/base/text.h"
+#include "tools/registry/source/lease/state/private.h"
+
+/* An empty table stays this long after a peer mentioned it, so that cursors stay valid. */
+enum { TABLE_KEEP_S = 10 };
+
+uint64_t rf_lease_stamp(struct rf_leases *leases)
+{
+    leases->stamp = leases->time.wall_us > leases->stamp ? leases->time.wall_us : leases->stamp + 1;
+    return leases->stamp;
+}
+
+void rf_lease_link_set(struct rf_list *list, struct rf_lease_link *link, bool is_linked)
+{
+    if (is_linked && !link->is_linked) {
+        rf_list_append(list, &link->link);
+    } else if (!is_linked && link->is_linked) {
+        rf_list_remove(list, &link->link);
+    }
+    link->is_linked = is_linked;
+}
+
+/* ---- groups and members ---- */
+
+static uint64_t hash_text(const char *text, uint64_t seed)
+{
+    return XXH3_64bits_withSeed(text, strlen(text), seed);
+}
+
+static struct rf_lease_group *get_group(struct rf_leases *leases, const char *name)
+{
+    const uint64_t hash = hash_text(name, leases->hash_seed);
+    struct rf_hash_table_link *link = rf_hash_table_find(&leases->groups, hash);
+    for (; link != NULL; link = rf_hash_table_next(link)) {
+        struct rf_lease_group *group = RF_CONTAINER(link, struct rf_lease_group, by_name);
+        if (strcmp(group->name, name) == 0) {
+            return group;
+        }
+    }
+    const size_t size = strlen(name) + 1;
+    struct rf_lease_group *group =
+        rf_hash_table_reserve(&leases->groups) ? calloc(1, sizeof(*group) + size) : NULL;
+    if (group != NULL) {
+        memcpy(group->name, name, size);
+        rf_hash_table_insert(&leases->groups, &group->by_name, hash);
+    }
+    return group;
+}
+
+struct rf_lease_member *rf_lease_member_find(const struct rf_leases *leases, const char *group,
+                                             const char *id)
+{
+    const uint64_t hash = hash_text(id, hash_text(group, leases->hash_seed));
+    struct rf_hash_table_link *link = rf_hash_table_find(&leases->members, hash);
+    for (; link != NULL; link = rf_hash_table_next(link)) {
+        struct rf_lease_member *member = RF_CONTAINER(link, struct rf_lease_member, by_name);
+        if (strcmp(member->id, id) == 0 && strcmp(member->group->name, group) == 0) {
+            return member;
+        }
+    }
+    return NULL;
+}
+
+static struct rf_lease_member *add_member(struct rf_leases *leases, const char *group,
+                                          const char *id)
+{
+    const size_t size = strlen(id) + 1;
+    struct rf_lease_member *member =
+        rf_hash_table_reserve(&leases->members) ? calloc(1, sizeof(*member) + size) : NULL;
+    if (member == NULL || (member->group = get_group(leases, group)) == NULL) {
+        free(member);
+        return NULL;
+    }
+    memcpy(member->id, id, size);
+    member->group->members_count++;
+    rf_hash_table_insert(&leases->members, &member->by_name,
+                         hash_text(id, member->group->by_name.hash));
+    return member;
+}
+
+struct rf_lease_member *rf_lease_member_get(struct rf_leases *leases, const char *group,
+                                            const char *id)
+{
+    struct rf_lease_member *member = rf_lease_member_find(leases, group, id);
+    member = member != NULL ? member : add_member(leases, group, id);
+    if (member != NULL) {
+        rf_lease_link_set(&leases->dirty, &member->dirty, true);
+    }
+    return member;
+}
+
+void rf_lease_member_free_if_unused(struct rf_leases *leases, struct rf_lease_member *member)
+{
+    if (member->records != NULL || member->listed != NULL || member->dirty.is_linked ||
+        member->changed.is_linked) {
+        return;
+    }
+    rf_hash_table_remove(&leases->members, &member->by_name);
+    if (--member->group->members_count == 0) {
+        rf_hash_table_remove(&leases->groups, &member->group->by_name);
+        free(member->group);
+    }
+    free(member);
+}
+
+/* ---- the log of a table ---- */
+
+static void compact_log(struct rf_lease_table *table)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < table->log_count; i++) {
+        if (table->log[i].record != NULL) {
+            table->log[i].record->log_index = count;
+            table->log[count++] = table->log[i];
+        }
+    }
+    table->log_count = count;
+}
+
+static bool reserve_log(struct rf_lease_table *table)
+{
+    const size_t needed = 2 * (table->records_count + 1);
+    if (table->log_capacity >= needed) {
+        return true;
+    }
+    struct rf_lease_log_entry *log = reallocarray(table->log, 2 * needed, sizeof(*log));
+    if (log == NULL) {
+        return false;
+    }
+    table->log = log;
+    table->log_capacity = 2 * needed;
+    return true;
+}
+
+static void append_to_log(struct rf_lease_record *record, uint64_t version)
+{
+    struct rf_lease_table *table = record->table;
+    RF_ASSERT(version > table->version);
+    if (table->log_count == table->log_capacity) {
+        compact_log(table);
+    }
+    record->version = table->version = version;
+    record->log_index = table->log_count++;
+    table->log[record->log_index] = (struct rf_lease_log_entry){version, record};
+}
+
+/* ---- records ---- */
+
+struct rf_lease_record *rf_lease_record_new(struct rf_lease_member *member,
+                                            const struct rf_lease_value *value)
+{
+    const struct rf_lease_request *from = &value->fields;
+    const size_t size = rf_text_size(from->addr) + rf_text_size(from->check) +
+                        rf_text_size(from->placement) + rf_text_size(from->hash_key) +
+                        rf_text_size(from->meta) + rf_text_size(from->output);
+    struct rf_lease_record *record = malloc(sizeof(*record) + size);
+    if (record == NULL) {
+        return NULL;
+    }
+    *record = (struct rf_lease_record){.value = *value, .member = member, .refs = 1};
+    struct rf_lease_request *to = &record->value.fields;
+    char *at = record->texts;
+    to->group = member->group->name;
+    to->id = member->id;
+    to->addr = rf_text_put(&at, from->addr);
+    to->check = rf_text_put(&at, from->check);
+    to->placement = rf_text_put(&at, from->placement);
+    to->hash_key = rf_text_put(&at, from->hash_key);
+    to->meta = rf_text_put(&at, from->meta);
+    to->output = rf_text_put(&at, from->output);
+    member->group->ttl_s = from->ttl_s > member->group->ttl_s ? from->ttl_s : member->group->ttl_s;
+    return record;
+}
+
+void rf_lease_record_unref(struct rf_lease_record *record)
+{
+    if (record != NULL && --record->refs == 0) {
+        free(record);
+    }
+}
+
+static bool has_same_key(const struct rf_lease_value *a, const struct rf_lease_value *b)
+{
+    if (a->kind != b->kind) {
+        return false;
+    }
+    return a->kind == RF_RECORD_CHECK ||
+           (a->fields.instance == b->fields.instance &&
+            (a->fields.instance != 0 || rf_text_is_equal(a->fields.addr, b->fields.addr)));
+}
+
+struct rf_lease_record *rf_lease_record_find(const struct rf_lease_member *member,
+                                             const struct rf_lease_table *table,
+                                             const struct rf_lease_value *value)
+{
+    struct rf_lease_record *record = member != NULL ? member->records : NULL;
+    while (record != NULL && !(record->table == table && has_same_key(&record->value, value))) {
+        record = record->next;
+    }
+    return record;
+}
+
+static bool is_own_lease(const struct rf_leases *leases, const struct rf_lease_record *record)
+{
+    return record->table == leases->own && record->value.kind == RF_RECORD_LEASE &&
+           !record->value.is_ended;
+}
+
+static bool is_own_tombstone(const struct rf_leases *leases, const struct rf_lease_record *record)
+{
+    return record->table == leases->own && record->value.kind == RF_RECORD_TOMBSTONE;
+}
+
+void rf_lease_record_set_deadline(struct rf_leases *leases, struct rf_lease_record *record,
+                                  uint64_t deadline_ns)
+{
+    if (record->timer_slot != NULL) {
+        rf_list_remove(record->timer_slot, &record->timer);
+        record->timer_slot = NULL;
+    }
+    record->deadline_ns = deadline_ns;
+    if (deadline_ns != 0) {
+        RF_ASSERT(deadline_ns >= leases->time.now_ns);
+        const uint64_t step = deadline_ns / (RF_LEASES_TICK_MS * RF_MS) + 1;
+        record->timer_slot = &leases->timers[step % RF_LEASE_TIMER_SLOTS];
+        rf_list_append(record->timer_slot, &record->timer);
+    }
+}
+
+void rf_lease_record_remove(struct rf_leases *leases, struct rf_lease_record *record)
+{
+    struct rf_lease_record **link = &record->member->records;
+    while (*link != record) {
+        link = &(*link)->next;
+    }
+    *link = record->next;
+    leases->own_leases_count -= is_own_lease(leases, record);
+    leases->own_tombstones_count -= is_own_tombstone(leases, record);
+    record->table->log[record->log_index].record = NULL;
+    record->table->records_count--;
+    record->table = NULL;
+    rf_lease_record_set_deadline(leases, record, 0);
+    rf_lease_link_set(&leases->dirty, &record->member->dirty, true);
+    rf_lease_record_unref(record);
+}
+
+struct rf_lease_record *rf_lease_record_put(struct rf_leases *leases, struct rf_lease_table *table,
+                                            const struct rf_lease_value *value, uint64_t version,
+                                            uint64_t deadline_ns)
+{
+    struct rf_lease_member *member =
+        rf_lease_member_get(leases, value->fields.group, value->fields.id);
+    struct rf_lease_record *record =
+        member != NULL && reserve_log(table) ? rf_lease_record_new(member, value) : NULL;
+    if (record == NULL) {
+        return NULL;
+    }
+    /* `value` may borrow from the old record. */
+    struct rf_lease_record *old = rf_lease_record_find(member, table, &record->value);
+    if (old != NULL) {
+        rf_lease_record_remove(leases, old);
+    }
+    record->table = table;
+    record->next = member->records;
+    member->records = record;
+    table->records_count++;
+    append_to_log(record, version);
+    rf_lease_record_set_deadline(leases, record, deadline_ns);
+    leases->own_leases_count += is_own_lease(leases, record);
+    leases->own_tombstones_count += is_own_tombstone(leases, record);
+    const uint32_t ttl_s = record->value.fields.ttl_s;
+    table->ttl_max_s = ttl_s > table->ttl_max_s ? ttl_s : table->ttl_max_s;
+    table->keep_until_ns = deadline_ns > table->keep_until_ns ? deadline_ns : table->keep_until_ns;
+    return record;
+}
+
+void rf_lease_record_end(struct rf_leases *leases, struct rf_lease_record *record,
+                         enum rf_member_reason reason, uint64_t since_ms)
+{
+    struct rf_lease_table *own = leases->own;
+    RF_ASSERT(record->table == own && !record->value.is_ended);
+    leases->own_leases_count -= is_own_lease(leases, record);
+    record->value.is_ended = true;
+    record->value.failures = 0;
+    record->value.reason = reason;
+    record->value.since_ms = since_ms;
+    own->log[record->log_index].record = NULL;
+    append_to_log(record, own->version + 1);
+    rf_lease_record_set_deadline(leases, record, leases->time.now_ns + RF_LEASES_DEPARTED_S * RF_S);
+    rf_lease_link_set(&leases->dirty, &record->member->dirty, true);
+}
+
+static void expire(struct rf_leases *leases, struct rf_lease_record *record)
+{
+    if (is_own_lease(leases, record)) {
+        rf_lease_record_end(leases, record,
+                            record->is_refused ? RF_REASON_CRASHED : RF_REASON_EXPIRED,
+                            leases->time.wall_us / 1000);
+        return;
+    }
+    struct rf_lease_table *table = record->table;
+    table->floor = record->version > table->floor ? record->version : table->floor;
+    rf_lease_record_remove(leases, record);
+}
+
+void rf_lease_timers_run(struct rf_leases *leases)
+{
+    const uint64_t step = leases->time.now_ns / (RF_LEASES_TICK_MS * RF_MS);
+    if (step - leases->timers_step > RF_LEASE_TIMER_SLOTS) {
+        leases->timers_step = step - RF_LEASE_TIMER_SLOTS;
+    }
+    while (leases->timers_step < step) {
+        struct rf_list *slot = &leases->timers[++leases->timers_step % RF_LEASE_TIMER_SLOTS];
+        struct rf_lease_record *next = RF_LIST_FIRST(slot, struct rf_lease_record, timer);
+        while (next != NULL) {
+            struct rf_lease_record *record = next;
+            next = RF_LIST_NEXT(record, struct rf_lease_record, timer);
+            if (record->deadline_ns <= leases->time.now_ns) { /* or in a later turn of the wheel */
+                expire(leases, record);
+            }
+        }
+    }
+}
+
+/* ---- tables ---- */
+
+struct rf_lease_table *rf_lease_table_find(const struct rf_leases *leases, uint64_t run)
+{
+    for (size_t i = 0; i < leases->tables_count; i++) {
+        if (leases->tables[i]->run == run) {
+            return leases->tables[i];
+        }
+    }
+    return NULL;
+}
+
+void rf_lease_table_drop(struct rf_leases *leases, size_t index)
+{
+    struct rf_lease_table *table = leases->tables[index];
+    for (size_t i = 0; i < table->log_count; i++) {
+        if (table->log[i].record != NULL) {
+            rf_lease_record_remove(leases, table->log[i].record);
+        }
+    }
+    leases->tables[index] = leases->tables[--leases->tables_count];
+    free(table->log);
+    free(table);
+}
+
+static bool is_in_use(const struct rf_leases *leases, const struct rf_lease_table *table)
+{
+    return table == leases->own || table->streams_count > 0;
+}
+
+static void drop_oldest_table(struct rf_leases *leases)
+{
+    static_assert((int)RF_LEASE_TABLES_MAX > RF_LEASES_STREAMS_MAX + 1, "one is not in use");
+    size_t oldest = 0;
+    int64_t oldest_ns = INT64_MAX;
+    for (size_t i = 0; i < leases->tables_count; i++) {
+        const struct rf_lease_table *table = leases->tables[i];
+        if (!is_in_use(leases, table) && table->heartbeat_ns <= oldest_ns) {
+            oldest = i;
+            oldest_ns = table->heartbeat_ns;
+        }
+    }
+    rf_lease_table_drop(leases, oldest);
+}
+
+struct rf_lease_table *rf_lease_table_get(struct rf_leases *leases, uint64_t run)
+{
+    struct rf_lease_table *table = rf_lease_table_find(leases, run);
+    if (table == NULL) {
+        table = calloc(1, sizeof(*table));
+        if (table == NULL) {
+            return NULL;
+        }
+        if (leases->tables_count == RF_LEASE_TABLES_MAX) {
+            drop_oldest_table(leases);
+        }
+        table->run = run;
+        table->heartbeat_ns = INT64_MIN / 2; /* nothing in it counts before its first heartbeat */
+        table->lapsed_s = UINT32_MAX;
+        leases->tables[leases->tables_count++] = table;
+    }
+    const uint64_t keep_ns = leases->time.now_ns + TABLE_KEEP_S * RF_S;
+    if (!table->is_complete && keep_ns > table->keep_until_ns) {
+        table->keep_until_ns = keep_ns;
+    }
+    return table;
+}
+
+/* Marks the members whose leases start or stop counting, or being listed as expired. */
+static void set_lapsed(struct rf_leases *leases, struct rf_lease_table *table, uint32_t lapsed_s)
+{
+    const uint32_t low = lapsed_s < table->lapsed_s ? lapsed_s : table->lapsed_s;
+    const uint32_t high = lapsed_s < table->lapsed_s ? table->lapsed_s : lapsed_s;
+    table->lapsed_s = lapsed_s;
+    for (size_t i = 0; low != high && i < table->log_count; i++) {
+        const struct rf_lease_record *record = table->log[i].record;
+        const uint32_t ttl_s = record != NULL ? record->value.fields.ttl_s : 0;
+        const uint32_t listed_s = ttl_s + RF_LEASES_DEPARTED_S;
+        if (ttl_s != 0 &&
+            ((low < ttl_s && ttl_s <= high) || (low < listed_s && listed_s <= high))) {
+            rf_lease_link_set(&leases->dirty, &record->member->dirty, true);
+        }
+    }
+}
+
+void rf_lease_tables_age(struct rf_leases *leases)
+{
+    const uint64_t now_ns = leases->time.now_ns;
+    leases->own->heartbeat_ns = (int64_t)now_ns;
+    for (size_t i = leases->tables_count; i-- > 0;) {
+        struct rf_lease_table *table = leases->tables[i];
+        const uint64_t silence_ns = (uint64_t)((int64_t)now_ns - table->heartbeat_ns);
+        const uint64_t lapsed_s =
+            silence_ns < RF_LEASES_SILENCE_NS ? 0 : (silence_ns - RF_LEASES_SILENCE_NS) / RF_S;
+        set_lapsed(leases, table, (uint32_t)rf_earlier(lapsed_s, UINT32_MAX));
+        const uint32_t needed_s =
+            table->records_count == 0 ? TABLE_KEEP_S : table->ttl_max_s + RF_LEASES_DEPARTED_S;
+        if (lapsed_s >= needed_s && now_ns >= table->keep_until_ns && !is_in_use(leases, table)) {
+            rf_lease_table_drop(leases, i);
+        }
+    }
+}

@@ -1,0 +1,444 @@
+/* SPDX-License-Identifier: MIT */
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "core/base/text.h"
+#include "core/catalog/lease_request.h"
+#include "tools/registry/source/lease/state/codec.h"
+#include "tools/registry/source/lease/state/private.h"
+
+enum {
+    BATCH_RECORDS_MAX = 256,
+    BATCH_SIZE = RF_LEASES_MESSAGE_SIZE_MAX / 2, /* the record that exceeds it has a few KiB */
+    /* The longest life of a tombstone, rounded up. */
+    REMAINING_MS_MAX = 3 * RF_LEASE_TTL_S_MAX * 1000,
+};
+
+static bool is_name(const char *text)
+{
+    return text[0] != '\0' && strlen(text) <= RF_NAME_SIZE_MAX && rf_text_is_printable(text);
+}
+
+int rf_leases_open(struct rf_leases *leases, const char *name, uint64_t run, struct rf_error *err)
+{
+    if (!is_name(name) || run == 0 || run == leases->own->run ||
+        strcmp(name, leases->own->name) == 0) {
+        return rf_error_set(err, -EINVAL, "the peer's id %s is invalid or is this registry's own",
+                            RF_QUOTED(name));
+    }
+    int stream = 0;
+    while (stream < RF_LEASES_STREAMS_MAX && leases->streams[stream].table != NULL) {
+        stream++;
+    }
+    if (stream == RF_LEASES_STREAMS_MAX) {
+        return rf_error_set(err, RF_ELIMIT, "the limit of %d peer streams is reached", stream);
+    }
+    struct rf_lease_table *table = rf_lease_table_get(leases, run);
+    if (table == NULL) {
+        return rf_error_set(err, -ENOMEM, "out of memory for a peer's table");
+    }
+    (void)snprintf(table->name, sizeof(table->name), "%s", name);
+    table->streams_count++;
+    for (size_t i = 0; i < leases->tables_count; i++) {
+        leases->tables[i]->cursors[stream] = (struct rf_lease_cursor){0};
+    }
+    leases->streams[stream] = (struct rf_lease_stream){
+        .table = table, .received_ns = leases->time.now_ns, .wants_status = true};
+    rf_lease_merge(leases); /* another table may have been dropped for this one */
+    return stream;
+}
+
+void rf_leases_close(struct rf_leases *leases, int stream)
+{
+    leases->streams[stream].table->streams_count--;
+    leases->streams[stream].table = NULL;
+    rf_lease_update(leases);
+}
+
+bool rf_leases_is_timed_out(const struct rf_leases *leases, int stream)
+{
+    return leases->time.now_ns - leases->streams[stream].received_ns >= RF_LEASES_SILENCE_NS;
+}
+
+/* ---- sending ---- */
+
+static uint64_t own_heartbeat(const struct rf_leases *leases)
+{
+    return leases->time.now_ns / RF_MS + 1; /* never 0 */
+}
+
+static bool has_changes(const struct rf_leases *leases, int stream,
+                        const struct rf_lease_table *table)
+{
+    const struct rf_lease_cursor *cursor = &table->cursors[stream];
+    if (table == leases->own) {
+        return cursor->version < table->version || cursor->heartbeat == 0 ||
+               cursor->heartbeat + RF_LEASES_HEARTBEAT_MS <= own_heartbeat(leases);
+    }
+    return table != leases->streams[stream].table && table->is_complete && !cursor->is_direct &&
+           (cursor->version < table->version ||
+            (cursor->version == table->version && cursor->heartbeat < table->heartbeat));
+}
+
+/* The own table comes first, so that a long relay delays neither heartbeats nor writes. */
+static struct rf_lease_table *next_table(const struct rf_leases *leases, int stream)
+{
+    if (!leases->streams[stream].has_status) {
+        return NULL;
+    }
+    if (has_changes(leases, stream, leases->own)) {
+        return leases->own;
+    }
+    for (size_t i = 0; i < leases->tables_count; i++) {
+        if (has_changes(leases, stream, leases->tables[i])) {
+            return leases->tables[i];
+        }
+    }
+    return NULL;
+}
+
+/* The index of the first entry of the log after `version`. */
+static size_t log_position(const struct rf_lease_table *table, uint64_t version)
+{
+    size_t low = 0;
+    size_t high = table->log_count;
+    while (low < high) {
+        const size_t middle = low + (high - low) / 2;
+        if (table->log[middle].version <= version) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
+}
+
+static RfPeer__Record encode_record(const struct rf_leases *leases,
+                                    const struct rf_lease_record *record)
+{
+    const struct rf_lease_value *value = &record->value;
+    RfPeer__Record message = rf_lease_fields_encode(&value->fields);
+    message.kind = value->kind;
+    message.version = record->version;
+    message.is_numbered = value->is_numbered;
+    message.stamp = value->stamp;
+    message.since_ms = value->since_ms;
+    message.reason = value->reason;
+    message.is_ended = value->is_ended;
+    message.failures = value->failures;
+    if (value->is_ended || value->kind == RF_RECORD_TOMBSTONE) {
+        const uint64_t now_ns = rf_earlier(leases->time.now_ns, record->deadline_ns);
+        message.remaining_ms = (uint32_t)((record->deadline_ns - now_ns) / RF_MS + 1);
+    }
+    return message;
+}
+
+static size_t send_changes(struct rf_leases *leases, int stream, struct rf_lease_table *table,
+                           uint8_t *out)
+{
+    struct rf_lease_cursor *cursor = &table->cursors[stream];
+    if (table->floor > cursor->version && table->floor > cursor->snapshot_version) {
+        cursor->version = 0;
+        cursor->snapshot_version = table->version;
+    }
+    RfPeer__Record records[BATCH_RECORDS_MAX];
+    RfPeer__Record *pointers[BATCH_RECORDS_MAX];
+    RfPeer__Changes changes = RF_PEER__CHANGES__INIT;
+    changes.run = table->run;
+    changes.name = table->name;
+    changes.from = cursor->version;
+    changes.to = changes.latest = table->version;
+    changes.floor = table->floor;
+    changes.heartbeat = table == leases->own ? own_heartbeat(leases) : table->heartbeat;
+    changes.age_ms = (uint32_t)rf_earlier(
+        (uint64_t)((int64_t)leases->time.now_ns - table->heartbeat_ns) / RF_MS, UINT32_MAX);
+    changes.has_left = table->has_left;
+    changes.records = pointers;
+    size_t size = 0;
+    for (size_t i = log_position(table, cursor->version); i < table->log_count; i++) {
+        if (table->log[i].record == NULL) {
+            continue;
+        }
+        if (changes.n_records == BATCH_RECORDS_MAX || size >= BATCH_SIZE) {
+            changes.to = table->log[i].version - 1;
+            break;
+        }
+        records[changes.n_records] = encode_record(leases, table->log[i].record);
+        pointers[changes.n_records] = &records[changes.n_records];
+        size += rf_peer__record__get_packed_size(pointers[changes.n_records++]);
+    }
+    cursor->version = changes.to;
+    cursor->heartbeat = changes.to == changes.latest ? changes.heartbeat : cursor->heartbeat;
+    RfPeer__Message message = RF_PEER__MESSAGE__INIT;
+    message.changes = &changes;
+    return rf_peer__message__pack(&message, out);
+}
+
+static size_t send_status(struct rf_leases *leases, struct rf_lease_stream *stream,
+                          bool is_caught_up, uint8_t *out)
+{
+    RfPeer__TableVersion versions[RF_LEASE_TABLES_MAX];
+    RfPeer__TableVersion *pointers[RF_LEASE_TABLES_MAX];
+    RfPeer__Size size = rf_lease_size_encode(&leases->settings.size);
+    RfPeer__Status status = RF_PEER__STATUS__INIT;
+    status.tables = pointers;
+    for (size_t i = 0; i < leases->tables_count; i++) {
+        const struct rf_lease_table *table = leases->tables[i];
+        if (table != leases->own && table->is_complete) {
+            RfPeer__TableVersion *version = pointers[status.n_tables] = &versions[status.n_tables];
+            status.n_tables++;
+            rf_peer__table_version__init(version);
+            version->run = table->run;
+            version->version = table->version;
+            version->is_direct = table->is_connected && leases->time.now_ns - table->direct_ns <
+                                                            RF_LEASES_OVERDUE_MS * RF_MS;
+        }
+    }
+    status.heartbeat = stream->table->direct_heartbeat;
+    status.is_caught_up = is_caught_up;
+    status.majority_ms = (uint32_t)(leases->majority_ns / RF_MS);
+    status.incomplete_ms = (uint32_t)(leases->incomplete_ns / RF_MS);
+    status.allows_leases = leases->allows_leases;
+    status.size = &size;
+    status.size_estimate = leases->size_estimate;
+    status.digest = leases->digest;
+    stream->status_ns = leases->time.now_ns;
+    stream->wants_status = false;
+    stream->was_caught_up = is_caught_up;
+    RfPeer__Message message = RF_PEER__MESSAGE__INIT;
+    message.status = &status;
+    return rf_peer__message__pack(&message, out);
+}
+
+size_t rf_leases_send(struct rf_leases *leases, int number, uint8_t out[RF_LEASES_MESSAGE_SIZE_MAX])
+{
+    struct rf_lease_stream *stream = &leases->streams[number];
+    struct rf_lease_table *table = next_table(leases, number);
+    const bool is_caught_up = table == NULL && stream->has_status;
+    /* The first status must precede the first heartbeat, which makes the peer count this vote. */
+    if (stream->wants_status || (is_caught_up && !stream->was_caught_up) ||
+        leases->time.now_ns - stream->status_ns >= RF_LEASES_OVERDUE_MS * RF_MS) {
+        return send_status(leases, stream, is_caught_up, out);
+    }
+    return table != NULL ? send_changes(leases, number, table, out) : 0;
+}
+
+/* ---- receiving ---- */
+
+static int malformed(const char *what, struct rf_error *err)
+{
+    return rf_error_set(err, RF_EMALFORMED, "the peer sent %s", what);
+}
+
+static int receive_versions(struct rf_leases *leases, int stream, const RfPeer__Status *status,
+                            struct rf_error *err)
+{
+    struct rf_lease_table *peer = leases->streams[stream].table;
+    for (size_t i = 0; i < status->n_tables; i++) {
+        const RfPeer__TableVersion *theirs = status->tables[i];
+        struct rf_lease_table *table = rf_lease_table_get(leases, theirs->run);
+        if (table == NULL) {
+            return rf_error_set(err, -ENOMEM, "out of memory for a peer's table");
+        }
+        if (table == leases->own && theirs->version > table->version) {
+            return malformed("a version that this registry has not written", err);
+        }
+        struct rf_lease_cursor *cursor = &table->cursors[stream];
+        cursor->is_direct = theirs->is_direct;
+        if (theirs->version > cursor->version && theirs->version >= table->floor) {
+            cursor->version = theirs->version;
+        }
+        if (table == leases->own) {
+            peer->acked_version = theirs->version;
+            peer->acked_heartbeat = rf_earlier(status->heartbeat, own_heartbeat(leases));
+        }
+    }
+    return 0;
+}
+
+static int receive_status(struct rf_leases *leases, int stream, const RfPeer__Status *status,
+                          struct rf_error *err)
+{
+    const int code = status->n_tables > RF_LEASE_TABLES_MAX
+                         ? malformed("too many tables", err)
+                         : receive_versions(leases, stream, status, err);
+    if (code < 0) {
+        return code;
+    }
+    struct rf_lease_table *peer = leases->streams[stream].table;
+    leases->streams[stream].has_status = true;
+    peer->size = rf_lease_size_decode(status->size);
+    peer->size_estimate = (uint32_t)rf_earlier(status->size_estimate, RF_LEASES_SIZE_MAX);
+    peer->digest = status->digest;
+    leases->stamp = peer->size.stamp > leases->stamp ? peer->size.stamp : leases->stamp;
+    leases->allows_leases |= status->allows_leases != 0;
+    rf_lease_update(leases);
+    if (status->is_caught_up && peer->is_connected && leases->has_majority) {
+        const uint64_t majority_ns = rf_earlier(status->majority_ms * RF_MS, RF_WAIT_S_MAX * RF_S);
+        leases->majority_ns = majority_ns > leases->majority_ns ? majority_ns : leases->majority_ns;
+        if (majority_ns >= RF_WAIT_S_MIN * RF_S) {
+            leases->incomplete_ns =
+                rf_earlier(leases->incomplete_ns, status->incomplete_ms * RF_MS);
+        }
+    }
+    return 0;
+}
+
+/* Returns false for a record of an unknown kind, or with a value that this release cannot use. */
+static bool decode_record(const RfPeer__Record *record, struct rf_lease_value *ret_value)
+{
+    if (record->kind > RF_RECORD_CHECK || record->stamp >= RF_LEASE_NUMBER_MAX) {
+        return false;
+    }
+    struct rf_lease_value value = {
+        .kind = (enum rf_lease_kind)record->kind,
+        .fields = rf_lease_fields_decode(record),
+        .stamp = record->stamp,
+        .since_ms = record->since_ms,
+        .reason = rf_lease_reason_decode(record, record->is_ended ? RF_REASON_EXPIRED
+                                                                  : RF_REASON_REGISTERED),
+        .is_numbered = record->is_numbered,
+        .is_ended = record->is_ended,
+    };
+    const struct rf_lease_request all = value.fields;
+    if (value.kind != RF_RECORD_LEASE) {
+        value.fields = (struct rf_lease_request){
+            .op = RF_LEASE_DELETE, .group = all.group, .id = all.id, .instance = all.instance};
+    }
+    if (value.kind == RF_RECORD_TOMBSTONE) {
+        value.fields.addr = all.addr;
+    } else if (value.kind == RF_RECORD_CHECK) {
+        value.fields.output = all.output != NULL && is_name(all.output) ? all.output : NULL;
+        value.failures = (uint8_t)rf_earlier(record->failures, RF_LEASE_FAILURES_MAX);
+    } else if (all.instance == 0 || all.weight > RF_REPLICAS_MAX) {
+        return false;
+    }
+    *ret_value = value;
+    return rf_lease_request_check(&value.fields, NULL) == 0;
+}
+
+static int receive_records(struct rf_leases *leases, struct rf_lease_table *table,
+                           const RfPeer__Changes *changes, struct rf_error *err)
+{
+    for (size_t i = 0; i < changes->n_records; i++) {
+        const RfPeer__Record *record = changes->records[i];
+        struct rf_lease_value value;
+        if (record->version > changes->to) {
+            return malformed("a record outside its batch", err);
+        }
+        if (record->version <= table->version || !decode_record(record, &value)) {
+            continue;
+        }
+        const uint64_t deadline_ns =
+            value.is_ended || value.kind == RF_RECORD_TOMBSTONE
+                ? leases->time.now_ns + rf_earlier(record->remaining_ms, REMAINING_MS_MAX) * RF_MS
+                : 0;
+        if (rf_lease_record_put(leases, table, &value, record->version, deadline_ns) == NULL) {
+            return rf_error_set(err, -ENOMEM, "out of memory for a peer's lease");
+        }
+        leases->stamp = value.stamp > leases->stamp ? value.stamp : leases->stamp;
+    }
+    table->version = changes->to > table->version ? changes->to : table->version;
+    return 0;
+}
+
+/* The old records keep counting until the snapshot is complete, so that no member flaps. */
+static void begin_snapshot(struct rf_lease_table *table)
+{
+    for (size_t i = 0; i < table->log_count; i++) {
+        table->log[i].version = 0;
+        if (table->log[i].record != NULL) {
+            table->log[i].record->version = 0;
+        }
+    }
+    table->version = 0;
+    table->is_complete = false;
+}
+
+static void end_snapshot(struct rf_leases *leases, struct rf_lease_table *table)
+{
+    for (size_t i = 0; i < table->log_count && table->log[i].version == 0; i++) {
+        if (table->log[i].record != NULL) {
+            rf_lease_record_remove(leases, table->log[i].record);
+        }
+    }
+    table->is_complete = true;
+}
+
+static void receive_heartbeat(struct rf_leases *leases, struct rf_lease_stream *stream,
+                              struct rf_lease_table *table, const RfPeer__Changes *changes)
+{
+    if (!table->is_complete) {
+        end_snapshot(leases, table);
+    }
+    /* A heartbeat counts once. Relayed back and forth, it would grow younger with each hop. */
+    if (changes->heartbeat > table->heartbeat) {
+        const int64_t at_ns = (int64_t)leases->time.now_ns - (int64_t)(changes->age_ms * RF_MS);
+        table->heartbeat = changes->heartbeat;
+        table->heartbeat_ns = at_ns > table->heartbeat_ns ? at_ns : table->heartbeat_ns;
+    }
+    table->has_left |= changes->has_left != 0;
+    if (table == stream->table) {
+        table->direct_heartbeat = changes->heartbeat;
+        table->direct_ns = leases->time.now_ns;
+        stream->wants_status = true;
+    }
+}
+
+static int receive_changes(struct rf_leases *leases, struct rf_lease_stream *stream,
+                           const RfPeer__Changes *changes, struct rf_error *err)
+{
+    if (changes->from > changes->to || changes->to > changes->latest ||
+        changes->floor > changes->latest || changes->latest >= RF_LEASE_NUMBER_MAX ||
+        changes->heartbeat == 0 || changes->run == 0 || changes->run == leases->own->run ||
+        !is_name(changes->name) || !stream->has_status) {
+        return malformed("an invalid batch of changes", err);
+    }
+    struct rf_lease_table *table = rf_lease_table_get(leases, changes->run);
+    if (table == NULL) {
+        return rf_error_set(err, -ENOMEM, "out of memory for a peer's table");
+    }
+    (void)snprintf(table->name, sizeof(table->name), "%s", changes->name);
+    if (changes->latest < table->floor) {
+        return 0; /* a relay's copy is so old that it may hold purged records */
+    }
+    if (changes->floor > table->floor && changes->floor > table->version) {
+        if (changes->from == 0) {
+            begin_snapshot(table);
+        }
+        table->floor = changes->from <= table->version ? changes->floor : table->floor;
+    }
+    if (changes->from > table->version) {
+        return rf_error_set(err, -ESTALE, "the copy of the table of %s has a gap",
+                            RF_QUOTED(table->name));
+    }
+    const int code = receive_records(leases, table, changes, err);
+    if (code == 0 && changes->to == changes->latest &&
+        (table->is_complete || changes->to == table->version)) {
+        receive_heartbeat(leases, stream, table, changes);
+    }
+    return code;
+}
+
+int rf_leases_receive(struct rf_leases *leases, int stream, struct rf_slice bytes,
+                      struct rf_error *err)
+{
+    if (rf_leases_is_timed_out(leases, stream)) {
+        return rf_error_set(err, -ETIMEDOUT, "no message for %d ms", RF_LEASES_SILENCE_MS);
+    }
+    RfPeer__Message *message = rf_peer__message__unpack(NULL, bytes.size, bytes.data);
+    if (message == NULL) {
+        return malformed("a message that cannot be decoded", err);
+    }
+    leases->streams[stream].received_ns = leases->time.now_ns;
+    int code = 0; /* a message of an unknown type is skipped */
+    if (message->status != NULL) {
+        code = receive_status(leases, stream, message->status, err);
+    } else if (message->changes != NULL) {
+        code = receive_changes(leases, &leases->streams[stream], message->changes, err);
+    }
+    rf_peer__message__free_unpacked(message, NULL);
+    rf_lease_update(leases);
+    return code;
+}

@@ -1,0 +1,392 @@
+/* SPDX-License-Identifier: MIT */
+#include <errno.h>
+#include <string.h>
+#include <xxhash.h>
+
+#include "core/base/text.h"
+#include "tools/registry/source/lease/state/private.h"
+
+enum { TOMBSTONE_MARGIN_S = 60 }; /* for a PUT that is still on its way */
+
+static int out_of_memory(struct rf_error *err)
+{
+    return rf_error_set(err, -ENOMEM, "this registry is out of memory; retry on another registry");
+}
+
+/* For a write that adds a record to the own table. */
+static int check_limits(const struct rf_leases *leases, const struct rf_lease_member *member,
+                        struct rf_error *err)
+{
+    size_t count = 0;
+    for (const struct rf_lease_record *at = member != NULL ? member->records : NULL; at != NULL;
+         at = at->next) {
+        count += at->table == leases->own;
+    }
+    if (count >= RF_LEASES_MEMBER_RECORDS_MAX) {
+        return rf_error_set(err, RF_ELIMIT,
+                            "member %s has reached the limit of %d recent instances and deletions; "
+                            "keep one instance number for the life of a process",
+                            RF_QUOTED(member->id), RF_LEASES_MEMBER_RECORDS_MAX);
+    }
+    if (leases->own->records_count >= RF_LEASES_RECORDS_MAX) {
+        return rf_error_set(err, RF_ELIMIT,
+                            "this registry has reached the limit of %d leases and recent "
+                            "deletions; retry on another registry",
+                            RF_LEASES_RECORDS_MAX);
+    }
+    return 0;
+}
+
+/* ---- PUT and RENEW ---- */
+
+/* The newest lease of the instance that sends `request`, in any table, or NULL. */
+static const struct rf_lease_record *find_known(const struct rf_lease_member *member,
+                                                const struct rf_lease_request *request)
+{
+    const struct rf_lease_record *known = NULL;
+    for (const struct rf_lease_record *at = member != NULL ? member->records : NULL; at != NULL;
+         at = at->next) {
+        const struct rf_lease_request *fields = &at->value.fields;
+        if ((request->instance != 0 ? fields->instance == request->instance
+                                    : rf_text_is_equal(fields->addr, request->addr)) &&
+            rf_lease_is_live(at) && rf_lease_is_greater(at, known)) {
+            known = at;
+        }
+    }
+    return known;
+}
+
+/* The clock, but later than the numbers that any registry chose before. */
+static uint64_t choose_instance(const struct rf_leases *leases,
+                                const struct rf_lease_member *member)
+{
+    uint64_t instance = leases->time.wall_us / 1000;
+    for (const struct rf_lease_record *at = member != NULL ? member->records : NULL; at != NULL;
+         at = at->next) {
+        if (at->value.kind == RF_RECORD_LEASE && !at->value.is_numbered &&
+            at->value.fields.instance >= instance) {
+            instance = at->value.fields.instance + 1;
+        }
+    }
+    return instance == 0 ? 1 : rf_earlier(instance, RF_LEASE_INSTANCE_MAX);
+}
+
+static bool is_deleted(const struct rf_leases *leases, const struct rf_lease_member *member,
+                       const struct rf_lease_request *request)
+{
+    if (member == NULL) {
+        return false;
+    }
+    struct rf_lease_value value = {.fields = *request, .is_numbered = true};
+    if (request->instance != 0) {
+        return rf_lease_tombstone(member, &value) != NULL;
+    }
+    /* A new PUT may follow a DELETE, but a connection that was held before it ends. */
+    value.fields.instance = request->held_instance;
+    const struct rf_lease_record *own = rf_lease_record_find(member, leases->own, &value);
+    return request->op == RF_LEASE_RENEW && own != NULL && own->value.is_ended &&
+           own->value.reason == RF_REASON_STOPPED;
+}
+
+static bool has_same_points(const struct rf_lease_request *a, const struct rf_lease_request *b)
+{
+    return a->has_weight == b->has_weight && a->weight == b->weight &&
+           rf_text_is_equal(a->placement, b->placement);
+}
+
+static bool has_same_fields(const struct rf_lease_request *a, const struct rf_lease_request *b)
+{
+    return has_same_points(a, b) && a->ttl_s == b->ttl_s && a->is_unhealthy == b->is_unhealthy &&
+           strcmp(a->addr, b->addr) == 0 && rf_text_is_equal(a->check, b->check) &&
+           rf_text_is_equal(a->hash_key, b->hash_key) && rf_text_is_equal(a->meta, b->meta) &&
+           rf_text_is_equal(a->output, b->output);
+}
+
+/* `before` is the previous lease of the same instance, or NULL. `listed` is the running one. */
+static void set_reason(const struct rf_leases *leases, const struct rf_lease_value *before,
+                       const struct rf_lease_value *listed, struct rf_lease_value *value)
+{
+    const struct rf_lease_request *fields = &value->fields;
+    const bool is_draining = fields->weight == 0;
+    if (before != NULL && (before->fields.weight == 0) == is_draining &&
+        before->fields.is_unhealthy == fields->is_unhealthy) {
+        value->reason = before->reason;
+        value->since_ms = before->since_ms;
+        return;
+    }
+    value->since_ms = leases->time.wall_us / 1000;
+    if (is_draining) {
+        value->reason = RF_REASON_DRAINING;
+    } else if (fields->is_unhealthy) {
+        value->reason = RF_REASON_CHECK_FAILED;
+    } else if (before != NULL) {
+        value->reason = before->fields.is_unhealthy ? RF_REASON_RECOVERED : RF_REASON_REGISTERED;
+    } else {
+        value->reason = listed != NULL && listed->fields.instance < fields->instance
+                            ? RF_REASON_REPLACED
+                            : RF_REASON_REGISTERED;
+    }
+}
+
+static const struct rf_lease_value *running_lease(const struct rf_lease_member *member)
+{
+    return member != NULL && member->listed != NULL && member->state == RF_MEMBER_ALIVE
+               ? &member->listed->value
+               : NULL;
+}
+
+/* The lease that `request` asks for. It borrows from the request, or from a record. */
+static struct rf_lease_value wanted_lease(const struct rf_leases *leases,
+                                          const struct rf_lease_member *member,
+                                          const struct rf_lease_record *known,
+                                          const struct rf_lease_request *request)
+{
+    struct rf_lease_value value = {.fields = *request, .is_numbered = request->instance != 0};
+    const struct rf_lease_value *listed = running_lease(member);
+    const struct rf_lease_value *before = known != NULL ? &known->value : NULL;
+    if (listed != NULL && member->kept.is_linked &&
+        (value.is_numbered ? listed->fields.instance == request->instance
+                           : strcmp(listed->fields.addr, request->addr) == 0)) {
+        before = listed;
+    }
+    if (known != NULL && request->op == RF_LEASE_RENEW) {
+        value.fields = known->value.fields;
+    } else if (!request->has_weight) {
+        value.fields.weight = listed != NULL && !listed->fields.has_weight ? listed->fields.weight
+                                                                           : RF_REPLICAS_DEFAULT;
+    }
+    if (!value.is_numbered) {
+        value.fields.instance =
+            known != NULL ? known->value.fields.instance : choose_instance(leases, member);
+    }
+    set_reason(leases, before, listed, &value);
+    return value;
+}
+
+/* Writes a new version of the own lease. Returns 0 and sets *ret_own, or an error. */
+static int store_lease(struct rf_leases *leases, const struct rf_lease_member *member,
+                       struct rf_lease_value *value, rf_leases_admit *admit, void *context,
+                       struct rf_lease_record **ret_own, struct rf_error *err)
+{
+    const struct rf_lease_value *listed = running_lease(member);
+    const bool is_renewal = listed != NULL && listed->fields.instance == value->fields.instance;
+    int code = is_renewal ? 0 : check_limits(leases, member, err);
+    if (code == 0 && admit != NULL &&
+        (listed == NULL || !has_same_points(&listed->fields, &value->fields))) {
+        code = admit(context, &value->fields, listed == NULL, err);
+    }
+    if (code < 0) {
+        return code;
+    }
+    value->stamp = rf_lease_stamp(leases);
+    *ret_own = rf_lease_record_put(leases, leases->own, value, leases->own->version + 1, 0);
+    return *ret_own == NULL ? out_of_memory(err) : 0;
+}
+
+static int put(struct rf_leases *leases, const struct rf_lease_request *request,
+               rf_leases_admit *admit, void *context, struct rf_lease_record **ret_own,
+               struct rf_error *err)
+{
+    const struct rf_lease_member *member =
+        rf_lease_member_find(leases, request->group, request->id);
+    if (is_deleted(leases, member, request)) {
+        return rf_error_set(err, -EIDRM,
+                            "instance %llu of member %s was deleted; register with a new instance",
+                            (unsigned long long)(request->instance != 0 ? request->instance
+                                                                        : request->held_instance),
+                            RF_QUOTED(request->id));
+    }
+    const struct rf_lease_record *known = find_known(member, request);
+    struct rf_lease_value value = wanted_lease(leases, member, known, request);
+    struct rf_lease_record *own = rf_lease_record_find(member, leases->own, &value);
+    if (own == NULL || known == NULL || !rf_lease_is_live(own) ||
+        !has_same_fields(&own->value.fields, &value.fields) ||
+        !has_same_fields(&known->value.fields, &value.fields) ||
+        (value.is_numbered && !own->value.is_numbered)) {
+        const int code = store_lease(leases, member, &value, admit, context, &own, err);
+        if (code < 0) {
+            return code;
+        }
+    }
+    RF_ASSERT(own != NULL);
+    own->renewed_ns = leases->time.now_ns;
+    own->is_refused = false;
+    rf_lease_record_set_deadline(leases, own, leases->time.now_ns + own->value.fields.ttl_s * RF_S);
+    leases->has_renewal = true;
+    *ret_own = own;
+    return 0;
+}
+
+/* ---- DELETE ---- */
+
+static int deregister(struct rf_leases *leases, const struct rf_lease_request *request,
+                      struct rf_error *err)
+{
+    struct rf_lease_member *member = rf_lease_member_get(leases, request->group, request->id);
+    if (member == NULL) {
+        return out_of_memory(err);
+    }
+    struct rf_lease_value value = {
+        .kind = RF_RECORD_TOMBSTONE,
+        .fields = {.group = request->group,
+                   .id = request->id,
+                   .instance = request->instance,
+                   .addr = request->instance == 0 ? request->addr : NULL},
+        .since_ms = leases->time.wall_us / 1000,
+    };
+    const bool is_known = request->instance == 0 && request->addr == NULL
+                              ? running_lease(member) != NULL
+                              : find_known(member, request) != NULL;
+    if (!is_known && rf_lease_record_find(member, leases->own, &value) == NULL) {
+        if (leases->own_tombstones_count >= RF_LEASES_TOMBSTONES_MAX) {
+            return rf_error_set(err, RF_ELIMIT,
+                                "member %s is not registered, and this registry has reached the "
+                                "limit of %d recent deletions; retry later",
+                                RF_QUOTED(request->id), RF_LEASES_TOMBSTONES_MAX);
+        }
+        const int code = check_limits(leases, member, err);
+        if (code < 0) {
+            return code;
+        }
+    }
+    const uint32_t ttl_s =
+        member->group->ttl_s != 0 ? member->group->ttl_s : RF_LEASE_TTL_S_DEFAULT;
+    const uint64_t deadline_ns = leases->time.now_ns + (2 * ttl_s + TOMBSTONE_MARGIN_S) * RF_S;
+    value.stamp = rf_lease_stamp(leases);
+    return rf_lease_record_put(leases, leases->own, &value, leases->own->version + 1, deadline_ns)
+               ? 0
+               : out_of_memory(err);
+}
+
+int rf_leases_write(struct rf_leases *leases, const struct rf_lease_request *request,
+                    rf_leases_admit *admit, void *context, struct rf_lease_result *ret_result,
+                    uint64_t *ret_version, struct rf_error *err)
+{
+    RF_ASSERT(request->op != RF_LEASE_CLOSED);
+    *ret_result = (struct rf_lease_result){0};
+    *ret_version = 0;
+    if (leases->own->has_left) {
+        return rf_error_set(err, -ESHUTDOWN, "this registry is leaving; retry on another registry");
+    }
+    struct rf_lease_record *own = NULL;
+    const int code = request->op == RF_LEASE_DELETE
+                         ? deregister(leases, request, err)
+                         : put(leases, request, admit, context, &own, err);
+    rf_lease_update(leases);
+    if (code < 0) {
+        return code;
+    }
+    if (own == NULL) {
+        *ret_version = leases->own->version;
+        return 0;
+    }
+    *ret_version = own->version;
+    ret_result->instance = own->value.fields.instance;
+    ret_result->ttl_s = own->value.fields.ttl_s;
+    const struct rf_lease_value *listed = running_lease(own->member);
+    if (listed == NULL || listed->fields.instance <= ret_result->instance) {
+        return 0;
+    }
+    return rf_error_set(err, -EEXIST,
+                        "member %s is listed as the newer instance %llu at %s; keep renewing to "
+                        "take over when it ends",
+                        RF_QUOTED(request->id), (unsigned long long)listed->fields.instance,
+                        RF_QUOTED(listed->fields.addr));
+}
+
+void rf_leases_refused(struct rf_leases *leases, const struct rf_lease_request *request,
+                       uint64_t closed_ns)
+{
+    const struct rf_lease_member *member =
+        rf_lease_member_find(leases, request->group, request->id);
+    const uint64_t deadline_ns = leases->time.now_ns + request->close_grace_s * RF_S;
+    for (struct rf_lease_record *at = member != NULL ? member->records : NULL; at != NULL;
+         at = at->next) {
+        const struct rf_lease_request *fields = &at->value.fields;
+        if (at->table != leases->own || !rf_lease_is_live(at) || at->renewed_ns > closed_ns ||
+            strcmp(fields->addr, request->addr) != 0 ||
+            (at->value.is_numbered && fields->instance != request->instance)) {
+            continue;
+        }
+        if (request->close_grace_s == 0) {
+            rf_lease_record_end(leases, at, RF_REASON_CRASHED, leases->time.wall_us / 1000);
+        } else {
+            at->is_refused = true;
+            rf_lease_record_set_deadline(leases, at, rf_earlier(at->deadline_ns, deadline_ns));
+        }
+    }
+    rf_lease_update(leases);
+}
+
+/* ---- health checks ---- */
+
+/* Rendezvous hashing (Thaler and Ravishankar, 1998) among the registries that are heard. */
+static bool is_first_checker(const struct rf_leases *leases, const struct rf_lease_member *member)
+{
+    const char *group = member->group->name;
+    const uint64_t seed =
+        XXH3_64bits_withSeed(member->id, strlen(member->id), XXH3_64bits(group, strlen(group)));
+    const uint64_t own = XXH3_64bits_withSeed(leases->own->name, strlen(leases->own->name), seed);
+    for (size_t i = 0; i < leases->tables_count; i++) {
+        const struct rf_lease_table *table = leases->tables[i];
+        if (table->is_heard && XXH3_64bits_withSeed(table->name, strlen(table->name), seed) > own) {
+            return false;
+        }
+    }
+    return true;
+}
+
+void rf_leases_visit_checks(const struct rf_leases *leases,
+                            void (*visit)(void *context, const struct rf_lease_request *lease,
+                                          unsigned failures),
+                            void *context)
+{
+    RF_LIST_EACH(member, &leases->checked, struct rf_lease_member, checked.link) {
+        const struct rf_lease_request *lease = &member->listed->value.fields;
+        bool is_failing = false;
+        unsigned failures = 0;
+        for (const struct rf_lease_record *at = member->records; at != NULL; at = at->next) {
+            if (at->value.failures > 0 && at->table->is_heard &&
+                at->value.fields.instance == lease->instance) {
+                is_failing = true;
+                failures = at->table == leases->own ? at->value.failures : failures;
+            }
+        }
+        if (is_failing || is_first_checker(leases, member)) {
+            visit(context, lease, failures);
+        }
+    }
+}
+
+uint64_t rf_leases_checks_version(const struct rf_leases *leases)
+{
+    return leases->checks_version;
+}
+
+int rf_leases_report_check(struct rf_leases *leases, const char *group, const char *id,
+                           uint64_t instance, unsigned failures, const char *output)
+{
+    RF_ASSERT(failures <= RF_LEASE_FAILURES_MAX);
+    struct rf_lease_value value = {
+        .kind = RF_RECORD_CHECK,
+        .fields = {.group = group, .id = id, .instance = instance, .output = output},
+        .failures = (uint8_t)failures,
+    };
+    const struct rf_lease_member *member = rf_lease_member_find(leases, group, id);
+    struct rf_lease_record *own = rf_lease_record_find(member, leases->own, &value);
+    if (member == NULL || !member->checked.is_linked ||
+        member->listed->value.fields.instance != instance ||
+        failures == (own != NULL ? own->value.failures : 0U)) {
+        return 0;
+    }
+    int code = 0;
+    value.stamp = rf_lease_stamp(leases);
+    if (failures == 0) {
+        rf_lease_record_end(leases, own, RF_REASON_RECOVERED, 0);
+    } else if (rf_lease_record_put(leases, leases->own, &value, leases->own->version + 1, 0) ==
+               NULL) {
+        code = -ENOMEM;
+    }
+    rf_lease_merge(leases);
+    return code;
+}
