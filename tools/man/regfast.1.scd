@@ -214,6 +214,10 @@ Options take one dash or two, before or after the command. *--* ends the options
 	Placement of the group: v1, crc32, nginx, ketama, ring\_hash or haproxy. Use the same on all its members. Default: the
 	\-placement of the registries.
 
+*-meta* KEY=VALUE
+	Metadata that clients see with this member, such as zone=eu-1. May be repeated. In total about 400 bytes by gossip, and
+	4096 by lease.
+
 *-hash-key* TEXT
 	Text that the placement hashes for this member, such as cache1:80 from a server line of nginx. Ignored by v1 and crc32.
 	Default: -addr.

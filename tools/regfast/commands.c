@@ -58,14 +58,16 @@ static const struct cli_command commands[] = {
                 "  alive     running\n"
                 "  leaving   announced its leave, and still owns keys\n"
                 "  draining  finishing its work; owns no keys\n"
-                "  failed    unreachable; owns no keys\n"
+                "  failed    crashed, or its lease expired; owns no keys\n"
                 "  left      left gracefully; owns no keys\n"
                 "HEALTH is the result of the health check. Only members IN RING own keys. An\n"
-                "unhealthy member is not in the ring, unless no member is healthy (panic mode).",
+                "unhealthy member is not in the ring, unless no member is healthy (panic mode).\n"
+                "REASON tells why a member got its state and health, and AGE when. A terminal\n"
+                "omits SOURCE (gossip or lease) and META if no member has a lease or metadata.",
         .example = "$ regfast members web\n"
-                   "MEMBER  ADDR         WEIGHT  STATE   HEALTH   IN RING\n"
-                   "web-1   10.0.0.7:80    1000  alive   healthy  yes\n"
-                   "web-2   10.0.0.8:80    1000  failed  -        no",
+                   "MEMBER  ADDR         WEIGHT  STATE   HEALTH   IN RING  REASON      AGE\n"
+                   "web-1   10.0.0.7:80    1000  alive   healthy  yes      registered   3h\n"
+                   "web-2   10.0.0.8:80    1000  failed  -        no       crashed      5s",
         .run = rf_cli_members,
         .arguments_min = 1,
         .arguments_max = 1,
@@ -94,8 +96,9 @@ static const struct cli_command commands[] = {
         .help = "Prints a line for each member (present), then one for each change (new,\n"
                 "changed or removed), until interrupted. If the registry fails, the command\n"
                 "continues with the next one. It reports on standard error when its view is\n"
-                "stale or live again, and when it refused the incomplete list of a restarted\n"
-                "registry.",
+                "stale, alone or live again, and when it refused the incomplete list of a\n"
+                "restarted registry. Scripts and terminals of at least 100 columns also get\n"
+                "REASON and META.",
         .example = "$ regfast watch web\n"
                    "TIME      CHANGE   MEMBER  ADDR         WEIGHT  STATE   HEALTH   IN RING\n"
                    "14:03:07  present  web-1   10.0.0.7:80    1000  alive   healthy  yes\n"

@@ -24,7 +24,7 @@ def test_status_counts_lookups_and_their_latency(registry):
         registry.get(f"/v1/match/registry-group/{key}")
     until(lambda: sum(count for _, count in registry.get("/v1/status")["latency_ns"]) >= 20, "latencies")
     status = registry.get("/v1/status")
-    expected = {"id": "registry-1", "gossip": registry.gossip, "cluster_state": "connected", "placement": "v1",
+    expected = {"id": "registry-1", "gossip": registry.gossip, "cluster_state": "current", "placement": "v1",
                 "lookups": 20, "version": registry.get("/v1/groups")["version"]}
     assert {name: status[name] for name in expected} == expected
 

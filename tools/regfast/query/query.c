@@ -96,10 +96,13 @@ static int print_members(const struct regfast_member_list *list)
         {"SOURCE", RF_VERBATIM}, {"META", RF_TEXT}};
     struct rf_table table = {RF_TABLE(columns), .is_list = true};
     bool has_meta = !rf_terminal(stdout).is_tty; /* a script gets every column */
+    bool has_leases = false;
     for (size_t i = 0; i < list->count; i++) {
         has_meta |= list->members[i].meta_count > 0;
+        has_leases |= list->members[i].source != REGFAST_SOURCE_GOSSIP;
     }
-    table.columns_count -= !has_meta;
+    const bool has_source = has_meta || has_leases;
+    table.columns_count -= (size_t)(!has_meta + !has_source);
     for (size_t i = 0; i < list->count; i++) {
         const struct regfast_member *member = &list->members[i];
         rf_table_add(&table, "%s", member->id);
@@ -110,7 +113,9 @@ static int print_members(const struct regfast_member_list *list)
         rf_table_add(&table, "%s", member->in_ring ? "yes" : "no");
         rf_cli_add_reason(&table, member);
         add_since(&table, member->since_ms);
-        rf_table_add(&table, "%s", regfast_source_name(member->source));
+        if (has_source) {
+            rf_table_add(&table, "%s", regfast_source_name(member->source));
+        }
         if (has_meta) {
             rf_cli_add_meta(&table, member);
         }

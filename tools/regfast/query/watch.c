@@ -25,6 +25,9 @@ static const struct rf_column columns[] = {
     {"WEIGHT", RF_NUMBER}, {"STATE", RF_STATE},     {"HEALTH", RF_STATE}, {"IN RING", RF_TEXT},
     {"REASON", RF_TEXT},   {"META", RF_TEXT}};
 
+/* A narrower terminal does not get the last two columns. */
+enum { WIDE_WIDTH_MIN = 100, NARROW_COLUMNS_COUNT = 8 };
+
 struct watcher {
     const struct cli_options *options;
     const char *group;
@@ -66,8 +69,10 @@ static int add_change(struct watcher *watcher, const char *change,
     rf_table_add(table, "%s", regfast_member_state_name(member->state));
     rf_table_add(table, "%s", rf_cli_health(member));
     rf_table_add(table, "%s", member->in_ring ? "yes" : "no");
-    rf_cli_add_reason(table, member);
-    rf_cli_add_meta(table, member);
+    if (table->columns_count > NARROW_COLUMNS_COUNT) {
+        rf_cli_add_reason(table, member);
+        rf_cli_add_meta(table, member);
+    }
     return CLI_OK;
 }
 
@@ -271,6 +276,9 @@ int rf_cli_watch(const struct cli_options *options)
                               .client = options->client,
                               .signals_fd = open_signals(),
                               .table = {RF_TABLE(columns), .is_list = true}};
+    if (rf_terminal(stdout).is_tty && rf_terminal(stdout).columns < WIDE_WIDTH_MIN) {
+        watcher.table.columns_count = NARROW_COLUMNS_COUNT;
+    }
     int code = watcher.signals_fd;
     if (code < 0) {
         return rf_cli_fail(code, "cannot wait for signals: %s", strerror(-code));

@@ -317,7 +317,7 @@ static void only_defined_combinations_of_state_and_flags_are_accepted(void **sta
     const size_t size = rf_wire_list_end(&list, false);
     for (int status = 0; status <= UINT8_MAX; status++) {
         struct rf_wire_members_reply reply;
-        out[size - 2] = (uint8_t)status;
+        out[size - 27] = (uint8_t)status;
         const int code = rf_wire_members_reply_decode(out + RF_WIRE_HEADER_SIZE,
                                                       size - RF_WIRE_HEADER_SIZE, &reply, NULL);
         assert_int_equal(code, memchr(valid, status, sizeof(valid)) != NULL ? 0 : RF_EMALFORMED);
@@ -329,11 +329,11 @@ static void only_defined_combinations_of_state_and_flags_are_accepted(void **sta
     }
 }
 
-static void panic_is_the_only_flag_of_a_group(void **state)
+static void panic_and_state_are_the_only_flags_of_a_group(void **state)
 {
     (void)state;
     uint8_t out[VECTOR_SIZE_MAX];
-    struct rf_wire_group group = {text("g"), 70000, UINT16_MAX, 1, 1, text("v1"), true, 0};
+    struct rf_wire_group group = {text("g"), 70000, UINT16_MAX, 1, 1, text("v1"), true, 3};
     struct rf_wire_groups_reply reply;
     struct rf_wire_list list;
     assert_int_equal(rf_wire_groups_reply_begin(&list, out, sizeof(out), 1, 1, 1), 0);
@@ -342,10 +342,31 @@ static void panic_is_the_only_flag_of_a_group(void **state)
     uint8_t *payload = out + RF_WIRE_HEADER_SIZE;
     group = (struct rf_wire_group){0};
     assert_int_equal(rf_wire_groups_reply_decode(payload, size, &reply, NULL), 0);
-    assert_true(rf_wire_groups_next(&reply.groups, &group) && group.is_panic);
+    assert_true(rf_wire_groups_next(&reply.groups, &group) && group.is_panic && group.state == 3);
     assert_int_equal(group.in_ring_count, UINT16_MAX);
-    payload[size - 21] = 2; /* the flags, before the version, the digest and "v1" */
+    payload[size - 21] = 8; /* the flags, before the version, the digest and "v1" */
     assert_int_equal(rf_wire_groups_reply_decode(payload, size, &reply, NULL), RF_EMALFORMED);
+}
+
+static void metadata_of_a_member_must_be_canonical(void **state)
+{
+    (void)state;
+    static const struct rf_slice invalid[] = {RF_SLICE("a=1"), RF_SLICE("b=1\na=1\n"),
+                                              RF_SLICE("a=1\n\0"), RF_SLICE("a=\xff\n")};
+    for (size_t i = 0; i < sizeof(invalid) / sizeof(invalid[0]); i++) {
+        uint8_t out[VECTOR_SIZE_MAX];
+        const struct rf_wire_member member = {
+            .owner = {text("a"), text("h:1")}, .replicas = 1, .meta = invalid[i]};
+        struct rf_wire_list list;
+        struct rf_wire_members_reply reply;
+        assert_int_equal(rf_wire_members_reply_begin(&list, out, sizeof(out), 4, 42, 1, text("v1")),
+                         0);
+        assert_int_equal(rf_wire_members_reply_add(&list, &member), 0);
+        const size_t size = rf_wire_list_end(&list, false) - RF_WIRE_HEADER_SIZE;
+        assert_int_equal(
+            rf_wire_members_reply_decode(out + RF_WIRE_HEADER_SIZE, size, &reply, NULL),
+            RF_EMALFORMED);
+    }
 }
 
 static void wire_document_watch_is_read_and_written(void **state)
@@ -784,7 +805,9 @@ static void wire_statuses_and_codes_translate_both_ways(void **state)
     assert_string_equal(rf_wire_status_name(RF_WIRE_INTERNAL), "internal");
     assert_int_equal(rf_wire_code_of(RF_WIRE_STALE), 0);
     assert_string_equal(rf_wire_status_name(RF_WIRE_STALE), "stale");
-    assert_string_equal(rf_wire_status_name(RF_WIRE_STALE + 1), "unknown status");
+    assert_int_equal(rf_wire_code_of(RF_WIRE_ALONE), 0);
+    assert_int_equal(rf_wire_code_of(RF_WIRE_NOT_FOUND_ALONE), RF_ENOTFOUND);
+    assert_string_equal(rf_wire_status_name(200), "unknown status");
 }
 
 static void wire_random_bytes_after_a_good_header_never_mislead(void **state)
@@ -816,7 +839,8 @@ int main(void)
         cmocka_unit_test(wire_document_groups_is_read_and_written),
         cmocka_unit_test(a_weight_of_nothing_is_taken_of_members_out_of_the_ring_only),
         cmocka_unit_test(only_defined_combinations_of_state_and_flags_are_accepted),
-        cmocka_unit_test(panic_is_the_only_flag_of_a_group),
+        cmocka_unit_test(panic_and_state_are_the_only_flags_of_a_group),
+        cmocka_unit_test(metadata_of_a_member_must_be_canonical),
         cmocka_unit_test(wire_document_watch_is_read_and_written),
         cmocka_unit_test(wire_document_info_and_ping_are_read_and_written),
         cmocka_unit_test(wire_document_has_no_vector_that_nobody_checks),

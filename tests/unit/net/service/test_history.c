@@ -90,8 +90,10 @@ static void groups_come_and_go_around_one_that_stays(void **state)
     put("m", "stays", "h:1", 1);
     put("a", "x", "h:1", 1);
     commit();
+    assert_int_equal(rf_member_table_remove(table, "a", "x"), 1);
     put("z", "x", "h:1", 1);
     assert_string_equal(commit(), "z/x - 0 > alive 1;a/x alive 1 > - 0;");
+    assert_int_equal(rf_member_table_remove(table, "z", "x"), 1);
     put("a", "x", "h:1", 1);
     assert_string_equal(commit(), "z/x alive 1 > - 0;a/x - 0 > alive 1;");
 }

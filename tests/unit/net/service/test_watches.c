@@ -176,6 +176,7 @@ static int start(void **state)
     struct rf_catalog *first = NULL;
     memset(peers, 0, sizeof(peers));
     assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &table, NULL), 0);
+    change_group(GROUPS, true, "a"); /* a registry without any group is still starting */
     assert_int_equal(rf_member_table_commit(table, &first, NULL), 0);
     rf_publisher_init(&publisher, &first->published);
     assert_int_equal(rf_reader_init(&reader, &publisher), 0);
