@@ -27,6 +27,14 @@ target_link_libraries(test_sim_storm PRIVATE rf_sim rf_cmocka)
 add_test(NAME sim.storm COMMAND test_sim_storm)
 set_tests_properties(sim.storm PROPERTIES TIMEOUT 900 LABELS sim)
 
+add_executable(test_sim_leases leases/bounds.c leases/run.c leases/test_leases.c)
+set_target_properties(test_sim_leases PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
+target_link_libraries(test_sim_leases PRIVATE rf_registry rf_cmocka)
+add_test(NAME sim.leases COMMAND test_sim_leases)
+set_tests_properties(sim.leases PROPERTIES TIMEOUT 900 LABELS sim)
+add_test(NAME sim.leases_1000_seeds COMMAND test_sim_leases)
+set_tests_properties(sim.leases_1000_seeds PROPERTIES TIMEOUT 1800 LABELS "sim;full" ENVIRONMENT RF_SIM_SEEDS=1000)
+
 # Few seeds and small clusters; docs/internals/benchmarks.md has the commands behind the figures.
 function(regsim_test name)
     add_test(NAME sim.${name} COMMAND regsim ${ARGN})

@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * bounds.h - the oracle: how long each wrong thing may be true.
+ */
+#ifndef RF_TESTS_SIM_LEASES_BOUNDS_H
+#define RF_TESTS_SIM_LEASES_BOUNDS_H
+
+#include "tests/sim/leases/world.h"
+
+enum bound {
+    MISSING,      /* a current registry lacks an instance that got 200 between 3 s and a TTL ago */
+    PARTIAL,      /* the first to be current after an outage lacks a member that kept trying */
+    REVIVED,      /* a current registry lists a numbered instance whose DELETE got 200 */
+    LOCKED_OUT,   /* a live instance that sent no DELETE got 410 */
+    DEAD_LISTED,  /* since the member's last PUT, on a registry that is not stale */
+    KEPT,         /* a member without a lease, while a majority is heard */
+    DISAGREE,     /* views or sizes differ, although all registries can talk */
+    STALE,        /* although it reaches everything, and has a live member or no ring */
+    NOT_CURRENT,  /* although all registries run and can talk */
+    HUNG_HEALTHY, /* since the last fault of a registry */
+    UNHEALTHY,    /* although most registries reach the member */
+    BOUNDS_COUNT,
+};
+
+struct oracle {
+    int since_ms[BOUNDS_COUNT][SLOTS_MAX]; /* 0: not true */
+    int last_cut_ms;
+    int none_current_ms;
+};
+
+/* The longest time for which each was true, in all runs so far. */
+extern int worst_ms[BOUNDS_COUNT];
+extern const char *const bound_names[BOUNDS_COUNT];
+
+/* Call it after each step. Sets world->failure if a bound is exceeded. */
+void oracle_check(struct oracle *oracle, struct world *world);
+
+#endif

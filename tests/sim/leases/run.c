@@ -1,0 +1,714 @@
+/* SPDX-License-Identifier: MIT */
+#include "tests/sim/leases/world.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/base/assert.h"
+#include "core/base/clock.h"
+#include "core/base/list.h"
+#include "tests/sim/leases/bounds.h"
+
+enum {
+    DIAL_MS = 300,
+    TIMEOUT_MS = 1000, /* of a client */
+    LATE_MAX = 64,
+    OTHERS_MAX = 1024,
+    MESSAGES_PER_ROUND = 2, /* few, so that snapshots from several peers interleave */
+};
+
+struct message {
+    struct rf_list_link link;
+    size_t size;
+    uint8_t bytes[];
+};
+
+/* One registry's end of the stream to another. */
+struct end {
+    bool is_open;
+    int stream;
+    int received_ms;
+    struct rf_list inbox;
+};
+
+struct late_request {
+    int due_ms;
+    int slot;
+    struct process process;
+};
+
+struct run {
+    struct world world;
+    struct oracle oracle;
+    struct end ends[SLOTS_MAX][SLOTS_MAX]; /* owner, peer */
+    struct late_request late[LATE_MAX];
+    int late_count;
+    uint64_t runs_count;
+    bool others[SLOTS_MAX][OTHERS_MAX]; /* which members of the other group each one lists */
+};
+
+static const char *const ids[] = {"a", "b", "c", "d", "e", "f", "g"};
+
+static struct rf_lease_time time_at(const struct world *world, int slot)
+{
+    /* Each host has booted at another time, some only just now. */
+    return (struct rf_lease_time){
+        .now_ns = (uint64_t)(world->now_ms + slot * 77777) * RF_MS,
+        .wall_us = (uint64_t)(1000000 + world->now_ms + world->setup->skew_ms[slot]) * 1000};
+}
+
+/* ---- streams ---- */
+
+static void close_end(struct run *run, int owner, int peer)
+{
+    struct end *end = &run->ends[owner][peer];
+    if (end->is_open) {
+        rf_leases_close(run->world.registries[owner].leases, end->stream);
+    }
+    for (struct message *message; (message = RF_LIST_FIRST(&end->inbox, struct message, link));) {
+        rf_list_remove(&end->inbox, &message->link);
+        free(message);
+    }
+    end->is_open = false;
+}
+
+static void open_end(struct run *run, int owner, int peer)
+{
+    const struct registry *other = &run->world.registries[peer];
+    close_end(run, owner, peer);
+    const int stream =
+        rf_leases_open(run->world.registries[owner].leases, other->name, other->run, NULL);
+    RF_ASSERT(stream >= 0);
+    run->ends[owner][peer] =
+        (struct end){.is_open = true, .stream = stream, .received_ms = run->world.now_ms};
+}
+
+static void maintain_stream(struct run *run, int a, int b)
+{
+    const struct world *world = &run->world;
+    struct end *end = &run->ends[a][b];
+    const bool is_reset =
+        !run->ends[b][a].is_open && end->inbox.first == NULL && world_is_linked(world, a, b);
+    if (end->is_open &&
+        (is_reset || rf_leases_is_timed_out(world->registries[a].leases, end->stream))) {
+        close_end(run, a, b);
+    }
+    if ((!end->is_open || world->now_ms - end->received_ms > RF_LEASES_OVERDUE_MS) &&
+        (world->now_ms + a * 100) % DIAL_MS == 0 && world_is_awake(world, b) &&
+        world_is_linked(world, a, b)) {
+        open_end(run, a, b);
+        open_end(run, b, a);
+    }
+}
+
+/* Returns whether anything moved. */
+static bool transfer(struct run *run, int from, int to)
+{
+    static uint8_t buffer[RF_LEASES_MESSAGE_SIZE_MAX];
+    struct world *world = &run->world;
+    struct end *end = &run->ends[to][from];
+    bool has_moved = false;
+    for (int i = 0;
+         i < MESSAGES_PER_ROUND && world_is_awake(world, from) && run->ends[from][to].is_open;
+         i++) {
+        const size_t size =
+            rf_leases_send(world->registries[from].leases, run->ends[from][to].stream, buffer);
+        if (size > 0 && end->is_open) {
+            struct message *message = malloc(sizeof(*message) + size);
+            RF_ASSERT(message != NULL);
+            message->size = size;
+            memcpy(message->bytes, buffer, size);
+            rf_list_append(&end->inbox, &message->link);
+        }
+    }
+    struct message *message;
+    while (world_is_awake(world, to) && !world->is_dropped[from][to] &&
+           (message = RF_LIST_FIRST(&end->inbox, struct message, link)) != NULL) {
+        rf_list_remove(&end->inbox, &message->link);
+        struct rf_error err = {0};
+        const int code = rf_leases_receive(world->registries[to].leases, end->stream,
+                                           rf_slice(message->bytes, message->size), &err);
+        free(message);
+        end->received_ms = world->now_ms;
+        has_moved = true;
+        if (code < 0) {
+            close_end(run, to, from);
+        }
+        if (code < 0 && code != -ESTALE && code != -ETIMEDOUT) {
+            (void)snprintf(world->failure, sizeof(world->failure), "%s", err.text);
+        }
+    }
+    return has_moved;
+}
+
+static void exchange(struct run *run, int rounds)
+{
+    for (bool has_moved = true; has_moved && rounds-- > 0;) {
+        has_moved = false;
+        for (int from = 0; from < run->world.setup->slots_count; from++) {
+            for (int to = 0; to < run->world.setup->slots_count; to++) {
+                has_moved |= from != to && transfer(run, from, to);
+            }
+        }
+    }
+}
+
+/* ---- registries ---- */
+
+static void stop(struct run *run, int slot)
+{
+    for (int peer = 0; peer < SLOTS_MAX; peer++) {
+        close_end(run, slot, peer);
+    }
+    rf_leases_free(run->world.registries[slot].leases);
+    run->world.registries[slot].leases = NULL;
+}
+
+static void start(struct run *run, int slot, bool has_file, bool is_renamed)
+{
+    struct world *world = &run->world;
+    struct registry *registry = &world->registries[slot];
+    stop(run, slot);
+    registry->run = ++run->runs_count * 0x9e3779b97f4a7c15;
+    (void)snprintf(registry->name, sizeof(registry->name), "r%d-%d", slot,
+                   is_renamed ? world->now_ms : 0);
+    registry->has_file &= has_file;
+    const struct rf_leases_config config = {
+        .name = registry->name,
+        .run = registry->run,
+        .allows_leases = true,
+        .is_first_start = world->now_ms == 0,
+        .settings = registry->has_file ? registry->saved_settings
+                                       : (struct rf_lease_settings){.size_estimate = 0},
+    };
+    registry->leases = rf_leases_new(&config, time_at(world, slot));
+    RF_ASSERT(registry->leases != NULL);
+    for (int member = 0; member <= MEMBERS_MAX && registry->has_file; member++) {
+        const struct entry *saved = &registry->saved_ring[member];
+        const struct rf_lease_request fields = {.group = "web",
+                                                .id = ids[member],
+                                                .addr = saved->addr,
+                                                .instance = saved->instance,
+                                                .weight = saved->weight,
+                                                .ttl_s = member < MEMBERS_MAX ? TTL_MS / 1000 : 0};
+        RF_ASSERT(!saved->is_running ||
+                  rf_leases_restore(registry->leases, &fields, RF_REASON_REGISTERED, 1) == 0);
+    }
+    memset(registry->ring, 0, sizeof(registry->ring));
+    memset(run->others[slot], 0, sizeof(run->others[slot]));
+    registry->others_count = 0;
+    registry->wakes_ms = 0;
+    registry->has_exchanged = false;
+}
+
+static void report_gossip(struct world *world, int slot)
+{
+    struct registry *registry = &world->registries[slot];
+    const bool hears_gossiper =
+        world->setup->has_gossiper && world_is_linked(world, slot, GOSSIPER);
+    registry->has_exchanged |= hears_gossiper || world->setup->slots_count == 1;
+    for (int peer = 0; peer < world->setup->slots_count; peer++) {
+        registry->has_exchanged |=
+            peer != slot && world_is_awake(world, peer) && world_is_linked(world, slot, peer);
+    }
+    const bool knows_gossiper = world->setup->has_gossiper && registry->has_exchanged;
+    rf_leases_set_gossip(registry->leases,
+                         &(struct rf_leases_gossip){
+                             .has_exchanged = registry->has_exchanged,
+                             .is_isolated = knows_gossiper && !hears_gossiper,
+                             .services_count = knows_gossiper,
+                             .seeds_count = (uint32_t)world->setup->slots_count - 1,
+                         });
+}
+
+/* Follows the view as the reconciler does: by its changes alone. */
+static void follow_view(struct run *run, int slot)
+{
+    struct registry *registry = &run->world.registries[slot];
+    struct rf_lease_view view;
+    for (; rf_leases_peek_change(registry->leases, &view);
+         rf_leases_consume_change(registry->leases)) {
+        const bool is_running = view.lease != NULL && view.state == RF_MEMBER_ALIVE;
+        if (strcmp(view.group, "web") != 0) {
+            bool *is_listed = &run->others[slot][strtol(view.id, NULL, 10)];
+            registry->others_count += (size_t)is_running - (size_t)*is_listed;
+            *is_listed = is_running;
+            continue;
+        }
+        struct entry *entry = &registry->ring[view.id[0] - 'a'];
+        *entry = (struct entry){.is_running = is_running, .is_unhealthy = view.is_unhealthy};
+        if (is_running) {
+            entry->instance = view.lease->instance;
+            entry->weight = view.lease->weight;
+            (void)snprintf(entry->addr, sizeof(entry->addr), "%s", view.lease->addr);
+        }
+    }
+    uint32_t ttl_s = 0;
+    for (int member = 0; member < MEMBERS_MAX; member++) {
+        registry->ring[member].is_kept =
+            rf_leases_find(registry->leases, "web", ids[member], &view) && view.is_kept;
+        ttl_s = registry->ring[member].is_running ? TTL_MS / 1000 : ttl_s;
+    }
+    registry->status = rf_leases_status(registry->leases);
+    /* A start cannot wait for a TTL that it has not seen, but it does not deny the group. */
+    registry->state = rf_freshness_state(registry->status.freshness, rf_freshness_wait_s(ttl_s));
+    registry->is_group_unknown = ttl_s == 0 && registry->status.freshness.may_lack_groups;
+}
+
+static void save(struct world *world, int slot)
+{
+    struct registry *registry = &world->registries[slot];
+    registry->has_file = true;
+    registry->saved_settings = registry->status.settings;
+    memcpy(registry->saved_ring, registry->ring, sizeof(registry->ring));
+    if (world->setup->has_gossiper && registry->has_exchanged) {
+        registry->saved_ring[MEMBERS_MAX] =
+            (struct entry){.is_running = true, .addr = "10.0.9.9:80"};
+    }
+}
+
+static void take_check(void *context, const struct rf_lease_request *lease, unsigned failures)
+{
+    uint64_t *found = context;
+    found[0] = lease->instance;
+    found[1] = failures;
+}
+
+static void check(struct world *world, int slot)
+{
+    struct rf_leases *leases = world->registries[slot].leases;
+    uint64_t found[2] = {0};
+    rf_leases_visit_checks(leases, take_check, found);
+    const unsigned failures = world_answers(world, slot, 0) ? 0
+                              : found[1] < 3                ? (unsigned)found[1] + 1
+                                                            : 3;
+    RF_ASSERT(found[0] == 0 ||
+              rf_leases_report_check(leases, "web", "a", found[0], failures, "timed out") == 0);
+}
+
+/* ---- clients ---- */
+
+static struct rf_lease_request request_of(const struct process *process, enum rf_lease_op op)
+{
+    return (struct rf_lease_request){
+        .op = op,
+        .group = "web",
+        .id = ids[process->member],
+        .instance = process->instance,
+        .held_instance = op == RF_LEASE_PUT ? 0 : process->held_instance,
+        .addr = process->addr,
+        .check = process->member == 0 ? "tcp" : NULL,
+        .has_weight = true,
+        .weight = op == RF_LEASE_RENEW ? process->held_weight : process->weight,
+        .ttl_s = TTL_MS / 1000,
+    };
+}
+
+/* Returns the HTTP status. */
+static int write_at(struct run *run, int slot, struct process *process, enum rf_lease_op op)
+{
+    struct rf_leases *leases = run->world.registries[slot].leases;
+    const struct rf_lease_request request = request_of(process, op);
+    struct rf_lease_result result;
+    uint64_t version;
+    const int code = rf_leases_write(leases, &request, NULL, NULL, &result, &version, NULL);
+    if (version == 0) {
+        RF_ASSERT(code == -EIDRM);
+        return 410;
+    }
+    if (op != RF_LEASE_DELETE) {
+        process->last_put_ms = run->world.now_ms;
+        process->held_instance = result.instance;
+    }
+    if (!rf_leases_confirmation(leases, version).is_complete) {
+        exchange(run, 4);
+    }
+    if (!rf_leases_confirmation(leases, version).is_confirmed) {
+        return 202;
+    }
+    return code == -EEXIST ? 409 : 200;
+}
+
+/* Returns the status, or 0 after a timeout. */
+static int send_to(struct run *run, int slot, struct process *process, enum rf_lease_op op)
+{
+    const struct world *world = &run->world;
+    const int delay_ms = process->delay_ms;
+    process->delay_ms = 0;
+    if (!world_is_awake(world, slot) ||
+        !world_is_linked(world, slot, SLOTS_MAX + process->member)) {
+        return 0;
+    }
+    if (delay_ms == 0) {
+        return write_at(run, slot, process, op);
+    }
+    RF_ASSERT(run->late_count < LATE_MAX);
+    run->late[run->late_count++] = (struct late_request){world->now_ms + delay_ms, slot, *process};
+    return 0;
+}
+
+static void deliver_late(struct run *run, struct late_request *late)
+{
+    struct world *world = &run->world;
+    (void)write_at(run, late->slot, &late->process,
+                   late->process.is_deleting ? RF_LEASE_DELETE : RF_LEASE_PUT);
+    for (int i = 0; i < world->processes_count && !late->process.is_deleting; i++) {
+        if (strcmp(world->processes[i].addr, late->process.addr) == 0) {
+            world->processes[i].last_put_ms = world->now_ms;
+        }
+    }
+}
+
+static void renew(struct run *run, struct process *process)
+{
+    const struct world *world = &run->world;
+    const unsigned kind = world->setup->kinds[process->member];
+    if (process->tries_count == 0) {
+        process->began_ms = world->now_ms;
+        process->slot += (kind & ROUND_ROBIN) != 0;
+    }
+    const int slot = process->slot % world->setup->slots_count;
+    const bool is_held = process->held_run == world->registries[slot].run;
+    const enum rf_lease_op op = process->is_deleting ? RF_LEASE_DELETE
+                                : is_held            ? RF_LEASE_RENEW
+                                                     : RF_LEASE_PUT;
+    const int status = process->status = send_to(run, slot, process, op);
+    if (status == 200 && process->is_deleting) {
+        process->deleted_ms = world->now_ms;
+    } else if (status == 200) {
+        memmove(&process->confirmed_ms[1], process->confirmed_ms,
+                sizeof(process->confirmed_ms) - sizeof(int));
+        process->confirmed_ms[0] = world->now_ms;
+    }
+    process->held_weight = is_held ? process->held_weight : process->weight;
+    process->held_run = status == 200 && (kind & HELD) != 0 ? world->registries[slot].run : 0;
+    process->tries_count++;
+    process->next_ms = world->now_ms + (status != 0 ? STEP_MS : TIMEOUT_MS);
+    if (status == 0 || (status == 202 && (kind & DEAF) == 0)) {
+        process->slot++;
+        if (process->tries_count < world->setup->slots_count) {
+            return;
+        }
+    }
+    const int due_ms = process->began_ms + TTL_MS / 3;
+    process->tries_count = 0;
+    process->next_ms = due_ms > process->next_ms ? due_ms : process->next_ms;
+    process->is_alive = !process->is_deleting;
+}
+
+static void forget_confirmations(struct process *process)
+{
+    for (size_t i = 0; i < sizeof(process->confirmed_ms) / sizeof(int); i++) {
+        process->confirmed_ms[i] = NEVER_MS;
+    }
+    process->held_run = 0;
+    process->next_ms = process->tries_count = 0;
+}
+
+static void spawn(struct world *world, int member, bool has_new_address)
+{
+    RF_ASSERT(world->processes_count < PROCESSES_MAX);
+    struct process *process = &world->processes[world->processes_count++];
+    const int clock_ms = 1000000 + world->now_ms + world->setup->skew_ms[SLOTS_MAX + member];
+    *process = (struct process){
+        .member = member,
+        .instance = (world->setup->kinds[member] & UNNUMBERED) != 0 ? 0 : (uint64_t)clock_ms,
+        .is_alive = true,
+        .weight = 1,
+        .slot = member,
+        .born_ms = world->now_ms,
+        .last_put_ms = NEVER_MS,
+    };
+    forget_confirmations(process);
+    (void)snprintf(process->addr, sizeof(process->addr), "10.0.0.%d:%d", member,
+                   has_new_address ? 100 + world->processes_count : 80);
+}
+
+/* ---- the script ---- */
+
+static int host_of(char name)
+{
+    return name <= '9' ? name - '0' : SLOTS_MAX + (name | 0x20) - 'a';
+}
+
+static void expect(struct world *world, const char *verb, const char *expected, const char *actual)
+{
+    if (strcmp(expected, actual) != 0 && world->failure[0] == '\0') {
+        (void)snprintf(world->failure, sizeof(world->failure), "%d ms: %s is '%s', expected '%s'",
+                       world->now_ms, verb, actual, expected);
+    }
+}
+
+static void examine(struct world *world, int slot, const char *verb, const char *argument)
+{
+    const struct registry *registry = &world->registries[slot];
+    char text[16] = "-";
+    if (strcmp(verb, "state") == 0) {
+        (void)snprintf(text, sizeof(text), "%s", rf_cluster_state_name(registry->state));
+    } else if (strcmp(verb, "size") == 0) {
+        (void)snprintf(text, sizeof(text), "%u", registry->status.size);
+    } else if (strcmp(verb, "lacks") == 0) {
+        (void)snprintf(text, sizeof(text), "%d", registry->status.freshness.may_lack_groups);
+    } else if (strcmp(verb, "weight") == 0) {
+        (void)snprintf(text, sizeof(text), "%u", registry->ring[0].weight);
+    } else if (strcmp(verb, "tables") == 0) {
+        (void)snprintf(text, sizeof(text), "%zu", registry->status.tables_count);
+    } else if (strcmp(verb, "others") == 0) {
+        (void)snprintf(text, sizeof(text), "%zu", registry->others_count);
+    } else {
+        RF_ASSERT(strcmp(verb, "lists") == 0);
+        for (int member = 0, size = 0; member <= MEMBERS_MAX; member++) {
+            if (registry->ring[member].is_running) {
+                text[size++] = (char)((registry->ring[member].is_unhealthy ? 'A' : 'a') + member);
+            }
+        }
+    }
+    expect(world, verb, argument, text);
+}
+
+static void write_others(struct rf_leases *leases, enum rf_lease_op op, long count)
+{
+    for (long i = 0; i < count; i++) {
+        char id[24];
+        (void)snprintf(id, sizeof(id), "%ld", i);
+        const struct rf_lease_request request = {
+            .op = op, .group = "other", .id = id, .addr = "10.0.1.1:80", .ttl_s = 300};
+        struct rf_lease_result result;
+        uint64_t version;
+        RF_ASSERT(rf_leases_write(leases, &request, NULL, NULL, &result, &version, NULL) == 0);
+    }
+}
+
+static void act_on_registry(struct run *run, int slot, const char *verb, const char *argument)
+{
+    struct world *world = &run->world;
+    struct registry *registry = &world->registries[slot];
+    const bool is_awake = world_is_awake(world, slot);
+    const long number = strtol(argument, NULL, 10);
+    if (strstr("start wipe replace", verb) != NULL) {
+        start(run, slot, verb[0] == 's', verb[0] == 'r');
+        /* A single registry without a saved ring is current at once, and has lost every lease. */
+        const bool has_lost_all = world->setup->slots_count == 1 &&
+                                  rf_leases_status(registry->leases).freshness.is_unavailable;
+        for (int i = 0; has_lost_all && i < world->processes_count; i++) {
+            forget_confirmations(&world->processes[i]);
+        }
+    } else if (strstr("kill leave", verb) != NULL) {
+        if (verb[0] == 'l' && is_awake) {
+            (void)rf_leases_leave(registry->leases);
+            exchange(run, 4);
+        }
+        stop(run, slot);
+    } else if (strcmp(verb, "pause") == 0) {
+        registry->wakes_ms = world->now_ms + (int)(strtod(argument, NULL) * 1000);
+    } else if (strcmp(verb, "resize") == 0) {
+        RF_ASSERT(rf_leases_set_size(registry->leases, (uint32_t)number, NULL) == 0);
+    } else if (strstr("fill empty", verb) != NULL) {
+        write_others(registry->leases, verb[0] == 'f' ? RF_LEASE_PUT : RF_LEASE_DELETE,
+                     is_awake ? number : 0);
+        return;
+    } else {
+        examine(world, slot, verb, argument);
+        return;
+    }
+    world->last_fault_ms = world->now_ms;
+}
+
+static void close_connection(struct world *world, struct process *process)
+{
+    for (int slot = 0; slot < world->setup->slots_count; slot++) {
+        if (process->held_run == world->registries[slot].run && world_is_awake(world, slot) &&
+            world_is_linked(world, slot, SLOTS_MAX + process->member)) {
+            const struct rf_lease_request request = request_of(process, RF_LEASE_CLOSED);
+            rf_leases_refused(world->registries[slot].leases, &request,
+                              time_at(world, slot).now_ns);
+            forget_confirmations(process);
+        }
+    }
+}
+
+static void act_on_process(struct run *run, struct process *process, const char *verb,
+                           const char *argument)
+{
+    struct world *world = &run->world;
+    if (strcmp(verb, "delete") == 0) {
+        process->is_deleting = true;
+        forget_confirmations(process);
+    } else if (strcmp(verb, "delay") == 0) {
+        process->delay_ms = (int)strtol(argument, NULL, 10) * 1000;
+    } else if (strcmp(verb, "drain") == 0) {
+        process->weight = 0;
+        process->next_ms = 0;
+        if (process->held_run != 0) { /* as an operator would, beside the held connection */
+            (void)send_to(run, (process->slot + 1) % world->setup->slots_count, process,
+                          RF_LEASE_PUT);
+        }
+    } else if (strcmp(verb, "status") == 0) {
+        char text[16];
+        (void)snprintf(text, sizeof(text), "%d", process->status);
+        expect(world, verb, argument, text);
+    } else {
+        RF_ASSERT(strstr("die reset", verb) != NULL);
+        process->is_alive = verb[0] == 'r';
+        close_connection(world, process);
+    }
+}
+
+static void act_on_member(struct run *run, char name, const char *verb, const char *argument)
+{
+    struct world *world = &run->world;
+    const int member = host_of(name) - SLOTS_MAX;
+    struct process *process = NULL;
+    for (int i = 0; i < world->processes_count; i++) {
+        struct process *other = &world->processes[i];
+        if (other->member == member && other->is_alive && !other->is_deleting &&
+            (process == NULL || name >= 'a')) {
+            process = other;
+        }
+    }
+    if (strcmp(verb, "hang") == 0) {
+        world->is_hung[member] = !world->is_hung[member];
+    } else if (strstr("new again", verb) != NULL) {
+        spawn(world, member, verb[0] == 'n' || process != NULL);
+    } else if (process != NULL) {
+        act_on_process(run, process, verb, argument);
+    }
+}
+
+static void act(struct run *run, const char *verb, const char *who, const char *argument)
+{
+    struct world *world = &run->world;
+    const bool is_cut = strstr("cut drop", verb) != NULL;
+    if (strcmp(verb, "heal") == 0) {
+        memset(world->is_dropped, 0, sizeof(world->is_dropped));
+    }
+    if (is_cut || strcmp(verb, "heal") == 0) {
+        world->last_fault_ms = world->now_ms;
+    }
+    for (const char *name = who; *name != '\0'; name++) {
+        const int host = host_of(*name);
+        for (const char *other = argument; is_cut && *other != '\0'; other++) {
+            world->is_dropped[host][host_of(*other)] = true;
+            world->is_dropped[host_of(*other)][host] |= verb[0] == 'c';
+        }
+        if (!is_cut && host < SLOTS_MAX) {
+            act_on_registry(run, host, verb, argument);
+        } else if (!is_cut) {
+            act_on_member(run, *name, verb, argument);
+        }
+    }
+}
+
+/* Executes the events that are due. Returns the rest of the script. */
+static const char *play(struct run *run, const char *script)
+{
+    while (*script != '\0') {
+        char *rest;
+        if (strtod(script, &rest) * 1000 > run->world.now_ms) {
+            break;
+        }
+        char event[64];
+        char words[3][16] = {""};
+        const size_t size = strcspn(rest, ";");
+        (void)snprintf(event, sizeof(event), "%.*s", (int)size, rest);
+        RF_ASSERT(sscanf(event, "%15s %15s %15s", words[0], words[1], words[2]) >= 1);
+        act(run, words[0], words[1], words[2]);
+        script = rest + size + (rest[size] == ';');
+    }
+    return script;
+}
+
+#define EACH_AWAKE(slot, world)                                        \
+    for (int slot = 0; (slot) < (world)->setup->slots_count; (slot)++) \
+        if (world_is_awake(world, slot))
+
+static void step(struct run *run)
+{
+    struct world *world = &run->world;
+    EACH_AWAKE(slot, world)
+    {
+        rf_leases_tick(world->registries[slot].leases, time_at(world, slot));
+        report_gossip(world, slot);
+    }
+    EACH_AWAKE(slot, world)
+    {
+        for (int peer = 0; peer < world->setup->slots_count; peer++) {
+            if (peer != slot) {
+                maintain_stream(run, slot, peer);
+            }
+        }
+    }
+    exchange(run, 2);
+    for (int i = 0; i < run->late_count; i++) {
+        if (run->late[i].due_ms == world->now_ms && world_is_awake(world, run->late[i].slot)) {
+            deliver_late(run, &run->late[i]);
+        }
+    }
+    for (int i = 0; i < world->processes_count; i++) {
+        if (world->processes[i].is_alive && world->processes[i].next_ms <= world->now_ms) {
+            renew(run, &world->processes[i]);
+        }
+    }
+    EACH_AWAKE(slot, world)
+    {
+        follow_view(run, slot);
+        if (world->now_ms % 1000 == 0) {
+            check(world, slot);
+            save(world, slot);
+        }
+    }
+    oracle_check(&run->oracle, world);
+}
+
+/* The views that were followed by their changes must equal the real ones, and one another. */
+static void compare_others(struct run *run)
+{
+    struct world *world = &run->world;
+    int first = -1;
+    EACH_AWAKE(slot, world)
+    {
+        first = first < 0 ? slot : first;
+        for (int i = 0; i < OTHERS_MAX; i++) {
+            char id[24];
+            struct rf_lease_view view;
+            (void)snprintf(id, sizeof(id), "%d", i);
+            const bool is_running =
+                rf_leases_find(world->registries[slot].leases, "other", id, &view) &&
+                view.state == RF_MEMBER_ALIVE;
+            const bool is_leased = is_running && !view.is_kept;
+            const bool is_leased_at_first =
+                rf_leases_find(world->registries[first].leases, "other", id, &view) &&
+                view.state == RF_MEMBER_ALIVE && !view.is_kept;
+            if (is_running != run->others[slot][i] ||
+                (is_leased != is_leased_at_first && world_is_linked(world, slot, first))) {
+                expect(world, "a member of the other group", "the same everywhere", id);
+            }
+        }
+    }
+}
+
+const char *world_run(const struct setup *setup)
+{
+    static struct run run;
+    memset(&run, 0, sizeof(run));
+    struct world *world = &run.world;
+    world->setup = setup;
+    for (int slot = 0; slot < setup->slots_count; slot++) {
+        start(&run, slot, false, false);
+    }
+    for (int member = 0; member < setup->members_count; member++) {
+        spawn(world, member, false);
+    }
+    for (const char *script = setup->script; *script != '\0' && world->failure[0] == '\0';) {
+        world->now_ms += STEP_MS;
+        script = play(&run, script);
+        step(&run);
+    }
+    compare_others(&run);
+    for (int slot = 0; slot < setup->slots_count; slot++) {
+        stop(&run, slot);
+    }
+    return world->failure[0] != '\0' ? world->failure : NULL;
+}

@@ -1,0 +1,134 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * world.h - registries, members and a network around the real lease state machine, on a virtual
+ * clock.
+ *
+ * A script is a list of "SECONDS VERB WHO [ARGUMENT]", separated by semicolons. Registries are the
+ * digits 0 to 4. The letters a to f are leased members of the group "web", with a TTL of 9 s; a has
+ * a health check. The letter g gossips. A capital letter is a member's oldest process, a small one
+ * its newest. WHO may name several.
+ *
+ *     cut X Y, drop X Y   X and Y cannot talk; or only what X sends is lost.  heal: all can talk.
+ *     kill R, leave R     a registry crashes, or shuts down cleanly.  pause R SECONDS
+ *     start R, wipe R, replace R    it starts with its snapshot; without; without, under a new name
+ *     resize R N          an operator sets the size
+ *     new M, again M      another process of the member, at a new address; at the first one
+ *     die M, delete M, drain M, hang M, reset M (a firewall resets and refuses), delay M SECONDS
+ *     fill R N, empty R N   registers or deletes N members of another group
+ *     state R NAME, lists R IDS, size R N, others R N, tables R N, weight R N (of a), lacks R 0|1,
+ * status M CODE fail the run unless true; in IDS a capital is unhealthy, and "-" is none
+ *
+ * The world checks the bounds of docs/guarantees.md at every step.
+ */
+#ifndef RF_TESTS_SIM_LEASES_WORLD_H
+#define RF_TESTS_SIM_LEASES_WORLD_H
+
+#include "tools/registry/source/lease/state/leases.h"
+
+enum {
+    SLOTS_MAX = 5,
+    MEMBERS_MAX = 6,
+    GOSSIPER = SLOTS_MAX + MEMBERS_MAX, /* its host; the others are slots, then members */
+    HOSTS_COUNT = GOSSIPER + 1,
+    PROCESSES_MAX = 64,
+    STEP_MS = 50,
+    TTL_MS = 9000,
+    NEVER_MS = -1000000,
+};
+
+/* How a member's client behaves. */
+enum {
+    ROUND_ROBIN = 1, /* renews at the next registry each time */
+    HELD = 2,        /* holds a connection */
+    UNNUMBERED = 4,  /* sends no instance */
+    DEAF = 8,        /* takes 202 for success */
+};
+
+struct setup {
+    int slots_count;
+    int members_count;
+    unsigned kinds[MEMBERS_MAX];
+    bool has_gossiper;
+    int skew_ms[HOSTS_COUNT];
+    const char *script; /* the run ends at its last time */
+};
+
+/* What a registry has reported of one member. */
+struct entry {
+    bool is_running;
+    bool is_kept;
+    bool is_unhealthy;
+    uint64_t instance;
+    uint32_t weight;
+    char addr[24];
+};
+
+struct registry {
+    struct rf_leases *leases; /* NULL: not running */
+    char name[16];
+    uint64_t run;
+    int wakes_ms;
+    bool has_exchanged;
+    struct entry ring[MEMBERS_MAX + 1]; /* the last is g, from the snapshot */
+    size_t others_count;                /* running members of the other group */
+    struct rf_leases_status status;
+    enum rf_cluster_state state; /* of the group */
+    bool is_group_unknown;       /* lookups are unavailable, whatever the state */
+
+    bool has_file; /* the rest survives a restart */
+    struct entry saved_ring[MEMBERS_MAX + 1];
+    struct rf_lease_settings saved_settings;
+};
+
+struct process {
+    int member;
+    char addr[24];
+    uint64_t instance; /* 0: unnumbered */
+    bool is_alive;
+    bool is_deleting;
+    uint32_t weight;
+    uint32_t held_weight; /* in the PUT of its connection */
+    uint64_t held_instance;
+    uint64_t held_run; /* of the registry that holds it; 0: none */
+    int slot, tries_count, delay_ms, status;
+    int born_ms, began_ms, next_ms, last_put_ms, deleted_ms;
+    int confirmed_ms[8]; /* its last 200s */
+};
+
+struct world {
+    const struct setup *setup;
+    int now_ms;
+    bool is_dropped[HOSTS_COUNT][HOSTS_COUNT]; /* from, to */
+    bool is_hung[MEMBERS_MAX];
+    struct registry registries[SLOTS_MAX];
+    struct process processes[PROCESSES_MAX];
+    int processes_count;
+    int last_fault_ms;
+    char failure[256]; /* the first; empty: none */
+};
+
+/* Runs the script. Returns NULL, or what went wrong, which is valid until the next call. */
+const char *world_run(const struct setup *setup);
+
+static inline bool world_is_linked(const struct world *world, int a, int b)
+{
+    return !world->is_dropped[a][b] && !world->is_dropped[b][a];
+}
+
+static inline bool world_is_awake(const struct world *world, int slot)
+{
+    return world->registries[slot].leases != NULL &&
+           world->registries[slot].wakes_ms <= world->now_ms;
+}
+
+/* Whether the service of a member answers a registry. */
+static inline bool world_answers(const struct world *world, int slot, int member)
+{
+    bool is_alive = false;
+    for (int i = 0; i < world->processes_count; i++) {
+        is_alive |= world->processes[i].member == member && world->processes[i].is_alive;
+    }
+    return is_alive && !world->is_hung[member] && world_is_linked(world, slot, SLOTS_MAX + member);
+}
+
+#endif
