@@ -30,6 +30,9 @@ foreach(name r regfast health reflection)
     set(proto ${CMAKE_CURRENT_SOURCE_DIR}/api/grpc/${name}.proto)
     set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${proto})
     file(READ ${proto} text)
+    # The key of a map cannot be bytes, so the map of a request becomes the equivalent list.
+    string(REPLACE "map<string, string> meta = 14;"
+           "message Pair { string key = 1; string value = 2; } repeated Pair meta = 14;" text "${text}")
     string(REPLACE " string " " bytes " text "${text}")
     file(CONFIGURE OUTPUT ${generated}/${name}.proto CONTENT "${text}" @ONLY)
     add_custom_command(

@@ -127,6 +127,8 @@ size_t rf_request_encode(const struct rf_request *request)
         return rf_wire_frame_encode(out, out_size, RF_WIRE_PING, RF_WIRE_OK, 0, request->key);
     case RF_WIRE_NONE:
     case RF_WIRE_WATCH:
+    case RF_WIRE_REGISTER:
+    case RF_WIRE_DEREGISTER:
         break;
     }
     RF_ASSERT(!"a request that is sent here");

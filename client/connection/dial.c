@@ -183,6 +183,16 @@ void rf_dial_stop(struct rf_dial *dial)
     }
 }
 
+void rf_dial_drop(struct rf_dial *dial)
+{
+    for (int i = 0; i < dial->attempts_count; i++) {
+        if (dial->attempts[i].fd >= 0) {
+            (void)close(dial->attempts[i].fd);
+            dial->attempts[i].fd = -1;
+        }
+    }
+}
+
 void rf_dial_reject(struct rf_dial *dial)
 {
     RF_ASSERT(dial->resume < dial->addresses_count);

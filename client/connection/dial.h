@@ -64,6 +64,9 @@ uint64_t rf_dial_deadline_ns(const struct rf_dial *dial);
 /* Aborts all attempts. */
 void rf_dial_stop(struct rf_dial *dial);
 
+/* In a forked child: closes its copies of the sockets, which the parent keeps using. */
+void rf_dial_drop(struct rf_dial *dial);
+
 /* Rejects the address that connected: the next dial starts after it. */
 void rf_dial_reject(struct rf_dial *dial);
 

@@ -38,6 +38,8 @@ static void name_group(const struct rf_call *call, struct rf_error *err)
     case RF_WIRE_INFO:
     case RF_WIRE_PING:
     case RF_WIRE_WATCH:
+    case RF_WIRE_REGISTER:
+    case RF_WIRE_DEREGISTER:
         break; /* these have no group */
     }
 }

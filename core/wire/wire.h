@@ -68,6 +68,8 @@ enum rf_wire_op {
     RF_WIRE_INFO = 6,
     RF_WIRE_PING = 7,
     RF_WIRE_WATCH = 8,
+    RF_WIRE_REGISTER = 9, /* this and the next: lease.h */
+    RF_WIRE_DEREGISTER = 10,
 };
 
 enum rf_wire_status {

@@ -21,10 +21,7 @@
 /* The per-connection state of a protocol. Zeroed: nothing has been received. */
 struct rf_peer {
     struct rf_watcher watcher; /* while it is due, the connection calls `notify` */
-    union {                    /* private to the protocol */
-        uint8_t phase;
-        void *state; /* `end` frees it */
-    };
+    void *state;               /* private to the protocol; `end` frees it */
 };
 
 /* How long a stopping server still serves requests after announcing the stop. A busy client may

@@ -56,6 +56,7 @@ struct rf_watcher {
     struct rf_list_link in_queue; /* in rf_watches.queue */
     bool is_queued;
     uint16_t count;           /* of its watches */
+    uint8_t phase;            /* private to the protocol; here it uses what would be padding */
     bool is_closed_by_client; /* the connection has received a FIN or RST */
 };
 

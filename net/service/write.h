@@ -9,6 +9,7 @@
 #ifndef RF_NET_SERVICE_WRITE_H
 #define RF_NET_SERVICE_WRITE_H
 
+#include "core/value/meta.h"
 #include "net/service/code.h"
 #include "net/service/context.h"
 #include "net/service/write_queue.h"
@@ -54,6 +55,13 @@ struct rf_write_step {
 /* Storage for a string field of a lease request. */
 struct rf_lease_text {
     char text[RF_NAME_SIZE_MAX + 1];
+};
+
+/* A request that is being parsed, with the storage for its strings. */
+struct rf_lease_draft {
+    struct rf_lease_request lease;
+    struct rf_lease_text group, id, addr, check, placement, hash_key, output;
+    char meta[RF_META_TEXT_SIZE];
 };
 
 /* Copies `value` into `space`, and points *ret_text to it. Errors: -EINVAL it is too long or

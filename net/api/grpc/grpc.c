@@ -7,6 +7,7 @@
 #include <regfast.pb-c.h>
 
 #include "core/base/clock.h"
+#include "net/api/grpc/lease.h"
 #include "net/api/grpc/registry.h"
 #include "net/api/grpc/standard.h"
 #include "net/base/scan.h"
@@ -40,6 +41,12 @@ static const struct method {
      &regfast__v1__get_member_request__descriptor},
     {"regfast.v1.Registry", "Watch", SERVER_STREAM, RF_METHOD_WATCH, rf_grpc_watch,
      &regfast__v1__watch_request__descriptor},
+    {"regfast.v1.Registry", "Register", UNARY, RF_METHOD_REGISTER, rf_grpc_register,
+     &regfast__v1__register_request__descriptor},
+    {"regfast.v1.Registry", "Hold", SERVER_STREAM, RF_METHOD_REGISTER, rf_grpc_hold,
+     &regfast__v1__register_request__descriptor},
+    {"regfast.v1.Registry", "Deregister", UNARY, RF_METHOD_DEREGISTER, rf_grpc_deregister,
+     &regfast__v1__deregister_request__descriptor},
     {"grpc.health.v1.Health", "Check", UNARY, RF_METHOD_HEALTH, rf_grpc_health_check,
      &grpc__health__v1__health_check_request__descriptor},
     {"grpc.health.v1.Health", "Watch", SERVER_STREAM, RF_METHOD_HEALTH, rf_grpc_health_watch,

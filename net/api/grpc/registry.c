@@ -257,6 +257,11 @@ void rf_grpc_watch(struct rf_rpc *call, const struct rf_service_context *context
     struct rf_update update;
     if (!rf_rpc_follow(call, context, rf_protobuf_bytes(request->group),
                        rf_protobuf_bytes(request->since), &update)) {
+        if (!call->reply.is_complete && !call->is_woken) { /* woken by the timer */
+            Regfast__V1__WatchResponse heartbeat = REGFAST__V1__WATCH_RESPONSE__INIT;
+            heartbeat.heartbeat = true;
+            rf_protobuf_add(call, &heartbeat.base);
+        }
         return;
     }
     const struct rf_group *group = update.group;

@@ -10,13 +10,6 @@
 
 #define EXAMPLE "{\"addr\":\"10.0.0.5:8081\",\"ttl\":30}"
 
-/* A request with the storage for its strings. */
-struct parsed {
-    struct rf_lease_request lease;
-    struct rf_lease_text group, id, addr, check, placement, hash_key, output;
-    char meta[RF_META_TEXT_SIZE];
-};
-
 /* ---- the request ---- */
 
 static struct rf_slice slice_of(const json_t *string)
@@ -58,7 +51,7 @@ static int read_u32(const char *name, const json_t *value, uint32_t min, uint32_
     return code;
 }
 
-static int read_meta(json_t *object, struct parsed *parsed, struct rf_error *err)
+static int read_meta(json_t *object, struct rf_lease_draft *draft, struct rf_error *err)
 {
     if (!json_is_object(object)) {
         return rf_error_set(err, -EINVAL, "meta is not an object; write it as {\"zone\":\"a\"}");
@@ -78,23 +71,23 @@ static int read_meta(json_t *object, struct parsed *parsed, struct rf_error *err
         }
         pairs[count++] = (struct rf_meta_pair){rf_slice_text(key), slice_of(value)};
     }
-    return rf_meta_build(pairs, count, parsed->meta, &parsed->lease.meta, err);
+    return rf_meta_build(pairs, count, draft->meta, &draft->lease.meta, err);
 }
 
-static int read_text_field(const char *name, const json_t *value, struct parsed *parsed,
+static int read_text_field(const char *name, const json_t *value, struct rf_lease_draft *draft,
                            struct rf_error *err)
 {
-    struct rf_lease_request *lease = &parsed->lease;
+    struct rf_lease_request *lease = &draft->lease;
     const struct {
         const char *name;
         struct rf_lease_text *space;
         const char **text;
     } fields[] = {
-        {"addr", &parsed->addr, &lease->addr},
-        {"check", &parsed->check, &lease->check},
-        {"placement", &parsed->placement, &lease->placement},
-        {"hash_key", &parsed->hash_key, &lease->hash_key},
-        {"output", &parsed->output, &lease->output},
+        {"addr", &draft->addr, &lease->addr},
+        {"check", &draft->check, &lease->check},
+        {"placement", &draft->placement, &lease->placement},
+        {"hash_key", &draft->hash_key, &lease->hash_key},
+        {"output", &draft->output, &lease->output},
     };
     for (size_t i = 0; i < sizeof(fields) / sizeof(fields[0]); i++) {
         if (strcmp(name, fields[i].name) == 0) {
@@ -107,9 +100,10 @@ static int read_text_field(const char *name, const json_t *value, struct parsed 
                         RF_QUOTED(name));
 }
 
-static int read_field(const char *name, json_t *value, struct parsed *parsed, struct rf_error *err)
+static int read_field(const char *name, json_t *value, struct rf_lease_draft *draft,
+                      struct rf_error *err)
 {
-    struct rf_lease_request *lease = &parsed->lease;
+    struct rf_lease_request *lease = &draft->lease;
     if (strcmp(name, "ttl") == 0) {
         return read_u32(name, value, 1, RF_LEASE_TTL_S_MAX, &lease->ttl_s, err);
     }
@@ -129,16 +123,16 @@ static int read_field(const char *name, json_t *value, struct parsed *parsed, st
                    ? 0
                    : rf_error_set(err, -EINVAL, "healthy is not a boolean; write true or false");
     }
-    return strcmp(name, "meta") == 0 ? read_meta(value, parsed, err)
-                                     : read_text_field(name, value, parsed, err);
+    return strcmp(name, "meta") == 0 ? read_meta(value, draft, err)
+                                     : read_text_field(name, value, draft, err);
 }
 
-static int read_body(json_t *body, struct parsed *parsed, struct rf_error *err)
+static int read_body(json_t *body, struct rf_lease_draft *draft, struct rf_error *err)
 {
-    parsed->lease.ttl_s = RF_LEASE_TTL_S_DEFAULT;
+    draft->lease.ttl_s = RF_LEASE_TTL_S_DEFAULT;
     for (void *at = json_object_iter(body); at != NULL; at = json_object_iter_next(body, at)) {
         json_t *value = json_object_iter_value(at);
-        if (!json_is_null(value) && read_field(json_object_iter_key(at), value, parsed, err) < 0) {
+        if (!json_is_null(value) && read_field(json_object_iter_key(at), value, draft, err) < 0) {
             return -EINVAL;
         }
     }
@@ -146,9 +140,10 @@ static int read_body(json_t *body, struct parsed *parsed, struct rf_error *err)
 }
 
 /* An empty value is an error: it is an unset shell variable, and would delete other instances. */
-static int read_query(const struct rf_request *request, struct parsed *parsed, struct rf_error *err)
+static int read_query(const struct rf_request *request, struct rf_lease_draft *draft,
+                      struct rf_error *err)
 {
-    struct rf_lease_request *lease = &parsed->lease;
+    struct rf_lease_request *lease = &draft->lease;
     const struct rf_slice malformed = rf_request_malformed(request);
     const struct rf_slice instance = rf_request_query(request, "instance");
     struct rf_slice rest = instance;
@@ -162,30 +157,30 @@ static int read_query(const struct rf_request *request, struct parsed *parsed, s
                             RF_SCAN_QUOTED(instance), RF_LEASE_INSTANCE_MAX);
     }
     return rf_request_has_query(request, "addr")
-               ? rf_lease_text_copy("addr", rf_request_query(request, "addr"), &parsed->addr,
+               ? rf_lease_text_copy("addr", rf_request_query(request, "addr"), &draft->addr,
                                     &lease->addr, err)
                : 0;
 }
 
 /* False: the call has failed. */
-static bool parse(const struct rf_request *request, struct parsed *parsed)
+static bool parse(const struct rf_request *request, struct rf_lease_draft *draft)
 {
-    struct rf_lease_request *lease = &parsed->lease;
+    struct rf_lease_request *lease = &draft->lease;
     struct rf_error err = {0};
-    int code = rf_lease_text_copy("group", rf_request_param(request, "group"), &parsed->group,
+    int code = rf_lease_text_copy("group", rf_request_param(request, "group"), &draft->group,
                                   &lease->group, &err);
     if (code == 0) {
-        code = rf_lease_text_copy("id", rf_request_param(request, "id"), &parsed->id, &lease->id,
-                                  &err);
+        code =
+            rf_lease_text_copy("id", rf_request_param(request, "id"), &draft->id, &lease->id, &err);
     }
     if (code == 0 && lease->op == RF_LEASE_DELETE) {
-        code = read_query(request, parsed, &err);
+        code = read_query(request, draft, &err);
     } else if (code == 0) {
         json_t *body = rf_request_json(request, JSON_ALLOW_NUL, EXAMPLE);
         if (body == NULL) {
             return false;
         }
-        code = read_body(body, parsed, &err);
+        code = read_body(body, draft, &err);
         json_decref(body);
     }
     if (code < 0) {
@@ -235,10 +230,10 @@ void rf_v1_registration(const struct rf_request *request)
     struct rf_rpc *call = request->call;
     const bool is_delete = call->request.method == RF_HTTP_DELETE;
     call->method = is_delete ? RF_METHOD_DEREGISTER : RF_METHOD_REGISTER;
-    struct parsed parsed;
-    parsed.lease = (struct rf_lease_request){.op = is_delete ? RF_LEASE_DELETE : RF_LEASE_PUT};
-    if (rf_rpc_authorize_lease(call, request->context) && parse(request, &parsed)) {
-        rf_rpc_run_lease(call, request->context, &parsed.lease,
+    struct rf_lease_draft draft;
+    draft.lease = (struct rf_lease_request){.op = is_delete ? RF_LEASE_DELETE : RF_LEASE_PUT};
+    if (rf_rpc_authorize_lease(call, request->context) && parse(request, &draft)) {
+        rf_rpc_run_lease(call, request->context, &draft.lease,
                          !is_delete && rf_rpc_accepts(call, "text/event-stream"), encode);
     }
 }

@@ -5,6 +5,7 @@
 
 #include "core/base/assert.h"
 #include "core/ring/ring.h"
+#include "net/protocol/binary/lease.h"
 #include "net/protocol/binary/watch.h"
 #include "net/service/lookup.h"
 
@@ -36,6 +37,7 @@ struct run {
 
 enum answer {
     ANSWERED,
+    STARTED,  /* a write, which is counted when it ends */
     NO_SPACE, /* nothing was written; run->need is set */
     CLOSE,
 };
@@ -565,11 +567,29 @@ static enum answer answer_watch(struct run *run, const struct request *request)
                      : reply_error(run, &request->header, rf_code_of_error(code), err.text);
 }
 
+static enum answer answer_lease(struct run *run, const struct request *request)
+{
+    const struct rf_wire_header *header = &request->header;
+    struct rf_wire_lease_request lease;
+    struct rf_error err = {0};
+    int code = rf_wire_lease_request_decode(header->op, request->payload, header->payload_size,
+                                            &lease, &err);
+    if (code < 0) {
+        return reply_refused(run, header, code, &err);
+    }
+    if (out_space(run) < RF_WIRE_LEASE_REPLY_SIZE_MAX) {
+        return no_space(run, RF_WIRE_LEASE_REPLY_SIZE_MAX);
+    }
+    run->written +=
+        rf_binary_lease_start(run->peer, run->context, &lease, header->request_id, out_at(run));
+    return STARTED;
+}
+
 static enum answer answer_unknown(struct run *run, const struct request *request)
 {
     struct rf_error err = {0};
     (void)rf_error_set(&err, RF_EUNSUPPORTED, "operation %u is unknown; supported are 1..%d",
-                       request->header.op, RF_WIRE_WATCH);
+                       request->header.op, RF_WIRE_DEREGISTER);
     return reply_error(run, &request->header, RF_CODE_UNIMPLEMENTED, err.text);
 }
 
@@ -586,6 +606,8 @@ static const struct operation {
     [RF_WIRE_INFO] = {answer_info, RF_METHOD_INFO},
     [RF_WIRE_PING] = {answer_ping, RF_METHOD_PING},
     [RF_WIRE_WATCH] = {answer_watch, RF_METHOD_WATCH},
+    [RF_WIRE_REGISTER] = {answer_lease, RF_METHOD_REGISTER},
+    [RF_WIRE_DEREGISTER] = {answer_lease, RF_METHOD_DEREGISTER},
 };
 
 static enum answer answer_one(struct run *run, const struct request *request)
@@ -600,14 +622,14 @@ static enum answer answer_one(struct run *run, const struct request *request)
     if (run->state != RF_CLUSTER_CURRENT) {
         mark_state(run, offset, run->state);
     }
-    count_requests(run, operation->method, run->code, answer != NO_SPACE);
-    if (answer == ANSWERED) {
+    count_requests(run, operation->method, run->code, answer != NO_SPACE && answer != STARTED);
+    if (answer == ANSWERED || answer == STARTED) {
         run->answered++;
     }
     if (answer != NO_SPACE) {
         run->consumed += RF_WIRE_HEADER_SIZE + request->header.payload_size;
     }
-    return answer;
+    return answer == STARTED ? ANSWERED : answer;
 }
 
 /* Always closes: after a bad header, the start of the next frame is unknown. */
@@ -654,7 +676,7 @@ static bool take_preface(struct run *run, enum rf_protocol_status *ret_status)
     struct rf_error err = {0};
     int code = rf_wire_preface_check(run->in, run->in_size, &err);
     if (code == 0) {
-        run->peer->phase = REQUESTS;
+        run->peer->watcher.phase = REQUESTS;
         run->consumed = RF_WIRE_PREFACE_SIZE;
         return true;
     }
@@ -686,12 +708,21 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_servic
                       .out = out,
                       .out_size = out_size};
     enum rf_protocol_status status = RF_PROTOCOL_CLOSE;
-    if (peer->phase == REQUESTS || (peer->phase == PREFACE && take_preface(&run, &status))) {
+    size_t written = 0;
+    const bool has_space =
+        peer->state == NULL || rf_binary_leases_step(peer, context, out, out_size, &written);
+    run.written = written;
+    if (!has_space) {
+        run.need = RF_WIRE_LEASE_REPLY_SIZE_MAX;
+        status = RF_PROTOCOL_NEED_OUTPUT;
+    } else if (peer->watcher.phase == REQUESTS ||
+               (peer->watcher.phase == PREFACE && take_preface(&run, &status))) {
         status = answer_all(&run);
     }
     if (status == RF_PROTOCOL_CLOSE) {
-        rf_counter_add(&context->counters->connections_closed_malformed, peer->phase != NOTHING);
-        peer->phase = NOTHING;
+        rf_counter_add(&context->counters->connections_closed_malformed,
+                       peer->watcher.phase != NOTHING);
+        peer->watcher.phase = NOTHING;
         run.consumed = in_size; /* discard the rest */
         run.need = 0;
     }
@@ -702,8 +733,14 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_servic
                                               .written = run.written,
                                               .answered = run.answered,
                                               .need = run.need};
+    if (RF_UNLIKELY(peer->state != NULL) && status != RF_PROTOCOL_CLOSE) {
+        ret_result->deadline_ns = rf_binary_leases_deadline_ns(peer, context->now_ns);
+    }
     return status;
 }
 
-const struct rf_protocol rf_binary_protocol = {
-    .feed = feed, .notify = rf_binary_notify, .finish = rf_binary_finish, .wants_bulk = true};
+const struct rf_protocol rf_binary_protocol = {.feed = feed,
+                                               .notify = rf_binary_notify,
+                                               .finish = rf_binary_finish,
+                                               .end = rf_binary_leases_end,
+                                               .wants_bulk = true};

@@ -18,7 +18,7 @@ enum {
     RF_BINARY_MATCHES_MAX = 64,
 };
 
-/* Only watches allocate memory. */
+/* Only watches and writes allocate memory. */
 extern const struct rf_protocol rf_binary_protocol;
 
 #endif

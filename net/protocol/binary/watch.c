@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "core/base/assert.h"
+#include "net/protocol/binary/lease.h"
 #include "net/protocol/binary/watch_page.h"
 
 struct binary_watch {
@@ -100,7 +101,8 @@ enum rf_protocol_status rf_binary_notify(struct rf_peer *peer,
     struct binary_watch *binary = (struct binary_watch *)rf_watcher_first(&peer->watcher);
     RF_ASSERT(binary != NULL);
     const struct rf_group *group = rf_watch_group(&binary->watch, context->catalog);
-    *ret_result = (struct rf_protocol_result){0};
+    *ret_result = (struct rf_protocol_result){
+        .deadline_ns = rf_binary_leases_deadline_ns(peer, context->now_ns)};
     /* The client keeps its copy, so a stream is never ended as unavailable. */
     const enum rf_cluster_state state = rf_watched_state(context->catalog, group);
     const enum rf_wire_status status = rf_binary_status_of(state);

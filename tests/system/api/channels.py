@@ -124,7 +124,12 @@ class Call:
         self.stale = None  # known at the end
 
     def next(self):
-        """The next reply, decoded. After the last one: the Status."""
+        """The next reply other than a heartbeat, decoded. After the last one: the Status."""
+        while (item := self.next_message()) == {"heartbeat": True}:
+            pass
+        return item
+
+    def next_message(self):
         line = self.lines.get(timeout=TIMEOUT_S)
         if "reply" in line:
             return self.clients.decode(self.path, b64decode(line["reply"]))

@@ -1,0 +1,210 @@
+/* SPDX-License-Identifier: MIT */
+#include "net/protocol/binary/lease.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "core/base/clock.h"
+#include "net/service/authorize.h"
+#include "net/service/write.h"
+
+struct call {
+    struct rf_list_link link;
+    struct rf_pending_write *pending;
+    uint32_t request_id;
+    bool is_held;
+};
+
+struct leases {
+    struct rf_list calls;
+    size_t count;
+    struct rf_writes *writes;
+    struct rf_request_counters *requests;
+    uint64_t wake_ns; /* UINT64_MAX: never */
+    bool is_woken;
+};
+
+static enum rf_method method_of(const struct rf_lease_request *lease)
+{
+    return lease->op == RF_LEASE_DELETE ? RF_METHOD_DEREGISTER : RF_METHOD_REGISTER;
+}
+
+static size_t encode(uint8_t *out, const struct rf_lease_request *lease, uint32_t request_id,
+                     const struct rf_write_step *step)
+{
+    static const enum rf_wire_lease_result results[RF_CODES_COUNT] = {
+        [RF_CODE_UNCONFIRMED] = RF_WIRE_LEASE_UNCONFIRMED,
+        [RF_CODE_SUPERSEDED] = RF_WIRE_LEASE_SUPERSEDED,
+        [RF_CODE_ALREADY_EXISTS] = RF_WIRE_LEASE_CONFLICT,
+        [RF_CODE_DELETED] = RF_WIRE_LEASE_DELETED,
+        [RF_CODE_PERMISSION_DENIED] = RF_WIRE_LEASE_DENIED,
+        [RF_CODE_INVALID_ARGUMENT] = RF_WIRE_LEASE_INVALID,
+    };
+    const enum rf_wire_op op = lease->op == RF_LEASE_DELETE ? RF_WIRE_DEREGISTER : RF_WIRE_REGISTER;
+    if (step->code != RF_CODE_OK && results[step->code] == RF_WIRE_LEASE_CONFIRMED) {
+        const bool is_limit = step->code == RF_CODE_RESOURCE_EXHAUSTED;
+        return rf_wire_error_encode(out, RF_WIRE_LEASE_REPLY_SIZE_MAX, op,
+                                    is_limit ? RF_WIRE_TOO_LARGE : RF_WIRE_UNAVAILABLE, request_id,
+                                    step->message);
+    }
+    const struct rf_wire_lease_reply reply = {
+        .result = step->event == RF_WRITE_RENEWED ? RF_WIRE_LEASE_RENEWED : results[step->code],
+        .instance = step->instance,
+        .ttl_s = (uint16_t)step->ttl_s,
+        .message = rf_slice_text(step->code == RF_CODE_OK ? "" : step->message),
+    };
+    return rf_wire_lease_reply_encode(out, op, request_id, &reply);
+}
+
+static void end_call(struct leases *leases, struct call *call, enum rf_code code)
+{
+    rf_requests_count(leases->requests, RF_VIA_BINARY, method_of(&call->pending->lease), code, 1);
+    rf_service_end_write(leases->writes, call->pending, false);
+    rf_list_remove(&leases->calls, &call->link);
+    leases->count--;
+    free(call);
+}
+
+/* The code of a call that ends without a last reply. */
+static enum rf_code code_of_open(const struct call *call)
+{
+    return call->pending->lease.op == RF_LEASE_RENEW ? RF_CODE_OK : RF_CODE_CANCELLED;
+}
+
+/* The call that holds this member's lease, or NULL. */
+static struct call *find_held(const struct leases *leases, const struct rf_lease_request *lease)
+{
+    RF_LIST_EACH(call, &leases->calls, struct call, link) {
+        const struct rf_lease_request *held = &call->pending->lease;
+        if (call->is_held && strcmp(held->id, lease->id) == 0 &&
+            strcmp(held->group, lease->group) == 0) {
+            return call;
+        }
+    }
+    return NULL;
+}
+
+static int add_call(struct leases *leases, struct rf_peer *peer,
+                    const struct rf_service_context *context,
+                    const struct rf_wire_lease_request *request, uint32_t request_id,
+                    struct rf_error *err)
+{
+    struct call *call = malloc(sizeof(*call));
+    if (call == NULL) {
+        return rf_error_set(err, -ENOMEM, "out of memory for a write; retry on another registry");
+    }
+    *call = (struct call){.request_id = request_id, .is_held = request->is_held};
+    const struct rf_write_caller caller = {
+        .watcher = &peer->watcher, .is_woken = &leases->is_woken, .is_held = request->is_held};
+    const int code = rf_service_start_lease(context, &caller, &request->lease, &call->pending, err);
+    if (code < 0) {
+        free(call);
+        return code;
+    }
+    struct call *replaced = request->is_held ? find_held(leases, &request->lease) : NULL;
+    if (replaced != NULL) {
+        end_call(leases, replaced, code_of_open(replaced));
+    }
+    rf_list_append(&leases->calls, &call->link);
+    if (++leases->count > RF_BINARY_LEASES_MAX) {
+        leases->count--;
+        rf_list_remove(&leases->calls, &call->link);
+        rf_service_end_write(leases->writes, call->pending, false);
+        free(call);
+        return rf_error_set(err, RF_ELIMIT,
+                            "this connection has reached its limit of %d held leases and pending "
+                            "writes; use another connection",
+                            RF_BINARY_LEASES_MAX);
+    }
+    leases->wake_ns = rf_earlier(leases->wake_ns, context->now_ns + RF_WRITE_TIMEOUT_MS * RF_MS);
+    return 0;
+}
+
+static int start(struct rf_peer *peer, const struct rf_service_context *context,
+                 const struct rf_wire_lease_request *request, uint32_t request_id,
+                 struct rf_error *err)
+{
+    if (rf_authorize_lease(context, err) < 0) {
+        return -EACCES;
+    }
+    if (peer->state == NULL) {
+        struct leases *leases = malloc(sizeof(*leases));
+        if (leases == NULL) {
+            return rf_error_set(err, -ENOMEM,
+                                "out of memory for a write; retry on another registry");
+        }
+        *leases = (struct leases){.writes = context->writes,
+                                  .requests = &context->counters->requests,
+                                  .wake_ns = UINT64_MAX};
+        peer->state = leases;
+    }
+    return add_call(peer->state, peer, context, request, request_id, err);
+}
+
+size_t rf_binary_lease_start(struct rf_peer *peer, const struct rf_service_context *context,
+                             const struct rf_wire_lease_request *request, uint32_t request_id,
+                             uint8_t out[RF_WIRE_LEASE_REPLY_SIZE_MAX])
+{
+    struct rf_error err = {0};
+    const int code = start(peer, context, request, request_id, &err);
+    if (code == 0) {
+        return 0;
+    }
+    const struct rf_write_step step = {
+        .event = RF_WRITE_ENDED, .code = rf_code_of_error(code), .message = err.text};
+    rf_requests_count(&context->counters->requests, RF_VIA_BINARY, method_of(&request->lease),
+                      step.code, 1);
+    return encode(out, &request->lease, request_id, &step);
+}
+
+bool rf_binary_leases_step(struct rf_peer *peer, const struct rf_service_context *context,
+                           uint8_t *out, size_t out_size, size_t *written)
+{
+    struct leases *leases = peer->state;
+    if (!leases->is_woken && context->now_ns < leases->wake_ns) {
+        return true;
+    }
+    uint64_t wake_ns = UINT64_MAX;
+    for (struct rf_list_link *next = leases->calls.first; next != NULL;) {
+        struct call *call = RF_CONTAINER(next, struct call, link);
+        next = next->next;
+        if (out_size - *written < RF_WIRE_LEASE_REPLY_SIZE_MAX) {
+            return false;
+        }
+        const struct rf_write_step step = rf_service_step_lease(context, call->pending);
+        if (step.event != RF_WRITE_WAITING) {
+            *written += encode(out + *written, &call->pending->lease, call->request_id, &step);
+        }
+        if (step.event == RF_WRITE_ENDED) {
+            end_call(leases, call, step.code);
+        } else {
+            wake_ns = rf_earlier(wake_ns, step.wake_ns);
+        }
+    }
+    leases->is_woken = false;
+    leases->wake_ns = wake_ns;
+    return true;
+}
+
+uint64_t rf_binary_leases_deadline_ns(const struct rf_peer *peer, uint64_t now_ns)
+{
+    const struct leases *leases = peer->state;
+    if (leases == NULL || leases->count == 0) {
+        return 0;
+    }
+    return leases->is_woken ? now_ns : leases->wake_ns;
+}
+
+void rf_binary_leases_end(struct rf_peer *peer)
+{
+    struct leases *leases = peer->state;
+    if (leases == NULL) {
+        return;
+    }
+    while (leases->calls.first != NULL) {
+        struct call *call = RF_CONTAINER(leases->calls.first, struct call, link);
+        end_call(leases, call, code_of_open(call));
+    }
+    free(leases);
+    peer->state = NULL;
+}

@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * lease.h - REGISTER and DEREGISTER in the binary protocol. Their replies come when the write is
+ * done, between those of later requests. The state is in rf_peer.state, from the first write on.
+ */
+#ifndef RF_NET_PROTOCOL_BINARY_LEASE_H
+#define RF_NET_PROTOCOL_BINARY_LEASE_H
+
+#include "core/wire/lease.h"
+#include "net/protocol/protocol.h"
+
+enum { RF_BINARY_LEASES_MAX = 256 }; /* held leases and pending writes of a connection */
+
+/* Starts a write. If that fails, it writes the reply to `out` and returns its size; otherwise 0. */
+size_t rf_binary_lease_start(struct rf_peer *peer, const struct rf_service_context *context,
+                             const struct rf_wire_lease_request *request, uint32_t request_id,
+                             uint8_t out[RF_WIRE_LEASE_REPLY_SIZE_MAX]);
+
+/* Appends the replies and heartbeats that are due at out[*written], and adds to *written. False: it
+ * needs RF_WIRE_LEASE_REPLY_SIZE_MAX bytes of free output to continue. */
+bool rf_binary_leases_step(struct rf_peer *peer, const struct rf_service_context *context,
+                           uint8_t *out, size_t out_size, size_t *written);
+
+/* When rf_binary_leases_step is due; 0: never. */
+uint64_t rf_binary_leases_deadline_ns(const struct rf_peer *peer, uint64_t now_ns);
+
+/* Implements rf_protocol.end. */
+void rf_binary_leases_end(struct rf_peer *peer);
+
+#endif
