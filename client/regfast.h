@@ -704,7 +704,7 @@ enum regfast_registration_state {
     REGFAST_REGISTRATION_JOINED,  /* this process is a member of its group */
     REGFAST_REGISTRATION_WAITING, /* another member has this id: the library joins as soon as the id
                                      is free */
-    REGFAST_REGISTRATION_LEFT,    /* it has left, or its weight was rejected */
+    REGFAST_REGISTRATION_LEFT,    /* it has left, or was rejected or deleted */
 };
 
 struct regfast_register_options {
@@ -750,6 +750,13 @@ struct regfast_register_options {
      * default-placement and peer-version */
     const struct regfast_meta *meta;
     size_t meta_count; /* number of pairs in `meta` */
+    /* Non-zero: register by lease instead of gossip. `registries` are then 1 to 16 client addresses
+     * (default port 9800), tried in order, of registries that run with -allow-leases. An empty host
+     * in `addr` is the source address of the connection. The options for gossip are ignored */
+    int lease;
+    uint32_t ttl_s; /* of the lease: 1..3600; 0: 30 */
+    /* Seconds that the lease outlives a crash of this process, at most `ttl_s` */
+    uint32_t close_grace_s;
 };
 
 /*
@@ -765,6 +772,10 @@ struct regfast_register_options {
  * "v1" and "crc32" it is always 1. A Go registry supports only one weight per group, so only 10000
  * is allowed beside it. With another weight the process does not join, and
  * regfast_registration_wait reports the reason.
+ *
+ * With `lease`, the thread instead holds a connection to one registry, and fails over to the
+ * others. While a newer process has the same id, this one waits as its standby. If the member is
+ * deleted at a registry, the registration ends.
  *
  * The process may fork workers. They do not inherit the registration's sockets, so its id becomes
  * free even if they outlive it.
@@ -796,7 +807,9 @@ REGFAST_API const char *regfast_registration_addr(const struct regfast_registrat
  *
  * Errors: -ETIMEDOUT it has not joined yet, and the message says which address failed and why;
  * -EEXIST another member has this id, and the library keeps waiting; -EPERM the weight is not
- * allowed beside a Go registry, and the registration has ended; -ESHUTDOWN it has left.
+ * allowed beside a Go registry, and the registration has ended; -ESHUTDOWN it has left. For a
+ * lease, -EEXIST also means that a Go registry is alive; and the registration has ended after
+ * -EACCES, no registry allows leases, and -EIDRM, the member was deleted.
  */
 REGFAST_API int regfast_registration_wait(struct regfast_registration *registration,
                                           uint32_t timeout_ms, char *errbuf, size_t errbuf_size);

@@ -11,6 +11,7 @@
 
 #include "client/calls/find_gossip.h"
 #include "client/calls/request.h"
+#include "client/lease/keeper.h"
 #include "client/regfast.h"
 #include "core/base/clock.h"
 #include "core/base/error.h"
@@ -37,9 +38,10 @@ enum {
 #define BIND_LOCAL_V6 "[::1]:0"
 
 struct regfast_registration {
-    struct rf_gossip *gossip; /* NULL once it has left */
-    atomic_int state;         /* enum regfast_registration_state */
-    int state_fd;             /* eventfd, signaled when the state changes */
+    struct rf_gossip *gossip; /* one of these two; both are NULL once it has left */
+    struct rf_lease_keeper *lease;
+    atomic_int state; /* enum regfast_registration_state */
+    int state_fd;     /* eventfd, signaled when the state changes */
     void (*on_state)(void *context, int state);
     void *on_state_context;
     char addr[NAME_SIZE];            /* as configured */
@@ -54,14 +56,9 @@ struct regfast_registration {
 
 /* ---- state ---- */
 
-static void state_set(void *context, enum rf_gossip_state gossip_state)
+static void state_changed(void *context, int state)
 {
-    static const int states[] = {[RF_GOSSIP_JOINING] = REGFAST_REGISTRATION_JOINING,
-                                 [RF_GOSSIP_JOINED] = REGFAST_REGISTRATION_JOINED,
-                                 [RF_GOSSIP_WAITING] = REGFAST_REGISTRATION_WAITING,
-                                 [RF_GOSSIP_GONE] = REGFAST_REGISTRATION_LEFT};
     struct regfast_registration *registration = context;
-    int state = states[gossip_state];
     if (atomic_exchange(&registration->state, state) == state) {
         return;
     }
@@ -69,6 +66,15 @@ static void state_set(void *context, enum rf_gossip_state gossip_state)
     if (registration->on_state != NULL) {
         registration->on_state(registration->on_state_context, state);
     }
+}
+
+static void state_set(void *context, enum rf_gossip_state gossip_state)
+{
+    static const int states[] = {[RF_GOSSIP_JOINING] = REGFAST_REGISTRATION_JOINING,
+                                 [RF_GOSSIP_JOINED] = REGFAST_REGISTRATION_JOINED,
+                                 [RF_GOSSIP_WAITING] = REGFAST_REGISTRATION_WAITING,
+                                 [RF_GOSSIP_GONE] = REGFAST_REGISTRATION_LEFT};
+    state_changed(context, states[gossip_state]);
 }
 
 int regfast_registration_state(struct regfast_registration *registration)
@@ -351,6 +357,35 @@ static int start(struct regfast_registration *registration,
     return code;
 }
 
+static int start_lease(struct regfast_registration *registration,
+                       const struct regfast_register_options *options, struct rf_error *err)
+{
+    char meta[RF_META_TEXT_SIZE];
+    struct rf_lease_request request = {
+        .op = RF_LEASE_PUT,
+        .group = options->group,
+        .id = options->id,
+        .addr = registration->advertised_addr,
+        .placement = options->placement,
+        .hash_key = options->hash_key,
+        .is_unhealthy = options->starts_unhealthy != 0,
+        .has_weight = options->weight > 0,
+        .weight = options->weight,
+        .ttl_s = options->ttl_s == 0 ? RF_LEASE_TTL_S_DEFAULT : options->ttl_s,
+        .close_grace_s = options->close_grace_s,
+    };
+    int code;
+    if ((code = addr_set(options->addr, registration->advertised_addr, err)) < 0 ||
+        (code = check_weight(options->weight, 1, err)) < 0 ||
+        (code = read_meta(options, meta, &request.meta, err)) < 0) {
+        return code;
+    }
+    registration->on_state = options->on_state;
+    registration->on_state_context = options->on_state_context;
+    return rf_lease_keeper_start(&request, options->registries, state_changed, registration,
+                                 &registration->lease, err);
+}
+
 static int registration_new(struct regfast_registration **ret_registration, struct rf_error *err)
 {
     struct regfast_registration *registration = calloc(1, sizeof(*registration));
@@ -371,6 +406,7 @@ void regfast_registration_free(struct regfast_registration *registration)
 {
     if (registration != NULL) {
         rf_gossip_free(registration->gossip);
+        rf_lease_keeper_free(registration->lease);
         (void)close(registration->state_fd);
         free(registration);
     }
@@ -407,7 +443,9 @@ int regfast_register(const struct regfast_register_options *options,
     if (code == 0) {
         code = registration_new(&registration, &err);
     }
-    if (code == 0) {
+    if (code == 0 && known.lease != 0) {
+        code = start_lease(registration, &known, &err);
+    } else if (code == 0) {
         char *registries = strdup(known.registries);
         code = registries == NULL ? rf_error_set(&err, -ENOMEM, "no memory for a registration")
                                   : start(registration, &known, registries, &err);
@@ -431,7 +469,7 @@ static int check_open(const struct regfast_registration *registration, struct rf
     if (registration == NULL) {
         return rf_error_set(err, -EINVAL, "the registration is NULL");
     }
-    if (registration->gossip == NULL) {
+    if (registration->gossip == NULL && registration->lease == NULL) {
         return rf_error_set(err, -ESHUTDOWN, "the registration has left");
     }
     return 0;
@@ -443,6 +481,9 @@ static int check_joined(struct regfast_registration *registration, struct rf_err
     int code = check_open(registration, err);
     if (code < 0) {
         return code;
+    }
+    if (registration->lease != NULL) {
+        return rf_lease_keeper_status(registration->lease, registration->advertised_addr, err);
     }
     struct rf_gossip_status status;
     code = get_status(registration, &status);
@@ -489,6 +530,10 @@ static int announce(struct regfast_registration *registration, uint32_t weight,
     if (code < 0) {
         return code;
     }
+    if (registration->lease != NULL) {
+        rf_lease_keeper_set_weight(registration->lease, weight);
+        return 0;
+    }
     char before[WEIGHT_SIZE];
     strcpy(before, registration->weight);
     snprintf(registration->weight, sizeof(registration->weight), "%u", weight);
@@ -516,7 +561,9 @@ static int set_health(struct regfast_registration *registration, bool is_unhealt
 {
     struct rf_error err = {0};
     int code = check_open(registration, &err);
-    if (code == 0) {
+    if (code == 0 && registration->lease != NULL) {
+        rf_lease_keeper_set_health(registration->lease, is_unhealthy, output);
+    } else if (code == 0) {
         code = rf_gossip_set_unhealthy(registration->gossip, is_unhealthy, output, &err);
     }
     return rf_client_report(code, &err, errbuf, errbuf_size);
@@ -538,6 +585,13 @@ int regfast_leave(struct regfast_registration *registration, uint32_t timeout_ms
 {
     if (registration == NULL) {
         return -EINVAL;
+    }
+    if (registration->lease != NULL) {
+        const int code = rf_lease_keeper_leave(registration->lease, timeout_ms);
+        rf_lease_keeper_free(registration->lease);
+        registration->lease = NULL;
+        state_changed(registration, REGFAST_REGISTRATION_LEFT);
+        return code;
     }
     if (registration->gossip == NULL) {
         return 0;
@@ -566,12 +620,9 @@ int regfast_drain(struct regfast_registration *registration, uint32_t drain_ms,
     if (registration == NULL) {
         return -EINVAL;
     }
-    if (registration->gossip == NULL) {
-        return 0;
-    }
-    if (check_joined(registration, NULL) == -EPERM) {
-        return regfast_leave(registration,
-                             leave_timeout_ms); /* it was rejected, so it never had keys */
+    const int status = check_joined(registration, NULL);
+    if (status == -ESHUTDOWN || status == -EPERM || status == -EACCES || status == -EIDRM) {
+        return regfast_leave(registration, leave_timeout_ms); /* it has no keys */
     }
     int code = announce(registration, 0, NULL);
     if (code == -EPERM) {

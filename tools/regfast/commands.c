@@ -381,6 +381,19 @@ static const struct rf_option table[] = {
      "Service address that clients receive. An empty host means this host. Default for run: this "
      "host with -port.",
      RF_OPTION_HOST_PORT, .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.registration.addr},
+    {"lease", NULL,
+     "Register by lease instead of gossip. It needs registries with -allow-leases, but no gossip "
+     "port or key.",
+     RF_OPTION_FLAG, .scope = CLI_SCOPE_REGISTER, .flag = &rf_cli_values.lease},
+    {"ttl", "DURATION",
+     "With -lease: time until the member expires without a renewal, in whole seconds. Default: "
+     "30s.",
+     RF_OPTION_DURATION, .min = 1000, .max = 3600 * 1000, .scope = CLI_SCOPE_REGISTER,
+     .number32 = &rf_cli_values.ttl_ms},
+    {"close-grace", "DURATION",
+     "With -lease: time that the member stays listed after a crash, in whole seconds. Default: 0.",
+     RF_OPTION_DURATION, .max = 3600 * 1000, .scope = CLI_SCOPE_REGISTER,
+     .number32 = &rf_cli_values.close_grace_ms},
     {"bind", "HOST:PORT",
      "Listen address for gossip, UDP and TCP. Default: any free port on all addresses, or on "
      "127.0.0.1 if the cluster is on loopback.",

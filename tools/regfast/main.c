@@ -71,6 +71,24 @@ static int read_own_weight(void)
     return CLI_OK;
 }
 
+static int read_lease(void)
+{
+    struct cli_options *values = &rf_cli_values;
+    if (!values->lease && (values->ttl_ms > 0 || values->close_grace_ms > 0)) {
+        return rf_cli_fail(-EINVAL, "-ttl and -close-grace need -lease");
+    }
+    if (values->ttl_ms % 1000 != 0 || values->close_grace_ms % 1000 != 0) {
+        const bool is_ttl = values->ttl_ms % 1000 != 0;
+        return rf_cli_fail(-EINVAL, "-%s %ums: expected whole seconds",
+                           is_ttl ? "ttl" : "close-grace",
+                           is_ttl ? values->ttl_ms : values->close_grace_ms);
+    }
+    values->registration.lease = values->lease;
+    values->registration.ttl_s = values->ttl_ms / 1000;
+    values->registration.close_grace_s = values->close_grace_ms / 1000;
+    return CLI_OK;
+}
+
 static int read_registries_variable(void)
 {
     const char *value = getenv(CLI_REGISTRIES_VARIABLE);
@@ -166,7 +184,9 @@ static int run_command(const struct cli_command *command, int arguments_count, c
     }
     if ((command->scope & CLI_SCOPE_REGISTER) != 0) {
         const int status =
-            read_own_weight() != CLI_OK || read_meta() != CLI_OK ? CLI_USAGE : set_seeds();
+            read_lease() != CLI_OK || read_own_weight() != CLI_OK || read_meta() != CLI_OK
+                ? CLI_USAGE
+                : set_seeds();
         if (status != CLI_OK) {
             return status;
         }

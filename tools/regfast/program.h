@@ -49,6 +49,8 @@ struct cli_options {
     /* register and run. NULL: not given. */
     struct regfast_register_options registration;
     struct rf_option_list meta; /* KEY=VALUE */
+    bool lease;
+    uint32_t ttl_ms, close_grace_ms;
     uint32_t drain_ms;
     bool has_drain;
     const char *check;

@@ -149,6 +149,9 @@ class RegisterOptions(Structure):
         ("starts_unhealthy", c_int),
         ("meta", POINTER(CMeta)),
         ("meta_count", c_size_t),
+        ("lease", c_int),
+        ("ttl_s", c_uint32),
+        ("close_grace_s", c_uint32),
     ]
 
 

@@ -23,7 +23,7 @@ class RegistrationState(enum.IntEnum):
     JOINING = 0  # it has not reached a registry or another member yet
     JOINED = 1  # this process is a member of its group
     WAITING = 2  # another member has this id; the library waits until that member is gone
-    LEFT = 3  # it has left, or its weight was rejected
+    LEFT = 3  # it has left, or was rejected or deleted
 
 
 class Registration:
@@ -34,6 +34,9 @@ class Registration:
     `addr` is the address at which clients reach this process. `registries` lists client or
     gossip addresses of registries: "HOST:PORT,...". The default `weight` is usually 1000. The
     other options are those of regfast_register(3).
+
+    With `lease` it registers by lease instead of gossip, at client addresses of registries that
+    run with -allow-leases. `ttl` (default 30) and `close_grace` are whole seconds.
 
     The registries need not be running yet: the library retries until one responds, and `wait`
     waits for that. At the end of a `with` block the process leaves the group.
@@ -58,12 +61,21 @@ class Registration:
         keyring_file: str | None = None,
         label: str | None = None,
         profile: str | None = None,
+        lease: bool = False,
+        ttl: int | None = None,
+        close_grace: int = 0,
     ) -> None:
         self._handle = ctypes.c_void_p()
         self._guard = Guard("the registration", is_exclusive=True)
         self._code = 0  # of leaving
         if weight is not None and not 1 <= weight <= 65535:
             raise ValueError(f"weight {weight}: allowed 1..65535")
+        if ttl is not None and not 1 <= ttl <= 3600:
+            raise ValueError(f"ttl {ttl} s: allowed 1..3600")
+        if not 0 <= close_grace <= 3600:
+            raise ValueError(f"close_grace {close_grace} s: allowed 0..3600")
+        if not lease and (ttl is not None or close_grace):
+            raise ValueError("ttl and close_grace need lease=True")
         texts = {
             "id": id,
             "group": group,
@@ -82,6 +94,9 @@ class Registration:
         options = _library.RegisterOptions(
             size=ctypes.sizeof(_library.RegisterOptions),
             weight=weight or 0,
+            lease=bool(lease),
+            ttl_s=ttl or 0,
+            close_grace_s=close_grace,
             meta=(_library.CMeta * len(pairs))(*pairs),
             meta_count=len(pairs),
             **{name: bytes_of(text, name) for name, text in texts.items() if text is not None},
@@ -132,7 +147,8 @@ class Registration:
         Raises UnavailableError, with the reason, if it has not joined after `timeout` seconds.
         Raises Error with the name "EEXIST" if another member still has the same id; the library
         keeps waiting for the id. Raises Error with the name "EPERM" if the weight is not allowed
-        beside a Go registry.
+        beside a Go registry, "EACCES" if no registry allows leases, and "EIDRM" if the leased member
+        was deleted.
         """
         deadline = time.monotonic() + timeout
         while True:

@@ -61,9 +61,10 @@ static int leave(const struct cli_member *member, uint32_t drain_ms)
     regfast_registration_free(member->registration);
     rf_cli_console_flush(member->console);
     if (code < 0) {
+        const char *nobody =
+            member->options.lease ? "no registry answers" : "no other member answers";
         (void)rf_cli_fail(code, "left, but the leave may not have reached all members: %s",
-                          code == -EHOSTUNREACH ? "no other member answers"
-                                                : regfast_strerror(code));
+                          code == -EHOSTUNREACH ? nobody : regfast_strerror(code));
         return CLI_FAILED; /* not CLI_UNAVAILABLE: no registry was queried */
     }
     return CLI_OK;

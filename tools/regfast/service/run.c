@@ -36,7 +36,8 @@ struct run {
     struct cli_process_tree tree;
     struct cli_member member;
     uint64_t daemon_until_ns;
-    bool is_daemon; /* the first process exited after starting the others */
+    bool has_crashed; /* it failed without being asked to stop */
+    bool is_daemon;   /* the first process exited after starting the others */
     char loopback_addr[RF_ADDRESS_TEXT_SIZE];
 };
 
@@ -206,7 +207,9 @@ static bool serve(struct run *run)
 static void leave(struct run *run)
 {
     struct regfast_registration *registration = run->member.registration;
-    if (registration != NULL && regfast_leave(registration, LEAVE_TIMEOUT_MS) < 0) {
+    /* A lease that is closed without being deleted is listed as crashed. */
+    const bool is_deleted = !run->has_crashed || !run->config.options.lease;
+    if (registration != NULL && is_deleted && regfast_leave(registration, LEAVE_TIMEOUT_MS) < 0) {
         rf_cli_log(&run->console, "left, but the leave may not have reached all members");
     }
     regfast_registration_free(registration);
@@ -308,6 +311,11 @@ static int run_once(struct run *run)
                                       .checker = run->config.checker};
     rf_cli_process_tree_start(&run->tree, options->arguments, false);
     const bool is_accepted = serve(run);
+    const struct cli_exit *end = run->is_daemon ? &run->tree.last : &run->tree.first;
+    run->has_crashed = should_run(run) && end->exit_code != 0;
+    if (run->has_crashed && options->lease && !has_processes(run)) {
+        leave(run);
+    }
     drain(run);
     end_processes(run);
     run->has_ever_started |= !run->tree.has_failed_to_start;

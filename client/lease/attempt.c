@@ -1,0 +1,137 @@
+/* SPDX-License-Identifier: MIT */
+#include "client/lease/attempt.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "client/connection/session.h"
+#include "core/base/text.h"
+
+int rf_lease_attempt_open(struct rf_lease_attempt *attempt, uint64_t timeout_ns, uint64_t now_ns,
+                          struct rf_error *err)
+{
+    attempt->out = malloc(RF_WIRE_LEASE_REQUEST_SIZE_MAX);
+    if (attempt->out == NULL) {
+        return rf_error_set(err, -ENOMEM, "no memory for a request");
+    }
+    int code = rf_link_init(&attempt->link, timeout_ns, err);
+    if (code == 0) {
+        code = rf_link_start(&attempt->link, &attempt->host_port, &attempt->first, err);
+    }
+    memcpy(attempt->out, rf_wire_preface, RF_WIRE_PREFACE_SIZE);
+    attempt->out_size = RF_WIRE_PREFACE_SIZE;
+    attempt->out_sent = attempt->in_size = 0;
+    attempt->has_request = false;
+    attempt->deadline_ns = now_ns + timeout_ns;
+    attempt->is_open = true;
+    if (code < 0) {
+        rf_lease_attempt_close(attempt, false);
+    }
+    return code;
+}
+
+void rf_lease_attempt_close(struct rf_lease_attempt *attempt, bool has_failed)
+{
+    if (!attempt->is_open) {
+        return;
+    }
+    if (has_failed && attempt->link.state == RF_LINK_UP) {
+        rf_link_reject(&attempt->link);
+    }
+    attempt->first = rf_link_resume(&attempt->link);
+    rf_link_fini(&attempt->link);
+    free(attempt->out);
+    attempt->out = NULL;
+    attempt->is_open = false;
+}
+
+static int flush(struct rf_lease_attempt *attempt, struct rf_error *err)
+{
+    const size_t size = attempt->out_size - attempt->out_sent;
+    const ssize_t sent =
+        size == 0 ? 0 : rf_link_send(&attempt->link, attempt->out + attempt->out_sent, size);
+    if (sent < 0) {
+        return rf_error_set(err, (int)sent, "cannot send: %s", rf_strerror((int)sent));
+    }
+    attempt->out_sent += (size_t)sent;
+    return attempt->out_sent == attempt->out_size;
+}
+
+int rf_lease_attempt_step(struct rf_lease_attempt *attempt, uint64_t now_ns, struct rf_error *err)
+{
+    rf_link_wait(&attempt->link, 0);
+    const int code = rf_link_step(&attempt->link, now_ns, err);
+    return code == 1 ? flush(attempt, err) : code;
+}
+
+int rf_lease_attempt_send(struct rf_lease_attempt *attempt, const struct rf_lease_request *request,
+                          struct rf_error *err)
+{
+    attempt->out_size =
+        rf_wire_lease_request_encode(attempt->out, ++attempt->request_id, request, true);
+    attempt->out_sent = 0;
+    attempt->has_request = true;
+    const int code = flush(attempt, err);
+    return code < 0 ? code : 0;
+}
+
+/* Reads until `size` bytes are buffered, and returns 1 then. */
+static int fill(struct rf_lease_attempt *attempt, size_t size, struct rf_error *err)
+{
+    if (attempt->in_size >= size) {
+        return 1;
+    }
+    const ssize_t count =
+        rf_link_receive(&attempt->link, attempt->in + attempt->in_size, size - attempt->in_size);
+    if (count < 0) {
+        return rf_error_set(err, (int)count,
+                            "the connection was closed; a lease needs a registry's client "
+                            "address, usually port 9800");
+    }
+    attempt->in_size += (size_t)count;
+    return attempt->in_size == size;
+}
+
+static int read_frame(struct rf_lease_attempt *attempt, struct rf_wire_header *ret_header,
+                      struct rf_error *err)
+{
+    const int code = fill(attempt, RF_WIRE_HEADER_SIZE, err);
+    if (code <= 0) {
+        return code;
+    }
+    *ret_header = rf_wire_header_load(attempt->in);
+    if (ret_header->reserved != 0 ||
+        ret_header->payload_size > sizeof(attempt->in) - RF_WIRE_HEADER_SIZE) {
+        return rf_error_set(err, RF_EMALFORMED,
+                            "the peer is not a regfast registry; use a registry's client address, "
+                            "usually port 9800");
+    }
+    return fill(attempt, RF_WIRE_HEADER_SIZE + ret_header->payload_size, err);
+}
+
+int rf_lease_attempt_receive(struct rf_lease_attempt *attempt,
+                             enum rf_wire_lease_result *ret_result, struct rf_error *err)
+{
+    struct rf_wire_header header = {0};
+    const int code = attempt->link.state == RF_LINK_UP ? read_frame(attempt, &header, err) : 0;
+    if (code <= 0) {
+        return code;
+    }
+    attempt->in_size = 0;
+    if (header.op != RF_WIRE_NONE &&
+        (!attempt->has_request || header.request_id != attempt->request_id)) {
+        return 0; /* if more has arrived, the socket is still readable */
+    }
+    const uint8_t *payload = attempt->in + RF_WIRE_HEADER_SIZE;
+    if (!rf_wire_is_answer(header.status)) {
+        return rf_session_read_error(&header, payload, err);
+    }
+    struct rf_wire_lease_reply reply;
+    if (rf_wire_lease_reply_decode(payload, header.payload_size, &reply, err) < 0) {
+        return RF_EMALFORMED;
+    }
+    *(char *)mempcpy(err->text, reply.message.data, reply.message.size) = '\0';
+    rf_text_clean(err->text);
+    *ret_result = reply.result;
+    return 1;
+}

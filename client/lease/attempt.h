@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * attempt.h - one lease request to one registry, and its replies. Nothing blocks.
+ */
+#ifndef RF_CLIENT_LEASE_ATTEMPT_H
+#define RF_CLIENT_LEASE_ATTEMPT_H
+
+#include "client/connection/link.h"
+#include "core/wire/lease.h"
+
+/* The caller sets `host_port`, and zeroes the rest. */
+struct rf_lease_attempt {
+    struct rf_host_port host_port;
+    bool is_open;
+    bool has_request;     /* on this connection, with the newest fields */
+    uint64_t deadline_ns; /* for the next reply */
+    struct rf_link link;  /* valid while it is open */
+
+    /* private */
+    struct rf_address first;
+    uint32_t request_id;
+    uint8_t *out; /* the preface and one request */
+    size_t out_sent, out_size;
+    uint8_t in[RF_WIRE_LEASE_REPLY_SIZE_MAX];
+    size_t in_size;
+};
+
+/* Starts connecting. Errors: -EMFILE, -ENOMEM and others; the attempt stays closed. */
+RF_NODISCARD int rf_lease_attempt_open(struct rf_lease_attempt *attempt, uint64_t timeout_ns,
+                                       uint64_t now_ns, struct rf_error *err);
+
+/* After `has_failed`, the next connection starts with the name's next address. */
+void rf_lease_attempt_close(struct rf_lease_attempt *attempt, bool has_failed);
+
+/* Returns 1 if it is connected and has nothing left to send, otherwise 0. Errors: all are final. */
+RF_NODISCARD int rf_lease_attempt_step(struct rf_lease_attempt *attempt, uint64_t now_ns,
+                                       struct rf_error *err);
+
+/* Sends a request, after a step has returned 1. A PUT is held. Replies to earlier requests are
+ * skipped from now on. */
+RF_NODISCARD int rf_lease_attempt_send(struct rf_lease_attempt *attempt,
+                                       const struct rf_lease_request *request,
+                                       struct rf_error *err);
+
+/* Returns 1 and the next reply, whose message is in `err`; or 0 if there is none yet.
+ * Errors: an error reply or a broken connection. */
+RF_NODISCARD int rf_lease_attempt_receive(struct rf_lease_attempt *attempt,
+                                          enum rf_wire_lease_result *ret_result,
+                                          struct rf_error *err);
+
+#endif
