@@ -34,6 +34,7 @@ foreach(name r regfast health reflection)
     string(REPLACE "map<string, string> meta = 14;"
            "message Pair { string key = 1; string value = 2; } repeated Pair meta = 14;" text "${text}")
     string(REPLACE " string " " bytes " text "${text}")
+    string(REPLACE "rpc Register(" "rpc Put(" text "${text}") # a keyword of C; the stubs are unused
     file(CONFIGURE OUTPUT ${generated}/${name}.proto CONTENT "${text}" @ONLY)
     add_custom_command(
         OUTPUT ${generated}/${name}.pb-c.c ${generated}/${name}.pb-c.h ${generated}/${name}.set
