@@ -105,7 +105,8 @@ static void finish(struct rf_lease_keeper *keeper, int code, const char *text)
     close_others(keeper, NULL);
     keeper->holder = NULL;
     keeper->state = REGFAST_REGISTRATION_LEFT;
-    (void)rf_error_set(&keeper->status, code, "%s", text);
+    keeper->status.code = code;
+    (void)snprintf(keeper->status.text, sizeof(keeper->status.text), "%s", text);
 }
 
 /* The holder's connection stays open, because closing it would be taken for a crash. */

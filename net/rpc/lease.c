@@ -61,8 +61,13 @@ static uint32_t timeout_ms_of(const struct rf_rpc *call)
 bool rf_rpc_authorize_lease(struct rf_rpc *call, const struct rf_service_context *context)
 {
     struct rf_error err = {0};
-    if (rf_authorize_http_lease(context, rf_rpc_header(call, "origin").data != NULL,
-                                rf_rpc_header(call, "host"), &err) < 0) {
+    /* A web page cannot send TE, and the authority of a gRPC channel need not be a host name. */
+    const bool is_native = rf_rpc_is_grpc(call) && rf_rpc_header(call, "te").data != NULL;
+    const int code =
+        is_native ? rf_authorize_lease(context, &err)
+                  : rf_authorize_http_lease(context, rf_rpc_header(call, "origin").data != NULL,
+                                            rf_rpc_header(call, "host"), &err);
+    if (code < 0) {
         rf_rpc_fail_error(call, &err);
         return false;
     }

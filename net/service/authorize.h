@@ -12,7 +12,7 @@
 RF_NODISCARD int rf_authorize_lease(const struct rf_service_context *context, struct rf_error *err);
 
 /*
- * Over HTTP and gRPC, it must also not come from a web page. A browser sends Origin with
+ * Over HTTP, it must also not come from a web page. A browser sends Origin with
  * every PUT and DELETE. After DNS rebinding, a page reaches this port under its own site's name, so
  * `host`, the value of the Host header, must name this registry.
  *

@@ -12,8 +12,11 @@
 #include <string.h>
 
 #include "core/base/assert.h"
+#include "core/base/clock.h"
 #include "net/protocol/binary/binary.h"
+#include "net/protocol/binary/lease.h"
 #include "tests/support/sample_catalog.h"
+#include "tests/support/sample_writes.h"
 
 enum {
     REPLIES_SIZE = 1024 * 1024,
@@ -27,7 +30,9 @@ static struct rf_server_counters counters;
 static const struct rf_server_counters *const counters_of_workers[] = {&counters};
 static struct rf_histogram latency;
 static const struct rf_histogram *const latencies_of_workers[] = {&latency};
+static struct rf_write_queue queue = {.wake_fd = -1};
 static const struct rf_info_source info = {
+    .writes = &queue,
     .program_version = "1",
     .node_id = "n",
     .engine = "epoll",
@@ -69,12 +74,45 @@ static void send_all(struct rf_peer *peer, const struct rf_service_context *cont
     RF_ASSERT(rf_binary_protocol.finish(peer, false));
 }
 
+static void ignore_wake(void *context, struct rf_watcher *watcher)
+{
+    (void)context;
+    (void)watcher;
+}
+
+/* Executes the writes, renews the held ones twice, and closes the connection. */
+static void finish_writes(struct rf_peer *peer, struct rf_service_context *context)
+{
+    for (int i = 0; i < 5; i++) {
+        sample_run_writes(context, ignore_wake, NULL);
+        uint8_t out[RF_WIRE_LEASE_REPLY_SIZE_MAX];
+        bool is_done = peer->state == NULL;
+        while (!is_done) {
+            size_t size = 0;
+            is_done = rf_binary_leases_step(peer, context, out, sizeof(out), &size);
+            RF_ASSERT(size == 0 ? is_done : size == RF_WIRE_HEADER_SIZE + rf_load_le32(out));
+        }
+        context->now_ns += RF_HEARTBEAT_MS_MAX * RF_MS;
+    }
+    peer->watcher.is_closed_by_client = true;
+    rf_binary_protocol.end(peer);
+    sample_run_writes(context, ignore_wake, NULL);
+    rf_write_inbox_close(context->writes->inbox);
+    RF_ASSERT(atomic_load(&queue.pending_size) == 0);
+}
+
 static void converse(struct replies *out, const uint8_t *data, size_t size, size_t piece,
                      size_t capacity)
 {
     struct rf_peer peer = {0};
-    const struct rf_service_context context = {
-        .catalog = catalog, .info = &info, .counters = &counters, .watches = &watches};
+    struct rf_writes writes = {.inbox = rf_write_inbox_new(-1)};
+    struct rf_buffer_pool pool = {.size_max = 8 << 20};
+    struct rf_service_context context = {.writes = &writes,
+                                         .pool = &pool,
+                                         .catalog = catalog,
+                                         .info = &info,
+                                         .counters = &counters,
+                                         .watches = &watches};
     memset(&counters, 0, sizeof(counters));
     out->size = 0;
     out->status = RF_PROTOCOL_NEED_INPUT;
@@ -111,6 +149,7 @@ static void converse(struct replies *out, const uint8_t *data, size_t size, size
         } while (out->status == RF_PROTOCOL_NEED_OUTPUT);
     }
     send_all(&peer, &context, capacity < RF_WIRE_PAGE_SIZE_MAX ? capacity : RF_WIRE_PAGE_SIZE_MAX);
+    finish_writes(&peer, &context);
     rf_watches_end(&watches, &peer.watcher);
 }
 

@@ -11,7 +11,7 @@
 
 #include <stdlib.h>
 
-#include "core/wire/wire.h"
+#include "core/wire/lease.h"
 
 /* Not to be taken for any code of a decoder. */
 enum { WIRE_ROUNDTRIP_DIFFERS = 1 };
@@ -30,6 +30,45 @@ static inline unsigned wire_touch(struct rf_slice bytes)
         sum += ((const uint8_t *)bytes.data)[i];
     }
     return sum;
+}
+
+/* The lease encoders need the space of their largest frame. */
+static inline long wire_copy_frame(const uint8_t *frame, size_t size, uint8_t *out, size_t out_size)
+{
+    if (size > out_size) {
+        return 0;
+    }
+    memcpy(out, frame, size);
+    return (long)size;
+}
+
+static inline long wire_lease_request_again(const struct rf_wire_header *header,
+                                            const uint8_t *payload, uint8_t *out, size_t out_size)
+{
+    struct rf_wire_lease_request request;
+    uint8_t frame[RF_WIRE_LEASE_REQUEST_SIZE_MAX];
+    const int code =
+        rf_wire_lease_request_decode(header->op, payload, header->payload_size, &request, NULL);
+    if (code < 0) {
+        return code;
+    }
+    const size_t size =
+        rf_wire_lease_request_encode(frame, header->request_id, &request.lease, request.is_held);
+    return wire_copy_frame(frame, size, out, out_size);
+}
+
+static inline long wire_lease_reply_again(const struct rf_wire_header *header,
+                                          const uint8_t *payload, uint8_t *out, size_t out_size)
+{
+    struct rf_wire_lease_reply reply;
+    uint8_t frame[RF_WIRE_LEASE_REPLY_SIZE_MAX];
+    const int code = rf_wire_lease_reply_decode(payload, header->payload_size, &reply, NULL);
+    if (code < 0) {
+        return code;
+    }
+    const size_t size =
+        rf_wire_lease_reply_encode(frame, (enum rf_wire_op)header->op, header->request_id, &reply);
+    return wire_copy_frame(frame, size, out, out_size);
 }
 
 /* Encodes the request at `frame` again; returns the size, 0 if it differs in size, or a code. */
@@ -94,6 +133,9 @@ static inline long wire_request_again(const struct rf_wire_header *header, const
         code = rf_wire_watch_request_decode(payload, size, &request, &err);
         return code < 0 ? code : (long)rf_wire_watch_request_encode(out, out_size, id, &request);
     }
+    case RF_WIRE_REGISTER:
+    case RF_WIRE_DEREGISTER:
+        return wire_lease_request_again(header, payload, out, out_size);
     default:
         return RF_EUNSUPPORTED;
     }
@@ -233,6 +275,9 @@ static inline long wire_reply_again(const struct rf_wire_header *header, const u
         return wire_info_again(header, payload, out, out_size);
     case RF_WIRE_WATCH:
         return wire_watch_again(header, payload, out, out_size);
+    case RF_WIRE_REGISTER:
+    case RF_WIRE_DEREGISTER:
+        return wire_lease_reply_again(header, payload, out, out_size);
     default:
         return RF_EUNSUPPORTED;
     }

@@ -301,6 +301,40 @@ async def test_a_slow_consumer_gets_one_difference_after_a_cancelled_wait(regfas
         until(lambda: web.members().members[0].state is regfast.MemberState.LEFT)
 
 
+@quick
+def test_a_lease_needs_a_registry_that_allows_it(regfast, registry):
+    options = {"id": "a", "addr": "127.0.0.1:1", "registries": registry.addr}
+    with pytest.raises(ValueError, match="lease=True"), regfast.register("web", ttl=5, **options):
+        pass
+    with pytest.raises(regfast.Error, match="-allow-leases"), regfast.register("web", lease=True, **options):
+        pass
+
+
+@quick
+def test_a_lease_follows_its_registration_and_ends_with_its_process(regfast, cluster):
+    registry = cluster.registry("-allow-leases")
+    options = {"id": "a", "addr": "127.0.0.1:1", "registries": f"{NOBODY},{registry.addr}", "lease": True, "ttl": 600}
+    with regfast.register("web", drain=0, **options) as registration:
+        assert registration.state is regfast.RegistrationState.JOINED
+        registration.set_weight(0)
+        registry.await_state("web", "a", "draining")
+    assert registry.members("web")["a"]["reason"] == "stopped"
+
+    reader, writer = os.pipe()
+
+    def exit_before_a_worker():
+        registration = regfast.Registration(group="web", **options)
+        registration.wait(TIMEOUT_S)
+        if os.fork() == 0:
+            os.close(writer)
+            os.read(reader, 1)
+        os._exit(0)
+
+    with open(reader), open(writer, "w"):
+        assert in_child(exit_before_a_worker) == 0
+        until(lambda: registry.members("web")["a"]["reason"] == "crashed", "the worker does not hold the lease")
+
+
 @in_event_loop
 async def test_a_restart_of_the_registry_changes_no_member(regfast, registry, register, watch_web):
     async with watch_web() as web, register("a"):

@@ -369,6 +369,33 @@ static void metadata_of_a_member_must_be_canonical(void **state)
     }
 }
 
+static void wire_document_leases_are_read_and_written(void **state)
+{
+    (void)state;
+    size_t size;
+    struct rf_wire_lease_request request;
+    const struct rf_lease_request *lease = &request.lease;
+    const uint8_t *payload = open_frame("register.request", RF_WIRE_REGISTER, RF_WIRE_OK, 9, &size);
+    assert_int_equal(rf_wire_lease_request_decode(RF_WIRE_REGISTER, payload, size, &request, NULL),
+                     0);
+    assert_true(request.is_held && lease->has_weight && !lease->is_unhealthy);
+    assert_true(lease->weight == 1000 && lease->ttl_s == 30 && lease->instance == 1767225600000);
+    assert_string_equal(lease->check, "tcp");
+    assert_string_equal(lease->meta, "zone=a\n");
+    assert_null(lease->placement);
+
+    payload = open_frame("deregister.request", RF_WIRE_DEREGISTER, RF_WIRE_OK, 10, &size);
+    assert_int_equal(
+        rf_wire_lease_request_decode(RF_WIRE_DEREGISTER, payload, size, &request, NULL), 0);
+    assert_true(lease->op == RF_LEASE_DELETE && lease->addr == NULL);
+    assert_string_equal(lease->id, "web-1");
+
+    struct rf_wire_lease_reply reply;
+    payload = open_frame("register.reply", RF_WIRE_REGISTER, RF_WIRE_OK, 9, &size);
+    assert_int_equal(rf_wire_lease_reply_decode(payload, size, &reply, NULL), 0);
+    assert_true(reply.result == RF_WIRE_LEASE_CONFIRMED && reply.ttl_s == 30);
+}
+
 static void wire_document_watch_is_read_and_written(void **state)
 {
     (void)state;
@@ -841,6 +868,7 @@ int main(void)
         cmocka_unit_test(only_defined_combinations_of_state_and_flags_are_accepted),
         cmocka_unit_test(panic_and_state_are_the_only_flags_of_a_group),
         cmocka_unit_test(metadata_of_a_member_must_be_canonical),
+        cmocka_unit_test(wire_document_leases_are_read_and_written),
         cmocka_unit_test(wire_document_watch_is_read_and_written),
         cmocka_unit_test(wire_document_info_and_ping_are_read_and_written),
         cmocka_unit_test(wire_document_has_no_vector_that_nobody_checks),

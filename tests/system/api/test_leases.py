@@ -1,0 +1,485 @@
+# SPDX-License-Identifier: MIT
+"""Registration by lease: HTTP, gRPC and the binary protocol, the documented scripts, and our own clients."""
+import http.server
+import json
+import os
+import re
+import signal
+import socket
+import struct
+import sys
+import threading
+from pathlib import Path
+
+import pytest
+import raw
+from channels import V1, Status
+from harness import TOP, need, refuses, run, until
+
+CURL = ["curl", "-qsSgN", "--noproxy", "*"]
+VERSIONS = ["--http1.1", "--http2-prior-knowledge"]
+QUICK = ["-workers", "1", "-gossip-option", "leave-propagate=1ms"]
+WRITE = ["-allow-leases", *QUICK]
+NOBODY = "127.0.0.1:1"
+PREFACE = b"\xabRFB\x01\0\0\0"
+REGISTER, DEREGISTER = 9, 10
+CONFIRMED, RENEWED, UNCONFIRMED, SUPERSEDED, CONFLICT, DELETED, DENIED, INVALID = range(8)
+
+
+def curl(registry, method, name, *arguments, group="web"):
+    """Status and JSON."""
+    need("curl")
+    done = run(*CURL, "-w", "%{stderr}%{http_code}", "-X", method, *arguments, f"{registry.addr}/v1/groups/{group}/members/{name}")
+    return int(done.stderr), json.loads(done.stdout)
+
+
+def put(registry, name, *arguments, group="web", **fields):
+    return curl(registry, "PUT", name, "-d", json.dumps({"addr": NOBODY, "ttl": 600, **fields}), *arguments, group=group)
+
+
+def hold(cluster, registry, name, *arguments, **fields):
+    stream = cluster.start(*CURL, *arguments, "-X", "PUT", "-H", "Accept: text/event-stream", "-d",
+                           json.dumps({"addr": NOBODY, "ttl": 600, **fields}), f"{registry.addr}/v1/groups/web/members/{name}")
+    stream.wait_for("event: registered")
+    return stream
+
+
+def await_member(registries, name, group="web", **fields):
+    def has_fields(registry):
+        return fields.items() <= registry.members(group).get(name, {}).items()
+    until(lambda: all(map(has_fields, registries)), f"{name} has {fields}")
+
+
+def refused(answer, status, words):
+    assert answer[0] == status, answer
+    assert words in answer[1]["message"]
+
+
+def pause(process):
+    process.send_signal(signal.SIGSTOP)
+    until(lambda: all(re.search(r"\) [Tt] ", (task / "stat").read_text()) for task in Path(f"/proc/{process.pid}/task").iterdir()
+                      if not (task / "comm").read_text().startswith("iou-")), "it is stopped")
+
+
+def count(registry, protocol, method, code):
+    line = re.search(rf'regfast_requests_total\{{protocol="{protocol}",method="{method}",code="{code}"\}} (\d+)',
+                     registry.request("GET", "/metrics").body.decode())
+    return int(line[1]) if line else 0
+
+
+def start_cluster(cluster):
+    """Three registries, each of which confirms writes."""
+    registries = cluster.registries(3, *WRITE, "-cluster-size", "3")
+    for registry in registries:
+        until(lambda: curl(registry, "DELETE", "none")[0] == 200, f"{registry.id} hears a majority")
+    return registries
+
+
+@pytest.fixture(scope="module")
+def registry(module_cluster):
+    return module_cluster.registry(*WRITE, "-http-hosts", "one.example,two.example")
+
+
+@pytest.fixture(scope="module")
+def minority(module_cluster):
+    return module_cluster.registry(*WRITE, "-cluster-size", "3")
+
+
+@pytest.fixture(scope="module")
+def reader(module_cluster):
+    return module_cluster.registry(*QUICK)
+
+
+# ---- HTTP ----
+
+def test_wrong_requests(registry):
+    for fields, words in [
+        ({"addr": None}, "addr is missing"), ({"addr": ":80"}, "is a wildcard address"), ({"addr": "x\0y:1"}, "printable"),
+        ({"ttl": 0}, "1..3600"), ({"ttl": "9s"}, "not a number"), ({"weight": 1.5}, "0..65535"), ({"tll": 1}, "unknown field 'tll'"),
+        ({"check": "http://169.254.169.254/"}, "must use the host of addr"), ({"check": "touch x"}, "'touch x'"),
+        ({"check": "http://127.0.0.1@example.com/"}, "example.com"), ({"placement": "best"}, "'best'"),
+        ({"hash_key": "p" * 256}, "256 bytes"), ({"group": "registry-group"}, "for registries"),
+        ({"instance": 0}, "instance"), ({"instance": 2**53}, "instance"), ({"close_grace": 3601}, "0..3600"),
+        ({"meta": []}, "not an object"), ({"meta": {"a": 1}}, "not a string"), ({"meta": {"a=": ""}}, "meta"),
+        ({"meta": {"a": "x" * 4096}}, "4096"), ({"healthy": "no"}, "not a boolean"),
+    ]:
+        refused(put(registry, "wrong", **fields), 400, words)
+    refused(put(registry, "n" * 256), 400, "256 bytes")
+    for query in "instance=", "instance=1x", "instance=0", "instance=%zz", "addr=", "addr=nothing":
+        assert curl(registry, "DELETE", f"wrong?{query}")[0] == 400, query
+    refused(curl(registry, "POST", "wrong"), 405, "PUT, DELETE")
+    assert "wrong" not in registry.members("web")
+
+
+def test_a_web_page_cannot_write(registry):
+    for version in VERSIONS:
+        for host in ("localhost:1", "[::1]:1", "TWO.example"):
+            assert put(registry, "guarded", version, "-H", f"Host: {host}")[0] == 200
+        refused(put(registry, "guarded", version, "-H", "Origin: null"), 403, "Origin")
+        for host in ("127.0.0.1.evil.example:9800", "localhost" + ".x" * 99):
+            refused(curl(registry, "DELETE", "guarded", version, "-H", f"Host: {host}"), 403, "-http-hosts")
+
+
+def test_a_write_without_a_host_header_is_refused(registry):
+    with registry.connect() as connection, connection.makefile("rb") as reply:
+        connection.sendall(b"DELETE /v1/groups/web/members/web-1 HTTP/1.0\r\n\r\n")
+        assert reply.readline() == b"HTTP/1.1 403 Forbidden\r\n"
+
+
+def test_a_gossiping_member_keeps_its_name(registry):
+    registry.service("gossips", "taken", "10.0.0.1:80")
+    assert put(registry, "taken", group="gossips")[0] == 409
+    assert registry.members("gossips")["taken"]["source"] == "gossip"
+
+
+def test_a_member_that_the_catalog_refuses_is_told(registry):
+    answers = [put(registry, f"voter-{tag}", group="vote", placement=f"ketama:fnv1a_64:tag={tag}{tag}") for tag in "abcdefghi"]
+    assert {status for status, _ in answers[:-1]} == {200}
+    refused(answers[-1], 429, "placements")
+    assert "voter-i" not in registry.members("vote")
+
+
+def test_put_drain_delete_and_the_end_of_the_time_to_live(registry):
+    assert put(registry, "a%2F1", ttl=None, instance=5)[1] == {"group": "web", "id": "a/1", "instance": 5, "ttl": 30}
+    assert put(registry, "a%2F1", group="db", meta={"zone": "b", "a": ""})[0] == 200
+    assert put(registry, "a%2F1", weight=0, instance=5)[0] == 200
+    assert registry.states("web")["a/1"] == "draining"
+    assert curl(registry, "DELETE", "a%2F1?instance=5") == (200, {"group": "web", "id": "a/1", "instance": 5, "ttl": 0})
+    assert registry.states("web")["a/1"] == "left"
+    assert put(registry, "a%2F1", instance=5)[0] == 410
+    assert count(registry, "http", "register", "deleted") > 0
+    assert curl(registry, "DELETE", "a%2F1?addr=10.0.0.9:80", group="db")[0] == 200
+    assert {"state": "alive", "meta": {"a": "", "zone": "b"}}.items() <= registry.members("db")["a/1"].items()
+    assert curl(registry, "DELETE", "never-seen")[0] == 200
+    put(registry, "short", ttl=1)
+    await_member([registry], "short", state="failed", reason="expired")
+
+
+def test_the_older_instance_is_a_standby(registry):
+    assert put(registry, "twice", instance=2, addr="10.0.0.2:80")[0] == 200
+    status, error = put(registry, "twice", instance=1, addr="10.0.0.1:80")
+    assert (status, error["code"]) == (409, "aborted")
+    curl(registry, "DELETE", "twice?instance=2")
+    assert {"state": "alive", "addr": "10.0.0.1:80"}.items() <= registry.members("web")["twice"].items()
+
+
+def test_a_minority_stores_a_write_and_sends_the_client_to_the_others(minority):
+    refused(curl(minority, "DELETE", "elsewhere"), 202, "next registry")
+    refused(put(minority, "here"), 202, "next registry")
+    refused(put(minority, "here", "-H", "Accept: text/event-stream"), 202, "next registry")
+    await_member([minority], "here", state="alive")
+    assert count(minority, "http", "register", "unconfirmed") == 2
+
+
+@pytest.mark.realtime
+def test_an_open_connection_renews_until_the_member_is_deleted(cluster, registry):
+    streams = [hold(cluster, registry, f"open-{i}", version, ttl=3, instance=1) for i, version in enumerate(VERSIONS)]
+    put(registry, "open-1", weight=0, ttl=3, instance=1)
+    until(lambda: all(stream.output().count(":\n\n") > 4 for stream in streams), "more than a time to live has passed")
+    assert [registry.states("web")[f"open-{i}"] for i in (0, 1)] == ["alive", "draining"]
+    curl(registry, "DELETE", "open-0?instance=1")
+    put(registry, "open-1", instance=2)
+    for stream, reason in zip(streams, ["deleted", "superseded"]):
+        assert stream.wait() == 0
+        assert f'event: ended\ndata: {{"reason":"{reason}"' in stream.output()
+
+
+@pytest.mark.parametrize("version", VERSIONS)
+def test_a_closed_connection_ends_the_lease_only_if_the_address_refuses(cluster, registry, version):
+    listening = cluster.enter(socket.create_server(("127.0.0.1", 0)))
+    listening.settimeout(60)
+    hold(cluster, registry, f"living{version}", version, addr=f"127.0.0.1:{listening.getsockname()[1]}").kill()
+    listening.accept()[0].close()
+    hold(cluster, registry, f"dead{version}", version).kill()
+    await_member([registry], f"dead{version}", state="failed", reason="crashed")
+    assert registry.states("web")[f"living{version}"] == "alive"
+
+
+@pytest.mark.realtime
+def test_a_connection_to_a_silent_host_stops_renewing(cluster):
+    registry, host = cluster.registry(*WRITE, host=cluster.host()), cluster.host()
+    connection = cluster.enter(host.socket())
+    connection.connect((registry.ip, registry.port))
+    connection.sendall(PREFACE + register("silent", is_held=True, ttl=2))
+    await_member([registry], "silent", source="lease")
+    host.filter("ip protocol tcp drop")
+    await_member([registry], "silent", state="failed", reason="expired")
+
+
+def test_a_paused_registry_drops_the_writes_of_clients_that_have_gone(cluster):
+    registry = cluster.registry(*WRITE)
+    put(registry, "kept")
+    body = b'{"addr":"10.0.0.1:80"}'
+    http2 = raw.PREFACE + raw.headers(raw.block(b"/v1/groups/web/members/kept", b"DELETE").replace(
+        raw.field(b":authority", b"a"), raw.field(b":authority", b"localhost")))
+    requests = [b"PUT /v1/groups/web/members/late HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body),
+                b"DELETE /v1/groups/web/members/kept HTTP/1.1\r\nHost: localhost\r\n\r\n", http2,
+                PREFACE + register("late"), PREFACE + deregister("kept")]
+    pause(registry)
+    for request in requests:
+        with registry.connect() as connection:
+            connection.sendall(request)
+    cancelled = cluster.enter(registry.connect())  # stays open, with the reset beyond the first receive buffer
+    cancelled.sendall(http2 + raw.frame(0xF0, 0, 0, bytes(12000)) + raw.frame(raw.RST_STREAM, 0, 1, raw.u32(8)))
+    registry.send_signal(signal.SIGCONT)
+    until(lambda: sum(count(registry, protocol, method, "cancelled") for protocol in ("http", "binary")
+                      for method in ("register", "deregister")) == len(requests) + 1, "all are dropped")
+    assert put(registry, "last")[0] == 200
+    assert registry.states("web") == {"kept": "alive", "last": "alive"}
+
+
+class Health(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.send_response(self.server.status if self.path == "/health" else 404)
+        self.end_headers()
+
+    def log_message(self, *_):
+        pass
+
+
+@pytest.mark.realtime
+def test_a_check_outlives_the_registry_that_took_the_member(cluster):
+    first, *others = start_cluster(cluster)
+    service = cluster.enter(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Health))
+    service.status = 500
+    threading.Thread(target=service.serve_forever).start()
+    cluster.defer(service.shutdown)
+    port = service.server_port
+    fields = {"addr": f"localhost:{port}", "check": f"http://localhost:{port}/health", "instance": 1}
+    put(others[0], "good", addr=f"127.0.0.1:{port}", check="tcp")
+    put(first, "checked", **fields)
+    await_member(others, "checked", health="unhealthy", reason="check_failed")
+    first.stop()
+    put(others[0], "checked", **fields)
+    service.status = 200
+    await_member(others, "checked", health="healthy", state="alive")
+
+
+def test_beside_a_go_registry_only_renewals_are_accepted(cluster):
+    registry = cluster.registry(*WRITE)
+    assert put(registry, "early", instance=1)[0] == 200
+    agent = cluster.serf("go", "-tag", "group=registry-group", "-tag", "addr=127.0.0.1:9", "-tag", "replicas=10000", "-join", registry.gossip)
+    registry.await_state("registry-group", "go", "alive")
+    refused(put(registry, "late"), 409, "Go registry")
+    assert put(registry, "early", instance=1)[0] == 200
+    service = leased(cluster, [registry], "waiting")
+    service.wait_for("Go registry")
+    assert "early" not in agent.output()
+    agent.send_signal(signal.SIGINT)
+    service.wait_for("joined group")
+
+
+# ---- the scripts of the manual ----
+
+def script(index, *addrs):
+    page = (TOP / "docs/guides/registration.md").read_text(encoding="utf-8")
+    text = re.findall(r"```sh\n(.*?)```", page, re.S)[index].replace("curl ", "curl -q --noproxy '*' ")
+    return text.replace("10.0.0.1:9800 10.0.0.2:9800 10.0.0.3:9800", " ".join(addrs)).replace("10.0.0.5:8081", NOBODY)
+
+
+@pytest.mark.realtime
+@pytest.mark.parametrize("index", [0, 1], ids=["renewing", "holding"])
+def test_the_scripts_of_the_page_pass_a_minority_and_a_paused_registry(cluster, minority, index):
+    paused, good = cluster.registry(*WRITE), cluster.registry(*WRITE)
+    name = f"script-{index}"
+    text = script(index, NOBODY, minority.addr, paused.addr, good.addr).replace("web-1", name)
+    shell = cluster.start("bash" if index else "sh", "-c", text.replace("sleep 10", "sleep 1"))
+    await_member([minority, paused], name, source="lease")
+    pause(paused)
+    await_member([good], name, state="alive")
+    if index == 0:
+        shell.stop()
+        await_member([good], name, state="left", weight=0)
+
+
+# ---- the binary protocol ----
+
+def sized(text):
+    return bytes([len(text)]) + text.encode()
+
+
+def frame(op, payload, request_id=1):
+    return struct.pack("<IBBHI", len(payload), op, 0, 0, request_id) + payload
+
+
+def register(name, instance=0, is_held=False, ttl=600, weight=None, request_id=1):
+    numbers = struct.pack("<BHHH", is_held | (weight is not None) << 1, weight or 0, ttl, 0)
+    return frame(REGISTER, sized("web") + sized(name) + struct.pack("<Q", instance) + sized(NOBODY) + numbers + bytes(4) + b"a=b\n", request_id)
+
+
+def deregister(name, instance=0):
+    return frame(DEREGISTER, sized("web") + sized(name) + struct.pack("<Q", instance) + sized(""))
+
+
+class Binary:
+    def __init__(self, cluster, registry):
+        self.socket = cluster.enter(registry.connect())
+        self.file = cluster.enter(self.socket.makefile("rb"))
+        self.socket.sendall(PREFACE)
+
+    def next(self):
+        size, self.op, status, _, self.request_id = struct.unpack("<IBBHI", self.file.read(12))
+        self.payload = self.file.read(size)
+        return self.payload[0] if status == 0 else f"status {status}"
+
+    def ask(self, request):
+        self.socket.sendall(request)
+        return self.next()
+
+
+def test_binary_results(cluster, registry, minority, reader):
+    denied = Binary(cluster, reader)
+    assert denied.ask(register("b")) == DENIED and b"-allow-leases" in denied.payload
+    assert Binary(cluster, minority).ask(register("b", is_held=True)) == UNCONFIRMED
+    connection = Binary(cluster, registry)
+    assert connection.ask(register("b", ttl=0)) == INVALID
+    assert connection.ask(register("b", 2)) == CONFIRMED and connection.payload[1:] == struct.pack("<QH", 2, 600)
+    assert registry.members("web")["b"]["meta"] == {"a": "b"}
+    assert connection.ask(register("b", 1)) == SUPERSEDED
+    assert connection.ask(deregister("b", 2)) == CONFIRMED
+    assert connection.ask(register("b", 2)) == DELETED
+    assert connection.ask(frame(DEREGISTER, b"\3web")) == "status 2"
+    assert connection.file.read() == b""
+
+
+def test_a_binary_connection_holds_leases_up_to_its_limit_and_all_end_with_it(cluster):
+    registry = cluster.registry(*WRITE)
+    connection = Binary(cluster, registry)
+    connection.socket.sendall(b"".join(register(f"m{i}", is_held=True, weight=1, request_id=i) for i in range(257)))
+    results = {}
+    while len(results) < 257:
+        result = connection.next()
+        results.setdefault(connection.request_id, result)
+    assert results == dict.fromkeys(range(256), CONFIRMED) | {256: "status 4"}
+    connection.socket.sendall(register("m0", is_held=True, weight=0))  # replaces the first
+    registry.await_state("web", "m0", "draining")
+    connection.socket.shutdown(socket.SHUT_WR)
+    until(lambda: set(registry.states("web").values()) == {"failed"}, "all have crashed")
+
+
+def test_binary_heartbeats_continue_beside_a_watch(cluster, registry):
+    connection = Binary(cluster, registry)
+    connection.socket.sendall(register("beating", is_held=True, ttl=1) + frame(8, sized("other") + bytes(16), 2))
+    put(registry, "change", group="other")
+    for _ in range(2):
+        while (connection.next(), connection.op) != (RENEWED, REGISTER):
+            pass
+
+
+# ---- gRPC ----
+
+def test_grpc_results(cluster, clients, registry, minority, reader):
+    request = {"group": "web", "id": "g", "addr": NOBODY, "instance": 2, "ttl": 600}
+    reply = {"group": "web", "id": "g", "instance": "2", "ttl": 600}
+    assert clients.channel(cluster, "grpcio", reader.addr).ask(V1 + "Register", request).code == "PERMISSION_DENIED"
+    channel = clients.channel(cluster, "grpcio", minority.addr)
+    assert channel.ask(V1 + "Register", request) == reply
+    held = channel.start(V1 + "Hold", request)
+    assert (held.next(), held.next().code) == (reply, "UNAVAILABLE")
+
+    channel = clients.channel(cluster, "grpc-go", registry.addr)
+    for wrong in {"addr": ""}, {"ttl": 3601}, {"meta": {"a": "b\0c"}}, {"id": "a\0b"}:
+        assert channel.ask(V1 + "Register", request | wrong).code == "INVALID_ARGUMENT"
+    assert channel.ask(V1 + "Register", request | {"meta": {"a": "b"}, "draining": True}) == reply | {"confirmed": True}
+    assert {"state": "draining", "meta": {"a": "b"}}.items() <= registry.members("web")["g"].items()
+    assert channel.ask(V1 + "Register", request | {"instance": 1}).code == "ABORTED"
+    held = channel.start(V1 + "Hold", request | {"ttl": 1})
+    assert [held.next()["confirmed"] for _ in range(3)] == [True] * 3
+    assert channel.ask(V1 + "Deregister", {"group": "web", "id": "g", "instance": 2})["confirmed"]
+    assert held.end().code == "FAILED_PRECONDITION"
+
+
+@pytest.mark.realtime
+def test_a_cancelled_grpc_stream_ends_its_lease_and_a_watch_has_heartbeats(cluster, clients, registry):
+    channel = clients.channel(cluster, "grpc-go", registry.addr)
+    watch = channel.start(V1 + "Watch", {"group": "quiet"})
+    held = channel.start(V1 + "Hold", {"group": "web", "id": "cancelled", "addr": NOBODY, "ttl": 600}, timeout_ms=3000)
+    assert not isinstance(held.next(), Status)
+    await_member([registry], "cancelled", state="failed", reason="crashed")
+    assert watch.next_message()["snapshot"]
+    assert watch.next_message() == {"heartbeat": True}
+
+
+# ---- regfast register and run ----
+
+def leased(cluster, registries, name, *options, addr=NOBODY):
+    addrs = ",".join(getattr(registry, "addr", registry) for registry in registries)
+    return cluster.start(cluster.build.regfast, "register", "-lease", "-registries", addrs, "-group", "web", "-id", name,
+                         "-addr", addr, *options)
+
+
+def test_register_names_the_missing_option(build, reader):
+    command = [build.regfast, "register", "-registries", reader.addr, "-group", "web", "-id", "a", "-addr", NOBODY]
+    refuses(1, "start the registry with -allow-leases", *command, "-lease")
+    refuses(2, "need -lease", *command, "-ttl", "5s")
+    refuses(2, "whole seconds", *command, "-lease", "-ttl", "1500ms")
+
+
+def test_register_passes_registries_that_do_not_confirm(cluster, registry, minority, reader):
+    silent = cluster.enter(socket.create_server(("127.0.0.1", 0)))
+    registries = [NOBODY, reader, f"127.0.0.1:{silent.getsockname()[1]}", registry.gossip, minority, registry]
+    service = leased(cluster, registries, "passing", "-meta", "a=b", "-weight", "7", "-ttl", "600s", addr=":1")
+    await_member([minority, registry], "passing", state="alive", addr=NOBODY, meta={"a": "b"}, weight=7, ttl=600)
+    service.stop()
+    await_member([minority, registry], "passing", state="left", reason="stopped")
+
+
+def test_register_waits_as_a_standby_and_ends_when_it_is_deleted(cluster, registry):
+    old = leased(cluster, [registry], "both", "-ttl", "6s", addr="127.0.0.1:2")
+    old.wait_for("joined group")
+    new = leased(cluster, [registry], "both")
+    old.wait_for("still trying")
+    assert registry.members("web")["both"]["addr"] == NOBODY
+    new.stop()
+    until(lambda: old.output().count("joined group") == 2, "the old one is listed again")
+    curl(registry, "DELETE", f"both?instance={registry.members('web')['both']['instance']}")
+    assert old.wait() == 1 and "was deleted" in old.log()
+
+
+def test_register_reports_its_own_check(cluster, registry):
+    flag = cluster.dir / "healthy"
+    service = leased(cluster, [registry], "checked", "-check", f"test -e {flag}", "-check-interval", "500ms")
+    await_member([registry], "checked", health="unhealthy", reason="check_failed")
+    until(lambda: registry.members("web")["checked"].get("output"), "the output is listed")
+    flag.touch()
+    await_member([registry], "checked", health="healthy")
+    service.kill()
+    await_member([registry], "checked", state="failed", reason="crashed")
+
+
+@pytest.mark.realtime
+def test_no_key_moves_while_register_fails_over(cluster):
+    first, second, third = registries = start_cluster(cluster)
+    listening = cluster.enter(socket.create_server(("127.0.0.1", 0)))
+    service = leased(cluster, registries, "moving", "-ttl", "6s", addr=f"127.0.0.1:{listening.getsockname()[1]}")
+    await_member(registries, "moving", state="alive")
+    before = third.members("web")
+    put(first, "orphan", group="db", ttl=6)
+    pause(first)
+    await_member([second, third], "orphan", group="db", state="failed")
+    assert third.members("web") == before  # with `since`, so it has not changed in between either
+    service.stop()
+    await_member([second, third], "moving", state="left")
+    first.send_signal(signal.SIGCONT)
+    until(lambda: first.states("web").get("moving") != "alive", "the first agrees")
+
+
+def test_register_returns_to_the_only_registry_after_its_restart(cluster):
+    registry = cluster.registry(*WRITE, "-addr", f"{cluster.ip}:0")
+    leased(cluster, [registry], "kept").wait_for("joined group")
+    registry.stop()
+    await_member([registry.again()], "kept", state="alive")
+
+
+@pytest.mark.parametrize("ending, reason", [("crash", "crashed"), ("stop", "stopped")])
+def test_run_tells_a_crash_from_a_stop(cluster, registry, ending, reason):
+    port = cluster.reserve_port()
+    process = cluster.start(cluster.build.regfast, "run", "-lease", "-ttl", "600s", "-registries", registry.addr, "-group", "web",
+                            "-id", ending, "-port", port, "-drain", "0", "--", sys.executable, Path(__file__).with_name("service.py"), port)
+    await_member([registry], ending, state="alive")
+    if ending == "crash":
+        os.kill(int(process.wait_for(r"pid (\d+)")[1]), signal.SIGKILL)
+    else:
+        process.terminate()
+    await_member([registry], ending, reason=reason)
+    process.wait()
