@@ -1,7 +1,5 @@
 # SPDX-License-Identifier: MIT
 """The routes that feed the page: /v1/status, /v1/ring, /v1/changes and /v1/registries."""
-import select
-import socket
 
 import pytest
 from harness import until
@@ -46,8 +44,8 @@ def test_ring_and_changes_follow_the_members(registry):
                           "after": {"state": "alive", "health": "healthy", "in_ring": True, "weight": 1}, "more": 0}
 
 
-def test_registries_are_asked_for_their_digests_until_they_leave(cluster, registry):
-    assert registry.get("/v1/registries") == {"age_ms": None, "registries": [], "omitted": 0}
+def test_registries_report_their_digests_until_they_leave(cluster, registry):
+    until(lambda: [answer["id"] for answer in survey(registry)] == ["registry-1"], "it lists itself")
     other = cluster.registry(join=registry, name="other")
     until(lambda: len(other.states("registry-group")) == 2, "the registries meet")
     digest = other.get("/v1/groups")["digest"]
@@ -63,20 +61,8 @@ def test_an_address_of_another_registry_is_no_agreement(cluster, registry):
     until(lambda: survey(registry)[1:] == [{"id": "other", "addr": registry.addr, "error": error}], "the error")
 
 
-@pytest.mark.realtime
-def test_one_request_causes_one_survey_and_a_registry_stops_during_a_survey(cluster, registry):
-    silent = cluster.enter(socket.create_server(("127.0.0.1", 0)))
-    other = cluster.registry("-registries", registry.gossip,
-                             "-advertise", f"127.0.0.1:{silent.getsockname()[1]}", name="other")
-    until(lambda: "other" in registry.states("registry-group"), "the registries meet")
+def test_a_registry_without_a_peer_stream_is_no_agreement(cluster, registry):
+    other = cluster.registry(join=registry, name="other")
+    until(lambda: ["digest" in answer for answer in survey(registry)] == [True, True], "the registries meet")
     other.kill()
-
-    def is_called(seconds):
-        return select.select([silent], [], [], seconds)[0] and cluster.enter(silent.accept()[0])
-
-    survey(registry)
-    assert is_called(30)
-    assert not is_called(3.5)
-    until(lambda: ["error" in answer for answer in survey(registry)] == [False, True], "the time-out")
-    until(lambda: survey(registry) and is_called(0), "the next survey")
-    registry.stop()
+    until(lambda: ["error" in answer for answer in survey(registry)] == [False, True], "the error")

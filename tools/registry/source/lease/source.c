@@ -269,7 +269,11 @@ static void list_registries(const struct rf_lease_source *self, const struct rf_
         }
         struct rf_survey_answer *answer = &survey->answers[survey->count];
         add_registry(survey, member);
-        if (!rf_leases_peer_digest(leases, member->id, &answer->digest)) {
+        if (strcmp(member->addr, survey->answers[0].addr) == 0) {
+            (void)rf_error_set(&answer->error, -EINVAL,
+                               "%s leads to the registry %s; check -advertise", member->addr,
+                               RF_QUOTED(self->config.name));
+        } else if (!rf_leases_peer_digest(leases, member->id, &answer->digest)) {
             (void)rf_error_set(&answer->error, -ENOTCONN,
                                "no peer stream: it is unreachable, or is a Go registry");
         }

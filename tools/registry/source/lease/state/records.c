@@ -128,7 +128,7 @@ static bool reserve_log(struct rf_lease_table *table)
     if (table->log_capacity >= needed) {
         return true;
     }
-    struct rf_lease_log_entry *log = reallocarray(table->log, 2 * needed, sizeof(*log));
+    struct rf_lease_log_entry *log = realloc(table->log, 2 * needed * sizeof(*log));
     if (log == NULL) {
         return false;
     }

@@ -1,0 +1,157 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * fuzz_peer.c - the input as what two peers send to a registry, between its own writes.
+ *
+ * A step is a command byte, a size byte and that many bytes. The registry relays everything to a
+ * third, which must accept it: a peer's invalid data may cost that peer's stream, but no other.
+ */
+#include <errno.h>
+#include <string.h>
+
+#include "core/base/assert.h"
+#include "core/base/clock.h"
+#include "core/catalog/lease_request.h"
+#include "tools/registry/source/lease/frame.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+enum command { MESSAGE_1, MESSAGE_2, TICK, PUT, DELETE, CHECK, FRAMES, COMMANDS_COUNT };
+
+struct cluster {
+    struct rf_lease_time time;
+    struct rf_leases *registry;
+    struct rf_leases *third;
+    int peers[2]; /* streams of `registry`, as is the next */
+    int to_third;
+    int from_third;
+};
+
+static uint8_t buffer[RF_PEER_FRAME_SIZE_MAX];
+
+static int open_peer(struct cluster *cluster, int index)
+{
+    return rf_leases_open(cluster->registry, index == 0 ? "r1" : "r2", (uint64_t)index + 1, NULL);
+}
+
+static void open_third(struct cluster *cluster)
+{
+    cluster->to_third = rf_leases_open(cluster->registry, "third", 101, NULL);
+    cluster->from_third = rf_leases_open(cluster->third, "me", 100, NULL);
+    RF_ASSERT(cluster->to_third >= 0 && cluster->from_third >= 0);
+}
+
+static void check_view(struct rf_leases *leases)
+{
+    struct rf_lease_view view;
+    for (; rf_leases_peek_change(leases, &view); rf_leases_consume_change(leases)) {
+        RF_ASSERT(view.lease == NULL || rf_lease_request_check(view.lease, NULL) == 0);
+    }
+    const struct rf_leases_status status = rf_leases_status(leases);
+    RF_ASSERT(status.size >= 1 && status.size <= RF_LEASES_SIZE_MAX);
+    RF_ASSERT(status.freshness.current_s <= RF_WAIT_S_MAX);
+}
+
+static void relay(struct cluster *cluster)
+{
+    int code = 0;
+    for (size_t size;
+         code == 0 && (size = rf_leases_send(cluster->third, cluster->from_third, buffer)) > 0;) {
+        code =
+            rf_leases_receive(cluster->registry, cluster->to_third, rf_slice(buffer, size), NULL);
+    }
+    for (size_t size;
+         code == 0 && (size = rf_leases_send(cluster->registry, cluster->to_third, buffer)) > 0;) {
+        code = rf_leases_receive(cluster->third, cluster->from_third, rf_slice(buffer, size), NULL);
+    }
+    RF_ASSERT(code == 0 || code == -ETIMEDOUT || code == -ESTALE);
+    if (code < 0) {
+        rf_leases_close(cluster->registry, cluster->to_third);
+        rf_leases_close(cluster->third, cluster->from_third);
+        open_third(cluster);
+    }
+    for (int i = 0; i < 2; i++) {
+        while (rf_leases_send(cluster->registry, cluster->peers[i], buffer) > 0) {
+        }
+    }
+    check_view(cluster->registry);
+    check_view(cluster->third);
+}
+
+static void read_frames(struct rf_slice bytes)
+{
+    static const uint8_t key[16] = {1};
+    struct rf_keyring *keyring = NULL;
+    struct rf_peer_framing framing;
+    RF_ASSERT(rf_keyring_new(&keyring, NULL) == 0 &&
+              rf_keyring_add(keyring, rf_slice(key, sizeof(key)), NULL) == 0);
+    rf_keyring_set_verify(keyring, bytes.size % 2 == 0, true);
+    RF_ASSERT(rf_peer_framing_init(&framing, rf_slice_text("")) == 0);
+    struct rf_slice message;
+    for (int size;
+         (size = rf_peer_frame_read(&framing, keyring, bytes, buffer, &message, NULL)) > 0;) {
+        RF_ASSERT((size_t)size <= bytes.size);
+        RF_ASSERT(message.data == NULL || !rf_keyring_verifies_incoming(keyring)); /* no forgery */
+        bytes = rf_slice(bytes.data + size, bytes.size - (size_t)size);
+    }
+    rf_keyring_free(keyring);
+}
+
+static void run(struct cluster *cluster, enum command command, struct rf_slice bytes)
+{
+    const unsigned number = bytes.size > 0 ? bytes.data[0] : 0;
+    if (command == MESSAGE_1 || command == MESSAGE_2) {
+        int *stream = &cluster->peers[command];
+        if (rf_leases_receive(cluster->registry, *stream, bytes, NULL) < 0) {
+            rf_leases_close(cluster->registry, *stream);
+            *stream = open_peer(cluster, command);
+        }
+    } else if (command == TICK) {
+        cluster->time.now_ns += (uint64_t)number * number * 10 * RF_MS;
+        cluster->time.wall_us += (uint64_t)number * number * 10 * 1000;
+        rf_leases_tick(cluster->registry, cluster->time);
+        rf_leases_tick(cluster->third, cluster->time);
+    } else if (command == CHECK) {
+        RF_ASSERT(rf_leases_report_check(cluster->registry, "web", "a", number / 4, number % 4,
+                                         "refused") == 0);
+    } else if (command == FRAMES) {
+        read_frames(bytes);
+    } else {
+        const struct rf_lease_request request = {.op = command == PUT ? RF_LEASE_PUT
+                                                                      : RF_LEASE_DELETE,
+                                                 .group = "web",
+                                                 .id = "a",
+                                                 .instance = number % 8,
+                                                 .addr = "10.0.0.1:80",
+                                                 .check = "tcp",
+                                                 .ttl_s = 1 + number};
+        struct rf_lease_result result;
+        uint64_t version;
+        const int code =
+            rf_leases_write(cluster->registry, &request, NULL, NULL, &result, &version, NULL);
+        RF_ASSERT(code == 0 || code == -EEXIST || code == -EIDRM || code == RF_ELIMIT);
+    }
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    struct cluster cluster = {.time = {RF_S, 1000000}};
+    cluster.registry =
+        rf_leases_new(&(struct rf_leases_config){.name = "me", .run = 100}, cluster.time);
+    cluster.third =
+        rf_leases_new(&(struct rf_leases_config){.name = "third", .run = 101}, cluster.time);
+    RF_ASSERT(cluster.registry != NULL && cluster.third != NULL);
+    rf_leases_set_gossip(cluster.registry,
+                         &(struct rf_leases_gossip){.has_exchanged = true, .seeds_count = 2});
+    cluster.peers[0] = open_peer(&cluster, 0);
+    cluster.peers[1] = open_peer(&cluster, 1);
+    open_third(&cluster);
+    for (size_t at = 0; at + 2 <= size;) {
+        const size_t count = rf_earlier(data[at + 1], size - at - 2);
+        run(&cluster, data[at] % COMMANDS_COUNT, rf_slice(data + at + 2, count));
+        relay(&cluster);
+        at += 2 + count;
+    }
+    rf_leases_free(cluster.registry);
+    rf_leases_free(cluster.third);
+    return 0;
+}

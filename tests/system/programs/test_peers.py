@@ -1,0 +1,185 @@
+# SPDX-License-Identifier: MIT
+"""Peer streams between registries, the cluster size, and the file registry.snapshot."""
+import json
+import socket
+import threading
+
+import pytest
+from harness import until
+
+OLD, NEW = "b2xkIGtleSBvZiAzMiBieXRlcyBmb3IgdGhlIHRlc3Q=", "bmV3IGtleSBvZiAyNCBieXRlcyBsb25n"
+
+
+def put(registry, name="a", **fields):
+    return registry.request("PUT", f"/v1/groups/web/members/{name}", {"addr": "10.0.0.5:80", "ttl": 600, **fields})
+
+
+def await_connected(registries):
+    for registry in registries:
+        until(lambda: registry.info()["registries_connected"] == len(registries), f"{registry.id} has all streams")
+
+
+def state(registry):
+    return registry.get("/v1/status")["cluster_state"]
+
+
+def size(cluster, directory, *arguments, code=0):
+    result = cluster.regfast("-admin", directory / "admin.sock", "cluster-size", "-json", *arguments, code=code)
+    return json.loads(result.stdout) if code == 0 else result.stderr
+
+
+@pytest.mark.threads
+def test_a_registry_without_allow_leases_copies_and_confirms(cluster):
+    first = cluster.registry("-allow-leases")
+    second = cluster.registry(join=first)
+    await_connected([first, second])
+    until(lambda: put(first, meta={"zone": "b"}).status == 200, "a majority confirms")
+    until(lambda: second.members("web") == first.members("web"), "both list the same fields")
+    assert (first.info()["leases_held"], second.info()["leases_held"]) == (1, 0)
+    second.kill()
+    until(lambda: put(first).status == 202, "nobody confirms")
+    assert first.info()["peer_streams_lost"] >= 1
+
+
+class Tap:
+    """Forwards TCP to `target`, and records the bytes of peer streams."""
+
+    def __init__(self, cluster):
+        self.listener = cluster.enter(socket.create_server((cluster.ip, 0)))
+        self.addr = "%s:%d" % self.listener.getsockname()
+        self.target, self.seen = None, b""
+        cluster.defer(self.listener.shutdown, socket.SHUT_RDWR)
+        threading.Thread(target=self.accept, daemon=True).start()
+
+    def accept(self):
+        while True:
+            try:
+                client = self.listener.accept()[0]
+            except OSError:
+                return
+            try:
+                server = socket.create_connection(self.target or (self.listener.getsockname()[0], 1))
+            except OSError:
+                client.close()
+                continue
+            for ends in (client, server), (server, client):
+                threading.Thread(target=self.copy, args=ends, daemon=True).start()
+
+    def copy(self, source, sink):
+        try:
+            is_peer_stream = source.recv(1, socket.MSG_PEEK) == b"\xb7"
+            while data := source.recv(65536):
+                self.seen += data * is_peer_stream
+                sink.sendall(data)
+            sink.shutdown(socket.SHUT_WR)
+        except OSError:
+            pass
+
+
+@pytest.mark.parametrize("options", [(), ("-encrypt", OLD)], ids=["plain", "encrypted"])
+def test_streams_are_encrypted_whenever_gossip_is(cluster, options):
+    registries, taps = [], [Tap(cluster), Tap(cluster)]
+    for tap in taps:
+        registries.append(cluster.registry("-allow-leases", "-bind-advertise", tap.addr, *options,
+                                           join=registries[0] if registries else None))
+        host, port = registries[-1].gossip.rsplit(":", 1)
+        tap.target = host, int(port)
+    until(lambda: put(registries[0], "visible-name") and "visible-name" in registries[1].members("web"), "the copy")
+    seen = taps[0].seen + taps[1].seen
+    assert seen and (b"visible-name" in seen) == (not options)
+
+
+def test_streams_follow_a_key_rotation(cluster):
+    def start(name, key, join=None):
+        keyring = cluster.dir / f"{name}.keys"
+        keyring.write_text(json.dumps([key]))
+        keyring.chmod(0o600)
+        return cluster.registry("-allow-leases", "-keyring-file", keyring, "-data-dir", cluster.dir / name, join=join)
+
+    first = start("a", OLD)
+    second = start("b", OLD, first)
+    await_connected([first, second])
+    for step in ("install", NEW), ("use", NEW), ("remove", OLD):
+        cluster.regfast("-admin", cluster.dir / "a/admin.sock", "keyring", *step)
+    third = start("c", NEW, first)
+    await_connected([first, second, third])
+    put(first)
+    third.await_alive("a", group="web")
+
+
+def test_a_stream_without_the_key_is_rejected_and_idle_connections_lock_no_peer_out(cluster):
+    first = cluster.registry("-encrypt", OLD)
+    host, port = first.gossip.rsplit(":", 1)
+    with socket.create_connection((host, port)) as connection:
+        connection.sendall(b"\xb7RP\x01" + bytes(16) + b"\x02\0\0\0\0\x0a\0")
+        first.wait_for("peer_rejected addr=.* does not encrypt; give it the gossip key")
+    for _ in range(100):
+        cluster.enter(socket.create_connection((host, port))).send(b"\xb7")
+    await_connected([first, cluster.registry("-encrypt", OLD, join=first)])
+
+
+def test_a_dead_registry_counts_until_the_size_is_set_and_the_size_survives_a_restart(cluster):
+    data = cluster.dir / "data"
+    first = cluster.registry("-allow-leases", "-data-dir", data)
+    others = [cluster.registry(join=first) for _ in range(2)]
+    await_connected([first, *others])
+    assert size(cluster, data) == {"size": 3, "heard": 3, "connected": 3}
+    assert "cluster size 2: allowed are 3" in size(cluster, data, "2", code=2)
+    assert "expected the number of registries" in size(cluster, data, "two", code=2)
+    for other in others:
+        other.kill()
+    until(lambda: state(first) == "alone", "the survivor is alone")
+    first.stop()
+    first = first.again()
+    assert size(cluster, data) == {"size": 3, "heard": 1, "connected": 1}
+    assert put(first, ttl=1).status == 202
+    assert size(cluster, data, "1")["size"] == 1
+    assert put(first, ttl=1).status == 200
+    until(lambda: state(first) == "current", "it is current")
+    first.stop()
+    first.again("-cluster-size", "5")
+    assert size(cluster, data)["size"] == 5
+
+
+@pytest.mark.realtime
+def test_a_clean_stop_lowers_the_size(cluster):
+    first, *others = cluster.registries(3, "-allow-leases")
+    await_connected([first, *others])
+    for count, other in zip((2, 1), others):
+        until(lambda: state(first) == "current", "it is current")
+        other.stop()
+        until(lambda: first.info()["cluster_size"] == count, "the size falls")
+    assert put(first).status == 200
+
+
+def test_a_restart_serves_the_last_ring_as_stale_and_holds_no_lease(cluster):
+    registry = cluster.registry("-allow-leases", "-data-dir", cluster.dir / "data")
+    assert registry.request("GET", "/v1/groups/web").status == 404  # a first start lacks nothing
+    for name, weight in ("a", 1), ("b", 3), ("c", 0):
+        put(registry, name, addr=f"10.0.0.5:8{weight}", weight=weight, placement="ketama", meta={"k": name})
+    before = registry.get("/v1/groups/web")
+    registry.stop()
+    registry = registry.again()
+    after = registry.request("GET", "/v1/groups/web")
+    assert after.getheader("regfast-stale") == "1"
+    assert [json.loads(after.body)[name] for name in ("digest", "members")] == [before["digest"], before["members"]]
+    assert registry.info()["leases_held"] == 0
+    assert registry.request("DELETE", "/v1/groups/web/members/a").status == 200
+    assert registry.alive("web") == {"b"}
+
+
+@pytest.mark.parametrize("change, error", [
+    (lambda data: data[:-1], "it is damaged"),
+    (lambda data: b"", "it is damaged"),
+    (lambda data: data[:4] + b"\2" + data[5:], "it has version 2, and this release reads 1"),
+], ids=["truncated", "empty", "newer"])
+def test_an_unreadable_snapshot_is_ignored_with_a_warning(cluster, change, error):
+    registry = cluster.registry("-allow-leases", "-data-dir", cluster.dir / "data")
+    put(registry)
+    registry.stop()
+    path = cluster.dir / "data/registry.snapshot"
+    path.write_bytes(change(path.read_bytes()))
+    registry = registry.again()
+    registry.wait_for(f'ring_snapshot_ignored file=registry.snapshot error="{error}"')
+    assert registry.members("web") == {}
+    assert put(registry).status == 200
