@@ -334,13 +334,14 @@ def test_an_isolated_registry_keeps_its_answers_and_marks_them_stale(cluster):
     def owners(code=0):
         return registry.regfast("match", "web", *range(1, 21), code=code).stdout
 
-    registry = cluster.registry(*LOCAL)
+    registry, other = cluster.registries(2, *LOCAL, "-cluster-size", 2)
     services = [registry.service("web", f"web-{n}", f"10.0.0.{n}:80", *LOCAL) for n in (1, 2, 3)]
     registry.await_alive("web-1", "web-2", "web-3", group="web")
     before = owners()
-    registry.regfast("ping")
-    with services[0].paused(), services[1].paused(), services[2].paused():
-        registry.wait_for("cluster_state=isolated")
+    until(lambda: registry.regfast("ping", code=None).returncode == 0)
+    with other.paused(), services[0].paused(), services[1].paused(), services[2].paused():
+        registry.wait_for(r"\bisolated text=")
+        until(lambda: registry.request("GET", "/v1/match/web/key").getheader("regfast-stale") == "1")
         assert "member_failed" not in registry.log()
         registry.regfast("ping", code=4)
         assert owners(code=None) == before
