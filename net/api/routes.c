@@ -13,7 +13,7 @@
 /* clang-format off */
 #define ALLOW_ONLY_GET {1U << RF_HTTP_GET, "GET", RF_SEE_SCHEMA}
 #define ALLOW_ONLY_POST {1U << RF_HTTP_POST, "POST", "for one key use GET /v1/match/GROUP/KEY"}
-#define ALLOW_MEMBER {1U << RF_HTTP_GET | 1U << RF_HTTP_HEAD | 1U << RF_HTTP_PUT | \
+#define ALLOW_GET_PUT_DELETE {1U << RF_HTTP_GET | 1U << RF_HTTP_HEAD | 1U << RF_HTTP_PUT | \
                       1U << RF_HTTP_DELETE, "GET, HEAD, PUT, DELETE", RF_SEE_SCHEMA}
 /* HAProxy's health checks use OPTIONS by default. */
 #define ALLOW_PROBES {1U << RF_HTTP_GET | 1U << RF_HTTP_HEAD | 1U << RF_HTTP_OPTIONS, \
@@ -39,7 +39,7 @@ static const struct rf_route routes[] = {
     {"/v1/explain/{group}/{key...}", RF_ALLOW_GET, RF_METHOD_EXPLAIN, rf_v1_explain, 0},
     {"/v1/groups", RF_ALLOW_GET, RF_METHOD_GROUPS, rf_v1_groups, 0},
     {"/v1/groups/{group}", RF_ALLOW_GET, RF_METHOD_MEMBERS, rf_v1_group, 0},
-    {"/v1/groups/{group}/members/{id}", ALLOW_MEMBER, RF_METHOD_REGISTER, answer_member, 0},
+    {"/v1/groups/{group}/members/{id}", ALLOW_GET_PUT_DELETE, RF_METHOD_REGISTER, answer_member, 0},
     {"/openapi.json", RF_ALLOW_GET, RF_METHOD_SCHEMA, rf_v1_openapi, 0},
 
     {"/members", ALLOW_ONLY_GET, RF_METHOD_MEMBERS, rf_legacy_members, RF_ROUTE_LEGACY},

@@ -116,8 +116,8 @@ def test_start_rolling_update_and_loss_of_all_registries(cluster, sandbox, archi
 
     def await_all_healthy():
         node.kubectl("rollout status --timeout=5m statefulset/regfast deployment/web")
-        eventually(lambda: ask("members", "registry-group").stdout.count("\talive\thealthy\tyes\n") == 3)
-        eventually(lambda: ask("members", "web").stdout.count("\talive\thealthy\tyes\n") == 2)
+        eventually(lambda: ask("members", "registry-group").stdout.count("\talive\thealthy\tyes\t") == 3)
+        eventually(lambda: ask("members", "web").stdout.count("\talive\thealthy\tyes\t") == 2)
         eventually(lambda: ask("verify").returncode == 0)
         assert node.kubectl("get pods -o jsonpath={..restartCount}") == "0 0 0 0 0"
 

@@ -29,7 +29,7 @@ def make_root(host, root):
 
 def test_both_processors_form_one_cluster_by_name(cluster, unpack):
     def await_alive(count, group, *regfast):
-        until(lambda: host.run(*regfast, "members", group, code=None).stdout.count("\talive\thealthy\tyes\n") == count, seconds=180)
+        until(lambda: host.run(*regfast, "members", group, code=None).stdout.count("\talive\thealthy\tyes\t") == count, seconds=180)
 
     need("dnsmasq", "curl")
     host = cluster.host(configured=False)

@@ -49,12 +49,13 @@ Without a command, *regfast* prints all groups with their members. In a pipe, li
 	  alive     running
 	  leaving   announced its leave, and still owns keys
 	  draining  finishing its work; owns no keys
-	  failed    unreachable; owns no keys
+	  failed    crashed, or its lease expired; owns no keys
 	  left      left gracefully; owns no keys
 	```
 
 	HEALTH is the result of the health check. Only members IN RING own keys. An unhealthy member is not in the ring, unless
-	no member is healthy (panic mode).
+	no member is healthy (panic mode). REASON tells why a member got its state and health, and AGE when. A terminal omits
+	SOURCE (gossip or lease) and META if no member has a lease or metadata.
 
 *groups*
 	Prints each group with the number of members that are in the ring, unhealthy and failed. In a pipe it prints all groups,
@@ -62,8 +63,9 @@ Without a command, *regfast* prints all groups with their members. In a pipe, li
 
 *watch* GROUP
 	Prints a line for each member (present), then one for each change (new, changed or removed), until interrupted. If the
-	registry fails, the command continues with the next one. It reports on standard error when its view is stale or live
-	again, and when it refused the incomplete list of a restarted registry.
+	registry fails, the command continues with the next one. It reports on standard error when its view is stale, alone or
+	live again, and when it refused the incomplete list of a restarted registry. Scripts and terminals of at least 100
+	columns also get REASON and META.
 
 *run* -group GROUP -port PORT -- PROGRAM [ARGUMENT]...
 	Starts the program, and joins the group once the port accepts connections. On Ctrl-C or SIGTERM the member drains, and
@@ -98,6 +100,10 @@ Without a command, *regfast* prints all groups with their members. In a pipe, li
 *force-leave* NAME
 	Marks a failed member as left, so that the cluster stops reconnecting to it. Fails if the member is alive. Uses the
 	admin socket.
+
+*cluster-size* [N]
+	A registry is current while it hears more than half of this number. Set it when registries have died and will not be
+	replaced. Uses the admin socket.
 
 *keyring* list | install KEY | use KEY | remove KEY
 	Lists or changes the gossip keys on every node, through the admin socket. To rotate a key: install the new one, use it,
@@ -260,7 +266,7 @@ Options take one dash or two, before or after the command. *--* ends the options
 *-wait* DURATION
 	Retry for up to this long while registries differ or do not answer. Default: 5s.
 
-## Options of force-leave and keyring
+## Options of force-leave and cluster-size and keyring
 
 *-admin* PATH
 	Admin socket of a registry: admin.sock in its -data-dir, or its -admin. Default: REGFAST\_ADMIN.

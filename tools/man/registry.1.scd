@@ -48,7 +48,7 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 	include this registry. May be repeated. Default: start a new cluster.
 
 *-data-dir* DIR
-	Directory for the member snapshot, used to rejoin the cluster after a restart, and for the admin socket. Each registry
+	Directory for the admin socket, and for the members and the cluster size, which are used after a restart. Each registry
 	needs its own. Created if its parent exists.
 
 *-keyring-file* FILE
@@ -129,6 +129,10 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 	only under load. Polling lowers latency but occupies a CPU. SIGHUP reloads it. Default: adaptive.
 
 ## Operation
+
+*-cluster-size* N
+	Number of registries from which a majority is counted. It applies to the entire cluster at each start. 0: the saved
+	size, or else the registries in -registries. Default: 0.
 
 *-config* FILE
 	Configuration file with lines NAME = VALUE, or none. Variables such as REGFAST\_LOG\_LEVEL override the file, and the

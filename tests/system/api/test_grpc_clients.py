@@ -5,6 +5,7 @@ import functools
 import re
 import time
 from base64 import b64decode
+from datetime import datetime
 
 import pytest
 from channels import CLIENTS, HEALTH, V1, Status
@@ -143,7 +144,15 @@ class TestOwnService:
             for member, other in zip(reply["members"], expected["members"], strict=True):
                 assert member.pop("share", 0) == pytest.approx(other.pop("share"), abs=5e-6)
                 member.setdefault("in_ring", False)
+                member.setdefault("meta", {})
+                assert int(member.pop("since_ms")) == round(datetime.fromisoformat(other.pop("since")).timestamp() * 1000)
+            assert reply.pop("cluster_state") == "current"
             assert {"panic": False, **reply, "name": group} == expected  # proto3 omits defaults
+
+    def test_one_member(self, channel):
+        assert_status(channel.ask(V1 + "GetMember", {"group": "one", "id": "web-1"}), "NOT_FOUND", "no member 'web-1'")
+        assert [channel.ask(V1 + "GetMember", {"group": "one", "id": "one-1"})] == \
+            channel.ask(V1 + "Members", {"group": "one"})["members"]
 
     def test_the_text_of_an_error_arrives_whole(self, channel):
         for method in "Match", "MatchMany", "Owners", "Members":
@@ -291,12 +300,14 @@ class TestLife:
         first = own.service("db", "db-1", "10.0.0.1:80")
         version = all_see({"db-1": "alive"})[0]["version"]
         watches += [(channel.start(V1 + "Watch", {"group": "db", "since": version}), {"db-1": "alive"}) for channel in channels]
-        second = own.service("db", "db-2", "10.0.0.2:80", "-weight", "7")
+        second = own.service("db", "db-2", "10.0.0.2:80", "-weight", "7", "-meta", "zone=b")
         group = own.get("/v1/groups/db")
         for change in all_see({"db-1": "alive", "db-2": "alive"}):
-            assert change == {"version": group["version"], "digest": group["digest"], "placement": "v1",
+            assert int(change["members"][0].pop("since_ms")) > 0
+            assert change == {"version": group["version"], "digest": group["digest"], "placement": "v1", "cluster_state": "current",
                                       "members": [{"id": "db-2", "addr": "10.0.0.2:80", "state": "alive", "health": "healthy",
-                                                   "in_ring": True, "weight": 7}]}
+                                                   "in_ring": True, "weight": 7, "source": "gossip", "reason": "registered",
+                                                   "meta": {"zone": "b"}}]}
         first.stop()
         all_see({"db-2": "alive"})
         own.service("db", "db-3", "127.0.0.1:1", "-check", "tcp")

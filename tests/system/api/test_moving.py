@@ -54,8 +54,8 @@ def test_a_service_announces_10000_or_is_never_seen(cluster, ours, go):
     cluster.start(cluster.build.regfast, *register("web_1", go))
     assert until(lambda: go.heard("web_1"), "web_1 is heard") == \
         [{"group": "web", "addr": "10.0.0.1:80", "replicas": "10000"}]
-    assert until(lambda: ask(ours, "members", "web"), "web_1 is listed", 90) == \
-        "web_1\t10.0.0.1:80\t10000\talive\thealthy\tyes\n"
+    assert re.fullmatch(r"web_1\t10.0.0.1:80\t10000\talive\thealthy\tyes\tregistered\t\S+\tgossip\t-\n",
+                        until(lambda: ask(ours, "members", "web"), "web_1 is listed", 90))
     assert "light" not in go.agent.output() + ours.log()
     assert "EventMemberUpdate" not in go.agent.output()
     assert re.search(r"web_2\s.*\s10000\s", ask(ours, "what-if", "web", "-add", "web_2"))

@@ -168,7 +168,7 @@ class TestPage:
         self.see("#agreement", "unknown")
         self.check("stopped")
         registry = self.cluster.registry("-registries", "127.0.0.1:1", "-addr", registry.addr, name=registry.id)
-        self.see("#cluster_state", "not joined")
+        self.see("#cluster_state", "unavailable")
         self.see("#welcome")
         registry.service("web", "web-1", "10.0.0.1:80")
         self.see("#alive b", "web-1")

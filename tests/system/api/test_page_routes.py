@@ -41,7 +41,8 @@ def test_ring_and_changes_follow_the_members(registry):
     changes = registry.get("/v1/changes")["changes"]
     assert changes[0].pop("age_ms") <= changes[-1]["age_ms"]
     assert changes[0] == {"group": "web", "id": "web-2", "before": None,
-                          "after": {"state": "alive", "health": "healthy", "in_ring": True, "weight": 1}, "more": 0}
+                          "after": {"state": "alive", "health": "healthy", "in_ring": True, "weight": 1, "reason": "registered"},
+                          "more": 0}
 
 
 def test_registries_report_their_digests_until_they_leave(cluster, registry):

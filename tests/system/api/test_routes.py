@@ -15,8 +15,9 @@ JSON = "application/json"
 GO_JSON = "application/json; charset=utf-8"
 ONE, TWO = (f'{{"id":"web-{i}","addr":"10.0.0.{i}:80"}}' for i in (1, 2))
 GO_ONE, GO_TWO = (f'{{"id":"web-{i}","group":"web","addr":"10.0.0.{i}:80"}}' for i in (1, 2))
-MEMBER_ONE = ONE[:-1] + ',"state":"alive","health":"healthy","in_ring":true,"weight":1000,"share":0.478218}'
-MEMBER_TWO = TWO[:-1] + ',"state":"alive","health":"healthy","in_ring":true,"weight":1000,"share":0.521782}'
+DETAILS = '"reason":"registered","since":T,"source":"gossip","meta":{}'
+MEMBER_ONE = ONE[:-1] + ',"state":"alive","health":"healthy","in_ring":true,"weight":1000,' + DETAILS + ',"share":0.478218}'
+MEMBER_TWO = TWO[:-1] + ',"state":"alive","health":"healthy","in_ring":true,"weight":1000,' + DETAILS + ',"share":0.521782}'
 
 
 def ok(body):
@@ -37,7 +38,7 @@ GO_NO_GROUP = 200, GO_JSON, '{"code":1,"msg":"group not found"}'
 GO_NO_PAGE = 404, "text/plain", "404 page not found"
 GO_ALICE = 200, GO_JSON, f'{{"code":0,"data":{{"service":{GO_ONE}}},"msg":"success"}}'
 
-# A target with more arguments of curl, and its answer. V stands for a version and its digest.
+# A target with more arguments of curl, and its answer. V stands for a version and its digest, and T for a time.
 CASES = {
     "/v1/match/web/alice": ok(ONE),
     "/v1/match/%77eb/%62ob?group=idle&other=1": ok(TWO),
@@ -72,11 +73,15 @@ CASES = {
     "/v1/explain/web/alice":
         ok(f'{{"placement":"v1","hash":"4da10dd61a0116b0","position":0.303239,"owner":{MEMBER_ONE},"next":{MEMBER_TWO}}}'),
     "/v1/explain/wbe/alice": NO_GROUP,
-    "/v1/groups": ok('{V,"groups":[{"name":"idle","members":1,"in_ring":0,"failed":0,"unhealthy":0,V,"placement":"v1","panic":false},'
-                     '{"name":"registry-group","members":1,"in_ring":1,"failed":0,"unhealthy":0,V,"placement":"v1","panic":false},'
-                     '{"name":"web","members":2,"in_ring":2,"failed":0,"unhealthy":0,V,"placement":"v1","panic":false}]}'),
+    "/v1/groups": ok('{V,"cluster_state":"current","groups":[{"name":"idle","members":1,"in_ring":0,"failed":0,"unhealthy":0,V,"placement":"v1","panic":false,"cluster_state":"current"},'
+                     '{"name":"registry-group","members":1,"in_ring":1,"failed":0,"unhealthy":0,V,"placement":"v1","panic":false,"cluster_state":"current"},'
+                     '{"name":"web","members":2,"in_ring":2,"failed":0,"unhealthy":0,V,"placement":"v1","panic":false,"cluster_state":"current"}]}'),
     "/v1/groups/web": ok(f'{{"name":"web",V,"placement":"v1","panic":false,"members":[{MEMBER_ONE},{MEMBER_TWO}]}}'),
     "/v1/groups/wbe": NO_GROUP,
+    "/v1/groups/web/members/web-2": ok(MEMBER_TWO),
+    "/v1/groups/web/members/web-3":
+        error(404, "not_found", "no member 'web-3' in the group 'web'; /v1/groups/GROUP lists the members"),
+    "/v1/groups/wbe/members/web-2": NO_GROUP,
     "/v1/groups/web?since=12": wrong("since '12': expected the version of an earlier reply, such as 5f0c9a3e71b2d4c7-12"),
     **{f"/v1/groups/web?wait={wait}": wrong(f"wait '{wait}': expected a duration such as 500ms or 30s, at most 10m")
        for wait in ("30", "11m", "s")},
@@ -85,7 +90,7 @@ CASES = {
     "/v1/sd/prometheus?group=idle":
         ok('[{"targets":["10.0.0.9:80"],"labels":{"__meta_regfast_group":"idle","__meta_regfast_id":"idle-1",'
            '"__meta_regfast_state":"draining","__meta_regfast_health":"healthy","__meta_regfast_in_ring":"false",'
-           '"__meta_regfast_weight":"0"}}]'),
+           '"__meta_regfast_source":"gossip","__meta_regfast_weight":"0"}}]'),
     "/v1/sd/prometheus?group=wbe": ok("[]"),
     "/livez": ok('{"status":"ok"}'),
     "/livez -X OPTIONS": ok('{"status":"ok"}'),
@@ -135,6 +140,7 @@ def registry(module_cluster):
 def test_each_route_answers_literally(registry, arguments, version):
     status, kind, body = curl(registry, *arguments.split(), version)
     body = re.sub(r'"version":"[0-9a-f]{16}-\d+","digest":"[0-9a-f]{16}"', "V", body)
+    body = re.sub(r'(?<="since":)"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z"', "T", body)
     assert (status, kind, body) == CASES[arguments]
 
 

@@ -217,6 +217,25 @@ def test_drains(registry, registration):
 
 
 @quick
+def test_metadata_and_a_failed_check_reach_lists_and_watches(regfast, registry):
+    options = {"id": "a", "group": "web", "addr": "10.0.0.1:80", "registries": registry.gossip}
+    with pytest.raises(regfast.Error, match="key 'a=b'"):
+        regfast.Registration(**options, meta={"a=b": ""})
+    with regfast.Registration(**options, meta={"zone": "é", "a": ""}) as member, \
+            regfast.Client(registry.addr, background=True) as client, client.watch("web") as watch:
+        assert client.server_state is regfast.ClusterState.UNAVAILABLE
+        member.wait(timeout=TIMEOUT_S)
+        member.set_healthy(False, "disk full")
+        watch.wait(timeout=TIMEOUT_S)
+        [copied] = until(lambda: [m for m in watch.members() if m.output], "the watch has the output")
+        [listed] = client.members("web")
+        assert (listed.meta, listed.output) == ({"a": "", "zone": "é"}, "disk full")
+        assert (listed.source, listed.reason) == (regfast.Source.GOSSIP, regfast.Reason.CHECK_FAILED)
+        assert {listed} == {copied} and listed.since == copied.since == pytest.approx(time.time(), abs=3 * TIMEOUT_S)
+        assert client.server_state is regfast.ClusterState.CURRENT
+
+
+@quick
 def test_says_why_it_has_not_joined(regfast, registration):
     with registration(NOBODY) as member:
         with pytest.raises(regfast.UnavailableError, match=f"{NOBODY}: Connection refused"):

@@ -137,7 +137,8 @@ def watch(cluster, addr, *options):
 
 def await_line(watcher, change, number, weight, state):
     health = r"healthy\tyes" if state == "alive" else r"-\tno"
-    watcher.wait_for(rf"(?m)^\S+\t({change})\tweb-{number}\t10.0.0.{number}:80\t{weight}\t{state}\t{health}$")
+    reason = {"alive": "registered", "left": "stopped", "failed": "crashed"}[state]
+    watcher.wait_for(rf"(?m)^\S+\t({change})\tweb-{number}\t10.0.0.{number}:80\t{weight}\t{state}\t{health}\t{reason}\t-$")
 
 
 @pytest.mark.threads

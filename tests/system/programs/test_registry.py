@@ -238,7 +238,8 @@ def test_serves_until_sigterm(cluster, engine):
     assert (info["engine"], info["placement"], info["gossip"]) == (engine, "v1", registry.gossip)
     assert re.fullmatch("[0-9a-f]{16}", info["digest"])
     registry.await_alive("a")
-    assert re.fullmatch(rf"a\t{registry.addr}\t\d+\talive\thealthy\tyes\n", registry.regfast("members", "registry-group").stdout)
+    assert re.fullmatch(rf"a\t{registry.addr}\t\d+\talive\thealthy\tyes\tregistered\t\S+\tgossip\t-\n",
+                        registry.regfast("members", "registry-group").stdout)
     with registry.connect():  # a silent connection does not delay the end
         registry.stop()
     assert "leaving" in registry.log() and "stopped" in registry.log()
@@ -323,7 +324,7 @@ def test_notifies_a_watcher_of_draining_and_leaving(build, cluster):
 
     endless.send_signal(signal.SIGTERM)
     watcher.wait_for("(?m)^web-2 4$")
-    assert "web-2\t10.0.0.2:80\t0\tdraining\thealthy\tno" in registry.regfast("members", "web").stdout.splitlines()
+    assert "\nweb-2\t10.0.0.2:80\t0\tdraining\thealthy\tno\tdraining\t" in "\n" + registry.regfast("members", "web").stdout
     time.sleep(0.2)  # two signals within 100 ms count as one
     endless.send_signal(signal.SIGTERM)
     assert endless.wait() in (-signal.SIGTERM, 128 + signal.SIGTERM)

@@ -39,14 +39,19 @@ def column(output, index=0):
     return [row[index] for row in rows(output)]
 
 
+DETAILS = {"reason": "registered", "since": "1970-01-01T00:00:00.000Z", "source": "gossip", "meta": {}}
+DETAILS_TEXT = "\tregistered\t1970-01-01T00:00:00.000Z\tgossip\t-\n"
+
+
 def test_members(ask):
-    assert ask("members", "web") == ("web-1\t10.0.0.1:80\t100\talive\thealthy\tyes\nweb-2\t10.0.0.2:80\t100\talive\thealthy\tyes\n"
-                                     "web-3\t10.0.0.3:80\t300\tleaving\thealthy\tyes\nweb-4\t10.0.0.4:80\t100\tfailed\t-\tno\n")
+    assert ask("members", "web") == "".join(line + DETAILS_TEXT for line in (
+        "web-1\t10.0.0.1:80\t100\talive\thealthy\tyes", "web-2\t10.0.0.2:80\t100\talive\thealthy\tyes",
+        "web-3\t10.0.0.3:80\t300\tleaving\thealthy\tyes", "web-4\t10.0.0.4:80\t100\tfailed\t-\tno"))
     group = json.loads(ask("members", "web", "--json"))
     assert group["group"] == "web" and len(group["digest"]) == 16 and group["version"] > 0
     assert group["members"][2] == {"id": "web-3", "addr": "10.0.0.3:80", "weight": 300, "state": "leaving",
-                                   "health": "healthy", "in_ring": True}
-    assert ask("members", "gone") == "gone-1\t10.0.1.1:80\t1000\tleft\t-\tno\n"
+                                   "health": "healthy", "in_ring": True, **DETAILS}
+    assert ask("members", "gone") == "gone-1\t10.0.1.1:80\t1000\tleft\t-\tno" + DETAILS_TEXT
 
 
 def test_match_prints_a_line_for_each_key_in_order(ask):
@@ -271,7 +276,7 @@ def test_without_a_command_it_lists_all_members(ask, addr):
     answer = json.loads(ask("-json"))
     assert answer["server"] == addr and [group["name"] for group in answer["groups"]] == ["gone", "web"]
     assert answer["groups"][1]["members"][3] == {"id": "web-4", "addr": "10.0.0.4:80", "weight": 100, "state": "failed",
-                                                 "health": "healthy", "in_ring": False}
+                                                 "health": "healthy", "in_ring": False, **DETAILS}
 
 
 def test_without_a_command_and_a_registry_it_shows_the_help(build, say):

@@ -60,12 +60,15 @@ def plain(text):
 
 
 def test_lists_have_a_header_and_colours(shown):
-    lines = shown("members", "web").split("\n")
-    assert plain(lines[0]) == "MEMBER  ADDR         WEIGHT  STATE    HEALTH   IN RING"
-    assert lines[1] == "\x1b[0mweb-1   10.0.0.1:80     100  \x1b[32malive\x1b[0m    healthy  yes"
-    assert lines[4] == "web-4   10.0.0.4:80     100  \x1b[31mfailed\x1b[0m   -        no"
+    def members(**options):
+        return re.sub(r"\d{5}d", "AGE", shown("members", "web", **options))
+
+    lines = members().split("\n")
+    assert plain(lines[0]) == "MEMBER  ADDR         WEIGHT  STATE    HEALTH   IN RING  REASON         AGE"
+    assert lines[1] == "\x1b[0mweb-1   10.0.0.1:80     100  \x1b[32malive\x1b[0m    healthy  yes      registered  AGE"
+    assert lines[4] == "web-4   10.0.0.4:80     100  \x1b[31mfailed\x1b[0m   -        no       registered  AGE"
     for env in ({"NO_COLOR": "1"}, {"TERM": "dumb"}):
-        assert shown("members", "web", env=env) == plain("\n".join(lines)), env
+        assert members(env=env) == plain("\n".join(lines)), env
     assert "\x1b[32m" in shown("members", "web", env={"NO_COLOR": ""})
 
 

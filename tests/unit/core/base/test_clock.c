@@ -41,9 +41,24 @@ static void times_become_seconds_and_nanoseconds(void **state)
     assert_int_equal(time.tv_nsec, 999999999);
 }
 
+static void times_are_formatted_as_by_gmtime(void **state)
+{
+    (void)state;
+    char text[RF_TIME_TEXT_SIZE];
+    for (time_t s = 0; s < INT32_MAX - 86399; s += 86399) {
+        char expected[RF_TIME_TEXT_SIZE];
+        struct tm parts;
+        (void)strftime(expected, sizeof(expected), "%Y-%m-%dT%H:%M:%S.042Z", gmtime_r(&s, &parts));
+        assert_string_equal(rf_clock_format((uint64_t)s * 1000 + 42, text), expected);
+    }
+    assert_string_equal(rf_clock_format(4107542400000, text), "2100-03-01T00:00:00.000Z");
+    assert_string_equal(rf_clock_format(UINT64_MAX, text), "9999-12-31T23:59:59.999Z");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(times_are_formatted_as_by_gmtime),
         cmocka_unit_test(clocks_never_go_back),
         cmocka_unit_test(the_time_of_day_is_that_of_the_system),
         cmocka_unit_test(times_become_seconds_and_nanoseconds),

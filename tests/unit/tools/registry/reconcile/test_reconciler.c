@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "tools/registry/reconcile/reconciler.h"
 
+#include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -519,6 +520,9 @@ static void who_was_refused_for_a_limit_is_asked_for_when_there_may_be_capacity(
     }
     assert_int_equal(rf_counter_get(&fixture->reconciler.counters.members_refused), 1);
     assert_false(rf_member_table_find(fixture->reconciler.table, "web", names[FULL], &unused));
+    const struct rf_source_member heavy = {
+        .id = "x", .group = "web", .addr = "h:1", .replicas = "65535"};
+    assert_int_equal(rf_reconciler_admit(&fixture->reconciler, &heavy, NULL), RF_ELIMIT);
     assert_false(fixture->reconciler.sources[0].wants_snapshot);
     nodes[0].state = RF_MEMBER_LEFT;
     see(fixture, nodes[0]);
@@ -585,9 +589,92 @@ static void the_first_source_wins_a_shared_id_in_either_order(void **state)
     }
 }
 
+static struct rf_member report(struct fixture *fixture, uint8_t source,
+                               enum rf_source_event_kind kind, struct rf_source_member reported)
+{
+    reported.id = "a";
+    reported.group = "web";
+    const struct rf_source_event event = {kind, &reported, kind == RF_SOURCE_SNAPSHOT ? 0 : 1};
+    assert_true(rf_reconciler_apply(&fixture->reconciler, source, &event));
+    struct rf_member listed = {.addr = "none"};
+    (void)rf_member_table_find(fixture->reconciler.table, "web", "a", &listed);
+    return listed;
+}
+
+static void reasons_are_derived_from_changes_unless_the_source_has_them(void **state)
+{
+    static const struct {
+        struct rf_source_member reported;
+        const char *reason;
+    } steps[] = {
+        {{.addr = "h:1"}, "registered"},
+        {{.addr = "h:1", .is_unhealthy = true}, "check_failed"},
+        {{.addr = "h:1"}, "recovered"},
+        {{.addr = "h:1", .meta = "a=1\n", .replicas = "5"}, "recovered"},
+        {{.addr = "h:2"}, "replaced"},
+        {{.addr = "h:2", .state = RF_MEMBER_FAILED}, "crashed"},
+        {{.addr = "h:2"}, "registered"},
+        {{.addr = "h:2", .reason = RF_REASON_REPLACED}, "replaced"},
+        {{.addr = "h:2", .replicas = "0"}, "draining"},
+        {{.addr = "h:2", .state = RF_MEMBER_LEFT}, "stopped"},
+        {{.addr = "h:2", .state = RF_MEMBER_FAILED, .reason = RF_REASON_EXPIRED, .since_ms = 7},
+         "expired"},
+        {{.addr = "h:2", .state = RF_MEMBER_FAILED}, "expired"},
+    };
+    for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]); i++) {
+        const struct rf_member listed = report(*state, 0, RF_SOURCE_UPSERT, steps[i].reported);
+        assert_string_equal(rf_member_reason_name(listed.reason), steps[i].reason);
+        assert_true(listed.reason == RF_REASON_EXPIRED ? listed.since_ms == 7
+                                                       : listed.since_ms > 7);
+    }
+}
+
+static bool find_lease(struct rf_source *source, const char *group, const char *id,
+                       struct rf_source_member *ret_member)
+{
+    (void)source;
+    *ret_member = (struct rf_source_member){.id = id, .group = group, .addr = "lease:1"};
+    return true;
+}
+
+static void a_hidden_member_appears_as_soon_as_the_winner_stops_running(void **state)
+{
+    struct fixture *fixture = *state;
+    struct rf_source leases = {.find = find_lease};
+    fixture->reconciler.sources[1].source = &leases;
+    const struct rf_source_member running = {.addr = "gossip:1"};
+    const struct rf_source_member failed = {.addr = "gossip:1", .state = RF_MEMBER_FAILED};
+    for (enum rf_source_event_kind kind = RF_SOURCE_UPSERT; kind <= RF_SOURCE_SNAPSHOT; kind++) {
+        assert_string_equal(report(fixture, 0, RF_SOURCE_UPSERT, running).addr, "gossip:1");
+        assert_string_equal(
+            report(fixture, 1, RF_SOURCE_UPSERT, (struct rf_source_member){.addr = "lease:1"}).addr,
+            "gossip:1");
+        assert_string_equal(report(fixture, 0, kind, failed).addr, "lease:1");
+        assert_string_equal(report(fixture, 0, RF_SOURCE_UPSERT, failed).addr, "lease:1");
+        assert_false(fixture->reconciler.sources[1].wants_snapshot);
+    }
+}
+
+static void admission_changes_nothing(void **state)
+{
+    struct fixture *fixture = *state;
+    struct rf_source_member reported = {
+        .id = "a", .group = "web", .addr = "h:1", .placement = "unknown"};
+    assert_int_equal(rf_reconciler_admit(&fixture->reconciler, &reported, NULL), 0);
+    reported.meta = "not canonical";
+    assert_int_equal(rf_reconciler_admit(&fixture->reconciler, &reported, NULL), -EINVAL);
+    assert_int_equal(rf_member_table_members_count(fixture->reconciler.table), 0);
+    assert_string_equal(fixture->log, "");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(reasons_are_derived_from_changes_unless_the_source_has_them,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(a_hidden_member_appears_as_soon_as_the_winner_stops_running,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(admission_changes_nothing, setup, teardown),
         cmocka_unit_test_setup_teardown(a_source_removes_only_its_own_members, setup, teardown),
         cmocka_unit_test_setup_teardown(the_first_source_wins_a_shared_id_in_either_order, setup,
                                         teardown),
