@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "core/base/assert.h"
+#include "core/base/clock.h"
 #include "core/base/sanitizer.h"
 
 /*
@@ -52,6 +53,7 @@ void rf_publisher_init(struct rf_publisher *publisher, struct rf_published *firs
     ck_epoch_register(&publisher->epoch, &publisher->record, NULL);
     first->magic = magic_live;
     atomic_init(&publisher->current, first);
+    atomic_init(&publisher->expires_ns, UINT64_MAX);
 }
 
 /* Never called: rf_publisher_reclaim collects retired values with ck_epoch_poll_deferred. */
@@ -175,6 +177,15 @@ void rf_reader_leave(struct rf_reader *reader)
     reader->seen = NULL;
     TSAN_RELEASE(&reader->publisher->record);
     (void)ck_epoch_end(reader->record, NULL); /* sections do not nest */
+}
+
+void rf_reader_wait(struct rf_reader *reader, uint64_t expires_ns)
+{
+    const uint64_t end_ns = rf_clock_ns() + RF_S;
+    while (atomic_load(&reader->publisher->expires_ns) == expires_ns && rf_clock_ns() < end_ns) {
+        rf_clock_sleep(RF_MS);
+    }
+    reader->awaited_ns = expires_ns;
 }
 
 void rf_poison(void *memory, size_t size)

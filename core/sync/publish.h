@@ -10,6 +10,7 @@
 #define RF_CORE_SYNC_PUBLISH_H
 
 #include <ck_epoch.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -28,10 +29,11 @@ struct rf_published {
 
 /*
  * The caller provides cache-line aligned storage, and must not move it. Only one thread may write.
- * Readers load only the first cache line, which changes only on publication.
+ * Readers load only the first cache line, which changes rarely.
  */
 struct rf_publisher {
     _Atomic(struct rf_published *) current;
+    _Atomic(uint64_t) expires_ns; /* see rf_reader_await_renewal; initially never. Threads: any. */
     ck_epoch_t epoch;
     ck_epoch_record_t record; /* the writer's own; cache-line aligned */
     size_t retired_count;     /* replaced, but not freed yet */
@@ -46,6 +48,7 @@ struct rf_reader {
     struct rf_publisher *publisher;
     ck_epoch_record_t *record;
     const struct rf_published *seen; /* the value of the open section, or NULL */
+    uint64_t awaited_ns;             /* the last `expires_ns` that it has waited for */
 };
 
 /* Publishes `first` (not NULL) and takes ownership of it. */
@@ -90,6 +93,22 @@ void rf_reader_fini(struct rf_reader *reader);
  */
 const struct rf_published *rf_reader_enter(struct rf_reader *reader);
 void rf_reader_leave(struct rf_reader *reader);
+
+/* The slow path of the function below. */
+void rf_reader_wait(struct rf_reader *reader, uint64_t expires_ns);
+
+/*
+ * Call it before a section. If `expires_ns` has passed (rf_clock_ns), this process was paused, and
+ * its readers may have resumed before its writer. Then this waits until the writer has moved
+ * `expires_ns`, but only once and for a second at most.
+ */
+static inline void rf_reader_await_renewal(struct rf_reader *reader, uint64_t now_ns)
+{
+    const uint64_t expires_ns = atomic_load(&reader->publisher->expires_ns);
+    if (now_ns > expires_ns && expires_ns != reader->awaited_ns) {
+        rf_reader_wait(reader, expires_ns);
+    }
+}
 
 /* In debug builds, overwrites memory that is about to be freed, to expose late readers. */
 void rf_poison(void *memory, size_t size);

@@ -172,6 +172,7 @@ struct rf_worker {
 /* Opens an epoch section, which rf_reader_leave closes, and returns the context for it. */
 static inline struct rf_service_context rf_worker_enter(struct rf_worker *worker)
 {
+    rf_reader_await_renewal(&worker->reader, worker->now_ns);
     return (struct rf_service_context){
         .catalog = rf_catalog_of(rf_reader_enter(&worker->reader)),
         .info = worker->config.info,

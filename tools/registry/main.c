@@ -283,6 +283,7 @@ static int open_leases(struct registry *registry, struct rf_error *err)
         .advertise = config->advertise,
         .cluster_size = config->cluster_size,
         .data_dir_fd = registry->data_dir.fd,
+        .catalogs = rf_reconciler_thread_publisher(registry->reconciler),
         .log = registry->log,
     };
     return rf_lease_source_new(&leases, &registry->leases, err);
@@ -554,8 +555,7 @@ static int wait_for_end(struct registry *registry, const sigset_t *signals)
 {
     const struct timespec second = {.tv_sec = 1};
     for (;;) {
-        rf_lease_source_tick(registry->leases, rf_reconciler_thread_publisher(registry->reconciler),
-                             rf_reconciler_thread_status(registry->reconciler));
+        rf_lease_source_tick(registry->leases, rf_reconciler_thread_status(registry->reconciler));
         rf_process_metrics_sample(&registry->process_metrics);
         int signal_number = sigtimedwait(signals, NULL, &second);
         if (signal_number == SIGTERM || signal_number == SIGINT) {
@@ -598,7 +598,7 @@ static void leave(struct registry *registry)
             "%u ms\"",
             dropped, stop_ms);
     }
-    rf_lease_source_leave(registry->leases, rf_reconciler_thread_publisher(registry->reconciler));
+    rf_lease_source_leave(registry->leases);
     rf_log(&registry->log, RF_LOG_INFO, "stopped");
 }
 

@@ -67,6 +67,7 @@ static void *run(void *context)
         wait_for_work(server, polled);
         const uint64_t now_ns = rf_clock_ns();
         atomic_store_explicit(&server->progress_ns, now_ns, memory_order_relaxed);
+        rf_reader_await_renewal(&server->source.reader, now_ns);
         if (polled[DATAGRAMS].revents != 0) {
             rf_dns_udp_serve(&server->udp);
         }

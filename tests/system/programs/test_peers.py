@@ -3,6 +3,7 @@
 import json
 import socket
 import threading
+import time
 
 import pytest
 from harness import until
@@ -150,6 +151,19 @@ def test_a_clean_stop_lowers_the_size(cluster):
         other.stop()
         until(lambda: first.info()["cluster_size"] == count, "the size falls")
     assert put(first).status == 200
+
+
+@pytest.mark.both_engines
+def test_a_lookup_that_waited_during_a_pause_is_marked_stale(cluster, engine):
+    registry = cluster.registry("-allow-leases")
+    put(registry)
+    connections = [cluster.enter(registry.connect()) for _ in range(8)]
+    with registry.paused():
+        for connection in connections:
+            connection.sendall(b"GET /v1/match/web/alice HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        time.sleep(3.3)
+    for connection in connections:
+        assert b"regfast-stale: 1" in connection.recv(4096)
 
 
 def test_a_restart_serves_the_last_ring_as_stale_and_holds_no_lease(cluster):

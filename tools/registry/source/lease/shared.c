@@ -24,6 +24,16 @@ void rf_lease_unlock(struct rf_lease_shared *shared)
     (void)pthread_mutex_unlock(&shared->mutex);
 }
 
+void rf_lease_renew_catalog(const struct rf_lease_shared *shared, uint64_t now_ns)
+{
+    /* Rounded down, so that the readers' cache line changes only once per tick. */
+    const uint64_t expires_ns =
+        now_ns - now_ns % (RF_LEASES_TICK_MS * RF_MS) + RF_LEASES_SILENCE_MS * RF_MS;
+    if (atomic_load(&shared->catalogs->expires_ns) != expires_ns) {
+        atomic_store(&shared->catalogs->expires_ns, expires_ns);
+    }
+}
+
 void rf_lease_wake(const struct rf_lease_shared *shared, enum rf_lease_thread thread)
 {
     (void)eventfd_write(shared->wake_fds[thread], 1); /* fails only if it is readable already */

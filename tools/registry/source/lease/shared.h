@@ -14,6 +14,7 @@
 
 #include "core/base/log.h"
 #include "core/metrics/counters.h"
+#include "core/sync/publish.h"
 #include "tools/registry/source/lease/state/leases.h"
 
 /* X(field, metric family, label values). The stream thread writes them. */
@@ -40,6 +41,7 @@ struct rf_lease_shared {
     struct rf_lease_counters counters;
     pthread_mutex_t mutex;
     struct rf_leases *leases;
+    struct rf_publisher *catalogs; /* borrowed */
     struct rf_log log;
     int wake_fds[RF_LEASE_THREADS_COUNT]; /* non-blocking eventfds */
     atomic_bool has_waiting_writes;       /* an acknowledgement must wake the reconciler */
@@ -51,6 +53,10 @@ struct rf_lease_time rf_lease_time_now(void);
 /* Takes the lock, and advances the state machine to the present. */
 struct rf_leases *rf_lease_lock(struct rf_lease_shared *shared);
 void rf_lease_unlock(struct rf_lease_shared *shared);
+
+/* Vouches, as of `now_ns` (rf_clock_ns), that the published catalog claims no better state than is
+ * true. After a pause of this process, lookups wait for the next such call. Threads: any. */
+void rf_lease_renew_catalog(const struct rf_lease_shared *shared, uint64_t now_ns);
 
 /* Threads: any. */
 void rf_lease_wake(const struct rf_lease_shared *shared, enum rf_lease_thread thread);

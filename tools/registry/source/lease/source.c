@@ -220,6 +220,7 @@ static struct rf_freshness freshness(const struct rf_source *interface)
 static uint64_t published(struct rf_source *interface, const struct rf_catalog *catalog)
 {
     struct rf_lease_source *self = self_of(interface);
+    const uint64_t now_ns = rf_clock_ns();
     self->writes.catalog = catalog;
     struct rf_leases *leases = rf_lease_lock(&self->shared);
     rf_leases_set_digest(leases, catalog->digest);
@@ -227,6 +228,10 @@ static uint64_t published(struct rf_source *interface, const struct rf_catalog *
     const struct rf_leases_status status = rf_leases_status(leases);
     rf_lease_unlock(&self->shared);
     rf_lease_writes_flush(&self->writes);
+    if (rf_freshness_is_equal(catalog->freshness,
+                              rf_freshness_worst(catalog->freshness, status.freshness))) {
+        rf_lease_renew_catalog(&self->shared, now_ns);
+    }
     if (!self->is_drained) {
         return 0;
     }
@@ -281,11 +286,11 @@ static void list_registries(const struct rf_lease_source *self, const struct rf_
 }
 
 /* `status` may be NULL. Without memory for a reader, the next call tries again. */
-void rf_lease_source_tick(struct rf_lease_source *source, struct rf_publisher *catalogs,
-                          struct rf_status_snapshot *status)
+void rf_lease_source_tick(struct rf_lease_source *source, struct rf_status_snapshot *status)
 {
     struct rf_reader reader;
-    if (!atomic_load(&source->is_restored) || rf_reader_init(&reader, catalogs) < 0) {
+    if (!atomic_load(&source->is_restored) ||
+        rf_reader_init(&reader, source->shared.catalogs) < 0) {
         return;
     }
     const struct rf_catalog *catalog = rf_catalog_of(rf_reader_enter(&reader));
@@ -302,7 +307,7 @@ void rf_lease_source_tick(struct rf_lease_source *source, struct rf_publisher *c
     }
 }
 
-void rf_lease_source_leave(struct rf_lease_source *source, struct rf_publisher *catalogs)
+void rf_lease_source_leave(struct rf_lease_source *source)
 {
     struct rf_lease_shared *shared = &source->shared;
     const uint64_t version = rf_leases_leave(rf_lease_lock(shared));
@@ -316,7 +321,7 @@ void rf_lease_source_leave(struct rf_lease_source *source, struct rf_publisher *
     }
     rf_ring_snapshot_wait(&source->snapshot);
     if (source->snapshot.job == NULL) { /* otherwise the disk is unresponsive */
-        rf_lease_source_tick(source, catalogs, NULL);
+        rf_lease_source_tick(source, NULL);
         rf_ring_snapshot_wait(&source->snapshot);
     }
 }
@@ -394,6 +399,7 @@ int rf_lease_source_new(const struct rf_lease_source_config *config,
     memset(self->shared.wake_fds, -1, sizeof(self->shared.wake_fds));
     (void)pthread_mutex_init(&self->shared.mutex, NULL); /* cannot fail with no attributes */
     self->config = *config;
+    self->shared.catalogs = config->catalogs;
     self->shared.log = self->snapshot.log = config->log;
     self->snapshot.dir_fd = config->data_dir_fd;
     const int code = init(self, err);

@@ -16,7 +16,7 @@
 
 enum { RF_LEASE_SOURCE_FDS_MAX = RF_PEER_FDS_MAX + RF_CHECKS_FDS_MAX };
 
-/* The strings and the descriptor are borrowed for the life of the source. */
+/* The pointers and the descriptor are borrowed for the life of the source. */
 struct rf_lease_source_config {
     const char *name; /* of this registry */
     bool allows_leases;
@@ -24,6 +24,7 @@ struct rf_lease_source_config {
     const char *advertise; /* likewise */
     uint32_t cluster_size; /* 0: as saved, or from -registries */
     int data_dir_fd;       /* -1: none */
+    struct rf_publisher *catalogs;
     struct rf_log log;
 };
 
@@ -68,14 +69,13 @@ RF_NODISCARD int rf_lease_source_set_size(struct rf_lease_source *source, uint32
                                           struct rf_leases_status *ret_status,
                                           struct rf_error *err);
 
-/* Saves the current catalog of `catalogs` if needed, and posts the registries' digests in `status`.
+/* Saves the current catalog if needed, and posts the registries' digests in `status`.
  * Call it about once a second. Threads: the owner's. */
-void rf_lease_source_tick(struct rf_lease_source *source, struct rf_publisher *catalogs,
-                          struct rf_status_snapshot *status);
+void rf_lease_source_tick(struct rf_lease_source *source, struct rf_status_snapshot *status);
 
 /* Tells the peers that this registry leaves, and saves the catalog. Blocks for 2.5 s at most.
  * Threads: the owner's. */
-void rf_lease_source_leave(struct rf_lease_source *source, struct rf_publisher *catalogs);
+void rf_lease_source_leave(struct rf_lease_source *source);
 
 /* Ends its use of gossip. Call it after the reconciler thread has stopped. Accepts NULL. */
 void rf_lease_source_stop(struct rf_lease_source *source);

@@ -602,7 +602,13 @@ static void *run(void *context)
         }
         report_status(streams);
         dial_all(streams);
-        atomic_store(&streams->moved_ns, rf_clock_ns());
+        const uint64_t now_ns = rf_clock_ns();
+        atomic_store(&streams->moved_ns, now_ns);
+        if (now_ns < atomic_load(&streams->shared->catalogs->expires_ns)) {
+            rf_lease_renew_catalog(streams->shared, now_ns); /* the reconciler may only be busy */
+        } else {
+            rf_lease_wake(streams->shared, RF_THREAD_RECONCILER);
+        }
         wait_and_receive(streams);
     }
     return NULL;
