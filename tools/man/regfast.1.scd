@@ -189,6 +189,15 @@ Options take one dash or two, before or after the command. *--* ends the options
 *-addr* HOST:PORT
 	Service address that clients receive. An empty host means this host. Default for run: this host with -port.
 
+*-lease*
+	Register by lease instead of gossip. It needs registries with -allow-leases, but no gossip port or key.
+
+*-ttl* DURATION
+	With -lease: time until the member expires without a renewal, in whole seconds. Default: 30s.
+
+*-close-grace* DURATION
+	With -lease: time that the member stays listed after a crash, in whole seconds. Default: 0.
+
 *-bind* HOST:PORT
 	Listen address for gossip, UDP and TCP. Default: any free port on all addresses, or on 127.0.0.1 if the cluster is on
 	loopback.

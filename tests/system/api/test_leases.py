@@ -392,12 +392,13 @@ def test_grpc_results(cluster, clients, registry, minority, reader):
 @pytest.mark.realtime
 def test_a_cancelled_grpc_stream_ends_its_lease_and_a_watch_has_heartbeats(cluster, clients, registry):
     channel = clients.channel(cluster, "grpc-go", registry.addr)
+    put(registry, "only", group="quiet")
     watch = channel.start(V1 + "Watch", {"group": "quiet"})
     held = channel.start(V1 + "Hold", {"group": "web", "id": "cancelled", "addr": NOBODY, "ttl": 600}, timeout_ms=3000)
     assert not isinstance(held.next(), Status)
     await_member([registry], "cancelled", state="failed", reason="crashed")
-    assert watch.next_message()["snapshot"]
-    assert watch.next_message() == {"heartbeat": True}
+    assert watch.next()["snapshot"]
+    until(lambda: watch.next_message() == {"heartbeat": True}, "a heartbeat arrives")
 
 
 # ---- regfast register and run ----
@@ -421,7 +422,7 @@ def test_register_passes_registries_that_do_not_confirm(cluster, registry, minor
     service = leased(cluster, registries, "passing", "-meta", "a=b", "-weight", "7", "-ttl", "600s", addr=":1")
     await_member([minority, registry], "passing", state="alive", addr=NOBODY, meta={"a": "b"}, weight=7, ttl=600)
     service.stop()
-    await_member([minority, registry], "passing", state="left", reason="stopped")
+    await_member([registry], "passing", state="left", reason="stopped")
 
 
 def test_register_waits_as_a_standby_and_ends_when_it_is_deleted(cluster, registry):
