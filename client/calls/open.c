@@ -185,7 +185,7 @@ enum regfast_cluster_state regfast_server_state(const struct regfast_client *cli
 
 const char *regfast_cluster_state_name(enum regfast_cluster_state state)
 {
-    return (unsigned)state < RF_CLUSTER_STATES_COUNT
+    return (unsigned)state < RF_FRESHNESS_STATES_COUNT
                ? rf_cluster_state_name((enum rf_cluster_state)state)
                : "unknown";
 }

@@ -19,7 +19,7 @@ enum rf_cluster_state {
     RF_CLUSTER_UNAVAILABLE, /* knows too little to answer lookups */
 };
 
-enum { RF_CLUSTER_STATES_COUNT = RF_CLUSTER_UNAVAILABLE + 1 };
+enum { RF_FRESHNESS_STATES_COUNT = RF_CLUSTER_UNAVAILABLE + 1 };
 
 /* The range of a group's waiting time, in seconds. */
 enum { RF_WAIT_S_MIN = 3, RF_WAIT_S_MAX = 60 };

@@ -63,7 +63,7 @@ static void write_metric(struct rf_writer *out, enum rf_metric metric, uint64_t 
 
 static void write_states(struct rf_writer *out, const char *scope, enum rf_cluster_state now)
 {
-    for (int state = 0; state < RF_CLUSTER_STATES_COUNT; state++) {
+    for (int state = 0; state < RF_FRESHNESS_STATES_COUNT; state++) {
         rf_write_format(out, "regfast_cluster_state{scope=\"%s\",state=\"%s\"} %d\n", scope,
                         rf_cluster_state_name(state), state == (int)now);
     }
@@ -279,7 +279,7 @@ void rf_monitor_targets(const struct rf_request *request)
     const struct rf_result result =
         name.size == 0 ? rf_service_list(catalog) : rf_service_find(catalog, name, RF_NEED_MEMBERS);
     if (result.code == RF_CODE_UNAVAILABLE ||
-        (name.size == 0 && result.state == RF_CLUSTER_STALE)) {
+        (name.size == 0 && rf_mark_of(result.state) == RF_MARK_STALE)) {
         rf_rpc_fail(request->call, RF_CODE_UNAVAILABLE, "%s", result.message);
         return;
     }

@@ -13,6 +13,7 @@
 #include "net/base/writer.h"
 #include "net/service/code.h"
 #include "net/service/context.h"
+#include "net/service/mark.h"
 #include "net/service/version.h"
 
 enum {

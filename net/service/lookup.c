@@ -3,7 +3,7 @@
 
 #define STARTING "this registry is starting"
 
-static const char *const messages[RF_CLUSTER_STATES_COUNT] = {
+static const char *const messages[RF_FRESHNESS_STATES_COUNT] = {
     [RF_CLUSTER_STALE] =
         "this registry is not synchronized with the cluster; retry on another registry",
     [RF_CLUSTER_UNAVAILABLE] = "this registry has not joined the cluster yet; retry on another "

@@ -21,6 +21,7 @@
 #include "core/base/slice.h"
 #include "net/service/code.h"
 #include "net/service/context.h"
+#include "net/service/mark.h"
 
 enum { RF_OWNERS_DEFAULT = 2 }; /* primary and backup */
 

@@ -61,7 +61,7 @@ static struct outcome answer_group(const struct rf_dns_context *context,
     if (!has_addr) {
         return (struct outcome){RF_DNS_NOERROR, "DNS needs members whose addr is HOST:PORT"};
     }
-    if (result.state == RF_CLUSTER_STALE) {
+    if (rf_mark_of(result.state) == RF_MARK_STALE) {
         return (struct outcome){RF_DNS_NOERROR,
                                 "stale: this registry is not synchronized with the cluster"};
     }

@@ -278,6 +278,6 @@ void rf_grpc_watch(struct rf_rpc *call, const struct rf_service_context *context
     }
     Regfast__V1__WatchResponse flags = REGFAST__V1__WATCH_RESPONSE__INIT;
     flags.snapshot = update.base == 0;
-    flags.stale = update.state == RF_CLUSTER_STALE;
+    flags.stale = rf_mark_of(update.state) == RF_MARK_STALE;
     rf_protobuf_add(call, &flags.base);
 }

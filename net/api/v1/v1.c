@@ -264,7 +264,7 @@ static void write_event(struct rf_writer *out, const struct rf_request *request,
     write_state(out, update->state);
     rf_write_format(out, ",\"snapshot\":%s,\"stale\":%s,\"removed\":[",
                     update->base == 0 ? "true" : "false",
-                    update->state == RF_CLUSTER_STALE ? "true" : "false");
+                    rf_mark_of(update->state) == RF_MARK_STALE ? "true" : "false");
     for (size_t i = 0; update->base > 0 && i < group->tombstones_count; i++) {
         if (group->tombstones[i].version > update->base) {
             rf_write_comma(out);

@@ -29,10 +29,10 @@ struct run {
     size_t written;
     size_t answered;
     size_t need;
-    struct rf_slice group_name;  /* of the last lookup, points into `in`; empty: none yet */
-    struct rf_result found;      /* the result of that lookup */
-    enum rf_code code;           /* of the reply that is being written */
-    enum rf_cluster_state state; /* likewise */
+    struct rf_slice group_name; /* of the last lookup, points into `in`; empty: none yet */
+    struct rf_result found;     /* the result of that lookup */
+    enum rf_code code;          /* of the reply that is being written */
+    enum rf_mark mark;          /* likewise */
 };
 
 enum answer {
@@ -75,12 +75,12 @@ static enum answer wrote(struct run *run, size_t size, size_t need)
 }
 
 /* Marks the replies from `offset` on as not current. Patching them keeps this off the fast path. */
-static void mark_state(const struct run *run, size_t offset, enum rf_cluster_state state)
+static void mark_replies(const struct run *run, size_t offset, enum rf_mark mark)
 {
     for (uint8_t *frame = run->out + offset; frame < out_at(run);) {
         const struct rf_wire_header header = rf_wire_header_load(frame);
         if (header.status == RF_WIRE_OK) {
-            rf_wire_set_status(frame, rf_binary_status_of(state));
+            rf_wire_set_status(frame, rf_binary_status_of(mark));
         } else if (header.status == RF_WIRE_NOT_FOUND) { /* a stale registry does not say that */
             rf_wire_set_status(frame, RF_WIRE_NOT_FOUND_ALONE);
         }
@@ -165,7 +165,7 @@ static const struct rf_group *find_group(struct run *run, struct rf_slice name)
         run->group_name = name;
         run->found = rf_service_find(run->context->catalog, name, RF_NEED_OWNER);
     }
-    run->state = run->found.state;
+    run->mark = rf_mark_of(run->found.state);
     return run->found.group;
 }
 
@@ -286,8 +286,8 @@ static enum answer answer_matches(struct run *run, const struct request *first)
     const size_t offset = run->written;
     const size_t answered =
         run->found.group != NULL ? reply_owners(run, &matches) : reply_no_owners(run, &matches);
-    if (RF_UNLIKELY(run->found.state != RF_CLUSTER_CURRENT)) {
-        mark_state(run, offset, run->found.state);
+    if (RF_UNLIKELY(rf_mark_of(run->found.state) != RF_MARK_NONE)) {
+        mark_replies(run, offset, rf_mark_of(run->found.state));
     }
     if (answered > 0) {
         run->consumed = matches.ends[answered - 1];
@@ -465,7 +465,7 @@ static enum answer answer_members(struct run *run, const struct request *request
     const struct rf_result found =
         rf_service_find(run->context->catalog, members.group, RF_NEED_MEMBERS);
     const struct rf_group *group = found.group;
-    run->state = found.state;
+    run->mark = rf_mark_of(found.state);
     if (group == NULL) {
         return reply_result(run, &request->header, &found);
     }
@@ -497,7 +497,7 @@ static enum answer answer_groups(struct run *run, const struct request *request)
     if (result.code != RF_CODE_OK) {
         return reply_result(run, &request->header, &result);
     }
-    run->state = result.state;
+    run->mark = rf_mark_of(result.state);
     struct rf_wire_list list;
     if (rf_wire_groups_reply_begin(&list, out_at(run), page_space(run), request->header.request_id,
                                    catalog->version, catalog->digest) < 0) {
@@ -543,7 +543,7 @@ static enum answer answer_ping(struct run *run, const struct request *request)
         return reply_refused(run, &request->header, code, &err);
     }
     /* Clients use PING to find a registry that is current. */
-    run->state = rf_catalog_state(run->context->catalog, NULL);
+    run->mark = rf_mark_of(rf_catalog_state(run->context->catalog, NULL));
     size_t size =
         rf_wire_frame_encode(out_at(run), out_space(run), RF_WIRE_PING, RF_WIRE_OK,
                              request->header.request_id, rf_slice(request->payload, payload_size));
@@ -617,10 +617,10 @@ static enum answer answer_one(struct run *run, const struct request *request)
         &operations[op < sizeof(operations) / sizeof(operations[0]) ? op : RF_WIRE_NONE];
     const size_t offset = run->written;
     run->code = RF_CODE_OK;
-    run->state = RF_CLUSTER_CURRENT;
+    run->mark = RF_MARK_NONE;
     const enum answer answer = operation->answer(run, request);
-    if (run->state != RF_CLUSTER_CURRENT) {
-        mark_state(run, offset, run->state);
+    if (run->mark != RF_MARK_NONE) {
+        mark_replies(run, offset, run->mark);
     }
     count_requests(run, operation->method, run->code, answer != NO_SPACE && answer != STARTED);
     if (answer == ANSWERED || answer == STARTED) {

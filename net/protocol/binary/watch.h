@@ -7,6 +7,7 @@
 
 #include "core/wire/wire.h"
 #include "net/protocol/protocol.h"
+#include "net/service/mark.h"
 
 /* Starts a watch. Errors: those of rf_watch_start. */
 RF_NODISCARD int rf_binary_watch_start(struct rf_peer *peer,
@@ -24,13 +25,13 @@ enum rf_protocol_status rf_binary_notify(struct rf_peer *peer,
  * first update of each watch, and for any update in progress. */
 bool rf_binary_finish(struct rf_peer *peer, bool is_stopping);
 
-/* The status of a successful reply in this state. */
-static inline enum rf_wire_status rf_binary_status_of(enum rf_cluster_state state)
+/* The status of a successful reply with this mark. */
+static inline enum rf_wire_status rf_binary_status_of(enum rf_mark mark)
 {
-    if (state == RF_CLUSTER_CURRENT) {
+    if (mark == RF_MARK_NONE) {
         return RF_WIRE_OK;
     }
-    return state == RF_CLUSTER_ALONE ? RF_WIRE_ALONE : RF_WIRE_STALE;
+    return mark == RF_MARK_ALONE ? RF_WIRE_ALONE : RF_WIRE_STALE;
 }
 
 #endif

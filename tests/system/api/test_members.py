@@ -95,7 +95,7 @@ def test_one_id_is_in_several_groups(cluster, registry):
         assert json.loads(registry.regfast("members", group, "-json").stdout)["members"] == [found]
         for name in f"{group}.regfast", run("dig", "+short", "-p", "5353", f"@{cluster.ip}", f"{group}.regfast", "SRV").stdout.split()[-1]:
             assert run("dig", "+short", "-p", "5353", f"@{cluster.ip}", name).stdout == ip + "\n"
-    assert registry.request("DELETE", "/v1/groups/web/members/a").status == 200
+    assert registry.request("DELETE", "/v1/groups/web/members/a?instance=7").status == 200
     assert await_reason(registry, "stopped")["state"] == "left"
     assert registry.states("db") == {"a": "alive"}
     assert [(change["group"], change["after"]["reason"]) for change in registry.get("/v1/changes")["changes"] if change["id"] == "a"] == \

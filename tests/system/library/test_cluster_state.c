@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * test_cluster_state.c - clients of registries that are isolated: they ask a better one, and
+ * test_cluster_state.c - clients of registries that are not current: they ask a better one, and
  * take what they get if there is none.
  */
 #include <errno.h>

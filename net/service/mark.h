@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * mark.h - how a reply is marked in each cluster state. An API only encodes the mark.
+ */
+#ifndef RF_NET_SERVICE_MARK_H
+#define RF_NET_SERVICE_MARK_H
+
+#include "core/catalog/freshness.h"
+
+enum rf_mark {
+    RF_MARK_NONE,
+    RF_MARK_ALONE,
+    RF_MARK_STALE, /* also for what an unavailable registry still answers, such as a ping */
+};
+
+static inline enum rf_mark rf_mark_of(enum rf_cluster_state state)
+{
+    if (state == RF_CLUSTER_CURRENT) {
+        return RF_MARK_NONE;
+    }
+    return state == RF_CLUSTER_ALONE ? RF_MARK_ALONE : RF_MARK_STALE;
+}
+
+/* The mark of a lookup's reply. An unavailable registry refuses lookups, which needs no mark. */
+static inline enum rf_mark rf_mark_of_lookup(enum rf_cluster_state state)
+{
+    return state == RF_CLUSTER_UNAVAILABLE ? RF_MARK_NONE : rf_mark_of(state);
+}
+
+#endif
