@@ -42,7 +42,7 @@ class Dns:
         need("dig")
         self.registry = cluster.registry("-workers", "1", "-dns", f"{host}:0", *options)
         self.port, self.connections_max = map(int, self.registry.wait_for(r"dns addr=\S+:(\d+) connections_max=(\d+)\n").groups())
-        until(lambda: self.registry.states("registry-group"), "the registry lists itself")
+        until(lambda: self.registry.info()["groups"], "the registry lists itself")
 
     def dig(self, arguments, host="127.0.0.1"):
         return run("dig", "-r", f"@{host}", "-p", self.port, "+timeout=30", "+tries=1", *arguments.split()).stdout
