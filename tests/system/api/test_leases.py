@@ -206,6 +206,7 @@ def test_a_connection_to_a_silent_host_stops_renewing(cluster):
     await_member([registry], "silent", state="failed", reason="expired")
 
 
+@pytest.mark.both_engines
 def test_a_paused_registry_drops_the_writes_of_clients_that_have_gone(cluster):
     registry = cluster.registry(*WRITE)
     put(registry, "kept")
@@ -342,6 +343,7 @@ def test_binary_results(cluster, registry, minority, reader):
     assert connection.file.read() == b""
 
 
+@pytest.mark.both_engines
 def test_a_binary_connection_holds_leases_up_to_its_limit_and_all_end_with_it(cluster):
     registry = cluster.registry(*WRITE)
     connection = Binary(cluster, registry)
@@ -463,6 +465,18 @@ def test_no_key_moves_while_register_fails_over(cluster):
     await_member([second, third], "moving", state="left")
     first.send_signal(signal.SIGCONT)
     until(lambda: first.states("web").get("moving") != "alive", "the first agrees")
+
+
+@pytest.mark.realtime
+def test_watch_leaves_a_paused_registry(cluster):
+    registries = {name: cluster.registry(*QUICK, name=name) for name in ("one", "two")}
+    for name, registry in registries.items():
+        registry.service("web", "common", NOBODY)  # a client refuses a list that lacks most of its members
+        registry.service("web", f"at-{name}", NOBODY)
+    watch = cluster.start(cluster.build.regfast, "-s", ",".join(registry.addr for registry in registries.values()), "watch", "web")
+    first = watch.wait_for("at-(one|two)")[1]
+    pause(registries.pop(first))
+    watch.wait_for(f"at-{next(iter(registries))}")
 
 
 def test_register_returns_to_the_only_registry_after_its_restart(cluster):

@@ -1,0 +1,150 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * test_write.c - writes whose connection or worker goes while the consumer has them.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
+
+#include "core/base/clock.h"
+#include "tests/support/sample_writes.h"
+
+static struct rf_write_queue queue = {.wake_fd = -1};
+static const struct rf_info_source info = {.writes = &queue};
+static struct rf_buffer_pool pool = {.size_max = 8 << 20};
+static struct rf_writes writes;
+static struct rf_watcher watcher;
+static struct rf_service_context context;
+static int wake_fd;
+static int wakes_count;
+
+static void count_wake(void *unused, struct rf_watcher *woken)
+{
+    (void)unused;
+    assert_ptr_equal(woken, &watcher);
+    wakes_count++;
+}
+
+static int set_up(void **state)
+{
+    (void)state;
+    wake_fd = eventfd(0, EFD_NONBLOCK);
+    writes = (struct rf_writes){.inbox = rf_write_inbox_new(wake_fd)};
+    watcher = (struct rf_watcher){0};
+    wakes_count = 0;
+    context = (struct rf_service_context){
+        .info = &info, .writes = &writes, .pool = &pool, .now_ns = RF_S};
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    if (writes.inbox != NULL) {
+        rf_write_inbox_close(writes.inbox);
+    }
+    assert_int_equal(close(wake_fd), 0);
+    assert_int_equal(atomic_load(&queue.pending_size), 0);
+    return 0;
+}
+
+/* A submitted PUT, which no delay of this test sends back for a recheck. */
+static struct rf_pending_write *submit_held(void)
+{
+    const struct rf_lease_request request = {.group = "web", .id = "a", .addr = "h:1", .ttl_s = 3};
+    const struct rf_write_caller caller = {.watcher = &watcher, .is_held = true};
+    struct rf_pending_write *pending = NULL;
+    assert_int_equal(rf_service_start_lease(&context, &caller, &request, &pending, NULL), 0);
+    rf_writes_submit(&writes, pending);
+    pending->recheck_ns = 0;
+    return pending;
+}
+
+static struct rf_pending_write *take(void)
+{
+    struct rf_list taken = {0};
+    rf_write_queue_take(&queue, &taken);
+    assert_ptr_equal(taken.first, taken.last);
+    struct rf_pending_write *pending = RF_LIST_FIRST(&taken, struct rf_pending_write, link);
+    if (pending != NULL) {
+        rf_list_remove(&taken, &pending->link);
+    }
+    return pending;
+}
+
+static void a_write_may_complete_after_its_worker_has_ended(void **state)
+{
+    (void)state;
+    struct rf_pending_write *pending = submit_held();
+    rf_service_end_write(&writes, pending, false);
+    rf_write_inbox_close(writes.inbox);
+    writes.inbox = NULL;
+    assert_ptr_equal(take(), pending);
+    assert_true(rf_pending_write_is_abandoned(pending));
+    rf_pending_write_complete(pending);
+    eventfd_t count;
+    assert_int_equal(eventfd_read(wake_fd, &count), -1);
+}
+
+static void a_close_during_the_put_follows_it_with_its_instance(void **state)
+{
+    (void)state;
+    struct rf_pending_write *pending = submit_held();
+    assert_ptr_equal(take(), pending);
+    sample_execute(pending);
+    watcher.is_closed_by_client = true;
+    rf_service_end_write(&writes, pending, false);
+    rf_pending_write_complete(pending);
+    rf_writes_collect(&writes, count_wake, NULL);
+    assert_ptr_equal(take(), pending);
+    assert_true(pending->lease.op == RF_LEASE_CLOSED && pending->lease.held_instance == 7);
+    assert_false(rf_pending_write_is_abandoned(pending));
+    rf_pending_write_complete(pending);
+    assert_int_equal(wakes_count, 0);
+}
+
+static void a_stopping_registry_does_not_report_a_close(void **state)
+{
+    (void)state;
+    struct rf_pending_write *pending = submit_held();
+    sample_run_writes(&context, count_wake, NULL);
+    assert_int_equal(rf_service_step_lease(&context, pending).event, RF_WRITE_REGISTERED);
+    context.is_stopping = true;
+    assert_int_equal(rf_service_step_lease(&context, pending).code, RF_CODE_UNAVAILABLE);
+    rf_service_end_write(&writes, pending, true);
+    assert_null(take());
+}
+
+static void an_old_write_returns_once_for_a_recheck(void **state)
+{
+    (void)state;
+    struct rf_pending_write *pending = submit_held();
+    pending->recheck_ns = 1;
+    assert_null(take());
+    rf_writes_collect(&writes, count_wake, NULL);
+    assert_true(wakes_count == 0 && writes.staged.first == &pending->link);
+    rf_writes_submit(&writes, pending);
+    assert_int_equal(pending->recheck_ns, 0);
+    sample_run_writes(&context, count_wake, NULL);
+    assert_int_equal(wakes_count, 1);
+    rf_service_end_write(&writes, pending, false);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(a_write_may_complete_after_its_worker_has_ended, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(a_close_during_the_put_follows_it_with_its_instance, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(a_stopping_registry_does_not_report_a_close, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(an_old_write_returns_once_for_a_recheck, set_up, tear_down),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
