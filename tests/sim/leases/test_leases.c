@@ -55,6 +55,10 @@ static struct history histories[] = {
     HISTORY("a survivor is alone until its size is set", 2, 3,
             "20 kill 1; 20 die bc; 40 state 0 alone; 40 lists 0 a; 41 resize 0 1; "
             "51 state 0 current; 51 status a 200; 60 start 1; 62 size 01 2"),
+    HISTORY("a survivor of size 1 is current after a restart, although no seed answers", 2, 2,
+            "20 kill 1; 20 die b; 21 resize 0 1; 22 start 0; 23 state 0 stale; 23 lists 0 ab; "
+            "38 state 0 current; 38 lists 0 a; 39 delete a; 40 state 0 current; 41 start 0; "
+            "45 state 0 current"),
     HISTORY("a survivor without members is stale until one registers", 2, 2,
             "20 kill 1; 20 die ab; 100 state 0 stale; 100 lists 0 ab; 101 new b; 113 state 0 alone; "
             "113 lists 0 b"),

@@ -180,7 +180,8 @@ static bool hears_members(const struct rf_leases *leases)
     if (holds_renewed_lease(leases) || (gossip->services_count > 0 && !gossip->is_isolated)) {
         return true;
     }
-    return gossip->has_exchanged && gossip->services_count == 0 && leases->running_count == 0;
+    return (gossip->has_exchanged || rf_lease_cluster_size(leases) == 1) &&
+           gossip->services_count == 0 && leases->running_count == 0;
 }
 
 static void reset_waits(struct rf_leases *leases)
@@ -195,8 +196,9 @@ static void update_majority(struct rf_leases *leases)
     /* Go registries have no vote, but a registry beside them can be cut off too. */
     const bool is_isolated = size == 1 && leases->gossip.is_isolated &&
                              leases->gossip.has_go_registry && leases->gossip.services_count > 0;
-    const bool has_majority =
-        2 * leases->heard_count > size && leases->gossip.has_exchanged && !is_isolated;
+    /* The seeds of a survivor may never answer. */
+    const bool has_joined = leases->gossip.has_exchanged || (size == 1 && leases->was_alone);
+    const bool has_majority = 2 * leases->heard_count > size && has_joined && !is_isolated;
     if (!has_majority && leases->has_majority) {
         reset_waits(leases);
     }
