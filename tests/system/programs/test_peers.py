@@ -182,6 +182,36 @@ def test_a_restart_serves_the_last_ring_as_stale_and_holds_no_lease(cluster):
     assert registry.alive("web") == {"b"}
 
 
+def test_a_delete_does_not_remove_a_gossiping_member_from_the_saved_ring(cluster):
+    registry = cluster.registry("-allow-leases", "-data-dir", cluster.dir / "data")
+    service = registry.service("web", "g", "10.0.0.5:80")
+    registry.await_alive("g", group="web")
+    registry.stop()
+    service.kill()
+    registry = registry.again("-cluster-size", "3")
+    registry.await_alive("g", group="web")
+    assert registry.request("DELETE", "/v1/groups/web/members/g").status == 202
+    assert registry.alive("web") == {"g"}
+
+
+def test_a_member_without_a_weight_follows_go_weights_after_a_drain_and_a_restart(cluster):
+    def weight_after_put(name):
+        assert put(registry, name).status == 200
+        return until(lambda: registry.members("web")[name]["weight"], f"{name} has a weight")
+
+    registry = cluster.registry("-allow-leases", "-data-dir", cluster.dir / "data")
+    put(registry, "go", weight=10000)
+    registry.await_alive("go", group="web")
+    assert weight_after_put("a") == 10000
+    put(registry, "a", weight=0)
+    registry.await_state("web", "a", "draining")
+    assert weight_after_put("a") == 10000
+    registry.stop()
+    registry = registry.again()
+    registry.await_alive("a", "go", group="web")
+    assert weight_after_put("a") == 10000
+
+
 @pytest.mark.parametrize("change, error", [
     (lambda data: data[:-1], "it is damaged"),
     (lambda data: b"", "it is damaged"),

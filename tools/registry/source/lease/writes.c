@@ -58,12 +58,13 @@ static const struct rf_member *find_running(const struct rf_lease_writes *writes
 
 /* Like a service that gossips, a member without a weight follows a group that the Go registry's
  * services have filled. Otherwise it would get a tenth of their keys. */
-static bool has_go_weights(const struct rf_group *group)
+static bool has_go_weights(const struct rf_group *group, const char *except_id)
 {
     size_t count = 0;
     size_t go_count = 0;
     for (size_t i = 0; group != NULL && i < group->members_count && i < WEIGHT_SAMPLE_MAX; i++) {
-        if (rf_member_state_is_active(group->members[i].state)) {
+        if (rf_member_state_is_active(group->members[i].state) &&
+            strcmp(group->members[i].id, except_id) != 0) {
             count++;
             go_count += group->members[i].replicas == RF_REPLICAS_GO;
         }
@@ -86,7 +87,7 @@ static int admit(void *context, struct rf_lease_request *lease, bool is_new, str
                             "member %s; register by gossip until the last one is replaced",
                             RF_QUOTED(lease->id));
     }
-    if (is_new && !lease->has_weight && has_go_weights(find_group(writes, lease->group))) {
+    if (!lease->has_weight && has_go_weights(find_group(writes, lease->group), lease->id)) {
         lease->weight = RF_REPLICAS_GO;
     }
     char weight_text[RF_WEIGHT_TEXT_SIZE];

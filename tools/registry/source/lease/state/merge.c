@@ -104,9 +104,13 @@ static bool must_keep(const struct rf_leases *leases, const struct rf_lease_memb
 {
     const struct rf_lease_record *listed = member->listed;
     if (!is_running(member) ||
-        rf_freshness_wait_s(listed->value.fields.ttl_s) <= leases->trusted_s ||
-        (listed->value.fields.ttl_s == 0 && !leases->is_cut_off) ||
-        rf_lease_tombstone(member, &listed->value) != NULL) {
+        rf_freshness_wait_s(listed->value.fields.ttl_s) <= leases->trusted_s) {
+        return false;
+    }
+    if (listed->value.fields.ttl_s == 0) { /* it gossips, so no DELETE applies */
+        return leases->is_cut_off;
+    }
+    if (rf_lease_tombstone(member, &listed->value) != NULL) {
         return false;
     }
     return departed->record == NULL || departed->reason == RF_REASON_EXPIRED ||
