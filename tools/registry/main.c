@@ -576,7 +576,7 @@ static int wait_for_end(struct registry *registry, const sigset_t *signals)
     }
 }
 
-static void leave(struct registry *registry)
+static void leave(struct registry *registry, bool has_name)
 {
     const uint32_t timeout_ms = rf_gossip_settings_leave_ms(&registry->config.gossip.settings,
                                                             registry->config.gossip.profile);
@@ -598,7 +598,10 @@ static void leave(struct registry *registry)
             "%u ms\"",
             dropped, stop_ms);
     }
-    rf_lease_source_leave(registry->leases);
+    if (has_name) { /* otherwise the name's owner stays, and so does the cluster size */
+        rf_lease_source_leave(registry->leases);
+    }
+    rf_lease_source_save(registry->leases);
     rf_log(&registry->log, RF_LOG_INFO, "stopped");
 }
 
@@ -661,7 +664,7 @@ static int run(struct registry *registry)
     rf_watchdog_init(&registry->watchdog, &registry->notify);
     int code = wait_for_end(registry, &signals);
     exit_on_second_signal(registry->async_log);
-    leave(registry);
+    leave(registry, code != EXIT_NAME_LOST);
     return code;
 }
 

@@ -153,6 +153,16 @@ def test_a_clean_stop_lowers_the_size(cluster):
     assert put(first).status == 200
 
 
+@pytest.mark.realtime
+def test_a_registry_that_loses_its_name_does_not_lower_the_size(cluster):
+    first, second = cluster.registries(2)
+    await_connected([first, second])
+    until(lambda: state(first) == "current", "it is current")
+    twin = cluster.start(*cluster.registry_command("-registries", first.gossip, name=second.id))
+    assert twin.wait(60) == 1
+    assert "cluster_size size=1" not in first.log()
+
+
 @pytest.mark.both_engines
 def test_a_lookup_that_waited_during_a_pause_is_marked_stale(cluster, engine):
     registry = cluster.registry("-allow-leases")

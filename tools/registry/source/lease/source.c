@@ -319,6 +319,10 @@ void rf_lease_source_leave(struct rf_lease_source *source)
         is_complete = rf_leases_confirmation(rf_lease_lock(shared), version).is_complete;
         rf_lease_unlock(shared);
     }
+}
+
+void rf_lease_source_save(struct rf_lease_source *source)
+{
     rf_ring_snapshot_wait(&source->snapshot);
     if (source->snapshot.job == NULL) { /* otherwise the disk is unresponsive */
         rf_lease_source_tick(source, NULL);

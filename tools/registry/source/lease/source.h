@@ -73,9 +73,11 @@ RF_NODISCARD int rf_lease_source_set_size(struct rf_lease_source *source, uint32
  * Call it about once a second. Threads: the owner's. */
 void rf_lease_source_tick(struct rf_lease_source *source, struct rf_status_snapshot *status);
 
-/* Tells the peers that this registry leaves, and saves the catalog. Blocks for 2.5 s at most.
- * Threads: the owner's. */
+/* Tells the peers that this registry leaves. Blocks for 0.5 s at most. Threads: the owner's. */
 void rf_lease_source_leave(struct rf_lease_source *source);
+
+/* Saves the catalog for the last time. Blocks for 2 s at most. Threads: the owner's. */
+void rf_lease_source_save(struct rf_lease_source *source);
 
 /* Ends its use of gossip. Call it after the reconciler thread has stopped. Accepts NULL. */
 void rf_lease_source_stop(struct rf_lease_source *source);
