@@ -49,8 +49,9 @@ struct rf_lease_request {
 
 /*
  * A request ends with 0 or one of these errors:
- *   -EEXIST    a greater instance is listed, and this lease is stored as its standby; or nothing is
- *              stored, because a gossiping member has the name or a Go registry is alive
+ *   -EEXIST    a greater instance or a gossiping successor is listed, and this lease is stored as
+ *              its standby; or nothing is stored, because a gossiping member had the name first or
+ *              a Go registry is alive
  *   -EIDRM     the instance was deleted
  *   RF_ELIMIT  a limit, which the text names; nothing is stored
  *   -ENOMEM, -ESHUTDOWN

@@ -132,6 +132,17 @@ def test_a_gossiping_member_keeps_its_name(registry):
     assert registry.members("gossips")["taken"]["source"] == "gossip"
 
 
+def test_a_lease_is_told_that_a_gossiping_member_took_its_name(registry):
+    assert put(registry, "moved", group="moves")[0] == 200
+    service = registry.service("moves", "moved", "10.0.0.1:80")
+    await_member([registry], "moved", group="moves", source="gossip")
+    status, error = put(registry, "moved", group="moves")
+    assert (status, error.get("code")) == (409, "aborted")
+    service.stop()
+    await_member([registry], "moved", group="moves", source="lease", state="alive")
+    assert put(registry, "moved", group="moves")[0] == 200
+
+
 def test_a_member_that_the_catalog_refuses_is_told(registry):
     answers = [put(registry, f"voter-{tag}", group="vote", placement=f"ketama:fnv1a_64:tag={tag}{tag}") for tag in "abcdefghi"]
     assert {status for status, _ in answers[:-1]} == {200}

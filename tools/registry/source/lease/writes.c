@@ -56,6 +56,13 @@ static const struct rf_member *find_running(const struct rf_lease_writes *writes
     return member != NULL && rf_member_state_is_running(member->state) ? member : NULL;
 }
 
+static bool belongs_to_gossip(const struct rf_lease_writes *writes,
+                              const struct rf_lease_request *lease)
+{
+    const struct rf_member *member = find_running(writes, lease);
+    return member != NULL && member->source == RF_MEMBER_GOSSIP;
+}
+
 /* Like a service that gossips, a member without a weight follows a group that the Go registry's
  * services have filled. Otherwise it would get a tenth of their keys. */
 static bool has_go_weights(const struct rf_group *group, const char *except_id)
@@ -75,8 +82,7 @@ static bool has_go_weights(const struct rf_group *group, const char *except_id)
 static int admit(void *context, struct rf_lease_request *lease, bool is_new, struct rf_error *err)
 {
     const struct rf_lease_writes *writes = context;
-    const struct rf_member *other = is_new ? find_running(writes, lease) : NULL;
-    if (other != NULL && other->source == RF_MEMBER_GOSSIP) {
+    if (is_new && belongs_to_gossip(writes, lease)) {
         return rf_error_set(
             err, -EEXIST, "id %s belongs to a process that gossips; stop it, or choose another id",
             RF_QUOTED(lease->id));
@@ -124,6 +130,12 @@ static bool settle(struct rf_lease_writes *writes, struct rf_pending_write *writ
     write->lease_result.is_confirmed = confirmation.is_confirmed;
     if (!confirmation.is_confirmed) {
         write->result = (struct rf_error){0}; /* a minority cannot judge a conflict */
+    } else if (write->result.code == 0 && write->lease.op != RF_LEASE_DELETE &&
+               belongs_to_gossip(writes, &write->lease)) {
+        (void)rf_error_set(&write->result, -EEXIST,
+                           "member %s is listed as a process that gossips; keep renewing to take "
+                           "over when it ends",
+                           RF_QUOTED(write->lease.id));
     }
     return true;
 }
