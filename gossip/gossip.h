@@ -194,6 +194,16 @@ struct rf_slice rf_gossip_label(const struct rf_gossip *gossip);
  */
 void rf_gossip_reconnect(struct rf_gossip *gossip, const struct rf_address *address);
 
+enum { RF_GOSSIP_SILENT_SEEDS_MAX = 16 };
+
+/*
+ * Copies addresses of seeds that have never answered, and returns their number. Attempts to join
+ * them back off, so pass one that becomes reachable to rf_gossip_reconnect. Needs `has_consumer`.
+ * Threads: any.
+ */
+size_t rf_gossip_silent_seeds(struct rf_gossip *gossip,
+                              struct rf_address ret_addresses[RF_GOSSIP_SILENT_SEEDS_MAX]);
+
 /*
  * Sets how this node detects isolation. Initially it does not. If an isolated node stops holding
  * failures, its suspects get the minimum suspicion timeout to refute.

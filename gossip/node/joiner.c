@@ -464,6 +464,18 @@ static void count_try(struct rf_joiner *joiner)
     rf_counter_add(&joiner->counters->join_attempts, 1);
 }
 
+/* Prepares an attempt. */
+static void seed_reset(struct rf_joiner *joiner, struct rf_seed *seed)
+{
+    count_try(joiner);
+    seed->has_success = false;
+    seed->is_own = false;
+    seed->is_other_tried = false;
+    seed->is_foreign = false;
+    seed->why[0] = '\0';
+    seed->is_asked = seed->is_for_clients && joiner->find_gossip != NULL;
+}
+
 /* Starts an attempt, unless the seed is connected. */
 static void seed_due(struct rf_joiner *joiner, struct rf_seed *seed)
 {
@@ -473,13 +485,7 @@ static void seed_due(struct rf_joiner *joiner, struct rf_seed *seed)
         seed->next_ns = joiner->now_ns + RF_JOIN_PAUSE_MAX_NS;
         return;
     }
-    count_try(joiner);
-    seed->has_success = false;
-    seed->is_own = false;
-    seed->is_other_tried = false;
-    seed->is_foreign = false;
-    seed->why[0] = '\0';
-    seed->is_asked = seed->is_for_clients && joiner->find_gossip != NULL;
+    seed_reset(joiner, seed);
     seed_begin(joiner, seed);
 }
 
@@ -708,6 +714,57 @@ void rf_joiner_result(struct rf_joiner *joiner, uint64_t now_ns, const struct rf
     }
 }
 
+static bool is_silent(const struct rf_joiner *joiner, const struct rf_seed *seed,
+                      const struct rf_address *address)
+{
+    const struct rf_seed_nodes *nodes = &seed->nodes;
+    for (size_t i = 0; i < nodes->targets_count; i++) {
+        if (rf_address_equal(&nodes->targets[i].address, address)) {
+            return false;
+        }
+    }
+    return rf_seed_nodes_unknown_count(nodes) > 0 && !is_own(joiner, address) &&
+           has_address(nodes->addresses, nodes->addresses_count, address);
+}
+
+size_t rf_joiner_silent_seeds(const struct rf_joiner *joiner,
+                              struct rf_address ret_addresses[RF_GOSSIP_SILENT_SEEDS_MAX])
+{
+    size_t count = 0;
+    for (size_t i = 0; i < joiner->seeds_count; i++) {
+        const struct rf_seed *seed = &joiner->seeds[i];
+        for (size_t j = 0; j < seed->nodes.addresses_count; j++) {
+            if (count < RF_GOSSIP_SILENT_SEEDS_MAX &&
+                is_silent(joiner, seed, &seed->nodes.addresses[j])) {
+                ret_addresses[count++] = seed->nodes.addresses[j];
+            }
+        }
+    }
+    return count;
+}
+
+/* A client address cannot be joined. If this is one, queries it in place of its seed's attempt and
+ * returns true. The seed's name would not do: it may lead to this node. */
+static bool query_again(struct rf_joiner *joiner, const struct rf_address *address)
+{
+    for (size_t i = 0; joiner->find_gossip != NULL && i < joiner->seeds_count; i++) {
+        struct rf_seed *seed = &joiner->seeds[i];
+        char text[RF_ADDRESS_TEXT_SIZE];
+        struct rf_host_port target;
+        struct rf_lookup *lookup = NULL;
+        if (seed->is_for_clients && is_silent(joiner, seed, address) &&
+            rf_host_port_parse(rf_address_format(address, text), 0, &target, NULL) == 0 &&
+            rf_lookup_start_by(joiner->find_gossip, &target, joiner->wake_fd, &lookup, NULL) == 0) {
+            rf_lookup_free(seed->lookup);
+            seed_reset(joiner, seed);
+            seed->lookup = lookup;
+            seed->state = RF_SEED_RESOLVING;
+            return true;
+        }
+    }
+    return false;
+}
+
 void rf_joiner_heard(struct rf_joiner *joiner, uint64_t now_ns, const struct rf_address *address)
 {
     if (is_own(joiner, address) || (joiner->has_joined && rf_serf_isolated_ns(joiner->serf) == 0 &&
@@ -723,7 +780,9 @@ void rf_joiner_heard(struct rf_joiner *joiner, uint64_t now_ns, const struct rf_
         }
     }
     uint64_t join_id;
-    if (slot != NULL && rf_serf_join(joiner->serf, now_ns, address, 1, &join_id, NULL) == 0) {
+    joiner->now_ns = now_ns;
+    if (slot != NULL && (query_again(joiner, address) ||
+                         rf_serf_join(joiner->serf, now_ns, address, 1, &join_id, NULL) == 0)) {
         *slot = (struct rf_joiner_heard){*address, now_ns + RF_JOIN_PAUSE_MIN_NS};
     }
 }

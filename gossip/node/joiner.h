@@ -144,6 +144,10 @@ void rf_joiner_count_registries(struct rf_joiner *joiner, const char *own_name);
 /* A member is new or has changed. Updates `registries_count`. */
 void rf_joiner_member(struct rf_joiner *joiner, const struct rf_serf_member_view *member);
 
+/* See rf_gossip_silent_seeds. */
+size_t rf_joiner_silent_seeds(const struct rf_joiner *joiner,
+                              struct rf_address ret_addresses[RF_GOSSIP_SILENT_SEEDS_MAX]);
+
 /* See rf_gossip_reconnect. */
 void rf_joiner_heard(struct rf_joiner *joiner, uint64_t now_ns, const struct rf_address *address);
 

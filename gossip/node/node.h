@@ -122,10 +122,12 @@ struct rf_gossip {
     sem_t left;
     atomic_int leave_code; /* result of rf_gossip_leave; written before `left` is posted */
     struct rf_events events;
-    /* Guards the next four fields and changes of `keyring`. Never held across I/O. */
+    /* Guards the next six fields and changes of `keyring`. Never held across I/O. */
     pthread_mutex_t shared_mutex;
     uint64_t keyring_generation;
     struct rf_gossip_isolation isolation_wanted;
+    struct rf_address silent_seeds[RF_GOSSIP_SILENT_SEEDS_MAX];
+    size_t silent_seeds_count;
     struct rf_address heard[RF_JOIN_HEARD_MAX]; /* from rf_gossip_reconnect */
     size_t heard_count;
     atomic_bool has_hints; /* `isolation_wanted` or `heard` changed */

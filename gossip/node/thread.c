@@ -224,6 +224,11 @@ static void poll_state(struct rf_gossip *gossip)
 /* Runs after the outputs, so that the new values apply only to later events. */
 static void poll_isolation(struct rf_gossip *gossip)
 {
+    if (gossip->has_consumer) {
+        pthread_mutex_lock(&gossip->shared_mutex);
+        gossip->silent_seeds_count = rf_joiner_silent_seeds(&gossip->joiner, gossip->silent_seeds);
+        pthread_mutex_unlock(&gossip->shared_mutex);
+    }
     const uint64_t isolated_ns = rf_serf_isolated_ns(gossip->serf);
     const bool has_exchanged = rf_serf_has_exchanged(gossip->serf);
     if (gossip->isolated_ns == isolated_ns && gossip->has_exchanged == has_exchanged &&
@@ -668,6 +673,16 @@ void rf_gossip_reconnect(struct rf_gossip *gossip, const struct rf_address *addr
     rf_driver_wake(gossip);
 }
 
+size_t rf_gossip_silent_seeds(struct rf_gossip *gossip,
+                              struct rf_address ret_addresses[RF_GOSSIP_SILENT_SEEDS_MAX])
+{
+    pthread_mutex_lock(&gossip->shared_mutex);
+    const size_t count = gossip->silent_seeds_count;
+    memcpy(ret_addresses, gossip->silent_seeds, count * sizeof(ret_addresses[0]));
+    pthread_mutex_unlock(&gossip->shared_mutex);
+    return count;
+}
+
 /* Applies rf_gossip_set_isolation and rf_gossip_reconnect. */
 static void hints_serve(struct rf_gossip *gossip, uint64_t now_ns)
 {
@@ -681,6 +696,10 @@ static void hints_serve(struct rf_gossip *gossip, uint64_t now_ns)
     memcpy(heard, gossip->heard, sizeof(heard));
     gossip->heard_count = 0;
     pthread_mutex_unlock(&gossip->shared_mutex);
+    if (heard_count > 0 && !gossip->is_leaving && gossip->advertise_at_ns != UINT64_MAX) {
+        gossip->advertise_at_ns = now_ns; /* as before any other join attempt */
+        poll_advertise(gossip, now_ns);
+    }
     for (size_t i = 0; i < heard_count; i++) {
         rf_joiner_heard(&gossip->joiner, now_ns, &heard[i]);
     }

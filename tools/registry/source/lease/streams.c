@@ -32,6 +32,7 @@ struct connection {
     int stream; /* of the state machine; -1 before the peer's Hello */
     bool is_outgoing;
     bool is_connecting;
+    bool is_to_seed;                 /* it only tests whether the seed is reachable */
     bool has_more;                   /* to send, after FRAMES_PER_TURN */
     char name[RF_NAME_SIZE_MAX + 1]; /* of the peer; empty before the Hello of an incoming one */
     uint64_t run;
@@ -46,6 +47,12 @@ struct connection {
     uint8_t *output; /* holds one frame */
     size_t output_size;
     size_t output_sent;
+};
+
+/* A seed that accepts connections, but may refuse to be joined. */
+struct reached_seed {
+    struct rf_address address;
+    uint64_t until_ns; /* it is left alone until then */
 };
 
 struct rf_peer_streams {
@@ -64,8 +71,10 @@ struct rf_peer_streams {
     bool has_next_registries;
 
     struct rf_gossip_registries registries;
-    uint64_t dial_ns[RF_GOSSIP_REGISTRIES_MAX];      /* when each was last dialed */
-    struct connection *connections[RF_PEER_FDS_MAX]; /* NULL: free */
+    uint64_t dial_ns[RF_GOSSIP_REGISTRIES_MAX]; /* when each was last dialed */
+    uint64_t seeds_dial_ns;                     /* when the silent seeds are dialed next */
+    struct reached_seed reached[RF_GOSSIP_SILENT_SEEDS_MAX]; /* the latest first */
+    struct connection *connections[RF_PEER_FDS_MAX];         /* NULL: free */
     struct rf_keyring *keyring;
     uint64_t keyring_generation;
     struct rf_leases_status status; /* as last reported */
@@ -442,24 +451,65 @@ static bool needs_dial(struct rf_peer_streams *streams, size_t index, uint64_t n
 }
 
 /* A failure is silent: gossip reports an unreachable registry, and the next attempt is soon. */
-static void dial(struct rf_peer_streams *streams, const struct rf_gossip_registry *registry)
+static struct connection *dial(struct rf_peer_streams *streams, const struct rf_address *target)
 {
     struct sockaddr_storage address;
-    const socklen_t size = rf_address_to_sockaddr(&registry->address, &address);
+    const socklen_t size = rf_address_to_sockaddr(target, &address);
     const int fd =
         size == 0 ? -1 : socket(address.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (fd < 0) {
-        return;
+        return NULL;
     }
     if (connect(fd, (const struct sockaddr *)&address, size) < 0 && errno != EINPROGRESS) {
         (void)close(fd);
-        return;
+        return NULL;
     }
     struct connection *connection = add_connection(streams, fd, true);
     if (connection != NULL) {
-        (void)snprintf(connection->name, sizeof(connection->name), "%s", registry->name);
-        connection->address = registry->address;
+        connection->address = *target;
     }
+    return connection;
+}
+
+static bool was_reached(const struct rf_peer_streams *streams, const struct rf_address *address)
+{
+    for (size_t i = 0; i < RF_GOSSIP_SILENT_SEEDS_MAX; i++) {
+        if (rf_address_equal(&streams->reached[i].address, address)) {
+            return rf_clock_ns() < streams->reached[i].until_ns;
+        }
+    }
+    return false;
+}
+
+/* A registry that has started in a partition knows the others only as seeds. */
+static void dial_seeds(struct rf_peer_streams *streams, uint64_t now_ns)
+{
+    if (streams->status.has_majority || now_ns < streams->seeds_dial_ns) {
+        return;
+    }
+    struct rf_address seeds[RF_GOSSIP_SILENT_SEEDS_MAX];
+    const bool is_first = streams->seeds_dial_ns == 0; /* gossip is joining them just now */
+    const size_t count = is_first ? 0 : rf_gossip_silent_seeds(streams->gossip, seeds);
+    streams->seeds_dial_ns = now_ns + DIAL_INTERVAL_MS * RF_MS;
+    for (size_t i = 0; i < count; i++) {
+        struct connection *connection =
+            was_reached(streams, &seeds[i]) ? NULL : dial(streams, &seeds[i]);
+        if (connection != NULL) {
+            connection->is_to_seed = true;
+        }
+    }
+}
+
+static void finish_seed(struct rf_peer_streams *streams, struct connection **slot, bool is_reached)
+{
+    if (is_reached) {
+        memmove(&streams->reached[1], &streams->reached[0],
+                sizeof(streams->reached) - sizeof(streams->reached[0]));
+        streams->reached[0] =
+            (struct reached_seed){(*slot)->address, rf_clock_ns() + DIAL_INTERVAL_IDLE_MS * RF_MS};
+        rf_gossip_reconnect(streams->gossip, &(*slot)->address);
+    }
+    close_connection(streams, slot);
 }
 
 static void dial_all(struct rf_peer_streams *streams)
@@ -468,9 +518,14 @@ static void dial_all(struct rf_peer_streams *streams)
     for (size_t i = 0; i < streams->registries.count; i++) {
         if (needs_dial(streams, i, now_ns)) {
             streams->dial_ns[i] = now_ns;
-            dial(streams, &streams->registries.items[i]);
+            const struct rf_gossip_registry *registry = &streams->registries.items[i];
+            struct connection *connection = dial(streams, &registry->address);
+            if (connection != NULL) {
+                (void)snprintf(connection->name, sizeof(connection->name), "%s", registry->name);
+            }
         }
     }
+    dial_seeds(streams, now_ns);
 }
 
 /* After a partition, gossip alone would take half a minute to retry a failed registry. */
@@ -574,6 +629,10 @@ static void wait_and_receive(struct rf_peer_streams *streams)
     for (nfds_t i = 1; i < count && ready > 0; i++) {
         struct rf_error err = {0};
         if (fds[i].revents == 0 || *slots[i] == NULL) { /* a duplicate may have been closed */
+            continue;
+        }
+        if ((*slots[i])->is_to_seed) {
+            finish_seed(streams, slots[i], (fds[i].revents & POLLERR) == 0);
             continue;
         }
         (*slots[i])->is_connecting = false; /* if the connect failed, receive says so */
