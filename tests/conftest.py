@@ -2,7 +2,9 @@
 """Options and fixtures of all pytest tests. docs/internals/testing.md shows how to write one."""
 import importlib
 import os
+import random
 import sys
+import types
 from pathlib import Path
 
 import pytest
@@ -10,7 +12,7 @@ import pytest
 sys.dont_write_bytecode = True
 pytest.register_assert_rewrite("harness")
 
-from harness import TOP, Build, Cluster  # noqa: E402
+from harness import TOP, Build, Cluster, Stalls  # noqa: E402
 
 ENGINES = ("uring", "epoll")
 
@@ -25,7 +27,7 @@ def pytest_addoption(parser):
     parser.addoption("--build-dir", type=Path, default=TOP / "build/release", help="the build to test (build/release)")
     parser.addoption("--engine", choices=("auto", *ENGINES), default="auto",
                      help="of the registries in tests without the marker both_engines (auto)")
-    parser.addoption("--soak", default="", metavar="NAME=NUMBER,...", help="length, size and seed of a test in tests/soak")
+    parser.addoption("--soak", default="", metavar="NAME=NUMBER,...", help="length, size and seed of a long test")
     parser.addoption("--figures", type=Path, metavar="DIR",
                      help="run all simulations of docs/internals/benchmarks.md, and leave their reports in DIR")
 
@@ -78,6 +80,26 @@ def module_cluster(build, engine, tmp_path_factory):
     """As `cluster`, for programs that the tests of a file share."""
     with Cluster(build, engine, tmp_path_factory.mktemp("module")) as cluster:
         yield cluster
+
+
+@pytest.fixture
+def settings(pytestconfig):
+    """settings(NAME=DEFAULT, ...): whole numbers that `--soak NAME=VALUE,...` overrides. There is always a `seed`."""
+    def merge(**defaults):
+        values = {"seed": random.randrange(1 << 32), **defaults}
+        for pair in filter(None, pytestconfig.getoption("--soak").split(",")):
+            name, _, value = pair.partition("=")
+            assert name in values and value.isdecimal(), f"--soak {pair}: expected NAME=NUMBER, with a name of {list(values)}"
+            values[name] = int(value)
+        print(values)
+        return types.SimpleNamespace(**values)
+    return merge
+
+
+@pytest.fixture
+def stalls():
+    with Stalls() as stalls:
+        yield stalls
 
 
 @pytest.fixture(scope="session")

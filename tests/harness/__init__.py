@@ -3,4 +3,4 @@
 from .cluster import TOP, Build, Cluster, Registry, override
 from .gossip import NO_PROBES, announce
 from .network import Host
-from .process import TIMEOUT_S, Process, need, refuses, run, until
+from .process import TIMEOUT_S, Process, Stalls, need, refuses, run, until

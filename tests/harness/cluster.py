@@ -264,14 +264,23 @@ class Cluster:
         """
         return self._network.add_host(configured)
 
-    @contextlib.contextmanager
     def partition(self, *side, verdict="drop"):
-        """Cuts these hosts off from all others, in both directions. The verdict "reject" answers as a firewall does."""
+        """As `cut`, between these hosts and all others, in both directions."""
+        return self.cut(lambda source, target: (source in side) != (target in side), verdict)
+
+    @contextlib.contextmanager
+    def cut(self, is_cut, verdict="drop"):
+        """Blocks packets where is_cut(source host, target host). The verdict "reject" refuses them as a firewall does."""
         hosts = [host for host in self._network.hosts if host.ip]
-        for host in hosts:
-            host.filter(*(f"ip saddr {other.ip} {verdict}" for other in hosts if (other in side) != (host in side)))
+        refusals = ("ip protocol icmp accept", "tcp flags & rst == rst accept") if verdict == "reject" else ()
+        actions = ("meta l4proto tcp reject with tcp reset", "reject") if verdict == "reject" else (verdict,)
+        rules = {host: [f"ip saddr {source.ip} {action}" for source in hosts for action in actions
+                        if source is not host and is_cut(source, host)] for host in hosts}
+        targets = [host for host in hosts if rules[host]]
+        for host in targets:
+            host.filter(*refusals, *rules[host])
         try:
             yield
         finally:
-            for host in hosts:
+            for host in targets:
                 host.filter()

@@ -6,6 +6,7 @@ import re
 import shutil
 import signal
 import subprocess
+import threading
 import time
 from pathlib import Path
 
@@ -27,6 +28,37 @@ def until(condition, what=None, seconds=TIMEOUT_S):
         time.sleep(interval)
         interval = min(interval * 1.5, 0.1)
     return value
+
+
+class Stalls:
+    """Measures when this process waits for a CPU. The programs under test wait too, so time limits discount that."""
+
+    def __enter__(self):
+        self._stalls, self._awake, self._ended = [], time.monotonic(), threading.Event()
+        self._thread = threading.Thread(target=self._measure)
+        self._thread.start()
+        return self
+
+    def __exit__(self, *_):
+        self._ended.set()
+        self._thread.join()
+
+    def _measure(self):
+        while not self._ended.wait(0.02):
+            now = time.monotonic()
+            if now - self._awake > 0.05:
+                self._stalls.append((self._awake + 0.02, now))
+            self._awake = now
+
+    def between(self, begin, end):
+        """The seconds that were lost between two time.monotonic()."""
+        present = self._awake + 0.05, time.monotonic()
+        return sum(max(0, min(end, last) - max(begin, first)) for first, last in (*self._stalls, present))
+
+    def since(self, begin):
+        """The seconds since a time.monotonic(), less those that were lost."""
+        now = time.monotonic()
+        return now - begin - self.between(begin, now)
 
 
 def need(*programs):

@@ -1,25 +1,9 @@
 # SPDX-License-Identifier: MIT
 """What the soak tests share."""
-import random
 import threading
 import time
-import types
 
 import pytest
-
-
-@pytest.fixture
-def settings(pytestconfig):
-    """settings(NAME=DEFAULT, ...): whole numbers that `--soak NAME=VALUE,...` overrides. There is always a `seed`."""
-    def merge(**defaults):
-        values = {"seed": random.randrange(1 << 32), **defaults}
-        for pair in filter(None, pytestconfig.getoption("--soak").split(",")):
-            name, _, value = pair.partition("=")
-            assert name in values and value.isdecimal(), f"--soak {pair}: expected NAME=NUMBER, with a name of {list(values)}"
-            values[name] = int(value)
-        print(values)
-        return types.SimpleNamespace(**values)
-    return merge
 
 
 @pytest.fixture

@@ -1,0 +1,453 @@
+# SPDX-License-Identifier: MIT
+"""Three registries and 100 members under random faults. An oracle checks the bounds of docs/guarantees.md.
+
+Each observation has a time before and a time after it, and a verdict uses the one that favors the registry. It also
+discounts the time for which the test itself was stalled. The seed fixes the faults, but not their exact timing.
+
+pytest tests/system/failures/test_random_faults.py -s -k long --soak seconds=1800,seed=7
+"""
+import bisect
+import collections
+import concurrent.futures
+import contextlib
+import http.client
+import itertools
+import json
+import math
+import random
+import signal
+import socket
+import struct
+import threading
+from time import monotonic as now
+from time import sleep, time
+
+import pytest
+from harness import until
+
+pytestmark = [pytest.mark.unsanitized, pytest.mark.realtime]
+
+TTL = 9
+MEMBERS = {"gossiping": 30, "holding": 10, "renewing": 60}  # `regfast register`, the same with -lease, and plain PUTs
+PORT, GOSSIP_PORT = 9800, 7370
+OPEN_PORT, CLOSED_PORT = 80, 81  # of a member's address: the crash of a holding member shows only at a closed one
+SHARED_FAULTS = ("drop", "reject", "one_way", "crash", "pause", "restart", "restart_all", "restart_all_apart")
+MEMBER_FAULTS = [*itertools.product(MEMBERS, ("crash", "pause", "delete")), ("holding", "replace"), ("renewing", "replace")]
+BOUNDS = {
+    "missing": 3,  # after a 200, at a current registry
+    "dead": 2 * TTL + 3,  # after the last renewal, at a registry that is not stale
+    "spreading": 1,  # a lease of one registry is missing at another, in any state, while nothing separates them
+    "disagreeing": 1,  # registries that are not stale, about a leased member, while nothing separates them
+    "failing over": TTL,  # a holding member is missing at a current registry after the last fault
+    "gossiping": 60,  # after the last fault, until all list exactly the running members
+}
+
+View = collections.namedtuple("View", "state members")  # members: {id: instance}
+Sample = collections.namedtuple("Sample", "before after views")  # views: {registry: View}
+Write = collections.namedtuple("Write", "before after status registry")  # status None: no answer
+Span = collections.namedtuple("Span", "kind begin end")
+
+
+def request(host, registry, method, path, body=None, timeout=1.4):
+    """The response with its JSON, or None. A request that times out is aborted, so that it cannot arrive later."""
+    with contextlib.closing(http.client.HTTPConnection(registry.addr)) as connection:
+        connection.sock = host.socket()
+        connection.sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        connection.sock.settimeout(timeout)
+        try:
+            connection.sock.connect((registry.ip, registry.port))
+            connection.request(method, path, body and json.dumps(body).encode())
+            response = connection.getresponse()
+            response.json = json.loads(response.read())
+            return response
+        except (OSError, http.client.HTTPException):
+            return None
+
+
+def view_of(registry, group):
+    response = request(registry.host, registry, "GET", f"/v1/groups/{group}")
+    if response is None:
+        return None
+    assert response.status in (200, 404, 503), response.json
+    state = {None: "current", "alone": "alone", "1": "stale"}[response.getheader("regfast-stale")]
+    return View("unavailable" if response.status == 503 else state,
+                {member["id"]: int(member.get("instance", 0)) for member in response.json.get("members", [])
+                 if member.get("in_ring")})
+
+
+class Member:
+    """One run of a service."""
+
+    def __init__(self, world, kind, name, host, port):
+        self.world, self.kind, self.name, self.host = world, kind, name, host
+        self.addr = f"{host.ip}:{port}"
+        self.instance = int(time() * 1000)  # a process chooses its own, which is not smaller
+        self.writes = []
+        self.started = now()
+        self.paused = []  # of Span
+        self.ending = self.ended = math.inf  # before its first DELETE or signal, and after its process is gone
+        self.is_paused, self.stop, self.deletes = False, threading.Event(), False
+        if kind == "renewing":
+            self.task = world.pool.submit(self.renew, world.member_random.randrange(3))
+            world.tasks.append(self.task)
+            return
+        port = PORT if kind == "holding" else GOSSIP_PORT
+        seeds = ",".join(f"{host.ip}:{port}" for host in world.member_random.sample(world.registry_hosts, 3))
+        lease = ("-lease", "-ttl", f"{TTL}s", "-group", "leased") if kind == "holding" else \
+            ("-bind", f"{host.ip}:0", "-group", "gossiping")
+        self.process = world.cluster.start(world.cluster.build.regfast, "register", *lease, "-id", name, "-addr", self.addr,
+                                           "-registries", seeds, name=name, host=host)
+
+    def send(self, first, method, body=None):
+        """Tries the registries until one confirms, within half a TTL. Returns the one to start with next time."""
+        for index in (first, (first + 1) % 3, (first + 2) % 3):
+            before, registry = now(), self.world.registries[index]
+            response = request(self.host, registry, method, f"/v1/groups/leased/members/{self.name}?instance={self.instance}", body)
+            status = response and response.status
+            assert status in (None, 200, 202, 409, 503), (self.name, response.json)
+            if body:
+                self.writes.append(Write(before, now(), status, registry))
+            if status in (200, 409):
+                return index
+        return first
+
+    def renew(self, index):
+        due = now()
+        while not self.stop.wait(max(0.05, due - now())):
+            if not self.is_paused:
+                due = now() + TTL / 3
+                index = self.send(index, "PUT", {"addr": self.addr, "ttl": TTL, "instance": self.instance})
+        if self.deletes:
+            self.ending = now()
+            self.send(index, "DELETE")
+        self.ended = now()
+
+    def end(self, cleanly):
+        if self.kind == "renewing":
+            self.deletes = cleanly
+            self.stop.set()
+            self.task.result()
+            return
+        assert self.process.running(), self.process.log()
+        self.ending = now()
+        self.process.send_signal(signal.SIGTERM if cleanly else signal.SIGKILL)
+        self.process.wait()
+        self.ended = now()
+
+    def pause(self, seconds):
+        begin, self.is_paused = now(), True
+        with contextlib.nullcontext() if self.kind == "renewing" else self.process.paused():
+            self.world.is_calm.wait(seconds)
+        self.is_paused = False
+        self.paused.append(Span("pause", begin, now()))
+
+
+class World:
+    """Causes the faults, and records what happens."""
+
+    def __init__(self, cluster, stalls, seed):
+        self.cluster, self.stalls, self.began = cluster, stalls, now()
+        self.random, self.member_random = random.Random(seed), random.Random(seed + 1)
+        self.registry_hosts = [cluster.host() for _ in range(3)]
+        self.member_hosts = [cluster.host() for _ in range(6)]
+        for host in self.member_hosts:
+            listener = cluster.enter(host.socket())
+            listener.bind((host.ip, OPEN_PORT))
+            listener.listen(4096)
+        self.counts = collections.Counter()
+        self.spans, self.samples, self.settled, self.tasks, self.history = [], [], [], [], []
+        self.paused = set()  # of registries
+        self.is_calm, self.has_ended = threading.Event(), threading.Event()
+        self.names = itertools.count()
+        self.member_faults = itertools.cycle(self.member_random.sample(MEMBER_FAULTS, len(MEMBER_FAULTS)))
+        self.pool = cluster.enter(concurrent.futures.ThreadPoolExecutor(200))
+        cluster.defer(self.end)
+        with self.span("start"):
+            self.registries = [self.start_registry(index, has_data=True) for index in range(3)]
+        self.idle = {kind: [self.start_member(kind) for _ in range(count)] for kind, count in MEMBERS.items()}
+        self.tasks.append(self.pool.submit(self.sample))
+
+    def end(self):
+        self.is_calm.set()
+        self.has_ended.set()
+        for member in self.history:
+            member.stop.set()
+
+    def note(self, text):
+        print(f"{now() - self.began:7.2f} {time() % 3600 // 60:02.0f}:{time() % 60:06.3f} {text}", flush=True)
+
+    @contextlib.contextmanager
+    def span(self, kind, detail=""):
+        """A time in which the registries may not all reach one another."""
+        begin = now()
+        self.counts[kind] += 1
+        self.note(f"{kind} {detail}")
+        yield
+        self.spans.append(Span(kind, begin, now()))
+        self.note(f"{kind} ends")
+
+    def sample(self):
+        last = {}
+        while not self.has_ended.wait(0.05):
+            before, views = now(), {}
+            for registry in list(self.registries):
+                if registry not in self.paused and (view := view_of(registry, "leased")):
+                    views[registry] = last[registry] = last[registry] if last.get(registry) == view else view  # saves memory
+            self.samples.append(Sample(before, now(), views))
+
+    # ---- members ----
+
+    def start_member(self, kind, name=None):
+        member = Member(self, kind, name or f"{kind}-{next(self.names)}", self.member_random.choice(self.member_hosts),
+                        self.member_random.choice((OPEN_PORT, CLOSED_PORT)))
+        self.history.append(member)
+        return member
+
+    def disturb_member(self, member, fault, seconds, keeps_name):
+        if fault == "pause":
+            member.pause(seconds)
+            successor = member
+        elif fault == "replace":
+            successor = self.start_member(member.kind, member.name)
+            self.is_calm.wait(seconds / 4)
+            member.end(cleanly=keeps_name)
+        else:
+            member.end(cleanly=fault == "delete")
+            self.is_calm.wait(seconds / 4)
+            successor = self.start_member(member.kind, member.name if keeps_name else None)
+        self.is_calm.wait(2)
+        self.idle[member.kind].append(successor)
+
+    def disturb_members(self):
+        tasks, choose = [], self.member_random
+        while not self.is_calm.wait(choose.uniform(0.5, 2)):
+            kind, fault = next(self.member_faults)
+            member = self.idle[kind].pop(choose.randrange(len(self.idle[kind])))
+            self.counts[f"{fault} of a {kind} member"] += 1
+            self.note(f"{fault} {member.name} at {member.host.ip}")
+            tasks.append(self.pool.submit(self.disturb_member, member, fault, choose.uniform(1, 25), choose.random() < 0.4))
+        for task in tasks:
+            task.result()
+
+    # ---- registries and the network ----
+
+    def start_registry(self, index, has_data):
+        host = self.registry_hosts[index]
+        self.counts["start with data" if has_data else "start without data"] += 1
+        self.note(f"r{index + 1} starts {'with' if has_data else 'without'} data")
+        return self.cluster.registry(
+            "-allow-leases", "-insecure-gossip", "-workers", 1, "-addr", f"{host.ip}:{PORT}", "-bind", f"{host.ip}:{GOSSIP_PORT}",
+            "-registries", ",".join(f"{other.ip}:{GOSSIP_PORT}" for other in self.registry_hosts),
+            *(("-data-dir", self.cluster.dir / f"data-{index}") if has_data else ()), name=f"r{index + 1}", host=host)
+
+    def restart(self, kind, indexes, seconds):
+        with self.span(kind, [f"r{index + 1}" for index in indexes]):
+            for registry in (self.registries[index] for index in indexes):
+                assert registry.running(), registry.log()
+                registry.stop() if kind == "restart" else registry.kill()
+            sleep(seconds)
+            for index in indexes:
+                self.registries[index] = self.start_registry(index, has_data=self.random.random() < 0.5)
+
+    def pause(self, index, seconds):
+        registry = self.registries[index]
+        self.paused.add(registry)
+        with self.span("pause", registry.id), registry.paused():
+            sleep(seconds)
+        self.paused.remove(registry)
+
+    @contextlib.contextmanager
+    def cut(self, kind, sides, has_bridges=True):
+        """The registries are on these sides. Each member host is on one of them, or is a bridge that reaches all."""
+        side = dict(zip(self.registry_hosts, sides))
+        side |= {host: self.random.choice((*sides, None) if has_bridges else sides) for host in self.member_hosts}
+        directions = set(itertools.permutations(set(sides), 2))
+        if kind == "one_way":
+            directions = {self.random.choice((pair, pair[::-1])) for pair in sorted(directions) if pair[0] < pair[1]}
+        with self.span(kind, f"{list(side.values())} {directions}"), self.cluster.cut(
+                lambda source, target: (side[source], side[target]) in directions, "reject" if kind == "reject" else "drop"):
+            yield
+
+    def disturb(self, fault, scale):
+        choose = self.random
+        sleep(choose.uniform(2, 12))
+        index, seconds = choose.randrange(3), choose.uniform(1, 14) * scale
+        if fault == "pause":
+            self.pause(index, seconds)
+        elif fault in ("crash", "restart"):
+            self.restart(fault, [index], seconds / 2)
+        elif fault == "restart_all":
+            self.restart(fault, choose.sample(range(3), 3), seconds / 4)
+        elif fault == "restart_all_apart":
+            with self.cut("drop", (0, 1, 2), has_bridges=False):
+                self.restart(fault, range(3), 0)
+                sleep(seconds)
+        else:
+            with self.cut(fault, choose.sample(choose.choice(((0, 0, 1), (0, 0, 1), (0, 1, 2))), 3)):
+                sleep(seconds / 2)
+                choose.choice((lambda: self.pause(index, seconds / 2), lambda: self.restart("crash", [index], seconds / 2),
+                               lambda: sleep(seconds / 2), lambda: sleep(seconds / 2)))()
+
+    def settle(self):
+        """Waits until all are current and list the gossiping members. Returns the seconds, and the same test for leases."""
+        def differences(group, *kinds):
+            running = {member.name for kind in kinds for member in self.idle[kind]}
+            views = {registry.id: view_of(registry, group) or View("silent", {}) for registry in self.registries}
+            return {name: (view.state, running ^ set(view.members)) for name, view in views.items()
+                    if view.state != "current" or running != set(view.members)}
+
+        begin, seconds = now(), 0
+        while (elapsed := self.stalls.since(begin), wrong := differences("gossiping", "gossiping"))[1]:
+            seconds = elapsed
+            assert seconds <= BOUNDS["gossiping"], f"views of gossiping members are still wrong: {wrong}"
+            sleep(0.2)
+        self.note(f"gossip has settled after {seconds:.1f} s")
+        return seconds, lambda: not differences("leased", "holding", "renewing")
+
+    def run(self, seconds):
+        """Rounds of every fault, each followed by calm. The first is complete, however short the run."""
+        until(self.settle()[1], "all leased members are listed")
+        for number in itertools.count():
+            self.is_calm.clear()
+            members = self.pool.submit(self.disturb_members)
+            for fault in self.random.sample(SHARED_FAULTS, len(SHARED_FAULTS)):
+                if number == 0 or now() < self.began + seconds:
+                    self.disturb(fault, scale=1 + number % 2)
+            self.is_calm.set()
+            members.result()
+            gossip_seconds, leases_are_right = self.settle()
+            self.settled.append(gossip_seconds)
+            if now() >= self.began + seconds - 30:
+                break
+        sleep(2)
+        until(leases_are_right, "exactly the running leased members are listed")
+        self.end()
+        for task in self.tasks:
+            task.result()
+
+
+class Oracle:
+    """Judges a World that has run. `worst` has the greatest time for each bound, with a description."""
+
+    def __init__(self, world):
+        self.world, self.counts = world, world.counts
+        self.worst = dict.fromkeys(BOUNDS, (0, ""))
+        self.worst["gossiping"] = max(world.settled), ""
+        self.broken = {}
+        self.times = [sample.before for sample in world.samples]
+        self.healed = [self.healed_at(sample) for sample in world.samples]
+        self.runs = collections.defaultdict(list)
+        for member in world.history:
+            self.runs[member.name].append(member)
+            if member.kind == "renewing":
+                self.check_writes(member)
+            elif member.kind == "holding":
+                self.check_holding(member)
+        self.check_dead()
+        self.check_agreement()
+
+    def healed_at(self, sample):
+        """The end of the last fault of a registry or the network; infinite during one."""
+        end = max(span.end for span in self.world.spans if span.begin <= sample.after)
+        return end if end <= sample.before else math.inf
+
+    def observe(self, bound, since, sample, what):
+        """Something has been wrong from `since` until this sample."""
+        if sample.before - since > min(self.worst[bound][0], BOUNDS[bound]):
+            seconds = sample.before - since - self.world.stalls.between(since, sample.before)
+            text = f"{what}, from {since - self.world.began:.2f} to {sample.before - self.world.began:.2f}"
+            self.worst[bound] = max(self.worst[bound], (seconds, text))
+            if seconds > BOUNDS[bound]:
+                self.broken[bound, round(since)] = f"{bound} for {seconds:.2f} s: {text}"
+
+    def views(self, begin, end):
+        """(sample, its `healed`, registry, view) of all samples that lie entirely between two times."""
+        for index in range(bisect.bisect(self.times, begin), bisect.bisect(self.times, end)):
+            sample = self.world.samples[index]
+            if sample.after < end:
+                for registry, view in sample.views.items():
+                    yield sample, self.healed[index], registry, view
+
+    def check_writes(self, member):
+        for write in member.writes:
+            self.counts[f"status {write.status}"] += 1
+            if write.status not in (200, 202, 409):
+                continue
+            for sample, healed, registry, view in self.views(write.after, min(write.before + TTL, member.ending)):
+                if view.members.get(member.name, 0) >= member.instance:
+                    continue
+                what = f"{member.name} at {registry.id} ({view.state}) after {write.status} from {write.registry.id}"
+                if write.status == 200 and view.state == "current":
+                    self.observe("missing", write.after, sample, what)
+                if write.registry in sample.views:  # the same process still runs
+                    self.observe("spreading", max(write.after, healed), sample, what)
+
+    def check_holding(self, member):
+        """The test does not see the answers that it gets, so it can only expect it to be listed in calm times."""
+        for sample, healed, registry, view in self.views(member.started, min(member.ending, self.times[-1])):
+            if view.state == "current" and member.name not in view.members:
+                resumed = max((span.end for span in member.paused if span.begin <= sample.after), default=member.started)
+                self.observe("failing over", max(healed, resumed), sample, f"{member.name} at {registry.id}")
+
+    def last_renewal(self, member):
+        """The latest time at which a registry can have renewed it."""
+        def reached(when):
+            # A paused registry reads a request when it resumes, and cannot drop it if the client's close was lost.
+            spans = [span for span in self.world.spans if span.begin <= when <= span.end]
+            is_cut = any(span.kind in ("drop", "reject", "one_way") for span in spans)
+            return max([when, *(span.end for span in spans if is_cut and span.kind == "pause")])
+
+        if member.kind == "holding" or member.ended == math.inf:
+            return reached(member.ended)
+        return max((write.after if write.status else reached(write.after) for write in member.writes[-9:]), default=member.started)
+
+    def check_dead(self):
+        renewed = {member: self.last_renewal(member) for member in self.world.history if member.kind != "gossiping"}
+        self.counts["dead leased members"] = sum(when + BOUNDS["dead"] < self.times[-1] for when in renewed.values())
+        for sample, _, registry, view in self.views(0, self.times[-1]):
+            self.counts[f"{view.state} samples"] += 1
+            for name, instance in view.members.items() if view.state in ("current", "alone") else ():
+                runs = [member for member in self.runs[name] if member.instance <= instance]
+                # A slow process may choose its number after its successor was started.
+                since = max(renewed[member] for member in runs[-2 if runs[-1].kind == "holding" else -1:])
+                if since < sample.before:
+                    self.observe("dead", since, sample, f"{name} at {registry.id} ({view.state})")
+
+    def check_agreement(self):
+        first = {}  # of each difference, the end of the first sample that has shown it without a break
+        for sample, healed in zip(self.world.samples, self.healed):
+            views = [(registry.id, view.members) for registry, view in sample.views.items() if view.state in ("current", "alone")]
+            differences = {(name, a, ours.get(name), b, theirs.get(name))
+                           for (a, ours), (b, theirs) in itertools.combinations(views, 2)
+                           for name, _ in ours.items() ^ theirs.items()}
+            first = {difference: first.get(difference, sample.after) for difference in differences}
+            self.counts["compared samples"] += len(views) == 3 and healed < math.inf
+            for difference, since in first.items():
+                self.observe("disagreeing", max(since, healed), sample, difference)
+
+
+def check(cluster, stalls, settings):
+    world = World(cluster, stalls, settings.seed)
+    world.run(settings.seconds)
+    seconds = now() - world.began
+    oracle = Oracle(world)
+    print(f"seed {settings.seed}: {seconds:.0f} s, of which {stalls.between(world.began, world.began + seconds):.1f} s stalled")
+    print(", ".join(f"{name}: {count}" for name, count in sorted(oracle.counts.items())))
+    for bound, (worst, what) in oracle.worst.items():
+        print(f"{bound:12} {worst:5.2f} s <= {BOUNDS[bound]:2} s  {what}")
+    assert not oracle.broken, f"seed {settings.seed}:\n" + "\n".join(oracle.broken.values())
+
+    enough = {"current samples": 3 * settings.seconds, "compared samples": settings.seconds / 2, "stale samples": 10,
+              "status 200": 4 * settings.seconds, "status 202": 10, "dead leased members": 10,
+              "start with data": 4, "start without data": 1, **dict.fromkeys(SHARED_FAULTS, 1),
+              **{f"{fault} of a {kind} member": 1 for kind, fault in MEMBER_FAULTS}}
+    assert not {name: oracle.counts[name] for name in enough if oracle.counts[name] < enough[name]}, "it has seen too little"
+
+
+def test_short(cluster, stalls, settings):
+    check(cluster, stalls, settings(seconds=120, seed=3))
+
+
+@pytest.mark.full
+def test_long(cluster, stalls, settings):
+    check(cluster, stalls, settings(seconds=1800))
