@@ -142,13 +142,31 @@ static void wait_for_cluster_state(struct rf_reader *reader, enum rf_cluster_sta
              rf_cluster_state_name(cluster_state), WAIT_MS);
 }
 
+/* Stands in for the lease source, which judges by the same summary. */
+static struct rf_freshness freshness_by_gossip(const struct rf_source *source)
+{
+    const struct rf_gossip_summary *summary =
+        &RF_CONTAINER(source, struct rf_gossip_source, source)->summary;
+    if (!summary->has_exchanged) {
+        return rf_freshness_of(RF_CLUSTER_UNAVAILABLE);
+    }
+    return rf_freshness_of(summary->is_isolated ? RF_CLUSTER_STALE : RF_CLUSTER_CURRENT);
+}
+
+static void start_with_freshness(struct fixture *fixture)
+{
+    struct rf_source *source = attach(&fixture->source, fixture->gossip);
+    source->freshness = freshness_by_gossip;
+    assert_int_equal(rf_reconciler_thread_start(fixture->thread, &source, 1, NULL), 0);
+}
+
 static void reconciler_thread_says_how_well_the_registry_hears_the_others(void **state)
 {
     struct fixture *fixture = *state;
     struct rf_gossip *gossip = fixture->gossip;
     struct rf_reader *reader = new_reader(fixture);
     wait_for_cluster_state(reader, RF_CLUSTER_UNAVAILABLE); /* already the first catalog */
-    start(fixture);
+    start_with_freshness(fixture);
     fake_gossip_push(gossip, RF_GOSSIP_EVENT_MEMBER, 0, RF_MEMBER_ALIVE);
     wait_for_alive(reader, 1);
     wait_for_cluster_state(reader, RF_CLUSTER_UNAVAILABLE);
@@ -170,6 +188,7 @@ static void the_least_fresh_of_two_sources_sets_the_cluster_state(void **state)
     struct rf_source *const sources[] = {attach(&fixture->source, first),
                                          attach(&second_source, second)};
     struct rf_reader *reader = new_reader(fixture);
+    sources[0]->freshness = sources[1]->freshness = freshness_by_gossip;
     assert_int_equal(rf_reconciler_thread_start(fixture->thread, sources, 2, NULL), 0);
 
     fake_gossip_push_bare(first, RF_GOSSIP_EVENT_JOINED, 0);
@@ -222,6 +241,19 @@ static void reconciler_thread_lets_no_group_wait_for_a_large_one(void **state)
     }
     assert_int_equal(large_count(reader), LARGE);
     wait_for_alive(reader, 3);
+    free_reader(reader);
+}
+
+static void a_registry_is_current_only_once_its_large_groups_are_built(void **state)
+{
+    enum { LARGE = 10 };
+    struct fixture *fixture = *state;
+    struct rf_reader *reader = new_reader(fixture);
+    fake_gossip_push_large(fixture->gossip, LARGE);
+    fake_gossip_push_bare(fixture->gossip, RF_GOSSIP_EVENT_JOINED, 0);
+    start_with_freshness(fixture);
+    wait_for_cluster_state(reader, RF_CLUSTER_CURRENT);
+    assert_int_equal(large_count(reader), LARGE);
     free_reader(reader);
 }
 
@@ -432,6 +464,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(reconciler_thread_leaves_its_last_catalog_when_stopped,
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(reconciler_thread_shows_readers_whole_catalogs_under_churn,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(a_registry_is_current_only_once_its_large_groups_are_built,
                                         setup, teardown),
         cmocka_unit_test(reconciler_thread_without_memory_tries_again_when_it_says),
         cmocka_unit_test_setup_teardown(
