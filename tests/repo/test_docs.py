@@ -12,8 +12,7 @@ VALID = {
                           "```\n# Code\n[x](missing)\n```",
     "docs/images/a.svg": "",
     "core/README.md": "",
-    "core/a.c": "/* See docs/guides/a-b.md, rf_guest_add and `guest`. */\nint guest, homesickness;",
-    "gossip/serf/guest/a.c": "/* A guest. */",
+    "core/a.c": "/* See docs/guides/a-b.md. */\nint homesickness;",
     "tests/vectors/a/README.md": "",
 }
 

@@ -543,7 +543,8 @@ static void poll_threads(struct registry *registry)
             {"gossip", gossip_answers ? rf_clock_ns() : 0},
             {"reconciler", rf_reconciler_thread_moved_ns(registry->reconciler)},
             {"dns", registry->dns != NULL ? rf_dns_server_heartbeat_ns(registry->dns) : UINT64_MAX},
-            {"leases", rf_lease_source_moved_ns(registry->leases)},
+            {"peers", rf_lease_source_moved_ns(registry->leases, RF_THREAD_STREAMS)},
+            {"checks", rf_lease_source_moved_ns(registry->leases, RF_THREAD_CHECKS)},
             {"worker", rf_server_heartbeat(registry->server)},
         };
         rf_watchdog_tick(&registry->watchdog, threads, sizeof(threads) / sizeof(threads[0]));

@@ -30,6 +30,7 @@ import shutil
 import subprocess
 import sys
 import threading
+import time
 from base64 import b64decode, b64encode
 from pathlib import Path
 from typing import NamedTuple
@@ -125,8 +126,9 @@ class Call:
 
     def next(self):
         """The next reply other than a heartbeat, decoded. After the last one: the Status."""
+        deadline = time.monotonic() + TIMEOUT_S
         while (item := self.next_message()) == {"heartbeat": True}:
-            pass
+            assert time.monotonic() < deadline, f"{self.path}: only heartbeats for {TIMEOUT_S} s"
         return item
 
     def next_message(self):

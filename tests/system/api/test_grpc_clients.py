@@ -386,8 +386,10 @@ class TestLife:
     def test_a_registry_that_is_cut_off_marks_its_answers(self, clients, cluster):
         own = cluster.registry("-gossip-option", "probe-interval=200ms", "-gossip-option", "probe-timeout=100ms",
                                "-gossip-option", "tcp-timeout=1s", "-gossip-option", "leave-propagate=1ms")
+        peer = cluster.registry(join=own)
+        until(lambda: own.info()["registries_connected"] == 2, "the registries meet")
         with contextlib.ExitStack() as pauses:
-            for service in [own.service(*member) for member in ONE + WEB[:2]]:
+            for service in [own.service(*member) for member in ONE + WEB[:2]] + [peer]:
                 pauses.enter_context(service.paused())
             for channel in clients.all_channels(cluster, own.addr):
                 watch = channel.start(V1 + "Watch", {"group": "one"})

@@ -130,7 +130,7 @@ class TestSystemd:
         done.set()
         assert all(load.result() for load in loads)
 
-    def test_silent_members_are_unavailable_before_they_are_unknown(self):
+    def test_silent_members_are_stale_before_they_are_unknown(self):
         registry = self.start()
         member = registry.service("web", "web-1", "10.0.0.1:80")
         registry.stop()
@@ -139,7 +139,8 @@ class TestSystemd:
         waiting.request("GET", LOOKUP)
         began = time.monotonic()
         self.start()
-        while (response := waiting.getresponse()).status == 503 and time.monotonic() < began + 60:
+        while (response := waiting.getresponse()).status != 404 and time.monotonic() < began + 60:
+            assert response.status == 503 or response.getheader("regfast-stale") == "1"
             response.read()
             time.sleep(0.1)
             waiting.request("GET", LOOKUP)
@@ -166,7 +167,7 @@ class TestSystemd:
         registry = self.start("-allow-leases")
         threads = {(task / "comm").read_text().strip(): int(task.name)
                    for task in Path(f"/proc/{registry.pid}/task").iterdir()}
-        for name in ("worker", "reconciler", "clerk") if self.cluster.engine == "uring" else ("dns", "gossip"):
+        for name in ("worker", "reconciler", "peers") if self.cluster.engine == "uring" else ("dns", "gossip", "checks"):
             self.manager.wait_for("WATCHDOG=1", self.manager.messages.count("WATCHDOG=1") + 1)
             thread, earlier = threads[f"rf-{name}"], len(registry.log())
             self.ptrace(PTRACE_SEIZE, thread)

@@ -346,10 +346,10 @@ bool rf_lease_source_is_settled(struct rf_lease_source *source)
     return atomic_load(&source->is_settled);
 }
 
-uint64_t rf_lease_source_moved_ns(struct rf_lease_source *source)
+uint64_t rf_lease_source_moved_ns(struct rf_lease_source *source, enum rf_lease_thread thread)
 {
-    return rf_earlier(rf_peer_streams_moved_ns(source->streams),
-                      atomic_load(&source->checks.moved_ns));
+    return thread == RF_THREAD_CHECKS ? atomic_load(&source->checks.moved_ns)
+                                      : rf_peer_streams_moved_ns(source->streams);
 }
 
 /* ---- start and end ---- */

@@ -58,8 +58,8 @@ RF_NODISCARD int rf_lease_source_start(struct rf_lease_source *source,
 /* Whether the published catalog is as good as a short wait can make it. Threads: any. */
 bool rf_lease_source_is_settled(struct rf_lease_source *source);
 
-/* When the slower of its threads last completed an iteration (rf_clock_ns). Threads: any. */
-uint64_t rf_lease_source_moved_ns(struct rf_lease_source *source);
+/* When the stream or check thread last completed an iteration (rf_clock_ns). Threads: any. */
+uint64_t rf_lease_source_moved_ns(struct rf_lease_source *source, enum rf_lease_thread thread);
 
 /*
  * Sets the cluster size, unless `size` is 0, and returns the status. Threads: any.
