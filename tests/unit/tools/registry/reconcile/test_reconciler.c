@@ -640,7 +640,7 @@ static bool find_lease(struct rf_source *source, const char *group, const char *
 static void a_hidden_member_appears_as_soon_as_the_winner_stops_running(void **state)
 {
     struct fixture *fixture = *state;
-    struct rf_source leases = {.find = find_lease};
+    static struct rf_source leases = {.find = find_lease};
     fixture->reconciler.sources[1].source = &leases;
     const struct rf_source_member running = {.addr = "gossip:1"};
     const struct rf_source_member failed = {.addr = "gossip:1", .state = RF_MEMBER_FAILED};
