@@ -190,6 +190,10 @@ void oracle_check(struct oracle *oracle, struct world *world)
     for (int slot = 0; slot < world->setup->slots_count; slot++) {
         const struct registry *registry = &world->registries[slot];
         bool is_true[BOUNDS_COUNT] = {0};
+        if (oracle->runs[slot] != registry->run) { /* each start keeps its saved ring for a TTL */
+            oracle->runs[slot] = registry->run;
+            oracle->since_ms[KEPT][slot] = 0;
+        }
         if (world_is_awake(world, slot)) {
             judge_ring(world, slot, is_true);
             is_true[DISAGREE] = overview.are_linked && world->now_ms != world->last_fault_ms &&

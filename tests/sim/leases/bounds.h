@@ -24,6 +24,7 @@ enum bound {
 
 struct oracle {
     int since_ms[BOUNDS_COUNT][SLOTS_MAX]; /* 0: not true */
+    uint64_t runs[SLOTS_MAX];              /* at the last check */
     int last_cut_ms;
     int none_current_ms;
 };

@@ -83,6 +83,8 @@ static struct history histories[] = {
     HISTORY("one registry is current at once", 1, 1, "0.1 state 0 current; 0.1 status a 200"),
     HISTORY("a snapshot restores the ring but no lease", 1, 2,
             "20 die b; 20 start 0; 20.1 state 0 stale; 20.1 lists 0 ab; 29.2 state 0 current; 29.2 lists 0 a"),
+    HISTORY("a second start waits for another TTL", 1, 2,
+            "20 die b; 20 start 0; 25 start 0; 33 state 0 stale; 34.2 state 0 current; 34.2 lists 0 a"),
     HISTORY("gossiping members of a snapshot go when a majority is heard", 3, 1,
             "20 cut 0 12ag; 20 start 0; 60 state 0 stale; 60 lists 0 ag; 60 heal; 61 lists 0 a",
             .has_gossiper = true),
