@@ -106,12 +106,18 @@ def test_100000_leases_fail_over(cluster):
         return [{group["name"]: (group["version"], group["digest"]) for group in registry.get("/v1/groups")["groups"]
                  if group["name"] != "registry-group"} for registry in registries[1:]]
 
+    # Short leases, so that those of the dead registry lapse during the test.
+    renewals = [(method, path, body | {"ttl": 30}) for method, path, body in writes[0::3]]
+    write_all(host, registries[0], renewals)
+    write_all(host, registries[0], renewals)
     before = versions()
     registries[0].kill()
-    began = time.monotonic()
-    statuses = write_all(host, registries[1], writes[0::3])
-    report(f"renewals after the kill: {dict(statuses)} in {time.monotonic() - began:.1f} s")
-    time.sleep(5)
+    killed, statuses = time.monotonic(), collections.Counter()
+    while time.monotonic() < killed + 40:
+        began = time.monotonic()
+        statuses += write_all(host, registries[1], renewals)
+        report(f"renewals after the kill: {dict(statuses)}, a round in {time.monotonic() - began:.1f} s")
+        time.sleep(5)
     changed = sum(old[name] != new.get(name) for old, new in zip(before, versions()) for name in old)
     report(f"groups that changed: {changed}; resident {[resident_kib(r) >> 10 for r in registries[1:]]} MiB")
     assert set(statuses) == {200} and changed == 0
