@@ -15,6 +15,7 @@ enum {
     LIST_INTERVAL_MS = 100,    /* reading the list holds the lock, and takes O(checked members) */
     SCAN_INTERVAL_MS = 10,     /* a scan takes O(checks) */
     IDLE_INTERVAL_MS = 1000,   /* for the watchdog */
+    LINES_PER_MINUTE_MAX = 60, /* an outage may fail thousands of checks */
     LOOKUP_INTERVAL_MS = 5000, /* while a check fails: the name may have another address now */
 };
 
@@ -201,11 +202,19 @@ static void report(struct rf_checks *checks, struct checked *checked)
     checked->reported_count = code == 0 ? failures : checked->reported_count;
 }
 
+static bool may_log(struct rf_checks *checks)
+{
+    const uint64_t minute = rf_clock_ns() / (60 * RF_S);
+    checks->lines_count = minute == checks->log_minute ? checks->lines_count + 1 : 1;
+    checks->log_minute = minute;
+    return checks->lines_count <= LINES_PER_MINUTE_MAX;
+}
+
 static void step(struct rf_checks *checks, struct checked *checked)
 {
     const bool was_open = checked->is_open;
     const uint64_t deadline_ns = rf_check_deadline_ns(&checked->check);
-    if (rf_check_step(&checked->check, rf_clock_ns())) {
+    if (rf_check_step(&checked->check, rf_clock_ns()) && may_log(checks)) {
         if (checked->check.health.is_unhealthy) {
             rf_log(&checks->shared->log, RF_LOG_WARN, "check_failed id=%s group=%s reason=\"%s\"",
                    RF_QUOTED(checked->id), RF_QUOTED(checked->group), checked->check.reason);

@@ -34,8 +34,10 @@ struct rf_checks {
     uint64_t generation; /* counts those reads */
     uint64_t list_ns;    /* the earliest next read */
     uint64_t scan_ns;    /* when `idle` is scanned next */
-    bool is_incomplete;  /* memory ran out during the last read */
-    int http_code;       /* of loading libcurl: 1 done, 0 not tried, or negative */
+    uint64_t log_minute;
+    unsigned lines_count; /* logged in that minute */
+    bool is_incomplete;   /* memory ran out during the last read */
+    int http_code;        /* of loading libcurl: 1 done, 0 not tried, or negative */
 };
 
 /* Errors: -EAGAIN. */
