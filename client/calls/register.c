@@ -11,7 +11,7 @@
 
 #include "client/calls/find_gossip.h"
 #include "client/calls/request.h"
-#include "client/lease/keeper.h"
+#include "client/lease/renewer.h"
 #include "client/regfast.h"
 #include "core/base/clock.h"
 #include "core/base/error.h"
@@ -39,7 +39,7 @@ enum {
 
 struct regfast_registration {
     struct rf_gossip *gossip; /* one of these two; both are NULL once it has left */
-    struct rf_lease_keeper *lease;
+    struct rf_lease_renewer *lease;
     atomic_int state; /* enum regfast_registration_state */
     int state_fd;     /* eventfd, signaled when the state changes */
     void (*on_state)(void *context, int state);
@@ -382,8 +382,8 @@ static int start_lease(struct regfast_registration *registration,
     }
     registration->on_state = options->on_state;
     registration->on_state_context = options->on_state_context;
-    return rf_lease_keeper_start(&request, options->registries, state_changed, registration,
-                                 &registration->lease, err);
+    return rf_lease_renewer_start(&request, options->registries, state_changed, registration,
+                                  &registration->lease, err);
 }
 
 static int registration_new(struct regfast_registration **ret_registration, struct rf_error *err)
@@ -406,7 +406,7 @@ void regfast_registration_free(struct regfast_registration *registration)
 {
     if (registration != NULL) {
         rf_gossip_free(registration->gossip);
-        rf_lease_keeper_free(registration->lease);
+        rf_lease_renewer_free(registration->lease);
         (void)close(registration->state_fd);
         free(registration);
     }
@@ -483,7 +483,7 @@ static int check_joined(struct regfast_registration *registration, struct rf_err
         return code;
     }
     if (registration->lease != NULL) {
-        return rf_lease_keeper_status(registration->lease, registration->advertised_addr, err);
+        return rf_lease_renewer_status(registration->lease, registration->advertised_addr, err);
     }
     struct rf_gossip_status status;
     code = get_status(registration, &status);
@@ -531,7 +531,7 @@ static int announce(struct regfast_registration *registration, uint32_t weight,
         return code;
     }
     if (registration->lease != NULL) {
-        rf_lease_keeper_set_weight(registration->lease, weight);
+        rf_lease_renewer_set_weight(registration->lease, weight);
         return 0;
     }
     char before[WEIGHT_SIZE];
@@ -562,7 +562,7 @@ static int set_health(struct regfast_registration *registration, bool is_unhealt
     struct rf_error err = {0};
     int code = check_open(registration, &err);
     if (code == 0 && registration->lease != NULL) {
-        rf_lease_keeper_set_health(registration->lease, is_unhealthy, output);
+        rf_lease_renewer_set_health(registration->lease, is_unhealthy, output);
     } else if (code == 0) {
         code = rf_gossip_set_unhealthy(registration->gossip, is_unhealthy, output, &err);
     }
@@ -587,8 +587,8 @@ int regfast_leave(struct regfast_registration *registration, uint32_t timeout_ms
         return -EINVAL;
     }
     if (registration->lease != NULL) {
-        const int code = rf_lease_keeper_leave(registration->lease, timeout_ms);
-        rf_lease_keeper_free(registration->lease);
+        const int code = rf_lease_renewer_leave(registration->lease, timeout_ms);
+        rf_lease_renewer_free(registration->lease);
         registration->lease = NULL;
         state_changed(registration, REGFAST_REGISTRATION_LEFT);
         return code;

@@ -1,0 +1,610 @@
+/* SPDX-License-Identifier: MIT */
+#include "client/lease/renewer.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/eventfd.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "client/connection/registries.h"
+#include "client/lease/attempt.h"
+#include "core/base/clock.h"
+#include "core/base/list.h"
+#include "core/base/text.h"
+#include "core/base/thread.h"
+#include "core/catalog/lease_request.h"
+
+enum {
+    RENEWALS_PER_TTL = 3,
+    RENEWAL_MS_MAX = 5000,  /* the registry's longest interval between heartbeats */
+    LATENESS_MS_MAX = 2000, /* of a heartbeat, before the next registry is tried too */
+    STAGGER_MS_MAX = 1000,  /* between the attempts of a round; a reply takes at most 500 ms */
+    ATTEMPT_TIMEOUT_MS = 5000,
+    RETRY_MS_MIN = 100, /* between rounds that store nothing */
+    RETRY_MS_MAX = 2000,
+    STANDBY_MS_MAX = 1000, /* between rounds while another instance is listed */
+    FLUSH_TIMEOUT_MS = 500,
+    NAME_SIZE = RF_NAME_SIZE_MAX + 1,
+};
+
+struct rf_lease_renewer {
+    struct rf_list_link link; /* in `renewers` */
+    pthread_t thread;
+    pthread_cond_t has_stepped;
+    int wake_fd;
+    rf_lease_state_callback *on_state;
+    void *context;
+
+    struct rf_lease_request request;
+    char addr[NAME_SIZE];
+    char output[NAME_SIZE];
+    uint16_t own_port;     /* not 0: the host of `addr` is that of `own` */
+    struct rf_address own; /* empty before the first connection */
+
+    int state;              /* enum regfast_registration_state */
+    struct rf_error status; /* see rf_lease_renewer_status */
+    bool has_sent;          /* any request, ever */
+    bool is_answered;       /* a registry has stored the newest request, or refused it for now */
+    bool is_stopping;
+
+    struct rf_lease_attempt *attempts; /* one for each registry */
+    size_t count;
+    struct rf_lease_attempt *holder; /* NULL: rounds are running */
+    size_t next;                     /* the registry of the next attempt */
+    size_t round_left;               /* attempts that this round has not started */
+    uint32_t denied;                 /* a bit for each registry whose last reply was a refusal */
+    uint64_t next_ns;  /* of the next attempt or round; with a holder: when it is overdue */
+    uint64_t round_ns; /* when this round began */
+    uint64_t retry_ns;
+    bool is_stored; /* in this round */
+    char strings[];
+};
+
+/* One lock serves all renewers, so that fork(2) finds them between two steps. */
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+static struct rf_list renewers;
+
+static uint64_t ttl_share_ns(const struct rf_lease_renewer *renewer, uint64_t parts,
+                             uint64_t max_ms)
+{
+    return rf_earlier(renewer->request.ttl_s * RF_S / parts, max_ms * RF_MS);
+}
+
+static bool is_leaving(const struct rf_lease_renewer *renewer)
+{
+    return renewer->request.op == RF_LEASE_DELETE;
+}
+
+/* ---- rounds ---- */
+
+static void close_others(struct rf_lease_renewer *renewer, const struct rf_lease_attempt *kept)
+{
+    for (size_t i = 0; i < renewer->count; i++) {
+        if (&renewer->attempts[i] != kept) {
+            rf_lease_attempt_close(&renewer->attempts[i], false);
+        }
+    }
+}
+
+static void begin_round(struct rf_lease_renewer *renewer, uint64_t now_ns)
+{
+    if (renewer->state == REGFAST_REGISTRATION_WAITING && renewer->is_stored) {
+        renewer->state = REGFAST_REGISTRATION_JOINED; /* no registry knows a successor any more */
+        renewer->status.code = 0;
+    }
+    renewer->holder = NULL;
+    renewer->round_left = renewer->count;
+    renewer->round_ns = renewer->next_ns = now_ns;
+    renewer->is_stored = false;
+}
+
+static void finish(struct rf_lease_renewer *renewer, int code, const char *text)
+{
+    close_others(renewer, NULL);
+    renewer->holder = NULL;
+    renewer->state = REGFAST_REGISTRATION_LEFT;
+    renewer->status.code = code;
+    (void)snprintf(renewer->status.text, sizeof(renewer->status.text), "%s", text);
+}
+
+/* The holder's connection stays open, because closing it would be taken for a crash. */
+static void request_changed(struct rf_lease_renewer *renewer)
+{
+    struct rf_lease_attempt *holder = renewer->holder;
+    close_others(renewer, holder);
+    if (holder != NULL) {
+        holder->has_request = false;
+        renewer->next = (size_t)(holder - renewer->attempts);
+    }
+    renewer->is_answered = renewer->is_stored = false;
+    begin_round(renewer, rf_clock_ns());
+    (void)eventfd_write(renewer->wake_fd, 1); /* fails only if it is already signalled */
+}
+
+/* Closes an attempt that has not led to a held lease, and lets the round continue at once. */
+static void end_attempt(struct rf_lease_renewer *renewer, struct rf_lease_attempt *attempt,
+                        uint64_t now_ns)
+{
+    rf_lease_attempt_close(attempt, true);
+    if (renewer->holder == attempt) {
+        begin_round(renewer, now_ns);
+    } else if (renewer->round_left > 0) {
+        renewer->next_ns = now_ns;
+    }
+}
+
+static void report(struct rf_lease_renewer *renewer, const struct rf_lease_attempt *attempt,
+                   const char *text)
+{
+    char name[RF_HOST_PORT_TEXT_SIZE];
+    if (renewer->state == REGFAST_REGISTRATION_JOINING) {
+        (void)rf_error_set(&renewer->status, -ETIMEDOUT, "not registered yet: %s: %s",
+                           rf_host_port_format(&attempt->host_port, name), text);
+    }
+}
+
+static void on_failure(struct rf_lease_renewer *renewer, struct rf_lease_attempt *attempt,
+                       const char *text, uint64_t now_ns)
+{
+    if (renewer->denied == 0) { /* a refusal says more */
+        report(renewer, attempt, text);
+    }
+    end_attempt(renewer, attempt, now_ns);
+}
+
+static void on_confirmed(struct rf_lease_renewer *renewer, struct rf_lease_attempt *attempt,
+                         uint64_t now_ns)
+{
+    if (is_leaving(renewer)) {
+        finish(renewer, 0, "");
+        return;
+    }
+    close_others(renewer, attempt);
+    renewer->holder = attempt;
+    renewer->next = ((size_t)(attempt - renewer->attempts) + 1) % renewer->count;
+    renewer->round_left = 0;
+    renewer->retry_ns = 0;
+    renewer->next_ns = now_ns + ttl_share_ns(renewer, RENEWALS_PER_TTL, RENEWAL_MS_MAX) +
+                       ttl_share_ns(renewer, 2 * (uint64_t)RENEWALS_PER_TTL, LATENESS_MS_MAX);
+    attempt->deadline_ns = renewer->next_ns + ATTEMPT_TIMEOUT_MS * RF_MS;
+    renewer->state = REGFAST_REGISTRATION_JOINED;
+    renewer->status.code = 0;
+}
+
+static void on_unconfirmed(struct rf_lease_renewer *renewer, struct rf_lease_attempt *attempt,
+                           uint64_t now_ns)
+{
+    end_attempt(renewer, attempt, now_ns);
+    renewer->is_stored = true;
+    renewer->retry_ns = 0;
+    if (renewer->state == REGFAST_REGISTRATION_JOINING) {
+        renewer->state = REGFAST_REGISTRATION_JOINED;
+        renewer->status.code = 0;
+    }
+    if (renewer->round_left == 0) {
+        renewer->next_ns =
+            renewer->round_ns + ttl_share_ns(renewer, RENEWALS_PER_TTL, RENEWAL_MS_MAX);
+    }
+}
+
+/* A standby repeats its request at the same registry, and is listed as soon as the other goes. */
+static void on_conflict(struct rf_lease_renewer *renewer, const struct rf_lease_attempt *attempt,
+                        const char *text, uint64_t now_ns)
+{
+    close_others(renewer, NULL);
+    renewer->holder = NULL;
+    renewer->next = (size_t)(attempt - renewer->attempts);
+    renewer->round_left = 0;
+    renewer->is_stored = false;
+    renewer->next_ns = now_ns + ttl_share_ns(renewer, RENEWALS_PER_TTL, STANDBY_MS_MAX);
+    renewer->state = REGFAST_REGISTRATION_WAITING;
+    (void)rf_error_set(&renewer->status, -EEXIST, "%s", text);
+}
+
+static void on_denied(struct rf_lease_renewer *renewer, struct rf_lease_attempt *attempt,
+                      const char *text, uint64_t now_ns)
+{
+    renewer->denied |= 1U << (attempt - renewer->attempts);
+    if (renewer->state == REGFAST_REGISTRATION_JOINING &&
+        renewer->denied == (1U << renewer->count) - 1) {
+        finish(renewer, is_leaving(renewer) ? 0 : -EACCES, text);
+    } else {
+        report(renewer, attempt, text);
+        end_attempt(renewer, attempt, now_ns);
+    }
+}
+
+static void on_reply(struct rf_lease_renewer *renewer, struct rf_lease_attempt *attempt,
+                     enum rf_wire_lease_result result, const char *text, uint64_t now_ns)
+{
+    if (result == RF_WIRE_LEASE_DENIED || result == RF_WIRE_LEASE_INVALID) {
+        on_denied(renewer, attempt, text, now_ns);
+        return;
+    }
+    renewer->denied &= ~(1U << (attempt - renewer->attempts));
+    renewer->is_answered = true;
+    if (result == RF_WIRE_LEASE_UNCONFIRMED) {
+        on_unconfirmed(renewer, attempt, now_ns);
+    } else if (result == RF_WIRE_LEASE_CONFIRMED || result == RF_WIRE_LEASE_RENEWED ||
+               is_leaving(renewer)) {
+        on_confirmed(renewer, attempt, now_ns);
+    } else if (result == RF_WIRE_LEASE_DELETED) {
+        finish(renewer, -EIDRM,
+               "the member was deleted at a registry; restart it to register again");
+    } else {
+        on_conflict(renewer, attempt, text, now_ns);
+    }
+}
+
+/* Whether the host still has this address. */
+static bool is_own(const struct rf_address *address)
+{
+    struct sockaddr_storage storage;
+    struct rf_address any_port = *address;
+    any_port.port = 0;
+    const socklen_t size = rf_address_to_sockaddr(&any_port, &storage);
+    const int fd = socket(storage.ss_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    if (fd < 0) {
+        return true;
+    }
+    const bool is_bound = bind(fd, (struct sockaddr *)&storage, size) == 0;
+    (void)close(fd);
+    return is_bound;
+}
+
+/* Fills in an empty host with the source address of a connection, and keeps it while it exists. */
+static void update_addr(struct rf_lease_renewer *renewer, int fd)
+{
+    struct sockaddr_storage storage;
+    socklen_t size = sizeof(storage);
+    if (renewer->own_port != 0 && (renewer->own.ip_size == 0 || !is_own(&renewer->own)) &&
+        getsockname(fd, (struct sockaddr *)&storage, &size) == 0) {
+        rf_address_from_sockaddr((struct sockaddr *)&storage, &renewer->own);
+        renewer->own.port = renewer->own_port;
+        (void)rf_address_format(&renewer->own, renewer->addr);
+    }
+}
+
+static void step_attempt(struct rf_lease_renewer *renewer, struct rf_lease_attempt *attempt,
+                         uint64_t now_ns)
+{
+    struct rf_error err = {0};
+    enum rf_wire_lease_result result = RF_WIRE_LEASE_INVALID;
+    int code = rf_lease_attempt_step(attempt, now_ns, &err);
+    if (code == 1 && !attempt->has_request) {
+        update_addr(renewer, attempt->link.fd);
+        renewer->has_sent = true;
+        attempt->deadline_ns = now_ns + ATTEMPT_TIMEOUT_MS * RF_MS;
+        code = rf_lease_attempt_send(attempt, &renewer->request, &err);
+    }
+    if (code >= 0) {
+        code = rf_lease_attempt_receive(attempt, &result, &err);
+    }
+    if (code == 1) {
+        on_reply(renewer, attempt, result, err.text, now_ns);
+    } else if (code < 0 || now_ns >= attempt->deadline_ns) {
+        on_failure(renewer, attempt, code < 0 ? err.text : "no reply in time", now_ns);
+    }
+}
+
+/* A round that has stored the lease is repeated as a renewal. Others back off. */
+static uint64_t round_pause_ns(struct rf_lease_renewer *renewer)
+{
+    const uint64_t retry_max_ns = ttl_share_ns(renewer, RENEWALS_PER_TTL, RETRY_MS_MAX);
+    renewer->retry_ns = rf_earlier(
+        renewer->retry_ns == 0 ? RETRY_MS_MIN * RF_MS : 2 * renewer->retry_ns, retry_max_ns);
+    return renewer->is_stored ? ttl_share_ns(renewer, RENEWALS_PER_TTL, RENEWAL_MS_MAX)
+                              : renewer->retry_ns;
+}
+
+/* An attempt that is still open from before counts as this round's. */
+static void start_next(struct rf_lease_renewer *renewer, uint64_t now_ns)
+{
+    RF_ASSERT(renewer->count > 0);
+    if (renewer->round_left == 0) {
+        begin_round(renewer, now_ns);
+    }
+    struct rf_lease_attempt *attempt = &renewer->attempts[renewer->next];
+    renewer->next = (renewer->next + 1) % renewer->count;
+    renewer->next_ns = now_ns + ttl_share_ns(renewer, 2 * renewer->count, STAGGER_MS_MAX);
+    if (--renewer->round_left == 0) {
+        renewer->next_ns = is_leaving(renewer) ? UINT64_MAX : now_ns + round_pause_ns(renewer);
+    }
+    struct rf_error err = {0};
+    if (attempt->is_open ||
+        rf_lease_attempt_open(attempt, ATTEMPT_TIMEOUT_MS * RF_MS, now_ns, &err) == 0) {
+        step_attempt(renewer, attempt, now_ns);
+    } else {
+        on_failure(renewer, attempt, err.text, now_ns);
+    }
+}
+
+/* Does what is due. Fills `fds` and returns their number. */
+static size_t step(struct rf_lease_renewer *renewer, struct pollfd *fds, uint64_t *ret_deadline_ns)
+{
+    const uint64_t now_ns = rf_clock_ns();
+    for (size_t i = 0; i < renewer->count; i++) {
+        if (renewer->attempts[i].is_open) {
+            step_attempt(renewer, &renewer->attempts[i], now_ns);
+        }
+    }
+    const bool is_leave_sent = is_leaving(renewer) && renewer->round_left == 0;
+    if (renewer->state != REGFAST_REGISTRATION_LEFT && !is_leave_sent &&
+        now_ns >= renewer->next_ns) {
+        start_next(renewer, now_ns);
+    }
+    const bool is_last_round = is_leaving(renewer) && renewer->round_left == 0;
+    *ret_deadline_ns = is_last_round ? UINT64_MAX : renewer->next_ns;
+    size_t count = 0;
+    fds[count++] = (struct pollfd){.fd = renewer->wake_fd, .events = POLLIN};
+    for (size_t i = 0; i < renewer->count; i++) {
+        const struct rf_lease_attempt *attempt = &renewer->attempts[i];
+        if (attempt->is_open) {
+            fds[count++] = (struct pollfd){.fd = attempt->link.epoll_fd, .events = POLLIN};
+            *ret_deadline_ns =
+                rf_earlier(*ret_deadline_ns,
+                           rf_earlier(attempt->deadline_ns, rf_link_deadline_ns(&attempt->link)));
+        }
+    }
+    if (count == 1 && is_last_round && renewer->state != REGFAST_REGISTRATION_LEFT) {
+        finish(renewer, renewer->is_answered ? 0 : -EHOSTUNREACH, "");
+    }
+    return count;
+}
+
+static void *run(void *context)
+{
+    struct rf_lease_renewer *renewer = context;
+    (void)pthread_setname_np(pthread_self(), "rf-lease"); /* cosmetic */
+    for (;;) {
+        struct pollfd fds[1 + RF_REGISTRIES_CONFIGURED_MAX];
+        uint64_t deadline_ns = 0;
+        eventfd_t wakes;
+        (void)eventfd_read(renewer->wake_fd, &wakes); /* fails if there is none */
+        (void)pthread_mutex_lock(&lock);
+        const size_t count = renewer->is_stopping ? 0 : step(renewer, fds, &deadline_ns);
+        const int state = renewer->state;
+        (void)pthread_cond_broadcast(&renewer->has_stepped);
+        (void)pthread_mutex_unlock(&lock);
+        renewer->on_state(renewer->context, state);
+        if (count == 0 || state == REGFAST_REGISTRATION_LEFT) {
+            return NULL;
+        }
+        const uint64_t now_ns = rf_clock_ns();
+        const struct timespec timeout = rf_clock_timespec(
+            deadline_ns > now_ns ? rf_earlier(deadline_ns - now_ns, 60 * RF_S) : 0);
+        (void)ppoll(fds, count, &timeout, NULL); /* after a failure the loop just runs again */
+    }
+}
+
+/* ---- fork ---- */
+
+static void before_fork(void)
+{
+    (void)pthread_mutex_lock(&lock);
+}
+
+static void after_fork(void)
+{
+    (void)pthread_mutex_unlock(&lock);
+}
+
+/* A child that kept the connection open would keep the lease of a dead parent alive. */
+static void after_fork_in_child(void)
+{
+    RF_LIST_EACH(renewer, &renewers, struct rf_lease_renewer, link) {
+        for (size_t i = 0; i < renewer->count; i++) {
+            struct rf_link *link = &renewer->attempts[i].link;
+            if (renewer->attempts[i].is_open) {
+                rf_dial_drop(&link->dial);
+                rf_link_drop(link);
+            }
+        }
+    }
+    renewers = (struct rf_list){0};
+    after_fork();
+}
+
+static int handlers_code;
+
+static void add_fork_handlers(void)
+{
+    handlers_code = -pthread_atfork(before_fork, after_fork, after_fork_in_child);
+}
+
+/* ---- start and end ---- */
+
+/* Increases within a process, since a deleted instance cannot be used again. */
+static uint64_t new_instance(void)
+{
+    static uint64_t last;
+    const uint64_t now_ms = rf_clock_wall_ns() / RF_MS;
+    last = now_ms > last ? now_ms : last + 1;
+    return last;
+}
+
+static int set_request(struct rf_lease_renewer *renewer, const struct rf_lease_request *request,
+                       struct rf_error *err)
+{
+    struct rf_lease_request *own = &renewer->request;
+    char *at = renewer->strings;
+    *own = *request;
+    own->group = rf_text_put(&at, request->group);
+    own->id = rf_text_put(&at, request->id);
+    own->placement = rf_text_put(&at, request->placement);
+    own->hash_key = rf_text_put(&at, request->hash_key);
+    own->meta = rf_text_put(&at, request->meta);
+    struct rf_host_port service;
+    if (rf_host_port_parse(request->addr, 0, &service, NULL) == 0 && service.host[0] == '\0') {
+        renewer->own_port = service.port;
+        own->addr = "localhost:1"; /* only for the check */
+    }
+    const int code = rf_lease_request_check(own, err);
+    (void)snprintf(renewer->addr, sizeof(renewer->addr), "%s", request->addr);
+    own->addr = renewer->addr;
+    return code;
+}
+
+static int set_registries(struct rf_lease_renewer *renewer, const char *text, struct rf_error *err)
+{
+    struct rf_registries *registries = malloc(sizeof(*registries));
+    if (registries == NULL) {
+        return rf_error_set(err, -ENOMEM, "no memory for a registration");
+    }
+    int code = rf_registries_init(registries, text, true, 0, err);
+    if (code == 0) {
+        renewer->attempts = calloc(registries->count, sizeof(renewer->attempts[0]));
+        code = renewer->attempts == NULL
+                   ? rf_error_set(err, -ENOMEM, "no memory for a registration")
+                   : 0;
+    }
+    for (; renewer->attempts != NULL && renewer->count < registries->count; renewer->count++) {
+        renewer->attempts[renewer->count].host_port = registries->entries[renewer->count].host_port;
+    }
+    free(registries);
+    return code;
+}
+
+static int start_thread(struct rf_lease_renewer *renewer, struct rf_error *err)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    (void)pthread_once(&once, add_fork_handlers);
+    renewer->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    int code = renewer->wake_fd < 0 ? -errno : handlers_code;
+    (void)pthread_mutex_lock(&lock);
+    renewer->request.instance = new_instance();
+    code = code < 0 ? code : rf_thread_start(&renewer->thread, run, renewer);
+    if (code == 0) {
+        rf_list_append(&renewers, &renewer->link);
+    }
+    (void)pthread_mutex_unlock(&lock);
+    return code < 0 ? rf_error_set(err, code, "no thread for a lease: %s", rf_strerror(code)) : 0;
+}
+
+static void destroy(struct rf_lease_renewer *renewer)
+{
+    if (renewer->wake_fd >= 0) {
+        (void)close(renewer->wake_fd);
+    }
+    (void)pthread_cond_destroy(&renewer->has_stepped);
+    free(renewer->attempts);
+    free(renewer);
+}
+
+int rf_lease_renewer_start(const struct rf_lease_request *request, const char *registries,
+                           rf_lease_state_callback *on_state, void *context,
+                           struct rf_lease_renewer **ret_renewer, struct rf_error *err)
+{
+    struct rf_lease_renewer *renewer =
+        calloc(1, sizeof(*renewer) + rf_text_size(request->group) + rf_text_size(request->id) +
+                      rf_text_size(request->placement) + rf_text_size(request->hash_key) +
+                      rf_text_size(request->meta));
+    if (renewer == NULL) {
+        return rf_error_set(err, -ENOMEM, "no memory for a registration");
+    }
+    pthread_condattr_t attributes; /* none of these calls can fail on Linux */
+    (void)pthread_condattr_init(&attributes);
+    (void)pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
+    (void)pthread_cond_init(&renewer->has_stepped, &attributes);
+    (void)pthread_condattr_destroy(&attributes);
+    renewer->wake_fd = -1;
+    renewer->on_state = on_state;
+    renewer->context = context;
+    (void)rf_error_set(&renewer->status, -ETIMEDOUT, "not registered yet: no registry has replied");
+    int code;
+    if ((code = set_request(renewer, request, err)) < 0 ||
+        (code = set_registries(renewer, registries, err)) < 0 ||
+        (code = start_thread(renewer, err)) < 0) {
+        destroy(renewer);
+        return code;
+    }
+    *ret_renewer = renewer;
+    return 0;
+}
+
+/* Waits, with the lock held, until the renewer has ended or `*is_done`. */
+static void await(struct rf_lease_renewer *renewer, const bool *is_done, uint32_t timeout_ms)
+{
+    const struct timespec end = rf_clock_timespec(rf_clock_ns() + timeout_ms * RF_MS);
+    while (renewer->state != REGFAST_REGISTRATION_LEFT && !*is_done &&
+           pthread_cond_timedwait(&renewer->has_stepped, &lock, &end) == 0) {
+    }
+}
+
+void rf_lease_renewer_free(struct rf_lease_renewer *renewer)
+{
+    if (renewer == NULL) {
+        return;
+    }
+    (void)pthread_mutex_lock(&lock);
+    if (renewer->has_sent && !is_leaving(renewer)) {
+        await(renewer, &renewer->is_answered, FLUSH_TIMEOUT_MS);
+    }
+    renewer->is_stopping = true;
+    close_others(renewer, NULL);
+    rf_list_remove(&renewers, &renewer->link);
+    (void)pthread_mutex_unlock(&lock);
+    (void)eventfd_write(renewer->wake_fd, 1); /* fails only if it is already signalled */
+    (void)pthread_join(renewer->thread, NULL);
+    destroy(renewer);
+}
+
+int rf_lease_renewer_leave(struct rf_lease_renewer *renewer, uint32_t timeout_ms)
+{
+    int code = 0;
+    (void)pthread_mutex_lock(&lock);
+    if (renewer->has_sent && renewer->state != REGFAST_REGISTRATION_LEFT) {
+        renewer->request.op = RF_LEASE_DELETE;
+        request_changed(renewer);
+        await(renewer, &renewer->is_stopping, timeout_ms);
+        code = renewer->state == REGFAST_REGISTRATION_LEFT ? renewer->status.code
+               : renewer->is_answered                      ? 0
+                                                           : -ETIMEDOUT;
+    }
+    renewer->is_stopping = true;
+    (void)pthread_mutex_unlock(&lock);
+    return code;
+}
+
+/* ---- status and changes ---- */
+
+int rf_lease_renewer_status(struct rf_lease_renewer *renewer, char addr[RF_NAME_SIZE_MAX + 1],
+                            struct rf_error *err)
+{
+    (void)pthread_mutex_lock(&lock);
+    memcpy(addr, renewer->addr, sizeof(renewer->addr));
+    const struct rf_error status = renewer->status;
+    (void)pthread_mutex_unlock(&lock);
+    return status.code == 0 ? 0 : rf_error_set(err, status.code, "%s", status.text);
+}
+
+void rf_lease_renewer_set_weight(struct rf_lease_renewer *renewer, uint32_t weight)
+{
+    struct rf_lease_request *request = &renewer->request;
+    (void)pthread_mutex_lock(&lock);
+    if (!request->has_weight || request->weight != weight) {
+        request->has_weight = true;
+        request->weight = weight;
+        request_changed(renewer);
+    }
+    (void)pthread_mutex_unlock(&lock);
+}
+
+void rf_lease_renewer_set_health(struct rf_lease_renewer *renewer, bool is_unhealthy,
+                                 const char *output)
+{
+    struct rf_lease_request *request = &renewer->request;
+    char text[NAME_SIZE];
+    (void)snprintf(text, sizeof(text), "%s", is_unhealthy && output != NULL ? output : "");
+    rf_text_clean(text);
+    (void)pthread_mutex_lock(&lock);
+    if (request->is_unhealthy != is_unhealthy || (request->output == NULL && text[0] != '\0')) {
+        request->is_unhealthy = is_unhealthy;
+        request->output = text[0] == '\0' ? NULL : strcpy(renewer->output, text);
+        request_changed(renewer);
+    }
+    (void)pthread_mutex_unlock(&lock);
+}

@@ -1,0 +1,53 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * renewer.h - a thread that keeps one lease alive, and fails over between registries.
+ *
+ * It holds a connection to one registry that confirms the lease. Without one, it works in rounds: a
+ * round sends the request to each registry in turn, within half a TTL, and ends at the first
+ * confirmation. It does not wait for a slow registry before it tries the next.
+ *
+ * Threads: any, but not concurrently with rf_lease_renewer_free.
+ */
+#ifndef RF_CLIENT_LEASE_RENEWER_H
+#define RF_CLIENT_LEASE_RENEWER_H
+
+#include "client/regfast.h"
+#include "core/base/error.h"
+#include "core/value/lease.h"
+
+struct rf_lease_renewer;
+
+/* Called on the renewer's thread with an enum regfast_registration_state, which may repeat. */
+typedef void rf_lease_state_callback(void *context, int state);
+
+/*
+ * Starts the thread. `request` is a PUT without `instance`, `check` and `output`; it is copied. An
+ * empty host in its `addr` is filled in. `registries` is "HOST:PORT,...".
+ * Errors: -EINVAL, -ENOMEM, -EMFILE, -EAGAIN.
+ */
+RF_NODISCARD int rf_lease_renewer_start(const struct rf_lease_request *request,
+                                        const char *registries, rf_lease_state_callback *on_state,
+                                        void *context, struct rf_lease_renewer **ret_renewer,
+                                        struct rf_error *err);
+
+/* Waits briefly for a pending change, and closes the connection without a DELETE. May be NULL. */
+void rf_lease_renewer_free(struct rf_lease_renewer *renewer);
+
+/*
+ * Copies the advertised address to `addr`. Returns 0 if the lease is stored.
+ * Errors: -ETIMEDOUT not yet; -EEXIST it waits for the id; and two that are final: -EACCES no
+ *         registry accepts the request, -EIDRM the instance was deleted.
+ */
+int rf_lease_renewer_status(struct rf_lease_renewer *renewer, char addr[RF_NAME_SIZE_MAX + 1],
+                            struct rf_error *err);
+
+/* These return at once. `output` may be NULL, and is truncated. */
+void rf_lease_renewer_set_weight(struct rf_lease_renewer *renewer, uint32_t weight);
+void rf_lease_renewer_set_health(struct rf_lease_renewer *renewer, bool is_unhealthy,
+                                 const char *output);
+
+/* Deletes the instance. Only rf_lease_renewer_free may follow.
+ * Errors: no registry has stored the DELETE: -ETIMEDOUT, -EHOSTUNREACH. */
+RF_NODISCARD int rf_lease_renewer_leave(struct rf_lease_renewer *renewer, uint32_t timeout_ms);
+
+#endif
