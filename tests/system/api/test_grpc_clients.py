@@ -252,6 +252,7 @@ class TestTransport:
     def test_a_thousand_missed_deadlines_do_not_end_a_channel(self, registry, channel):
         """Each one is a RST_STREAM, and the registry reads them all at once."""
         group = f"after-{channel.client}"
+        announce(registry, [(f"before-{channel.client}", group, "10.0.4.2:80")])  # a long pause ends watches of unknown groups
         watch = channel.start(V1 + "Watch", {"group": group})
         assert watch.next()["snapshot"]
         with registry.paused():
@@ -261,7 +262,8 @@ class TestTransport:
             patient = channel.start("/R/Match", ALICE)
         assert patient.result() == SERVICE
         announce(registry, [(group, group, "10.0.4.1:80")])
-        assert watch.next()["members"][0]["id"] == group
+        assert until(lambda: watch.next().get("members"), "a change other than of the state")[0]["id"] == group
+        until(lambda: registry.get("/v1/status")["cluster_state"] == "current", "it is current for the next test")
 
 
 @pytest.mark.parametrize("client", CLIENTS)

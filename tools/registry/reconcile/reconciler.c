@@ -352,7 +352,7 @@ static bool hand_over(struct rf_reconciler *reconciler, uint8_t source, int rank
                       const char *id)
 {
     bool is_replaced = false;
-    for (uint8_t other = 0; other < RF_RECONCILER_SOURCES_MAX; other++) {
+    for (uint8_t other = 0; other < (uint8_t)RF_RECONCILER_SOURCES_MAX; other++) {
         struct rf_reconciler_source *state = &reconciler->sources[other];
         struct rf_source_member reported;
         struct candidate candidate;
