@@ -235,6 +235,11 @@ class TestStreams:
 
 
 @over(GRPC)
+def await_current(registry):
+    """A long pause makes a registry stale, and the next test shares it."""
+    until(lambda: registry.get("/v1/status")["cluster_state"] == "current", "the registry is current")
+
+
 class TestTransport:
     def test_long_deadlines(self, channel):
         # A timer of Node overflows after 25 days. With 24 days connect-node sends ten digits, two too many.
@@ -248,6 +253,7 @@ class TestTransport:
             assert_status(channel.ask("/R/Match", ALICE, timeout_ms=100), "DEADLINE_EXCEEDED")
         for call in calls:
             assert call.result() == SERVICE
+        await_current(registry)
 
     def test_a_thousand_missed_deadlines_do_not_end_a_channel(self, registry, channel):
         """Each one is a RST_STREAM, and the registry reads them all at once."""
@@ -263,7 +269,7 @@ class TestTransport:
         assert patient.result() == SERVICE
         announce(registry, [(group, group, "10.0.4.1:80")])
         assert until(lambda: watch.next().get("members"), "a change other than of the state")[0]["id"] == group
-        until(lambda: registry.get("/v1/status")["cluster_state"] == "current", "it is current for the next test")
+        await_current(registry)
 
 
 @pytest.mark.parametrize("client", CLIENTS)
