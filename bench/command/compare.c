@@ -237,6 +237,14 @@ static int start_server(struct comparison *comparison, struct subject *subject,
     return rf_bench_peer_start_registry(&subject->target, &registry, &subject->fakes, err);
 }
 
+/* A registry keeps running: it is nearly idle, and after a pause its answers would be stale. */
+static void freeze(const struct subject *subject)
+{
+    if (!rf_bench_is_registry(subject->protocol)) {
+        rf_bench_process_freeze(&subject->target.process);
+    }
+}
+
 static void stop_server(struct subject *subject)
 {
     rf_bench_target_fini(&subject->target);
@@ -285,7 +293,7 @@ static int start_servers(struct comparison *comparison, struct rf_error *err)
     }
     for (size_t i = 0; code == 0 && i < comparison->subjects_count; i++) {
         code = start_server(comparison, &comparison->subjects[i], RF_BENCH_CONNECTIONS_MAX, err);
-        rf_bench_process_freeze(&comparison->subjects[i].target.process);
+        freeze(&comparison->subjects[i]);
     }
     return code;
 }
@@ -309,7 +317,7 @@ static int measure(struct comparison *comparison, struct subject *subject,
     rf_bench_process_thaw(&subject->target.process);
     int code = rf_bench_target_measure(&subject->target, &config, comparison->options->check,
                                        &subject->rounds[round], &comparison->first_error, err);
-    rf_bench_process_freeze(&subject->target.process);
+    freeze(subject);
     return code < 0 ? rf_error_prefix(err, code, "%s, %u x %u", name_of(subject),
                                       point->connections, point->depth)
                     : 0;
