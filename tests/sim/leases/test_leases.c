@@ -100,7 +100,9 @@ static struct history histories[] = {
             "20 leave 1; 21 cut 0 1; 21 start 1; 40 size 1 2; 40 state 1 stale; 40 state 0 current"),
     HISTORY("a table is relayed", 3, 1,
             "20 cut 0 2; 20 cut a 12; 60 state 012 current; 60 lists 2 A; 60 status a 200"),
-    HISTORY("a copy with a gap gets a snapshot", 3, 0,
+    HISTORY("a copy that has missed the end of leases gets a snapshot", 3, 0,
+            "5 fill 0 900; 10 cut 2 01; 200 fill 0 300; 368 heal; 369 others 012 300"),
+    HISTORY("deletions reach a registry after a long partition", 3, 0,
             "5 fill 0 900; 6 others 2 900; 10 cut 2 01; 11 empty 1 600; 200 heal; 201 others 012 300"),
     HISTORY("the leases of a dead registry reach a new one", 3, 0,
             "5 fill 0 900; 10 kill 0; 20 wipe 2; 21 others 2 900; 311 others 12 900; 314 others 12 0; "
