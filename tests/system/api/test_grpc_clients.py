@@ -234,12 +234,12 @@ class TestStreams:
             assert call.next() == Status("OK")
 
 
-@over(GRPC)
 def await_current(registry):
     """A long pause makes a registry stale, and the next test shares it."""
     until(lambda: registry.get("/v1/status")["cluster_state"] == "current", "the registry is current")
 
 
+@over(GRPC)
 class TestTransport:
     def test_long_deadlines(self, channel):
         # A timer of Node overflows after 25 days. With 24 days connect-node sends ten digits, two too many.
