@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <unistd.h>
 
 #include "core/base/assert.h"
 #include "core/base/sanitizer.h"
@@ -18,7 +19,8 @@
 enum {
     HUGE_PAGE_SIZE = 2 * 1024 * 1024, /* on x86-64 and AArch64; elsewhere only an alignment */
     HUGE_SIZE_MIN = HUGE_PAGE_SIZE,
-    UNUSED_SHARE_MAX = 32, /* at most 1/32 of a large block may be unused */
+    DISCARD_SIZE_MIN = 256 * 1024, /* a system call is cheap beside building such a ring */
+    UNUSED_SHARE_MAX = 32,         /* at most 1/32 of a large block may be unused */
 };
 
 /*
@@ -29,7 +31,8 @@ enum {
 struct rf_ring_pool {
     pthread_mutex_t mutex; /* guards the rest */
     size_t rings_count;
-    char *spare; /* NULL: none */
+    size_t newest_size; /* of the last ring that was created */
+    char *spare;        /* NULL: none */
     size_t spare_size;
 };
 
@@ -126,6 +129,19 @@ static char *block_new(size_t size)
         (void)madvise(block, size, MADV_HUGEPAGE); /* only a hint */
     }
     return block;
+}
+
+/*
+ * For a block that the next version of its ring will not reuse. mimalloc 2.0 keeps freed pages
+ * resident while any small object, such as the record of a departed member, remains in their 32 MiB
+ * segment.
+ */
+static void discard_pages(char *block, size_t size)
+{
+    const size_t page_size = (size_t)sysconf(_SC_PAGESIZE);
+    const size_t skipped = (page_size - (uintptr_t)block % page_size) % page_size;
+    (void)madvise(block + skipped, (size - skipped) / page_size * page_size,
+                  MADV_DONTNEED); /* only a hint */
 }
 
 static void drop_spare(struct rf_ring_pool *pool)
@@ -251,6 +267,7 @@ struct rf_ring *rf_ring_new(const struct rf_ring_plan *plan, uint64_t lines_coun
     };
     pthread_mutex_lock(&pool->mutex);
     pool->rings_count++;
+    pool->newest_size = size;
     pthread_mutex_unlock(&pool->mutex);
     ring->offsets[0] = 0;
     ring->offsets[lines_count] = (uint32_t)cold_count;
@@ -272,6 +289,11 @@ void rf_ring_free(struct rf_ring *ring)
     if (size >= HUGE_SIZE_MIN && pool->rings_count > 1) {
         keep_spare(pool, (char *)ring, size);
     } else {
+        const bool is_reusable = pool->rings_count > 1 && pool->newest_size > size - size / 8 &&
+                                 pool->newest_size < size + size / 8;
+        if (!is_reusable && size >= DISCARD_SIZE_MIN) {
+            discard_pages((char *)ring, size);
+        }
         free(ring);
     }
     const bool is_last = --pool->rings_count == 0;
