@@ -258,7 +258,7 @@ class TestTransport:
     def test_a_thousand_missed_deadlines_do_not_end_a_channel(self, registry, channel):
         """Each one is a RST_STREAM, and the registry reads them all at once."""
         group = f"after-{channel.client}"
-        announce(registry, [(f"before-{channel.client}", group, "10.0.4.2:80")])  # a long pause ends watches of unknown groups
+        announce(registry, [(group, f"before-{channel.client}", "10.0.4.2:80")])  # a long pause ends watches of unknown groups
         watch = channel.start(V1 + "Watch", {"group": group})
         assert watch.next()["snapshot"]
         with registry.paused():

@@ -69,6 +69,7 @@ def start_pair(cluster, *options_of_b):
     b = cluster.registry(*LOCAL, *options_of_b, name="b", join=a)
     a.await_alive("a", "b")
     b.await_alive("a", "b")
+    until(lambda: all(each.get("/v1/status")["cluster_state"] == "current" for each in (a, b)), "both are current")
     return a, b
 
 

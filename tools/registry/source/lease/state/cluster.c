@@ -205,6 +205,9 @@ static void update_majority(struct rf_leases *leases)
     if (has_majority && !leases->had_majority && size == 1 && !leases->has_snapshot) {
         leases->majority_ns = WAIT_MAX_NS;
     }
+    for (size_t i = 0; has_majority && !leases->has_majority && i < RF_LEASES_STREAMS_MAX; i++) {
+        leases->own->cursors[i].heartbeat = 0; /* send one now: the reply has the peer's time */
+    }
     leases->has_majority = has_majority;
     leases->had_majority |= has_majority;
     if (!hears_members(leases)) {
