@@ -203,10 +203,10 @@ def test_a_name_with_several_addresses_counts_each(cluster, port):
     assert put(first, "a") == 202
     second = start_on(hosts[1])
     until(lambda: put(first, "a") == put(second, "a") == 200)
-    assert size(first) == size(second) == 3
+    until(lambda: size(first) == size(second) == 3)  # a name counts as several until it is resolved
     third = start_on(hosts[2])
     until(lambda: [registry.info()["registries_connected"] for registry in (first, second, third)] == [3] * 3)
-    assert size(first) == size(second) == size(third) == 3
+    until(lambda: size(first) == size(second) == size(third) == 3)
 
 
 def test_a_reused_address_opens_no_peer_stream(cluster):
