@@ -47,7 +47,7 @@ struct rf_lease_renewer {
     int state;              /* enum regfast_registration_state */
     struct rf_error status; /* see rf_lease_renewer_status */
     bool has_sent;          /* any request, ever */
-    bool is_answered;       /* a registry has stored the newest request, or refused it for now */
+    bool is_answered;       /* a registry has stored the newest request, or reported a conflict */
     bool is_stopping;
 
     struct rf_lease_attempt *attempts; /* one for each registry */

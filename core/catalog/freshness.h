@@ -26,7 +26,7 @@ enum { RF_WAIT_S_MIN = 3, RF_WAIT_S_MAX = 60 };
 
 struct rf_freshness {
     uint8_t current_s;    /* groups that wait at most this long are current; 0..RF_WAIT_S_MAX */
-    uint8_t alone_s;      /* likewise alone, unless they are current */
+    uint8_t alone_s;      /* groups that wait at most this long are alone, unless current */
     bool is_unavailable;  /* the other groups are unavailable, rather than stale */
     bool may_lack_groups; /* an unknown group may have leases that were not renewed here yet */
 };

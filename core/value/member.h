@@ -87,7 +87,7 @@ struct rf_member {
     const char *output; /* of the failed check: printable UTF-8; optional */
     uint64_t since_ms;  /* Unix time at which it got its present state and health */
     uint64_t instance;  /* of its lease, otherwise 0 */
-    uint32_t ttl_s;     /* likewise */
+    uint32_t ttl_s;     /* of its lease, otherwise 0 */
     enum rf_member_source source;
     enum rf_member_reason reason;
 };

@@ -350,7 +350,7 @@ struct rf_wire_member {
     struct rf_slice hash_key; /* empty: the id */
     uint8_t flags;
     uint8_t source; /* enum rf_member_source, or a newer value */
-    uint8_t reason; /* enum rf_member_reason, likewise */
+    uint8_t reason; /* enum rf_member_reason, or a newer value */
     uint32_t ttl_s;
     uint64_t since_ms;
     uint64_t instance;

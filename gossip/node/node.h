@@ -165,8 +165,8 @@ struct rf_gossip {
     enum rf_gossip_state state;     /* as last passed to on_state */
     bool has_sent_joined;           /* RF_GOSSIP_EVENT_JOINED was queued */
     uint64_t isolated_ns;           /* rf_serf_isolated_ns, as last sent to the consumer */
-    uint32_t seed_registries_count; /* likewise */
-    bool has_exchanged;             /* likewise */
+    uint32_t seed_registries_count; /* as last sent to the consumer */
+    bool has_exchanged;             /* as last sent to the consumer */
     bool close_wanted;
     uint64_t lost_at_ns;       /* next read of the kernel's drop counter */
     uint64_t accept_resume_ns; /* UINT64_MAX: accepting is not paused */

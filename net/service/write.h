@@ -47,7 +47,7 @@ struct rf_write_step {
     enum rf_code code;
     const char *message; /* unless the code is RF_CODE_OK; valid until rf_service_end_write */
     uint64_t instance;   /* of the stored lease; 0: none */
-    uint32_t ttl_s;      /* likewise */
+    uint32_t ttl_s;      /* of the stored lease; 0: none */
 };
 
 /* ---- for handlers ---- */
