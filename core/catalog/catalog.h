@@ -98,6 +98,70 @@ const struct rf_group *rf_catalog_group(const struct rf_catalog *catalog, const 
 /* Finds a member in any state, or returns NULL. Cost: O(log members). */
 const struct rf_member *rf_group_member(const struct rf_group *group, struct rf_slice id);
 
+/* members[index] in the order of ids; `index` is below members_count. Cost: O(log members). */
+static inline const struct rf_member *rf_group_member_at(const struct rf_group *group, size_t index)
+{
+    return &group->members[index];
+}
+
+struct rf_tree_cursor {
+    const struct rf_group *group;
+    size_t at;
+    uint64_t since;
+};
+
+/*
+ * Iterates over the members, in the order of ids, whose id is above `after` and whose last change
+ * is newer than the version `since`. An empty `after` and 0 select all.
+ * Cost: O(log members) to start, and at most that for each member returned.
+ */
+static inline struct rf_tree_cursor rf_group_members(const struct rf_group *group,
+                                                     struct rf_slice after, uint64_t since)
+{
+    size_t at = 0;
+    while (after.size > 0 && at < group->members_count &&
+           rf_slice_compare(rf_slice_text(group->members[at].id), after) <= 0) {
+        at++;
+    }
+    return (struct rf_tree_cursor){group, at, since};
+}
+
+/* Returns NULL after the last member. */
+static inline const struct rf_member *rf_group_next(struct rf_tree_cursor *cursor)
+{
+    while (cursor->at < cursor->group->members_count) {
+        if (cursor->group->changed[cursor->at++] > cursor->since) {
+            return &cursor->group->members[cursor->at - 1];
+        }
+    }
+    return NULL;
+}
+
+/* The member in a slot of the group's ring, or NULL if the slot is free. */
+static inline const struct rf_member *rf_group_slot(const struct rf_group *group, uint16_t slot)
+{
+    return group->by_slot[slot];
+}
+
+/* The fraction of all keys that a member of the group owns, 0..1. The group must have a ring. */
+static inline float rf_group_share(const struct rf_group *group, const struct rf_member *member)
+{
+    return group->shares[member - group->members];
+}
+
+/* The largest share. The group must have a ring. Cost: O(members). */
+static inline float rf_group_share_max(const struct rf_group *group)
+{
+    return group->share_max;
+}
+
+/* groups[index] in the order of names; `index` is below groups_count. Cost: O(log groups). */
+static inline const struct rf_group *rf_catalog_group_at(const struct rf_catalog *catalog,
+                                                         size_t index)
+{
+    return catalog->groups[index];
+}
+
 /* The state of a group. NULL gives the registry's own state, which applies to unknown groups. */
 static inline enum rf_cluster_state rf_catalog_state(const struct rf_catalog *catalog,
                                                      const struct rf_group *group)
