@@ -39,6 +39,7 @@ struct rf_client_watches {
     struct rf_list list;
     size_t count;
     struct regfast_watch *discovery; /* the watch on the registry group, or NULL */
+    uint64_t publish_ns;             /* when a deferred update is next due; 0: there is none */
     bool is_discovery_pending;       /* applying discovered registries ran out of memory: retry */
     bool is_incomplete;              /* a watch could not be started on this connection */
 };

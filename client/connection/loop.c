@@ -364,6 +364,10 @@ void rf_client_receive(struct regfast_client *client)
         rf_session_received(&client->session, (size_t)count);
         take_events(client);
     }
+    struct rf_error err;
+    if (client->watches.publish_ns != 0 && rf_client_watches_publish(client, &err) < 0) {
+        fail_connection(client, -ECONNRESET, &err);
+    }
     if (client->is_changed && client->lock != NULL) {
         client->is_changed = false;
         rf_lock_notify_change(client->lock);
@@ -417,7 +421,9 @@ uint64_t rf_client_next_ns(const struct regfast_client *client)
     uint64_t next_ns = client->calls.count > 0 ? client->calls_deadline_ns : UINT64_MAX;
     uint64_t other_ns = rf_link_deadline_ns(&client->link);
     if (client->up_ns != 0) {
-        other_ns = rf_session_deadline_ns(&client->session);
+        const uint64_t publish_ns = client->watches.publish_ns;
+        other_ns = rf_earlier(rf_session_deadline_ns(&client->session),
+                              publish_ns != 0 ? publish_ns : UINT64_MAX);
     } else if (client->calls.count == 0) {
         next_ns = client->connect_deadline_ns;
     }

@@ -22,6 +22,60 @@ static struct regfast_watch *next(const struct regfast_watch *watch)
     return RF_LIST_NEXT(watch, struct regfast_watch, link);
 }
 
+/* ---- coalescing ---- */
+
+static int flush(struct regfast_watch *watch, uint64_t now_ns, struct rf_error *err)
+{
+    const int code = rf_replica_flush(watch->replica, now_ns, err);
+    watch->is_deferred = false;
+    watch->client->is_changed |= code != 0;
+    return code < 0 ? code : 0;
+}
+
+/* The watches that are pausing divide one share of the time among themselves. */
+static int flush_and_pause(struct regfast_watch *watch, uint64_t now_ns, struct rf_error *err)
+{
+    const uint64_t before_ns = rf_clock_thread_ns();
+    const int code = flush(watch, now_ns, err);
+    const uint64_t cost_ns = rf_clock_thread_ns() - before_ns;
+    uint64_t count = 1;
+    for (struct regfast_watch *other = first(watch->client); other != NULL; other = next(other)) {
+        count += other->ready_ns > now_ns;
+    }
+    watch->ready_ns = rf_pace_ns(watch->ready_ns, rf_clock_ns(), count * cost_ns);
+    return code;
+}
+
+int rf_client_watches_publish(struct regfast_client *client, struct rf_error *err)
+{
+    const uint64_t now_ns = rf_clock_ns();
+    if (now_ns < client->watches.publish_ns) {
+        return 0;
+    }
+    uint64_t next_ns = UINT64_MAX;
+    int code = 0;
+    for (struct regfast_watch *watch = first(client); watch != NULL && code == 0;
+         watch = next(watch)) {
+        if (watch->is_deferred && watch->ready_ns <= now_ns) {
+            code = flush_and_pause(watch, now_ns, err);
+        } else if (watch->is_deferred) {
+            next_ns = rf_earlier(next_ns, watch->ready_ns);
+        }
+    }
+    client->watches.publish_ns = next_ns == UINT64_MAX ? 0 : next_ns;
+    return code;
+}
+
+static int defer(struct regfast_watch *watch, const struct rf_wire_watch_reply *page,
+                 uint64_t now_ns, struct rf_error *err)
+{
+    uint64_t *publish_ns = &watch->client->watches.publish_ns;
+    const uint64_t due_ns = watch->ready_ns > now_ns ? watch->ready_ns : now_ns;
+    *publish_ns = *publish_ns == 0 ? due_ns : rf_earlier(*publish_ns, due_ns);
+    watch->is_deferred = true;
+    return rf_replica_defer(watch->replica, page, now_ns, err);
+}
+
 /* ---- on a connection ---- */
 
 static int begin(struct regfast_watch *watch, uint64_t now_ns, struct rf_error *err)
@@ -53,8 +107,10 @@ int rf_client_watches_begin(struct regfast_client *client, uint64_t now_ns, stru
 void rf_client_watches_lost(struct regfast_client *client)
 {
     RF_ASSERT(client->up_ns == 0);
+    client->watches.publish_ns = 0;
     for (struct regfast_watch *watch = first(client); watch != NULL; watch = next(watch)) {
         if (watch->is_begun) {
+            (void)flush(watch, rf_clock_ns(), NULL); /* the next connection repeats it */
             rf_replica_disconnected(watch->replica);
             watch->is_begun = false;
         }
@@ -111,7 +167,13 @@ static int apply_page(struct regfast_watch *watch, const struct rf_wire_watch_re
     if (watch->state == RF_CLUSTER_STALE) {
         return rf_replica_stale_page(watch->replica, page, now_ns, err);
     }
-    const int code = rf_replica_page(watch->replica, page, now_ns, err);
+    int code;
+    if (watch != watch->client->watches.discovery && rf_replica_can_defer(watch->replica, page)) {
+        code = defer(watch, page, now_ns, err);
+    } else {
+        code = flush(watch, now_ns, err);
+        code = code < 0 ? code : rf_replica_page(watch->replica, page, now_ns, err);
+    }
     rf_replica_set_alone(watch->replica, watch->state == RF_CLUSTER_ALONE);
     return code;
 }
@@ -125,11 +187,13 @@ static int on_page(struct regfast_watch *watch, const struct rf_session_event *e
     if (!rf_wire_is_answer(event->header.status)) {
         return rf_session_read_error(&event->header, event->payload, err);
     }
+    int code = 0;
     watch->state = rf_session_state_of(event->header.status);
     if (watch->state == RF_CLUSTER_STALE) {
+        code = flush(watch, now_ns, err);
         rf_replica_mark_stale(watch->replica);
     }
-    int code = on_state(client, watch->state, now_ns, err);
+    code = code < 0 ? code : on_state(client, watch->state, now_ns, err);
     code = code < 0
                ? code
                : rf_wire_watch_reply_decode(event->payload, event->header.payload_size, &page, err);

@@ -18,6 +18,8 @@ struct regfast_watch {
     struct rf_replica *replica;
     bool is_begun;               /* started on the current connection */
     enum rf_cluster_state state; /* of the last page on this connection */
+    bool is_deferred;            /* its replica may have updates to publish */
+    uint64_t ready_ns;           /* earliest time of that, from rf_pace_ns */
     char group[RF_NAME_SIZE_MAX + 1];
 };
 
@@ -35,6 +37,12 @@ void rf_client_watches_lost(struct regfast_client *client);
 RF_NODISCARD int rf_client_watches_event(struct regfast_client *client,
                                          const struct rf_session_event *event, uint64_t now_ns,
                                          struct rf_error *err);
+
+/*
+ * Publishes the deferred updates that are due. Call it once the available input has been read.
+ * Errors: -ENOMEM, which makes the connection unusable.
+ */
+RF_NODISCARD int rf_client_watches_publish(struct regfast_client *client, struct rf_error *err);
 
 /*
  * Creates and starts a watch.

@@ -73,6 +73,7 @@ static void abandon_update(struct rf_replica *replica)
     }
     replica->is_updating = false;
     replica->is_current = false;
+    replica->is_deferred = false;
 }
 
 void rf_replica_connected(struct rf_replica *replica, const char *server)
@@ -279,8 +280,7 @@ static int refuse(struct rf_replica *replica, const char *why, struct rf_error *
 }
 
 /*
- * Whether a registry other than the source of the published state is missing more than half of the
- * members in the ring.
+ * Whether the received state is missing more than half of the members in the published ring.
  */
 static bool is_missing_members(const struct rf_replica *replica, const struct rf_view *view)
 {
@@ -295,7 +295,7 @@ static bool is_missing_members(const struct rf_replica *replica, const struct rf
             unknown_count += !is_known;
         }
     }
-    return replica->instance != view->instance && unknown_count > known_count;
+    return unknown_count > known_count;
 }
 
 /* Publishes a complete, verified update, unless the registry seems to be missing members. */
@@ -308,7 +308,8 @@ static int publish_if_plausible(struct rf_replica *replica, uint64_t now_ns, str
         !are_all_gone(replica, view)) {
         return refuse(replica, "has an empty ring there, and its members are unaccounted for", err);
     }
-    if (view->ring != NULL && is_missing_members(replica, view)) {
+    if (view->ring != NULL && replica->instance != view->instance &&
+        is_missing_members(replica, view)) {
         replica->refuse_until_ns =
             replica->refuse_until_ns == 0 ? now_ns + startup_grace_ns : replica->refuse_until_ns;
         if (now_ns < replica->refuse_until_ns) {
@@ -381,6 +382,10 @@ static int end_update(struct rf_replica *replica, const struct rf_wire_watch_hea
     }
     replica->instance = head->instance;
     replica->version = head->version;
+    replica->is_deferred &= sums.in_ring_count > 0; /* an empty ring may have to be refused */
+    if (replica->is_deferred) {
+        return 0;
+    }
     int code = publish_if_plausible(replica, now_ns, err);
     return code < 0 ? code : 1;
 }
@@ -425,6 +430,32 @@ int rf_replica_page(struct rf_replica *replica, const struct rf_wire_watch_reply
         rf_replica_disconnected(replica);
     }
     return code;
+}
+
+bool rf_replica_can_defer(const struct rf_replica *replica, const struct rf_wire_watch_reply *page)
+{
+    return replica->is_current && !replica->is_updating && !page->head.is_snapshot && !page->more;
+}
+
+int rf_replica_defer(struct rf_replica *replica, const struct rf_wire_watch_reply *page,
+                     uint64_t now_ns, struct rf_error *err)
+{
+    RF_ASSERT(rf_replica_can_defer(replica, page));
+    replica->is_deferred = true;
+    return rf_replica_page(replica, page, now_ns, err);
+}
+
+int rf_replica_flush(struct rf_replica *replica, uint64_t now_ns, struct rf_error *err)
+{
+    if (!replica->is_deferred) {
+        return 0;
+    }
+    replica->is_deferred = false;
+    const int code = publish(replica, now_ns, err);
+    if (code < 0) {
+        rf_replica_disconnected(replica);
+    }
+    return code < 0 ? code : 1;
 }
 
 void rf_replica_set_alone(struct rf_replica *replica, bool is_alone)

@@ -54,6 +54,25 @@ void rf_replica_resume(const struct rf_replica *replica, uint64_t *ret_instance,
 RF_NODISCARD int rf_replica_page(struct rf_replica *replica, const struct rf_wire_watch_reply *page,
                                  uint64_t now_ns, struct rf_error *err);
 
+/* Whether the page is a complete delta that follows an accepted update on this connection. */
+bool rf_replica_can_defer(const struct rf_replica *replica, const struct rf_wire_watch_reply *page);
+
+/*
+ * Like rf_replica_page, for a page that can be deferred. Returns 0 if the delta was applied but not
+ * published, so that several share one rebuild of the ring. Call rf_replica_flush before any other
+ * kind of page, and before rf_replica_disconnected.
+ */
+RF_NODISCARD int rf_replica_defer(struct rf_replica *replica,
+                                  const struct rf_wire_watch_reply *page, uint64_t now_ns,
+                                  struct rf_error *err);
+
+/*
+ * Publishes the deferred deltas. Returns 1, or 0 if there are none.
+ * Errors: -ENOMEM, which makes the connection unusable.
+ */
+RF_NODISCARD int rf_replica_flush(struct rf_replica *replica, uint64_t now_ns,
+                                  struct rf_error *err);
+
 /*
  * Applies a page from a stale registry, but only if nothing is published yet or the published
  * state came from the same registry. The copy becomes stale either way. Returns as rf_replica_page.

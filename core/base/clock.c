@@ -26,6 +26,18 @@ uint64_t rf_clock_wall_ns(void)
     return read_clock(CLOCK_REALTIME);
 }
 
+uint64_t rf_clock_thread_ns(void)
+{
+    return read_clock(CLOCK_THREAD_CPUTIME_ID);
+}
+
+uint64_t rf_pace_ns(uint64_t ready_ns, uint64_t now_ns, uint64_t cost_ns)
+{
+    const uint64_t credit_ns = cost_ns + RF_PACE_BURST_MS * RF_MS;
+    const uint64_t from_ns = ready_ns + credit_ns < now_ns ? now_ns - credit_ns : ready_ns;
+    return rf_earlier(from_ns + RF_PACE_PERIOD * cost_ns, now_ns + RF_PACE_PAUSE_MS_MAX * RF_MS);
+}
+
 struct timespec rf_clock_timespec(uint64_t ns)
 {
     return (struct timespec){.tv_sec = (time_t)(ns / RF_S), .tv_nsec = (long)(ns % RF_S)};

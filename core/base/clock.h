@@ -25,6 +25,22 @@ uint64_t rf_clock_boot_ns(void);
 /* CLOCK_REALTIME, since the Unix epoch. It may be wrong and may jump. */
 uint64_t rf_clock_wall_ns(void);
 
+/* The processor time that the calling thread has used. Cost: a system call. */
+uint64_t rf_clock_thread_ns(void);
+
+enum {
+    RF_PACE_PERIOD = 5,    /* paced work takes one part in this many of the time */
+    RF_PACE_BURST_MS = 25, /* idle time that is credited to later work */
+    RF_PACE_PAUSE_MS_MAX = 1000,
+};
+
+/*
+ * Paces repeated work by its cost, with the generic cell rate algorithm. `ready_ns` is the previous
+ * result, or 0, and work has just taken `cost_ns`. Returns when the next work may begin, which is
+ * in the past as long as the work is within its share.
+ */
+uint64_t rf_pace_ns(uint64_t ready_ns, uint64_t now_ns, uint64_t cost_ns);
+
 /* The earlier of two readings of the same clock. */
 static inline uint64_t rf_earlier(uint64_t a_ns, uint64_t b_ns)
 {

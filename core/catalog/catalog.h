@@ -16,6 +16,7 @@
 
 #include "core/base/error.h"
 #include "core/catalog/freshness.h"
+#include "core/catalog/journal.h"
 #include "core/ring/ring.h"
 #include "core/sync/publish.h"
 #include "core/value/member.h"
@@ -86,6 +87,7 @@ struct rf_catalog {
     size_t members_count; /* in all groups, including left and failed members */
     size_t in_ring_count;
     struct rf_catalog_index *index; /* private: name -> group */
+    struct rf_journal journal;
 };
 
 /*

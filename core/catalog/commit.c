@@ -591,6 +591,9 @@ static void accept_catalog(struct rf_member_table *table, struct rf_catalog *cat
     table->has_deferred = false;
     for (size_t i = 0; i < table->groups_count; i++) {
         struct rf_member_table_group *group = table->groups[i];
+        if (group->next != NULL || (group->members_count == 0 && !group->is_deferred)) {
+            rf_journal_add(&table->journal, rf_slice_text(group->name));
+        }
         if (group->members_count == 0 && !group->is_deferred) {
             rf_member_table_group_free(group);
             continue;
@@ -608,6 +611,7 @@ static void accept_catalog(struct rf_member_table *table, struct rf_catalog *cat
     RF_ASSERT(kept_count >= table->groups_used);
     table->groups_count = kept_count;
     table->version = catalog->version;
+    catalog->journal = table->journal;
 }
 
 /* Prepares all changed groups. Returns 0, or 1 if some failed, or an error if all failed. */

@@ -95,6 +95,7 @@ struct rf_member_table {
     bool is_dirty;
     uint64_t version;               /* of the last commit; 0: none yet */
     struct rf_catalog_index *index; /* of the last commit */
+    struct rf_journal journal;
 };
 
 /* ---- commit.c ---- */

@@ -159,7 +159,10 @@ void rf_connections_notify(struct rf_worker *worker)
     }
     const struct rf_service_context context = rf_worker_enter(worker);
     rf_watches_scan(watches, context.catalog, worker->now_ns);
-    for (int i = 0; i < RF_NOTIFY_ROUND_MAX; i++) {
+    if (watches->queue.first != NULL) {
+        worker->notify_cpu_ns = rf_clock_thread_ns();
+    }
+    for (int i = 0; i < RF_WATCH_ROUND_MAX; i++) {
         struct rf_watcher *watcher = rf_watches_take(watches);
         if (watcher == NULL) {
             break;

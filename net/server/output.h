@@ -7,7 +7,7 @@
 
 #include "net/server/state.h"
 
-/* Scans for changed groups, and notifies up to RF_NOTIFY_ROUND_MAX watchers. Call it once per
+/* Scans for changed groups, and notifies up to RF_WATCH_ROUND_MAX watchers. Call it once per
  * round, before the flush. */
 void rf_connections_notify(struct rf_worker *worker);
 

@@ -41,8 +41,6 @@ enum {
     /* Interval between scans for overdue partial requests, while the pool is critical. A scan of
      * 65536 connections takes a few milliseconds. */
     RF_PARTIAL_SCAN_MS = 1000,
-    /* Watchers that get a page per round: about 100 us for small pages. */
-    RF_NOTIFY_ROUND_MAX = 16,
     /* Expired protocol deadlines that are handled per round. */
     RF_WAKE_ROUND_MAX = 64,
     /* A stopping server waits this long for the first bytes of a new connection. */
@@ -145,6 +143,7 @@ struct rf_worker {
     uint64_t answered_ns; /* when the last requests were answered */
     struct rf_spin spin;
     struct rf_watches watches;
+    uint64_t notify_cpu_ns; /* rf_clock_thread_ns before this round's notifications; 0: none */
     struct rf_writes writes;
     size_t batch_answered;     /* requests answered in the current batch */
     size_t round_answered;     /* and in the current round */

@@ -178,10 +178,22 @@ static void count_round(struct rf_worker *worker)
     }
 }
 
+/* Takes the place of the wait after notifications, whose cost includes their sends: io_uring
+ * performs those here. Busy polling would distort it. */
+static int charge_watches(struct rf_worker *worker)
+{
+    const int code = wait_events(worker, 0);
+    rf_watches_charge(&worker->watches, rf_clock_thread_ns() - worker->notify_cpu_ns,
+                      worker->now_ns);
+    worker->notify_cpu_ns = 0;
+    return code;
+}
+
 /* One iteration of the event loop, which waits until `deadline_ns` at most. */
 static int run_round(struct rf_worker *worker, uint64_t deadline_ns)
 {
-    int code = wait_events(worker, deadline_ns);
+    int code =
+        worker->notify_cpu_ns != 0 ? charge_watches(worker) : wait_events(worker, deadline_ns);
     worker->has_accepted = false;
     if (code < 0) {
         return code;

@@ -4,13 +4,18 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <xxhash.h>
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
-#include "core/base/random.h"
 
 #define VERSION_UNKNOWN UINT64_MAX /* differs from every real version, and from 0 */
+
+enum {
+    WATCH_COST_NS_MIN = 2000, /* assumed for each watch until a pass has shown more */
+    /* A pass over one group of the first two lanes costs less than this. */
+    CHEAP_COST_NS = 500 * 1000,
+    MEDIUM_COST_NS = 10 * 1000 * 1000,
+};
 
 /* A watched group, which need not exist. */
 struct rf_watched {
@@ -19,17 +24,19 @@ struct rf_watched {
     struct rf_list watches;      /* by `in_group` */
     uint64_t version;            /* at the last notification; 0: absent; or VERSION_UNKNOWN */
     enum rf_cluster_state state; /* at the last notification */
-    uint64_t notified_ns;        /* time of the last notification */
-    uint64_t window_ns;          /* no other is sent for this long after it */
-    void *cache;                 /* see rf_watch_cache */
+    size_t watches_count;
+    struct rf_watches *owner;
+    struct rf_watch_lane *lane; /* in which it waits, or NULL */
+    struct rf_list_link in_lane;
+    uint64_t cost_ns; /* of its current or last pass */
+    void *cache;      /* see rf_watch_cache */
     size_t name_size;
     char name[];
 };
 
 void rf_watches_init(struct rf_watches *watches, struct rf_server_counters *counters)
 {
-    *watches = (struct rf_watches){
-        .counters = counters, .window_ns = UINT64_MAX, .hash_seed = rf_random_seed()};
+    *watches = (struct rf_watches){.counters = counters};
 }
 
 void rf_watches_fini(struct rf_watches *watches)
@@ -49,15 +56,9 @@ bool rf_watches_are_active(const struct rf_watches *watches)
 
 /* ---- groups by name ---- */
 
-/* Seeded, because clients choose the names. */
-static uint64_t hash_of(const struct rf_watches *watches, struct rf_slice name)
-{
-    return XXH3_64bits_withSeed(name.data, name.size, watches->hash_seed);
-}
-
 static struct rf_watched *find_watched(const struct rf_watches *watches, struct rf_slice name)
 {
-    struct rf_hash_table_link *link = rf_hash_table_find(&watches->groups, hash_of(watches, name));
+    struct rf_hash_table_link *link = rf_hash_table_find(&watches->groups, rf_journal_hash(name));
     for (; link != NULL; link = rf_hash_table_next(link)) {
         struct rf_watched *watched = RF_CONTAINER(link, struct rf_watched, by_name);
         if (watched->name_size == name.size && memcmp(watched->name, name.data, name.size) == 0) {
@@ -78,15 +79,34 @@ static struct rf_watched *make_watched(struct rf_watches *watches, struct rf_sli
         free(watched);
         return NULL;
     }
+    watched->owner = watches;
     watched->name_size = name.size;
     memcpy(watched->name, name.data, name.size);
-    rf_hash_table_insert(&watches->groups, &watched->by_name, hash_of(watches, name));
+    rf_hash_table_insert(&watches->groups, &watched->by_name, rf_journal_hash(name));
     rf_list_append(&watches->scan, &watched->scan);
     return watched;
 }
 
+static void leave_lane(struct rf_watched *watched)
+{
+    struct rf_watch_lane *lane = watched->lane;
+    rf_list_remove(&lane->groups, &watched->in_lane);
+    watched->lane = NULL;
+    if (lane->groups_left > --lane->groups_count) {
+        lane->groups_left = lane->groups_count;
+    }
+}
+
 static void drop_watched(struct rf_watches *watches, struct rf_watched *watched)
 {
+    if (watched->lane != NULL) {
+        leave_lane(watched);
+    }
+    for (size_t i = 0; i < watches->charges_count; i++) {
+        if (watches->charges[i].group == watched) {
+            watches->charges[i].group = NULL;
+        }
+    }
     if (watches->scan_group == watched) {
         watches->scan_group = RF_LIST_NEXT(watched, struct rf_watched, scan);
     }
@@ -160,7 +180,9 @@ int rf_watch_start(struct rf_watches *watches, struct rf_watcher *watcher, struc
     if (watched == NULL) {
         return rf_error_set(err, -ENOMEM, "out of memory for a new watch; retry later");
     }
-    *watch = (struct rf_watch){.watcher = watcher, .group = watched, .is_due = true};
+    *watch = (struct rf_watch){
+        .watcher = watcher, .group = watched, .is_due = true, .lane = RF_WATCH_LANES};
+    watched->watches_count++;
     rf_list_append(&watched->watches, &watch->in_group);
     rf_list_append(&watcher->due, &watch->in_watcher);
     watcher->count++;
@@ -175,15 +197,17 @@ void rf_watch_end(struct rf_watches *watches, struct rf_watch *watch)
     struct rf_watcher *watcher = watch->watcher;
     struct rf_watched *watched = watch->group;
     RF_ASSERT(watcher->count > 0 && watches->count >= watcher->count);
-    if (watches->scan_watch == watch) {
-        watches->scan_watch = RF_LIST_NEXT(watch, struct rf_watch, in_group);
+    for (size_t i = 0; i < RF_WATCH_LANES; i++) {
+        if (watches->lanes[i].next == watch) {
+            watches->lanes[i].next = RF_LIST_NEXT(watch, struct rf_watch, in_group);
+        }
     }
     rf_list_remove(watch->is_due ? &watcher->due : &watcher->others, &watch->in_watcher);
     if (watcher->due.first == NULL) {
         leave_queue(watches, watcher);
     }
     rf_list_remove(&watched->watches, &watch->in_group);
-    if (watched->watches.first == NULL) {
+    if (--watched->watches_count == 0) {
         drop_watched(watches, watched);
     }
     free(watch);
@@ -201,20 +225,6 @@ void rf_watches_end(struct rf_watches *watches, struct rf_watcher *watcher)
 }
 
 /* ---- scanning for changes ---- */
-
-/* The coalescing window doubles while the group keeps changing. */
-static void begin_window(struct rf_watched *watched, uint64_t now_ns)
-{
-    const uint64_t window_min_ns = (uint64_t)RF_WATCH_WINDOW_MS_MIN * RF_MS;
-    const uint64_t window_max_ns = (uint64_t)RF_WATCH_WINDOW_MS_MAX * RF_MS;
-    if (watched->window_ns == 0 || now_ns - watched->notified_ns >= 2 * watched->window_ns) {
-        watched->window_ns = window_min_ns;
-    } else {
-        watched->window_ns =
-            2 * watched->window_ns < window_max_ns ? 2 * watched->window_ns : window_max_ns;
-    }
-    watched->notified_ns = now_ns;
-}
 
 uint64_t rf_watched_version(const struct rf_catalog *catalog, struct rf_slice name)
 {
@@ -234,68 +244,160 @@ enum rf_cluster_state rf_watched_state(const struct rf_catalog *catalog,
     return may_exist && state < RF_CLUSTER_STALE ? RF_CLUSTER_STALE : state;
 }
 
-/* Whether the group's watchers must be notified. */
-static bool check_group(struct rf_watches *watches, const struct rf_catalog *catalog,
-                        struct rf_watched *watched, uint64_t now_ns)
+/* Puts a group into a lane if its watchers must be notified. */
+static void check_group(struct rf_watches *watches, const struct rf_catalog *catalog,
+                        struct rf_watched *watched)
 {
     const uint64_t version =
         rf_watched_version(catalog, rf_slice(watched->name, watched->name_size));
     const enum rf_cluster_state state =
         rf_watched_state(catalog, rf_catalog_group(catalog, watched->name, watched->name_size));
-    if (version == watched->version && state == watched->state) {
-        return false;
-    }
-    const uint64_t end_ns = watched->notified_ns + watched->window_ns;
-    if (now_ns < end_ns) {
-        watches->window_ns = end_ns < watches->window_ns ? end_ns : watches->window_ns;
-        return false;
-    }
-    begin_window(watched, now_ns);
+    const bool is_changed = version != watched->version || state != watched->state;
     watched->version = version;
     watched->state = state;
-    return true;
+    if (is_changed && watched->lane == NULL) {
+        const uint64_t least_ns = (uint64_t)watched->watches_count * WATCH_COST_NS_MIN;
+        const uint64_t cost_ns = watched->cost_ns > least_ns ? watched->cost_ns : least_ns;
+        watched->lane = &watches->lanes[(cost_ns >= CHEAP_COST_NS) + (cost_ns >= MEDIUM_COST_NS)];
+        watched->lane->groups_count++;
+        rf_list_append(&watched->lane->groups, &watched->in_lane);
+    }
+}
+
+static void check_hash(struct rf_watches *watches, const struct rf_catalog *catalog, uint32_t hash)
+{
+    struct rf_hash_table_link *link = rf_hash_table_find(&watches->groups, hash);
+    for (; link != NULL; link = rf_hash_table_next(link)) {
+        check_group(watches, catalog, RF_CONTAINER(link, struct rf_watched, by_name));
+    }
+}
+
+static void read_journal(struct rf_watches *watches, const struct rf_catalog *catalog)
+{
+    const struct rf_journal *journal = &catalog->journal;
+    const uint64_t count = journal->count - watches->journal_count;
+    for (uint64_t age = count < RF_JOURNAL_ENTRIES ? count : RF_JOURNAL_ENTRIES; age > 0; age--) {
+        check_hash(watches, catalog, journal->hashes[(journal->count - age) % RF_JOURNAL_ENTRIES]);
+    }
+    check_hash(watches, catalog, rf_journal_hash(rf_slice_text(""))); /* watches of all groups */
+    watches->needs_scan |= count > RF_JOURNAL_ENTRIES ||
+                           !rf_freshness_is_equal(catalog->freshness, watches->freshness) ||
+                           (catalog->groups_count > 0) != watches->had_groups;
+    watches->journal_count = journal->count;
+    watches->freshness = catalog->freshness;
+    watches->had_groups = catalog->groups_count > 0;
+}
+
+static void scan_groups(struct rf_watches *watches, const struct rf_catalog *catalog,
+                        uint64_t now_ns)
+{
+    if (watches->scan_group == NULL && watches->needs_scan && watches->scan_ns <= now_ns) {
+        watches->needs_scan = false;
+        watches->scan_ns = now_ns + watches->groups.count * RF_WATCH_SCAN_NS;
+        watches->scan_group = RF_LIST_FIRST(&watches->scan, struct rf_watched, scan);
+    }
+    for (int i = 0; i < RF_WATCH_SCAN_ROUND_MAX && watches->scan_group != NULL; i++) {
+        check_group(watches, catalog, watches->scan_group);
+        watches->scan_group = RF_LIST_NEXT(watches->scan_group, struct rf_watched, scan);
+    }
 }
 
 void rf_watches_published(struct rf_watches *watches)
 {
-    if (watches->scan_ns < watches->window_ns) {
-        watches->window_ns = watches->scan_ns;
-    }
+    watches->is_published = true;
 }
 
-static bool is_scanning(const struct rf_watches *watches)
+/* ---- pacing ---- */
+
+static bool is_passing(const struct rf_watch_lane *lane)
 {
-    return watches->scan_group != NULL || watches->scan_watch != NULL;
+    return lane->next != NULL || lane->groups_left > 0;
 }
 
-void rf_watches_scan(struct rf_watches *watches, const struct rf_catalog *catalog, uint64_t now_ns)
+/* Advances a lane's pass by one watch. Returns whether that became due. */
+static bool step_lane(struct rf_watches *watches, struct rf_watch_lane *lane)
 {
-    if (!is_scanning(watches) && watches->window_ns <= now_ns) {
-        watches->window_ns = UINT64_MAX;
-        watches->scan_ns = now_ns + watches->groups.count * RF_WATCH_SCAN_NS;
-        watches->scan_group = RF_LIST_FIRST(&watches->scan, struct rf_watched, scan);
+    if (lane->next == NULL) {
+        struct rf_watched *watched = RF_CONTAINER(lane->groups.first, struct rf_watched, in_lane);
+        lane->groups_left--;
+        leave_lane(watched);
+        watched->cost_ns = 0;
+        lane->next = RF_CONTAINER(watched->watches.first, struct rf_watch, in_group);
+        lane->watches_left = watched->watches_count;
     }
-    for (int i = 0; i < RF_WATCH_SCAN_ROUND_MAX && is_scanning(watches); i++) {
-        if (watches->scan_watch != NULL) {
-            struct rf_watch *watch = watches->scan_watch;
-            watches->scan_watch = RF_LIST_NEXT(watch, struct rf_watch, in_group);
-            if (!watch->is_due) {
-                set_due(watch, true);
-                rf_watches_resume(watches, watch->watcher);
+    struct rf_watch *watch = lane->next;
+    lane->next = --lane->watches_left > 0 ? RF_LIST_NEXT(watch, struct rf_watch, in_group) : NULL;
+    if (watch->is_due) {
+        return false;
+    }
+    watch->lane = (uint8_t)(lane - watches->lanes);
+    set_due(watch, true);
+    rf_watches_resume(watches, watch->watcher);
+    return true;
+}
+
+/* The lanes take turns, and the queue stays short. So a long pass does not delay a short one. */
+static void run_lanes(struct rf_watches *watches, uint64_t now_ns)
+{
+    bool is_any_passing = false;
+    for (size_t i = 0; i < RF_WATCH_LANES; i++) {
+        struct rf_watch_lane *lane = &watches->lanes[i];
+        if (!is_passing(lane) && lane->ready_ns <= now_ns) {
+            lane->groups_left = lane->groups_count;
+        }
+        is_any_passing |= is_passing(lane);
+    }
+    size_t due_count = 0;
+    for (int step = 0; step < RF_WATCH_SCAN_ROUND_MAX && is_any_passing; step++) {
+        is_any_passing = false;
+        for (size_t i = 0; i < RF_WATCH_LANES && due_count < RF_WATCH_ROUND_MAX; i++) {
+            if (is_passing(&watches->lanes[i])) {
+                is_any_passing = true;
+                due_count += step_lane(watches, &watches->lanes[i]);
             }
-        } else {
-            struct rf_watched *watched = watches->scan_group;
-            watches->scan_group = RF_LIST_NEXT(watched, struct rf_watched, scan);
-            watches->scan_watch = check_group(watches, catalog, watched, now_ns)
-                                      ? RF_LIST_FIRST(&watched->watches, struct rf_watch, in_group)
-                                      : NULL;
         }
     }
 }
 
+void rf_watches_scan(struct rf_watches *watches, const struct rf_catalog *catalog, uint64_t now_ns)
+{
+    if (watches->is_published) {
+        watches->is_published = false;
+        read_journal(watches, catalog);
+    }
+    scan_groups(watches, catalog, now_ns);
+    run_lanes(watches, now_ns);
+}
+
+void rf_watches_charge(struct rf_watches *watches, uint64_t cost_ns, uint64_t now_ns)
+{
+    for (size_t i = 0; i < watches->charges_count; i++) {
+        const uint64_t part_ns = cost_ns / watches->charges_count;
+        struct rf_watch_lane *lane = &watches->lanes[watches->charges[i].lane];
+        lane->ready_ns = rf_pace_ns(lane->ready_ns, now_ns, part_ns);
+        if (watches->charges[i].group != NULL) {
+            watches->charges[i].group->cost_ns += part_ns;
+        }
+    }
+    watches->charges_count = 0;
+}
+
 uint64_t rf_watches_deadline_ns(const struct rf_watches *watches)
 {
-    return watches->queue.first != NULL || is_scanning(watches) ? 0 : watches->window_ns;
+    if (watches->queue.first != NULL || watches->is_published || watches->scan_group != NULL) {
+        return 0;
+    }
+    uint64_t deadline_ns = watches->needs_scan ? watches->scan_ns : UINT64_MAX;
+    for (size_t i = 0; i < RF_WATCH_LANES; i++) {
+        const struct rf_watch_lane *lane = &watches->lanes[i];
+        if (is_passing(lane)) {
+            return 0;
+        }
+        if (lane->groups_count > 0) {
+            deadline_ns = rf_earlier(deadline_ns, lane->ready_ns);
+        }
+    }
+    return deadline_ns;
 }
 
 /* ---- notification ---- */
@@ -309,7 +411,7 @@ const struct rf_group *rf_watch_group(const struct rf_watch *watch,
 void **rf_watch_cache(const struct rf_watch *watch)
 {
     struct rf_watched *watched = watch->group;
-    return watched->watches.first == watched->watches.last ? NULL : &watched->cache;
+    return watched->watches_count == 1 ? NULL : &watched->cache;
 }
 
 void rf_watch_observed(const struct rf_watch *watch, const struct rf_group *group)
@@ -325,6 +427,7 @@ void rf_watch_observed_state(const struct rf_watch *watch, enum rf_cluster_state
 {
     if (state != watch->group->state) { /* it might change back before the next scan */
         watch->group->version = VERSION_UNKNOWN;
+        watch->group->owner->needs_scan = true;
     }
 }
 
@@ -333,6 +436,10 @@ void rf_watch_notified(struct rf_watches *watches, struct rf_watch *watch,
 {
     RF_ASSERT(watch->is_due);
     rf_watch_observed(watch, group);
+    if (watch->lane < RF_WATCH_LANES && watches->charges_count < RF_WATCH_ROUND_MAX) {
+        watches->charges[watches->charges_count++] =
+            (struct rf_watch_charge){watch->group, watch->lane};
+    }
     set_due(watch, is_more);
     leave_queue(watches, watch->watcher);
     if (!is_more) {

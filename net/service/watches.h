@@ -2,10 +2,12 @@
  *
  * watches.h - the watches of one worker, and the order in which they are notified.
  *
- * The publisher wakes the workers that have watches (rf_server_notify). A worker then scans its
- * watched groups for changes. The watchers of a changed group become due, and are queued. The
- * protocol takes the next due watch (rf_watcher_first), writes an update, and reports it
- * (rf_watch_notified).
+ * The publisher wakes the workers that have watches (rf_server_notify). A worker then finds the
+ * changed groups in the catalog's journal, and puts each into a lane, by what its watchers cost. A
+ * lane makes a pass over its groups: their watchers become due, a few per round, and are queued.
+ * The protocol takes the next due watch (rf_watcher_first), writes an update, and reports it
+ * (rf_watch_notified). The lane then pauses for as long as rf_pace_ns asks, which is not at all
+ * while the work is light.
  *
  * Threads: one, except for rf_watches_are_active.
  */
@@ -27,10 +29,10 @@
 enum {
     RF_WATCHES_CONNECTION_MAX = 256, /* per connection: about 100 KiB */
     RF_WATCHES_WORKER_MAX = 262144,  /* per worker: about 100 MiB */
-    RF_WATCH_WINDOW_MS_MIN = 50,     /* changes within this time are coalesced */
-    RF_WATCH_WINDOW_MS_MAX = 1000,   /* the window grows to this under constant change */
-    /* Pause after a scan, per watched group. It limits scanning to a tenth of the worker's time,
-     * whatever the number of groups and the rate of changes. */
+    RF_WATCH_ROUND_MAX = 16,         /* watches that get a page per round: about 100 us */
+    RF_WATCH_LANES = 3,              /* for cheap, medium and expensive groups */
+    /* Pause after a scan of all watched groups, per group. It limits scanning to a tenth of the
+     * worker's time, whatever the number of groups and the rate of changes. */
     RF_WATCH_SCAN_NS = 1000,
     /* Groups and watches that a scan visits per round, about 100 us. It continues in the next
      * round. */
@@ -45,6 +47,7 @@ struct rf_watch {
     struct rf_watcher *watcher;
     struct rf_watched *group;
     bool is_due;                    /* which list of its watcher it is in */
+    uint8_t lane;                   /* that made it due; RF_WATCH_LANES: it is new */
     struct rf_list_link in_watcher; /* watcher->due or ->others */
     struct rf_list_link in_group;   /* among the watches of its group */
 };
@@ -60,22 +63,42 @@ struct rf_watcher {
     bool is_closed_by_client; /* the connection has received a FIN or RST */
 };
 
+/* The changed groups of similar cost. They share a pause, and never wait for another lane. */
+struct rf_watch_lane {
+    struct rf_list groups; /* that have changed, in order */
+    size_t groups_count;
+    size_t groups_left;    /* in the current pass: the first so many */
+    struct rf_watch *next; /* the next watch of the group that was taken last, or NULL */
+    size_t watches_left;   /* of that group; later watches began after its change */
+    uint64_t ready_ns;     /* earliest time of the next pass */
+};
+
+/* A page whose cost is not known yet. */
+struct rf_watch_charge {
+    struct rf_watched *group; /* NULL: no longer watched */
+    uint8_t lane;
+};
+
 /* Per worker. */
 struct rf_watches {
     struct rf_server_counters *counters;
     struct rf_hash_table groups; /* struct rf_watched, by name */
-    uint64_t hash_seed;
-    size_t count;         /* of watches */
-    struct rf_list queue; /* watchers that are due, in order */
-    /* When the next scan is needed; UINT64_MAX: not before the next publication. */
-    uint64_t window_ns;
-    uint64_t scan_ns; /* earliest time of the next scan */
-    /* All watched groups. During a scan: the next group, and the next watch of the previous group
-     * if that has changed. */
-    struct rf_list scan;
-    struct rf_watched *scan_group;
-    struct rf_watch *scan_watch;
-    _Atomic(bool) are_active; /* count > 0, read by the publisher */
+    size_t count;                /* of watches */
+    struct rf_list queue;        /* watchers that are due, in order */
+    struct rf_watch_lane lanes[RF_WATCH_LANES];
+    struct rf_watch_charge charges[RF_WATCH_ROUND_MAX];
+    size_t charges_count;
+    bool is_published; /* a new catalog has not been examined yet */
+    /* Of the catalog that was examined last. */
+    uint64_t journal_count;
+    struct rf_freshness freshness;
+    bool had_groups;
+    /* All watched groups are scanned if the journal does not tell which have changed. */
+    bool needs_scan;
+    uint64_t scan_ns;              /* earliest time of the next scan */
+    struct rf_list scan;           /* all watched groups */
+    struct rf_watched *scan_group; /* the next one; NULL: not scanning */
+    _Atomic(bool) are_active;      /* count > 0, read by the publisher */
 };
 
 void rf_watches_init(struct rf_watches *watches, struct rf_server_counters *counters);
@@ -100,11 +123,14 @@ void rf_watch_end(struct rf_watches *watches, struct rf_watch *watch);
 /* Ends all watches of a watcher, and frees them. */
 void rf_watches_end(struct rf_watches *watches, struct rf_watcher *watcher);
 
-/* Schedules a scan, after a catalog was published. */
+/* Call it after a catalog was published. */
 void rf_watches_published(struct rf_watches *watches);
 
-/* Starts or continues a scan for changed groups. Call it once per round. */
+/* Finds changed groups, and makes up to RF_WATCH_ROUND_MAX watches due. Call it once per round. */
 void rf_watches_scan(struct rf_watches *watches, const struct rf_catalog *catalog, uint64_t now_ns);
+
+/* Reports the processor time of the notifications since the last call, their sends included. */
+void rf_watches_charge(struct rf_watches *watches, uint64_t cost_ns, uint64_t now_ns);
 
 /* When there is next a scan or a notification to do. 0: now; UINT64_MAX: none is scheduled. */
 uint64_t rf_watches_deadline_ns(const struct rf_watches *watches);

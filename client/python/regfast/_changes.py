@@ -16,6 +16,10 @@ from ._library import UnavailableError
 from ._values import Member, MemberList
 from ._watch import SLICE_S, WatchState
 
+# Member lists are built for at most one part in PACE_PERIOD of the time, as rings are in the library.
+PACE_PERIOD = 5
+PACE_BURST_S = 0.025
+
 
 @dataclass(frozen=True, slots=True)
 class Change:
@@ -69,7 +73,7 @@ class Follower(threading.Thread):
             self.wake()
 
     def follow(self) -> None:
-        updates, state = 0, WatchState.EMPTY
+        updates, state, ready = 0, WatchState.EMPTY, 0.0
         while not self.is_closed:
             try:
                 status = self.copy.wait(updates, SLICE_S)
@@ -79,8 +83,11 @@ class Follower(threading.Thread):
                 status = self.copy.status
             if (status.updates, status.state) != (updates, state):
                 updates, state = status.updates, status.state
+                ready, before = max(ready, time.monotonic() - PACE_BURST_S), time.thread_time()
                 self.newest = self.copy.members(), state
                 self.wake()
+                ready += min(PACE_PERIOD * (time.thread_time() - before), SLICE_S)
+                time.sleep(max(0.0, ready - time.monotonic()))
 
     def wake(self) -> None:
         for waker in self.wakers.copy():

@@ -47,33 +47,15 @@ static int add_tombstones(struct rf_wire_list *list, const struct rf_group *grou
     return code;
 }
 
-/* The index of the first member that this pass has not sent yet. */
-static size_t next_member(const struct rf_watch_cursor *cursor, const struct rf_group *group)
-{
-    const struct rf_slice after = rf_slice(cursor->after, cursor->after_size);
-    size_t low = 0;
-    size_t high = cursor->after_size == 0 ? 0 : group->members_count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (rf_slice_compare(rf_slice_text(group->members[middle].id), after) <= 0) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    return low;
-}
-
 /* Adds members until the pass is complete (0) or the page is full (-ENOBUFS). */
 static int add_members(struct rf_watch_cursor *cursor, struct rf_wire_list *list,
                        const struct rf_group *group)
 {
     int code = 0;
-    for (size_t i = next_member(cursor, group); i < group->members_count; i++) {
-        if (group->changed[i] <= cursor->base) {
-            continue;
-        }
-        const struct rf_wire_member entry = rf_wire_member_of(&group->members[i]);
+    struct rf_tree_cursor members =
+        rf_group_members(group, rf_slice(cursor->after, cursor->after_size), cursor->base);
+    for (const struct rf_member *member; (member = rf_group_next(&members)) != NULL;) {
+        const struct rf_wire_member entry = rf_wire_member_of(member);
         code = rf_wire_watch_reply_add_member(list, &entry);
         if (code < 0) {
             break;

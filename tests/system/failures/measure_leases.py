@@ -82,7 +82,7 @@ def test_from_the_kill_of_a_holder_to_a_watcher_on_another_registry(cluster):
         holder = cluster.start(cluster.build.regfast, "register", "-lease", "-group", "web", "-id", f"m{number}",
                                "-addr", f"{host.ip}:8080", "-registries", first.addr, host=host)
         second.await_state("web", f"m{number}", "alive")
-        time.sleep(1.2)  # watches coalesce changes that follow one another closely
+        time.sleep(0.2)  # until it has seen the reply
         began = time.monotonic()
         holder.popen.kill()
         next(line for line in watch.file if f'"m{number}"'.encode() in line and b'"crashed"' in line)

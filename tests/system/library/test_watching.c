@@ -174,6 +174,38 @@ static void watch_knows_what_the_registry_knows_and_what_changes(void **state)
     served_stop(&first);
 }
 
+/* A second client shows when the registry has sent each update. */
+static void updates_that_have_arrived_are_published_together(void **state)
+{
+    (void)state;
+    enum { CHANGES = 20 };
+    served_begin(&first, NULL);
+    open_client(first.addr, false, false);
+    eventually(is_live);
+    struct regfast_client *late_client = client;
+    struct regfast_watch *late_watch = watch;
+    open_client(first.addr, false, false);
+    eventually(is_live);
+    for (uint32_t i = 0; i < CHANGES; i++) {
+        const uint64_t updates = status().updates;
+        served_put(&first, "web", "web-5", "10.0.0.5:80", 1 + i, RF_MEMBER_ALIVE);
+        served_publish(&first);
+        assert_int_equal(regfast_watch_wait(watch, updates, TIMEOUT_MS, error, sizeof(error)), 0);
+    }
+    const uint64_t version = status().version;
+    regfast_close(client);
+    client = late_client;
+    watch = late_watch;
+    while (status().version != version) {
+        assert_int_equal(
+            regfast_watch_wait(watch, status().updates, TIMEOUT_MS, error, sizeof(error)), 0);
+    }
+    assert_true(status().updates < CHANGES / 2);
+    answers_as(&first);
+    regfast_close(client);
+    served_stop(&first);
+}
+
 static void watch_is_kept_current_by_calls_and_by_an_event_loop(void **state)
 {
     (void)state;
@@ -672,6 +704,7 @@ int main(int argc, char **argv)
     served_choose_io(argc, argv);
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(watch_knows_what_the_registry_knows_and_what_changes),
+        cmocka_unit_test(updates_that_have_arrived_are_published_together),
         cmocka_unit_test(watch_is_kept_current_by_calls_and_by_an_event_loop),
         cmocka_unit_test(watch_outlives_a_program_that_polls_late),
         cmocka_unit_test(watch_goes_on_with_another_registry_when_its_own_ends),

@@ -9,6 +9,7 @@
 #include <cmocka.h>
 #include <sys/resource.h>
 
+#include "core/base/clock.h"
 #include "core/catalog/digest.h"
 #include "net/service/watches.h"
 #include "tests/support/test_server.h"
@@ -177,7 +178,7 @@ static void group_that_ends_is_told_to_who_came_since_it_is_there(void **state)
     publish();
     struct rf_wire_watch_reply reply = take_page(fd, 1);
     assert_true(page_is_absent(&reply));
-    /* It comes and goes within a window, and one begins to watch in between. */
+    /* It comes and goes, and one begins to watch in between. */
     sample_put(table, "new", "new-1", "10.0.2.1:80", 1, RF_MEMBER_ALIVE);
     publish();
     int late_fd = connect_watch("new", 0, 0);
@@ -215,25 +216,32 @@ static uint64_t processor_ns(void)
     return (uint64_t)now.tv_sec * 1000000000 + (uint64_t)now.tv_nsec;
 }
 
-/* How many updates depends on the time that this takes; a change each 5 ms is told seldom. */
-static void changes_that_come_close_together_are_told_together(void **state)
+/* How many updates depends on the host. With the longest pause, all watches get one per second. */
+static void changes_that_come_close_together_are_told_together_to_many(void **state)
 {
     (void)state;
-    enum { CHANGES = 100 };
-    int fd = connect_watch("web", 0, 0);
-    (void)take_page(fd, 1);
+    enum { CHANGES = 1000, CONNECTIONS = 16 };
+    int fds[CONNECTIONS];
+    for (int i = 0; i < CONNECTIONS; i++) {
+        fds[i] = test_connect(&server);
+        for (uint32_t watch = 0; watch < RF_WATCHES_CONNECTION_MAX; watch++) {
+            send_watch(fds[i], "web", 1, 0, 0);
+            (void)take_page(fds[i], 1);
+        }
+    }
     uint64_t version = 0;
     for (uint32_t i = 0; i < CHANGES; i++) {
-        version = change("web-9", 1 + i);
-        test_sleep_ms(5);
+        version = change("web-9", 1 + i % 100);
     }
-    assert_true(take_until(fd, 1, version) < CHANGES / 2);
-    /* A window that ends without anybody who watches is no reason to wake up. */
-    version = change("web-9", 500);
-    version = change("web-9", 501);
+    assert_true(take_until(fds[0], 1, version) < RF_WATCHES_CONNECTION_MAX * CHANGES / 2);
+    /* A pause that ends without anybody who watches is no reason to wake up. */
+    (void)change("web-9", 500);
+    (void)change("web-9", 501);
     test_sleep_ms(20);
-    close(fd);
-    test_sleep_ms(RF_WATCH_WINDOW_MS_MAX + 100);
+    for (int i = 0; i < CONNECTIONS; i++) {
+        close(fds[i]);
+    }
+    test_sleep_ms(RF_PACE_PAUSE_MS_MAX + 100);
     uint64_t before_ns = processor_ns();
     test_sleep_ms(400);
     assert_true(processor_ns() - before_ns < 40000000);
@@ -544,7 +552,7 @@ int main(int argc, char **argv)
         WATCH_TEST(watcher_of_a_group_that_does_not_exist_is_told_when_it_does),
         WATCH_TEST(group_that_ends_is_told_to_who_came_since_it_is_there),
         WATCH_TEST(large_group_comes_in_pages),
-        WATCH_TEST(changes_that_come_close_together_are_told_together),
+        WATCH_TEST(changes_that_come_close_together_are_told_together_to_many),
         WATCH_TEST(watches_and_requests_share_a_connection),
         WATCH_TEST(watcher_that_asks_without_a_pause_is_told),
         WATCH_TEST(slow_reader_is_told_the_latest_and_costs_little),

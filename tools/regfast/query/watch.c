@@ -244,6 +244,7 @@ static int run(struct watcher *watcher)
 {
     char error[REGFAST_ERROR_SIZE];
     uint64_t timeout_ns = rf_clock_ns() + watcher->options->timeout_ms * RF_MS;
+    uint64_t ready_ns = 0; /* comparing two lists costs O(members), so it is paced */
     int status = CLI_OK;
     while (status == CLI_OK && ferror(stdout) == 0) {
         struct regfast_watch_status known = {.size = sizeof(known)};
@@ -253,12 +254,17 @@ static int run(struct watcher *watcher)
             return rf_cli_fail(code, "watch '%s': %s", watcher->group, regfast_strerror(code));
         }
         if (known.updates != watcher->updates_seen) {
+            const uint64_t before_ns = rf_clock_thread_ns();
             status = handle_update(watcher, &known);
+            ready_ns = rf_pace_ns(ready_ns, rf_clock_ns(), rf_clock_thread_ns() - before_ns);
         }
         status = status == CLI_OK ? handle_refusal(watcher, &known) : status;
         uint64_t now_ns = rf_clock_ns();
         status = status == CLI_OK ? handle_state(watcher, &known, now_ns >= timeout_ns) : status;
         (void)fflush(stdout); /* a pipe's reader is waiting; main checks for errors */
+        if (ready_ns > now_ns) {
+            rf_clock_sleep(ready_ns - now_ns);
+        }
         /* Wake up regularly to check the replica's age. */
         int timeout_ms = regfast_timeout_ms(watcher->client);
         if (!wait_for_input(watcher, timeout_ms < 0 || timeout_ms > 500 ? 500 : timeout_ms)) {

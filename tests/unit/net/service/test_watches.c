@@ -18,13 +18,14 @@
 enum {
     PEERS = 64,
     GROUPS = PEERS * RF_WATCHES_CONNECTION_MAX,
-    PAGES_ROUND_MAX = 16, /* as a worker asks for */
 };
 
 static struct rf_server_counters counters;
 static struct rf_watches watches;
 static struct rf_peer peers[PEERS];
 static uint64_t now_ns;
+static uint64_t page_cost_ns;
+static uint64_t pages_count;
 static struct rf_publisher publisher;
 static struct rf_reader reader;
 static struct rf_member_table *table;
@@ -137,8 +138,9 @@ static bool run_round(void)
 {
     static uint8_t page[RF_WIRE_PAGE_SIZE_MAX];
     const struct rf_service_context context = context_of(rf_catalog_of(rf_reader_enter(&reader)));
+    uint64_t cost_ns = 0;
     rf_watches_scan(&watches, context.catalog, now_ns);
-    for (unsigned i = 0; i < PAGES_ROUND_MAX; i++) {
+    for (unsigned i = 0; i < RF_WATCH_ROUND_MAX; i++) {
         struct rf_watcher *watcher = rf_watches_take(&watches);
         if (watcher == NULL) {
             break;
@@ -147,11 +149,15 @@ static bool run_round(void)
         struct rf_protocol_result result;
         assert_int_equal(rf_binary_notify(peer, &context, page, sizeof(page), &result),
                          RF_PROTOCOL_NEED_INPUT);
+        cost_ns += page_cost_ns;
+        pages_count += result.written > 0;
         if (result.written > 0 && peer >= peers && peer < peers + PEERS) {
             told[rf_wire_header_load(page).request_id]++;
         }
     }
     rf_reader_leave(&reader);
+    now_ns += cost_ns;
+    rf_watches_charge(&watches, cost_ns, now_ns);
     return rf_watches_deadline_ns(&watches) <= now_ns;
 }
 
@@ -186,6 +192,8 @@ static int start(void **state)
         watch(&peers[i / RF_WATCHES_CONNECTION_MAX], i);
     }
     told_nothing();
+    page_cost_ns = 0;
+    rf_watches_published(&watches);
     (void)run_rounds();
     for (unsigned i = 0; i < GROUPS; i++) {
         assert_int_equal(told[i], 1);
@@ -208,11 +216,88 @@ static int tear_down(void **state)
     return 0;
 }
 
+/* Changes more groups than the journal holds. Nobody watches them. */
+static void overflow_journal(void)
+{
+    static unsigned count;
+    char addr[16];
+    (void)snprintf(addr, sizeof(addr), "x%u", count++);
+    publish();
+    for (unsigned i = 1; i <= RF_JOURNAL_ENTRIES; i++) {
+        change_group(GROUPS + i, true, addr);
+    }
+}
+
+static void change_among_many_watched_groups_takes_one_round(void **state)
+{
+    (void)state;
+    for (unsigned i = 1; i <= 3 * RF_JOURNAL_ENTRIES; i++) {
+        change_group(GROUPS - 1, i % 2 == 1, "a");
+        publish();
+        assert_false(run_round());
+        assert_int_equal(told[GROUPS - 1], i);
+    }
+}
+
+/* 1000 changes a second, for one watcher of group 7 and 10 000 of group 3. */
+static void expensive_group_is_paced_and_does_not_delay_a_cheap_one(void **state)
+{
+    (void)state;
+    enum { WATCHERS = 10000, CHANGES = 3000 };
+    static struct rf_peer many[WATCHERS];
+    for (unsigned i = 0; i < WATCHERS; i++) {
+        watch(&many[i], 3);
+    }
+    (void)run_rounds();
+    page_cost_ns = 10000;
+    pages_count = 0;
+    for (unsigned i = 1; i <= CHANGES; i++) {
+        const uint64_t next_ns = now_ns + RF_MS;
+        char addr[16];
+        (void)snprintf(addr, sizeof(addr), "a%u", i);
+        change_group(3, true, addr);
+        change_group(7, true, addr);
+        publish();
+        bool is_busy = run_round();
+        assert_int_equal(told[7], i);
+        while (is_busy && now_ns < next_ns) {
+            is_busy = run_round();
+        }
+        now_ns = now_ns > next_ns ? now_ns : next_ns;
+    }
+    /* A pass costs 100 ms, so one begins every 500 ms. */
+    assert_uint_in_range(told[3], 6, 7);
+    assert_uint_in_range(pages_count - CHANGES, 6 * WATCHERS, 7 * (WATCHERS + 1));
+    pass_ms(RF_PACE_PAUSE_MS_MAX);
+    (void)run_rounds();
+    for (unsigned i = 0; i < WATCHERS; i++) {
+        rf_watches_end(&watches, &many[i].watcher);
+    }
+}
+
+static void many_cheap_groups_share_one_pause(void **state)
+{
+    (void)state;
+    page_cost_ns = 10000;
+    pages_count = 0;
+    const uint64_t end_ns = now_ns + RF_S;
+    for (unsigned i = 0; now_ns < end_ns; i++) {
+        for (unsigned number = 0; number < 100; number++) {
+            change_group(number, true, i % 2 == 0 ? "a" : "b");
+        }
+        publish();
+        (void)run_rounds();
+        now_ns += RF_MS / 2;
+    }
+    assert_uint_in_range(pages_count * page_cost_ns, 190 * RF_MS, 210 * RF_MS);
+}
+
 static void look_over_many_groups_takes_as_many_rounds(void **state)
 {
     (void)state;
     assert_false(run_round());
     change_group(7, true, "a");
+    overflow_journal();
     publish();
     assert_uint_in_range(run_rounds(), GROUPS / RF_WATCH_SCAN_ROUND_MAX,
                          2 * (GROUPS / RF_WATCH_SCAN_ROUND_MAX));
@@ -251,7 +336,8 @@ static void what_is_published_during_a_look_is_told_once(void **state)
     const size_t count = sizeof(numbers) / sizeof(numbers[0]);
     for (unsigned rounds = 0; rounds < GROUPS / RF_WATCH_SCAN_ROUND_MAX + 2; rounds++) {
         const char *addr = rounds % 2 == 0 ? "b" : "c";
-        change_group(5000, rounds % 2 == 0, "a"); /* makes it look */
+        change_group(5000, rounds % 2 == 0, "a");
+        overflow_journal(); /* makes it look */
         publish();
         for (unsigned i = 0; i < rounds; i++) {
             (void)run_round();
@@ -266,7 +352,7 @@ static void what_is_published_during_a_look_is_told_once(void **state)
         for (size_t i = 0; i < count; i++) {
             assert_int_equal(told[numbers[i]], 1);
         }
-        pass_ms(3000); /* all windows are over */
+        pass_ms(3000); /* all pauses are over */
         (void)run_rounds();
         for (size_t i = 0; i < count; i++) {
             assert_int_equal(told[numbers[i]], 1);
@@ -288,6 +374,7 @@ static void group_that_ends_during_a_look_is_told_to_have_ended(void **state)
         pass_ms(3000);
         (void)run_rounds();
         change_group(5000, rounds % 2 == 0, "a");
+        overflow_journal();
         publish();
         for (unsigned i = 0; i < rounds; i++) {
             (void)run_round();
@@ -311,6 +398,7 @@ static void watches_may_begin_and_end_during_a_look(void **state)
 {
     (void)state;
     change_group(9000, true, "a");
+    overflow_journal();
     publish();
     (void)run_round();
     for (unsigned i = 0; i < PEERS; i++) { /* all but the one with 9000, the table shrinks */
@@ -334,6 +422,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(table_of_watched_groups_is_as_large_as_they_are_many),
         cmocka_unit_test(names_cannot_be_picked_for_one_bucket),
+        WATCH_TEST(change_among_many_watched_groups_takes_one_round),
+        WATCH_TEST(expensive_group_is_paced_and_does_not_delay_a_cheap_one),
+        WATCH_TEST(many_cheap_groups_share_one_pause),
         WATCH_TEST(look_over_many_groups_takes_as_many_rounds),
         WATCH_TEST(group_with_many_watchers_takes_several_rounds_to_look_at),
         WATCH_TEST(what_is_published_during_a_look_is_told_once),
