@@ -31,9 +31,19 @@ if(helpers_from_bin MATCHES "^\\.\\./\\.\\./")
 endif()
 set(RF_BENCH_DIR ${helpers_from_bin} PARENT_SCOPE) # for tools/regfast
 
-file(GLOB program_sources CONFIGURE_DEPENDS command/*.c local/*.c)
+set(generated ${CMAKE_CURRENT_BINARY_DIR}/generated)
+file(MAKE_DIRECTORY ${generated})
+add_custom_command(OUTPUT ${generated}/etcd.pb-c.c ${generated}/etcd.pb-c.h DEPENDS scale/etcd.proto
+    COMMAND ${PROTOC} -I${CMAKE_CURRENT_SOURCE_DIR}/scale --plugin=protoc-gen-c=${PROTOC_GEN_C}
+            --c_out=${generated} etcd.proto)
+add_library(rf_etcd_generated STATIC ${generated}/etcd.pb-c.c)
+target_include_directories(rf_etcd_generated SYSTEM PUBLIC ${generated})
+target_link_libraries(rf_etcd_generated PUBLIC PkgConfig::PROTOBUF_C)
+target_compile_options(rf_etcd_generated PRIVATE -w)
+
+file(GLOB program_sources CONFIGURE_DEPENDS command/*.c local/*.c scale/*.c)
 add_executable(bench ${program_sources} ring/ring.c)
-target_link_libraries(bench PRIVATE rf_bench)
+target_link_libraries(bench PRIVATE rf_bench rf_etcd_generated PkgConfig::NGHTTP2)
 target_compile_definitions(bench PRIVATE BENCH_REGISTRY="${bin_from_helpers}/registry")
 if(RF_SANITIZE)
     target_compile_definitions(bench PRIVATE BENCH_IS_SANITIZED)

@@ -11,6 +11,7 @@
 int rf_bench_command_load(struct rf_bench_context *context);
 int rf_bench_command_ceiling(struct rf_bench_context *context);
 int rf_bench_command_compare(struct rf_bench_context *context);
+int rf_bench_command_scale(struct rf_bench_context *context);
 int rf_bench_command_members(struct rf_bench_context *context);
 int rf_bench_command_respond(struct rf_bench_context *context);
 

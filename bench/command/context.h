@@ -12,6 +12,7 @@
 #include "bench/load/load.h"
 #include "bench/load/result.h"
 #include "bench/report/environment.h"
+#include "bench/scale/rows.h"
 #include "core/base/error.h"
 
 /* Exit codes. */
@@ -22,13 +23,14 @@ enum {
     RF_BENCH_UNAVAILABLE = 4, /* no server; the same code as in regfast */
 };
 
-/* Validated, except for the grid and the protocols. */
+/* Validated, except for the grid, the protocols and the rows. */
 struct rf_bench_options {
     struct rf_bench_workload_config workload;
     struct rf_bench_load_config load;
     struct rf_bench_registry_config registry; /* program NULL: the one next to regfast */
+    struct rf_bench_scale_config scale;
     const char *listen, *distribution, *cpu, *server_cpu, *grid, *gossip, *plot, *protocols,
-        *baseline;
+        *baseline, *rows;
     uint32_t rounds, request_size, churn_ms, idle;
     bool check, peers, quick, json, csv, help, version;
     int server_cpu_number; /* RF_BENCH_NO_CPU: not pinned */

@@ -20,6 +20,7 @@
 #include "bench/load/schedule.h"
 #include "bench/local/local.h"
 #include "bench/ring/ring.h"
+#include "bench/scale/results.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
 #include "core/value/address.h"
@@ -35,6 +36,7 @@ enum {
     RESPOND = 8,
     MEMBERS = 16,
     LOOKUPS = 32,
+    SCALE = 64,
     RUNS = LOAD | CEILING | COMPARE
 };
 
@@ -62,6 +64,11 @@ static const struct command {
      "protocol, on free ports of 127.0.0.1. Measures them in interleaved rounds at each point of a "
      "grid, and reports the median round.",
      rf_bench_command_compare, COMPARE, NULL},
+    {"scale",
+     "Measures what members and their changes cost three registries, and three etcd nodes with a "
+     "lease and a key for each member. Starts both on this host in interleaved rounds, and reports "
+     "the medians, their ratio and its target.",
+     rf_bench_command_scale, SCALE, NULL},
     {"members",
      "Adds a group of many fake members to a running registry, and answers the registry's probes "
      "for "
@@ -202,7 +209,46 @@ static const struct rf_option table[] = {
     {"version", NULL, "Print the program's version.", RF_OPTION_FLAG, .flag = &values.version},
 };
 
-static const struct rf_options options = {table, sizeof(table) / sizeof(table[0])};
+/* A table of its own, because the same names have other ranges and defaults here. */
+static const struct rf_option scale_table[] = {
+    {"rows", "LIST",
+     "Rows to measure, separated by commas: propagation, registration, change, memory, rest, join, "
+     "watchers. Default: all.",
+     RF_OPTION_TEXT, .text = &values.rows},
+    {"members", "N", "Members in the cluster during all rows but change.", RF_OPTION_NUMBER,
+     .min = 1, .max = 2000000, .default_value = "100000", .number32 = &values.scale.members},
+    {"groups", "N", "Groups that those members are spread over.", RF_OPTION_NUMBER, .min = 1,
+     .max = 60000, .default_value = "1000", .number32 = &values.scale.groups},
+    {"matched-members", "N", "Size of the group in the row change.", RF_OPTION_NUMBER, .min = 2,
+     .max = 60000, .default_value = "10000", .number32 = &values.scale.matched_members},
+    {"watchers", "N", "Watches on one node in the row watchers.", RF_OPTION_NUMBER, .min = 1,
+     .max = 250000, .default_value = "10000", .number32 = &values.scale.watchers},
+    {"watchers-per-connection", "N", "Watches that share a connection.", RF_OPTION_NUMBER, .min = 1,
+     .max = 256, .default_value = "1", .number32 = &values.scale.watchers_per_connection},
+    {"duration", "DURATION",
+     "Length of the rows rest and propagation. The pauses between rows are fractions of it.",
+     RF_OPTION_DURATION, .min = 1, .max = RF_BENCH_SCALE_DURATION_MS_MAX, .default_value = "8s",
+     .number32 = &values.scale.duration_ms},
+    {"rounds", "N", "Rounds for each system. The median is reported, so use an odd number.",
+     RF_OPTION_NUMBER, .min = 1, .max = RF_BENCH_SCALE_ROUNDS_MAX, .default_value = "5",
+     .number32 = &values.rounds},
+    {"peers", NULL, "Measure etcd too. -peers=false leaves it out.", RF_OPTION_FLAG,
+     .default_value = "true", .flag = &values.peers},
+    {"registry", "PATH", "Path of the registry program. Default: the one next to regfast.",
+     RF_OPTION_TEXT, .text = &values.registry.program},
+    {"registry-args", "ARGUMENTS", "Extra arguments for the registries, separated by spaces.",
+     RF_OPTION_TEXT, .text = &values.registry.arguments},
+    {"data-dir", "DIR",
+     "Where the nodes keep their data during a round. On a disk, etcd waits for each write.",
+     RF_OPTION_TEXT, .default_value = "/dev/shm", .text = &values.scale.data_dir},
+    {"json", NULL, "Print JSON.", RF_OPTION_FLAG, .flag = &values.json},
+    {"plot", "FILE", "Also plot the rounds as SVG. Needs gnuplot.", RF_OPTION_TEXT,
+     .text = &values.plot},
+    {"help", NULL, "Print this help.", RF_OPTION_FLAG, .short_name = "h", .flag = &values.help},
+    {"version", NULL, "Print the program's version.", RF_OPTION_FLAG, .flag = &values.version},
+};
+
+static struct rf_options options = {table, sizeof(table) / sizeof(table[0])};
 
 /* ---- validation beyond the option table ---- */
 
@@ -387,7 +433,7 @@ static int end_printing(void)
 static int run(const struct command *command, struct rf_bench_context *context)
 {
     struct rf_error err = {0};
-    if (check_values(command->scope, &err) < 0) {
+    if (command->scope != SCALE && check_values(command->scope, &err) < 0) {
         return fail_usage(err.text);
     }
     if (values.plot != NULL && rf_bench_gnuplot_check(values.plot, &err) < 0) {
@@ -413,6 +459,9 @@ int main(int argc, char **argv)
     struct rf_error err = {0};
     rf_standard_fds_hold();
     note_command(context.command, sizeof(context.command), argc, argv);
+    if (argc > 1 && strcmp(argv[1], "scale") == 0) {
+        options = (struct rf_options){scale_table, sizeof(scale_table) / sizeof(scale_table[0])};
+    }
     int count = rf_options_parse(&options, argc, argv, &given, &err);
     if (count < 0) {
         return fail_usage(err.text);

@@ -249,15 +249,20 @@ static uint64_t answered_by_all(const struct run *run)
     return sum;
 }
 
+uint64_t rf_bench_cpu_ns(pid_t pid)
+{
+    clockid_t clock;
+    struct timespec used;
+    if (pid == 0 || clock_getcpuclockid(pid, &clock) != 0 || clock_gettime(clock, &used) != 0) {
+        return 0;
+    }
+    return (uint64_t)used.tv_sec * RF_S + (uint64_t)used.tv_nsec;
+}
+
 static struct sample take_sample(const struct run *run)
 {
     struct sample sample = {.now_ns = rf_clock_ns(), .answered = answered_by_all(run)};
-    const pid_t pid = run->config->server_pid;
-    clockid_t clock;
-    struct timespec used;
-    if (pid != 0 && clock_getcpuclockid(pid, &clock) == 0 && clock_gettime(clock, &used) == 0) {
-        sample.cpu_ns = (uint64_t)used.tv_sec * 1000 * RF_MS + (uint64_t)used.tv_nsec;
-    }
+    sample.cpu_ns = rf_bench_cpu_ns(run->config->server_pid);
     return sample;
 }
 

@@ -46,6 +46,21 @@ The host:
 	The report shows requests per second of server CPU time. Polling would inflate that time, so
 	the registry runs with *-busy-poll 0*. *-registry-args* can change that, and the report names the setting.
 
+A cluster:
+
+*scale*
+	Starts three registries, and three *etcd*(1) nodes with a lease and a key for each member. Measures both in
+	interleaved rounds, and shows the medians, their ratio and its target. A missed target is no error. CPU time is the
+	sum of the three nodes. *-peers=false* leaves etcd out. *-rows* _LIST_ selects from:
+
+	- _propagation_: the time from a write at one node until a watcher on another has it, at 20 changes a second.
+	- _registration_: the CPU time to register one of *-members* in *-groups*, with 64 in flight.
+	- _change_: the CPU time of one change in a group of *-matched-members*, whose ring each registry has.
+	- _memory_: the resident memory of a node. No group is matched.
+	- _rest_: CPU use without requests, in percent of one CPU.
+	- _join_: the time until a fourth node has all members.
+	- _watchers_: the CPU time and the delay until one change has reached all *-watchers* of one node.
+
 Single lookups, without a network:
 
 *ring*
@@ -77,12 +92,15 @@ for a second, every request of that second counts as slow. Use it to measure lat
 	A result of *ring* has _members_, _replicas_, _method_, _ns_single_, _ns_batch_, _bytes_per_point_, _build_ms_, _add_ms_,
 	_memcpy_ms_ and _max_over_mean_.
 
+	A result of *scale* has _row_, _name_, _unit_, the medians _regfast_ and _etcd_, _ratio_, the target _ratio_max_ or
+	_regfast_max_, _met_, _regfast_rounds_ and _etcd_rounds_. Only *load*, *ceiling* and *compare* have _ratios_.
+
 *-csv*
-	Prints one result per line, after a header. Not for *ring* and *local*.
+	Prints one result per line, after a header. Not for *scale*, *ring* and *local*.
 
 *-plot* _FILE_
-	Also plots the results as SVG: throughput against depth, and latency at each percentile. Needs *gnuplot*(1).
-	Not for *ring* and *local*.
+	Also plots the results as SVG: throughput against depth, and latency at each percentile; for *scale*, each round.
+	Needs *gnuplot*(1). Not for *ring* and *local*.
 
 *-quick*
 	For *ring* and *local*: smaller groups and few rounds. This checks that they work; the figures mean little.
@@ -123,6 +141,10 @@ Compare the binary protocol with its peers, and plot the results:
 Compare gRPC with grpc-go and HTTP with nginx, in speed and in memory:
 
 	regfast bench compare -protocols grpc,http -grid 64x1,8x32 -idle 10000
+
+Measure a million members and 35 000 watchers, without etcd:
+
+	regfast bench scale -peers=false -rounds 1 -members 1000000 -groups 10000 -watchers 35000 -watchers-per-connection 4
 
 # SEE ALSO
 

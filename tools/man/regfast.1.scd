@@ -121,6 +121,7 @@ Without a command, *regfast* prints all groups with their members. In a pipe, li
 	  load     throughput and latency of a running registry
 	  ceiling  upper bound on this host, with a server that does no work
 	  compare  a registry against the ceiling, redis, nginx and others
+	  scale    writes, memory and propagation of a cluster, against etcd
 	  members  adds a group of fake members to a running registry
 	  respond  the server of ceiling alone, for load from another host
 	  ring     one lookup in the ring, without a network

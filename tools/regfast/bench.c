@@ -16,8 +16,8 @@
 #include "tools/regfast/commands.h"
 
 /* Described in the command's help in commands.c. */
-static const char *const benchmarks[] = {"load",    "ceiling", "compare", "members",
-                                         "respond", "ring",    "local"};
+static const char *const benchmarks[] = {"load",    "ceiling", "compare", "scale",
+                                         "members", "respond", "ring",    "local"};
 
 enum { BENCHMARKS_COUNT = sizeof(benchmarks) / sizeof(benchmarks[0]) };
 

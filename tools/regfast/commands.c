@@ -300,6 +300,7 @@ static const struct cli_command commands[] = {
                 "  load     throughput and latency of a running registry\n"
                 "  ceiling  upper bound on this host, with a server that does no work\n"
                 "  compare  a registry against the ceiling, redis, nginx and others\n"
+                "  scale    writes, memory and propagation of a cluster, against etcd\n"
                 "  members  adds a group of fake members to a running registry\n"
                 "  respond  the server of ceiling alone, for load from another host\n"
                 "  ring     one lookup in the ring, without a network\n"

@@ -12,7 +12,7 @@ from xml.etree import ElementTree
 import pytest
 from harness import need, refuses, run, until
 
-BENCHMARKS = ("load", "ceiling", "compare", "members", "respond", "ring", "local")
+BENCHMARKS = ("load", "ceiling", "compare", "scale", "members", "respond", "ring", "local")
 SHORT = ("--warmup", "0.05s", "--duration", "0.3s", "--cpu", "none")
 SHORT_OWN_SERVER = (*SHORT, "--server-cpu", "none")
 FIGURES = ("requests_per_second", "p50_us", "p99_us", "p999_us", "max_us")
@@ -122,6 +122,9 @@ def test_output_that_cannot_be_written_is_an_error(bench, arguments):
     ("cpu", ["load", "--cpu", "1,x"]),
     ("connections", ["load", "--connections", "0"]),
     ("csv", ["load", "--csv", "--json"]),
+    ("'memor'", ["scale", "--rows", "rest,memor"]),
+    ("members", ["scale", "--members", "0"]),
+    ("grid", ["scale", "--grid", "1x1"]),
     ("8by8", ["compare", "--grid", "1x1,8by8"]),
     ("'htt'", ["compare", "--protocols", "grpc,htt"]),
     ("match-many", ["compare", "--protocols", "grpc", "--match-many", "2"]),

@@ -1,0 +1,124 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * scale.c - regfast bench scale: the rounds, and cleaning up after a signal.
+ */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "bench/command/command.h"
+#include "bench/fixture/gnuplot.h"
+#include "bench/scale/results.h"
+
+static volatile sig_atomic_t caught_signal;
+
+static void note_signal(int number)
+{
+    caught_signal = number;
+}
+
+/* Signals that were ignored at the start, as under nohup, stay ignored. */
+static void handle_signals(void (*handler)(int))
+{
+    static const int numbers[] = {SIGINT, SIGTERM, SIGHUP, SIGPIPE};
+    const struct sigaction action = {.sa_handler = handler};
+    for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++) {
+        struct sigaction old;
+        if (sigaction(numbers[i], NULL, &old) == 0 && old.sa_handler != SIG_IGN) {
+            (void)sigaction(numbers[i], &action, NULL); /* cannot fail */
+        }
+    }
+}
+
+static int parse_rows(const char *text, uint32_t *ret_rows, struct rf_error *err)
+{
+    *ret_rows = text == NULL ? (1U << RF_BENCH_ROWS) - 1 : 0;
+    for (const char *at = text; at != NULL;) {
+        const size_t size = strcspn(at, ",");
+        size_t row = 0;
+        while (row < RF_BENCH_ROWS && (strlen(rf_bench_row_names[row]) != size ||
+                                       strncmp(rf_bench_row_names[row], at, size) != 0)) {
+            row++;
+        }
+        if (row == RF_BENCH_ROWS) {
+            return rf_error_set(err, -EINVAL,
+                                "option -rows: unknown row '%.*s'; see regfast bench scale --help",
+                                (int)(size < 40 ? size : 40), at);
+        }
+        *ret_rows |= 1U << row;
+        at = at[size] == ',' ? at + size + 1 : NULL;
+    }
+    return 0;
+}
+
+/* The systems take turns at being first. */
+static int measure(const struct rf_bench_options *options, struct rf_bench_cluster models[2],
+                   struct rf_bench_scale_results *results, struct rf_error *err)
+{
+    const uint32_t systems_count = options->peers ? 2 : 1;
+    int code = 0;
+    handle_signals(note_signal);
+    for (uint32_t i = 0; code == 0 && i < options->rounds * systems_count; i++) {
+        const uint32_t round = i / systems_count,
+                       system = (round + i % systems_count) % systems_count;
+        char title[RF_BENCH_NAME_SIZE];
+        (void)snprintf(title, sizeof(title), "round %u/%u, %s", round + 1, options->rounds,
+                       models[system].system->name);
+        code = rf_bench_scale_round(&options->scale, &models[system], title,
+                                    results->figures[system][round], err);
+    }
+    handle_signals(SIG_DFL);
+    if (caught_signal != 0) {
+        (void)raise(caught_signal);
+    }
+    return code;
+}
+
+static int report(const struct rf_bench_options *options,
+                  const struct rf_bench_scale_results *results, struct rf_error *err)
+{
+    int code = rf_bench_scale_print(results, options->json, stdout, err);
+    if (code < 0 || options->plot == NULL) {
+        return code;
+    }
+    char *script = NULL;
+    code = rf_bench_scale_plot_script(results, &script, err);
+    if (code == 0) {
+        code = rf_bench_gnuplot_draw(script, options->plot, err);
+    }
+    free(script);
+    return code;
+}
+
+int rf_bench_command_scale(struct rf_bench_context *context)
+{
+    static struct rf_bench_scale_results results;
+    static struct rf_bench_cluster models[2];
+    struct rf_bench_options *options = &context->options;
+    struct rf_error err = {0};
+    if (parse_rows(options->rows, &options->scale.rows, &err) < 0) {
+        (void)rf_bench_fail(&err);
+        return RF_BENCH_USAGE;
+    }
+    if (options->peers && !rf_bench_is_in_path("etcd")) {
+        (void)rf_error_set(&err, -ENOENT,
+                           "etcd is not in PATH; install it (Debian: etcd-server), or measure only "
+                           "the registries with -peers=false");
+        return rf_bench_fail(&err);
+    }
+    if (rf_bench_find_registry(options, &err) < 0) {
+        return rf_bench_fail(&err);
+    }
+    models[0] = (struct rf_bench_cluster){&rf_bench_registries, options->registry.program,
+                                          options->registry.arguments, .signal = &caught_signal};
+    models[1] = (struct rf_bench_cluster){&rf_bench_etcd, "etcd", .signal = &caught_signal};
+    results.command = context->command;
+    results.environment = &context->environment;
+    results.config = &options->scale;
+    results.etcd_version = options->peers ? models[1].version : NULL;
+    results.rounds = options->rounds;
+    if (measure(options, models, &results, &err) < 0 || report(options, &results, &err) < 0) {
+        return rf_bench_fail(&err);
+    }
+    return RF_BENCH_OK;
+}

@@ -1,0 +1,287 @@
+/* SPDX-License-Identifier: MIT */
+#include "bench/scale/cluster.h"
+
+#include <errno.h>
+#include <ftw.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/epoll.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "bench/load/load.h"
+#include "core/base/clock.h"
+
+enum {
+    ARGUMENTS_MAX = 64,
+    EVENTS_MAX = 256,
+    POLL_MS = 100,
+    STALL_S = 120,
+    OPEN_DIRECTORIES_MAX = 8,
+};
+
+/* ---- errors ---- */
+
+bool rf_bench_cluster_is_ok(struct rf_bench_cluster *cluster)
+{
+    if (*cluster->signal != 0) {
+        (void)rf_error_set(&cluster->err, -EINTR, "interrupted");
+    }
+    return cluster->err.code == 0;
+}
+
+void rf_bench_cluster_fail(struct rf_bench_cluster *cluster, int code, const char *format, ...)
+{
+    if (rf_bench_cluster_is_ok(cluster)) {
+        char text[RF_ERROR_TEXT_SIZE];
+        va_list arguments;
+        va_start(arguments, format);
+        (void)vsnprintf(text, sizeof(text), format, arguments);
+        va_end(arguments);
+        (void)rf_error_set(&cluster->err, code, "%s", text);
+    }
+}
+
+/* ---- nodes ---- */
+
+void rf_bench_cluster_start(struct rf_bench_cluster *cluster, const char *parent)
+{
+    cluster->progress_ns = rf_clock_ns();
+    cluster->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
+    (void)snprintf(cluster->directory, sizeof(cluster->directory), "%s/regfast-bench-XXXXXX",
+                   parent);
+    if (cluster->epoll_fd < 0 || mkdtemp(cluster->directory) == NULL) {
+        cluster->directory[0] = '\0';
+        rf_bench_cluster_fail(cluster, -errno, "a directory in %s: %s; set another with -data-dir",
+                              parent, rf_strerror(-errno));
+        return;
+    }
+    cluster->system->start(cluster);
+}
+
+void rf_bench_cluster_spawn(struct rf_bench_cluster *cluster, size_t node,
+                            const char *const options[])
+{
+    char directory[PATH_MAX + 16], arguments[512];
+    (void)snprintf(directory, sizeof(directory), "%s/%zu", cluster->directory, node);
+    (void)snprintf(arguments, sizeof(arguments), "%s",
+                   cluster->arguments != NULL ? cluster->arguments : "");
+    const char *argv[ARGUMENTS_MAX + 1] = {cluster->program, "--data-dir", directory};
+    size_t count = 3;
+    for (size_t i = 0; options[i] != NULL; i++) {
+        argv[count++] = options[i];
+    }
+    char *rest = arguments;
+    for (char *word = strsep(&rest, " "); word != NULL; word = strsep(&rest, " ")) {
+        if (*word != '\0' && count < ARGUMENTS_MAX) {
+            argv[count++] = word;
+        }
+    }
+    struct rf_error err;
+    if (rf_bench_cluster_is_ok(cluster) &&
+        rf_bench_process_start(&cluster->nodes[node].process, argv, RF_BENCH_NO_CPU, &err) < 0) {
+        rf_bench_cluster_fail(cluster, err.code, "%s", err.text);
+    }
+}
+
+static int remove_entry(const char *path, const struct stat *status, int kind, struct FTW *position)
+{
+    (void)status, (void)kind, (void)position;
+    (void)remove(path); /* go on with the others */
+    return 0;
+}
+
+void rf_bench_cluster_stop(struct rf_bench_cluster *cluster)
+{
+    for (size_t i = 0; i <= RF_BENCH_NODES; i++) {
+        if (cluster->nodes[i].process.pid != 0) { /* a clean departure would take seconds */
+            (void)kill(cluster->nodes[i].process.pid, SIGKILL);
+        }
+        rf_bench_process_stop(&cluster->nodes[i].process);
+    }
+    if (cluster->directory[0] != '\0') {
+        (void)nftw(cluster->directory, remove_entry, OPEN_DIRECTORIES_MAX, FTW_DEPTH | FTW_PHYS);
+    }
+    if (cluster->epoll_fd >= 0) {
+        (void)close(cluster->epoll_fd);
+    }
+}
+
+uint64_t rf_bench_cluster_cpu_ns(struct rf_bench_cluster *cluster)
+{
+    uint64_t sum_ns = 0;
+    for (size_t i = 0; i < RF_BENCH_NODES; i++) {
+        const uint64_t used_ns = rf_bench_cpu_ns(cluster->nodes[i].process.pid);
+        if (used_ns == 0) {
+            rf_bench_cluster_fail(cluster, -EIO, "cannot read the CPU time of node %zu", i);
+        }
+        sum_ns += used_ns;
+    }
+    return sum_ns;
+}
+
+uint64_t rf_bench_cluster_resident_size(struct rf_bench_cluster *cluster)
+{
+    uint64_t sum = 0;
+    for (size_t i = 0; i < RF_BENCH_NODES; i++) {
+        struct rf_error err;
+        uint64_t size = 0;
+        if (rf_bench_process_resident_size(cluster->nodes[i].process.pid, &size, &err) < 0) {
+            rf_bench_cluster_fail(cluster, err.code, "%s", err.text);
+        }
+        sum += size;
+    }
+    return sum;
+}
+
+/* ---- input ---- */
+
+static void receive(struct rf_bench_link *link)
+{
+    static uint8_t data[64 * 1024];
+    const ssize_t size = recv(link->fd, data, sizeof(data), MSG_DONTWAIT);
+    if (size > 0) {
+        link->cluster->system->receive(link, rf_slice(data, (size_t)size));
+    } else if (size == 0 || errno != EAGAIN) {
+        rf_bench_cluster_fail(link->cluster, -ECONNRESET, "a node has closed a connection");
+    }
+}
+
+static bool process_input(struct rf_bench_cluster *cluster, int timeout_ms)
+{
+    struct epoll_event events[EVENTS_MAX];
+    const int count = epoll_wait(cluster->epoll_fd, events, EVENTS_MAX, timeout_ms);
+    for (int i = 0; i < count && rf_bench_cluster_is_ok(cluster); i++) {
+        receive(events[i].data.ptr);
+    }
+    return count > 0;
+}
+
+static void check_progress(struct rf_bench_cluster *cluster)
+{
+    if (rf_clock_ns() - cluster->progress_ns > STALL_S * RF_S) {
+        rf_bench_cluster_fail(cluster, -ETIMEDOUT, "no progress in %d s", STALL_S);
+    }
+}
+
+void rf_bench_cluster_poll(struct rf_bench_cluster *cluster)
+{
+    (void)process_input(cluster, POLL_MS);
+    check_progress(cluster);
+}
+
+void rf_bench_cluster_idle(struct rf_bench_cluster *cluster, uint64_t until_ns, bool once)
+{
+    for (uint64_t now_ns = rf_clock_ns(); now_ns < until_ns && rf_bench_cluster_is_ok(cluster);
+         now_ns = rf_clock_ns()) {
+        const uint64_t left_ms = (until_ns - now_ns + RF_MS - 1) / RF_MS;
+        if (process_input(cluster, left_ms < POLL_MS ? (int)left_ms : POLL_MS) && once) {
+            break;
+        }
+    }
+    cluster->progress_ns = rf_clock_ns();
+}
+
+void rf_bench_cluster_notify(struct rf_bench_cluster *cluster, uint64_t watcher,
+                             struct rf_slice addr)
+{
+    if (watcher >= cluster->watchers_count) {
+        rf_bench_cluster_fail(cluster, RF_EMALFORMED, "an update for an unknown watch");
+        return;
+    }
+    char text[RF_BENCH_NAME_SIZE];
+    (void)snprintf(text, sizeof(text), "%.*s", (int)addr.size, (const char *)addr.data);
+    const char *colon = strchr(text, ':');
+    const uint32_t port = colon != NULL ? (uint32_t)strtoul(colon + 1, NULL, 10) : 1;
+    uint32_t *known = &cluster->ports[watcher];
+    if (port > *known) {
+        cluster->reached_count += *known < cluster->awaited_port && port >= cluster->awaited_port;
+        cluster->progress_ns = rf_clock_ns();
+        *known = port;
+    }
+}
+
+/* ---- links ---- */
+
+void rf_bench_link_open(struct rf_bench_link *link, struct rf_bench_cluster *cluster, size_t node)
+{
+    struct rf_error err;
+    *link = (struct rf_bench_link){.cluster = cluster, .fd = -1};
+    if (!rf_bench_cluster_is_ok(cluster)) {
+        return;
+    }
+    link->fd = rf_bench_connect(cluster->nodes[node].addr, &err);
+    if (link->fd < 0) {
+        rf_bench_cluster_fail(cluster, err.code, "%s%s", err.text,
+                              err.code == -EMFILE ? "; raise -watchers-per-connection" : "");
+        return;
+    }
+    /* Close by a reset: thousands of ports in TIME_WAIT would slow down the next round. */
+    const struct linger reset = {.l_onoff = 1};
+    struct epoll_event event = {.events = EPOLLIN, .data.ptr = link};
+    if (setsockopt(link->fd, SOL_SOCKET, SO_LINGER, &reset, sizeof(reset)) < 0 ||
+        epoll_ctl(cluster->epoll_fd, EPOLL_CTL_ADD, link->fd, &event) < 0) {
+        rf_bench_cluster_fail(cluster, -errno, "a connection: %s", rf_strerror(-errno));
+    }
+    cluster->system->open(link);
+}
+
+void rf_bench_link_close(struct rf_bench_link *link)
+{
+    if (link->cluster != NULL && link->fd >= 0) {
+        /* A child that has not called exec yet may still share the socket. */
+        (void)epoll_ctl(link->cluster->epoll_fd, EPOLL_CTL_DEL, link->fd, NULL);
+        (void)close(link->fd);
+    }
+    if (link->session != NULL) {
+        link->cluster->system->close(link);
+    }
+    free(link->input);
+    *link = (struct rf_bench_link){0};
+}
+
+void rf_bench_link_send(struct rf_bench_link *link, const void *data, size_t size)
+{
+    if (rf_bench_cluster_is_ok(link->cluster) &&
+        send(link->fd, data, size, MSG_NOSIGNAL) != (ssize_t)size) {
+        rf_bench_cluster_fail(link->cluster, -ECONNRESET, "a node has closed a connection");
+    }
+}
+
+void rf_bench_link_split(struct rf_bench_link *link, struct rf_slice data,
+                         rf_bench_take_message *take)
+{
+    const size_t size = link->input_size + data.size;
+    uint8_t *input = realloc(link->input, size + 1);
+    if (input == NULL) {
+        rf_bench_cluster_fail(link->cluster, -ENOMEM, "%zu bytes of input: out of memory", size);
+        return;
+    }
+    link->input = input;
+    memcpy(input + link->input_size, data.data, data.size);
+    size_t used = 0;
+    for (size_t taken = 1; taken > 0; used += taken) {
+        taken = take(link, rf_slice(input + used, size - used));
+    }
+    link->input_size = size - used;
+    memmove(input, input + used, link->input_size);
+}
+
+void rf_bench_link_finish(struct rf_bench_link *link, uint64_t answer)
+{
+    if (answer != link->answer) { /* polling for a value that stays the same is no progress */
+        link->cluster->progress_ns = rf_clock_ns();
+    }
+    link->is_busy = false;
+    link->answer = answer;
+}
+
+uint64_t rf_bench_link_await(struct rf_bench_link *link)
+{
+    while (link->is_busy && rf_bench_cluster_is_ok(link->cluster)) {
+        rf_bench_cluster_poll(link->cluster);
+    }
+    return link->answer;
+}
