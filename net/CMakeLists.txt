@@ -33,6 +33,8 @@ foreach(name r regfast health reflection)
     # The key of a map cannot be bytes, so the map of a request becomes the equivalent list.
     string(REPLACE "map<string, string> meta = 14;"
            "message Pair { string key = 1; string value = 2; } repeated Pair meta = 14;" text "${text}")
+    # protobuf-c has no optional fields in proto3. A oneof is the same on the wire.
+    string(REPLACE "optional double share = 5;" "oneof known { double share = 5; }" text "${text}")
     string(REPLACE " string " " bytes " text "${text}")
     string(REPLACE "rpc Register(" "rpc Put(" text "${text}") # a keyword of C; the stubs are unused
     file(CONFIGURE OUTPUT ${generated}/${name}.proto CONTENT "${text}" @ONLY)

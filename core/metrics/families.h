@@ -36,7 +36,7 @@
       "1 if a group is in panic mode: no member is healthy, so the unhealthy ones stay in the "    \
       "ring.")                                                                                     \
     X(GAUGE, regfast_group_largest_share_ratio, "group",                                           \
-      "Largest fraction of a group's key space that one member owns.")                             \
+      "Largest fraction of a group's key space that one member owns, while its ring is built.")    \
     X(COUNTER, regfast_member_failures_total, "",                                                  \
       "Transitions of a group member to the state failed.")                                        \
     X(COUNTER, regfast_members_refused_total, "",                                                  \
@@ -58,8 +58,9 @@
       "Keys looked up over the binary protocol, HTTP and gRPC.")                                   \
     X(GAUGE, regfast_watches_open, "", "Group watches currently open.")                            \
     X(COUNTER, regfast_watch_pages_total, "", "Pages of snapshots and changes sent to watchers.")  \
-    X(COUNTER, regfast_watch_cache_hits_total, "",                                                 \
-      "Watch pages copied from another watcher's page instead of being encoded again.")            \
+    X(COUNTER, regfast_reply_cache_total, "reply,result",                                          \
+      "Replies that reused an encoding (hit) or needed one (miss): a binary watch_page, or the "   \
+      "body of a list or update over HTTP and gRPC.")                                              \
     X(COUNTER, regfast_watch_bytes_total, "",                                                      \
       "Bytes of watch pages sent over the binary protocol.")                                       \
     X(GAUGE, regfast_connections_open, "", "Client connections currently open.")                   \

@@ -3,8 +3,9 @@
  * owners.c - finds the first n distinct members at or after a hash.
  *
  * Walking the ring finds each member within a few points, unless weights are very uneven: a member
- * with one point among millions may come last. The walk is therefore bounded. Members that it
- * misses have few points, and are located by hashing those points.
+ * with one point among millions may come last. Such members are located by hashing their points
+ * instead. The walk ends once it has cost as much as that would, which is within a factor of two of
+ * the better method (the ski rental problem).
  */
 #include <string.h>
 
@@ -13,11 +14,14 @@
 #include "core/value/member.h"
 
 enum {
-    SCAN_MAX = 32,        /* up to this many results, duplicates are found by linear search */
-    WALK_PER_MEMBER = 64, /* points; with equal weights, 1024 of 1024 members take 8 each */
-    REST_MAX = 1024,      /* members located by hashing their points: 16 KiB of stack */
-    CHUNK_POINTS = 256,   /* hashed per batch, on the stack */
-    WALK_WHERE = 4096,    /* members not found within this many points are located by hashing */
+    WALK_FIRST = 64,    /* points per wanted member; with equal weights, 1024 of 1024 take 8 each */
+    SCAN_MAX = 32,      /* up to this many results, duplicates are found by linear search */
+    STEPS_PER_SLOT = 2, /* the cost of checking a slot, in points walked */
+    STEPS_PER_MEMBER = 32, /* of a member whose points are hashed */
+    STEPS_PER_WORK = 2,    /* about 5 ns */
+    REST_MAX = 1024,       /* members located by hashing their points: 16 KiB of stack */
+    CHUNK_POINTS = 256,    /* hashed per batch, on the stack */
+    WALK_WHERE = 4096,     /* members not found within this many points are located by hashing */
 };
 
 struct search {
@@ -25,6 +29,7 @@ struct search {
     uint64_t hash;
     size_t wanted; /* at most the number of members */
     size_t found;
+    size_t steps;
     uint16_t *slots; /* [wanted], the first `found` of them set */
     bool has_seen;
     uint64_t seen[RF_RING_SLOTS_MAX / 64 + 1]; /* a bit for each slot, if has_seen */
@@ -51,19 +56,57 @@ static void add_found(struct search *search, uint16_t slot)
     search->slots[search->found++] = slot;
 }
 
-/* Visits at most `points_max` points. */
-static void walk(struct search *search, size_t points_max)
+/* What find_rest would cost, in points walked. Cost: O(found). */
+static size_t steps_to_hash_rest(const struct search *search)
 {
     const struct rf_ring *ring = search->ring;
-    struct rf_ring_cursor at = rf_ring_cursor_find(ring, search->hash);
-    for (size_t i = 0; i < points_max; i++, at = rf_ring_cursor_next(ring, at)) {
-        uint16_t slot = rf_ring_cursor_slot(ring, at);
+    if (search->wanted - search->found > REST_MAX) {
+        return SIZE_MAX;
+    }
+    size_t points_count = ring->points_count;
+    for (size_t i = 0; i < search->found; i++) {
+        points_count -= rf_ring_member(ring, search->slots[i])->replicas;
+    }
+    /* A member has a fixed cost too, and moves up a sorted list. */
+    const size_t members_count = ring->members_count - search->found;
+    const size_t steps_per_point = ring->placement == RF_PLACEMENT_V1 ? 2 : 32;
+    return STEPS_PER_SLOT * ring->slots_count + steps_per_point * points_count +
+           STEPS_PER_MEMBER * members_count;
+}
+
+/* Visits the points from `at` to the end of its line, and moves it to the next point. */
+static void walk_line(struct search *search, struct rf_ring_cursor *at)
+{
+    const struct rf_ring *ring = search->ring;
+    const size_t count = rf_ring_line_count(ring, at->line);
+    const uint16_t *slots = ring->lines[at->line].slots;
+    search->steps += count - at->at;
+    for (; at->at < count && search->found < search->wanted; at->at++) {
+        const uint16_t slot =
+            at->at < RF_RING_LINE_POINTS ? slots[at->at] : rf_ring_cursor_slot(ring, *at);
         if (!is_found(search, slot)) {
             add_found(search, slot);
         }
-        if (search->found == search->wanted) {
-            return;
+    }
+    at->at = count - 1;
+    if (search->found < search->wanted) {
+        *at = rf_ring_cursor_next(ring, *at);
+    }
+}
+
+/* Walks until all are found, or until it is cheaper to hash the points of the others. */
+static void walk(struct search *search)
+{
+    struct rf_ring_cursor at = rf_ring_cursor_find(search->ring, search->hash);
+    size_t check_steps = search->wanted * WALK_FIRST;
+    while (search->found < search->wanted) {
+        if (search->steps >= check_steps) {
+            if (search->steps >= steps_to_hash_rest(search)) {
+                return;
+            }
+            check_steps += check_steps / 4;
         }
+        walk_line(search, &at);
     }
 }
 
@@ -72,7 +115,7 @@ static void walk(struct search *search, size_t points_max)
 /* A member's first point at or after `hash`. The result's `hash` is the clockwise distance. */
 static struct rf_ring_point first_point(const struct rf_ring *ring, uint64_t hash, uint16_t slot)
 {
-    const struct rf_ring_member *member = &ring->members[slot];
+    const struct rf_ring_member *member = rf_ring_member(ring, slot);
     uint64_t distance = UINT64_MAX;
     uint64_t points[CHUNK_POINTS];
     for (uint32_t done = 0; done < member->replicas; done += CHUNK_POINTS) {
@@ -100,7 +143,8 @@ static void find_rest(struct search *search)
     size_t wanted = search->wanted - search->found;
     size_t count = 0;
     for (size_t slot = 0; slot < search->ring->slots_count; slot++) {
-        if (search->ring->members[slot].id == NULL || is_found(search, (uint16_t)slot)) {
+        if (rf_ring_member(search->ring, (uint16_t)slot) == NULL ||
+            is_found(search, (uint16_t)slot)) {
             continue;
         }
         struct rf_ring_point candidate = first_point(search->ring, search->hash, (uint16_t)slot);
@@ -121,23 +165,29 @@ static void find_rest(struct search *search)
 
 size_t rf_ring_owners(const struct rf_ring *ring, uint64_t hash, size_t count, uint16_t *ret_slots)
 {
+    size_t work = 0;
+    return rf_ring_owners_counted(ring, hash, count, ret_slots, &work);
+}
+
+size_t rf_ring_owners_counted(const struct rf_ring *ring, uint64_t hash, size_t count,
+                              uint16_t *ret_slots, size_t *work)
+{
     struct search search;
     search.ring = ring;
     search.hash = hash;
     search.wanted = count < ring->members_count ? count : ring->members_count;
-    search.found = 0;
+    search.found = search.steps = 0;
     search.slots = ret_slots;
     search.has_seen = search.wanted > SCAN_MAX; /* 8 KiB, not worth clearing for a few results */
     if (search.has_seen) {
         memset(search.seen, 0, (ring->slots_count / 64 + 1) * sizeof(search.seen[0]));
     }
-    walk(&search, search.wanted * WALK_PER_MEMBER);
-    if (search.wanted - search.found > REST_MAX) {
-        walk(&search, ring->points_count); /* too many to hash: walk the entire ring */
-    }
+    walk(&search);
     if (search.found < search.wanted) {
+        search.steps += steps_to_hash_rest(&search);
         find_rest(&search);
     }
+    *work += search.steps / STEPS_PER_WORK + search.found;
     RF_ASSERT(search.found == search.wanted);
     return search.found;
 }
@@ -151,7 +201,7 @@ static bool find_where(const struct rf_ring *ring, uint64_t hash,
     struct rf_ring_point nearest = {0};
     bool is_found = false;
     for (size_t slot = 0; slot < ring->slots_count; slot++) {
-        if (ring->members[slot].id == NULL || !accepts(user, (uint16_t)slot)) {
+        if (rf_ring_member(ring, (uint16_t)slot) == NULL || !accepts(user, (uint16_t)slot)) {
             continue;
         }
         struct rf_ring_point candidate = first_point(ring, hash, (uint16_t)slot);

@@ -88,10 +88,14 @@ void rf_ring_prefetch(const struct rf_ring *ring, uint64_t hash);
 /*
  * Finds the first `count` distinct members at or after `hash`, starting with the owner. Returns
  * `count`, or the number of members if that is smaller.
- * Cost: walks at most 64 points per requested member, then hashes the points of the members not
- * found. If more than 1024 are missing, it walks the entire ring.
+ * Cost: a few points per member if weights are similar. Otherwise O(slots + sqrt(count * points))
+ * for a `count` of up to 1024.
  */
 size_t rf_ring_owners(const struct rf_ring *ring, uint64_t hash, size_t count, uint16_t *ret_slots);
+
+/* The same, and adds its cost to *work, in units of about 5 ns. */
+size_t rf_ring_owners_counted(const struct rf_ring *ring, uint64_t hash, size_t count,
+                              uint16_t *ret_slots, size_t *work);
 
 /*
  * Finds the first member at or after `hash` for which accepts(user, slot) is true, and returns

@@ -5,7 +5,37 @@
 #include "net/api/grpc/grpc.h"
 #include "net/api/routes.h"
 
-enum { CALL_WORK_SIZE = 64 }; /* the fixed cost of a call, in bytes of its turn */
+enum {
+    CALL_WORK_SIZE = 64,    /* the fixed cost of a call, in bytes of its turn */
+    WORK_PER_JSON_BYTE = 4, /* of a request */
+};
+
+static void run_handler(struct rf_rpc *call, const struct rf_service_context *context)
+{
+    const struct rf_rpc_request *request = &call->request;
+    if (call->resume != NULL) {
+        call->resume(call, context);
+    } else if (request->head.has_failed) {
+        rf_rpc_fail_memory(call);
+    } else if (request->target_size + rf_writer_size(&request->body) > RF_RPC_LIGHT_SIZE_MAX &&
+               rf_rpc_defer(call, context)) {
+        return;
+    } else if (request->content == RF_CONTENT_GRPC || request->content == RF_CONTENT_PROTO) {
+        rf_grpc_answer(call, context);
+    } else {
+        rf_routes_answer(call, context);
+    }
+}
+
+static size_t work_of(const struct rf_rpc *call)
+{
+    const struct rf_rpc_request *request = &call->request;
+    const struct rf_writer *written = &call->reply.body;
+    const size_t parsed_size = request->is_complete ? rf_writer_size(&request->body) : 0;
+    return CALL_WORK_SIZE + call->work_size + request->target_size +
+           parsed_size * (request->content == RF_CONTENT_OTHER ? WORK_PER_JSON_BYTE : 1) +
+           (written->has_failed ? RF_RPC_TURN_SIZE : rf_writer_size(written));
+}
 
 size_t rf_api_answer(struct rf_rpc *call, const struct rf_service_context *context)
 {
@@ -13,27 +43,25 @@ size_t rf_api_answer(struct rf_rpc *call, const struct rf_service_context *conte
     struct rf_rpc_request *request = &call->request;
     struct rf_rpc_reply *reply = &call->reply;
     const unsigned status_before = reply->status;
-    call->wake_ns = 0;
-    if (call->resume != NULL) {
-        call->resume(call, context);
-    } else if (request->head.has_failed) {
-        rf_rpc_fail_memory(call);
-    } else if (request->content == RF_CONTENT_GRPC || request->content == RF_CONTENT_PROTO) {
-        rf_grpc_answer(call, context);
-    } else {
-        rf_routes_answer(call, context);
+    const uint64_t wake_before_ns = call->wake_ns;
+    call->wake_ns = call->work_size = 0;
+    call->is_deferred = call->is_behind = false;
+    run_handler(call, context);
+    if (call->is_deferred) {
+        call->wake_ns = wake_before_ns;
+        return CALL_WORK_SIZE;
     }
-    call->is_woken = false;
-    const size_t work_size =
-        CALL_WORK_SIZE +
-        (reply->body.has_failed ? RF_RPC_TURN_SIZE : rf_writer_size(&reply->body)) +
-        request->target_size + (request->is_complete ? rf_writer_size(&request->body) : 0);
+    call->is_woken = call->is_behind;
+    if (call->wait.body != NULL && !rf_rpc_awaits_body(call)) { /* the handler had no use for it */
+        rf_body_wait_end(&call->wait);
+    }
+    const size_t work_size = work_of(call);
     if (reply->status == 200 && reply->is_cached) {
         reply->status = 304;
         reply->type = NULL;
-        rf_writer_clear(&reply->body);
+        rf_rpc_discard_unsent(call);
     } else if (reply->body.has_failed) {
-        rf_writer_clear(&reply->body);
+        rf_rpc_discard_unsent(call);
         reply->status = status_before;
         reply->is_complete = false;
         rf_rpc_fail_memory(call);

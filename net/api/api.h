@@ -11,8 +11,9 @@
  * Runs the handler of a call that is due (rf_rpc_is_due). Afterwards the reply is complete, or the
  * call is suspended. A suspended call that has a status is a stream.
  *
- * Returns the work done, in bytes of the connection's turn (RF_RPC_TURN_SIZE).
- * Cost: takes no lock and never blocks. A list is O(members).
+ * Returns the work done, in bytes of the connection's turn (RF_RPC_TURN_SIZE). If `is_deferred` is
+ * set afterwards, the call is still due, and the turn must end.
+ * Cost: does not grow with a group or the catalog.
  */
 size_t rf_api_answer(struct rf_rpc *call, const struct rf_service_context *context);
 

@@ -22,6 +22,29 @@ const struct rf_group *rf_api_find(struct rf_rpc *call, const struct rf_service_
     return result.group;
 }
 
+const struct rf_group *rf_api_with_shares(struct rf_rpc *call,
+                                          const struct rf_service_context *context,
+                                          const struct rf_group *group, bool wants_shares)
+{
+    call->needs_shares =
+        group != NULL && wants_shares && group->in_ring_count > 0 && !call->reply.is_cached;
+    return call->needs_shares
+               ? rf_api_find(call, context, rf_slice(group->name, group->name_size), RF_NEED_OWNER)
+               : group;
+}
+
+bool rf_api_get_flag(const struct rf_request *request, const char *name, bool *ret_is_set)
+{
+    const struct rf_slice value = rf_request_query(request, name);
+    *ret_is_set = rf_scan_is(value, "true");
+    if (*ret_is_set || value.size == 0 || rf_scan_is(value, "false")) {
+        return true;
+    }
+    rf_rpc_fail(request->call, RF_CODE_INVALID_ARGUMENT, "%s %s: expected true or false", name,
+                RF_SCAN_QUOTED(value));
+    return false;
+}
+
 const struct rf_member *rf_api_find_member(struct rf_rpc *call,
                                            const struct rf_service_context *context,
                                            struct rf_slice name, struct rf_slice id,

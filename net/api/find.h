@@ -8,6 +8,7 @@
 #ifndef RF_NET_API_FIND_H
 #define RF_NET_API_FIND_H
 
+#include "net/rpc/body.h"
 #include "net/rpc/request.h"
 #include "net/service/lookup.h"
 
@@ -16,6 +17,27 @@ const struct rf_group *rf_api_find(struct rf_rpc *call, const struct rf_service_
 
 /* rf_api_find for the `{group}` of a GET, with ETag and long poll. May suspend the call. */
 const struct rf_group *rf_api_get_group(const struct rf_request *request, enum rf_need need);
+
+/* Builds the ring of a group that was found, if the client wants shares and a member can own keys.
+ * Returns the group. May suspend the call. */
+const struct rf_group *rf_api_with_shares(struct rf_rpc *call,
+                                          const struct rf_service_context *context,
+                                          const struct rf_group *group, bool wants_shares);
+
+/* Whether replies show the shares of a group. Without an owner they are all 0. */
+static inline bool rf_api_has_shares(const struct rf_group *group)
+{
+    return group->ring != NULL || group->in_ring_count == 0;
+}
+
+/* The share of a member, if rf_api_has_shares. */
+static inline double rf_api_share(const struct rf_group *group, const struct rf_member *member)
+{
+    return group->ring == NULL ? 0 : (double)rf_group_share(group, member);
+}
+
+/* Reads a query parameter that is `true`, `false` or absent. */
+bool rf_api_get_flag(const struct rf_request *request, const char *name, bool *ret_is_set);
 
 /* rf_service_find_member. Sets *ret_group if it finds the member. */
 const struct rf_member *rf_api_find_member(struct rf_rpc *call,

@@ -4,11 +4,13 @@
 #include <ctype.h>
 #include <inttypes.h>
 #include <string.h>
+#include <xxhash.h>
 
 #include "core/base/clock.h"
 #include "core/base/text.h"
 #include "core/value/meta.h"
 #include "net/api/find.h"
+#include "net/service/work.h"
 
 void rf_monitor_live(const struct rf_request *request)
 {
@@ -185,48 +187,111 @@ static void write_latency(struct rf_writer *out, const struct rf_info_source *in
                     count, sum_ns / RF_S, count);
 }
 
-static void write_groups(struct rf_writer *out, const struct rf_catalog *catalog)
+static size_t exported_count(const struct rf_catalog *catalog)
+{
+    return rf_size_min(catalog->groups_count, RF_METRICS_GROUPS_MAX);
+}
+
+static void write_member_counts(struct rf_writer *out, const struct rf_group *group)
 {
     static const enum rf_member_state states[] = {
         RF_MEMBER_ALIVE, RF_MEMBER_LEAVING, RF_MEMBER_DRAINING, RF_MEMBER_LEFT, RF_MEMBER_FAILED};
-    const size_t count = catalog->groups_count < RF_METRICS_GROUPS_MAX ? catalog->groups_count
-                                                                       : RF_METRICS_GROUPS_MAX;
-    write_metric(out, RF_METRIC_regfast_groups_omitted, catalog->groups_count - count);
-    write_family(out, RF_METRIC_regfast_group_members);
-    for (size_t i = 0; i < count; i++) {
-        for (size_t k = 0; k < sizeof(states) / sizeof(states[0]); k++) {
-            write_label(out, "regfast_group_members{group=", catalog->groups[i]->name);
-            rf_write_format(out, ",state=\"%s\"} %u\n", rf_member_state_name(states[k]),
-                            catalog->groups[i]->state_counts[states[k]]);
+    for (size_t i = 0; i < sizeof(states) / sizeof(states[0]); i++) {
+        write_label(out, "regfast_group_members{group=", group->name);
+        rf_write_format(out, ",state=\"%s\"} %u\n", rf_member_state_name(states[i]),
+                        group->state_counts[states[i]]);
+    }
+}
+
+static void write_unhealthy_count(struct rf_writer *out, const struct rf_group *group)
+{
+    write_label(out, "regfast_group_unhealthy_members{group=", group->name);
+    rf_write_format(out, "} %zu\n", group->unhealthy_count);
+}
+
+static void write_panic(struct rf_writer *out, const struct rf_group *group)
+{
+    write_label(out, "regfast_group_panic{group=", group->name);
+    rf_write_format(out, "} %d\n", group->is_panic);
+}
+
+static void write_largest_share(struct rf_writer *out, const struct rf_group *group)
+{
+    if (rf_api_has_shares(group)) {
+        write_label(out, "regfast_group_largest_share_ratio{group=", group->name);
+        rf_write_format(out, "} %.6f\n",
+                        group->ring == NULL ? 0 : (double)rf_group_share_max(group));
+    }
+}
+
+static void encode_groups(struct rf_writer *out, const struct rf_body_view *view)
+{
+    static const struct {
+        enum rf_metric family;
+        void (*write)(struct rf_writer *out, const struct rf_group *group);
+    } families[] = {
+        {RF_METRIC_regfast_group_members, write_member_counts},
+        {RF_METRIC_regfast_group_unhealthy_members, write_unhealthy_count},
+        {RF_METRIC_regfast_group_panic, write_panic},
+        {RF_METRIC_regfast_group_largest_share_ratio, write_largest_share},
+    };
+    const size_t count = exported_count(view->catalog);
+    write_metric(out, RF_METRIC_regfast_groups_omitted, view->catalog->groups_count - count);
+    for (size_t k = 0; k < sizeof(families) / sizeof(families[0]); k++) {
+        write_family(out, families[k].family);
+        for (size_t i = 0; i < count && !out->has_failed; i++) {
+            families[k].write(out, rf_catalog_group_at(view->catalog, i));
         }
     }
-    write_family(out, RF_METRIC_regfast_group_unhealthy_members);
-    for (size_t i = 0; i < count; i++) {
-        write_label(out, "regfast_group_unhealthy_members{group=", catalog->groups[i]->name);
-        rf_write_format(out, "} %zu\n", catalog->groups[i]->unhealthy_count);
+}
+
+/* A hash of the set of exported groups that have a ring. */
+static uint64_t hash_rings(const struct rf_body_view *view)
+{
+    bool has_ring[RF_METRICS_GROUPS_MAX] = {0};
+    for (size_t i = 0; i < exported_count(view->catalog); i++) {
+        has_ring[i] = rf_catalog_group_at(view->catalog, i)->ring != NULL;
     }
-    write_family(out, RF_METRIC_regfast_group_panic);
-    for (size_t i = 0; i < count; i++) {
-        write_label(out, "regfast_group_panic{group=", catalog->groups[i]->name);
-        rf_write_format(out, "} %d\n", catalog->groups[i]->is_panic);
+    return XXH3_64bits(has_ring, sizeof(has_ring));
+}
+
+/* Asks for the ring of each exported group once. False: the call is suspended, or has failed. */
+static bool build_rings(struct rf_rpc *call, const struct rf_service_context *context)
+{
+    const struct rf_catalog *catalog = context->catalog;
+    size_t *next = rf_rpc_state(call, sizeof(*next), NULL);
+    for (; next != NULL && *next < exported_count(catalog); ++*next) {
+        const struct rf_group *group = rf_catalog_group_at(catalog, *next);
+        if (rf_service_resolve(catalog, group, RF_NEED_MEMBERS).code == RF_CODE_OK &&
+            rf_api_with_shares(call, context, group, true) == NULL) {
+            return false;
+        }
     }
-    write_family(out, RF_METRIC_regfast_group_largest_share_ratio);
-    for (size_t i = 0; i < count; i++) {
-        write_label(out, "regfast_group_largest_share_ratio{group=", catalog->groups[i]->name);
-        rf_write_format(out, "} %.6f\n", (double)catalog->groups[i]->share_max);
-    }
+    call->needs_shares = false; /* the budget for rings may not hold them all */
+    call->reply.state = RF_CLUSTER_CURRENT;
+    return next != NULL;
 }
 
 void rf_monitor_metrics(const struct rf_request *request)
 {
+    static const struct rf_body_format format = {.encode = encode_groups, .variant = hash_rings};
+    struct rf_rpc *call = request->call;
     const struct rf_service_context *context = request->context;
-    struct rf_writer *out =
-        rf_rpc_reply(request->call, 200, "text/plain; version=0.0.4; charset=utf-8");
-    write_node(out, context);
-    write_counters(out, context->info);
-    write_requests(out, context->info);
-    write_latency(out, context->info);
-    write_groups(out, context->catalog);
+    bool wants_shares;
+    if (!rf_api_get_flag(request, "shares", &wants_shares) ||
+        (wants_shares && !build_rings(call, context))) {
+        return;
+    }
+    struct rf_body_view view = rf_rpc_view(call, context, NULL);
+    view.state = rf_service_list(context->catalog).state;
+    call->work_size += rf_work_of_statistics(context) + 8 * exported_count(context->catalog);
+    if (rf_rpc_attach_body(call, context, &format, &view) != NULL) {
+        struct rf_writer *out = rf_rpc_reply(call, 200, "text/plain; version=0.0.4; charset=utf-8");
+        write_node(out, context);
+        write_counters(out, context->info);
+        write_requests(out, context->info);
+        write_latency(out, context->info);
+    }
 }
 
 /* ---- service discovery ---- */
@@ -250,8 +315,9 @@ static void write_meta_labels(struct rf_writer *out, const char *meta)
 
 static void write_targets(struct rf_writer *out, const struct rf_group *group)
 {
-    for (size_t i = 0; i < group->members_count; i++) {
-        const struct rf_member *member = &group->members[i];
+    struct rf_tree_cursor cursor = rf_group_members(group, rf_slice_text(""), 0);
+    const struct rf_member *member;
+    while (!out->has_failed && (member = rf_group_next(&cursor)) != NULL) {
         if (member->state != RF_MEMBER_LEFT && member->state != RF_MEMBER_FAILED) {
             rf_write_comma(out);
             rf_write_json(out, "{\"targets\":[", member->addr);
@@ -270,6 +336,18 @@ static void write_targets(struct rf_writer *out, const struct rf_group *group)
     }
 }
 
+static void encode_targets(struct rf_writer *out, const struct rf_body_view *view)
+{
+    rf_write(out, "[");
+    if (view->group != NULL) {
+        write_targets(out, view->group);
+    }
+    for (size_t i = 0; view->group == NULL && i < view->catalog->groups_count; i++) {
+        write_targets(out, rf_catalog_group_at(view->catalog, i));
+    }
+    rf_write(out, "]\n");
+}
+
 /* After an error Prometheus keeps its old targets. So an unknown group is an empty list, and a list
  * of groups that may be incomplete is an error. */
 void rf_monitor_targets(const struct rf_request *request)
@@ -284,13 +362,11 @@ void rf_monitor_targets(const struct rf_request *request)
         return;
     }
     request->call->reply.state = result.state;
-    struct rf_writer *out = rf_rpc_reply(request->call, 200, "application/json");
-    rf_write(out, "[");
-    if (result.group != NULL) {
-        write_targets(out, result.group);
+    if (name.size > 0 && result.group == NULL) {
+        rf_write(rf_request_reply_json(request), "[]\n");
+        return;
     }
-    for (size_t i = 0; name.size == 0 && i < catalog->groups_count; i++) {
-        write_targets(out, catalog->groups[i]);
-    }
-    rf_write(out, "]\n");
+    static const struct rf_body_format format = {.encode = encode_targets};
+    const struct rf_body_view view = rf_rpc_view(request->call, request->context, result.group);
+    rf_rpc_reply_body(request->call, request->context, "application/json", &format, &view);
 }

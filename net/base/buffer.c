@@ -73,6 +73,14 @@ void rf_buffer_put(struct rf_buffer_pool *pool, struct rf_buffer *buffer)
     }
 }
 
+struct rf_buffer *rf_buffer_detach(struct rf_buffer_pool *pool, struct rf_buffer *buffer)
+{
+    pool->size -= size_all(buffer);
+    buffer->size_max = buffer->end;
+    struct rf_buffer *trimmed = realloc(buffer, size_all(buffer));
+    return trimmed != NULL ? trimmed : buffer;
+}
+
 bool rf_buffer_reserve(struct rf_buffer_pool *pool, struct rf_buffer **buffer, size_t size)
 {
     struct rf_buffer *old = *buffer;

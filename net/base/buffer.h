@@ -46,6 +46,9 @@ struct rf_buffer *rf_buffer_get(struct rf_buffer_pool *pool, size_t size);
 /* Returns a buffer to the pool. Accepts NULL. */
 void rf_buffer_put(struct rf_buffer_pool *pool, struct rf_buffer *buffer);
 
+/* Takes a buffer out of the pool's accounting, and trims it. The caller frees the result. */
+struct rf_buffer *rf_buffer_detach(struct rf_buffer_pool *pool, struct rf_buffer *buffer);
+
 /* Ensures `size` free bytes in *buffer, which may be NULL and may be reallocated. False: out of
  * memory, and nothing has changed. */
 bool rf_buffer_reserve(struct rf_buffer_pool *pool, struct rf_buffer **buffer, size_t size);
@@ -74,6 +77,11 @@ static inline uint64_t rf_buffer_pool_excess(const struct rf_buffer_pool *pool)
 {
     const uint64_t size_max = pool->size_max / 8 * 7;
     return pool->size > size_max ? pool->size - size_max : 0;
+}
+
+static inline size_t rf_size_min(uint64_t a, size_t b)
+{
+    return a < b ? (size_t)a : b;
 }
 
 static inline size_t rf_buffer_used(const struct rf_buffer *buffer)

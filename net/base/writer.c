@@ -15,8 +15,11 @@ enum {
 
 bool rf_writer_grow(struct rf_writer *writer, size_t size)
 {
-    const size_t size_max =
+    size_t size_max =
         rf_buffer_pool_is_critical(writer->pool) ? RF_WRITER_CRITICAL_SIZE_MAX : WRITER_SIZE_MAX;
+    if (writer->size_max != 0 && writer->size_max < size_max) {
+        size_max = writer->size_max;
+    }
     writer->has_failed = writer->has_failed || rf_writer_size(writer) + size > size_max ||
                          !rf_buffer_reserve(writer->pool, &writer->buffer, size);
     return !writer->has_failed;

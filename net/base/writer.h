@@ -24,6 +24,7 @@ enum { RF_WRITER_CRITICAL_SIZE_MAX = RF_BUFFER_SMALL_SIZE - sizeof(struct rf_buf
 struct rf_writer {
     struct rf_buffer_pool *pool;
     struct rf_buffer *buffer;
+    uint32_t size_max; /* it does not grow once it needs more bytes; 0: 256 MiB */
     bool has_failed;
 };
 

@@ -41,13 +41,16 @@ struct rf_protocol_result {
     size_t answered;      /* requests, excluding a malformed one that ends the connection */
     size_t need;          /* see the status */
     uint64_t deadline_ns; /* when to call `feed` again; 0: never. Replaces any earlier one. */
-    bool is_turn_over;    /* with NEED_OUTPUT: serve the other connections first */
+    size_t work_size;     /* see work.h */
+    /* With NEED_OUTPUT: serve the other connections first. With a deadline, the input is held until
+     * then, or until the connection is woken. */
+    bool is_turn_over;
 };
 
 /*
  * A protocol that closes after its first reply needs only `feed`.
  * Ownership: all arguments are borrowed for the call.
- * Cost:      takes no lock and never blocks; bounded by the sizes of both buffers.
+ * Cost:      never blocks; bounded by the sizes of both buffers.
  */
 struct rf_protocol {
     /* Answers the requests in `in`, in order, however the input is split across calls. It is also
@@ -72,7 +75,7 @@ struct rf_protocol {
     /* Frees the state and ends its watches. Called once, last. May be NULL. */
     void (*end)(struct rf_peer *peer);
 
-    bool wants_bulk;          /* a deep pipeline is answered in one round, without turns */
+    bool wants_bulk;          /* a deep pipeline is received in one round */
     bool has_no_idle_timeout; /* its clients fail a call after an unannounced close */
 };
 

@@ -10,6 +10,7 @@
 #include "core/base/clock.h"
 #include "core/value/bytes.h"
 #include "net/base/scan.h"
+#include "net/service/work.h"
 
 /* `head` is a sequence of records: the sizes of name and value, 16 bits each, then both. The target
  * is a record with an empty name. */
@@ -108,7 +109,8 @@ void rf_rpc_fini(struct rf_rpc *call)
     free(call->state);
     rf_writer_clear(&call->request.head);
     rf_writer_clear(&call->request.body);
-    rf_writer_clear(&call->reply.body);
+    rf_rpc_discard_unsent(call);
+    rf_body_wait_end(&call->wait);
     rf_writer_clear(&call->reply.grpc_message);
 }
 
@@ -246,7 +248,50 @@ void rf_rpc_end_request(struct rf_rpc *call)
     call->is_woken = true;
 }
 
+bool rf_rpc_defer_method(struct rf_rpc *call, const struct rf_service_context *context)
+{
+    switch (call->method) {
+    case RF_METHOD_MATCH:
+    case RF_METHOD_OWNERS: /* the handler checks their number */
+    case RF_METHOD_HEALTH:
+    case RF_METHOD_REGISTER:
+    case RF_METHOD_DEREGISTER:
+        return false;
+    case RF_METHOD_MATCH_MANY:
+        return rf_writer_size(&call->request.body) > RF_LIGHT_KEYS_SIZE_MAX &&
+               rf_rpc_defer(call, context);
+    default:
+        return rf_rpc_defer(call, context);
+    }
+}
+
 /* ---- the reply ---- */
+
+size_t rf_rpc_take_unsent(struct rf_rpc *call, void *out, size_t size)
+{
+    struct rf_rpc_reply *reply = &call->reply;
+    RF_ASSERT(size <= rf_rpc_unsent_size(call));
+    const size_t own_size = rf_size_min(size, rf_writer_size(&reply->body));
+    out = mempcpy(out, rf_writer_data(&reply->body), own_size);
+    rf_writer_consume(&reply->body, own_size);
+    if (size > own_size) {
+        const struct rf_buffer *shared = reply->shared->buffer;
+        memcpy(out, shared->data + shared->end - reply->shared_size, size - own_size);
+        reply->shared_size -= size - own_size;
+    }
+    if (reply->shared != NULL && rf_rpc_unsent_size(call) == 0) {
+        rf_rpc_discard_unsent(call);
+    }
+    return (size - own_size) / RF_RPC_COPIED_PER_WORK;
+}
+
+void rf_rpc_discard_unsent(struct rf_rpc *call)
+{
+    rf_writer_clear(&call->reply.body);
+    rf_body_release(call->reply.shared);
+    call->reply.shared = NULL;
+    call->reply.shared_size = 0;
+}
 
 struct rf_writer *rf_rpc_reply(struct rf_rpc *call, unsigned status, const char *type)
 {
@@ -281,7 +326,7 @@ void rf_rpc_fields(const struct rf_rpc *call, struct rf_rpc_fields *ret_fields)
         *next++ = (struct rf_rpc_field){"Content-Type", reply->type};
     }
     if (reply->type != NULL && reply->is_complete && !rf_rpc_is_grpc(call)) {
-        (void)rf_decimal(ret_fields->length, rf_writer_size(&reply->body));
+        (void)rf_decimal(ret_fields->length, rf_rpc_unsent_size(call));
         *next++ = (struct rf_rpc_field){"Content-Length", ret_fields->length};
     }
     if (reply->version.instance != 0) {

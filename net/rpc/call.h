@@ -13,6 +13,7 @@
 #include "net/base/writer.h"
 #include "net/service/code.h"
 #include "net/service/context.h"
+#include "net/service/encode/encoder.h"
 #include "net/service/mark.h"
 #include "net/service/version.h"
 
@@ -22,10 +23,12 @@ enum {
     RF_RPC_BODY_SIZE_MAX = 128 * 1024, /* 1024 keys of 120 bytes; parsed within milliseconds */
     RF_GRPC_MESSAGE_SIZE_MAX = 4 * 1024 * 1024, /* as in the Go registry */
     RF_GRPC_PREFIX_SIZE = 5,                    /* before each message: a flag and its size */
-    /* Bytes that a connection may read and write in one turn, about 50 lookups. Then the worker
-     * serves its other connections. */
+    /* The work that a connection may cause in one turn, about 50 lookups. Then the worker serves
+     * its other connections. Work is counted in bytes of formatted output, about 5 ns each. */
     RF_RPC_TURN_SIZE = 8 * 1024,
-    RF_RPC_EXTRA_FIELDS_MAX = 3,                     /* from rf_rpc_set_reply_header */
+    RF_RPC_COPIED_PER_WORK = 8,   /* bytes that are only copied and sent */
+    RF_RPC_LIGHT_SIZE_MAX = 1024, /* of a request or reply that a busy worker handles at once */
+    RF_RPC_EXTRA_FIELDS_MAX = 3,  /* from rf_rpc_set_reply_header */
     RF_RPC_FIELDS_MAX = 5 + RF_RPC_EXTRA_FIELDS_MAX, /* all headers of a reply */
     RF_RPC_FIELDS_SIZE_MAX = 1024,                   /* their names and values, in bytes */
 };
@@ -85,6 +88,8 @@ struct rf_rpc_reply {
     enum rf_cluster_state state; /* for the header regfast-stale */
     bool is_complete;            /* nothing more will be added */
     struct rf_writer body;       /* the part that is not sent yet */
+    struct rf_body *shared;      /* follows `body`; may be NULL */
+    size_t shared_size;          /* the bytes at its end that are not sent yet */
     enum rf_grpc_code grpc_code;
     struct rf_writer grpc_message; /* percent-encoded */
 };
@@ -92,11 +97,16 @@ struct rf_rpc_reply {
 struct rf_rpc {
     struct rf_rpc_request request;
     struct rf_rpc_reply reply;
-    enum rf_method method; /* set by the router, for metrics */
-    bool is_woken;         /* by request data, a change of the watched group, or a write */
-    bool is_cancelled;     /* the client has reset the stream */
-    uint64_t wake_ns;      /* when the call is due again; 0: no timer */
-    void *state;           /* the handler's: see rf_rpc_state */
+    enum rf_method method;    /* set by the router, for metrics */
+    bool is_woken;            /* by request data, a change of the watched group, or a write */
+    bool is_cancelled;        /* the client has reset the stream */
+    bool is_behind;           /* the handler runs again as soon as its output is sent */
+    bool is_deferred;         /* the last run did nothing, because the worker is busy */
+    bool needs_shares;        /* the client has asked for them */
+    size_t work_size;         /* of this run, besides parsing the request and writing the reply */
+    struct rf_body_wait wait; /* see rf_rpc_attach_body */
+    uint64_t wake_ns;         /* when the call is due again; 0: no timer */
+    void *state;              /* the handler's: see rf_rpc_state */
     void (*state_fini)(void *state);
     /* If a handler sets it, it runs from then on instead, and the request's buffers are freed. */
     void (*resume)(struct rf_rpc *call, const struct rf_service_context *context);
@@ -133,6 +143,21 @@ void rf_rpc_fail_http(struct rf_rpc *call, unsigned status, const char *format, 
 
 /* Fails a call whose target and headers exceed RF_RPC_HEAD_SIZE_MAX. `status` is 414 or 431. */
 void rf_rpc_refuse_head(struct rf_rpc *call, unsigned status);
+
+/* The bytes of the reply's body that are ready, and not sent yet. */
+static inline size_t rf_rpc_unsent_size(const struct rf_rpc *call)
+{
+    return rf_writer_size(&call->reply.body) + call->reply.shared_size;
+}
+
+/* Moves the first `size` of those bytes to `out`. Returns the work done. */
+size_t rf_rpc_take_unsent(struct rf_rpc *call, void *out, size_t size);
+void rf_rpc_discard_unsent(struct rf_rpc *call);
+
+static inline bool rf_rpc_awaits_body(const struct rf_rpc *call)
+{
+    return call->wait.client != NULL;
+}
 
 /* The headers of a reply, with storage for their values. */
 struct rf_rpc_fields {
@@ -175,6 +200,17 @@ bool rf_rpc_accepts(const struct rf_rpc *call, const char *type);
  * call has failed.
  */
 void *rf_rpc_state(struct rf_rpc *call, size_t size, void (*fini)(void *state));
+
+/* Call it before work that costs more than a simple lookup. True: the worker is busy, and the
+ * handler must return without any effect. It runs again in the connection's next turn. */
+static inline bool rf_rpc_defer(struct rf_rpc *call, const struct rf_service_context *context)
+{
+    call->is_deferred = context->is_busy;
+    return call->is_deferred;
+}
+
+/* rf_rpc_defer, unless `call->method` is a lookup of a few keys, a probe or a write. */
+bool rf_rpc_defer_method(struct rf_rpc *call, const struct rf_service_context *context);
 
 /* Begins the reply, and returns the writer for its body. */
 struct rf_writer *rf_rpc_reply(struct rf_rpc *call, unsigned status, const char *type);

@@ -80,5 +80,7 @@ void rf_router_run(const struct rf_route *route, const struct rf_request *reques
                     RF_SCAN_QUOTED(malformed));
         return;
     }
-    route->handler(request);
+    if (!rf_rpc_defer_method(call, request->context)) {
+        route->handler(request);
+    }
 }

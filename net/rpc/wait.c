@@ -141,29 +141,50 @@ bool rf_rpc_long_poll(struct rf_rpc *call, const struct rf_service_context *cont
     return true;
 }
 
-bool rf_rpc_follow(struct rf_rpc *call, const struct rf_service_context *context,
-                   struct rf_slice name, struct rf_slice since, struct rf_update *ret_update)
+static const struct rf_body *attach_update(struct rf_rpc *call,
+                                           const struct rf_service_context *context,
+                                           const struct rf_result *found,
+                                           const struct rf_body_format *format)
+{
+    struct rf_update_cursor *cursor = call->state;
+    if (!rf_update_is_due(context, found, cursor)) {
+        return NULL;
+    }
+    struct rf_body_view view = rf_rpc_view(call, context, found->group);
+    view.base = rf_update_base(context, found->group, cursor->version);
+    const struct rf_body *body = rf_rpc_attach_body(call, context, format, &view);
+    if (body != NULL) {
+        *cursor = (struct rf_update_cursor){{view.instance, body->version}, true, view.state};
+        call->is_behind = body->version != found->group->version;
+        rf_counter_add(&context->counters->watch_pages, 1);
+    }
+    return body;
+}
+
+const struct rf_body *rf_rpc_follow(struct rf_rpc *call, const struct rf_service_context *context,
+                                    struct rf_slice name, struct rf_slice since,
+                                    const struct rf_body_format *format)
 {
     struct rf_update_cursor *cursor = rf_rpc_state(call, sizeof(*cursor), NULL);
     if (cursor == NULL) {
-        return false;
+        return NULL;
     }
     if (!cursor->has_sent) { /* EventSource reconnects with the old URL and a newer header */
         cursor->version = version_in_header(call, "last-event-id");
     }
     if (cursor->version.instance == 0 && !parse_since(call, since, &cursor->version)) {
-        return false;
+        return NULL;
     }
     if (is_awaited(context->catalog, name)) {
         watch_group(call, context, name, context->now_ns + RF_STREAM_POLL_MS * RF_MS);
-        return false;
+        return NULL;
     }
     const struct rf_result found = rf_service_find_watched(context->catalog, name);
     if (found.code != RF_CODE_OK) {
         rf_rpc_fail(call, found.code, "%s", found.message);
-        return false;
+        return NULL;
     }
     call->reply.state = found.state;
     watch_group(call, context, name, context->now_ns + RF_STREAM_POLL_MS * RF_MS);
-    return !call->reply.is_complete && rf_service_next_update(context, &found, cursor, ret_update);
+    return call->reply.is_complete ? NULL : attach_update(call, context, &found, format);
 }

@@ -5,7 +5,7 @@
 #ifndef RF_NET_RPC_WAIT_H
 #define RF_NET_RPC_WAIT_H
 
-#include "net/rpc/call.h"
+#include "net/rpc/body.h"
 #include "net/service/update.h"
 
 enum {
@@ -21,8 +21,8 @@ enum {
 static inline bool rf_rpc_is_due(const struct rf_rpc *call,
                                  const struct rf_service_context *context)
 {
-    return !call->reply.is_complete && rf_writer_size(&call->reply.body) == 0 &&
-           (call->is_woken ||
+    return !call->reply.is_complete && rf_rpc_unsent_size(call) == 0 && !rf_rpc_awaits_body(call) &&
+           (call->is_woken || call->wait.body != NULL ||
             (call->wake_ns != 0 && (context->is_stopping || call->wake_ns <= context->now_ns)));
 }
 
@@ -45,10 +45,17 @@ bool rf_rpc_long_poll(struct rf_rpc *call, const struct rf_service_context *cont
 
 /*
  * One step of a watch stream. Afterwards the call watches the group, or has failed. `since` is the
- * version to resume from, or empty. Returns whether there is an update to send. It uses the call's
- * state.
+ * version to resume from, or empty. Returns the update that it has attached to the reply
+ * (rf_rpc_attach_body), or NULL. It uses the call's state.
  */
-bool rf_rpc_follow(struct rf_rpc *call, const struct rf_service_context *context,
-                   struct rf_slice name, struct rf_slice since, struct rf_update *ret_update);
+const struct rf_body *rf_rpc_follow(struct rf_rpc *call, const struct rf_service_context *context,
+                                    struct rf_slice name, struct rf_slice since,
+                                    const struct rf_body_format *format);
+
+/* After rf_rpc_follow returned NULL: whether the stream's timer has expired without any news. */
+static inline bool rf_rpc_needs_heartbeat(const struct rf_rpc *call)
+{
+    return !call->reply.is_complete && !rf_rpc_awaits_body(call) && !call->is_woken;
+}
 
 #endif

@@ -147,8 +147,10 @@ uint64_t rf_connections_deadline_ns(const struct rf_worker *worker)
 
 void rf_connections_wake(struct rf_worker *worker)
 {
-    for (int i = 0;
-         i < RF_WAKE_ROUND_MAX && rf_alarms_deadline_ns(&worker->alarms) <= worker->now_ns; i++) {
+    worker->work_size = 0;
+    for (int i = 0; i < RF_WAKE_ROUND_MAX && !rf_worker_is_busy(worker) &&
+                    rf_alarms_deadline_ns(&worker->alarms) <= worker->now_ns;
+         i++) {
         struct rf_connection *connection =
             RF_CONTAINER(rf_alarms_take(&worker->alarms), struct rf_connection, alarm);
         if (connection->phase == RF_CONNECTION_BLOCKED && connection->sending == NULL) {

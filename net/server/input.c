@@ -12,15 +12,16 @@
 #include "net/server/output.h"
 #include "net/transport/unix.h"
 
-/* Defers the connection to the next round, or closes it if there are no buffers for its input. */
-static void end_turn(struct rf_worker *worker, struct rf_connection *connection, size_t left_size)
+/* Defers the connection to `next_ns`, or closes it if there are no buffers for its input. */
+static void end_turn(struct rf_worker *worker, struct rf_connection *connection, size_t left_size,
+                     uint64_t next_ns)
 {
     if (left_size > 0 && rf_buffer_pool_excess(&worker->pool) > 0) {
         rf_connection_abort(worker, connection, &worker->counters.connections_closed_memory);
         return;
     }
     connection->phase = RF_CONNECTION_BLOCKED;
-    rf_alarm_set(&worker->alarms, &connection->alarm, worker->now_ns + 1);
+    rf_alarm_set(&worker->alarms, &connection->alarm, next_ns);
 }
 
 /* Passes data to the protocol until the connection blocks or ends. Returns the bytes consumed. */
@@ -40,9 +41,14 @@ static size_t feed(struct rf_worker *worker, struct rf_connection *connection,
                                        out->data + out->end, rf_buffer_space(out), &result);
         consumed += result.consumed;
         rf_connection_take_output(worker, connection, status, &result);
-        if (result.is_turn_over) {
-            RF_ASSERT(status == RF_PROTOCOL_NEED_OUTPUT);
-            end_turn(worker, connection, size - consumed);
+        RF_ASSERT(!result.is_turn_over || status == RF_PROTOCOL_NEED_OUTPUT);
+        /* A socket may take one output buffer after another. */
+        const bool has_done_enough =
+            status == RF_PROTOCOL_NEED_OUTPUT && result.written > 0 && rf_worker_is_busy(worker);
+        if (result.is_turn_over || has_done_enough) {
+            const bool waits = result.is_turn_over && result.deadline_ns != 0;
+            end_turn(worker, connection, size - consumed,
+                     waits ? result.deadline_ns : worker->now_ns + 1);
             return consumed;
         }
     } while (status == RF_PROTOCOL_NEED_OUTPUT);

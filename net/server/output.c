@@ -103,6 +103,7 @@ void rf_connection_take_output(struct rf_worker *worker, struct rf_connection *c
     RF_ASSERT(result->written <= rf_buffer_space(connection->filling));
     connection->filling->end += (uint32_t)result->written;
     worker->batch_answered += result->answered;
+    worker->work_size += result->work_size;
     rf_alarm_set(&worker->alarms, &connection->alarm, result->deadline_ns);
     if (status == RF_PROTOCOL_CLOSE) {
         rf_connection_begin_draining(worker, connection);
@@ -145,6 +146,7 @@ static void notify(struct rf_worker *worker, struct rf_connection *connection,
         rf_connection_take_output(worker, connection, status, &result);
     } while (status == RF_PROTOCOL_NEED_OUTPUT);
     if (result.written > 0) {
+        worker->work_size += result.written / 2;
         connection->is_watch_late = false;
         rf_connection_mark_dirty(worker, connection);
     }
@@ -175,7 +177,7 @@ void rf_connections_notify(struct rf_worker *worker)
 void rf_connection_notify_overdue(struct rf_worker *worker, struct rf_connection *connection)
 {
     const bool is_due = rf_watcher_first(&connection->peer.watcher) != NULL;
-    const bool is_overdue = is_due && connection->is_watch_late;
+    const bool is_overdue = is_due && connection->is_watch_late && !rf_worker_is_busy(worker);
     connection->is_watch_late = is_due && !is_overdue;
     if (is_overdue) {
         const struct rf_service_context context = rf_worker_enter(worker);

@@ -36,6 +36,7 @@ struct rf_server {
     const struct rf_server_counters **counters; /* one for each worker */
     const struct rf_histogram **latencies;      /* one for each worker */
     struct rf_info_source info;
+    struct rf_encoder *encoder;
 };
 
 static const char *const io_names[] = {"auto", "uring", "epoll"};
@@ -240,12 +241,24 @@ static void configure_for_admin(struct rf_worker_config *config, int listener_fd
     config->buffers_size_max = RF_ADMIN_BUFFERS_SIZE_MAX;
 }
 
+static uint64_t buffers_size_of(const struct rf_server_config *config)
+{
+    return config->buffers_size_max == 0 ? RF_BUFFERS_SIZE_MAX_DEFAULT : config->buffers_size_max;
+}
+
+static int start_encoder(struct rf_server *server, const struct rf_server_config *config,
+                         struct rf_error *err)
+{
+    const uint64_t size = buffers_size_of(config) / 2;
+    return rf_encoder_start(config->publisher, server->info.instance,
+                            size > RF_BUFFERS_WORKER_SIZE_MIN ? size : RF_BUFFERS_WORKER_SIZE_MIN,
+                            &server->encoder, err);
+}
+
 static int start_workers(struct rf_server *server, const struct rf_server_config *config,
                          struct rf_error *err)
 {
-    uint64_t buffers_size_max =
-        config->buffers_size_max == 0 ? RF_BUFFERS_SIZE_MAX_DEFAULT : config->buffers_size_max;
-    buffers_size_max /= server->workers_count;
+    uint64_t buffers_size_max = buffers_size_of(config) / server->workers_count;
     if (buffers_size_max < RF_BUFFERS_WORKER_SIZE_MIN) {
         buffers_size_max = RF_BUFFERS_WORKER_SIZE_MIN;
     }
@@ -255,6 +268,7 @@ static int start_workers(struct rf_server *server, const struct rf_server_config
         .engine_buffers_count =
             config->io_buffers_count == 0 ? RF_ENGINE_BUFFERS_COUNT : config->io_buffers_count,
         .publisher = config->publisher,
+        .encoder = server->encoder,
         .info = &server->info,
         .log = &server->log,
         .surplus_fds = server->listener_fds + server->workers_count,
@@ -364,7 +378,8 @@ int rf_server_start(const struct rf_server_config *config, struct rf_server **re
     if (code < 0) {
         goto fail;
     }
-    code = start_workers_with_fallback(server, config, err);
+    code = start_encoder(server, config, err);
+    code = code < 0 ? code : start_workers_with_fallback(server, config, err);
     if (code < 0) {
         goto fail;
     }
@@ -471,6 +486,8 @@ unsigned rf_server_stop(struct rf_server *server, unsigned timeout_ms)
         dropped_count += rf_worker_join(&server->workers[i]);
     }
     server->started_count = 0;
+    rf_encoder_free(server->encoder);
+    server->encoder = NULL;
     for (unsigned i = 0; i < RF_WORKERS_MAX; i++) {
         if (server->listener_fds[i] >= 0) {
             (void)close(server->listener_fds[i]);

@@ -24,6 +24,7 @@
 #include "net/server/alarms.h"
 #include "net/server/spin.h"
 #include "net/service/counters.h"
+#include "net/service/encode/encoder.h"
 #include "net/service/info.h"
 #include "net/service/write.h"
 
@@ -43,6 +44,9 @@ enum {
     RF_PARTIAL_SCAN_MS = 1000,
     /* Expired protocol deadlines that are handled per round. */
     RF_WAKE_ROUND_MAX = 64,
+    /* The work (work.h) after which a worker is busy, about 1 ms. A round may do this much for its
+     * events, and as much for the connections that wait for their turn. */
+    RF_ROUND_WORK_SIZE = 192 * 1024,
     /* A stopping server waits this long for the first bytes of a new connection. */
     RF_FIRST_BYTES_AT_STOP_MS = 250,
     /* Minimum interval, per worker, between log lines about joins on the client port. */
@@ -116,6 +120,7 @@ struct rf_worker_config {
     unsigned surplus_count;
     bool hands_over; /* as in rf_server_config */
     struct rf_publisher *publisher;
+    struct rf_encoder *encoder;
     const struct rf_info_source *info;
     const struct rf_log *log;
     uint32_t busy_poll_us;
@@ -145,6 +150,8 @@ struct rf_worker {
     struct rf_watches watches;
     uint64_t notify_cpu_ns; /* rf_clock_thread_ns before this round's notifications; 0: none */
     struct rf_writes writes;
+    struct rf_encoder_client encoder;
+    size_t work_size;          /* in this part of the round */
     size_t batch_answered;     /* requests answered in the current batch */
     size_t round_answered;     /* and in the current round */
     uint64_t accept_at_ns;     /* when to resume accepting; UINT64_MAX: not paused */
@@ -168,6 +175,11 @@ struct rf_worker {
     _Atomic(uint64_t) woken_ns;     /* when it last handled a wake-up */
 };
 
+static inline bool rf_worker_is_busy(const struct rf_worker *worker)
+{
+    return worker->work_size >= RF_ROUND_WORK_SIZE;
+}
+
 /* Opens an epoch section, which rf_reader_leave closes, and returns the context for it. */
 static inline struct rf_service_context rf_worker_enter(struct rf_worker *worker)
 {
@@ -178,9 +190,11 @@ static inline struct rf_service_context rf_worker_enter(struct rf_worker *worker
         .counters = &worker->counters,
         .watches = &worker->watches,
         .writes = &worker->writes,
+        .encoder = &worker->encoder,
         .pool = &worker->pool,
         .now_ns = worker->now_ns,
         .timeout_ns = worker->config.stall_timeout_ms * RF_MS,
+        .is_busy = rf_worker_is_busy(worker),
         .is_stopping = worker->is_stopping,
         .drain_end_ns = worker->drain_end_ns,
     };

@@ -109,6 +109,13 @@ static void empty_surplus_listeners(struct rf_worker *worker)
 
 /* ---- the loop ---- */
 
+static void on_body_encoded(void *context, struct rf_watcher *watcher)
+{
+    struct rf_worker *worker = context;
+    struct rf_connection *connection = RF_CONTAINER(watcher, struct rf_connection, peer.watcher);
+    rf_alarm_set(&worker->alarms, &connection->alarm, worker->now_ns);
+}
+
 static void on_woken(struct rf_worker *worker)
 {
     const uint32_t busy_poll_us = atomic_load(&worker->busy_poll_us);
@@ -119,6 +126,7 @@ static void on_woken(struct rf_worker *worker)
     atomic_store_explicit(&worker->woken_ns, worker->now_ns, memory_order_relaxed);
     rf_watches_published(&worker->watches);
     rf_worker_collect_writes(worker);
+    rf_encoder_collect(&worker->encoder, on_body_encoded, worker);
 }
 
 static struct rf_connection *connection_of(struct rf_engine_socket *socket)
@@ -195,6 +203,7 @@ static int run_round(struct rf_worker *worker, uint64_t deadline_ns)
     int code =
         worker->notify_cpu_ns != 0 ? charge_watches(worker) : wait_events(worker, deadline_ns);
     worker->has_accepted = false;
+    worker->work_size = 0;
     if (code < 0) {
         return code;
     }
@@ -341,6 +350,7 @@ static int set_up(struct rf_worker *worker, struct rf_error *err)
     worker->now_ns = rf_clock_ns();
     worker->answered_ns = worker->now_ns;
     rf_watches_init(&worker->watches, &worker->counters);
+    rf_encoder_add_client(config->encoder, &worker->encoder, worker->engine->wake_fd);
     rf_spin_init(&worker->spin, config->busy_poll_us);
     rf_engine_accept_start(worker->engine);
     return 0;
@@ -365,6 +375,7 @@ static void *run(void *context)
         code = serve(worker);
         code = code == 0 ? drain(worker) : code;
     }
+    rf_encoder_remove_client(&worker->encoder);
     if (code < 0) {
         /* The kernel may still use the connections' memory, so they are shut down but not freed.
          * The other workers continue. */

@@ -14,6 +14,7 @@
 #include "net/service/info.h"
 #include "net/service/watches.h"
 
+struct rf_encoder_client;
 struct rf_writes;
 
 /* Who sent the request. All zero: an anonymous client on the client port. */
@@ -31,10 +32,14 @@ struct rf_service_context {
     struct rf_server_counters *counters; /* per worker */
     struct rf_watches *watches;          /* per worker */
     struct rf_writes *writes;            /* per worker */
+    struct rf_encoder_client *encoder;   /* per worker; may be NULL */
     struct rf_buffer_pool *pool;         /* per worker */
     struct rf_principal principal;
     uint64_t now_ns;
     uint64_t timeout_ns; /* for a client to complete its request, or to read part of its reply */
+    /* The worker has done enough for this round. Only one simple lookup or write per connection is
+     * answered at once. Anything else ends the connection's turn. */
+    bool is_busy;
     bool is_stopping;
     uint64_t drain_end_ns; /* while stopping: new requests are served until then */
 };

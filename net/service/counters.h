@@ -27,7 +27,9 @@
     X(keys_matched, regfast_keys_matched_total, "")                                     \
     X(watches_open, regfast_watches_open, "")                                           \
     X(watch_pages, regfast_watch_pages_total, "")                                       \
-    X(watch_pages_copied, regfast_watch_cache_hits_total, "")                           \
+    X(watch_pages_copied, regfast_reply_cache_total, "watch_page,hit")                  \
+    X(bodies_shared, regfast_reply_cache_total, "body,hit")                             \
+    X(bodies_encoded, regfast_reply_cache_total, "body,miss")                           \
     X(watch_bytes, regfast_watch_bytes_total, "")                                       \
     X(batches, regfast_worker_batches_total, "")                                        \
     X(waits_blocked, regfast_worker_waits_total, "blocking")                            \

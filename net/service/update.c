@@ -10,21 +10,18 @@ struct rf_result rf_service_find_watched(const struct rf_catalog *catalog, struc
                : found;
 }
 
-bool rf_service_next_update(const struct rf_service_context *context, const struct rf_result *found,
-                            struct rf_update_cursor *cursor, struct rf_update *ret_update)
+bool rf_update_is_due(const struct rf_service_context *context, const struct rf_result *found,
+                      const struct rf_update_cursor *cursor)
 {
-    const struct rf_group *group = found->group;
-    const struct rf_version known = cursor->version;
-    const struct rf_version version = {context->info->instance, group->version};
-    if (cursor->has_sent && cursor->state == found->state && rf_version_is(known, version)) {
-        return false;
-    }
-    const bool has_base =
-        known.instance == version.instance && rf_group_has_delta_since(group, known.number);
-    *ret_update = (struct rf_update){
-        .group = group, .base = has_base ? known.number : 0, .state = found->state};
-    (void)rf_version_format(version, ret_update->version);
-    *cursor = (struct rf_update_cursor){version, true, found->state};
-    rf_counter_add(&context->counters->watch_pages, 1);
-    return true;
+    const struct rf_version version = {context->info->instance, found->group->version};
+    return !cursor->has_sent || cursor->state != found->state ||
+           !rf_version_is(cursor->version, version);
+}
+
+uint64_t rf_update_base(const struct rf_service_context *context, const struct rf_group *group,
+                        struct rf_version known)
+{
+    const bool has_delta =
+        known.instance == context->info->instance && rf_group_has_delta_since(group, known.number);
+    return has_delta ? known.number : 0;
 }

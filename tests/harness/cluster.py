@@ -100,8 +100,9 @@ class Registry(Process):
         return json.loads(self.request("GET", path).body)
 
     def members(self, group):
-        """{id: member as JSON} of a group."""
-        return {member["id"]: member for member in self.get("/v1/groups/" + quote(group, safe="")).get("members", [])}
+        """{id: member as JSON} of a group, without `share`, which comes and goes with the group's ring."""
+        members = self.get("/v1/groups/" + quote(group, safe="")).get("members", [])
+        return {member["id"]: {key: value for key, value in member.items() if key != "share"} for member in members}
 
     def states(self, group):
         """{id: condition} of a group's members."""

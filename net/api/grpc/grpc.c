@@ -149,7 +149,8 @@ void rf_grpc_answer(struct rf_rpc *call, const struct rf_service_context *contex
     if (call->request.method != RF_HTTP_POST) {
         rf_rpc_set_reply_header(call, "Allow", "POST");
         rf_rpc_fail_http(call, 405, "%s takes only POST", method->name);
-    } else if (method->kind != UNARY && !admit_stream(call, context, method)) {
+    } else if (rf_rpc_defer_method(call, context) ||
+               (method->kind != UNARY && !admit_stream(call, context, method))) {
         return;
     } else if (method->kind == BIDIRECTIONAL) {
         answer_next_message(call, context, method);

@@ -95,7 +95,16 @@ const void *rf_protobuf_decode(struct rf_rpc *call, const ProtobufCMessageDescri
     return message;
 }
 
-void rf_protobuf_add(struct rf_rpc *call, const ProtobufCMessage *part)
+void rf_protobuf_write(struct rf_writer *out, const ProtobufCMessage *part)
+{
+    const size_t size = protobuf_c_message_get_packed_size(part);
+    uint8_t *space = size == 0 ? NULL : rf_writer_extend(out, size);
+    if (space != NULL) {
+        (void)protobuf_c_message_pack(part, space);
+    }
+}
+
+static struct rf_writer *begin_message(struct rf_rpc *call)
 {
     const bool is_grpc = rf_rpc_is_grpc(call);
     struct rf_writer *out =
@@ -103,14 +112,29 @@ void rf_protobuf_add(struct rf_rpc *call, const ProtobufCMessage *part)
     if (is_grpc && rf_writer_size(out) == 0) {
         rf_write_bytes(out, (uint8_t[RF_GRPC_PREFIX_SIZE]){0}, RF_GRPC_PREFIX_SIZE);
     }
-    const size_t size = protobuf_c_message_get_packed_size(part);
-    uint8_t *space = size == 0 ? NULL : rf_writer_extend(out, size);
-    if (space == NULL) {
-        return;
+    return out;
+}
+
+static void update_prefix(struct rf_rpc *call)
+{
+    const struct rf_writer *out = &call->reply.body;
+    if (rf_rpc_is_grpc(call) && !out->has_failed) {
+        rf_store_be32(out->buffer->data + out->buffer->begin + 1,
+                      (uint32_t)(rf_rpc_unsent_size(call) - RF_GRPC_PREFIX_SIZE));
     }
-    uint8_t *prefix = space + protobuf_c_message_pack(part, space) - rf_writer_size(out);
-    if (is_grpc) {
-        rf_store_be32(prefix + 1, (uint32_t)(rf_writer_size(out) - RF_GRPC_PREFIX_SIZE));
+}
+
+void rf_protobuf_add(struct rf_rpc *call, const ProtobufCMessage *part)
+{
+    rf_protobuf_write(begin_message(call), part);
+    update_prefix(call);
+}
+
+void rf_protobuf_reply(struct rf_rpc *call, const struct rf_body *body)
+{
+    if (body != NULL) {
+        (void)begin_message(call);
+        update_prefix(call);
     }
 }
 

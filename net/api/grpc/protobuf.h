@@ -10,7 +10,7 @@
 
 #include <protobuf-c/protobuf-c.h>
 
-#include "net/rpc/call.h"
+#include "net/rpc/body.h"
 
 /* Handles one decoded request message, of the type that the method table names. */
 typedef void rf_grpc_method(struct rf_rpc *call, const struct rf_service_context *context,
@@ -28,6 +28,12 @@ const void *rf_protobuf_decode(struct rf_rpc *call, const ProtobufCMessageDescri
  * and their repeated fields are joined. So a long list can be written item by item, without an
  * array. */
 void rf_protobuf_add(struct rf_rpc *call, const ProtobufCMessage *part);
+
+/* The same for a shared body, which is a message without its prefix. */
+void rf_protobuf_write(struct rf_writer *out, const ProtobufCMessage *part);
+
+/* Begins the reply for a body that was just attached to it. NULL: does nothing. */
+void rf_protobuf_reply(struct rf_rpc *call, const struct rf_body *body);
 
 /* A field of a request. */
 static inline struct rf_slice rf_protobuf_bytes(ProtobufCBinaryData field)

@@ -10,8 +10,9 @@
 #include "net/api/find.h"
 #include "net/api/legacy/find.h"
 #include "net/rpc/wait.h"
+#include "net/service/work.h"
 
-enum { DIGEST_TEXT_SIZE = 17 };
+enum { DIGEST_TEXT_SIZE = 17, OWNER_WORK_SIZE = 32 };
 
 /* Memory for the fields of one member. */
 struct names {
@@ -43,26 +44,39 @@ void rf_grpc_legacy_match(struct rf_rpc *call, const struct rf_service_context *
     }
 }
 
+static void encode_services(struct rf_writer *out, const struct rf_body_view *view)
+{
+    struct rf_tree_cursor cursor = rf_group_members(view->group, rf_slice_text(""), 0);
+    const struct rf_member *member;
+    while (!out->has_failed && (member = rf_group_next(&cursor)) != NULL) {
+        if (rf_member_is_in_ring(member)) {
+            struct names names;
+            MatchResponse service = service_of(member, &names);
+            MembersResponse part = MEMBERS_RESPONSE__INIT;
+            part.n_services = 1;
+            part.services = (MatchResponse *[]){&service};
+            rf_protobuf_write(out, &part.base);
+        }
+    }
+}
+
+/* `group` may be NULL. */
+static void reply_list(struct rf_rpc *call, const struct rf_service_context *context,
+                       const struct rf_body_format *format, const struct rf_group *group)
+{
+    if (group != NULL) {
+        const struct rf_body_view view = rf_rpc_view(call, context, group);
+        rf_protobuf_reply(call, rf_rpc_attach_body(call, context, format, &view));
+    }
+}
+
 void rf_grpc_legacy_members(struct rf_rpc *call, const struct rf_service_context *context,
                             const void *message)
 {
+    static const struct rf_body_format format = {.encode = encode_services};
     const MembersRequest *request = message;
-    const struct rf_group *group =
-        rf_legacy_find(call, context, rf_protobuf_bytes(request->group), RF_NEED_MEMBERS);
-    if (group == NULL) {
-        return;
-    }
-    MembersResponse part = MEMBERS_RESPONSE__INIT;
-    rf_protobuf_add(call, &part.base); /* the list may stay empty */
-    for (size_t i = 0; i < group->members_count; i++) {
-        if (rf_member_is_in_ring(&group->members[i])) {
-            struct names names;
-            MatchResponse service = service_of(&group->members[i], &names);
-            part.n_services = 1;
-            part.services = (MatchResponse *[]){&service};
-            rf_protobuf_add(call, &part.base);
-        }
-    }
+    reply_list(call, context, &format,
+               rf_legacy_find(call, context, rf_protobuf_bytes(request->group), RF_NEED_MEMBERS));
 }
 
 /* ---- regfast.proto ---- */
@@ -89,11 +103,12 @@ static void reply_owners(struct rf_rpc *call, const struct rf_group *group, cons
 {
     Regfast__V1__OwnersResponse part = REGFAST__V1__OWNERS_RESPONSE__INIT;
     rf_protobuf_add(call, &part.base); /* the list may stay empty */
+    call->work_size += count * OWNER_WORK_SIZE;
     for (size_t i = 0; i < count; i++) {
         struct names names;
         Regfast__V1__Owner owner = REGFAST__V1__OWNER__INIT;
-        owner.id = rf_protobuf_name(group->by_slot[slots[i]]->id, &names.id);
-        owner.addr = rf_protobuf_name(group->by_slot[slots[i]]->addr, &names.addr);
+        owner.id = rf_protobuf_name(rf_group_slot(group, slots[i])->id, &names.id);
+        owner.addr = rf_protobuf_name(rf_group_slot(group, slots[i])->addr, &names.addr);
         part.n_owners = 1;
         part.owners = (Regfast__V1__Owner *[]){&owner};
         rf_protobuf_add(call, &part.base);
@@ -115,6 +130,7 @@ void rf_grpc_match_many(struct rf_rpc *call, const struct rf_service_context *co
             slots[i] = rf_ring_owner(
                 group->ring, rf_service_hash(context, group, rf_protobuf_bytes(request->keys[i])));
         }
+        call->work_size += rf_work_of_keys(group, request->n_keys, 0);
         reply_owners(call, group, slots, request->n_keys);
     }
 }
@@ -128,31 +144,35 @@ void rf_grpc_owners(struct rf_rpc *call, const struct rf_service_context *contex
                     RF_WIRE_OWNERS_MAX);
         return;
     }
+    if (request->n > RF_LIGHT_OWNERS_MAX && rf_rpc_defer(call, context)) {
+        return;
+    }
     const struct rf_group *group =
         rf_api_find(call, context, rf_protobuf_bytes(request->group), RF_NEED_OWNER);
     if (group != NULL) {
         uint16_t slots[RF_WIRE_OWNERS_MAX];
         const uint64_t hash = rf_service_hash(context, group, rf_protobuf_bytes(request->key));
         const size_t wanted = request->n == 0 ? RF_OWNERS_DEFAULT : request->n;
-        reply_owners(call, group, slots, rf_ring_owners(group->ring, hash, wanted, slots));
+        reply_owners(call, group, slots,
+                     rf_ring_owners_counted(group->ring, hash, wanted, slots, &call->work_size));
     }
 }
 
 /* MembersResponse and WatchResponse have most fields in common, so these two write both. */
-static void add_version(struct rf_rpc *call, const struct rf_service_context *context,
-                        const struct rf_group *group)
+static void write_version(struct rf_writer *out, const struct rf_body_view *view)
 {
+    const struct rf_group *group = view->group;
     char version[RF_VERSION_TEXT_SIZE];
     char digest[DIGEST_TEXT_SIZE];
     (void)snprintf(digest, sizeof(digest), "%016" PRIx64, group->digest);
     Regfast__V1__MembersResponse part = REGFAST__V1__MEMBERS_RESPONSE__INIT;
     part.version = rf_protobuf_text(
-        rf_version_format((struct rf_version){context->info->instance, group->version}, version));
+        rf_version_format((struct rf_version){view->instance, group->version}, version));
     part.digest = rf_protobuf_text(digest);
-    part.cluster_state = rf_protobuf_text(rf_cluster_state_name(call->reply.state));
+    part.cluster_state = rf_protobuf_text(rf_cluster_state_name(view->state));
     part.panic = group->is_panic;
     part.placement = rf_protobuf_text(group->spec_text);
-    rf_protobuf_add(call, &part.base);
+    rf_protobuf_write(out, &part.base);
 }
 
 /* A Member message and the memory of its fields. */
@@ -178,7 +198,9 @@ static void fill_meta(struct member_message *message, const char *meta)
     message->item.meta = message->pointers;
 }
 
-static void fill_member(struct member_message *message, const struct rf_member *member, float share)
+/* `group` is NULL for a message without a share. */
+static void fill_member(struct member_message *message, const struct rf_member *member,
+                        const struct rf_group *group)
 {
     Regfast__V1__Member *item = &message->item;
     regfast__v1__member__init(item);
@@ -188,7 +210,10 @@ static void fill_member(struct member_message *message, const struct rf_member *
     item->health = rf_protobuf_text(rf_member_health_name(member->is_unhealthy));
     item->in_ring = rf_member_is_in_ring(member);
     item->weight = member->replicas;
-    item->share = (double)share;
+    if (group != NULL && rf_api_has_shares(group)) {
+        item->known_case = REGFAST__V1__MEMBER__KNOWN_SHARE;
+        item->share = rf_api_share(group, member);
+    }
     if (member->hash_key != NULL) {
         item->hash_key = rf_protobuf_name(member->hash_key, &message->hash_key);
     }
@@ -203,14 +228,18 @@ static void fill_member(struct member_message *message, const struct rf_member *
     fill_meta(message, member->meta);
 }
 
-static void add_member(struct rf_rpc *call, const struct rf_member *member, float share)
+static void write_members(struct rf_writer *out, const struct rf_body_view *view, bool with_shares)
 {
-    struct member_message message;
-    fill_member(&message, member, share);
-    Regfast__V1__MembersResponse part = REGFAST__V1__MEMBERS_RESPONSE__INIT;
-    part.n_members = 1;
-    part.members = (Regfast__V1__Member *[]){&message.item};
-    rf_protobuf_add(call, &part.base);
+    struct rf_tree_cursor cursor = rf_group_members(view->group, rf_slice_text(""), view->base);
+    const struct rf_member *member;
+    while (!out->has_failed && (member = rf_group_next(&cursor)) != NULL) {
+        struct member_message message;
+        fill_member(&message, member, with_shares ? view->group : NULL);
+        Regfast__V1__MembersResponse part = REGFAST__V1__MEMBERS_RESPONSE__INIT;
+        part.n_members = 1;
+        part.members = (Regfast__V1__Member *[]){&message.item};
+        rf_protobuf_write(out, &part.base);
+    }
 }
 
 void rf_grpc_get_member(struct rf_rpc *call, const struct rf_service_context *context,
@@ -220,64 +249,66 @@ void rf_grpc_get_member(struct rf_rpc *call, const struct rf_service_context *co
     const struct rf_group *group;
     const struct rf_member *member = rf_api_find_member(
         call, context, rf_protobuf_bytes(request->group), rf_protobuf_bytes(request->id), &group);
-    if (member != NULL) {
+    if (member != NULL && rf_api_with_shares(call, context, group, request->shares) != NULL) {
         struct member_message response;
-        fill_member(&response, member, group->shares[member - group->members]);
+        fill_member(&response, member, group);
         rf_protobuf_add(call, &response.item.base);
     }
+}
+
+static void encode_members(struct rf_writer *out, const struct rf_body_view *view)
+{
+    write_version(out, view);
+    write_members(out, view, true);
 }
 
 void rf_grpc_members(struct rf_rpc *call, const struct rf_service_context *context,
                      const void *message)
 {
+    static const struct rf_body_format format = {.encode = encode_members,
+                                                 .variant = rf_body_has_ring};
     const Regfast__V1__MembersRequest *request = message;
     const struct rf_group *group =
         rf_api_find(call, context, rf_protobuf_bytes(request->group), RF_NEED_MEMBERS);
-    if (group != NULL) {
-        add_version(call, context, group);
-        for (size_t i = 0; i < group->members_count; i++) {
-            add_member(call, &group->members[i], group->shares[i]);
-        }
-    }
+    reply_list(call, context, &format, rf_api_with_shares(call, context, group, request->shares));
 }
 
-static void add_removed(struct rf_rpc *call, const char *id)
+static void write_removed(struct rf_writer *out, const char *id)
 {
     struct rf_protobuf_name name;
     Regfast__V1__WatchResponse part = REGFAST__V1__WATCH_RESPONSE__INIT;
     part.n_removed = 1;
     part.removed = (ProtobufCBinaryData[]){rf_protobuf_name(id, &name)};
-    rf_protobuf_add(call, &part.base);
+    rf_protobuf_write(out, &part.base);
+}
+
+static void encode_update(struct rf_writer *out, const struct rf_body_view *view)
+{
+    const struct rf_group *group = view->group;
+    write_version(out, view);
+    write_members(out, view, false);
+    for (size_t i = 0; view->base > 0 && i < group->tombstones_count; i++) {
+        if (group->tombstones[i].version > view->base) {
+            write_removed(out, group->tombstones[i].id);
+        }
+    }
+    Regfast__V1__WatchResponse flags = REGFAST__V1__WATCH_RESPONSE__INIT;
+    flags.snapshot = view->base == 0;
+    flags.stale = rf_mark_of(view->state) == RF_MARK_STALE;
+    rf_protobuf_write(out, &flags.base);
 }
 
 void rf_grpc_watch(struct rf_rpc *call, const struct rf_service_context *context,
                    const void *message)
 {
+    static const struct rf_body_format format = {.encode = encode_update};
     const Regfast__V1__WatchRequest *request = message;
-    struct rf_update update;
-    if (!rf_rpc_follow(call, context, rf_protobuf_bytes(request->group),
-                       rf_protobuf_bytes(request->since), &update)) {
-        if (!call->reply.is_complete && !call->is_woken) { /* woken by the timer */
-            Regfast__V1__WatchResponse heartbeat = REGFAST__V1__WATCH_RESPONSE__INIT;
-            heartbeat.heartbeat = true;
-            rf_protobuf_add(call, &heartbeat.base);
-        }
-        return;
+    const struct rf_body *body = rf_rpc_follow(call, context, rf_protobuf_bytes(request->group),
+                                               rf_protobuf_bytes(request->since), &format);
+    rf_protobuf_reply(call, body);
+    if (body == NULL && rf_rpc_needs_heartbeat(call)) {
+        Regfast__V1__WatchResponse heartbeat = REGFAST__V1__WATCH_RESPONSE__INIT;
+        heartbeat.heartbeat = true;
+        rf_protobuf_add(call, &heartbeat.base);
     }
-    const struct rf_group *group = update.group;
-    add_version(call, context, group);
-    for (size_t i = 0; i < group->members_count; i++) {
-        if (group->changed[i] > update.base) {
-            add_member(call, &group->members[i], 0);
-        }
-    }
-    for (size_t i = 0; update.base > 0 && i < group->tombstones_count; i++) {
-        if (group->tombstones[i].version > update.base) {
-            add_removed(call, group->tombstones[i].id);
-        }
-    }
-    Regfast__V1__WatchResponse flags = REGFAST__V1__WATCH_RESPONSE__INIT;
-    flags.snapshot = update.base == 0;
-    flags.stale = rf_mark_of(update.state) == RF_MARK_STALE;
-    rf_protobuf_add(call, &flags.base);
 }

@@ -2,6 +2,7 @@
 #include "net/api/legacy/http.h"
 
 #include "net/api/legacy/find.h"
+#include "net/rpc/body.h"
 
 static const char content_type[] = "application/json; charset=utf-8";
 
@@ -13,16 +14,25 @@ static void write_service(struct rf_writer *out, const struct rf_member *member)
     rf_write(out, "}");
 }
 
-static void write_services(struct rf_writer *out, const struct rf_group *group)
+static void encode_services(struct rf_writer *out, const struct rf_body_view *view)
 {
     rf_write(out, "{\"services\":[");
-    for (size_t i = 0; i < group->members_count; i++) {
-        if (rf_member_is_in_ring(&group->members[i])) {
+    struct rf_tree_cursor cursor = rf_group_members(view->group, rf_slice_text(""), 0);
+    const struct rf_member *member;
+    while (!out->has_failed && (member = rf_group_next(&cursor)) != NULL) {
+        if (rf_member_is_in_ring(member)) {
             rf_write_comma(out);
-            write_service(out, &group->members[i]);
+            write_service(out, member);
         }
     }
     rf_write(out, "]}");
+}
+
+static void encode_members(struct rf_writer *out, const struct rf_body_view *view)
+{
+    rf_write(out, "{\"code\":0,\"data\":");
+    encode_services(out, view);
+    rf_write(out, ",\"msg\":\"success\"}");
 }
 
 /* NULL: the error reply has been written. The Go registry reports errors with status 200. */
@@ -56,12 +66,11 @@ void rf_legacy_match(const struct rf_request *request)
 
 void rf_legacy_members(const struct rf_request *request)
 {
+    static const struct rf_body_format format = {.encode = encode_members};
     const struct rf_group *group = find_group(request, RF_NEED_MEMBERS);
     if (group != NULL) {
-        struct rf_writer *out = rf_rpc_reply(request->call, 200, content_type);
-        rf_write(out, "{\"code\":0,\"data\":");
-        write_services(out, group);
-        rf_write(out, ",\"msg\":\"success\"}");
+        const struct rf_body_view view = rf_rpc_view(request->call, request->context, group);
+        rf_rpc_reply_body(request->call, request->context, content_type, &format, &view);
     }
 }
 
@@ -95,7 +104,9 @@ static void answer_connect(const struct rf_request *request, enum rf_need need)
             write_service(rf_rpc_reply(call, 200, "application/json"),
                           rf_service_owner(request->context, group, key));
         } else if (group != NULL) {
-            write_services(rf_rpc_reply(call, 200, "application/json"), group);
+            static const struct rf_body_format format = {.encode = encode_services};
+            const struct rf_body_view view = rf_rpc_view(call, request->context, group);
+            rf_rpc_reply_body(call, request->context, "application/json", &format, &view);
         }
     }
     json_decref(body);

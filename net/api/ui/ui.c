@@ -6,6 +6,7 @@
 #include "core/base/clock.h"
 #include "net/api/find.h"
 #include "net/service/status.h"
+#include "net/service/work.h"
 
 enum { SAMPLES_COUNT = 180 }; /* as many marks as a phone can show around a ring */
 
@@ -71,28 +72,35 @@ void rf_ui_status(const struct rf_request *request)
     rf_write_format(out, ",\"instance\":\"%016" PRIx64 "\",\"uptime_ms\":%" PRIu64, info->instance,
                     age_ms(request, info->started_ns));
     write_traffic(out, info);
+    request->call->work_size += rf_work_of_statistics(request->context);
     rf_write(out, "}\n");
 }
 
-void rf_ui_ring(const struct rf_request *request)
+static void encode_samples(struct rf_writer *out, const struct rf_body_view *view)
 {
-    const struct rf_group *group = rf_api_get_group(request, RF_NEED_OWNER);
-    if (group == NULL) {
-        return;
-    }
-    struct rf_writer *out = rf_request_reply_json(request);
+    const struct rf_group *group = view->group;
     rf_write(out, "{\"samples\":[");
-    for (uint64_t i = 0; i < SAMPLES_COUNT; i++) {
+    for (uint64_t i = 0; i < SAMPLES_COUNT && !out->has_failed; i++) {
         uint16_t slots[2];
         const size_t count = rf_ring_owners(group->ring, UINT64_MAX / SAMPLES_COUNT * i, 2, slots);
         rf_write_comma(out);
-        rf_write_json(out, "[", group->by_slot[slots[0]]->id);
+        rf_write_json(out, "[", rf_group_slot(group, slots[0])->id);
         if (count == 2) {
-            rf_write_json(out, ",", group->by_slot[slots[1]]->id);
+            rf_write_json(out, ",", rf_group_slot(group, slots[1])->id);
         }
         rf_write(out, "]");
     }
     rf_write(out, "]}\n");
+}
+
+void rf_ui_ring(const struct rf_request *request)
+{
+    static const struct rf_body_format format = {.encode = encode_samples, .needs_ring = true};
+    const struct rf_group *group = rf_api_get_group(request, RF_NEED_OWNER);
+    if (group != NULL) {
+        const struct rf_body_view view = rf_rpc_view(request->call, request->context, group);
+        rf_rpc_reply_body(request->call, request->context, "application/json", &format, &view);
+    }
 }
 
 static void write_summary(struct rf_writer *out, const char *before,

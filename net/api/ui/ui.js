@@ -210,7 +210,7 @@ async function loadGroup() {
   const [key, ownKeys] = [$("key").value, $("own-keys").value];
   const inputs = [chosen, data.status.cluster_state, groups().find((group) => group.name === chosen)?.version];
   const [group, ring, answer, preview] = await Promise.all(!chosen ? [] : [
-    renew(data.group, inputs, async () => ({ ...await ask(["groups", chosen]), name: chosen })),
+    renew(data.group, inputs, async () => ({ ...await ask(["groups", chosen], "?shares=true"), name: chosen })),
     renew(data.ring, inputs, () => ask(["ring", chosen])),
     key && renew(data.answer, [inputs, key], () => ask(["explain", chosen, key])),
     without && renew(data.preview, [inputs, without, ownKeys], () => askMoves(chosen, without, ownKeys)),

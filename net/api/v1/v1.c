@@ -9,6 +9,7 @@
 #include "net/base/scan.h"
 #include "net/rpc/wait.h"
 #include "net/service/without.h"
+#include "net/service/work.h"
 
 extern const struct rf_slice rf_openapi; /* embedded by the build */
 
@@ -73,24 +74,27 @@ static void begin_member(struct rf_writer *out, const struct rf_member *member)
 static void write_member(struct rf_writer *out, const struct rf_group *group,
                          const struct rf_member *member)
 {
-    const unsigned ppm = (unsigned)((double)group->shares[member - group->members] * 1e6 + 0.5);
     begin_member(out, member);
-    rf_write_format(out, ",\"share\":%u.%06u}", ppm / 1000000, ppm % 1000000);
+    if (rf_api_has_shares(group)) {
+        const unsigned ppm = (unsigned)(rf_api_share(group, member) * 1e6 + 0.5);
+        rf_write_format(out, ",\"share\":%u.%06u", ppm / 1000000, ppm % 1000000);
+    }
+    rf_write(out, "}");
 }
 
-static void write_version(struct rf_writer *out, const struct rf_request *request, uint64_t number,
+static void write_version(struct rf_writer *out, const struct rf_body_view *view, uint64_t number,
                           uint64_t digest)
 {
     char text[RF_VERSION_TEXT_SIZE];
-    const struct rf_version version = {request->context->info->instance, number};
+    const struct rf_version version = {view->instance, number};
     rf_write_format(out, "\"version\":\"%s\",\"digest\":\"%016" PRIx64 "\"",
                     rf_version_format(version, text), digest);
 }
 
-static void write_group_head(struct rf_writer *out, const struct rf_request *request,
+static void write_group_head(struct rf_writer *out, const struct rf_body_view *view,
                              const struct rf_group *group)
 {
-    write_version(out, request, group->version, group->digest);
+    write_version(out, view, group->version, group->digest);
     rf_write_json(out, ",\"placement\":", group->spec_text);
     rf_write(out, group->is_panic ? ",\"panic\":true" : ",\"panic\":false");
 }
@@ -181,18 +185,21 @@ void rf_v1_owners(const struct rf_request *request)
                     RF_SCAN_QUOTED(n), RF_WIRE_OWNERS_MAX);
         return;
     }
+    if (count > RF_LIGHT_OWNERS_MAX && rf_rpc_defer(request->call, request->context)) {
+        return;
+    }
     const struct rf_group *group = rf_api_get_group(request, RF_NEED_OWNER);
     if (group == NULL) {
         return;
     }
     uint16_t slots[RF_WIRE_OWNERS_MAX];
-    count = rf_ring_owners(
+    count = rf_ring_owners_counted(
         group->ring, rf_service_hash(request->context, group, rf_request_param(request, "key")),
-        count, slots);
+        count, slots, &request->call->work_size);
     struct rf_writer *out = rf_request_reply_json(request);
     rf_write(out, "{\"owners\":[");
     for (size_t i = 0; i < count; i++) {
-        write_owner(out, group->by_slot[slots[i]]);
+        write_owner(out, rf_group_slot(group, slots[i]));
     }
     rf_write(out, "]}\n");
 }
@@ -206,17 +213,18 @@ void rf_v1_explain(const struct rf_request *request)
     const uint64_t hash =
         rf_service_hash(request->context, group, rf_request_param(request, "key"));
     uint16_t slots[2];
-    const size_t count = rf_ring_owners(group->ring, hash, 2, slots);
+    const size_t count =
+        rf_ring_owners_counted(group->ring, hash, 2, slots, &request->call->work_size);
     char text[RF_POSITION_TEXT_SIZE];
     rf_placement_format(group->spec.placement, hash, text);
     struct rf_writer *out = rf_request_reply_json(request);
     rf_write_json(out, "{\"placement\":", group->spec_text);
     rf_write_format(out, ",\"hash\":\"%s\",\"position\":%.6f,\"owner\":", text,
                     (double)hash / 0x1p64);
-    write_member(out, group, group->by_slot[slots[0]]);
+    write_member(out, group, rf_group_slot(group, slots[0]));
     rf_write(out, ",\"next\":");
     if (count == 2) {
-        write_member(out, group, group->by_slot[slots[1]]);
+        write_member(out, group, rf_group_slot(group, slots[1]));
     } else {
         rf_write(out, "null");
     }
@@ -230,105 +238,146 @@ static void write_state(struct rf_writer *out, enum rf_cluster_state state)
     rf_write_json(out, ",\"cluster_state\":", rf_cluster_state_name(state));
 }
 
-void rf_v1_groups(const struct rf_request *request)
+static void encode_groups(struct rf_writer *out, const struct rf_body_view *view)
 {
-    const struct rf_catalog *catalog = request->context->catalog;
-    if (!rf_api_get_list(request)) {
-        return;
-    }
-    struct rf_writer *out = rf_request_reply_json(request);
+    const struct rf_catalog *catalog = view->catalog;
     rf_write(out, "{");
-    write_version(out, request, catalog->version, catalog->digest);
-    write_state(out, request->call->reply.state);
+    write_version(out, view, catalog->version, catalog->digest);
+    write_state(out, view->state);
     rf_write(out, ",\"groups\":[");
-    for (size_t i = 0; i < catalog->groups_count; i++) {
-        const struct rf_group *group = catalog->groups[i];
+    for (size_t i = 0; i < catalog->groups_count && !out->has_failed; i++) {
+        const struct rf_group *group = rf_catalog_group_at(catalog, i);
         rf_write_comma(out);
         rf_write_json(out, "{\"name\":", group->name);
         rf_write_format(out, ",\"members\":%zu,\"in_ring\":%zu,\"failed\":%u,\"unhealthy\":%zu,",
                         group->members_count, group->in_ring_count,
                         group->state_counts[RF_MEMBER_FAILED], group->unhealthy_count);
-        write_group_head(out, request, group);
+        write_group_head(out, view, group);
         write_state(out, rf_catalog_state(catalog, group));
         rf_write(out, "}");
     }
     rf_write(out, "]}\n");
 }
 
-static void write_event(struct rf_writer *out, const struct rf_request *request,
-                        const struct rf_update *update)
+void rf_v1_groups(const struct rf_request *request)
 {
-    const struct rf_group *group = update->group;
-    rf_write_format(out, "id: %s\ndata: {", update->version);
-    write_group_head(out, request, group);
-    write_state(out, update->state);
+    static const struct rf_body_format format = {.encode = encode_groups};
+    if (rf_api_get_list(request)) {
+        const struct rf_body_view view = rf_rpc_view(request->call, request->context, NULL);
+        rf_rpc_reply_body(request->call, request->context, "application/json", &format, &view);
+    }
+}
+
+static void encode_update(struct rf_writer *out, const struct rf_body_view *view)
+{
+    const struct rf_group *group = view->group;
+    rf_write(out, "{");
+    write_group_head(out, view, group);
+    write_state(out, view->state);
     rf_write_format(out, ",\"snapshot\":%s,\"stale\":%s,\"removed\":[",
-                    update->base == 0 ? "true" : "false",
-                    rf_mark_of(update->state) == RF_MARK_STALE ? "true" : "false");
-    for (size_t i = 0; update->base > 0 && i < group->tombstones_count; i++) {
-        if (group->tombstones[i].version > update->base) {
+                    view->base == 0 ? "true" : "false",
+                    rf_mark_of(view->state) == RF_MARK_STALE ? "true" : "false");
+    for (size_t i = 0; view->base > 0 && i < group->tombstones_count; i++) {
+        if (group->tombstones[i].version > view->base) {
             rf_write_comma(out);
             rf_write_json(out, "", group->tombstones[i].id);
         }
     }
     rf_write(out, "],\"members\":[");
-    for (size_t i = 0; i < group->members_count; i++) {
-        if (group->changed[i] > update->base) {
-            rf_write_comma(out);
-            begin_member(out, &group->members[i]);
-            rf_write(out, "}");
-        }
+    struct rf_tree_cursor cursor = rf_group_members(group, rf_slice_text(""), view->base);
+    const struct rf_member *member;
+    while (!out->has_failed && (member = rf_group_next(&cursor)) != NULL) {
+        rf_write_comma(out);
+        begin_member(out, member);
+        rf_write(out, "}");
     }
-    rf_write(out, "]}\n\n");
+    rf_write(out, "]}\n");
+}
+
+static void encode_event(struct rf_writer *out, const struct rf_body_view *view)
+{
+    char text[RF_VERSION_TEXT_SIZE];
+    const struct rf_version version = {view->instance, view->group->version};
+    rf_write_format(out, "id: %s\ndata: ", rf_version_format(version, text));
+    encode_update(out, view);
+    rf_write(out, "\n");
 }
 
 static void watch_group(const struct rf_request *request)
 {
+    static const struct rf_body_format format = {.encode = encode_event};
     struct rf_rpc *call = request->call;
-    struct rf_update update;
     call->method = RF_METHOD_WATCH;
     if (rf_rpc_follow(call, request->context, rf_request_param(request, "group"),
-                      rf_request_query(request, "since"), &update)) {
-        write_event(rf_rpc_reply_events(request->call), request, &update);
-    } else if (!call->reply.is_complete && (!call->is_woken || call->reply.status == 0)) {
+                      rf_request_query(request, "since"), &format) != NULL) {
+        (void)rf_rpc_reply_events(call);
+    } else if (rf_rpc_needs_heartbeat(call) ||
+               (call->reply.status == 0 && !rf_rpc_awaits_body(call))) {
         /* A keep-alive, or the start of a stream that waits for its group. */
         rf_write(rf_rpc_reply_events(call), ":\n\n");
     }
 }
 
-void rf_v1_group(const struct rf_request *request)
+static void encode_group(struct rf_writer *out, const struct rf_body_view *view)
 {
-    if (request->call->request.method == RF_HTTP_GET &&
-        rf_rpc_accepts(request->call, "text/event-stream")) {
-        watch_group(request);
-        return;
-    }
-    const struct rf_group *group = rf_api_get_group(request, RF_NEED_MEMBERS);
-    if (group == NULL) {
-        return;
-    }
-    struct rf_writer *out = rf_request_reply_json(request);
+    const struct rf_group *group = view->group;
     rf_write_json(out, "{\"name\":", group->name);
     rf_write(out, ",");
-    write_group_head(out, request, group);
+    write_group_head(out, view, group);
     rf_write(out, ",\"members\":[");
-    for (size_t i = 0; i < group->members_count; i++) {
+    struct rf_tree_cursor cursor = rf_group_members(group, rf_slice_text(""), 0);
+    const struct rf_member *member;
+    while (!out->has_failed && (member = rf_group_next(&cursor)) != NULL) {
         rf_write_comma(out);
-        write_member(out, group, &group->members[i]);
+        write_member(out, group, member);
     }
     rf_write(out, "]}\n");
 }
 
+void rf_v1_group(const struct rf_request *request)
+{
+    static const struct rf_body_format list = {.encode = encode_group, .variant = rf_body_has_ring};
+    static const struct rf_body_format update = {.encode = encode_update};
+    struct rf_rpc *call = request->call;
+    const struct rf_service_context *context = request->context;
+    if (call->request.method == RF_HTTP_GET && rf_rpc_accepts(call, "text/event-stream")) {
+        watch_group(request);
+        return;
+    }
+    bool wants_shares;
+    bool wants_delta;
+    if (!rf_api_get_flag(request, "shares", &wants_shares) ||
+        !rf_api_get_flag(request, "delta", &wants_delta)) {
+        return;
+    }
+    const struct rf_group *group = rf_api_with_shares(
+        call, context, rf_api_get_group(request, RF_NEED_MEMBERS), wants_shares && !wants_delta);
+    if (group == NULL) {
+        return;
+    }
+    struct rf_body_view view = rf_rpc_view(call, context, group);
+    struct rf_version since;
+    if (wants_delta && rf_version_parse(rf_request_query(request, "since"), &since)) {
+        view.base = rf_update_base(context, group, since);
+    }
+    rf_rpc_reply_body(call, context, "application/json", wants_delta ? &update : &list, &view);
+}
+
 void rf_v1_member(const struct rf_request *request)
 {
-    request->call->method = RF_METHOD_MEMBERS;
+    struct rf_rpc *call = request->call;
+    call->method = RF_METHOD_MEMBERS;
+    bool wants_shares;
+    if (!rf_api_get_flag(request, "shares", &wants_shares)) {
+        return;
+    }
     const struct rf_group *group = rf_api_get_group(request, RF_NEED_MEMBERS);
     const struct rf_member *member =
-        group == NULL ? NULL
-                      : rf_api_find_member(request->call, request->context,
-                                           rf_request_param(request, "group"),
-                                           rf_request_param(request, "id"), &group);
-    if (member != NULL) {
+        group == NULL
+            ? NULL
+            : rf_api_find_member(call, request->context, rf_request_param(request, "group"),
+                                 rf_request_param(request, "id"), &group);
+    if (member != NULL && rf_api_with_shares(call, request->context, group, wants_shares) != NULL) {
         struct rf_writer *out = rf_request_reply_json(request);
         write_member(out, group, member);
         rf_write(out, "\n");

@@ -8,10 +8,13 @@
 #include "net/protocol/binary/lease.h"
 #include "net/protocol/binary/watch.h"
 #include "net/service/lookup.h"
+#include "net/service/work.h"
 
 enum {
     ERROR_SIZE_MAX = RF_WIRE_HEADER_SIZE + RF_WIRE_ERROR_TEXT_SIZE_MAX,
-    KEYS_AT_ONCE = 64, /* keys per step of MATCH_MANY; their hashes and slots fit in a page */
+    KEYS_AT_ONCE = 64,      /* keys per step of MATCH_MANY; their hashes and slots fit in a page */
+    TURN_SIZE = 64 * 1024,  /* of work: 30 000 lookups, or two pages */
+    REQUEST_WORK_SIZE = 32, /* of any request but MATCH */
 };
 
 /* The phase of a peer: what the next input is. */
@@ -29,6 +32,8 @@ struct run {
     size_t written;
     size_t answered;
     size_t need;
+    size_t work_size;
+    bool is_turn_over;
     struct rf_slice group_name; /* of the last lookup, points into `in`; empty: none yet */
     struct rf_result found;     /* the result of that lookup */
     enum rf_code code;          /* of the reply that is being written */
@@ -38,7 +43,7 @@ struct run {
 enum answer {
     ANSWERED,
     STARTED,  /* a write, which is counted when it ends */
-    NO_SPACE, /* nothing was written; run->need is set */
+    NO_SPACE, /* nothing was written; run->need is set, and maybe run->is_turn_over */
     CLOSE,
 };
 
@@ -62,6 +67,12 @@ static enum answer no_space(struct run *run, size_t need)
 {
     run->need = need;
     return NO_SPACE;
+}
+
+static enum answer end_turn(struct run *run)
+{
+    run->is_turn_over = true;
+    return no_space(run, 1);
 }
 
 /* Commits an encoded frame of `size` bytes; 0 means that it did not fit. */
@@ -284,6 +295,10 @@ static enum answer answer_matches(struct run *run, const struct request *first)
         return answer;
     }
     const size_t offset = run->written;
+    const size_t parsed_size = matches.ends[matches.count - 1] - run->consumed;
+    run->work_size += run->found.group != NULL
+                          ? rf_work_of_keys(run->found.group, matches.count, parsed_size)
+                          : REQUEST_WORK_SIZE * matches.count;
     const size_t answered =
         run->found.group != NULL ? reply_owners(run, &matches) : reply_no_owners(run, &matches);
     if (RF_UNLIKELY(rf_mark_of(run->found.state) != RF_MARK_NONE)) {
@@ -355,6 +370,7 @@ static enum answer answer_match_many(struct run *run, const struct request *requ
                    ? refuse_match_many(run, request)
                    : reply_result(run, &request->header, &run->found);
     }
+    run->work_size += rf_work_of_keys(group, many.count, payload_size);
     struct rf_wire_list list;
     bool has_space =
         rf_wire_owners_reply_begin(&list, out_at(run), out_space(run), RF_WIRE_MATCH_MANY,
@@ -391,13 +407,17 @@ static enum answer answer_owners(struct run *run, const struct request *request)
     if (code < 0) {
         return reply_refused(run, &request->header, code, &err);
     }
+    if (run->context->is_busy && owners.count > RF_LIGHT_OWNERS_MAX) {
+        return end_turn(run);
+    }
     const struct rf_group *group = find_group(run, owners.group);
     if (group == NULL) {
         return reply_result(run, &request->header, &run->found);
     }
     uint16_t slots[RF_WIRE_OWNERS_MAX];
     uint64_t hash = rf_placement_spec_hash(group->spec, owners.key.data, owners.key.size);
-    size_t count = rf_ring_owners(group->ring, hash, owners.count, slots);
+    size_t count = rf_ring_owners_counted(group->ring, hash, owners.count, slots, &run->work_size);
+    run->work_size += rf_work_of_keys(group, 1, owners.key.size);
     size_t need = RF_WIRE_OWNERS_REPLY_SIZE_MAX(count);
     struct rf_wire_list list;
     code = rf_wire_owners_reply_begin(&list, out_at(run), out_space(run), RF_WIRE_OWNERS,
@@ -421,6 +441,7 @@ static size_t page_space(const struct run *run)
  * that its content never depends on earlier requests. */
 static enum answer end_page(struct run *run, struct rf_wire_list *list, bool is_truncated)
 {
+    run->work_size += is_truncated ? page_space(run) / 2 : 0;
     if (is_truncated && page_space(run) < RF_WIRE_PAGE_SIZE_MAX) {
         return no_space(run, RF_WIRE_PAGE_SIZE_MAX);
     }
@@ -528,6 +549,7 @@ static enum answer answer_info(struct run *run, const struct request *request)
     if (code < 0) {
         return reply_refused(run, &request->header, code, &err);
     }
+    run->work_size += rf_work_of_statistics(run->context);
     size_t size =
         rf_info_reply_encode(out_at(run), out_space(run), request->header.request_id,
                              run->context->info, run->context->catalog, run->context->now_ns);
@@ -610,6 +632,15 @@ static const struct operation {
     [RF_WIRE_DEREGISTER] = {answer_lease, RF_METHOD_DEREGISTER},
 };
 
+/* Whether a busy worker answers it at once. */
+static bool is_light(const struct rf_wire_header *header)
+{
+    const uint8_t op = header->op;
+    return op == RF_WIRE_REGISTER ||
+           (op != RF_WIRE_MEMBERS && op != RF_WIRE_GROUPS && op != RF_WIRE_INFO &&
+            header->payload_size <= RF_LIGHT_KEYS_SIZE_MAX);
+}
+
 static enum answer answer_one(struct run *run, const struct request *request)
 {
     const uint8_t op = request->header.op;
@@ -619,6 +650,7 @@ static enum answer answer_one(struct run *run, const struct request *request)
     run->code = RF_CODE_OK;
     run->mark = RF_MARK_NONE;
     const enum answer answer = operation->answer(run, request);
+    run->work_size += REQUEST_WORK_SIZE + (run->written - offset) / 4;
     if (run->mark != RF_MARK_NONE) {
         mark_replies(run, offset, run->mark);
     }
@@ -642,7 +674,14 @@ static enum answer refuse_header(struct run *run, const struct rf_wire_header *h
     return answer == ANSWERED ? CLOSE : answer;
 }
 
-/* Answers until the input is consumed, the output is full, or the connection must close. */
+static bool must_yield(const struct run *run, const struct rf_wire_header *next)
+{
+    return run->context->is_busy ? run->answered > 0 || !is_light(next)
+                                 : run->work_size >= TURN_SIZE;
+}
+
+/* Answers until the input is consumed, the output is full, the turn is over, or the connection must
+ * close. */
 static enum rf_protocol_status answer_all(struct run *run)
 {
     for (;;) {
@@ -659,6 +698,8 @@ static enum rf_protocol_status answer_all(struct run *run)
         } else if (left - RF_WIRE_HEADER_SIZE < request.header.payload_size) {
             run->need = RF_WIRE_HEADER_SIZE + request.header.payload_size;
             return RF_PROTOCOL_NEED_INPUT;
+        } else if (RF_UNLIKELY(must_yield(run, &request.header))) {
+            answer = end_turn(run);
         } else if (request.header.op == RF_WIRE_MATCH) {
             answer = answer_matches(run, &request);
         } else {
@@ -727,13 +768,15 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_servic
         run.need = 0;
     }
     RF_ASSERT(run.consumed <= in_size && run.written <= out_size);
-    RF_ASSERT(status != RF_PROTOCOL_NEED_OUTPUT ||
+    RF_ASSERT(status != RF_PROTOCOL_NEED_OUTPUT || run.is_turn_over ||
               run.need > out_size - run.written); /* guarantees progress */
     *ret_result = (struct rf_protocol_result){.consumed = run.consumed,
                                               .written = run.written,
                                               .answered = run.answered,
-                                              .need = run.need};
-    if (RF_UNLIKELY(peer->state != NULL) && status != RF_PROTOCOL_CLOSE) {
+                                              .need = run.need,
+                                              .work_size = run.work_size,
+                                              .is_turn_over = run.is_turn_over};
+    if (RF_UNLIKELY(peer->state != NULL) && status != RF_PROTOCOL_CLOSE && !run.is_turn_over) {
         ret_result->deadline_ns = rf_binary_leases_deadline_ns(peer, context->now_ns);
     }
     return status;

@@ -36,7 +36,8 @@ struct run {
     uint64_t deadline_ns;
 };
 
-enum next { CONTINUE, WAIT, CLOSE };
+/* YIELD ends the turn; HOLD also leaves the input to the connection until the call is woken. */
+enum next { CONTINUE, YIELD, HOLD, WAIT, CLOSE };
 
 static void end(struct rf_peer *peer)
 {
@@ -84,19 +85,19 @@ static void put_head(struct run *run, struct exchange *exchange)
 
 static void put_body(struct run *run, struct exchange *exchange)
 {
-    struct rf_writer *body = &exchange->call.reply.body;
+    struct rf_rpc *call = &exchange->call;
     RF_ASSERT(run->out_end - run->out > CHUNK_FRAME_SIZE);
     const size_t space = (size_t)(run->out_end - run->out) - CHUNK_FRAME_SIZE;
-    const size_t size = rf_writer_size(body) < space ? rf_writer_size(body) : space;
-    if (size == 0 || exchange->call.request.method == RF_HTTP_HEAD) {
-        rf_writer_clear(body);
+    const size_t size = rf_size_min(rf_rpc_unsent_size(call), space);
+    if (size == 0 || call->request.method == RF_HTTP_HEAD) {
+        rf_rpc_discard_unsent(call);
         return;
     }
     if (exchange->is_chunked) {
         run->out += snprintf(run->out, CHUNK_FRAME_SIZE, "%zx\r\n", size);
     }
-    run->out = mempcpy(run->out, rf_writer_data(body), size);
-    rf_writer_consume(body, size);
+    run->work_size += rf_rpc_take_unsent(call, run->out, size);
+    run->out += size;
     if (exchange->is_chunked) {
         put(run, "\r\n");
     }
@@ -117,6 +118,9 @@ static enum next begin(struct run *run)
     if (first.size == 0 || rf_scan_is(first, "\r")) {
         run->deadline_ns = context->is_stopping ? context->drain_end_ns : 0;
         return context->is_stopping && context->now_ns >= context->drain_end_ns ? CLOSE : WAIT;
+    }
+    if (context->is_busy && run->answered > 0) {
+        return YIELD;
     }
     struct exchange *exchange = calloc(1, sizeof(*exchange));
     if (exchange == NULL) {
@@ -153,7 +157,10 @@ static enum next read_request(struct run *run, struct exchange *exchange)
     }
     run->deadline_ns = rf_rpc_await_request(call, run->context);
     rf_counter_add(&run->context->counters->connections_closed_malformed, call->reply.is_complete);
-    return call->reply.is_complete || !is_partial ? CONTINUE : WAIT;
+    if (call->reply.is_complete) {
+        return CONTINUE;
+    }
+    return is_partial ? WAIT : run->context->is_busy ? YIELD : CONTINUE;
 }
 
 static enum next write_reply(struct run *run, struct exchange *exchange)
@@ -161,19 +168,28 @@ static enum next write_reply(struct run *run, struct exchange *exchange)
     struct rf_rpc *call = &exchange->call;
     if (rf_rpc_is_due(call, run->context)) {
         run->work_size += rf_api_answer(call, run->context);
+        if (call->is_deferred) {
+            return YIELD;
+        }
+    }
+    if (run->context->is_busy && call->reply.shared_size > RF_RPC_LIGHT_SIZE_MAX) {
+        return YIELD;
     }
     if (call->reply.status != 0 && !exchange->has_sent_head) {
         put_head(run, exchange);
         run->answered++;
     }
     put_body(run, exchange);
-    if (rf_writer_size(&call->reply.body) > 0 || rf_rpc_is_due(call, run->context)) {
+    if (rf_rpc_unsent_size(call) > 0 || rf_rpc_is_due(call, run->context)) {
         return CONTINUE;
     }
     if (!call->reply.is_complete) { /* the connection buffers pipelined requests */
         const bool is_flooded = run->in_end - run->in > RF_RPC_HEAD_SIZE_MAX;
-        rf_counter_add(&run->context->counters->connections_closed_malformed, is_flooded);
         run->deadline_ns = call->wake_ns;
+        if (is_flooded && rf_rpc_awaits_body(call)) {
+            return HOLD;
+        }
+        rf_counter_add(&run->context->counters->connections_closed_malformed, is_flooded);
         return is_flooded ? CLOSE : WAIT;
     }
     if (exchange->is_chunked) {
@@ -206,17 +222,21 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_servic
             next = read_request(&run, exchange);
         }
     }
+    if (next == CONTINUE && run.work_size >= RF_RPC_TURN_SIZE) {
+        next = YIELD;
+    }
     *ret_result = (struct rf_protocol_result){
         .consumed = (size_t)(run.in - in),
         .written = (size_t)(run.out - (char *)out),
         .answered = run.answered,
-        .need = next == CONTINUE ? STEP_SPACE : 0,
-        .deadline_ns = next == WAIT ? run.deadline_ns : 0,
-        .is_turn_over = next == CONTINUE && run.work_size >= RF_RPC_TURN_SIZE,
+        .need = next < WAIT ? STEP_SPACE : 0,
+        .deadline_ns = next == WAIT || next == HOLD ? run.deadline_ns : 0,
+        .work_size = run.work_size,
+        .is_turn_over = next == YIELD || next == HOLD,
     };
-    return next == CONTINUE ? RF_PROTOCOL_NEED_OUTPUT
-           : next == WAIT   ? RF_PROTOCOL_NEED_INPUT
-                            : RF_PROTOCOL_CLOSE;
+    return next < WAIT    ? RF_PROTOCOL_NEED_OUTPUT
+           : next == WAIT ? RF_PROTOCOL_NEED_INPUT
+                          : RF_PROTOCOL_CLOSE;
 }
 
 enum rf_protocol_status rf_http_notify(struct rf_peer *peer,

@@ -12,6 +12,7 @@ enum {
     STREAMS_CRITICAL_MAX = 8, /* open per connection while the pool is critical */
     JOIN_WAIT_MS = 2000,      /* from the start; clients of the Go registry time out after 5 s */
     JOIN_POLL_MS = 20,
+    WORK_PER_STREAM = 8, /* that a pass visits */
 };
 
 /* One pass over the streams that stay open. */
@@ -78,6 +79,7 @@ static uint64_t serve_streams(struct rf_http2_session *session)
     while (session->next != NULL && rf_http2_can_continue(session)) {
         struct rf_http2_stream *stream = session->next;
         session->next = RF_LIST_NEXT(stream, struct rf_http2_stream, link);
+        session->other_work_size += WORK_PER_STREAM;
         const size_t unsent_size = session->unsent_size;
         if (rf_http2_serve(session, stream) && rf_http2_can_continue(session)) {
             limit(session, stream, &pass);
@@ -135,6 +137,10 @@ static uint64_t take_frames(struct rf_http2_session *session, const uint8_t *in,
         if (result->need > left) {
             return left > 0 || session->block_id != 0 ? await_partial_frame(session) : UINT64_MAX;
         }
+        if (session->context->is_busy && result->need > RF_RPC_LIGHT_SIZE_MAX) {
+            session->has_yielded = true;
+            break;
+        }
         struct rf_http2_stream *stream =
             rf_http2_receive(session, in + result->consumed, result->need);
         result->consumed += result->need;
@@ -157,11 +163,11 @@ static enum rf_protocol_status serve_session(struct rf_http2_session *session, c
     /* Before streams end, so that their clients start the next ones elsewhere. */
     const uint64_t drain_end_ns =
         session->context->is_stopping ? send_goaways(session) : UINT64_MAX;
-    session->work_size = 0;
     const uint64_t rest_ns = take_frames(session, in, in_size, result);
     const bool has_read_enough = rf_http2_is_turn_over(session);
     session->is_data_paused = false;
     rf_http2_flush(session, 0);
+    session->other_work_size += session->work_size;
     session->work_size = 0; /* new calls must not starve the streams that wait */
     uint64_t deadline_ns;
     do {
@@ -233,10 +239,12 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_servic
     session->watcher = &peer->watcher;
     session->out = out;
     session->out_end = out + out_size;
-    session->answered = 0;
+    session->answered = session->work_size = session->other_work_size = 0;
+    session->has_yielded = false;
     const enum rf_protocol_status status = serve_session(session, in, in_size, ret_result);
     ret_result->written = (size_t)(session->out - out);
     ret_result->answered = session->answered;
+    ret_result->work_size = session->work_size + session->other_work_size;
     return status;
 }
 

@@ -55,8 +55,13 @@ static int on_data(nghttp2_session *nghttp2, uint8_t flags, int32_t id, const ui
 {
     (void)nghttp2;
     (void)flags;
-    struct rf_http2_stream *stream = rf_http2_find(user, id);
+    struct rf_http2_session *session = user;
+    struct rf_http2_stream *stream = rf_http2_find(session, id);
     if (stream != NULL) {
+        const struct rf_buffer *body = stream->call.request.body.buffer;
+        const bool will_move = body != NULL && rf_buffer_space(body) < size;
+        session->other_work_size +=
+            (size + (will_move ? rf_buffer_used(body) : 0)) / RF_RPC_COPIED_PER_WORK;
         stream->received_size += size;
         rf_rpc_add_body(&stream->call, data, size);
     }

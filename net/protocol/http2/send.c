@@ -35,7 +35,9 @@ static void record_progress(struct rf_http2_session *session, struct rf_http2_st
 {
     RF_ASSERT(session->unsent_size >= stream->unsent_size);
     session->unsent_size -= stream->unsent_size;
-    stream->unsent_size = rf_writer_size(&stream->call.reply.body);
+    /* A shared body takes no buffers, and a long one must not hold up the lookups beside it. */
+    stream->unsent_size = rf_writer_size(&stream->call.reply.body) +
+                          rf_size_min(stream->call.reply.shared_size, RF_BUFFER_LARGE_SIZE);
     session->unsent_size += stream->unsent_size;
     stream->progress_ns = session->context->now_ns;
 }
@@ -46,15 +48,19 @@ static ssize_t on_read_body(nghttp2_session *nghttp2, int32_t id, uint8_t *buffe
                             uint32_t *flags, nghttp2_data_source *source, void *user)
 {
     (void)buffer;
-    const struct rf_http2_session *session = user;
+    struct rf_http2_session *session = user;
     struct rf_http2_stream *stream = source->ptr;
     const struct rf_rpc_reply *reply = &stream->call.reply;
-    const size_t size = rf_writer_size(&reply->body);
+    const size_t size = rf_rpc_unsent_size(&stream->call);
     if (size == 0 && !reply->is_complete) {
         stream->is_deferred = true;
         return NGHTTP2_ERR_DEFERRED;
     }
     if (session->is_data_paused || !rf_http2_can_continue(session)) {
+        return NGHTTP2_ERR_PAUSE;
+    }
+    if (session->context->is_busy && reply->shared_size > RF_RPC_LIGHT_SIZE_MAX) {
+        session->has_yielded = true;
         return NGHTTP2_ERR_PAUSE;
     }
     const size_t space = (size_t)(session->out_end - session->out) - RF_HTTP2_HEAD_SIZE;
@@ -84,11 +90,10 @@ static int on_send_data(nghttp2_session *nghttp2, nghttp2_frame *frame, const ui
     (void)frame;
     struct rf_http2_session *session = user;
     struct rf_http2_stream *stream = source->ptr;
-    struct rf_writer *body = &stream->call.reply.body;
     RF_ASSERT(RF_HTTP2_HEAD_SIZE + size <= (size_t)(session->out_end - session->out));
     session->out = mempcpy(session->out, head, RF_HTTP2_HEAD_SIZE);
-    session->out = mempcpy(session->out, rf_writer_data(body), size);
-    rf_writer_consume(body, size);
+    session->other_work_size += rf_rpc_take_unsent(&stream->call, session->out, size);
+    session->out += size;
     record_progress(session, stream);
     session->progress_ns = session->context->now_ns;
     return 0;
@@ -115,9 +120,9 @@ static int submit_reply(struct rf_http2_session *session, struct rf_http2_stream
                    strlen(fields.list[i].value));
     }
     if (call->request.method == RF_HTTP_HEAD) {
-        rf_writer_clear(&call->reply.body);
+        rf_rpc_discard_unsent(call);
     }
-    const bool has_body = !call->reply.is_complete || rf_writer_size(&call->reply.body) > 0;
+    const bool has_body = !call->reply.is_complete || rf_rpc_unsent_size(call) > 0;
     if (!has_body && rf_rpc_is_grpc(call)) {
         add_grpc_status(&headers, &call->reply);
     }
@@ -147,7 +152,7 @@ bool rf_http2_serve(struct rf_http2_session *session, struct rf_http2_stream *st
     const int32_t id = stream->id;
     while (stream != NULL && rf_http2_can_continue(session)) {
         const struct rf_rpc_reply *reply = &stream->call.reply;
-        const bool has_more = reply->is_complete || rf_writer_size(&reply->body) > 0;
+        const bool has_more = reply->is_complete || rf_rpc_unsent_size(&stream->call) > 0;
         if (stream->is_submitted ? stream->is_deferred && has_more : reply->status != 0) {
             const int result =
                 (stream->is_submitted ? resume_reply : submit_reply)(session, stream);
@@ -156,6 +161,7 @@ bool rf_http2_serve(struct rf_http2_session *session, struct rf_http2_stream *st
             stream = session->has_failed ? NULL : rf_http2_find(session, id);
         } else if (rf_rpc_is_due(&stream->call, session->context) && may_answer(session)) {
             session->work_size += rf_api_answer(&stream->call, session->context);
+            session->has_yielded |= stream->call.is_deferred;
             record_progress(session, stream);
         } else {
             break;

@@ -65,7 +65,9 @@ struct rf_http2_session {
     struct rf_watcher *watcher;
     uint8_t *out, *out_end;
     size_t answered;
-    size_t work_size; /* of this turn */
+    size_t work_size;       /* of this half of the turn: reading frames, or serving streams */
+    size_t other_work_size; /* of the turn; it counts only for the worker's round */
+    bool has_yielded;       /* to a busy worker */
     bool is_data_paused;
 };
 
@@ -98,7 +100,9 @@ static inline bool rf_http2_can_continue(const struct rf_http2_session *session)
 
 static inline bool rf_http2_is_turn_over(const struct rf_http2_session *session)
 {
-    return session->work_size >= RF_HTTP2_TURN_SIZE;
+    return session->has_yielded ||
+           session->work_size >=
+               (session->context->is_busy ? RF_RPC_LIGHT_SIZE_MAX : RF_HTTP2_TURN_SIZE);
 }
 
 /* Takes the result of the libnghttp2 call that may have queued frames: a negative one fails the

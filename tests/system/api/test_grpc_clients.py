@@ -140,9 +140,10 @@ class TestOwnService:
 
     def test_members(self, registry, channel):
         for group in "web", "emptied":
-            reply, expected = channel.ask(V1 + "Members", {"group": group}), registry.get(f"/v1/groups/{group}")
+            reply = channel.ask(V1 + "Members", {"group": group, "shares": True})
+            expected = registry.get(f"/v1/groups/{group}?shares=true")
             for member, other in zip(reply["members"], expected["members"], strict=True):
-                assert member.pop("share", 0) == pytest.approx(other.pop("share"), abs=5e-6)
+                assert member.pop("share") == pytest.approx(other.pop("share"), abs=5e-6)
                 member.setdefault("in_ring", False)
                 member.setdefault("meta", {})
                 assert int(member.pop("since_ms")) == round(datetime.fromisoformat(other.pop("since")).timestamp() * 1000)

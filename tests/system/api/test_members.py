@@ -18,7 +18,7 @@ def registry(cluster):
 
 
 def member(registry, group="web", name="a"):
-    return registry.get(f"/v1/groups/{group}/members/{name}")
+    return registry.get(f"/v1/groups/{group}/members/{name}?shares=true")
 
 
 def await_reason(registry, reason):

@@ -110,7 +110,7 @@ class TestPage:
             (({ cx, cy }) => (Math.atan2(cx.baseVal.value, -cy.baseVal.value) / 2 / Math.PI + 1) % 1)
             (document.querySelector(".pin"))"""), abs=5e-4)
         assert len(self.browser.texts("#ring .sample")) == 180
-        self.see("#ring .share", *(f"{m['id']}: {m['share']:.1%}" for m in registry.get("/v1/groups/web")["members"]))
+        self.see("#ring .share", *(f"{m['id']}: {m['share']:.1%}" for m in registry.get("/v1/groups/web?shares=true")["members"]))
         self.check("key")
 
         sample = regfast(registry, "match", "web", *(f"user-{i + 1}" for i in range(1000)))

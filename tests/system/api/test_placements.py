@@ -90,7 +90,7 @@ class TestPlacements:
         until(lambda: self.registry.states("web")[name] in ("left", "failed"), f"{name} is gone")
 
     def shares(self):
-        return {member["id"]: member["share"] for member in self.registry.get("/v1/groups/web")["members"]}
+        return {member["id"]: member["share"] for member in self.registry.get("/v1/groups/web?shares=true")["members"]}
 
     def assert_shares(self, what_if, shares):
         for member in json.loads(what_if)["members"]:

@@ -16,6 +16,7 @@ global:
   scrape_interval: 1s
 scrape_configs:
   - job_name: registries
+    params: {shares: ["true"]}
     http_sd_configs:
       - url: http://ADDR/v1/sd/prometheus?group=registry-group
         refresh_interval: 1s
@@ -36,9 +37,9 @@ def get(addr, path):
         return connection.getresponse().read()
 
 
-def metrics(registry):
+def metrics(registry, query=""):
     need("promtool")
-    text = registry.request("GET", "/metrics").body
+    text = registry.request("GET", "/metrics" + query).body
     result = run("promtool", "check", "metrics", input=text, text=False)
     assert (result.returncode, result.stdout, result.stderr) == (0, b"", b"")
     return text.decode()
@@ -65,7 +66,7 @@ def test_many_groups_and_odd_names(cluster):
     registry = cluster.registry(*NO_PROBES)
     groups = [ODD_GROUP, b"caf\xe8", b"caf\xe9", *(f"group-{i}" for i in range(1006))]
     announce(registry, [(group, f"member-{i}", "10.0.0.1:80") for i, group in enumerate(groups)])
-    text = metrics(registry)
+    text = metrics(registry, "?shares=true")
     assert "\nregfast_groups_omitted 10\n" in text
     assert text.count("\nregfast_group_largest_share_ratio{") == 1000
 

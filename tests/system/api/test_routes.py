@@ -76,9 +76,10 @@ CASES = {
     "/v1/groups": ok('{V,"cluster_state":"current","groups":[{"name":"idle","members":1,"in_ring":0,"failed":0,"unhealthy":0,V,"placement":"v1","panic":false,"cluster_state":"current"},'
                      '{"name":"registry-group","members":1,"in_ring":1,"failed":0,"unhealthy":0,V,"placement":"v1","panic":false,"cluster_state":"current"},'
                      '{"name":"web","members":2,"in_ring":2,"failed":0,"unhealthy":0,V,"placement":"v1","panic":false,"cluster_state":"current"}]}'),
-    "/v1/groups/web": ok(f'{{"name":"web",V,"placement":"v1","panic":false,"members":[{MEMBER_ONE},{MEMBER_TWO}]}}'),
+    "/v1/groups/web?shares=1": wrong("shares '1': expected true or false"),
+    "/v1/groups/web?shares=true": ok(f'{{"name":"web",V,"placement":"v1","panic":false,"members":[{MEMBER_ONE},{MEMBER_TWO}]}}'),
     "/v1/groups/wbe": NO_GROUP,
-    "/v1/groups/web/members/web-2": ok(MEMBER_TWO),
+    "/v1/groups/web/members/web-2?shares=true": ok(MEMBER_TWO),
     "/v1/groups/web/members/web-3":
         error(404, "not_found", "no member 'web-3' in the group 'web'; /v1/groups/GROUP lists the members"),
     "/v1/groups/wbe/members/web-2": NO_GROUP,

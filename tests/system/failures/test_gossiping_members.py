@@ -28,7 +28,8 @@ def counter(registry, family, label):
 
 def addrs(registry):
     """{id: addr} of the members that own keys."""
-    return {name: member["addr"] for name, member in registry.members("web").items() if member.get("share")}
+    members = registry.get("/v1/groups/web?shares=true").get("members", [])
+    return {member["id"]: member["addr"] for member in members if member["share"]}
 
 
 def with_defaults(cluster, host, *options, **more):

@@ -1,0 +1,81 @@
+/* SPDX-License-Identifier: MIT */
+#include "net/service/encode/body.h"
+
+#include <stdlib.h>
+
+#include "net/service/lookup.h"
+
+uint64_t rf_body_has_ring(const struct rf_body_view *view)
+{
+    return view->group->ring != NULL;
+}
+
+struct rf_body *rf_body_new(const struct rf_body_format *format, const struct rf_body_view *view)
+{
+    const size_t name_size = view->group == NULL ? 0 : view->group->name_size;
+    struct rf_body *body = malloc(sizeof(*body) + name_size);
+    if (body == NULL) {
+        return NULL;
+    }
+    *body = (struct rf_body){
+        .format = format, .base = view->base, .state = view->state, .name_size = name_size};
+    atomic_init(&body->refs, 1);
+    if (name_size > 0) {
+        memcpy(body->name, view->group->name, name_size);
+    }
+    return body;
+}
+
+void rf_body_free(struct rf_body *body)
+{
+    free(body->buffer);
+    free(body);
+}
+
+size_t rf_body_memory_size(const struct rf_body *body)
+{
+    return sizeof(*body) + body->name_size + rf_buffer_used(body->buffer);
+}
+
+bool rf_body_has_same_key(const struct rf_body *a, const struct rf_body *b)
+{
+    return a->format == b->format && a->base == b->base && a->state == b->state &&
+           a->name_size == b->name_size && memcmp(a->name, b->name, a->name_size) == 0;
+}
+
+bool rf_body_find_view(const struct rf_body *body, const struct rf_catalog *catalog,
+                       uint64_t instance, struct rf_body_view *ret_view)
+{
+    *ret_view =
+        (struct rf_body_view){.catalog = catalog, .instance = instance, .state = body->state};
+    if (body->name_size == 0) {
+        return rf_service_list(catalog).state == body->state;
+    }
+    const struct rf_group *group = rf_catalog_group(catalog, body->name, body->name_size);
+    if (group == NULL) {
+        return false;
+    }
+    ret_view->group = group;
+    ret_view->base = rf_group_has_delta_since(group, body->base) ? body->base : 0;
+    return rf_catalog_state(catalog, group) == body->state &&
+           (!body->format->needs_ring || group->ring != NULL);
+}
+
+void rf_body_stamp(struct rf_body *body, const struct rf_body_view *view)
+{
+    body->version = view->group == NULL ? view->catalog->version : view->group->version;
+    body->variant = body->format->variant == NULL ? 0 : body->format->variant(view);
+}
+
+bool rf_body_encode(struct rf_body *body, const struct rf_body_view *view,
+                    struct rf_buffer_pool *pool, uint32_t size_max)
+{
+    struct rf_writer out = {.pool = pool, .size_max = size_max};
+    body->format->encode(&out, view);
+    if (out.has_failed) {
+        rf_writer_clear(&out);
+        return false;
+    }
+    body->buffer = out.buffer == NULL ? NULL : rf_buffer_detach(pool, out.buffer);
+    return true;
+}

@@ -1,0 +1,88 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * body.h - an encoded reply whose size grows with a group or with the catalog. It is immutable once
+ * it is complete, and shared by all calls that ask for the same content in the same format.
+ */
+#ifndef RF_NET_SERVICE_ENCODE_BODY_H
+#define RF_NET_SERVICE_ENCODE_BODY_H
+
+#include <stdatomic.h>
+
+#include "core/base/hash_table.h"
+#include "core/base/list.h"
+#include "core/catalog/catalog.h"
+#include "net/base/writer.h"
+
+/* All that an encoding may depend on. Lifetime: one epoch section. */
+struct rf_body_view {
+    const struct rf_catalog *catalog;
+    const struct rf_group *group; /* NULL: the body describes all groups */
+    uint64_t instance;            /* of this process */
+    uint64_t base;                /* only the group's changes after this version; 0: all of it */
+    enum rf_cluster_state state;  /* of the group, or of the list of groups */
+};
+
+/* Static: its address identifies the format. Threads: both functions run on any. */
+struct rf_body_format {
+    /* Its loops must end once `out->has_failed`. */
+    void (*encode)(struct rf_writer *out, const struct rf_body_view *view);
+    /* Identifies what shows in the body but can change without a new version, such as the presence
+     * of a ring. NULL: nothing does. */
+    uint64_t (*variant)(const struct rf_body_view *view);
+    bool needs_ring; /* it samples the group's ring, which is too slow for a worker */
+};
+
+enum rf_body_phase {
+    RF_BODY_QUEUED,
+    RF_BODY_ENCODING, /* from here on, `version` and `variant` are set */
+    RF_BODY_COMPLETE,
+    RF_BODY_OBSOLETE,  /* the group, its ring or its state changed before the encoding began */
+    RF_BODY_TOO_LARGE, /* for the memory that is left */
+};
+
+struct rf_body {
+    const struct rf_body_format *format;
+    uint64_t base;
+    enum rf_cluster_state state;
+    uint64_t version; /* of the group or catalog that was encoded */
+    uint64_t variant;
+    struct rf_buffer *buffer; /* from malloc; NULL: empty */
+    _Atomic(enum rf_body_phase) phase;
+
+    /* private to this directory */
+    atomic_size_t refs;
+    struct rf_encoder *encoder; /* whose limit it counts against; may be NULL */
+    struct rf_hash_table_link by_key;
+    struct rf_list_link link;
+    uint64_t used_ns;
+    size_t name_size;
+    char name[]; /* of the group; empty: all groups */
+};
+
+/* The `variant` of a format that shows shares if the group has a ring: 1 if it has. */
+uint64_t rf_body_has_ring(const struct rf_body_view *view);
+
+/* ---- for the encoder ---- */
+
+/* Creates a queued body with one reference. NULL: out of memory. */
+struct rf_body *rf_body_new(const struct rf_body_format *format, const struct rf_body_view *view);
+void rf_body_free(struct rf_body *body);
+
+/* The memory that it takes, in bytes. */
+size_t rf_body_memory_size(const struct rf_body *body);
+
+/* Whether both have the same format and subject, whatever their versions. */
+bool rf_body_has_same_key(const struct rf_body *a, const struct rf_body *b);
+
+/* Finds the body's subject in another catalog. False: the body is obsolete. */
+bool rf_body_find_view(const struct rf_body *body, const struct rf_catalog *catalog,
+                       uint64_t instance, struct rf_body_view *ret_view);
+
+/* Sets `version` and `variant`. */
+void rf_body_stamp(struct rf_body *body, const struct rf_body_view *view);
+
+/* Sets `buffer`. False: the encoding needs much more than `size_max` bytes, or `pool` is full. */
+bool rf_body_encode(struct rf_body *body, const struct rf_body_view *view,
+                    struct rf_buffer_pool *pool, uint32_t size_max);
+
+#endif

@@ -1,0 +1,500 @@
+/* SPDX-License-Identifier: MIT */
+#include "net/service/encode/encoder.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <sys/eventfd.h>
+#include <xxhash.h>
+
+#include "core/base/assert.h"
+#include "core/base/clock.h"
+#include "core/base/random.h"
+#include "core/base/thread.h"
+
+enum {
+    /* Unmapping this much takes about 100 us, so a worker leaves it to the thread. */
+    LARGE_SIZE = 1024 * 1024,
+    /* A body of this size is allowed beyond the limit, so that watches get their small deltas. */
+    TINY_SIZE = RF_WRITER_CRITICAL_SIZE_MAX,
+};
+
+struct rf_encoder {
+    uint64_t instance;
+    uint64_t hash_seed;
+    uint64_t size_max;
+    _Atomic(uint64_t) size; /* of all bodies */
+    pthread_t thread;
+    struct rf_reader reader;    /* the thread's */
+    struct rf_buffer_pool pool; /* the thread's */
+
+    pthread_mutex_t lock; /* for the fields up to `is_stopping` */
+    pthread_cond_t has_work;
+    /* Bodies that are queued, being encoded or complete. It holds a reference to each. */
+    struct rf_hash_table table;
+    struct rf_list queue;   /* oldest first */
+    struct rf_list cached;  /* the complete ones, least recently used first */
+    struct rf_list garbage; /* references for the thread to drop */
+    uint64_t cached_size, garbage_size;
+    bool is_stopping;
+
+    pthread_mutex_t clients_lock; /* a running worker never takes it */
+    struct rf_list clients;
+};
+
+static void lock(struct rf_encoder *encoder)
+{
+    (void)pthread_mutex_lock(&encoder->lock);
+}
+
+static void unlock(struct rf_encoder *encoder)
+{
+    (void)pthread_mutex_unlock(&encoder->lock);
+}
+
+static struct rf_body *first_of(const struct rf_list *list)
+{
+    return RF_LIST_FIRST(list, struct rf_body, link);
+}
+
+static void destroy(struct rf_body *body)
+{
+    if (body->encoder != NULL) {
+        atomic_fetch_sub(&body->encoder->size, rf_body_memory_size(body));
+    }
+    rf_body_free(body);
+}
+
+/* ---- the cache; the caller holds the lock ---- */
+
+static uint64_t hash_of(const struct rf_encoder *encoder, const struct rf_body *body)
+{
+    const uint64_t seed = encoder->hash_seed + (uintptr_t)body->format + (body->base << 24);
+    return XXH3_64bits_withSeed(body->name, body->name_size, seed);
+}
+
+static void add_garbage(struct rf_encoder *encoder, struct rf_body *body)
+{
+    rf_list_append(&encoder->garbage, &body->link);
+    encoder->garbage_size += rf_body_memory_size(body);
+    if (encoder->garbage_size >= LARGE_SIZE) {
+        (void)pthread_cond_signal(&encoder->has_work);
+    }
+}
+
+static void evict(struct rf_encoder *encoder, struct rf_body *body)
+{
+    rf_hash_table_remove(&encoder->table, &body->by_key);
+    rf_list_remove(&encoder->cached, &body->link);
+    encoder->cached_size -= rf_body_memory_size(body);
+    add_garbage(encoder, body);
+}
+
+/* The next body with the key of `key`, after `previous` if that is not NULL. */
+static struct rf_body *next_of_key(const struct rf_encoder *encoder, const struct rf_body *key,
+                                   struct rf_body *previous)
+{
+    struct rf_hash_table_link *link =
+        previous == NULL ? rf_hash_table_find(&encoder->table, hash_of(encoder, key))
+                         : rf_hash_table_next(&previous->by_key);
+    while (link != NULL && !rf_body_has_same_key(RF_CONTAINER(link, struct rf_body, by_key), key)) {
+        link = rf_hash_table_next(link);
+    }
+    return link == NULL ? NULL : RF_CONTAINER(link, struct rf_body, by_key);
+}
+
+/* Finds a body that is, or will be, at least as new as `key`. */
+static struct rf_body *find(const struct rf_encoder *encoder, const struct rf_body *key)
+{
+    struct rf_body *queued = NULL;
+    for (struct rf_body *body = NULL; (body = next_of_key(encoder, key, body)) != NULL;) {
+        if (body->phase == RF_BODY_QUEUED) {
+            queued = body;
+        } else if (body->version == key->version && body->variant == key->variant) {
+            return body;
+        }
+    }
+    return queued;
+}
+
+/* Completes a body of the table, in place of its predecessor. */
+static void complete(struct rf_encoder *encoder, struct rf_body *body, uint64_t now_ns)
+{
+    for (struct rf_body *old = NULL; (old = next_of_key(encoder, body, old)) != NULL;) {
+        if (old->phase == RF_BODY_COMPLETE) {
+            evict(encoder, old);
+            break;
+        }
+    }
+    if (encoder->cached.first == NULL) { /* the thread has no timer */
+        (void)pthread_cond_signal(&encoder->has_work);
+    }
+    body->phase = RF_BODY_COMPLETE;
+    body->used_ns = now_ns;
+    rf_list_append(&encoder->cached, &body->link);
+    encoder->cached_size += rf_body_memory_size(body);
+    const uint64_t size_max = rf_size_min(encoder->size_max / 4, RF_BODY_CACHE_SIZE_MAX);
+    while (encoder->cached_size > size_max && first_of(&encoder->cached) != body) {
+        evict(encoder, first_of(&encoder->cached));
+    }
+}
+
+/* Adds a new body to the table. False: out of memory. */
+static bool insert(struct rf_encoder *encoder, struct rf_body *body)
+{
+    const size_t size = rf_body_memory_size(body);
+    if (encoder->size + size > encoder->size_max + LARGE_SIZE ||
+        !rf_hash_table_reserve(&encoder->table)) {
+        return false;
+    }
+    rf_hash_table_insert(&encoder->table, &body->by_key, hash_of(encoder, body));
+    body->encoder = encoder;
+    body->refs++;
+    encoder->size += size;
+    return true;
+}
+
+/* ---- the thread ---- */
+
+/* Releases the lock meanwhile. */
+static void free_garbage(struct rf_encoder *encoder)
+{
+    struct rf_body *body;
+    while ((body = first_of(&encoder->garbage)) != NULL) {
+        rf_list_remove(&encoder->garbage, &body->link);
+        encoder->garbage_size -= rf_body_memory_size(body);
+        unlock(encoder);
+        if (atomic_fetch_sub(&body->refs, 1) == 1) {
+            destroy(body);
+        }
+        lock(encoder);
+    }
+    rf_hash_table_shrink(&encoder->table);
+}
+
+/* Releases the lock meanwhile. */
+static void evict_used_before(struct rf_encoder *encoder, uint64_t end_ns)
+{
+    struct rf_body *body;
+    while ((body = first_of(&encoder->cached)) != NULL && body->used_ns < end_ns) {
+        evict(encoder, body);
+        free_garbage(encoder);
+    }
+}
+
+static void wake_clients(struct rf_encoder *encoder)
+{
+    (void)pthread_mutex_lock(&encoder->clients_lock);
+    RF_LIST_EACH(client, &encoder->clients, struct rf_encoder_client, link) {
+        if (client->is_waiting && !atomic_exchange(&client->has_news, true)) {
+            (void)eventfd_write(client->wake_fd, 1); /* fails only if it is already signalled */
+        }
+    }
+    (void)pthread_mutex_unlock(&encoder->clients_lock);
+}
+
+/* Returns the body's last phase. The caller holds the lock, which is released meanwhile. */
+static enum rf_body_phase encode(struct rf_encoder *encoder, struct rf_body *body)
+{
+    /* No call can join between reading the catalog and leaving RF_BODY_QUEUED. */
+    const struct rf_catalog *catalog = rf_catalog_of(rf_reader_enter(&encoder->reader));
+    struct rf_body_view view;
+    enum rf_body_phase phase = RF_BODY_OBSOLETE;
+    if (body->refs > 1 && rf_body_find_view(body, catalog, encoder->instance, &view)) {
+        rf_body_stamp(body, &view);
+        body->phase = RF_BODY_ENCODING;
+        const uint64_t size_max = rf_size_min(encoder->size_max, UINT32_MAX);
+        unlock(encoder);
+        const bool is_encoded = rf_body_encode(body, &view, &encoder->pool, (uint32_t)size_max);
+        phase = is_encoded ? RF_BODY_COMPLETE : RF_BODY_TOO_LARGE;
+        lock(encoder);
+    }
+    rf_reader_leave(&encoder->reader);
+    return phase;
+}
+
+/* Counts the body's bytes, or frees them. Releases the lock meanwhile. */
+static bool admit(struct rf_encoder *encoder, struct rf_body *body)
+{
+    const size_t size = rf_buffer_used(body->buffer);
+    if (encoder->size + size > encoder->size_max) {
+        free_garbage(encoder);
+        evict_used_before(encoder, rf_clock_ns());
+    }
+    if (encoder->size + size <= encoder->size_max) {
+        encoder->size += size;
+        return true;
+    }
+    unlock(encoder);
+    free(body->buffer);
+    body->buffer = NULL;
+    lock(encoder);
+    return false;
+}
+
+static void serve_first(struct rf_encoder *encoder)
+{
+    struct rf_body *body = first_of(&encoder->queue);
+    rf_list_remove(&encoder->queue, &body->link);
+    const enum rf_body_phase phase = encode(encoder, body);
+    if (phase == RF_BODY_COMPLETE && admit(encoder, body)) {
+        complete(encoder, body, rf_clock_ns());
+    } else {
+        body->phase = phase == RF_BODY_COMPLETE ? RF_BODY_TOO_LARGE : phase;
+        rf_hash_table_remove(&encoder->table, &body->by_key);
+        add_garbage(encoder, body);
+    }
+    unlock(encoder);
+    wake_clients(encoder);
+    lock(encoder);
+}
+
+static void await_work(struct rf_encoder *encoder)
+{
+    const struct rf_body *oldest = first_of(&encoder->cached);
+    if (oldest == NULL) {
+        (void)pthread_cond_wait(&encoder->has_work, &encoder->lock);
+        return;
+    }
+    struct timespec end;
+    (void)clock_gettime(CLOCK_MONOTONIC, &end);
+    end.tv_sec += RF_BODY_IDLE_MS / 1000 / 10;
+    (void)pthread_cond_timedwait(&encoder->has_work, &encoder->lock, &end);
+}
+
+static void *run(void *context)
+{
+    struct rf_encoder *encoder = context;
+    (void)pthread_setname_np(pthread_self(), "rf-encoder"); /* cosmetic */
+    lock(encoder);
+    while (!encoder->is_stopping || encoder->queue.first != NULL) {
+        if (encoder->queue.first != NULL) {
+            serve_first(encoder);
+        } else if (encoder->garbage.first == NULL) {
+            await_work(encoder);
+        }
+        const uint64_t now_ns = rf_clock_ns();
+        evict_used_before(encoder, now_ns - rf_earlier(now_ns, RF_BODY_IDLE_MS * RF_MS));
+        free_garbage(encoder);
+    }
+    evict_used_before(encoder, UINT64_MAX);
+    free_garbage(encoder);
+    unlock(encoder);
+    return NULL;
+}
+
+static void free_stopped(struct rf_encoder *encoder)
+{
+    rf_reader_fini(&encoder->reader);
+    rf_buffer_pool_fini(&encoder->pool);
+    rf_hash_table_fini(&encoder->table);
+    (void)pthread_cond_destroy(&encoder->has_work);
+    (void)pthread_mutex_destroy(&encoder->lock);
+    (void)pthread_mutex_destroy(&encoder->clients_lock);
+    free(encoder);
+}
+
+int rf_encoder_start(struct rf_publisher *publisher, uint64_t instance, uint64_t size_max,
+                     struct rf_encoder **ret_encoder, struct rf_error *err)
+{
+    struct rf_encoder *encoder = calloc(1, sizeof(*encoder));
+    if (encoder == NULL) {
+        return rf_error_set(err, -ENOMEM, "out of memory for the encoder thread");
+    }
+    encoder->instance = instance;
+    encoder->hash_seed = rf_random_seed();
+    encoder->size_max = size_max;
+    encoder->pool.size_max = UINT64_MAX;
+    pthread_condattr_t attributes; /* none of these calls can fail on Linux */
+    (void)pthread_condattr_init(&attributes);
+    (void)pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
+    (void)pthread_cond_init(&encoder->has_work, &attributes);
+    (void)pthread_condattr_destroy(&attributes);
+    (void)pthread_mutex_init(&encoder->lock, NULL);
+    (void)pthread_mutex_init(&encoder->clients_lock, NULL);
+    int code = rf_reader_init(&encoder->reader, publisher);
+    code = code < 0 ? code : rf_thread_start(&encoder->thread, run, encoder);
+    if (code < 0) {
+        free_stopped(encoder);
+        return rf_error_set(err, code, "encoder thread: %s", strerror(-code));
+    }
+    *ret_encoder = encoder;
+    return 0;
+}
+
+void rf_encoder_free(struct rf_encoder *encoder)
+{
+    if (encoder == NULL) {
+        return;
+    }
+    RF_ASSERT(encoder->clients.first == NULL);
+    lock(encoder);
+    encoder->is_stopping = true;
+    unlock(encoder);
+    (void)pthread_cond_signal(&encoder->has_work);
+    (void)pthread_join(encoder->thread, NULL);
+    free_stopped(encoder);
+}
+
+/* ---- workers ---- */
+
+void rf_encoder_add_client(struct rf_encoder *encoder, struct rf_encoder_client *client,
+                           int wake_fd)
+{
+    *client = (struct rf_encoder_client){.encoder = encoder, .wake_fd = wake_fd};
+    (void)pthread_mutex_lock(&encoder->clients_lock);
+    rf_list_append(&encoder->clients, &client->link);
+    (void)pthread_mutex_unlock(&encoder->clients_lock);
+}
+
+void rf_encoder_remove_client(struct rf_encoder_client *client)
+{
+    (void)pthread_mutex_lock(&client->encoder->clients_lock);
+    rf_list_remove(&client->encoder->clients, &client->link);
+    (void)pthread_mutex_unlock(&client->encoder->clients_lock);
+}
+
+/* Gives a reference to `wait`. The caller holds the lock. */
+static void hand_out(const struct rf_service_context *context, struct rf_body *body,
+                     struct rf_body_wait *wait)
+{
+    struct rf_encoder_client *client = context->encoder;
+    wait->body = body;
+    if (body->phase == RF_BODY_COMPLETE) {
+        body->used_ns = context->now_ns;
+        rf_list_remove(&client->encoder->cached, &body->link);
+        rf_list_append(&client->encoder->cached, &body->link);
+    } else {
+        wait->client = client;
+        rf_list_append(&client->waits, &wait->link);
+        client->is_waiting = true;
+    }
+}
+
+/* Whether another call has asked for the same as `key`, whose body `wait` then has. */
+static bool share(const struct rf_service_context *context, const struct rf_body *key,
+                  struct rf_body_wait *wait)
+{
+    struct rf_encoder *encoder = context->encoder->encoder;
+    lock(encoder);
+    struct rf_body *body = find(encoder, key);
+    if (body != NULL) {
+        body->refs++;
+        hand_out(context, body, wait);
+    }
+    unlock(encoder);
+    return body != NULL;
+}
+
+/* Caches a new body that is encoded, or queues one that is not. `wait` gets it if it is kept. */
+static void submit(const struct rf_service_context *context, struct rf_body *body, bool is_encoded,
+                   struct rf_body_wait *wait)
+{
+    struct rf_encoder *encoder = context->encoder->encoder;
+    lock(encoder);
+    /* Another worker may have been faster. */
+    struct rf_body *other = is_encoded ? NULL : find(encoder, body);
+    if (other != NULL) {
+        other->refs++;
+        hand_out(context, other, wait);
+    } else if (insert(encoder, body)) {
+        if (is_encoded) {
+            complete(encoder, body, context->now_ns);
+        } else {
+            rf_list_append(&encoder->queue, &body->link);
+        }
+        hand_out(context, body, wait);
+    }
+    unlock(encoder);
+    if (!is_encoded) {
+        (void)pthread_cond_signal(&encoder->has_work);
+    }
+}
+
+static bool may_be_small(const struct rf_body_format *format, const struct rf_body_view *view)
+{
+    const size_t count =
+        view->group == NULL ? view->catalog->members_count : view->group->members_count;
+    return !format->needs_ring && (view->base > 0 || count <= RF_BODY_SMALL_MEMBERS_MAX);
+}
+
+size_t rf_encoder_get(const struct rf_service_context *context, const struct rf_body_format *format,
+                      const struct rf_body_view *view, struct rf_watcher *watcher,
+                      struct rf_body_wait *wait)
+{
+    *wait = (struct rf_body_wait){.watcher = watcher};
+    struct rf_body *body = rf_body_new(format, view);
+    if (body == NULL) {
+        return 0;
+    }
+    rf_body_stamp(body, view);
+    /* A watched group that does not exist has no name. */
+    const bool is_shared = context->encoder != NULL && (view->group == NULL || body->name_size > 0);
+    if (is_shared && share(context, body, wait)) {
+        rf_counter_add(&context->counters->bodies_shared, 1);
+        rf_body_free(body);
+        return 0;
+    }
+    rf_counter_add(&context->counters->bodies_encoded, 1);
+    const bool is_tried = !is_shared || may_be_small(format, view);
+    const bool is_encoded = is_tried && rf_body_encode(body, view, context->pool,
+                                                       is_shared ? RF_BODY_SMALL_SIZE_MAX : 0);
+    const size_t size = rf_buffer_used(body->buffer);
+    if (is_shared) {
+        submit(context, body, is_encoded, wait);
+    }
+    if (wait->body == NULL && is_encoded && (!is_shared || size <= TINY_SIZE)) {
+        body->phase = RF_BODY_COMPLETE;
+        wait->body = body;
+    } else if (wait->body != body) {
+        rf_body_free(body);
+    }
+    return is_tried && !is_encoded ? RF_BODY_SMALL_SIZE_MAX : size;
+}
+
+static void stop_waiting(struct rf_body_wait *wait)
+{
+    rf_list_remove(&wait->client->waits, &wait->link);
+    wait->client->is_waiting = wait->client->waits.first != NULL;
+    wait->client = NULL;
+}
+
+void rf_encoder_collect(struct rf_encoder_client *client,
+                        void (*wake)(void *context, struct rf_watcher *watcher), void *context)
+{
+    struct rf_list_link *next =
+        atomic_exchange(&client->has_news, false) ? client->waits.first : NULL;
+    while (next != NULL) {
+        struct rf_body_wait *wait = RF_CONTAINER(next, struct rf_body_wait, link);
+        next = next->next;
+        if (wait->body->phase >= RF_BODY_COMPLETE) {
+            stop_waiting(wait);
+            wake(context, wait->watcher);
+        }
+    }
+}
+
+void rf_body_wait_end(struct rf_body_wait *wait)
+{
+    if (wait->client != NULL) {
+        stop_waiting(wait);
+    }
+    rf_body_release(wait->body);
+    wait->body = NULL;
+}
+
+void rf_body_release(struct rf_body *body)
+{
+    if (body == NULL || atomic_fetch_sub(&body->refs, 1) > 1) {
+        return;
+    }
+    struct rf_encoder *encoder = body->encoder;
+    if (encoder == NULL || rf_buffer_used(body->buffer) < LARGE_SIZE) {
+        destroy(body);
+        return;
+    }
+    body->refs = 1;
+    lock(encoder);
+    add_garbage(encoder, body);
+    unlock(encoder);
+}

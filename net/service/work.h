@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * work.h - what requests cost a worker. The unit is a byte of formatted output, about 5 ns.
+ *
+ * Protocols report their work, so that the worker can end a connection's turn and its own round.
+ * Counting keeps that independent of the clock.
+ */
+#ifndef RF_NET_SERVICE_WORK_H
+#define RF_NET_SERVICE_WORK_H
+
+#include "net/service/context.h"
+
+enum {
+    /* A busy worker still answers a MATCH_MANY of this many bytes, and this many owners. */
+    RF_LIGHT_KEYS_SIZE_MAX = 256,
+    RF_LIGHT_OWNERS_MAX = 4,
+};
+
+/* Hashing and finding `count` keys of `size` bytes in total. The other placements may use MD5. */
+static inline size_t rf_work_of_keys(const struct rf_group *group, size_t count, size_t size)
+{
+    return group->spec.placement == RF_PLACEMENT_V1 ? 2 * count + size / 64 : 32 * count + size / 2;
+}
+
+/* Summing the counters and histograms of all workers. */
+static inline size_t rf_work_of_statistics(const struct rf_service_context *context)
+{
+    return (size_t)4096 * (context->info->workers_count + 1);
+}
+
+#endif
