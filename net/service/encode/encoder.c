@@ -134,8 +134,10 @@ static void complete(struct rf_encoder *encoder, struct rf_body *body, uint64_t 
     rf_list_append(&encoder->cached, &body->link);
     encoder->cached_size += rf_body_memory_size(body);
     const uint64_t size_max = rf_size_min(encoder->size_max / 4, RF_BODY_CACHE_SIZE_MAX);
-    while (encoder->cached_size > size_max && first_of(&encoder->cached) != body) {
-        evict(encoder, first_of(&encoder->cached));
+    struct rf_body *oldest;
+    while (encoder->cached_size > size_max && (oldest = first_of(&encoder->cached)) != NULL &&
+           oldest != body) {
+        evict(encoder, oldest);
     }
 }
 
