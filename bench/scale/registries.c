@@ -67,7 +67,7 @@ static void send_write(struct rf_bench_link *link)
         .id = member->id,
         .instance = 1,
         .addr = member->addr,
-        .has_weight = true,
+        .has_weight = member->weight != RF_REPLICAS_DEFAULT, /* as most clients send it */
         .weight = member->weight,
         .ttl_s = RF_BENCH_TTL_S,
     };

@@ -9,10 +9,10 @@
 
 #include "bench/ring/microbench.h"
 #include "core/base/clock.h"
+#include "core/value/member.h"
 
 enum {
     WRITERS = 64, /* connections, each with one registration in flight */
-    WEIGHT = 1000,
     FIRST_PORT = 8080,
     WATCHED_MEMBERS = 24,
     CHANGE_INTERVAL_MS = 50, /* of the propagation row */
@@ -83,7 +83,7 @@ static void *allocate(struct run *run, size_t count, size_t size)
 
 static struct rf_bench_lease member_of(const char *group, uint32_t number, uint32_t port)
 {
-    struct rf_bench_lease member = {.number = number, .weight = WEIGHT};
+    struct rf_bench_lease member = {.number = number, .weight = RF_REPLICAS_DEFAULT};
     (void)snprintf(member.group, sizeof(member.group), "%s", group);
     (void)snprintf(member.id, sizeof(member.id), "member-%07u", number);
     (void)snprintf(member.addr, sizeof(member.addr), "10.%u.%u.%u:%u", number >> 16 & 255,
@@ -335,7 +335,7 @@ static void measure_change(struct run *run)
     for (uint32_t i = 0; i < count && is_ok(run); i++) {
         show_progress(run, i, count);
         writer.member = member_of(matched, first + i / 2 * (members / count), FIRST_PORT);
-        writer.member.weight = i % 2 == 0 ? 0 : WEIGHT;
+        writer.member.weight = i % 2 == 0 ? 0 : RF_REPLICAS_DEFAULT;
         run->cluster.system->write(&writer);
         (void)rf_bench_link_await(&writer);
         match_everywhere(run, readers);
