@@ -222,6 +222,24 @@ def test_a_member_without_a_weight_follows_go_weights_after_a_drain_and_a_restar
     assert weight_after_put("a") == 10000
 
 
+@pytest.mark.parametrize("end", ["kill", "stop"])
+def test_a_snapshot_that_is_encoded_in_steps_has_every_member(cluster, end):
+    registry = cluster.registry("-allow-leases", "-data-dir", cluster.dir / "data")
+    meta = {f"key{i}": "x" * 240 for i in range(15)}
+    groups = {"a": 1, "b": 250, "b2": 17, "z": 60}  # 1.2 MB, which takes two calls
+    for group, count in groups.items():
+        for i in range(count):
+            body = {"addr": "10.0.0.1:80", "ttl": 600, "weight": 10, "meta": meta}
+            assert registry.request("PUT", f"/v1/groups/{group}/members/{group}-{i}.", body).status == 200
+    names = {f"{group}-{i}." for group, count in groups.items() for i in range(count)}
+    path = cluster.dir / "data/registry.snapshot"
+    if end == "kill":
+        until(lambda: path.exists() and path.read_bytes().count(b"10.0.0.1:80") == len(names), "all are saved")
+    getattr(registry, end)()
+    registry = registry.again("-cluster-size", "3")  # it stays stale, and keeps the saved members
+    until(lambda: {name for group in groups for name in registry.alive(group)} == names, "all are restored")
+
+
 @pytest.mark.parametrize("change, error", [
     (lambda data: data[:-1], "it is damaged"),
     (lambda data: b"", "it is damaged"),

@@ -10,9 +10,11 @@
 #include <unistd.h>
 
 #include "core/base/clock.h"
+#include "core/base/list.h"
 #include "core/base/thread.h"
 #include "core/value/bytes.h"
 #include "core/value/crc32.h"
+#include "core/value/meta.h"
 #include "tools/registry/source/lease/state/codec.h"
 
 #define FILE_NAME "registry.snapshot"
@@ -22,17 +24,29 @@ enum {
     VERSION = 1, /* changes only if an older release must not read the file */
     MAGIC_SIZE = 4,
     HEADER_SIZE = 9,
-    FILE_SIZE_MAX = INT32_MAX, /* protobuf's limit; the largest catalog needs 1.4 GB */
-    BYTES_PER_S = 1 << 20,     /* a large file is written less often */
+    FILE_SIZE_MAX = INT32_MAX, /* protobuf's limit */
+    CHUNK_SIZE = 64 * 1024,    /* encoded in one read section */
+    CHUNKS_PER_CALL = 16,
+    RECORD_SIZE_MAX = 8 * RF_NAME_SIZE_MAX + RF_META_TEXT_SIZE, /* with room for tags and numbers */
     WAIT_S = 1,
 };
 
-/* Belongs to its thread until that is joined. */
+struct chunk {
+    struct rf_list_link link;
+    size_t size;
+    uint8_t bytes[CHUNK_SIZE];
+};
+
+/* Once it is encoded, it belongs to its thread until that is joined. */
 struct rf_snapshot_job {
+    struct rf_list chunks;
+    size_t size; /* of the chunks */
+    /* The last member that was visited. Empty at first. */
+    char group[RF_NAME_SIZE_MAX + 1];
+    char id[RF_NAME_SIZE_MAX + 1];
+    bool is_encoded;
     int dir_fd; /* owned */
     int error;  /* errno */
-    size_t size;
-    uint8_t bytes[];
 };
 
 /* ---- reading ---- */
@@ -156,33 +170,74 @@ static RfPeer__Record encode_member(const struct rf_catalog *catalog, const stru
     return record;
 }
 
-/* Packs one Snapshot for each member, since concatenated messages merge. With `out` NULL, only
- * measures. Returns the size. */
-static size_t encode(const struct rf_catalog *catalog, struct rf_lease_settings settings,
-                     uint8_t *out)
+/* The index of the first group whose name is not below `name`. */
+static size_t find_group(const struct rf_catalog *catalog, const char *name)
 {
-    RfPeer__Size cluster_size = rf_lease_size_encode(&settings.size);
-    RfPeer__Snapshot head = RF_PEER__SNAPSHOT__INIT;
-    head.size = &cluster_size;
-    head.size_estimate = settings.size_estimate;
-    size_t size = out != NULL ? rf_peer__snapshot__pack(&head, out)
-                              : rf_peer__snapshot__get_packed_size(&head);
-    for (size_t i = 0; i < catalog->groups_count; i++) {
-        const struct rf_group *group = catalog->groups[i];
-        const size_t count = strcmp(group->name, RF_REGISTRY_GROUP) == 0 ? 0 : group->members_count;
-        for (size_t j = 0; j < count; j++) {
-            if (!rf_member_state_is_running(group->members[j].state)) {
-                continue;
-            }
-            RfPeer__Record record = encode_member(catalog, group, &group->members[j]);
-            RfPeer__Snapshot part = RF_PEER__SNAPSHOT__INIT;
-            part.n_members = 1;
-            part.members = &(RfPeer__Record *){&record};
-            size += out != NULL ? rf_peer__snapshot__pack(&part, out + size)
-                                : rf_peer__snapshot__get_packed_size(&part);
+    size_t low = 0;
+    for (size_t high = catalog->groups_count; low < high;) {
+        const size_t middle = low + (high - low) / 2;
+        if (strcmp(rf_catalog_group_at(catalog, middle)->name, name) < 0) {
+            low = middle + 1;
+        } else {
+            high = middle;
         }
     }
-    return size;
+    return low;
+}
+
+/* Packs one Snapshot for each member, since concatenated messages merge. Returns false if the chunk
+ * is full before the end of the group. */
+static bool encode_group(struct rf_snapshot_job *job, struct chunk *chunk,
+                         const struct rf_catalog *catalog, const struct rf_group *group)
+{
+    const char *after = strcmp(group->name, job->group) == 0 ? job->id : "";
+    struct rf_tree_cursor cursor = rf_group_members(group, rf_slice_text(after), 0);
+    for (const struct rf_member *member; (member = rf_group_next(&cursor)) != NULL;) {
+        if (!rf_member_state_is_running(member->state)) {
+            continue;
+        }
+        RfPeer__Record record = encode_member(catalog, group, member);
+        RfPeer__Snapshot part = RF_PEER__SNAPSHOT__INIT;
+        part.n_members = 1;
+        part.members = &(RfPeer__Record *){&record};
+        chunk->size += rf_peer__snapshot__pack(&part, chunk->bytes + chunk->size);
+        if (chunk->size > CHUNK_SIZE - RECORD_SIZE_MAX) {
+            (void)snprintf(job->group, sizeof(job->group), "%s", group->name);
+            (void)snprintf(job->id, sizeof(job->id), "%s", member->id);
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Appends the next members, from the catalog that is current now. Returns 0 or an errno. */
+static int encode_chunk(struct rf_ring_snapshot *snapshot, struct rf_reader *reader)
+{
+    struct rf_snapshot_job *job = snapshot->job;
+    struct chunk *chunk = malloc(sizeof(*chunk));
+    if (chunk == NULL) {
+        return ENOMEM;
+    }
+    chunk->size = 0;
+    const struct rf_catalog *catalog = rf_catalog_of(rf_reader_enter(reader));
+    bool has_room = true;
+    for (size_t i = find_group(catalog, job->group); has_room && i < catalog->groups_count; i++) {
+        const struct rf_group *group = rf_catalog_group_at(catalog, i);
+        has_room =
+            strcmp(group->name, RF_REGISTRY_GROUP) == 0 || encode_group(job, chunk, catalog, group);
+    }
+    rf_reader_leave(reader);
+    if (has_room) {
+        RfPeer__Size cluster_size = rf_lease_size_encode(&snapshot->settings.size);
+        RfPeer__Snapshot tail = RF_PEER__SNAPSHOT__INIT;
+        tail.size = &cluster_size;
+        tail.size_estimate = snapshot->settings.size_estimate;
+        chunk->size += rf_peer__snapshot__pack(&tail, chunk->bytes + chunk->size);
+    }
+    rf_list_append(&job->chunks, &chunk->link);
+    job->size += chunk->size;
+    job->is_encoded = has_room;
+    return job->size > FILE_SIZE_MAX - HEADER_SIZE ? EFBIG : 0;
 }
 
 static bool write_all(int fd, const uint8_t *bytes, size_t size)
@@ -198,12 +253,28 @@ static bool write_all(int fd, const uint8_t *bytes, size_t size)
     return true;
 }
 
+static bool write_chunks(int fd, const struct rf_snapshot_job *job)
+{
+    uint32_t crc = 0;
+    RF_LIST_EACH(chunk, &job->chunks, const struct chunk, link) {
+        crc = rf_crc32_append(crc, chunk->bytes, chunk->size);
+    }
+    uint8_t header[HEADER_SIZE] = MAGIC;
+    header[MAGIC_SIZE] = VERSION;
+    rf_store_le32(header + MAGIC_SIZE + 1, crc);
+    bool is_written = write_all(fd, header, sizeof(header));
+    RF_LIST_EACH(chunk, &job->chunks, const struct chunk, link) {
+        is_written = is_written && write_all(fd, chunk->bytes, chunk->size);
+    }
+    return is_written;
+}
+
 static void *write_file(void *context)
 {
     struct rf_snapshot_job *job = context;
     const int fd =
         openat(job->dir_fd, FILE_NAME ".new", O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    if (fd < 0 || !write_all(fd, job->bytes, job->size) || fsync(fd) < 0 ||
+    if (fd < 0 || !write_chunks(fd, job) || fsync(fd) < 0 ||
         renameat(job->dir_fd, FILE_NAME ".new", job->dir_fd, FILE_NAME) < 0 ||
         fsync(job->dir_fd) < 0) {
         job->error = errno;
@@ -216,6 +287,19 @@ static void *write_file(void *context)
     return NULL;
 }
 
+static void free_job(struct rf_ring_snapshot *snapshot)
+{
+    struct rf_snapshot_job *job = snapshot->job;
+    for (struct chunk *chunk;
+         job != NULL && (chunk = RF_LIST_FIRST(&job->chunks, struct chunk, link)) != NULL;) {
+        rf_list_remove(&job->chunks, &chunk->link);
+        free(chunk);
+    }
+    free(job);
+    snapshot->job = NULL;
+    snapshot->is_writing = false;
+}
+
 static void record_result(struct rf_ring_snapshot *snapshot, int error)
 {
     if (error != 0 && !snapshot->is_failing) {
@@ -226,23 +310,13 @@ static void record_result(struct rf_ring_snapshot *snapshot, int error)
     }
     snapshot->is_failing = error != 0;
     snapshot->is_saved = error == 0;
-    free(snapshot->job);
-    snapshot->job = NULL;
+    free_job(snapshot);
 }
 
 /* Returns 0 or an errno. */
-static int start_job(struct rf_ring_snapshot *snapshot, const struct rf_catalog *catalog)
+static int start_writing(struct rf_ring_snapshot *snapshot)
 {
-    const size_t size = encode(catalog, snapshot->settings, NULL);
-    struct rf_snapshot_job *job = snapshot->job = calloc(1, sizeof(*job) + HEADER_SIZE + size);
-    if (job == NULL) {
-        return ENOMEM;
-    }
-    job->size = HEADER_SIZE + encode(catalog, snapshot->settings, job->bytes + HEADER_SIZE);
-    memcpy(job->bytes, MAGIC, MAGIC_SIZE);
-    job->bytes[MAGIC_SIZE] = VERSION;
-    rf_store_le32(job->bytes + MAGIC_SIZE + 1, rf_crc32(job->bytes + HEADER_SIZE, size));
-    snapshot->next_ns = rf_clock_ns() + size * RF_S / BYTES_PER_S;
+    struct rf_snapshot_job *job = snapshot->job;
     job->dir_fd = fcntl(snapshot->dir_fd, F_DUPFD_CLOEXEC, 0); /* the thread may be abandoned */
     if (job->dir_fd < 0) {
         return errno;
@@ -251,35 +325,73 @@ static int start_job(struct rf_ring_snapshot *snapshot, const struct rf_catalog 
         (void)close(job->dir_fd);
         return EAGAIN;
     }
+    snapshot->is_writing = true;
     return 0;
 }
 
-void rf_ring_snapshot_save(struct rf_ring_snapshot *snapshot, const struct rf_catalog *catalog,
-                           const struct rf_lease_settings *settings)
+/* Starts a job if the file is outdated, and encodes at most `chunks_max` of its chunks. */
+static void advance(struct rf_ring_snapshot *snapshot, struct rf_reader *reader,
+                    const struct rf_lease_settings *settings, size_t chunks_max)
 {
-    if (snapshot->job != NULL && pthread_tryjoin_np(snapshot->thread, NULL) == 0) {
-        record_result(snapshot, snapshot->job->error);
-    }
-    const bool is_same = snapshot->is_saved && snapshot->version == catalog->version &&
-                         snapshot->settings.size.stamp == settings->size.stamp &&
-                         snapshot->settings.size_estimate == settings->size_estimate;
-    if (snapshot->dir_fd < 0 || snapshot->job != NULL || is_same ||
-        rf_clock_ns() < snapshot->next_ns) {
+    if (snapshot->dir_fd < 0 || snapshot->is_writing) {
         return;
     }
-    snapshot->version = catalog->version;
-    snapshot->settings = *settings;
-    const int error = start_job(snapshot, catalog);
+    if (snapshot->job == NULL) {
+        const uint64_t version = rf_catalog_of(rf_reader_enter(reader))->version;
+        rf_reader_leave(reader);
+        if (snapshot->is_saved && snapshot->version == version &&
+            snapshot->settings.size.stamp == settings->size.stamp &&
+            snapshot->settings.size_estimate == settings->size_estimate) {
+            return;
+        }
+        snapshot->is_saved = false;
+        snapshot->version = version;
+        snapshot->job = calloc(1, sizeof(*snapshot->job));
+    }
+    snapshot->settings = *settings; /* they come last, so the file has the newest */
+    int error = snapshot->job == NULL ? ENOMEM : 0;
+    for (size_t i = 0; error == 0 && i < chunks_max && !snapshot->job->is_encoded; i++) {
+        error = encode_chunk(snapshot, reader);
+    }
+    if (error == 0 && snapshot->job->is_encoded) {
+        error = start_writing(snapshot);
+    }
     if (error != 0) {
         record_result(snapshot, error);
     }
 }
 
-void rf_ring_snapshot_wait(struct rf_ring_snapshot *snapshot)
+void rf_ring_snapshot_save(struct rf_ring_snapshot *snapshot, struct rf_reader *reader,
+                           const struct rf_lease_settings *settings)
 {
-    const struct timespec deadline = rf_clock_timespec(rf_clock_wall_ns() + WAIT_S * RF_S);
-    if (snapshot->job != NULL && pthread_timedjoin_np(snapshot->thread, NULL, &deadline) == 0) {
+    if (snapshot->is_writing && pthread_tryjoin_np(snapshot->thread, NULL) == 0) {
         record_result(snapshot, snapshot->job->error);
     }
-    snapshot->next_ns = 0;
+    advance(snapshot, reader, settings, CHUNKS_PER_CALL);
+}
+
+static void await_write(struct rf_ring_snapshot *snapshot)
+{
+    const struct timespec deadline = rf_clock_timespec(rf_clock_wall_ns() + WAIT_S * RF_S);
+    if (snapshot->is_writing && pthread_timedjoin_np(snapshot->thread, NULL, &deadline) == 0) {
+        record_result(snapshot, snapshot->job->error);
+    }
+}
+
+void rf_ring_snapshot_finish(struct rf_ring_snapshot *snapshot, struct rf_reader *reader,
+                             const struct rf_lease_settings *settings)
+{
+    await_write(snapshot);
+    if (!snapshot->is_writing) { /* otherwise the disk is unresponsive */
+        free_job(snapshot);      /* its first chunks may be outdated */
+        advance(snapshot, reader, settings, SIZE_MAX);
+        await_write(snapshot);
+    }
+}
+
+void rf_ring_snapshot_fini(struct rf_ring_snapshot *snapshot)
+{
+    if (!snapshot->is_writing) {
+        free_job(snapshot);
+    }
 }

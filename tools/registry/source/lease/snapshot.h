@@ -6,7 +6,8 @@
  *     "RFSN" | version u8 | CRC-32 of the rest u32, little-endian | the message Snapshot of
  * peer.proto
  *
- * The file is replaced atomically, by a thread of its own. It never restores a lease.
+ * The file is replaced atomically, by a thread of its own. It never restores a lease. A large
+ * catalog is encoded in steps, so the file may have members from several of its versions.
  *
  * Threads: one.
  */
@@ -24,13 +25,13 @@ struct rf_ring_snapshot {
     int dir_fd; /* borrowed; -1: there is no data directory, and nothing is read or written */
     struct rf_log log;
 
-    struct rf_snapshot_job *job; /* the write in progress, or NULL */
+    struct rf_snapshot_job *job; /* the next file, or NULL */
     pthread_t thread;
+    bool is_writing; /* the thread has the job */
     bool is_saved;   /* the file has the following version and settings */
     bool is_failing; /* only the first of consecutive failures is logged */
     uint64_t version;
     struct rf_lease_settings settings;
-    uint64_t next_ns;
 };
 
 /*
@@ -40,12 +41,19 @@ struct rf_ring_snapshot {
 struct rf_leases *rf_ring_snapshot_load(struct rf_ring_snapshot *snapshot,
                                         struct rf_leases_config config, struct rf_lease_time time);
 
-/* Starts a write if anything has changed, unless one is in progress or was too recent. A failure is
- * logged, and retried by a later call. Does not wait for the disk. */
-void rf_ring_snapshot_save(struct rf_ring_snapshot *snapshot, const struct rf_catalog *catalog,
+/*
+ * If the file is outdated, encodes up to 1 MiB of the next one, and starts to write it once it is
+ * complete. A failure is logged, and retried by a later call. Does not wait for the disk.
+ * `reader` reads the catalogs, and must be outside a section.
+ */
+void rf_ring_snapshot_save(struct rf_ring_snapshot *snapshot, struct rf_reader *reader,
                            const struct rf_lease_settings *settings);
 
-/* Waits a second at most for the write in progress, and lets the next one start at once. */
-void rf_ring_snapshot_wait(struct rf_ring_snapshot *snapshot);
+/* Saves the entire catalog now. Waits for the disk for two seconds at most. */
+void rf_ring_snapshot_finish(struct rf_ring_snapshot *snapshot, struct rf_reader *reader,
+                             const struct rf_lease_settings *settings);
+
+/* Abandons a write that is still in progress. */
+void rf_ring_snapshot_fini(struct rf_ring_snapshot *snapshot);
 
 #endif

@@ -181,7 +181,9 @@ static int next(struct rf_source *interface, struct rf_source_event *ret_event)
     }
     follow_freshness(self, leases);
     rf_lease_unlock(&self->shared);
-    rf_lease_writes_flush(&self->writes);
+    if (self->event.count == 0) { /* so that peers get a burst of writes in one message */
+        rf_lease_writes_flush(&self->writes);
+    }
     return self->event.is_failed ? -ENOMEM : !self->is_drained;
 }
 
@@ -285,7 +287,7 @@ static void list_registries(const struct rf_lease_source *self, const struct rf_
     }
 }
 
-/* `status` may be NULL. Without memory for a reader, the next call tries again. */
+/* Without memory for a reader, the next call tries again. */
 void rf_lease_source_tick(struct rf_lease_source *source, struct rf_status_snapshot *status)
 {
     struct rf_reader reader;
@@ -299,12 +301,10 @@ void rf_lease_source_tick(struct rf_lease_source *source, struct rf_status_snaps
     const struct rf_lease_settings settings = rf_leases_status(leases).settings;
     list_registries(source, leases, catalog, &survey);
     rf_lease_unlock(&source->shared);
-    rf_ring_snapshot_save(&source->snapshot, catalog, &settings);
     rf_reader_leave(&reader);
+    rf_status_snapshot_set_survey(status, &survey);
+    rf_ring_snapshot_save(&source->snapshot, &reader, &settings);
     rf_reader_fini(&reader);
-    if (status != NULL) {
-        rf_status_snapshot_set_survey(status, &survey);
-    }
 }
 
 void rf_lease_source_leave(struct rf_lease_source *source)
@@ -323,11 +323,16 @@ void rf_lease_source_leave(struct rf_lease_source *source)
 
 void rf_lease_source_save(struct rf_lease_source *source)
 {
-    rf_ring_snapshot_wait(&source->snapshot);
-    if (source->snapshot.job == NULL) { /* otherwise the disk is unresponsive */
-        rf_lease_source_tick(source, NULL);
-        rf_ring_snapshot_wait(&source->snapshot);
+    struct rf_reader reader;
+    if (!atomic_load(&source->is_restored) ||
+        rf_reader_init(&reader, source->shared.catalogs) < 0) {
+        return;
     }
+    const struct rf_lease_settings settings =
+        rf_leases_status(rf_lease_lock(&source->shared)).settings;
+    rf_lease_unlock(&source->shared);
+    rf_ring_snapshot_finish(&source->snapshot, &reader, &settings);
+    rf_reader_fini(&reader);
 }
 
 int rf_lease_source_set_size(struct rf_lease_source *source, uint32_t size,
@@ -458,6 +463,7 @@ void rf_lease_source_free(struct rf_lease_source *source)
         return;
     }
     rf_checks_fini(&source->checks);
+    rf_ring_snapshot_fini(&source->snapshot);
     rf_lease_writes_fini(&source->writes);
     rf_peer_streams_free(source->streams);
     rf_leases_free(source->shared.leases);

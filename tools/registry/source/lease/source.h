@@ -76,7 +76,8 @@ void rf_lease_source_tick(struct rf_lease_source *source, struct rf_status_snaps
 /* Tells the peers that this registry leaves. Blocks for 0.5 s at most. Threads: the owner's. */
 void rf_lease_source_leave(struct rf_lease_source *source);
 
-/* Saves the catalog for the last time. Blocks for 2 s at most. Threads: the owner's. */
+/* Saves the catalog for the last time. Waits for the disk for 2 s at most.
+ * Threads: the owner's. */
 void rf_lease_source_save(struct rf_lease_source *source);
 
 /* Ends its use of gossip. Call it after the reconciler thread has stopped. Accepts NULL. */
