@@ -215,6 +215,17 @@ static void update_majority(struct rf_leases *leases)
     }
 }
 
+/* Whether some running member has a wait that is above `low_s` and at most `high_s`. */
+static bool has_wait(const struct rf_leases *leases, uint32_t low_s, uint32_t high_s)
+{
+    for (uint32_t wait_s = low_s + 1; wait_s <= high_s; wait_s++) {
+        if (leases->waits[wait_s] > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void update_trust(struct rf_leases *leases)
 {
     const bool is_alone = leases->alone_ns >= WAIT_MIN_NS;
@@ -224,7 +235,7 @@ static void update_trust(struct rf_leases *leases)
     if (is_cut_off != leases->is_cut_off) {
         mark_checked(leases);
     }
-    if (trusted_s > leases->trusted_s || is_cut_off != leases->is_cut_off) {
+    if (has_wait(leases, leases->trusted_s, trusted_s) || is_cut_off != leases->is_cut_off) {
         RF_LIST_EACH(member, &leases->kept, struct rf_lease_member, kept.link) {
             rf_lease_link_set(&leases->dirty, &member->dirty, true);
         }

@@ -28,11 +28,13 @@ enum {
     RF_LEASES_STREAMS_MAX = 64,
     RF_LEASES_SIZE_MAX = 31,     /* registries; a pair has two streams while one is replaced */
     RF_LEASES_LEFT_RUNS_MAX = 8, /* departures within RF_LEASES_SILENCE_MS */
+    RF_LEASES_RUNS_MAX = 224,    /* whose tables are kept; those that are silent longest go first */
     RF_LEASES_MESSAGE_SIZE_MAX = 128 * 1024,
     /* These bound the memory that clients can use. They do not apply to copies. */
-    RF_LEASES_RECORDS_MAX = 1024 * 1024, /* in the own table: four for each member of a catalog */
-    RF_LEASES_TOMBSTONES_MAX = 65536,    /* in the own table, when an unknown member is deleted */
-    RF_LEASES_MEMBER_RECORDS_MAX = 256,  /* of one member in the own table */
+    RF_LEASES_RECORDS_MAX =
+        4 * 1024 * 1024,                /* in the own table: two for each member of a catalog */
+    RF_LEASES_TOMBSTONES_MAX = 65536,   /* in the own table, when an unknown member is deleted */
+    RF_LEASES_MEMBER_RECORDS_MAX = 256, /* of one member in the own table */
 };
 
 struct rf_lease_time {

@@ -14,8 +14,8 @@
 
 enum {
     RF_LEASE_FAILURES_MAX = 3,
-    /* Runs whose tables are kept. Beyond it, the one that has been silent longest is dropped. */
-    RF_LEASE_TABLES_MAX = 256,
+    /* The excess is for tables whose age is not known yet, so that they displace no newer one. */
+    RF_LEASE_TABLES_MAX = RF_LEASES_RUNS_MAX + 32,
     RF_LEASE_TIMER_SLOTS = 1024, /* a timing wheel, in steps of RF_LEASES_TICK_MS */
 };
 
@@ -82,6 +82,7 @@ struct rf_lease_table {
     int64_t heartbeat_ns; /* its time here, which may precede this host's boot */
     uint32_t lapsed_s;    /* leases with at most this TTL no longer count */
     uint32_t ttl_max_s;
+    uint64_t ttls[RF_LEASE_TTL_S_MAX / 64 + 1]; /* a bit for each TTL that it has had */
     uint64_t keep_until_ns; /* its last tombstone, or a while after it was last mentioned */
     bool is_heard;
 
@@ -91,6 +92,7 @@ struct rf_lease_table {
     bool was_connected;
     uint64_t direct_heartbeat;
     uint64_t direct_ns;
+    uint64_t loading_ns;      /* the last part of a snapshot; 0: none */
     uint64_t acked_version;   /* of the own table */
     uint64_t acked_heartbeat; /* of the own table */
     struct rf_lease_size size;

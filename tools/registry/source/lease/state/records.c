@@ -275,6 +275,7 @@ struct rf_lease_record *rf_lease_record_put(struct rf_leases *leases, struct rf_
     leases->own_tombstones_count += is_own_tombstone(leases, record);
     const uint32_t ttl_s = record->value.fields.ttl_s;
     table->ttl_max_s = ttl_s > table->ttl_max_s ? ttl_s : table->ttl_max_s;
+    table->ttls[ttl_s / 64] |= UINT64_C(1) << ttl_s % 64;
     table->keep_until_ns = deadline_ns > table->keep_until_ns ? deadline_ns : table->keep_until_ns;
     return record;
 }
@@ -357,19 +358,22 @@ static bool is_in_use(const struct rf_leases *leases, const struct rf_lease_tabl
     return table == leases->own || table->streams_count > 0;
 }
 
-static void drop_oldest_table(struct rf_leases *leases)
+/* A table has an age from its first heartbeat. Before that, it is the oldest. */
+static void drop_oldest_table(struct rf_leases *leases, bool must_have_age)
 {
-    static_assert((int)RF_LEASE_TABLES_MAX > RF_LEASES_STREAMS_MAX + 1, "one is not in use");
-    size_t oldest = 0;
-    int64_t oldest_ns = INT64_MAX;
+    static_assert((int)RF_LEASES_RUNS_MAX > RF_LEASES_STREAMS_MAX + 1, "one is not in use");
+    const struct rf_lease_table *oldest = NULL;
+    size_t index = 0;
     for (size_t i = 0; i < leases->tables_count; i++) {
         const struct rf_lease_table *table = leases->tables[i];
-        if (!is_in_use(leases, table) && table->heartbeat_ns <= oldest_ns) {
-            oldest = i;
-            oldest_ns = table->heartbeat_ns;
+        if (!is_in_use(leases, table) && (table->heartbeat != 0 || !must_have_age) &&
+            (oldest == NULL || table->heartbeat_ns < oldest->heartbeat_ns ||
+             (table->heartbeat_ns == oldest->heartbeat_ns && table->run < oldest->run))) {
+            oldest = table;
+            index = i;
         }
     }
-    rf_lease_table_drop(leases, oldest);
+    rf_lease_table_drop(leases, index);
 }
 
 struct rf_lease_table *rf_lease_table_get(struct rf_leases *leases, uint64_t run)
@@ -381,7 +385,7 @@ struct rf_lease_table *rf_lease_table_get(struct rf_leases *leases, uint64_t run
             return NULL;
         }
         if (leases->tables_count == RF_LEASE_TABLES_MAX) {
-            drop_oldest_table(leases);
+            drop_oldest_table(leases, false);
         }
         table->run = run;
         table->heartbeat_ns = INT64_MIN / 2; /* nothing in it counts before its first heartbeat */
@@ -395,13 +399,29 @@ struct rf_lease_table *rf_lease_table_get(struct rf_leases *leases, uint64_t run
     return table;
 }
 
+/* Whether the table may have a TTL that is above `low` and at most `high`. */
+static bool has_ttl(const struct rf_lease_table *table, int64_t low, int64_t high)
+{
+    for (int64_t ttl_s = low < 0 ? 1 : low + 1; ttl_s <= high && ttl_s <= table->ttl_max_s;
+         ttl_s++) {
+        if ((table->ttls[ttl_s / 64] >> ttl_s % 64 & 1) != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Marks the members whose leases start or stop counting, or being listed as expired. */
 static void set_lapsed(struct rf_leases *leases, struct rf_lease_table *table, uint32_t lapsed_s)
 {
     const uint32_t low = lapsed_s < table->lapsed_s ? lapsed_s : table->lapsed_s;
     const uint32_t high = lapsed_s < table->lapsed_s ? table->lapsed_s : lapsed_s;
     table->lapsed_s = lapsed_s;
-    for (size_t i = 0; low != high && i < table->log_count; i++) {
+    if (!has_ttl(table, low, high) && !has_ttl(table, (int64_t)low - RF_LEASES_DEPARTED_S,
+                                               (int64_t)high - RF_LEASES_DEPARTED_S)) {
+        return;
+    }
+    for (size_t i = 0; i < table->log_count; i++) {
         const struct rf_lease_record *record = table->log[i].record;
         const uint32_t ttl_s = record != NULL ? record->value.fields.ttl_s : 0;
         const uint32_t listed_s = ttl_s + RF_LEASES_DEPARTED_S;
@@ -416,6 +436,7 @@ void rf_lease_tables_age(struct rf_leases *leases)
 {
     const uint64_t now_ns = leases->time.now_ns;
     leases->own->heartbeat_ns = (int64_t)now_ns;
+    size_t aged_count = 0;
     for (size_t i = leases->tables_count; i-- > 0;) {
         struct rf_lease_table *table = leases->tables[i];
         const uint64_t silence_ns = (uint64_t)((int64_t)now_ns - table->heartbeat_ns);
@@ -426,6 +447,11 @@ void rf_lease_tables_age(struct rf_leases *leases)
             table->records_count == 0 ? TABLE_KEEP_S : table->ttl_max_s + RF_LEASES_DEPARTED_S;
         if (lapsed_s >= needed_s && now_ns >= table->keep_until_ns && !is_in_use(leases, table)) {
             rf_lease_table_drop(leases, i);
+        } else {
+            aged_count += table->heartbeat != 0;
         }
+    }
+    for (; aged_count > RF_LEASES_RUNS_MAX; aged_count--) {
+        drop_oldest_table(leases, true);
     }
 }

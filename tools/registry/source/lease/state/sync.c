@@ -175,6 +175,16 @@ static size_t send_changes(struct rf_leases *leases, int stream, struct rf_lease
     return rf_peer__message__pack(&message, out);
 }
 
+/* Whether a table arrives from its own registry, so that no peer needs to relay it. */
+static bool arrives_directly(const struct rf_leases *leases, const struct rf_lease_table *table)
+{
+    const uint64_t overdue_ns = RF_LEASES_OVERDUE_MS * RF_MS;
+    if (table->is_complete) {
+        return table->is_connected && leases->time.now_ns - table->direct_ns < overdue_ns;
+    }
+    return table->loading_ns != 0 && leases->time.now_ns - table->loading_ns < overdue_ns;
+}
+
 static size_t send_status(struct rf_leases *leases, struct rf_lease_stream *stream,
                           bool is_caught_up, uint8_t *out)
 {
@@ -185,14 +195,14 @@ static size_t send_status(struct rf_leases *leases, struct rf_lease_stream *stre
     status.tables = pointers;
     for (size_t i = 0; i < leases->tables_count; i++) {
         const struct rf_lease_table *table = leases->tables[i];
-        if (table != leases->own && table->is_complete) {
+        const bool is_direct = arrives_directly(leases, table);
+        if (table != leases->own && (table->is_complete || (is_direct && table != stream->table))) {
             RfPeer__TableVersion *version = pointers[status.n_tables] = &versions[status.n_tables];
             status.n_tables++;
             rf_peer__table_version__init(version);
             version->run = table->run;
-            version->version = table->version;
-            version->is_direct = table->is_connected && leases->time.now_ns - table->direct_ns <
-                                                            RF_LEASES_OVERDUE_MS * RF_MS;
+            version->version = table->is_complete ? table->version : 0;
+            version->is_direct = is_direct;
         }
     }
     status.heartbeat = stream->table->direct_heartbeat;
@@ -235,6 +245,9 @@ static int receive_versions(struct rf_leases *leases, int stream, const RfPeer__
                             struct rf_error *err)
 {
     struct rf_lease_table *peer = leases->streams[stream].table;
+    for (size_t i = 0; i < leases->tables_count; i++) {
+        leases->tables[i]->cursors[stream].is_direct = false;
+    }
     for (size_t i = 0; i < status->n_tables; i++) {
         const RfPeer__TableVersion *theirs = status->tables[i];
         struct rf_lease_table *table = rf_lease_table_get(leases, theirs->run);
@@ -386,6 +399,16 @@ static void receive_heartbeat(struct rf_leases *leases, struct rf_lease_stream *
     }
 }
 
+/* Tells the other peers at once that they need not relay this table. */
+static void note_direct_snapshot(struct rf_leases *leases, struct rf_lease_table *table)
+{
+    const bool is_news = !arrives_directly(leases, table);
+    table->loading_ns = leases->time.now_ns;
+    for (size_t i = 0; is_news && i < RF_LEASES_STREAMS_MAX; i++) {
+        leases->streams[i].wants_status = true;
+    }
+}
+
 static int receive_changes(struct rf_leases *leases, struct rf_lease_stream *stream,
                            const RfPeer__Changes *changes, struct rf_error *err)
 {
@@ -417,6 +440,8 @@ static int receive_changes(struct rf_leases *leases, struct rf_lease_stream *str
     if (code == 0 && changes->to == changes->latest &&
         (table->is_complete || changes->to == table->version)) {
         receive_heartbeat(leases, stream, table, changes);
+    } else if (code == 0 && table == stream->table && !table->is_complete) {
+        note_direct_snapshot(leases, table);
     }
     return code;
 }

@@ -235,6 +235,102 @@ static void what_a_newer_release_adds_is_skipped(void **state)
     rf_leases_free(b);
 }
 
+/* Relays the table of a run that has been silent for `run` milliseconds. It has one member. */
+static void relay_run(struct rf_leases *to, uint32_t run)
+{
+    char name[16];
+    (void)snprintf(name, sizeof(name), "r%u", run);
+    RfPeer__Record record = rf_lease_fields_encode(&(struct rf_lease_request){
+        .group = "web", .id = name, .instance = 1, .addr = "10.0.0.1:80", .ttl_s = 9});
+    RfPeer__Changes changes = RF_PEER__CHANGES__INIT;
+    record.version = changes.to = changes.latest = changes.heartbeat = changes.n_records = 1;
+    changes.run = changes.age_ms = run;
+    changes.name = name;
+    changes.records = (RfPeer__Record *[]){&record};
+    RfPeer__Message message = RF_PEER__MESSAGE__INIT;
+    message.changes = &changes;
+    const size_t size = rf_peer__message__pack(&message, buffer);
+    assert_int_equal(rf_leases_receive(to, 0, rf_slice(buffer, size), NULL), 0);
+}
+
+static void the_newest_runs_are_kept_in_any_order_of_arrival(void **state)
+{
+    (void)state;
+    enum { FIRST = 100, COUNT = 307 };
+    static const uint32_t strides[] = {1, COUNT - 1, 101};
+    for (size_t order = 0; order < sizeof(strides) / sizeof(strides[0]); order++) {
+        struct rf_leases *a = registry("a", 1);
+        struct rf_leases *b = registry("b", 2);
+        connect_pair(a, b);
+        for (uint32_t i = 0; i < COUNT; i++) {
+            relay_run(a, FIRST + i * strides[order] % COUNT);
+        }
+        for (uint32_t i = 0; i < COUNT; i++) {
+            char id[16];
+            struct rf_lease_view view;
+            (void)snprintf(id, sizeof(id), "r%u", FIRST + i);
+            const bool is_leased = rf_leases_find(a, "web", id, &view) && !view.is_kept;
+            assert_int_equal(is_leased, i < RF_LEASES_RUNS_MAX);
+        }
+        rf_leases_free(a);
+        rf_leases_free(b);
+    }
+}
+
+/* Passes one message, and returns its size. */
+static size_t pass(struct rf_leases *from, int out, struct rf_leases *to, int in)
+{
+    const size_t size = rf_leases_send(from, out, buffer);
+    if (size > 0) {
+        assert_int_equal(rf_leases_receive(to, in, rf_slice(buffer, size), NULL), 0);
+    }
+    return size;
+}
+
+/* A new registry c copies the table of a, while b has it too. Returns the bytes that b sends. */
+static size_t relayed_size(bool loses_a)
+{
+    enum { COUNT = 2000, TURNS = 50 };
+    struct rf_leases *a = registry("a", 1);
+    struct rf_leases *b = registry("b", 2);
+    struct rf_leases *c = registry("c", 3);
+    char id[16];
+    for (int i = 0; i < COUNT; i++) {
+        (void)snprintf(id, sizeof(id), "m%d", i);
+        assert_int_equal(PUT(a, .id = id), 0);
+    }
+    connect_pair(a, b);
+    assert_int_equal(deliver(a, b), 0);
+    assert_int_equal(rf_leases_open(a, "c", 3, NULL), 1);
+    assert_int_equal(rf_leases_open(b, "c", 3, NULL), 1);
+    assert_int_equal(rf_leases_open(c, "a", 1, NULL), 0);
+    assert_int_equal(rf_leases_open(c, "b", 2, NULL), 1);
+    size_t size = 0;
+    for (int turn = 0; turn < TURNS; turn++) {
+        if (!loses_a || turn < 3) {
+            (void)pass(c, 0, a, 1);
+            (void)pass(a, 1, c, 0);
+        }
+        (void)pass(c, 1, b, 1);
+        size += pass(b, 1, c, 1);
+        now.now_ns += 50 * RF_MS;
+        rf_leases_tick(a, now);
+        rf_leases_tick(b, now);
+        rf_leases_tick(c, now);
+    }
+    assert_int_equal(take_changes(c), COUNT);
+    rf_leases_free(a);
+    rf_leases_free(b);
+    rf_leases_free(c);
+    return size;
+}
+
+static void a_table_is_relayed_only_if_its_registry_stops_sending_it(void **state)
+{
+    (void)state;
+    assert_true(relayed_size(false) < relayed_size(true) / 4);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -243,6 +339,8 @@ int main(void)
         cmocka_unit_test(a_refused_write_changes_nothing_and_names_its_limit),
         cmocka_unit_test(a_failed_allocation_loses_nothing),
         cmocka_unit_test(what_a_newer_release_adds_is_skipped),
+        cmocka_unit_test(the_newest_runs_are_kept_in_any_order_of_arrival),
+        cmocka_unit_test(a_table_is_relayed_only_if_its_registry_stops_sending_it),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
