@@ -98,7 +98,7 @@ struct rf_gossip_config {
     bool waits_for_name;
     /* Validate the tag `replicas` against the cluster (table/weight_stats.h). The node fetches a
      * member list before it joins. If its weight is not allowed, it shuts down without announcing
-     * itself, and sets `refusal` in its status. */
+     * itself, and sets `refusal` in its status. Before it leaves, it sets its weight to 0. */
     bool checks_weight;
     /* With `checks_weight`: `replicas` is a default that the member list may change to 10000. A
      * weight set by rf_gossip_set_tags is never changed. */

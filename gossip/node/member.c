@@ -170,6 +170,23 @@ static int check_weight(const struct rf_serf *serf, struct rf_slice tags, struct
     return rf_weight_stats_check(&weights, err);
 }
 
+void rf_driver_give_up_keys(struct rf_gossip *gossip, uint64_t now_ns)
+{
+    if (!gossip->checks_weight || rf_serf_has_successor(gossip->serf)) {
+        return;
+    }
+    uint8_t bytes[RF_META_SIZE_MAX];
+    const int size =
+        rf_driver_tags_with(rf_slice(gossip->advertise.meta, gossip->advertise.meta_size),
+                            (struct rf_gossip_tag){"replicas", "0"}, bytes, NULL);
+    const struct rf_slice tags = rf_slice(bytes, size < 0 ? 0 : (size_t)size);
+    if (size >= 0 && check_weight(gossip->serf, tags, NULL) == 0) {
+        const bool has_weight = rf_tags_value(tags, "weight").size > 0;
+        const struct rf_gossip_tag weight = {"weight", has_weight ? "0" : ""};
+        (void)announce_with(gossip, now_ns, tags, weight, NULL); /* the leave moves them anyway */
+    }
+}
+
 static int fail_gone(const struct rf_gossip *gossip, struct rf_error *err)
 {
     if (gossip->refusal.code < 0) {

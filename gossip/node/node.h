@@ -238,6 +238,10 @@ RF_NODISCARD int rf_driver_settle_weight(struct rf_gossip *gossip, uint64_t now_
                                          const struct rf_stream_message *message,
                                          struct rf_error *err);
 
+/* Sets a service's weight to 0 before its leave, which takes several rounds of gossip. Does nothing
+ * beside a Go registry, or if a successor takes over the keys. */
+void rf_driver_give_up_keys(struct rf_gossip *gossip, uint64_t now_ns);
+
 /* ---- keys.c; gossip thread only ---- */
 
 /* Executes or queues an RF_OUTPUT_KEY_REQUEST. */

@@ -567,6 +567,7 @@ static void leave_begin(struct rf_gossip *gossip, uint64_t now_ns)
         node_close(gossip);
         return;
     }
+    rf_driver_give_up_keys(gossip, now_ns);
     struct rf_error err = {0};
     int code = rf_serf_leave(gossip->serf, now_ns, &err);
     RF_ASSERT(code == 0); /* this is the only call, and it runs once */

@@ -307,6 +307,9 @@ void rf_serf_set_isolation(struct rf_serf *serf, uint64_t now_ns, struct rf_goss
 /* When this registry became isolated; 0: it is not, as far as it can tell. */
 uint64_t rf_serf_isolated_ns(const struct rf_serf *serf);
 
+/* Returns true if another node waits for this node's name, and gets it with the leave. */
+bool rf_serf_has_successor(const struct rf_serf *serf);
+
 /* Returns true while another node holds this node's name; only with `waits_for_name`. This node is
  * not a member then, and must not broadcast a leave, which would apply to the other node. */
 bool rf_serf_is_waiting(const struct rf_serf *serf);

@@ -9,7 +9,20 @@
 #include "core/base/assert.h"
 #include "gossip/swim/private.h"
 
-enum { REGISTRIES_MAX = 16 };
+enum { REGISTRIES_MAX = 16 }; /* any others depend on gossip */
+
+void rf_swim_send_to_registries(struct rf_swim *swim, const struct rf_message *messages,
+                                size_t count)
+{
+    size_t sent_count = 0;
+    for (size_t i = 0; i < swim->nodes.count && sent_count < REGISTRIES_MAX; i++) {
+        const struct rf_node *node = swim->nodes.list[i];
+        if (node != swim->self && rf_node_is_live(node) && rf_node_is_registry(node)) {
+            rf_swim_send_together(swim, node, messages, count);
+            sent_count++;
+        }
+    }
+}
 
 void rf_swim_ask_for_name(struct rf_swim *swim, const struct rf_address *holder)
 {
@@ -55,14 +68,7 @@ void rf_swim_hand_over(struct rf_swim *swim, struct rf_slice intent)
          .dead = {.incarnation = swim->incarnation, .node = name, .from = name}},
         alive,
     };
-    size_t sent_count = 0;
-    for (size_t i = 0; i < swim->nodes.count && sent_count < REGISTRIES_MAX; i++) {
-        const struct rf_node *node = swim->nodes.list[i];
-        if (rf_node_is_live(node) && rf_node_is_registry(node)) {
-            rf_swim_send_together(swim, node, messages, sizeof(messages) / sizeof(messages[0]));
-            sent_count++;
-        }
-    }
+    rf_swim_send_to_registries(swim, messages, sizeof(messages) / sizeof(messages[0]));
     /* The successor exceeds that incarnation, and gossips it. */
     rf_swim_send_direct(swim, &successor->address, &alive);
 }

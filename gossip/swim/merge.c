@@ -289,6 +289,9 @@ int rf_swim_update(struct rf_swim *swim, uint64_t now_ns, struct rf_slice meta)
         return -ENOMEM;
     }
     swim->incarnation = alive.incarnation;
+    /* Not in memberlist. Gossip may wait for its timer at each hop, and a drain must not. */
+    const struct rf_message message = rf_swim_alive_message(swim->self);
+    rf_swim_send_to_registries(swim, &message, 1);
     return 0;
 }
 

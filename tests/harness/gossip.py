@@ -37,3 +37,14 @@ def announce(registry, members):
         while stream.recv(65536):
             pass
     until(lambda: count() == expected, f"{expected} members are listed")
+
+
+def depart(registry, names):
+    """Lets members of announce() leave."""
+    host, port = registry.gossip.split(":")
+    with socket.socket(type=socket.SOCK_DGRAM) as sender:
+        for number, name in enumerate(names):
+            sender.sendto(b"\x08\x00" + pack({"LTime": 1, "Node": name}), (host, int(port)))
+            sender.sendto(b"\x05" + pack({"Incarnation": 1, "Node": name, "From": name}), (host, int(port)))
+            if number % 50 == 0:
+                registry.get("/v1/match/registry-group/key")  # lets the receive buffer drain

@@ -80,6 +80,11 @@ void rf_serf_waiting_tick(struct rf_serf *serf)
     serf->announce_at_ns = serf->now_ns + serf->config.swim.probe_interval_ns;
 }
 
+bool rf_serf_has_successor(const struct rf_serf *serf)
+{
+    return rf_swim_has_successor(serf->swim);
+}
+
 bool rf_serf_should_hand_over(const struct rf_serf *serf)
 {
     const struct rf_node *self = rf_swim_self(serf->swim);

@@ -170,6 +170,24 @@ def test_clusters_merge(cluster, path):
     assert set(theirs.members("web")) == {"staging"} and theirs.alive() == {theirs.id}
 
 
+# ---- leaving ----
+
+@pytest.mark.parametrize("options", [(), ("-drain", "1m"), ("-weight", "7")])
+def test_a_member_that_stops_loses_its_keys_without_a_round_of_gossip(cluster, options):
+    slow = "gossip-interval=1m", "broadcast-timeout=1m", "probe-interval=1h", "push-pull-interval=1h"
+    slow = [word for option in slow for word in ("-gossip-option", option)]
+    first = cluster.registry(*slow)
+    registries = [first, cluster.registry(*slow, join=first)]
+    service = cluster.service(",".join(registry.gossip for registry in registries), "web", "a", "h:1", *slow, *options)
+    for registry in registries:
+        registry.await_state("web", "a", "alive")
+    service.wait_for("joined")
+    service.send_signal(signal.SIGTERM)
+    for registry in registries:
+        registry.await_state("web", "a", "draining")
+    service.kill()
+
+
 # ---- UDP is blocked ----
 
 @pytest.mark.realtime
