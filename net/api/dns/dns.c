@@ -26,18 +26,35 @@ static struct outcome failure(const struct rf_result *result, size_t matches_cou
             : "no such group; 'regfast groups' lists the groups"};
 }
 
-static struct rf_dns_members members_of(const struct rf_group *group, const char *key)
-{
-    if (key[0] == '\0') {
-        return (struct rf_dns_members){group->members, group->members_count, group->in_ring_count};
-    }
-    const uint64_t hash = rf_placement_spec_hash(group->spec, key, strlen(key));
-    return (struct rf_dns_members){rf_group_owner(group, hash), 1, 1};
-}
-
 static bool asks_for_host(uint16_t type)
 {
     return type == RF_DNS_A || type == RF_DNS_AAAA || type == RF_DNS_CNAME || type == RF_DNS_ANY;
+}
+
+static struct outcome add_records(const struct rf_dns_context *context,
+                                  const struct rf_dns_name *name, const struct rf_group *group,
+                                  struct rf_dns_reply *reply)
+{
+    const uint16_t type = reply->query->type;
+    const bool wants_host = name->kind == RF_DNS_NAME_GROUP && asks_for_host(type);
+    if (!wants_host && type != RF_DNS_SRV && type != RF_DNS_ANY) {
+        return (struct outcome){RF_DNS_NOERROR, NULL};
+    }
+    bool has_addr;
+    if (name->key[0] != '\0') {
+        const struct rf_member *owner = rf_group_owner(
+            group, rf_placement_spec_hash(group->spec, name->key, strlen(name->key)));
+        has_addr = wants_host ? rf_dns_add_host(reply, owner) : rf_dns_add_service(reply, owner);
+    } else {
+        const struct rf_dns_hosts *hosts = rf_dns_hosts_of(context->cache, group);
+        if (hosts == NULL) {
+            return (struct outcome){RF_DNS_SERVFAIL, "out of memory; retry on another registry"};
+        }
+        has_addr = wants_host ? rf_dns_add_hosts(reply, group, hosts, (uint32_t)context->random)
+                              : rf_dns_add_services(reply, group, hosts);
+    }
+    return (struct outcome){RF_DNS_NOERROR,
+                            has_addr ? NULL : "DNS needs members whose addr is HOST:PORT"};
 }
 
 static struct outcome answer_group(const struct rf_dns_context *context,
@@ -50,22 +67,11 @@ static struct outcome answer_group(const struct rf_dns_context *context,
     if (result.code != RF_CODE_OK) {
         return failure(&result, matches_count);
     }
-    const struct rf_dns_members members = members_of(result.group, name->key);
-    const uint16_t type = reply->query->type;
-    bool has_addr = true;
-    if (name->kind == RF_DNS_NAME_GROUP && asks_for_host(type)) {
-        has_addr = rf_dns_add_hosts(reply, members, context->random);
-    } else if (type == RF_DNS_SRV || type == RF_DNS_ANY) {
-        has_addr = rf_dns_add_services(reply, members);
+    struct outcome outcome = add_records(context, name, result.group, reply);
+    if (outcome.why == NULL && rf_mark_of(result.state) == RF_MARK_STALE) {
+        outcome.why = "stale: this registry is not synchronized with the cluster";
     }
-    if (!has_addr) {
-        return (struct outcome){RF_DNS_NOERROR, "DNS needs members whose addr is HOST:PORT"};
-    }
-    if (rf_mark_of(result.state) == RF_MARK_STALE) {
-        return (struct outcome){RF_DNS_NOERROR,
-                                "stale: this registry is not synchronized with the cluster"};
-    }
-    return (struct outcome){RF_DNS_NOERROR, NULL};
+    return outcome;
 }
 
 static struct outcome answer_question(const struct rf_dns_context *context,
@@ -127,7 +133,7 @@ static enum rf_code code_of(enum rf_dns_code code)
 }
 
 size_t rf_dns_answer(const struct rf_dns_context *context, const uint8_t *in, size_t in_size,
-                     uint8_t out[RF_DNS_REPLY_SIZE_MAX])
+                     uint8_t *out)
 {
     struct rf_dns_counters *counters = context->counters;
     enum rf_method method = RF_METHOD_UNKNOWN;

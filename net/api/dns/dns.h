@@ -7,22 +7,24 @@
 
 #include "core/catalog/catalog.h"
 #include "net/api/dns/counters.h"
+#include "net/api/dns/hosts.h"
 #include "net/protocol/dns/message.h"
 
 struct rf_dns_context {
     const struct rf_catalog *catalog;
     struct rf_dns_counters *counters; /* the calling thread's own */
     enum rf_dns_transport transport;
-    uint64_t random; /* chooses which address comes first */
+    uint64_t random;            /* chooses which address comes first */
+    struct rf_dns_cache *cache; /* the calling thread's own */
 };
 
 /*
  * Writes the reply to the message `in`, and returns its size; 0: the message gets no reply. Neither
- * has the two bytes of size that TCP puts before a message.
- * Cost: O(1) for a key, O(members) for a group, and that of rf_dns_find_group. No allocation, lock
- *       or system call.
+ * has the two bytes of size that TCP puts before a message. `out` has RF_DNS_DATAGRAM_SIZE_MAX
+ * bytes for UDP, and RF_DNS_REPLY_SIZE_MAX for TCP.
+ * Cost: O(records in the reply), and that of rf_dns_find_group and rf_dns_hosts_of.
  */
 size_t rf_dns_answer(const struct rf_dns_context *context, const uint8_t *in, size_t in_size,
-                     uint8_t out[RF_DNS_REPLY_SIZE_MAX]);
+                     uint8_t *out);
 
 #endif

@@ -129,17 +129,59 @@ struct rf_dns_name rf_dns_name_of(const struct rf_dns_query *query)
     return name;
 }
 
-static bool becomes(const char *name, const char *label)
+static char to_label_byte(char c)
 {
-    size_t i = 0;
-    for (; i < RF_DNS_LABEL_SIZE_MAX && name[i] != '\0'; i++) {
-        if (label[i] != (is_label_byte(name[i]) ? to_lower(name[i]) : '-')) {
-            return false;
-        }
-    }
-    return label[i] == '\0';
+    return (char)(is_label_byte(c) ? to_lower(c) : '-');
 }
 
+/* The smallest byte above `c` that becomes `wanted`, or NUL. */
+static char next_byte(char c, char wanted)
+{
+    if (wanted != '-') {
+        const char upper = (char)(wanted >= 'a' && wanted <= 'z' ? wanted - 'a' + 'A' : wanted);
+        return (char)((uint8_t)c < (uint8_t)upper    ? upper
+                      : (uint8_t)c < (uint8_t)wanted ? wanted
+                                                     : 0);
+    }
+    uint8_t next = (uint8_t)(c + 1);
+    while (to_label_byte((char)next) != '-') {
+        next++;
+    }
+    return (char)next;
+}
+
+/* The index of the first group from `low` on whose name is not below `key`. */
+static size_t seek(const struct rf_catalog *catalog, size_t low, const char *key)
+{
+    size_t high = catalog->groups_count;
+    while (low < high) {
+        const size_t middle = low + (high - low) / 2;
+        if (strcmp(rf_catalog_group_at(catalog, middle)->name, key) < 0) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
+}
+
+/* Only the first `same` bytes of the name at `index` fit `label`. Skips to the next that may. */
+static size_t skip(const struct rf_catalog *catalog, size_t index, const char *label, size_t same)
+{
+    const char *name = rf_catalog_group_at(catalog, index)->name;
+    for (size_t at = same + (label[same] != '\0'); at-- > 0;) {
+        const char next = next_byte(name[at], label[at]);
+        if (next != '\0') {
+            char key[RF_DNS_LABEL_SIZE_MAX + 1] = {0};
+            memcpy(key, name, at);
+            key[at] = next;
+            return seek(catalog, index + 1, key);
+        }
+    }
+    return catalog->groups_count;
+}
+
+/* A skip scan over the sorted names, which needs no index of its own. */
 size_t rf_dns_find_group(const struct rf_catalog *catalog, const char *label,
                          const struct rf_group **ret_group)
 {
@@ -149,10 +191,18 @@ size_t rf_dns_find_group(const struct rf_catalog *catalog, const char *label,
         return 1;
     }
     size_t count = 0;
-    for (size_t i = 0; i < catalog->groups_count; i++) {
-        if (becomes(catalog->groups[i]->name, label)) {
-            found = catalog->groups[i];
+    for (size_t i = 0; i < catalog->groups_count && count < 2;) {
+        const struct rf_group *group = rf_catalog_group_at(catalog, i);
+        size_t same = 0;
+        while (same < group->name_size && to_label_byte(group->name[same]) == label[same]) {
+            same++;
+        }
+        if (label[same] == '\0' && (same == group->name_size || same == RF_DNS_LABEL_SIZE_MAX)) {
+            found = group;
             count++;
+            i++;
+        } else {
+            i = skip(catalog, i, label, same);
         }
     }
     if (count == 1) {

@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "core/value/bytes.h"
-#include "core/value/crc32.h"
 #include "net/api/dns/names.h"
 
 enum {
@@ -13,70 +12,6 @@ enum {
     SRV_TARGET_AT = 6,
     TARGETS_MAX = 256, /* whose addresses come with SRV records; a client asks for the others */
 };
-
-/* One pass over the members. */
-struct walk {
-    struct rf_dns_reply *reply;
-    struct rf_dns_members members;
-    size_t index; /* of the next member */
-    size_t left;  /* members in the ring */
-    /* A hash set of the records so far: the offsets of their data, 0 in a free slot. */
-    size_t slots_count;
-    uint16_t slots[2 * RF_DNS_MEMBERS_MAX];
-};
-
-static void walk_init(struct walk *walk, struct rf_dns_reply *reply, struct rf_dns_members members)
-{
-    walk->reply = reply;
-    walk->members = members;
-    walk->index = 0;
-    walk->left =
-        members.in_ring_count < RF_DNS_MEMBERS_MAX ? members.in_ring_count : RF_DNS_MEMBERS_MAX;
-    walk->slots_count = 2 * walk->left;
-    memset(walk->slots, 0, walk->slots_count * sizeof(walk->slots[0]));
-}
-
-/* After the last member comes the first. */
-static const struct rf_member *next_in_ring(struct walk *walk)
-{
-    for (;;) {
-        const struct rf_member *member = &walk->members.all[walk->index];
-        walk->index = walk->index + 1 < walk->members.count ? walk->index + 1 : 0;
-        if (rf_member_is_in_ring(member)) {
-            return member;
-        }
-    }
-}
-
-/* NULL at the end, and when the reply is full. */
-static const struct rf_member *next_host(struct walk *walk, struct rf_dns_host *ret_host)
-{
-    while (walk->left > 0 && !walk->reply->is_truncated) {
-        walk->left--;
-        const struct rf_member *member = next_in_ring(walk);
-        if (rf_dns_host_parse(member->addr, ret_host)) {
-            return member;
-        }
-    }
-    return NULL;
-}
-
-/* Adds an answer, unless an earlier one has the same data from byte `from` on. Returns the offset
- * of its data; 0: not added. */
-static size_t add_once(struct walk *walk, struct rf_dns_record record, size_t from)
-{
-    size_t slot = rf_crc32(record.data + from, record.size - from) % walk->slots_count;
-    for (; walk->slots[slot] != 0; slot = (slot + 1) % walk->slots_count) {
-        const uint8_t *other = walk->reply->data + walk->slots[slot];
-        const size_t other_size = rf_load_be16(other - 2);
-        if (other_size == record.size &&
-            memcmp(other + from, record.data + from, record.size - from) == 0) {
-            return 0;
-        }
-    }
-    walk->slots[slot] = (uint16_t)rf_dns_reply_add(walk->reply, RF_DNS_ANSWER, record);
-    return walk->slots[slot];
-}
 
 static struct rf_dns_record address_record(size_t name_at, const struct rf_address *address)
 {
@@ -97,67 +32,100 @@ void rf_dns_add_address(struct rf_dns_reply *reply, const struct rf_address *add
     }
 }
 
-bool rf_dns_add_hosts(struct rf_dns_reply *reply, struct rf_dns_members members, uint64_t random)
+bool rf_dns_add_host(struct rf_dns_reply *reply, const struct rf_member *member)
 {
-    struct walk walk;
-    walk_init(&walk, reply, members);
-    for (uint64_t skipped = random % members.in_ring_count; skipped > 0; skipped--) {
-        next_in_ring(&walk);
+    struct rf_dns_host host;
+    if (!rf_dns_host_parse(member->addr, &host)) {
+        return false;
+    }
+    if (host.address.ip_size > 0) {
+        rf_dns_add_address(reply, &host.address);
+        return true;
     }
     uint8_t name[RF_DNS_NAME_SIZE_MAX];
-    struct rf_dns_record alias = {RF_DNS_HEADER_SIZE, RF_DNS_CNAME, name, 0};
-    bool has_ip = false;
-    struct rf_dns_host host;
-    while (next_host(&walk, &host) != NULL) {
-        if (host.address.ip_size > 0) {
-            has_ip = true;
-            const struct rf_dns_record record = address_record(RF_DNS_HEADER_SIZE, &host.address);
-            if (is_asked_for(reply, record)) {
-                add_once(&walk, record, 0);
-            }
-        } else if (alias.size == 0) {
-            alias.size = rf_dns_host_encode(&host, name);
-        }
-    }
-    if (!has_ip && alias.size > 0) {
-        rf_dns_reply_add(reply, RF_DNS_ANSWER, alias);
-    }
-    return has_ip || alias.size > 0;
+    const size_t size = rf_dns_host_encode(&host, name);
+    rf_dns_reply_add(reply, RF_DNS_ANSWER,
+                     (struct rf_dns_record){RF_DNS_HEADER_SIZE, RF_DNS_CNAME, name, size});
+    return true;
 }
 
-/* Returns the offset of the target's name; 0: not added. */
-static size_t add_service(struct walk *walk, const struct rf_member *member,
-                          const struct rf_dns_host *host)
+static const struct rf_dns_hosts_entry *entry_at(const struct rf_dns_hosts *hosts,
+                                                 enum rf_dns_hosts_kind kind, uint64_t position)
 {
+    return &hosts->entries[hosts->lists[kind][position % hosts->counts[kind]]];
+}
+
+bool rf_dns_add_hosts(struct rf_dns_reply *reply, const struct rf_group *group,
+                      const struct rf_dns_hosts *hosts, uint32_t random)
+{
+    if (hosts->counts[RF_DNS_HOSTS_IP] == 0) {
+        return hosts->counts[RF_DNS_HOSTS_NAME] > 0 &&
+               rf_dns_add_host(
+                   reply, rf_group_member_at(
+                              group, entry_at(hosts, RF_DNS_HOSTS_NAME, random)->member_index));
+    }
+    const uint16_t type = reply->query->type;
+    const enum rf_dns_hosts_kind kind = type == RF_DNS_A      ? RF_DNS_HOSTS_V4
+                                        : type == RF_DNS_AAAA ? RF_DNS_HOSTS_V6
+                                                              : RF_DNS_HOSTS_IP;
+    const size_t count = type == RF_DNS_CNAME ? 0 : hosts->counts[kind];
+    for (uint64_t i = 0; i < count && !reply->is_truncated; i++) {
+        rf_dns_add_address(reply, &entry_at(hosts, kind, random + i)->address);
+    }
+    return true;
+}
+
+struct target {
+    size_t name_at; /* 0: it needs no address record */
+    struct rf_address address;
+};
+
+static struct target add_service(struct rf_dns_reply *reply, const struct rf_member *member)
+{
+    struct rf_dns_host host;
+    if (!rf_dns_host_parse(member->addr, &host) || host.address.port == 0) {
+        return (struct target){0};
+    }
     uint8_t data[SRV_TARGET_AT + RF_DNS_NAME_SIZE_MAX] = {0};
     rf_store_be16(data + SRV_WEIGHT_AT, (uint16_t)member->replicas);
-    rf_store_be16(data + SRV_PORT_AT, host->address.port);
-    const size_t size = SRV_TARGET_AT + rf_dns_host_encode(host, data + SRV_TARGET_AT);
-    const struct rf_dns_record record = {RF_DNS_HEADER_SIZE, RF_DNS_SRV, data, size};
-    const size_t at = add_once(walk, record, SRV_PORT_AT);
-    return at == 0 ? 0 : at + SRV_TARGET_AT;
+    rf_store_be16(data + SRV_PORT_AT, host.address.port);
+    const size_t size = SRV_TARGET_AT + rf_dns_host_encode(&host, data + SRV_TARGET_AT);
+    const size_t at = rf_dns_reply_add(
+        reply, RF_DNS_ANSWER, (struct rf_dns_record){RF_DNS_HEADER_SIZE, RF_DNS_SRV, data, size});
+    const bool is_needed =
+        at > 0 && at + SRV_TARGET_AT <= RF_DNS_POINTER_MAX && host.address.ip_size > 0;
+    return (struct target){is_needed ? at + SRV_TARGET_AT : 0, host.address};
 }
 
-bool rf_dns_add_services(struct rf_dns_reply *reply, struct rf_dns_members members)
+static void add_target(struct rf_dns_reply *reply, const struct target *target)
 {
-    struct target {
-        size_t name_at;
-        struct rf_address address;
-    } targets[TARGETS_MAX];
+    if (target->name_at > 0) {
+        rf_dns_reply_add(reply, RF_DNS_ADDITIONAL,
+                         address_record(target->name_at, &target->address));
+    }
+}
+
+bool rf_dns_add_service(struct rf_dns_reply *reply, const struct rf_member *member)
+{
+    const struct target target = add_service(reply, member);
+    add_target(reply, &target);
+    return rf_dns_reply_count(reply, RF_DNS_ANSWER) > 0;
+}
+
+bool rf_dns_add_services(struct rf_dns_reply *reply, const struct rf_group *group,
+                         const struct rf_dns_hosts *hosts)
+{
+    struct target targets[TARGETS_MAX];
     size_t count = 0;
-    struct walk walk;
-    walk_init(&walk, reply, members);
-    struct rf_dns_host host;
-    const struct rf_member *member;
-    while ((member = next_host(&walk, &host)) != NULL) {
-        const size_t at = host.address.port == 0 ? 0 : add_service(&walk, member, &host);
-        if (at > 0 && at <= RF_DNS_POINTER_MAX && host.address.ip_size > 0 && count < TARGETS_MAX) {
-            targets[count++] = (struct target){at, host.address};
+    for (size_t i = 0; i < hosts->counts[RF_DNS_HOSTS_SERVICE] && !reply->is_truncated; i++) {
+        const size_t index = entry_at(hosts, RF_DNS_HOSTS_SERVICE, i)->member_index;
+        const struct target target = add_service(reply, rf_group_member_at(group, index));
+        if (target.name_at > 0 && count < TARGETS_MAX) {
+            targets[count++] = target;
         }
     }
     for (size_t i = 0; i < count; i++) {
-        rf_dns_reply_add(reply, RF_DNS_ADDITIONAL,
-                         address_record(targets[i].name_at, &targets[i].address));
+        add_target(reply, &targets[i]);
     }
     return rf_dns_reply_count(reply, RF_DNS_ANSWER) > 0;
 }

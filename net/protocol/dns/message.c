@@ -109,8 +109,7 @@ static size_t reply_size_max(const struct rf_dns_query *query, enum rf_dns_trans
 }
 
 struct rf_dns_reply rf_dns_reply_begin(const struct rf_dns_query *query,
-                                       enum rf_dns_transport transport,
-                                       uint8_t out[RF_DNS_REPLY_SIZE_MAX])
+                                       enum rf_dns_transport transport, uint8_t *out)
 {
     const bool has_question = query->name_size > 0;
     const size_t size =

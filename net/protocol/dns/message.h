@@ -17,9 +17,8 @@ enum {
     RF_DNS_POINTER_MAX = 0x3fff,  /* a record can refer to a name up to this offset */
     RF_DNS_QUERY_SIZE_MAX = 1232, /* the longest name with cookie and padding needs less than 500 */
     RF_DNS_REPLY_SIZE_MAX = 65535,
-    /* Used only if the client advertises it. HAProxy does not retry over TCP, and is often
-     * configured for this size. */
-    RF_DNS_DATAGRAM_SIZE_MAX = 8192,
+    /* Avoids IP fragmentation, and limits amplification. Used only if the client advertises it. */
+    RF_DNS_DATAGRAM_SIZE_MAX = 1232,
     RF_DNS_TTL_S = 1,
     RF_DNS_CLASS_IN = 1,
 };
@@ -84,10 +83,10 @@ struct rf_dns_record {
     size_t size;
 };
 
-/* Writes header and question. `query` and `out` are borrowed until rf_dns_reply_end. */
+/* Writes header and question. `query` and `out` are borrowed until rf_dns_reply_end. `out` holds
+ * the largest reply of the transport. */
 struct rf_dns_reply rf_dns_reply_begin(const struct rf_dns_query *query,
-                                       enum rf_dns_transport transport,
-                                       uint8_t out[RF_DNS_REPLY_SIZE_MAX]);
+                                       enum rf_dns_transport transport, uint8_t *out);
 
 /* Appends a record; the caller keeps the order of the sections. Returns the offset of the record's
  * data, or 0 if it does not fit. */

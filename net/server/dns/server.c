@@ -107,6 +107,7 @@ static int init(struct rf_dns_server *server, const struct rf_dns_server_config 
 static void release(struct rf_dns_server *server)
 {
     rf_reader_fini(&server->source.reader);
+    rf_dns_cache_fini(&server->source.cache);
     if (server->stop >= 0) {
         (void)close(server->stop);
     }

@@ -92,10 +92,13 @@ int rf_dns_sockets_open(const char *addr, struct rf_dns_sockets *ret_sockets, st
 
 int rf_dns_sockets_prepare(const struct rf_dns_sockets *sockets)
 {
+    const struct rf_address address = rf_dns_sockets_address(sockets);
+    const struct rf_address unmapped = rf_address_unmapped(&address);
+    const int is_wildcard = rf_address_is_wildcard(&unmapped); /* a query's destination varies */
     const bool is_done =
-        (rf_dns_sockets_address(sockets).ip_size == 4
-             ? set_option(sockets->udp, IPPROTO_IP, IP_PKTINFO, 1)
-             : set_option(sockets->udp, IPPROTO_IPV6, IPV6_RECVPKTINFO, 1)) &&
+        (address.ip_size == 4
+             ? set_option(sockets->udp, IPPROTO_IP, IP_PKTINFO, is_wildcard)
+             : set_option(sockets->udp, IPPROTO_IPV6, IPV6_RECVPKTINFO, is_wildcard)) &&
         set_option(sockets->udp, SOL_SOCKET, SO_RCVBUF, RECEIVE_BUFFER_SIZE) &&
         set_option(sockets->tcp, IPPROTO_TCP, TCP_NODELAY, 1) &&
         set_option(sockets->tcp, IPPROTO_TCP, TCP_NOTSENT_LOWAT, RF_LISTENER_UNSENT_MAX) &&

@@ -13,18 +13,20 @@ struct rf_dns_source {
     struct rf_reader reader;
     struct rf_random random;
     struct rf_dns_counters *counters;
+    struct rf_dns_cache cache;
 };
 
 /* Calls rf_dns_answer in an epoch section. */
 static inline size_t rf_dns_source_answer(struct rf_dns_source *source,
                                           enum rf_dns_transport transport, const uint8_t *in,
-                                          size_t in_size, uint8_t out[RF_DNS_REPLY_SIZE_MAX])
+                                          size_t in_size, uint8_t *out)
 {
     const struct rf_dns_context context = {
         .catalog = rf_catalog_of(rf_reader_enter(&source->reader)),
         .counters = source->counters,
         .transport = transport,
         .random = rf_random_next(&source->random),
+        .cache = &source->cache,
     };
     const size_t size = rf_dns_answer(&context, in, in_size, out);
     rf_reader_leave(&source->reader);

@@ -1,11 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "net/server/dns/udp.h"
 
-#include <netinet/in.h>
 #include <string.h>
-#include <sys/socket.h>
-
-enum { TURN_QUERIES_MAX = 64 }; /* then TCP has its turn */
 
 /* Makes the destination of a query the source of its reply. For a wildcard socket the kernel may
  * choose another address, and the client would drop the reply. The routes choose the interface. */
@@ -25,41 +21,73 @@ static void set_reply_source(struct cmsghdr *control)
     }
 }
 
-/* False: no datagram is pending. An oversized one is truncated, and thus malformed. */
-static bool serve_one(struct rf_dns_udp *udp)
+static struct msghdr message_of(struct rf_dns_datagram *datagram, struct iovec *bytes)
 {
-    uint8_t query[RF_DNS_QUERY_SIZE_MAX];
-    struct sockaddr_storage peer;
-    _Alignas(struct cmsghdr) uint8_t controls[CMSG_SPACE(sizeof(struct in6_pktinfo))] = {0};
-    struct iovec bytes = {query, sizeof(query)};
-    struct msghdr message = {
-        .msg_name = &peer,
-        .msg_namelen = sizeof(peer),
-        .msg_iov = &bytes,
-        .msg_iovlen = 1,
-        .msg_control = controls,
-        .msg_controllen = sizeof(controls),
-    };
-    const ssize_t size = recvmsg(udp->fd, &message, MSG_DONTWAIT);
-    if (size < 0) {
-        return false;
+    return (struct msghdr){.msg_name = &datagram->peer,
+                           .msg_namelen = datagram->peer_size,
+                           .msg_iov = bytes,
+                           .msg_iovlen = 1,
+                           .msg_control = datagram->control,
+                           .msg_controllen = datagram->control_size};
+}
+
+/* Fills `received`, and returns how many. An oversized datagram is truncated, and thus malformed.
+ */
+static size_t receive(struct rf_dns_udp *udp)
+{
+    struct mmsghdr messages[RF_DNS_BATCH_MAX];
+    struct iovec bytes[RF_DNS_BATCH_MAX];
+    for (size_t i = 0; i < RF_DNS_BATCH_MAX; i++) {
+        struct rf_dns_datagram *datagram = &udp->received[i];
+        datagram->peer_size = sizeof(datagram->peer);
+        datagram->control_size = sizeof(datagram->control);
+        bytes[i] = (struct iovec){datagram->query, sizeof(datagram->query)};
+        messages[i].msg_hdr = message_of(datagram, &bytes[i]);
     }
-    struct cmsghdr *control = CMSG_FIRSTHDR(&message);
-    if (control != NULL) {
-        set_reply_source(control);
+    const int count = recvmmsg(udp->fd, messages, RF_DNS_BATCH_MAX, MSG_DONTWAIT, NULL);
+    for (int i = 0; i < count; i++) {
+        struct rf_dns_datagram *datagram = &udp->received[i];
+        datagram->peer_size = messages[i].msg_hdr.msg_namelen;
+        datagram->control_size = messages[i].msg_hdr.msg_controllen;
+        datagram->query_size = messages[i].msg_len;
+        struct cmsghdr *control = CMSG_FIRSTHDR(&messages[i].msg_hdr);
+        if (control != NULL) {
+            set_reply_source(control);
+        }
     }
-    bytes.iov_base = udp->reply;
-    bytes.iov_len = rf_dns_source_answer(udp->source, RF_DNS_UDP, query, (size_t)size, udp->reply);
-    if (bytes.iov_len > 0 && sendmsg(udp->fd, &message, MSG_DONTWAIT) < 0) {
-        rf_counter_add(&udp->source->counters->dns_io_errors, 1); /* the client will retry */
+    return count < 0 ? 0 : (size_t)count;
+}
+
+/* A reply that cannot be sent is skipped: its client will retry. */
+static void send_all(struct rf_dns_udp *udp, struct mmsghdr *messages, size_t count)
+{
+    for (size_t at = 0; at < count;) {
+        const int sent = sendmmsg(udp->fd, messages + at, (unsigned)(count - at), MSG_DONTWAIT);
+        rf_counter_add(&udp->source->counters->dns_io_errors, sent <= 0);
+        at += sent <= 0 ? 1 : (size_t)sent;
     }
-    return true;
+}
+
+/* Answers up to RF_DNS_BATCH_MAX queries. */
+static void answer(struct rf_dns_udp *udp, struct rf_dns_datagram *datagrams, size_t count)
+{
+    struct mmsghdr messages[RF_DNS_BATCH_MAX];
+    struct iovec bytes[RF_DNS_BATCH_MAX];
+    size_t replies_count = 0;
+    for (size_t i = 0; i < count; i++) {
+        uint8_t *reply = udp->replies[replies_count];
+        const size_t size = rf_dns_source_answer(udp->source, RF_DNS_UDP, datagrams[i].query,
+                                                 datagrams[i].query_size, reply);
+        if (size > 0) {
+            bytes[replies_count] = (struct iovec){reply, size};
+            messages[replies_count].msg_hdr = message_of(&datagrams[i], &bytes[replies_count]);
+            replies_count++;
+        }
+    }
+    send_all(udp, messages, replies_count);
 }
 
 void rf_dns_udp_serve(struct rf_dns_udp *udp)
 {
-    int count = 0;
-    while (count < TURN_QUERIES_MAX && serve_one(udp)) {
-        count++;
-    }
+    answer(udp, udp->received, receive(udp));
 }

@@ -5,15 +5,34 @@
 #ifndef RF_NET_SERVER_DNS_UDP_H
 #define RF_NET_SERVER_DNS_UDP_H
 
+#include <netinet/in.h>
+#include <sys/socket.h>
+
 #include "net/server/dns/source.h"
+
+enum { RF_DNS_BATCH_MAX = 64 }; /* queries per system call; then TCP has its turn */
+
+/* A query with all that its reply needs. It has no pointers, so it can be copied. */
+struct rf_dns_datagram {
+    union {
+        struct sockaddr_in v4;
+        struct sockaddr_in6 v6;
+    } peer;
+    socklen_t peer_size;
+    size_t control_size;
+    _Alignas(struct cmsghdr) uint8_t control[CMSG_SPACE(sizeof(struct in6_pktinfo))];
+    size_t query_size;
+    uint8_t query[RF_DNS_QUERY_SIZE_MAX];
+};
 
 struct rf_dns_udp {
     struct rf_dns_source *source;
     int fd;
-    uint8_t reply[RF_DNS_REPLY_SIZE_MAX];
+    struct rf_dns_datagram received[RF_DNS_BATCH_MAX];
+    uint8_t replies[RF_DNS_BATCH_MAX][RF_DNS_DATAGRAM_SIZE_MAX];
 };
 
-/* Answers a bounded number of pending queries, each from its destination address. Never blocks. */
+/* Answers one batch of pending queries, each from its destination address. Never blocks. */
 void rf_dns_udp_serve(struct rf_dns_udp *udp);
 
 #endif

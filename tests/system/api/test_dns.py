@@ -2,6 +2,7 @@
 """DNS of a real registry, asked by dig, by HAProxy with the documented recipe, and by clients that misbehave."""
 import csv
 import re
+import signal
 import socket
 import struct
 
@@ -114,6 +115,18 @@ def test_a_query_may_come_byte_by_byte(cluster, dns):
     client.shutdown(socket.SHUT_WR)
     with client.makefile("rb") as stream:
         assert (read_reply(stream), stream.read()) == ((7, 2), b"")
+
+
+def test_datagrams_of_one_batch_are_answered_to_their_own_senders(cluster):
+    dns = Dns(cluster)
+    clients = [cluster.enter(socket.socket(type=socket.SOCK_DGRAM)) for _ in range(70)]
+    dns.registry.send_signal(signal.SIGSTOP)
+    for number, client in enumerate(clients):
+        client.settimeout(30)
+        client.sendto(b"", ("127.0.0.1", dns.port))  # gets no reply
+        client.sendto(query("web.regfast", number), ("127.0.0.1", dns.port))
+    dns.registry.send_signal(signal.SIGCONT)
+    assert [struct.unpack_from(">H", client.recv(512))[0] for client in clients] == list(range(70))
 
 
 def test_a_client_that_reads_late_delays_no_other_and_loses_nothing(cluster, dns):

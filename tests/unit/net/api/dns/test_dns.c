@@ -4,6 +4,7 @@
  */
 #include <arpa/inet.h>
 #include <arpa/nameser.h>
+#include <ctype.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -11,8 +12,10 @@
 
 #include <cmocka.h>
 
+#include "core/base/random.h"
 #include "core/value/bytes.h"
 #include "net/api/dns/dns.h"
+#include "net/api/dns/names.h"
 #include "tests/support/requests.h"
 #include "tests/support/sample_catalog.h"
 
@@ -23,6 +26,7 @@
 static struct rf_member_table *table;
 static struct rf_catalog *catalog;
 static struct rf_dns_counters counters;
+static struct rf_dns_cache cache;
 static struct rf_dns_context context;
 static uint16_t edns_size; /* 0: the query has no EDNS */
 static uint8_t query[RF_DNS_QUERY_SIZE_MAX];
@@ -34,7 +38,8 @@ static int set_up(void **state)
     (void)state;
     catalog = NULL;
     memset(&counters, 0, sizeof(counters));
-    context = (struct rf_dns_context){.counters = &counters};
+    cache = (struct rf_dns_cache){0};
+    context = (struct rf_dns_context){.counters = &counters, .cache = &cache};
     edns_size = 0;
     return rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &table, NULL);
 }
@@ -42,6 +47,7 @@ static int set_up(void **state)
 static int tear_down(void **state)
 {
     (void)state;
+    rf_dns_cache_fini(&cache);
     rf_catalog_free(catalog);
     rf_member_table_free(table);
     return 0;
@@ -295,13 +301,70 @@ static void a_large_group_fills_the_size_that_the_client_allows(void **state)
     expect_count("web.regfast", ns_t_a, 74, true);
     expect_count("_web._tcp.regfast", ns_t_srv, 24, true);
     edns_size = UINT16_MAX;
-    expect_count("web.regfast", ns_t_a, 509, true);
-    expect_count("_web._tcp.regfast", ns_t_srv, 166, true);
+    expect_count("web.regfast", ns_t_a, 74, true);
+    expect_count("_web._tcp.regfast", ns_t_srv, 24, true);
     context.transport = RF_DNS_TCP;
     expect_count("web.regfast", ns_t_a, 4093, false);
     expect_count("_web._tcp.regfast", ns_t_srv, 1336, false);
     expect_count("web.regfast", ns_t_aaaa, 0, false);
     assert_int_equal(rf_counter_get(&counters.dns_replies_truncated), 9);
+}
+
+static void a_group_is_parsed_once_for_each_version(void **state)
+{
+    (void)state;
+    add_many("web", 100);
+    for (int i = 0; i < 3; i++) {
+        add("other", "10.0.0.1:80");
+        expect_count("web.regfast", ns_t_aaaa, 0, false);
+        expect_count("web.regfast", ns_t_a, 30, true);
+    }
+    assert_int_equal(cache.builds_count, 1);
+    add("web", "[2001:db8::1]:80");
+    EXPECT("web.regfast", aaaa, "OK; 2001:db8::1");
+    assert_int_equal(cache.builds_count, 2);
+    assert_int_equal(cache.by_name.count, 1);
+}
+
+static void random_name(struct rf_random *random, const char *bytes, char name[5])
+{
+    memset(name, 0, 5);
+    for (uint64_t i = 1 + rf_random_below(random, 4); i-- > 0;) {
+        name[i] = bytes[rf_random_below(random, strlen(bytes))];
+    }
+}
+
+static size_t count_with_label(const char *label)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < catalog->groups_count; i++) {
+        char made[5] = "";
+        const char *name = rf_catalog_group_at(catalog, i)->name;
+        for (size_t at = 0; name[at] != '\0'; at++) {
+            made[at] = (char)(strchr(" ./~", name[at]) != NULL ? '-' : tolower(name[at]));
+        }
+        count += strcmp(made, label) == 0;
+    }
+    return count;
+}
+
+static void the_search_for_a_label_finds_what_a_full_scan_finds(void **state)
+{
+    (void)state;
+    struct rf_random random = {.state = 1};
+    char name[5];
+    for (int i = 0; i < 400; i++) {
+        random_name(&random, "aAzZ0_- ./~", name);
+        add(name, "10.0.0.1:80");
+    }
+    ask("regfast", ns_t_a);
+    for (int i = 0; i < 2000; i++) {
+        const struct rf_group *group;
+        random_name(&random, "az0_-b", name);
+        const size_t count =
+            rf_catalog_group(catalog, name, strlen(name)) != NULL ? 1 : count_with_label(name);
+        assert_int_equal(rf_dns_find_group(catalog, name, &group), count < 2 ? count : 2);
+    }
 }
 
 static void missing_addresses_of_targets_are_no_truncation(void **state)
@@ -356,6 +419,8 @@ int main(void)
         TEST(other_names_are_empty_unknown_or_refused),
         TEST(a_registry_that_cannot_know_denies_no_group),
         TEST(a_large_group_fills_the_size_that_the_client_allows),
+        TEST(a_group_is_parsed_once_for_each_version),
+        TEST(the_search_for_a_label_finds_what_a_full_scan_finds),
         TEST(missing_addresses_of_targets_are_no_truncation),
         TEST(wrong_queries_get_an_error_or_no_reply),
     };

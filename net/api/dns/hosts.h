@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * hosts.h - the parsed addresses of a group's ring, cached per version of the group.
+ *
+ * Threads: one.
+ */
+#ifndef RF_NET_API_DNS_HOSTS_H
+#define RF_NET_API_DNS_HOSTS_H
+
+#include "core/base/hash_table.h"
+#include "core/base/list.h"
+#include "core/catalog/catalog.h"
+#include "core/value/address.h"
+
+/* Above this, the least recently used groups are evicted. A member takes 44 bytes. */
+enum { RF_DNS_CACHE_SIZE_MAX = 32 << 20 };
+
+enum rf_dns_hosts_kind {
+    RF_DNS_HOSTS_V4,      /* the first member with each IPv4 address */
+    RF_DNS_HOSTS_V6,      /* the same for IPv6 */
+    RF_DNS_HOSTS_IP,      /* both of these */
+    RF_DNS_HOSTS_NAME,    /* members with a host name */
+    RF_DNS_HOSTS_SERVICE, /* the first member with each pair of host and port */
+    RF_DNS_HOSTS_KINDS_COUNT,
+};
+
+struct rf_dns_hosts_entry {
+    struct rf_address address; /* as in struct rf_dns_host */
+    uint32_t member_index;     /* for rf_group_member_at */
+};
+
+/* Lists of members in the ring, each in the order of ids. */
+struct rf_dns_hosts {
+    size_t counts[RF_DNS_HOSTS_KINDS_COUNT];
+    uint32_t *lists[RF_DNS_HOSTS_KINDS_COUNT]; /* indexes into `entries` */
+    struct rf_dns_hosts_entry *entries;
+};
+
+struct rf_dns_cache { /* zeroed: empty */
+    struct rf_hash_table by_name;
+    struct rf_list by_use; /* the least recently used first */
+    size_t size;           /* bytes */
+    uint64_t builds_count;
+};
+
+/*
+ * The hosts of a group, or NULL if out of memory. All groups come from one member table.
+ * Lifetime: until the next call.
+ * Cost: O(1), but O(members) for the first call with each version.
+ */
+const struct rf_dns_hosts *rf_dns_hosts_of(struct rf_dns_cache *cache,
+                                           const struct rf_group *group);
+
+void rf_dns_cache_fini(struct rf_dns_cache *cache);
+
+#endif
