@@ -7,6 +7,7 @@
 #ifndef RF_GOSSIP_SERF_PRIVATE_H
 #define RF_GOSSIP_SERF_PRIVATE_H
 
+#include "core/base/list.h"
 #include "core/value/member.h"
 #include "gossip/codec/serf_message.h"
 #include "gossip/codec/tags.h"
@@ -23,6 +24,9 @@ enum { RF_QUEUE_INTENTS, RF_QUEUE_QUERIES, RF_QUEUE_EVENTS };
 struct rf_member_entry {
     struct rf_name_link link; /* must be first */
     size_t list_index;
+    struct rf_list_link by_age; /* in `old_members` if is_old, otherwise in `recent_members` */
+    bool is_old;
+    uint64_t changed_ns; /* when its status last changed */
     struct rf_address address;
     uint8_t *meta;
     uint16_t meta_size;
@@ -144,6 +148,10 @@ struct rf_serf {
     struct rf_name_table members;
     struct rf_member_entry **members_list;
     size_t members_capacity;
+    /* A member is old once it has been left or failed for recent_intent_ns. */
+    struct rf_list recent_members;
+    struct rf_list old_members; /* in the order in which push/pulls carry them */
+    size_t old_count;
     size_t status_counts[5]; /* by enum rf_serf_status */
 
     bool has_exchanged; /* see rf_serf_has_exchanged */

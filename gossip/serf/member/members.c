@@ -49,6 +49,29 @@ static void emit(struct rf_serf *serf, const struct rf_member_entry *member,
     (void)rf_output_put(&serf->out, &output); /* if lost, a resync follows */
 }
 
+static void unlink_by_age(struct rf_serf *serf, struct rf_member_entry *member)
+{
+    rf_list_remove(member->is_old ? &serf->old_members : &serf->recent_members, &member->by_age);
+    serf->old_count -= member->is_old;
+}
+
+/* Old members do not make broadcasts last longer. */
+static void count_members(struct rf_serf *serf)
+{
+    rf_swim_set_members_count(serf->swim, serf->members.table.count - serf->old_count);
+}
+
+static void set_old(struct rf_serf *serf, struct rf_member_entry *member, bool is_old)
+{
+    if (member->is_old != is_old) {
+        unlink_by_age(serf, member);
+        rf_list_append(is_old ? &serf->old_members : &serf->recent_members, &member->by_age);
+        serf->old_count += is_old;
+        member->is_old = is_old;
+        count_members(serf);
+    }
+}
+
 /* A member may become alive from any status. It reaches left only through leaving or failed. */
 static bool may_become(enum rf_serf_status from, enum rf_serf_status to)
 {
@@ -69,6 +92,8 @@ void rf_serf_member_change(struct rf_serf *serf, struct rf_member_entry *member,
     serf->status_counts[status]++;
     member->status = status;
     member->is_returning = false;
+    member->changed_ns = serf->now_ns;
+    set_old(serf, member, false);
     if (status == RF_SERF_ALIVE) {
         member->leave_ns = 0;
         member->prune_at_ns = UINT64_MAX;
@@ -125,7 +150,8 @@ void rf_serf_member_erase(struct rf_serf *serf, struct rf_member_entry *member)
     serf->members_list[member->list_index]->list_index = member->list_index;
     rf_name_table_remove(&serf->members, &member->link);
     serf->status_counts[member->status]--;
-    rf_swim_set_members_count(serf->swim, serf->members.table.count);
+    unlink_by_age(serf, member);
+    count_members(serf);
     serf->stats.reaped++;
     emit(serf, member, RF_MEMBER_CHANGE_REAP);
     member_free(member);
@@ -174,7 +200,8 @@ static struct rf_member_entry *member_add(struct rf_serf *serf, const struct rf_
     member->list_index = serf->members.table.count - 1;
     serf->members_list[member->list_index] = member;
     serf->status_counts[RF_SERF_ALIVE]++;
-    rf_swim_set_members_count(serf->swim, serf->members.table.count);
+    rf_list_append(&serf->recent_members, &member->by_age);
+    count_members(serf);
     RF_ASSERT(serf->members.table.count <= serf->config.members_max);
     return member;
 fail:
@@ -299,8 +326,12 @@ static bool is_reapable(const struct rf_serf *serf, const struct rf_member_entry
 void rf_serf_reap(struct rf_serf *serf)
 {
     for (size_t i = serf->members.table.count; i-- > 0;) {
-        if (is_reapable(serf, serf->members_list[i])) {
-            rf_serf_member_erase(serf, serf->members_list[i]);
+        struct rf_member_entry *member = serf->members_list[i];
+        if (is_reapable(serf, member)) {
+            rf_serf_member_erase(serf, member);
+        } else if (!rf_member_entry_is_live(member) &&
+                   serf->now_ns - member->changed_ns > serf->config.recent_intent_ns) {
+            set_old(serf, member, true);
         }
     }
     rf_serf_recent_expire(serf);
@@ -386,8 +417,9 @@ void rf_serf_members_check(const struct rf_serf *serf)
         RF_ASSERT(rf_serf_member(serf, member->link.name) == member);
         RF_ASSERT(rf_name_table_find(&serf->intents, member->link.name) == NULL);
         RF_ASSERT(member->status_ltime == 0 || member->status_ltime <= serf->member_time);
+        RF_ASSERT(!member->is_old || !rf_member_entry_is_live(member));
         counts[member->status]++;
     }
     RF_ASSERT(memcmp(counts, serf->status_counts, sizeof(counts)) == 0);
-    RF_ASSERT(rf_swim_members_count(serf->swim) == serf->members.table.count);
+    RF_ASSERT(rf_swim_members_count(serf->swim) == serf->members.table.count - serf->old_count);
 }

@@ -8,6 +8,10 @@
 #include "core/base/assert.h"
 #include "gossip/serf/private.h"
 
+/* Deviation from Serf, which sends every member that it remembers. After a day of churn most of
+ * them are old, and all peers know their end. So each push/pull carries the next so many. */
+enum { OLD_MEMBERS_MAX = 128 };
+
 /* ---- local state ---- */
 
 static void pack_events(const struct rf_serf *serf, struct rf_serf_push_pull_writer *writer)
@@ -51,6 +55,39 @@ static uint64_t status_ltime_to_send(const struct rf_serf *serf,
     return member->status_ltime - is_leaving;
 }
 
+/* Iterates over the members of the next push/pull. Start with a zeroed cursor. */
+struct sent_cursor {
+    const struct rf_list_link *link;
+    size_t count;
+};
+
+static size_t old_sent_count(const struct rf_serf *serf)
+{
+    return serf->old_count < OLD_MEMBERS_MAX ? serf->old_count : OLD_MEMBERS_MAX;
+}
+
+static const struct rf_member_entry *next_sent(const struct rf_serf *serf,
+                                               struct sent_cursor *cursor)
+{
+    const size_t old_count = old_sent_count(serf);
+    if (cursor->count == old_count) {
+        cursor->link = serf->recent_members.first;
+    } else {
+        cursor->link = cursor->count == 0 ? serf->old_members.first : cursor->link->next;
+    }
+    cursor->count++;
+    return RF_LIST_ITEM(cursor->link, const struct rf_member_entry, by_age);
+}
+
+static void rotate_old_members(struct rf_serf *serf)
+{
+    for (size_t i = old_sent_count(serf); i > 0; i--) {
+        struct rf_list_link *link = serf->old_members.first;
+        rf_list_remove(&serf->old_members, link);
+        rf_list_append(&serf->old_members, link);
+    }
+}
+
 /* Deviation from Serf: a left member that has since sent a join intent is not listed as left. The
  * receiver would infer a leave after the join, and keep the member in status leaving for good. */
 static int pack_state(const struct rf_serf *serf, struct rf_packer *packer)
@@ -61,19 +98,20 @@ static int pack_state(const struct rf_serf *serf, struct rf_packer *packer)
                             used_slots(serf),
                             rf_node_is_peer(self) ? self->link.name : rf_slice(NULL, 0));
     pack_events(serf, &writer);
+    const struct rf_member_entry *member;
+    uint32_t count = 0;
     uint32_t left_count = 0;
-    for (size_t i = 0; i < serf->members.table.count; i++) {
-        left_count += rf_member_entry_has_left(serf->members_list[i]);
+    for (struct sent_cursor cursor = {0}; (member = next_sent(serf, &cursor)) != NULL; count++) {
+        left_count += rf_member_entry_has_left(member);
     }
     rf_serf_push_pull_left_members(&writer, left_count);
-    for (size_t i = 0; i < serf->members.table.count && left_count > 0; i++) {
-        if (rf_member_entry_has_left(serf->members_list[i])) {
-            rf_serf_push_pull_left_member(&writer, serf->members_list[i]->link.name);
+    for (struct sent_cursor cursor = {0}; (member = next_sent(serf, &cursor)) != NULL;) {
+        if (rf_member_entry_has_left(member)) {
+            rf_serf_push_pull_left_member(&writer, member->link.name);
         }
     }
-    rf_serf_push_pull_status_ltimes(&writer, (uint32_t)serf->members.table.count);
-    for (size_t i = 0; i < serf->members.table.count; i++) {
-        const struct rf_member_entry *member = serf->members_list[i];
+    rf_serf_push_pull_status_ltimes(&writer, count);
+    for (struct sent_cursor cursor = {0}; (member = next_sent(serf, &cursor)) != NULL;) {
         rf_serf_push_pull_status_ltime(&writer, member->link.name,
                                        status_ltime_to_send(serf, member));
     }
@@ -108,6 +146,7 @@ int rf_serf_make_push_pull(struct rf_serf *serf, bool join, uint8_t **ret_bytes,
     int size = rf_swim_state_encode(serf->swim, join, rf_packer_slice(&packer), &message);
     RF_ASSERT(size == code);
     free(state);
+    rotate_old_members(serf);
     *ret_bytes = bytes;
     *ret_size = (size_t)size;
     return 0;

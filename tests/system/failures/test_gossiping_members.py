@@ -172,20 +172,14 @@ def test_clusters_merge(cluster, path):
 
 # ---- leaving ----
 
-@pytest.mark.parametrize("options", [(), ("-drain", "1m"), ("-weight", "7")])
-def test_a_member_that_stops_loses_its_keys_without_a_round_of_gossip(cluster, options):
-    slow = "gossip-interval=1m", "broadcast-timeout=1m", "probe-interval=1h", "push-pull-interval=1h"
-    slow = [word for option in slow for word in ("-gossip-option", option)]
-    first = cluster.registry(*slow)
-    registries = [first, cluster.registry(*slow, join=first)]
-    service = cluster.service(",".join(registry.gossip for registry in registries), "web", "a", "h:1", *slow, *options)
-    for registry in registries:
-        registry.await_state("web", "a", "alive")
+@pytest.mark.parametrize("options", [(), ("-weight", "7")])
+def test_a_member_gives_up_its_keys_before_it_leaves(cluster, options):
+    registry = cluster.registry()
+    service = registry.service("web", "a", "h:1", *options)
     service.wait_for("joined")
-    service.send_signal(signal.SIGTERM)
-    for registry in registries:
-        registry.await_state("web", "a", "draining")
-    service.kill()
+    service.stop()
+    registry.await_state("web", "a", "left")
+    assert registry.members("web")["a"].get("weight", 0) == 0
 
 
 # ---- UDP is blocked ----

@@ -7,6 +7,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -782,6 +783,63 @@ static void a_push_pull_does_not_outrun_a_leave_that_is_on_its_way(void **state)
     assert_true(is_told);
 }
 
+static void push_pulls_carry_old_departed_members_in_turn(void **state)
+{
+    (void)state;
+    enum { COUNT = 1024, TURNS = 8 };
+    char name[16];
+    for (int i = 0; i < COUNT; i++) {
+        (void)snprintf(name, sizeof(name), "gone-%04d", i);
+        hear_alive(name, 1);
+        hear_intent(true, name, 7);
+        hear_dead(name, name);
+    }
+    (void)wait_until(now_ns + 400 * S, RF_OUTPUT_PACKET);
+    assert_int_equal(status("gone-0000"), RF_SERF_LEFT);
+    hear_alive("gone-0000", 60); /* it is back, and thus in each of them */
+    unsigned counts[COUNT] = {0};
+    for (int turn = 0; turn < TURNS; turn++) {
+        uint8_t *bytes;
+        size_t size;
+        assert_int_equal(rf_serf_make_push_pull(serf, false, &bytes, &size), 0);
+        assert_true(size < 4096);
+        for (int i = 0; i < COUNT; i++) {
+            (void)snprintf(name, sizeof(name), "gone-%04d", i);
+            counts[i] += memmem(bytes, size, name, strlen(name)) != NULL;
+        }
+        free(bytes);
+    }
+    assert_int_equal(counts[0], TURNS);
+    for (int i = 1; i < COUNT; i++) {
+        assert_true(counts[i] > 0);
+    }
+}
+
+static void new_tags_go_straight_to_the_registries(void **state)
+{
+    (void)state;
+    static const char tags[] = "\xff\x81\xa5group\xaeregistry-group";
+    struct rf_message alive = {.type = RF_MESSAGE_ALIVE,
+                               .alive = {.incarnation = 1,
+                                         .node = rf_slice_text("registry"),
+                                         .address = address_of("registry"),
+                                         .meta = rf_slice_text(tags)}};
+    memcpy(alive.alive.vsn, rf_vsn_ours, RF_VSN_SIZE);
+    hear_node(&alive);
+    hear_alive("a", 1);
+    assert_int_equal(rf_serf_set_meta(serf, now_ns, (const uint8_t *)"\xff\x80", 2, NULL), 0);
+    size_t count = 0;
+    struct rf_output output;
+    while (rf_serf_next(serf, &output)) { /* without a tick there is no gossip */
+        if (output.type == RF_OUTPUT_PACKET) {
+            assert_true(rf_address_equal(&output.address, &alive.alive.address));
+            assert_int_equal(output.bytes[0], RF_MESSAGE_ALIVE);
+            count++;
+        }
+    }
+    assert_int_equal(count, 1);
+}
+
 /* The intent of the one that took too long is still being sent when the next begins. */
 static void a_force_leave_that_timed_out_does_not_end_the_next(void **state)
 {
@@ -1065,6 +1123,8 @@ int main(void)
         CASE(a_push_pull_with_a_name_that_is_too_long_tells_of_the_others),
         CASE(a_join_that_ends_while_leaving_ends_in_a_leave),
         CASE(a_further_join_that_ends_while_leaving_takes_no_leave_back),
+        CASE(push_pulls_carry_old_departed_members_in_turn),
+        CASE(new_tags_go_straight_to_the_registries),
         CASE(leaving_refuses_what_no_longer_makes_sense),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
