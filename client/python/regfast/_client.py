@@ -2,13 +2,12 @@
 """The client: regfast_open(3), regfast_match(3), regfast_members(3), regfast_groups(3)."""
 
 import ctypes
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Sequence
 from types import TracebackType
 from typing import Self
 
 from . import _library
-from ._guard import Guard
+from ._guard import Guard, T
 from ._library import bytes_of, call, key_of, lib, text_of
 from ._values import ClusterState, Group, GroupList, MemberList, Owner
 from ._values import c_keys_of, member_list_of, owner_of, owners_of_count
@@ -87,22 +86,21 @@ class Client:
         lib.regfast_close(self._handle)
         self._handle = ctypes.c_void_p()
 
-    @contextmanager
-    def _open(self) -> Iterator[ctypes.c_void_p]:
-        with self._guard.enter():
-            yield self._handle
+    def _run(self, function: Callable[..., T], *arguments: object) -> T:
+        return self._guard.run(function, self._handle, *arguments)
+
+    def _call(self, function: str, *arguments: object) -> int:
+        return self._guard.run(call, function, self._handle, *arguments)
 
     @property
     def server(self) -> str:
         """The registry that sent the last reply, or "" before the first reply."""
-        with self._open() as handle:
-            return text_of(lib.regfast_server(handle))
+        return text_of(self._run(lib.regfast_server))
 
     @property
     def server_state(self) -> ClusterState:
         """The state of the answer to the last completed call, from any thread."""
-        with self._open() as handle:
-            return ClusterState(lib.regfast_server_state(handle))
+        return ClusterState(self._run(lib.regfast_server_state))
 
     def match(self, group: str, key: bytes | str) -> Owner:
         """Finds the owner of a key.
@@ -111,18 +109,14 @@ class Client:
         """
         owner = _library.COwner()
         data = key_of(key)
-        with self._open() as handle:
-            call("regfast_match", handle, bytes_of(group, "group"), data, len(data), owner)
+        self._call("regfast_match", bytes_of(group, "group"), data, len(data), owner)
         return owner_of(owner)
 
     def match_many(self, group: str, keys: Sequence[bytes | str]) -> list[Owner]:
         """Finds the owners of many keys: much faster than one call for each."""
         c_keys = c_keys_of(keys)
         owners = (_library.COwner * len(c_keys))()
-        with self._open() as handle:
-            call(
-                "regfast_match_many", handle, bytes_of(group, "group"), c_keys, len(c_keys), owners
-            )
+        self._call("regfast_match_many", bytes_of(group, "group"), c_keys, len(c_keys), owners)
         return [owner_of(owner) for owner in owners]
 
     def owners(self, group: str, key: bytes | str, count: int) -> list[Owner]:
@@ -130,30 +124,19 @@ class Client:
         members on which to replicate the key's data. Returns fewer if the ring is smaller."""
         owners = owners_of_count(count)
         data = key_of(key)
-        with self._open() as handle:
-            found = call(
-                "regfast_owners",
-                handle,
-                bytes_of(group, "group"),
-                data,
-                len(data),
-                max(count, 0),
-                owners,
-            )
+        found = self._call("regfast_owners", bytes_of(group, "group"), data, len(data), max(count, 0), owners)
         return [owner_of(owner) for owner in owners[:found]]
 
     def members(self, group: str) -> MemberList:
         """Lists the members of the group, including those that recently left or failed."""
         c_list = ctypes.POINTER(_library.CMemberList)()
-        with self._open() as handle:
-            call("regfast_members", handle, bytes_of(group, "group"), ctypes.byref(c_list))
+        self._call("regfast_members", bytes_of(group, "group"), ctypes.byref(c_list))
         return member_list_of(c_list)
 
     def groups(self) -> GroupList:
         """Lists all groups."""
         c_list = ctypes.POINTER(_library.CGroupList)()
-        with self._open() as handle:
-            call("regfast_groups", handle, ctypes.byref(c_list))
+        self._call("regfast_groups", ctypes.byref(c_list))
         try:
             read = c_list.contents
             groups = tuple(
@@ -176,8 +159,7 @@ class Client:
     def info(self) -> dict[str, str | int]:
         """Returns the registry's status: its version, gossip address, counters and more."""
         c_list = ctypes.POINTER(_library.CInfoList)()
-        with self._open() as handle:
-            call("regfast_info", handle, ctypes.byref(c_list))
+        self._call("regfast_info", ctypes.byref(c_list))
         try:
             read = c_list.contents
             return {
@@ -195,8 +177,7 @@ class Client:
     def ping(self) -> float:
         """Checks that a registry responds. Returns the round-trip time in seconds."""
         time_ns = ctypes.c_uint64()
-        with self._open() as handle:
-            call("regfast_ping", handle, ctypes.byref(time_ns))
+        self._call("regfast_ping", ctypes.byref(time_ns))
         return float(time_ns.value) / 1e9
 
 

@@ -3,10 +3,13 @@
 
 import os
 import threading
+import time
 import weakref
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
-from typing import Protocol
+from collections.abc import Callable
+from typing import Any, Protocol, TypeVar
+
+T = TypeVar("T")
+CLOSE_POLL_S = 0.001
 
 
 class HasLocks(Protocol):
@@ -32,59 +35,73 @@ os.register_at_fork(after_in_child=_renew_all)
 class Guard:
     """Protects a handle that may be closed while other threads use it: closing rejects new users
     and waits for current ones. `is_exclusive` allows one user at a time. A signal handler
-    interrupts its own thread, so it never waits for that thread."""
+    interrupts its own thread, so it never waits for that thread.
+
+    A handler may also raise an exception, which Python delivers at calls and in loops. So a user
+    enters and leaves by statements without a call, and not by a context manager written in Python.
+    """
 
     def __init__(self, what: str, *, is_exclusive: bool) -> None:
         self._what = what
-        self._changed = threading.Condition()
-        self._is_exclusive = is_exclusive
-        self._inside: list[int] = []  # thread ids
+        self._turn = threading.RLock() if is_exclusive else None
+        self._inside: dict[object, int] = {}  # a thread id for each user
         self._is_closed = False
-        self._end: Callable[[], None] | None = None  # deferred to the last user
+        self._closings = [True]  # taken by the first close
+        self._deferred: list[Callable[[], None]] = []  # taken by the last user
         renew_in_children(self)
 
     def _renew(self) -> None:
-        ours = [thread for thread in self._inside if thread == threading.get_ident()]
-        self._changed = threading.Condition()
-        if self._is_exclusive and self._inside != ours:
-            self._is_closed = True  # the fork interrupted a call, so the handle is unusable
+        thread = threading.get_ident()
+        ours = {user: inside for user, inside in self._inside.items() if inside == thread}
+        if self._turn is not None:
+            self._turn = threading.RLock()
+            self._is_closed |= self._inside != ours  # the fork interrupted a call on the handle
         self._inside = ours
 
-    @contextmanager
-    def enter(self) -> Iterator[None]:
-        thread = threading.get_ident()
-        with self._changed:
-            if self._is_exclusive and thread in self._inside:
+    def run(self, function: Callable[..., T], *arguments: Any) -> T:
+        """Calls `function` as a user of the handle."""
+        if self._turn is None:
+            return self._run(function, arguments)
+        with self._turn:
+            if self._inside:
                 raise RuntimeError(f"{self._what} is in use by what this thread was interrupted in")
-            self._changed.wait_for(lambda: not self._is_exclusive or not self._inside)
+            return self._run(function, arguments)
+
+    def _run(self, function: Callable[..., T], arguments: tuple[Any, ...]) -> T:
+        user, thread = object(), threading.get_ident()
+        try:
+            self._inside[user] = thread
             if self._is_closed:
                 raise ValueError(f"{self._what} is closed")
-            self._inside.append(thread)
-        try:
-            yield
+            return function(*arguments)
         finally:
-            self._leave(thread)
+            if user in self._inside:
+                del self._inside[user]
+            if self._deferred and not self._inside:
+                self._end_deferred()
 
-    def _leave(self, thread: int) -> None:
-        end = None
-        with self._changed:
-            self._inside.remove(thread)
-            self._changed.notify_all()
-            if not self._inside:
-                end, self._end = self._end, None
-        if end is not None:
+    def _end_deferred(self) -> None:
+        if end := take(self._deferred):
             end()
 
     def close(self, end: Callable[[], None]) -> None:
         """Calls `end` once there are no users, which is later if this thread is one. Only the
         first call has an effect."""
-        with self._changed:
-            is_inside = threading.get_ident() in self._inside
-            is_first = not self._is_closed
-            self._is_closed = True
-            if is_first and is_inside:
-                self._end = end
-            if not is_inside:
-                self._changed.wait_for(lambda: not self._inside)
-        if is_first and not is_inside:
+        was_closed, self._is_closed = self._is_closed, True
+        is_first = not was_closed and take(self._closings)
+        if threading.get_ident() in self._inside.copy().values():
+            if is_first:
+                self._deferred.append(end)
+            return
+        while self._inside:
+            time.sleep(CLOSE_POLL_S)
+        if is_first:
             end()
+
+
+def take(items: list[T]) -> T | None:
+    """Removes an item atomically, if there is one."""
+    try:
+        return items.pop()
+    except IndexError:
+        return None

@@ -248,6 +248,9 @@ declare(lib, "regfast_")
 # Non-blocking calls keep the GIL: releasing it would cost more than the call.
 local = ctypes.PyDLL(None, handle=lib._handle)
 declare(local, "regfast_local_")
+# Without `argtypes`, whose conversions cost more than the lookup. The caller passes exact types.
+unchecked_local_match = local["regfast_local_match"]
+ErrorBuffer = c_char * ERROR_SIZE
 
 
 class Error(Exception):
@@ -295,7 +298,7 @@ def error_of(code: int, text: str) -> Error:
 
 def call(function: str, *arguments: object) -> int:
     """Calls a function whose last parameters are an error buffer. Raises Error on failure."""
-    errbuf = ctypes.create_string_buffer(ERROR_SIZE)
+    errbuf = ErrorBuffer()
     code: int = getattr(lib, function)(*arguments, errbuf, ERROR_SIZE)
     if code < 0:
         raise error_of(code, text_of(errbuf.value))
@@ -316,6 +319,8 @@ def bytes_of(text: str, what: str) -> bytes:
 def key_of(key: bytes | str) -> bytes:
     if isinstance(key, str):
         return key.encode("utf-8", "surrogateescape")
+    if type(key) is bytes:
+        return key
     return bytes(memoryview(key))  # memoryview rejects an int, which bytes() would accept
 
 

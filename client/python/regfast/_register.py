@@ -5,13 +5,12 @@ import ctypes
 import enum
 import errno
 import time
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Callable, Mapping
 from types import TracebackType
 from typing import Self
 
 from . import _library
-from ._guard import Guard, renew_in_children
+from ._guard import Guard, T, renew_in_children
 from ._library import bytes_of, call, error_of, lib, text_of
 
 SLICE_S = 0.5  # maximum time in one blocking call, so that Python can handle signals
@@ -122,24 +121,26 @@ class Registration:
         if getattr(self, "_handle", None):
             self._guard.close(lambda: self._end(0, 0))
 
-    @contextmanager
-    def _open(self) -> Iterator[ctypes.c_void_p]:
-        with self._guard.enter():
+    def _run(self, function: Callable[..., T], *arguments: object) -> T:
+        def with_handle() -> T:
             if not self._handle:
                 raise ValueError("the registration belongs to the parent process")
-            yield self._handle
+            return function(self._handle, *arguments)
+
+        return self._guard.run(with_handle)
+
+    def _call(self, function: str, *arguments: object) -> int:
+        return self._run(lambda handle: call(function, handle, *arguments))
 
     @property
     def addr(self) -> str:
         """The address at which clients reach this process."""
-        with self._open() as handle:
-            return text_of(lib.regfast_registration_addr(handle))
+        return text_of(self._run(lib.regfast_registration_addr))
 
     @property
     def state(self) -> RegistrationState:
         """The current state, which can change at any time."""
-        with self._open() as handle:
-            return RegistrationState(lib.regfast_registration_state(handle))
+        return RegistrationState(self._run(lib.regfast_registration_state))
 
     def wait(self, timeout: float = 10.0) -> None:
         """Waits until this process has joined.
@@ -154,8 +155,7 @@ class Registration:
         while True:
             left = max(0.0, deadline - time.monotonic())
             try:
-                with self._open() as handle:
-                    call("regfast_registration_wait", handle, int(min(left, SLICE_S) * 1000))
+                self._call("regfast_registration_wait", int(min(left, SLICE_S) * 1000))
                 return
             except _library.Error as error:
                 if error.code not in (-errno.ETIMEDOUT, -errno.EEXIST) or left <= SLICE_S:
@@ -165,17 +165,15 @@ class Registration:
         """Sets the weight, 0..65535. With 0 the member drains: it is removed from the ring."""
         if not 0 <= weight <= 65535:
             raise ValueError(f"weight {weight}: allowed 0..65535")
-        with self._open() as handle:
-            call("regfast_set_weight", handle, weight)
+        self._call("regfast_set_weight", weight)
 
     def set_healthy(self, is_healthy: bool, output: str = "") -> None:
         """Sets the health. An unhealthy member is removed from the ring, except in panic mode.
         Clients see the first 64 bytes of `output` as its reason."""
-        with self._open() as handle:
-            if is_healthy:
-                call("regfast_set_healthy", handle, True)
-            else:
-                call("regfast_set_unhealthy", handle, bytes_of(output, "output"))
+        if is_healthy:
+            self._call("regfast_set_healthy", True)
+        else:
+            self._call("regfast_set_unhealthy", bytes_of(output, "output"))
 
     def leave(self, drain: float = 0.0, timeout: float = 12.0) -> None:
         """Leaves the group, after draining for `drain` seconds; 1.5 is a good value.

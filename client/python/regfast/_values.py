@@ -162,6 +162,20 @@ def owner_of(owner: _library.COwner) -> Owner:
     return Owner(text_of(owner.id), text_of(owner.addr), owner.version)
 
 
+class Owners(dict[tuple[bytes, bytes, int], Owner]):
+    """The owners of one version of a group, by (id, addr, version). Two registries may count the
+    same version for different contents, so the version alone identifies nothing."""
+
+    version = 0
+
+    def __missing__(self, key: tuple[bytes, bytes, int]) -> Owner:
+        if key[2] != self.version:
+            self.clear()
+            self.version = key[2]
+        owner = self[key] = Owner(text_of(key[0]), text_of(key[1]), key[2])
+        return owner
+
+
 def member_of(m: _library.CMember) -> Member:
     return Member(
         id=text_of(m.id),

@@ -4,21 +4,23 @@
 import ctypes
 import enum
 import errno
+import sys
 import threading
 import time
-from collections.abc import Iterator, Sequence
-from contextlib import AbstractContextManager, contextmanager
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from types import TracebackType
 from typing import Protocol, Self
 
 from . import _library
-from ._guard import Guard, renew_in_children
-from ._library import bytes_of, call, error_of, key_of, lib, local, text_of
-from ._values import ReplicaSet, MemberList, Owner
+from ._guard import Guard, T, renew_in_children
+from ._library import bytes_of, call, error_of, key_of, lib, local, text_of, unchecked_local_match
+from ._values import ReplicaSet, MemberList, Owner, Owners
 from ._values import c_keys_of, member_list_of, owner_of, owners_of_count
 
 SLICE_S = 0.5  # maximum time in one blocking call, so that Python can handle signals
+HAS_GIL = getattr(sys, "_is_gil_enabled", lambda: True)()
+SIZES = tuple(ctypes.c_size_t(size) for size in range(256))
 
 
 class WatchState(enum.IntEnum):
@@ -47,9 +49,10 @@ class WatchStatus:
 class WatchOwner(Protocol):
     """The part of a Client that a Watch uses."""
 
+    _guard: Guard
     _watches: set["Watch"]
 
-    def _open(self) -> AbstractContextManager[ctypes.c_void_p]: ...
+    def _run(self, function: Callable[..., T], *arguments: object) -> T: ...
 
 
 class Watch:
@@ -67,15 +70,19 @@ class Watch:
         self._lock = threading.RLock()  # guards the reader; reentrant for signal handlers
         self._handle = ctypes.c_void_p()
         self._reader = ctypes.c_void_p()
+        self._owners = Owners()
+        self._results: list[tuple[_library.COwner, object]] = []  # unused buffers, with their addresses
         self.group = group
         renew_in_children(self)
-        with client._open() as handle:
-            call("regfast_watch", handle, bytes_of(group, "group"), ctypes.byref(self._handle))
-            code = lib.regfast_reader_new(self._handle, ctypes.byref(self._reader))
-            if code < 0:
-                lib.regfast_watch_close(self._handle)
-                raise error_of(code, text_of(lib.regfast_strerror(code)))
-            client._watches.add(self)
+        client._run(self._start)
+
+    def _start(self, client_handle: ctypes.c_void_p) -> None:
+        call("regfast_watch", client_handle, bytes_of(self.group, "group"), ctypes.byref(self._handle))
+        code = lib.regfast_reader_new(self._handle, ctypes.byref(self._reader))
+        if code < 0:
+            lib.regfast_watch_close(self._handle)
+            raise error_of(code, text_of(lib.regfast_strerror(code)))
+        self._client._watches.add(self)
 
     def _renew(self) -> None:
         self._lock = threading.RLock()
@@ -97,30 +104,32 @@ class Watch:
 
     def _end(self) -> None:
         try:
-            with self._client._open():
-                handle, self._handle = self._handle, ctypes.c_void_p()
-                self._free_reader()
-                lib.regfast_watch_close(handle)
-                self._client._watches.discard(self)
+            self._client._guard.run(self._stop)
         except (ValueError, RuntimeError):
             pass  # the client is closed or was interrupted; the watch ends with it
+
+    def _stop(self) -> None:
+        handle, self._handle = self._handle, ctypes.c_void_p()
+        self._free_reader()
+        lib.regfast_watch_close(handle)
+        self._client._watches.discard(self)
 
     def _free_reader(self) -> None:
         """Call before the watch's handle is closed."""
         with self._lock:
-            lib.regfast_reader_free(self._reader)
-            self._reader = ctypes.c_void_p()
+            reader, self._reader.value = self._reader.value, None  # also for a match that has begun
+            lib.regfast_reader_free(reader)
 
-    @contextmanager
-    def _open(self) -> Iterator[ctypes.c_void_p]:
-        with self._guard.enter(), self._client._open():
-            yield self._handle
+    def _run(self, function: Callable[..., T], *arguments: object) -> T:
+        return self._guard.run(self._client._guard.run, function, self._handle, *arguments)
+
+    def _call(self, function: str, *arguments: object) -> int:
+        return self._guard.run(self._client._guard.run, call, function, self._handle, *arguments)
 
     @property
     def status(self) -> WatchStatus:
         read = _library.CWatchStatus(size=ctypes.sizeof(_library.CWatchStatus))
-        with self._open() as handle:
-            code = lib.regfast_watch_status(handle, read)
+        code = self._run(lib.regfast_watch_status, read)
         if code < 0:
             raise error_of(code, text_of(lib.regfast_strerror(code)))
         return WatchStatus(
@@ -143,8 +152,7 @@ class Watch:
         while True:
             left = max(0.0, deadline - time.monotonic())
             try:
-                with self._open() as handle:
-                    call("regfast_watch_wait", handle, updates_seen, int(min(left, SLICE_S) * 1000))
+                self._call("regfast_watch_wait", updates_seen, int(min(left, SLICE_S) * 1000))
                 return self.status
             except _library.Error as error:
                 if error.code != -errno.ETIMEDOUT or left <= SLICE_S:
@@ -153,21 +161,23 @@ class Watch:
     def members(self) -> MemberList:
         """Lists the members of the group from the copy."""
         c_list = ctypes.POINTER(_library.CMemberList)()
-        with self._open() as handle:
-            call("regfast_watch_members", handle, ctypes.byref(c_list))
+        self._call("regfast_watch_members", ctypes.byref(c_list))
         return member_list_of(c_list)
+
+    def _error_of(self, code: int) -> Exception:
+        if not self._reader:
+            return ValueError("the watch is closed")
+        if code == -errno.EAGAIN:
+            return error_of(code, f"group '{self.group}': there is no copy of it yet; call wait() first")
+        if code == _library.ENOTFOUND:
+            return error_of(code, f"group '{self.group}': none of its members can get keys")
+        return error_of(code, text_of(lib.regfast_strerror(code)))
 
     def _lookup(self, function: str, *arguments: object) -> int:
         with self._lock:
-            if not self._reader:
-                raise ValueError("the watch is closed")
-            code: int = getattr(local, function)(self._reader, *arguments)
-        if code == -errno.EAGAIN:
-            raise error_of(code, f"group '{self.group}': there is no copy of it yet; call wait() first")
-        if code == _library.ENOTFOUND:
-            raise error_of(code, f"group '{self.group}': none of its members can get keys")
+            code: int = getattr(local, function)(self._reader, *arguments)  # NULL gives EINVAL
         if code < 0:
-            raise error_of(code, text_of(lib.regfast_strerror(code)))
+            raise self._error_of(code)
         return code
 
     def match(self, key: bytes | str) -> Owner:
@@ -176,17 +186,31 @@ class Watch:
         Raises NotFoundError if the ring is empty, and Error with the name "EAGAIN" if there is
         no copy yet: call `wait` first.
         """
-        owner = _library.COwner()
-        data = key_of(key)
-        self._lookup("regfast_local_match", data, len(data), owner)
-        return owner_of(owner)
+        # This path avoids calls of Python functions, and creates no Owner.
+        try:
+            data = key.encode() if type(key) is str else key_of(key)
+        except UnicodeEncodeError:
+            data = key_of(key)
+        try:
+            result = self._results.pop()  # other threads and signal handlers need their own
+        except IndexError:
+            result = (owner := _library.COwner()), ctypes.byref(owner)
+        owner, address = result
+        if HAS_GIL and (size := len(data)) < 256:  # the call keeps the GIL, which guards the reader
+            if code := unchecked_local_match(self._reader, data, SIZES[size], address):
+                raise self._error_of(code)
+        else:
+            self._lookup("regfast_local_match", data, len(data), owner)
+        found = self._owners[owner.id, owner.addr, owner.version]
+        self._results.append(result)
+        return found
 
     def match_many(self, keys: Sequence[bytes | str]) -> list[Owner]:
         """Finds the owners of many keys, all from the same version of the group."""
         c_keys = c_keys_of(keys)
         owners = (_library.COwner * len(c_keys))()
         self._lookup("regfast_local_match_many", c_keys, len(c_keys), owners)
-        return [owner_of(owner) for owner in owners]
+        return [self._owners[owner.id, owner.addr, owner.version] for owner in owners]
 
     def owners(self, key: bytes | str, count: int) -> list[Owner]:
         """Finds the owner of a key and its successors on the ring, like Client.owners."""

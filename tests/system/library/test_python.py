@@ -532,6 +532,37 @@ def test_a_signal_handler_closes_what_is_waited_for(regfast, background, closed)
     assert in_child(body) == 0
 
 
+@pytest.mark.parametrize("background", [True, False])
+def test_an_exception_from_a_signal_handler_leaves_nothing_in_use(regfast, registry, background):
+    def body():
+        with regfast.Client(registry.addr, call_timeout=20, background=background) as client:
+            watch = client.watch("registry-group")
+            watch.wait(timeout=TIMEOUT_S)
+            signal.signal(signal.SIGALRM, signal.default_int_handler)
+            for number in range(1000):
+                with contextlib.suppress(KeyboardInterrupt):
+                    signal.setitimer(signal.ITIMER_REAL, 0.0001 + number * 1e-6)
+                    while True:
+                        assert client.match("registry-group", "k").id == watch.match("k").id == registry.id
+                        assert watch.status.in_ring_count == 1 and client.server
+                assert not client._guard._inside and not watch._guard._inside
+            assert in_threads(lambda: client.match("registry-group", "k").id) == [registry.id] * 4
+
+    assert in_child(body) == 0
+
+
+def test_local_matches_share_their_owners_until_the_group_changes(registry, client):
+    registry.service("web", "web-1", "10.0.0.1:80")
+    with client.watch("web") as watch:
+        watch.wait(timeout=TIMEOUT_S)
+        before = watch.match("alice")
+        assert watch.match(b"bob") is before and watch.match("k" * 300) is before
+        registry.service("web", "web-2", "10.0.0.2:80")
+        until(lambda: client.ping() and watch.status.in_ring_count == 2)
+        assert [watch.match(key) for key in KEYS[:100]] == client.match_many("web", KEYS[:100])
+        assert len(watch._owners) == 2
+
+
 def test_a_signal_handler_that_asks_is_refused(regfast):
     def body():
         with regfast.Client(NOBODY) as client, client.watch("web") as watch:
