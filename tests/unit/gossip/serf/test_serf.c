@@ -794,7 +794,7 @@ static void push_pulls_carry_old_departed_members_in_turn(void **state)
         hear_intent(true, name, 7);
         hear_dead(name, name);
     }
-    (void)wait_until(now_ns + 400 * S, RF_OUTPUT_PACKET);
+    (void)wait_until(now_ns + 1200 * S, RF_OUTPUT_PACKET); /* more than a probe round */
     assert_int_equal(status("gone-0000"), RF_SERF_LEFT);
     hear_alive("gone-0000", 60); /* it is back, and thus in each of them */
     unsigned counts[COUNT] = {0};

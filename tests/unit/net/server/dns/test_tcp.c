@@ -61,6 +61,7 @@ static void only_a_whole_query_keeps_a_connection_open(void **state)
     close(asking);
     close(slow);
     close(tcp.epoll);
+    rf_dns_cache_fini(&source.cache);
     rf_publisher_fini(&publisher);
 }
 
