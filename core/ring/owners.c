@@ -14,10 +14,10 @@
 #include "core/value/member.h"
 
 enum {
-    WALK_FIRST = 64,    /* points per wanted member; with equal weights, 1024 of 1024 take 8 each */
-    SCAN_MAX = 32,      /* up to this many results, duplicates are found by linear search */
-    STEPS_PER_SLOT = 2, /* the cost of checking a slot, in points walked */
-    STEPS_PER_MEMBER = 32, /* of a member whose points are hashed */
+    WALK_FIRST = 16,       /* points per member; with equal weights, 1024 of 1024 take 8 each */
+    SCAN_MAX = 32,         /* up to this many results, duplicates are found by linear search */
+    STEPS_PER_SLOT = 2,    /* the cost of checking a slot, in points walked */
+    STEPS_PER_MEMBER = 64, /* of a member whose points are hashed */
     STEPS_PER_WORK = 2,    /* about 5 ns */
     REST_MAX = 1024,       /* members located by hashing their points: 16 KiB of stack */
     CHUNK_POINTS = 256,    /* hashed per batch, on the stack */
@@ -136,6 +136,23 @@ static bool is_nearer(const struct rf_ring *ring, const struct rf_ring_point *a,
     return rf_ring_point_compare(ring->members, a, b) < 0;
 }
 
+/* Inserts a point into `count` sorted ones, the last of which is dropped. */
+static void insert_sorted(const struct rf_ring *ring, struct rf_ring_point *points, size_t count,
+                          struct rf_ring_point point)
+{
+    size_t at = 0;
+    for (size_t end = count - 1; at < end;) {
+        const size_t middle = at + (end - at) / 2;
+        if (is_nearer(ring, &point, &points[middle])) {
+            end = middle;
+        } else {
+            at = middle + 1;
+        }
+    }
+    memmove(&points[at + 1], &points[at], (count - 1 - at) * sizeof(points[0]));
+    points[at] = point;
+}
+
 /* Appends the nearest members not yet found, in order. */
 static void find_rest(struct search *search)
 {
@@ -151,11 +168,8 @@ static void find_rest(struct search *search)
         if (count == wanted && !is_nearer(search->ring, &candidate, &nearest[count - 1])) {
             continue;
         }
-        size_t at = count < wanted ? count++ : count - 1;
-        for (; at > 0 && is_nearer(search->ring, &candidate, &nearest[at - 1]); at--) {
-            nearest[at] = nearest[at - 1];
-        }
-        nearest[at] = candidate;
+        count += count < wanted;
+        insert_sorted(search->ring, nearest, count, candidate);
     }
     RF_ASSERT(count == wanted);
     for (size_t i = 0; i < count; i++) {

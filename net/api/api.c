@@ -17,7 +17,7 @@ static void run_handler(struct rf_rpc *call, const struct rf_service_context *co
         call->resume(call, context);
     } else if (request->head.has_failed) {
         rf_rpc_fail_memory(call);
-    } else if (request->target_size + rf_writer_size(&request->body) > RF_RPC_LIGHT_SIZE_MAX &&
+    } else if (request->target_size + rf_writer_size(&request->body) > RF_LIGHT_SIZE_MAX &&
                rf_rpc_defer(call, context)) {
         return;
     } else if (request->content == RF_CONTENT_GRPC || request->content == RF_CONTENT_PROTO) {

@@ -48,7 +48,7 @@ enum rf_engine_feature {
  */
 struct rf_engine_socket {
     int fd;
-    bool wants_bulk;  /* may receive all pending data in one round */
+    bool wants_bulk;  /* may receive all pending data in one round; reset if buffers run out */
     uint8_t state;    /* engine-specific flags */
     uint8_t todo;     /* uring: operations to submit */
     uint8_t inflight; /* uring: operations in the kernel */

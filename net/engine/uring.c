@@ -445,8 +445,11 @@ static bool on_receive(struct engine *engine, struct rf_engine_socket *socket, i
         finish_close(engine, socket);
         return false;
     }
-    /* ENOBUFS: all provided buffers are in use. They are recycled before the next wait. */
+    /* ENOBUFS: all provided buffers are in use. They are recycled before the next wait. Then
+     * each socket gets one, or the first few would take them all again. */
     if (result == -ENOBUFS) {
+        socket->wants_bulk = false;
+        socket->short_count = 0;
         engine->base.exhausted_count++;
     }
     if (result == -ENOBUFS || result == -ECANCELED || result == -EINTR || result == -EAGAIN) {

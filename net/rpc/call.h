@@ -16,6 +16,7 @@
 #include "net/service/encode/encoder.h"
 #include "net/service/mark.h"
 #include "net/service/version.h"
+#include "net/service/work.h"
 
 enum {
     /* Target and headers. Browsers send the cookies of all applications on the same host. */
@@ -26,9 +27,8 @@ enum {
     /* The work that a connection may cause in one turn, about 50 lookups. Then the worker serves
      * its other connections. Work is counted in bytes of formatted output, about 5 ns each. */
     RF_RPC_TURN_SIZE = 8 * 1024,
-    RF_RPC_COPIED_PER_WORK = 8,   /* bytes that are only copied and sent */
-    RF_RPC_LIGHT_SIZE_MAX = 1024, /* of a request or reply that a busy worker handles at once */
-    RF_RPC_EXTRA_FIELDS_MAX = 3,  /* from rf_rpc_set_reply_header */
+    RF_RPC_COPIED_PER_WORK = 8,                      /* bytes that are only copied and sent */
+    RF_RPC_EXTRA_FIELDS_MAX = 3,                     /* from rf_rpc_set_reply_header */
     RF_RPC_FIELDS_MAX = 5 + RF_RPC_EXTRA_FIELDS_MAX, /* all headers of a reply */
     RF_RPC_FIELDS_SIZE_MAX = 1024,                   /* their names and values, in bytes */
 };

@@ -44,6 +44,12 @@ static inline bool rf_alarm_is_set(const struct rf_alarm *alarm)
     return alarm->position != 0;
 }
 
+static inline bool rf_alarm_is_due(const struct rf_alarms *alarms, const struct rf_alarm *alarm,
+                                   uint64_t now_ns)
+{
+    return rf_alarm_is_set(alarm) && alarms->heap[alarm->position - 1].deadline_ns <= now_ns;
+}
+
 /* The earliest deadline; UINT64_MAX: none. */
 static inline uint64_t rf_alarms_deadline_ns(const struct rf_alarms *alarms)
 {

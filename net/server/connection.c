@@ -69,6 +69,18 @@ static void resume_after_send(struct rf_worker *worker, struct rf_connection *co
     }
 }
 
+/* While the worker is busy, a blocked connection joins the queue, or keeps its place. */
+static bool waits_for_turn(struct rf_worker *worker, struct rf_connection *connection)
+{
+    if (connection->phase != RF_CONNECTION_BLOCKED || !rf_worker_is_busy(worker)) {
+        return false;
+    }
+    if (!rf_alarm_is_due(&worker->alarms, &connection->alarm, worker->now_ns)) {
+        rf_alarm_set(&worker->alarms, &connection->alarm, worker->now_ns);
+    }
+    return true;
+}
+
 void rf_connection_sent(struct rf_worker *worker, struct rf_connection *connection, int result)
 {
     if (connection->phase == RF_CONNECTION_CLOSED) {
@@ -83,7 +95,7 @@ void rf_connection_sent(struct rf_worker *worker, struct rf_connection *connecti
     buffer->begin += (uint32_t)result;
     rf_counter_add(&worker->counters.bytes_sent, (uint64_t)result);
     rf_connection_send_more(worker, connection, true);
-    if (connection->sending == NULL) {
+    if (connection->sending == NULL && !waits_for_turn(worker, connection)) {
         resume_after_send(worker, connection);
     }
     rf_connection_mark_dirty(worker, connection);
@@ -147,7 +159,12 @@ uint64_t rf_connections_deadline_ns(const struct rf_worker *worker)
 
 void rf_connections_wake(struct rf_worker *worker)
 {
-    worker->work_size = 0;
+    /* Replies are sent at the next wait, so let them leave before the expensive work. */
+    worker->has_skipped_backlog =
+        worker->has_backlog && worker->round_answered > 0 && !worker->has_skipped_backlog;
+    if (worker->has_backlog && !worker->has_skipped_backlog) {
+        worker->work_size = 0;
+    }
     for (int i = 0; i < RF_WAKE_ROUND_MAX && !rf_worker_is_busy(worker) &&
                     rf_alarms_deadline_ns(&worker->alarms) <= worker->now_ns;
          i++) {
@@ -162,6 +179,8 @@ void rf_connections_wake(struct rf_worker *worker)
         }
         rf_connection_mark_dirty(worker, connection);
     }
+    worker->has_backlog =
+        rf_worker_is_busy(worker) && rf_alarms_deadline_ns(&worker->alarms) <= worker->now_ns + 1;
 }
 
 /* Bytes that the kernel has received and the connection has not seen yet. FIONREAD would miss some:

@@ -10,6 +10,7 @@
 #include "net/protocol/gossip/gossip.h"
 #include "net/server/lifecycle.h"
 #include "net/server/output.h"
+#include "net/service/work.h"
 #include "net/transport/unix.h"
 
 /* Defers the connection to `next_ns`, or closes it if there are no buffers for its input. */
@@ -22,6 +23,18 @@ static void end_turn(struct rf_worker *worker, struct rf_connection *connection,
     }
     connection->phase = RF_CONNECTION_BLOCKED;
     rf_alarm_set(&worker->alarms, &connection->alarm, next_ns);
+}
+
+/* Input that is expensive to answer is received one buffer per round. Otherwise it would take all
+ * receive buffers, only to be held. */
+static void adapt_receiving(struct rf_connection *connection,
+                            const struct rf_protocol_result *result)
+{
+    if (result->is_turn_over || result->work_size > RF_LIGHT_WORK_SIZE + result->consumed / 2) {
+        connection->socket.wants_bulk = false;
+    } else if (result->consumed > RF_ENGINE_BUFFER_SIZE / 2) {
+        connection->socket.wants_bulk = connection->protocol->wants_bulk;
+    }
 }
 
 /* Passes data to the protocol until the connection blocks or ends. Returns the bytes consumed. */
@@ -41,6 +54,7 @@ static size_t feed(struct rf_worker *worker, struct rf_connection *connection,
                                        out->data + out->end, rf_buffer_space(out), &result);
         consumed += result.consumed;
         rf_connection_take_output(worker, connection, status, &result);
+        adapt_receiving(connection, &result);
         RF_ASSERT(!result.is_turn_over || status == RF_PROTOCOL_NEED_OUTPUT);
         /* A socket may take one output buffer after another. */
         const bool has_done_enough =
@@ -92,9 +106,9 @@ static void hold(struct rf_worker *worker, struct rf_connection *connection, con
         rf_connection_abort(worker, connection, &worker->counters.connections_closed_memory);
         return;
     }
+    const size_t held_max = rf_worker_is_busy(worker) ? RF_ENGINE_BUFFER_SIZE : RF_INPUT_HELD_MAX;
     if (is_blocked && !connection->is_paused &&
-        (rf_buffer_used(connection->input) >= RF_INPUT_HELD_MAX ||
-         rf_buffer_pool_is_low(&worker->pool))) {
+        (rf_buffer_used(connection->input) >= held_max || rf_buffer_pool_is_low(&worker->pool))) {
         connection->is_paused = true;
         rf_engine_receive_pause(worker->engine, &connection->socket);
     }
@@ -105,6 +119,11 @@ static void hold(struct rf_worker *worker, struct rf_connection *connection, con
 static void take(struct rf_worker *worker, struct rf_connection *connection,
                  const struct rf_service_context *context, const uint8_t *data, size_t size)
 {
+    /* To answer only the start of a pipeline would cost an extra send. */
+    if (context->is_busy && size > RF_LIGHT_SIZE_MAX && !connection->protocol->wants_bulk &&
+        !rf_buffer_pool_is_low(&worker->pool)) {
+        end_turn(worker, connection, size, worker->now_ns + 1);
+    }
     while (size > 0 && connection->input != NULL && connection->phase == RF_CONNECTION_SERVING) {
         size_t held = rf_buffer_used(connection->input);
         RF_ASSERT(connection->need == 0 || connection->need > held);

@@ -101,9 +101,10 @@ void rf_connection_take_output(struct rf_worker *worker, struct rf_connection *c
                                const struct rf_protocol_result *result)
 {
     RF_ASSERT(result->written <= rf_buffer_space(connection->filling));
+    const bool needs_send = result->written > 0 && rf_buffer_used(connection->filling) == 0;
     connection->filling->end += (uint32_t)result->written;
     worker->batch_answered += result->answered;
-    worker->work_size += result->work_size;
+    worker->work_size += result->work_size + (needs_send ? RF_SEND_WORK_SIZE : 0);
     rf_alarm_set(&worker->alarms, &connection->alarm, result->deadline_ns);
     if (status == RF_PROTOCOL_CLOSE) {
         rf_connection_begin_draining(worker, connection);
@@ -164,7 +165,8 @@ void rf_connections_notify(struct rf_worker *worker)
     if (watches->queue.first != NULL) {
         worker->notify_cpu_ns = rf_clock_thread_ns();
     }
-    for (int i = 0; i < RF_WATCH_ROUND_MAX; i++) {
+    const size_t end_size = worker->work_size + RF_ROUND_WORK_SIZE / 2; /* also if it is busy */
+    for (int i = 0; i < RF_WATCH_ROUND_MAX && worker->work_size < end_size; i++) {
         struct rf_watcher *watcher = rf_watches_take(watches);
         if (watcher == NULL) {
             break;

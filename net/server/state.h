@@ -44,9 +44,8 @@ enum {
     RF_PARTIAL_SCAN_MS = 1000,
     /* Expired protocol deadlines that are handled per round. */
     RF_WAKE_ROUND_MAX = 64,
-    /* The work (work.h) after which a worker is busy, about 1 ms. A round may do this much for its
-     * events, and as much for the connections that wait for their turn. */
-    RF_ROUND_WORK_SIZE = 192 * 1024,
+    RF_ROUND_WORK_SIZE = 160 * 1024, /* see work.h; then the worker is busy. About 1 ms. */
+    RF_SEND_WORK_SIZE = 1024,        /* the fixed cost of a send */
     /* A stopping server waits this long for the first bytes of a new connection. */
     RF_FIRST_BYTES_AT_STOP_MS = 250,
     /* Minimum interval, per worker, between log lines about joins on the client port. */
@@ -151,7 +150,9 @@ struct rf_worker {
     uint64_t notify_cpu_ns; /* rf_clock_thread_ns before this round's notifications; 0: none */
     struct rf_writes writes;
     struct rf_encoder_client encoder;
-    size_t work_size;          /* in this part of the round */
+    size_t work_size;          /* in this round */
+    bool has_backlog;          /* the last round left connections waiting for their turn */
+    bool has_skipped_backlog;  /* in the last round */
     size_t batch_answered;     /* requests answered in the current batch */
     size_t round_answered;     /* and in the current round */
     uint64_t accept_at_ns;     /* when to resume accepting; UINT64_MAX: not paused */

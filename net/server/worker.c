@@ -203,7 +203,7 @@ static int run_round(struct rf_worker *worker, uint64_t deadline_ns)
     int code =
         worker->notify_cpu_ns != 0 ? charge_watches(worker) : wait_events(worker, deadline_ns);
     worker->has_accepted = false;
-    worker->work_size = 0;
+    worker->work_size = worker->has_backlog ? RF_ROUND_WORK_SIZE : 0; /* they go first */
     if (code < 0) {
         return code;
     }

@@ -37,8 +37,8 @@ struct rf_service_context {
     struct rf_principal principal;
     uint64_t now_ns;
     uint64_t timeout_ns; /* for a client to complete its request, or to read part of its reply */
-    /* The worker has done enough for this round. Only one simple lookup or write per connection is
-     * answered at once. Anything else ends the connection's turn. */
+    /* The worker has done enough for this round. Only a few simple lookups or writes are answered
+     * at once (work.h). Anything else ends the connection's turn. */
     bool is_busy;
     bool is_stopping;
     uint64_t drain_end_ns; /* while stopping: new requests are served until then */

@@ -11,7 +11,11 @@
 #include "net/service/context.h"
 
 enum {
-    /* A busy worker still answers a MATCH_MANY of this many bytes, and this many owners. */
+    /* What a busy worker still does at once for a connection: the work of about ten HTTP lookups,
+     * on requests and shared replies of at most this many bytes. */
+    RF_LIGHT_WORK_SIZE = 2048,
+    RF_LIGHT_SIZE_MAX = 1024,
+    /* That includes a MATCH_MANY of this many bytes, and this many owners. */
     RF_LIGHT_KEYS_SIZE_MAX = 256,
     RF_LIGHT_OWNERS_MAX = 4,
 };

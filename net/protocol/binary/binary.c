@@ -15,6 +15,7 @@ enum {
     KEYS_AT_ONCE = 64,      /* keys per step of MATCH_MANY; their hashes and slots fit in a page */
     TURN_SIZE = 64 * 1024,  /* of work: 30 000 lookups, or two pages */
     REQUEST_WORK_SIZE = 32, /* of any request but MATCH */
+    WATCH_WORK_SIZE = 128,  /* of starting one */
 };
 
 /* The phase of a peer: what the next input is. */
@@ -441,11 +442,13 @@ static size_t page_space(const struct run *run)
  * that its content never depends on earlier requests. */
 static enum answer end_page(struct run *run, struct rf_wire_list *list, bool is_truncated)
 {
-    run->work_size += is_truncated ? page_space(run) / 2 : 0;
     if (is_truncated && page_space(run) < RF_WIRE_PAGE_SIZE_MAX) {
+        run->work_size += page_space(run) / 2;
         return no_space(run, RF_WIRE_PAGE_SIZE_MAX);
     }
-    return wrote(run, rf_wire_list_end(list, is_truncated), RF_WIRE_PAGE_SIZE_MAX);
+    const size_t size = rf_wire_list_end(list, is_truncated);
+    run->work_size += size / 2;
+    return wrote(run, size, RF_WIRE_PAGE_SIZE_MAX);
 }
 
 /* The first of `count` sorted names that is greater than `after`. */
@@ -584,6 +587,7 @@ static enum answer answer_watch(struct run *run, const struct request *request)
     if (out_space(run) < ERROR_SIZE_MAX) { /* check first: starting a watch cannot be repeated */
         return no_space(run, ERROR_SIZE_MAX);
     }
+    run->work_size += WATCH_WORK_SIZE;
     code = rf_binary_watch_start(run->peer, run->context, &watch, request->header.request_id, &err);
     return code == 0 ? ANSWERED
                      : reply_error(run, &request->header, rf_code_of_error(code), err.text);
@@ -650,7 +654,7 @@ static enum answer answer_one(struct run *run, const struct request *request)
     run->code = RF_CODE_OK;
     run->mark = RF_MARK_NONE;
     const enum answer answer = operation->answer(run, request);
-    run->work_size += REQUEST_WORK_SIZE + (run->written - offset) / 4;
+    run->work_size += REQUEST_WORK_SIZE + (run->written - offset) / 32;
     if (run->mark != RF_MARK_NONE) {
         mark_replies(run, offset, run->mark);
     }
@@ -676,7 +680,7 @@ static enum answer refuse_header(struct run *run, const struct rf_wire_header *h
 
 static bool must_yield(const struct run *run, const struct rf_wire_header *next)
 {
-    return run->context->is_busy ? run->answered > 0 || !is_light(next)
+    return run->context->is_busy ? run->work_size >= RF_LIGHT_WORK_SIZE || !is_light(next)
                                  : run->work_size >= TURN_SIZE;
 }
 

@@ -119,9 +119,6 @@ static enum next begin(struct run *run)
         run->deadline_ns = context->is_stopping ? context->drain_end_ns : 0;
         return context->is_stopping && context->now_ns >= context->drain_end_ns ? CLOSE : WAIT;
     }
-    if (context->is_busy && run->answered > 0) {
-        return YIELD;
-    }
     struct exchange *exchange = calloc(1, sizeof(*exchange));
     if (exchange == NULL) {
         rf_counter_add(&context->counters->connections_closed_memory, 1);
@@ -157,10 +154,7 @@ static enum next read_request(struct run *run, struct exchange *exchange)
     }
     run->deadline_ns = rf_rpc_await_request(call, run->context);
     rf_counter_add(&run->context->counters->connections_closed_malformed, call->reply.is_complete);
-    if (call->reply.is_complete) {
-        return CONTINUE;
-    }
-    return is_partial ? WAIT : run->context->is_busy ? YIELD : CONTINUE;
+    return call->reply.is_complete || !is_partial ? CONTINUE : WAIT;
 }
 
 static enum next write_reply(struct run *run, struct exchange *exchange)
@@ -172,7 +166,7 @@ static enum next write_reply(struct run *run, struct exchange *exchange)
             return YIELD;
         }
     }
-    if (run->context->is_busy && call->reply.shared_size > RF_RPC_LIGHT_SIZE_MAX) {
+    if (run->context->is_busy && call->reply.shared_size > RF_LIGHT_SIZE_MAX) {
         return YIELD;
     }
     if (call->reply.status != 0 && !exchange->has_sent_head) {
@@ -210,9 +204,9 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_servic
                       .in_end = in + in_size,
                       .out = (char *)out,
                       .out_end = (char *)out + out_size};
+    const size_t turn_size = context->is_busy ? RF_LIGHT_WORK_SIZE : RF_RPC_TURN_SIZE;
     enum next next = CONTINUE;
-    while (next == CONTINUE && run.out_end - run.out >= STEP_SPACE &&
-           run.work_size < RF_RPC_TURN_SIZE) {
+    while (next == CONTINUE && run.out_end - run.out >= STEP_SPACE && run.work_size < turn_size) {
         struct exchange *exchange = peer->state;
         if (exchange == NULL) {
             next = begin(&run);
@@ -222,7 +216,7 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_servic
             next = read_request(&run, exchange);
         }
     }
-    if (next == CONTINUE && run.work_size >= RF_RPC_TURN_SIZE) {
+    if (next == CONTINUE && run.work_size >= turn_size) {
         next = YIELD;
     }
     *ret_result = (struct rf_protocol_result){

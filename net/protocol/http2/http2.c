@@ -137,7 +137,7 @@ static uint64_t take_frames(struct rf_http2_session *session, const uint8_t *in,
         if (result->need > left) {
             return left > 0 || session->block_id != 0 ? await_partial_frame(session) : UINT64_MAX;
         }
-        if (session->context->is_busy && result->need > RF_RPC_LIGHT_SIZE_MAX) {
+        if (session->context->is_busy && result->need > RF_LIGHT_SIZE_MAX) {
             session->has_yielded = true;
             break;
         }

@@ -59,7 +59,7 @@ static ssize_t on_read_body(nghttp2_session *nghttp2, int32_t id, uint8_t *buffe
     if (session->is_data_paused || !rf_http2_can_continue(session)) {
         return NGHTTP2_ERR_PAUSE;
     }
-    if (session->context->is_busy && reply->shared_size > RF_RPC_LIGHT_SIZE_MAX) {
+    if (session->context->is_busy && reply->shared_size > RF_LIGHT_SIZE_MAX) {
         session->has_yielded = true;
         return NGHTTP2_ERR_PAUSE;
     }

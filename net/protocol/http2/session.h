@@ -102,7 +102,7 @@ static inline bool rf_http2_is_turn_over(const struct rf_http2_session *session)
 {
     return session->has_yielded ||
            session->work_size >=
-               (session->context->is_busy ? RF_RPC_LIGHT_SIZE_MAX : RF_HTTP2_TURN_SIZE);
+               (session->context->is_busy ? RF_LIGHT_WORK_SIZE : RF_HTTP2_TURN_SIZE);
 }
 
 /* Takes the result of the libnghttp2 call that may have queued frames: a negative one fails the

@@ -399,6 +399,27 @@ static void ring_refuses_one_id_twice(void **state)
     rf_ring_free(NULL);
 }
 
+static void owners_cost_far_less_than_the_ring_whatever_the_weights(void **state)
+{
+    (void)state;
+    enum { HEAVY = 8, COUNT = 200 };
+    static char ids[COUNT][16];
+    struct rf_ring_member members[COUNT];
+    for (int i = 0; i < COUNT; i++) {
+        snprintf(ids[i], sizeof(ids[i]), "m%d", i);
+        members[i] = (struct rf_ring_member){.id = ids[i], .replicas = i < HEAVY ? 65535 : 1};
+    }
+    struct rf_ring *ring;
+    assert_int_equal(rf_ring_build(RF_PLACEMENT_V1, members, COUNT, &ring, NULL), 0);
+    for (size_t count = 1; count <= COUNT; count++) {
+        uint16_t slots[COUNT];
+        size_t work = 0;
+        assert_int_equal(rf_ring_owners_counted(ring, count << 56, count, slots, &work), count);
+        assert_in_range(work, count, rf_ring_points_count(ring) / 20);
+    }
+    rf_ring_free(ring);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -413,6 +434,7 @@ int main(void)
         cmocka_unit_test(ring_of_a_large_pool_is_made_where_one_was_freed),
         cmocka_unit_test(ring_refuses_what_is_out_of_range),
         cmocka_unit_test(ring_refuses_one_id_twice),
+        cmocka_unit_test(owners_cost_far_less_than_the_ring_whatever_the_weights),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

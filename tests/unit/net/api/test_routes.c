@@ -437,6 +437,26 @@ static void lookups_go_on_while_buffers_are_too_short_for_lists(void **state)
     assert_has(get("/v1/groups/big"), "big-399");
 }
 
+static void a_busy_worker_answers_lookups_and_defers_the_rest(void **state)
+{
+    (void)state;
+    static const char *const targets[] = {"/v1/groups/web", "/v1/owners/big/k?n=400", "/metrics"};
+    for (size_t i = 0; i < sizeof(targets) / sizeof(targets[0]); i++) {
+        context.is_busy = true;
+        assert_has(get("/v1/match/big/k"), " 200 ");
+        assert_has(get("/v1/owners/big/k"), " 200 ");
+        assert_has(get("/readyz"), " 200 ");
+        char request[128];
+        const int size =
+            snprintf(request, sizeof(request), "GET %s HTTP/1.1\r\nHost: x\r\n\r\n", targets[i]);
+        status = rf_http_protocol.feed(&peer, &context, (const uint8_t *)request, (size_t)size,
+                                       (uint8_t *)heard, sizeof(heard), &result);
+        assert_true(result.is_turn_over && result.written == 0);
+        context.is_busy = false;
+        assert_has(say(""), " 200 ");
+    }
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -456,6 +476,7 @@ int main(void)
         TEST(metrics_have_a_histogram_and_at_most_1000_groups),
         TEST(a_family_has_series_from_several_tables),
         TEST(shares_are_what_keys_find_also_in_a_large_group),
+        TEST(a_busy_worker_answers_lookups_and_defers_the_rest),
         TEST(lookups_go_on_while_buffers_are_too_short_for_lists),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
