@@ -145,6 +145,7 @@ class TestOwnService:
             for member, other in zip(reply["members"], expected["members"], strict=True):
                 assert member.pop("share") == pytest.approx(other.pop("share"), abs=5e-6)
                 member.setdefault("in_ring", False)
+                member.setdefault("weight", 0)
                 member.setdefault("meta", {})
                 assert int(member.pop("since_ms")) == round(datetime.fromisoformat(other.pop("since")).timestamp() * 1000)
             assert reply.pop("cluster_state") == "current"

@@ -149,7 +149,7 @@ def test_watch_prints_a_line_for_each_change(cluster):
     service = register(registry, 1, 10)
     await_line(watcher, "present|new", 1, 10, "alive")
     service.send_signal(signal.SIGTERM)
-    await_line(watcher, "changed", 1, 10, "left")
+    await_line(watcher, "changed", 1, 0, "left")
     register(registry, 3, 30)
     service = register(registry, 2, 20)
     await_line(watcher, "new", 2, 20, "alive")
@@ -161,7 +161,7 @@ def test_watch_prints_a_line_for_each_change(cluster):
     assert watcher.log() == ""
 
     watcher = watch(cluster, registry.addr)
-    await_line(watcher, "present", 1, 10, "left")
+    await_line(watcher, "present", 1, 0, "left")
     await_line(watcher, "present", 2, 20, "failed")
     watcher.stop()
 
