@@ -223,27 +223,36 @@ static void measure_lookups(struct subject *subject, const char *set, const stru
     }
 }
 
-static int time_add(const struct rf_ring *ring, uint32_t replicas, double *ret_ms, size_t *ret_size,
-                    struct rf_error *err)
+/* Patches the ring as a registry does: with an overlay, and again when the old version is freed. */
+static int patch_twice(struct rf_ring **ring, const struct rf_ring_member *added, uint16_t *slot,
+                       struct rf_error *err)
 {
-    struct rf_ring_member added = {.id = "the-one-that-joins", .replicas = replicas};
-    struct rf_ring *next;
-    uint16_t slot;
-    double start_ns = now_ns();
-    int code = rf_ring_update(ring, NULL, 0, &added, 1, &slot, &next, err);
-    if (code < 0) {
-        return code;
+    for (size_t step = 0; step < 2; step++) {
+        struct rf_ring *next = NULL;
+        const int code = rf_ring_patch(*ring, slot, step == 0 && added == NULL, added,
+                                       step == 0 && added != NULL, slot, &next, err);
+        if (code < 0) {
+            return code;
+        }
+        rf_ring_free(*ring);
+        *ring = next;
     }
-    *ret_ms = (now_ns() - start_ns) / 1e6;
-    *ret_size = rf_ring_size(next);
-    rf_ring_free(next);
     return 0;
 }
 
-/*
- * Times a memcpy of the new ring's size. Like an update, which reuses an earlier ring's memory, it
- * has no page faults.
- */
+/* Adds a member and removes it again. */
+static int time_add(struct rf_ring **ring, uint32_t replicas, double *ret_ms, struct rf_error *err)
+{
+    const struct rf_ring_member added = {.id = "the-one-that-joins", .replicas = replicas};
+    uint16_t slot = 0;
+    const double start_ns = now_ns();
+    int code = patch_twice(ring, &added, &slot, err);
+    *ret_ms = (now_ns() - start_ns) / 1e6;
+    code = code == 0 ? patch_twice(ring, NULL, &slot, err) : code;
+    return code == -EAGAIN ? rf_error_set(err, code, "the ring cannot be patched") : code;
+}
+
+/* Times a memcpy of the ring's size, without page faults. */
 static double time_memcpy(char *copy, const char *source, size_t size)
 {
     double start_ns = now_ns();
@@ -253,13 +262,13 @@ static double time_memcpy(char *copy, const char *source, size_t size)
     return ms;
 }
 
-static int measure_add(const struct rf_ring *ring, uint32_t replicas, const char *set,
+static int measure_add(struct rf_ring **ring, uint32_t replicas, const char *set,
                        const struct plan *plan, struct result *result, struct rf_error *err)
 {
     double add_ms[ROUNDS_MAX];
     double memcpy_ms[ROUNDS_MAX];
-    size_t size = 0;
-    int code = time_add(ring, replicas, &add_ms[0], &size, err); /* warms up, and yields the size */
+    const size_t size = rf_ring_size(*ring);
+    int code = time_add(ring, replicas, &add_ms[0], err); /* warms up */
     char *source = code == 0 ? baseline_alloc(size) : NULL;
     char *copy = code == 0 ? baseline_alloc(size) : NULL;
     if (code == 0 && (source == NULL || copy == NULL)) {
@@ -271,7 +280,7 @@ static int measure_add(const struct rf_ring *ring, uint32_t replicas, const char
     }
     for (size_t round = 0; code == 0 && round < plan->updates; round++) {
         rf_bench_micro_progress(set, "add a member, round", round + 1, plan->updates);
-        code = time_add(ring, replicas, &add_ms[round], &size, err);
+        code = time_add(ring, replicas, &add_ms[round], err);
         if (code == 0) {
             memcpy_ms[round] = time_memcpy(copy, source, size);
         }
@@ -342,7 +351,7 @@ static int measure_set(uint32_t members_count, uint32_t replicas, const struct p
     }
     if (code == 0) {
         measure_lookups(&subject, set, plan, results);
-        code = measure_add(subject.ring, replicas, set, plan, &results[METHOD_LINE], err);
+        code = measure_add(&subject.ring, replicas, set, plan, &results[METHOD_LINE], err);
     }
     rf_bench_micro_progress_end();
     baseline_fini(&subject.baseline);

@@ -293,7 +293,7 @@ static struct regfast_group_list *make_groups(const struct pages *pages)
 int regfast_groups(struct regfast_client *client, struct regfast_group_list **ret_list,
                    char *errbuf, size_t errbuf_size)
 {
-    static const struct kind kind = {decode_groups, RF_GROUPS_MAX};
+    static const struct kind kind = {decode_groups, RF_MEMBERS_MAX};
     struct rf_error err = {0};
     struct pages pages = {0};
     struct rf_request request = {.op = RF_WIRE_GROUPS, .client = client, .ret = ret_list};

@@ -41,18 +41,16 @@ static struct rf_load_cell *make_cell(const char *id)
 }
 
 /*
- * Merges the members that have a slot with the existing cells; both are sorted by id. targets[i]
- * receives the cell of members[i], or is NULL. New cells have round 0.
+ * Merges the members that have a slot with the existing cells; both are sorted by id. New cells
+ * have round 0.
  */
 static int merge_cells(const struct rf_loads *loads, const struct rf_group *group,
-                       struct rf_load_cell ***targets, struct rf_loads_next *next)
+                       struct rf_load_cell **ret_by_slot, struct rf_loads_next *next)
 {
     size_t at = 0;
-    for (size_t i = 0; i < group->members_count; i++) {
-        const struct rf_member *member = &group->members[i];
-        if (targets[i] == NULL) {
-            continue;
-        }
+    struct rf_tree_cursor cursor = rf_group_slots(group);
+    uint16_t slot = 0;
+    for (const struct rf_member *member; (member = rf_group_next_slot(&cursor, &slot)) != NULL;) {
         while (at < loads->count && strcmp(loads->cells[at]->id, member->id) < 0) {
             next->cells[next->count++] = loads->cells[at++];
         }
@@ -62,7 +60,7 @@ static int merge_cells(const struct rf_loads *loads, const struct rf_group *grou
             return -ENOMEM;
         }
         next->cells[next->count++] = cell;
-        *targets[i] = cell;
+        ret_by_slot[slot] = cell;
     }
     while (at < loads->count) {
         next->cells[next->count++] = loads->cells[at++];
@@ -89,22 +87,16 @@ int rf_loads_prepare(struct rf_loads *loads, const struct rf_group *group,
     group = group != NULL ? group : &empty_group;
     struct rf_loads_next next = {
         .cells = calloc(loads->count + group->in_ring_count + 1, sizeof(next.cells[0]))};
-    struct rf_load_cell ***targets = calloc(group->members_count + 1, sizeof(targets[0]));
     const size_t slots_count = group->ring == NULL ? 0 : rf_ring_slots_count(group->ring);
-    for (size_t slot = 0; targets != NULL && slot < slots_count; slot++) {
+    for (size_t slot = 0; slot < slots_count; slot++) {
         ret_by_slot[slot] = NULL;
-        if (group->by_slot[slot] != NULL) {
-            targets[group->by_slot[slot] - group->members] = &ret_by_slot[slot];
-        }
     }
-    int code =
-        next.cells == NULL || targets == NULL ? -ENOMEM : merge_cells(loads, group, targets, &next);
+    int code = next.cells == NULL ? -ENOMEM : merge_cells(loads, group, ret_by_slot, &next);
     if (code < 0) {
         discard(&next);
     } else {
         *ret_next = next;
     }
-    free(targets);
     return code;
 }
 

@@ -69,7 +69,7 @@ static inline bool is_bad_key(const void *key, size_t key_size)
 __attribute__((noinline, cold)) static void copy_long(const struct rf_view *view, uint16_t slot,
                                                       struct regfast_owner *ret_owner)
 {
-    const struct rf_member *member = view->group->by_slot[slot];
+    const struct rf_member *member = rf_group_slot(view->group, slot);
     memcpy(ret_owner->id, member->id, strlen(member->id) + 1);
     memcpy(ret_owner->addr, member->addr, strlen(member->addr) + 1);
 }

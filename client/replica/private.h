@@ -10,7 +10,7 @@
 #include "client/replica/loads.h"
 #include "client/replica/replica.h"
 #include "client/replica/view.h"
-#include "core/catalog/catalog.h"
+#include "core/catalog/member_table.h"
 #include "core/sync/hazard.h"
 
 struct rf_replica {
@@ -22,7 +22,6 @@ struct rf_replica {
     char server[sizeof(((struct regfast_watch_status *)NULL)->server)]; /* the connected registry */
     struct rf_placement_spec spec;                                      /* of the received state */
     struct rf_member_table *table; /* the received state; NULL: needs a snapshot */
-    uint64_t trim_at_ns;           /* 0: already trimmed */
     uint64_t instance;             /* of the last complete update; 0: the next must be a snapshot */
     uint64_t version;
     bool is_disconnected; /* no usable connection: pages are rejected */

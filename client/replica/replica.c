@@ -165,12 +165,13 @@ static int apply_change(struct rf_replica *replica, const struct rf_wire_change 
                                      member.id); /* it may be unknown */
         return 0;
     }
-    int code = rf_member_table_put(replica->table, &member, err);
+    int code = rf_member_table_check_put(replica->table, &member, err);
     if (code == RF_ELIMIT && replica->is_snapshot && rf_member_table_sweep(replica->table) > 0) {
         /* Members from before the snapshot may be using up the limit. They are normally kept
          * until the end, so that unchanged members keep their slots. */
-        code = rf_member_table_put(replica->table, &member, err);
+        code = rf_member_table_check_put(replica->table, &member, err);
     }
+    code = code < 0 ? code : rf_member_table_put(replica->table, &member, err);
     return code == -EINVAL ? RF_EMALFORMED : code;
 }
 
@@ -185,9 +186,10 @@ static bool are_all_gone(struct rf_replica *replica, const struct rf_view *view)
     bool are_all = true;
     for (size_t slot = 0; slot < rf_ring_slots_count(view->ring); slot++) {
         struct rf_member received;
-        if (view->group->by_slot[slot] != NULL) {
-            view->is_gone[slot] |= rf_member_table_find(replica->table, replica->group,
-                                                        view->group->by_slot[slot]->id, &received);
+        if (rf_group_slot(view->group, (uint16_t)slot) != NULL) {
+            view->is_gone[slot] |=
+                rf_member_table_find(replica->table, replica->group,
+                                     rf_group_slot(view->group, (uint16_t)slot)->id, &received);
             are_all &= view->is_gone[slot] != 0;
         }
     }
@@ -201,19 +203,6 @@ static void note_confirmed(struct rf_replica *replica, uint64_t now_ns)
     (void)snprintf(replica->status.server, sizeof(replica->status.server), "%s", replica->server);
 }
 
-static void swap_view(struct rf_replica *replica, struct rf_view *view, uint64_t now_ns)
-{
-    (void)pthread_mutex_lock(&replica->mutex);
-    rf_hazard_publish(&replica->hazard, &view->hazard);
-    replica->status.version = view->version;
-    replica->status.digest = view->group == NULL ? 0 : view->group->digest;
-    replica->status.members_count = view->group == NULL ? 0 : view->group->members_count;
-    replica->status.in_ring_count = view->group == NULL ? 0 : view->group->in_ring_count;
-    replica->status.updates++;
-    note_confirmed(replica, now_ns);
-    (void)pthread_mutex_unlock(&replica->mutex);
-}
-
 /*
  * Commits the received state into replica->committed, unless nothing changed. The catalog stays
  * there until it is published, because the table would not create it again.
@@ -222,7 +211,7 @@ static int commit(struct rf_replica *replica, struct rf_error *err)
 {
     RF_ASSERT(!replica->is_updating); /* readers never see a partial update */
     struct rf_catalog *catalog = NULL;
-    (void)rf_hazard_reclaim(&replica->hazard); /* lets the next ring reuse an old ring's memory */
+    (void)rf_hazard_reclaim(&replica->hazard); /* an old ring would prevent a patch */
     int code = rf_member_table_commit(replica->table, &catalog, err);
     if (code == 0 && catalog != NULL) {
         rf_catalog_free(replica->committed);
@@ -231,39 +220,76 @@ static int commit(struct rf_replica *replica, struct rf_error *err)
     return code;
 }
 
-static int publish(struct rf_replica *replica, uint64_t now_ns, struct rf_error *err)
+/*
+ * Publishes a view of replica->committed, or of the present catalog. `update_ns` is the time of the
+ * update, or NULL if the members are the same. Errors: -ENOMEM.
+ */
+static int swap_view(struct rf_replica *replica, uint64_t instance, uint64_t version,
+                     const uint64_t *update_ns)
 {
-    const struct rf_view *before = rf_replica_view(replica);
+    const struct rf_view_source source = {.group = replica->group,
+                                          .instance = instance,
+                                          .version = version,
+                                          .catalog = replica->committed,
+                                          .before = rf_replica_view(replica)};
     struct rf_view *view = NULL;
     struct rf_loads_next next;
-    int code = commit(replica, err);
+    const int code = rf_view_new(&source, &replica->loads, &view, &next);
     if (code < 0) {
         return code;
     }
-    if (replica->committed == NULL && before->instance == replica->instance &&
-        before->version == replica->version) { /* nothing has changed */
-        (void)pthread_mutex_lock(&replica->mutex);
-        note_confirmed(replica, now_ns);
-        (void)pthread_mutex_unlock(&replica->mutex);
-        return 0;
-    }
-    const struct rf_view_source source = {.group = replica->group,
-                                          .instance = replica->instance,
-                                          .version = replica->version,
-                                          .catalog = replica->committed,
-                                          .before = before};
-    code = rf_view_new(&source, &replica->loads, &view, &next);
-    if (code < 0) {
-        return rf_error_set(err, code, "no memory for a view of group '%s'", replica->group);
-    }
     replica->committed = NULL;
     rf_loads_enter(&replica->loads, view->group, view->cells, &next);
-    swap_view(replica, view, now_ns);
-    rf_loads_leave(&replica->loads);
-    replica->trim_at_ns = now_ns + RF_MEMBER_TABLE_TRIM_AFTER_MS * RF_MS;
-    if (replica->hazard.retired_count == 0) {
-        rf_loads_sweep(&replica->loads);
+    (void)pthread_mutex_lock(&replica->mutex);
+    rf_hazard_publish(&replica->hazard, &view->hazard);
+    replica->status.version = view->version;
+    replica->status.digest = view->group == NULL ? 0 : view->group->digest;
+    replica->status.members_count = view->group == NULL ? 0 : view->group->members_count;
+    replica->status.in_ring_count = view->group == NULL ? 0 : view->group->in_ring_count;
+    if (update_ns != NULL) {
+        replica->status.updates++;
+        note_confirmed(replica, *update_ns);
     }
+    (void)pthread_mutex_unlock(&replica->mutex);
+    rf_loads_leave(&replica->loads);
+    return 0;
+}
+
+/*
+ * Once readers have left the old views, frees their cells, and replaces a ring with an overlay by a
+ * faster one. That needs a table without unpublished changes.
+ */
+static void tidy(struct rf_replica *replica, uint64_t now_ns)
+{
+    if (rf_hazard_reclaim(&replica->hazard)) {
+        return;
+    }
+    rf_loads_sweep(&replica->loads);
+    const struct rf_view *view = rf_replica_view(replica);
+    if (replica->table != NULL && replica->committed == NULL &&
+        !rf_member_table_has_changes(replica->table) &&
+        rf_member_table_update_rings(replica->table, now_ns).is_changed &&
+        commit(replica, NULL) == 0) {
+        (void)swap_view(replica, view->instance, view->version, NULL); /* or with the next update */
+    }
+}
+
+static int publish(struct rf_replica *replica, uint64_t now_ns, struct rf_error *err)
+{
+    const struct rf_view *before = rf_replica_view(replica);
+    const int code = commit(replica, err);
+    if (code < 0) {
+        return code;
+    }
+    if ((replica->committed != NULL || before->instance != replica->instance ||
+         before->version != replica->version) &&
+        swap_view(replica, replica->instance, replica->version, &now_ns) < 0) {
+        return rf_error_set(err, -ENOMEM, "no memory for a view of group '%s'", replica->group);
+    }
+    (void)pthread_mutex_lock(&replica->mutex);
+    note_confirmed(replica, now_ns);
+    (void)pthread_mutex_unlock(&replica->mutex);
+    tidy(replica, now_ns);
     return 0;
 }
 
@@ -288,9 +314,10 @@ static bool is_missing_members(const struct rf_replica *replica, const struct rf
     size_t unknown_count = 0;
     for (size_t slot = 0; slot < rf_ring_slots_count(view->ring); slot++) {
         struct rf_member received;
-        if (view->group->by_slot[slot] != NULL) {
-            bool is_known = rf_member_table_find(replica->table, replica->group,
-                                                 view->group->by_slot[slot]->id, &received);
+        if (rf_group_slot(view->group, (uint16_t)slot) != NULL) {
+            bool is_known =
+                rf_member_table_find(replica->table, replica->group,
+                                     rf_group_slot(view->group, (uint16_t)slot)->id, &received);
             known_count += is_known;
             unknown_count += !is_known;
         }
@@ -327,14 +354,6 @@ static int publish_if_plausible(struct rf_replica *replica, uint64_t now_ns, str
     return code;
 }
 
-static void trim(struct rf_replica *replica, uint64_t now_ns)
-{
-    if (replica->trim_at_ns != 0 && now_ns >= replica->trim_at_ns && replica->table != NULL) {
-        replica->trim_at_ns = 0;
-        rf_member_table_trim(replica->table);
-    }
-}
-
 bool rf_replica_heartbeat(struct rf_replica *replica, uint64_t now_ns)
 {
     bool is_published = false;
@@ -348,10 +367,7 @@ bool rf_replica_heartbeat(struct rf_replica *replica, uint64_t now_ns)
         replica->confirmed_ns = now_ns;
         (void)pthread_mutex_unlock(&replica->mutex);
     }
-    if (!rf_hazard_reclaim(&replica->hazard)) {
-        rf_loads_sweep(&replica->loads);
-        trim(replica, now_ns);
-    }
+    tidy(replica, now_ns);
     return is_published;
 }
 
@@ -522,16 +538,16 @@ void rf_replica_status(struct rf_replica *replica, uint64_t now_ns, uint64_t sta
 static struct regfast_member_list *make_list(const struct rf_view *view)
 {
     const struct rf_group *group = view->group;
-    const size_t count = group == NULL ? 0 : group->members_count;
+    const struct rf_tree *members = group == NULL ? NULL : group->members;
     struct rf_member_list_builder builder = {0};
-    for (size_t i = 0; i < count; i++) {
-        rf_member_list_measure(&builder, &group->members[i]);
+    RF_TREE_EACH(struct rf_member, member, members) {
+        rf_member_list_measure(&builder, member);
     }
     struct regfast_member_list *list =
         rf_member_list_allocate(&builder, view->version, group == NULL ? 0 : group->digest,
                                 RF_PLACEMENT_SPEC_TEXT(view->spec));
-    for (size_t i = 0; list != NULL && i < count; i++) {
-        rf_member_list_add(&builder, &group->members[i]);
+    RF_TREE_EACH(struct rf_member, member, list != NULL ? members : NULL) {
+        rf_member_list_add(&builder, member);
     }
     return list;
 }

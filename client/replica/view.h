@@ -20,7 +20,7 @@ enum { RF_VIEW_TEXT_SIZE = 32 };
 struct rf_view_owner {
     alignas(64) char id[RF_VIEW_TEXT_SIZE]; /* NUL-padded */
     char addr[RF_VIEW_TEXT_SIZE]; /* NUL-padded; if [31] is not NUL, a name is too long: use the
-                                     group's by_slot */
+                                     group's slot */
 };
 
 static_assert(sizeof(struct rf_view_owner) == 64, "an answer is a cache line");

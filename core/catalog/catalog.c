@@ -3,83 +3,19 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/eventfd.h>
 #include <xxhash.h>
 
 #include "core/base/assert.h"
+#include "core/base/text.h"
 #include "core/catalog/digest.h"
 #include "core/catalog/private.h"
+#include "core/catalog/totals.h"
 
 static_assert(offsetof(struct rf_catalog, published) == 0, "rf_catalog_of casts");
-static_assert(offsetof(struct rf_group_block, group) == 0, "groups are blocks to their owner");
-static_assert(RF_MEMBERS_MAX < UINT32_MAX && RF_GROUPS_MAX < UINT32_MAX, "positions are 32 bits");
-
-struct rf_shared_ring *rf_shared_ring_ref(struct rf_shared_ring *shared)
-{
-    if (shared != NULL) {
-        RF_ASSERT(shared->refs > 0);
-        shared->refs++;
-    }
-    return shared;
-}
-
-void rf_shared_ring_unref(struct rf_shared_ring *shared)
-{
-    RF_ASSERT(shared == NULL || shared->refs > 0);
-    if (shared != NULL && --shared->refs == 0) {
-        rf_ring_free(shared->ring);
-        free(shared);
-    }
-}
-
-void rf_group_block_unref(struct rf_group_block *block)
-{
-    RF_ASSERT(block == NULL || block->refs > 0);
-    if (block != NULL && --block->refs == 0) {
-        rf_shared_ring_unref(block->shared);
-        rf_poison(block, block->size);
-        free(block);
-    }
-}
-
-static size_t index_size(size_t slots_count)
-{
-    return sizeof(struct rf_catalog_index) + slots_count * sizeof(struct rf_catalog_slot);
-}
-
-struct rf_catalog_index *rf_catalog_index_new(const struct rf_group *const *groups, size_t count,
-                                              uint64_t seed)
-{
-    size_t slots_count = 2;
-    while (slots_count < 2 * count) {
-        slots_count *= 2;
-    }
-    struct rf_catalog_index *index = calloc(1, index_size(slots_count));
-    if (index == NULL) {
-        return NULL;
-    }
-    index->refs = 1;
-    index->seed = seed;
-    index->mask = slots_count - 1;
-    for (size_t i = 0; i < count; i++) {
-        const uint64_t hash = XXH3_64bits_withSeed(groups[i]->name, groups[i]->name_size, seed);
-        size_t at = hash & index->mask;
-        while (index->slots[at].position != 0) {
-            at = (at + 1) & index->mask;
-        }
-        index->slots[at].tag = (uint32_t)(hash >> 32);
-        index->slots[at].position = (uint32_t)i + 1;
-    }
-    return index;
-}
-
-void rf_catalog_index_unref(struct rf_catalog_index *index)
-{
-    RF_ASSERT(index == NULL || index->refs > 0);
-    if (index != NULL && --index->refs == 0) {
-        rf_poison(index, index_size(index->mask + 1));
-        free(index);
-    }
-}
+static_assert(offsetof(struct rf_group_block, group) == 0, "rf_group_block_of casts");
+static_assert(offsetof(struct rf_group, name) == 0 && offsetof(struct rf_member, id) == 0,
+              "the keys of trees");
 
 const char *rf_cluster_state_name(enum rf_cluster_state cluster_state)
 {
@@ -87,35 +23,336 @@ const char *rf_cluster_state_name(enum rf_cluster_state cluster_state)
     return names[cluster_state];
 }
 
-const struct rf_group *rf_catalog_group(const struct rf_catalog *catalog, const void *name,
-                                        size_t name_size)
+/* ---- records ---- */
+
+struct rf_record *rf_record_new(const struct rf_member *member, struct rf_placement_spec spec)
 {
-    const struct rf_catalog_index *index = catalog->index;
-    const uint64_t hash = XXH3_64bits_withSeed(name, name_size, index->seed);
-    for (size_t at = hash & index->mask;; at = (at + 1) & index->mask) {
-        const struct rf_catalog_slot *slot = &index->slots[at];
-        if (slot->position == 0) {
-            return NULL;
+    struct rf_member copy = *member;
+    const char **texts[] = {&copy.id,        &copy.group, &copy.addr,  &copy.hash_key,
+                            &copy.placement, &copy.meta,  &copy.output};
+    enum { TEXTS_COUNT = sizeof(texts) / sizeof(texts[0]) };
+    size_t size = sizeof(struct rf_record);
+    for (size_t i = 0; i < TEXTS_COUNT; i++) {
+        size += rf_text_size(*texts[i]);
+    }
+    struct rf_record *record = malloc(size);
+    if (record == NULL) {
+        return NULL;
+    }
+    char *at = (char *)(record + 1);
+    for (size_t i = 0; i < TEXTS_COUNT; i++) {
+        *texts[i] = rf_text_put(&at, *texts[i]);
+    }
+    *record = (struct rf_record){.member = rf_member_resolve(spec, copy),
+                                 .hash_key = copy.hash_key,
+                                 .placement = copy.placement,
+                                 .replicas = copy.replicas,
+                                 .weight = copy.weight,
+                                 .refs = 1,
+                                 .size = (uint32_t)size};
+    return record;
+}
+
+struct rf_member rf_record_unresolved(const struct rf_record *record)
+{
+    struct rf_member member = record->member;
+    member.hash_key = record->hash_key;
+    member.placement = record->placement;
+    member.replicas = record->replicas;
+    member.weight = record->weight;
+    return member;
+}
+
+static void retain_record(const void *item)
+{
+    if (item != NULL) {
+        ((struct rf_record *)item)->refs++;
+    }
+}
+
+static void release_record(const void *item)
+{
+    struct rf_record *record = (struct rf_record *)item;
+    if (record != NULL && --record->refs == 0) {
+        rf_poison(record, record->size);
+        free(record);
+    }
+}
+
+const struct rf_tree_owner rf_record_owner = {retain_record, release_record};
+
+/* ---- groups ---- */
+
+void rf_tombstones_release(struct rf_tombstones *tombstones)
+{
+    if (tombstones != NULL && --tombstones->refs == 0) {
+        free(tombstones);
+    }
+}
+
+void rf_ring_use_release(struct rf_ring_use *use)
+{
+    if (use != NULL && --use->refs == 0 && !atomic_load(&use->is_queued)) {
+        free(use);
+    }
+}
+
+struct rf_group_block *rf_group_block_retain(struct rf_group_block *block)
+{
+    if (block != NULL) {
+        block->refs++;
+    }
+    return block;
+}
+
+struct rf_group_block *rf_group_block_copy(const struct rf_group_block *block)
+{
+    struct rf_group_block *copy = malloc(sizeof(*copy) + block->group.name_size + 1);
+    if (copy == NULL) {
+        return NULL;
+    }
+    *copy = *block;
+    copy->refs = 1;
+    copy->group.name = memcpy(copy + 1, block->group.name, block->group.name_size + 1);
+    (void)rf_tree_retain(copy->group.members);
+    (void)rf_group_block_retain(rf_group_block_of(copy->group.previous));
+    for (size_t i = 0; i < RF_GROUP_WITHOUT_MAX; i++) {
+        (void)rf_group_block_retain(copy->without[i]);
+    }
+    retain_record(copy->excluded);
+    if (copy->tombstones != NULL) {
+        copy->tombstones->refs++;
+    }
+    if (copy->ring != NULL) {
+        copy->ring->refs++;
+    }
+    if (copy->use != NULL) {
+        copy->use->refs++;
+    }
+    return copy;
+}
+
+/* NOLINTNEXTLINE(misc-no-recursion): the depth is at most 3 */
+void rf_group_block_release(struct rf_group_block *block)
+{
+    if (block == NULL || --block->refs > 0) {
+        return;
+    }
+    rf_tree_release(block->group.members, &rf_record_owner);
+    rf_group_block_release(rf_group_block_of(block->group.previous));
+    for (size_t i = 0; i < RF_GROUP_WITHOUT_MAX; i++) {
+        rf_group_block_release(block->without[i]);
+    }
+    release_record(block->excluded);
+    rf_tombstones_release(block->tombstones);
+    rf_group_ring_release(block->ring);
+    rf_ring_use_release(block->use);
+    rf_poison(block, sizeof(*block));
+    free(block);
+}
+
+void rf_group_block_set_ring(struct rf_group_block *block, struct rf_group_ring *ring,
+                             struct rf_group_block *previous)
+{
+    struct rf_group *group = &block->group;
+    rf_group_ring_release(block->ring);
+    rf_group_block_release(rf_group_block_of(group->previous));
+    block->ring = ring;
+    group->previous = previous != NULL ? &previous->group : NULL;
+    group->ring = ring != NULL ? ring->ring : NULL;
+    group->owners = ring != NULL ? ring->owners : NULL;
+    group->entries = ring != NULL ? ring->entries : NULL;
+    group->slots = ring != NULL ? ring->slots : NULL;
+}
+
+static void retain_group(const void *item)
+{
+    (void)rf_group_block_retain(rf_group_block_of(item));
+}
+
+static void release_group(const void *item)
+{
+    rf_group_block_release(rf_group_block_of(item));
+}
+
+static const struct rf_tree_owner group_owner = {retain_group, release_group};
+
+const struct rf_group *rf_group_without(const struct rf_group *group, struct rf_slice id)
+{
+    const struct rf_group_block *block = rf_group_block_of(group);
+    for (size_t i = 0; i < RF_GROUP_WITHOUT_MAX; i++) {
+        const struct rf_group_block *without = block->without[i];
+        if (without != NULL &&
+            rf_slice_compare(id, rf_slice_text(without->excluded->member.id)) == 0) {
+            return &without->group;
         }
-        if (slot->tag == (uint32_t)(hash >> 32)) {
-            const struct rf_group *group = catalog->groups[slot->position - 1];
-            if (group->name_size == name_size && memcmp(group->name, name, name_size) == 0) {
-                return group;
-            }
+    }
+    return NULL;
+}
+
+uint64_t rf_member_hash(uint64_t seed, const char *group, struct rf_slice id)
+{
+    const uint64_t hash =
+        XXH3_64bits_withSeed(id.data, id.size, XXH3_64bits_withSeed(group, strlen(group), seed));
+    return hash != 0 ? hash : 1;
+}
+
+void rf_group_request(const struct rf_catalog *catalog, const struct rf_group *group,
+                      struct rf_slice id)
+{
+    struct rf_ring_use *use = rf_group_block_of(group)->use;
+    if (use == NULL) {
+        return;
+    }
+    if (id.size == 0) {
+        atomic_store(&use->is_wanted, true);
+    } else {
+        uint64_t none = 0;
+        (void)atomic_compare_exchange_strong(&use->wanted_without, &none,
+                                             rf_member_hash(catalog->hash_seed, group->name, id));
+    }
+    if (atomic_exchange(&use->is_queued, true)) {
+        return;
+    }
+    struct rf_ring_requests *requests = use->requests;
+    struct rf_ring_use *top = atomic_load(&requests->top);
+    do {
+        use->next = top;
+    } while (!atomic_compare_exchange_weak(&requests->top, &top, use));
+    (void)eventfd_write(requests->wake_fd, 1); /* fails only if it is readable anyway */
+}
+
+/* ---- the name index ---- */
+
+static uint64_t hash_of_name(const struct rf_catalog *catalog, const void *name, size_t name_size)
+{
+    return XXH3_64bits_withSeed(name, name_size, catalog->hash_seed);
+}
+
+static size_t shard_of(uint64_t hash)
+{
+    return (size_t)(hash / (UINT64_MAX / RF_CATALOG_SHARDS + 1));
+}
+
+/* The slot with this name, or the free one where it belongs. */
+static inline size_t find_slot(const struct rf_catalog_shard *shard, uint64_t hash,
+                               const void *name, size_t name_size)
+{
+    for (size_t at = hash & shard->mask;; at = (at + 1) & shard->mask) {
+        const struct rf_group *group = shard->slots[at].group;
+        if (group == NULL || (shard->slots[at].hash == hash && group->name_size == name_size &&
+                              memcmp(group->name, name, name_size) == 0)) {
+            return at;
         }
     }
 }
 
-static int compare_id(const void *id, const void *member)
+const struct rf_group *rf_catalog_group(const struct rf_catalog *catalog, const void *name,
+                                        size_t name_size)
 {
-    return rf_slice_compare(*(const struct rf_slice *)id,
-                            rf_slice_text(((const struct rf_member *)member)->id));
+    const uint64_t hash = hash_of_name(catalog, name, name_size);
+    const struct rf_catalog_shard *shard = catalog->shards[shard_of(hash)];
+    return shard == NULL ? NULL : shard->slots[find_slot(shard, hash, name, name_size)].group;
 }
 
-const struct rf_member *rf_group_member(const struct rf_group *group, struct rf_slice id)
+static void release_shard(struct rf_catalog_shard *shard)
 {
-    return bsearch(&id, group->members, group->members_count, sizeof(group->members[0]),
-                   compare_id);
+    if (shard != NULL && --shard->refs == 0) {
+        rf_poison(shard, sizeof(*shard) + (shard->mask + 1) * sizeof(shard->slots[0]));
+        free(shard);
+    }
+}
+
+/* Adds an entry whose name is not in the shard. */
+static void insert_slot(struct rf_catalog_shard *shard, struct rf_catalog_slot slot)
+{
+    size_t at = slot.hash & shard->mask;
+    while (shard->slots[at].group != NULL) {
+        at = (at + 1) & shard->mask;
+    }
+    shard->slots[at] = slot;
+}
+
+/* Makes *ref a shard that is not shared, with room for one more name. False: out of memory. */
+static bool unshare_shard(struct rf_catalog_shard **ref)
+{
+    struct rf_catalog_shard *old = *ref;
+    const size_t count = old == NULL ? 0 : old->count;
+    if (old != NULL && old->refs == 1 && 2 * (count + 1) <= old->mask + 1) {
+        return true;
+    }
+    size_t slots_count = 2;
+    while (slots_count < 2 * (count + 1)) {
+        slots_count *= 2;
+    }
+    struct rf_catalog_shard *shard =
+        calloc(1, sizeof(*shard) + slots_count * sizeof(shard->slots[0]));
+    if (shard == NULL) {
+        return false;
+    }
+    *shard = (struct rf_catalog_shard){.refs = 1, .count = count, .mask = slots_count - 1};
+    for (size_t i = 0; old != NULL && i <= old->mask; i++) {
+        if (old->slots[i].group != NULL) {
+            insert_slot(shard, old->slots[i]);
+        }
+    }
+    release_shard(old);
+    *ref = shard;
+    return true;
+}
+
+bool rf_catalog_replace(struct rf_catalog *catalog, const struct rf_group *before,
+                        const struct rf_group *after)
+{
+    const struct rf_group *named = after != NULL ? after : before;
+    if (named == NULL) {
+        return true;
+    }
+    const uint64_t hash = hash_of_name(catalog, named->name, named->name_size);
+    struct rf_catalog_shard **ref = &catalog->shards[shard_of(hash)];
+    if (!unshare_shard(ref) ||
+        (after != NULL ? rf_tree_put(&catalog->groups, &group_owner, after, after->version)
+                       : rf_tree_remove(&catalog->groups, &group_owner, named->name)) < 0) {
+        return false;
+    }
+    struct rf_catalog_shard *shard = *ref;
+    size_t at = find_slot(shard, hash, named->name, named->name_size);
+    RF_ASSERT(shard->slots[at].group == before);
+    shard->slots[at] = (struct rf_catalog_slot){hash, after};
+    shard->count = shard->count + (after != NULL) - (before != NULL);
+    /* After a removal, the entries that follow may belong in the gap. */
+    for (at = (at + 1) & shard->mask; after == NULL && shard->slots[at].group != NULL;
+         at = (at + 1) & shard->mask) {
+        const struct rf_catalog_slot moved = shard->slots[at];
+        shard->slots[at].group = NULL;
+        insert_slot(shard, moved);
+    }
+    catalog->groups_count = rf_tree_count(catalog->groups);
+    return true;
+}
+
+/* ---- catalogs ---- */
+
+static void free_published(struct rf_published *published)
+{
+    rf_catalog_free((struct rf_catalog *)published);
+}
+
+struct rf_catalog *rf_catalog_copy(const struct rf_catalog *catalog)
+{
+    struct rf_catalog *copy = malloc(sizeof(*copy));
+    if (copy == NULL) {
+        return NULL;
+    }
+    *copy = *catalog;
+    copy->published = (struct rf_published){.free = free_published};
+    (void)rf_tree_retain(copy->groups);
+    for (size_t i = 0; i < RF_CATALOG_SHARDS; i++) {
+        if (copy->shards[i] != NULL) {
+            copy->shards[i]->refs++;
+        }
+    }
+    return copy;
 }
 
 void rf_catalog_free(struct rf_catalog *catalog)
@@ -123,79 +360,75 @@ void rf_catalog_free(struct rf_catalog *catalog)
     if (catalog == NULL) {
         return;
     }
-    const size_t size = sizeof(*catalog) + catalog->groups_count * sizeof(catalog->groups[0]);
-    for (size_t i = 0; i < catalog->groups_count; i++) {
-        /* A group is the first field of its block (asserted above). */
-        rf_group_block_unref((struct rf_group_block *)(void *)catalog->groups[i]);
+    rf_tree_release(catalog->groups, &group_owner);
+    for (size_t i = 0; i < RF_CATALOG_SHARDS; i++) {
+        release_shard(catalog->shards[i]);
     }
-    rf_catalog_index_unref(catalog->index);
-    rf_poison(catalog, size);
+    rf_poison(catalog, sizeof(*catalog));
     free(catalog);
 }
 
-void rf_catalog_free_published(struct rf_published *published)
-{
-    rf_catalog_free((struct rf_catalog *)published);
-}
+/* ---- invariants ---- */
 
 static void check_slots(const struct rf_group *group)
 {
     size_t used_count = 0;
-    for (size_t slot = 0; slot < rf_ring_slots_count(group->ring); slot++) {
-        const struct rf_ring_member *in_ring = rf_ring_member(group->ring, (uint16_t)slot);
-        const struct rf_member *member = group->by_slot[slot];
+    for (size_t i = 0; i < rf_ring_slots_count(group->ring); i++) {
+        const uint16_t slot = (uint16_t)i;
+        const struct rf_ring_member *in_ring = rf_ring_member(group->ring, slot);
+        const struct rf_member *member = rf_group_slot(group, slot);
         struct rf_wire_owner_short owner = {0};
         struct rf_wire_owner_short entry = {0};
         RF_ASSERT((in_ring == NULL) == (member == NULL));
-        if (member != NULL) {
-            RF_ASSERT(member >= group->members && member < group->members + group->members_count);
-            RF_ASSERT(strcmp(member->id, in_ring->id) == 0);
-            RF_ASSERT(member->hash_key == NULL
-                          ? member->replicas == in_ring->replicas
-                          : strcmp(member->hash_key, rf_ring_member_hash_key(in_ring)) == 0);
-            RF_ASSERT(rf_member_is_in_ring(member));
-            rf_wire_owner_short_init(&owner, member->id, member->addr);
-            rf_wire_entry_short_init(&entry, member->id, member->addr);
-            used_count++;
+        if (member == NULL) {
+            continue;
         }
-        RF_ASSERT(memcmp(&owner, &group->owners[slot], sizeof(owner)) == 0);
-        RF_ASSERT(memcmp(&entry, &group->entries[slot], sizeof(entry)) == 0);
+        uint16_t found = 0;
+        RF_ASSERT(member == rf_group_member(group, rf_slice_text(in_ring->id)));
+        RF_ASSERT(rf_group_find_slot(group, member->id, &found) && found == slot);
+        RF_ASSERT(member->hash_key == NULL
+                      ? member->replicas == in_ring->replicas
+                      : strcmp(member->hash_key, rf_ring_member_hash_key(in_ring)) == 0);
+        RF_ASSERT(rf_member_is_in_ring(member));
+        rf_wire_owner_short_init(&owner, member->id, member->addr);
+        rf_wire_entry_short_init(&entry, member->id, member->addr);
+        RF_ASSERT(memcmp(&owner, rf_wire_short_at(group->owners, slot), sizeof(owner)) == 0);
+        RF_ASSERT(memcmp(&entry, rf_wire_short_at(group->entries, slot), sizeof(entry)) == 0);
+        used_count++;
     }
     RF_ASSERT(used_count == group->in_ring_count ||
               rf_placement_counts_by_group(group->spec.placement));
     RF_ASSERT(rf_ring_members_count(group->ring) == used_count);
+    RF_ASSERT(rf_tree_count(rf_group_block_of(group)->ring->in_ring) == group->in_ring_count);
 }
 
 /* Checks the data that deltas are built from (see rf_group.since). */
 static void check_changes(const struct rf_group *group)
 {
-    uint64_t newest = 0;
+    struct rf_tree_cursor newer = rf_group_members(group, rf_slice("", 0), group->version);
+    RF_ASSERT(rf_group_next(&newer) == NULL);
     RF_ASSERT(group->since >= 1 && group->since <= group->version);
     RF_ASSERT(group->tombstones_count <= RF_TOMBSTONES_MAX);
-    for (size_t i = 0; i < group->members_count; i++) {
-        newest = group->changed[i] > newest ? group->changed[i] : newest;
-    }
     for (size_t i = 0; i < group->tombstones_count; i++) {
         RF_ASSERT(i == 0 || group->tombstones[i - 1].version <= group->tombstones[i].version);
-        newest = group->tombstones[i].version > newest ? group->tombstones[i].version : newest;
+        RF_ASSERT(group->tombstones[i].version <= group->version);
     }
-    RF_ASSERT(newest <=
-              group->version); /* members added and removed between commits leave no trace */
 }
 
 void rf_group_check(const struct rf_group *group)
 {
     check_changes(group);
+    rf_tree_check(group->members);
     uint64_t digest = 0;
     size_t in_ring_count = 0;
-    RF_ASSERT(group->members_count >= 1);
+    uint32_t state_counts[RF_MEMBER_STATES_COUNT] = {0};
+    RF_ASSERT(group->members_count >= 1 && group->members_count == rf_tree_count(group->members));
     RF_ASSERT(strlen(group->name) == group->name_size);
-    for (size_t i = 0; i < group->members_count; i++) {
-        const struct rf_member *member = &group->members[i];
+    RF_GROUP_EACH(member, group) {
         RF_ASSERT(rf_member_check(member, NULL) == 0);
-        RF_ASSERT(member->group == group->name);
+        RF_ASSERT(strcmp(member->group, group->name) == 0);
         RF_ASSERT((member->hash_key == NULL) == rf_placement_is_by_id(group->spec.placement));
-        RF_ASSERT(i == 0 || strcmp(member[-1].id, member->id) < 0);
+        state_counts[member->state]++;
         if (rf_member_is_in_ring(member)) {
             digest += rf_digest_member(member);
             in_ring_count++;
@@ -203,7 +436,9 @@ void rf_group_check(const struct rf_group *group)
     }
     RF_ASSERT(rf_digest_group(group->spec, digest) == group->digest);
     RF_ASSERT(in_ring_count == group->in_ring_count);
-    RF_ASSERT((group->ring == NULL) == (in_ring_count == 0));
+    RF_ASSERT(memcmp(state_counts, group->state_counts, sizeof(state_counts)) == 0);
+    RF_ASSERT(group->used_ns != NULL || (group->ring == NULL) == (in_ring_count == 0));
+    RF_ASSERT(group->previous == NULL || (group->ring == NULL && group->previous->ring != NULL));
     if (group->ring != NULL) {
         RF_ASSERT(rf_ring_placement(group->ring) == group->spec.placement);
         check_slots(group);
@@ -215,18 +450,20 @@ void rf_catalog_check(const struct rf_catalog *catalog)
     uint64_t groups_sum = 0;
     size_t members_count = 0;
     size_t in_ring_count = 0;
+    uint8_t wait_s = RF_WAIT_S_MIN;
     RF_ASSERT(catalog->version >= 1);
-    for (size_t i = 0; i < catalog->groups_count; i++) {
-        const struct rf_group *group = catalog->groups[i];
-        RF_ASSERT(i == 0 || strcmp(catalog->groups[i - 1]->name, group->name) < 0);
+    rf_tree_check(catalog->groups);
+    RF_CATALOG_EACH(group, catalog) {
         RF_ASSERT(group->version >= 1 && group->version <= catalog->version);
         RF_ASSERT(rf_catalog_group(catalog, group->name, group->name_size) == group);
         rf_group_check(group);
         groups_sum += group->digest;
         members_count += group->members_count;
         in_ring_count += group->in_ring_count;
+        wait_s = group->wait_s > wait_s ? group->wait_s : wait_s;
     }
     RF_ASSERT(rf_digest_catalog(catalog->default_spec, groups_sum) == catalog->digest);
     RF_ASSERT(members_count == catalog->members_count);
     RF_ASSERT(in_ring_count == catalog->in_ring_count);
+    RF_ASSERT(wait_s == catalog->wait_s);
 }

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: MIT */
+#include "core/catalog/member_table.h"
+
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <xxhash.h>
 
 #include "core/base/assert.h"
-#include "core/base/grow.h"
 #include "core/base/random.h"
 #include "core/base/text.h"
 #include "core/catalog/member_table_private.h"
@@ -14,65 +14,26 @@ int rf_member_table_new(struct rf_placement_spec default_spec,
                         struct rf_member_table **ret_member_table, struct rf_error *err)
 {
     struct rf_member_table *table = calloc(1, sizeof(*table));
-    if (table == NULL) {
+    struct rf_catalog *catalog = rf_catalog_copy(&(struct rf_catalog){
+        .default_spec = default_spec,
+        .freshness = rf_freshness_of(RF_CLUSTER_CURRENT),
+        .hash_seed = rf_random_seed(), /* no output depends on it */
+    });
+    if (table == NULL || catalog == NULL) {
+        free(table);
+        rf_catalog_free(catalog);
         return rf_error_set(err, -ENOMEM, "member table");
     }
-    table->default_spec = default_spec;
-    table->freshness = rf_freshness_of(RF_CLUSTER_CURRENT);
-    /* Names are untrusted, so the seed is secret. No output depends on it. */
-    table->hash_seed = rf_random_seed();
+    table->catalog = catalog;
+    table->cache.size_max = SIZE_MAX;
     table->is_dirty = true; /* the first commit always creates a catalog */
     *ret_member_table = table;
     return 0;
 }
 
-bool rf_member_table_set_freshness(struct rf_member_table *table, struct rf_freshness freshness)
+static void free_group(struct rf_hash_table_link *link, void *table)
 {
-    const bool is_changed = !rf_freshness_is_equal(table->freshness, freshness);
-    table->freshness = freshness;
-    table->is_dirty |= is_changed;
-    return is_changed;
-}
-
-bool rf_member_table_entry_set(struct rf_member_table_entry *entry, const struct rf_member *member)
-{
-    char *at = malloc(rf_text_size(member->addr) + rf_text_size(member->hash_key) +
-                      rf_text_size(member->placement) + rf_text_size(member->meta) +
-                      rf_text_size(member->output));
-    if (at == NULL) {
-        return false;
-    }
-    entry->texts = at;
-    entry->member = *member;
-    entry->member.id = entry->id;
-    entry->member.group = entry->group->name;
-    entry->member.addr = rf_text_put(&at, member->addr);
-    entry->member.hash_key = rf_text_put(&at, member->hash_key);
-    entry->member.placement = rf_text_put(&at, member->placement);
-    entry->member.meta = rf_text_put(&at, member->meta);
-    entry->member.output = rf_text_put(&at, member->output);
-    return true;
-}
-
-void rf_member_table_entry_free(struct rf_member_table_entry *entry)
-{
-    free(entry->texts);
-    free(entry);
-}
-
-void rf_member_table_group_free(struct rf_member_table_group *group)
-{
-    for (size_t i = 0; i < group->entries_count; i++) {
-        rf_member_table_entry_free(group->entries[i]);
-    }
-    struct rf_member_table_entry *entry;
-    while ((entry = RF_LIST_FIRST(&group->fresh, struct rf_member_table_entry, fresh)) != NULL) {
-        rf_list_remove(&group->fresh, &entry->fresh);
-        rf_member_table_entry_free(entry);
-    }
-    free(group->entries);
-    rf_group_block_unref(group->committed);
-    free(group);
+    rf_member_table_group_free(table, RF_CONTAINER(link, struct rf_member_table_group, by_name));
 }
 
 void rf_member_table_free(struct rf_member_table *table)
@@ -80,26 +41,37 @@ void rf_member_table_free(struct rf_member_table *table)
     if (table == NULL) {
         return;
     }
-    for (size_t i = 0; i < table->groups_count; i++) {
-        rf_member_table_group_free(table->groups[i]);
-    }
-    rf_catalog_index_unref(table->index);
-    free(table->groups);
+    rf_hash_table_visit(&table->groups, free_group, table);
+    rf_ring_cache_fini(table);
+    rf_catalog_free(table->catalog);
+    rf_hash_table_fini(&table->groups);
     rf_hash_table_fini(&table->entries);
     free(table);
 }
 
-size_t rf_member_table_members_count(const struct rf_member_table *table)
+bool rf_member_table_set_freshness(struct rf_member_table *table, struct rf_freshness freshness)
 {
-    return table->members_count;
+    const bool is_changed = !rf_freshness_is_equal(table->catalog->freshness, freshness);
+    table->catalog->freshness = freshness;
+    table->is_dirty |= is_changed;
+    return is_changed;
 }
 
-/* ---- entries by group and id ---- */
+bool rf_member_table_has_changes(const struct rf_member_table *table)
+{
+    return table->is_dirty;
+}
+
+size_t rf_member_table_members_count(const struct rf_member_table *table)
+{
+    return table->entries.count;
+}
+
+/* ---- entries ---- */
 
 static uint64_t hash_of(const struct rf_member_table *table, const char *group, const char *id)
 {
-    return XXH3_64bits_withSeed(id, strlen(id),
-                                XXH3_64bits_withSeed(group, strlen(group), table->hash_seed));
+    return rf_member_hash(table->catalog->hash_seed, group, rf_slice_text(id));
 }
 
 static struct rf_member_table_entry *find_entry(const struct rf_member_table *table,
@@ -110,7 +82,8 @@ static struct rf_member_table_entry *find_entry(const struct rf_member_table *ta
     for (; link != NULL; link = rf_hash_table_next(link)) {
         struct rf_member_table_entry *entry =
             RF_CONTAINER(link, struct rf_member_table_entry, by_name);
-        if (strcmp(entry->id, id) == 0 && strcmp(entry->group->name, group) == 0) {
+        const struct rf_member *member = &entry->record->member;
+        if (strcmp(member->id, id) == 0 && strcmp(member->group, group) == 0) {
             return entry;
         }
     }
@@ -124,34 +97,83 @@ bool rf_member_table_find(const struct rf_member_table *table, const char *group
     if (entry == NULL) {
         return false;
     }
-    *ret_member = entry->member;
+    *ret_member = rf_record_unresolved(entry->record);
     return true;
 }
 
-/* ---- groups by name ---- */
-
-/* The position of the named group, or where it would be inserted. */
-static size_t group_position(const struct rf_member_table *table, const char *name)
+int rf_member_table_source(const struct rf_member_table *table, const char *group, const char *id)
 {
-    size_t low = 0;
-    size_t high = table->groups_count;
-    while (low < high) {
-        const size_t middle = low + (high - low) / 2;
-        if (strcmp(table->groups[middle]->name, name) < 0) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
+    const struct rf_member_table_entry *entry = find_entry(table, group, id);
+    return entry == NULL ? -1 : entry->source;
+}
+
+static struct rf_list *list_of(const struct rf_member_table_entry *entry)
+{
+    return rf_member_state_is_running(entry->record->member.state) ? &entry->group->running
+                                                                   : &entry->group->departed;
+}
+
+void rf_member_table_entry_touch(struct rf_member_table_entry *entry)
+{
+    if (!entry->is_dirty) {
+        entry->is_dirty = true;
+        rf_list_append(&entry->group->dirty, &entry->dirty);
     }
-    return low;
+}
+
+void rf_member_table_entry_clean(struct rf_member_table_entry *entry)
+{
+    if (entry->is_dirty) {
+        entry->is_dirty = false;
+        rf_list_remove(&entry->group->dirty, &entry->dirty);
+    }
+    if (entry->is_removed) {
+        rf_record_owner.release(entry->record);
+        free(entry);
+    }
+}
+
+/* ---- groups ---- */
+
+void rf_groups_add(struct rf_member_table *table, enum rf_group_queue queue,
+                   struct rf_member_table_group *group)
+{
+    if (!group->is_queued[queue]) {
+        group->is_queued[queue] = true;
+        rf_list_append(&table->queues[queue], &group->links[queue]);
+    }
+}
+
+void rf_groups_remove(struct rf_member_table *table, enum rf_group_queue queue,
+                      struct rf_member_table_group *group)
+{
+    if (group->is_queued[queue]) {
+        group->is_queued[queue] = false;
+        rf_list_remove(&table->queues[queue], &group->links[queue]);
+    }
+}
+
+struct rf_member_table_group *rf_groups_next(const struct rf_member_table *table,
+                                             enum rf_group_queue queue,
+                                             const struct rf_member_table_group *group)
+{
+    struct rf_list_link *link =
+        group == NULL ? table->queues[queue].first : group->links[queue].next;
+    return link == NULL ? NULL : RF_CONTAINER(link - queue, struct rf_member_table_group, links);
 }
 
 static struct rf_member_table_group *find_group(const struct rf_member_table *table,
                                                 const char *name)
 {
-    const size_t i = group_position(table, name);
-    const bool is_there = i < table->groups_count && strcmp(table->groups[i]->name, name) == 0;
-    return is_there ? table->groups[i] : NULL;
+    struct rf_hash_table_link *link = rf_hash_table_find(&table->groups, hash_of(table, name, ""));
+    for (; link != NULL; link = rf_hash_table_next(link)) {
+        struct rf_member_table_group *group =
+            RF_CONTAINER(link, struct rf_member_table_group, by_name);
+        if (strcmp(group->name, name) == 0) {
+            return group;
+        }
+    }
+    return NULL;
 }
 
 struct rf_member_table_sums rf_member_table_sums(const struct rf_member_table *table,
@@ -159,298 +181,258 @@ struct rf_member_table_sums rf_member_table_sums(const struct rf_member_table *t
 {
     const struct rf_member_table_group *found = find_group(table, group);
     return found == NULL ? (struct rf_member_table_sums){0}
-                         : (struct rf_member_table_sums){.digest = rf_totals_digest(&found->totals),
-                                                         .members_count = found->members_count,
-                                                         .in_ring_count = found->in_ring_count};
+                         : (struct rf_member_table_sums){rf_totals_digest(&found->totals),
+                                                         found->totals.members_count,
+                                                         found->totals.in_ring_count};
 }
 
+/* If it gets no member, the next commit frees it. Returns NULL if out of memory. */
 static struct rf_member_table_group *add_group(struct rf_member_table *table, const char *name)
 {
-    if (!RF_GROW(table->groups, table->groups_count, table->groups_capacity)) {
+    const size_t name_size = strlen(name) + 1;
+    struct rf_member_table_group *group = calloc(1, sizeof(*group) + name_size);
+    struct rf_ring_use *use = table->caches_rings ? calloc(1, sizeof(*use)) : NULL;
+    if (group == NULL || (table->caches_rings && use == NULL) ||
+        !rf_hash_table_reserve(&table->groups)) {
+        free(group);
+        free(use);
         return NULL;
     }
-    const size_t name_size = strlen(name);
-    struct rf_member_table_group *group = calloc(1, sizeof(*group) + name_size + 1);
-    if (group == NULL) {
-        return NULL;
+    if (use != NULL) {
+        use->requests = &table->requests;
+        use->refs = 1;
+        use->group = group;
     }
-    group->totals.spec = table->default_spec;
-    group->name_size = name_size;
+    group->use = use;
+    group->totals.spec = group->totals.default_spec = table->catalog->default_spec;
     memcpy(group->name, name, name_size);
-    const size_t at = group_position(table, name);
-    RF_ASSERT(at == table->groups_count || strcmp(table->groups[at]->name, name) > 0);
-    memmove(&table->groups[at + 1], &table->groups[at],
-            (table->groups_count - at) * sizeof(table->groups[0]));
-    table->groups[at] = group;
-    table->groups_count++;
+    rf_hash_table_insert(&table->groups, &group->by_name, hash_of(table, name, ""));
+    rf_groups_add(table, RF_GROUPS_DIRTY, group);
     return group;
 }
 
-void rf_member_table_group_drop_if_unused(struct rf_member_table *table,
-                                          struct rf_member_table_group *group)
+static void unlink_entry(struct rf_member_table *table, struct rf_member_table_entry *entry)
 {
-    if (group->members_count > 0 || group->committed != NULL || group->is_taken) {
-        return;
-    }
-    const size_t at = group_position(table, group->name);
-    RF_ASSERT(at < table->groups_count && table->groups[at] == group);
-    RF_ASSERT(group->fresh_count == 0);
-    table->groups_count--;
-    memmove(&table->groups[at], &table->groups[at + 1],
-            (table->groups_count - at) * sizeof(table->groups[0]));
-    rf_member_table_group_free(group);
+    rf_hash_table_remove(&table->entries, &entry->by_name);
+    rf_list_remove(list_of(entry), &entry->in_group);
+    entry->is_removed = true;
 }
 
-/* ---- totals ---- */
-
-static void touch(struct rf_member_table *table, struct rf_member_table_group *group)
+void rf_member_table_group_free(struct rf_member_table *table, struct rf_member_table_group *group)
 {
-    group->is_dirty = true;
-    group->is_panic_due = true;
-    table->is_panic_due = true;
-    table->is_dirty = true;
+    const struct rf_list *lists[] = {&group->running, &group->departed};
+    struct rf_member_table_entry *entry;
+    for (size_t i = 0; i < 2; i++) {
+        while ((entry = RF_LIST_FIRST(lists[i], struct rf_member_table_entry, in_group)) != NULL) {
+            unlink_entry(table, entry);
+            rf_member_table_entry_clean(entry);
+        }
+    }
+    while ((entry = RF_LIST_FIRST(&group->dirty, struct rf_member_table_entry, dirty)) != NULL) {
+        rf_member_table_entry_clean(entry);
+    }
+    for (int i = 0; i < RF_GROUP_QUEUES_COUNT; i++) {
+        rf_groups_remove(table, (enum rf_group_queue)i, group);
+    }
+    if (group->use != NULL) {
+        group->use->group = NULL;
+    }
+    rf_ring_use_release(group->use);
+    rf_group_block_release(group->current);
+    rf_group_block_release(group->published);
+    rf_hash_table_remove(&table->groups, &group->by_name);
+    free(group->totals.ballots);
+    free(group);
 }
 
-static void sums_add(struct rf_member_table *table, struct rf_member_table_entry *entry)
+/* ---- admission ---- */
+
+bool rf_member_table_fits(const struct rf_member_table *table, uint64_t points_count,
+                          size_t members_count)
 {
-    RF_ASSERT(!entry->is_removed);
-    struct rf_member_table_group *group = entry->group;
-    entry->changed = table->version + 1;
-    table->groups_used += group->members_count == 0;
-    group->members_count++;
-    table->members_count++;
-    if (rf_member_is_in_ring(&entry->member)) {
-        group->in_ring_count++;
-        table->in_ring_count++;
-    }
-    table->points_count -= rf_totals_points(&group->totals);
-    const bool is_added = rf_totals_add(&group->totals, &entry->member, entry->vote);
-    RF_ASSERT(is_added); /* guaranteed by check_limits */
-    table->points_count += rf_totals_points(&group->totals);
-    touch(table, group);
+    return members_count <= RF_RING_SLOTS_MAX && points_count <= RF_RING_POINTS_MAX &&
+           rf_group_ring_size_bound(points_count, members_count) <= table->cache.size_max;
 }
 
-static void sums_subtract(struct rf_member_table *table, const struct rf_member_table_entry *entry)
+static int refuse_ring(const struct rf_member *member, uint64_t points_count, size_t members_count,
+                       size_t size_max, struct rf_error *err)
 {
-    struct rf_member_table_group *group = entry->group;
-    RF_ASSERT(group->members_count > 0 && table->groups_used > 0);
-    group->members_count--;
-    table->members_count--;
-    table->groups_used -= group->members_count == 0;
-    if (rf_member_is_in_ring(&entry->member)) {
-        RF_ASSERT(group->in_ring_count > 0);
-        group->in_ring_count--;
-        table->in_ring_count--;
+    if (members_count > RF_RING_SLOTS_MAX) {
+        return rf_error_set(err, RF_ELIMIT,
+                            "member %s: group %s has reached the limit of %d members in its ring",
+                            RF_QUOTED(member->id), RF_QUOTED(member->group), RF_RING_SLOTS_MAX);
     }
-    table->points_count -= rf_totals_points(&group->totals);
-    rf_totals_subtract(&group->totals, &entry->member, entry->vote);
-    table->points_count += rf_totals_points(&group->totals);
-    RF_ASSERT(group->in_ring_count > 0 || rf_totals_digest(&group->totals) == 0);
-    touch(table, group);
-}
-
-/* ---- changes ---- */
-
-/* Tries the change on a copy of the group's totals. */
-static int check_totals(const struct rf_member_table *table,
-                        const struct rf_member_table_entry *before,
-                        const struct rf_member_table_group *group, const struct rf_member *member,
-                        struct rf_placement_spec vote, struct rf_error *err)
-{
-    struct rf_totals totals = group != NULL ? group->totals : (struct rf_totals){0};
-    const uint64_t other_groups = table->points_count - rf_totals_points(&totals);
-    if (before != NULL) {
-        rf_totals_subtract(&totals, &before->member, before->vote);
-    }
-    if (!rf_totals_add(&totals, member, vote)) {
-        return rf_error_set(
-            err, RF_ELIMIT,
-            "member %s: group %s already has the maximum of %d different placements",
-            RF_QUOTED(member->id), RF_QUOTED(member->group), RF_GROUP_SPECS_MAX);
-    }
-    const unsigned long long points = rf_totals_points(&totals);
-    if (points > RF_RING_POINTS_MAX) {
+    if (points_count > RF_RING_POINTS_MAX) {
         return rf_error_set(
             err, RF_ELIMIT,
             "member %s: with its weight and placement group %s would have %llu points, allowed %d",
-            RF_QUOTED(member->id), RF_QUOTED(member->group), points, RF_RING_POINTS_MAX);
+            RF_QUOTED(member->id), RF_QUOTED(member->group), (unsigned long long)points_count,
+            RF_RING_POINTS_MAX);
     }
-    if (other_groups + points > RF_POINTS_MAX) {
-        return rf_error_set(err, RF_ELIMIT,
-                            "member %s: with its weight and placement all groups would have %llu "
-                            "points, allowed %d",
-                            RF_QUOTED(member->id), other_groups + points, RF_POINTS_MAX);
-    }
-    return 0;
+    const double mib = 1024 * 1024;
+    return rf_error_set(err, RF_ELIMIT,
+                        "member %s: the ring of group %s would take %.2f MiB, allowed %.2f; use "
+                        "smaller weights, or raise -max-ring-memory",
+                        RF_QUOTED(member->id), RF_QUOTED(member->group),
+                        (double)rf_group_ring_size_bound(points_count, members_count) / mib,
+                        (double)size_max / mib);
 }
 
-static int check_limits(const struct rf_member_table *table,
-                        const struct rf_member_table_entry *before, const struct rf_member *member,
-                        struct rf_placement_spec vote, struct rf_error *err)
+/* In a ring that is too large already, a listed member may still change, unless the ring grows. */
+static int check_ring(const struct rf_member_table *table, const struct rf_totals *totals,
+                      const struct rf_member_table_entry *entry, const struct rf_member *member,
+                      struct rf_error *err)
 {
-    char id[RF_QUOTE_SIZE];
-    char name[RF_QUOTE_SIZE];
-    const struct rf_member_table_group *group =
-        before != NULL ? before->group : find_group(table, member->group);
-    if (before == NULL && table->members_count >= RF_MEMBERS_MAX) {
-        return rf_error_set(err, RF_ELIMIT, "member %s: the limit of %d members is reached",
-                            rf_text_quote(member->id, id), RF_MEMBERS_MAX);
+    const struct rf_member before = entry != NULL ? rf_record_unresolved(entry->record) : *member;
+    const enum rf_placement placement =
+        rf_totals_winner(totals, entry != NULL ? &before : NULL, member).placement;
+    const uint64_t old_points_count = totals->points[totals->spec.placement];
+    uint64_t points_count = totals->points[placement];
+    size_t count = totals->in_ring_count;
+    if (entry != NULL && rf_member_is_in_ring(&before)) {
+        points_count -= rf_member_points(placement, &before);
+        count--;
     }
-    const bool is_first = group == NULL || group->members_count == 0;
-    if (is_first && table->groups_used >= RF_GROUPS_MAX) {
-        return rf_error_set(
-            err, RF_ELIMIT, "member %s: group %s: the limit of %d groups is reached",
-            rf_text_quote(member->id, id), rf_text_quote(member->group, name), RF_GROUPS_MAX);
+    if (rf_member_is_in_ring(member)) {
+        points_count += rf_member_points(placement, member);
+        count++;
     }
-    const bool has_slot = before != NULL && rf_member_is_in_ring(&before->member);
-    if (rf_member_is_in_ring(member) && !has_slot && group != NULL &&
-        group->in_ring_count >= RF_RING_SLOTS_MAX) {
-        return rf_error_set(
-            err, RF_ELIMIT, "member %s: group %s has reached the limit of %d members in its ring",
-            rf_text_quote(member->id, id), rf_text_quote(member->group, name), RF_RING_SLOTS_MAX);
-    }
-    return check_totals(table, before, group, member, vote, err);
+    const bool grows = points_count > old_points_count || count > totals->in_ring_count;
+    const bool stays_out = entry != NULL && entry->is_omitted && points_count == old_points_count;
+    return rf_member_table_fits(table, points_count, count) || (!grows && !stays_out)
+               ? 0
+               : refuse_ring(member, points_count, count, table->cache.size_max, err);
 }
 
-/* Does not allocate, so removing a member cannot fail. */
-static void remove_entry(struct rf_member_table *table, struct rf_member_table_entry *entry)
+static int validate(const struct rf_member *member, struct rf_error *err)
 {
-    RF_ASSERT(!entry->is_removed);
-    struct rf_member_table_group *group = entry->group;
-    rf_hash_table_remove(&table->entries, &entry->by_name);
-    sums_subtract(table, entry);
-    if (!entry->is_fresh || entry->is_taken) {
-        entry->is_removed = true;
-        return;
-    }
-    RF_ASSERT(group->fresh_count > 0);
-    rf_list_remove(&group->fresh, &entry->fresh);
-    group->fresh_count--;
-    rf_member_table_entry_free(entry);
-    rf_member_table_group_drop_if_unused(table, group);
-}
-
-static bool has_texts(const struct rf_member_table_entry *entry, const struct rf_member *member)
-{
-    return strcmp(entry->member.addr, member->addr) == 0 &&
-           rf_text_is_equal(entry->member.hash_key, member->hash_key) &&
-           rf_text_is_equal(entry->member.placement, member->placement) &&
-           rf_text_is_equal(entry->member.meta, member->meta) &&
-           rf_text_is_equal(entry->member.output, member->output);
-}
-
-/* Allocates only if a string has changed. */
-static int change_entry(struct rf_member_table *table, struct rf_member_table_entry *entry,
-                        const struct rf_member *member, struct rf_placement_spec vote,
-                        struct rf_error *err)
-{
-    const struct rf_member_table_entry before = *entry;
-    if (!has_texts(entry, member) && !rf_member_table_entry_set(entry, member)) {
-        return rf_error_set(err, -ENOMEM, "out of memory for a member's address and metadata");
-    }
-    sums_subtract(table, &before);
-    if (before.texts != entry->texts) {
-        free(before.texts);
-    }
-    const struct rf_member texts = entry->member;
-    entry->member = *member;
-    entry->member.id = texts.id;
-    entry->member.group = texts.group;
-    entry->member.addr = texts.addr;
-    entry->member.hash_key = texts.hash_key;
-    entry->member.placement = texts.placement;
-    entry->member.meta = texts.meta;
-    entry->member.output = texts.output;
-    entry->vote = vote;
-    sums_add(table, entry);
-    return 1;
-}
-
-static struct rf_member_table_entry *make_entry(struct rf_member_table_group *group,
-                                                const struct rf_member *member)
-{
-    const size_t id_size = strlen(member->id) + 1;
-    struct rf_member_table_entry *entry = calloc(1, sizeof(*entry) + id_size);
-    if (entry == NULL) {
-        return NULL;
-    }
-    memcpy(entry->id, member->id, id_size);
-    entry->group = group;
-    if (!rf_member_table_entry_set(entry, member)) {
-        free(entry);
-        return NULL;
-    }
-    return entry;
-}
-
-static int insert_entry(struct rf_member_table *table, uint8_t source,
-                        const struct rf_member *member, struct rf_placement_spec vote,
-                        struct rf_error *err)
-{
-    struct rf_member_table_group *group = find_group(table, member->group);
-    group = group != NULL ? group : add_group(table, member->group);
-    if (group == NULL) {
-        return rf_error_set(err, -ENOMEM, "out of memory for a new group");
-    }
-    struct rf_member_table_entry *entry =
-        rf_hash_table_reserve(&table->entries) ? make_entry(group, member) : NULL;
-    if (entry == NULL) {
-        rf_member_table_group_drop_if_unused(table, group);
-        return rf_error_set(err, -ENOMEM, "out of memory for a new member");
-    }
-    entry->vote = vote;
-    entry->generation = table->generation;
-    entry->source = source;
-    entry->is_fresh = true;
-    rf_list_append(&group->fresh, &entry->fresh);
-    group->fresh_count++;
-    sums_add(table, entry);
-    rf_hash_table_insert(&table->entries, &entry->by_name, hash_of(table, group->name, entry->id));
-    RF_ASSERT(table->entries.count == table->members_count);
-    return 1;
-}
-
-/* Validates a member and parses its placement. */
-static int read_vote(const struct rf_member_table *table, const struct rf_member *member,
-                     struct rf_placement_spec *ret_vote, struct rf_error *err)
-{
-    *ret_vote = table->default_spec;
+    struct rf_placement_spec vote;
     const int code = rf_member_check(member, err);
     return code != 0 || member->placement == NULL
                ? code
-               : rf_placement_spec_parse(member->placement, ret_vote, err);
+               : rf_placement_spec_parse(member->placement, &vote, err);
 }
 
 int rf_member_table_check_put(const struct rf_member_table *table, const struct rf_member *member,
                               struct rf_error *err)
 {
-    struct rf_placement_spec vote;
-    const int code = read_vote(table, member, &vote, err);
-    return code != 0 ? code
-                     : check_limits(table, find_entry(table, member->group, member->id), member,
-                                    vote, err);
+    const int code = validate(member, err);
+    if (code != 0) {
+        return code;
+    }
+    const struct rf_member_table_entry *entry = find_entry(table, member->group, member->id);
+    const struct rf_member_table_group *group =
+        entry != NULL ? entry->group : find_group(table, member->group);
+    if (entry == NULL && table->entries.count >= RF_MEMBERS_MAX) {
+        return rf_error_set(err, RF_ELIMIT, "member %s: the limit of %d members is reached",
+                            RF_QUOTED(member->id), RF_MEMBERS_MAX);
+    }
+    if ((group == NULL || group->totals.members_count == 0) &&
+        table->groups_used >= RF_GROUPS_MAX) {
+        return rf_error_set(err, RF_ELIMIT,
+                            "member %s: group %s: the limit of %d groups is reached",
+                            RF_QUOTED(member->id), RF_QUOTED(member->group), RF_GROUPS_MAX);
+    }
+    const struct rf_totals none = {.default_spec = table->catalog->default_spec};
+    return check_ring(table, group != NULL ? &group->totals : &none, entry, member, err);
+}
+
+/* ---- changes ---- */
+
+/* Replaces the entry's member in its group's totals. Either may be absent. False: out of memory. */
+static bool count_change(struct rf_member_table *table, struct rf_member_table_entry *entry,
+                         const struct rf_member *member)
+{
+    struct rf_member_table_group *group = entry->group;
+    struct rf_member before = {0};
+    if (entry->record != NULL) {
+        before = rf_record_unresolved(entry->record);
+    }
+    const bool was_used = group->totals.members_count > 0;
+    if (!rf_totals_replace(&group->totals, entry->record != NULL ? &before : NULL, member)) {
+        return false;
+    }
+    table->groups_used = table->groups_used + (group->totals.members_count > 0) - was_used;
+    table->is_dirty = true;
+    rf_groups_add(table, RF_GROUPS_DIRTY, group);
+    rf_member_table_entry_touch(entry);
+    return true;
+}
+
+/* `member` may borrow from the entry. Returns 1, or -ENOMEM. */
+static int set_member(struct rf_member_table *table, struct rf_member_table_entry *entry,
+                      const struct rf_member *member, struct rf_error *err)
+{
+    struct rf_record *record = rf_record_new(member, entry->group->totals.spec);
+    if (record == NULL || !count_change(table, entry, member)) {
+        rf_record_owner.release(record);
+        return rf_error_set(err, -ENOMEM, "out of memory for a member");
+    }
+    struct rf_record *old = entry->record;
+    struct rf_list *old_list = old != NULL ? list_of(entry) : NULL;
+    entry->record = record;
+    if (old_list != list_of(entry)) {
+        if (old_list != NULL) {
+            rf_list_remove(old_list, &entry->in_group);
+        }
+        rf_list_append(list_of(entry), &entry->in_group);
+    }
+    entry->is_omitted &= rf_member_is_in_ring(&record->member);
+    rf_record_owner.release(old);
+    return 1;
+}
+
+/* Does not allocate, so removing a member cannot fail. */
+static void remove_entry(struct rf_member_table *table, struct rf_member_table_entry *entry)
+{
+    const bool is_counted = count_change(table, entry, NULL);
+    RF_ASSERT(is_counted);
+    unlink_entry(table, entry);
+    if (entry->listed == NULL) {
+        rf_member_table_entry_clean(entry);
+    }
+}
+
+static int insert_entry(struct rf_member_table *table, uint8_t source,
+                        const struct rf_member *member, struct rf_error *err)
+{
+    struct rf_member_table_group *group = find_group(table, member->group);
+    group = group != NULL ? group : add_group(table, member->group);
+    struct rf_member_table_entry *entry =
+        group != NULL && rf_hash_table_reserve(&table->entries) ? malloc(sizeof(*entry)) : NULL;
+    if (entry == NULL) {
+        return rf_error_set(err, -ENOMEM, "out of memory for a new member");
+    }
+    *entry = (struct rf_member_table_entry){
+        .group = group, .generation = table->generation, .source = source};
+    const int code = set_member(table, entry, member, err);
+    if (code < 0) {
+        free(entry);
+        return code;
+    }
+    rf_hash_table_insert(&table->entries, &entry->by_name,
+                         hash_of(table, member->group, member->id));
+    return 1;
 }
 
 int rf_member_table_put_from(struct rf_member_table *table, uint8_t source,
                              const struct rf_member *member, struct rf_error *err)
 {
-    struct rf_placement_spec vote;
-    int code = read_vote(table, member, &vote, err);
+    int code = validate(member, err);
     if (code != 0) {
         return code;
     }
-    struct rf_member_table_entry *before = find_entry(table, member->group, member->id);
-    if (before == NULL) {
-        code = check_limits(table, NULL, member, vote, err);
-        return code != 0 ? code : insert_entry(table, source, member, vote, err);
+    struct rf_member_table_entry *entry = find_entry(table, member->group, member->id);
+    if (entry == NULL) {
+        return insert_entry(table, source, member, err);
     }
-    if (!rf_member_is_equal(&before->member, member)) {
-        code = check_limits(table, before, member, vote, err);
-        code = code != 0 ? code : change_entry(table, before, member, vote, err);
+    const struct rf_member before = rf_record_unresolved(entry->record);
+    if (!rf_member_is_equal(&before, member)) {
+        code = set_member(table, entry, member, err);
     }
-    if (code >= 0 || before->source == source) {
-        before->generation = table->generation;
-        before->source = source;
+    if (code >= 0 || entry->source == source) {
+        entry->generation = table->generation;
+        entry->source = source;
     }
     return code;
 }
@@ -461,37 +443,18 @@ int rf_member_table_put(struct rf_member_table *table, const struct rf_member *m
     return rf_member_table_put_from(table, 0, member, err);
 }
 
-int rf_member_table_source(const struct rf_member_table *table, const char *group, const char *id)
-{
-    const struct rf_member_table_entry *entry = find_entry(table, group, id);
-    return entry == NULL ? -1 : entry->source;
-}
-
 int rf_member_table_set_state(struct rf_member_table *table, const char *group, const char *id,
                               enum rf_member_state state, struct rf_error *err)
 {
     struct rf_member_table_entry *entry = find_entry(table, group, id);
-    if (entry == NULL || entry->member.state == state) {
+    if (entry == NULL || entry->record->member.state == state) {
         return 0;
     }
-    struct rf_member member = entry->member;
+    struct rf_member member = rf_record_unresolved(entry->record);
     member.state = state;
     member.in_panic = member.in_panic && rf_member_state_is_active(state);
-    int code = rf_member_check(&member, err); /* a draining member has no weight */
-    code = code != 0 ? code : check_limits(table, entry, &member, entry->vote, err);
-    return code != 0 ? code : change_entry(table, entry, &member, entry->vote, err);
-}
-
-int rf_member_table_entry_set_panic(struct rf_member_table *table,
-                                    struct rf_member_table_entry *entry, bool in_panic)
-{
-    if (entry->member.in_panic == in_panic) {
-        return 0;
-    }
-    struct rf_member member = entry->member;
-    member.in_panic = in_panic;
-    const int code = check_limits(table, entry, &member, entry->vote, NULL);
-    return code != 0 ? code : change_entry(table, entry, &member, entry->vote, NULL);
+    const int code = rf_member_check(&member, err); /* a draining member has no weight */
+    return code != 0 ? code : set_member(table, entry, &member, err);
 }
 
 int rf_member_table_remove(struct rf_member_table *table, const char *group, const char *id)
@@ -503,6 +466,46 @@ int rf_member_table_remove(struct rf_member_table *table, const char *group, con
     remove_entry(table, entry);
     return 1;
 }
+
+/* ---- panic mode ---- */
+
+/* Returns false if out of memory. */
+static bool apply_panic(struct rf_member_table *table, const struct rf_member_table_group *group,
+                        bool is_panic)
+{
+    RF_LIST_EACH(entry, &group->running, struct rf_member_table_entry, in_group) {
+        struct rf_member member = rf_record_unresolved(entry->record);
+        if (member.is_unhealthy && rf_member_state_is_active(member.state) &&
+            member.in_panic != is_panic) {
+            member.in_panic = is_panic;
+            if (set_member(table, entry, &member, NULL) < 0) {
+                return false;
+            }
+        }
+    }
+    return true;
+}
+
+bool rf_member_table_update_panic(struct rf_member_table *table,
+                                  rf_member_table_on_panic *on_change, void *context)
+{
+    for (struct rf_member_table_group *group = NULL;
+         (group = rf_groups_next(table, RF_GROUPS_DIRTY, group)) != NULL;) {
+        const struct rf_totals *totals = &group->totals;
+        const bool is_panic = totals->healthy_count == 0 && totals->unhealthy_count > 0;
+        if (totals->in_panic_count != (is_panic ? totals->unhealthy_count : 0) &&
+            !apply_panic(table, group, is_panic)) {
+            return false;
+        }
+        if (is_panic != group->is_panic && on_change != NULL) {
+            on_change(context, group->name, is_panic);
+        }
+        group->is_panic = is_panic;
+    }
+    return true;
+}
+
+/* ---- mark and sweep ---- */
 
 void rf_member_table_mark(struct rf_member_table *table)
 {
@@ -527,7 +530,7 @@ static void sweep_entry(struct rf_hash_table_link *link, void *context)
     struct sweep *sweep = context;
     struct rf_member_table_entry *entry = RF_CONTAINER(link, struct rf_member_table_entry, by_name);
     if (is_unmarked(sweep, entry) && sweep->on_sweep != NULL) {
-        sweep->on_sweep(sweep->context, entry->group->name, entry->id);
+        sweep->on_sweep(sweep->context, entry->group->name, entry->record->member.id);
     }
     if (is_unmarked(sweep, entry)) {
         remove_entry(sweep->table, entry);

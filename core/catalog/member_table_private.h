@@ -1,143 +1,133 @@
 /* SPDX-License-Identifier: MIT
  *
  * member_table_private.h - the internals of the member table. Private to core/catalog.
+ *
+ * A change passes three stages, each with a list of what waits for it. A put makes an entry
+ * *dirty*. A commit gives each dirty group a new `current` block, and the ring cache may replace
+ * that by one with a ring. Such a group is *unpublished* until its block is in the table's own
+ * catalog, of which the commit returns a copy. Each step either succeeds or leaves its work in the
+ * list.
  */
 #ifndef RF_CORE_CATALOG_MEMBER_TABLE_PRIVATE_H
 #define RF_CORE_CATALOG_MEMBER_TABLE_PRIVATE_H
 
-#include <stdbool.h>
-
 #include "core/base/hash_table.h"
 #include "core/base/list.h"
-#include "core/catalog/catalog.h"
+#include "core/catalog/member_table.h"
 #include "core/catalog/private.h"
 #include "core/catalog/totals.h"
 
-/*
- * A member's current values, and its slot in the last committed ring, from which the next ring is
- * derived. A removed entry stays in its group's `entries` until the next commit, which needs its
- * slot.
- */
 struct rf_member_table_entry {
-    struct rf_hash_table_link by_name;
+    struct rf_hash_table_link by_name; /* unless it is removed */
+    struct rf_list_link in_group;      /* in `running` or `departed`, unless it is removed */
+    struct rf_list_link dirty;
     struct rf_member_table_group *group;
-    struct rf_member member;       /* with unresolved tags */
-    char *texts;                   /* storage for the strings other than id and group */
-    struct rf_placement_spec vote; /* its placement, or the default */
-    uint64_t changed;    /* the version of the first commit that includes its last change */
-    uint64_t generation; /* the mark generation of its last put */
+    struct rf_record *record;
+    const struct rf_record *listed; /* its record in the group's current block; NULL: none */
+    uint32_t generation;            /* the mark generation of its last put */
+    uint8_t source;                 /* see rf_member_table_put_from */
+    bool is_dirty;
+    bool is_removed; /* it is freed when the commit has taken it out of the list */
+    bool is_omitted; /* left out, because the ring would be too large */
+};
 
-    uint8_t source; /* see rf_member_table_put_from */
-    bool is_removed;
-    bool is_fresh; /* added since the last commit: in `fresh`, not in `entries` */
-    struct rf_list_link fresh;
+/* The table's lists of groups. A group can be in all of them. */
+enum rf_group_queue {
+    RF_GROUPS_DIRTY,
+    RF_GROUPS_UNPUBLISHED,
+    RF_GROUPS_RING_DUE, /* rf_member_table_update_rings has work for it */
+    RF_GROUPS_JOB_DUE,
+    RF_GROUPS_CACHED, /* it uses ring memory */
+    RF_GROUP_QUEUES_COUNT,
+};
 
-    bool is_taken;                        /* copied for the build of a large group */
-    struct rf_member_table_entry *origin; /* in such a copy: the original entry */
-
-    bool in_ring; /* has a slot in the last committed ring */
-    uint16_t slot;
-
-    uint32_t points; /* in the ring being built */
-
-    char id[];
+/* How many members or groups have each waiting time (rf_freshness_wait_s). */
+struct rf_wait_counts {
+    uint32_t counts[RF_WAIT_S_MAX + 1];
 };
 
 struct rf_member_table_group {
-    /* Current values. */
-    size_t members_count;
-    size_t in_ring_count;
+    struct rf_hash_table_link by_name;
+    struct rf_list_link links[RF_GROUP_QUEUES_COUNT];
+    bool is_queued[RF_GROUP_QUEUES_COUNT];
+
     struct rf_totals totals;
-    bool is_dirty;        /* changed since it was last committed or taken */
-    bool is_taken;        /* a copy is being built */
-    uint64_t turn;        /* takes_count when it was last taken; 0: never */
-    bool is_panic;        /* as of the last rf_member_table_update_panic */
-    bool is_panic_due;    /* changed since then */
-    bool is_deferred;     /* the current commit skips it */
-    struct rf_list fresh; /* entries added since the last commit */
-    size_t fresh_count;
+    struct rf_list running, departed, dirty; /* entries */
+    bool is_panic;                           /* as of the last rf_member_table_update_panic */
+    bool has_omitted;                        /* some entry may be omitted */
 
-    /* As of the last commit. */
-    struct rf_group_block *committed; /* NULL: never committed */
-    struct rf_member_table_entry *
-        *entries; /* parallel to committed->group.members; some may be removed */
-    size_t entries_count;
+    struct rf_group_block *current;   /* NULL: never committed, or without members */
+    struct rf_group_block *published; /* in the table's catalog */
+    struct rf_wait_counts waits;      /* of the running members in `current` */
 
-    /* Only during a commit, otherwise NULL. */
-    struct rf_group_block *next;
-    struct rf_member_table_entry **next_entries;
+    struct rf_ring_use *use; /* NULL if rings are not cached */
+    bool wants_ring;         /* it was requested, and has not been evicted since */
+    bool needs_build;        /* only a job can give it a ring, or a better one */
+    bool was_built_last;     /* its last job was a build */
+    size_t rings_size;       /* bytes, in `current` */
 
-    size_t name_size;
     char name[];
 };
 
 struct rf_member_table {
-    struct rf_placement_spec default_spec;
-    struct rf_freshness freshness;
-    struct rf_hash_table entries; /* by group and id */
-    uint64_t hash_seed;
-
-    /* Sorted by name. An empty group stays until the commit that removes it. */
-    struct rf_member_table_group **groups;
-    size_t groups_count;
-    size_t groups_capacity;
+    struct rf_hash_table entries; /* by rf_member_hash */
+    struct rf_hash_table groups;  /* an empty one stays until it is out of the catalog */
+    struct rf_list queues[RF_GROUP_QUEUES_COUNT];
     size_t groups_used; /* groups with members */
+    uint32_t generation;
+    bool is_dirty;  /* the next catalog gets a new version */
+    bool has_built; /* it differs from the last one in its rings */
 
-    size_t members_count;
-    size_t in_ring_count;
-    uint64_t points_count; /* the sum of rf_totals_points */
-    uint64_t generation;
+    struct rf_catalog *catalog; /* never published; its version is that of the last commit */
+    uint64_t groups_sum;        /* of the digests of its groups */
+    struct rf_wait_counts waits;
 
-    uint64_t large_points; /* threshold for large groups; 0: disabled */
-    uint64_t takes_count;  /* calls of rf_large_group_take that returned a group */
-    bool has_deferred;     /* the last commit deferred a large group */
-    bool is_panic_due;     /* set in some group */
-    bool is_dirty;
-    uint64_t version;               /* of the last commit; 0: none yet */
-    struct rf_catalog_index *index; /* of the last commit */
-    struct rf_journal journal;
+    bool caches_rings;
+    struct rf_ring_cache_config cache; /* size_max is SIZE_MAX if not */
+    struct rf_ring_requests requests;
+    struct rf_ring_job *job; /* in progress */
+    size_t lagging_count;    /* groups whose current block has a `previous` one */
 };
 
-/* ---- commit.c ---- */
+/* ---- member_table.c ---- */
 
-/* Builds group->next and group->next_entries, or on failure neither. */
-RF_NODISCARD int rf_member_table_group_prepare(const struct rf_member_table *table,
-                                               struct rf_member_table_group *group,
-                                               struct rf_error *err);
+/* Append a group to a list unless it is in it, remove it if it is, and walk the list. */
+void rf_groups_add(struct rf_member_table *table, enum rf_group_queue queue,
+                   struct rf_member_table_group *group);
+void rf_groups_remove(struct rf_member_table *table, enum rf_group_queue queue,
+                      struct rf_member_table_group *group);
 
-/* Records each member's ring slot in its entry. entries[i] belongs to group->members[i]. */
-void rf_member_table_entries_set_slots(struct rf_member_table_entry **entries,
-                                       const struct rf_group *group);
+/* The successor of `group`, or with NULL the first. Returns NULL at the end. */
+struct rf_member_table_group *rf_groups_next(const struct rf_member_table *table,
+                                             enum rf_group_queue queue,
+                                             const struct rf_member_table_group *group);
 
-/* The size of the next ring update: the larger of the old and new point counts. */
-uint64_t rf_member_table_group_points(const struct rf_member_table_group *group);
+/* Frees a group with its entries. */
+void rf_member_table_group_free(struct rf_member_table *table, struct rf_member_table_group *group);
 
-/* Whether a changed group is deferred to rf_large_group_take. */
-bool rf_member_table_group_is_deferred(const struct rf_member_table *table,
-                                       const struct rf_member_table_group *group);
+/* Adds an entry to the dirty list of its group, and takes it out. A removed entry is then freed. */
+void rf_member_table_entry_touch(struct rf_member_table_entry *entry);
+void rf_member_table_entry_clean(struct rf_member_table_entry *entry);
 
-/* ---- table.c ---- */
+/* Whether a ring of this size is within the limits. */
+bool rf_member_table_fits(const struct rf_member_table *table, uint64_t points_count,
+                          size_t members_count);
 
-/* Frees an empty group at once if it was never committed. */
-void rf_member_table_group_drop_if_unused(struct rf_member_table *table,
-                                          struct rf_member_table_group *group);
+/* ---- ring_cache.c ---- */
+
+/* Makes `block` the group's current one, and takes over the reference. NULL: it has no members. */
+void rf_ring_cache_install(struct rf_member_table *table, struct rf_member_table_group *group,
+                           struct rf_group_block *block);
 
 /*
- * Copies `member`, which has the entry's id and group, into the entry. The previous strings are not
- * freed. Returns false and changes nothing if out of memory.
+ * Gives the group's next block, a changed copy of the current one, the ring that it should have.
+ * Errors: -ENOMEM, only if rings are not cached.
  */
-RF_NODISCARD bool rf_member_table_entry_set(struct rf_member_table_entry *entry,
-                                            const struct rf_member *member);
+RF_NODISCARD int rf_ring_cache_follow(struct rf_member_table *table,
+                                      struct rf_member_table_group *group,
+                                      struct rf_group_block *next);
 
-/* Moves an unhealthy active member into or out of the ring. Errors: RF_ELIMIT. */
-RF_NODISCARD int rf_member_table_entry_set_panic(struct rf_member_table *table,
-                                                 struct rf_member_table_entry *entry,
-                                                 bool in_panic);
-
-/* Frees an entry that has been unlinked. */
-void rf_member_table_entry_free(struct rf_member_table_entry *entry);
-
-/* Frees an unlinked group and all its entries. */
-void rf_member_table_group_free(struct rf_member_table_group *group);
+/* Frees the requests that remain after the groups are freed. */
+void rf_ring_cache_fini(struct rf_member_table *table);
 
 #endif

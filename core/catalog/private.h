@@ -1,56 +1,155 @@
 /* SPDX-License-Identifier: MIT
  *
  * private.h - the parts that catalogs share. Only the writer thread changes reference counts, so
- * they are not atomic.
+ * they are not atomic. All functions that retain or release accept NULL.
  */
 #ifndef RF_CORE_CATALOG_PRIVATE_H
 #define RF_CORE_CATALOG_PRIVATE_H
 
 #include "core/catalog/catalog.h"
 
-/* A ring outlives its group block if, for example, only an address changes. */
-struct rf_shared_ring {
-    struct rf_ring *ring;
-    size_t refs;
+/* ---- catalog.c ---- */
+
+/* An immutable version of a member, followed by its strings. */
+struct rf_record {
+    struct rf_member member; /* resolved; first, as the item of a tree */
+    const char *hash_key;    /* these four are as they were put */
+    const char *placement;
+    uint32_t replicas;
+    uint32_t weight;
+    uint32_t refs;
+    uint32_t size; /* bytes */
 };
 
-/*
- * One allocation: this header, the pre-encoded owners and entries (one cache line each), the
- * members, the slots and the strings.
- */
+extern const struct rf_tree_owner rf_record_owner;
+
+/* Copies a member, and resolves it for `spec`. Returns NULL if out of memory. */
+struct rf_record *rf_record_new(const struct rf_member *member, struct rf_placement_spec spec);
+
+/* The member as it was put. Borrows the strings. */
+struct rf_member rf_record_unresolved(const struct rf_record *record);
+
+/* A group's tombstones, followed by their ids. */
+struct rf_tombstones {
+    size_t refs;
+    struct rf_tombstone list[];
+};
+
+void rf_tombstones_release(struct rf_tombstones *tombstones);
+
+/* Where readers leave their requests for rings: a lock-free stack that the writer empties. */
+struct rf_ring_requests {
+    _Atomic(struct rf_ring_use *) top;
+    int wake_fd;
+};
+
+/* What readers tell the writer about a group's ring. All versions of the group share it. */
+struct rf_ring_use {
+    _Atomic(uint64_t) used_ns;
+    _Atomic(uint64_t) wanted_without; /* rf_member_hash of a member; 0: none */
+    atomic_bool is_wanted;
+    atomic_bool is_queued;    /* in `requests`, which then also keeps it allocated */
+    struct rf_ring_use *next; /* there */
+    struct rf_ring_requests *requests;
+
+    size_t refs; /* these three are the writer's */
+    uint64_t built_ns;
+    struct rf_member_table_group *group; /* NULL: it was removed */
+};
+
+void rf_ring_use_release(struct rf_ring_use *use);
+
+/* The allocation of a group, followed by its name. Each pointer in it is a counted reference. */
 struct rf_group_block {
     struct rf_group group;
-    /* In its own cache line: every commit writes it while readers read the group. */
-    _Alignas(64) size_t refs;
-    size_t size;                   /* bytes of the allocation, for rf_poison */
-    struct rf_shared_ring *shared; /* NULL: no ring */
+    struct rf_tombstones *tombstones;
+    struct rf_group_ring *ring;
+    struct rf_ring_use *use;
+    struct rf_group_block *without[RF_GROUP_WITHOUT_MAX]; /* NULL: free */
+    const struct rf_record *excluded;                     /* in such a block: the missing member */
+    size_t without_size;                                  /* in such a block: its bytes */
+    uint64_t members_sum;                                 /* of the digests of those in the ring */
+    size_t in_panic_count;
+    size_t refs;
 };
 
+static inline struct rf_group_block *rf_group_block_of(const struct rf_group *group)
+{
+    return (struct rf_group_block *)group;
+}
+
+/* Copies a block, with a reference to everything in it. Returns NULL if out of memory. */
+struct rf_group_block *rf_group_block_copy(const struct rf_group_block *block);
+struct rf_group_block *rf_group_block_retain(struct rf_group_block *block);
+void rf_group_block_release(struct rf_group_block *block);
+
 /*
- * An open-addressing index from name to position in rf_catalog.groups. Catalogs share it while the
- * set of names is unchanged.
+ * Replaces the ring and the previous version in a block that is not shared yet. It takes over the
+ * references. At most one is not NULL.
  */
-struct rf_catalog_index {
+void rf_group_block_set_ring(struct rf_group_block *block, struct rf_group_ring *ring,
+                             struct rf_group_block *previous);
+
+/* One part of the name index, with open addressing. It borrows its groups from the tree. */
+struct rf_catalog_shard {
     size_t refs;
-    uint64_t seed; /* secret, because names are untrusted */
-    size_t mask;   /* slots - 1; at most half of the slots are in use */
+    size_t count;
+    size_t mask; /* slots - 1; at most half of the slots are in use */
     struct rf_catalog_slot {
-        uint32_t tag;      /* upper half of the name's hash, to skip most comparisons */
-        uint32_t position; /* + 1; 0: free */
+        uint64_t hash;
+        const struct rf_group *group; /* NULL: free */
     } slots[];
 };
 
-/* Each accepts NULL. */
-struct rf_shared_ring *rf_shared_ring_ref(struct rf_shared_ring *shared);
-void rf_shared_ring_unref(struct rf_shared_ring *shared);
-void rf_group_block_unref(struct rf_group_block *block);
+/*
+ * Replaces `before` by `after` in the tree and index of a catalog that is not published. Either may
+ * be NULL, and the caller keeps `before` alive. Returns false and changes nothing if out of
+ * memory.
+ */
+RF_NODISCARD bool rf_catalog_replace(struct rf_catalog *catalog, const struct rf_group *before,
+                                     const struct rf_group *after);
 
-/* Indexes groups[0..count) with a secret `seed`. Returns NULL if out of memory. */
-struct rf_catalog_index *rf_catalog_index_new(const struct rf_group *const *groups, size_t count,
-                                              uint64_t seed);
-void rf_catalog_index_unref(struct rf_catalog_index *index);
+/* Copies a catalog in O(1). Returns NULL if out of memory. */
+struct rf_catalog *rf_catalog_copy(const struct rf_catalog *catalog);
 
-/* The `free` callback of rf_published. */
-void rf_catalog_free_published(struct rf_published *published);
+/* A hash of a member's group and id. Never 0. */
+uint64_t rf_member_hash(uint64_t seed, const char *group, struct rf_slice id);
+
+/* ---- group_ring.c ---- */
+
+/* A ring, with the members of one version of its group. It borrows them from that version. */
+struct rf_group_ring {
+    size_t refs;
+    size_t size;                   /* bytes, including the ring */
+    struct rf_shared_ring *shared; /* it stays if, for example, only an address changes */
+    const struct rf_ring *ring;
+    struct rf_tree *in_ring; /* the members in the ring; a value is the slot + 1 */
+    size_t pages_count;
+    const struct rf_wire_owner_short **owners; /* as in struct rf_group */
+    const struct rf_wire_owner_short **entries;
+    const struct rf_member *const **slots;
+};
+
+void rf_group_ring_release(struct rf_group_ring *ring);
+
+/* An upper bound for the bytes of a ring at rest. */
+static inline uint64_t rf_group_ring_size_bound(uint64_t points_count, size_t members_count)
+{
+    return 13 * points_count + 256 * members_count;
+}
+
+/*
+ * Builds the ring of a group that has members in it.
+ * Threads: any, while the group is alive. Errors: -ENOMEM.
+ */
+RF_NODISCARD int rf_group_ring_build(const struct rf_group *group, struct rf_group_ring **ret_ring);
+
+/*
+ * Derives the ring of `group`, which has members in it, from another version that has one.
+ * Errors: -EAGAIN as for rf_ring_patch; -ENOMEM.
+ * Cost: that of the differences; O(members in the ring) if rf_placement_counts_by_group.
+ */
+RF_NODISCARD int rf_group_ring_patch(const struct rf_group *from, const struct rf_group *group,
+                                     struct rf_group_ring **ret_ring);
 
 #endif

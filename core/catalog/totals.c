@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT */
 #include "core/catalog/totals.h"
 
+#include <stdlib.h>
+
 #include "core/base/assert.h"
 #include "core/catalog/digest.h"
-
-enum { RING_HASH_POINTS_ALONE = 1024 };
 
 struct rf_member rf_member_resolve(struct rf_placement_spec spec, struct rf_member member)
 {
@@ -23,50 +23,91 @@ struct rf_member rf_member_resolve(struct rf_placement_spec spec, struct rf_memb
 
 /* ---- the vote ---- */
 
-/* The ballot for `spec`, otherwise a free one, otherwise NULL. */
-static struct rf_ballot *find_ballot(struct rf_totals *totals, struct rf_placement_spec spec)
+/* A member's vote. Its count is 0 unless the member is running. */
+static struct rf_ballot vote_of(const struct rf_totals *totals, const struct rf_member *member)
 {
-    struct rf_ballot *unused = NULL;
-    for (size_t i = 0; i < RF_GROUP_SPECS_MAX; i++) {
-        struct rf_ballot *ballot = &totals->ballots[i];
-        if (ballot->count == 0) {
-            unused = ballot;
-        } else if (rf_placement_spec_compare(ballot->spec, spec) == 0) {
-            return ballot;
-        }
+    struct rf_ballot vote = {totals->default_spec,
+                             member != NULL && rf_member_state_is_running(member->state)};
+    if (vote.count > 0 && member->placement != NULL) {
+        const int code = rf_placement_spec_parse(member->placement, &vote.spec, NULL);
+        RF_ASSERT(code == 0);
     }
-    return unused;
+    return vote;
+}
+
+static size_t votes_for(struct rf_placement_spec spec, struct rf_ballot ballot)
+{
+    return rf_placement_spec_compare(spec, ballot.spec) == 0 ? ballot.count : 0;
 }
 
 static bool beats(struct rf_ballot a, struct rf_ballot b)
 {
-    return a.count != b.count ? a.count > b.count : rf_placement_spec_compare(a.spec, b.spec) < 0;
+    return a.count != b.count ? a.count > b.count
+                              : a.count > 0 && rf_placement_spec_compare(a.spec, b.spec) < 0;
 }
 
-static void elect(struct rf_totals *totals)
+/* The winner if one vote were withdrawn and another cast. */
+static struct rf_ballot elect(const struct rf_totals *totals, struct rf_ballot withdrawn,
+                              struct rf_ballot cast)
 {
-    struct rf_ballot winner = {.spec = totals->spec};
-    size_t votes_count = 0;
-    for (size_t i = 0; i < RF_GROUP_SPECS_MAX; i++) {
-        votes_count += totals->ballots[i].count;
-        if (totals->ballots[i].count > 0 && beats(totals->ballots[i], winner)) {
-            winner = totals->ballots[i];
-        }
+    struct rf_ballot winner = cast.count > 0 ? cast : (struct rf_ballot){.spec = totals->spec};
+    for (size_t i = 0; i < totals->ballots_count; i++) {
+        struct rf_ballot ballot = totals->ballots[i];
+        ballot.count += votes_for(ballot.spec, cast) - votes_for(ballot.spec, withdrawn);
+        winner = beats(ballot, winner) ? ballot : winner;
     }
+    return winner;
+}
+
+struct rf_placement_spec rf_totals_winner(const struct rf_totals *totals,
+                                          const struct rf_member *before,
+                                          const struct rf_member *after)
+{
+    return elect(totals, vote_of(totals, before), vote_of(totals, after)).spec;
+}
+
+/* Adds an empty ballot for the vote, unless it has one. Returns false if out of memory. */
+static bool reserve_ballot(struct rf_totals *totals, struct rf_ballot vote)
+{
+    size_t at = 0;
+    while (at < totals->ballots_count && votes_for(totals->ballots[at].spec, vote) == 0) {
+        at++;
+    }
+    if (vote.count == 0 || at < totals->ballots_count) {
+        return true;
+    }
+    struct rf_ballot *ballots = realloc(totals->ballots, (at + 1) * sizeof(ballots[0]));
+    if (ballots == NULL) {
+        return false;
+    }
+    ballots[totals->ballots_count++] = (struct rf_ballot){.spec = vote.spec};
+    totals->ballots = ballots;
+    return true;
+}
+
+static void count_votes(struct rf_totals *totals, struct rf_ballot withdrawn, struct rf_ballot cast)
+{
+    const struct rf_ballot winner = elect(totals, withdrawn, cast);
+    size_t votes_count = 0;
+    size_t kept_count = 0;
+    for (size_t i = 0; i < totals->ballots_count; i++) {
+        struct rf_ballot ballot = totals->ballots[i];
+        ballot.count += votes_for(ballot.spec, cast) - votes_for(ballot.spec, withdrawn);
+        votes_count += ballot.count;
+        totals->ballots[kept_count] = ballot;
+        kept_count += ballot.count > 0;
+    }
+    totals->ballots_count = kept_count;
     totals->spec = winner.spec;
     totals->spec_conflicts_count = votes_count - winner.count;
 }
 
 /* ---- the sums ---- */
 
-/*
- * The points that a member would have alone in its group. For ketama this is also the mean in any
- * group. A ring_hash ring has only a few thousand points in total.
- */
-static uint32_t points_alone(enum rf_placement placement, const struct rf_member *member)
+uint32_t rf_member_points(enum rf_placement placement, const struct rf_member *member)
 {
-    if (placement == RF_PLACEMENT_RING_HASH) { /* an exact count would allocate */
-        return RING_HASH_POINTS_ALONE;
+    if (placement == RF_PLACEMENT_RING_HASH) {
+        return 1;
     }
     const struct rf_placement_spec spec = {.placement = placement};
     const struct rf_weighted_member alone = {.id = member->id,
@@ -84,51 +125,38 @@ static uint64_t digest_under(enum rf_placement placement, const struct rf_member
 }
 
 /* `sign` is 1 or -1. All sums are unsigned and wrap around. */
-static bool count_member(struct rf_totals *totals, const struct rf_member *member,
-                         struct rf_placement_spec vote, int sign)
+static void count_member(struct rf_totals *totals, const struct rf_member *member, size_t sign)
 {
-    if (rf_member_state_is_running(member->state)) {
-        struct rf_ballot *ballot = find_ballot(totals, vote);
-        if (ballot == NULL) {
-            return false;
-        }
-        RF_ASSERT(sign > 0 || ballot->count > 0);
-        *ballot = (struct rf_ballot){vote, ballot->count + (uint32_t)sign};
-        elect(totals);
+    totals->members_count += sign;
+    if (rf_member_state_is_active(member->state)) {
+        *(member->is_unhealthy ? &totals->unhealthy_count : &totals->healthy_count) += sign;
+        totals->in_panic_count += member->in_panic ? sign : 0;
     }
     if (rf_member_is_in_ring(member)) {
+        totals->in_ring_count += sign;
         for (int i = 0; i < RF_PLACEMENTS_COUNT; i++) {
-            totals->points[i] += (uint64_t)sign * points_alone((enum rf_placement)i, member);
+            totals->points[i] += sign * rf_member_points((enum rf_placement)i, member);
         }
-        totals->digest_by_id += (uint64_t)sign * digest_under(RF_PLACEMENT_V1, member);
-        totals->digest_by_hash_key += (uint64_t)sign * digest_under(RF_PLACEMENT_NGINX, member);
+        totals->digest_by_id += sign * digest_under(RF_PLACEMENT_V1, member);
+        totals->digest_by_hash_key += sign * digest_under(RF_PLACEMENT_NGINX, member);
+    }
+}
+
+bool rf_totals_replace(struct rf_totals *totals, const struct rf_member *before,
+                       const struct rf_member *after)
+{
+    const struct rf_ballot cast = vote_of(totals, after);
+    if (!reserve_ballot(totals, cast)) {
+        return false;
+    }
+    count_votes(totals, vote_of(totals, before), cast);
+    if (before != NULL) {
+        count_member(totals, before, (size_t)-1);
+    }
+    if (after != NULL) {
+        count_member(totals, after, 1);
     }
     return true;
-}
-
-bool rf_totals_add(struct rf_totals *totals, const struct rf_member *member,
-                   struct rf_placement_spec vote)
-{
-    return count_member(totals, member, vote, 1);
-}
-
-void rf_totals_subtract(struct rf_totals *totals, const struct rf_member *member,
-                        struct rf_placement_spec vote)
-{
-    const bool was_added = count_member(totals, member, vote, -1);
-    RF_ASSERT(was_added);
-}
-
-uint64_t rf_totals_points(const struct rf_totals *totals)
-{
-    uint64_t most = 0;
-    for (size_t i = 0; i < RF_GROUP_SPECS_MAX; i++) {
-        const uint64_t points = totals->points[totals->ballots[i].spec.placement];
-        if (totals->ballots[i].count > 0 && points > most) {
-            most = points;
-        }
-    }
-    return most;
 }
 
 uint64_t rf_totals_digest(const struct rf_totals *totals)

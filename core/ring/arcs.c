@@ -101,49 +101,47 @@ static void sort_pairs(struct pairs *pairs)
 
 /* ---- matching members by id ---- */
 
-static int compare_members(const void *a, const void *b)
+static int compare_slots(const void *a, const void *b, void *ring)
 {
-    const struct rf_ring_member *const *x = a;
-    const struct rf_ring_member *const *y = b;
-    return strcmp((*x)->id, (*y)->id);
+    return strcmp(rf_ring_member(ring, *(const uint16_t *)a)->id,
+                  rf_ring_member(ring, *(const uint16_t *)b)->id);
 }
 
-/* The members sorted by id, or NULL if out of memory. */
-static const struct rf_ring_member **sort_members(const struct rf_ring *ring)
+/* The slots in use, sorted by id, or NULL if out of memory. */
+static uint16_t *sort_slots(const struct rf_ring *ring)
 {
-    const struct rf_ring_member **members = malloc(ring->members_count * sizeof(const void *));
+    uint16_t *slots = malloc(ring->members_count * sizeof(slots[0]));
     size_t count = 0;
-    for (size_t slot = 0; members != NULL && slot < ring->slots_count; slot++) {
-        if (ring->members[slot].id != NULL) {
-            members[count++] = &ring->members[slot];
+    for (size_t slot = 0; slots != NULL && slot < ring->slots_count; slot++) {
+        if (rf_ring_member(ring, (uint16_t)slot) != NULL) {
+            slots[count++] = (uint16_t)slot;
         }
     }
-    if (members != NULL) {
-        qsort(members, count, sizeof(const void *), compare_members);
+    if (slots != NULL) {
+        qsort_r(slots, count, sizeof(slots[0]), compare_slots, (void *)ring);
     }
-    return members;
+    return slots;
 }
 
 /* Maps each slot of `after` to the same member's slot in `before`, or to RF_RING_NO_SLOT. */
 static bool map_slots(const struct rf_ring *before, const struct rf_ring *after,
                       uint16_t *ret_slots)
 {
-    const struct rf_ring_member **old_members = sort_members(before);
-    const struct rf_ring_member **new_members = sort_members(after);
-    bool has_memory = old_members != NULL && new_members != NULL;
+    uint16_t *old_slots = sort_slots(before);
+    uint16_t *new_slots = sort_slots(after);
+    bool has_memory = old_slots != NULL && new_slots != NULL;
     size_t old_at = 0;
     for (size_t i = 0; has_memory && i < after->members_count; i++) {
+        const char *id = rf_ring_member(after, new_slots[i])->id;
+        int order = 1;
         while (old_at < before->members_count &&
-               strcmp(old_members[old_at]->id, new_members[i]->id) < 0) {
+               (order = strcmp(rf_ring_member(before, old_slots[old_at])->id, id)) < 0) {
             old_at++;
         }
-        bool is_same = old_at < before->members_count &&
-                       strcmp(old_members[old_at]->id, new_members[i]->id) == 0;
-        ret_slots[new_members[i] - after->members] =
-            is_same ? (uint16_t)(old_members[old_at] - before->members) : (uint16_t)RF_RING_NO_SLOT;
+        ret_slots[new_slots[i]] = order == 0 ? old_slots[old_at] : (uint16_t)RF_RING_NO_SLOT;
     }
-    free((void *)old_members);
-    free((void *)new_members);
+    free(old_slots);
+    free(new_slots);
     return has_memory;
 }
 
@@ -209,7 +207,7 @@ unsigned __int128 rf_ring_share(const struct rf_ring *ring, uint16_t slot)
 {
     RF_ASSERT(slot < ring->slots_count);
     /* The owner of position 0 owns at least one position, so its share of 0 means 2^64. */
-    const bool has_all = ring->shares[slot] == 0 && slot == ring->lines[0].slots[0];
+    const bool has_all = ring->shares[slot] == 0 && slot == rf_ring_line_first(ring, 0);
     return has_all ? RF_RING_POSITIONS : ring->shares[slot];
 }
 
@@ -243,7 +241,7 @@ int rf_ring_diff(const struct rf_ring *before, const struct rf_ring *after,
 static void find_point(const struct rf_ring *ring, uint64_t stored,
                        struct rf_ring_location *location)
 {
-    const struct rf_ring_member *member = &ring->members[location->slot];
+    const struct rf_ring_member *member = rf_ring_member(ring, location->slot);
     location->point = stored + 1; /* the farthest */
     for (uint32_t first = 0; first < member->replicas && location->point != stored;
          first += CHUNK_POINTS) {

@@ -19,7 +19,6 @@ enum {
     RECORDS_AHEAD = 16,  /* prefetch distance: more than a cache line */
 };
 
-static_assert((uint64_t)RF_RING_POINTS_MAX * RF_RING_ENTRY_WORDS <= UINT32_MAX, "32-bit offsets");
 static_assert(RF_RING_SLOTS_MAX <= UINT16_MAX, "a slot is 16 bits");
 
 /* A point that has been assigned to its sector. */
@@ -29,7 +28,6 @@ struct __attribute__((packed, may_alias)) record {
 };
 
 struct build {
-    const struct rf_ring_plan *plan;
     uint64_t lines_count;
     size_t sectors_count;
     uint32_t *starts; /* [lines_count + 1]: the number of points before each line */
@@ -48,17 +46,17 @@ typedef void visitor(struct build *build, uint16_t slot, const uint64_t *hashes,
 
 static void visit_all(struct build *build, visitor *visit)
 {
-    const struct rf_ring_plan *plan = build->plan;
+    const struct rf_ring *ring = build->ring;
     if (build->moved != NULL) {
-        for (size_t i = 0; i < plan->points_count; i++) {
+        for (size_t i = 0; i < ring->points_count; i++) {
             visit(build, build->moved[i].slot, &build->moved[i].hash, 1);
         }
         return;
     }
-    for (size_t slot = 0; slot < plan->slots_count; slot++) {
-        const struct rf_ring_member *member = &plan->members[slot];
-        if (member->id != NULL) {
-            rf_placement_points(plan->placement, rf_ring_member_hash_key(member), 0,
+    for (size_t slot = 0; slot < ring->slots_count; slot++) {
+        const struct rf_ring_member *member = rf_ring_member(ring, (uint16_t)slot);
+        if (member != NULL) {
+            rf_placement_points(ring->placement, rf_ring_member_hash_key(member), 0,
                                 member->replicas, build->hashes);
             visit(build, (uint16_t)slot, build->hashes, member->replicas);
         }
@@ -87,26 +85,26 @@ static void add_records(struct build *restrict build, uint16_t slot, const uint6
 
 static int count_points(struct build *build, struct rf_error *err)
 {
-    const struct rf_ring_plan *plan = build->plan;
+    const struct rf_ring *ring = build->ring;
     uint32_t replicas_max = 1;
-    for (size_t slot = 0; slot < plan->slots_count; slot++) {
-        if (plan->members[slot].replicas > replicas_max) {
-            replicas_max = plan->members[slot].replicas;
+    for (size_t slot = 0; slot < ring->slots_count; slot++) {
+        const struct rf_ring_member *member = rf_ring_member(ring, (uint16_t)slot);
+        if (member != NULL && member->replicas > replicas_max) {
+            replicas_max = member->replicas;
         }
     }
     build->starts = calloc(build->lines_count + 1 + build->sectors_count, sizeof(uint32_t));
     build->hashes = malloc(replicas_max * sizeof(build->hashes[0]));
     if (build->starts == NULL || build->hashes == NULL) {
-        return rf_ring_plan_fail(plan, err);
+        return rf_ring_fail(ring->points_count, err);
     }
     build->nexts = &build->starts[build->lines_count + 1];
-    if (rf_ring_takes_nearest(plan->placement)) {
-        const int code = rf_ring_points_make(plan->placement, plan->members, NULL,
-                                             plan->slots_count, &build->moved, err);
+    if (rf_ring_takes_nearest(ring->placement)) {
+        const int code = rf_ring_points_make(ring, NULL, ring->slots_count, &build->moved, err);
         if (code < 0) {
             return code;
         }
-        rf_ring_points_move_to_gaps(plan->placement, build->moved, plan->points_count);
+        rf_ring_points_move_to_gaps(ring->placement, build->moved, ring->points_count);
     }
     visit_all(build, count_by_line);
     return 0;
@@ -118,18 +116,18 @@ static uint64_t sector_end(const struct build *build, uint64_t first_line)
     return end < build->lines_count ? end : build->lines_count;
 }
 
-/* Computes prefix sums of the counts and allocates the ring. Returns false if out of memory. */
-static bool allocate_ring(struct build *build)
+/* Computes prefix sums of the counts and allocates the lines. Returns false if out of memory. */
+static bool allocate_lines(struct build *build)
 {
     uint32_t *starts = build->starts;
-    size_t cold_count = 0;
+    size_t overflow_count = 0;
     for (uint64_t k = 0; k < build->lines_count; k++) {
-        cold_count += rf_ring_cold_count(starts[k + 1]);
+        overflow_count += starts[k + 1] > RF_RING_LINE_POINTS ? starts[k + 1] : 0;
         starts[k + 1] += starts[k];
     }
     /* Sectors are written last to first, and must not overwrite the records of earlier sectors.
      * That holds unless the points are very unevenly distributed. */
-    const size_t records_size = (build->plan->points_count + RECORDS_AHEAD) * sizeof(struct record);
+    const size_t records_size = (build->ring->points_count + RECORDS_AHEAD) * sizeof(struct record);
     bool fits_in_lines = records_size <= build->lines_count * RF_RING_LINE_SIZE;
     size_t count_max = 1;
     for (uint64_t k = 0; k < build->lines_count; k += SECTOR_LINES) {
@@ -139,8 +137,8 @@ static bool allocate_ring(struct build *build)
         build->nexts[k / SECTOR_LINES] = starts[k];
     }
     build->points = calloc(2 * count_max, sizeof(build->points[0]));
-    build->ring = rf_ring_new(build->plan, build->lines_count, cold_count);
-    if (build->points == NULL || build->ring == NULL) {
+    if (build->points == NULL ||
+        !rf_ring_add_block(build->ring, build->lines_count, overflow_count)) {
         return false;
     }
     build->own_records = fits_in_lines ? NULL : malloc(records_size);
@@ -197,36 +195,37 @@ static int write_lines(struct build *build, struct rf_error *err)
 {
     struct rf_ring *ring = build->ring;
     const uint32_t *starts = build->starts;
-    uint16_t follower = 0; /* unknown for the last line; fixed at the end */
+    uint16_t follower = 0; /* both are unknown for the last line, and fixed at the end */
+    uint32_t next_line = UINT32_MAX;
     for (size_t sector = build->sectors_count; sector-- > 0;) {
         const uint64_t first = sector * SECTOR_LINES;
         const uint64_t end = sector_end(build, first);
         read_sector(build, first, end);
-        const int code =
-            rf_ring_points_sort(ring->members, build->points, starts[end] - starts[first], err);
+        const int code = rf_ring_points_sort(ring, build->points, starts[end] - starts[first], err);
         if (code < 0) {
             return code;
         }
         for (uint64_t k = end; k-- > first;) {
             const size_t count = starts[k + 1] - starts[k];
-            ring->offsets[k] = ring->offsets[k + 1] - (uint32_t)rf_ring_cold_count(count);
-            rf_ring_line_write(ring, k, &build->points[starts[k] - starts[first]], count, follower);
+            const bool fits = rf_ring_line_write(ring, k, &build->points[starts[k] - starts[first]],
+                                                 count, follower, next_line);
+            RF_ASSERT(fits);
+            next_line = count > 0 ? (uint32_t)k : next_line;
             follower = ring->lines[k].slots[0];
         }
     }
-    rf_ring_line_update_followers(ring, 0);
+    (void)rf_ring_line_update_followers(ring, 0); /* only an overlay can be full */
     return 0;
 }
 
-int rf_ring_plan_build(const struct rf_ring_plan *plan, struct rf_ring **ret_ring,
-                       struct rf_error *err)
+/* Frees `ring` on failure. */
+static int build_lines(struct rf_ring *ring, struct rf_ring **ret_ring, struct rf_error *err)
 {
-    const size_t lines_count = (plan->points_count + RF_RING_MEAN_POINTS / 2) / RF_RING_MEAN_POINTS;
-    struct build build = {.plan = plan, .lines_count = lines_count > 0 ? lines_count : 1};
+    struct build build = {.ring = ring, .lines_count = rf_ring_lines_for(ring->points_count)};
     build.sectors_count = (build.lines_count + SECTOR_LINES - 1) / SECTOR_LINES;
     int code = count_points(&build, err);
-    if (code == 0 && !allocate_ring(&build)) {
-        code = rf_ring_plan_fail(plan, err);
+    if (code == 0 && !allocate_lines(&build)) {
+        code = rf_ring_fail(ring->points_count, err);
     }
     if (code == 0) {
         visit_all(&build, add_records);
@@ -249,9 +248,9 @@ int rf_ring_plan_build(const struct rf_ring_plan *plan, struct rf_ring **ret_rin
 int rf_ring_build(enum rf_placement placement, const struct rf_ring_member *members,
                   size_t members_count, struct rf_ring **ret_ring, struct rf_error *err)
 {
-    RF_ASSERT(members_count >= 1);
-    struct rf_ring_plan plan = {
-        .placement = placement, .members = members, .slots_count = members_count};
-    const int code = rf_ring_plan_count(&plan, err);
-    return code < 0 ? code : rf_ring_plan_build(&plan, ret_ring, err);
+    const struct rf_ring empty = {.placement = placement, .form = rf_ring_form_best()};
+    const struct rf_ring_change change = {.added = members, .added_count = members_count};
+    struct rf_ring *ring = NULL;
+    const int code = rf_ring_new(&empty, &change, &ring, err);
+    return code < 0 ? code : build_lines(ring, ret_ring, err);
 }

@@ -32,12 +32,17 @@ size_t rf_ring_slots_count(const struct rf_ring *ring)
 
 size_t rf_ring_size(const struct rf_ring *ring)
 {
-    return ring->size;
+    return ring->size + ring->block->size + (ring->overlay != NULL ? ring->overlay->size : 0);
 }
 
 const struct rf_ring_member *rf_ring_member(const struct rf_ring *ring, uint16_t slot)
 {
-    return slot < ring->slots_count && ring->members[slot].id != NULL ? &ring->members[slot] : NULL;
+    if (slot >= ring->slots_count ||
+        slot % RF_RING_PAGE_SLOTS >= ring->pages[slot / RF_RING_PAGE_SLOTS]->slots_count) {
+        return NULL;
+    }
+    const struct rf_ring_member *member = &rf_ring_slot(ring, slot)->member;
+    return member->id != NULL ? member : NULL;
 }
 
 /* ---- invariants ---- */
@@ -58,7 +63,7 @@ static uint64_t factor_of(size_t slot)
 
 static void check_member(const struct rf_ring *ring, size_t slot, struct sums *sums)
 {
-    const struct rf_ring_member *member = &ring->members[slot];
+    const struct rf_ring_member *member = rf_ring_member(ring, (uint16_t)slot);
     RF_ASSERT(member->id[0] != '\0');
     RF_ASSERT(member->replicas >= 1 && member->replicas <= RF_REPLICAS_MAX);
     for (uint32_t done = 0; done < member->replicas; done += CHUNK_POINTS) {
@@ -78,12 +83,13 @@ static void check_member(const struct rf_ring *ring, size_t slot, struct sums *s
 static void check_line(const struct rf_ring *ring, uint64_t k, struct rf_ring_point *last,
                        struct sums *sums)
 {
-    const struct rf_ring_line *line = &ring->lines[k];
+    const struct rf_ring_line *line = rf_ring_row(ring, k).line;
     const size_t count = rf_ring_line_count(ring, k);
     const uint16_t follower = rf_ring_line_follower(ring, k);
-    RF_ASSERT(ring->offsets[k] + rf_ring_cold_count(count) == ring->offsets[k + 1]);
+    RF_ASSERT(count > 0 || rf_ring_row(ring, k).cold->next_line == rf_ring_line_next(ring, k));
+    RF_ASSERT(rf_ring_line_count(ring, rf_ring_line_next(ring, k)) > 0);
     RF_ASSERT(line->points_count == (count < UINT16_MAX ? count : UINT16_MAX));
-    RF_ASSERT(follower == ring->lines[(k + 1) % ring->lines_count].slots[0]);
+    RF_ASSERT(follower == rf_ring_line_first(ring, (k + 1) % ring->lines_count));
     for (size_t i = 0; i < count; i++) {
         const struct rf_ring_cursor cursor = {k, i};
         const struct rf_ring_point point = {.hash = rf_ring_cursor_hash(ring, cursor),
@@ -91,7 +97,7 @@ static void check_line(const struct rf_ring *ring, uint64_t k, struct rf_ring_po
         uint16_t residue;
         RF_ASSERT(rf_ring_member(ring, point.slot) != NULL);
         RF_ASSERT(rf_ring_line_of(ring, point.hash, &residue) == k);
-        RF_ASSERT(i == 0 || rf_ring_point_compare(ring->members, last, &point) <= 0);
+        RF_ASSERT(i == 0 || rf_ring_point_compare(ring, last, &point) <= 0);
         RF_ASSERT(i < RF_RING_LINE_POINTS
                       ? line->residues[i] == residue
                       : point.hash == last->hash || rf_ring_owner(ring, point.hash) == point.slot);
@@ -108,18 +114,18 @@ static void check_line(const struct rf_ring *ring, uint64_t k, struct rf_ring_po
 void rf_ring_check(const struct rf_ring *ring)
 {
     RF_ASSERT((uintptr_t)ring->lines % RF_RING_LINE_SIZE == 0);
-    RF_ASSERT(ring->lines_count >= 1 && ring->points_count >= 1 && ring->offsets[0] == 0);
+    RF_ASSERT(ring->lines_count >= 1 && ring->points_count >= 1);
     RF_ASSERT(ring->points_count <= RF_RING_POINTS_MAX && ring->slots_count <= RF_RING_SLOTS_MAX);
     struct sums of_lines = {0};
     struct rf_ring_point last = {0};
     for (uint64_t k = 0; k < ring->lines_count; k++) {
         check_line(ring, k, &last, &of_lines);
     }
-    of_lines.shares -= last.hash * factor_of(ring->lines[0].slots[0]); /* the first arc wraps */
+    of_lines.shares -= last.hash * factor_of(rf_ring_line_first(ring, 0)); /* the first arc wraps */
     struct sums of_members = {0};
     size_t members_count = 0;
     for (size_t slot = 0; slot < ring->slots_count; slot++) {
-        if (ring->members[slot].id != NULL) {
+        if (rf_ring_member(ring, (uint16_t)slot) != NULL) {
             check_member(ring, slot, &of_members);
             members_count++;
         } else {

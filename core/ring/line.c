@@ -13,21 +13,19 @@
 
 /* ---- one point ---- */
 
-/* `at` is RF_RING_LINE_POINTS or more. */
-static inline struct rf_ring_entry *spilled(const struct rf_ring *ring, uint64_t k, size_t at)
+static inline struct rf_ring_entry entry_at(const struct rf_ring *ring, struct rf_ring_row row,
+                                            size_t at)
 {
-    struct rf_ring_entry *entries = (void *)&ring->cold[ring->offsets[k] + RF_RING_LINE_POINTS];
-    return &entries[at - RF_RING_LINE_POINTS];
+    if (RF_UNLIKELY(row.line->points_count > RF_RING_LINE_POINTS)) {
+        return ring->overflow[row.cold->overflow.first + at];
+    }
+    return (struct rf_ring_entry){row.line->residues[at], row.line->slots[at], row.cold->marks[at]};
 }
 
-static inline struct rf_ring_entry entry_at(const struct rf_ring *ring, uint64_t k, size_t at)
+/* Avoids the cold part where it can. */
+static inline uint16_t slot_at(const struct rf_ring *ring, struct rf_ring_row row, size_t at)
 {
-    if (at >= RF_RING_LINE_POINTS) {
-        return *spilled(ring, k, at);
-    }
-    const struct rf_ring_line *line = &ring->lines[k];
-    return (struct rf_ring_entry){line->residues[at], line->slots[at],
-                                  ring->cold[ring->offsets[k] + at]};
+    return at < RF_RING_LINE_POINTS ? row.line->slots[at] : entry_at(ring, row, at).slot;
 }
 
 static inline uint64_t hash_of(const struct rf_ring *ring, uint64_t k, struct rf_ring_entry entry)
@@ -41,57 +39,82 @@ static inline uint64_t hash_of(const struct rf_ring *ring, uint64_t k, struct rf
     return (lowest + (uint16_t)(entry.mark - lowest)) << 32;
 }
 
-static inline struct rf_ring_point point_at(const struct rf_ring *ring, uint64_t k, size_t at)
-{
-    const struct rf_ring_entry entry = entry_at(ring, k, at);
-    return (struct rf_ring_point){hash_of(ring, k, entry), entry.slot, entry.mark};
-}
-
-/* Equivalent to rf_ring_line_count, but almost never loads a second cache line. */
-static inline size_t count_of(const struct rf_ring *ring, uint64_t k)
-{
-    const size_t count = ring->lines[k].points_count;
-    return RF_LIKELY(count < UINT16_MAX) ? count : rf_ring_line_count(ring, k);
-}
-
 /* ---- one line ---- */
 
 size_t rf_ring_line_read(const struct rf_ring *ring, uint64_t k, struct rf_ring_point *ret_points)
 {
-    const size_t count = count_of(ring, k);
+    const struct rf_ring_row row = rf_ring_row(ring, k);
+    const size_t count = rf_ring_row_count(row);
     for (size_t i = 0; i < count; i++) {
-        ret_points[i] = point_at(ring, k, i);
+        const struct rf_ring_entry entry = entry_at(ring, row, i);
+        ret_points[i] = (struct rf_ring_point){hash_of(ring, k, entry), entry.slot, entry.mark};
     }
     return count;
 }
 
-void rf_ring_line_write(struct rf_ring *restrict ring, uint64_t k,
-                        const struct rf_ring_point *points, size_t count, uint16_t follower)
+/* Copies line k into the ring's overlay, if it has one. Returns false if that is full. */
+static inline bool make_writable(struct rf_ring *ring, uint64_t k)
 {
-    RF_ASSERT(count == rf_ring_line_count(ring, k));
-    struct rf_ring_line *line = &ring->lines[k];
-    uint16_t *marks = &ring->cold[ring->offsets[k]];
+    struct rf_ring_overlay *overlay = ring->overlay;
+    uint32_t *bucket = overlay == NULL ? NULL : rf_ring_overlay_bucket(overlay, k);
+    if (bucket == NULL || *bucket != 0) {
+        return true;
+    }
+    if (overlay->count == overlay->capacity) {
+        return false;
+    }
+    overlay->lines[overlay->count] = ring->lines[k];
+    overlay->cold[overlay->count] = ring->cold[k];
+    overlay->numbers[overlay->count] = (uint32_t)k;
+    *bucket = (uint32_t)++overlay->count;
+    return true;
+}
+
+static bool write_overflow(struct rf_ring *ring, union rf_ring_cold *cold,
+                           const struct rf_ring_point *points, size_t count)
+{
+    struct rf_ring_block *block = ring->block;
+    if (count > block->overflow_capacity - block->overflow_count) {
+        return false;
+    }
+    cold->overflow.first = (uint32_t)block->overflow_count;
+    cold->overflow.count = (uint32_t)count;
+    for (size_t i = 0; i < count; i++) {
+        struct rf_ring_entry *entry = &ring->overflow[block->overflow_count++];
+        *entry = (struct rf_ring_entry){.slot = points[i].slot, .mark = points[i].mark};
+        (void)rf_ring_line_of(ring, points[i].hash, &entry->residue);
+    }
+    return true;
+}
+
+bool rf_ring_line_write(struct rf_ring *restrict ring, uint64_t k,
+                        const struct rf_ring_point *points, size_t count, uint16_t follower,
+                        uint32_t next_line)
+{
+    if (!make_writable(ring, k)) {
+        return false;
+    }
+    const struct rf_ring_row row = rf_ring_row(ring, k);
+    struct rf_ring_line *line = row.line;
     memset(line->residues, 0xff, sizeof(line->residues));
     line->points_count = (uint16_t)(count < UINT16_MAX ? count : UINT16_MAX);
     for (size_t i = 0; i <= RF_RING_LINE_POINTS; i++) {
         line->slots[i] = follower;
     }
+    row.cold->next_line = next_line; /* points overwrite it */
     uint64_t previous = 0;
     for (size_t i = 0; i < count; i++) {
         const struct rf_ring_point point = points[i];
-        uint16_t residue;
-        (void)rf_ring_line_of(ring, point.hash, &residue);
         if (RF_LIKELY(i < RF_RING_LINE_POINTS)) {
-            line->residues[i] = residue;
+            (void)rf_ring_line_of(ring, point.hash, &line->residues[i]);
             line->slots[i] = point.slot;
-            marks[i] = point.mark;
-        } else {
-            *spilled(ring, k, i) = (struct rf_ring_entry){residue, point.slot, point.mark};
+            row.cold->marks[i] = point.mark;
         }
         ring->shares[point.slot] += point.hash - previous;
         previous = point.hash;
     }
     ring->shares[follower] -= previous;
+    return count <= RF_RING_LINE_POINTS || write_overflow(ring, row.cold, points, count);
 }
 
 void rf_ring_line_unshare(struct rf_ring *ring, const struct rf_ring_point *points, size_t count,
@@ -105,104 +128,90 @@ void rf_ring_line_unshare(struct rf_ring *ring, const struct rf_ring_point *poin
     ring->shares[follower] += previous;
 }
 
-void rf_ring_line_update_followers(struct rf_ring *ring, uint64_t k)
+bool rf_ring_line_update_followers(struct rf_ring *ring, uint64_t k)
 {
-    const uint16_t follower = ring->lines[k].slots[0];
+    const uint16_t follower = rf_ring_line_first(ring, k);
+    const uint32_t next_line = rf_ring_line_next(ring, (k > 0 ? k : ring->lines_count) - 1);
     size_t count = 0;
     while (count == 0) {
         k = (k > 0 ? k : ring->lines_count) - 1;
-        const uint16_t was = rf_ring_line_follower(ring, k);
-        if (was == follower) {
-            return;
+        struct rf_ring_row row = rf_ring_row(ring, k);
+        const uint16_t was = row.line->slots[RF_RING_LINE_POINTS];
+        count = rf_ring_row_count(row);
+        if (was == follower && (count > 0 || row.cold->next_line == next_line)) {
+            return true;
         }
-        count = count_of(ring, k);
-        const uint64_t last = count == 0 ? 0 : point_at(ring, k, count - 1).hash;
-        ring->shares[was] += last;
-        ring->shares[follower] -= last;
+        if (!make_writable(ring, k)) {
+            return false;
+        }
+        row = rf_ring_row(ring, k);
+        if (count == 0) {
+            row.cold->next_line = next_line;
+        } else {
+            const uint64_t last = hash_of(ring, k, entry_at(ring, row, count - 1));
+            ring->shares[was] += last;
+            ring->shares[follower] -= last;
+        }
         for (size_t i = count; i < RF_RING_LINE_POINTS; i++) {
-            ring->lines[k].slots[i] = follower;
+            row.line->slots[i] = follower;
         }
-        ring->lines[k].slots[RF_RING_LINE_POINTS] = follower;
+        row.line->slots[RF_RING_LINE_POINTS] = follower;
     }
+    return true;
 }
 
 /* ---- searching ---- */
 
-static inline bool is_before(const struct rf_ring *ring, uint64_t k, size_t at, uint16_t residue,
-                             uint64_t hash)
-{
-    const struct rf_ring_entry entry = entry_at(ring, k, at);
-    return entry.residue != residue ? entry.residue < residue : hash_of(ring, k, entry) < hash;
-}
-
 /*
- * Counts the points of an ambiguous line that are before `hash`, given that the first `first` are.
- * A line may have any number of points, so this is a binary search.
+ * Counts the points of the line of `hash` that are before `hash`. A line may have any number of
+ * points, so an ambiguous one needs a binary search.
  */
-static inline size_t count_before(const struct rf_ring *ring, uint64_t hash, size_t first)
+static inline size_t count_before(const struct rf_ring *ring, struct rf_ring_row row, uint64_t hash)
 {
     uint16_t residue;
     const uint64_t k = rf_ring_line_of(ring, hash, &residue);
-    size_t count = count_of(ring, k) - first;
-    if (count > 1 && first + 1 < RF_RING_LINE_POINTS &&
-        ring->lines[k].residues[first + 1] != residue) {
+    size_t first = rf_ring_before(row.line, residue);
+    if (!rf_ring_line_is_ambiguous(row.line, residue, (unsigned)first)) {
+        return first;
+    }
+    size_t count = rf_ring_row_count(row) - first;
+    if (count > 1 && first + 1 < RF_RING_LINE_POINTS && row.line->residues[first + 1] != residue) {
         count = 1;
     }
     while (count > 0) {
         const size_t half = count / 2;
-        const size_t step = is_before(ring, k, first + half, residue, hash);
-        first += step * (count - half);
+        const struct rf_ring_entry entry = entry_at(ring, row, first + half);
+        const size_t is_before =
+            entry.residue != residue ? entry.residue < residue : hash_of(ring, k, entry) < hash;
+        first += is_before * (count - half);
         count = half;
     }
     return first;
 }
 
-__attribute__((flatten)) uint16_t rf_ring_owner_exact(const struct rf_ring *ring, uint64_t hash,
-                                                      unsigned before_count)
+__attribute__((flatten)) uint16_t rf_ring_owner_exact(const struct rf_ring *ring, uint64_t hash)
 {
     uint16_t residue;
-    const uint64_t k = rf_ring_line_of(ring, hash, &residue);
-    const size_t at = count_before(ring, hash, before_count);
-    return at < RF_RING_LINE_POINTS ? ring->lines[k].slots[at]
-           : at < count_of(ring, k) ? spilled(ring, k, at)->slot
-                                    : rf_ring_line_follower(ring, k);
+    const struct rf_ring_row row = rf_ring_row(ring, rf_ring_line_of(ring, hash, &residue));
+    const size_t at = count_before(ring, row, hash);
+    return at < rf_ring_row_count(row) ? slot_at(ring, row, at)
+                                       : row.line->slots[RF_RING_LINE_POINTS];
 }
 
 /* ---- walking ---- */
 
-/* The first non-empty line after line k, wrapping around. */
-static uint64_t next_line(const struct rf_ring *ring, uint64_t k)
-{
-    if (RF_LIKELY(k + 1 < ring->lines_count && ring->lines[k + 1].points_count > 0)) {
-        return k + 1;
-    }
-    const uint32_t offset = ring->offsets[k + 1] % ring->offsets[ring->lines_count];
-    uint64_t low = 0;
-    uint64_t high = ring->lines_count;
-    while (high - low > 1) { /* find the last line that starts at this offset */
-        const uint64_t middle = low + (high - low) / 2;
-        if (ring->offsets[middle] <= offset) {
-            low = middle;
-        } else {
-            high = middle;
-        }
-    }
-    return low;
-}
-
 static inline struct rf_ring_cursor cursor_from(const struct rf_ring *ring, uint64_t k, size_t at)
 {
-    return at < count_of(ring, k) ? (struct rf_ring_cursor){k, at}
-                                  : (struct rf_ring_cursor){next_line(ring, k), 0};
+    return at < rf_ring_line_count(ring, k)
+               ? (struct rf_ring_cursor){k, at}
+               : (struct rf_ring_cursor){rf_ring_line_next(ring, k), 0};
 }
 
 struct rf_ring_cursor rf_ring_cursor_find(const struct rf_ring *ring, uint64_t hash)
 {
     uint16_t residue;
     const uint64_t k = rf_ring_line_of(ring, hash, &residue);
-    const unsigned at = rf_ring_before(&ring->lines[k], residue);
-    const bool is_ambiguous = rf_ring_line_is_ambiguous(&ring->lines[k], residue, at);
-    return cursor_from(ring, k, is_ambiguous ? count_before(ring, hash, at) : at);
+    return cursor_from(ring, k, count_before(ring, rf_ring_row(ring, k), hash));
 }
 
 struct rf_ring_cursor rf_ring_cursor_next(const struct rf_ring *ring, struct rf_ring_cursor cursor)
@@ -212,10 +221,10 @@ struct rf_ring_cursor rf_ring_cursor_next(const struct rf_ring *ring, struct rf_
 
 uint16_t rf_ring_cursor_slot(const struct rf_ring *ring, struct rf_ring_cursor cursor)
 {
-    return entry_at(ring, cursor.line, cursor.at).slot;
+    return slot_at(ring, rf_ring_row(ring, cursor.line), cursor.at);
 }
 
 uint64_t rf_ring_cursor_hash(const struct rf_ring *ring, struct rf_ring_cursor cursor)
 {
-    return point_at(ring, cursor.line, cursor.at).hash;
+    return hash_of(ring, cursor.line, entry_at(ring, rf_ring_row(ring, cursor.line), cursor.at));
 }

@@ -8,28 +8,60 @@
 #include "core/ring/search.h"
 #include "core/ring/v1.h"
 
-enum { RF_RING_ENTRY_WORDS = sizeof(struct rf_ring_entry) / sizeof(uint16_t) };
-
-/* The number of words in the cold array for a line with `points_count` points. */
-static inline size_t rf_ring_cold_count(size_t points_count)
+/* The bucket of the overlay's index that has line k, or the free one where it belongs. */
+static inline uint32_t *rf_ring_overlay_bucket(const struct rf_ring_overlay *overlay, uint64_t k)
 {
-    return points_count <= RF_RING_LINE_POINTS
-               ? points_count
-               : RF_RING_LINE_POINTS + (points_count - RF_RING_LINE_POINTS) * RF_RING_ENTRY_WORDS;
+    const size_t count = 2 * overlay->capacity;
+    size_t at = (size_t)((unsigned __int128)(k * 0x9e3779b97f4a7c15) * count >> 64);
+    while (overlay->index[at] != 0 && overlay->numbers[overlay->index[at] - 1] != k) {
+        at = at + 1 < count ? at + 1 : 0;
+    }
+    return &overlay->index[at];
 }
 
-/* The number of points of line k, from the offsets alone. */
+/* Both parts of a line. */
+struct rf_ring_row {
+    struct rf_ring_line *line;
+    union rf_ring_cold *cold;
+};
+
+/* Line k of this version, from its overlay or its block. */
+static inline struct rf_ring_row rf_ring_row(const struct rf_ring *ring, uint64_t k)
+{
+    struct rf_ring_overlay *overlay = ring->overlay;
+    const uint32_t found = RF_LIKELY(overlay == NULL) ? 0 : *rf_ring_overlay_bucket(overlay, k);
+    return found == 0 ? (struct rf_ring_row){&ring->lines[k], &ring->cold[k]}
+                      : (struct rf_ring_row){&overlay->lines[found - 1], &overlay->cold[found - 1]};
+}
+
+static inline size_t rf_ring_row_count(struct rf_ring_row row)
+{
+    const size_t count = row.line->points_count;
+    return RF_LIKELY(count < UINT16_MAX) ? count : row.cold->overflow.count;
+}
+
 static inline size_t rf_ring_line_count(const struct rf_ring *ring, uint64_t k)
 {
-    const size_t cold_count = ring->offsets[k + 1] - ring->offsets[k];
-    return cold_count <= RF_RING_LINE_POINTS
-               ? cold_count
-               : RF_RING_LINE_POINTS + (cold_count - RF_RING_LINE_POINTS) / RF_RING_ENTRY_WORDS;
+    return rf_ring_row_count(rf_ring_row(ring, k));
+}
+
+/* The slot of the first point at or after the start of line k. */
+static inline uint16_t rf_ring_line_first(const struct rf_ring *ring, uint64_t k)
+{
+    return rf_ring_row(ring, k).line->slots[0];
 }
 
 static inline uint16_t rf_ring_line_follower(const struct rf_ring *ring, uint64_t k)
 {
-    return ring->lines[k].slots[RF_RING_LINE_POINTS];
+    return rf_ring_row(ring, k).line->slots[RF_RING_LINE_POINTS];
+}
+
+/* The first line after line k that has points, wrapping around. */
+static inline uint32_t rf_ring_line_next(const struct rf_ring *ring, uint64_t k)
+{
+    k = k + 1 < ring->lines_count ? k + 1 : 0;
+    const struct rf_ring_row row = rf_ring_row(ring, k);
+    return RF_LIKELY(row.line->points_count > 0) ? (uint32_t)k : row.cold->next_line;
 }
 
 /* The hash of a member's point. */
@@ -37,30 +69,33 @@ static inline uint64_t rf_ring_hash_of_number(const struct rf_ring *ring, uint16
                                               uint32_t number)
 {
     if (RF_LIKELY(ring->placement == RF_PLACEMENT_V1)) {
-        return rf_placement_v1_point(ring->seeds[slot], number);
+        return rf_placement_v1_point(rf_ring_slot(ring, slot)->seed, number);
     }
     uint64_t hash;
-    rf_placement_points(ring->placement, rf_ring_member_hash_key(&ring->members[slot]), number, 1,
-                        &hash);
+    rf_placement_points(ring->placement, rf_ring_member_hash_key(&rf_ring_slot(ring, slot)->member),
+                        number, 1, &hash);
     return hash;
 }
 
 /* Copies out the points of line k, and returns their number. */
 size_t rf_ring_line_read(const struct rf_ring *ring, uint64_t k, struct rf_ring_point *ret_points);
 
-/* Stores sorted points as line k, whose offsets must be set, and adds them to the shares. */
-void rf_ring_line_write(struct rf_ring *ring, uint64_t k, const struct rf_ring_point *points,
-                        size_t count, uint16_t follower);
+/*
+ * Stores sorted points as line k, and adds them to the shares. `next_line` is used if there are
+ * none. Returns false if the overlay or the overflow array is full; the ring must then be freed.
+ */
+bool rf_ring_line_write(struct rf_ring *ring, uint64_t k, const struct rf_ring_point *points,
+                        size_t count, uint16_t follower, uint32_t next_line);
 
 /* Subtracts from the shares what rf_ring_line_write added for the same points and follower. */
 void rf_ring_line_unshare(struct rf_ring *ring, const struct rf_ring_point *points, size_t count,
                           uint16_t follower);
 
 /*
- * Updates the followers of the lines before line k, and the shares accordingly. It wraps around, so
- * all lines must have been written.
+ * Updates `follower` and `next_line` in the lines before line k, and the shares. It wraps around,
+ * so all lines must have been written. Returns as rf_ring_line_write.
  */
-void rf_ring_line_update_followers(struct rf_ring *ring, uint64_t k);
+bool rf_ring_line_update_followers(struct rf_ring *ring, uint64_t k);
 
 /* ---- walking ---- */
 

@@ -39,32 +39,32 @@ AVX2 static inline unsigned rf_ring_before_avx2(const struct rf_ring_line *line,
 #endif
 
 /* Defines the single and batch lookups for one form, so that its instructions are inlined. */
-#define DEFINE_FORM(form, target)                                                              \
-    target static inline uint16_t owner_##form(const struct rf_ring *ring, uint64_t hash)      \
-    {                                                                                          \
-        uint16_t residue;                                                                      \
-        const struct rf_ring_line *line = &ring->lines[rf_ring_line_of(ring, hash, &residue)]; \
-        unsigned before_count = rf_ring_before_##form(line, residue);                          \
-        if (rf_ring_line_is_ambiguous(line, residue, before_count)) {                          \
-            return rf_ring_owner_exact(ring, hash, before_count);                              \
-        }                                                                                      \
-        return line->slots[before_count];                                                      \
-    }                                                                                          \
-                                                                                               \
-    target static void batch_##form(const struct rf_ring *ring, const uint64_t *hashes,        \
-                                    size_t count, uint16_t *ret_slots)                         \
-    {                                                                                          \
-        size_t ahead = count < BATCH_AHEAD ? count : BATCH_AHEAD;                              \
-        for (size_t i = 0; i < ahead; i++) {                                                   \
-            rf_ring_prefetch(ring, hashes[i]);                                                 \
-        }                                                                                      \
-        for (size_t i = 0; i < count - ahead; i++) {                                           \
-            rf_ring_prefetch(ring, hashes[i + ahead]);                                         \
-            ret_slots[i] = owner_##form(ring, hashes[i]);                                      \
-        }                                                                                      \
-        for (size_t i = count - ahead; i < count; i++) {                                       \
-            ret_slots[i] = owner_##form(ring, hashes[i]);                                      \
-        }                                                                                      \
+#define DEFINE_FORM(form, target)                                                         \
+    target static inline uint16_t owner_##form(const struct rf_ring *ring, uint64_t hash) \
+    {                                                                                     \
+        uint16_t residue;                                                                 \
+        const struct rf_ring_line *line = rf_ring_hot_line(ring, hash, &residue);         \
+        unsigned before_count = rf_ring_before_##form(line, residue);                     \
+        if (rf_ring_line_is_ambiguous(line, residue, before_count)) {                     \
+            return rf_ring_owner_exact(ring, hash);                                       \
+        }                                                                                 \
+        return line->slots[before_count];                                                 \
+    }                                                                                     \
+                                                                                          \
+    target static void batch_##form(const struct rf_ring *ring, const uint64_t *hashes,   \
+                                    size_t count, uint16_t *ret_slots)                    \
+    {                                                                                     \
+        size_t ahead = count < BATCH_AHEAD ? count : BATCH_AHEAD;                         \
+        for (size_t i = 0; i < ahead; i++) {                                              \
+            rf_ring_prefetch(ring, hashes[i]);                                            \
+        }                                                                                 \
+        for (size_t i = 0; i < count - ahead; i++) {                                      \
+            rf_ring_prefetch(ring, hashes[i + ahead]);                                    \
+            ret_slots[i] = owner_##form(ring, hashes[i]);                                 \
+        }                                                                                 \
+        for (size_t i = count - ahead; i < count; i++) {                                  \
+            ret_slots[i] = owner_##form(ring, hashes[i]);                                 \
+        }                                                                                 \
     }
 
 /* ---- public ---- */
@@ -72,7 +72,7 @@ AVX2 static inline unsigned rf_ring_before_avx2(const struct rf_ring_line *line,
 inline void rf_ring_prefetch(const struct rf_ring *ring, uint64_t hash)
 {
     uint16_t residue;
-    __builtin_prefetch(&ring->lines[rf_ring_line_of(ring, hash, &residue)]);
+    __builtin_prefetch(rf_ring_hot_line(ring, hash, &residue));
 }
 
 DEFINE_FORM(scalar, )

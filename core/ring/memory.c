@@ -1,16 +1,15 @@
 /* SPDX-License-Identifier: MIT
  *
- * memory.c - layout and allocation of a ring's memory block.
+ * memory.c - allocation of a ring's versions, and of the member pages and lines that they share.
  */
 #include <errno.h>
-#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
 #include "core/base/assert.h"
-#include "core/base/sanitizer.h"
+#include "core/base/text.h"
 #include "core/ring/private.h"
 #include "core/ring/v1.h"
 #include "core/sync/publish.h"
@@ -18,123 +17,250 @@
 
 enum {
     HUGE_PAGE_SIZE = 2 * 1024 * 1024, /* on x86-64 and AArch64; elsewhere only an alignment */
-    HUGE_SIZE_MIN = HUGE_PAGE_SIZE,
-    DISCARD_SIZE_MIN = 256 * 1024, /* a system call is cheap beside building such a ring */
-    UNUSED_SHARE_MAX = 32,         /* at most 1/32 of a large block may be unused */
+    DISCARD_SIZE_MIN = 256 * 1024,    /* a system call is cheap beside building such a ring */
+    /* A block has one spare overflow entry for this many lines: 0.2 bytes per point. They last
+     * until each line has been rewritten about twice. */
+    LINES_PER_SPARE_ENTRY = 4,
+    PAGES_MAX = RF_RING_SLOTS_MAX / RF_RING_PAGE_SLOTS + 1,
+};
+
+static_assert(RF_RING_PAGE_SLOTS == 64, "a page's slots are the bits of a word");
+static_assert(sizeof(struct rf_ring_block) <= RF_RING_LINE_SIZE, "the lines start there");
+
+/* ---- pages ---- */
+
+/* Copies members[0..count), whose free slots have no id. Returns NULL if out of memory. */
+static struct rf_ring_page *page_new(const struct rf_ring_member *members, size_t count)
+{
+    size_t size = sizeof(struct rf_ring_page) + count * sizeof(struct rf_ring_slot);
+    for (size_t i = 0; i < count; i++) {
+        size += rf_text_size(members[i].id) + rf_text_size(members[i].hash_key);
+    }
+    struct rf_ring_page *page = malloc(size);
+    if (page == NULL) {
+        return NULL;
+    }
+    *page =
+        (struct rf_ring_page){.refs = 1, .size = (uint32_t)size, .slots_count = (uint16_t)count};
+    char *texts = (char *)&page->slots[count];
+    for (size_t i = 0; i < count; i++) {
+        struct rf_ring_slot *slot = &page->slots[i];
+        *slot = (struct rf_ring_slot){.member.replicas = members[i].replicas};
+        if (members[i].id != NULL) {
+            slot->member.id = rf_text_put(&texts, members[i].id);
+            slot->member.hash_key = rf_text_put(&texts, members[i].hash_key);
+            slot->seed = rf_placement_v1_seed(rf_ring_member_hash_key(&members[i]));
+            page->members_count++;
+        }
+    }
+    return page;
+}
+
+/* The state of rf_ring_new. */
+struct plan {
+    const struct rf_ring_change *change;
+    uint64_t is_removed[PAGES_MAX]; /* a bit for each slot */
+    size_t added_at;                /* the first added member that has no slot yet */
 };
 
 /*
- * Shared by all versions of a ring. Fresh memory costs twice as much as copying a large ring,
- * because the kernel clears it first, so the last freed block is kept for the next version. One
- * thread may build a version while another frees older ones.
+ * Applies the change to the page with this number; `old` may be NULL. Added members take the lowest
+ * free slots. Returns NULL if out of memory.
  */
-struct rf_ring_pool {
-    pthread_mutex_t mutex; /* guards the rest */
-    size_t rings_count;
-    size_t newest_size; /* of the last ring that was created */
-    char *spare;        /* NULL: none */
-    size_t spare_size;
-};
-
-static struct rf_ring_pool *pool_new(void)
+static struct rf_ring_page *next_page(struct plan *plan, struct rf_ring_page *old, size_t number)
 {
-    struct rf_ring_pool *pool = calloc(1, sizeof(*pool));
-    if (pool != NULL) {
-        pthread_mutex_init(&pool->mutex, NULL);
+    const struct rf_ring_change *change = plan->change;
+    if (old != NULL && plan->is_removed[number] == 0 &&
+        (plan->added_at == change->added_count || old->members_count == RF_RING_PAGE_SLOTS)) {
+        old->refs++;
+        return old;
     }
-    return pool;
-}
-
-static void pool_free(struct rf_ring_pool *pool)
-{
-    if (pool != NULL) {
-        pthread_mutex_destroy(&pool->mutex);
-        free(pool);
+    struct rf_ring_member members[RF_RING_PAGE_SLOTS] = {0};
+    size_t count = 0;
+    for (size_t i = 0; i < RF_RING_PAGE_SLOTS; i++) {
+        if (old != NULL && i < old->slots_count && (plan->is_removed[number] >> i & 1) == 0) {
+            members[i] = old->slots[i].member;
+        }
+        if (members[i].id == NULL && plan->added_at < change->added_count) {
+            if (change->added_slots != NULL) {
+                change->added_slots[plan->added_at] = (uint16_t)(number * RF_RING_PAGE_SLOTS + i);
+            }
+            members[i] = change->added[plan->added_at++];
+        }
+        count = members[i].id != NULL ? i + 1 : count;
     }
+    return page_new(members, count);
 }
 
-/* ---- layout ---- */
+/* ---- versions ---- */
 
-/* Byte offsets of a ring's arrays in its block. */
-struct layout {
-    size_t lines, offsets, cold, seeds, shares, members, texts, size;
-};
-
-/* Appends an array. The ring limits rule out overflow. */
-static size_t layout_add(struct layout *layout, size_t size)
+static int count_points(const struct rf_ring *previous, const struct rf_ring_change *change,
+                        size_t *ret_count, struct rf_error *err)
 {
-    const size_t offset = (layout->size + 7) & ~(size_t)7;
-    layout->size = offset + size;
-    return offset;
-}
-
-static size_t text_size(const char *text)
-{
-    return text != NULL ? strlen(text) + 1 : 0;
-}
-
-static struct layout layout_of(const struct rf_ring_plan *plan, uint64_t lines_count,
-                               size_t cold_count)
-{
-    static_assert(sizeof(struct rf_ring) <= 2 * RF_RING_LINE_SIZE, "lines start there");
-    struct layout layout = {.size = (size_t)2 * RF_RING_LINE_SIZE};
-    size_t texts_size = 0;
-    for (size_t slot = 0; slot < plan->slots_count; slot++) {
-        texts_size += text_size(plan->members[slot].id) + text_size(plan->members[slot].hash_key);
+    const size_t members_count =
+        previous->members_count - change->removed_count + change->added_count;
+    RF_ASSERT(change->removed_count <= previous->members_count && members_count >= 1);
+    if (members_count > RF_RING_SLOTS_MAX) {
+        return rf_error_set(err, -ERANGE, "ring of %zu members: allowed are 1..%d", members_count,
+                            RF_RING_SLOTS_MAX);
     }
-    const bool had_more_slots =
-        plan->previous_ring != NULL && plan->previous_ring->slots_count > plan->slots_count;
-    const size_t shares_count =
-        had_more_slots ? plan->previous_ring->slots_count : plan->slots_count;
-    layout.lines = layout_add(&layout, lines_count * sizeof(struct rf_ring_line));
-    layout.offsets = layout_add(&layout, (lines_count + 1) * sizeof(uint32_t));
-    layout.cold = layout_add(&layout, cold_count * sizeof(uint16_t));
-    layout.seeds = layout_add(&layout, plan->slots_count * sizeof(uint64_t));
-    layout.shares = layout_add(&layout, shares_count * sizeof(uint64_t));
-    layout.members = layout_add(&layout, plan->slots_count * sizeof(struct rf_ring_member));
-    layout.texts = layout_add(&layout, texts_size);
-    return layout;
+    size_t count = previous->points_count;
+    for (size_t i = 0; i < change->removed_count; i++) {
+        const struct rf_ring_member *member = rf_ring_member(previous, change->removed_slots[i]);
+        RF_ASSERT(member != NULL);
+        count -= member->replicas;
+    }
+    for (size_t i = 0; i < change->added_count; i++) {
+        const struct rf_ring_member *member = &change->added[i];
+        RF_ASSERT(member->id[0] != '\0');
+        if (member->replicas < 1 || member->replicas > RF_REPLICAS_MAX) {
+            return rf_error_set(err, -ERANGE, "member '%s': %u replicas, allowed are 1..%d",
+                                member->id, member->replicas, RF_REPLICAS_MAX);
+        }
+        count += member->replicas; /* the limits keep it below 2^32 */
+    }
+    if (count > RF_RING_POINTS_MAX) {
+        return rf_error_set(err, -ERANGE, "ring of %zu points: allowed are 1..%d", count,
+                            RF_RING_POINTS_MAX);
+    }
+    *ret_count = count;
+    return 0;
+}
+
+/* Returns false if out of memory. */
+static bool fill_pages(struct rf_ring *ring, const struct rf_ring *previous,
+                       const struct rf_ring_change *change)
+{
+    struct plan plan = {.change = change};
+    for (size_t i = 0; i < change->removed_count; i++) {
+        const uint16_t slot = change->removed_slots[i];
+        plan.is_removed[slot / RF_RING_PAGE_SLOTS] |= (uint64_t)1 << slot % RF_RING_PAGE_SLOTS;
+    }
+    for (size_t i = 0, placed_count = 0; placed_count < ring->members_count; i++) {
+        struct rf_ring_page *page =
+            next_page(&plan, i < previous->pages_count ? previous->pages[i] : NULL, i);
+        if (page == NULL) {
+            return false;
+        }
+        ring->pages[ring->pages_count++] = page;
+        ring->slots_count = i * RF_RING_PAGE_SLOTS + page->slots_count;
+        ring->size += page->size;
+        placed_count += page->members_count;
+    }
+    return true;
+}
+
+int rf_ring_new(const struct rf_ring *previous, const struct rf_ring_change *change,
+                struct rf_ring **ret_ring, struct rf_error *err)
+{
+    size_t points_count = 0;
+    const int code = count_points(previous, change, &points_count, err);
+    if (code < 0) {
+        return code;
+    }
+    const size_t members_count =
+        previous->members_count - change->removed_count + change->added_count;
+    const size_t slots_max =
+        members_count > previous->slots_count ? members_count : previous->slots_count;
+    const size_t pages_max = slots_max / RF_RING_PAGE_SLOTS + 1;
+    const size_t size =
+        sizeof(struct rf_ring) + slots_max * sizeof(uint64_t) + pages_max * sizeof(void *);
+    struct rf_ring *ring = calloc(1, size);
+    if (ring == NULL) {
+        return rf_ring_fail(points_count, err);
+    }
+    uint64_t *shares = (uint64_t *)(ring + 1);
+    *ring = (struct rf_ring){.form = previous->form,
+                             .placement = previous->placement,
+                             .position_bits = rf_placement_bits(previous->placement),
+                             .pages = (struct rf_ring_page **)(shares + slots_max),
+                             .shares = shares,
+                             .points_count = points_count,
+                             .members_count = members_count,
+                             .size = size};
+    if (!fill_pages(ring, previous, change)) {
+        rf_ring_free(ring);
+        return rf_ring_fail(points_count, err);
+    }
+    *ret_ring = ring;
+    return 0;
 }
 
 /* ---- blocks ---- */
 
-/*
- * Rounds large sizes up by 1/64 to 1/32, in steps of at most 2 MiB. The spare block then fits a
- * slightly larger ring, and most blocks end on a huge page boundary.
- */
-static size_t block_size(size_t size)
+static void use_block(struct rf_ring *ring, struct rf_ring_block *block, uint64_t lines_count)
 {
-    size_t step = HUGE_PAGE_SIZE;
-    if (size < HUGE_SIZE_MIN) {
-        return size;
-    }
-    while (step > size / UNUSED_SHARE_MAX) {
-        step /= 2;
-    }
-    return (size + step - 1) / step * step;
+    block->refs++;
+    ring->block = block;
+    ring->lines = (void *)((char *)block + RF_RING_LINE_SIZE);
+    ring->cold = (void *)&ring->lines[lines_count];
+    ring->overflow = (void *)&ring->cold[lines_count];
+    ring->lines_count = lines_count;
+    ring->hot_lines = ring->lines;
+    ring->hot_count = lines_count;
 }
 
 /*
  * Large rings use transparent huge pages if available, which avoids TLB misses in lookups and most
  * page faults in builds.
  */
-static char *block_new(size_t size)
+bool rf_ring_add_block(struct rf_ring *ring, uint64_t lines_count, size_t overflow_count)
 {
-    const bool is_huge = size >= HUGE_SIZE_MIN;
-    void *block = NULL;
-    if (posix_memalign(&block, is_huge ? HUGE_PAGE_SIZE : RF_RING_LINE_SIZE, size) != 0) {
-        return NULL;
+    const size_t spare_count = lines_count / LINES_PER_SPARE_ENTRY;
+    const size_t size = RF_RING_LINE_SIZE +
+                        lines_count * (sizeof(struct rf_ring_line) + sizeof(union rf_ring_cold)) +
+                        (overflow_count + spare_count) * sizeof(struct rf_ring_entry);
+    const bool is_huge = size >= HUGE_PAGE_SIZE;
+    struct rf_ring_block *block = NULL;
+    if (posix_memalign((void **)&block, is_huge ? HUGE_PAGE_SIZE : RF_RING_LINE_SIZE, size) != 0) {
+        return false;
     }
     if (is_huge) {
         (void)madvise(block, size, MADV_HUGEPAGE); /* only a hint */
     }
-    return block;
+    *block = (struct rf_ring_block){.size = size,
+                                    .overflow_soft_max = overflow_count + spare_count * 3 / 4,
+                                    .overflow_capacity = overflow_count + spare_count};
+    use_block(ring, block, lines_count);
+    return true;
+}
+
+static struct rf_ring_overlay *overlay_new(size_t capacity)
+{
+    const size_t size = sizeof(struct rf_ring_overlay) +
+                        capacity * (sizeof(struct rf_ring_line) + 3 * sizeof(uint32_t) +
+                                    sizeof(union rf_ring_cold));
+    struct rf_ring_overlay *overlay = NULL;
+    if (posix_memalign((void **)&overlay, RF_RING_LINE_SIZE, size) != 0) {
+        return NULL;
+    }
+    uint32_t *index = (uint32_t *)(void *)&overlay->lines[capacity];
+    *overlay = (struct rf_ring_overlay){.capacity = capacity,
+                                        .size = size,
+                                        .index = index,
+                                        .numbers = index + 2 * capacity,
+                                        .cold = (void *)(index + 3 * capacity)};
+    memset(index, 0, 2 * capacity * sizeof(index[0]));
+    return overlay;
+}
+
+bool rf_ring_share_block(struct rf_ring *ring, const struct rf_ring *previous, size_t capacity)
+{
+    static const struct rf_ring_line ambiguous; /* its first residue equals that of every key, 0 */
+    use_block(ring, previous->block, previous->lines_count);
+    memcpy(ring->shares, previous->shares, previous->slots_count * sizeof(ring->shares[0]));
+    if (capacity == 0) {
+        return true;
+    }
+    ring->hot_lines = &ambiguous;
+    ring->hot_count = 0;
+    ring->overlay = overlay_new(capacity);
+    return ring->overlay != NULL;
 }
 
 /*
- * For a block that the next version of its ring will not reuse. mimalloc 2.0 keeps freed pages
- * resident while any small object, such as the record of a departed member, remains in their 32 MiB
- * segment.
+ * mimalloc 2.0 keeps freed pages resident while any small object, such as the record of a departed
+ * member, remains in their 32 MiB segment.
  */
 static void discard_pages(char *block, size_t size)
 {
@@ -144,179 +270,26 @@ static void discard_pages(char *block, size_t size)
                   MADV_DONTNEED); /* only a hint */
 }
 
-static void drop_spare(struct rf_ring_pool *pool)
-{
-    if (pool->spare != NULL) {
-        RF_ASAN_ALLOW(pool->spare, pool->spare_size);
-        free(pool->spare);
-        pool->spare = NULL;
-    }
-}
-
-/* Returns the spare block if its size is suitable, otherwise frees it and returns NULL. */
-static char *take_spare(struct rf_ring_pool *pool, size_t size, size_t *ret_size)
-{
-    pthread_mutex_lock(&pool->mutex);
-    char *block = pool->spare;
-    if (block == NULL || pool->spare_size < size ||
-        pool->spare_size - size > size / UNUSED_SHARE_MAX) {
-        drop_spare(pool);
-        block = NULL;
-    } else {
-        *ret_size = pool->spare_size;
-        RF_ASAN_ALLOW(block, *ret_size);
-        pool->spare = NULL;
-    }
-    pthread_mutex_unlock(&pool->mutex);
-    return block;
-}
-
-static void keep_spare(struct rf_ring_pool *pool, char *block, size_t size)
-{
-    drop_spare(pool);
-    pool->spare = block;
-    pool->spare_size = size;
-    RF_ASAN_FORBID(block, size); /* as if it were freed */
-}
-
-/* ---- rings ---- */
-
-static void copy_members(struct rf_ring *ring, const struct rf_ring_member *members, char *texts)
-{
-    for (size_t slot = 0; slot < ring->slots_count; slot++) {
-        struct rf_ring_member *copy = &ring->members[slot];
-        *copy = members[slot];
-        if (copy->id == NULL) {
-            continue;
-        }
-        ring->members_count++;
-        ring->seeds[slot] = rf_placement_v1_seed(rf_ring_member_hash_key(copy));
-        copy->id = texts;
-        texts = stpcpy(texts, members[slot].id) + 1;
-        if (copy->hash_key != NULL) {
-            copy->hash_key = texts;
-            texts = stpcpy(texts, members[slot].hash_key) + 1;
-        }
-    }
-}
-
-int rf_ring_plan_count(struct rf_ring_plan *plan, struct rf_error *err)
-{
-    const size_t slots_count = plan->slots_count;
-    if (slots_count > RF_RING_SLOTS_MAX) {
-        return rf_error_set(err, -ERANGE, "ring of %zu members: allowed are 1..%d", slots_count,
-                            RF_RING_SLOTS_MAX);
-    }
-    size_t points_count = 0;
-    for (size_t slot = 0; slot < slots_count; slot++) {
-        const struct rf_ring_member *member = &plan->members[slot];
-        if (member->id == NULL) {
-            continue;
-        }
-        RF_ASSERT(member->id[0] != '\0');
-        if (member->replicas < 1 || member->replicas > RF_REPLICAS_MAX) {
-            return rf_error_set(err, -ERANGE, "member '%s': %u replicas, allowed are 1..%d",
-                                member->id, member->replicas, RF_REPLICAS_MAX);
-        }
-        points_count += member->replicas; /* the limits keep it below 2^32 */
-    }
-    if (points_count > RF_RING_POINTS_MAX) {
-        return rf_error_set(err, -ERANGE, "ring of %zu points: allowed are 1..%d", points_count,
-                            RF_RING_POINTS_MAX);
-    }
-    plan->points_count = points_count;
-    return 0;
-}
-
-struct rf_ring *rf_ring_new(const struct rf_ring_plan *plan, uint64_t lines_count,
-                            size_t cold_count)
-{
-    RF_ASSERT(plan->points_count >= 1 && cold_count >= plan->points_count);
-    struct rf_ring_pool *pool =
-        plan->previous_ring != NULL ? plan->previous_ring->pool : pool_new();
-    if (pool == NULL) {
-        return NULL;
-    }
-    const struct layout layout = layout_of(plan, lines_count, cold_count);
-    size_t size;
-    char *block = take_spare(pool, layout.size, &size);
-    if (block == NULL) {
-        size = block_size(layout.size);
-        block = block_new(size);
-    }
-    if (block == NULL) {
-        pool_free(plan->previous_ring == NULL ? pool : NULL);
-        return NULL;
-    }
-    struct rf_ring *ring = (struct rf_ring *)(void *)block;
-    *ring = (struct rf_ring){
-        .lines = (void *)(block + layout.lines),
-        .lines_count = lines_count,
-        .form = plan->previous_ring != NULL ? plan->previous_ring->form : rf_ring_form_best(),
-        .placement = plan->placement,
-        .position_bits = rf_placement_bits(plan->placement),
-        .offsets = (void *)(block + layout.offsets),
-        .cold = (void *)(block + layout.cold),
-        .seeds = (void *)(block + layout.seeds),
-        .shares = (void *)(block + layout.shares),
-        .members = (void *)(block + layout.members),
-        .points_count = plan->points_count,
-        .slots_count = plan->slots_count,
-        .pool = pool,
-        .size = size,
-    };
-    pthread_mutex_lock(&pool->mutex);
-    pool->rings_count++;
-    pool->newest_size = size;
-    pthread_mutex_unlock(&pool->mutex);
-    ring->offsets[0] = 0;
-    ring->offsets[lines_count] = (uint32_t)cold_count;
-    memset(ring->shares, 0, layout.members - layout.shares);
-    copy_members(ring, plan->members, block + layout.texts);
-    return ring;
-}
-
+/* Poisoning exposes readers that outlive the grace period. */
 void rf_ring_free(struct rf_ring *ring)
 {
     if (ring == NULL) {
         return;
     }
-    struct rf_ring_pool *pool = ring->pool;
-    const size_t size = ring->size;
-    rf_poison(ring, size); /* exposes readers that outlive the grace period */
-    pthread_mutex_lock(&pool->mutex);
-    RF_ASSERT(pool->rings_count > 0);
-    if (size >= HUGE_SIZE_MIN && pool->rings_count > 1) {
-        keep_spare(pool, (char *)ring, size);
-    } else {
-        const bool is_reusable = pool->rings_count > 1 && pool->newest_size > size - size / 8 &&
-                                 pool->newest_size < size + size / 8;
-        if (!is_reusable && size >= DISCARD_SIZE_MIN) {
-            discard_pages((char *)ring, size);
+    for (size_t i = 0; i < ring->pages_count; i++) {
+        if (--ring->pages[i]->refs == 0) {
+            free(ring->pages[i]);
         }
-        free(ring);
     }
-    const bool is_last = --pool->rings_count == 0;
-    if (is_last) {
-        drop_spare(pool);
+    if (ring->block != NULL && --ring->block->refs == 0) {
+        const size_t size = ring->block->size;
+        rf_poison(ring->block, size);
+        if (size >= DISCARD_SIZE_MIN) {
+            discard_pages((char *)ring->block, size);
+        }
+        free(ring->block);
     }
-    pthread_mutex_unlock(&pool->mutex);
-    if (is_last) {
-        pool_free(pool);
-    }
-}
-
-void rf_ring_trim(const struct rf_ring *ring)
-{
-    pthread_mutex_lock(&ring->pool->mutex);
-    drop_spare(ring->pool);
-    pthread_mutex_unlock(&ring->pool->mutex);
-}
-
-bool rf_ring_has_other_versions(const struct rf_ring *ring)
-{
-    pthread_mutex_lock(&ring->pool->mutex);
-    const bool has_others = ring->pool->rings_count > 1;
-    pthread_mutex_unlock(&ring->pool->mutex);
-    return has_others;
+    free(ring->overlay);
+    rf_poison(ring, sizeof(*ring));
+    free(ring);
 }

@@ -79,7 +79,7 @@ static void walk_line(struct search *search, struct rf_ring_cursor *at)
 {
     const struct rf_ring *ring = search->ring;
     const size_t count = rf_ring_line_count(ring, at->line);
-    const uint16_t *slots = ring->lines[at->line].slots;
+    const uint16_t *slots = rf_ring_row(ring, at->line).line->slots;
     search->steps += count - at->at;
     for (; at->at < count && search->found < search->wanted; at->at++) {
         const uint16_t slot =
@@ -133,7 +133,7 @@ static struct rf_ring_point first_point(const struct rf_ring *ring, uint64_t has
 static bool is_nearer(const struct rf_ring *ring, const struct rf_ring_point *a,
                       const struct rf_ring_point *b)
 {
-    return rf_ring_point_compare(ring->members, a, b) < 0;
+    return rf_ring_point_compare(ring, a, b) < 0;
 }
 
 /* Inserts a point into `count` sorted ones, the last of which is dropped. */

@@ -7,23 +7,23 @@
 
 enum { INSERTION_STEPS_MAX = 32 }; /* per point; roughly where qsort becomes faster */
 
-int rf_ring_point_compare(const struct rf_ring_member *members, const struct rf_ring_point *a,
+int rf_ring_point_compare(const struct rf_ring *ring, const struct rf_ring_point *a,
                           const struct rf_ring_point *b)
 {
     if (RF_LIKELY(a->hash != b->hash)) {
         return a->hash < b->hash ? -1 : 1;
     }
     /* Ids contain no NUL, so strcmp orders them by unsigned bytes, then by length. */
-    return strcmp(members[a->slot].id, members[b->slot].id);
+    return strcmp(rf_ring_slot(ring, a->slot)->member.id, rf_ring_slot(ring, b->slot)->member.id);
 }
 
-static int compare(const void *a, const void *b, void *members)
+static int compare(const void *a, const void *b, void *ring)
 {
-    return rf_ring_point_compare(members, a, b);
+    return rf_ring_point_compare(ring, a, b);
 }
 
 /* Points are almost always nearly sorted. Gives up and returns false if they are not. */
-static bool sort_by_insertion(const struct rf_ring_member *members, struct rf_ring_point *points,
+static bool sort_by_insertion(const struct rf_ring *ring, struct rf_ring_point *points,
                               size_t count)
 {
     for (size_t i = 1; i < count; i++) {
@@ -32,7 +32,7 @@ static bool sort_by_insertion(const struct rf_ring_member *members, struct rf_ri
         }
         const struct rf_ring_point point = points[i];
         size_t at = i;
-        for (; at > 0 && rf_ring_point_compare(members, &point, &points[at - 1]) < 0; at--) {
+        for (; at > 0 && rf_ring_point_compare(ring, &point, &points[at - 1]) < 0; at--) {
             points[at] = points[at - 1];
         }
         points[at] = point;
@@ -43,17 +43,17 @@ static bool sort_by_insertion(const struct rf_ring_member *members, struct rf_ri
     return true;
 }
 
-int rf_ring_points_sort(const struct rf_ring_member *members, struct rf_ring_point *points,
-                        size_t count, struct rf_error *err)
+int rf_ring_points_sort(const struct rf_ring *ring, struct rf_ring_point *points, size_t count,
+                        struct rf_error *err)
 {
-    if (!sort_by_insertion(members, points, count)) {
-        qsort_r(points, count, sizeof(points[0]), compare, (void *)members);
+    if (!sort_by_insertion(ring, points, count)) {
+        qsort_r(points, count, sizeof(points[0]), compare, (void *)ring);
     }
     for (size_t i = 1; i < count; i++) {
-        if (RF_UNLIKELY(rf_ring_point_compare(members, &points[i], &points[i - 1]) == 0) &&
+        if (RF_UNLIKELY(rf_ring_point_compare(ring, &points[i], &points[i - 1]) == 0) &&
             points[i].slot != points[i - 1].slot) {
             return rf_error_set(err, -EEXIST, "duplicate member '%s': ids must be unique in a ring",
-                                members[points[i].slot].id);
+                                rf_ring_slot(ring, points[i].slot)->member.id);
         }
     }
     return 0;
@@ -64,22 +64,26 @@ static uint16_t slot_at(const uint16_t *slots, size_t i)
     return slots != NULL ? slots[i] : (uint16_t)i;
 }
 
-size_t rf_ring_points_sum(const struct rf_ring_member *members, const uint16_t *slots,
-                          size_t slots_count)
+static uint32_t replicas_of(const struct rf_ring *ring, uint16_t slot)
+{
+    const struct rf_ring_member *member = rf_ring_member(ring, slot);
+    return member != NULL ? member->replicas : 0;
+}
+
+size_t rf_ring_points_sum(const struct rf_ring *ring, const uint16_t *slots, size_t slots_count)
 {
     size_t sum = 0;
     for (size_t i = 0; i < slots_count; i++) {
-        sum += members[slot_at(slots, i)].replicas;
+        sum += replicas_of(ring, slot_at(slots, i));
     }
     return sum;
 }
 
 /* A bucket sort, with as many buckets as points. */
-int rf_ring_points_make(enum rf_placement placement, const struct rf_ring_member *members,
-                        const uint16_t *slots, size_t slots_count,
+int rf_ring_points_make(const struct rf_ring *ring, const uint16_t *slots, size_t slots_count,
                         struct rf_ring_point **ret_points, struct rf_error *err)
 {
-    const size_t count = rf_ring_points_sum(members, slots, slots_count);
+    const size_t count = rf_ring_points_sum(ring, slots, slots_count);
     *ret_points = NULL;
     if (count == 0) {
         return 0;
@@ -90,13 +94,13 @@ int rf_ring_points_make(enum rf_placement placement, const struct rf_ring_member
         free(hashes);
         return rf_error_set(err, -ENOMEM, "sorting %zu points: out of memory", count);
     }
-    const unsigned bits = rf_placement_bits(placement);
+    const unsigned bits = ring->position_bits;
     uint32_t *ends = (void *)&hashes[count]; /* of the buckets */
     for (size_t i = 0, at = 0; i < slots_count; i++) {
-        const struct rf_ring_member *member = &members[slot_at(slots, i)];
-        if (member->id != NULL) {
-            rf_placement_points(placement, rf_ring_member_hash_key(member), 0, member->replicas,
-                                &hashes[at]);
+        const struct rf_ring_member *member = rf_ring_member(ring, slot_at(slots, i));
+        if (member != NULL) {
+            rf_placement_points(ring->placement, rf_ring_member_hash_key(member), 0,
+                                member->replicas, &hashes[at]);
             at += member->replicas;
         }
     }
@@ -108,14 +112,14 @@ int rf_ring_points_make(enum rf_placement placement, const struct rf_ring_member
     }
     for (size_t i = 0, at = 0; i < slots_count; i++) {
         const uint16_t slot = slot_at(slots, i);
-        for (uint32_t number = 0; number < members[slot].replicas; number++) {
+        for (uint32_t number = 0, end = replicas_of(ring, slot); number < end; number++) {
             const uint64_t hash = hashes[at++];
             points[--ends[rf_ring_part_of(hash, count)]] =
                 (struct rf_ring_point){hash, slot, rf_ring_mark(bits, hash, number)};
         }
     }
     free(hashes);
-    return rf_ring_points_sort(members, points, count, err);
+    return rf_ring_points_sort(ring, points, count, err);
 }
 
 void rf_ring_points_move_to_gaps(enum rf_placement placement, struct rf_ring_point *points,

@@ -14,28 +14,25 @@ static inline size_t rf_ring_part_of(uint64_t hash, size_t parts_count)
 }
 
 /* Orders points by hash, then by member id, like a qsort comparator. */
-int rf_ring_point_compare(const struct rf_ring_member *members, const struct rf_ring_point *a,
+int rf_ring_point_compare(const struct rf_ring *ring, const struct rf_ring_point *a,
                           const struct rf_ring_point *b);
 
 /*
  * Sorts points.
  * Errors: -EEXIST two members with the same id have equal points.
  */
-RF_NODISCARD int rf_ring_points_sort(const struct rf_ring_member *members,
-                                     struct rf_ring_point *points, size_t count,
-                                     struct rf_error *err);
+RF_NODISCARD int rf_ring_points_sort(const struct rf_ring *ring, struct rf_ring_point *points,
+                                     size_t count, struct rf_error *err);
 
 /* The total number of points of the members in `slots`. NULL means slots 0..slots_count - 1. */
-size_t rf_ring_points_sum(const struct rf_ring_member *members, const uint16_t *slots,
-                          size_t slots_count);
+size_t rf_ring_points_sum(const struct rf_ring *ring, const uint16_t *slots, size_t slots_count);
 
 /*
  * Generates the sorted points of the members in `slots`.
  * Ownership: free *ret_points with free(), also on failure. It is NULL if there are no points.
  * Errors: -EEXIST two members with the same id have equal points; -ENOMEM.
  */
-RF_NODISCARD int rf_ring_points_make(enum rf_placement placement,
-                                     const struct rf_ring_member *members, const uint16_t *slots,
+RF_NODISCARD int rf_ring_points_make(const struct rf_ring *ring, const uint16_t *slots,
                                      size_t slots_count, struct rf_ring_point **ret_points,
                                      struct rf_error *err);
 

@@ -16,16 +16,17 @@ enum {
     RF_RING_LINE_SIZE = 64,   /* the cache line size of all supported CPUs */
     RF_RING_LINE_POINTS = 15, /* points that fit in a line */
     RF_RING_MEAN_POINTS = 8,  /* mean points per line after a build; the best of 5 to 12 */
+    RF_RING_PAGE_SLOTS = 64,  /* members per page: a change copies about 3 KiB */
 };
 
 /*
  * The points in one of lines_count equal parts of the circle, sorted by hash, then by member id.
- * Points after the fifteenth spill into the cold array.
+ * A line with more than fifteen points also has them all in the overflow array.
  */
 struct rf_ring_line {
     /* Ascending, padded with UINT16_MAX. */
     alignas(RF_RING_LINE_SIZE) uint16_t residues[RF_RING_LINE_POINTS];
-    uint16_t points_count; /* including spilled points; saturates at UINT16_MAX */
+    uint16_t points_count; /* including overflow; saturates at UINT16_MAX */
     /* slots[i] is the member of point i. The remaining entries, at least one, hold the follower:
      * the member of the first point after this line. So slots[0] is also valid for an empty
      * line. */
@@ -34,28 +35,17 @@ struct rf_ring_line {
 
 static_assert(sizeof(struct rf_ring_line) == RF_RING_LINE_SIZE, "a line is a cache line");
 
-struct rf_ring_pool; /* private to memory.c */
-
-/* The header of a ring's memory block. The arrays follow it. */
-struct rf_ring {
-    struct rf_ring_line *lines;
-    uint64_t lines_count;
-    enum rf_ring_form form;
-    enum rf_placement placement;
-    unsigned position_bits; /* rf_placement_bits */
-    /* Line k has cold[offsets[k]] up to cold[offsets[k + 1]], exclusive: a mark for each point in
-     * the line, then a struct rf_ring_entry for each spilled one. */
-    uint32_t *offsets;
-    uint16_t *cold;
-    uint64_t *seeds;                /* by slot, for placement v1: rf_placement_v1_seed */
-    uint64_t *shares;               /* by slot: the positions that it owns, modulo 2^64 */
-    struct rf_ring_member *members; /* [slots_count]; id == NULL: free */
-    size_t points_count;
-    size_t members_count;
-    size_t slots_count;
-    struct rf_ring_pool *pool; /* shared by all versions of this ring */
-    size_t size;               /* of the block */
+/* The rest of a line, which lookups rarely need. Its number of points selects the variant. */
+union __attribute__((packed, aligned(2))) rf_ring_cold {
+    uint32_t next_line;                  /* no points: the next line that has some, wrapping */
+    uint16_t marks[RF_RING_LINE_POINTS]; /* all points fit: see rf_ring_mark */
+    struct __attribute__((packed)) {
+        uint32_t first; /* index in the overflow array */
+        uint32_t count;
+    } overflow;
 };
+
+static_assert(sizeof(union rf_ring_cold) == 2 * RF_RING_LINE_POINTS, "no padding");
 
 /* The stored form of a point. Together with the line number it determines the full hash. */
 struct rf_ring_entry {
@@ -63,6 +53,77 @@ struct rf_ring_entry {
     uint16_t slot;
     uint16_t mark; /* see rf_ring_mark */
 };
+
+/* The header of the block with the lines, which consecutive versions of a ring share. */
+struct rf_ring_block {
+    size_t refs; /* versions */
+    size_t size;
+    size_t overflow_count; /* entries in use. They are never rewritten: an update appends. */
+    size_t overflow_soft_max;
+    size_t overflow_capacity;
+};
+
+/* The lines in which a version differs from its block. */
+struct rf_ring_overlay {
+    size_t count;
+    size_t capacity;
+    size_t size;     /* bytes */
+    uint32_t *index; /* open addressing by line number, with 2 * capacity buckets: position + 1 */
+    uint32_t *numbers;
+    union rf_ring_cold *cold;
+    struct rf_ring_line lines[];
+};
+
+/* Up to RF_RING_PAGE_SLOTS members, followed by their strings. Versions share pages. */
+struct rf_ring_page {
+    size_t refs;
+    uint32_t size; /* bytes */
+    uint16_t slots_count;
+    uint16_t members_count;
+    struct rf_ring_slot {
+        struct rf_ring_member member; /* id == NULL: free */
+        uint64_t seed;                /* for placement v1: rf_placement_v1_seed */
+    } slots[];
+};
+
+/* One version of a ring. Its allocation includes `pages` and `shares`. */
+struct rf_ring {
+    /* For lookups: the lines of the block. With an overlay, one line that is always ambiguous and
+     * the count 0, so that the fast path needs no test for it. */
+    const struct rf_ring_line *hot_lines;
+    uint64_t hot_count;
+    enum rf_ring_form form;
+    enum rf_placement placement;
+    unsigned position_bits; /* rf_placement_bits */
+
+    uint64_t lines_count;
+    struct rf_ring_line *lines; /* these three are in `block` */
+    union rf_ring_cold *cold;
+    struct rf_ring_entry *overflow;
+    struct rf_ring_block *block;
+    struct rf_ring_overlay *overlay; /* NULL: none */
+
+    struct rf_ring_page **pages;
+    uint64_t *shares; /* by slot: the positions that it owns, modulo 2^64 */
+    size_t points_count;
+    size_t members_count;
+    size_t slots_count;
+    size_t pages_count;
+    size_t size; /* of this allocation and the pages */
+};
+
+/* The number of lines that a build gives a ring. */
+static inline uint64_t rf_ring_lines_for(size_t points_count)
+{
+    const uint64_t count = (points_count + RF_RING_MEAN_POINTS / 2) / RF_RING_MEAN_POINTS;
+    return count > 0 ? count : 1;
+}
+
+/* A slot that is in use. */
+static inline const struct rf_ring_slot *rf_ring_slot(const struct rf_ring *ring, uint16_t slot)
+{
+    return &ring->pages[slot / RF_RING_PAGE_SLOTS]->slots[slot % RF_RING_PAGE_SLOTS];
+}
 
 /* A point during a build or update. */
 struct rf_ring_point {
@@ -80,6 +141,15 @@ static inline uint64_t rf_ring_line_of(const struct rf_ring *ring, uint64_t hash
     return (uint64_t)(product >> 64);
 }
 
+/* Like rf_ring_line_of, for the fast path of a lookup. */
+static inline const struct rf_ring_line *rf_ring_hot_line(const struct rf_ring *ring, uint64_t hash,
+                                                          uint16_t *ret_residue)
+{
+    unsigned __int128 product = (unsigned __int128)hash * ring->hot_count;
+    *ret_residue = (uint16_t)((uint64_t)product >> 48);
+    return &ring->hot_lines[(uint64_t)(product >> 64)];
+}
+
 /*
  * The extra 16 bits needed to recover a point's hash. For 32-bit positions they are the lowest bits
  * of the position. Otherwise they are the point's number, from which the hash is recomputed.
@@ -93,41 +163,41 @@ static inline uint16_t rf_ring_mark(unsigned position_bits, uint64_t hash, uint3
  * The slow path for an ambiguous line: see rf_ring_line_is_ambiguous. It is declared pure so that
  * calling loops keep the ring's fields in registers.
  */
-__attribute__((pure, cold)) uint16_t rf_ring_owner_exact(const struct rf_ring *ring, uint64_t hash,
-                                                         unsigned before_count);
+__attribute__((pure, cold)) uint16_t rf_ring_owner_exact(const struct rf_ring *ring, uint64_t hash);
 
 /* ---- memory.c ---- */
 
-/* The inputs of a new ring. */
-struct rf_ring_plan {
-    enum rf_placement placement;
-    const struct rf_ring_member *members; /* [slots_count]; free slots have no id */
-    size_t slots_count;
-    size_t points_count;                 /* set by rf_ring_plan_count */
-    const struct rf_ring *previous_ring; /* the previous version of the ring, or NULL */
+/* A membership change, as for rf_ring_patch. */
+struct rf_ring_change {
+    const uint16_t *removed_slots;
+    size_t removed_count;
+    const struct rf_ring_member *added;
+    size_t added_count;
+    uint16_t *added_slots; /* receives the slots; may be NULL */
 };
 
-/* Errors: -ERANGE too many members or points, or replicas out of range. */
-RF_NODISCARD int rf_ring_plan_count(struct rf_ring_plan *plan, struct rf_error *err);
+/*
+ * Creates a version that has the members of `previous` after the change, but no lines yet. An empty
+ * `previous` needs only `placement` and `form`. All shares are 0, and the array also covers the
+ * slots of `previous`.
+ * Errors: -ERANGE too many members or points, or replicas out of range; -ENOMEM.
+ */
+RF_NODISCARD int rf_ring_new(const struct rf_ring *previous, const struct rf_ring_change *change,
+                             struct rf_ring **ret_ring, struct rf_error *err);
+
+/* Gives a new version a block of its own, with uninitialized lines. False: out of memory. */
+RF_NODISCARD bool rf_ring_add_block(struct rf_ring *ring, uint64_t lines_count,
+                                    size_t overflow_count);
+
+/*
+ * Gives a new version the block and shares of `previous`, and an empty overlay for `capacity` lines
+ * unless that is 0. False: out of memory.
+ */
+RF_NODISCARD bool rf_ring_share_block(struct rf_ring *ring, const struct rf_ring *previous,
+                                      size_t capacity);
 
 /* Reports that the ring could not be allocated. Returns -ENOMEM. */
-#define rf_ring_plan_fail(plan, err) \
-    rf_error_set(err, -ENOMEM, "ring of %zu points: out of memory", (plan)->points_count)
-
-/*
- * Allocates a ring with copies of its members and space for their points. All shares are 0, and the
- * shares array also covers the slots of the previous version. Returns NULL if out of memory.
- */
-struct rf_ring *rf_ring_new(const struct rf_ring_plan *plan, uint64_t lines_count,
-                            size_t cold_count);
-
-/* ---- build.c ---- */
-
-/*
- * Builds the ring from scratch.
- * Errors: -EEXIST, -ENOMEM.
- */
-RF_NODISCARD int rf_ring_plan_build(const struct rf_ring_plan *plan, struct rf_ring **ret_ring,
-                                    struct rf_error *err);
+#define rf_ring_fail(points_count, err) \
+    rf_error_set(err, -ENOMEM, "ring of %zu points: out of memory", points_count)
 
 #endif

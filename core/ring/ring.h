@@ -3,11 +3,11 @@
  * ring.h - a consistent hash ring, which maps a key to its owner.
  *
  * A ring is immutable: it is built once, published in a catalog, and read by all workers without
- * locks. A membership change creates a new ring, usually with rf_ring_update. A lookup reads one
+ * locks. A membership change creates a new ring, usually with rf_ring_patch. A lookup reads one
  * cache line.
  *
- * A member is identified by its slot, a small number that stays the same across rf_ring_update so
- * that lines can be copied unchanged. Slots have no order and differ between nodes; ties are broken
+ * A member is identified by its slot, a small number that stays the same across rf_ring_patch so
+ * that versions can share lines. Slots have no order and differ between nodes; ties are broken
  * by id.
  *
  * Method: "Consistent Hashing and Random Trees", STOC 1997, section 4. The memory layout is
@@ -25,7 +25,7 @@
 
 enum {
     RF_RING_SLOTS_MAX = 65535,             /* members per ring: a slot has 16 bits */
-    RF_RING_POINTS_MAX = 64 * 1024 * 1024, /* points per ring: about 700 MB */
+    RF_RING_POINTS_MAX = 64 * 1024 * 1024, /* points per ring: about 800 MB */
 };
 
 struct rf_ring;
@@ -55,21 +55,36 @@ RF_NODISCARD int rf_ring_build(enum rf_placement placement, const struct rf_ring
                                struct rf_error *err);
 
 /*
- * Creates a copy of `ring` without the members in `removed_slots`, which must be in use, and with
- * those in `added`. At least one member must remain. To change a weight, remove and add the member.
- * ret_slots[i] receives the slot of added[i], and may be NULL if nothing is added. All other
- * members keep their slots.
+ * Creates the next version of `ring`, without the members in `removed_slots`, which must be in use,
+ * and with those in `added`. At least one member must remain. To change a weight, remove and add
+ * the member. ret_slots[i] receives the slot of added[i], and may be NULL if nothing is added. All
+ * other members keep their slots.
  *
- * It patches the affected lines, or rebuilds the ring if that is faster or the mean line would have
- * fewer than 6.75 or more than 11 points. A haproxy ring is always rebuilt.
+ * Both versions share their memory, and the new one has the changed lines in an overlay, which
+ * makes its lookups a few times slower. When all older versions are freed, patch it again without
+ * any change: the result has no overlay.
  *
- * Errors: as for rf_ring_build.
- * Cost: one copy of the ring, plus O(points added and removed).
+ * Threads: one at a time patches or frees the versions of a ring; any may read them meanwhile.
+ * Errors: -EAGAIN the ring must be built anew, and `err` is not set: more than an eighth of its
+ * points change, its placement is haproxy, its spare memory is used up, or rf_ring_can_patch is
+ * false. Otherwise as for rf_ring_build. `ret_slots` may have been written.
+ * Cost: O(points added and removed), plus copying 8 bytes per slot.
  */
-RF_NODISCARD int rf_ring_update(const struct rf_ring *ring, const uint16_t *removed_slots,
-                                size_t removed_count, const struct rf_ring_member *added,
-                                size_t added_count, uint16_t *ret_slots, struct rf_ring **ret_ring,
-                                struct rf_error *err);
+RF_NODISCARD int rf_ring_patch(const struct rf_ring *ring, const uint16_t *removed_slots,
+                               size_t removed_count, const struct rf_ring_member *added,
+                               size_t added_count, uint16_t *ret_slots, struct rf_ring **ret_ring,
+                               struct rf_error *err);
+
+bool rf_ring_has_overlay(const struct rf_ring *ring);
+
+/* False while the ring has an overlay, and shares its memory with another version. */
+bool rf_ring_can_patch(const struct rf_ring *ring);
+
+/*
+ * Whether patches have left the ring with more than 13 bytes per point, with too many points per
+ * line, or with little spare memory.
+ */
+bool rf_ring_wants_rebuild(const struct rf_ring *ring);
 
 /*
  * Returns the slot that owns `hash`. Cannot fail, allocate or block.
@@ -110,7 +125,7 @@ enum rf_placement rf_ring_placement(const struct rf_ring *ring);
 size_t rf_ring_members_count(const struct rf_ring *ring);
 size_t rf_ring_points_count(const struct rf_ring *ring);
 size_t rf_ring_slots_count(const struct rf_ring *ring); /* slots are below this; some may be free */
-size_t rf_ring_size(const struct rf_ring *ring);        /* total bytes of memory */
+size_t rf_ring_size(const struct rf_ring *ring);        /* bytes, including shared ones */
 
 /* The member in a slot, or NULL if it is free. Lifetime: the ring's. */
 const struct rf_ring_member *rf_ring_member(const struct rf_ring *ring, uint16_t slot);
@@ -129,19 +144,8 @@ enum rf_ring_form rf_ring_form(const struct rf_ring *ring);
  */
 RF_NODISCARD bool rf_ring_force_form(struct rf_ring *ring, enum rf_ring_form form);
 
-/*
- * Frees a ring that no thread can see. NULL is allowed. While other versions of the ring exist, one
- * freed block of 2 MiB or more is kept for the next update; rf_ring_trim releases it.
- * Threads: any, even while another thread updates a different version.
- */
+/* Frees a version that no thread can see. NULL is allowed. Threads: see rf_ring_patch. */
 void rf_ring_free(struct rf_ring *ring);
-void rf_ring_trim(const struct rf_ring *ring);
-
-/*
- * Whether an earlier or later version of the ring is still allocated.
- * Threads: any.
- */
-bool rf_ring_has_other_versions(const struct rf_ring *ring);
 
 /* Asserts all invariants of `ring` in O(points). For tests and debug builds. */
 void rf_ring_check(const struct rf_ring *ring);

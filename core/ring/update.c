@@ -2,338 +2,227 @@
  *
  * update.c - derives the next version of a ring after a membership change.
  *
- * The number of lines is unchanged, so each remaining point keeps its line. Lines with added or
- * removed points are rewritten, the others are copied, and finally the followers are updated.
+ * The number of lines is unchanged, so each remaining point keeps its line. The new version shares
+ * the block of the old one, and has the lines that differ in an overlay. Once no other version is
+ * left, no reader looks at those lines of the block, and the overlay is merged into it.
  */
 #include <errno.h>
 #include <stdlib.h>
-#include <string.h>
 
+#include "core/base/grow.h"
 #include "core/ring/line.h"
 #include "core/ring/points.h"
 
 enum {
     /* Bounds on the mean points per line, in quarters, outside which the ring is rebuilt. Below
      * them a point takes more than 13 bytes; above them more than one line in ten overflows. */
-    MEAN_QUARTERS_MIN = 27,
+    MEAN_QUARTERS_MIN = 30,
     MEAN_QUARTERS_MAX = 44,
     /* If more than 1/8 of the old or new points change, almost every line changes, and a rebuild
      * is faster. */
     CHANGED_SHARE_MAX = 8,
-    STREAM_LINES_MIN = 256 * 1024, /* 16 MiB: two such rings fill a typical last-level cache */
+    POINTS_AHEAD = 8, /* prefetch distance */
 };
 
-/* The membership change, computed before the new ring is allocated. */
-struct change {
-    const struct rf_ring *old;
-    struct rf_ring_member *members; /* of the new ring, [slots_count]; strings are borrowed */
-    size_t slots_count;
-    uint16_t *added_slots;
-    uint64_t is_removed[RF_RING_SLOTS_MAX / 64 + 1]; /* a bit for each slot of `old` */
-};
-
-static bool change_removes(const struct change *change, uint16_t slot)
-{
-    return (change->is_removed[slot / 64] >> slot % 64 & 1) != 0;
-}
-
-static void change_fini(struct change *change)
-{
-    free(change->members);
-    free(change->added_slots);
-}
-
-/* Gives each added member the lowest slot that is free. */
-static void assign_slots(struct change *change, const struct rf_ring_member *added,
-                         size_t added_count)
-{
-    size_t slot = 0;
-    for (size_t i = 0; i < added_count; i++, slot++) {
-        while (change->members[slot].id != NULL) {
-            slot++;
-        }
-        change->members[slot] = added[i];
-        change->added_slots[i] = (uint16_t)slot;
-        if (slot >= change->slots_count) {
-            change->slots_count = slot + 1;
-        }
-    }
-    while (change->slots_count > 0 && change->members[change->slots_count - 1].id == NULL) {
-        change->slots_count--;
-    }
-}
-
-/* Computes the members and slots of the new ring. */
-static int change_members(struct change *change, const uint16_t *removed_slots,
-                          size_t removed_count, const struct rf_ring_member *added,
-                          size_t added_count, struct rf_error *err)
-{
-    const struct rf_ring *old = change->old;
-    RF_ASSERT(removed_count <= old->members_count);
-    RF_ASSERT(removed_count < old->members_count || added_count > 0);
-    size_t kept_count = old->members_count - removed_count;
-    if (added_count > RF_RING_SLOTS_MAX - kept_count) {
-        return rf_error_set(err, -ERANGE, "%zu members added to %zu: allowed are 1..%d together",
-                            added_count, kept_count, RF_RING_SLOTS_MAX);
-    }
-    /* Enough even if no slot is reused. The + 1 below avoids a zero-size allocation. */
-    size_t capacity = old->slots_count + added_count;
-    change->members = calloc(capacity, sizeof(change->members[0]));
-    change->added_slots = malloc((added_count + 1) * sizeof(change->added_slots[0]));
-    if (change->members == NULL || change->added_slots == NULL) {
-        return rf_error_set(err, -ENOMEM, "ring of %zu members: out of memory",
-                            kept_count + added_count);
-    }
-    memcpy(change->members, old->members, old->slots_count * sizeof(change->members[0]));
-    change->slots_count = old->slots_count;
-    for (size_t i = 0; i < removed_count; i++) {
-        uint16_t slot = removed_slots[i];
-        RF_ASSERT(slot < old->slots_count && change->members[slot].id != NULL);
-        change->members[slot] = (struct rf_ring_member){0};
-        change->is_removed[slot / 64] |= (uint64_t)1 << slot % 64;
-    }
-    assign_slots(change, added, added_count);
-    return 0;
-}
-
-/* ---- patching ---- */
-
-/* A line that changes. */
-struct edit {
-    uint32_t line;
-    uint32_t removed_count;
-    uint32_t added_count;
-    bool has_new_first; /* its first owner has changed */
+/* The sorted points that are removed, or those that are added. */
+struct side {
+    struct rf_ring_point *points;
+    size_t count;
+    size_t at;
 };
 
 struct patch {
-    const struct change *change;
-    struct rf_ring_point *removed, *added; /* sorted */
-    size_t removed_count, added_count;
-    struct edit *edits; /* by line */
-    size_t edits_count;
-    struct rf_ring_point *points; /* scratch space for the points of one edit */
+    const struct rf_ring *old;
     struct rf_ring *ring;
+    struct side removed, added;
+    struct rf_ring_point *points; /* scratch space for one line */
+    size_t points_capacity;
+    uint32_t *moved; /* the lines whose first point has changed */
+    size_t moved_count;
 };
 
-/* The line of points[at], or UINT32_MAX past the end. */
-static uint32_t line_at(const struct rf_ring *ring, const struct rf_ring_point *points, size_t at,
-                        size_t count)
+/* The line of the next point, or UINT64_MAX after the last. */
+static uint64_t next_line_of(const struct rf_ring *ring, const struct side *side)
 {
-    uint16_t residue;
-    return at < count ? (uint32_t)rf_ring_line_of(ring, points[at].hash, &residue) : UINT32_MAX;
+    if (side->at + POINTS_AHEAD < side->count) {
+        const size_t k =
+            rf_ring_part_of(side->points[side->at + POINTS_AHEAD].hash, ring->lines_count);
+        __builtin_prefetch(&ring->lines[k]);
+        __builtin_prefetch(&ring->cold[k]);
+    }
+    return side->at < side->count ? rf_ring_part_of(side->points[side->at].hash, ring->lines_count)
+                                  : UINT64_MAX;
 }
 
-static void list_edits(struct patch *patch)
+/* Returns false if out of memory. */
+static bool reserve_points(struct patch *patch, size_t count)
 {
-    const struct rf_ring *old = patch->change->old;
-    size_t removed_at = 0;
-    size_t added_at = 0;
-    struct edit *edit = NULL;
-    while (removed_at < patch->removed_count || added_at < patch->added_count) {
-        const uint32_t removed_line =
-            line_at(old, patch->removed, removed_at, patch->removed_count);
-        const uint32_t added_line = line_at(old, patch->added, added_at, patch->added_count);
-        const uint32_t line = removed_line < added_line ? removed_line : added_line;
-        if (edit == NULL || edit->line != line) {
-            edit = &patch->edits[patch->edits_count++];
-            *edit = (struct edit){.line = line};
+    while (patch->points_capacity <= count) {
+        if (!RF_GROW(patch->points, patch->points_capacity, patch->points_capacity)) {
+            return false;
         }
-        if (line == removed_line) {
-            edit->removed_count++;
-            removed_at++;
+    }
+    return true;
+}
+
+/* Drops the removed points from the `count` old ones of a line. Both are in the same order. */
+static size_t drop_removed(struct patch *patch, size_t count)
+{
+    struct side *removed = &patch->removed;
+    size_t kept_count = 0;
+    for (size_t i = 0; i < count; i++) {
+        const struct rf_ring_point point = patch->points[i];
+        if (removed->at < removed->count && removed->points[removed->at].slot == point.slot &&
+            removed->points[removed->at].hash == point.hash) {
+            removed->at++;
         } else {
-            edit->added_count++;
-            added_at++;
+            patch->points[kept_count++] = point;
         }
     }
+    return kept_count;
 }
 
-/* Lists the edits and allocates the new ring. Returns false if out of memory. */
-static bool prepare(struct patch *patch, const struct rf_ring_plan *plan)
+/* Writes a changed line, with its old follower. Errors: -EAGAIN, -EEXIST, -ENOMEM. */
+static int edit_line(struct patch *patch, uint64_t k, struct rf_error *err)
 {
-    const struct rf_ring *old = patch->change->old;
-    patch->edits = malloc((patch->removed_count + patch->added_count + 1) * sizeof(struct edit));
-    if (patch->edits == NULL) {
-        return false;
-    }
-    list_edits(patch);
-    size_t cold_count = old->offsets[old->lines_count];
-    size_t capacity = 1;
-    for (size_t i = 0; i < patch->edits_count; i++) {
-        const struct edit *edit = &patch->edits[i];
-        const size_t count = rf_ring_line_count(old, edit->line);
-        cold_count += rf_ring_cold_count(count + edit->added_count - edit->removed_count);
-        cold_count -= rf_ring_cold_count(count);
-        capacity = count + edit->added_count > capacity ? count + edit->added_count : capacity;
-    }
-    patch->points = malloc(capacity * sizeof(patch->points[0]));
-    patch->ring = rf_ring_new(plan, old->lines_count, cold_count);
-    return patch->points != NULL && patch->ring != NULL;
-}
-
-/*
- * Large rings are copied with non-temporal stores. Ordinary stores would first read each target
- * line, and would evict the lines that lookups need.
- */
-static void copy_hot(struct rf_ring *ring, const struct rf_ring *old, uint64_t from, uint64_t to)
-{
-    const size_t size = (to - from) * sizeof(ring->lines[0]);
-#if RF_RING_HAS_X86
-    if (ring->lines_count >= STREAM_LINES_MIN) {
-        const __m128i *source = (const void *)&old->lines[from];
-        __m128i *target = (void *)&ring->lines[from];
-#pragma GCC unroll 4
-        for (size_t i = 0; i < size / sizeof(source[0]); i++) {
-            _mm_stream_si128(&target[i], source[i]);
-        }
-        if (to == ring->lines_count) {
-            _mm_sfence(); /* a release does not order such stores */
-        }
-        return;
-    }
-#endif
-    memcpy(&ring->lines[from], &old->lines[from], size);
-}
-
-/* Copies lines [from, to). The offset of line `from` is set; this sets those up to line `to`. */
-static void copy_lines(struct rf_ring *ring, const struct rf_ring *old, uint64_t from, uint64_t to)
-{
-    typedef uint32_t lanes __attribute__((vector_size(16), aligned(4)));
-    const uint32_t shift = ring->offsets[from] - old->offsets[from]; /* modulo 2^32 */
-    uint64_t k = from;
-    for (; k + 4 <= to; k += 4) {
-        *(lanes *)&ring->offsets[k] = *(const lanes *)&old->offsets[k] + shift;
-    }
-    for (; k <= to; k++) {
-        ring->offsets[k] = old->offsets[k] + shift;
-    }
-    copy_hot(ring, old, from, to);
-    memcpy(&ring->cold[ring->offsets[from]], &old->cold[old->offsets[from]],
-           (old->offsets[to] - old->offsets[from]) * sizeof(ring->cold[0]));
-}
-
-/* Writes a changed line, with its old follower. Its new points begin at added[added_at]. */
-static int edit_line(struct patch *patch, struct edit *edit, size_t added_at, struct rf_error *err)
-{
-    const struct rf_ring *old = patch->change->old;
+    const struct rf_ring *old = patch->old;
     struct rf_ring *ring = patch->ring;
-    struct rf_ring_point *points = patch->points;
-    const uint64_t k = edit->line;
+    const size_t old_count = rf_ring_line_count(old, k);
+    const size_t added_first = patch->added.at;
+    while (next_line_of(ring, &patch->added) == k) {
+        patch->added.at++;
+    }
+    if (!reserve_points(patch, old_count + patch->added.at - added_first)) {
+        return rf_ring_fail(ring->points_count, err);
+    }
     const uint16_t follower = rf_ring_line_follower(old, k);
-    const size_t old_count = rf_ring_line_read(old, k, points);
-    rf_ring_line_unshare(ring, points, old_count, follower);
-    size_t count = 0;
-    for (size_t i = 0; i < old_count; i++) {
-        if (!change_removes(patch->change, points[i].slot)) {
-            points[count++] = points[i];
-        }
+    (void)rf_ring_line_read(old, k, patch->points);
+    rf_ring_line_unshare(ring, patch->points, old_count, follower);
+    size_t count = drop_removed(patch, old_count);
+    RF_ASSERT(next_line_of(ring, &patch->removed) > k);
+    for (size_t i = added_first; i < patch->added.at; i++) {
+        patch->points[count++] = patch->added.points[i];
     }
-    RF_ASSERT(count == old_count - edit->removed_count);
-    for (size_t i = 0; i < edit->added_count; i++) {
-        points[count++] = patch->added[added_at + i];
+    const int code = rf_ring_points_sort(ring, patch->points, count, err);
+    if (code < 0) {
+        return code;
     }
-    const int code = rf_ring_points_sort(ring->members, points, count, err);
-    ring->offsets[k + 1] = ring->offsets[k] + (uint32_t)rf_ring_cold_count(count);
-    rf_ring_line_write(ring, k, points, count, follower);
-    edit->has_new_first = ring->lines[k].slots[0] != old->lines[k].slots[0];
-    return code;
-}
-
-static int apply_edits(struct patch *patch, struct rf_error *err)
-{
-    const struct rf_ring *old = patch->change->old;
-    struct rf_ring *ring = patch->ring;
-    memcpy(ring->shares, old->shares, old->slots_count * sizeof(ring->shares[0]));
-    uint64_t done = 0;
-    size_t added_at = 0;
-    for (size_t i = 0; i < patch->edits_count; i++) {
-        struct edit *edit = &patch->edits[i];
-        copy_lines(ring, old, done, edit->line);
-        const int code = edit_line(patch, edit, added_at, err);
-        if (code < 0) {
-            return code;
-        }
-        added_at += edit->added_count;
-        done = edit->line + 1;
+    const uint32_t next_line = count == 0 ? rf_ring_line_next(ring, k) : 0;
+    if (!rf_ring_line_write(ring, k, patch->points, count, follower, next_line)) {
+        return -EAGAIN;
     }
-    copy_lines(ring, old, done, ring->lines_count);
-    for (size_t i = patch->edits_count;
-         i-- > 0;) { /* backwards, so that empty lines are updated once */
-        if (patch->edits[i].has_new_first) {
-            rf_ring_line_update_followers(ring, patch->edits[i].line);
-        }
+    if (count == 0 || old_count == 0 || patch->points[0].slot != rf_ring_line_first(old, k)) {
+        patch->moved[patch->moved_count++] = (uint32_t)k;
     }
-    RF_DEBUG_CHECK(rf_ring_check(ring));
     return 0;
 }
 
-/* Whether the old number of lines still suits the ring, and few lines change. */
-static bool is_worth_patching(const struct rf_ring_plan *plan, size_t changed_count)
+static int edit_lines(struct patch *patch, struct rf_error *err)
 {
-    const struct rf_ring *old = plan->previous_ring;
-    const size_t quarters = 4 * plan->points_count;
-    /* A ring cannot have fewer than one line. */
-    bool is_enough = quarters >= MEAN_QUARTERS_MIN * old->lines_count || old->lines_count == 1;
-    return is_enough && quarters <= MEAN_QUARTERS_MAX * old->lines_count &&
-           changed_count <= old->points_count / CHANGED_SHARE_MAX &&
-           changed_count <= plan->points_count / CHANGED_SHARE_MAX;
+    struct rf_ring *ring = patch->ring;
+    while (patch->removed.at < patch->removed.count || patch->added.at < patch->added.count) {
+        const uint64_t removed_line = next_line_of(ring, &patch->removed);
+        const uint64_t added_line = next_line_of(ring, &patch->added);
+        const int code =
+            edit_line(patch, removed_line < added_line ? removed_line : added_line, err);
+        if (code < 0) {
+            return code;
+        }
+    }
+    while (patch->moved_count > 0) { /* backwards, so that empty lines are updated once */
+        if (!rf_ring_line_update_followers(ring, patch->moved[--patch->moved_count])) {
+            return -EAGAIN;
+        }
+    }
+    return 0;
 }
 
-static int make_next(const struct change *change, const struct rf_ring_plan *plan,
-                     const uint16_t *removed_slots, size_t removed_count, size_t added_count,
-                     struct rf_ring **ret_ring, struct rf_error *err)
+bool rf_ring_has_overlay(const struct rf_ring *ring)
 {
-    const struct rf_ring *old = change->old;
+    return ring->overlay != NULL;
+}
+
+bool rf_ring_can_patch(const struct rf_ring *ring)
+{
+    return ring->overlay == NULL || ring->block->refs == 1;
+}
+
+/* Merges the overlay into the block. Readers of `ring` take these lines from the overlay. */
+static void merge_overlay(const struct rf_ring *ring)
+{
+    const struct rf_ring_overlay *overlay = ring->overlay;
+    RF_ASSERT(rf_ring_can_patch(ring));
+    for (size_t i = 0; overlay != NULL && i < overlay->count; i++) {
+        ring->lines[overlay->numbers[i]] = overlay->lines[i];
+        ring->cold[overlay->numbers[i]] = overlay->cold[i];
+    }
+}
+
+/* Gives the new version `ring` its lines. Errors: as for rf_ring_patch. */
+static int patch_lines(struct rf_ring *ring, const struct rf_ring *old,
+                       const struct rf_ring_change *change, struct rf_error *err)
+{
     struct patch patch = {
-        .change = change,
-        .removed_count = rf_ring_points_sum(old->members, removed_slots, removed_count),
-        .added_count = rf_ring_points_sum(change->members, change->added_slots, added_count),
+        .old = old,
+        .ring = ring,
+        .removed.count = rf_ring_points_sum(old, change->removed_slots, change->removed_count),
+        .added.count = rf_ring_points_sum(ring, change->added_slots, change->added_count),
     };
-    if (rf_ring_takes_nearest(plan->placement) || /* remaining points would have to move */
-        !is_worth_patching(plan, patch.removed_count + patch.added_count)) {
-        return rf_ring_plan_build(plan, ret_ring, err);
+    const size_t count = patch.removed.count + patch.added.count;
+    if (!rf_ring_can_patch(old) || count > old->points_count / CHANGED_SHARE_MAX ||
+        count > ring->points_count / CHANGED_SHARE_MAX ||
+        (count > 0 && rf_ring_takes_nearest(ring->placement))) { /* other points would move */
+        return -EAGAIN;
     }
-    int code = rf_ring_points_make(plan->placement, old->members, removed_slots, removed_count,
-                                   &patch.removed, err);
+    merge_overlay(old);
+    /* A point changes its own line, and at times the follower in the lines before. */
+    const size_t capacity = count == 0 ? 0 : count + count / 2 + RF_RING_MEAN_POINTS;
+    patch.moved = malloc((count + 1) * sizeof(patch.moved[0]));
+    int code = patch.moved != NULL && rf_ring_share_block(ring, old, capacity)
+                   ? rf_ring_points_make(old, change->removed_slots, change->removed_count,
+                                         &patch.removed.points, err)
+                   : rf_ring_fail(ring->points_count, err);
     if (code == 0) {
-        code = rf_ring_points_make(plan->placement, change->members, change->added_slots,
-                                   added_count, &patch.added, err);
+        code = rf_ring_points_make(ring, change->added_slots, change->added_count,
+                                   &patch.added.points, err);
     }
-    if (code == 0) {
-        code = prepare(&patch, plan) ? apply_edits(&patch, err) : rf_ring_plan_fail(plan, err);
+    const size_t overflow_count = old->block->overflow_count;
+    code = code == 0 ? edit_lines(&patch, err) : code;
+    if (code < 0) {
+        old->block->overflow_count = overflow_count;
     }
-    if (code == 0) {
-        *ret_ring = patch.ring;
-    } else {
-        rf_ring_free(patch.ring);
-    }
-    free(patch.removed);
-    free(patch.added);
-    free(patch.edits);
+    free(patch.removed.points);
+    free(patch.added.points);
     free(patch.points);
+    free(patch.moved);
     return code;
 }
 
-int rf_ring_update(const struct rf_ring *ring, const uint16_t *removed_slots, size_t removed_count,
-                   const struct rf_ring_member *added, size_t added_count, uint16_t *ret_slots,
-                   struct rf_ring **ret_ring, struct rf_error *err)
+int rf_ring_patch(const struct rf_ring *ring, const uint16_t *removed_slots, size_t removed_count,
+                  const struct rf_ring_member *added, size_t added_count, uint16_t *ret_slots,
+                  struct rf_ring **ret_ring, struct rf_error *err)
 {
-    struct change change = {.old = ring};
-    int code = change_members(&change, removed_slots, removed_count, added, added_count, err);
-    struct rf_ring_plan plan = {.placement = ring->placement,
-                                .members = change.members,
-                                .slots_count = change.slots_count,
-                                .previous_ring = ring};
-    if (code == 0) {
-        code = rf_ring_plan_count(&plan, err);
+    const struct rf_ring_change change = {removed_slots, removed_count, added, added_count,
+                                          ret_slots};
+    struct rf_ring *next = NULL;
+    int code = rf_ring_new(ring, &change, &next, err);
+    code = code < 0 ? code : patch_lines(next, ring, &change, err);
+    if (code < 0) {
+        rf_ring_free(next);
+        return code;
     }
-    if (code == 0) {
-        code = make_next(&change, &plan, removed_slots, removed_count, added_count, ret_ring, err);
+    if (next->overlay != NULL) {
+        RF_DEBUG_CHECK(rf_ring_check(next));
     }
-    if (code == 0 && added_count > 0) {
-        memcpy(ret_slots, change.added_slots, added_count * sizeof(ret_slots[0]));
-    }
-    change_fini(&change);
-    return code;
+    *ret_ring = next;
+    return 0;
+}
+
+bool rf_ring_wants_rebuild(const struct rf_ring *ring)
+{
+    const size_t quarters = 4 * ring->points_count;
+    return (quarters < MEAN_QUARTERS_MIN * ring->lines_count &&
+            rf_ring_lines_for(ring->points_count) < ring->lines_count) ||
+           quarters > MEAN_QUARTERS_MAX * ring->lines_count ||
+           ring->block->overflow_count > ring->block->overflow_soft_max;
 }

@@ -428,6 +428,15 @@ struct rf_wire_owner_short {
 
 static_assert(sizeof(struct rf_wire_owner_short) == 64, "an owner is a cache line");
 
+enum { RF_WIRE_SHORT_PAGE_COUNT = 64 };
+
+/* The element `slot` of an array that is split into pages of RF_WIRE_SHORT_PAGE_COUNT. */
+static inline const struct rf_wire_owner_short *
+rf_wire_short_at(const struct rf_wire_owner_short *const *pages, uint16_t slot)
+{
+    return &pages[slot / RF_WIRE_SHORT_PAGE_COUNT][slot % RF_WIRE_SHORT_PAGE_COUNT];
+}
+
 /* Pre-encodes an owner for MATCH. `id` and `addr` have 1..RF_NAME_SIZE_MAX bytes. */
 void rf_wire_owner_short_init(struct rf_wire_owner_short *owner, const char *id, const char *addr);
 
@@ -511,12 +520,12 @@ RF_NODISCARD int rf_wire_watch_reply_add_member(struct rf_wire_list *list,
 RF_NODISCARD int rf_wire_watch_reply_add_removed(struct rf_wire_list *list, struct rf_slice id);
 
 /*
- * Appends the pre-encoded entries[slots[0]], entries[slots[1]], ... to an owners reply, and returns
+ * Appends the pre-encoded entries of slots[0], slots[1], ... to an owners reply, and returns
  * how many were added. It stops at an entry that is too long or might not fit; add that one with
  * rf_wire_owners_reply_add. The fixed-size copies overwrite buffer space after the list.
  */
 static inline size_t rf_wire_owners_reply_add_short(struct rf_wire_list *list,
-                                                    const struct rf_wire_owner_short *entries,
+                                                    const struct rf_wire_owner_short *const *pages,
                                                     const uint16_t *slots, size_t count)
 {
     RF_ASSERT(count <= list->count_max - list->count);
@@ -524,7 +533,7 @@ static inline size_t rf_wire_owners_reply_add_short(struct rf_wire_list *list,
     const uint8_t *end = list->frame + list->size_max;
     size_t i = 0;
     for (; i < count && end - at >= RF_WIRE_OWNER_SHORT_SIZE_MAX; i++) {
-        const struct rf_wire_owner_short *entry = &entries[slots[i]];
+        const struct rf_wire_owner_short *entry = rf_wire_short_at(pages, slots[i]);
         if (RF_UNLIKELY(entry->size == 0)) {
             break;
         }

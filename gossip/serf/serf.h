@@ -34,7 +34,7 @@
 #include "gossip/swim/swim.h"
 
 enum {
-    RF_SERF_MEMBERS_MAX = 262144,       /* in any status; equals the catalog's limit */
+    RF_SERF_MEMBERS_MAX = 262144,       /* in any status */
     RF_SERF_INTENTS_MAX = 16384,        /* intents for unknown members, kept for 5 minutes */
     RF_SERF_EVENT_SLOTS = 512,          /* Serf's EventBuffer and QueryBuffer */
     RF_SERF_EVENT_BYTES_MAX = 1 << 20,  /* recent user events kept for push/pull: 512 of 2 KiB */

@@ -45,10 +45,12 @@ size_t rf_api_answer(struct rf_rpc *call, const struct rf_service_context *conte
     const unsigned status_before = reply->status;
     const uint64_t wake_before_ns = call->wake_ns;
     call->wake_ns = call->work_size = 0;
-    call->is_deferred = call->is_behind = false;
+    const bool awaited_ring = call->ring.is_waiting;
+    call->is_deferred = call->is_behind = call->ring.is_waiting = false;
     run_handler(call, context);
     if (call->is_deferred) {
         call->wake_ns = wake_before_ns;
+        call->ring.is_waiting = awaited_ring;
         return CALL_WORK_SIZE;
     }
     call->is_woken = call->is_behind;

@@ -7,9 +7,11 @@
 const struct rf_group *rf_api_find(struct rf_rpc *call, const struct rf_service_context *context,
                                    struct rf_slice name, enum rf_need need)
 {
-    const struct rf_result result = rf_service_find(context->catalog, name, need);
+    const struct rf_result result = rf_service_use(context, name, need);
     call->reply.state = result.state;
-    if (result.is_ring_empty) {
+    if (result.unbuilt != NULL) {
+        rf_rpc_await_ring(call, context);
+    } else if (result.is_ring_empty) {
         rf_rpc_fail(call, result.code,
                     "no member of the group %s is in its ring: all have failed, left or drained",
                     RF_SCAN_QUOTED(name));
@@ -18,6 +20,9 @@ const struct rf_group *rf_api_find(struct rf_rpc *call, const struct rf_service_
                     RF_SCAN_QUOTED(name));
     } else if (result.code != RF_CODE_OK) {
         rf_rpc_fail(call, result.code, "%s", result.message);
+    }
+    if (result.group != NULL) {
+        rf_api_set_version(call, result.group);
     }
     return result.group;
 }
@@ -43,6 +48,14 @@ bool rf_api_get_flag(const struct rf_request *request, const char *name, bool *r
     rf_rpc_fail(request->call, RF_CODE_INVALID_ARGUMENT, "%s %s: expected true or false", name,
                 RF_SCAN_QUOTED(value));
     return false;
+}
+
+void rf_api_set_version(struct rf_rpc *call, const struct rf_group *group)
+{
+    if (call->reply.version.number > group->version) {
+        call->reply.version.number = group->version;
+        call->reply.is_cached = false;
+    }
 }
 
 const struct rf_member *rf_api_find_member(struct rf_rpc *call,

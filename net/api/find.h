@@ -12,8 +12,12 @@
 #include "net/rpc/request.h"
 #include "net/service/lookup.h"
 
+/* rf_service_use. Suspends the call until a ring that it needs is built. */
 const struct rf_group *rf_api_find(struct rf_rpc *call, const struct rf_service_context *context,
                                    struct rf_slice name, enum rf_need need);
+
+/* Corrects the ETag of a reply that comes from an earlier version of its group. */
+void rf_api_set_version(struct rf_rpc *call, const struct rf_group *group);
 
 /* rf_api_find for the `{group}` of a GET, with ETag and long poll. May suspend the call. */
 const struct rf_group *rf_api_get_group(const struct rf_request *request, enum rf_need need);

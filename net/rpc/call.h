@@ -106,7 +106,13 @@ struct rf_rpc {
     size_t work_size;         /* of this run, besides parsing the request and writing the reply */
     struct rf_body_wait wait; /* see rf_rpc_attach_body */
     uint64_t wake_ns;         /* when the call is due again; 0: no timer */
-    void *state;              /* the handler's: see rf_rpc_state */
+    struct rf_rpc_ring_wait {
+        bool is_waiting;      /* for a ring, since the handler last ran */
+        uint64_t wakes_count; /* rf_service_context.ring_wakes_count at that time */
+        uint64_t end_ns;      /* 0: it has never waited */
+        uint64_t version_min; /* see rf_without_init */
+    } ring;
+    void *state; /* the handler's: see rf_rpc_state */
     void (*state_fini)(void *state);
     /* If a handler sets it, it runs from then on instead, and the request's buffers are freed. */
     void (*resume)(struct rf_rpc *call, const struct rf_service_context *context);

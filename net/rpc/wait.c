@@ -33,6 +33,20 @@ void rf_rpc_sleep(struct rf_rpc *call, const struct rf_service_context *context,
     call->wake_ns = wake_ns;
 }
 
+void rf_rpc_await_ring(struct rf_rpc *call, const struct rf_service_context *context)
+{
+    if (call->ring.end_ns == 0) {
+        call->ring.end_ns = context->now_ns + RF_RING_WAIT_MS * RF_MS;
+    }
+    if (context->now_ns >= call->ring.end_ns) {
+        rf_rpc_fail(call, RF_CODE_UNAVAILABLE, "%s", rf_ring_unbuilt);
+        return;
+    }
+    call->ring.is_waiting = true;
+    call->ring.wakes_count = context->ring_wakes_count;
+    call->wake_ns = call->ring.end_ns;
+}
+
 static bool start_watch(struct rf_rpc *call, const struct rf_service_context *context,
                         struct rf_slice name)
 {

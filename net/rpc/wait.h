@@ -21,9 +21,12 @@ enum {
 static inline bool rf_rpc_is_due(const struct rf_rpc *call,
                                  const struct rf_service_context *context)
 {
+    const bool is_early = call->ring.is_waiting
+                              ? call->ring.wakes_count != context->ring_wakes_count
+                              : context->is_stopping;
     return !call->reply.is_complete && rf_rpc_unsent_size(call) == 0 && !rf_rpc_awaits_body(call) &&
            (call->is_woken || call->wait.body != NULL ||
-            (call->wake_ns != 0 && (context->is_stopping || call->wake_ns <= context->now_ns)));
+            (call->wake_ns != 0 && (is_early || call->wake_ns <= context->now_ns)));
 }
 
 /* Wakes those calls of a connection whose groups have changed. */
@@ -34,6 +37,10 @@ void rf_rpcs_wake(struct rf_watcher *watcher, struct rf_watches *watches);
 /* Runs the handler again at `wake_ns`, or when more of the request arrives. If the server is
  * stopping, the call fails instead. */
 void rf_rpc_sleep(struct rf_rpc *call, const struct rf_service_context *context, uint64_t wake_ns);
+
+/* After rf_service_request_ring: runs the handler again when a catalog is published. The call fails
+ * if it has waited for RF_RING_WAIT_MS. */
+void rf_rpc_await_ring(struct rf_rpc *call, const struct rf_service_context *context);
 
 /*
  * Implements the ETag and the long poll of a GET, for the group `name`, or for all groups if it is

@@ -178,6 +178,10 @@ static void answer(struct rf_worker *worker, struct rf_connection *connection, c
         take(worker, connection, &context, data, size);
     }
     rf_reader_leave(&worker->reader);
+    if (RF_UNLIKELY(worker->ring_waits.is_requested)) {
+        worker->ring_waits.is_requested = false;
+        rf_connection_set_ring_wait(worker, connection, true);
+    }
     track_partial(worker, connection);
     count_batch(worker);
     rf_connection_drop_unfilled(worker, connection);

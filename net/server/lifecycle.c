@@ -63,10 +63,29 @@ void rf_connection_clear_dirty(struct rf_worker *worker, struct rf_connection *c
     }
 }
 
+void rf_connection_set_ring_wait(struct rf_worker *worker, struct rf_connection *connection,
+                                 bool is_waiting)
+{
+    rf_alarm_set(&worker->ring_waiters, &connection->ring_wait,
+                 is_waiting && connection->phase < RF_CONNECTION_DRAINING);
+}
+
+void rf_connections_wake_ring_waiters(struct rf_worker *worker)
+{
+    atomic_store(&worker->ring_waits.is_active, false);
+    worker->ring_wakes_count++;
+    while (rf_alarms_deadline_ns(&worker->ring_waiters) != UINT64_MAX) {
+        struct rf_connection *connection =
+            RF_CONTAINER(rf_alarms_take(&worker->ring_waiters), struct rf_connection, ring_wait);
+        rf_alarm_set(&worker->alarms, &connection->alarm, worker->now_ns);
+    }
+}
+
 void rf_connection_open(struct rf_worker *worker, int fd)
 {
-    const bool has_alarm =
-        rf_alarms_reserve(&worker->alarms, rf_counter_get(&worker->counters.connections_open));
+    const size_t count = rf_counter_get(&worker->counters.connections_open);
+    const bool has_alarm = rf_alarms_reserve(&worker->alarms, count) &&
+                           rf_alarms_reserve(&worker->ring_waiters, count);
     struct rf_connection *connection = has_alarm ? calloc(1, sizeof(*connection)) : NULL;
     if (connection == NULL) {
         rf_counter_add(&worker->counters.connections_refused, 1);
@@ -89,6 +108,7 @@ static void end_requests(struct rf_worker *worker, struct rf_connection *connect
         connection->protocol->end(&connection->peer);
     }
     rf_alarm_set(&worker->alarms, &connection->alarm, 0);
+    rf_connection_set_ring_wait(worker, connection, false);
     rf_watches_end(&worker->watches, &connection->peer.watcher);
     rf_buffer_put(&worker->pool, connection->input);
     connection->input = NULL;

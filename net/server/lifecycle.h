@@ -28,6 +28,13 @@ void rf_connection_finish_draining(struct rf_worker *worker, struct rf_connectio
 void rf_connection_mark_dirty(struct rf_worker *worker, struct rf_connection *connection);
 void rf_connection_clear_dirty(struct rf_worker *worker, struct rf_connection *connection);
 
+/* Adds the connection to those that wait for a ring, or removes it. */
+void rf_connection_set_ring_wait(struct rf_worker *worker, struct rf_connection *connection,
+                                 bool is_waiting);
+
+/* Lets them all try again, after a publication. */
+void rf_connections_wake_ring_waiters(struct rf_worker *worker);
+
 /* Starts a timer, and cancels any other. A connection has at most one. */
 void rf_connection_start_timer(struct rf_worker *worker, struct rf_connection *connection,
                                enum rf_timer_kind kind);

@@ -65,7 +65,7 @@ enum rf_timer_kind {
 enum rf_connection_phase {
     RF_CONNECTION_DETECTING, /* its protocol is not known yet */
     RF_CONNECTION_SERVING,
-    RF_CONNECTION_BLOCKED,   /* until a send completes, or until its next turn */
+    RF_CONNECTION_BLOCKED,   /* until a send completes, its next turn, or a ring is built */
     RF_CONNECTION_DRAINING,  /* reads no more requests; sends its remaining output */
     RF_CONNECTION_LINGERING, /* half-closed; waits for the peer to close */
     RF_CONNECTION_CLOSED,    /* waits for RF_EVENT_CLOSED */
@@ -85,6 +85,7 @@ struct rf_connection {
     uint32_t taken;                 /* bytes acknowledged at the last stall poll, modulo 2^32 */
     uint32_t drain_left;            /* while stopping: unread bytes that must still be answered */
     struct rf_alarm alarm;          /* the protocol's deadline */
+    struct rf_alarm ring_wait;      /* set while it waits for a ring */
     uint64_t active_ns;             /* when data last arrived */
     uint64_t partial_ns;       /* since when `input` has held a partial request; 0: it does not */
     uint64_t deadline_ns;      /* of the timer */
@@ -150,9 +151,12 @@ struct rf_worker {
     uint64_t notify_cpu_ns; /* rf_clock_thread_ns before this round's notifications; 0: none */
     struct rf_writes writes;
     struct rf_encoder_client encoder;
-    size_t work_size;          /* in this round */
-    bool has_backlog;          /* the last round left connections waiting for their turn */
-    bool has_skipped_backlog;  /* in the last round */
+    size_t work_size;         /* in this round */
+    bool has_backlog;         /* the last round left connections waiting for their turn */
+    bool has_skipped_backlog; /* in the last round */
+    struct rf_ring_waits ring_waits;
+    struct rf_alarms ring_waiters; /* used as a set: a list link would not fit a connection */
+    uint64_t ring_wakes_count;
     size_t batch_answered;     /* requests answered in the current batch */
     size_t round_answered;     /* and in the current round */
     uint64_t accept_at_ns;     /* when to resume accepting; UINT64_MAX: not paused */
@@ -193,6 +197,8 @@ static inline struct rf_service_context rf_worker_enter(struct rf_worker *worker
         .writes = &worker->writes,
         .encoder = &worker->encoder,
         .pool = &worker->pool,
+        .ring_waits = &worker->ring_waits,
+        .ring_wakes_count = worker->ring_wakes_count,
         .now_ns = worker->now_ns,
         .timeout_ns = worker->config.stall_timeout_ms * RF_MS,
         .is_busy = rf_worker_is_busy(worker),

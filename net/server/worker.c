@@ -127,6 +127,7 @@ static void on_woken(struct rf_worker *worker)
     rf_watches_published(&worker->watches);
     rf_worker_collect_writes(worker);
     rf_encoder_collect(&worker->encoder, on_body_encoded, worker);
+    rf_connections_wake_ring_waiters(worker);
 }
 
 static struct rf_connection *connection_of(struct rf_engine_socket *socket)
@@ -391,6 +392,7 @@ static void *run(void *context)
     rf_reader_fini(&worker->reader);
     rf_buffer_pool_fini(&worker->pool);
     rf_alarms_fini(&worker->alarms);
+    rf_alarms_fini(&worker->ring_waiters);
     rf_watches_fini(&worker->watches);
     worker->is_ended = true;
     return NULL;
@@ -443,7 +445,7 @@ void rf_worker_stop(struct rf_worker *worker, uint64_t deadline_ns)
 
 void rf_worker_notify(struct rf_worker *worker)
 {
-    if (rf_watches_are_active(&worker->watches)) {
+    if (rf_watches_are_active(&worker->watches) || atomic_load(&worker->ring_waits.is_active)) {
         rf_engine_wake(worker->engine);
     }
 }

@@ -24,6 +24,12 @@ struct rf_principal {
     uint32_t pid;
 };
 
+/* The requests of one worker that wait for rings. */
+struct rf_ring_waits {
+    bool is_requested;     /* by the connection that is being served, which the worker must wake */
+    atomic_bool is_active; /* the publisher must wake the worker */
+};
+
 /* Valid for one batch of requests, inside one epoch section. All pointers except `catalog` outlive
  * the connections. */
 struct rf_service_context {
@@ -34,6 +40,8 @@ struct rf_service_context {
     struct rf_writes *writes;            /* per worker */
     struct rf_encoder_client *encoder;   /* per worker; may be NULL */
     struct rf_buffer_pool *pool;         /* per worker */
+    struct rf_ring_waits *ring_waits;    /* per worker */
+    uint64_t ring_wakes_count;           /* how often the worker has woken them */
     struct rf_principal principal;
     uint64_t now_ns;
     uint64_t timeout_ns; /* for a client to complete its request, or to read part of its reply */

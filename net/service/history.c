@@ -51,54 +51,25 @@ static bool is_same(const struct rf_member *a, const struct rf_member *b)
            rf_text_is_equal(a->meta, b->meta);
 }
 
-/* Both groups list their members by id. */
-static void compare_members(struct burst burst, const struct rf_group *before,
-                            const struct rf_group *after)
+static const struct rf_tree *members_of(const struct rf_group *group)
 {
-    size_t old = 0;
-    for (size_t i = 0; i < after->members_count; i++) {
-        const struct rf_member *member = &after->members[i];
-        int order = 1;
-        while (old < before->members_count &&
-               (order = strcmp(before->members[old].id, member->id)) < 0) {
-            add_change(&burst, &before->members[old++], NULL);
-        }
-        const struct rf_member *earlier = order == 0 ? &before->members[old++] : NULL;
-        if (earlier == NULL || !is_same(earlier, member)) {
-            add_change(&burst, earlier, member);
-        }
-    }
-    while (old < before->members_count) {
-        add_change(&burst, &before->members[old++], NULL);
-    }
-}
-
-/* Catalogs share the groups that have not changed, so most names need not be read. */
-static int order_groups(const struct rf_group *a, const struct rf_group *b)
-{
-    return a == b ? 0 : strcmp(a->name, b->name);
+    return group != NULL ? group->members : NULL;
 }
 
 void rf_history_add(struct rf_history *history, const struct rf_catalog *before,
                     const struct rf_catalog *after, uint64_t now_ns)
 {
-    static const struct rf_group empty;
-    const struct burst burst = {.history = history, .at_ns = now_ns};
-    size_t old = 0;
-    for (size_t i = 0; i < after->groups_count; i++) {
-        const struct rf_group *group = after->groups[i];
-        int order = 1;
-        while (old < before->groups_count &&
-               (order = order_groups(before->groups[old], group)) < 0) {
-            compare_members(burst, before->groups[old++], &empty);
+    struct rf_tree_diff groups = rf_tree_compare(before->groups, after->groups);
+    while (rf_tree_diff_next(&groups)) {
+        struct burst burst = {.history = history, .at_ns = now_ns};
+        struct rf_tree_diff members =
+            rf_tree_compare(members_of(groups.before), members_of(groups.after));
+        while (rf_tree_diff_next(&members)) {
+            if (members.before == NULL || members.after == NULL ||
+                !is_same(members.before, members.after)) {
+                add_change(&burst, members.before, members.after);
+            }
         }
-        const struct rf_group *earlier = order == 0 ? before->groups[old++] : &empty;
-        if (earlier != group) {
-            compare_members(burst, earlier, group);
-        }
-    }
-    while (old < before->groups_count) {
-        compare_members(burst, before->groups[old++], &empty);
     }
 }
 

@@ -42,7 +42,7 @@ struct rf_history {
 
 /*
  * Adds the differences between two catalogs. The oldest changes are overwritten.
- * Cost: O(groups), plus O(members) for each group that has changed.
+ * Cost: O(log members) for each member that has changed.
  */
 void rf_history_add(struct rf_history *history, const struct rf_catalog *before,
                     const struct rf_catalog *after, uint64_t now_ns);

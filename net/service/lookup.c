@@ -3,6 +3,9 @@
 
 #define STARTING "this registry is starting"
 
+const char rf_ring_unbuilt[] =
+    "the group's ring is not built yet; retry, and if this persists raise -max-ring-memory";
+
 static const char *const messages[RF_FRESHNESS_STATES_COUNT] = {
     [RF_CLUSTER_STALE] =
         "this registry is not synchronized with the cluster; retry on another registry",
@@ -20,13 +23,24 @@ static struct rf_result unavailable(enum rf_cluster_state state, const char *mes
     return (struct rf_result){.code = RF_CODE_UNAVAILABLE, .state = state, .message = message};
 }
 
+static struct rf_result answer_with_ring(enum rf_cluster_state state, const struct rf_group *group)
+{
+    const struct rf_group *found = rf_group_for_lookups(group);
+    if (RF_LIKELY(found->ring != NULL)) {
+        return answer(state, found);
+    }
+    struct rf_result result = unavailable(state, rf_ring_unbuilt);
+    result.unbuilt = group;
+    return result;
+}
+
 struct rf_result rf_service_resolve(const struct rf_catalog *catalog, const struct rf_group *group,
                                     enum rf_need need)
 {
     const enum rf_cluster_state state = rf_catalog_state(catalog, group);
-    const bool is_found = group != NULL && (need == RF_NEED_MEMBERS || group->ring != NULL);
+    const bool is_found = group != NULL && (need == RF_NEED_MEMBERS || group->in_ring_count > 0);
     if (is_found && state != RF_CLUSTER_UNAVAILABLE) {
-        return answer(state, group);
+        return need == RF_NEED_OWNER ? answer_with_ring(state, group) : answer(state, group);
     }
     if (state >= RF_CLUSTER_STALE) { /* other registries may know the group */
         return unavailable(state, messages[state]);
@@ -53,6 +67,26 @@ struct rf_result rf_service_find(const struct rf_catalog *catalog, struct rf_sli
                                   .message = "the group name is empty"};
     }
     return rf_service_resolve(catalog, rf_catalog_group(catalog, name.data, name.size), need);
+}
+
+void rf_service_request_ring(const struct rf_service_context *context, const struct rf_group *group,
+                             struct rf_slice id)
+{
+    context->ring_waits->is_requested = true;
+    atomic_store(&context->ring_waits->is_active, true); /* before the publisher can answer */
+    rf_group_request(context->catalog, group, id);
+}
+
+struct rf_result rf_service_use(const struct rf_service_context *context, struct rf_slice name,
+                                enum rf_need need)
+{
+    const struct rf_result result = rf_service_find(context->catalog, name, need);
+    if (need == RF_NEED_OWNER && result.group != NULL) {
+        rf_group_touch(context->catalog, result.group, context->now_ns);
+    } else if (result.unbuilt != NULL) {
+        rf_service_request_ring(context, result.unbuilt, rf_slice("", 0));
+    }
+    return result;
 }
 
 struct rf_result rf_service_find_member(const struct rf_catalog *catalog, struct rf_slice group,

@@ -25,9 +25,16 @@
 
 enum { RF_OWNERS_DEFAULT = 2 }; /* primary and backup */
 
+/* A request waits this long for a ring. The largest takes about a second to build. */
+enum { RF_RING_WAIT_MS = 10000 };
+
+/* The message of a result that has `unbuilt`. */
+extern const char rf_ring_unbuilt[];
+
 enum rf_need {
     RF_NEED_MEMBERS, /* any group will do */
-    RF_NEED_OWNER,   /* the group must have a member in its ring */
+    RF_NEED_IN_RING, /* the group must have a member in its ring */
+    RF_NEED_OWNER,   /* and the ring must be built */
 };
 
 struct rf_result {
@@ -35,16 +42,32 @@ struct rf_result {
     enum rf_cluster_state state;  /* of what was requested; also set with an error */
     bool is_ring_empty;           /* with NOT_FOUND: the group exists, but has no owner for keys */
     const struct rf_group *group; /* with OK, if a group was requested; otherwise NULL */
-    const char *message;          /* static; NULL if the result is OK, and current or alone */
+    /* With UNAVAILABLE: the group whose ring is not built yet. Otherwise NULL. */
+    const struct rf_group *unbuilt;
+    const char *message; /* static; NULL if the result is OK, and current or alone */
 };
 
-/* Finds a group by its exact name. An empty name is INVALID_ARGUMENT. */
+/*
+ * Finds a group by its exact name. An empty name is INVALID_ARGUMENT. With RF_NEED_OWNER the result
+ * is rf_group_for_lookups, so its version may be an earlier one.
+ */
 struct rf_result rf_service_find(const struct rf_catalog *catalog, struct rf_slice name,
                                  enum rf_need need);
 
 /* Like rf_service_find, for a caller that has resolved the name itself. NULL: no match. */
 struct rf_result rf_service_resolve(const struct rf_catalog *catalog, const struct rf_group *group,
                                     enum rf_need need);
+
+/*
+ * Asks for rf_group_request(group, id), and has the worker serve the present connection again after
+ * the next publication.
+ */
+void rf_service_request_ring(const struct rf_service_context *context, const struct rf_group *group,
+                             struct rf_slice id);
+
+/* rf_service_find for a request that can wait. It records the use of a ring, or requests it. */
+struct rf_result rf_service_use(const struct rf_service_context *context, struct rf_slice name,
+                                enum rf_need need);
 
 /* Finds a member in any state. *ret_member is set if the result is OK. A stale registry does not
  * deny a member: that is UNAVAILABLE. */
@@ -81,7 +104,7 @@ static inline const struct rf_member *rf_service_owner(const struct rf_service_c
                                                        const struct rf_group *group,
                                                        struct rf_slice key)
 {
-    return group->by_slot[rf_ring_owner(group->ring, rf_service_hash(context, group, key))];
+    return rf_group_slot(group, rf_ring_owner(group->ring, rf_service_hash(context, group, key)));
 }
 
 #endif

@@ -58,9 +58,12 @@ struct rf_watcher {
     struct rf_list others;        /* all other watches */
     struct rf_list_link in_queue; /* in rf_watches.queue */
     bool is_queued;
-    uint16_t count;           /* of its watches */
-    uint8_t phase;            /* private to the protocol; here it uses what would be padding */
     bool is_closed_by_client; /* the connection has received a FIN or RST */
+    uint16_t count;           /* of its watches */
+    /* Private to the protocol; here they use what would be padding. */
+    uint8_t phase;
+    bool awaits_ring;
+    uint16_t ring_since_s; /* modulo 2^16 */
 };
 
 /* The changed groups of similar cost. They share a pause, and never wait for another lane. */

@@ -2,80 +2,77 @@
 #include "net/service/without.h"
 
 #include <errno.h>
-#include <stdlib.h>
 
+#include "core/catalog/weighted.h"
 #include "net/base/scan.h"
 
-static int build_rest(struct rf_without *without, struct rf_error *err)
+/* Whether the departure of a running member does nothing but remove its own points. */
+static bool only_removes_points(const struct rf_group *group, const struct rf_member *member)
 {
-    const struct rf_group *group = without->group;
-    const size_t points_count = rf_ring_points_count(group->ring);
-    if (points_count > RF_WITHOUT_POINTS_MAX) {
-        return rf_error_set(
-            err, -E2BIG,
-            "without: the ring has %zu points, allowed %d with placement %s; use regfast what-if",
-            points_count, RF_WITHOUT_POINTS_MAX, group->spec_text);
+    if (group->spec_conflicts_count > 0 || group->omitted_count > 0) {
+        return false;
     }
-    struct rf_weighted_member *members = calloc(group->members_count, sizeof(members[0]));
-    for (size_t i = 0; members != NULL && i < group->members_count; i++) {
-        const struct rf_member *member = &group->members[i];
-        const bool stays = rf_member_is_in_ring(member) && !rf_scan_is(without->id, member->id);
-        members[i] =
-            (struct rf_weighted_member){member->id, member->hash_key, stays ? member->weight : 0};
-    }
-    const bool is_built =
-        members != NULL && rf_weighted_ring_init(group->spec, members, group->members_count,
-                                                 &without->rest, NULL) == 0;
-    free(members);
-    return is_built ? 0 : rf_error_set(err, -ENOMEM, "without: out of memory; retry later");
+    return !rf_member_is_in_ring(member) ||
+           (group->in_ring_count > 1 ? rf_placement_passes_to_next(group->spec.placement)
+                                     : group->is_panic || group->unhealthy_count == 0);
 }
 
-static bool is_in_ring(const struct rf_group *group, struct rf_slice id)
+/* Uses the group's own ring. Errors: -EAGAIN. */
+static int use_ring(struct rf_without *without, const struct rf_service_context *context,
+                    const struct rf_group *group, struct rf_slice id)
 {
-    for (size_t i = 0; i < group->members_count; i++) {
-        if (rf_scan_is(id, group->members[i].id)) {
-            return rf_member_is_in_ring(&group->members[i]);
-        }
+    const struct rf_group *found = rf_group_for_lookups(group);
+    if (found->ring == NULL) {
+        rf_service_request_ring(context, group, rf_slice("", 0));
+        return -EAGAIN;
     }
-    return false;
+    *without = (struct rf_without){found, id.size > 0 ? rf_group_member(found, id) : NULL};
+    return 0;
 }
 
-int rf_without_init(struct rf_without *without, const struct rf_group *group, struct rf_slice id,
+/* Uses the group as it would be. Errors: -EAGAIN. */
+static int use_other(struct rf_without *without, const struct rf_service_context *context,
+                     const struct rf_group *group, struct rf_slice id, uint64_t *version_min)
+{
+    const struct rf_group *other = rf_group_without(group, id);
+    *version_min = *version_min != 0 ? *version_min : group->version;
+    if (other == NULL || other->version < *version_min) {
+        rf_service_request_ring(context, group, id);
+        return -EAGAIN;
+    }
+    *without = (struct rf_without){.group = other};
+    return 0;
+}
+
+int rf_without_init(struct rf_without *without, const struct rf_service_context *context,
+                    struct rf_slice name, struct rf_slice id, uint64_t *version_min,
                     struct rf_error *err)
 {
-    *without = (struct rf_without){.group = group, .id = id};
-    if (id.size == 0) {
-        return 0;
+    const struct rf_group *group = rf_catalog_group(context->catalog, name.data, name.size);
+    const struct rf_member *member = rf_group_member(group, id);
+    const bool is_simple = member == NULL || !rf_member_state_is_running(member->state) ||
+                           only_removes_points(group, member);
+    const int code = is_simple ? use_ring(without, context, group, id)
+                               : use_other(without, context, group, id, version_min);
+    if (code < 0) {
+        return code;
     }
-    if (group->in_ring_count == 1 &&
-        rf_scan_is(id, group->by_slot[rf_ring_owner(group->ring, 0)]->id)) {
+    rf_group_touch(context->catalog, without->group, context->now_ns);
+    const bool is_skipped = without->skipped != NULL && rf_member_is_in_ring(without->skipped);
+    if (without->group->in_ring_count == (is_skipped ? 1 : 0)) {
         return rf_error_set(err, RF_ENOTFOUND, "without %s, no member of the group is in its ring",
                             RF_SCAN_QUOTED(id));
     }
-    if (rf_placement_passes_to_next(group->spec.placement) || !is_in_ring(group, id)) {
-        return 0;
-    }
-    return build_rest(without, err);
-}
-
-void rf_without_fini(struct rf_without *without)
-{
-    if (without->rest.indexes != NULL) {
-        rf_weighted_ring_fini(&without->rest);
-    }
+    return 0;
 }
 
 const struct rf_member *rf_without_owner(const struct rf_without *without, uint64_t hash)
 {
     const struct rf_group *group = without->group;
-    if (without->rest.ring != NULL) {
-        return &group->members[without->rest.indexes[rf_ring_owner(without->rest.ring, hash)]];
-    }
-    const struct rf_member *owner = group->by_slot[rf_ring_owner(group->ring, hash)];
+    const struct rf_member *owner = rf_group_owner(group, hash);
     uint16_t slots[2];
-    if (without->id.size > 0 && rf_scan_is(without->id, owner->id) &&
-        rf_ring_owners(group->ring, hash, 2, slots) == 2) {
-        return group->by_slot[slots[1]];
+    if (owner == without->skipped && rf_ring_owners(group->ring, hash, 2, slots) == 2) {
+        return rf_group_slot(group, slots[1]);
     }
     return owner;
 }

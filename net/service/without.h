@@ -2,35 +2,34 @@
  *
  * without.h - looks up keys as if one member had left the group.
  *
- * Most placements pass that member's keys to the next member on the ring, and move no other key.
- * But ketama and ring_hash recompute the points of all members, and haproxy picks the nearest
- * point. For those, a temporary ring of the remaining members is built.
+ * Usually that member's keys pass to the next member on the ring, and no other key moves. But
+ * ketama and ring_hash recompute the points of all members, haproxy picks the nearest point, and a
+ * departure can change the placement, start panic mode, or make room for a member that was left
+ * out. For those cases the catalog builds the group without the member: see rf_group_without.
  */
 #ifndef RF_NET_SERVICE_WITHOUT_H
 #define RF_NET_SERVICE_WITHOUT_H
 
-#include "core/catalog/weighted.h"
 #include "net/service/lookup.h"
 
-enum { RF_WITHOUT_POINTS_MAX = 65536 }; /* a temporary ring of this size takes milliseconds */
-
 struct rf_without {
-    const struct rf_group *group;
-    struct rf_slice id;
-    struct rf_weighted_ring rest; /* zeroed if the group's own ring is sufficient */
+    const struct rf_group *group;    /* has a ring */
+    const struct rf_member *skipped; /* its keys go to the next member; may be NULL */
 };
 
 /*
- * `group` was found with RF_NEED_OWNER. An empty or unknown `id` excludes no member.
+ * Prepares lookups in the named group, which has a member in its ring. An empty or unknown `id`
+ * excludes no member. *version_min is 0 at first, and is kept between the attempts of one request,
+ * so that it gets an answer even while the group keeps changing.
  *
- * Lifetime: borrows both; call rf_without_fini within the epoch section, unless this fails.
- * Errors:   RF_ENOTFOUND no other member is in the ring; -E2BIG too many points; -ENOMEM.
+ * Lifetime: the epoch section.
+ * Errors:   -EAGAIN a ring has been requested; RF_ENOTFOUND no other member would be in the ring.
  */
-RF_NODISCARD int rf_without_init(struct rf_without *without, const struct rf_group *group,
-                                 struct rf_slice id, struct rf_error *err);
-void rf_without_fini(struct rf_without *without);
+RF_NODISCARD int rf_without_init(struct rf_without *without,
+                                 const struct rf_service_context *context, struct rf_slice name,
+                                 struct rf_slice id, uint64_t *version_min, struct rf_error *err);
 
-/* `hash` is from rf_service_hash. */
+/* `hash` is from rf_service_hash for `without->group`. */
 const struct rf_member *rf_without_owner(const struct rf_without *without, uint64_t hash);
 
 #endif

@@ -11,7 +11,7 @@
 #include <string.h>
 
 #include "core/base/assert.h"
-#include "core/catalog/catalog.h"
+#include "core/catalog/member_table.h"
 
 enum { HELD_COUNT = 3, TEXT_SIZE = 300, REPLICAS_MAX = 64 };
 
@@ -95,9 +95,9 @@ static void check_resent(const struct rf_catalog *received)
     const int code = rf_member_table_new(received->default_spec, &table, NULL);
     RF_ASSERT(code == 0);
     for (size_t i = 0; i < received->groups_count; i++) {
-        const struct rf_group *group = received->groups[i];
+        const struct rf_group *group = rf_catalog_group_at(received, i);
         for (size_t j = group->members_count; j-- > 0;) {
-            const int put_code = rf_member_table_put(table, &group->members[j], NULL);
+            const int put_code = rf_member_table_put(table, rf_group_member_at(group, j), NULL);
             RF_ASSERT(put_code == 1);
         }
     }
@@ -107,8 +107,8 @@ static void check_resent(const struct rf_catalog *received)
     for (size_t i = 0; i < received->groups_count; i++) {
         for (uint64_t key = 0; key < 4; key++) {
             const uint64_t hash = key << 62;
-            const struct rf_member *a = rf_group_owner(received->groups[i], hash);
-            const struct rf_member *b = rf_group_owner(resent->groups[i], hash);
+            const struct rf_member *a = rf_group_owner(rf_catalog_group_at(received, i), hash);
+            const struct rf_member *b = rf_group_owner(rf_catalog_group_at(resent, i), hash);
             RF_ASSERT((a == NULL) == (b == NULL));
             RF_ASSERT(a == NULL || strcmp(a->id, b->id) == 0);
         }

@@ -47,7 +47,7 @@ static uint64_t digest_with(const struct rf_replica *replica, struct rf_wire_cur
     const struct rf_view *view = rf_replica_view(replica);
     for (size_t i = 0; !head->is_snapshot && view->group != NULL && i < view->group->members_count;
          i++) {
-        code = rf_member_table_put(table, &view->group->members[i], NULL);
+        code = rf_member_table_put(table, rf_group_member_at(view->group, i), NULL);
         RF_ASSERT(code >= 0);
     }
     while (rf_wire_watch_next(&changes, &change)) {

@@ -29,8 +29,8 @@
 
 #include "core/base/clock.h"
 #include "core/base/random.h"
-#include "core/catalog/catalog.h"
 #include "core/catalog/digest.h"
+#include "core/catalog/member_table.h"
 
 enum {
     GROUPS_COUNT = 4,
@@ -108,7 +108,7 @@ static uint64_t check_group(const struct rf_group *group)
     uint64_t digest = 0;
     size_t in_ring_count = 0;
     for (size_t i = 0; i < group->members_count; i++) {
-        const struct rf_member *member = &group->members[i];
+        const struct rf_member *member = rf_group_member_at(group, i);
         if (strcmp(member->group, group->name) != 0) {
             fail("group '%s' has a member of group '%s'", group->name, member->group);
         }
@@ -134,10 +134,10 @@ static void check_catalog(const struct rf_catalog *catalog)
         fail("catalog of %zu groups", catalog->groups_count);
     }
     for (size_t i = 0; i < catalog->groups_count; i++) {
-        if (catalog->groups[i]->version > catalog->version) {
+        if (rf_catalog_group_at(catalog, i)->version > catalog->version) {
             fail("a group is younger than its catalog");
         }
-        groups_sum += check_group(catalog->groups[i]);
+        groups_sum += check_group(rf_catalog_group_at(catalog, i));
     }
     if (rf_digest_catalog(catalog->default_spec, groups_sum) != catalog->digest) {
         fail("catalog version %llu: its digest is not that of its groups",
@@ -154,8 +154,7 @@ static const struct rf_member *check_lookup(const struct rf_group *group, uint64
         }
         return NULL;
     }
-    if (owner < group->members || owner >= group->members + group->members_count ||
-        !rf_member_is_in_ring(owner)) {
+    if (owner != rf_group_member(group, rf_slice_text(owner->id)) || !rf_member_is_in_ring(owner)) {
         fail("group '%s': the owner is none of its members in the ring", group->name);
     }
     return owner;
@@ -169,7 +168,7 @@ static const struct rf_member *slow_owner(const struct rf_catalog *catalog,
     const struct rf_member *owner = NULL;
     uint64_t owner_distance = 0;
     for (size_t i = 0; i < group->members_count; i++) {
-        const struct rf_member *member = &group->members[i];
+        const struct rf_member *member = rf_group_member_at(group, i);
         uint64_t points[REPLICAS_MAX];
         if (!rf_member_is_in_ring(member)) {
             continue;

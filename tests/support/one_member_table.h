@@ -5,7 +5,7 @@
 #ifndef RF_TESTS_SUPPORT_ONE_MEMBER_TABLE_H
 #define RF_TESTS_SUPPORT_ONE_MEMBER_TABLE_H
 
-#include "core/catalog/catalog.h"
+#include "core/catalog/member_table.h"
 
 static struct rf_member_table *table;
 

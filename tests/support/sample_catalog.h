@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/catalog/catalog.h"
+#include "core/catalog/member_table.h"
 
 enum {
     SAMPLE_WEB_COUNT = 3,

@@ -11,7 +11,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "core/catalog/catalog.h"
+#include "core/catalog/member_table.h"
 #include "net/server/server.h"
 
 struct served {

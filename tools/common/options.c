@@ -2,6 +2,7 @@
 #include "tools/common/options.h"
 
 #include <arpa/inet.h>
+#include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -149,6 +150,36 @@ static int set_flag(const struct rf_option *option, const char *value, struct rf
     return 0;
 }
 
+/* The exponent of 2 for a unit: none, B, or K, M, G or T followed by nothing, i, B or iB. Or -1. */
+static int shift_of_unit(const char *unit)
+{
+    static const char prefixes[] = "KMGT";
+    const char *prefix = unit[0] != '\0' ? strchr(prefixes, toupper((unsigned char)unit[0])) : NULL;
+    if (prefix != NULL) {
+        unit += unit[1] == 'i' ? 2 : 1;
+    }
+    if (unit[0] != '\0' && strcasecmp(unit, "B") != 0) {
+        return -1;
+    }
+    return prefix == NULL ? 0 : 10 * (int)(prefix - prefixes + 1);
+}
+
+static int parse_size(const struct rf_option *option, const char *name, const char *text,
+                      uint64_t *ret_size, struct rf_error *err)
+{
+    const size_t digits = strspn(text, "0123456789");
+    const int shift = shift_of_unit(text + digits);
+    const uint64_t count = strtoull(text, NULL, 10); /* saturates */
+    if (digits == 0 || shift < 0 || count > option->max >> shift || count << shift < option->min) {
+        return rf_error_set(err, -EINVAL,
+                            "%s %s: expected a whole number with KiB, MiB or GiB, allowed %" PRIu64
+                            "MiB..%" PRIu64 "GiB",
+                            name, RF_QUOTED(text), option->min >> 20, option->max >> 30);
+    }
+    *ret_size = count << shift;
+    return 0;
+}
+
 static int parse_duration_ms(const struct rf_option *option, const char *name, const char *text,
                              uint64_t *ret_ms, struct rf_error *err)
 {
@@ -176,6 +207,8 @@ static int set_number(const struct rf_option *option, const char *name, const ch
     uint64_t number = 0;
     int code = option->type == RF_OPTION_DURATION
                    ? parse_duration_ms(option, name, value, &number, err)
+               : option->type == RF_OPTION_SIZE
+                   ? parse_size(option, name, value, &number, err)
                    : rf_options_parse_number(name, value, option->min, option->max, &number, err);
     if (code == 0 && option->number32 != NULL) {
         RF_ASSERT(option->max <= UINT32_MAX);
@@ -258,6 +291,7 @@ static int set(const struct rf_option *option, const char *value, struct rf_erro
         return set_flag(option, value, err);
     case RF_OPTION_NUMBER:
     case RF_OPTION_DURATION:
+    case RF_OPTION_SIZE:
         return set_number(option, name, value, err);
     case RF_OPTION_CHOICE:
         return set_choice(option, value, err);

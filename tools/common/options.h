@@ -28,6 +28,7 @@ enum rf_option_type {
     RF_OPTION_TEXT_LIST,  /* `list`: as TEXT; each repetition adds an entry */
     RF_OPTION_NUMBER,     /* `number`: decimal, min..max */
     RF_OPTION_DURATION,   /* `number`: written with a unit; value, min and max are milliseconds */
+    RF_OPTION_SIZE,       /* `number`: bytes, or written with a unit; min and max are bytes */
     RF_OPTION_CHOICE,     /* `text`: one of `choices` */
     RF_OPTION_HOST_PORT,  /* `text`: validated by rf_host_port_parse, stored as written */
     RF_OPTION_BIND,       /* `text`: as HOST_PORT, but port 0 (any free port) is allowed */

@@ -182,6 +182,18 @@ static const struct rf_option table[] = {
      .port_default = RF_DNS_PORT_DEFAULT,
      .scope = HELP_CLIENTS,
      .text = &values.dns},
+    {.name = "max-ring-memory",
+     .value_name = "SIZE",
+     .help =
+         "Memory for the hash rings of all groups, such as 512MiB or 2GiB. A ring is built on its "
+         "first lookup, and takes up to 13 bytes per point. When the memory is used up, the least "
+         "recently used ring is dropped. Use the same value on all registries.",
+     .type = RF_OPTION_SIZE,
+     .scope = HELP_CLIENTS,
+     .min = 1024 * 1024, /* one member of the greatest weight */
+     .max = (uint64_t)1024 * 1024 * 1024 * 1024,
+     .default_value = "256MiB",
+     .number = &values.rings_size_max},
     {.name = "max-connections",
      .value_name = "N",
      .help = "Maximum number of client connections. Further connections are refused. SIGHUP "

@@ -43,6 +43,7 @@ struct rf_registry_config {
     bool insecure_gossip;  /* suppresses the warning about unencrypted gossip */
     const char *placement;
     struct rf_placement_spec spec; /* parsed from `placement` */
+    uint64_t rings_size_max;       /* bytes */
     enum rf_log_level log_level;
     bool allow_leases;
     uint32_t cluster_size;  /* 0: not given */

@@ -346,8 +346,8 @@ static int start(struct registry *registry, struct rf_error *err)
     rf_gossip_source_init(&registry->gossip_source);
     int ret = open_data_dir(registry, err);
     if (ret == 0) {
-        ret = rf_reconciler_thread_new(registry->config.spec, &registry->log, &registry->reconciler,
-                                       err);
+        ret = rf_reconciler_thread_new(registry->config.spec, registry->config.rings_size_max,
+                                       &registry->log, &registry->reconciler, err);
     }
     if (ret == 0) {
         ret = open_leases(registry, err);

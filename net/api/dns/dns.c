@@ -63,7 +63,14 @@ static struct outcome answer_group(const struct rf_dns_context *context,
     const struct rf_catalog *catalog = context->catalog;
     const struct rf_group *group = NULL;
     const size_t matches_count = rf_dns_find_group(catalog, name->group, &group);
-    const struct rf_result result = rf_service_resolve(catalog, group, RF_NEED_OWNER);
+    const bool has_key = name->key[0] != '\0';
+    const struct rf_result result =
+        rf_service_resolve(catalog, group, has_key ? RF_NEED_OWNER : RF_NEED_IN_RING);
+    if (result.unbuilt != NULL) {
+        rf_group_request(catalog, result.unbuilt, rf_slice("", 0));
+    } else if (has_key && result.group != NULL) {
+        rf_group_touch(catalog, result.group, context->now_ns);
+    }
     if (result.code != RF_CODE_OK) {
         return failure(&result, matches_count);
     }
@@ -146,6 +153,9 @@ size_t rf_dns_answer(const struct rf_dns_context *context, const uint8_t *in, si
     struct rf_dns_reply reply = rf_dns_reply_begin(&query, context->transport, out);
     if (outcome.code == RF_DNS_NOERROR) {
         outcome = answer_question(context, &reply, &method);
+    }
+    if (outcome.why == rf_ring_unbuilt && context->may_wait) {
+        return RF_DNS_WAITING;
     }
     if (outcome.code == RF_DNS_NXDOMAIN ||
         (outcome.code == RF_DNS_NOERROR && rf_dns_reply_count(&reply, RF_DNS_ANSWER) == 0)) {

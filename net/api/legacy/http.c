@@ -3,6 +3,7 @@
 
 #include "net/api/legacy/find.h"
 #include "net/rpc/body.h"
+#include "net/rpc/wait.h"
 
 static const char content_type[] = "application/json; charset=utf-8";
 
@@ -35,12 +36,16 @@ static void encode_members(struct rf_writer *out, const struct rf_body_view *vie
     rf_write(out, ",\"msg\":\"success\"}");
 }
 
-/* NULL: the error reply has been written. The Go registry reports errors with status 200. */
+/* NULL: the call waits, or has its error reply, which in the Go registry has status 200. */
 static const struct rf_group *find_group(const struct rf_request *request, enum rf_need need)
 {
     struct rf_rpc *call = request->call;
     const struct rf_result result =
-        rf_service_find(request->context->catalog, rf_request_query(request, "group"), need);
+        rf_service_use(request->context, rf_request_query(request, "group"), need);
+    if (result.unbuilt != NULL) {
+        rf_rpc_await_ring(call, request->context);
+        return NULL;
+    }
     call->reply.state = result.state;
     call->reply.code = result.code;
     if (result.code != RF_CODE_OK) {

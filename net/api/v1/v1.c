@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "net/api/v1/v1.h"
 
+#include <errno.h>
 #include <inttypes.h>
 
 #include "core/base/clock.h"
@@ -101,18 +102,35 @@ static void write_group_head(struct rf_writer *out, const struct rf_body_view *v
 
 /* ---- owners ---- */
 
+/* With `without`, the group's own ring may not be needed. */
+static enum rf_need need_of(const struct rf_request *request)
+{
+    return rf_request_query(request, "without").size > 0 ? RF_NEED_IN_RING : RF_NEED_OWNER;
+}
+
 /* Applies the `without` parameter to a group, which may be NULL. False: there is no reply to write.
  */
 static bool exclude(const struct rf_request *request, const struct rf_group *group,
                     struct rf_without *ret_without)
 {
-    struct rf_error err;
-    if (group != NULL &&
-        rf_without_init(ret_without, group, rf_request_query(request, "without"), &err) < 0) {
-        rf_rpc_fail_error(request->call, &err);
-        return false;
+    const struct rf_slice id = rf_request_query(request, "without");
+    *ret_without = (struct rf_without){.group = group};
+    if (group == NULL || id.size == 0) {
+        return group != NULL;
     }
-    return group != NULL;
+    struct rf_rpc *call = request->call;
+    struct rf_error err;
+    const int code =
+        rf_without_init(ret_without, request->context, rf_request_param(request, "group"), id,
+                        &call->ring.version_min, &err);
+    if (code == -EAGAIN) {
+        rf_rpc_await_ring(call, request->context);
+    } else if (code < 0) {
+        rf_rpc_fail_error(call, &err);
+    } else {
+        rf_api_set_version(call, ret_without->group);
+    }
+    return code == 0;
 }
 
 static const struct rf_member *owner_of(const struct rf_request *request,
@@ -124,11 +142,10 @@ static const struct rf_member *owner_of(const struct rf_request *request,
 void rf_v1_match(const struct rf_request *request)
 {
     struct rf_without without;
-    if (exclude(request, rf_api_get_group(request, RF_NEED_OWNER), &without)) {
+    if (exclude(request, rf_api_get_group(request, need_of(request)), &without)) {
         struct rf_writer *out = rf_request_reply_json(request);
         begin_owner(out, owner_of(request, &without, rf_request_param(request, "key")));
         rf_write(out, "}\n");
-        rf_without_fini(&without);
     }
 }
 
@@ -155,7 +172,7 @@ void rf_v1_match_many(const struct rf_request *request)
     const struct rf_group *group = NULL;
     if (body != NULL && admit_keys(request->call, keys)) {
         group = rf_api_find(request->call, request->context, rf_request_param(request, "group"),
-                            RF_NEED_OWNER);
+                            need_of(request));
     }
     struct rf_without without;
     if (exclude(request, group, &without)) {
@@ -169,7 +186,6 @@ void rf_v1_match_many(const struct rf_request *request)
                                       rf_slice(json_string_value(key), json_string_length(key))));
         }
         rf_write(out, "]}\n");
-        rf_without_fini(&without);
     }
     json_decref(body);
 }

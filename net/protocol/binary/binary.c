@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "core/base/assert.h"
+#include "core/base/clock.h"
 #include "core/ring/ring.h"
 #include "net/protocol/binary/lease.h"
 #include "net/protocol/binary/watch.h"
@@ -35,6 +36,7 @@ struct run {
     size_t need;
     size_t work_size;
     bool is_turn_over;
+    bool awaits_ring;
     struct rf_slice group_name; /* of the last lookup, points into `in`; empty: none yet */
     struct rf_result found;     /* the result of that lookup */
     enum rf_code code;          /* of the reply that is being written */
@@ -44,7 +46,7 @@ struct run {
 enum answer {
     ANSWERED,
     STARTED,  /* a write, which is counted when it ends */
-    NO_SPACE, /* nothing was written; run->need is set, and maybe run->is_turn_over */
+    NO_SPACE, /* nothing was written; run->need is set, and maybe a flag of `run` */
     CLOSE,
 };
 
@@ -130,6 +132,12 @@ static enum answer reply_error(struct run *run, const struct rf_wire_header *hea
 static enum answer reply_result(struct run *run, const struct rf_wire_header *header,
                                 const struct rf_result *result)
 {
+    const uint16_t waited_s =
+        (uint16_t)(run->context->now_ns / RF_S - run->peer->watcher.ring_since_s);
+    run->awaits_ring = result->unbuilt != NULL && waited_s <= RF_RING_WAIT_MS / 1000;
+    if (run->awaits_ring) {
+        return no_space(run, 1);
+    }
     return reply_error(run, header, result->code, result->message);
 }
 
@@ -175,7 +183,12 @@ static const struct rf_group *find_group(struct run *run, struct rf_slice name)
 {
     if (!is_group_of_last(run, name)) {
         run->group_name = name;
-        run->found = rf_service_find(run->context->catalog, name, RF_NEED_OWNER);
+        run->found = rf_service_use(run->context, name, RF_NEED_OWNER);
+        struct rf_watcher *watcher = &run->peer->watcher;
+        if (RF_UNLIKELY(run->found.unbuilt != NULL) && !watcher->awaits_ring) {
+            watcher->ring_since_s = (uint16_t)(run->context->now_ns / RF_S);
+        }
+        watcher->awaits_ring = run->found.unbuilt != NULL;
     }
     run->mark = rf_mark_of(run->found.state);
     return run->found.group;
@@ -239,7 +252,7 @@ static enum answer reply_no_owner(struct run *run, uint32_t request_id)
 /* The slow path: the member is too long to be pre-encoded, or the output is nearly full. */
 static enum answer reply_owner(struct run *run, uint32_t request_id, uint16_t slot)
 {
-    struct rf_wire_owner owner = owner_of(run->found.group->by_slot[slot]);
+    struct rf_wire_owner owner = owner_of(rf_group_slot(run->found.group, slot));
     size_t size = rf_wire_match_reply_encode(out_at(run), out_space(run), request_id,
                                              run->found.group->version, &owner);
     return wrote(run, size, RF_WIRE_MATCH_REPLY_SIZE_MAX);
@@ -250,14 +263,14 @@ static size_t reply_owners(struct run *run, const struct matches *matches)
 {
     uint16_t slots[RF_BINARY_MATCHES_MAX];
     rf_ring_owner_batch(run->found.group->ring, matches->hashes, matches->count, slots);
-    const struct rf_wire_owner_short *owners = run->found.group->owners;
+    const struct rf_wire_owner_short *const *owners = run->found.group->owners;
     const uint64_t version = run->found.group->version;
     const size_t count = matches->count;
     for (size_t i = 0; i < count; i++) {
         uint8_t *out = out_at(run); /* a local copy, since each store could alias *run */
         const uint8_t *end = run->out + run->out_size;
         for (; i < count && end - out >= RF_WIRE_MATCH_REPLY_SHORT_CAPACITY; i++) {
-            const struct rf_wire_owner_short *owner = &owners[slots[i]];
+            const struct rf_wire_owner_short *owner = rf_wire_short_at(owners, slots[i]);
             if (RF_UNLIKELY(owner->size == 0)) {
                 break;
             }
@@ -324,7 +337,7 @@ static bool add_owners(struct rf_wire_list *list, const struct rf_group *group,
             return true;
         }
         /* The member is too long to be pre-encoded, or the output is nearly full. */
-        struct rf_wire_owner owner = owner_of(group->by_slot[slots[done]]);
+        struct rf_wire_owner owner = owner_of(rf_group_slot(group, slots[done]));
         if (rf_wire_owners_reply_add(list, &owner) < 0) {
             return false;
         }
@@ -451,32 +464,6 @@ static enum answer end_page(struct run *run, struct rf_wire_list *list, bool is_
     return wrote(run, size, RF_WIRE_PAGE_SIZE_MAX);
 }
 
-/* The first of `count` sorted names that is greater than `after`. */
-static size_t first_after(const void *array, size_t count, struct rf_slice after,
-                          const char *(*name_at)(const void *array, size_t index))
-{
-    size_t low = 0;
-    while (low < count) {
-        size_t middle = low + (count - low) / 2;
-        if (rf_slice_compare(rf_slice_text(name_at(array, middle)), after) <= 0) {
-            low = middle + 1;
-        } else {
-            count = middle;
-        }
-    }
-    return low;
-}
-
-static const char *member_id_at(const void *array, size_t index)
-{
-    return ((const struct rf_member *)array)[index].id;
-}
-
-static const char *group_name_at(const void *array, size_t index)
-{
-    return ((const struct rf_group *const *)array)[index]->name;
-}
-
 static enum answer answer_members(struct run *run, const struct request *request)
 {
     struct rf_wire_members_request members;
@@ -499,9 +486,9 @@ static enum answer answer_members(struct run *run, const struct request *request
                                     rf_slice_text(group->spec_text)) < 0) {
         return no_space(run, RF_WIRE_PAGE_SIZE_MAX);
     }
-    size_t i = first_after(group->members, group->members_count, members.after, member_id_at);
-    for (; code == 0 && i < group->members_count; i++) {
-        const struct rf_wire_member entry = rf_wire_member_of(&group->members[i]);
+    struct rf_tree_cursor cursor = rf_group_members(group, members.after, 0);
+    for (const struct rf_member *member; code == 0 && (member = rf_group_next(&cursor)) != NULL;) {
+        const struct rf_wire_member entry = rf_wire_member_of(member);
         code = rf_wire_members_reply_add(&list, &entry);
     }
     return end_page(run, &list, code < 0);
@@ -527,9 +514,8 @@ static enum answer answer_groups(struct run *run, const struct request *request)
                                    catalog->version, catalog->digest) < 0) {
         return no_space(run, RF_WIRE_PAGE_SIZE_MAX);
     }
-    size_t i = first_after(catalog->groups, catalog->groups_count, after, group_name_at);
-    for (; code == 0 && i < catalog->groups_count; i++) {
-        const struct rf_group *group = catalog->groups[i];
+    struct rf_tree_cursor cursor = rf_tree_select(catalog->groups, after, 0);
+    for (const struct rf_group *group; code == 0 && (group = rf_tree_next(&cursor)) != NULL;) {
         const struct rf_wire_group entry = {.name = rf_slice_text(group->name),
                                             .members_count = (uint32_t)group->members_count,
                                             .in_ring_count = (uint32_t)group->in_ring_count,
@@ -772,7 +758,7 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_servic
         run.need = 0;
     }
     RF_ASSERT(run.consumed <= in_size && run.written <= out_size);
-    RF_ASSERT(status != RF_PROTOCOL_NEED_OUTPUT || run.is_turn_over ||
+    RF_ASSERT(status != RF_PROTOCOL_NEED_OUTPUT || run.is_turn_over || run.awaits_ring ||
               run.need > out_size - run.written); /* guarantees progress */
     *ret_result = (struct rf_protocol_result){.consumed = run.consumed,
                                               .written = run.written,
@@ -782,6 +768,12 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_servic
                                               .is_turn_over = run.is_turn_over};
     if (RF_UNLIKELY(peer->state != NULL) && status != RF_PROTOCOL_CLOSE && !run.is_turn_over) {
         ret_result->deadline_ns = rf_binary_leases_deadline_ns(peer, context->now_ns);
+    }
+    if (RF_UNLIKELY(run.awaits_ring)) {
+        ret_result->is_turn_over = true;
+        const uint64_t lease_ns = ret_result->deadline_ns;
+        ret_result->deadline_ns =
+            rf_earlier(context->now_ns + RF_S, lease_ns != 0 ? lease_ns : UINT64_MAX);
     }
     return status;
 }

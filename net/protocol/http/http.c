@@ -177,6 +177,10 @@ static enum next write_reply(struct run *run, struct exchange *exchange)
     if (rf_rpc_unsent_size(call) > 0 || rf_rpc_is_due(call, run->context)) {
         return CONTINUE;
     }
+    if (call->ring.is_waiting) {
+        run->deadline_ns = call->wake_ns;
+        return HOLD;
+    }
     if (!call->reply.is_complete) { /* the connection buffers pipelined requests */
         const bool is_flooded = run->in_end - run->in > RF_RPC_HEAD_SIZE_MAX;
         run->deadline_ns = call->wake_ns;

@@ -24,11 +24,28 @@ struct rf_dns_server {
     int listener;
     uint64_t accept_again_ns;
     uint64_t accepted_ns;
+    uint64_t retry_ns; /* earliest next retry of the queries that wait for rings */
     _Atomic(uint64_t) progress_ns;
     struct rf_dns_source source;
     struct rf_dns_tcp tcp;
     struct rf_dns_udp udp;
 };
+
+static bool has_waiting(const struct rf_dns_server *server)
+{
+    return server->udp.waiting_count + server->tcp.waiting_count > 0;
+}
+
+/* Only the first query in a group waits, so polling once a millisecond is enough. */
+static void retry_waiting(struct rf_dns_server *server)
+{
+    const uint64_t now_ns = server->source.now_ns;
+    if (has_waiting(server) && now_ns >= server->retry_ns) {
+        server->retry_ns = now_ns + RF_MS;
+        rf_dns_udp_retry(&server->udp);
+        rf_dns_tcp_retry(&server->tcp, now_ns);
+    }
+}
 
 static void wait_for_work(struct rf_dns_server *server, struct pollfd polled[POLLED_COUNT])
 {
@@ -37,7 +54,7 @@ static void wait_for_work(struct rf_dns_server *server, struct pollfd polled[POL
     const uint64_t until_ns =
         rf_earlier(rf_dns_tcp_expire(&server->tcp, now_ns),
                    is_paused ? server->accept_again_ns : now_ns + SLEEP_MS_MAX * RF_MS);
-    const int timeout_ms = (int)((until_ns - now_ns) / RF_MS) + 1;
+    const int timeout_ms = has_waiting(server) ? 1 : (int)((until_ns - now_ns) / RF_MS) + 1;
     polled[STOP] = (struct pollfd){server->stop, POLLIN, 0};
     polled[DATAGRAMS] = (struct pollfd){server->udp.fd, POLLIN, 0};
     polled[CONNECTIONS] = (struct pollfd){server->tcp.epoll, POLLIN, 0};
@@ -55,6 +72,11 @@ static void end_connections(struct rf_dns_server *server)
         (void)poll(&polled, 1, (int)((end_ns - now_ns) / RF_MS) + 1);
         rf_dns_tcp_serve(&server->tcp, now_ns);
     }
+    while (has_waiting(server)) { /* for RF_DNS_RING_WAIT_MS at most */
+        rf_clock_sleep(RF_MS);
+        server->source.now_ns = rf_clock_ns();
+        retry_waiting(server);
+    }
     rf_dns_tcp_expire(&server->tcp, UINT64_MAX);
 }
 
@@ -68,6 +90,8 @@ static void *run(void *context)
         const uint64_t now_ns = rf_clock_ns();
         atomic_store_explicit(&server->progress_ns, now_ns, memory_order_relaxed);
         rf_reader_await_renewal(&server->source.reader, now_ns);
+        server->source.now_ns = now_ns;
+        retry_waiting(server);
         if (polled[DATAGRAMS].revents != 0) {
             rf_dns_udp_serve(&server->udp);
         }

@@ -18,7 +18,8 @@ enum {
 struct connection {
     struct rf_list_link link;
     int fd;
-    uint32_t awaited; /* EPOLLIN, or EPOLLOUT while a reply waits */
+    uint32_t awaited;     /* EPOLLIN, or EPOLLOUT while a reply waits, or 0 while the query does */
+    uint64_t wait_end_ns; /* until when that query may wait for a ring */
     uint64_t deadline_ns;
     size_t in_size;
     size_t out_size;
@@ -38,10 +39,11 @@ static void make_newest(struct rf_dns_tcp *tcp, struct connection *connection, u
     rf_list_append(&tcp->connections, &connection->link);
 }
 
-static bool await(const struct rf_dns_tcp *tcp, struct connection *connection, int operation,
+static bool await(struct rf_dns_tcp *tcp, struct connection *connection, int operation,
                   uint32_t events)
 {
     struct epoll_event event = {.events = events, .data.ptr = connection};
+    tcp->waiting_count = tcp->waiting_count + (events == 0) - (connection->awaited == 0);
     connection->awaited = events;
     return epoll_ctl(tcp->epoll, operation, connection->fd, &event) == 0;
 }
@@ -51,6 +53,7 @@ static void end(struct rf_dns_tcp *tcp, struct connection *connection)
     /* `close` alone would leave it there while a child process has a copy. */
     (void)epoll_ctl(tcp->epoll, EPOLL_CTL_DEL, connection->fd, NULL);
     (void)close(connection->fd);
+    tcp->waiting_count -= connection->awaited == 0;
     rf_list_remove(&tcp->connections, &connection->link);
     free(connection);
     rf_counter_set(&tcp->source->counters->dns_connections_open, --tcp->connections_count);
@@ -65,7 +68,7 @@ bool rf_dns_tcp_accept(struct rf_dns_tcp *tcp, int listener, uint64_t now_ns)
     struct connection *connection =
         malloc(sizeof(*connection) + PREFIX_SIZE + RF_DNS_REPLY_SIZE_MAX);
     if (connection != NULL) {
-        *connection = (struct connection){.fd = fd};
+        *connection = (struct connection){.fd = fd, .awaited = EPOLLIN};
     }
     if (connection == NULL || !await(tcp, connection, EPOLL_CTL_ADD, EPOLLIN)) {
         free(connection);
@@ -82,7 +85,7 @@ bool rf_dns_tcp_accept(struct rf_dns_tcp *tcp, int listener, uint64_t now_ns)
 }
 
 /* False: the connection must be closed. */
-static bool send_reply(const struct rf_dns_tcp *tcp, struct connection *connection)
+static bool send_reply(struct rf_dns_tcp *tcp, struct connection *connection)
 {
     const ssize_t size = send(connection->fd, connection->out + connection->sent_size,
                               connection->out_size - connection->sent_size, MSG_NOSIGNAL);
@@ -97,9 +100,12 @@ static bool send_reply(const struct rf_dns_tcp *tcp, struct connection *connecti
 /* False: the connection must be closed. */
 static bool answer(struct rf_dns_tcp *tcp, struct connection *connection, uint64_t now_ns)
 {
-    const size_t size =
-        rf_dns_source_answer(tcp->source, RF_DNS_TCP, connection->in + PREFIX_SIZE,
-                             connection->in_size - PREFIX_SIZE, connection->out + PREFIX_SIZE);
+    const size_t size = rf_dns_source_answer(
+        tcp->source, RF_DNS_TCP, connection->in + PREFIX_SIZE, connection->in_size - PREFIX_SIZE,
+        connection->out + PREFIX_SIZE, connection->wait_end_ns);
+    if (size == RF_DNS_WAITING) {
+        return connection->awaited == 0 || await(tcp, connection, EPOLL_CTL_MOD, 0);
+    }
     rf_store_be16(connection->out, (uint16_t)size);
     connection->in_size = 0;
     connection->out_size = PREFIX_SIZE + size;
@@ -121,6 +127,7 @@ static bool receive_query(struct rf_dns_tcp *tcp, struct connection *connection,
             return false;
         }
         if (have == need) {
+            connection->wait_end_ns = now_ns + RF_DNS_RING_WAIT_MS * RF_MS;
             return answer(tcp, connection, now_ns);
         }
         const ssize_t size = recv(connection->fd, connection->in + have, need - have, 0);
@@ -137,10 +144,23 @@ void rf_dns_tcp_serve(struct rf_dns_tcp *tcp, uint64_t now_ns)
     const int count = epoll_wait(tcp->epoll, events, TURN_CONNECTIONS_MAX, 0);
     for (int i = 0; i < count; i++) {
         struct connection *connection = events[i].data.ptr;
-        const bool is_progressing = connection->awaited == EPOLLOUT
-                                        ? send_reply(tcp, connection)
-                                        : receive_query(tcp, connection, now_ns);
+        const bool is_progressing =
+            connection->awaited == EPOLLOUT
+                ? send_reply(tcp, connection)
+                : connection->awaited == EPOLLIN && receive_query(tcp, connection, now_ns);
         if (!is_progressing) {
+            end(tcp, connection);
+        }
+    }
+}
+
+void rf_dns_tcp_retry(struct rf_dns_tcp *tcp, uint64_t now_ns)
+{
+    struct connection *next = oldest(tcp);
+    while (next != NULL && tcp->waiting_count > 0) {
+        struct connection *connection = next;
+        next = RF_LIST_NEXT(connection, struct connection, link);
+        if (connection->awaited == 0 && !answer(tcp, connection, now_ns)) {
             end(tcp, connection);
         }
     }

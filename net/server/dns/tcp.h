@@ -18,6 +18,7 @@ struct rf_dns_tcp {
     int epoll; /* borrowed; readable when there is work for rf_dns_tcp_serve */
     unsigned connections_max;
     unsigned connections_count;
+    unsigned waiting_count;     /* connections whose query waits for a ring */
     struct rf_list connections; /* the one whose last query is oldest comes first */
 };
 
@@ -27,6 +28,9 @@ bool rf_dns_tcp_accept(struct rf_dns_tcp *tcp, int listener, uint64_t now_ns);
 
 /* Serves one query on each of a bounded number of ready connections. */
 void rf_dns_tcp_serve(struct rf_dns_tcp *tcp, uint64_t now_ns);
+
+/* Tries the queries again that wait for rings. */
+void rf_dns_tcp_retry(struct rf_dns_tcp *tcp, uint64_t now_ns);
 
 /* Closes idle connections; all at UINT64_MAX. Returns when to call it again; UINT64_MAX: never. */
 uint64_t rf_dns_tcp_expire(struct rf_dns_tcp *tcp, uint64_t now_ns);

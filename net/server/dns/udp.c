@@ -3,6 +3,8 @@
 
 #include <string.h>
 
+#include "core/base/clock.h"
+
 /* Makes the destination of a query the source of its reply. For a wildcard socket the kernel may
  * choose another address, and the client would drop the reply. The routes choose the interface. */
 static void set_reply_source(struct cmsghdr *control)
@@ -50,6 +52,7 @@ static size_t receive(struct rf_dns_udp *udp)
         datagram->peer_size = messages[i].msg_hdr.msg_namelen;
         datagram->control_size = messages[i].msg_hdr.msg_controllen;
         datagram->query_size = messages[i].msg_len;
+        datagram->wait_end_ns = udp->source->now_ns + RF_DNS_RING_WAIT_MS * RF_MS;
         struct cmsghdr *control = CMSG_FIRSTHDR(&messages[i].msg_hdr);
         if (control != NULL) {
             set_reply_source(control);
@@ -68,17 +71,22 @@ static void send_all(struct rf_dns_udp *udp, struct mmsghdr *messages, size_t co
     }
 }
 
-/* Answers up to RF_DNS_BATCH_MAX queries. */
-static void answer(struct rf_dns_udp *udp, struct rf_dns_datagram *datagrams, size_t count)
+/* Answers the first `count` received queries, or lets them wait. */
+static void answer(struct rf_dns_udp *udp, size_t count)
 {
+    struct rf_dns_datagram *datagrams = udp->received;
     struct mmsghdr messages[RF_DNS_BATCH_MAX];
     struct iovec bytes[RF_DNS_BATCH_MAX];
     size_t replies_count = 0;
     for (size_t i = 0; i < count; i++) {
+        const bool has_room = udp->waiting_count < RF_DNS_WAITING_MAX;
         uint8_t *reply = udp->replies[replies_count];
         const size_t size = rf_dns_source_answer(udp->source, RF_DNS_UDP, datagrams[i].query,
-                                                 datagrams[i].query_size, reply);
-        if (size > 0) {
+                                                 datagrams[i].query_size, reply,
+                                                 has_room ? datagrams[i].wait_end_ns : 0);
+        if (size == RF_DNS_WAITING) {
+            udp->waiting[udp->waiting_count++] = datagrams[i];
+        } else if (size > 0) {
             bytes[replies_count] = (struct iovec){reply, size};
             messages[replies_count].msg_hdr = message_of(&datagrams[i], &bytes[replies_count]);
             replies_count++;
@@ -89,5 +97,16 @@ static void answer(struct rf_dns_udp *udp, struct rf_dns_datagram *datagrams, si
 
 void rf_dns_udp_serve(struct rf_dns_udp *udp)
 {
-    answer(udp, udp->received, receive(udp));
+    answer(udp, receive(udp));
+}
+
+void rf_dns_udp_retry(struct rf_dns_udp *udp)
+{
+    const size_t total = udp->waiting_count;
+    udp->waiting_count = 0; /* those that still wait move to the front */
+    for (size_t at = 0; at < total; at += RF_DNS_BATCH_MAX) {
+        const size_t count = total - at < RF_DNS_BATCH_MAX ? total - at : RF_DNS_BATCH_MAX;
+        memcpy(udp->received, &udp->waiting[at], count * sizeof(udp->received[0]));
+        answer(udp, count);
+    }
 }

@@ -10,7 +10,10 @@
 
 #include "net/server/dns/source.h"
 
-enum { RF_DNS_BATCH_MAX = 64 }; /* queries per system call; then TCP has its turn */
+enum {
+    RF_DNS_BATCH_MAX = 64,     /* queries per system call; then TCP has its turn */
+    RF_DNS_WAITING_MAX = 1024, /* queries that wait for rings; further ones get SERVFAIL */
+};
 
 /* A query with all that its reply needs. It has no pointers, so it can be copied. */
 struct rf_dns_datagram {
@@ -21,6 +24,7 @@ struct rf_dns_datagram {
     socklen_t peer_size;
     size_t control_size;
     _Alignas(struct cmsghdr) uint8_t control[CMSG_SPACE(sizeof(struct in6_pktinfo))];
+    uint64_t wait_end_ns;
     size_t query_size;
     uint8_t query[RF_DNS_QUERY_SIZE_MAX];
 };
@@ -30,9 +34,14 @@ struct rf_dns_udp {
     int fd;
     struct rf_dns_datagram received[RF_DNS_BATCH_MAX];
     uint8_t replies[RF_DNS_BATCH_MAX][RF_DNS_DATAGRAM_SIZE_MAX];
+    size_t waiting_count;
+    struct rf_dns_datagram waiting[RF_DNS_WAITING_MAX];
 };
 
 /* Answers one batch of pending queries, each from its destination address. Never blocks. */
 void rf_dns_udp_serve(struct rf_dns_udp *udp);
+
+/* Tries the queries again that wait for rings. */
+void rf_dns_udp_retry(struct rf_dns_udp *udp);
 
 #endif

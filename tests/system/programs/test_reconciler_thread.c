@@ -38,7 +38,7 @@ static int setup(void **state)
     const struct rf_log silent = {.write = NULL};
     assert_non_null(fixture);
     fixture->gossip = fake_gossip_new();
-    assert_int_equal(rf_reconciler_thread_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &silent,
+    assert_int_equal(rf_reconciler_thread_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), SIZE_MAX, &silent,
                                               &fixture->thread, NULL),
                      0);
     *state = fixture;
@@ -214,12 +214,16 @@ static void the_least_fresh_of_two_sources_sets_the_cluster_state(void **state)
     fake_gossip_free(second);
 }
 
-/* Members of group "large" in its ring. */
+/* Members in the ring of the group "large". Requests the ring if it is not built. */
 static size_t large_count(struct rf_reader *reader)
 {
     const struct rf_catalog *catalog = rf_catalog_of(rf_reader_enter(reader));
     const struct rf_group *group = rf_catalog_group(catalog, "large", 5);
-    const size_t count = group == NULL ? 0 : group->in_ring_count;
+    const struct rf_ring *ring = group == NULL ? NULL : rf_group_for_lookups(group)->ring;
+    const size_t count = ring == NULL ? 0 : rf_ring_members_count(ring);
+    if (group != NULL && ring == NULL) {
+        rf_group_request(catalog, group, rf_slice("", 0));
+    }
     rf_reader_leave(reader);
     return count;
 }
@@ -234,8 +238,8 @@ static void reconciler_thread_lets_no_group_wait_for_a_large_one(void **state)
     for (unsigned i = 0; i < 3; i++) {
         fake_gossip_push(fixture->gossip, RF_GOSSIP_EVENT_MEMBER, i, RF_MEMBER_ALIVE);
         wait_for_alive(reader, i + 1);
+        assert_int_equal(large_count(reader), 0);
     }
-    assert_int_equal(large_count(reader), 0);
     for (int ms = 0; ms < WAIT_MS && large_count(reader) == 0; ms++) {
         (void)usleep(1000);
     }
@@ -249,9 +253,13 @@ static void a_registry_is_current_only_once_its_large_groups_are_built(void **st
     enum { LARGE = 10 };
     struct fixture *fixture = *state;
     struct rf_reader *reader = new_reader(fixture);
+    fake_gossip_push_large(fixture->gossip, 1);
+    start_with_freshness(fixture);
+    for (int ms = 0; ms < WAIT_MS && large_count(reader) == 0; ms++) {
+        (void)usleep(1000);
+    }
     fake_gossip_push_large(fixture->gossip, LARGE);
     fake_gossip_push_bare(fixture->gossip, RF_GOSSIP_EVENT_JOINED, 0);
-    start_with_freshness(fixture);
     wait_for_cluster_state(reader, RF_CLUSTER_CURRENT);
     assert_int_equal(large_count(reader), LARGE);
     free_reader(reader);
@@ -283,11 +291,10 @@ struct churn_reader {
 static bool owner_is_whole(const struct rf_group *group, uint64_t hash)
 {
     const struct rf_member *owner = rf_group_owner(group, hash);
-    return owner == NULL
-               ? group->in_ring_count == 0
-               : owner >= group->members && owner < group->members + group->members_count &&
-                     rf_member_is_in_ring(owner) && owner->id[0] == 'm' &&
-                     strncmp(owner->id + 1, owner->addr + 1, strlen(owner->id) - 1) == 0;
+    return owner == NULL ? group->in_ring_count == 0
+                         : owner == rf_group_member(group, rf_slice_text(owner->id)) &&
+                               rf_member_is_in_ring(owner) && owner->id[0] == 'm' &&
+                               strncmp(owner->id + 1, owner->addr + 1, strlen(owner->id) - 1) == 0;
 }
 
 static void *read_under_churn(void *context)
@@ -301,6 +308,10 @@ static void *read_under_churn(void *context)
         const struct rf_group *group = rf_catalog_group(catalog, "web", 3);
         churn->has_failed = catalog->version < version;
         version = catalog->version;
+        if (group != NULL && group->ring == NULL && group->in_ring_count > 0) {
+            rf_group_request(catalog, group, rf_slice("", 0));
+            group = NULL;
+        }
         for (int i = 0; i < 64 && group != NULL && !churn->has_failed; i++) {
             churn->has_failed = !owner_is_whole(group, rf_random_next(&random));
             churn->lookups_count++;
@@ -351,14 +362,6 @@ static void reconciler_thread_shows_readers_whole_catalogs_under_churn(void **st
 static atomic_bool is_memory_short;
 static atomic_uint complaints;
 
-void *__real_aligned_alloc(size_t alignment, size_t size);
-void *__wrap_aligned_alloc(size_t alignment, size_t size);
-
-void *__wrap_aligned_alloc(size_t alignment, size_t size)
-{
-    return atomic_load(&is_memory_short) ? NULL : __real_aligned_alloc(alignment, size);
-}
-
 static atomic_bool are_texts_short; /* members cannot be put */
 
 void *__real_malloc(size_t size);
@@ -366,7 +369,10 @@ void *__wrap_malloc(size_t size);
 
 void *__wrap_malloc(size_t size)
 {
-    return atomic_load(&are_texts_short) ? NULL : __real_malloc(size);
+    const bool is_for_catalog = size >= sizeof(struct rf_catalog);
+    return atomic_load(&are_texts_short) || (is_for_catalog && atomic_load(&is_memory_short))
+               ? NULL
+               : __real_malloc(size);
 }
 
 static void count_complaint(void *context, enum rf_log_level level, const char *line)
@@ -382,9 +388,9 @@ static void reconciler_thread_without_memory_tries_again_when_it_says(void **sta
     enum { EVENTS_COUNT = 60 };
     struct fixture fixture = {.gossip = fake_gossip_new()};
     const struct rf_log log = {.level_max = RF_LOG_ERROR, .write = count_complaint};
-    assert_int_equal(
-        rf_reconciler_thread_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &log, &fixture.thread, NULL),
-        0);
+    assert_int_equal(rf_reconciler_thread_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), SIZE_MAX, &log,
+                                              &fixture.thread, NULL),
+                     0);
     struct rf_reader *reader = new_reader(&fixture);
     start(&fixture);
     atomic_store(&is_memory_short, true);
@@ -430,22 +436,20 @@ reconciler_thread_without_memory_for_a_member_asks_for_the_list_once_a_second(vo
     free_reader(reader);
 }
 
-/* One more than a ring can have, of whom then one leaves. The list is not to be had. */
-static void reconciler_thread_asks_for_the_list_when_there_may_be_capacity_but_seldom(void **state)
+/* One more than a ring can have, of whom then two leave. */
+static void reconciler_thread_lists_an_omitted_member_when_another_leaves(void **state)
 {
-    enum { EVENTS_COUNT = 100, EVENT_INTERVAL_US = 25 * 1000 };
     struct fixture *fixture = *state;
+    struct rf_reader *reader = new_reader(fixture);
     start(fixture);
     fake_gossip_push_resync(fixture->gossip, RF_RING_SLOTS_MAX + 1);
-    fake_gossip_push(fixture->gossip, RF_GOSSIP_EVENT_MEMBER, 0, RF_MEMBER_LEFT);
-    for (int ms = 0; ms < WAIT_MS && fake_gossip_lists_asked(fixture->gossip) == 0; ms++) {
-        (void)usleep(1000);
+    wait_for_alive(reader, RF_RING_SLOTS_MAX);
+    for (unsigned i = 0; i < 2; i++) {
+        fake_gossip_push(fixture->gossip, RF_GOSSIP_EVENT_MEMBER, i, RF_MEMBER_LEFT);
     }
-    for (unsigned i = 0; i < EVENTS_COUNT; i++) {
-        fake_gossip_push(fixture->gossip, RF_GOSSIP_EVENT_MEMBER, 0, RF_MEMBER_LEFT);
-        (void)usleep(EVENT_INTERVAL_US);
-    }
-    assert_uint_in_range(fake_gossip_lists_asked(fixture->gossip), 1, 2); /* one in ten seconds */
+    wait_for_alive(reader, RF_RING_SLOTS_MAX - 1);
+    assert_int_equal(fake_gossip_lists_asked(fixture->gossip), 0);
+    free_reader(reader);
 }
 
 int main(void)
@@ -472,8 +476,7 @@ int main(void)
             reconciler_thread_without_memory_for_a_member_asks_for_the_list_once_a_second, setup,
             teardown),
         cmocka_unit_test_setup_teardown(
-            reconciler_thread_asks_for_the_list_when_there_may_be_capacity_but_seldom, setup,
-            teardown),
+            reconciler_thread_lists_an_omitted_member_when_another_leaves, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -349,8 +349,9 @@ static void change_big(uint32_t replicas)
     } names[SAMPLE_BIG_COUNT];
     const struct rf_group *group = group_now("big");
     for (int i = 0; i < SAMPLE_BIG_COUNT; i++) {
-        (void)snprintf(names[i].id, sizeof(names[i].id), "%s", group->members[i].id);
-        (void)snprintf(names[i].addr, sizeof(names[i].addr), "%s", group->members[i].addr);
+        (void)snprintf(names[i].id, sizeof(names[i].id), "%s", rf_group_member_at(group, i)->id);
+        (void)snprintf(names[i].addr, sizeof(names[i].addr), "%s",
+                       rf_group_member_at(group, i)->addr);
     }
     for (int i = 0; i < SAMPLE_BIG_COUNT; i++) {
         sample_put(table, "big", names[i].id, names[i].addr, replicas, RF_MEMBER_ALIVE);

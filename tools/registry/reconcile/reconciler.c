@@ -8,6 +8,7 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
+#include "core/ring/arcs.h"
 
 RF_COUNTERS_INFO(rf_reconciler_counters_info, RF_RECONCILER_COUNTERS);
 
@@ -37,11 +38,10 @@ static bool should_log(struct rf_reconciler *reconciler, const char *id, const c
     return true;
 }
 
-static void log_refused(struct rf_reconciler *reconciler, uint8_t source, const char *id,
+static void log_refused(struct rf_reconciler *reconciler, const char *id,
                         const struct rf_error *err)
 {
     rf_counter_add(&reconciler->counters.members_refused, 1);
-    reconciler->sources[source].has_omissions |= err->code == RF_ELIMIT;
     if (should_log(reconciler, id, err->text)) {
         char quoted[RF_QUOTE_SIZE];
         rf_log(&reconciler->log, RF_LOG_WARN,
@@ -82,8 +82,11 @@ static const char *find_go_registry(const struct rf_reconciler *reconciler,
 {
     const struct rf_group *group =
         rf_catalog_group(catalog, RF_REGISTRY_GROUP, strlen(RF_REGISTRY_GROUP));
-    for (size_t i = 0; group != NULL && i < group->members_count; i++) {
-        const struct rf_member *member = &group->members[i];
+    bool is_any_known = false;
+    for (size_t i = 0; i < RF_RECONCILER_GO_COUNT; i++) {
+        is_any_known |= reconciler->go_registries[i] != 0;
+    }
+    RF_TREE_EACH(struct rf_member, member, group != NULL && is_any_known ? group->members : NULL) {
         const uint64_t hash = XXH3_64bits(member->id, strlen(member->id));
         if (rf_member_is_in_ring(member) &&
             reconciler->go_registries[hash % RF_RECONCILER_GO_COUNT] == hash) {
@@ -416,7 +419,7 @@ static bool put(struct rf_reconciler *reconciler, uint8_t source,
         return false;
     }
     if (code < 0) {
-        log_refused(reconciler, source, reported->id, &err);
+        log_refused(reconciler, reported->id, &err);
         remove_member(reconciler, source, reported);
     } else if (!rf_member_state_is_running(reported->state)) {
         (void)hand_over(reconciler, source, rank_of(source, reported->state), reported->group,
@@ -425,9 +428,9 @@ static bool put(struct rf_reconciler *reconciler, uint8_t source,
     return true;
 }
 
-void rf_reconciler_update_panic(struct rf_reconciler *reconciler)
+bool rf_reconciler_update_panic(struct rf_reconciler *reconciler)
 {
-    rf_member_table_update_panic(reconciler->table, log_panic, reconciler);
+    return rf_member_table_update_panic(reconciler->table, log_panic, reconciler);
 }
 
 /* Returns false if an allocation failed. */
@@ -503,7 +506,7 @@ static void log_placement_change(const struct rf_reconciler *reconciler,
             "request different placements, and the majority wins: give all the same -placement\"",
             RF_QUOTED(group->name), group->spec_text, group->spec_conflicts_count);
     }
-    if (before != NULL && before->ring != NULL &&
+    if (before != NULL && before->in_ring_count > 0 &&
         rf_placement_spec_compare(before->spec, group->spec) != 0) {
         rf_log(&reconciler->log, RF_LOG_INFO,
                "placement_changed group=%s from=%s to=%s text=\"its keys get new owners\"",
@@ -515,7 +518,7 @@ static void log_placement_change(const struct rf_reconciler *reconciler,
 static void log_go_mismatch(struct rf_reconciler *reconciler, const struct rf_group *group,
                             const char *go_id)
 {
-    if (group->ring != NULL && group->spec.placement != RF_PLACEMENT_CRC32 &&
+    if (group->in_ring_count > 0 && group->spec.placement != RF_PLACEMENT_CRC32 &&
         rf_placement_spec_compare(group->spec, reconciler->default_spec) != 0 &&
         should_log(reconciler, group->name, group->spec_text)) {
         rf_log(&reconciler->log, RF_LOG_WARN,
@@ -526,44 +529,94 @@ static void log_go_mismatch(struct rf_reconciler *reconciler, const struct rf_gr
     }
 }
 
-/* Reports only the first such member, since the mistake usually affects the entire group. */
-static void log_low_weight(struct rf_reconciler *reconciler, const struct rf_group *group)
+/*
+ * A member with too few points for a fair share, or NULL. In placements by id its weight tells, so
+ * only changed members are examined. In the others it takes the ring.
+ */
+static const struct rf_member *find_light(const struct rf_group *before,
+                                          const struct rf_group *group)
 {
     const bool is_by_id = rf_placement_is_by_id(group->spec.placement);
-    for (size_t i = 0; group->in_ring_count > 1 && i < group->members_count; i++) {
-        const struct rf_member *member = &group->members[i];
-        const bool is_light = is_by_id ? member->weight < POINTS_LIKELY_MIN : group->shares[i] == 0;
-        if (!is_light || !rf_member_is_in_ring(member)) {
-            continue;
+    if (group->in_ring_count < 2 ||
+        (!is_by_id && (group->ring == NULL || (before != NULL && before->ring == group->ring)))) {
+        return NULL;
+    }
+    if (!is_by_id && rf_ring_members_count(group->ring) == group->in_ring_count) {
+        for (size_t i = 0; i < rf_ring_slots_count(group->ring); i++) {
+            if (rf_ring_share(group->ring, (uint16_t)i) == 0 &&
+                rf_group_slot(group, (uint16_t)i) != NULL) {
+                return rf_group_slot(group, (uint16_t)i);
+            }
         }
-        if (should_log(reconciler, member->id, is_by_id ? "few points" : "no keys")) {
-            rf_log(&reconciler->log, RF_LOG_WARN,
-                   "member_light id=%s group=%s placement=%s weight=%u text=\"%s\"",
-                   RF_QUOTED(member->id), RF_QUOTED(group->name), group->spec_text, member->weight,
-                   is_by_id ? "this weight is a number of points, too few for a fair share: the "
-                              "default is 1000, and 2000 gets twice the keys"
-                            : "it has no keys: give it a hash key or address that no other member "
-                              "has, and a weight nearer to theirs");
+        return NULL;
+    }
+    const bool is_delta = is_by_id && before != NULL && before->in_ring_count > 1;
+    struct rf_tree_cursor cursor =
+        rf_group_members(group, rf_slice("", 0), is_delta ? before->version : 0);
+    for (const struct rf_member *member; (member = rf_group_next(&cursor)) != NULL;) {
+        if (rf_member_is_in_ring(member) &&
+            (is_by_id ? member->weight < POINTS_LIKELY_MIN : rf_group_share(group, member) == 0)) {
+            return member;
         }
-        return;
+    }
+    return NULL;
+}
+
+/* Reports only one such member, since the mistake usually affects the entire group. */
+static void log_low_weight(struct rf_reconciler *reconciler, const struct rf_group *before,
+                           const struct rf_group *group)
+{
+    const bool is_by_id = rf_placement_is_by_id(group->spec.placement);
+    const struct rf_member *member = find_light(before, group);
+    if (member != NULL &&
+        should_log(reconciler, group->name, is_by_id ? "few points" : "no keys")) {
+        rf_log(&reconciler->log, RF_LOG_WARN,
+               "member_light id=%s group=%s placement=%s weight=%u text=\"%s\"",
+               RF_QUOTED(member->id), RF_QUOTED(group->name), group->spec_text, member->weight,
+               is_by_id ? "this weight is a number of points, too few for a fair share: the "
+                          "default is 1000, and 2000 gets twice the keys"
+                        : "it has no keys: give it a hash key or address that no other member "
+                          "has, and a weight nearer to theirs");
     }
 }
 
-void rf_reconciler_log_placements(struct rf_reconciler *reconciler, const struct rf_catalog *before,
-                                  const struct rf_catalog *after)
+static void log_omitted(struct rf_reconciler *reconciler, const struct rf_group *before,
+                        const struct rf_group *group)
+{
+    const size_t old_count = before != NULL ? before->omitted_count : 0;
+    if (group->omitted_count > old_count) {
+        rf_counter_add(&reconciler->counters.members_refused, group->omitted_count - old_count);
+    }
+    if (group->omitted_count > 0 && old_count == 0) {
+        rf_log(
+            &reconciler->log, RF_LOG_WARN,
+            "group_too_large group=%s omitted_count=%zu text=\"its heaviest members are left out "
+            "until the ring fits: use smaller weights, or raise -max-ring-memory on all "
+            "registries\"",
+            RF_QUOTED(group->name), group->omitted_count);
+    } else if (group->omitted_count == 0 && old_count > 0) {
+        rf_log(&reconciler->log, RF_LOG_INFO, "group_fits group=%s", RF_QUOTED(group->name));
+    }
+}
+
+void rf_reconciler_log_groups(struct rf_reconciler *reconciler, const struct rf_catalog *before,
+                              const struct rf_catalog *after)
 {
     const char *go_id = find_go_registry(reconciler, after);
     const bool is_go_new = go_id != NULL && find_go_registry(reconciler, before) == NULL;
-    for (size_t i = 0; i < after->groups_count; i++) {
-        const struct rf_group *group = after->groups[i];
-        const bool is_changed = group->version > before->version;
-        if (is_changed) {
-            log_placement_change(reconciler,
-                                 rf_catalog_group(before, group->name, group->name_size), group);
-            log_low_weight(reconciler, group);
+    for (struct rf_tree_diff diff = rf_tree_compare(before->groups, after->groups);
+         rf_tree_diff_next(&diff);) {
+        if (diff.after == NULL) {
+            continue;
         }
-        if (go_id != NULL && (is_changed || is_go_new)) {
-            log_go_mismatch(reconciler, group, go_id);
+        log_placement_change(reconciler, diff.before, diff.after);
+        log_low_weight(reconciler, diff.before, diff.after);
+        log_omitted(reconciler, diff.before, diff.after);
+        if (go_id != NULL) {
+            log_go_mismatch(reconciler, diff.after, go_id);
         }
+    }
+    RF_TREE_EACH(struct rf_group, group, is_go_new ? after->groups : NULL) {
+        log_go_mismatch(reconciler, group, go_id);
     }
 }

@@ -14,7 +14,7 @@
 #include <stdint.h>
 
 #include "core/base/log.h"
-#include "core/catalog/catalog.h"
+#include "core/catalog/member_table.h"
 #include "core/metrics/counters.h"
 #include "tools/registry/source/source.h"
 
@@ -43,8 +43,8 @@ extern const struct rf_counter_info rf_reconciler_counters_info[RF_RECONCILER_CO
 
 struct rf_reconciler_source {
     struct rf_source *source; /* borrowed, for its `find`; may be NULL */
-    /* Since its last snapshot, a member was left out because of a limit or, if it has no `find`, of
-     * another source. */
+    /* Since its last snapshot, a member could not replace that of another source, and
+     * `find` cannot bring it back. */
     bool has_omissions;
     /* The table has changed since, so a snapshot might admit that member. */
     bool wants_snapshot;
@@ -83,12 +83,12 @@ bool rf_reconciler_apply(struct rf_reconciler *reconciler, uint8_t source,
 RF_NODISCARD int rf_reconciler_admit(struct rf_reconciler *reconciler,
                                      const struct rf_source_member *reported, struct rf_error *err);
 
-/* Updates the panic mode of changed groups. Call it before each commit. */
-void rf_reconciler_update_panic(struct rf_reconciler *reconciler);
+/* Updates the panic mode of changed groups. Call it before each commit. False: out of memory. */
+bool rf_reconciler_update_panic(struct rf_reconciler *reconciler);
 
 /* Logs the placement changes and conflicts in a new catalog. Warns about placements that a Go
- * registry does not follow, and about members that get almost no keys. */
-void rf_reconciler_log_placements(struct rf_reconciler *reconciler, const struct rf_catalog *before,
-                                  const struct rf_catalog *after);
+ * registry does not follow, about members that get almost no keys, and about those left out. */
+void rf_reconciler_log_groups(struct rf_reconciler *reconciler, const struct rf_catalog *before,
+                              const struct rf_catalog *after);
 
 #endif

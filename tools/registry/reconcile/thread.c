@@ -13,21 +13,22 @@
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
-#include "core/catalog/catalog.h"
+#include "core/catalog/member_table.h"
 #include "tools/registry/reconcile/reconciler.h"
 
 enum {
-    RECLAIM_INTERVAL_MS = 5,       /* readers leave their sections within microseconds */
+    RECLAIM_INTERVAL_MS = 1,       /* readers leave their sections within microseconds */
     RETRY_INTERVAL_MS = 1000,      /* after a failed allocation */
     OMISSIONS_INTERVAL_MS = 10000, /* between snapshots that might admit omitted members */
     TICK_INTERVAL_MS = 1000,
+    TRIM_AFTER_MS = 1000,
     LARGE_WAIT_MS = 5000, /* under constant change, some large group is always being built */
 
     /* Per source, so that a steady stream of events cannot postpone a publication. */
     EVENTS_PER_CATALOG_MAX = 4096,
 
     /* Larger rings are built on a helper thread. Here they would delay all other groups by more
-     * than about 30 ms. */
+     * than about 5 ms. */
     LARGE_POINTS = 256 * 1024,
 };
 
@@ -54,14 +55,17 @@ struct rf_reconciler_thread {
     pthread_mutex_t notify_lock; /* held while `notify` runs */
     void (*notify)(void *context);
     void *notify_context;
-    bool is_commit_wanted;        /* the member table may have unpublished changes */
-    uint64_t commit_at_ns;        /* earliest retry of a failed commit */
-    bool is_retired;              /* a retired catalog waits for its readers */
-    struct rf_large_group *large; /* being built, or NULL */
-    pthread_t large_thread;
-    int large_fd;         /* readable when it is built */
-    uint64_t large_at_ns; /* earliest retry of a failed build */
-    uint64_t trim_at_ns;  /* 0: nothing was published since the last trim */
+    bool is_commit_wanted;         /* the member table may have unpublished changes */
+    uint64_t commit_at_ns;         /* earliest retry of a failed commit */
+    bool is_retired;               /* a retired catalog waits for its readers */
+    struct rf_ring_progress rings; /* as of the last round */
+    int rings_fd;                  /* readable when a ring is requested, or `job` is done */
+    struct rf_ring_job *job;       /* running, or NULL */
+    pthread_t job_thread;
+    bool has_job_thread;
+    atomic_bool is_job_done;
+    uint64_t job_at_ns;  /* earliest retry of a failed job */
+    uint64_t trim_at_ns; /* 0: nothing was published since the last trim */
 };
 
 /* ---- sources ---- */
@@ -182,8 +186,7 @@ static void set_freshness(struct rf_reconciler_thread *thread, struct rf_freshne
 /* A better state must not be published before the members that justify it. */
 static void improve_freshness(struct rf_reconciler_thread *thread, struct rf_freshness freshness)
 {
-    const bool is_building =
-        thread->large != NULL || rf_member_table_has_deferred(thread->reconciler.table);
+    const bool is_building = rf_member_table_is_lagging(thread->reconciler.table);
     if (rf_freshness_is_equal(freshness, thread->freshness)) {
         thread->improve_at_ns = 0;
     } else if (is_building && thread->improve_at_ns == 0) {
@@ -204,6 +207,15 @@ static void log_failure(const struct rf_reconciler_thread *thread, const char *w
            err->text, RETRY_INTERVAL_MS);
 }
 
+static void notify_readers(struct rf_reconciler_thread *thread)
+{
+    (void)pthread_mutex_lock(&thread->notify_lock); /* cannot fail: it is not held here */
+    if (thread->notify != NULL) {
+        thread->notify(thread->notify_context);
+    }
+    (void)pthread_mutex_unlock(&thread->notify_lock);
+}
+
 static void publish_catalog(struct rf_reconciler_thread *thread)
 {
     if (!thread->is_commit_wanted || rf_clock_ns() < thread->commit_at_ns) {
@@ -212,7 +224,9 @@ static void publish_catalog(struct rf_reconciler_thread *thread)
     struct rf_error err = {0};
     struct rf_catalog *catalog = NULL;
     const struct rf_log *log = &thread->reconciler.log;
-    int ret = rf_member_table_commit(thread->reconciler.table, &catalog, &err);
+    int ret = rf_reconciler_update_panic(&thread->reconciler)
+                  ? rf_member_table_commit(thread->reconciler.table, &catalog, &err)
+                  : rf_error_set(&err, -ENOMEM, "out of memory for a group's panic mode");
     if (ret != 0) {
         log_failure(thread, ret < 0 ? "failed" : "incomplete", &err);
         thread->commit_at_ns = rf_clock_ns() + RETRY_INTERVAL_MS * RF_MS;
@@ -226,63 +240,82 @@ static void publish_catalog(struct rf_reconciler_thread *thread)
            (unsigned long long)catalog->version, (unsigned long long)catalog->digest,
            catalog->groups_count, catalog->members_count, catalog->in_ring_count);
     const struct rf_catalog *before = rf_catalog_of(rf_publisher_current(&thread->publisher));
-    rf_reconciler_log_placements(&thread->reconciler, before, catalog);
+    rf_reconciler_log_groups(&thread->reconciler, before, catalog);
     rf_history_add(&thread->history, before, catalog, rf_clock_ns());
     rf_status_snapshot_set_history(thread->status, &thread->history);
     rf_publish(&thread->publisher, &catalog->published);
     thread->is_retired = true;
-    thread->trim_at_ns = rf_clock_ns() + RF_MEMBER_TABLE_TRIM_AFTER_MS * RF_MS;
-    (void)pthread_mutex_lock(&thread->notify_lock); /* cannot fail: it is not held here */
-    if (thread->notify != NULL) {
-        thread->notify(thread->notify_context);
-    }
-    (void)pthread_mutex_unlock(&thread->notify_lock);
+    thread->trim_at_ns = rf_clock_ns() + TRIM_AFTER_MS * RF_MS;
+    notify_readers(thread);
 }
 
-/* ---- large groups ---- */
+static void reclaim(struct rf_reconciler_thread *thread)
+{
+    thread->is_retired = rf_publisher_reclaim(&thread->publisher);
+}
 
-static void *build_large(void *context)
+/* ---- rings ---- */
+
+static void *run_job(void *context)
 {
     struct rf_reconciler_thread *thread = context;
-    rf_large_group_build(thread->large);
-    int ret = eventfd_write(thread->large_fd, 1);
+    rf_ring_job_run(thread->job);
+    atomic_store(&thread->is_job_done, true);
+    int ret = eventfd_write(thread->rings_fd, 1);
     RF_ASSERT(ret == 0);
     return NULL;
 }
 
-static void begin_large(struct rf_reconciler_thread *thread)
+static void begin_job(struct rf_reconciler_thread *thread)
 {
-    if (thread->large != NULL || rf_clock_ns() < thread->large_at_ns) {
+    const uint64_t now_ns = rf_clock_ns();
+    if (thread->job != NULL || now_ns < thread->job_at_ns) {
         return;
     }
-    thread->large = rf_large_group_take(thread->reconciler.table);
-    if (thread->large == NULL) {
+    thread->job = rf_ring_job_take(thread->reconciler.table, now_ns);
+    if (thread->job == NULL) {
         return;
     }
-    if (pthread_create(&thread->large_thread, NULL, build_large, thread) != 0) {
-        (void)build_large(thread); /* build it here, which delays other groups */
-        thread->large_thread = pthread_self();
-        return;
+    thread->has_job_thread = pthread_create(&thread->job_thread, NULL, run_job, thread) == 0;
+    if (thread->has_job_thread) {
+        (void)pthread_setname_np(thread->job_thread, "rf-ring-build"); /* cosmetic */
+    } else {
+        (void)run_job(thread); /* here it delays other groups */
     }
-    (void)pthread_setname_np(thread->large_thread, "rf-large-group"); /* cosmetic */
 }
 
-static void end_large(struct rf_reconciler_thread *thread)
+static void end_job(struct rf_reconciler_thread *thread)
 {
-    RF_ASSERT(thread->large != NULL); /* large_fd is written once for each group */
-    struct rf_error err = {0};
-    eventfd_t made;
-    if (!pthread_equal(thread->large_thread, pthread_self())) {
-        int ret = pthread_join(thread->large_thread, NULL);
+    if (!atomic_exchange(&thread->is_job_done, false)) {
+        return;
+    }
+    if (thread->has_job_thread) {
+        int ret = pthread_join(thread->job_thread, NULL);
         RF_ASSERT(ret == 0);
     }
-    (void)eventfd_read(thread->large_fd, &made); /* it is readable: the thread has ended */
-    if (rf_large_group_end(thread->reconciler.table, thread->large, &err) < 0) {
+    struct rf_error err = {0};
+    if (rf_ring_job_end(thread->reconciler.table, thread->job, rf_clock_ns(), &err) < 0) {
         log_failure(thread, "incomplete", &err);
-        thread->large_at_ns = rf_clock_ns() + RETRY_INTERVAL_MS * RF_MS;
+        thread->job_at_ns = rf_clock_ns() + RETRY_INTERVAL_MS * RF_MS;
     }
-    thread->large = NULL;
+    thread->job = NULL;
     thread->is_commit_wanted = true;
+}
+
+/* Comes after the publication of changes, so that watchers do not wait for new rings. */
+static void update_rings(struct rf_reconciler_thread *thread)
+{
+    reclaim(thread);
+    thread->rings = rf_member_table_update_rings(thread->reconciler.table, rf_clock_ns());
+    if (thread->rings.is_changed) {
+        thread->is_commit_wanted = true;
+        publish_catalog(thread);
+        reclaim(thread);
+    }
+    if (thread->rings.is_answered) {
+        notify_readers(thread);
+    }
+    begin_job(thread);
 }
 
 /* mimalloc returns freed memory to the kernel only during later allocations, which an idle registry
@@ -293,7 +326,6 @@ static void trim(struct rf_reconciler_thread *thread)
 {
     if (thread->trim_at_ns != 0 && !thread->is_retired && rf_clock_ns() >= thread->trim_at_ns) {
         thread->trim_at_ns = 0;
-        rf_member_table_trim(thread->reconciler.table);
         if (mi_collect != NULL) {
             mi_collect(true);
         }
@@ -302,11 +334,11 @@ static void trim(struct rf_reconciler_thread *thread)
 
 static void *run(void *context)
 {
-    enum { STOP, LARGE, SOURCES };
+    enum { STOP, RINGS, SOURCES };
     struct rf_reconciler_thread *thread = context;
     struct pollfd fds[SOURCES + RF_RECONCILER_SOURCES_MAX] = {
         [STOP] = {.fd = thread->stop_fd, .events = POLLIN},
-        [LARGE] = {.fd = thread->large_fd, .events = POLLIN},
+        [RINGS] = {.fd = thread->rings_fd, .events = POLLIN},
     };
     for (uint8_t i = 0; i < thread->inputs_count; i++) {
         fds[SOURCES + i] = (struct pollfd){.fd = thread->inputs[i].source->fd, .events = POLLIN};
@@ -314,15 +346,18 @@ static void *run(void *context)
     for (uint64_t next_ns = 0;;) {
         const uint64_t now_ns = rf_clock_ns();
         const uint64_t wait_ms = next_ns > now_ns ? (next_ns - now_ns) / RF_MS + 1 : 0;
-        int ready = poll(
-            fds, SOURCES + (nfds_t)thread->inputs_count,
-            (int)rf_earlier(wait_ms, thread->is_retired ? RECLAIM_INTERVAL_MS : TICK_INTERVAL_MS));
+        int ready = poll(fds, SOURCES + (nfds_t)thread->inputs_count,
+                         (int)rf_earlier(wait_ms, thread->is_retired || thread->rings.is_waiting
+                                                      ? RECLAIM_INTERVAL_MS
+                                                      : TICK_INTERVAL_MS));
         RF_ASSERT(ready >= 0 || errno == EINTR || errno == ENOMEM);
         if (ready > 0 && (fds[STOP].revents & POLLIN) != 0) {
             return NULL;
         }
-        if (ready > 0 && (fds[LARGE].revents & POLLIN) != 0) {
-            end_large(thread);
+        if (ready > 0 && (fds[RINGS].revents & POLLIN) != 0) {
+            eventfd_t count;
+            (void)eventfd_read(thread->rings_fd, &count); /* it is readable */
+            end_job(thread);
         }
         for (uint8_t i = 0; i < thread->inputs_count; i++) {
             take_events(thread, i);
@@ -332,21 +367,21 @@ static void *run(void *context)
         }
         const struct rf_freshness freshness = least_fresh(thread);
         set_freshness(thread, rf_freshness_worst(thread->freshness, freshness));
-        rf_reconciler_update_panic(&thread->reconciler);
+        reclaim(thread); /* an old ring would prevent a patch */
         publish_catalog(thread);
         improve_freshness(thread, freshness);
         publish_catalog(thread);
+        update_rings(thread);
         next_ns = report_catalog(thread);
-        thread->is_retired = rf_publisher_reclaim(&thread->publisher);
-        begin_large(thread); /* reuses the memory of the ring that was just freed */
         trim(thread);
         tick_sources(thread);
         atomic_store(&thread->moved_ns, rf_clock_ns());
     }
 }
 
-int rf_reconciler_thread_new(struct rf_placement_spec default_spec, const struct rf_log *log,
-                             struct rf_reconciler_thread **ret_thread, struct rf_error *err)
+int rf_reconciler_thread_new(struct rf_placement_spec default_spec, size_t rings_size_max,
+                             const struct rf_log *log, struct rf_reconciler_thread **ret_thread,
+                             struct rf_error *err)
 {
     /* The catalog's readers rely on cache-line alignment of what ck embeds. */
     struct rf_reconciler_thread *thread = NULL;
@@ -359,14 +394,14 @@ int rf_reconciler_thread_new(struct rf_placement_spec default_spec, const struct
     (void)pthread_mutex_init(&thread->notify_lock, NULL); /* cannot fail with default attributes */
     struct rf_catalog *first = NULL;
     int ret;
-    thread->large_fd = -1;
+    thread->rings_fd = -1;
     thread->stop_fd = eventfd(0, EFD_CLOEXEC);
     if (thread->stop_fd < 0) {
         ret = rf_error_set(err, -errno, "reconciler: eventfd: %s", strerror(errno));
         goto fail;
     }
-    thread->large_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    if (thread->large_fd < 0) {
+    thread->rings_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    if (thread->rings_fd < 0) {
         ret = rf_error_set(err, -errno, "reconciler: eventfd: %s", strerror(errno));
         goto fail;
     }
@@ -374,7 +409,10 @@ int rf_reconciler_thread_new(struct rf_placement_spec default_spec, const struct
     if (ret < 0) {
         goto fail;
     }
-    rf_member_table_set_large(thread->reconciler.table, LARGE_POINTS);
+    rf_member_table_cache_rings(thread->reconciler.table,
+                                &(struct rf_ring_cache_config){.size_max = rings_size_max,
+                                                               .large_points = LARGE_POINTS,
+                                                               .wake_fd = thread->rings_fd});
     thread->status = rf_status_snapshot_new();
     if (thread->status == NULL) {
         ret = rf_error_set(err, -ENOMEM, "reconciler: out of memory");
@@ -397,8 +435,8 @@ fail:
     if (thread->stop_fd >= 0) {
         (void)close(thread->stop_fd);
     }
-    if (thread->large_fd >= 0) {
-        (void)close(thread->large_fd);
+    if (thread->rings_fd >= 0) {
+        (void)close(thread->rings_fd);
     }
     free(thread);
     return ret;
@@ -474,12 +512,10 @@ void rf_reconciler_thread_free(struct rf_reconciler_thread *thread)
         return;
     }
     rf_reconciler_thread_stop(thread);
-    if (thread->large != NULL) {
-        /* The helper thread still uses it and may take seconds, which must not delay the exit. If
-         * no helper could be created, the group was built by the thread joined above. */
-        if (!pthread_equal(thread->large_thread, thread->thread)) {
-            (void)pthread_detach(thread->large_thread); /* it was not joined, so this cannot fail */
-        }
+    end_job(thread);
+    if (thread->job != NULL) {
+        /* Its thread still uses the table and may take seconds, which must not delay the exit. */
+        (void)pthread_detach(thread->job_thread); /* it was not joined, so this cannot fail */
         return;
     }
     rf_publisher_fini(&thread->publisher);
@@ -487,6 +523,6 @@ void rf_reconciler_thread_free(struct rf_reconciler_thread *thread)
     rf_member_table_free(thread->reconciler.table);
     (void)pthread_mutex_destroy(&thread->notify_lock);
     (void)close(thread->stop_fd);
-    (void)close(thread->large_fd);
+    (void)close(thread->rings_fd);
     free(thread);
 }

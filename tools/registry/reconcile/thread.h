@@ -4,8 +4,8 @@
  * retired ones.
  *
  * All pending events go into one catalog. Under churn the thread therefore takes fewer, larger
- * steps, and lags by at most one catalog plus the sources' queues. The rings of large groups are
- * built one at a time on a helper thread, so that they do not delay other groups.
+ * steps, and lags by at most one catalog plus the sources' queues. Rings are built on request;
+ * large ones are built one at a time on a helper thread, so that they do not delay other groups.
  */
 #ifndef RF_TOOLS_REGISTRY_RECONCILE_THREAD_H
 #define RF_TOOLS_REGISTRY_RECONCILE_THREAD_H
@@ -22,11 +22,12 @@ struct rf_reconciler_thread; /* opaque */
 
 /*
  * Publishes an empty catalog in the state "unavailable", without starting the thread.
+ * `rings_size_max` is the budget for all rings, in bytes.
  * Ownership: the caller frees *ret_thread with rf_reconciler_thread_free.
  * Errors: -ENOMEM, -EMFILE.
  */
 RF_NODISCARD int rf_reconciler_thread_new(struct rf_placement_spec default_spec,
-                                          const struct rf_log *log,
+                                          size_t rings_size_max, const struct rf_log *log,
                                           struct rf_reconciler_thread **ret_thread,
                                           struct rf_error *err);
 
@@ -40,8 +41,9 @@ struct rf_status_snapshot *rf_reconciler_thread_status(struct rf_reconciler_thre
 struct rf_counters_view rf_reconciler_thread_counters(const struct rf_reconciler_thread *thread);
 
 /*
- * Sets a callback that runs on the reconciler thread after each publication, and must not block.
- * NULL removes it. The previous callback is no longer running when this returns. Threads: any.
+ * Sets a callback that runs on the reconciler thread after each publication, or if a requested ring
+ * is there already. It must not block. NULL removes it. The previous callback is no longer running
+ * when this returns. Threads: any.
  */
 void rf_reconciler_thread_set_notify(struct rf_reconciler_thread *thread,
                                      void (*notify)(void *context), void *context);
@@ -64,7 +66,7 @@ uint64_t rf_reconciler_thread_moved_ns(struct rf_reconciler_thread *thread);
 void rf_reconciler_thread_stop(struct rf_reconciler_thread *thread);
 
 /* Stops the thread and frees it. Accepts NULL. No reader may be in a read section. Meant for
- * process exit: while a large group is being built, nothing is freed. */
+ * process exit: while a large ring is being built, nothing is freed. */
 void rf_reconciler_thread_free(struct rf_reconciler_thread *thread);
 
 #endif

@@ -130,7 +130,7 @@ static void all_forms_answer_as_the_ring_does_for_keys_and_names_of_any_size(voi
         struct regfast_owner some[3];
         const uint64_t hash = rf_placement_hash(RF_PLACEMENT_V1, keys[i].data, keys[i].size);
         const struct rf_member *wanted =
-            group_now()->by_slot[rf_ring_owner(group_now()->ring, hash)];
+            rf_group_slot(group_now(), rf_ring_owner(group_now()->ring, hash));
         uint16_t slots[3];
         assert_int_equal(regfast_local_match(reader, keys[i].data, keys[i].size, &owner), 0);
         assert_string_equal(owner.id, wanted->id);
@@ -142,8 +142,8 @@ static void all_forms_answer_as_the_ring_does_for_keys_and_names_of_any_size(voi
         assert_int_equal(rf_ring_owners(group_now()->ring, hash, 3, slots), 3);
         assert_int_equal(regfast_local_owners(reader, keys[i].data, keys[i].size, 3, some), 3);
         for (int j = 0; j < 3; j++) {
-            assert_string_equal(some[j].id, group_now()->by_slot[slots[j]]->id);
-            assert_string_equal(some[j].addr, group_now()->by_slot[slots[j]]->addr);
+            assert_string_equal(some[j].id, rf_group_slot(group_now(), slots[j])->id);
+            assert_string_equal(some[j].addr, rf_group_slot(group_now(), slots[j])->addr);
         }
     }
 }
@@ -227,8 +227,9 @@ static uint64_t sum_of_loads(void)
     uint64_t sum = 0;
     const struct rf_group *group = group_now();
     for (size_t i = 0; i < group->members_count; i++) {
-        sum +=
-            rf_member_is_in_ring(&group->members[i]) ? loads[number_of(group->members[i].id)] : 0;
+        sum += rf_member_is_in_ring(rf_group_member_at(group, i))
+                   ? loads[number_of(rf_group_member_at(group, i)->id)]
+                   : 0;
     }
     return sum;
 }
@@ -243,7 +244,7 @@ static int wanted_of(uint64_t key, double factor)
     const double each =
         factor * (double)(sum_of_loads() + 1) / (double)rf_ring_points_count(group->ring);
     for (size_t i = 0; i < count; i++) {
-        const struct rf_member *member = group->by_slot[slots[i]];
+        const struct rf_member *member = rf_group_slot(group, slots[i]);
         if ((double)loads[number_of(member->id)] < each * member->replicas) {
             return number_of(member->id);
         }

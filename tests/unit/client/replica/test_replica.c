@@ -17,7 +17,7 @@
 #include <cmocka.h>
 
 #include "core/base/random.h"
-#include "core/catalog/catalog.h"
+#include "core/catalog/member_table.h"
 #include "net/protocol/binary/watch_page.h"
 
 enum {
@@ -225,10 +225,10 @@ static void assert_published(const struct server *server)
     assert_int_equal(list->version, version);
     assert_int_equal(list->count, status.members_count);
     for (size_t i = 0; group != NULL && i < list->count; i++) {
-        assert_string_equal(list->members[i].id, group->members[i].id);
-        assert_string_equal(list->members[i].addr, group->members[i].addr);
-        assert_int_equal(list->members[i].weight, group->members[i].replicas);
-        assert_int_equal(list->members[i].state, group->members[i].state);
+        assert_string_equal(list->members[i].id, rf_group_member_at(group, i)->id);
+        assert_string_equal(list->members[i].addr, rf_group_member_at(group, i)->addr);
+        assert_int_equal(list->members[i].weight, rf_group_member_at(group, i)->replicas);
+        assert_int_equal(list->members[i].state, rf_group_member_at(group, i)->state);
     }
     regfast_member_list_free(list);
     assert_answers(group, version);
@@ -343,8 +343,8 @@ static void note_ring(struct in_ring *ring, const struct rf_group *group)
 {
     memset(ring, 0, sizeof(*ring));
     for (size_t i = 0; group != NULL && i < group->members_count; i++) {
-        if (rf_member_is_in_ring(&group->members[i])) {
-            ring->is_in[number_of(group->members[i].id)] = true;
+        if (rf_member_is_in_ring(rf_group_member_at(group, i))) {
+            ring->is_in[number_of(rf_group_member_at(group, i)->id)] = true;
             ring->count++;
         }
     }
@@ -354,7 +354,7 @@ static void note_ring(struct in_ring *ring, const struct rf_group *group)
 static void note_gone(struct in_ring *ring, const struct rf_group *group)
 {
     for (size_t i = 0; group != NULL && i < group->members_count; i++) {
-        ring->is_gone[number_of(group->members[i].id)] = true;
+        ring->is_gone[number_of(rf_group_member_at(group, i)->id)] = true;
     }
 }
 
@@ -372,7 +372,7 @@ static size_t count_known(const struct in_ring *ring, const struct rf_group *gro
 {
     size_t count = 0;
     for (size_t i = 0; group != NULL && i < group->members_count; i++) {
-        count += ring->is_in[number_of(group->members[i].id)];
+        count += ring->is_in[number_of(rf_group_member_at(group, i)->id)];
     }
     return count;
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "core/catalog/catalog.h"
+#include "core/catalog/member_table.h"
 
 #include <errno.h>
 #include <setjmp.h>
@@ -55,11 +55,11 @@ static const char *show(const struct rf_catalog *catalog, char *text, size_t siz
     size_t used = 0;
     text[0] = '\0';
     for (size_t i = 0; i < catalog->groups_count; i++) {
-        const struct rf_group *group = catalog->groups[i];
+        const struct rf_group *group = rf_catalog_group_at(catalog, i);
         used +=
             (size_t)snprintf(text + used, size - used, "%s%s:", i == 0 ? "" : "; ", group->name);
         for (size_t j = 0; j < group->members_count; j++) {
-            const struct rf_member *member = &group->members[j];
+            const struct rf_member *member = rf_group_member_at(group, j);
             const bool is_alive = member->state == RF_MEMBER_ALIVE;
             used += (size_t)snprintf(
                 text + used, size - used, " %s%s%s%s", member->id, is_alive ? "" : "(",
@@ -143,8 +143,8 @@ static void an_address_change_keeps_the_ring_but_not_version_and_digest(void **s
     assert_int_equal(after->version, 2);
     assert_true(before->digest != after->digest);
     assert_true(first->digest != second->digest);
-    assert_string_equal(after->members[0].addr, "h:3");
-    assert_string_equal(before->members[0].addr, "h:1");
+    assert_string_equal(rf_group_member_at(after, 0)->addr, "h:3");
+    assert_string_equal(rf_group_member_at(before, 0)->addr, "h:1");
     for (uint64_t hash = 0; hash < 1000; hash++) {
         assert_string_equal(owner_id(before, hash << 54), owner_id(after, hash << 54));
     }
@@ -286,17 +286,20 @@ static void group_names_cannot_be_picked_for_one_bucket(void **state)
     for (unsigned i = 0, count = 0; count < COUNT; i++) {
         char name[32];
         int size = snprintf(name, sizeof(name), "group-%u", i);
-        if (rf_placement_hash(RF_PLACEMENT_V1, name, (size_t)size) % (2 * COUNT) < 4) {
+        if (rf_placement_hash(RF_PLACEMENT_V1, name, (size_t)size) >> 58 == 0 &&
+            rf_placement_hash(RF_PLACEMENT_V1, name, (size_t)size) % (2 * COUNT) < 64) {
             assert_int_equal(put_alive(name, name), 1);
             count++;
         }
     }
     struct rf_catalog *catalog = commit();
     size_t longest = 0; /* row of used slots: so many a search may visit */
-    size_t row = 0;
-    for (size_t i = 0; i <= catalog->index->mask; i++) {
-        row = catalog->index->slots[i].position != 0 ? row + 1 : 0;
-        longest = row > longest ? row : longest;
+    for (size_t s = 0; s < RF_CATALOG_SHARDS; s++) {
+        const struct rf_catalog_shard *shard = catalog->shards[s];
+        for (size_t i = 0, row = 0; shard != NULL && i <= shard->mask; i++) {
+            row = shard->slots[i].group != NULL ? row + 1 : 0;
+            longest = row > longest ? row : longest;
+        }
     }
     assert_uint_in_range(longest, 1, COUNT / 4);
     rf_catalog_free(catalog);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "core/catalog/catalog.h"
+#include "core/catalog/member_table.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -137,7 +137,7 @@ static void check_group(const struct model *model, int group_index, const struct
         }
         assert_non_null(group);
         assert_true(count < group->members_count);
-        const struct rf_member *member = &group->members[count++];
+        const struct rf_member *member = rf_group_member_at(group, count++);
         assert_string_equal(member->id, wanted->id);
         assert_string_equal(member->group, group_names[group_index]);
         assert_string_equal(member->addr, wanted->addr);
@@ -311,11 +311,12 @@ static void any_order_of_arrival_gives_equal_digests_and_answers(void **state)
         assert_int_equal(other->digest, first->digest);
         assert_int_equal(other->groups_count, first->groups_count);
         for (size_t i = 0; i < first->groups_count; i++) {
-            assert_int_equal(other->groups[i]->digest, first->groups[i]->digest);
+            assert_int_equal(rf_catalog_group_at(other, i)->digest,
+                             rf_catalog_group_at(first, i)->digest);
             for (int j = 0; j < 200; j++) {
                 const uint64_t hash = rf_random_next(&random);
-                const struct rf_member *a = rf_group_owner(first->groups[i], hash);
-                const struct rf_member *b = rf_group_owner(other->groups[i], hash);
+                const struct rf_member *a = rf_group_owner(rf_catalog_group_at(first, i), hash);
+                const struct rf_member *b = rf_group_owner(rf_catalog_group_at(other, i), hash);
                 assert_true(a != NULL && b != NULL && strcmp(a->id, b->id) == 0);
             }
         }
@@ -331,7 +332,8 @@ static int put(struct rf_member_table *table, const char *group, const char *id,
 {
     const struct rf_member member = {
         .id = id, .group = group, .addr = "h:1", .replicas = replicas, .state = state};
-    return rf_member_table_put(table, &member, err);
+    const int code = rf_member_table_check_put(table, &member, err);
+    return code < 0 ? code : rf_member_table_put(table, &member, err);
 }
 
 /* Members "<first>".."<first + count - 1>". */
@@ -392,15 +394,7 @@ static void an_excessive_weight_is_refused_where_the_points_end(void **state)
     assert_int_equal(put(table, "web", "x", 1024, RF_MEMBER_ALIVE, NULL), 1);
     assert_int_equal(put(table, "web", "y", 1, RF_MEMBER_ALIVE, NULL), RF_ELIMIT);
     assert_int_equal(put(table, "web", "y", 1, RF_MEMBER_LEFT, NULL), 1);
-    for (uint32_t i = 0; i < 3; i++) {
-        put_many(table, group_names[i], (i + 1) * 10000, 1024, RF_REPLICAS_MAX, RF_MEMBER_ALIVE);
-    }
-    assert_int_equal(put(table, "z", "rest", 3 * 1024, RF_MEMBER_ALIVE, NULL), 1);
-    assert_int_equal(put(table, "z", "one", 1, RF_MEMBER_ALIVE, &err), RF_ELIMIT);
-    assert_string_equal(err.text, "member 'one': with its weight and placement all groups would "
-                                  "have 268435457 points, allowed 268435456");
-    assert_int_equal(put(table, "z", "rest", 1, RF_MEMBER_ALIVE, NULL), 1);
-    assert_int_equal(put(table, "z", "one", 1, RF_MEMBER_ALIVE, NULL), 1);
+    assert_int_equal(put(table, "db", "y", 1, RF_MEMBER_ALIVE, NULL), 1);
     rf_member_table_free(table);
 }
 
@@ -408,16 +402,13 @@ static void the_member_after_the_last_is_refused(void **state)
 {
     (void)state;
     struct rf_member_table *table = make_member_table();
-    struct rf_catalog *catalog = NULL;
     struct rf_error err = {0};
     put_many(table, "web", 0, RF_MEMBERS_MAX, 1, RF_MEMBER_LEFT);
     assert_int_equal(put(table, "web", "x", 1, RF_MEMBER_LEFT, &err), RF_ELIMIT);
-    assert_string_equal(err.text, "member 'x': the limit of 262144 members is reached");
+    assert_string_equal(err.text, "member 'x': the limit of 2097152 members is reached");
     assert_int_equal(put(table, "web", "0", 1, RF_MEMBER_ALIVE, NULL), 1); /* known: may change */
     assert_int_equal(put(table, "db", "0", 1, RF_MEMBER_ALIVE, NULL), RF_ELIMIT);
-    assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
-    assert_int_equal(catalog->members_count, RF_MEMBERS_MAX);
-    rf_catalog_free(catalog);
+    assert_int_equal(rf_member_table_members_count(table), RF_MEMBERS_MAX);
     assert_int_equal(rf_member_table_remove(table, "web", "1"), 1);
     assert_int_equal(put(table, "web", "x", 1, RF_MEMBER_LEFT, NULL), 1);
     rf_member_table_free(table);

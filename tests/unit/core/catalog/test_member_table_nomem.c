@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "core/catalog/catalog.h"
+#include "core/catalog/member_table.h"
 
 #include <errno.h>
 #include <setjmp.h>
@@ -144,7 +144,7 @@ static void a_group_without_memory_does_not_keep_others_from_changing(void **sta
     put_alive(table, "a", "b-1", "h:2"); /* moves to where there is no memory */
     put_alive(table, "c", "c-1", "h:2");
     put_alive(table, "a-new", "n", "h:2");
-    failing_alloc_in = 1; /* the first of the group that is the first by name */
+    failing_alloc_in = 1; /* the first of the group that has changed first */
     assert_int_equal(rf_member_table_commit(table, &catalogs[1], &err), 1);
     failing_alloc_in = 0;
     assert_int_equal(err.code, -ENOMEM);
@@ -162,8 +162,8 @@ static void a_group_without_memory_does_not_keep_others_from_changing(void **sta
     assert_int_equal(group_in(catalogs[2], "a")->in_ring_count, 3);
     assert_int_equal(group_in(catalogs[2], "a")->since,
                      1); /* a watcher at version 1 gets a delta */
-    assert_int_equal(group_in(catalogs[2], "a")->changed[0], 1);
-    assert_true(group_in(catalogs[2], "a")->changed[1] > 1);
+    struct rf_tree_cursor newer = rf_group_members(group_in(catalogs[2], "a"), rf_slice("", 0), 1);
+    assert_string_equal(rf_group_next(&newer)->id, "a-2");
     assert_ptr_equal(group_in(catalogs[2], "c"), group_in(catalogs[1], "c"));
     assert_int_equal(catalogs[2]->members_count, 5);
 
@@ -189,42 +189,6 @@ static void a_group_without_memory_does_not_keep_others_from_changing(void **sta
         rf_catalog_free(catalogs[i]);
     }
     rf_member_table_free(table);
-}
-
-/* One more commit, after a small change to a large ring; returns how many allocations it made. */
-static size_t count_allocations(struct rf_member_table *table, uint32_t replicas,
-                                struct rf_catalog **ret_catalog)
-{
-    enum { MANY = 1000 };
-    const struct rf_member small = {
-        .id = "small", .group = "g", .addr = "h:1", .replicas = replicas};
-    assert_int_equal(rf_member_table_put(table, &small, NULL), 1);
-    failing_alloc_in = MANY;
-    assert_int_equal(rf_member_table_commit(table, ret_catalog, NULL), 0);
-    const size_t count = MANY - failing_alloc_in;
-    failing_alloc_in = 0;
-    return count;
-}
-
-static void the_memory_of_a_ring_is_kept_for_the_next_until_it_is_trimmed(void **state)
-{
-    (void)state;
-    struct rf_member_table *table = NULL;
-    struct rf_catalog *catalogs[4] = {NULL};
-    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &table, NULL), 0);
-    for (uint32_t i = 0; i < 4; i++) {
-        put_again(table, "g", i, 60000, "h:1");
-    }
-    (void)count_allocations(table, 10, &catalogs[0]);
-    const size_t all = count_allocations(table, 11, &catalogs[1]);
-    rf_catalog_free(catalogs[0]);
-    assert_int_equal(count_allocations(table, 12, &catalogs[2]), all - 1);
-    rf_catalog_free(catalogs[1]);
-    rf_member_table_trim(table);
-    assert_int_equal(count_allocations(table, 13, &catalogs[3]), all);
-    rf_catalog_free(catalogs[2]);
-    rf_member_table_free(table);
-    rf_catalog_free(catalogs[3]);
 }
 
 static void a_reader_without_memory_is_not_registered(void **state)
@@ -267,7 +231,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(any_allocation_may_fail_and_the_change_is_only_later),
         cmocka_unit_test(a_group_without_memory_does_not_keep_others_from_changing),
-        cmocka_unit_test(the_memory_of_a_ring_is_kept_for_the_next_until_it_is_trimmed),
         cmocka_unit_test(a_reader_without_memory_is_not_registered),
         cmocka_unit_test(a_queue_without_memory_is_not_made),
     };

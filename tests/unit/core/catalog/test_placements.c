@@ -16,6 +16,7 @@
 #include "client/replica/replica.h"
 #include "core/base/random.h"
 #include "core/base/text.h"
+#include "core/catalog/member_table.h"
 #include "core/catalog/weighted.h"
 #include "core/ring/arcs.h"
 #include "net/protocol/binary/watch_page.h"
@@ -103,8 +104,9 @@ static void assert_copy_agrees(const struct rf_group *group)
     assert_int_equal(rf_replica_members(replica, &list, NULL), 0);
     assert_string_equal(list->placement, group->spec_text);
     for (size_t i = 0; i < group->members_count; i++) {
-        assert_int_equal(list->members[i].weight, group->members[i].weight);
-        assert_true(rf_text_is_equal(list->members[i].hash_key, group->members[i].hash_key));
+        assert_int_equal(list->members[i].weight, rf_group_member_at(group, i)->weight);
+        assert_true(
+            rf_text_is_equal(list->members[i].hash_key, rf_group_member_at(group, i)->hash_key));
     }
     regfast_member_list_free(list);
     for (int i = 0; i < KEYS; i++) {
@@ -113,7 +115,7 @@ static void assert_copy_agrees(const struct rf_group *group)
         struct regfast_load load;
         const size_t size = (size_t)snprintf(key, sizeof(key), "x{%d-user}", i);
         const uint64_t hash = rf_placement_spec_hash(group->spec, key, size);
-        const char *wanted = group->by_slot[rf_ring_owner(group->ring, hash)]->id;
+        const char *wanted = rf_group_slot(group, rf_ring_owner(group->ring, hash))->id;
         assert_int_equal(regfast_local_match(reader, key, size, &owner), 0);
         assert_string_equal(owner.id, wanted);
         assert_int_equal(regfast_match_bounded(reader, key, size, 0, &owner, &load), 0);
@@ -181,24 +183,12 @@ static void change(struct rf_random *random, size_t i, const char *spec)
     assert_true(rf_member_table_put(table, member, NULL) >= 0);
 }
 
-/* In the second half the group is a large one, and also changes while its ring is made. */
 static void walk(const char *spec, int steps_count)
 {
     struct rf_random random = {spec != NULL ? strlen(spec) : 1};
     for (int step = 0; step < steps_count; step++) {
-        rf_member_table_set_large(table, step >= steps_count / 2);
         change(&random, step == 0 ? 0 : rf_random_below(&random, IDS), spec);
         const struct rf_group *group = commit();
-        for (struct rf_large_group *large; (large = rf_large_group_take(table)) != NULL;) {
-            if (rf_random_below(&random, 3) == 0) {
-                change(&random, rf_random_below(&random, IDS), spec);
-                (void)commit();
-            }
-            rf_large_group_build(large);
-            assert_int_equal(rf_large_group_end(table, large, NULL), 0);
-            group = commit();
-            assert_copy_agrees(group);
-        }
         assert_true(spec == NULL || strcmp(spec, group->spec_text) == 0);
         assert_ring_as_built(group);
         assert_digest_as_built(group);
@@ -275,10 +265,10 @@ static void light_member_has_no_slot_until_the_heavy_one_goes(void **state)
         assert_vote("ketama", 0);
         assert_int_equal(commit()->in_ring_count, 2);
         assert_int_equal(rf_ring_members_count(commit()->ring), 1);
-        assert_true(commit()->shares[0] == 0);
+        assert_true(rf_group_share(commit(), rf_group_member_at(commit(), 0)) == 0);
         assert_int_equal(rf_member_table_remove(table, "web", "b"), 1);
         assert_vote("ketama", 0);
-        assert_true(commit()->shares[0] == 1);
+        assert_true(rf_group_share(commit(), rf_group_member_at(commit(), 0)) == 1);
     }
 }
 
@@ -290,19 +280,29 @@ static void vote_for_a_ring_that_is_too_large_is_refused(void **state)
         (void)snprintf(id, sizeof(id), "%d", i);
         assert_int_equal(put(id, NULL, 400), 1);
     }
-    assert_int_equal(put("a", "nginx", 1), RF_ELIMIT);
+    struct rf_member vote = {
+        .id = "a", .group = "web", .addr = "a", .replicas = 10, .placement = "nginx"};
+    for (int i = 0; i < 550; i++) { /* one vote short of a majority */
+        char id[16];
+        (void)snprintf(id, sizeof(id), "%d", i);
+        assert_int_equal(put(id, i < 549 ? "nginx" : "crc32", 400), 1);
+    }
+    assert_int_equal(rf_member_table_check_put(table, &vote, &err), RF_ELIMIT);
     assert_non_null(strstr(err.text, "would have 70400160 points"));
-    assert_int_equal(put("a", "ketama", 1), 1);
+    vote.placement = "ketama";
+    assert_int_equal(rf_member_table_check_put(table, &vote, &err), 0);
 }
 
-static void ninth_spec_in_a_group_is_refused(void **state)
+static void every_vote_counts_however_many_specs_a_group_has(void **state)
 {
     (void)state;
-    for (size_t i = 0; i < RF_GROUP_SPECS_MAX; i++) {
+    for (size_t i = 0; i < IDS; i++) {
         assert_int_equal(put(ids[i], rules[i], 1), 1);
     }
-    assert_int_equal(put("x", rules[RF_GROUP_SPECS_MAX], 1), RF_ELIMIT);
-    assert_int_equal(put("a", rules[RF_GROUP_SPECS_MAX], 1), 1);
+    assert_int_equal(put("x", rules[IDS], 1), 1);
+    assert_vote("crc32", IDS);
+    assert_int_equal(put("y", rules[IDS], 1), 1);
+    assert_vote(rules[IDS], IDS);
 }
 
 static void copy_refuses_an_unknown_spec_and_a_new_one_without_all_members(void **state)
@@ -332,7 +332,8 @@ int main(void)
                                         tear_down),
         cmocka_unit_test_setup_teardown(vote_for_a_ring_that_is_too_large_is_refused, start,
                                         tear_down),
-        cmocka_unit_test_setup_teardown(ninth_spec_in_a_group_is_refused, start, tear_down),
+        cmocka_unit_test_setup_teardown(every_vote_counts_however_many_specs_a_group_has, start,
+                                        tear_down),
         cmocka_unit_test_setup_teardown(
             copy_refuses_an_unknown_spec_and_a_new_one_without_all_members, start, tear_down),
     };

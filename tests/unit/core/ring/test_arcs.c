@@ -285,7 +285,7 @@ static void ring_diff_of_random_changes_is_that_of_the_sorted_arrays(void **stat
     }
 }
 
-/* A change by rf_ring_update leaves slots and gaps that a new ring has not. */
+/* A change by rf_ring_patch leaves slots and gaps that a new ring has not. */
 static void ring_diff_takes_rings_with_a_past(void **state)
 {
     (void)state;
@@ -296,7 +296,7 @@ static void ring_diff_takes_rings_with_a_past(void **state)
     const uint16_t removed[] = {3, 17};
     const struct rf_ring_member added = {"added", 60, NULL};
     uint16_t slot;
-    assert_int_equal(rf_ring_update(ring, removed, 2, &added, 1, &slot, &updated, NULL), 0);
+    assert_int_equal(rf_ring_patch(ring, removed, 2, &added, 1, &slot, &updated, NULL), 0);
     struct set after = {.count = 0};
     for (size_t i = 0; i < set.count; i++) {
         if (i != removed[0] && i != removed[1]) {

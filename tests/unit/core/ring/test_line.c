@@ -14,6 +14,7 @@
 
 #include "core/base/random.h"
 #include "core/ring/arcs.h"
+#include "tests/support/ring_change.h"
 
 enum { MEMBERS_MAX = 33000, POINTS_MAX = 2 * MEMBERS_MAX, POOL = 48 };
 
@@ -91,31 +92,30 @@ static void check_ring(const struct rf_ring *ring, size_t samples_count)
     }
 }
 
-static void change(struct rf_ring **ring, const struct rf_ring_member *member, uint16_t *slot)
+/* Removes the member if it is in the ring, otherwise adds it. */
+static void toggle(struct rf_ring **ring, const struct rf_ring_member *member)
 {
-    struct rf_ring *next = NULL;
-    const bool is_in = *slot != RF_RING_NO_SLOT;
-    assert_int_equal(rf_ring_update(*ring, slot, is_in, member, !is_in, slot, &next, NULL), 0);
-    *slot = is_in ? RF_RING_NO_SLOT : *slot;
-    rf_ring_free(*ring);
-    *ring = next;
+    const uint16_t slot = ring_slot_of(*ring, member->id);
+    ring_change(ring, &slot, slot != RF_RING_NO_SLOT, member, slot == RF_RING_NO_SLOT);
 }
 
 /* With few texts, many members share their points: lines spill, and most others are empty. */
 static void check_history(enum rf_placement placement, size_t texts_count)
 {
-    uint16_t slots[POOL];
     for (size_t i = 0; i < POOL; i++) {
         const uint32_t replicas = 1 + (uint32_t)rf_random_below(&random_state, 24);
         members[i] = (struct rf_ring_member){ids[i], i == 0 ? 1 : replicas, ids[i % texts_count]};
-        slots[i] = RF_RING_NO_SLOT;
     }
     struct rf_ring *ring = NULL;
     assert_int_equal(rf_ring_build(placement, members, 1, &ring, NULL), 0);
     for (int step = 0; step < 120; step++) {
         check_ring(ring, 8);
         const size_t i = 1 + rf_random_below(&random_state, POOL - 1);
-        change(&ring, &members[i], &slots[i]);
+        toggle(&ring, &members[i]);
+        if (step % 2 == 0) {
+            check_ring(ring, 8);
+            ring_change(&ring, NULL, 0, NULL, 0); /* without the overlay */
+        }
     }
     rf_ring_free(ring);
 }
@@ -127,6 +127,7 @@ static void every_placement_answers_as_its_full_hashes_after_each_change(void **
         check_history((enum rf_placement)placement, POOL);
         check_history((enum rf_placement)placement, 2);
     }
+    assert_true(ring_patches_count > 500);
 }
 
 /* The line lies early, so the points cannot wait in the lines while the ring is built. */
@@ -144,8 +145,7 @@ static void a_line_may_have_more_points_than_16_bits_count(void **state)
     }
     struct rf_ring *ring = NULL;
     assert_int_equal(rf_ring_build(RF_PLACEMENT_V1, members, MEMBERS_MAX, &ring, NULL), 0);
-    uint16_t slot = 0;
-    change(&ring, NULL, &slot);
+    toggle(&ring, &members[0]);
     struct rf_ring_location location;
     rf_ring_locate(ring, pair[0], &location);
     assert_int_equal(location.line_points, POINTS_MAX - 2);
@@ -154,22 +154,19 @@ static void a_line_may_have_more_points_than_16_bits_count(void **state)
     rf_ring_free(ring);
 }
 
-static void a_point_takes_11_bytes_as_built_and_13_after_changes(void **state)
+static void a_point_takes_12_bytes_as_built_and_13_after_changes(void **state)
 {
     (void)state;
-    enum { COUNT = 250, AT_ONCE = 3 };
+    enum { COUNT = 250 };
     for (size_t i = 0; i < COUNT; i++) {
         members[i] = (struct rf_ring_member){.id = ids[i], .replicas = 1000};
     }
     struct rf_ring *ring = NULL;
     assert_int_equal(rf_ring_build(RF_PLACEMENT_V1, members, COUNT, &ring, NULL), 0);
-    assert_true(rf_ring_size(ring) <= 11 * rf_ring_points_count(ring));
-    for (uint16_t gone = 0; gone < COUNT / 4; gone += AT_ONCE) {
-        const uint16_t slots[AT_ONCE] = {gone, gone + 1, gone + 2};
-        struct rf_ring *next = NULL;
-        assert_int_equal(rf_ring_update(ring, slots, AT_ONCE, NULL, 0, NULL, &next, NULL), 0);
-        rf_ring_free(ring);
-        ring = next;
+    assert_true(rf_ring_size(ring) < 12.2 * (double)rf_ring_points_count(ring));
+    for (size_t gone = 0; gone < COUNT / 4; gone++) {
+        toggle(&ring, &members[gone]);
+        ring_change(&ring, NULL, 0, NULL, 0);
         assert_true(rf_ring_size(ring) <= 13 * rf_ring_points_count(ring));
     }
     rf_ring_free(ring);
@@ -184,8 +181,7 @@ static void a_ring_larger_than_the_caches_changes_like_any_other(void **state)
     }
     struct rf_ring *ring = NULL;
     assert_int_equal(rf_ring_build(RF_PLACEMENT_CRC32, members, COUNT, &ring, NULL), 0);
-    uint16_t slot = 7;
-    change(&ring, NULL, &slot);
+    toggle(&ring, &members[7]);
     rf_ring_check(ring);
     rf_ring_free(ring);
 }
@@ -198,7 +194,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(every_placement_answers_as_its_full_hashes_after_each_change),
         cmocka_unit_test(a_line_may_have_more_points_than_16_bits_count),
-        cmocka_unit_test(a_point_takes_11_bytes_as_built_and_13_after_changes),
+        cmocka_unit_test(a_point_takes_12_bytes_as_built_and_13_after_changes),
         cmocka_unit_test(a_ring_larger_than_the_caches_changes_like_any_other),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

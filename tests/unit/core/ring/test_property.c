@@ -15,6 +15,7 @@
 
 #include "core/base/random.h"
 #include "core/ring/inline.h"
+#include "tests/support/ring_change.h"
 #include "tests/support/ring_reference.h"
 
 enum { ID_SIZE = 24, OWNERS_MAX = 128, BATCH = 512 };
@@ -326,7 +327,7 @@ struct history {
 enum { POOL = 400, AT_ONCE = 12 };
 
 /* One random change: some leave, some come, some change their weight. */
-static struct rf_ring *history_step(struct history *history, const struct rf_ring *ring,
+static struct rf_ring *history_step(struct history *history, struct rf_ring *ring,
                                     size_t change_max)
 {
     uint16_t removed[2 * AT_ONCE];
@@ -359,17 +360,11 @@ static struct rf_ring *history_step(struct history *history, const struct rf_rin
         }
         history->is_in[i] = !history->is_in[i] || is_weight_change;
     }
-    uint16_t slots[2 * AT_ONCE];
-    struct rf_ring *next = NULL;
-    struct rf_error err = {0};
-    int code = rf_ring_update(ring, removed, removed_count, added, added_count, slots, &next, &err);
-    if (code != 0) {
-        fail_msg("update: %s", err.text);
+    ring_change(&ring, removed, removed_count, added, added_count);
+    for (size_t i = 0; i < POOL; i++) {
+        history->slots[i] = ring_slot_of(ring, history->pool.ids[i]);
     }
-    for (size_t at = 0; at < added_count; at++) {
-        history->slots[added_at[at]] = slots[at];
-    }
-    return next;
+    return ring;
 }
 
 static void history_check(const struct history *history, struct rf_ring *ring)
@@ -408,9 +403,10 @@ static void ring_of_any_history_equals_the_ring_built_at_once(void **state)
             rf_ring_build((enum rf_placement)placement, history.pool.members, 1, &ring, NULL), 0);
         for (int step = 0; step < 400; step++) {
             /* Mostly one member, the way of a cluster; now and then many. */
-            struct rf_ring *next = history_step(&history, ring, step % 10 == 0 ? AT_ONCE : 1);
-            rf_ring_free(ring);
-            ring = next;
+            ring = history_step(&history, ring, step % 10 == 0 ? AT_ONCE : 1);
+            if (step % 3 == 0) {
+                ring_change(&ring, NULL, 0, NULL, 0); /* without the overlay */
+            }
             history_check(&history, ring);
         }
         rf_ring_free(ring);
@@ -432,9 +428,12 @@ static void ring_change_moves_keys_only_to_or_from_the_changed_member(void **sta
         uint16_t slot;
         assert_int_equal(
             rf_ring_build((enum rf_placement)placement, set.members, 50, &before, NULL), 0);
-        assert_int_equal(rf_ring_update(before, NULL, 0, &set.members[50], 1, &slot, &after, NULL),
+        assert_int_equal(rf_ring_patch(before, NULL, 0, &set.members[50], 1, &slot, &after, NULL),
                          0);
-        assert_int_equal(rf_ring_update(after, &slot, 1, NULL, 0, NULL, &again, NULL), 0);
+        rf_ring_free(before); /* so that `after` can be patched */
+        assert_int_equal(
+            rf_ring_build((enum rf_placement)placement, set.members, 50, &before, NULL), 0);
+        assert_int_equal(rf_ring_patch(after, &slot, 1, NULL, 0, NULL, &again, NULL), 0);
         size_t moved = 0;
         size_t kept = 0;
         for (int key = 0; key < 200000; key++) {

@@ -13,6 +13,7 @@
 #include <cmocka.h>
 
 #include "core/value/member.h"
+#include "tests/support/ring_change.h"
 #include "tests/support/ring_reference.h"
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
@@ -189,19 +190,13 @@ static void check_ties_at(uint32_t crc)
     }
     /* An update keeps the order among them: the first goes, and comes back in another slot. */
     const uint16_t removed[] = {TIED - 1, 0};
-    struct rf_ring *less = NULL;
-    struct rf_ring *again = NULL;
-    uint16_t slot;
     uint64_t hash = (uint64_t)(uint32_t)~crc << 32;
-    assert_int_equal(rf_ring_update(ring, removed, 2, NULL, 0, NULL, &less, NULL), 0);
-    assert_string_equal(owner(less, hash), ids[1]);
-    assert_int_equal(rf_ring_update(less, NULL, 0, &members[TIED - 1], 1, &slot, &again, NULL), 0);
-    assert_int_equal(slot, 0);
-    assert_string_equal(owner(again, hash), ids[0]);
-    rf_ring_check(less);
-    rf_ring_check(again);
-    rf_ring_free(again);
-    rf_ring_free(less);
+    ring_change(&ring, removed, 2, NULL, 0);
+    assert_string_equal(owner(ring, hash), ids[1]);
+    rf_ring_check(ring);
+    ring_change(&ring, NULL, 0, &members[TIED - 1], 1);
+    assert_string_equal(owner(ring, hash), ids[0]);
+    rf_ring_check(ring);
     rf_ring_free(ring);
 }
 
@@ -215,7 +210,7 @@ static void ring_of_equal_points_gives_them_to_the_smallest_id(void **state)
 
 /* ---- updates ---- */
 
-static void ring_update_keeps_slots_and_reuses_free_ones(void **state)
+static void ring_patch_keeps_slots_and_reuses_free_ones(void **state)
 {
     (void)state;
     static const struct rf_ring_member members[] = {
@@ -226,7 +221,7 @@ static void ring_update_keeps_slots_and_reuses_free_ones(void **state)
     static const uint16_t removed[] = {1};
     uint16_t slots[3];
     struct rf_ring *next = NULL;
-    assert_int_equal(rf_ring_update(ring, removed, 1, added, 3, slots, &next, NULL), 0);
+    assert_int_equal(rf_ring_patch(ring, removed, 1, added, 3, slots, &next, NULL), 0);
     rf_ring_check(next);
     assert_int_equal(slots[0], 1);
     assert_int_equal(slots[1], 4);
@@ -235,10 +230,11 @@ static void ring_update_keeps_slots_and_reuses_free_ones(void **state)
     assert_int_equal(rf_ring_member(next, 4)->replicas, 20);
     assert_int_equal(rf_ring_points_count(next), 2140);
     assert_int_equal(rf_ring_points_count(ring), 2100);
+    rf_ring_free(ring);
 
     static const uint16_t gone[] = {5, 1, 4};
     struct rf_ring *last = NULL;
-    assert_int_equal(rf_ring_update(next, gone, 3, NULL, 0, NULL, &last, NULL), 0);
+    assert_int_equal(rf_ring_patch(next, gone, 3, NULL, 0, NULL, &last, NULL), 0);
     rf_ring_check(last);
     assert_int_equal(rf_ring_slots_count(last), 4);
     assert_int_equal(rf_ring_members_count(last), 3);
@@ -246,16 +242,15 @@ static void ring_update_keeps_slots_and_reuses_free_ones(void **state)
     assert_null(rf_ring_member(last, 4));
     rf_ring_free(last);
     rf_ring_free(next);
-    rf_ring_free(ring);
 }
 
-static void ring_update_without_change_is_a_copy(void **state)
+static void ring_patch_without_change_is_a_copy(void **state)
 {
     (void)state;
     static const struct rf_ring_member members[] = {{"a", 100, NULL}, {"b", 100, NULL}};
     struct rf_ring *ring = build(RF_PLACEMENT_V1, members, 2);
     struct rf_ring *next = NULL;
-    assert_int_equal(rf_ring_update(ring, NULL, 0, NULL, 0, NULL, &next, NULL), 0);
+    assert_int_equal(rf_ring_patch(ring, NULL, 0, NULL, 0, NULL, &next, NULL), 0);
     rf_ring_check(next);
     assert_int_equal(rf_ring_size(next), rf_ring_size(ring));
     rf_ring_free(next);
@@ -275,64 +270,57 @@ static void ring_stays_small_and_right_as_it_grows_and_shrinks(void **state)
     }
     struct rf_ring *ring = build(RF_PLACEMENT_V1, members, 3);
     for (size_t step = 3; step < 2 * MEMBERS - 3; step++) {
-        struct rf_ring *next = NULL;
-        uint16_t slot = (uint16_t)(2 * MEMBERS - 1 - step);
-        bool is_growing = step < MEMBERS;
-        assert_int_equal(rf_ring_update(ring, &slot, is_growing ? 0 : 1, &members[step % MEMBERS],
-                                        is_growing ? 1 : 0, &slot, &next, NULL),
-                         0);
-        rf_ring_free(ring);
-        ring = next;
+        const bool is_growing = step < MEMBERS;
+        const uint16_t slot = is_growing ? 0 : ring_slot_of(ring, ids[2 * MEMBERS - 1 - step]);
+        ring_change(&ring, &slot, !is_growing, &members[step % MEMBERS], is_growing);
+        ring_change(&ring, NULL, 0, NULL, 0);
         rf_ring_check(ring);
         /* 13 bytes a point, and what the members take. */
         assert_true(rf_ring_size(ring) <=
-                    13 * rf_ring_points_count(ring) + 64 * rf_ring_members_count(ring) + 256);
+                    13 * rf_ring_points_count(ring) + 64 * rf_ring_members_count(ring) + 384);
     }
     assert_int_equal(rf_ring_members_count(ring), 3);
     rf_ring_free(ring);
 }
 
-/* ---- refusals ---- */
-
-/* As a publisher does: the ring before goes when the next one has been made for a while. */
-static void ring_of_a_large_pool_is_made_where_one_was_freed(void **state)
+/* Every key of the old version keeps its owner while later ones are made. */
+static void a_patch_shares_the_lines_and_leaves_older_versions_as_they_were(void **state)
 {
     (void)state;
-    static const struct rf_ring_member many[] = {{"a", 60000, NULL},
-                                                 {"b", 60000, NULL},
-                                                 {"c", 60000, NULL},
-                                                 {"d", 60000, NULL},
-                                                 {"e", 10, NULL}};
-    static const struct rf_ring_member huge = {"huge", 60000, NULL};
-    struct rf_ring *before = build(RF_PLACEMENT_V1, many, COUNT(many));
-    struct rf_ring *ring = before;
-    const void *blocks[2] = {before, NULL};
-    uint16_t slot = 4;
-    for (int i = 1; i < 7; i++) {
-        const struct rf_ring_member small = {i % 2 == 0 ? "even" : "odd", 10, NULL};
-        struct rf_ring *next = NULL;
-        assert_int_equal(rf_ring_update(ring, &slot, 1, &small, 1, &slot, &next, NULL), 0);
-        rf_ring_check(next);
-        if (i == 1) {
-            blocks[1] = next;
-        }
-        assert_ptr_equal(next, blocks[i % 2]);
-        rf_ring_free(ring);
-        ring = next;
+    enum { KEYS = 20000 };
+    static const struct rf_ring_member many[] = {
+        {"a", 30000, NULL}, {"b", 30000, NULL}, {"c", 2000, NULL}, {"d", 2000, NULL}};
+    static const uint16_t removed[] = {2, 3};
+    static uint16_t owners[2][KEYS];
+    struct rf_ring *rings[4] = {build(RF_PLACEMENT_V1, many, COUNT(many))};
+    for (uint64_t i = 0; i < KEYS; i++) {
+        owners[0][i] = rf_ring_owner(rings[0], UINT64_MAX / KEYS * i);
     }
-    struct rf_ring *larger = NULL; /* than the spare block */
-    assert_int_equal(rf_ring_update(ring, NULL, 0, &huge, 1, &slot, &larger, NULL), 0);
-    rf_ring_check(larger);
-    rf_ring_free(larger); /* and it is spare now */
-    struct rf_ring *smaller = NULL;
-    static const uint16_t most[] = {0, 1, 2};
-    assert_int_equal(rf_ring_update(ring, most, 3, NULL, 0, NULL, &smaller, NULL), 0);
-    rf_ring_check(smaller);
-    assert_true(rf_ring_size(smaller) < rf_ring_size(ring) / 3);
-    rf_ring_free(ring);
-    rf_ring_trim(smaller);
-    rf_ring_free(smaller);
+    assert_int_equal(rf_ring_patch(rings[0], removed, 1, NULL, 0, NULL, &rings[1], NULL), 0);
+    assert_true(rf_ring_has_overlay(rings[1]));
+    assert_false(rf_ring_can_patch(rings[1]));
+    assert_int_equal(rf_ring_patch(rings[1], NULL, 0, NULL, 0, NULL, &rings[2], NULL), -EAGAIN);
+    for (uint64_t i = 0; i < KEYS; i++) {
+        owners[1][i] = rf_ring_owner(rings[1], UINT64_MAX / KEYS * i);
+        assert_int_equal(rf_ring_owner(rings[0], UINT64_MAX / KEYS * i), owners[0][i]);
+        assert_true(owners[0][i] == 2 ? owners[1][i] != 2 : owners[1][i] == owners[0][i]);
+    }
+    rf_ring_free(rings[0]);
+    assert_int_equal(rf_ring_patch(rings[1], NULL, 0, NULL, 0, NULL, &rings[2], NULL), 0);
+    assert_false(rf_ring_has_overlay(rings[2]));
+    assert_int_equal(rf_ring_patch(rings[2], removed + 1, 1, NULL, 0, NULL, &rings[3], NULL), 0);
+    for (size_t version = 1; version < 4; version++) {
+        rf_ring_check(rings[version]);
+        for (uint64_t i = 0; version < 3 && i < KEYS; i++) {
+            assert_int_equal(rf_ring_owner(rings[version], UINT64_MAX / KEYS * i), owners[1][i]);
+        }
+    }
+    for (size_t version = 1; version < 4; version++) {
+        rf_ring_free(rings[version]);
+    }
 }
+
+/* ---- refusals ---- */
 
 static void ring_refuses_what_is_out_of_range(void **state)
 {
@@ -361,10 +349,10 @@ static void ring_refuses_what_is_out_of_range(void **state)
     struct rf_ring *one = build(RF_PLACEMENT_V1, &first, 1);
     uint16_t *slots = calloc(RF_RING_SLOTS_MAX, sizeof(slots[0]));
     assert_non_null(slots);
-    assert_int_equal(rf_ring_update(one, NULL, 0, members, RF_RING_SLOTS_MAX, slots, &ring, &err),
+    assert_int_equal(rf_ring_patch(one, NULL, 0, members, RF_RING_SLOTS_MAX, slots, &ring, &err),
                      -ERANGE);
-    assert_int_equal(rf_ring_update(one, NULL, 0, members, 1025, slots, &ring, &err), -ERANGE);
-    assert_int_equal(rf_ring_update(one, NULL, 0, &member, 1, slots, &ring, &err), -ERANGE);
+    assert_int_equal(rf_ring_patch(one, NULL, 0, members, 1025, slots, &ring, &err), -ERANGE);
+    assert_int_equal(rf_ring_patch(one, NULL, 0, &member, 1, slots, &ring, &err), -ERANGE);
     assert_null(ring);
     rf_ring_free(one);
     free(slots);
@@ -386,14 +374,13 @@ static void ring_refuses_one_id_twice(void **state)
     struct rf_ring *two = build(RF_PLACEMENT_V1, members, 2);
     static const struct rf_ring_member twins[] = {{"c", 3, NULL}, {"c", 5, NULL}};
     static const struct rf_ring_member heavy = {"a", 5000, NULL};
-    uint16_t slots[2] = {99, 99};
+    uint16_t slots[2];
     /* One is there already; both come at once; one that makes the ring be built anew. */
-    assert_int_equal(rf_ring_update(two, NULL, 0, &members[2], 1, slots, &ring, &err), -EEXIST);
-    assert_int_equal(rf_ring_update(two, NULL, 0, twins, 2, slots, &ring, &err), -EEXIST);
+    assert_int_equal(rf_ring_patch(two, NULL, 0, &members[2], 1, slots, &ring, &err), -EEXIST);
+    assert_int_equal(rf_ring_patch(two, NULL, 0, twins, 2, slots, &ring, &err), -EEXIST);
     assert_string_equal(err.text, "duplicate member 'c': ids must be unique in a ring");
-    assert_int_equal(rf_ring_update(two, NULL, 0, &heavy, 1, slots, &ring, &err), -EEXIST);
+    assert_int_equal(rf_ring_patch(two, NULL, 0, &heavy, 1, slots, &ring, &err), -EAGAIN);
     assert_null(ring);
-    assert_int_equal(slots[0], 99);
     rf_ring_check(two);
     rf_ring_free(two);
     rf_ring_free(NULL);
@@ -428,10 +415,10 @@ int main(void)
         cmocka_unit_test(ring_batch_of_any_size_writes_exactly_its_slots),
         cmocka_unit_test(ring_form_can_be_forced_to_what_the_cpu_has),
         cmocka_unit_test(ring_of_equal_points_gives_them_to_the_smallest_id),
-        cmocka_unit_test(ring_update_keeps_slots_and_reuses_free_ones),
-        cmocka_unit_test(ring_update_without_change_is_a_copy),
+        cmocka_unit_test(ring_patch_keeps_slots_and_reuses_free_ones),
+        cmocka_unit_test(ring_patch_without_change_is_a_copy),
         cmocka_unit_test(ring_stays_small_and_right_as_it_grows_and_shrinks),
-        cmocka_unit_test(ring_of_a_large_pool_is_made_where_one_was_freed),
+        cmocka_unit_test(a_patch_shares_the_lines_and_leaves_older_versions_as_they_were),
         cmocka_unit_test(ring_refuses_what_is_out_of_range),
         cmocka_unit_test(ring_refuses_one_id_twice),
         cmocka_unit_test(owners_cost_far_less_than_the_ring_whatever_the_weights),

@@ -749,7 +749,8 @@ static void wire_entry_encoded_beforehand_makes_the_same_lists(void **state)
                 assert_int_equal(
                     rf_wire_owners_reply_begin(&list, frame_short, capacity, RF_WIRE_OWNERS, 1, 2),
                     0);
-                size_t added = rf_wire_owners_reply_add_short(&list, entries, slots, 3);
+                const struct rf_wire_owner_short *const pages[] = {entries};
+                size_t added = rf_wire_owners_reply_add_short(&list, pages, slots, 3);
                 assert_true(list.size <= capacity && list.count == added);
                 if (2 + id_size + addr_size > RF_WIRE_OWNER_SHORT_SIZE_MAX) {
                     assert_int_equal(added, 0);

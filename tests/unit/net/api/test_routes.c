@@ -405,25 +405,23 @@ static void metrics_have_a_histogram_and_at_most_1000_groups(void **state)
     assert_has(get("/v1/status"), "\"latency_ns\":[[2303,3],[4607,1]]");
 }
 
-static void shares_are_what_keys_find_also_in_a_large_group(void **state)
+static void shares_are_what_keys_find(void **state)
 {
     (void)state;
-    rf_member_table_set_large(table, 100);
     assert_int_equal(rf_member_table_set_state(table, "web", "web-1", RF_MEMBER_FAILED, NULL), 1);
     join("web", "web-0");
-    struct rf_large_group *large = rf_large_group_take(table);
-    rf_large_group_build(large);
-    assert_int_equal(rf_large_group_end(table, large, NULL), 0);
-    publish();
     const struct rf_group *web = rf_catalog_group(context.catalog, "web", 3);
     float found[4] = {0};
     for (uint64_t i = 0; i < 65536; i++) {
-        found[rf_group_owner(web, i << 48) - web->members] += 1.0F / 65536;
+        for (size_t at = 0; at < 4; at++) {
+            found[at] +=
+                rf_group_owner(web, i << 48) == rf_group_member_at(web, at) ? 1.0F / 65536 : 0;
+        }
     }
-    for (int i = 0; i < 4; i++) {
-        assert_float_equal(web->shares[i], found[i], 0.002);
+    for (size_t i = 0; i < 4; i++) {
+        assert_float_equal(rf_group_share(web, rf_group_member_at(web, i)), found[i], 0.002);
     }
-    assert_float_equal(web->share_max, (found[2] > found[3] ? found[2] : found[3]), 0.002);
+    assert_float_equal(rf_group_share_max(web), (found[2] > found[3] ? found[2] : found[3]), 0.002);
 }
 
 static void lookups_go_on_while_buffers_are_too_short_for_lists(void **state)
@@ -475,7 +473,7 @@ int main(void)
         TEST(any_name_gives_valid_json_and_metrics),
         TEST(metrics_have_a_histogram_and_at_most_1000_groups),
         TEST(a_family_has_series_from_several_tables),
-        TEST(shares_are_what_keys_find_also_in_a_large_group),
+        TEST(shares_are_what_keys_find),
         TEST(a_busy_worker_answers_lookups_and_defers_the_rest),
         TEST(lookups_go_on_while_buffers_are_too_short_for_lists),
     };

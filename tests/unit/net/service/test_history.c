@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "core/catalog/member_table.h"
 #include "net/service/history.h"
 
 static struct rf_member_table *table;

@@ -12,7 +12,7 @@
 #include <cmocka.h>
 
 #include "core/base/clock.h"
-#include "core/catalog/catalog.h"
+#include "core/catalog/member_table.h"
 #include "net/protocol/binary/watch.h"
 
 enum {

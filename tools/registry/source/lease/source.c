@@ -260,13 +260,13 @@ static void list_registries(const struct rf_lease_source *self, const struct rf_
     const struct rf_group *group =
         rf_catalog_group(catalog, RF_REGISTRY_GROUP, strlen(RF_REGISTRY_GROUP));
     for (size_t i = 0; group != NULL && i < group->members_count; i++) {
-        if (strcmp(group->members[i].id, self->config.name) == 0) {
-            add_registry(survey, &group->members[i]);
+        if (strcmp(rf_group_member_at(group, i)->id, self->config.name) == 0) {
+            add_registry(survey, rf_group_member_at(group, i));
             survey->answers[0].digest = catalog->digest;
         }
     }
     for (size_t i = 0; group != NULL && survey->count > 0 && i < group->members_count; i++) {
-        const struct rf_member *member = &group->members[i];
+        const struct rf_member *member = rf_group_member_at(group, i);
         if (member->state == RF_MEMBER_LEFT || strcmp(member->id, self->config.name) == 0) {
             continue;
         }

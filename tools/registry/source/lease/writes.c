@@ -12,7 +12,6 @@
 enum {
     PEERS_WAIT_MS = 100,
     CATALOG_WAIT_MS = 500, /* only the ring of a very large group takes longer to build */
-    WEIGHT_SAMPLE_MAX = 512,
 };
 
 struct rf_source_member rf_lease_source_member(const struct rf_lease_request *lease,
@@ -39,20 +38,14 @@ static const struct rf_group *find_group(const struct rf_lease_writes *writes, c
     return writes->catalog != NULL ? rf_catalog_group(writes->catalog, name, strlen(name)) : NULL;
 }
 
-static int compare_id(const void *id, const void *member)
-{
-    return strcmp(id, ((const struct rf_member *)member)->id);
-}
-
-/* Returns NULL unless the published catalog has the member, and it is running. */
+/* Returns NULL unless lookups in the published catalog know the member, and it is running. */
 static const struct rf_member *find_running(const struct rf_lease_writes *writes,
                                             const struct rf_lease_request *lease)
 {
     const struct rf_group *group = find_group(writes, lease->group);
-    const struct rf_member *member = group == NULL
-                                         ? NULL
-                                         : bsearch(lease->id, group->members, group->members_count,
-                                                   sizeof(group->members[0]), compare_id);
+    const struct rf_member *member =
+        group == NULL ? NULL
+                      : rf_group_member(rf_group_for_lookups(group), rf_slice_text(lease->id));
     return member != NULL && rf_member_state_is_running(member->state) ? member : NULL;
 }
 
@@ -67,14 +60,15 @@ static bool belongs_to_gossip(const struct rf_lease_writes *writes,
  * services have filled. Otherwise it would get a tenth of their keys. */
 static bool has_go_weights(const struct rf_group *group, const char *except_id)
 {
-    size_t count = 0;
-    size_t go_count = 0;
-    for (size_t i = 0; group != NULL && i < group->members_count && i < WEIGHT_SAMPLE_MAX; i++) {
-        if (rf_member_state_is_active(group->members[i].state) &&
-            strcmp(group->members[i].id, except_id) != 0) {
-            count++;
-            go_count += group->members[i].replicas == RF_REPLICAS_GO;
-        }
+    if (group == NULL || group->go_weight_count == 0) {
+        return false;
+    }
+    size_t count = group->state_counts[RF_MEMBER_ALIVE] + group->state_counts[RF_MEMBER_LEAVING];
+    size_t go_count = group->go_weight_count;
+    const struct rf_member *own = rf_group_member(group, rf_slice_text(except_id));
+    if (own != NULL && rf_member_state_is_active(own->state)) {
+        count--;
+        go_count -= own->replicas == RF_REPLICAS_GO;
     }
     return 2 * go_count > count;
 }

@@ -482,13 +482,13 @@ static void binary_members_come_in_pages_and_all_of_them(void **state)
         assert_int_equal(reply.version, group->version);
         assert_int_equal(reply.digest, group->digest);
         while (rf_wire_members_next(&reply.members, &member)) {
-            assert_owner(&member.owner, &group->members[seen]);
-            assert_int_equal(member.replicas, group->members[seen].replicas);
-            assert_int_equal(member.state, group->members[seen].state);
+            assert_owner(&member.owner, rf_group_member_at(group, seen));
+            assert_int_equal(member.replicas, rf_group_member_at(group, seen)->replicas);
+            assert_int_equal(member.state, rf_group_member_at(group, seen)->state);
             seen++;
         }
         assert_true(seen > 0);
-        strcpy(after, group->members[seen - 1].id);
+        strcpy(after, rf_group_member_at(group, seen - 1)->id);
         more = reply.more;
         pages_count++;
     }
@@ -512,10 +512,10 @@ static void binary_groups_say_what_each_holds(void **state)
     assert_false(reply.more);
     for (size_t i = 0; i < 3; i++) {
         assert_true(rf_wire_groups_next(&reply.groups, &group));
-        assert_text(group.name, catalog->groups[i]->name);
-        assert_int_equal(group.members_count, catalog->groups[i]->members_count);
-        assert_int_equal(group.in_ring_count, catalog->groups[i]->in_ring_count);
-        assert_int_equal(group.digest, catalog->groups[i]->digest);
+        assert_text(group.name, rf_catalog_group_at(catalog, i)->name);
+        assert_int_equal(group.members_count, rf_catalog_group_at(catalog, i)->members_count);
+        assert_int_equal(group.in_ring_count, rf_catalog_group_at(catalog, i)->in_ring_count);
+        assert_int_equal(group.digest, rf_catalog_group_at(catalog, i)->digest);
     }
 }
 

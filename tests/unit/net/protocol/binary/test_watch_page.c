@@ -16,8 +16,8 @@
 #include <cmocka.h>
 
 #include "core/base/random.h"
-#include "core/catalog/catalog.h"
 #include "core/catalog/digest.h"
+#include "core/catalog/member_table.h"
 #include "net/protocol/binary/watch_page.h"
 
 enum {
@@ -135,7 +135,7 @@ static void assert_told_everything(void)
     memset(&truth, 0, sizeof(truth));
     const struct rf_group *group = group_now();
     for (size_t i = 0; group != NULL && i < group->members_count; i++) {
-        const struct rf_member *member = &group->members[i];
+        const struct rf_member *member = rf_group_member_at(group, i);
         int number = number_of(rf_slice_text(member->id));
         truth.is_known[number] = true;
         truth.replicas[number] = member->replicas;

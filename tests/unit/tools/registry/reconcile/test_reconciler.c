@@ -143,9 +143,9 @@ static const char *member_table_text(struct fixture *fixture)
     }
     text[0] = '\0';
     for (size_t g = 0; g < fixture->catalog->groups_count; g++) {
-        const struct rf_group *group = fixture->catalog->groups[g];
+        const struct rf_group *group = rf_catalog_group_at(fixture->catalog, g);
         for (size_t m = 0; m < group->members_count; m++) {
-            const struct rf_member *member = &group->members[m];
+            const struct rf_member *member = rf_group_member_at(group, m);
             used +=
                 (size_t)snprintf(text + used, TRACE_SIZE - used, "%s: %s %s %u %s; ", group->name,
                                  member->id, member->addr, member->replicas, condition_of(member));
@@ -197,7 +197,7 @@ static char *notes_after(struct fixture *fixture, struct node node, const char *
     assert_true(apply_nodes(fixture, 0, RF_SOURCE_UPSERT, &members));
     assert_int_equal(rf_member_table_commit(fixture->reconciler.table, &fixture->catalog, NULL), 0);
     fixture->log[0] = '\0';
-    rf_reconciler_log_placements(&fixture->reconciler, before, fixture->catalog);
+    rf_reconciler_log_groups(&fixture->reconciler, before, fixture->catalog);
     rf_catalog_free(before);
     return fixture->log;
 }
@@ -283,9 +283,9 @@ static void unhealthy_members_have_keys_only_without_a_healthy_one_whatever_was_
             see_checked(fixture, "b", now[0][1]);
             member_table_text(fixture);
             rf_catalog_check(fixture->catalog);
-            const struct rf_member *members = fixture->catalog->groups[0]->members;
-            assert_string_equal(condition_of(&members[0]), now[1]);
-            assert_string_equal(condition_of(&members[1]), now[2]);
+            const struct rf_group *group = rf_catalog_group_at(fixture->catalog, 0);
+            assert_string_equal(condition_of(rf_group_member_at(group, 0)), now[1]);
+            assert_string_equal(condition_of(rf_group_member_at(group, 1)), now[2]);
         }
         teardown(&fresh);
     }
@@ -504,47 +504,35 @@ static void reconciler_resync_removes_who_is_not_on_the_list(void **state)
     assert_string_equal(member_table_text(fixture), "");
 }
 
-/* A member that was refused for a limit is admitted once there is capacity. */
-static void who_was_refused_for_a_limit_is_asked_for_when_there_may_be_capacity(void **state)
+static const struct rf_group *commit_web(struct fixture *fixture)
 {
-    enum { FULL = 1024 }; /* of the largest weight: the points of one ring, but for one member's */
-    struct fixture *fixture = *state;
-    static struct node nodes[FULL + 1];
-    static char names[FULL + 1][8];
-    struct rf_member unused;
-    for (int i = 0; i <= FULL; i++) {
-        (void)snprintf(names[i], sizeof(names[i]), "n%d", i);
-        nodes[i] = (struct node){names[i], "web", "10.0.0.1:80", "65535", RF_MEMBER_ALIVE};
-        assert_false(fixture->reconciler.sources[0].wants_snapshot);
-        see(fixture, nodes[i]);
+    struct rf_catalog *next = NULL;
+    assert_int_equal(rf_member_table_commit(fixture->reconciler.table, &next, NULL), 0);
+    if (fixture->catalog != NULL) {
+        rf_reconciler_log_groups(&fixture->reconciler, fixture->catalog, next);
     }
+    drop_catalog(fixture);
+    fixture->catalog = next;
+    return rf_catalog_group(next, "web", 3);
+}
+
+static void a_member_beyond_a_limit_is_listed_as_soon_as_there_is_room(void **state)
+{
+    struct fixture *fixture = *state;
+    rf_member_table_cache_rings(fixture->reconciler.table,
+                                &(struct rf_ring_cache_config){.size_max = 1 << 20, .wake_fd = -1});
+    assert_null(commit_web(fixture));
+    see(fixture, (struct node){"b", "web", "b:1", "65535", RF_MEMBER_ALIVE});
+    see(fixture, (struct node){"a", "web", "a:1", "65535", RF_MEMBER_ALIVE});
+    assert_null(rf_group_member(commit_web(fixture), rf_slice_text("b")));
     assert_int_equal(rf_counter_get(&fixture->reconciler.counters.members_refused), 1);
-    assert_false(rf_member_table_find(fixture->reconciler.table, "web", names[FULL], &unused));
+    assert_non_null(strstr(fixture->log, "group_too_large group='web' omitted_count=1 "));
     const struct rf_source_member heavy = {
         .id = "x", .group = "web", .addr = "h:1", .replicas = "65535"};
     assert_int_equal(rf_reconciler_admit(&fixture->reconciler, &heavy, NULL), RF_ELIMIT);
-    assert_false(fixture->reconciler.sources[0].wants_snapshot);
-    nodes[0].state = RF_MEMBER_LEFT;
-    see(fixture, nodes[0]);
-    assert_true(fixture->reconciler.sources[0].wants_snapshot);
-    apply(fixture, RF_SOURCE_SNAPSHOT, nodes, FULL + 1);
-    assert_true(rf_member_table_find(fixture->reconciler.table, "web", names[FULL], &unused));
-    assert_false(fixture->reconciler.sources[0].wants_snapshot);
-    see(fixture, nodes[0]);
-    assert_false(fixture->reconciler.sources[0].wants_snapshot); /* all are in */
-
-    struct node late = nodes[0];
-    late.state = RF_MEMBER_ALIVE;
-    nodes[0] = nodes[FULL];
-    nodes[FULL] = late;
-    nodes[FULL - 1].state = RF_MEMBER_LEFT;
-    for (int i = FULL; i > 0; i--) { /* before the one that goes, in the list */
-        struct node node = nodes[i];
-        nodes[i] = nodes[i - 1];
-        nodes[i - 1] = node;
-    }
-    apply(fixture, RF_SOURCE_SNAPSHOT, nodes, FULL + 1);
-    assert_true(rf_member_table_find(fixture->reconciler.table, "web", late.name, &unused));
+    see(fixture, (struct node){"a", "web", "a:1", "65535", RF_MEMBER_LEFT});
+    assert_non_null(rf_group_member(commit_web(fixture), rf_slice_text("b")));
+    assert_non_null(strstr(fixture->log, "group_fits group='web'"));
     assert_false(fixture->reconciler.sources[0].wants_snapshot);
 }
 
@@ -703,8 +691,8 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(reconciler_drops_a_member_whose_tags_become_invalid, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(
-            who_was_refused_for_a_limit_is_asked_for_when_there_may_be_capacity, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_member_beyond_a_limit_is_listed_as_soon_as_there_is_room,
+                                        setup, teardown),
         cmocka_unit_test_setup_teardown(reconciler_caps_replicas_and_tells_it_once, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(reconciler_resync_removes_who_is_not_on_the_list, setup,

@@ -1,0 +1,447 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * group_ring.c - the ring of a group, and the member in each of its slots.
+ *
+ * A build and a patch take the same steps. They differ in where they start: a build compares the
+ * group with an empty one.
+ */
+#include <errno.h>
+#include <stdalign.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/base/assert.h"
+#include "core/base/grow.h"
+#include "core/base/text.h"
+#include "core/catalog/private.h"
+#include "core/ring/arcs.h"
+
+enum {
+    NO_SLOT = RF_RING_SLOTS_MAX + 1, /* the value in `in_ring` of a member without points */
+    TREE_ITEM_SIZE = 36,             /* bytes, in half-full nodes */
+};
+
+struct rf_shared_ring {
+    struct rf_ring *ring;
+    size_t refs;
+};
+
+/* One page of slots. `count` owners follow it, and then as many entries. */
+struct page {
+    alignas(64) const struct rf_member *members[RF_GROUP_PAGE_SLOTS];
+    size_t refs;
+    size_t count;
+};
+
+static struct page *page_at(const struct rf_group_ring *ring, size_t number)
+{
+    return (struct page *)ring->slots[number];
+}
+
+static size_t page_size(size_t count)
+{
+    return sizeof(struct page) + 2 * count * sizeof(struct rf_wire_owner_short);
+}
+
+static void set_page(struct rf_group_ring *ring, size_t number, struct page *page)
+{
+    ring->slots[number] = page->members;
+    ring->owners[number] = (const void *)(page + 1);
+    ring->entries[number] = ring->owners[number] + page->count;
+}
+
+static void release_page(struct page *page)
+{
+    if (page != NULL && --page->refs == 0) {
+        rf_poison(page, page_size(page->count));
+        free(page);
+    }
+}
+
+static void release_shared(struct rf_shared_ring *shared)
+{
+    if (shared != NULL && --shared->refs == 0) {
+        rf_ring_free(shared->ring);
+        free(shared);
+    }
+}
+
+void rf_group_ring_release(struct rf_group_ring *ring)
+{
+    if (ring == NULL || --ring->refs > 0) {
+        return;
+    }
+    for (size_t i = 0; i < ring->pages_count; i++) {
+        release_page(page_at(ring, i));
+    }
+    rf_tree_release(ring->in_ring, NULL);
+    release_shared(ring->shared);
+    free(ring);
+}
+
+/* ---- what changes ---- */
+
+/* A member whose slot must be written, or freed. */
+struct edit {
+    const struct rf_member *member; /* NULL: it has left the ring */
+    uint32_t points;
+    uint32_t value; /* in `in_ring`: first the old one, then the new one */
+    bool is_added;  /* it needs a new slot */
+};
+
+struct update {
+    const struct rf_group *group;
+    const struct rf_group_ring *old; /* NULL: a build */
+    struct rf_tree *in_ring;
+    struct edit *edits;
+    size_t edits_count;
+    size_t edits_capacity;
+    uint16_t *removed_slots;
+    size_t removed_count;
+};
+
+static bool add_edit(struct update *update, struct edit edit)
+{
+    if (!RF_GROW(update->edits, update->edits_count, update->edits_capacity)) {
+        return false;
+    }
+    update->edits[update->edits_count++] = edit;
+    return true;
+}
+
+/* Whether the member in an old slot has these points already. */
+static bool has_points(const struct update *update, struct edit edit)
+{
+    if (edit.value == NO_SLOT) {
+        return edit.points == 0;
+    }
+    const struct rf_ring_member *old =
+        rf_ring_member(update->old->ring, (uint16_t)(edit.value - 1));
+    return edit.member != NULL && old->replicas == edit.points &&
+           rf_text_is_equal(old->hash_key, edit.member->hash_key);
+}
+
+static struct rf_weighted_member weighted(const struct rf_member *member)
+{
+    return (struct rf_weighted_member){member->id, member->hash_key, member->weight};
+}
+
+/* Applies the difference of two member lists to `in_ring`. Returns false if out of memory. */
+static bool compare_members(struct update *update, const struct rf_tree *before)
+{
+    const struct rf_placement_spec spec = update->group->spec;
+    const bool counts_later = rf_placement_counts_by_group(spec.placement);
+    struct rf_tree_diff diff = rf_tree_compare(before, update->group->members);
+    bool is_ok = true;
+    while (is_ok && rf_tree_diff_next(&diff)) {
+        const struct rf_member *old = diff.before;
+        const struct rf_member *member = diff.after;
+        uint64_t value = NO_SLOT;
+        const bool was_in =
+            old != NULL && rf_tree_find(update->in_ring, rf_slice_text(old->id), &value) != NULL;
+        if (member != NULL && rf_member_is_in_ring(member)) {
+            const struct rf_weighted_member alone = weighted(member);
+            struct edit edit = {.member = member, .value = (uint32_t)value};
+            is_ok = rf_tree_put(&update->in_ring, NULL, member, value) == 0 &&
+                    (counts_later ||
+                     (rf_placement_spec_count_points(spec, &alone, 1, &edit.points, NULL) == 0 &&
+                      add_edit(update, edit)));
+        } else if (was_in) {
+            is_ok = rf_tree_remove(&update->in_ring, NULL, old->id) == 0 &&
+                    add_edit(update, (struct edit){.value = (uint32_t)value});
+        }
+    }
+    return is_ok;
+}
+
+/* For placements in which one member changes the points of all. Returns false if out of memory. */
+static bool count_all(struct update *update)
+{
+    const size_t count = rf_tree_count(update->in_ring);
+    struct rf_weighted_member *members = calloc(count + 1, sizeof(members[0]));
+    uint32_t *points = calloc(count + 1, sizeof(points[0]));
+    bool is_ok = members != NULL && points != NULL;
+    struct rf_tree_cursor cursor = rf_tree_select(update->in_ring, rf_slice("", 0), 0);
+    for (size_t i = 0; is_ok && i < count; i++) {
+        members[i] = weighted(rf_tree_next(&cursor));
+    }
+    is_ok = is_ok &&
+            rf_placement_spec_count_points(update->group->spec, members, count, points, NULL) == 0;
+    cursor = rf_tree_select(update->in_ring, rf_slice("", 0), 0);
+    for (size_t i = 0; is_ok && i < count; i++) {
+        struct edit edit = {.member = rf_tree_next(&cursor), .points = points[i]};
+        edit.value = (uint32_t)cursor.value;
+        const size_t slot = edit.value - 1;
+        if (!has_points(update, edit) ||
+            (edit.value != NO_SLOT &&
+             update->old->slots[slot / RF_GROUP_PAGE_SLOTS][slot % RF_GROUP_PAGE_SLOTS] !=
+                 edit.member)) {
+            is_ok = add_edit(update, edit);
+        }
+    }
+    free(members);
+    free(points);
+    return is_ok;
+}
+
+/* ---- the ring ---- */
+
+/* Sorts the edits into removed slots and added members. Returns the number of the latter. */
+static size_t classify(struct update *update, struct rf_ring_member *ret_added)
+{
+    size_t added_count = 0;
+    for (size_t i = 0; i < update->edits_count; i++) {
+        struct edit *edit = &update->edits[i];
+        if (has_points(update, *edit)) {
+            continue;
+        }
+        if (edit->value != NO_SLOT) {
+            update->removed_slots[update->removed_count++] = (uint16_t)(edit->value - 1);
+        }
+        edit->value = NO_SLOT;
+        edit->is_added = edit->points > 0;
+        if (edit->is_added) {
+            ret_added[added_count++] =
+                (struct rf_ring_member){edit->member->id, edit->points, edit->member->hash_key};
+        }
+    }
+    return added_count;
+}
+
+/* Returns a reference in *ret_shared. Errors: -EAGAIN, -ENOMEM. */
+static int change_ring(const struct update *update, const struct rf_ring_member *added,
+                       size_t added_count, uint16_t *ret_slots, struct rf_shared_ring **ret_shared)
+{
+    const struct rf_group_ring *old = update->old;
+    if (old != NULL && update->removed_count + added_count == 0 &&
+        !(rf_ring_has_overlay(old->ring) && rf_ring_can_patch(old->ring))) {
+        old->shared->refs++;
+        *ret_shared = old->shared;
+        return 0;
+    }
+    struct rf_shared_ring *shared = malloc(sizeof(*shared));
+    if (shared == NULL) {
+        return -ENOMEM;
+    }
+    *shared = (struct rf_shared_ring){.refs = 1};
+    for (size_t i = 0; i < added_count; i++) {
+        ret_slots[i] = (uint16_t)i; /* as a build assigns them */
+    }
+    const int code =
+        old == NULL
+            ? rf_ring_build(update->group->spec.placement, added, added_count, &shared->ring, NULL)
+            : rf_ring_patch(old->ring, update->removed_slots, update->removed_count, added,
+                            added_count, ret_slots, &shared->ring, NULL);
+    if (code < 0) {
+        free(shared);
+        return code;
+    }
+    *ret_shared = shared;
+    return 0;
+}
+
+/* Also gives the edits their new slots. */
+static int make_ring(struct update *update, struct rf_shared_ring **ret_shared)
+{
+    const size_t count = update->edits_count + 1;
+    struct rf_ring_member *added = calloc(count, sizeof(added[0]));
+    update->removed_slots = calloc(2 * count, sizeof(uint16_t));
+    if (added == NULL || update->removed_slots == NULL) {
+        free(added);
+        return -ENOMEM;
+    }
+    uint16_t *slots = update->removed_slots + count;
+    const int code = change_ring(update, added, classify(update, added), slots, ret_shared);
+    for (size_t i = 0; code == 0 && i < update->edits_count; i++) {
+        if (update->edits[i].is_added) {
+            update->edits[i].value = *slots++ + 1U;
+        }
+    }
+    free(added);
+    return code;
+}
+
+/* ---- the slots ---- */
+
+/* Gives the ring a page of its own, with all slots that it needs. NULL: out of memory. */
+static struct page *unshare_page(struct rf_group_ring *ring, size_t number)
+{
+    const size_t left = rf_ring_slots_count(ring->ring) - number * RF_GROUP_PAGE_SLOTS;
+    const size_t count = left < RF_GROUP_PAGE_SLOTS ? left : RF_GROUP_PAGE_SLOTS;
+    struct page *old = page_at(ring, number);
+    if (old != NULL && old->refs == 1) {
+        return old;
+    }
+    struct page *page = aligned_alloc(alignof(struct page), page_size(count));
+    if (page == NULL) {
+        return NULL;
+    }
+    *page = (struct page){.refs = 1, .count = count};
+    if (old != NULL) {
+        struct rf_wire_owner_short *owners = (void *)(page + 1);
+        const size_t kept_count = old->count < count ? old->count : count;
+        memcpy(page->members, old->members, kept_count * sizeof(page->members[0]));
+        memcpy(owners, ring->owners[number], kept_count * sizeof(owners[0]));
+        memcpy(owners + count, ring->entries[number], kept_count * sizeof(owners[0]));
+        release_page(old);
+    }
+    set_page(ring, number, page);
+    return page;
+}
+
+/* `member` is NULL for a free slot. Returns false if out of memory. */
+static bool write_slot(struct rf_group_ring *ring, size_t slot, const struct rf_member *member)
+{
+    if (slot / RF_GROUP_PAGE_SLOTS >= ring->pages_count) { /* the ring has become shorter */
+        return true;
+    }
+    struct page *page = unshare_page(ring, slot / RF_GROUP_PAGE_SLOTS);
+    if (page == NULL) {
+        return false;
+    }
+    const size_t at = slot % RF_GROUP_PAGE_SLOTS;
+    struct rf_wire_owner_short *owners = (void *)(page + 1);
+    page->members[at] = member;
+    if (member != NULL) {
+        rf_wire_owner_short_init(&owners[at], member->id, member->addr);
+        rf_wire_entry_short_init(&owners[page->count + at], member->id, member->addr);
+    }
+    return true;
+}
+
+static bool write_slots(struct rf_group_ring *ring, const struct update *update)
+{
+    bool is_ok = true;
+    for (size_t i = 0; is_ok && i < update->removed_count; i++) {
+        is_ok = write_slot(ring, update->removed_slots[i], NULL);
+    }
+    for (size_t i = 0; is_ok && i < update->edits_count; i++) {
+        const struct edit *edit = &update->edits[i];
+        if (edit->member != NULL) {
+            is_ok = rf_tree_put(&ring->in_ring, NULL, edit->member, edit->value) == 0 &&
+                    (edit->value == NO_SLOT || write_slot(ring, edit->value - 1, edit->member));
+        }
+    }
+    return is_ok;
+}
+
+/* Takes over `shared` and update->in_ring. Returns NULL if out of memory. */
+static struct rf_group_ring *assemble(struct update *update, struct rf_shared_ring *shared)
+{
+    const size_t slots_count = rf_ring_slots_count(shared->ring);
+    const size_t count = (slots_count + RF_GROUP_PAGE_SLOTS - 1) / RF_GROUP_PAGE_SLOTS;
+    struct rf_group_ring *ring = calloc(1, sizeof(*ring) + 3 * count * sizeof(void *));
+    if (ring == NULL) {
+        release_shared(shared);
+        return NULL;
+    }
+    void **pointers = (void *)(ring + 1);
+    *ring = (struct rf_group_ring){
+        .refs = 1,
+        .size = rf_ring_size(shared->ring) + count * page_size(0) +
+                slots_count * 2 * sizeof(struct rf_wire_owner_short) +
+                rf_tree_count(update->in_ring) * TREE_ITEM_SIZE,
+        .shared = shared,
+        .ring = shared->ring,
+        .in_ring = update->in_ring,
+        .pages_count = count,
+        .owners = (void *)pointers,
+        .entries = (void *)(pointers + count),
+        .slots = (void *)(pointers + 2 * count),
+    };
+    update->in_ring = NULL;
+    for (size_t i = 0; update->old != NULL && i < count && i < update->old->pages_count; i++) {
+        page_at(update->old, i)->refs++;
+        set_page(ring, i, page_at(update->old, i));
+    }
+    if (!write_slots(ring, update)) {
+        rf_group_ring_release(ring);
+        return NULL;
+    }
+    return ring;
+}
+
+/* `from` is NULL for a build. */
+static int derive(const struct rf_group *from, const struct rf_group *group,
+                  struct rf_group_ring **ret_ring)
+{
+    RF_ASSERT(group->in_ring_count > 0);
+    struct update update = {.group = group};
+    if (from != NULL) {
+        update.old = rf_group_block_of(from)->ring;
+        update.in_ring = rf_tree_retain(update.old->in_ring);
+    }
+    struct rf_shared_ring *shared = NULL;
+    int code = compare_members(&update, from != NULL ? from->members : NULL) &&
+                       (!rf_placement_counts_by_group(group->spec.placement) || count_all(&update))
+                   ? make_ring(&update, &shared)
+                   : -ENOMEM;
+    if (code == 0) {
+        *ret_ring = assemble(&update, shared);
+        code = *ret_ring != NULL ? 0 : -ENOMEM;
+    }
+    rf_tree_release(update.in_ring, NULL);
+    free(update.edits);
+    free(update.removed_slots);
+    return code;
+}
+
+int rf_group_ring_build(const struct rf_group *group, struct rf_group_ring **ret_ring)
+{
+    return derive(NULL, group, ret_ring);
+}
+
+int rf_group_ring_patch(const struct rf_group *from, const struct rf_group *group,
+                        struct rf_group_ring **ret_ring)
+{
+    return from->spec.placement == group->spec.placement ? derive(from, group, ret_ring) : -EAGAIN;
+}
+
+/* ---- for readers ---- */
+
+bool rf_group_find_slot(const struct rf_group *group, const char *id, uint16_t *ret_slot)
+{
+    uint64_t value = NO_SLOT;
+    if (group->ring != NULL) {
+        (void)rf_tree_find(rf_group_block_of(group)->ring->in_ring, rf_slice_text(id), &value);
+    }
+    *ret_slot = (uint16_t)(value - 1);
+    return value != NO_SLOT;
+}
+
+struct rf_tree_cursor rf_group_slots(const struct rf_group *group)
+{
+    return rf_tree_select(group->ring != NULL ? rf_group_block_of(group)->ring->in_ring : NULL,
+                          rf_slice("", 0), 0);
+}
+
+const struct rf_member *rf_group_next_slot(struct rf_tree_cursor *cursor, uint16_t *ret_slot)
+{
+    const struct rf_member *member = rf_tree_next(cursor);
+    while (member != NULL && cursor->value == NO_SLOT) {
+        member = rf_tree_next(cursor);
+    }
+    *ret_slot = (uint16_t)(cursor->value - 1);
+    return member;
+}
+
+static float share_of(const struct rf_ring *ring, uint16_t slot)
+{
+    return (float)rf_ring_share(ring, slot) / (float)RF_RING_POSITIONS;
+}
+
+float rf_group_share(const struct rf_group *group, const struct rf_member *member)
+{
+    uint16_t slot;
+    return rf_group_find_slot(group, member->id, &slot) ? share_of(group->ring, slot) : 0;
+}
+
+float rf_group_share_max(const struct rf_group *group)
+{
+    float most = 0;
+    for (size_t slot = 0; group->ring != NULL && slot < rf_ring_slots_count(group->ring); slot++) {
+        const float share = share_of(group->ring, (uint16_t)slot);
+        most = share > most ? share : most;
+    }
+    return most;
+}

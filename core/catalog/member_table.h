@@ -1,0 +1,182 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * member_table.h - the mutable set of members from which catalogs are committed.
+ *
+ * A catalog depends only on the members in the table, never on the order in which they were put.
+ * Threads: one writer, which also frees the catalogs.
+ */
+#ifndef RF_CORE_CATALOG_MEMBER_TABLE_H
+#define RF_CORE_CATALOG_MEMBER_TABLE_H
+
+#include "core/catalog/catalog.h"
+
+struct rf_member_table;
+
+/* Creates an empty table. `default_spec` applies to members without a `placement`. */
+RF_NODISCARD int rf_member_table_new(struct rf_placement_spec default_spec,
+                                     struct rf_member_table **ret_member_table,
+                                     struct rf_error *err);
+
+/* Its catalogs stay valid, but no reader may request a ring any more. */
+void rf_member_table_free(struct rf_member_table *table);
+
+/*
+ * Inserts a member, or replaces the member with the same group and id. Strings are copied.
+ * Returns 1 if anything changed, otherwise 0.
+ *
+ * No limit applies here. If a group's ring would be too large, catalogs leave out members until it
+ * fits: leased before gossiping ones, then those with the most points, then the greatest ids.
+ * Errors: -EINVAL rf_member_check fails, or the placement is unknown; -ENOMEM. On failure the table
+ * is unchanged.
+ */
+RF_NODISCARD int rf_member_table_put(struct rf_member_table *table, const struct rf_member *member,
+                                     struct rf_error *err);
+
+/*
+ * Checks a put in advance, for a caller that can refuse it.
+ * Errors: -EINVAL as for a put; RF_ELIMIT it would exceed RF_MEMBERS_MAX or RF_GROUPS_MAX, or make
+ * the group's ring too large, or the member would stay left out.
+ */
+RF_NODISCARD int rf_member_table_check_put(const struct rf_member_table *table,
+                                           const struct rf_member *member, struct rf_error *err);
+
+/*
+ * Changes a member's state. Returns 1 if it changed, or 0 if it did not or the member is unknown.
+ * Errors: as for a put.
+ */
+RF_NODISCARD int rf_member_table_set_state(struct rf_member_table *table, const char *group,
+                                           const char *id, enum rf_member_state state,
+                                           struct rf_error *err);
+
+/*
+ * Updates the panic mode of each changed group. If a group has unhealthy active members but no
+ * healthy one, they are put into the ring. Otherwise they are taken out. `on_change` may be NULL,
+ * and is called when a group enters or leaves panic mode.
+ *
+ * A registry calls this before it commits. A client's replica does not: it receives the result.
+ * Returns false if out of memory; call it again later.
+ * Cost: O(changed groups), plus O(running members) for a group in which the ring changes.
+ */
+typedef void rf_member_table_on_panic(void *context, const char *group, bool is_panic);
+bool rf_member_table_update_panic(struct rf_member_table *table,
+                                  rf_member_table_on_panic *on_change, void *context);
+
+/* Sets the freshness of future catalogs (initially current). Returns whether it changed. */
+bool rf_member_table_set_freshness(struct rf_member_table *table, struct rf_freshness freshness);
+
+/* Removes a member. Returns 1 if it existed, otherwise 0. */
+int rf_member_table_remove(struct rf_member_table *table, const char *group, const char *id);
+
+/* Whether the next commit will have a new version. */
+bool rf_member_table_has_changes(const struct rf_member_table *table);
+
+/* The number of members, including left and failed ones. */
+size_t rf_member_table_members_count(const struct rf_member_table *table);
+
+/*
+ * Finds a member in any state.
+ * Lifetime: its strings are valid until the table changes.
+ */
+bool rf_member_table_find(const struct rf_member_table *table, const char *group, const char *id,
+                          struct rf_member *ret_member);
+
+/* The totals that the next commit will give a group if none is left out; zeros without members. */
+struct rf_member_table_sums {
+    uint64_t digest;
+    size_t members_count;
+    size_t in_ring_count;
+};
+
+struct rf_member_table_sums rf_member_table_sums(const struct rf_member_table *table,
+                                                 const char *group);
+
+/*
+ * Mark and sweep, for a resync. The sweep removes every member that has not been put since the
+ * mark, and returns their number. A put that failed with -ENOMEM also keeps the member.
+ */
+void rf_member_table_mark(struct rf_member_table *table);
+size_t rf_member_table_sweep(struct rf_member_table *table);
+
+/*
+ * For a table that several sources fill. Each member records the source that put it last, and a
+ * sweep removes the members of one source only. rf_member_table_put and rf_member_table_sweep use
+ * source 0. rf_member_table_source returns -1 for an unknown member.
+ *
+ * `on_sweep` may be NULL. It is called before a member is removed, and may save it by a put from
+ * another source. It must not change the table in any other way.
+ */
+RF_NODISCARD int rf_member_table_put_from(struct rf_member_table *table, uint8_t source,
+                                          const struct rf_member *member, struct rf_error *err);
+typedef void rf_member_table_on_sweep(void *context, const char *group, const char *id);
+size_t rf_member_table_sweep_from(struct rf_member_table *table, uint8_t source,
+                                  rf_member_table_on_sweep *on_sweep, void *context);
+int rf_member_table_source(const struct rf_member_table *table, const char *group, const char *id);
+
+/*
+ * Creates the next catalog. *ret_catalog is NULL if nothing changed; the first commit always
+ * creates one. Unless rings are cached (see below), every group with a member in its ring has that
+ * ring.
+ *
+ * Returns 0, or 1 if memory ran out for some groups. `err` then names the last of them. They keep
+ * their previous contents, and their changes stay pending.
+ *
+ * Ownership: the caller owns the catalog, and usually passes it to rf_publish. It may outlive the
+ * table.
+ * Errors: -ENOMEM no catalog was created; all changes stay pending.
+ * Cost: O(log members) per changed member, plus the update of the rings that exist.
+ */
+RF_NODISCARD int rf_member_table_commit(struct rf_member_table *table,
+                                        struct rf_catalog **ret_catalog, struct rf_error *err);
+
+/* ---- rings ---- */
+
+struct rf_ring_cache_config {
+    size_t size_max;       /* bytes of all rings, and therefore of one */
+    uint64_t large_points; /* from this size, a ring is built by a job */
+    int wake_fd;           /* an eventfd that rf_group_request writes to; borrowed */
+};
+
+/*
+ * Call it before the first put. From then on a ring is built only after rf_group_request, and
+ * follows its group's changes until it is evicted as the least recently used.
+ */
+void rf_member_table_cache_rings(struct rf_member_table *table,
+                                 const struct rf_ring_cache_config *config);
+
+struct rf_ring_progress {
+    bool is_changed;  /* commit the result */
+    bool is_answered; /* a request found its ring in place: notify the readers */
+    bool is_waiting; /* for old catalogs to be freed, or for room: call again within milliseconds */
+};
+
+/*
+ * Serves requests, evicts rings, and replaces rings that have an overlay (rf_ring_patch). Call it
+ * after old catalogs were freed, and when `wake_fd` was written. What fails for lack of memory is
+ * tried again by the next call.
+ * Cost: builds small rings, of `large_points` together.
+ */
+struct rf_ring_progress rf_member_table_update_rings(struct rf_member_table *table,
+                                                     uint64_t now_ns);
+
+/* Whether lookups in some group use its `previous` version. */
+bool rf_member_table_is_lagging(const struct rf_member_table *table);
+
+/*
+ * Jobs build large rings, and the results of rf_group_without, so that other groups do not wait:
+ *
+ *   struct rf_ring_job *job = rf_ring_job_take(table, now_ns);
+ *   rf_ring_job_run(job);                     on any thread; the table may change meanwhile
+ *   code = rf_ring_job_end(table, job, now_ns, err);
+ *
+ * There is one job at a time, and groups take turns. rf_ring_job_take returns NULL if none is due.
+ * rf_ring_job_end frees `job`; commit its result.
+ * Errors: -ENOMEM; the job is due again.
+ */
+struct rf_ring_job;
+
+struct rf_ring_job *rf_ring_job_take(struct rf_member_table *table, uint64_t now_ns);
+void rf_ring_job_run(struct rf_ring_job *job);
+RF_NODISCARD int rf_ring_job_end(struct rf_member_table *table, struct rf_ring_job *job,
+                                 uint64_t now_ns, struct rf_error *err);
+
+#endif

@@ -1,0 +1,450 @@
+/* SPDX-License-Identifier: MIT */
+#include "core/catalog/tree.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/base/assert.h"
+
+enum {
+    FANOUT = 32,     /* a node of about 512 bytes */
+    MERGED_MAX = 24, /* neighbors with so few slots are merged; more would soon be split again */
+};
+
+/* A node. It is never empty. */
+struct rf_tree {
+    uint32_t refs;
+    uint16_t height; /* 0: a leaf */
+    uint16_t count;  /* of slots */
+    size_t items_count;
+    const void *first; /* the item with the smallest key */
+    struct slot {
+        union {
+            const void *item;
+            struct rf_tree *child;
+        };
+        uint64_t value; /* for a child, the largest below it */
+    } slots[FANOUT];
+};
+
+static int compare(struct rf_slice key, const void *item)
+{
+    return rf_slice_compare(key, rf_slice_text(*(const char *const *)item));
+}
+
+static const void *first_of(const struct rf_tree *node, size_t at)
+{
+    return node->height == 0 ? node->slots[at].item : node->slots[at].child->first;
+}
+
+/* The number of slots that begin at or before `key`. */
+static size_t count_up_to(const struct rf_tree *node, struct rf_slice key)
+{
+    size_t low = 0;
+    for (size_t high = node->count; low < high;) {
+        const size_t middle = low + (high - low) / 2;
+        if (compare(key, first_of(node, middle)) >= 0) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
+}
+
+/* The slot in which `key` belongs. */
+static size_t slot_for(const struct rf_tree *node, struct rf_slice key)
+{
+    const size_t count = count_up_to(node, key);
+    return count > 0 ? count - 1 : 0;
+}
+
+/* ---- references ---- */
+
+struct rf_tree *rf_tree_retain(struct rf_tree *tree)
+{
+    if (tree != NULL) {
+        tree->refs++;
+    }
+    return tree;
+}
+
+static void retain_slots(const struct rf_tree *node, const struct rf_tree_owner *owner)
+{
+    for (size_t i = 0; i < node->count; i++) {
+        if (node->height > 0) {
+            node->slots[i].child->refs++;
+        } else if (owner != NULL) {
+            owner->retain(node->slots[i].item);
+        }
+    }
+}
+
+/* NOLINTBEGIN(misc-no-recursion): the depth is at most RF_TREE_HEIGHT_MAX */
+
+void rf_tree_release(struct rf_tree *tree, const struct rf_tree_owner *owner)
+{
+    if (tree == NULL || --tree->refs > 0) {
+        return;
+    }
+    for (size_t i = 0; i < tree->count; i++) {
+        if (tree->height > 0) {
+            rf_tree_release(tree->slots[i].child, owner);
+        } else if (owner != NULL) {
+            owner->release(tree->slots[i].item);
+        }
+    }
+    free(tree);
+}
+
+/* Replaces a shared node by a copy. Returns false if out of memory. */
+static bool unshare(struct rf_tree **node, const struct rf_tree_owner *owner)
+{
+    if ((*node)->refs == 1) {
+        return true;
+    }
+    struct rf_tree *copy = malloc(sizeof(*copy));
+    if (copy == NULL) {
+        return false;
+    }
+    *copy = **node;
+    copy->refs = 1;
+    retain_slots(copy, owner);
+    (*node)->refs--;
+    *node = copy;
+    return true;
+}
+
+/* ---- changes ---- */
+
+static struct slot slot_of(struct rf_tree *child)
+{
+    struct slot slot = {.child = child};
+    for (size_t i = 0; i < child->count; i++) {
+        slot.value = child->slots[i].value > slot.value ? child->slots[i].value : slot.value;
+    }
+    return slot;
+}
+
+static void insert_slots(struct rf_tree *node, size_t at, const struct slot *slots, size_t count)
+{
+    RF_ASSERT(node->count + count <= FANOUT);
+    memmove(&node->slots[at + count], &node->slots[at], (node->count - at) * sizeof(slots[0]));
+    memcpy(&node->slots[at], slots, count * sizeof(slots[0]));
+    node->count = (uint16_t)(node->count + count);
+    node->first = first_of(node, 0);
+}
+
+static void delete_slot(struct rf_tree *node, size_t at)
+{
+    node->count--;
+    memmove(&node->slots[at], &node->slots[at + 1], (node->count - at) * sizeof(node->slots[0]));
+}
+
+/* A node that takes over the references of `slots`, or NULL if out of memory. */
+static struct rf_tree *node_new(unsigned height, const struct slot *slots, size_t count)
+{
+    RF_ASSERT(height < RF_TREE_HEIGHT_MAX);
+    struct rf_tree *node = malloc(sizeof(*node));
+    if (node != NULL) {
+        *node = (struct rf_tree){.refs = 1, .height = (uint16_t)height};
+        insert_slots(node, 0, slots, count);
+        for (size_t i = 0; i < count; i++) {
+            node->items_count += height == 0 ? 1 : slots[i].child->items_count;
+        }
+    }
+    return node;
+}
+
+/* Splits a full child in halves. Returns false if out of memory. */
+static bool split(struct rf_tree *node, size_t at, const struct rf_tree_owner *owner)
+{
+    if (!unshare(&node->slots[at].child, owner)) {
+        return false;
+    }
+    struct rf_tree *left = node->slots[at].child;
+    struct rf_tree *right = node_new(left->height, &left->slots[FANOUT / 2], FANOUT / 2);
+    if (right == NULL) {
+        return false;
+    }
+    left->count = FANOUT / 2;
+    left->items_count -= right->items_count;
+    node->slots[at] = slot_of(left);
+    const struct slot slot = slot_of(right);
+    insert_slots(node, at + 1, &slot, 1);
+    return true;
+}
+
+/* `*ref` is not full. Returns the number of items added, or -ENOMEM. */
+static int put_below(struct rf_tree **ref, const struct rf_tree_owner *owner, struct rf_slice key,
+                     struct slot slot)
+{
+    if (!unshare(ref, owner)) {
+        return -ENOMEM;
+    }
+    struct rf_tree *node = *ref;
+    size_t at = slot_for(node, key);
+    int added = 1;
+    if (node->height > 0) {
+        if (node->slots[at].child->count == FANOUT) {
+            if (!split(node, at, owner)) {
+                return -ENOMEM;
+            }
+            at += compare(key, first_of(node, at + 1)) >= 0;
+        }
+        added = put_below(&node->slots[at].child, owner, key, slot);
+        node->slots[at] = slot_of(node->slots[at].child);
+    } else if (compare(key, node->slots[at].item) != 0) {
+        insert_slots(node, at + (compare(key, node->slots[at].item) > 0), &slot, 1);
+    } else {
+        if (owner != NULL) {
+            owner->release(node->slots[at].item);
+        }
+        node->slots[at] = slot;
+        added = 0;
+    }
+    node->items_count += added > 0;
+    node->first = first_of(node, 0);
+    return added;
+}
+
+int rf_tree_put(struct rf_tree **tree, const struct rf_tree_owner *owner, const void *item,
+                uint64_t value)
+{
+    RF_ASSERT(value > 0);
+    const struct slot slot = {.item = item, .value = value};
+    const bool is_first = *tree == NULL;
+    if (is_first || (*tree)->count == FANOUT) {
+        const struct slot only = is_first ? slot : slot_of(*tree);
+        struct rf_tree *root = node_new(is_first ? 0 : (*tree)->height + 1U, &only, 1);
+        if (root == NULL) {
+            return -ENOMEM;
+        }
+        *tree = root;
+    }
+    if (owner != NULL) {
+        owner->retain(item); /* first, since it may replace itself */
+    }
+    const int code =
+        is_first ? 0 : put_below(tree, owner, rf_slice_text(*(const char *const *)item), slot);
+    if (code < 0 && owner != NULL) {
+        owner->release(item);
+    }
+    return code < 0 ? code : 0;
+}
+
+/* Moves the slots of a small neighbor into the child `at`, which is not shared. */
+static void merge(struct rf_tree *node, size_t at, const struct rf_tree_owner *owner)
+{
+    const size_t other = at > 0 ? at - 1 : 1;
+    struct rf_tree *child = node->slots[at].child;
+    if (node->count == 1 || child->count + node->slots[other].child->count > MERGED_MAX) {
+        return;
+    }
+    struct rf_tree *neighbor = node->slots[other].child;
+    retain_slots(neighbor, owner);
+    insert_slots(child, other < at ? 0 : child->count, neighbor->slots, neighbor->count);
+    child->items_count += neighbor->items_count;
+    rf_tree_release(neighbor, owner);
+    node->slots[at] = slot_of(child);
+    delete_slot(node, other);
+}
+
+/* The key exists. An emptied node is freed, and *ref becomes NULL. False: out of memory. */
+static bool remove_below(struct rf_tree **ref, const struct rf_tree_owner *owner,
+                         struct rf_slice key)
+{
+    if (!unshare(ref, owner)) {
+        return false;
+    }
+    struct rf_tree *node = *ref;
+    const size_t at = slot_for(node, key);
+    if (node->height == 0) {
+        if (owner != NULL) {
+            owner->release(node->slots[at].item);
+        }
+        delete_slot(node, at);
+    } else if (!remove_below(&node->slots[at].child, owner, key)) {
+        return false;
+    } else if (node->slots[at].child == NULL) {
+        delete_slot(node, at);
+    } else {
+        node->slots[at] = slot_of(node->slots[at].child);
+        merge(node, at, owner);
+    }
+    if (--node->items_count == 0) {
+        free(node);
+        *ref = NULL;
+    } else {
+        node->first = first_of(node, 0);
+    }
+    return true;
+}
+
+int rf_tree_remove(struct rf_tree **tree, const struct rf_tree_owner *owner, const char *key)
+{
+    if (rf_tree_find(*tree, rf_slice_text(key), NULL) == NULL) {
+        return 0;
+    }
+    if (!remove_below(tree, owner, rf_slice_text(key))) {
+        return -ENOMEM;
+    }
+    while (*tree != NULL && (*tree)->height > 0 && (*tree)->count == 1) {
+        struct rf_tree *child = rf_tree_retain((*tree)->slots[0].child);
+        rf_tree_release(*tree, owner);
+        *tree = child;
+    }
+    return 0;
+}
+
+void rf_tree_check(const struct rf_tree *tree)
+{
+    if (tree == NULL) {
+        return;
+    }
+    RF_ASSERT(tree->count >= 1 && tree->count <= FANOUT && tree->first == first_of(tree, 0));
+    size_t items_count = 0;
+    for (size_t i = 0; i < tree->count; i++) {
+        if (tree->height > 0) {
+            struct rf_tree *child = tree->slots[i].child;
+            RF_ASSERT(child->height + 1 == tree->height);
+            RF_ASSERT(slot_of(child).value == tree->slots[i].value);
+            rf_tree_check(child);
+        }
+        RF_ASSERT(i == 0 || strcmp(*(const char *const *)rf_tree_at(tree, items_count - 1),
+                                   *(const char *const *)first_of(tree, i)) < 0);
+        items_count += tree->height == 0 ? 1 : tree->slots[i].child->items_count;
+    }
+    RF_ASSERT(items_count == tree->items_count);
+}
+
+/* NOLINTEND(misc-no-recursion) */
+
+/* ---- reading ---- */
+
+size_t rf_tree_count(const struct rf_tree *tree)
+{
+    return tree == NULL ? 0 : tree->items_count;
+}
+
+const void *rf_tree_find(const struct rf_tree *tree, struct rf_slice key, uint64_t *ret_value)
+{
+    if (tree == NULL) {
+        return NULL;
+    }
+    while (tree->height > 0) {
+        tree = tree->slots[slot_for(tree, key)].child;
+    }
+    const struct slot *slot = &tree->slots[slot_for(tree, key)];
+    if (compare(key, slot->item) != 0) {
+        return NULL;
+    }
+    if (ret_value != NULL) {
+        *ret_value = slot->value;
+    }
+    return slot->item;
+}
+
+const void *rf_tree_at(const struct rf_tree *tree, size_t index)
+{
+    RF_ASSERT(tree != NULL && index < tree->items_count);
+    while (tree->height > 0) {
+        const struct slot *slot = tree->slots;
+        for (; index >= slot->child->items_count; slot++) {
+            index -= slot->child->items_count;
+        }
+        tree = slot->child;
+    }
+    return tree->slots[index].item;
+}
+
+/* Each step of a path is at the next slot that has not been entered. */
+struct rf_tree_cursor rf_tree_select(const struct rf_tree *tree, struct rf_slice after,
+                                     uint64_t above)
+{
+    struct rf_tree_cursor cursor = {.above = above};
+    while (tree != NULL) {
+        const size_t count = after.size == 0 ? 0 : count_up_to(tree, after);
+        cursor.path[cursor.depth++] = (struct rf_tree_step){tree, count};
+        tree = tree->height > 0 && count > 0 ? tree->slots[count - 1].child : NULL;
+    }
+    return cursor;
+}
+
+/* The step with the next slot, or NULL at the end. */
+static struct rf_tree_step *peek(struct rf_tree_cursor *cursor)
+{
+    for (; cursor->depth > 0; cursor->depth--) {
+        struct rf_tree_step *step = &cursor->path[cursor->depth - 1];
+        if (step->at < step->node->count) {
+            return step;
+        }
+    }
+    return NULL;
+}
+
+static void descend(struct rf_tree_cursor *cursor, struct rf_tree_step *step)
+{
+    cursor->path[cursor->depth++] = (struct rf_tree_step){step->node->slots[step->at++].child, 0};
+}
+
+const void *rf_tree_next(struct rf_tree_cursor *cursor)
+{
+    for (struct rf_tree_step *step; (step = peek(cursor)) != NULL;) {
+        const struct slot *slot = &step->node->slots[step->at];
+        if (slot->value <= cursor->above) {
+            step->at++;
+        } else if (step->node->height > 0) {
+            descend(cursor, step);
+        } else {
+            step->at++;
+            cursor->value = slot->value;
+            return slot->item;
+        }
+    }
+    return NULL;
+}
+
+struct rf_tree_diff rf_tree_compare(const struct rf_tree *before, const struct rf_tree *after)
+{
+    const struct rf_slice all = rf_slice("", 0);
+    return (struct rf_tree_diff){
+        .cursors = {rf_tree_select(before, all, 0), rf_tree_select(after, all, 0)}};
+}
+
+/* Takes the smaller of two items, or both if their keys are equal. One step may be NULL. */
+static void take_items(struct rf_tree_diff *diff, struct rf_tree_step *a, struct rf_tree_step *b)
+{
+    const void *before = a == NULL ? NULL : a->node->slots[a->at].item;
+    const void *after = b == NULL ? NULL : b->node->slots[b->at].item;
+    const int order = a == NULL ? 1
+                      : b == NULL
+                          ? -1
+                          : strcmp(*(const char *const *)before, *(const char *const *)after);
+    diff->before = order <= 0 ? a->node->slots[a->at++].item : NULL;
+    diff->after = order >= 0 ? b->node->slots[b->at++].item : NULL;
+}
+
+bool rf_tree_diff_next(struct rf_tree_diff *diff)
+{
+    for (;;) {
+        struct rf_tree_step *a = peek(&diff->cursors[0]);
+        struct rf_tree_step *b = peek(&diff->cursors[1]);
+        if (a == NULL && b == NULL) {
+            return false;
+        }
+        if (a != NULL && b != NULL && a->node->slots[a->at].item == b->node->slots[b->at].item) {
+            a->at++; /* the same item, or the same subtree */
+            b->at++;
+        } else if (a != NULL && a->node->height > 0 &&
+                   (b == NULL || a->node->height >= b->node->height)) {
+            descend(&diff->cursors[0], a);
+        } else if (b != NULL && b->node->height > 0) {
+            descend(&diff->cursors[1], b);
+        } else {
+            take_items(diff, a, b);
+            return true;
+        }
+    }
+}

@@ -1,0 +1,383 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Rings on demand: requests, eviction, jobs, and the members that a budget leaves out.
+ */
+#include <errno.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "core/base/clock.h"
+#include "core/base/random.h"
+#include "core/catalog/member_table.h"
+#include "core/catalog/weighted.h"
+#include "core/ring/arcs.h"
+#include "tests/support/failing_alloc.h"
+
+enum { IDS = 40, HELD = 3 };
+
+static struct rf_member_table *table;
+static struct rf_catalog *catalog;
+static uint64_t now_ns;
+
+static void start(size_t size_max, uint64_t large_points)
+{
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &table, NULL), 0);
+    rf_member_table_cache_rings(table, &(struct rf_ring_cache_config){size_max, large_points, -1});
+    now_ns = RF_S;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    rf_catalog_free(catalog);
+    rf_member_table_free(table);
+    catalog = NULL;
+    table = NULL;
+    return 0;
+}
+
+static void put(const char *group, const char *id, uint32_t replicas)
+{
+    const struct rf_member member = {.id = id, .group = group, .addr = "h:1", .replicas = replicas};
+    assert_true(rf_member_table_put(table, &member, NULL) >= 0);
+}
+
+/* Returns the catalog that was replaced, if any. */
+static struct rf_catalog *commit_and_hold(void)
+{
+    struct rf_catalog *next = NULL;
+    struct rf_catalog *old = catalog;
+    (void)!rf_member_table_commit(table, &next, NULL); /* an allocation may fail */
+    if (next == NULL) {
+        return NULL;
+    }
+    rf_catalog_check(next);
+    catalog = next;
+    return old;
+}
+
+static struct rf_ring_progress update(void)
+{
+    rf_catalog_free(commit_and_hold());
+    const struct rf_ring_progress progress = rf_member_table_update_rings(table, now_ns += RF_MS);
+    rf_catalog_free(commit_and_hold());
+    return progress;
+}
+
+static void finish(struct rf_ring_job *job)
+{
+    rf_ring_job_run(job);
+    (void)!rf_ring_job_end(table, job, now_ns += RF_MS, NULL); /* an allocation may fail */
+}
+
+static void settle(void)
+{
+    for (int i = 0; update().is_waiting; i++) {
+        struct rf_ring_job *job = rf_ring_job_take(table, now_ns);
+        if (job != NULL) {
+            finish(job);
+        }
+        assert_true(i < 2000);
+    }
+}
+
+static const struct rf_group *group_of(const char *name)
+{
+    return rf_catalog_group(catalog, name, strlen(name));
+}
+
+static void look_up(const char *name)
+{
+    if (group_of(name)->ring == NULL) {
+        rf_group_request(catalog, group_of(name), rf_slice("", 0));
+        settle();
+    }
+    assert_non_null(group_of(name)->ring);
+    rf_group_touch(catalog, group_of(name), now_ns += RF_MS);
+}
+
+static void a_ring_is_built_on_request_without_a_new_version(void **state)
+{
+    (void)state;
+    start(1 << 20, 1 << 20);
+    put("web", "a", 1000);
+    settle();
+    assert_null(group_of("web")->ring);
+    assert_int_equal(catalog->rings_size, 0);
+    look_up("web");
+    assert_int_equal(catalog->version, 1);
+    assert_int_equal(group_of("web")->version, 1);
+    assert_in_range(catalog->rings_size, 12000, 14000);
+    rf_group_request(catalog, group_of("web"), rf_slice("", 0)); /* by a reader that was late */
+    assert_true(update().is_answered);
+    rf_group_request(catalog, group_of("web"), rf_slice("", 0));
+    assert_int_equal(rf_member_table_remove(table, "web", "a"), 1);
+    assert_true(update().is_answered);
+    assert_int_equal(catalog->rings_size, 0);
+}
+
+static void the_least_recently_used_ring_is_evicted(void **state)
+{
+    (void)state;
+    for (uint64_t large_points = 1; large_points <= 1 << 20; large_points <<= 20) {
+        start(1 << 20, large_points);
+        put("a", "1", 30000);
+        put("b", "1", 30000);
+        put("c", "1", 30000);
+        settle();
+        look_up("a");
+        look_up("b");
+        look_up("a");
+        look_up("c");
+        assert_true(group_of("a")->ring != NULL && group_of("b")->ring == NULL);
+        put("c", "2", 30000); /* growth evicts too */
+        settle();
+        assert_true(group_of("a")->ring == NULL && group_of("c")->ring != NULL);
+        assert_in_range(catalog->rings_size, 1, 1 << 20);
+        (void)tear_down(NULL);
+    }
+}
+
+static void a_new_ring_is_not_evicted_before_its_first_use(void **state)
+{
+    (void)state;
+    start(1 << 20, 1 << 20);
+    put("a", "1", 60000);
+    put("b", "1", 60000);
+    settle();
+    rf_group_request(catalog, group_of("a"), rf_slice("", 0));
+    (void)update();
+    rf_group_request(catalog, group_of("b"), rf_slice("", 0));
+    assert_true(update().is_waiting);
+    assert_true(group_of("a")->ring != NULL && group_of("b")->ring == NULL);
+    rf_group_touch(catalog, group_of("a"), now_ns);
+    assert_false(update().is_waiting);
+    assert_true(group_of("a")->ring == NULL && group_of("b")->ring != NULL);
+}
+
+static void lookups_use_the_previous_version_while_a_large_ring_is_rebuilt(void **state)
+{
+    (void)state;
+    start(1 << 20, 100);
+    put("web", "a", 100);
+    put("db", "a", 1);
+    settle();
+    look_up("web");
+    put("web", "b", 100);
+    (void)update();
+    struct rf_ring_job *job = rf_ring_job_take(table, now_ns);
+    assert_non_null(job);
+    assert_null(rf_ring_job_take(table, now_ns));
+    assert_true(rf_member_table_is_lagging(table));
+    assert_int_equal(group_of("web")->members_count, 2);
+    assert_int_equal(rf_group_for_lookups(group_of("web"))->members_count, 1);
+    rf_group_request(catalog, group_of("db"), rf_slice("", 0));
+    put("web", "c", 1);
+    (void)update();
+    assert_non_null(group_of("db")->ring); /* it does not wait for the job */
+    finish(job);
+    (void)update();
+    assert_false(rf_member_table_is_lagging(table));
+    assert_int_equal(rf_ring_members_count(group_of("web")->ring), 3);
+}
+
+static void large_groups_take_turns(void **state)
+{
+    (void)state;
+    start(1 << 20, 2);
+    put("busy", "a", 10);
+    put("other", "a", 10);
+    settle();
+    look_up("busy");
+    rf_group_request(catalog, group_of("other"), rf_slice("", 0));
+    for (uint32_t i = 1; i <= 2; i++) {
+        put("busy", "a", 10 + i);
+        (void)update();
+        struct rf_ring_job *job = rf_ring_job_take(table, now_ns);
+        put("busy", "a", 20 + i);
+        (void)update();
+        finish(job);
+    }
+    (void)update();
+    assert_non_null(group_of("other")->ring);
+}
+
+/* ---- random histories ---- */
+
+static const char *const names[] = {"a", "b", "c"};
+static struct rf_member members[3][IDS]; /* without an id: absent */
+static char ids[IDS][4];
+
+static void change(struct rf_random *random, size_t g)
+{
+    static const char *const placements[] = {NULL, "ketama", "haproxy"};
+    const size_t i = rf_random_below(random, IDS);
+    const uint64_t what = rf_random_below(random, 12);
+    const struct rf_member member = {
+        .id = ids[i],
+        .group = names[g],
+        .addr = ids[rf_random_below(random, IDS)],
+        .replicas = 20 + (uint32_t)rf_random_below(random, 3) * 20,
+        .state = what == 1 ? RF_MEMBER_FAILED : RF_MEMBER_ALIVE,
+        .is_unhealthy = what == 2,
+        .source = what == 3 ? RF_MEMBER_LEASE : RF_MEMBER_GOSSIP,
+        .placement = placements[what == 4 ? rf_random_below(random, 3) : g],
+    };
+    if (what == 0) {
+        (void)rf_member_table_remove(table, names[g], ids[i]);
+        members[g][i].id = NULL;
+    } else if (rf_member_table_put(table, &member, NULL) >= 0) {
+        members[g][i] = member;
+    }
+}
+
+/* The ring that the group's own member list defines. */
+static void assert_ring_as_built(const struct rf_group *group)
+{
+    struct rf_weighted_member listed[IDS];
+    size_t count = 0;
+    RF_GROUP_EACH(member, group) {
+        listed[count++] = (struct rf_weighted_member){
+            member->id, member->hash_key, rf_member_is_in_ring(member) ? member->weight : 0};
+    }
+    struct rf_weighted_ring built;
+    struct rf_ring_move *moves;
+    assert_int_equal(rf_weighted_ring_init(group->spec, listed, count, &built, NULL), 0);
+    assert_int_equal(rf_ring_diff(group->ring, built.ring, &moves, &count, NULL), 0);
+    assert_int_equal(count, 0);
+    rf_weighted_ring_fini(&built);
+}
+
+/* The digest that a new table gives the same members, but for `excluded`, in reverse order. */
+static uint64_t digest_at_once(size_t g, size_t excluded, size_t size_max)
+{
+    struct rf_member_table *fresh = NULL;
+    struct rf_catalog *made = NULL;
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &fresh, NULL), 0);
+    rf_member_table_cache_rings(fresh, &(struct rf_ring_cache_config){size_max, 1, -1});
+    for (size_t i = IDS; i-- > 0;) {
+        assert_true(members[g][i].id == NULL || i == excluded ||
+                    rf_member_table_put(fresh, &members[g][i], NULL) == 1);
+    }
+    assert_true(rf_member_table_update_panic(fresh, NULL, NULL));
+    assert_int_equal(rf_member_table_commit(fresh, &made, NULL), 0);
+    const uint64_t digest = made->groups_count == 0 ? 0 : rf_catalog_group_at(made, 0)->digest;
+    rf_catalog_free(made);
+    rf_member_table_free(fresh);
+    return digest;
+}
+
+static void check_at_rest(struct rf_random *random, size_t g, size_t size_max)
+{
+    assert_true(rf_member_table_update_panic(table, NULL, NULL));
+    settle();
+    assert_false(rf_member_table_is_lagging(table));
+    if (group_of(names[g]) == NULL || group_of(names[g])->in_ring_count == 0) {
+        return;
+    }
+    look_up(names[g]);
+    assert_int_equal(group_of(names[g])->digest, digest_at_once(g, IDS, size_max));
+    assert_ring_as_built(group_of(names[g]));
+    assert_false(rf_ring_has_overlay(group_of(names[g])->ring));
+    const size_t i = rf_random_below(random, IDS);
+    if (members[g][i].id != NULL && members[g][i].state == RF_MEMBER_ALIVE) {
+        rf_group_request(catalog, group_of(names[g]), rf_slice_text(ids[i]));
+        settle();
+        const struct rf_group *without =
+            rf_group_without(group_of(names[g]), rf_slice_text(ids[i]));
+        assert_non_null(without);
+        assert_int_equal(without->version, group_of(names[g])->version);
+        assert_int_equal(without->digest, digest_at_once(g, i, size_max));
+        rf_group_touch(catalog, without, now_ns += RF_MS);
+    }
+}
+
+/* One step of the writer, with slow readers, a job in progress, and now and then no memory. */
+static void step(struct rf_random *random, struct rf_catalog **held, struct rf_ring_job **job)
+{
+    const size_t g = rf_random_below(random, 3);
+    failing_alloc_in = rf_random_below(random, 4) == 0 ? 1 + rf_random_below(random, 40) : 0;
+    change(random, g);
+    if (rf_member_table_update_panic(table, NULL, NULL)) {
+        struct rf_catalog **slot = &held[rf_random_below(random, HELD)];
+        rf_catalog_free(*slot);
+        *slot = commit_and_hold();
+        if (rf_random_below(random, 4) != 0) {
+            rf_catalog_free(*slot);
+            *slot = NULL;
+        }
+        (void)update();
+    }
+    if (*job != NULL && rf_random_below(random, 3) == 0) {
+        finish(*job);
+        *job = NULL;
+    } else if (*job == NULL) {
+        *job = rf_ring_job_take(table, now_ns);
+    }
+    failing_alloc_in = 0;
+    const struct rf_group *group = group_of(names[g]);
+    if (group != NULL && rf_group_for_lookups(group)->ring != NULL) {
+        assert_ring_as_built(rf_group_for_lookups(group));
+        rf_group_touch(catalog, group, now_ns);
+    } else if (group != NULL) {
+        rf_group_request(catalog, group, rf_slice("", 0));
+    }
+}
+
+static void run_history(size_t size_max, uint64_t large_points)
+{
+    struct rf_random random = {size_max + large_points};
+    struct rf_catalog *held[HELD] = {NULL};
+    struct rf_ring_job *job = NULL;
+    memset(members, 0, sizeof(members));
+    start(size_max, large_points);
+    settle();
+    for (int round = 0; round < 30; round++) {
+        for (int i = 0; i < 25; i++) {
+            step(&random, held, &job);
+        }
+        for (size_t i = 0; i < HELD; i++) {
+            rf_catalog_free(held[i]);
+            held[i] = NULL;
+        }
+        if (job != NULL) {
+            finish(job);
+            job = NULL;
+        }
+        check_at_rest(&random, (size_t)round % 3, size_max);
+    }
+    (void)tear_down(NULL);
+}
+
+static void any_history_ends_as_if_the_members_had_come_at_once(void **state)
+{
+    (void)state;
+    run_history(1 << 20, 1 << 20);
+    run_history(1 << 20, 1);
+    run_history(100000, 1000); /* rings are evicted */
+    run_history(20000, 1000);  /* and members are left out */
+}
+
+int main(void)
+{
+    for (unsigned i = 0; i < IDS; i++) {
+        (void)snprintf(ids[i], sizeof(ids[i]), "%u", i + 1);
+    }
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_teardown(a_ring_is_built_on_request_without_a_new_version, tear_down),
+        cmocka_unit_test(the_least_recently_used_ring_is_evicted),
+        cmocka_unit_test_teardown(a_new_ring_is_not_evicted_before_its_first_use, tear_down),
+        cmocka_unit_test_teardown(lookups_use_the_previous_version_while_a_large_ring_is_rebuilt,
+                                  tear_down),
+        cmocka_unit_test_teardown(large_groups_take_turns, tear_down),
+        cmocka_unit_test(any_history_ends_as_if_the_members_had_come_at_once),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
