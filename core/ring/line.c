@@ -25,7 +25,8 @@ static inline struct rf_ring_entry entry_at(const struct rf_ring *ring, struct r
 /* Avoids the cold part where it can. */
 static inline uint16_t slot_at(const struct rf_ring *ring, struct rf_ring_row row, size_t at)
 {
-    return at < RF_RING_LINE_POINTS ? row.line->slots[at] : entry_at(ring, row, at).slot;
+    return at < RF_RING_LINE_POINTS ? row.line->slots[at]
+                                    : ring->overflow[row.cold->overflow.first + at].slot;
 }
 
 static inline uint64_t hash_of(const struct rf_ring *ring, uint64_t k, struct rf_ring_entry entry)
