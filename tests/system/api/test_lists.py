@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: MIT
 """Lists that are too large for a worker to encode, and workers that have too much to do."""
 import json
+import re
+import struct
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
@@ -11,7 +13,7 @@ from harness import until
 from lists import binary, name, put, write_all
 from raw import block, headers, request, streams
 
-pytestmark = pytest.mark.both_engines
+pytestmark = [pytest.mark.threads, pytest.mark.both_engines]
 
 COUNT = 300
 PAD = {"pad": "x" * 1000}
@@ -179,3 +181,28 @@ def test_expensive_requests_of_many_connections_all_get_their_turns(registry, co
     assert {lists.read_frame(client)[0] for client in pages for _ in range(40)} == {0}
     assert {client.next() for client in http1 + http2 for _ in range(15)} == {"200"}
     assert registry.info()["batches"] - before >= 100
+
+
+def test_lists_and_metrics_build_a_ring_only_on_request(registry, connect):
+    def shares(group, query=""):
+        return [member.get("share") for member in registry.get(f"/v1/groups/{group}{query}")["members"]]
+
+    def exported(query=""):
+        text = registry.request("GET", "/metrics" + query).body.decode()
+        return set(re.findall(r'largest_share_ratio{group="(\w+)"}', text))
+
+    def grpc_has_share(request_fields):
+        client = connect(raw.Http2).settle()
+        client.send(headers(raw.grpc_block(b"/regfast.v1.Registry/Members"), flags=0))
+        client.upload(1, raw.message(b"\x0a\x03web" + request_fields))
+        assert client.next() == "grpc 0"
+        return b"\x29" + struct.pack("<d", 1) in client.body
+
+    write_all(registry, [put("other", "a")])
+    for _ in range(2):
+        assert (shares("big"), shares("web"), exported()) == ([None] * COUNT, [None], set())
+        assert "share" not in registry.get("/v1/groups/web/members/web-1") and not grpc_has_share(b"")
+    assert sum(shares("big", "?shares=true")) == pytest.approx(1, abs=1e-3)
+    assert None not in shares("big") and exported() == {"big"}
+    assert grpc_has_share(b"\x10\x01") and shares("web") == [1]
+    assert exported("?shares=true") == {"big", "web", "other"}
