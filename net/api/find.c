@@ -33,9 +33,39 @@ const struct rf_group *rf_api_with_shares(struct rf_rpc *call,
 {
     call->needs_shares =
         group != NULL && wants_shares && group->in_ring_count > 0 && !call->reply.is_cached;
-    return call->needs_shares
-               ? rf_api_find(call, context, rf_slice(group->name, group->name_size), RF_NEED_OWNER)
-               : group;
+    if (!call->needs_shares) {
+        return group;
+    }
+    if (call->ring.version_min == 0) {
+        call->ring.version_min = group->version;
+    }
+    const struct rf_group *found =
+        rf_api_find(call, context, rf_slice(group->name, group->name_size), RF_NEED_OWNER);
+    if (found != NULL && found->version < call->ring.version_min) { /* it is being rebuilt */
+        rf_service_request_ring(context, group, rf_slice_text(""));
+        rf_rpc_await_ring(call, context);
+        return NULL;
+    }
+    return found;
+}
+
+const struct rf_member *rf_api_member_with_share(struct rf_rpc *call,
+                                                 const struct rf_service_context *context,
+                                                 const struct rf_member *member, bool wants_shares,
+                                                 const struct rf_group **group)
+{
+    const struct rf_group *found =
+        member == NULL ? NULL : rf_api_with_shares(call, context, *group, wants_shares);
+    if (found == NULL) {
+        return NULL;
+    }
+    const struct rf_member *earlier =
+        found == *group ? NULL : rf_group_member(found, rf_slice_text(member->id));
+    if (earlier == NULL) {
+        return member;
+    }
+    *group = found;
+    return earlier;
 }
 
 bool rf_api_get_flag(const struct rf_request *request, const char *name, bool *ret_is_set)

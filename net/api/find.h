@@ -23,21 +23,22 @@ void rf_api_set_version(struct rf_rpc *call, const struct rf_group *group);
 const struct rf_group *rf_api_get_group(const struct rf_request *request, enum rf_need need);
 
 /* Builds the ring of a group that was found, if the client wants shares and a member can own keys.
- * Returns the group. May suspend the call. */
+ * Returns the group, or a version with a ring that is not older than the request. May suspend the
+ * call. */
 const struct rf_group *rf_api_with_shares(struct rf_rpc *call,
                                           const struct rf_service_context *context,
                                           const struct rf_group *group, bool wants_shares);
+
+/* The same for a member of *group, or NULL. It may replace both by their earlier versions. */
+const struct rf_member *rf_api_member_with_share(struct rf_rpc *call,
+                                                 const struct rf_service_context *context,
+                                                 const struct rf_member *member, bool wants_shares,
+                                                 const struct rf_group **group);
 
 /* Whether replies show the shares of a group. Without an owner they are all 0. */
 static inline bool rf_api_has_shares(const struct rf_group *group)
 {
     return group->ring != NULL || group->in_ring_count == 0;
-}
-
-/* The share of a member, if rf_api_has_shares. */
-static inline double rf_api_share(const struct rf_group *group, const struct rf_member *member)
-{
-    return group->ring == NULL ? 0 : (double)rf_group_share(group, member);
 }
 
 /* Reads a query parameter that is `true`, `false` or absent. */

@@ -10,6 +10,7 @@
 #include "core/base/text.h"
 #include "core/value/meta.h"
 #include "net/api/find.h"
+#include "net/rpc/wait.h"
 #include "net/service/work.h"
 
 void rf_monitor_live(const struct rf_request *request)
@@ -217,10 +218,10 @@ static void write_panic(struct rf_writer *out, const struct rf_group *group)
 
 static void write_largest_share(struct rf_writer *out, const struct rf_group *group)
 {
+    group = rf_group_for_lookups(group);
     if (rf_api_has_shares(group)) {
         write_label(out, "regfast_group_largest_share_ratio{group=", group->name);
-        rf_write_format(out, "} %.6f\n",
-                        group->ring == NULL ? 0 : (double)rf_group_share_max(group));
+        rf_write_format(out, "} %.6f\n", (double)rf_group_share_max(group));
     }
 }
 
@@ -245,30 +246,32 @@ static void encode_groups(struct rf_writer *out, const struct rf_body_view *view
     }
 }
 
-/* A hash of the set of exported groups that have a ring. */
+/* A hash of the versions of the exported groups' rings. */
 static uint64_t hash_rings(const struct rf_body_view *view)
 {
-    bool has_ring[RF_METRICS_GROUPS_MAX] = {0};
+    uint64_t versions[RF_METRICS_GROUPS_MAX] = {0};
     for (size_t i = 0; i < exported_count(view->catalog); i++) {
-        has_ring[i] = rf_catalog_group_at(view->catalog, i)->ring != NULL;
+        const struct rf_group *group = rf_group_for_lookups(rf_catalog_group_at(view->catalog, i));
+        versions[i] = group->ring != NULL ? group->version : 0;
     }
-    return XXH3_64bits(has_ring, sizeof(has_ring));
+    return XXH3_64bits(versions, sizeof(versions));
 }
 
-/* Asks for the ring of each exported group once. False: the call is suspended, or has failed. */
+/* Asks for the ring of each exported group only once, since their budget may not hold them all.
+ * False: the call is suspended, or has failed. */
 static bool build_rings(struct rf_rpc *call, const struct rf_service_context *context)
 {
     const struct rf_catalog *catalog = context->catalog;
     size_t *next = rf_rpc_state(call, sizeof(*next), NULL);
     for (; next != NULL && *next < exported_count(catalog); ++*next) {
         const struct rf_group *group = rf_catalog_group_at(catalog, *next);
-        if (rf_service_resolve(catalog, group, RF_NEED_MEMBERS).code == RF_CODE_OK &&
-            rf_api_with_shares(call, context, group, true) == NULL) {
+        const struct rf_slice name = rf_slice(group->name, group->name_size);
+        if (rf_service_use(context, name, RF_NEED_OWNER).unbuilt != NULL) {
+            rf_rpc_await_ring(call, context);
             return false;
         }
+        call->ring.end_ns = 0; /* each ring has its own timeout */
     }
-    call->needs_shares = false; /* the budget for rings may not hold them all */
-    call->reply.state = RF_CLUSTER_CURRENT;
     return next != NULL;
 }
 

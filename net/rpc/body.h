@@ -15,7 +15,8 @@ static inline struct rf_body_view rf_rpc_view(const struct rf_rpc *call,
     return (struct rf_body_view){.catalog = context->catalog,
                                  .group = group,
                                  .instance = context->info->instance,
-                                 .state = call->reply.state};
+                                 .state = call->reply.state,
+                                 .needs_ring = call->needs_shares};
 }
 
 /*

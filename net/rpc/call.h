@@ -110,7 +110,7 @@ struct rf_rpc {
         bool is_waiting;      /* for a ring, since the handler last ran */
         uint64_t wakes_count; /* rf_service_context.ring_wakes_count at that time */
         uint64_t end_ns;      /* 0: it has never waited */
-        uint64_t version_min; /* see rf_without_init */
+        uint64_t version_min; /* see rf_without_init and rf_api_with_shares */
     } ring;
     void *state; /* the handler's: see rf_rpc_state */
     void (*state_fini)(void *state);

@@ -212,7 +212,7 @@ static void fill_member(struct member_message *message, const struct rf_member *
     item->weight = member->replicas;
     if (group != NULL && rf_api_has_shares(group)) {
         item->known_case = REGFAST__V1__MEMBER__KNOWN_SHARE;
-        item->share = rf_api_share(group, member);
+        item->share = (double)rf_group_share(group, member);
     }
     if (member->hash_key != NULL) {
         item->hash_key = rf_protobuf_name(member->hash_key, &message->hash_key);
@@ -249,7 +249,8 @@ void rf_grpc_get_member(struct rf_rpc *call, const struct rf_service_context *co
     const struct rf_group *group;
     const struct rf_member *member = rf_api_find_member(
         call, context, rf_protobuf_bytes(request->group), rf_protobuf_bytes(request->id), &group);
-    if (member != NULL && rf_api_with_shares(call, context, group, request->shares) != NULL) {
+    member = rf_api_member_with_share(call, context, member, request->shares, &group);
+    if (member != NULL) {
         struct member_message response;
         fill_member(&response, member, group);
         rf_protobuf_add(call, &response.item.base);

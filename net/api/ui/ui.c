@@ -95,10 +95,11 @@ static void encode_samples(struct rf_writer *out, const struct rf_body_view *vie
 
 void rf_ui_ring(const struct rf_request *request)
 {
-    static const struct rf_body_format format = {.encode = encode_samples, .needs_ring = true};
+    static const struct rf_body_format format = {.encode = encode_samples, .is_slow = true};
     const struct rf_group *group = rf_api_get_group(request, RF_NEED_OWNER);
     if (group != NULL) {
-        const struct rf_body_view view = rf_rpc_view(request->call, request->context, group);
+        struct rf_body_view view = rf_rpc_view(request->call, request->context, group);
+        view.needs_ring = true;
         rf_rpc_reply_body(request->call, request->context, "application/json", &format, &view);
     }
 }

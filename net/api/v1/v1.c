@@ -77,7 +77,7 @@ static void write_member(struct rf_writer *out, const struct rf_group *group,
 {
     begin_member(out, member);
     if (rf_api_has_shares(group)) {
-        const unsigned ppm = (unsigned)(rf_api_share(group, member) * 1e6 + 0.5);
+        const unsigned ppm = (unsigned)((double)rf_group_share(group, member) * 1e6 + 0.5);
         rf_write_format(out, ",\"share\":%u.%06u", ppm / 1000000, ppm % 1000000);
     }
     rf_write(out, "}");
@@ -393,7 +393,8 @@ void rf_v1_member(const struct rf_request *request)
             ? NULL
             : rf_api_find_member(call, request->context, rf_request_param(request, "group"),
                                  rf_request_param(request, "id"), &group);
-    if (member != NULL && rf_api_with_shares(call, request->context, group, wants_shares) != NULL) {
+    member = rf_api_member_with_share(call, request->context, member, wants_shares, &group);
+    if (member != NULL) {
         struct rf_writer *out = rf_request_reply_json(request);
         write_member(out, group, member);
         rf_write(out, "\n");

@@ -17,8 +17,11 @@ struct rf_body *rf_body_new(const struct rf_body_format *format, const struct rf
     if (body == NULL) {
         return NULL;
     }
-    *body = (struct rf_body){
-        .format = format, .base = view->base, .state = view->state, .name_size = name_size};
+    *body = (struct rf_body){.format = format,
+                             .base = view->base,
+                             .state = view->state,
+                             .needs_ring = view->needs_ring,
+                             .name_size = name_size};
     atomic_init(&body->refs, 1);
     if (name_size > 0) {
         memcpy(body->name, view->group->name, name_size);
@@ -55,10 +58,11 @@ bool rf_body_find_view(const struct rf_body *body, const struct rf_catalog *cata
     if (group == NULL) {
         return false;
     }
-    ret_view->group = group;
-    ret_view->base = rf_group_has_delta_since(group, body->base) ? body->base : 0;
+    ret_view->group = body->needs_ring ? rf_group_for_lookups(group) : group;
+    ret_view->needs_ring = body->needs_ring;
+    ret_view->base = rf_group_has_delta_since(ret_view->group, body->base) ? body->base : 0;
     return rf_catalog_state(catalog, group) == body->state &&
-           (!body->format->needs_ring || group->ring != NULL);
+           (!body->needs_ring || ret_view->group->ring != NULL);
 }
 
 void rf_body_stamp(struct rf_body *body, const struct rf_body_view *view)

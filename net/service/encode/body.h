@@ -20,6 +20,7 @@ struct rf_body_view {
     uint64_t instance;            /* of this process */
     uint64_t base;                /* only the group's changes after this version; 0: all of it */
     enum rf_cluster_state state;  /* of the group, or of the list of groups */
+    bool needs_ring; /* `group` has a ring, and is rf_group_for_lookups of the newest version */
 };
 
 /* Static: its address identifies the format. Threads: both functions run on any. */
@@ -29,7 +30,7 @@ struct rf_body_format {
     /* Identifies what shows in the body but can change without a new version, such as the presence
      * of a ring. NULL: nothing does. */
     uint64_t (*variant)(const struct rf_body_view *view);
-    bool needs_ring; /* it samples the group's ring, which is too slow for a worker */
+    bool is_slow; /* too slow for a worker, even if the body is small */
 };
 
 enum rf_body_phase {
@@ -44,6 +45,7 @@ struct rf_body {
     const struct rf_body_format *format;
     uint64_t base;
     enum rf_cluster_state state;
+    bool needs_ring;
     uint64_t version; /* of the group or catalog that was encoded */
     uint64_t variant;
     struct rf_buffer *buffer; /* from malloc; NULL: empty */

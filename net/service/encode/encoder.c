@@ -109,7 +109,7 @@ static struct rf_body *find(const struct rf_encoder *encoder, const struct rf_bo
     struct rf_body *queued = NULL;
     for (struct rf_body *body = NULL; (body = next_of_key(encoder, key, body)) != NULL;) {
         if (body->phase == RF_BODY_QUEUED) {
-            queued = body;
+            queued = body->needs_ring == key->needs_ring ? body : queued;
         } else if (body->version == key->version && body->variant == key->variant) {
             return body;
         }
@@ -417,7 +417,7 @@ static bool may_be_small(const struct rf_body_format *format, const struct rf_bo
 {
     const size_t count =
         view->group == NULL ? view->catalog->members_count : view->group->members_count;
-    return !format->needs_ring && (view->base > 0 || count <= RF_BODY_SMALL_MEMBERS_MAX);
+    return !format->is_slow && (view->base > 0 || count <= RF_BODY_SMALL_MEMBERS_MAX);
 }
 
 size_t rf_encoder_get(const struct rf_service_context *context, const struct rf_body_format *format,

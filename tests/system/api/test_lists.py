@@ -206,3 +206,14 @@ def test_lists_and_metrics_build_a_ring_only_on_request(registry, connect):
     assert None not in shares("big") and exported() == {"big"}
     assert grpc_has_share(b"\x10\x01") and shares("web") == [1]
     assert exported("?shares=true") == {"big", "web", "other"}
+
+
+def test_shares_wait_for_the_ring_of_a_change(registry):
+    """This ring is rebuilt in the background, while lookups use the previous one."""
+    write_all(registry, [put("big", f"heavy{i}", weight=65535) for i in range(5)])
+    for i in range(3):
+        assert "id" in registry.get("/v1/match/big/alice")
+        write_all(registry, [put("big", f"new{i}", weight=65535)])
+        members = registry.get("/v1/groups/big?shares=true")["members"]
+        assert {member["id"]: member["share"] for member in members}[f"new{i}"] > 0.1
+        assert registry.get(f"/v1/groups/big/members/new{i}?shares=true")["share"] > 0.1
