@@ -152,7 +152,7 @@ def ahead_of(worker):
         os.sched_setaffinity(0, cpus)
 
 
-@pytest.mark.parametrize("connections", [1, 200])
+@pytest.mark.parametrize("connections", [1, 20, 200])
 @pytest.mark.parametrize("kind", LOADS)
 def test_wait_of_a_lookup(registry, kind, connections):
     worker, waits_ms, ready = threads(registry, "rf-worker"), [], multiprocessing.Event()
