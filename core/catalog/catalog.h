@@ -98,7 +98,8 @@ struct rf_catalog {
     size_t groups_count;
     size_t members_count; /* in all groups, including left and failed members */
     size_t in_ring_count;
-    size_t rings_size;                                  /* bytes in the ring cache */
+    size_t rings_size;     /* bytes in the ring cache */
+    size_t rings_size_max; /* its budget; SIZE_MAX if rings are not cached */
     struct rf_catalog_shard *shards[RF_CATALOG_SHARDS]; /* private: name -> group */
     struct rf_journal journal;
 };

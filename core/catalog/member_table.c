@@ -17,6 +17,7 @@ int rf_member_table_new(struct rf_placement_spec default_spec,
     struct rf_catalog *catalog = rf_catalog_copy(&(struct rf_catalog){
         .default_spec = default_spec,
         .freshness = rf_freshness_of(RF_CLUSTER_CURRENT),
+        .rings_size_max = SIZE_MAX,
         .hash_seed = rf_random_seed(), /* no output depends on it */
     });
     if (table == NULL || catalog == NULL) {
@@ -25,7 +26,6 @@ int rf_member_table_new(struct rf_placement_spec default_spec,
         return rf_error_set(err, -ENOMEM, "member table");
     }
     table->catalog = catalog;
-    table->cache.size_max = SIZE_MAX;
     table->is_dirty = true; /* the first commit always creates a catalog */
     *ret_member_table = table;
     return 0;
@@ -251,7 +251,7 @@ bool rf_member_table_fits(const struct rf_member_table *table, uint64_t points_c
                           size_t members_count)
 {
     return members_count <= RF_RING_SLOTS_MAX && points_count <= RF_RING_POINTS_MAX &&
-           rf_group_ring_size_bound(points_count, members_count) <= table->cache.size_max;
+           rf_group_ring_size_bound(points_count, members_count) <= table->catalog->rings_size_max;
 }
 
 static int refuse_ring(const struct rf_member *member, uint64_t points_count, size_t members_count,
@@ -301,7 +301,7 @@ static int check_ring(const struct rf_member_table *table, const struct rf_total
     const bool stays_out = entry != NULL && entry->is_omitted && points_count == old_points_count;
     return rf_member_table_fits(table, points_count, count) || (!grows && !stays_out)
                ? 0
-               : refuse_ring(member, points_count, count, table->cache.size_max, err);
+               : refuse_ring(member, points_count, count, table->catalog->rings_size_max, err);
 }
 
 static int validate(const struct rf_member *member, struct rf_error *err)

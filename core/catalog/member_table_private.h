@@ -83,7 +83,7 @@ struct rf_member_table {
     struct rf_wait_counts waits;
 
     bool caches_rings;
-    struct rf_ring_cache_config cache; /* size_max is SIZE_MAX if not */
+    uint64_t large_points;
     struct rf_ring_requests requests;
     struct rf_ring_job *job; /* in progress */
     size_t lagging_count;    /* groups whose current block has a `previous` one */

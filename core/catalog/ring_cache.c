@@ -36,7 +36,8 @@ void rf_member_table_cache_rings(struct rf_member_table *table,
 {
     RF_ASSERT(table->groups.count == 0);
     table->caches_rings = true;
-    table->cache = *config;
+    table->catalog->rings_size_max = config->size_max;
+    table->large_points = config->large_points;
     table->requests.wake_fd = config->wake_fd;
 }
 
@@ -54,7 +55,7 @@ static uint64_t points_of(const struct rf_member_table_group *group)
 
 static bool is_large(const struct rf_member_table *table, const struct rf_member_table_group *group)
 {
-    return table->caches_rings && points_of(group) >= table->cache.large_points;
+    return table->caches_rings && points_of(group) >= table->large_points;
 }
 
 /* An upper bound for the bytes of the group's ring. */
@@ -62,7 +63,7 @@ static size_t size_bound(const struct rf_member_table *table,
                          const struct rf_member_table_group *group)
 {
     const uint64_t size = rf_group_ring_size_bound(points_of(group), group->totals.in_ring_count);
-    return size < table->cache.size_max ? size : table->cache.size_max;
+    return size < table->catalog->rings_size_max ? size : table->catalog->rings_size_max;
 }
 
 static size_t size_of(const struct rf_group_block *block)
@@ -215,7 +216,7 @@ static bool evict(struct rf_member_table *table, uint64_t now_ns)
 static bool make_room(struct rf_member_table *table, size_t size, uint64_t now_ns)
 {
     while (table->catalog->rings_size > 0 &&
-           table->catalog->rings_size + size > table->cache.size_max) {
+           table->catalog->rings_size + size > table->catalog->rings_size_max) {
         if (!evict(table, now_ns)) {
             return false;
         }
@@ -230,7 +231,8 @@ static bool make_room(struct rf_member_table *table, size_t size, uint64_t now_n
 static bool enforce_budget(struct rf_member_table *table, uint64_t now_ns)
 {
     const struct rf_list *cached = &table->queues[RF_GROUPS_CACHED];
-    while (table->catalog->rings_size > table->cache.size_max && cached->first != cached->last) {
+    while (table->catalog->rings_size > table->catalog->rings_size_max &&
+           cached->first != cached->last) {
         if (!evict(table, now_ns)) {
             return false;
         }
@@ -321,7 +323,7 @@ static bool update_ring(struct rf_member_table *table, struct rf_member_table_gr
     }
     if (from != NULL
             ? !rf_ring_can_patch(from->group.ring)
-            : !is_large(table, group) && (*points_count >= table->cache.large_points ||
+            : !is_large(table, group) && (*points_count >= table->large_points ||
                                           !make_room(table, size_bound(table, group), now_ns))) {
         return false;
     }
@@ -384,7 +386,7 @@ static struct rf_ring_job *job_new(const struct rf_member_table *table,
     *job = (struct rf_ring_job){.source = source,
                                 .excluded = excluded,
                                 .default_spec = table->catalog->default_spec,
-                                .size_max = table->cache.size_max};
+                                .size_max = table->catalog->rings_size_max};
     if (excluded == NULL) {
         return job;
     }
@@ -427,7 +429,7 @@ struct rf_ring_job *rf_ring_job_take(struct rf_member_table *table, uint64_t now
 /* Applies the catalog's own rules to the remaining members, in a table of their own. */
 static int make_without(struct rf_ring_job *job, struct rf_member_table *table)
 {
-    table->cache.size_max = job->size_max;
+    table->catalog->rings_size_max = job->size_max;
     size_t size = sizeof(struct rf_group_block);
     for (size_t i = 0; i < job->records_count; i++) {
         const struct rf_member member = rf_record_unresolved(job->records[i]);

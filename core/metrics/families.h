@@ -27,6 +27,8 @@
     X(GAUGE, regfast_groups, "", "Groups in the catalog.")                                         \
     X(GAUGE, regfast_members, "", "Members of all groups, in any state.")                          \
     X(GAUGE, regfast_members_in_ring, "", "Members of all groups that own keys.")                  \
+    X(GAUGE, regfast_ring_memory_bytes, "kind",                                                    \
+      "Memory of the rings that are built (used), and -max-ring-memory (max).")                    \
     X(GAUGE, regfast_groups_omitted, "",                                                           \
       "Groups left out of the per-group metrics, which cover 1000 groups.")                        \
     X(GAUGE, regfast_group_members, "group,state", "Members of a group, by state.")                \
@@ -40,7 +42,8 @@
     X(COUNTER, regfast_member_failures_total, "",                                                  \
       "Transitions of a group member to the state failed.")                                        \
     X(COUNTER, regfast_members_refused_total, "",                                                  \
-      "Member announcements ignored because of invalid tags or a catalog limit.")                  \
+      "Member announcements ignored because of invalid tags, and members left out of a ring that " \
+      "would be too large.")                                                                       \
     X(COUNTER, regfast_members_capped_total, "",                                                   \
       "Member announcements whose weight was lowered to the maximum.")                             \
     X(GAUGE, regfast_registries, "count",                                                          \
@@ -60,7 +63,8 @@
     X(COUNTER, regfast_watch_pages_total, "", "Pages of snapshots and changes sent to watchers.")  \
     X(COUNTER, regfast_reply_cache_total, "reply,result",                                          \
       "Replies that reused an encoding (hit) or needed one (miss): a binary watch_page, or the "   \
-      "body of a list or update over HTTP and gRPC.")                                              \
+      "body of a list or update over HTTP and gRPC. A ring miss is a lookup that had to wait for " \
+      "its ring.")                                                                                 \
     X(COUNTER, regfast_watch_bytes_total, "",                                                      \
       "Bytes of watch pages sent over the binary protocol.")                                       \
     X(GAUGE, regfast_connections_open, "", "Client connections currently open.")                   \
@@ -117,9 +121,7 @@
     X(COUNTER, regfast_gossip_streams_total, "direction", "Gossip TCP streams opened.")            \
     X(COUNTER, regfast_gossip_stream_errors_total, "reason",                                       \
       "Gossip TCP streams that failed or were refused. An invalid stream is malformed or cannot "  \
-      "be decrypted.")                                                                             \
-    X(COUNTER, regfast_gossip_streams_throttled_total, "",                                         \
-      "Gossip TCP streams refused because their source address exceeded its share of streams or "  \
+      "be decrypted. A throttled one came from an address that exceeded its share of streams or "  \
       "memory.")                                                                                   \
     X(COUNTER, regfast_gossip_bytes_total, "transport,direction",                                  \
       "Gossip payload bytes received and sent.")                                                   \

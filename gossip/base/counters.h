@@ -28,7 +28,7 @@
     X(streams_refused, regfast_gossip_stream_errors_total, "limit")                     \
     X(streams_replayed, regfast_gossip_stream_errors_total, "replayed")                 \
     X(accept_errors, regfast_gossip_stream_errors_total, "accept")                      \
-    X(streams_refused_address, regfast_gossip_streams_throttled_total, "")              \
+    X(streams_refused_address, regfast_gossip_stream_errors_total, "throttled")         \
     X(stream_bytes_received, regfast_gossip_bytes_total, "tcp,received")                \
     X(stream_bytes_sent, regfast_gossip_bytes_total, "tcp,sent")                        \
     X(join_attempts, regfast_gossip_sync_attempts_total, "join")                        \

@@ -114,7 +114,7 @@ static size_t available_size(const struct rf_streams *streams, const struct stre
 
 static void count_refused(struct rf_streams *streams, bool is_site)
 {
-    rf_counter_add(&streams->config.counters->streams_refused, 1);
+    rf_counter_add(&streams->config.counters->streams_refused, !is_site);
     rf_counter_add(&streams->config.counters->streams_refused_address, is_site);
 }
 
@@ -609,7 +609,7 @@ void rf_streams_accept(struct rf_streams *streams, uint64_t now_ns, int fd,
     }
     int slot = slot_take(streams, fd, STATE_ACTIVE, EPOLLIN);
     if (slot < 0) {
-        rf_counter_add(&counters->streams_refused, 1);
+        rf_counter_add(&counters->streams_refused, !is_site);
         return;
     }
     struct stream *stream = &streams->slots[slot];

@@ -94,6 +94,11 @@ static void write_node(struct rf_writer *out, const struct rf_service_context *c
     write_metric(out, RF_METRIC_regfast_groups, catalog->groups_count);
     write_metric(out, RF_METRIC_regfast_members, catalog->members_count);
     write_metric(out, RF_METRIC_regfast_members_in_ring, catalog->in_ring_count);
+    write_family(out, RF_METRIC_regfast_ring_memory_bytes);
+    rf_write_format(out,
+                    "regfast_ring_memory_bytes{kind=\"used\"} %zu\n"
+                    "regfast_ring_memory_bytes{kind=\"max\"} %zu\n",
+                    catalog->rings_size, catalog->rings_size_max);
 }
 
 static void write_series(struct rf_writer *out, const struct rf_counter_info *row, uint64_t value)

@@ -36,6 +36,7 @@ void rf_rpc_sleep(struct rf_rpc *call, const struct rf_service_context *context,
 void rf_rpc_await_ring(struct rf_rpc *call, const struct rf_service_context *context)
 {
     if (call->ring.end_ns == 0) {
+        rf_counter_add(&context->counters->ring_misses, 1);
         call->ring.end_ns = context->now_ns + RF_RING_WAIT_MS * RF_MS;
     }
     if (context->now_ns >= call->ring.end_ns) {

@@ -30,6 +30,7 @@
     X(watch_pages_copied, regfast_reply_cache_total, "watch_page,hit")                  \
     X(bodies_shared, regfast_reply_cache_total, "body,hit")                             \
     X(bodies_encoded, regfast_reply_cache_total, "body,miss")                           \
+    X(ring_misses, regfast_reply_cache_total, "ring,miss")                              \
     X(watch_bytes, regfast_watch_bytes_total, "")                                       \
     X(batches, regfast_worker_batches_total, "")                                        \
     X(waits_blocked, regfast_worker_waits_total, "blocking")                            \

@@ -573,7 +573,7 @@ SCENARIO(a_flood_of_streams_is_bounded_and_passes)
     for (int i = 0; i < FLOOD; i++) {
         fds[i] = unknown_peer(&a, SOCK_STREAM);
     }
-    assert_soon(COUNTER(&a, streams_refused) >= FLOOD / 3);
+    assert_soon(COUNTER(&a, streams_refused) + COUNTER(&a, streams_refused_address) >= FLOOD / 3);
     assert_true(COUNTER(&a, streams) <= RF_GOSSIP_STREAMS_MAX);
     for (int i = 0; i < FLOOD; i++) {
         close(fds[i]);
@@ -611,7 +611,7 @@ SCENARIO(streams_together_buffer_no_more_than_their_limit)
             assert_true(COUNTER(&a, stream_bytes) <= RF_GOSSIP_STREAM_BYTES_MAX);
         }
     }
-    assert_soon(COUNTER(&a, streams_refused) >= 1);
+    assert_soon(COUNTER(&a, streams_refused) + COUNTER(&a, streams_refused_address) >= 1);
     for (int i = 0; i < STREAMS; i++) {
         close(fds[i]);
     }

@@ -186,6 +186,7 @@ static const struct rf_group *find_group(struct run *run, struct rf_slice name)
         run->found = rf_service_use(run->context, name, RF_NEED_OWNER);
         struct rf_watcher *watcher = &run->peer->watcher;
         if (RF_UNLIKELY(run->found.unbuilt != NULL) && !watcher->awaits_ring) {
+            rf_counter_add(&run->context->counters->ring_misses, 1);
             watcher->ring_since_s = (uint16_t)(run->context->now_ns / RF_S);
         }
         watcher->awaits_ring = run->found.unbuilt != NULL;

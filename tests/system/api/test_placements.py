@@ -156,7 +156,7 @@ class TestPlacements:
                 [(1, "alpha"), (2, "10.0.0.2:11211"), (1, "10.0.0.3:11211")]
         self.leave_as_foretold("b", heavy)
 
-    def test_without_builds_no_large_ring(self):
+    def test_without_works_in_a_large_ring(self):
         self.registry = self.cluster.registry("-placement", "haproxy", "-allow-leases")
 
         def put(name, weight):
@@ -171,9 +171,8 @@ class TestPlacements:
         assert ask(16, "m0")[0] == 200
         put("more", 1)
         put("drained", 0)
-        status, error = ask(18, "m0")
-        assert status == 413
-        assert "65552 points, allowed 65536" in str(error)
+        status, reply = ask(18, "m0")
+        assert status == 200 and "m0" not in {owner["id"] for owner in reply["owners"]}
         for name in "drained", "unknown":
             assert self.owners_by_http(URLS[:20], f"?without={name}") == self.owners(URLS[:20])
 
