@@ -41,8 +41,15 @@ void rf_member_table_free(struct rf_member_table *table)
     if (table == NULL) {
         return;
     }
+    RF_ASSERT(table->job == NULL);
     rf_hash_table_visit(&table->groups, free_group, table);
-    rf_ring_cache_fini(table);
+    for (struct rf_ring_use *next = atomic_load(&table->requests.top); next != NULL;) {
+        struct rf_ring_use *use = next;
+        next = use->next;
+        use->refs++; /* the stack has kept it allocated */
+        atomic_store(&use->is_queued, false);
+        rf_ring_use_release(use);
+    }
     rf_catalog_free(table->catalog);
     rf_hash_table_fini(&table->groups);
     rf_hash_table_fini(&table->entries);

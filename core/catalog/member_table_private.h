@@ -127,7 +127,27 @@ RF_NODISCARD int rf_ring_cache_follow(struct rf_member_table *table,
                                       struct rf_member_table_group *group,
                                       struct rf_group_block *next);
 
-/* Frees the requests that remain after the groups are freed. */
-void rf_ring_cache_fini(struct rf_member_table *table);
+/* The version of a group that has a ring, or NULL. `block` may be NULL. */
+struct rf_group_block *rf_ring_cache_ring_block(const struct rf_group_block *block);
+
+/*
+ * Gives `next` a ring, derived from that of `from` unless that is NULL. If it has to wait for one,
+ * `from` becomes its previous version. Errors: -ENOMEM, with the same result.
+ */
+int rf_ring_cache_derive(struct rf_member_table *table, struct rf_member_table_group *group,
+                         struct rf_group_block *from, struct rf_group_block *next);
+
+/* Evicts until a ring of the group fits. Returns whether it does. An empty cache takes any ring. */
+bool rf_ring_cache_make_room(struct rf_member_table *table,
+                             const struct rf_member_table_group *group, uint64_t now_ns);
+
+/* Records that a ring is new, and has not been used yet. */
+void rf_ring_cache_mark_built(struct rf_member_table *table, struct rf_ring_use *use,
+                              uint64_t now_ns);
+
+/* The running member that a request for rf_group_without names, or NULL if it needs no job. */
+const struct rf_record *rf_ring_cache_find_excluded(const struct rf_member_table *table,
+                                                    const struct rf_member_table_group *group,
+                                                    uint64_t hash);
 
 #endif

@@ -17,20 +17,6 @@
  * each other's ring forever. */
 enum { FIRST_USE_WAIT_MS = 100 };
 
-struct rf_ring_job {
-    struct rf_group_block *source; /* the group when the job was taken */
-    int code;
-    struct rf_group_ring *ring; /* the result of a build */
-
-    /* For rf_group_without. The result shares nothing with the table until the job has ended. */
-    const struct rf_record *excluded; /* NULL: a build */
-    struct rf_placement_spec default_spec;
-    size_t size_max;
-    struct rf_group_block *without;
-    size_t records_count;
-    const struct rf_record *records[]; /* the other running members */
-};
-
 void rf_member_table_cache_rings(struct rf_member_table *table,
                                  const struct rf_ring_cache_config *config)
 {
@@ -41,8 +27,7 @@ void rf_member_table_cache_rings(struct rf_member_table *table,
     table->requests.wake_fd = config->wake_fd;
 }
 
-/* The version of a group that has a ring, or NULL. `block` may be NULL. */
-static struct rf_group_block *ring_block(const struct rf_group_block *block)
+struct rf_group_block *rf_ring_cache_ring_block(const struct rf_group_block *block)
 {
     const struct rf_group *group = block != NULL ? rf_group_for_lookups(&block->group) : NULL;
     return group != NULL && group->ring != NULL ? rf_group_block_of(group) : NULL;
@@ -68,7 +53,7 @@ static size_t size_bound(const struct rf_member_table *table,
 
 static size_t size_of(const struct rf_group_block *block)
 {
-    const struct rf_group_block *ringed = ring_block(block);
+    const struct rf_group_block *ringed = rf_ring_cache_ring_block(block);
     size_t size = ringed != NULL ? ringed->ring->size : 0;
     for (size_t i = 0; block != NULL && i < RF_GROUP_WITHOUT_MAX; i++) {
         size += block->without[i] != NULL ? block->without[i]->without_size : 0;
@@ -104,12 +89,8 @@ static void need_build(struct rf_member_table *table, struct rf_member_table_gro
     rf_groups_add(table, RF_GROUPS_JOB_DUE, group);
 }
 
-/*
- * Gives `next` a ring, derived from that of `from` unless that is NULL. If it has to wait for one,
- * `from` becomes its previous version. Errors: -ENOMEM, with the same result.
- */
-static int derive_ring(struct rf_member_table *table, struct rf_member_table_group *group,
-                       struct rf_group_block *from, struct rf_group_block *next)
+int rf_ring_cache_derive(struct rf_member_table *table, struct rf_member_table_group *group,
+                         struct rf_group_block *from, struct rf_group_block *next)
 {
     struct rf_group_ring *ring = NULL;
     int code = from != NULL ? rf_group_ring_patch(&from->group, &next->group, &ring) : -EAGAIN;
@@ -146,7 +127,7 @@ int rf_ring_cache_follow(struct rf_member_table *table, struct rf_member_table_g
             drop_without(next, i); /* it is outdated */
         }
     }
-    struct rf_group_block *from = ring_block(group->current);
+    struct rf_group_block *from = rf_ring_cache_ring_block(group->current);
     if (next->group.in_ring_count == 0 || (from == NULL && table->caches_rings)) {
         rf_group_block_set_ring(next, NULL, NULL);
         return 0;
@@ -154,7 +135,7 @@ int rf_ring_cache_follow(struct rf_member_table *table, struct rf_member_table_g
     if (from != group->current && group->needs_build) { /* it stays behind until the job ends */
         return 0;
     }
-    const int code = derive_ring(table, group, from, next);
+    const int code = rf_ring_cache_derive(table, group, from, next);
     return table->caches_rings ? 0 : code;
 }
 
@@ -193,7 +174,7 @@ static bool evict(struct rf_member_table *table, uint64_t now_ns)
     for (struct rf_member_table_group *group = NULL;
          (group = rf_groups_next(table, RF_GROUPS_CACHED, group)) != NULL;) {
         consider_without(&oldest, group, now_ns);
-        if (ring_block(group->current) != NULL) {
+        if (rf_ring_cache_ring_block(group->current) != NULL) {
             consider(&oldest, group, RF_GROUP_WITHOUT_MAX, group->use, now_ns);
         }
     }
@@ -212,9 +193,10 @@ static bool evict(struct rf_member_table *table, uint64_t now_ns)
     return true;
 }
 
-/* Evicts until `size` more bytes fit. Returns whether they do. An empty cache takes any ring. */
-static bool make_room(struct rf_member_table *table, size_t size, uint64_t now_ns)
+bool rf_ring_cache_make_room(struct rf_member_table *table,
+                             const struct rf_member_table_group *group, uint64_t now_ns)
 {
+    const size_t size = size_bound(table, group);
     while (table->catalog->rings_size > 0 &&
            table->catalog->rings_size + size > table->catalog->rings_size_max) {
         if (!evict(table, now_ns)) {
@@ -240,7 +222,8 @@ static bool enforce_budget(struct rf_member_table *table, uint64_t now_ns)
     return true;
 }
 
-static void mark_built(struct rf_member_table *table, struct rf_ring_use *use, uint64_t now_ns)
+void rf_ring_cache_mark_built(struct rf_member_table *table, struct rf_ring_use *use,
+                              uint64_t now_ns)
 {
     use->built_ns = table->catalog->ring_built_ns = now_ns;
     atomic_store(&use->used_ns, now_ns);
@@ -248,10 +231,9 @@ static void mark_built(struct rf_member_table *table, struct rf_ring_use *use, u
 
 /* ---- requests ---- */
 
-/* The running member that a request for rf_group_without names, or NULL. */
-static const struct rf_record *find_excluded(const struct rf_member_table *table,
-                                             const struct rf_member_table_group *group,
-                                             uint64_t hash)
+const struct rf_record *rf_ring_cache_find_excluded(const struct rf_member_table *table,
+                                                    const struct rf_member_table_group *group,
+                                                    uint64_t hash)
 {
     const struct rf_hash_table_link *link = rf_hash_table_find(&table->entries, hash);
     const struct rf_member_table_entry *entry =
@@ -271,14 +253,14 @@ static bool take_request(struct rf_member_table *table, struct rf_member_table_g
     bool is_answered = false;
     if (atomic_exchange(&group->use->is_wanted, false)) {
         is_answered = group->current == NULL || group->current->group.in_ring_count == 0 ||
-                      ring_block(group->current) != NULL;
+                      group->current->ring != NULL;
         if (!is_answered) {
             group->wants_ring = true;
             rf_groups_add(table, RF_GROUPS_RING_DUE, group);
         }
     }
     const uint64_t hash = atomic_load(&group->use->wanted_without);
-    if (hash != 0 && find_excluded(table, group, hash) == NULL) {
+    if (hash != 0 && rf_ring_cache_find_excluded(table, group, hash) == NULL) {
         atomic_store(&group->use->wanted_without, 0);
         is_answered = true;
     } else if (hash != 0) {
@@ -302,12 +284,6 @@ static bool take_requests(struct rf_member_table *table)
     return is_answered;
 }
 
-void rf_ring_cache_fini(struct rf_member_table *table)
-{
-    RF_ASSERT(table->job == NULL);
-    (void)take_requests(table);
-}
-
 /*
  * Builds a requested ring, catches up with the group, or removes an overlay. `*points_count` counts
  * the points of new rings. Returns false if that has to wait.
@@ -315,7 +291,7 @@ void rf_ring_cache_fini(struct rf_member_table *table)
 static bool update_ring(struct rf_member_table *table, struct rf_member_table_group *group,
                         uint64_t now_ns, uint64_t *points_count)
 {
-    struct rf_group_block *from = ring_block(group->current);
+    struct rf_group_block *from = rf_ring_cache_ring_block(group->current);
     const bool is_current = from != NULL && from == group->current;
     if (is_current ? !rf_ring_has_overlay(from->group.ring)
                    : !group->wants_ring || group->needs_build) {
@@ -324,11 +300,11 @@ static bool update_ring(struct rf_member_table *table, struct rf_member_table_gr
     if (from != NULL
             ? !rf_ring_can_patch(from->group.ring)
             : !is_large(table, group) && (*points_count >= table->large_points ||
-                                          !make_room(table, size_bound(table, group), now_ns))) {
+                                          !rf_ring_cache_make_room(table, group, now_ns))) {
         return false;
     }
     struct rf_group_block *next = rf_group_block_copy(group->current);
-    if (next == NULL || derive_ring(table, group, from, next) < 0) {
+    if (next == NULL || rf_ring_cache_derive(table, group, from, next) < 0) {
         rf_group_block_release(next);
         return false;
     }
@@ -338,7 +314,7 @@ static bool update_ring(struct rf_member_table *table, struct rf_member_table_gr
     }
     if (from == NULL) {
         *points_count += points_of(group);
-        mark_built(table, group->use, now_ns);
+        rf_ring_cache_mark_built(table, group->use, now_ns);
     }
     rf_ring_cache_install(table, group, next);
     return !rf_ring_has_overlay(next->group.ring);
@@ -366,192 +342,4 @@ struct rf_ring_progress rf_member_table_update_rings(struct rf_member_table *tab
 bool rf_member_table_is_lagging(const struct rf_member_table *table)
 {
     return table->lagging_count > 0;
-}
-
-/* ---- jobs ---- */
-
-static struct rf_ring_job *job_new(const struct rf_member_table *table,
-                                   const struct rf_member_table_group *group,
-                                   const struct rf_record *excluded)
-{
-    const size_t count = excluded != NULL ? group->totals.members_count : 0;
-    struct rf_ring_job *job = malloc(sizeof(*job) + count * sizeof(job->records[0]));
-    struct rf_group_block *source = rf_group_block_copy(group->current);
-    if (job == NULL || source == NULL) {
-        free(job);
-        rf_group_block_release(source);
-        return NULL;
-    }
-    rf_group_block_set_ring(source, NULL, NULL); /* an old ring would block patches */
-    *job = (struct rf_ring_job){.source = source,
-                                .excluded = excluded,
-                                .default_spec = table->catalog->default_spec,
-                                .size_max = table->catalog->rings_size_max};
-    if (excluded == NULL) {
-        return job;
-    }
-    RF_LIST_EACH(entry, &group->running, struct rf_member_table_entry, in_group) {
-        rf_record_owner.retain(entry->record);
-        if (entry->record != excluded) {
-            job->records[job->records_count++] = entry->record;
-        }
-    }
-    return job;
-}
-
-struct rf_ring_job *rf_ring_job_take(struct rf_member_table *table, uint64_t now_ns)
-{
-    struct rf_member_table_group *group;
-    while (table->job == NULL && (group = rf_groups_next(table, RF_GROUPS_JOB_DUE, NULL)) != NULL) {
-        const uint64_t hash = atomic_load(&group->use->wanted_without);
-        const struct rf_record *excluded = hash != 0 ? find_excluded(table, group, hash) : NULL;
-        if (excluded == NULL && !group->needs_build) {
-            rf_groups_remove(table, RF_GROUPS_JOB_DUE, group);
-            if (hash != 0) { /* the member has left, and that was published */
-                atomic_store(&group->use->wanted_without, 0);
-            }
-            continue;
-        }
-        /* A group that always needs a build must not starve its other requests. */
-        excluded = group->needs_build && !group->was_built_last ? NULL : excluded;
-        const bool adds_ring = excluded != NULL || ring_block(group->current) == NULL;
-        if (adds_ring &&
-            (!make_room(table, size_bound(table, group), now_ns) || table->has_built)) {
-            return NULL; /* evicted rings are freed first */
-        }
-        table->job = job_new(table, group, excluded);
-        group->was_built_last = excluded == NULL;
-        return table->job;
-    }
-    return NULL;
-}
-
-/* Applies the catalog's own rules to the remaining members, in a table of their own. */
-static int make_without(struct rf_ring_job *job, struct rf_member_table *table)
-{
-    table->catalog->rings_size_max = job->size_max;
-    size_t size = sizeof(struct rf_group_block);
-    for (size_t i = 0; i < job->records_count; i++) {
-        const struct rf_member member = rf_record_unresolved(job->records[i]);
-        size += job->records[i]->size;
-        if (rf_member_table_put(table, &member, NULL) < 0) {
-            return -ENOMEM;
-        }
-    }
-    struct rf_catalog *catalog = NULL;
-    if (!rf_member_table_update_panic(table, NULL, NULL) ||
-        rf_member_table_commit(table, &catalog, NULL) < 0) {
-        return -ENOMEM;
-    }
-    const struct rf_group_block empty = {.group.name = ""};
-    job->without = rf_group_block_copy(
-        catalog->groups_count > 0 ? rf_group_block_of(rf_catalog_group_at(catalog, 0)) : &empty);
-    size += catalog->rings_size;
-    rf_catalog_free(catalog);
-    struct rf_ring_use *use = job->without != NULL ? calloc(1, sizeof(*use)) : NULL;
-    if (use == NULL) {
-        return -ENOMEM;
-    }
-    use->refs = 1;
-    job->without->use = use;
-    job->without->without_size = size;
-    job->without->group.used_ns = &use->used_ns;
-    job->without->group.version = job->source->group.version;
-    return 0;
-}
-
-void rf_ring_job_run(struct rf_ring_job *job)
-{
-    if (job->excluded == NULL) {
-        job->code = rf_group_ring_build(&job->source->group, &job->ring);
-        return;
-    }
-    struct rf_member_table *table = NULL;
-    job->code = rf_member_table_new(job->default_spec, &table, NULL);
-    job->code = job->code < 0 ? job->code : make_without(job, table);
-    rf_member_table_free(table);
-}
-
-/* The entry of `without` for a new result: the same member's, a free one, or the oldest. */
-static size_t place_without(const struct rf_group_block *block, const char *id)
-{
-    size_t best = 0;
-    uint64_t best_ns = UINT64_MAX;
-    for (size_t i = 0; i < RF_GROUP_WITHOUT_MAX; i++) {
-        const struct rf_group_block *without = block->without[i];
-        if (without != NULL && strcmp(without->excluded->member.id, id) == 0) {
-            return i;
-        }
-        const uint64_t used_ns = without != NULL ? atomic_load(&without->use->used_ns) : 0;
-        if (used_ns < best_ns) {
-            best = i;
-            best_ns = used_ns;
-        }
-    }
-    return best;
-}
-
-static void use_without(struct rf_member_table *table, struct rf_ring_job *job,
-                        struct rf_group_block *next, uint64_t now_ns)
-{
-    const size_t index = place_without(next, job->excluded->member.id);
-    drop_without(next, index);
-    next->without[index] = rf_group_block_retain(job->without);
-    rf_record_owner.retain(job->excluded);
-    job->without->excluded = job->excluded;
-    mark_built(table, job->without->use, now_ns);
-    atomic_store(&next->use->wanted_without, 0);
-}
-
-/* The group may have changed during the build. Then the new ring is patched, or built again. */
-static void use_ring(struct rf_member_table *table, struct rf_member_table_group *group,
-                     struct rf_ring_job *job, struct rf_group_block *next, uint64_t now_ns)
-{
-    const struct rf_group_block *old = ring_block(next);
-    rf_group_block_set_ring(job->source, job->ring, NULL);
-    job->ring = NULL;
-    group->needs_build = false;
-    if (old == NULL) {
-        mark_built(table, group->use, now_ns);
-    }
-    const uint64_t old_version = old != NULL ? old->group.version : 0;
-    (void)derive_ring(table, group, job->source, next); /* without memory, it is tried again */
-    if (next->ring == NULL && old_version > job->source->group.version) {
-        /* Lookups must not go back in time. */
-        struct rf_group_block *newer = ring_block(group->current);
-        rf_group_block_set_ring(next, NULL, rf_group_block_retain(newer));
-    }
-}
-
-int rf_ring_job_end(struct rf_member_table *table, struct rf_ring_job *job, uint64_t now_ns,
-                    struct rf_error *err)
-{
-    RF_ASSERT(table->job == job);
-    table->job = NULL;
-    struct rf_member_table_group *group = job->source->use->group;
-    int code = 0;
-    if (group != NULL && group->current != NULL && (job->excluded != NULL || group->needs_build)) {
-        rf_groups_remove(table, RF_GROUPS_JOB_DUE, group);
-        rf_groups_add(table, RF_GROUPS_JOB_DUE, group); /* its next job, if any, is last */
-        struct rf_group_block *next = job->code == 0 ? rf_group_block_copy(group->current) : NULL;
-        if (next == NULL) {
-            code = rf_error_set(err, -ENOMEM, "ring of group '%s': out of memory", group->name);
-        } else {
-            if (job->excluded != NULL) {
-                use_without(table, job, next, now_ns);
-            } else {
-                use_ring(table, group, job, next, now_ns);
-            }
-            rf_ring_cache_install(table, group, next);
-        }
-    }
-    for (size_t i = 0; i < job->records_count; i++) {
-        rf_record_owner.release(job->records[i]);
-    }
-    rf_record_owner.release(job->excluded);
-    rf_group_block_release(job->without);
-    rf_group_block_release(job->source);
-    rf_group_ring_release(job->ring);
-    free(job);
-    return code;
 }

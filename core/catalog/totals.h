@@ -6,7 +6,8 @@
 #ifndef RF_CORE_CATALOG_TOTALS_H
 #define RF_CORE_CATALOG_TOTALS_H
 
-#include "core/catalog/catalog.h"
+#include "core/ring/placement.h"
+#include "core/value/member.h"
 
 /* Initialize with {.default_spec = S, .spec = S}, and free `ballots` at the end. */
 struct rf_totals {

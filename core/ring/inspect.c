@@ -35,16 +35,6 @@ size_t rf_ring_size(const struct rf_ring *ring)
     return ring->size + ring->block->size + (ring->overlay != NULL ? ring->overlay->size : 0);
 }
 
-const struct rf_ring_member *rf_ring_member(const struct rf_ring *ring, uint16_t slot)
-{
-    if (slot >= ring->slots_count ||
-        slot % RF_RING_PAGE_SLOTS >= ring->pages[slot / RF_RING_PAGE_SLOTS]->slots_count) {
-        return NULL;
-    }
-    const struct rf_ring_member *member = &rf_ring_slot(ring, slot)->member;
-    return member->id != NULL ? member : NULL;
-}
-
 /* ---- invariants ---- */
 
 /*

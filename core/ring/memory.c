@@ -56,6 +56,16 @@ static struct rf_ring_page *page_new(const struct rf_ring_member *members, size_
     return page;
 }
 
+const struct rf_ring_member *rf_ring_member(const struct rf_ring *ring, uint16_t slot)
+{
+    if (slot >= ring->slots_count ||
+        slot % RF_RING_PAGE_SLOTS >= ring->pages[slot / RF_RING_PAGE_SLOTS]->slots_count) {
+        return NULL;
+    }
+    const struct rf_ring_member *member = &rf_ring_slot(ring, slot)->member;
+    return member->id != NULL ? member : NULL;
+}
+
 /* The state of rf_ring_new. */
 struct plan {
     const struct rf_ring_change *change;

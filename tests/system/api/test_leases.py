@@ -144,10 +144,10 @@ def test_a_lease_is_told_that_a_gossiping_member_took_its_name(registry):
 
 
 def test_a_member_that_the_catalog_refuses_is_told(registry):
-    answers = [put(registry, f"voter-{tag}", group="vote", placement=f"ketama:fnv1a_64:tag={tag}{tag}") for tag in "abcdefghi"]
+    answers = [put(registry, f"heavy-{i}", group="heavy", placement="nginx", weight=409) for i in range(316)]
     assert {status for status, _ in answers[:-1]} == {200}
-    refused(answers[-1], 429, "placements")
-    assert "voter-i" not in registry.members("vote")
+    refused(answers[-1], 429, "allowed 256.00")
+    assert "heavy-315" not in registry.members("heavy")
 
 
 def test_put_drain_delete_and_the_end_of_the_time_to_live(registry):

@@ -1,0 +1,212 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * ring_job.c - builds a ring on another thread, from a version of its group that the job keeps
+ * alive.
+ */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/base/assert.h"
+#include "core/catalog/member_table_private.h"
+
+struct rf_ring_job {
+    struct rf_group_block *source; /* the group when the job was taken */
+    int code;
+    struct rf_group_ring *ring; /* the result of a build */
+
+    /* For rf_group_without. The result shares nothing with the table until the job has ended. */
+    const struct rf_record *excluded; /* NULL: a build */
+    struct rf_placement_spec default_spec;
+    size_t size_max;
+    struct rf_group_block *without;
+    size_t records_count;
+    const struct rf_record *records[]; /* the other running members */
+};
+
+static struct rf_ring_job *job_new(const struct rf_member_table *table,
+                                   const struct rf_member_table_group *group,
+                                   const struct rf_record *excluded)
+{
+    const size_t count = excluded != NULL ? group->totals.members_count : 0;
+    struct rf_ring_job *job = malloc(sizeof(*job) + count * sizeof(job->records[0]));
+    struct rf_group_block *source = rf_group_block_copy(group->current);
+    if (job == NULL || source == NULL) {
+        free(job);
+        rf_group_block_release(source);
+        return NULL;
+    }
+    rf_group_block_set_ring(source, NULL, NULL); /* an old ring would block patches */
+    *job = (struct rf_ring_job){.source = source,
+                                .excluded = excluded,
+                                .default_spec = table->catalog->default_spec,
+                                .size_max = table->catalog->rings_size_max};
+    if (excluded == NULL) {
+        return job;
+    }
+    RF_LIST_EACH(entry, &group->running, struct rf_member_table_entry, in_group) {
+        rf_record_owner.retain(entry->record);
+        if (entry->record != excluded) {
+            job->records[job->records_count++] = entry->record;
+        }
+    }
+    return job;
+}
+
+struct rf_ring_job *rf_ring_job_take(struct rf_member_table *table, uint64_t now_ns)
+{
+    struct rf_member_table_group *group;
+    while (table->job == NULL && (group = rf_groups_next(table, RF_GROUPS_JOB_DUE, NULL)) != NULL) {
+        const uint64_t hash = atomic_load(&group->use->wanted_without);
+        const struct rf_record *excluded =
+            hash != 0 ? rf_ring_cache_find_excluded(table, group, hash) : NULL;
+        if (excluded == NULL && !group->needs_build) {
+            rf_groups_remove(table, RF_GROUPS_JOB_DUE, group);
+            if (hash != 0) { /* the member has left, and that was published */
+                atomic_store(&group->use->wanted_without, 0);
+            }
+            continue;
+        }
+        /* A group that always needs a build must not starve its other requests. */
+        excluded = group->needs_build && !group->was_built_last ? NULL : excluded;
+        const bool adds_ring = excluded != NULL || rf_ring_cache_ring_block(group->current) == NULL;
+        if (adds_ring && (!rf_ring_cache_make_room(table, group, now_ns) || table->has_built)) {
+            return NULL; /* evicted rings are freed first */
+        }
+        table->job = job_new(table, group, excluded);
+        group->was_built_last = excluded == NULL;
+        return table->job;
+    }
+    return NULL;
+}
+
+/* Applies the catalog's own rules to the remaining members, in a table of their own. */
+static int make_without(struct rf_ring_job *job, struct rf_member_table *table)
+{
+    table->catalog->rings_size_max = job->size_max;
+    size_t size = sizeof(struct rf_group_block);
+    for (size_t i = 0; i < job->records_count; i++) {
+        const struct rf_member member = rf_record_unresolved(job->records[i]);
+        size += job->records[i]->size;
+        if (rf_member_table_put(table, &member, NULL) < 0) {
+            return -ENOMEM;
+        }
+    }
+    struct rf_catalog *catalog = NULL;
+    if (!rf_member_table_update_panic(table, NULL, NULL) ||
+        rf_member_table_commit(table, &catalog, NULL) < 0) {
+        return -ENOMEM;
+    }
+    const struct rf_group_block empty = {.group.name = ""};
+    job->without = rf_group_block_copy(
+        catalog->groups_count > 0 ? rf_group_block_of(rf_catalog_group_at(catalog, 0)) : &empty);
+    size += catalog->rings_size;
+    rf_catalog_free(catalog);
+    struct rf_ring_use *use = job->without != NULL ? calloc(1, sizeof(*use)) : NULL;
+    if (use == NULL) {
+        return -ENOMEM;
+    }
+    use->refs = 1;
+    job->without->use = use;
+    job->without->without_size = size;
+    job->without->group.used_ns = &use->used_ns;
+    job->without->group.version = job->source->group.version;
+    return 0;
+}
+
+void rf_ring_job_run(struct rf_ring_job *job)
+{
+    if (job->excluded == NULL) {
+        job->code = rf_group_ring_build(&job->source->group, &job->ring);
+        return;
+    }
+    struct rf_member_table *table = NULL;
+    job->code = rf_member_table_new(job->default_spec, &table, NULL);
+    job->code = job->code < 0 ? job->code : make_without(job, table);
+    rf_member_table_free(table);
+}
+
+/* The entry of `without` for a new result: the same member's, a free one, or the oldest. */
+static size_t place_without(const struct rf_group_block *block, const char *id)
+{
+    size_t best = 0;
+    uint64_t best_ns = UINT64_MAX;
+    for (size_t i = 0; i < RF_GROUP_WITHOUT_MAX; i++) {
+        const struct rf_group_block *without = block->without[i];
+        if (without != NULL && strcmp(without->excluded->member.id, id) == 0) {
+            return i;
+        }
+        const uint64_t used_ns = without != NULL ? atomic_load(&without->use->used_ns) : 0;
+        if (used_ns < best_ns) {
+            best = i;
+            best_ns = used_ns;
+        }
+    }
+    return best;
+}
+
+static void use_without(struct rf_member_table *table, struct rf_ring_job *job,
+                        struct rf_group_block *next, uint64_t now_ns)
+{
+    const size_t index = place_without(next, job->excluded->member.id);
+    rf_group_block_release(next->without[index]);
+    next->without[index] = rf_group_block_retain(job->without);
+    rf_record_owner.retain(job->excluded);
+    job->without->excluded = job->excluded;
+    rf_ring_cache_mark_built(table, job->without->use, now_ns);
+    atomic_store(&next->use->wanted_without, 0);
+}
+
+/* The group may have changed during the build. Then the new ring is patched, or built again. */
+static void use_ring(struct rf_member_table *table, struct rf_member_table_group *group,
+                     struct rf_ring_job *job, struct rf_group_block *next, uint64_t now_ns)
+{
+    const struct rf_group_block *old = rf_ring_cache_ring_block(next);
+    rf_group_block_set_ring(job->source, job->ring, NULL);
+    job->ring = NULL;
+    group->needs_build = false;
+    if (old == NULL) {
+        rf_ring_cache_mark_built(table, group->use, now_ns);
+    }
+    const uint64_t old_version = old != NULL ? old->group.version : 0;
+    (void)rf_ring_cache_derive(table, group, job->source,
+                               next); /* without memory, it is tried again */
+    if (next->ring == NULL && old_version > job->source->group.version) {
+        /* Lookups must not go back in time. */
+        struct rf_group_block *newer = rf_ring_cache_ring_block(group->current);
+        rf_group_block_set_ring(next, NULL, rf_group_block_retain(newer));
+    }
+}
+
+int rf_ring_job_end(struct rf_member_table *table, struct rf_ring_job *job, uint64_t now_ns,
+                    struct rf_error *err)
+{
+    RF_ASSERT(table->job == job);
+    table->job = NULL;
+    struct rf_member_table_group *group = job->source->use->group;
+    int code = 0;
+    if (group != NULL && group->current != NULL && (job->excluded != NULL || group->needs_build)) {
+        rf_groups_remove(table, RF_GROUPS_JOB_DUE, group);
+        rf_groups_add(table, RF_GROUPS_JOB_DUE, group); /* its next job, if any, is last */
+        struct rf_group_block *next = job->code == 0 ? rf_group_block_copy(group->current) : NULL;
+        if (next == NULL) {
+            code = rf_error_set(err, -ENOMEM, "ring of group '%s': out of memory", group->name);
+        } else {
+            if (job->excluded != NULL) {
+                use_without(table, job, next, now_ns);
+            } else {
+                use_ring(table, group, job, next, now_ns);
+            }
+            rf_ring_cache_install(table, group, next);
+        }
+    }
+    for (size_t i = 0; i < job->records_count; i++) {
+        rf_record_owner.release(job->records[i]);
+    }
+    rf_record_owner.release(job->excluded);
+    rf_group_block_release(job->without);
+    rf_group_block_release(job->source);
+    rf_group_ring_release(job->ring);
+    free(job);
+    return code;
+}
