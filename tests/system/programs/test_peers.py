@@ -226,7 +226,7 @@ def test_a_member_without_a_weight_follows_go_weights_after_a_drain_and_a_restar
 def test_a_snapshot_that_is_encoded_in_steps_has_every_member(cluster, end):
     registry = cluster.registry("-allow-leases", "-data-dir", cluster.dir / "data")
     meta = {f"key{i}": "x" * 240 for i in range(15)}
-    groups = {"a": 1, "b": 250, "b2": 17, "z": 60}  # 1.2 MB, which takes two calls
+    groups = {"a": 1, "b": 70, "b2": 17, "z": 20}  # 400 KB, which takes two calls
     for group, count in groups.items():
         for i in range(count):
             body = {"addr": "10.0.0.1:80", "ttl": 600, "weight": 10, "meta": meta}

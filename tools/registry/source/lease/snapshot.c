@@ -26,7 +26,8 @@ enum {
     HEADER_SIZE = 9,
     FILE_SIZE_MAX = INT32_MAX, /* protobuf's limit */
     CHUNK_SIZE = 64 * 1024,    /* encoded in one read section */
-    CHUNKS_PER_CALL = 16,
+    CHUNKS_PER_CALL = 4,       /* about 4000 members, or 3 ms */
+    URGENT_CHUNKS_PER_CALL = 256,
     RECORD_SIZE_MAX = 8 * RF_NAME_SIZE_MAX + RF_META_TEXT_SIZE, /* with room for tags and numbers */
     WAIT_S = 1,
 };
@@ -44,6 +45,7 @@ struct rf_snapshot_job {
     /* The last member that was visited. Empty at first. */
     char group[RF_NAME_SIZE_MAX + 1];
     char id[RF_NAME_SIZE_MAX + 1];
+    bool is_urgent; /* the settings have changed, and majorities depend on them */
     bool is_encoded;
     int dir_fd; /* owned */
     int error;  /* errno */
@@ -329,31 +331,38 @@ static int start_writing(struct rf_ring_snapshot *snapshot)
     return 0;
 }
 
-/* Starts a job if the file is outdated, and encodes at most `chunks_max` of its chunks. */
+/* Starts a job if the file is outdated, and encodes its next chunks, or all of them. */
 static void advance(struct rf_ring_snapshot *snapshot, struct rf_reader *reader,
-                    const struct rf_lease_settings *settings, size_t chunks_max)
+                    const struct rf_lease_settings *settings, bool is_last)
 {
     if (snapshot->dir_fd < 0 || snapshot->is_writing) {
         return;
     }
+    const bool has_new_settings = snapshot->settings.size.stamp != settings->size.stamp ||
+                                  snapshot->settings.size_estimate != settings->size_estimate;
     if (snapshot->job == NULL) {
         const uint64_t version = rf_catalog_of(rf_reader_enter(reader))->version;
         rf_reader_leave(reader);
-        if (snapshot->is_saved && snapshot->version == version &&
-            snapshot->settings.size.stamp == settings->size.stamp &&
-            snapshot->settings.size_estimate == settings->size_estimate) {
+        if (snapshot->is_saved && snapshot->version == version && !has_new_settings) {
             return;
         }
         snapshot->is_saved = false;
         snapshot->version = version;
         snapshot->job = calloc(1, sizeof(*snapshot->job));
     }
+    struct rf_snapshot_job *job = snapshot->job;
+    if (job == NULL) {
+        record_result(snapshot, ENOMEM);
+        return;
+    }
     snapshot->settings = *settings; /* they come last, so the file has the newest */
-    int error = snapshot->job == NULL ? ENOMEM : 0;
-    for (size_t i = 0; error == 0 && i < chunks_max && !snapshot->job->is_encoded; i++) {
+    job->is_urgent |= has_new_settings;
+    const size_t chunks_max = job->is_urgent ? URGENT_CHUNKS_PER_CALL : CHUNKS_PER_CALL;
+    int error = 0;
+    for (size_t i = 0; error == 0 && (is_last || i < chunks_max) && !job->is_encoded; i++) {
         error = encode_chunk(snapshot, reader);
     }
-    if (error == 0 && snapshot->job->is_encoded) {
+    if (error == 0 && job->is_encoded) {
         error = start_writing(snapshot);
     }
     if (error != 0) {
@@ -367,7 +376,7 @@ void rf_ring_snapshot_save(struct rf_ring_snapshot *snapshot, struct rf_reader *
     if (snapshot->is_writing && pthread_tryjoin_np(snapshot->thread, NULL) == 0) {
         record_result(snapshot, snapshot->job->error);
     }
-    advance(snapshot, reader, settings, CHUNKS_PER_CALL);
+    advance(snapshot, reader, settings, false);
 }
 
 static void await_write(struct rf_ring_snapshot *snapshot)
@@ -384,7 +393,7 @@ void rf_ring_snapshot_finish(struct rf_ring_snapshot *snapshot, struct rf_reader
     await_write(snapshot);
     if (!snapshot->is_writing) { /* otherwise the disk is unresponsive */
         free_job(snapshot);      /* its first chunks may be outdated */
-        advance(snapshot, reader, settings, SIZE_MAX);
+        advance(snapshot, reader, settings, true);
         await_write(snapshot);
     }
 }

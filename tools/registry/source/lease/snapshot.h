@@ -42,9 +42,9 @@ struct rf_leases *rf_ring_snapshot_load(struct rf_ring_snapshot *snapshot,
                                         struct rf_leases_config config, struct rf_lease_time time);
 
 /*
- * If the file is outdated, encodes up to 1 MiB of the next one, and starts to write it once it is
- * complete. A failure is logged, and retried by a later call. Does not wait for the disk.
- * `reader` reads the catalogs, and must be outside a section.
+ * If the file is outdated, encodes up to 256 KiB of the next one (16 MiB after new settings), and
+ * starts to write it once it is complete. A failure is logged, and retried by a later call. Does
+ * not wait for the disk. `reader` reads the catalogs, and must be outside a section.
  */
 void rf_ring_snapshot_save(struct rf_ring_snapshot *snapshot, struct rf_reader *reader,
                            const struct rf_lease_settings *settings);
