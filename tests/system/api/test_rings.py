@@ -166,7 +166,7 @@ def test_without_foretells_a_departure_that_changes_the_placement(cluster):
     for i, spec in enumerate(["v1", "v1", "nginx"]):
         assert lease(registry, "web", f"m{i}", placement=spec).status == 200
     foretold = owners(registry, "web", "?without=m0")
-    assert registry.request("DELETE", "/v1/groups/web/members/m0").status < 300
+    assert registry.request("DELETE", "/v1/groups/web/members/m0?instance=1").status == 200
     assert registry.get("/v1/groups/web")["placement"] == "nginx"
     assert owners(registry, "web") == foretold
 
@@ -175,7 +175,7 @@ def test_without_the_last_healthy_member_the_unhealthy_ones_get_its_keys(cluster
     registry = start(cluster)
     registry.service("web", "healthy", "healthy:80")
     assert owners(registry, "web", "?without=healthy") == 404
-    cluster.service(registry.gossip, "web", "failing", "failing:80", "-check", "tcp://127.0.0.1:1")
+    registry.service("web", "failing", "127.0.0.1:1", "-check", "tcp")
     until(lambda: registry.get("/v1/groups/web/members/failing").get("health") == "unhealthy", "its check fails")
     assert set(owners(registry, "web")) == {"healthy"}
     assert set(owners(registry, "web", "?without=healthy")) == {"failing"}
