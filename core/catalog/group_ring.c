@@ -35,7 +35,7 @@ struct page {
 
 static struct page *page_at(const struct rf_group_ring *ring, size_t number)
 {
-    return (struct page *)ring->slots[number];
+    return (void *)ring->slots[number];
 }
 
 static size_t page_size(size_t count)
