@@ -5,7 +5,7 @@
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
-#include "core/ring/ring.h"
+#include "core/ring/inline.h"
 #include "net/protocol/binary/lease.h"
 #include "net/protocol/binary/watch.h"
 #include "net/service/lookup.h"
@@ -14,6 +14,7 @@
 enum {
     ERROR_SIZE_MAX = RF_WIRE_HEADER_SIZE + RF_WIRE_ERROR_TEXT_SIZE_MAX,
     KEYS_AT_ONCE = 64,      /* keys per step of MATCH_MANY; their hashes and slots fit in a page */
+    INLINE_KEY_MAX = 16,    /* bytes; the code of XXH3 for longer keys needs too many registers */
     TURN_SIZE = 64 * 1024,  /* of work: 30 000 lookups, or two pages */
     REQUEST_WORK_SIZE = 32, /* of any request but MATCH */
     WATCH_WORK_SIZE = 128,  /* of starting one */
@@ -203,129 +204,154 @@ static struct rf_wire_owner owner_of(const struct rf_member *member)
 
 /* ---- match ---- */
 
+/* Callers need the attribute `flatten`, or XXH3 is not inlined. */
+static inline uint64_t hash_key(const struct rf_placement_spec *spec, const uint8_t *key,
+                                size_t size)
+{
+    return RF_LIKELY(size <= INLINE_KEY_MAX && spec->placement == RF_PLACEMENT_V1)
+               ? rf_placement_hash_inline(RF_PLACEMENT_V1, key, size)
+               : rf_placement_spec_hash(*spec, key, size);
+}
+
 /* Consecutive MATCH requests for one group, run->found. */
 struct matches {
     size_t count;
     uint64_t hashes[RF_BINARY_MATCHES_MAX];
-    uint32_t request_ids[RF_BINARY_MATCHES_MAX];
-    size_t ends[RF_BINARY_MATCHES_MAX]; /* where each frame ends in the input */
+    const uint8_t *frames[RF_BINARY_MATCHES_MAX + 1]; /* in the input; then the end of the last */
 };
 
-/* Parses a batch and hashes its keys. Stops at the first frame that is not a complete, valid MATCH
- * for the same group. */
-static void parse_matches(struct run *run, struct matches *matches)
+static inline uint32_t request_id_of(const struct matches *matches, size_t i)
 {
-    const uint64_t head_max = RF_WIRE_REQUEST_SIZE_MAX - RF_WIRE_HEADER_SIZE;
-    struct rf_placement_spec spec = {0};
-    const uint8_t *at = run->in + run->consumed;
-    const uint8_t *end = run->in + run->in_size;
+    return rf_load_le32(matches->frames[i] + 8);
+}
+
+/*
+ * Parses a batch, hashes its keys and prefetches their lines. The frame at `at` is a valid MATCH
+ * for `group`, and the batch ends before the first frame that is incomplete or starts differently.
+ */
+__attribute__((noinline, flatten)) static void parse_matches(const struct rf_group *group,
+                                                             const uint8_t *at, const uint8_t *end,
+                                                             struct matches *restrict matches)
+{
+    const struct rf_ring *ring = group->ring;
+    const uint8_t *name = at + RF_WIRE_HEADER_SIZE; /* with its length byte */
+    const size_t name_size = 1 + (size_t)name[0];
+    const size_t key_offset = RF_WIRE_HEADER_SIZE + name_size;
     size_t count = 0;
-    while (count < RF_BINARY_MATCHES_MAX && end - at >= RF_WIRE_HEADER_SIZE) {
-        struct rf_wire_match_request request = {0};
+    for (; count < RF_BINARY_MATCHES_MAX && (size_t)(end - at) >= key_offset; count++) {
         /* Size, operation, status and reserved bits at once: the last two must be 0. */
-        uint64_t payload_size = rf_load_le64(at) - ((uint64_t)RF_WIRE_MATCH << 32);
-        if (payload_size > head_max || payload_size > (uint64_t)(end - at) - RF_WIRE_HEADER_SIZE ||
-            rf_wire_match_request_decode(at + RF_WIRE_HEADER_SIZE, payload_size, &request, NULL) <
-                0) {
+        const uint64_t key_size = rf_load_le64(at) - ((uint64_t)RF_WIRE_MATCH << 32 | name_size);
+        const uint8_t *key = at + key_offset;
+        if (key_size > (size_t)(end - key) || !is_same(at + RF_WIRE_HEADER_SIZE, name, name_size)) {
             break;
         }
-        if (count == 0) {
-            const struct rf_group *group = find_group(run, request.group);
-            spec = group != NULL ? group->spec : spec;
-        } else if (!is_group_of_last(run, request.group)) {
-            break;
-        }
-        matches->hashes[count] = rf_placement_spec_hash(spec, request.key.data, request.key.size);
-        matches->request_ids[count] = rf_load_le32(at + 8);
-        at += RF_WIRE_HEADER_SIZE + payload_size;
-        matches->ends[count] = (size_t)(at - run->in);
-        count++;
+        const uint64_t hash = hash_key(&group->spec, key, key_size);
+        rf_ring_prefetch_inline(ring, hash);
+        matches->hashes[count] = hash;
+        matches->frames[count] = at;
+        at = key + key_size;
     }
+    matches->frames[count] = at;
     matches->count = count;
 }
 
-static enum answer reply_no_owner(struct run *run, uint32_t request_id)
+/*
+ * Answers from request `i` on, and returns the first one that needs the slow path: its owner is
+ * too long to be pre-encoded, or the output is nearly full.
+ */
+__attribute__((noinline)) static size_t reply_short_owners(struct run *run,
+                                                           const struct matches *matches, size_t i)
 {
-    const struct rf_wire_header header = {.op = RF_WIRE_MATCH, .request_id = request_id};
-    return reply_result(run, &header, &run->found);
-}
-
-/* The slow path: the member is too long to be pre-encoded, or the output is nearly full. */
-static enum answer reply_owner(struct run *run, uint32_t request_id, uint16_t slot)
-{
-    struct rf_wire_owner owner = owner_of(rf_group_slot(run->found.group, slot));
-    size_t size = rf_wire_match_reply_encode(out_at(run), out_space(run), request_id,
-                                             run->found.group->version, &owner);
-    return wrote(run, size, RF_WIRE_MATCH_REPLY_SIZE_MAX);
-}
-
-/* Returns how many were answered: all, unless the output is full. */
-static size_t reply_owners(struct run *run, const struct matches *matches)
-{
-    uint16_t slots[RF_BINARY_MATCHES_MAX];
-    rf_ring_owner_batch(run->found.group->ring, matches->hashes, matches->count, slots);
+    const struct rf_ring *ring = run->found.group->ring;
     const struct rf_wire_owner_short *const *owners = run->found.group->owners;
     const uint64_t version = run->found.group->version;
-    const size_t count = matches->count;
-    for (size_t i = 0; i < count; i++) {
-        uint8_t *out = out_at(run); /* a local copy, since each store could alias *run */
-        const uint8_t *end = run->out + run->out_size;
-        for (; i < count && end - out >= RF_WIRE_MATCH_REPLY_SHORT_CAPACITY; i++) {
-            const struct rf_wire_owner_short *owner = rf_wire_short_at(owners, slots[i]);
-            if (RF_UNLIKELY(owner->size == 0)) {
-                break;
-            }
-            out += rf_wire_match_reply_short(out, matches->request_ids[i], version, owner);
+    const size_t fitting = out_space(run) / RF_WIRE_MATCH_REPLY_SHORT_CAPACITY;
+    const size_t end = matches->count - i < fitting ? matches->count : i + fitting;
+    uint8_t *restrict out = out_at(run);
+    for (; i < end; i++) {
+        const uint16_t slot = rf_ring_owner_inline(ring, matches->hashes[i]);
+        const struct rf_wire_owner_short *owner = rf_wire_short_at(owners, slot);
+        if (RF_UNLIKELY(owner->size == 0)) {
+            break;
         }
-        run->written = (size_t)(out - run->out);
-        if (i < count && reply_owner(run, matches->request_ids[i], slots[i]) != ANSWERED) {
-            return i;
-        }
+        out += rf_wire_match_reply_short(out, request_id_of(matches, i), version, owner);
     }
-    return count;
-}
-
-static size_t reply_no_owners(struct run *run, const struct matches *matches)
-{
-    size_t i = 0;
-    while (i < matches->count && reply_no_owner(run, matches->request_ids[i]) == ANSWERED) {
-        i++;
-    }
+    run->written = (size_t)(out - run->out);
     return i;
 }
 
-/* Answers a MATCH, together with those that follow it for the same group. */
-static enum answer answer_matches(struct run *run, const struct request *first)
+static enum answer reply_owner(struct run *run, uint32_t request_id, uint64_t hash)
+{
+    const struct rf_group *group = run->found.group;
+    struct rf_wire_owner owner = owner_of(rf_group_slot(group, rf_ring_owner(group->ring, hash)));
+    size_t size =
+        rf_wire_match_reply_encode(out_at(run), out_space(run), request_id, group->version, &owner);
+    return wrote(run, size, RF_WIRE_MATCH_REPLY_SIZE_MAX);
+}
+
+/* Answers a MATCH for run->found, together with those that follow it for the same group. */
+static enum answer reply_owners(struct run *run, size_t *ret_answered)
 {
     struct matches matches;
-    parse_matches(run, &matches);
-    if (matches.count == 0) {
-        struct rf_error err = {0};
-        struct rf_wire_match_request request;
-        int code = rf_wire_match_request_decode(first->payload, first->header.payload_size,
-                                                &request, &err);
-        RF_ASSERT(code == RF_EMALFORMED); /* this closes the connection, so it is not read again */
-        const enum answer answer = reply_refused(run, &first->header, code, &err);
-        count_requests(run, RF_METHOD_MATCH, run->code, answer != NO_SPACE);
-        return answer;
+    const uint8_t *at = run->in + run->consumed;
+    /* No frame that ends within this size is too large. */
+    const size_t size = rf_size_min(run->in_size - run->consumed, RF_WIRE_REQUEST_SIZE_MAX);
+    parse_matches(run->found.group, at, at + size, &matches);
+    RF_ASSERT(matches.count > 0);
+    const size_t parsed_size = (size_t)(matches.frames[matches.count] - at);
+    run->work_size += rf_work_of_keys(run->found.group, matches.count, parsed_size);
+    size_t i = reply_short_owners(run, &matches, 0);
+    while (i < matches.count &&
+           reply_owner(run, request_id_of(&matches, i), matches.hashes[i]) == ANSWERED) {
+        i = reply_short_owners(run, &matches, i + 1);
+    }
+    run->consumed = (size_t)(matches.frames[i] - run->in);
+    *ret_answered = i;
+    return i == matches.count ? ANSWERED : NO_SPACE;
+}
+
+static enum answer reply_no_owner(struct run *run, const struct request *request,
+                                  size_t *ret_answered)
+{
+    run->work_size += REQUEST_WORK_SIZE;
+    const enum answer answer = reply_result(run, &request->header, &run->found);
+    *ret_answered = answer == ANSWERED;
+    run->consumed += *ret_answered * (RF_WIRE_HEADER_SIZE + request->header.payload_size);
+    return answer;
+}
+
+/* Decodes an invalid request again to get the message, like refuse_match_many. */
+static enum answer refuse_match(struct run *run, const struct request *request)
+{
+    struct rf_error err = {0};
+    struct rf_wire_match_request match;
+    int code =
+        rf_wire_match_request_decode(request->payload, request->header.payload_size, &match, &err);
+    RF_ASSERT(code == RF_EMALFORMED); /* this closes the connection, so it is not read again */
+    const enum answer answer = reply_refused(run, &request->header, code, &err);
+    count_requests(run, RF_METHOD_MATCH, run->code, answer != NO_SPACE);
+    return answer;
+}
+
+static enum answer answer_matches(struct run *run, const struct request *first)
+{
+    struct rf_wire_match_request match = {0};
+    if (rf_wire_match_request_decode(first->payload, first->header.payload_size, &match, NULL) <
+        0) {
+        return refuse_match(run, first);
     }
     const size_t offset = run->written;
-    const size_t parsed_size = matches.ends[matches.count - 1] - run->consumed;
-    run->work_size += run->found.group != NULL
-                          ? rf_work_of_keys(run->found.group, matches.count, parsed_size)
-                          : REQUEST_WORK_SIZE * matches.count;
-    const size_t answered =
-        run->found.group != NULL ? reply_owners(run, &matches) : reply_no_owners(run, &matches);
-    if (RF_UNLIKELY(rf_mark_of(run->found.state) != RF_MARK_NONE)) {
-        mark_replies(run, offset, rf_mark_of(run->found.state));
+    size_t answered = 0;
+    const enum answer answer = find_group(run, match.group) != NULL
+                                   ? reply_owners(run, &answered)
+                                   : reply_no_owner(run, first, &answered);
+    if (RF_UNLIKELY(run->mark != RF_MARK_NONE)) {
+        mark_replies(run, offset, run->mark);
     }
-    if (answered > 0) {
-        run->consumed = matches.ends[answered - 1];
-        run->answered += answered;
-        count_requests(run, RF_METHOD_MATCH, run->found.code, answered);
-        rf_counter_add(&run->context->counters->keys_matched, answered);
-    }
-    return answered == matches.count ? ANSWERED : NO_SPACE;
+    run->answered += answered;
+    count_requests(run, RF_METHOD_MATCH, run->found.code, answered);
+    rf_counter_add(&run->context->counters->keys_matched, answered);
+    return answer;
 }
 
 /* Appends the members in `slots` to an owners reply. False: the output is full. */
@@ -346,14 +372,18 @@ static bool add_owners(struct rf_wire_list *list, const struct rf_group *group,
 }
 
 /* Hashes up to KEYS_AT_ONCE keys, and returns their number. Stops at a truncated key. */
-static size_t hash_keys(struct rf_placement_spec spec, struct rf_wire_cursor *keys,
-                        const uint8_t *end, uint64_t hashes[KEYS_AT_ONCE])
+__attribute__((noinline, flatten)) static size_t hash_keys(const struct rf_placement_spec *spec,
+                                                           struct rf_wire_cursor *keys,
+                                                           const uint8_t *end,
+                                                           uint64_t hashes[KEYS_AT_ONCE])
 {
+    struct rf_wire_cursor cursor = *keys; /* a local copy stays in registers */
     struct rf_slice key;
     size_t count = 0;
-    while (count < KEYS_AT_ONCE && keys->left > 0 && rf_wire_keys_take(keys, end, &key)) {
-        hashes[count++] = rf_placement_spec_hash(spec, key.data, key.size);
+    while (count < KEYS_AT_ONCE && cursor.left > 0 && rf_wire_keys_take(&cursor, end, &key)) {
+        hashes[count++] = hash_key(spec, key.data, key.size);
     }
+    *keys = cursor;
     return count;
 }
 
@@ -393,7 +423,7 @@ static enum answer answer_match_many(struct run *run, const struct request *requ
     while (many.keys.left > 0) {
         uint64_t hashes[KEYS_AT_ONCE];
         uint16_t slots[KEYS_AT_ONCE];
-        size_t count = hash_keys(group->spec, &many.keys, many.keys_end, hashes);
+        size_t count = hash_keys(&group->spec, &many.keys, many.keys_end, hashes);
         if (count == 0) {
             return refuse_match_many(run, request);
         }

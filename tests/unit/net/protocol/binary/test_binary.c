@@ -718,6 +718,27 @@ static void binary_malformed_match_among_good_ones_closes_in_its_turn(void **sta
     expect_no_more();
 }
 
+/* The frame starts like the one before it, but ends within the name, or is too large. */
+static void binary_match_of_a_wrong_size_does_not_join_a_batch(void **state)
+{
+    (void)state;
+    static const uint32_t sizes[] = {3, RF_WIRE_REQUEST_SIZE_MAX - RF_WIRE_HEADER_SIZE + 1};
+    for (size_t i = 0; i < 2; i++) {
+        stream_start();
+        add_match("web", "alice");
+        uint8_t *frame = stream_at();
+        add_match("web", "bob");
+        rf_wire_header_store(frame, RF_WIRE_MATCH, RF_WIRE_OK, 1, sizes[i]);
+        memset(stream_at(), 'k', sizes[i]);
+        stream.size += sizes[i];
+        converse_whole();
+        assert_int_equal(replies.status, RF_PROTOCOL_CLOSE);
+        (void)expect_reply(RF_WIRE_MATCH, RF_WIRE_OK, 0);
+        (void)expect_reply(RF_WIRE_MATCH, i == 0 ? RF_WIRE_MALFORMED : RF_WIRE_TOO_LARGE, 1);
+        expect_no_more();
+    }
+}
+
 /* Keys are answered by and by: what the good ones got must not show. */
 static void binary_malformed_key_behind_many_good_ones_gets_one_reply(void **state)
 {
@@ -946,6 +967,7 @@ int main(void)
         cmocka_unit_test(binary_malformed_request_is_answered_and_closes),
         cmocka_unit_test(binary_request_of_operation_none_is_malformed_and_closes),
         cmocka_unit_test(binary_malformed_match_among_good_ones_closes_in_its_turn),
+        cmocka_unit_test(binary_match_of_a_wrong_size_does_not_join_a_batch),
         cmocka_unit_test(binary_malformed_key_behind_many_good_ones_gets_one_reply),
         cmocka_unit_test(binary_frame_too_large_is_refused_by_its_header_alone),
         cmocka_unit_test(binary_count_over_its_limit_is_refused_and_the_connection_goes_on),
