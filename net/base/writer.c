@@ -68,17 +68,35 @@ static size_t write_special(struct rf_writer *writer, const char *text)
     return size == 0 ? 1 : size;
 }
 
+static size_t plain_size(const char *text)
+{
+    size_t size = 0;
+    while (is_plain((unsigned char)text[size])) {
+        size++;
+    }
+    return size;
+}
+
 void rf_write_json(struct rf_writer *writer, const char *before, const char *text)
 {
-    rf_write(writer, before);
-    rf_write(writer, "\"");
-    while (*text != '\0') {
-        size_t size = 0;
-        while (is_plain((unsigned char)text[size])) {
-            size++;
-        }
+    /* Most strings need no escapes, and are written in one step. */
+    const size_t before_size = strlen(before);
+    size_t size = plain_size(text);
+    const bool is_whole = text[size] == '\0';
+    uint8_t *at = rf_writer_extend(writer, before_size + 1 + size + is_whole);
+    if (at == NULL) {
+        return;
+    }
+    at = mempcpy(at, before, before_size);
+    *at = '"';
+    at = mempcpy(at + 1, text, size);
+    if (is_whole) {
+        *at = '"';
+        return;
+    }
+    for (text += size; *text != '\0'; text += size > 0 ? size : write_special(writer, text)) {
+        size = plain_size(text);
         rf_write_bytes(writer, text, size);
-        text += size > 0 ? size : write_special(writer, text);
     }
     rf_write(writer, "\"");
 }

@@ -117,7 +117,8 @@ static struct rf_slice find_query(const struct rf_request *request, const char *
 
 struct rf_slice rf_request_query(const struct rf_request *request, const char *name)
 {
-    const struct rf_slice value = find_query(request, name);
+    const struct rf_slice value =
+        request->query.size == 0 ? (struct rf_slice){0} : find_query(request, name);
     return value.data == NULL ? rf_slice_text("") : value;
 }
 

@@ -34,12 +34,17 @@ static struct rf_result answer_with_ring(enum rf_cluster_state state, const stru
     return result;
 }
 
+static bool can_answer(const struct rf_group *group, enum rf_cluster_state state, enum rf_need need)
+{
+    return group != NULL && (need == RF_NEED_MEMBERS || group->in_ring_count > 0) &&
+           state != RF_CLUSTER_UNAVAILABLE;
+}
+
 struct rf_result rf_service_resolve(const struct rf_catalog *catalog, const struct rf_group *group,
                                     enum rf_need need)
 {
     const enum rf_cluster_state state = rf_catalog_state(catalog, group);
-    const bool is_found = group != NULL && (need == RF_NEED_MEMBERS || group->in_ring_count > 0);
-    if (is_found && state != RF_CLUSTER_UNAVAILABLE) {
+    if (can_answer(group, state, need)) {
         return need == RF_NEED_OWNER ? answer_with_ring(state, group) : answer(state, group);
     }
     if (state >= RF_CLUSTER_STALE) { /* other registries may know the group */
@@ -80,13 +85,21 @@ void rf_service_request_ring(const struct rf_service_context *context, const str
 struct rf_result rf_service_use(const struct rf_service_context *context, struct rf_slice name,
                                 enum rf_need need)
 {
-    const struct rf_result result = rf_service_find(context->catalog, name, need);
-    if (need == RF_NEED_OWNER && result.group != NULL) {
-        rf_group_touch(context->catalog, result.group, context->now_ns);
-    } else if (result.unbuilt != NULL) {
-        rf_service_request_ring(context, result.unbuilt, rf_slice("", 0));
+    const struct rf_catalog *catalog = context->catalog;
+    if (name.size == 0 || need != RF_NEED_OWNER) {
+        return rf_service_find(catalog, name, need);
     }
-    return result;
+    /* This is decided before the result exists, because copying it stalls the CPU. */
+    const struct rf_group *group = rf_catalog_group(catalog, name.data, name.size);
+    if (can_answer(group, rf_catalog_state(catalog, group), need)) {
+        const struct rf_group *found = rf_group_for_lookups(group);
+        if (RF_LIKELY(found->ring != NULL)) {
+            rf_group_touch(catalog, found, context->now_ns);
+        } else {
+            rf_service_request_ring(context, group, rf_slice("", 0));
+        }
+    }
+    return rf_service_resolve(catalog, group, need);
 }
 
 struct rf_result rf_service_find_member(const struct rf_catalog *catalog, struct rf_slice group,
