@@ -21,6 +21,7 @@ SHORT = [
     "isolated --members 24 --seeds 2",
     "mass-failure --members 64 --seeds 2",
     "slow16 --members 32 --seeds 3",
+    "capacity --members 64 --duration 1s",
     "flaky --members 100 --duration 120s",
     "lossy-few --members 100 --duration 120s",
 ]

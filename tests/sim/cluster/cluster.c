@@ -461,6 +461,13 @@ void rf_sim_acquaint(struct rf_sim *sim)
     tell(sim, 0, (uint32_t)sim->nodes_count, bytes, size);
 }
 
+void rf_sim_acquaint_one(struct rf_sim *sim, size_t index)
+{
+    size_t size = 0;
+    uint8_t *bytes = encode_state(sim, NULL, 0, &size);
+    tell(sim, (uint32_t)index, (uint32_t)index + 1, bytes, size);
+}
+
 void rf_sim_acquaint_some(struct rf_sim *sim, size_t common_count, size_t known_max)
 {
     RF_ASSERT(common_count <= known_max && known_max <= sim->nodes_count);

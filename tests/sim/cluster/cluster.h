@@ -168,6 +168,9 @@ void rf_sim_start_node(struct rf_sim *sim, size_t index, const char *name);
  * For clusters that would take too long to form. */
 void rf_sim_acquaint(struct rf_sim *sim);
 
+/* Likewise, for one running node only. */
+void rf_sim_acquaint_one(struct rf_sim *sim, size_t index);
+
 /* Likewise, but each node knows only the first `common_count` nodes, and random others up to
  * `known_max`. For clusters that do not fit into memory. All nodes must be running. */
 void rf_sim_acquaint_some(struct rf_sim *sim, size_t common_count, size_t known_max);
@@ -261,7 +264,8 @@ size_t rf_sim_running(const struct rf_sim *sim);
 #define RF_SIM_SUM(sim, field) rf_sim_sum(sim, offsetof(struct rf_serf_stats, field))
 uint64_t rf_sim_sum(const struct rf_sim *sim, size_t stats_offset);
 
-/* Number of live allocations, in programs linked with rf_sim. */
+/* Number and usable size of live allocations, in programs linked with rf_sim. */
 int64_t rf_sim_blocks_held(void);
+int64_t rf_sim_bytes_held(void);
 
 #endif

@@ -7,6 +7,8 @@
 const struct rf_scenario rf_scenarios[] = {
     {"steady", "ten crashes in an idle cluster: traffic per node, and simulation speed",
      rf_scenario_steady, 1000, 1, 600},
+    {"capacity", "a large cluster at rest and in a rolling deployment: memory, traffic and delays",
+     rf_scenario_capacity, 1000, 0, 20},
     {"crash", "one host crashes: time until it is declared failed, and until all know",
      rf_scenario_crash, 128, 100, 0},
     {"refused", "one process dies and its host refuses connections: time until all know",

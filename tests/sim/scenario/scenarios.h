@@ -8,6 +8,7 @@
 #include "tests/sim/scenario/scenario.h"
 
 void rf_scenario_steady(struct rf_run *run);
+void rf_scenario_capacity(struct rf_run *run);
 void rf_scenario_crash(struct rf_run *run);
 void rf_scenario_refused(struct rf_run *run);
 void rf_scenario_update(struct rf_run *run);
