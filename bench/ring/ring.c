@@ -240,16 +240,29 @@ static int patch_twice(struct rf_ring **ring, const struct rf_ring_member *added
     return 0;
 }
 
-/* Adds a member and removes it again. */
-static int time_add(struct rf_ring **ring, uint32_t replicas, double *ret_ms, struct rf_error *err)
+struct group {
+    const struct rf_ring_member *members;
+    size_t count;
+};
+
+/* Adds a member and removes it again. If the ring runs out of spare memory, it is rebuilt, and the
+ * time includes that. */
+static int time_add(struct rf_ring **ring, struct group group, double *ret_ms, struct rf_error *err)
 {
-    const struct rf_ring_member added = {.id = "the-one-that-joins", .replicas = replicas};
+    const struct rf_ring_member added = {.id = "the-one-that-joins",
+                                         .replicas = group.members[0].replicas};
     uint16_t slot = 0;
     const double start_ns = now_ns();
     int code = patch_twice(ring, &added, &slot, err);
     *ret_ms = (now_ns() - start_ns) / 1e6;
     code = code == 0 ? patch_twice(ring, NULL, &slot, err) : code;
-    return code == -EAGAIN ? rf_error_set(err, code, "the ring cannot be patched") : code;
+    if (code == -EAGAIN) {
+        rf_ring_free(*ring);
+        *ring = NULL;
+        code = rf_ring_build(RF_PLACEMENT_V1, group.members, group.count, ring, err);
+        *ret_ms = (now_ns() - start_ns) / 1e6;
+    }
+    return code;
 }
 
 /* Times a memcpy of the ring's size, without page faults. */
@@ -262,13 +275,13 @@ static double time_memcpy(char *copy, const char *source, size_t size)
     return ms;
 }
 
-static int measure_add(struct rf_ring **ring, uint32_t replicas, const char *set,
+static int measure_add(struct rf_ring **ring, struct group group, const char *set,
                        const struct plan *plan, struct result *result, struct rf_error *err)
 {
     double add_ms[ROUNDS_MAX];
     double memcpy_ms[ROUNDS_MAX];
     const size_t size = rf_ring_size(*ring);
-    int code = time_add(ring, replicas, &add_ms[0], err); /* warms up */
+    int code = time_add(ring, group, &add_ms[0], err); /* warms up */
     char *source = code == 0 ? baseline_alloc(size) : NULL;
     char *copy = code == 0 ? baseline_alloc(size) : NULL;
     if (code == 0 && (source == NULL || copy == NULL)) {
@@ -280,7 +293,7 @@ static int measure_add(struct rf_ring **ring, uint32_t replicas, const char *set
     }
     for (size_t round = 0; code == 0 && round < plan->updates; round++) {
         rf_bench_micro_progress(set, "add a member, round", round + 1, plan->updates);
-        code = time_add(ring, replicas, &add_ms[round], err);
+        code = time_add(ring, group, &add_ms[round], err);
         if (code == 0) {
             memcpy_ms[round] = time_memcpy(copy, source, size);
         }
@@ -351,7 +364,8 @@ static int measure_set(uint32_t members_count, uint32_t replicas, const struct p
     }
     if (code == 0) {
         measure_lookups(&subject, set, plan, results);
-        code = measure_add(&subject.ring, replicas, set, plan, &results[METHOD_LINE], err);
+        code = measure_add(&subject.ring, (struct group){members, members_count}, set, plan,
+                           &results[METHOD_LINE], err);
     }
     rf_bench_micro_progress_end();
     baseline_fini(&subject.baseline);
