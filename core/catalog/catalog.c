@@ -190,6 +190,13 @@ const struct rf_group *rf_group_without(const struct rf_group *group, struct rf_
     return NULL;
 }
 
+const struct rf_group *rf_group_oldest_for_lookups(const struct rf_group *group)
+{
+    const struct rf_ring_use *use = rf_group_block_of(group)->use;
+    const struct rf_group *found = rf_group_for_lookups(group);
+    return found->ring == NULL && use != NULL && use->building != NULL ? use->building : found;
+}
+
 uint64_t rf_member_hash(uint64_t seed, const char *group, struct rf_slice id)
 {
     const uint64_t hash =

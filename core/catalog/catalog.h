@@ -241,6 +241,12 @@ void rf_group_request(const struct rf_catalog *catalog, const struct rf_group *g
 
 /* ---- for the writer ---- */
 
+/*
+ * The oldest version of the group that lookups may use from now on. It differs from
+ * rf_group_for_lookups while a job builds the first ring. Lifetime: until that job ends.
+ */
+const struct rf_group *rf_group_oldest_for_lookups(const struct rf_group *group);
+
 /* Frees a catalog that was never published; NULL is allowed. */
 void rf_catalog_free(struct rf_catalog *catalog);
 

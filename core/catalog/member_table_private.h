@@ -65,6 +65,8 @@ struct rf_member_table_group {
     bool needs_build;        /* only a job can give it a ring, or a better one */
     bool was_built_last;     /* its last job was a build */
     size_t rings_size;       /* bytes, in `current` */
+    uint64_t sorted_ns; /* the last use of its oldest ring when the cache was sorted; 0: later */
+    uint64_t answered_version; /* the newest from which lookups could get an answer */
 
     char name[];
 };
@@ -86,6 +88,7 @@ struct rf_member_table {
     uint64_t large_points;
     struct rf_ring_requests requests;
     struct rf_ring_job *job; /* in progress */
+    bool job_awaits_room;    /* new small rings must not take it */
     size_t lagging_count;    /* groups whose current block has a `previous` one */
 };
 

@@ -52,8 +52,9 @@ struct rf_ring_use {
     struct rf_ring_use *next; /* there */
     struct rf_ring_requests *requests;
 
-    size_t refs; /* these three are the writer's */
+    size_t refs; /* from here on, the fields are the writer's */
     uint64_t built_ns;
+    const struct rf_group *building;     /* the version whose ring a job is building, or NULL */
     struct rf_member_table_group *group; /* NULL: it was removed */
 };
 

@@ -11,6 +11,7 @@
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "core/base/grow.h"
 #include "core/catalog/member_table_private.h"
 
 /* A new ring is not evicted before its first use, or this time. Otherwise two lookups could take
@@ -74,6 +75,10 @@ void rf_ring_cache_install(struct rf_member_table *table, struct rf_member_table
     table->has_built = true;
     rf_groups_add(table, RF_GROUPS_UNPUBLISHED, group);
     (size > 0 ? rf_groups_add : rf_groups_remove)(table, RF_GROUPS_CACHED, group);
+    group->sorted_ns = size > 0 ? group->sorted_ns : 0;
+    if (block != NULL && (block->group.in_ring_count == 0 || rf_ring_cache_ring_block(block))) {
+        group->answered_version = rf_group_for_lookups(&block->group)->version;
+    }
     if (block == NULL || block->group.in_ring_count == 0) {
         group->wants_ring = group->needs_build = false;
     } else if (block->ring != NULL ? rf_ring_has_overlay(block->group.ring) : group->wants_ring) {
@@ -157,27 +162,85 @@ static void consider(struct victim *oldest, struct rf_member_table_group *group,
     }
 }
 
-static void consider_without(struct victim *oldest, struct rf_member_table_group *group,
-                             uint64_t now_ns)
+/* The group's least recently used ring that may go now. */
+static struct victim oldest_of(struct rf_member_table_group *group, uint64_t now_ns)
 {
+    struct victim oldest = {.used_ns = UINT64_MAX};
     for (size_t i = 0; i < RF_GROUP_WITHOUT_MAX; i++) {
         if (group->current->without[i] != NULL) {
-            consider(oldest, group, i, group->current->without[i]->use, now_ns);
+            consider(&oldest, group, i, group->current->without[i]->use, now_ns);
         }
     }
+    if (rf_ring_cache_ring_block(group->current) != NULL) {
+        consider(&oldest, group, RF_GROUP_WITHOUT_MAX, group->use, now_ns);
+    }
+    return oldest;
+}
+
+static void move_to_end(struct rf_member_table *table, struct rf_member_table_group *group)
+{
+    rf_groups_remove(table, RF_GROUPS_CACHED, group);
+    rf_groups_add(table, RF_GROUPS_CACHED, group);
+}
+
+static int compare_victims(const void *left, const void *right)
+{
+    const uint64_t a = ((const struct victim *)left)->used_ns;
+    const uint64_t b = ((const struct victim *)right)->used_ns;
+    return (a > b) - (a < b);
+}
+
+/* Orders the groups that use ring memory by their oldest ring. False: out of memory. */
+static bool sort_cached(struct rf_member_table *table, uint64_t now_ns)
+{
+    struct victim *victims = NULL;
+    size_t count = 0;
+    size_t capacity = 0;
+    for (struct rf_member_table_group *group = NULL;
+         (group = rf_groups_next(table, RF_GROUPS_CACHED, group)) != NULL;) {
+        if (!RF_GROW(victims, count, capacity)) {
+            free(victims);
+            return false;
+        }
+        victims[count++] =
+            (struct victim){.group = group, .used_ns = oldest_of(group, now_ns).used_ns};
+    }
+    if (count > 1) {
+        qsort(victims, count, sizeof(victims[0]), compare_victims);
+    }
+    for (size_t i = 0; i < count; i++) {
+        victims[i].group->sorted_ns = victims[i].used_ns;
+        move_to_end(table, victims[i].group);
+    }
+    free(victims);
+    return true;
+}
+
+/*
+ * Finds the least recently used ring, in amortized O(log groups). A ring that was used after the
+ * last sort is newer than all that were not, so one sort serves many evictions.
+ */
+static struct victim find_victim(struct rf_member_table *table, uint64_t now_ns)
+{
+    struct rf_member_table_group *group;
+    while ((group = rf_groups_next(table, RF_GROUPS_CACHED, NULL)) != NULL &&
+           group->sorted_ns != 0) {
+        const struct victim oldest = oldest_of(group, now_ns);
+        if (oldest.group != NULL && oldest.used_ns == group->sorted_ns) {
+            return oldest;
+        }
+        group->sorted_ns = 0;
+        move_to_end(table, group);
+    }
+    return group != NULL && sort_cached(table, now_ns)
+               ? oldest_of(rf_groups_next(table, RF_GROUPS_CACHED, NULL), now_ns)
+               : (struct victim){0};
 }
 
 /* Evicts the least recently used ring. Returns false if none may go now, or if out of memory. */
 static bool evict(struct rf_member_table *table, uint64_t now_ns)
 {
-    struct victim oldest = {0};
-    for (struct rf_member_table_group *group = NULL;
-         (group = rf_groups_next(table, RF_GROUPS_CACHED, group)) != NULL;) {
-        consider_without(&oldest, group, now_ns);
-        if (rf_ring_cache_ring_block(group->current) != NULL) {
-            consider(&oldest, group, RF_GROUP_WITHOUT_MAX, group->use, now_ns);
-        }
-    }
+    const struct victim oldest = find_victim(table, now_ns);
     struct rf_group_block *next =
         oldest.group != NULL ? rf_group_block_copy(oldest.group->current) : NULL;
     if (next == NULL) {
@@ -206,15 +269,24 @@ bool rf_ring_cache_make_room(struct rf_member_table *table,
     return true;
 }
 
+static bool has_several_rings(const struct rf_member_table *table)
+{
+    const struct rf_member_table_group *first = rf_groups_next(table, RF_GROUPS_CACHED, NULL);
+    size_t count = rf_ring_cache_ring_block(first->current) != NULL;
+    for (size_t i = 0; i < RF_GROUP_WITHOUT_MAX; i++) {
+        count += first->current->without[i] != NULL;
+    }
+    return count > 1 || rf_groups_next(table, RF_GROUPS_CACHED, first) != NULL;
+}
+
 /*
  * Evicts until the budget holds again after rings have grown. A ring that is alone stays: it can
  * exceed its bound only until it is rebuilt.
  */
 static bool enforce_budget(struct rf_member_table *table, uint64_t now_ns)
 {
-    const struct rf_list *cached = &table->queues[RF_GROUPS_CACHED];
     while (table->catalog->rings_size > table->catalog->rings_size_max &&
-           cached->first != cached->last) {
+           has_several_rings(table)) {
         if (!evict(table, now_ns)) {
             return false;
         }
@@ -285,11 +357,26 @@ static bool take_requests(struct rf_member_table *table)
 }
 
 /*
- * Builds a requested ring, catches up with the group, or removes an overlay. `*points_count` counts
- * the points of new rings. Returns false if that has to wait.
+ * Whether a small ring may be built now. Once one has to wait for room, the later ones do too, or
+ * they could take that room forever.
+ */
+static bool admit_small(struct rf_member_table *table, const struct rf_member_table_group *group,
+                        uint64_t now_ns, uint64_t *points_left)
+{
+    if (*points_left == 0 || !rf_ring_cache_make_room(table, group, now_ns)) {
+        *points_left = 0;
+        return false;
+    }
+    *points_left -= points_of(group) < *points_left ? points_of(group) : *points_left;
+    return true;
+}
+
+/*
+ * Builds a requested ring, catches up with the group, or removes an overlay. `*points_left` limits
+ * the new rings of a round. Returns false if that has to wait.
  */
 static bool update_ring(struct rf_member_table *table, struct rf_member_table_group *group,
-                        uint64_t now_ns, uint64_t *points_count)
+                        uint64_t now_ns, uint64_t *points_left)
 {
     struct rf_group_block *from = rf_ring_cache_ring_block(group->current);
     const bool is_current = from != NULL && from == group->current;
@@ -297,10 +384,8 @@ static bool update_ring(struct rf_member_table *table, struct rf_member_table_gr
                    : !group->wants_ring || group->needs_build) {
         return true;
     }
-    if (from != NULL
-            ? !rf_ring_can_patch(from->group.ring)
-            : !is_large(table, group) && (*points_count >= table->large_points ||
-                                          !rf_ring_cache_make_room(table, group, now_ns))) {
+    if (from != NULL ? !rf_ring_can_patch(from->group.ring)
+                     : !is_large(table, group) && !admit_small(table, group, now_ns, points_left)) {
         return false;
     }
     struct rf_group_block *next = rf_group_block_copy(group->current);
@@ -313,7 +398,6 @@ static bool update_ring(struct rf_member_table *table, struct rf_member_table_gr
         return true;
     }
     if (from == NULL) {
-        *points_count += points_of(group);
         rf_ring_cache_mark_built(table, group->use, now_ns);
     }
     rf_ring_cache_install(table, group, next);
@@ -323,12 +407,12 @@ static bool update_ring(struct rf_member_table *table, struct rf_member_table_gr
 struct rf_ring_progress rf_member_table_update_rings(struct rf_member_table *table, uint64_t now_ns)
 {
     struct rf_ring_progress progress = {.is_answered = take_requests(table)};
-    uint64_t points_count = 0;
+    uint64_t points_left = table->job_awaits_room ? 0 : table->large_points;
     struct rf_member_table_group *next = rf_groups_next(table, RF_GROUPS_RING_DUE, NULL);
     while (next != NULL) {
         struct rf_member_table_group *group = next;
         next = rf_groups_next(table, RF_GROUPS_RING_DUE, group);
-        if (update_ring(table, group, now_ns, &points_count)) {
+        if (update_ring(table, group, now_ns, &points_left)) {
             rf_groups_remove(table, RF_GROUPS_RING_DUE, group);
         }
     }

@@ -42,6 +42,7 @@ static struct rf_ring_job *job_new(const struct rf_member_table *table,
                                 .default_spec = table->catalog->default_spec,
                                 .size_max = table->catalog->rings_size_max};
     if (excluded == NULL) {
+        group->use->building = &source->group;
         return job;
     }
     RF_LIST_EACH(entry, &group->running, struct rf_member_table_entry, in_group) {
@@ -56,21 +57,20 @@ static struct rf_ring_job *job_new(const struct rf_member_table *table,
 struct rf_ring_job *rf_ring_job_take(struct rf_member_table *table, uint64_t now_ns)
 {
     struct rf_member_table_group *group;
+    table->job_awaits_room = false;
     while (table->job == NULL && (group = rf_groups_next(table, RF_GROUPS_JOB_DUE, NULL)) != NULL) {
         const uint64_t hash = atomic_load(&group->use->wanted_without);
         const struct rf_record *excluded =
             hash != 0 ? rf_ring_cache_find_excluded(table, group, hash) : NULL;
         if (excluded == NULL && !group->needs_build) {
             rf_groups_remove(table, RF_GROUPS_JOB_DUE, group);
-            if (hash != 0) { /* the member has left, and that was published */
-                atomic_store(&group->use->wanted_without, 0);
-            }
             continue;
         }
         /* A group that always needs a build must not starve its other requests. */
         excluded = group->needs_build && !group->was_built_last ? NULL : excluded;
         const bool adds_ring = excluded != NULL || rf_ring_cache_ring_block(group->current) == NULL;
         if (adds_ring && (!rf_ring_cache_make_room(table, group, now_ns) || table->has_built)) {
+            table->job_awaits_room = true;
             return NULL; /* evicted rings are freed first */
         }
         table->job = job_new(table, group, excluded);
@@ -168,10 +168,9 @@ static void use_ring(struct rf_member_table *table, struct rf_member_table_group
     if (old == NULL) {
         rf_ring_cache_mark_built(table, group->use, now_ns);
     }
-    const uint64_t old_version = old != NULL ? old->group.version : 0;
-    (void)rf_ring_cache_derive(table, group, job->source,
-                               next); /* without memory, it is tried again */
-    if (next->ring == NULL && old_version > job->source->group.version) {
+    /* Without memory, it is tried again. */
+    (void)rf_ring_cache_derive(table, group, job->source, next);
+    if (next->ring == NULL && group->answered_version > job->source->group.version) {
         /* Lookups must not go back in time. */
         struct rf_group_block *newer = rf_ring_cache_ring_block(group->current);
         rf_group_block_set_ring(next, NULL, rf_group_block_retain(newer));
@@ -183,6 +182,7 @@ int rf_ring_job_end(struct rf_member_table *table, struct rf_ring_job *job, uint
 {
     RF_ASSERT(table->job == job);
     table->job = NULL;
+    job->source->use->building = NULL;
     struct rf_member_table_group *group = job->source->use->group;
     int code = 0;
     if (group != NULL && group->current != NULL && (job->excluded != NULL || group->needs_build)) {

@@ -209,6 +209,156 @@ static void large_groups_take_turns(void **state)
     assert_non_null(group_of("other")->ring);
 }
 
+static void request(const char *name, const char *without)
+{
+    rf_group_request(catalog, group_of(name), rf_slice_text(without));
+}
+
+static void a_request_that_arrives_before_a_job_is_taken_is_answered(void **state)
+{
+    (void)state;
+    start(1 << 20, 1 << 20);
+    put("web", "a", 10);
+    put("web", "b", 10);
+    settle();
+    request("web", "a");
+    (void)update();
+    finish(rf_ring_job_take(table, now_ns));
+    (void)update();
+    request("web", "a"); /* by a reader of the previous catalog */
+    assert_null(rf_ring_job_take(table, now_ns));
+    assert_true(update().is_answered);
+}
+
+/* A lookup in each of the groups "0" to "7", of which only some fit. */
+static void look_up_small_groups(void)
+{
+    for (char name[] = "0"; name[0] < '8'; name[0]++) {
+        if (group_of(name)->ring == NULL) {
+            request(name, "");
+        } else {
+            rf_group_touch(catalog, group_of(name), now_ns);
+        }
+    }
+}
+
+static void small_rings_do_not_keep_the_room_from_a_larger_one(void **state)
+{
+    (void)state;
+    for (uint64_t large_points = 6000; large_points <= 60000; large_points *= 10) {
+        start(100000, large_points);
+        for (char name[] = "0"; name[0] < '8'; name[0]++) {
+            put(name, "a", 2000);
+        }
+        put("larger", "a", 7000);
+        settle();
+        for (int round = 0; group_of("larger")->ring == NULL; round++) {
+            assert_true(round < 20);
+            look_up_small_groups();
+            if (round >= 2) {
+                request("larger", "");
+            }
+            (void)update();
+            struct rf_ring_job *job = rf_ring_job_take(table, now_ns);
+            if (job != NULL) {
+                finish(job);
+            }
+            rf_catalog_free(commit_and_hold());
+        }
+        (void)tear_down(NULL);
+    }
+}
+
+static void the_rings_of_a_single_group_keep_the_budget(void **state)
+{
+    (void)state;
+    start(1 << 20, 1 << 20);
+    put("web", "a", 1);
+    put("web", "b", 60000);
+    settle();
+    request("web", "a");
+    (void)update();
+    struct rf_ring_job *job = rf_ring_job_take(table, now_ns);
+    look_up("web");
+    finish(job);
+    settle();
+    assert_in_range(catalog->rings_size, 1, 1 << 20);
+}
+
+static void an_old_job_does_not_bring_back_members(void **state)
+{
+    (void)state;
+    start(1 << 20, 1);
+    put("web", "a", 100);
+    settle();
+    request("web", "");
+    (void)update();
+    struct rf_ring_job *job = rf_ring_job_take(table, now_ns);
+    assert_int_equal(rf_member_table_set_state(table, "web", "a", RF_MEMBER_LEFT, NULL), 1);
+    (void)update(); /* lookups are told that there is no owner */
+    put("web", "b", 100);
+    (void)update();
+    request("web", "");
+    (void)update();
+    finish(job);
+    (void)update();
+    assert_null(rf_group_for_lookups(group_of("web"))->ring);
+    settle();
+    assert_string_equal(rf_group_owner(group_of("web"), 0)->id, "b");
+}
+
+static void a_change_is_not_final_while_an_older_version_is_being_built(void **state)
+{
+    (void)state;
+    start(1 << 20, 1);
+    put("web", "a", 100);
+    settle();
+    assert_ptr_equal(rf_group_oldest_for_lookups(group_of("web")), group_of("web"));
+    request("web", "");
+    (void)update();
+    struct rf_ring_job *job = rf_ring_job_take(table, now_ns);
+    put("web", "b", 100);
+    (void)update();
+    assert_int_equal(rf_group_oldest_for_lookups(group_of("web"))->members_count, 1);
+    finish(job);
+    (void)update();
+    assert_int_equal(rf_group_for_lookups(group_of("web"))->members_count, 1);
+    settle();
+    assert_int_equal(rf_group_oldest_for_lookups(group_of("web"))->members_count, 2);
+}
+
+static void many_rings_are_evicted_in_the_order_of_their_use(void **state)
+{
+    (void)state;
+    enum { COUNT = 200 };
+    char small[COUNT][4];
+    start(1 << 20, 1 << 20);
+    for (unsigned i = 0; i < COUNT; i++) {
+        (void)snprintf(small[i], sizeof(small[i]), "%u", i);
+        put(small[i], "a", 200);
+    }
+    put("large", "a", 30000);
+    put("next", "a", 10000);
+    settle();
+    for (size_t i = 0; i < COUNT; i++) {
+        look_up(small[i]);
+    }
+    for (size_t i = 0; i < COUNT; i++) {
+        now_ns += RF_S;
+        look_up(small[COUNT - 1 - i]);
+    }
+    for (size_t round = 0, kept_before = COUNT; round < 2; round++) {
+        look_up(round == 0 ? "large" : "next");
+        size_t kept = 0;
+        for (size_t i = 0; i < COUNT; i++) {
+            kept += kept == i && group_of(small[i])->ring != NULL;
+            assert_true(i < kept || group_of(small[i])->ring == NULL);
+        }
+        assert_in_range(kept, 1, kept_before - 1);
+        kept_before = kept;
+    }
+}
+
 /* ---- random histories ---- */
 
 static const char *const names[] = {"a", "b", "c"};
@@ -377,6 +527,14 @@ int main(void)
         cmocka_unit_test_teardown(lookups_use_the_previous_version_while_a_large_ring_is_rebuilt,
                                   tear_down),
         cmocka_unit_test_teardown(large_groups_take_turns, tear_down),
+        cmocka_unit_test_teardown(a_request_that_arrives_before_a_job_is_taken_is_answered,
+                                  tear_down),
+        cmocka_unit_test_teardown(small_rings_do_not_keep_the_room_from_a_larger_one, tear_down),
+        cmocka_unit_test_teardown(the_rings_of_a_single_group_keep_the_budget, tear_down),
+        cmocka_unit_test_teardown(an_old_job_does_not_bring_back_members, tear_down),
+        cmocka_unit_test_teardown(a_change_is_not_final_while_an_older_version_is_being_built,
+                                  tear_down),
+        cmocka_unit_test_teardown(many_rings_are_evicted_in_the_order_of_their_use, tear_down),
         cmocka_unit_test(any_history_ends_as_if_the_members_had_come_at_once),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -44,8 +44,9 @@ static const struct rf_member *find_running(const struct rf_lease_writes *writes
 {
     const struct rf_group *group = find_group(writes, lease->group);
     const struct rf_member *member =
-        group == NULL ? NULL
-                      : rf_group_member(rf_group_for_lookups(group), rf_slice_text(lease->id));
+        group == NULL
+            ? NULL
+            : rf_group_member(rf_group_oldest_for_lookups(group), rf_slice_text(lease->id));
     return member != NULL && rf_member_state_is_running(member->state) ? member : NULL;
 }
 
