@@ -23,6 +23,7 @@ enum {
     /* Rounds in which a stopping worker still empties its backlog. With 64 accepts per round, only
      * a flood outlasts them. */
     STOP_ACCEPT_ROUNDS_MAX = 64,
+    STOP_RING_POLL_MS = 2,
 };
 
 /* Rate-limits the log lines about accepting. */
@@ -299,6 +300,18 @@ static int drop_all(struct rf_worker *worker)
     return code;
 }
 
+/* A stopping server is not notified of catalogs, so lookups that wait for rings poll. */
+static int run_last_round(struct rf_worker *worker, uint64_t deadline_ns, uint64_t *poll_ns)
+{
+    if (atomic_load(&worker->ring_waits.is_active) && worker->now_ns >= *poll_ns) {
+        rf_connections_wake_ring_waiters(worker);
+        *poll_ns = worker->now_ns + STOP_RING_POLL_MS * RF_MS;
+    }
+    const uint64_t next_ns = atomic_load(&worker->ring_waits.is_active) ? *poll_ns : UINT64_MAX;
+    return run_round(worker,
+                     rf_earlier(rf_earlier(next_deadline_ns(worker), next_ns), deadline_ns));
+}
+
 static int drain(struct rf_worker *worker)
 {
     int code = worker->config.hands_over ? hand_over(worker) : stop_accepting(worker);
@@ -307,13 +320,13 @@ static int drain(struct rf_worker *worker)
     }
     rf_connections_drain(worker);
     rf_connections_flush(worker);
-    while (code == 0 && worker->all.first != NULL) {
+    for (uint64_t poll_ns = 0; code == 0 && worker->all.first != NULL;) {
         uint64_t deadline_ns =
             atomic_load_explicit(&worker->stop_deadline_ns, memory_order_acquire);
         if (worker->now_ns >= deadline_ns) {
             return drop_all(worker);
         }
-        code = run_round(worker, rf_earlier(next_deadline_ns(worker), deadline_ns));
+        code = run_last_round(worker, deadline_ns, &poll_ns);
     }
     return code;
 }

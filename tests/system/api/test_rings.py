@@ -2,6 +2,7 @@
 """Rings that are built on first use: waiting for them, their budget, and the members that exceed it."""
 import json
 import re
+import signal
 import socket
 import struct
 from concurrent.futures import ThreadPoolExecutor
@@ -103,6 +104,23 @@ def test_the_first_lookup_of_every_protocol_waits_for_the_ring(cluster, count):
     for kind, message in (socket.SOCK_DGRAM, dns_query("k.udp.regfast")), (socket.SOCK_STREAM, struct.pack(">H", len(query)) + query):
         assert ask(kind, message) or (count == LARGE and until(lambda: ask(kind, message)))
     until(lambda: registry.regfast("match", "cli", "k", code=None).returncode == 0)
+
+
+@pytest.mark.both_engines
+def test_a_registry_that_stops_answers_the_lookups_that_wait_for_rings(cluster):
+    registry = start(cluster)
+    write_all(registry, [put(group, f"m{i}", weight=65535) for group in ("http", "binary") for i in range(LARGE)])
+    http, client = (cluster.enter(closing(kind(registry.port))) for kind in (raw.Http1, raw.Connection))
+    http.send(raw.request(target=b"/livez"))
+    client.send(lists.PREFACE + binary(lists.PING))
+    assert (http.next(), lists.read_frame(client)) == ("200", (0, b""))
+    client.send(binary(lists.MATCH, name(b"binary") + b"k") + binary(lists.PING, b"last"))
+    http.send(raw.request(target=b"/v1/match/http/k"))
+    registry.send_signal(signal.SIGTERM)
+    assert (http.next(), lists.read_frame(client)[0], lists.read_frame(client)) == ("200", 0, (0, b"last"))
+    http.close()
+    client.close()
+    assert registry.wait() == 0
 
 
 def test_the_least_recently_used_ring_is_dropped_and_built_again(cluster):
