@@ -7,6 +7,8 @@ foreach(placement v1 crc32)
     add_test(NAME soak.churn_${placement} COMMAND churn --seconds 3 --placement ${placement})
     set_tests_properties(soak.churn_${placement} PROPERTIES TIMEOUT 120 LABELS "soak;threads")
 endforeach()
+add_test(NAME soak.churn_cache COMMAND churn --seconds 3 --cache)
+set_tests_properties(soak.churn_cache PROPERTIES TIMEOUT 120 LABELS "soak;threads")
 if(CMAKE_BUILD_TYPE STREQUAL Debug) # others do not overwrite what they free
     add_test(NAME soak.churn_notices_a_freed_catalog COMMAND churn --seconds 20 --fault)
     set_tests_properties(soak.churn_notices_a_freed_catalog

@@ -8,8 +8,10 @@
  * were committed with, versions never go back. Debug builds overwrite what they free, so a catalog
  * that is freed too early does not pass for one that is not.
  *
- *   churn [--seconds N] [--readers N] [--seed S] [--placement v1|crc32] [--fault]
+ *   churn [--seconds N] [--readers N] [--seed S] [--placement v1|crc32] [--cache] [--fault]
  *
+ * --cache builds rings on request, as a registry does: with a budget that is too small for all of
+ * them, and with jobs on another thread.
  * --fault overwrites each catalog for a moment while readers may see it, and must be noticed: it
  * shows that the checks can fail. Exit status: 0; 1 something was wrong; 2 a bad option.
  */
@@ -41,6 +43,8 @@ enum {
     LOOKUPS_OF_LONG_SECTION = 4096, /* one section in 64: outlives several publications */
     SECTIONS_OF_REGISTRATION = 500, /* then the reader's record goes to the next one */
     INTERVAL_NS = 1000 * 1000,
+    CACHE_SIZE = 20000, /* bytes: any one ring fits, but not all four */
+    LARGE_POINTS = 300, /* about half of the rings */
 };
 
 static const char *const group_names[GROUPS_COUNT] = {"api", "db", "queue", "web"};
@@ -58,13 +62,19 @@ struct churn {
     unsigned readers_count;
     uint64_t seed;
     enum rf_placement placement;
+    bool is_cached;
     bool is_fault;
 
     struct rf_publisher publisher;
     atomic_bool is_over;
     struct reader readers[READERS_MAX];
 
+    struct rf_ring_job *job; /* running on `job_thread`, or NULL */
+    pthread_t job_thread;
+    atomic_bool is_job_done;
+
     uint64_t publishes_count;
+    uint64_t jobs_count;
     uint64_t late_count; /* ticks that the writer could not keep */
 };
 
@@ -185,6 +195,25 @@ static const struct rf_member *slow_owner(const struct rf_catalog *catalog,
     return owner;
 }
 
+/* The version of a group, at times without one member, that has a ring. NULL: it was requested. */
+static const struct rf_group *find_cached(const struct rf_catalog *catalog,
+                                          const struct rf_group *group, struct rf_random *random)
+{
+    const bool is_without = rf_random_below(random, 4096) == 0;
+    const char *id = is_without ? rf_group_member_at(group, 0)->id : "";
+    const struct rf_group *found =
+        is_without ? rf_group_without(group, rf_slice_text(id)) : rf_group_for_lookups(group);
+    if (found == NULL || (found->ring == NULL && found->in_ring_count > 0)) {
+        rf_group_request(catalog, group, rf_slice_text(id));
+        return NULL;
+    }
+    if (is_without && rf_group_member(found, rf_slice_text(id)) != NULL) {
+        fail("group '%s' without '%s' has that member", group->name, id);
+    }
+    rf_group_touch(catalog, found, rf_clock_ns());
+    return found;
+}
+
 static void run_section(struct reader *self, struct rf_reader *reader, struct rf_random *random,
                         uint64_t *version)
 {
@@ -201,8 +230,9 @@ static void run_section(struct reader *self, struct rf_reader *reader, struct rf
     for (int i = 0; i < lookups_count; i++) {
         const char *name = group_names[rf_random_below(random, GROUPS_COUNT)];
         const struct rf_group *group = rf_catalog_group(catalog, name, strlen(name));
+        group = group != NULL && churn.is_cached ? find_cached(catalog, group, random) : group;
         if (group == NULL) {
-            continue; /* nobody is in it just now */
+            continue; /* nobody is in it just now, or it has no ring */
         }
         const uint64_t key = rf_random_next(random);
         const uint64_t hash = rf_placement_spec_hash(catalog->default_spec, &key, sizeof(key));
@@ -308,6 +338,37 @@ static void publish_changes(struct rf_member_table *table)
     (void)rf_publisher_reclaim(&churn.publisher); /* what waits is counted and tried next time */
 }
 
+static void *run_job(void *job)
+{
+    rf_ring_job_run(job);
+    atomic_store(&churn.is_job_done, true);
+    return NULL;
+}
+
+static void end_job(struct rf_member_table *table)
+{
+    struct rf_error err = {0};
+    (void)pthread_join(churn.job_thread, NULL); /* it only ends by returning */
+    expect_success(rf_ring_job_end(table, churn.job, now_ns(), &err), &err);
+    churn.job = NULL;
+    churn.jobs_count++;
+}
+
+/* Also without the cache, this merges overlays while readers use them. */
+static void update_rings(struct rf_member_table *table)
+{
+    if (atomic_exchange(&churn.is_job_done, false)) {
+        end_job(table);
+    }
+    if (rf_member_table_update_rings(table, now_ns()).is_changed) {
+        publish_changes(table);
+    }
+    if (churn.job == NULL && (churn.job = rf_ring_job_take(table, now_ns())) != NULL &&
+        pthread_create(&churn.job_thread, NULL, run_job, churn.job) != 0) {
+        fail("cannot start a job");
+    }
+}
+
 static void run_writer(struct rf_member_table *table, struct rf_random *random)
 {
     const uint64_t end_ns = now_ns() + (uint64_t)churn.seconds * 1000000000;
@@ -315,12 +376,16 @@ static void run_writer(struct rf_member_table *table, struct rf_random *random)
     for (uint64_t change = 1; now_ns() < end_ns; change++) {
         change_one(table, random, change);
         publish_changes(table);
+        update_rings(table);
         tick_ns += INTERVAL_NS;
         if (tick_ns < now_ns()) {
             churn.late_count++;
             tick_ns = now_ns();
         }
         sleep_until_ns(tick_ns);
+    }
+    if (churn.job != NULL) {
+        end_job(table);
     }
 }
 
@@ -333,6 +398,10 @@ static void run(void)
     struct rf_member_table *table = NULL;
     struct rf_catalog *first = NULL;
     expect_success(rf_member_table_new(RF_PLACEMENT_SPEC(churn.placement), &table, &err), &err);
+    if (churn.is_cached) { /* the writer polls, so it needs no eventfd */
+        rf_member_table_cache_rings(table,
+                                    &(struct rf_ring_cache_config){CACHE_SIZE, LARGE_POINTS, -1});
+    }
     expect_success(rf_member_table_commit(table, &first, &err), &err);
     rf_publisher_init(&churn.publisher, &first->published);
     for (unsigned i = 0; i < churn.readers_count; i++) {
@@ -369,11 +438,12 @@ static void report(void)
                  (unsigned long long)reader->versions_count);
         }
     }
-    (void)printf("lookups %llu in %llu sections, publishes %llu (%llu ticks late), "
+    (void)printf("lookups %llu in %llu sections, publishes %llu (%llu ticks late), jobs %llu, "
                  "retired and not freed at most %zu, memory at most %ld KiB\n",
                  (unsigned long long)lookups_count, (unsigned long long)sections_count,
                  (unsigned long long)churn.publishes_count, (unsigned long long)churn.late_count,
-                 churn.publisher.retired_peak, usage.ru_maxrss);
+                 (unsigned long long)churn.jobs_count, churn.publisher.retired_peak,
+                 usage.ru_maxrss);
     /* A preempted reader holds back what is retired meanwhile; one for ever is a leak. */
     if (churn.publisher.retired_peak > 1000 + churn.publishes_count / 4) {
         fail("%zu of %llu catalogs waited for readers at once", churn.publisher.retired_peak,
@@ -396,9 +466,13 @@ static uint64_t number_of(const char *option, const char *text, uint64_t max)
 static void parse_options(int argc, char **argv)
 {
     static const struct option options[] = {
-        {"seconds", required_argument, NULL, 's'}, {"readers", required_argument, NULL, 'r'},
-        {"seed", required_argument, NULL, 'S'},    {"placement", required_argument, NULL, 'p'},
-        {"fault", no_argument, NULL, 'f'},         {NULL, 0, NULL, 0},
+        {"seconds", required_argument, NULL, 's'},
+        {"readers", required_argument, NULL, 'r'},
+        {"seed", required_argument, NULL, 'S'},
+        {"placement", required_argument, NULL, 'p'},
+        {"cache", no_argument, NULL, 'c'},
+        {"fault", no_argument, NULL, 'f'},
+        {NULL, 0, NULL, 0},
     };
     const long cores = sysconf(_SC_NPROCESSORS_ONLN);
     struct rf_error err = {0};
@@ -422,6 +496,9 @@ static void parse_options(int argc, char **argv)
                 (void)fprintf(stderr, "churn: %s\n", err.text);
                 exit(2);
             }
+            break;
+        case 'c':
+            churn.is_cached = true;
             break;
         case 'f':
             churn.is_fault = true;
