@@ -204,20 +204,8 @@ uint64_t rf_member_hash(uint64_t seed, const char *group, struct rf_slice id)
     return hash != 0 ? hash : 1;
 }
 
-void rf_group_request(const struct rf_catalog *catalog, const struct rf_group *group,
-                      struct rf_slice id)
+static void push_request(struct rf_ring_use *use)
 {
-    struct rf_ring_use *use = rf_group_block_of(group)->use;
-    if (use == NULL) {
-        return;
-    }
-    if (id.size == 0) {
-        atomic_store(&use->is_wanted, true);
-    } else {
-        uint64_t none = 0;
-        (void)atomic_compare_exchange_strong(&use->wanted_without, &none,
-                                             rf_member_hash(catalog->hash_seed, group->name, id));
-    }
     if (atomic_exchange(&use->is_queued, true)) {
         return;
     }
@@ -227,6 +215,30 @@ void rf_group_request(const struct rf_catalog *catalog, const struct rf_group *g
         use->next = top;
     } while (!atomic_compare_exchange_weak(&requests->top, &top, use));
     (void)eventfd_write(requests->wake_fd, 1); /* fails only if it is readable anyway */
+}
+
+void rf_group_request(const struct rf_group *group)
+{
+    struct rf_ring_use *use = rf_group_block_of(group)->use;
+    if (use != NULL) {
+        atomic_store(&use->is_wanted, true);
+        push_request(use);
+    }
+}
+
+void rf_group_request_without(const struct rf_catalog *catalog, const struct rf_group *group,
+                              struct rf_slice id, uint64_t since_ns)
+{
+    struct rf_ring_use *use = rf_group_block_of(group)->use;
+    if (use == NULL) {
+        return;
+    }
+    /* A race only changes whose turn it is. */
+    if (atomic_load(&use->wanted_without) == 0 || since_ns < atomic_load(&use->wanted_since_ns)) {
+        atomic_store(&use->wanted_since_ns, since_ns);
+        atomic_store(&use->wanted_without, rf_member_hash(catalog->hash_seed, group->name, id));
+    }
+    push_request(use);
 }
 
 /* ---- the name index ---- */

@@ -232,12 +232,14 @@ static inline void rf_group_touch(const struct rf_catalog *catalog, const struct
 const struct rf_group *rf_group_without(const struct rf_group *group, struct rf_slice id);
 
 /*
- * Asks the writer for the group's ring, or with an `id` for rf_group_without. The answer is a later
- * catalog. A request may be dropped, so repeat it after each notification.
+ * Ask the writer for the group's ring, or for rf_group_without. The answer is a later catalog. A
+ * request may be dropped, so repeat it after each notification. Of the requests for different ids,
+ * the one that has waited longest, `since_ns`, is served next or after one other.
  * Threads: any, inside a read section. Lock-free.
  */
-void rf_group_request(const struct rf_catalog *catalog, const struct rf_group *group,
-                      struct rf_slice id);
+void rf_group_request(const struct rf_group *group);
+void rf_group_request_without(const struct rf_catalog *catalog, const struct rf_group *group,
+                              struct rf_slice id, uint64_t since_ns);
 
 /* ---- for the writer ---- */
 

@@ -46,7 +46,8 @@ struct rf_ring_requests {
 /* What readers tell the writer about a group's ring. All versions of the group share it. */
 struct rf_ring_use {
     _Atomic(uint64_t) used_ns;
-    _Atomic(uint64_t) wanted_without; /* rf_member_hash of a member; 0: none */
+    _Atomic(uint64_t) wanted_without;  /* rf_member_hash of a member; 0: none */
+    _Atomic(uint64_t) wanted_since_ns; /* of that request */
     atomic_bool is_wanted;
     atomic_bool is_queued;    /* in `requests`, which then also keeps it allocated */
     struct rf_ring_use *next; /* there */

@@ -154,7 +154,10 @@ static void use_without(struct rf_member_table *table, struct rf_ring_job *job,
     rf_record_owner.retain(job->excluded);
     job->without->excluded = job->excluded;
     rf_ring_cache_mark_built(table, job->without->use, now_ns);
-    atomic_store(&next->use->wanted_without, 0);
+    uint64_t hash = rf_member_hash(table->catalog->hash_seed, next->group.name,
+                                   rf_slice_text(job->excluded->member.id));
+    (void)atomic_compare_exchange_strong(&next->use->wanted_without, &hash,
+                                         0); /* or an older one is next */
 }
 
 /* The group may have changed during the build. Then the new ring is patched, or built again. */

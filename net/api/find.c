@@ -42,7 +42,7 @@ const struct rf_group *rf_api_with_shares(struct rf_rpc *call,
     const struct rf_group *found =
         rf_api_find(call, context, rf_slice(group->name, group->name_size), RF_NEED_OWNER);
     if (found != NULL && found->version < call->ring.version_min) { /* it is being rebuilt */
-        rf_service_request_ring(context, group, rf_slice_text(""));
+        rf_service_request_ring(context, group);
         rf_rpc_await_ring(call, context);
         return NULL;
     }

@@ -74,12 +74,16 @@ struct rf_result rf_service_find(const struct rf_catalog *catalog, struct rf_sli
     return rf_service_resolve(catalog, rf_catalog_group(catalog, name.data, name.size), need);
 }
 
-void rf_service_request_ring(const struct rf_service_context *context, const struct rf_group *group,
-                             struct rf_slice id)
+void rf_service_await_catalog(const struct rf_service_context *context)
 {
     context->ring_waits->is_requested = true;
-    atomic_store(&context->ring_waits->is_active, true); /* before the publisher can answer */
-    rf_group_request(context->catalog, group, id);
+    atomic_store(&context->ring_waits->is_active, true);
+}
+
+void rf_service_request_ring(const struct rf_service_context *context, const struct rf_group *group)
+{
+    rf_service_await_catalog(context);
+    rf_group_request(group);
 }
 
 struct rf_result rf_service_use(const struct rf_service_context *context, struct rf_slice name,
@@ -96,7 +100,7 @@ struct rf_result rf_service_use(const struct rf_service_context *context, struct
         if (RF_LIKELY(found->ring != NULL)) {
             rf_group_touch(catalog, found, context->now_ns);
         } else {
-            rf_service_request_ring(context, group, rf_slice("", 0));
+            rf_service_request_ring(context, group);
         }
     }
     return rf_service_resolve(catalog, group, need);

@@ -59,11 +59,14 @@ struct rf_result rf_service_resolve(const struct rf_catalog *catalog, const stru
                                     enum rf_need need);
 
 /*
- * Asks for rf_group_request(group, id), and has the worker serve the present connection again after
- * the next publication.
+ * Has the worker serve the present connection again after the next publication. Call it before a
+ * request to the publisher, which may answer at once.
  */
-void rf_service_request_ring(const struct rf_service_context *context, const struct rf_group *group,
-                             struct rf_slice id);
+void rf_service_await_catalog(const struct rf_service_context *context);
+
+/* rf_service_await_catalog, and then rf_group_request. */
+void rf_service_request_ring(const struct rf_service_context *context,
+                             const struct rf_group *group);
 
 /* rf_service_find for a request that can wait. It records the use of a ring, or requests it. */
 struct rf_result rf_service_use(const struct rf_service_context *context, struct rf_slice name,

@@ -23,7 +23,7 @@ static int use_ring(struct rf_without *without, const struct rf_service_context 
 {
     const struct rf_group *found = rf_group_for_lookups(group);
     if (found->ring == NULL) {
-        rf_service_request_ring(context, group, rf_slice("", 0));
+        rf_service_request_ring(context, group);
         return -EAGAIN;
     }
     *without = (struct rf_without){found, id.size > 0 ? rf_group_member(found, id) : NULL};
@@ -32,12 +32,14 @@ static int use_ring(struct rf_without *without, const struct rf_service_context 
 
 /* Uses the group as it would be. Errors: -EAGAIN. */
 static int use_other(struct rf_without *without, const struct rf_service_context *context,
-                     const struct rf_group *group, struct rf_slice id, uint64_t *version_min)
+                     const struct rf_group *group, struct rf_slice id, uint64_t since_ns,
+                     uint64_t *version_min)
 {
     const struct rf_group *other = rf_group_without(group, id);
     *version_min = *version_min != 0 ? *version_min : group->version;
     if (other == NULL || other->version < *version_min) {
-        rf_service_request_ring(context, group, id);
+        rf_service_await_catalog(context);
+        rf_group_request_without(context->catalog, group, id, since_ns);
         return -EAGAIN;
     }
     *without = (struct rf_without){.group = other};
@@ -45,15 +47,15 @@ static int use_other(struct rf_without *without, const struct rf_service_context
 }
 
 int rf_without_init(struct rf_without *without, const struct rf_service_context *context,
-                    struct rf_slice name, struct rf_slice id, uint64_t *version_min,
-                    struct rf_error *err)
+                    struct rf_slice name, struct rf_slice id, uint64_t since_ns,
+                    uint64_t *version_min, struct rf_error *err)
 {
     const struct rf_group *group = rf_catalog_group(context->catalog, name.data, name.size);
     const struct rf_member *member = rf_group_member(group, id);
     const bool is_simple = member == NULL || !rf_member_state_is_running(member->state) ||
                            only_removes_points(group, member);
     const int code = is_simple ? use_ring(without, context, group, id)
-                               : use_other(without, context, group, id, version_min);
+                               : use_other(without, context, group, id, since_ns, version_min);
     if (code < 0) {
         return code;
     }

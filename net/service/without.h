@@ -20,14 +20,15 @@ struct rf_without {
 /*
  * Prepares lookups in the named group, which has a member in its ring. An empty or unknown `id`
  * excludes no member. *version_min is 0 at first, and is kept between the attempts of one request,
- * so that it gets an answer even while the group keeps changing.
+ * so that it gets an answer even while the group keeps changing. `since_ns` is when it arrived.
  *
  * Lifetime: the epoch section.
  * Errors:   -EAGAIN a ring has been requested; RF_ENOTFOUND no other member would be in the ring.
  */
 RF_NODISCARD int rf_without_init(struct rf_without *without,
                                  const struct rf_service_context *context, struct rf_slice name,
-                                 struct rf_slice id, uint64_t *version_min, struct rf_error *err);
+                                 struct rf_slice id, uint64_t since_ns, uint64_t *version_min,
+                                 struct rf_error *err);
 
 /* `hash` is from rf_service_hash for `without->group`. */
 const struct rf_member *rf_without_owner(const struct rf_without *without, uint64_t hash);

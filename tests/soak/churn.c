@@ -204,7 +204,11 @@ static const struct rf_group *find_cached(const struct rf_catalog *catalog,
     const struct rf_group *found =
         is_without ? rf_group_without(group, rf_slice_text(id)) : rf_group_for_lookups(group);
     if (found == NULL || (found->ring == NULL && found->in_ring_count > 0)) {
-        rf_group_request(catalog, group, rf_slice_text(id));
+        if (is_without) {
+            rf_group_request_without(catalog, group, rf_slice_text(id), rf_clock_ns());
+        } else {
+            rf_group_request(group);
+        }
         return NULL;
     }
     if (is_without && rf_group_member(found, rf_slice_text(id)) != NULL) {

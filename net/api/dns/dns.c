@@ -67,7 +67,7 @@ static struct outcome answer_group(const struct rf_dns_context *context,
     const struct rf_result result =
         rf_service_resolve(catalog, group, has_key ? RF_NEED_OWNER : RF_NEED_IN_RING);
     if (result.unbuilt != NULL) {
-        rf_group_request(catalog, result.unbuilt, rf_slice("", 0));
+        rf_group_request(result.unbuilt);
     } else if (has_key && result.group != NULL) {
         rf_group_touch(catalog, result.group, context->now_ns);
     }

@@ -122,7 +122,7 @@ static bool exclude(const struct rf_request *request, const struct rf_group *gro
     struct rf_error err;
     const int code =
         rf_without_init(ret_without, request->context, rf_request_param(request, "group"), id,
-                        &call->ring.version_min, &err);
+                        call->request.started_ns, &call->ring.version_min, &err);
     if (code == -EAGAIN) {
         rf_rpc_await_ring(call, request->context);
     } else if (code < 0) {

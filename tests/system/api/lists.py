@@ -7,7 +7,7 @@ import raw
 from harness import until
 
 PREFACE = b"\xabRFB\x01\0\0\0"
-MATCH, MATCH_MANY, OWNERS, MEMBERS, GROUPS, INFO, PING, WATCH = range(1, 9)
+MATCH, MATCH_MANY, OWNERS, MEMBERS, GROUPS, INFO, PING, WATCH, REGISTER = range(1, 10)
 
 
 def binary(operation, payload=b""):

@@ -123,6 +123,23 @@ def test_a_registry_that_stops_answers_the_lookups_that_wait_for_rings(cluster):
     assert registry.wait() == 0
 
 
+@pytest.mark.both_engines
+def test_a_connection_keeps_its_lease_and_its_watch_while_a_lookup_waits(cluster):
+    registry = start(cluster)
+    write_all(registry, [put("large", f"m{i}", weight=65535) for i in range(LARGE)] + [put("web", "a")])
+    client = cluster.enter(closing(raw.Connection(registry.port)))
+    held = name(b"web") + name(b"held") + struct.pack("<Q", 1) + name(b"h:80") + struct.pack("<BHHH4x", 1, 0, 600, 0)
+    client.send(lists.PREFACE + binary(lists.WATCH, name(b"web") + bytes(16)) + binary(lists.REGISTER, held) +
+                binary(lists.MATCH, name(b"large") + b"k") + binary(lists.PING, b"last"))
+    assert lease(registry, "web", "other").status == 200
+    received = b""
+    while not all(word in received for word in (b"last", b"held", b"other")):
+        status, payload = lists.read_frame(client)
+        assert status == 0
+        received += payload
+    assert registry.alive("web") == {"a", "held", "other"}
+
+
 def test_the_least_recently_used_ring_is_dropped_and_built_again(cluster):
     registry = start(cluster, "-max-ring-memory", "1MiB")
     write_all(registry, [put(group, "m", weight=HEAVY) for group in "abc"])

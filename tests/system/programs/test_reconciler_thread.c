@@ -222,7 +222,7 @@ static size_t large_count(struct rf_reader *reader)
     const struct rf_ring *ring = group == NULL ? NULL : rf_group_for_lookups(group)->ring;
     const size_t count = ring == NULL ? 0 : rf_ring_members_count(ring);
     if (group != NULL && ring == NULL) {
-        rf_group_request(catalog, group, rf_slice("", 0));
+        rf_group_request(group);
     }
     rf_reader_leave(reader);
     return count;
@@ -309,7 +309,7 @@ static void *read_under_churn(void *context)
         churn->has_failed = catalog->version < version;
         version = catalog->version;
         if (group != NULL && group->ring == NULL && group->in_ring_count > 0) {
-            rf_group_request(catalog, group, rf_slice("", 0));
+            rf_group_request(group);
             group = NULL;
         }
         for (int i = 0; i < 64 && group != NULL && !churn->has_failed; i++) {

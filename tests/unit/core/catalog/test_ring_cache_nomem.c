@@ -96,7 +96,7 @@ static const struct rf_group *group_of(const char *name)
 static void look_up(const char *name)
 {
     if (group_of(name)->ring == NULL) {
-        rf_group_request(catalog, group_of(name), rf_slice("", 0));
+        rf_group_request(group_of(name));
         settle();
     }
     assert_non_null(group_of(name)->ring);
@@ -115,9 +115,9 @@ static void a_ring_is_built_on_request_without_a_new_version(void **state)
     assert_int_equal(catalog->version, 1);
     assert_int_equal(group_of("web")->version, 1);
     assert_in_range(catalog->rings_size, 12000, 14000);
-    rf_group_request(catalog, group_of("web"), rf_slice("", 0)); /* by a reader that was late */
+    rf_group_request(group_of("web")); /* by a reader that was late */
     assert_true(update().is_answered);
-    rf_group_request(catalog, group_of("web"), rf_slice("", 0));
+    rf_group_request(group_of("web"));
     assert_int_equal(rf_member_table_remove(table, "web", "a"), 1);
     assert_true(update().is_answered);
     assert_int_equal(catalog->rings_size, 0);
@@ -152,9 +152,9 @@ static void a_new_ring_is_not_evicted_before_its_first_use(void **state)
     put("a", "1", 60000);
     put("b", "1", 60000);
     settle();
-    rf_group_request(catalog, group_of("a"), rf_slice("", 0));
+    rf_group_request(group_of("a"));
     (void)update();
-    rf_group_request(catalog, group_of("b"), rf_slice("", 0));
+    rf_group_request(group_of("b"));
     assert_true(update().is_waiting);
     assert_true(group_of("a")->ring != NULL && group_of("b")->ring == NULL);
     rf_group_touch(catalog, group_of("a"), now_ns);
@@ -178,7 +178,7 @@ static void lookups_use_the_previous_version_while_a_large_ring_is_rebuilt(void 
     assert_true(rf_member_table_is_lagging(table));
     assert_int_equal(group_of("web")->members_count, 2);
     assert_int_equal(rf_group_for_lookups(group_of("web"))->members_count, 1);
-    rf_group_request(catalog, group_of("db"), rf_slice("", 0));
+    rf_group_request(group_of("db"));
     put("web", "c", 1);
     (void)update();
     assert_non_null(group_of("db")->ring); /* it does not wait for the job */
@@ -196,7 +196,7 @@ static void large_groups_take_turns(void **state)
     put("other", "a", 10);
     settle();
     look_up("busy");
-    rf_group_request(catalog, group_of("other"), rf_slice("", 0));
+    rf_group_request(group_of("other"));
     for (uint32_t i = 1; i <= 2; i++) {
         put("busy", "a", 10 + i);
         (void)update();
@@ -209,9 +209,9 @@ static void large_groups_take_turns(void **state)
     assert_non_null(group_of("other")->ring);
 }
 
-static void request(const char *name, const char *without)
+static void request_without(const char *name, const char *without)
 {
-    rf_group_request(catalog, group_of(name), rf_slice_text(without));
+    rf_group_request_without(catalog, group_of(name), rf_slice_text(without), now_ns);
 }
 
 static void a_request_that_arrives_before_a_job_is_taken_is_answered(void **state)
@@ -221,13 +221,32 @@ static void a_request_that_arrives_before_a_job_is_taken_is_answered(void **stat
     put("web", "a", 10);
     put("web", "b", 10);
     settle();
-    request("web", "a");
+    request_without("web", "a");
     (void)update();
     finish(rf_ring_job_take(table, now_ns));
     (void)update();
-    request("web", "a"); /* by a reader of the previous catalog */
+    request_without("web", "a"); /* by a reader of the previous catalog */
     assert_null(rf_ring_job_take(table, now_ns));
     assert_true(update().is_answered);
+}
+
+static void the_oldest_request_for_a_ring_without_a_member_is_not_starved(void **state)
+{
+    (void)state;
+    start(1 << 20, 1 << 20);
+    for (size_t i = 0; i < 3; i++) {
+        put("web", (const char *[]){"a", "b", "old"}[i], 10);
+    }
+    settle();
+    for (int round = 0; round < 2; round++) { /* a newer request is always faster */
+        request_without("web", round == 0 ? "a" : "b");
+        (void)update();
+        struct rf_ring_job *job = rf_ring_job_take(table, now_ns);
+        rf_group_request_without(catalog, group_of("web"), rf_slice_text("old"), 1);
+        finish(job);
+        (void)update();
+    }
+    assert_non_null(rf_group_without(group_of("web"), rf_slice_text("old")));
 }
 
 /* A lookup in each of the groups "0" to "7", of which only some fit. */
@@ -235,7 +254,7 @@ static void look_up_small_groups(void)
 {
     for (char name[] = "0"; name[0] < '8'; name[0]++) {
         if (group_of(name)->ring == NULL) {
-            request(name, "");
+            rf_group_request(group_of(name));
         } else {
             rf_group_touch(catalog, group_of(name), now_ns);
         }
@@ -256,7 +275,7 @@ static void small_rings_do_not_keep_the_room_from_a_larger_one(void **state)
             assert_true(round < 20);
             look_up_small_groups();
             if (round >= 2) {
-                request("larger", "");
+                rf_group_request(group_of("larger"));
             }
             (void)update();
             struct rf_ring_job *job = rf_ring_job_take(table, now_ns);
@@ -276,7 +295,7 @@ static void the_rings_of_a_single_group_keep_the_budget(void **state)
     put("web", "a", 1);
     put("web", "b", 60000);
     settle();
-    request("web", "a");
+    request_without("web", "a");
     (void)update();
     struct rf_ring_job *job = rf_ring_job_take(table, now_ns);
     look_up("web");
@@ -291,14 +310,14 @@ static void an_old_job_does_not_bring_back_members(void **state)
     start(1 << 20, 1);
     put("web", "a", 100);
     settle();
-    request("web", "");
+    rf_group_request(group_of("web"));
     (void)update();
     struct rf_ring_job *job = rf_ring_job_take(table, now_ns);
     assert_int_equal(rf_member_table_set_state(table, "web", "a", RF_MEMBER_LEFT, NULL), 1);
     (void)update(); /* lookups are told that there is no owner */
     put("web", "b", 100);
     (void)update();
-    request("web", "");
+    rf_group_request(group_of("web"));
     (void)update();
     finish(job);
     (void)update();
@@ -314,7 +333,7 @@ static void a_change_is_not_final_while_an_older_version_is_being_built(void **s
     put("web", "a", 100);
     settle();
     assert_ptr_equal(rf_group_oldest_for_lookups(group_of("web")), group_of("web"));
-    request("web", "");
+    rf_group_request(group_of("web"));
     (void)update();
     struct rf_ring_job *job = rf_ring_job_take(table, now_ns);
     put("web", "b", 100);
@@ -438,7 +457,7 @@ static void check_at_rest(struct rf_random *random, size_t g, size_t size_max)
     assert_false(rf_ring_has_overlay(group_of(names[g])->ring));
     const size_t i = rf_random_below(random, IDS);
     if (members[g][i].id != NULL && members[g][i].state == RF_MEMBER_ALIVE) {
-        rf_group_request(catalog, group_of(names[g]), rf_slice_text(ids[i]));
+        request_without(names[g], ids[i]);
         settle();
         const struct rf_group *without =
             rf_group_without(group_of(names[g]), rf_slice_text(ids[i]));
@@ -477,7 +496,7 @@ static void step(struct rf_random *random, struct rf_catalog **held, struct rf_r
         assert_ring_as_built(rf_group_for_lookups(group));
         rf_group_touch(catalog, group, now_ns);
     } else if (group != NULL) {
-        rf_group_request(catalog, group, rf_slice("", 0));
+        rf_group_request(group);
     }
 }
 
@@ -528,6 +547,8 @@ int main(void)
                                   tear_down),
         cmocka_unit_test_teardown(large_groups_take_turns, tear_down),
         cmocka_unit_test_teardown(a_request_that_arrives_before_a_job_is_taken_is_answered,
+                                  tear_down),
+        cmocka_unit_test_teardown(the_oldest_request_for_a_ring_without_a_member_is_not_starved,
                                   tear_down),
         cmocka_unit_test_teardown(small_rings_do_not_keep_the_room_from_a_larger_one, tear_down),
         cmocka_unit_test_teardown(the_rings_of_a_single_group_keep_the_budget, tear_down),
