@@ -17,7 +17,7 @@
 enum {
     REGISTRIES = 3,
     FULL_VIEW_MAX = 3000, /* 7 GB of views */
-    DEPLOYED_MAX = 1000,  /* two minutes of CPU */
+    DEPLOYED_MAX = 1000,  /* three minutes of CPU */
     JOINS = 5,
     IDLE_S = 10,
     CRASHES = 5,   /* in each phase; fewer than make a mass failure */
@@ -37,21 +37,31 @@ static void begin(struct rf_run *run, struct rf_sim *sim)
 
 /* ---- one node ---- */
 
+struct joins {
+    struct rf_samples registry_ms; /* CPU */
+    struct rf_samples node_ms;
+    uint64_t size; /* of the registry's reply */
+};
+
 /* Times the push/pull by which a new node joins the first registry, and then ends the node. */
-static double join_once(struct rf_sim *sim, struct rf_samples *cpu_ms)
+static void join_once(struct rf_sim *sim, struct joins *joins)
 {
     const size_t index = sim->nodes_count;
     rf_sim_start(sim, 1);
     const uint64_t sent = sim->nodes[0].traffic.stream_bytes;
     const uint64_t start_ns = rf_clock_thread_ns();
+    uint64_t replied_ns = start_ns;
     rf_sim_join(sim, index, 0);
     while (sim->nodes[index].joins_done == 0) {
         RF_ASSERT(sim->nodes[index].joins_failed == 0);
-        rf_sim_run(sim, RF_SIM_MS);
+        const bool has_replied = sim->nodes[0].traffic.stream_bytes > sent;
+        rf_sim_run(sim, sim->network.latency_min_ns / 2);
+        replied_ns = has_replied ? replied_ns : rf_clock_thread_ns();
     }
-    rf_samples_add(cpu_ms, (double)(rf_clock_thread_ns() - start_ns) / 1e6);
+    rf_samples_add(&joins->registry_ms, (double)(replied_ns - start_ns) / 1e6);
+    rf_samples_add(&joins->node_ms, (double)(rf_clock_thread_ns() - replied_ns) / 1e6);
+    joins->size = sim->nodes[0].traffic.stream_bytes - sent;
     rf_sim_crash(sim, index);
-    return (double)(sim->nodes[0].traffic.stream_bytes - sent);
 }
 
 static void measure_node(struct rf_run *run)
@@ -66,15 +76,17 @@ static void measure_node(struct rf_run *run)
     for (size_t i = 1; i < run->members; i++) {
         rf_sim_crash(&sim, i); /* the joins end before the registry notices */
     }
-    struct rf_samples cpu_ms = {0};
-    double size = 0;
+    struct joins joins = {0};
     for (size_t i = 0; i < JOINS; i++) {
-        size = join_once(&sim, &cpu_ms);
+        join_once(&sim, &joins);
     }
-    rf_run_figure(run, size / 1000, "KB", "its state in a push/pull");
-    rf_run_figure(run, rf_samples_percentile(&cpu_ms, 50), "ms",
-                  "CPU to send that to a new node, and merge it there");
-    rf_samples_fini(&cpu_ms);
+    rf_run_figure(run, (double)joins.size / 1000, "KB", "its state in a push/pull");
+    rf_run_figure(run, rf_samples_percentile(&joins.registry_ms, 50), "ms",
+                  "CPU of a registry to send that to a new node");
+    rf_run_figure(run, rf_samples_percentile(&joins.node_ms, 50), "ms",
+                  "CPU of the node to merge it");
+    rf_samples_fini(&joins.registry_ms);
+    rf_samples_fini(&joins.node_ms);
     rf_run_end(run, &sim);
 }
 

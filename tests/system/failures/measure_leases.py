@@ -176,6 +176,28 @@ def http2_frame(kind, flags, stream, payload):
     return struct.pack(">I", len(payload))[1:] + struct.pack(">BBI", kind, flags, stream) + payload
 
 
+def test_cpu_of_the_renewals_of_10_000_members(cluster):
+    """At the default TTL they renew 1000 times a second. Each renewal wakes a registry on its own."""
+    registries = start(cluster)
+    host = cluster.host()
+    writes = [("PUT", *member(number, 100)) for number in range(10_000)]
+    clients = [Client(host, registry.ip, registry.port) for registry in registries]
+    for index, registry in enumerate(registries):
+        assert set(write_all(host, registry, writes[index::3])) == {200}
+    until(lambda: len(digests(registries)) == 1, "the registries agree")
+
+    def cpu_s():
+        return sum(int(path.read_text().split()[0]) for registry in registries
+                   for path in Path(f"/proc/{registry.pid}/task").glob("*/schedstat")) / 1e9
+
+    before, began = cpu_s(), time.monotonic()
+    for number, write in enumerate(writes):
+        time.sleep(max(0, began + number / 1000 - time.monotonic()))
+        clients[number % 3].send(*write)
+        assert clients[number % 3].status() == 200
+    report(f"CPU of all registries per renewal: {(cpu_s() - before) / len(writes) * 1e6:.0f} us")
+
+
 def etcd_renewer(host, ip):
     """A function that renews a lease on a LeaseKeepAlive stream, etcd's fastest way, without a gRPC library's cost."""
     client = Client(host, ip, 2379)
