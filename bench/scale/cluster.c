@@ -235,7 +235,7 @@ void rf_bench_link_close(struct rf_bench_link *link)
         (void)epoll_ctl(link->cluster->epoll_fd, EPOLL_CTL_DEL, link->fd, NULL);
         (void)close(link->fd);
     }
-    if (link->session != NULL) {
+    if (link->cluster != NULL && link->session != NULL) {
         link->cluster->system->close(link);
     }
     free(link->input);

@@ -310,7 +310,10 @@ static bool unshare_shard(struct rf_catalog_shard **ref)
         return false;
     }
     *shard = (struct rf_catalog_shard){.refs = 1, .count = count, .mask = slots_count - 1};
-    for (size_t i = 0; old != NULL && i <= old->mask; i++) {
+    if (old != NULL && old->mask == shard->mask) {
+        memcpy(shard->slots, old->slots, slots_count * sizeof(shard->slots[0]));
+    }
+    for (size_t i = 0; old != NULL && old->mask != shard->mask && i <= old->mask; i++) {
         if (old->slots[i].group != NULL) {
             insert_slot(shard, old->slots[i]);
         }

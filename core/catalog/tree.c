@@ -148,8 +148,11 @@ static struct rf_tree *node_new(unsigned height, const struct slot *slots, size_
     RF_ASSERT(height < RF_TREE_HEIGHT_MAX);
     struct rf_tree *node = malloc(sizeof(*node));
     if (node != NULL) {
-        *node = (struct rf_tree){.refs = 1, .height = (uint16_t)height};
-        insert_slots(node, 0, slots, count);
+        *node = (struct rf_tree){.refs = 1,
+                                 .height = (uint16_t)height,
+                                 .count = (uint16_t)count,
+                                 .first = height == 0 ? slots[0].item : slots[0].child->first};
+        memcpy(node->slots, slots, count * sizeof(slots[0]));
         for (size_t i = 0; i < count; i++) {
             node->items_count += height == 0 ? 1 : slots[i].child->items_count;
         }

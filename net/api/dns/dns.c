@@ -71,7 +71,7 @@ static struct outcome answer_group(const struct rf_dns_context *context,
     } else if (has_key && result.group != NULL) {
         rf_group_touch(catalog, result.group, context->now_ns);
     }
-    if (result.code != RF_CODE_OK) {
+    if (result.group == NULL) {
         return failure(&result, matches_count);
     }
     struct outcome outcome = add_records(context, name, result.group, reply);
