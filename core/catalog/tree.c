@@ -148,14 +148,15 @@ static struct rf_tree *node_new(unsigned height, const struct slot *slots, size_
     RF_ASSERT(height < RF_TREE_HEIGHT_MAX);
     struct rf_tree *node = malloc(sizeof(*node));
     if (node != NULL) {
-        *node = (struct rf_tree){.refs = 1,
-                                 .height = (uint16_t)height,
-                                 .count = (uint16_t)count,
-                                 .first = height == 0 ? slots[0].item : slots[0].child->first};
-        memcpy(node->slots, slots, count * sizeof(slots[0]));
+        node->refs = 1;
+        node->height = (uint16_t)height;
+        node->count = (uint16_t)count;
+        node->items_count = 0;
         for (size_t i = 0; i < count; i++) {
+            node->slots[i] = slots[i];
             node->items_count += height == 0 ? 1 : slots[i].child->items_count;
         }
+        node->first = first_of(node, 0);
     }
     return node;
 }
