@@ -323,7 +323,8 @@ static void an_old_job_does_not_bring_back_members(void **state)
     (void)update();
     assert_null(rf_group_for_lookups(group_of("web"))->ring);
     settle();
-    assert_string_equal(rf_group_owner(group_of("web"), 0)->id, "b");
+    assert_ptr_equal(rf_group_owner(group_of("web"), 0),
+                     rf_group_member(group_of("web"), rf_slice_text("b")));
 }
 
 static void a_change_is_not_final_while_an_older_version_is_being_built(void **state)
