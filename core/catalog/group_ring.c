@@ -2,8 +2,8 @@
  *
  * group_ring.c - the ring of a group, and the member in each of its slots.
  *
- * A build and a patch take the same steps. They differ in where they start: a build compares the
- * group with an empty one.
+ * A build and a patch take the same steps: compare the group with an earlier version, make the
+ * ring, and write the slots that changed. For a build, those are all slots.
  */
 #include <errno.h>
 #include <stdalign.h>
@@ -126,11 +126,16 @@ static struct rf_weighted_member weighted(const struct rf_member *member)
     return (struct rf_weighted_member){member->id, member->hash_key, member->weight};
 }
 
+static bool counts_all(const struct update *update)
+{
+    return update->old == NULL || rf_placement_counts_by_group(update->group->spec.placement);
+}
+
 /* Applies the difference of two member lists to `in_ring`. Returns false if out of memory. */
 static bool compare_members(struct update *update, const struct rf_tree *before)
 {
     const struct rf_placement_spec spec = update->group->spec;
-    const bool counts_later = rf_placement_counts_by_group(spec.placement);
+    const bool counts_later = counts_all(update);
     struct rf_tree_diff diff = rf_tree_compare(before, update->group->members);
     bool is_ok = true;
     while (is_ok && rf_tree_diff_next(&diff)) {
@@ -147,14 +152,18 @@ static bool compare_members(struct update *update, const struct rf_tree *before)
                      (rf_placement_spec_count_points(spec, &alone, 1, &edit.points, NULL) == 0 &&
                       add_edit(update, edit)));
         } else if (was_in) {
-            is_ok = rf_tree_remove(&update->in_ring, NULL, old->id) == 0 &&
-                    add_edit(update, (struct edit){.value = (uint32_t)value});
+            is_ok =
+                rf_tree_remove(&update->in_ring, NULL, old->id) == 0 &&
+                (update->old == NULL || add_edit(update, (struct edit){.value = (uint32_t)value}));
         }
     }
     return is_ok;
 }
 
-/* For placements in which one member changes the points of all. Returns false if out of memory. */
+/*
+ * For a build, and for placements in which one member changes the points of all. Returns false if
+ * out of memory.
+ */
 static bool count_all(struct update *update)
 {
     const size_t count = rf_tree_count(update->in_ring);
@@ -170,9 +179,9 @@ static bool count_all(struct update *update)
     cursor = rf_tree_select(update->in_ring, rf_slice("", 0), 0);
     for (size_t i = 0; is_ok && i < count; i++) {
         struct edit edit = {.member = rf_tree_next(&cursor), .points = points[i]};
-        edit.value = (uint32_t)cursor.value;
+        edit.value = update->old != NULL ? (uint32_t)cursor.value : NO_SLOT;
         const size_t slot = edit.value - 1;
-        if (!has_points(update, edit) ||
+        if (update->old == NULL || !has_points(update, edit) ||
             (edit.value != NO_SLOT &&
              update->old->slots[slot / RF_GROUP_PAGE_SLOTS][slot % RF_GROUP_PAGE_SLOTS] !=
                  edit.member)) {
@@ -361,19 +370,20 @@ static struct rf_group_ring *assemble(struct update *update, struct rf_shared_ri
     return ring;
 }
 
-/* `from` is NULL for a build. */
-static int derive(const struct rf_group *from, const struct rf_group *group,
+/* `from` may be NULL for a build. */
+static int derive(const struct rf_group *from, const struct rf_group *group, bool is_build,
                   struct rf_group_ring **ret_ring)
 {
     RF_ASSERT(group->in_ring_count > 0);
     struct update update = {.group = group};
     if (from != NULL) {
-        update.old = rf_group_block_of(from)->ring;
-        update.in_ring = rf_tree_retain(update.old->in_ring);
+        const struct rf_group_ring *old = rf_group_block_of(from)->ring;
+        update.old = is_build ? NULL : old;
+        update.in_ring = rf_tree_retain(old->in_ring);
     }
     struct rf_shared_ring *shared = NULL;
     int code = compare_members(&update, from != NULL ? from->members : NULL) &&
-                       (!rf_placement_counts_by_group(group->spec.placement) || count_all(&update))
+                       (!counts_all(&update) || count_all(&update))
                    ? make_ring(&update, &shared)
                    : -ENOMEM;
     if (code == 0) {
@@ -386,15 +396,17 @@ static int derive(const struct rf_group *from, const struct rf_group *group,
     return code;
 }
 
-int rf_group_ring_build(const struct rf_group *group, struct rf_group_ring **ret_ring)
+int rf_group_ring_build(const struct rf_group *from, const struct rf_group *group,
+                        struct rf_group_ring **ret_ring)
 {
-    return derive(NULL, group, ret_ring);
+    return derive(from, group, true, ret_ring);
 }
 
 int rf_group_ring_patch(const struct rf_group *from, const struct rf_group *group,
                         struct rf_group_ring **ret_ring)
 {
-    return from->spec.placement == group->spec.placement ? derive(from, group, ret_ring) : -EAGAIN;
+    return from->spec.placement == group->spec.placement ? derive(from, group, false, ret_ring)
+                                                         : -EAGAIN;
 }
 
 /* ---- for readers ---- */

@@ -141,10 +141,12 @@ static inline uint64_t rf_group_ring_size_bound(uint64_t points_count, size_t me
 }
 
 /*
- * Builds the ring of a group that has members in it.
- * Threads: any, while the group is alive. Errors: -ENOMEM.
+ * Builds the ring of a group that has members in it. `from` is NULL, or another version with a
+ * ring, which saves visiting the departed members. Threads: without `from`, any, while the group is
+ * alive. Errors: -ENOMEM.
  */
-RF_NODISCARD int rf_group_ring_build(const struct rf_group *group, struct rf_group_ring **ret_ring);
+RF_NODISCARD int rf_group_ring_build(const struct rf_group *from, const struct rf_group *group,
+                                     struct rf_group_ring **ret_ring);
 
 /*
  * Derives the ring of `group`, which has members in it, from another version that has one.

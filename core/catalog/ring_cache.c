@@ -103,7 +103,7 @@ int rf_ring_cache_derive(struct rf_member_table *table, struct rf_member_table_g
     if (wants_build && !is_large(table, group)) {
         rf_group_ring_release(ring);
         ring = NULL;
-        code = rf_group_ring_build(&next->group, &ring);
+        code = rf_group_ring_build(from != NULL ? &from->group : NULL, &next->group, &ring);
     } else if (wants_build &&
                (ring != NULL || from == NULL || rf_ring_can_patch(from->group.ring))) {
         need_build(table, group);

@@ -117,7 +117,7 @@ static int make_without(struct rf_ring_job *job, struct rf_member_table *table)
 void rf_ring_job_run(struct rf_ring_job *job)
 {
     if (job->excluded == NULL) {
-        job->code = rf_group_ring_build(&job->source->group, &job->ring);
+        job->code = rf_group_ring_build(NULL, &job->source->group, &job->ring);
         return;
     }
     struct rf_member_table *table = NULL;

@@ -175,7 +175,7 @@ int rf_ring_new(const struct rf_ring *previous, const struct rf_ring_change *cha
     const size_t pages_max = slots_max / RF_RING_PAGE_SLOTS + 1;
     const size_t size =
         sizeof(struct rf_ring) + slots_max * sizeof(uint64_t) + pages_max * sizeof(void *);
-    struct rf_ring *ring = calloc(1, size);
+    struct rf_ring *ring = malloc(size);
     if (ring == NULL) {
         return rf_ring_fail(points_count, err);
     }
@@ -188,6 +188,11 @@ int rf_ring_new(const struct rf_ring *previous, const struct rf_ring_change *cha
                              .points_count = points_count,
                              .members_count = members_count,
                              .size = size};
+    if (previous->slots_count > 0) {
+        memcpy(shares, previous->shares, previous->slots_count * sizeof(shares[0]));
+    }
+    memset(shares + previous->slots_count, 0,
+           (slots_max - previous->slots_count) * sizeof(shares[0]));
     if (!fill_pages(ring, previous, change)) {
         rf_ring_free(ring);
         return rf_ring_fail(points_count, err);
@@ -258,7 +263,6 @@ bool rf_ring_share_block(struct rf_ring *ring, const struct rf_ring *previous, s
 {
     static const struct rf_ring_line ambiguous; /* its first residue equals that of every key, 0 */
     use_block(ring, previous->block, previous->lines_count);
-    memcpy(ring->shares, previous->shares, previous->slots_count * sizeof(ring->shares[0]));
     if (capacity == 0) {
         return true;
     }

@@ -178,8 +178,8 @@ struct rf_ring_change {
 
 /*
  * Creates a version that has the members of `previous` after the change, but no lines yet. An empty
- * `previous` needs only `placement` and `form`. All shares are 0, and the array also covers the
- * slots of `previous`.
+ * `previous` needs only `placement` and `form`. The shares are those of `previous`, including its
+ * removed slots.
  * Errors: -ERANGE too many members or points, or replicas out of range; -ENOMEM.
  */
 RF_NODISCARD int rf_ring_new(const struct rf_ring *previous, const struct rf_ring_change *change,
@@ -190,7 +190,7 @@ RF_NODISCARD bool rf_ring_add_block(struct rf_ring *ring, uint64_t lines_count,
                                     size_t overflow_count);
 
 /*
- * Gives a new version the block and shares of `previous`, and an empty overlay for `capacity` lines
+ * Gives a new version the block of `previous`, and an empty overlay for `capacity` lines
  * unless that is 0. False: out of memory.
  */
 RF_NODISCARD bool rf_ring_share_block(struct rf_ring *ring, const struct rf_ring *previous,

@@ -21,7 +21,9 @@ enum {
     /* If more than 1/8 of the old or new points change, almost every line changes, and a rebuild
      * is faster. */
     CHANGED_SHARE_MAX = 8,
-    POINTS_AHEAD = 8, /* prefetch distance */
+    /* Prefetch distances in points: for a line, and for the members of its points. */
+    LINES_AHEAD = 12,
+    MEMBERS_AHEAD = 4,
 };
 
 /* The sorted points that are removed, or those that are added. */
@@ -44,14 +46,33 @@ struct patch {
 /* The line of the next point, or UINT64_MAX after the last. */
 static uint64_t next_line_of(const struct rf_ring *ring, const struct side *side)
 {
-    if (side->at + POINTS_AHEAD < side->count) {
-        const size_t k =
-            rf_ring_part_of(side->points[side->at + POINTS_AHEAD].hash, ring->lines_count);
-        __builtin_prefetch(&ring->lines[k]);
-        __builtin_prefetch(&ring->cold[k]);
-    }
     return side->at < side->count ? rf_ring_part_of(side->points[side->at].hash, ring->lines_count)
                                   : UINT64_MAX;
+}
+
+/*
+ * In a large ring, a line and the member of each of its points are cache misses. Unless it is
+ * inlined first, gcc finds that this function has no effect, and drops the prefetches.
+ */
+__attribute__((always_inline)) static inline void prefetch(const struct patch *patch,
+                                                           const struct side *side)
+{
+    const struct rf_ring *old = patch->old;
+    if (side->at + LINES_AHEAD < side->count) {
+        const size_t k =
+            rf_ring_part_of(side->points[side->at + LINES_AHEAD].hash, old->lines_count);
+        __builtin_prefetch(&old->lines[k]);
+        __builtin_prefetch(&old->lines[k > 0 ? k - 1 : k]); /* its follower may change */
+        __builtin_prefetch(&old->cold[k]);
+        __builtin_prefetch(&old->cold[k].marks[RF_RING_MEAN_POINTS]);
+    }
+    if (side->at + MEMBERS_AHEAD < side->count) {
+        const struct rf_ring_line *line = &old->lines[rf_ring_part_of(
+            side->points[side->at + MEMBERS_AHEAD].hash, old->lines_count)];
+        for (size_t i = 0; i < line->points_count && i < RF_RING_LINE_POINTS; i++) {
+            __builtin_prefetch(&rf_ring_slot(old, line->slots[i])->seed);
+        }
+    }
 }
 
 /* Returns false if out of memory. */
@@ -123,6 +144,7 @@ static int edit_lines(struct patch *patch, struct rf_error *err)
     while (patch->removed.at < patch->removed.count || patch->added.at < patch->added.count) {
         const uint64_t removed_line = next_line_of(ring, &patch->removed);
         const uint64_t added_line = next_line_of(ring, &patch->added);
+        prefetch(patch, removed_line < added_line ? &patch->removed : &patch->added);
         const int code =
             edit_line(patch, removed_line < added_line ? removed_line : added_line, err);
         if (code < 0) {
