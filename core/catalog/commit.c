@@ -233,10 +233,10 @@ static bool fill_block(const struct rf_member_table *table, struct rf_member_tab
 {
     struct rf_group *next = &block->group;
     /* A new placement may change the weight and hash key of every member. */
-    const bool starts_anew =
+    const bool resets_history =
         group->current == NULL || rf_placement_spec_compare(next->spec, group->totals.spec) != 0;
     next->version = table->catalog->version + 1;
-    if (starts_anew) {
+    if (resets_history) {
         touch_all(&group->running);
         touch_all(&group->departed);
         next->spec = group->totals.spec;
@@ -245,7 +245,7 @@ static bool fill_block(const struct rf_member_table *table, struct rf_member_tab
         next->tombstones_count = 0;
     }
     if (!apply_limits(table, group) || !list_members(group, block, waits) ||
-        (!starts_anew && !list_tombstones(group, block))) {
+        (!resets_history && !list_tombstones(group, block))) {
         return false;
     }
     next->digest = rf_digest_group(next->spec, block->members_sum);

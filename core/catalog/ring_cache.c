@@ -2,7 +2,7 @@
  *
  * ring_cache.c - decides which groups have a ring, and keeps those rings current.
  *
- * A ring follows its group by patches. If a patch is not possible, a small ring is built anew at
+ * A ring follows its group by patches. If a patch is not possible, a small ring is rebuilt at
  * once. A large one is built by a job, and lookups use the group's previous version meanwhile.
  */
 #include <errno.h>

@@ -65,7 +65,7 @@ RF_NODISCARD int rf_ring_build(enum rf_placement placement, const struct rf_ring
  * any change: the result has no overlay.
  *
  * Threads: one at a time patches or frees the versions of a ring; any may read them meanwhile.
- * Errors: -EAGAIN the ring must be built anew, and `err` is not set: more than an eighth of its
+ * Errors: -EAGAIN the ring must be rebuilt, and `err` is not set: more than an eighth of its
  * points change, its placement is haproxy, its spare memory is used up, or rf_ring_can_patch is
  * false. Otherwise as for rf_ring_build. `ret_slots` may have been written.
  * Cost: O(points added and removed), plus copying 8 bytes per slot.

@@ -25,7 +25,7 @@ static inline uint16_t ring_slot_of(const struct rf_ring *ring, const char *id)
     return RF_RING_NO_SLOT;
 }
 
-/* Patches the ring or builds it anew, which changes the slots, and frees the old version. */
+/* Patches the ring or rebuilds it, which changes the slots, and frees the old version. */
 static inline void ring_change(struct rf_ring **ring, const uint16_t *removed, size_t removed_count,
                                const struct rf_ring_member *added, size_t added_count)
 {

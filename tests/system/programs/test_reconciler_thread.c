@@ -436,7 +436,7 @@ reconciler_thread_without_memory_for_a_member_asks_for_the_list_once_a_second(vo
     free_reader(reader);
 }
 
-/* One more than a ring can have, of whom then two leave. */
+/* One member more than a ring can have. Then two leave. */
 static void reconciler_thread_lists_an_omitted_member_when_another_leaves(void **state)
 {
     struct fixture *fixture = *state;

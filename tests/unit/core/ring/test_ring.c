@@ -375,7 +375,7 @@ static void ring_refuses_one_id_twice(void **state)
     static const struct rf_ring_member twins[] = {{"c", 3, NULL}, {"c", 5, NULL}};
     static const struct rf_ring_member heavy = {"a", 5000, NULL};
     uint16_t slots[2];
-    /* One is there already; both come at once; one that makes the ring be built anew. */
+    /* One is there already; both come at once; one that needs a rebuild. */
     assert_int_equal(rf_ring_patch(two, NULL, 0, &members[2], 1, slots, &ring, &err), -EEXIST);
     assert_int_equal(rf_ring_patch(two, NULL, 0, twins, 2, slots, &ring, &err), -EEXIST);
     assert_string_equal(err.text, "duplicate member 'c': ids must be unique in a ring");
