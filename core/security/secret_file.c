@@ -1,0 +1,144 @@
+/* SPDX-License-Identifier: MIT */
+#include "core/security/secret_file.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <libgen.h>
+#include <limits.h>
+#include <openssl/crypto.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+static int fail(int code, struct rf_error *err)
+{
+    return rf_error_set(err, code, "%s", rf_strerror(code));
+}
+
+static int read_open(int fd, size_t size_max, struct rf_slice *ret_contents, struct rf_error *err)
+{
+    struct stat status;
+    if (fstat(fd, &status) < 0) {
+        return fail(-errno, err);
+    }
+    if (!S_ISREG(status.st_mode)) {
+        return rf_error_set(err, -EINVAL, "not a regular file");
+    }
+    if ((uint64_t)status.st_size > size_max) {
+        return rf_error_set(err, RF_ELIMIT, "%lld bytes, allowed %zu", (long long)status.st_size,
+                            size_max);
+    }
+    char *text = calloc(1, (size_t)status.st_size + 1);
+    if (text == NULL) {
+        return fail(-ENOMEM, err);
+    }
+    size_t size = 0;
+    ssize_t got;
+    do {
+        got = read(fd, text + size, (size_t)status.st_size - size);
+        size += got > 0 ? (size_t)got : 0;
+    } while (got > 0 || (got < 0 && errno == EINTR));
+    int code = got < 0 ? fail(-errno, err) : 0;
+    if (code == 0 && strspn(text, " \t\r\n") == size) {
+        code = rf_error_set(err, -EINVAL, "the file is empty");
+    }
+    if (code < 0) {
+        rf_secret_file_free(rf_slice(text, size));
+        return code;
+    }
+    *ret_contents = rf_slice(text, size);
+    return 0;
+}
+
+int rf_secret_file_read(const char *path, size_t size_max, struct rf_slice *ret_contents,
+                        struct rf_error *err)
+{
+    /* O_NONBLOCK: opening a FIFO would wait for a writer. */
+    const int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK);
+    if (fd < 0) {
+        return fail(-errno, err);
+    }
+    const int code = read_open(fd, size_max, ret_contents, err);
+    (void)close(fd);
+    return code;
+}
+
+void rf_secret_file_free(struct rf_slice contents)
+{
+    if (contents.data != NULL) {
+        OPENSSL_cleanse((void *)contents.data, contents.size);
+        free((void *)contents.data);
+    }
+}
+
+/* Closes `fd` in any case. */
+static int write_and_close(int fd, struct rf_slice contents)
+{
+    int code = 0;
+    while (code == 0 && contents.size > 0) {
+        const ssize_t wrote = write(fd, contents.data, contents.size);
+        code = wrote < 0 && errno != EINTR ? -errno : 0;
+        contents = rf_slice_after(contents, wrote > 0 ? (size_t)wrote : 0);
+    }
+    code = code == 0 && fsync(fd) < 0 ? -errno : code;
+    return close(fd) < 0 && code == 0 ? -errno : code;
+}
+
+/* A new name is durable only after its directory is synced. */
+static int sync_directory(const char *path)
+{
+    char copy[PATH_MAX];
+    (void)snprintf(copy, sizeof(copy), "%s", path);
+    const int fd = open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    return fd < 0 ? -errno : write_and_close(fd, (struct rf_slice){0});
+}
+
+int rf_secret_file_create(const char *path, mode_t mode, struct rf_slice contents,
+                          struct rf_error *err)
+{
+    const int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
+    if (fd < 0) {
+        return fail(-errno, err);
+    }
+    int code = write_and_close(fd, contents);
+    code = code < 0 ? code : sync_directory(path);
+    if (code < 0) {
+        (void)unlink(path); /* best effort */
+        return fail(code, err);
+    }
+    return 0;
+}
+
+static int replace(const char *path, struct rf_slice contents)
+{
+    char temporary[PATH_MAX];
+    if ((size_t)snprintf(temporary, sizeof(temporary), "%s.XXXXXX", path) >= sizeof(temporary)) {
+        return -ENAMETOOLONG;
+    }
+    const int fd = mkostemp(temporary, O_CLOEXEC);
+    if (fd < 0) {
+        return -errno;
+    }
+    struct stat old;
+    /* Only root may change the owner. Another user keeps the file to itself. */
+    if (stat(path, &old) == 0 && fchown(fd, old.st_uid, old.st_gid) == 0) {
+        (void)fchmod(fd, old.st_mode & ACCESSPERMS);
+    }
+    int code = write_and_close(fd, contents);
+    code = code == 0 && rename(temporary, path) < 0 ? -errno : code;
+    if (code < 0) {
+        (void)unlink(temporary); /* best effort */
+        return code;
+    }
+    return sync_directory(path);
+}
+
+int rf_secret_file_replace(const char *path, struct rf_slice contents, struct rf_error *err)
+{
+    char *target = realpath(path, NULL); /* a rename would replace a link, not its target */
+    const int code =
+        target == NULL && errno != ENOENT ? -errno : replace(target ? target : path, contents);
+    free(target);
+    return code < 0 ? fail(code, err) : 0;
+}

@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * secure_dir.h - the names that `regfast secure`, the registry and its clients agree on.
+ */
+#ifndef RF_CORE_SECURITY_SECURE_DIR_H
+#define RF_CORE_SECURITY_SECURE_DIR_H
+
+/* In every certificate that `regfast secure` issues. Clients verify it by default, so that a
+ * registry can move to another address. */
+#define RF_TLS_SERVER_NAME "registry-group.regfast"
+
+/* Key exchange groups. A system's openssl.cnf may prefer P-384, which is ten times slower. grpcio
+ * 1.51 needs P-256. */
+#define RF_TLS_GROUPS_DEFAULT "X25519:P-256"
+
+/* The files in a registry's -secure-dir. */
+#define RF_SECURE_CERT "cert.pem"
+#define RF_SECURE_KEY "key.pem"
+#define RF_SECURE_CA "ca.pem"
+#define RF_SECURE_TOKENS "tokens"
+#define RF_SECURE_KEYRING "keyring.json"
+
+#endif

@@ -1,0 +1,408 @@
+/* SPDX-License-Identifier: MIT */
+#include "core/security/tokens.h"
+
+#include <errno.h>
+#include <openssl/crypto.h>
+#include <openssl/evp.h>
+#include <openssl/rand.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "core/base/text.h"
+#include "core/security/secret_file.h"
+#include "core/value/base64.h"
+#include "core/value/member.h"
+
+#define ALPHANUMERIC "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
+#define BLANKS " \t\r"
+#define HASH_PREFIX "sha256:"
+
+enum { RANDOM_SIZE = 32, TOKEN_FILE_SIZE_MAX = 4096 };
+
+struct rf_tokens {
+    char *text; /* split into words, which the patterns point to */
+    size_t text_size;
+    struct rf_token *lines; /* [count], sorted by hash */
+    size_t count;
+    const struct rf_token *anonymous, *dns;
+};
+
+static const char *const grant_names[] = {"read", "register", "operate"};
+static const uint8_t no_hash[RF_TOKEN_HASH_SIZE];
+
+/* ---- a token ---- */
+
+int rf_token_generate(char ret_text[RF_TOKEN_SIZE_MAX + 1], struct rf_error *err)
+{
+    uint8_t random[RANDOM_SIZE];
+    if (RAND_priv_bytes(random, sizeof(random)) != 1) {
+        return rf_error_set(err, -EIO, "OpenSSL has no random numbers");
+    }
+    char *at = stpcpy(ret_text, RF_TOKEN_PREFIX);
+    rf_base64_encode(random, sizeof(random), at);
+    OPENSSL_cleanse(random, sizeof(random));
+    for (; *at != '='; at++) { /* base64url without padding */
+        *at = *at == '+' ? '-' : *at == '/' ? '_' : *at;
+    }
+    *at = '\0';
+    return 0;
+}
+
+int rf_token_check(struct rf_slice text, struct rf_error *err)
+{
+    if (text.size == 0) {
+        return rf_error_set(err, -EINVAL, "the token is empty");
+    }
+    if (text.size > RF_TOKEN_SIZE_MAX) {
+        return rf_error_set(err, -EINVAL, "token of %zu bytes, allowed 1..%d", text.size,
+                            RF_TOKEN_SIZE_MAX);
+    }
+    static const char allowed[] = ALPHANUMERIC "-._~+/=";
+    for (size_t i = 0; i < text.size; i++) {
+        if (memchr(allowed, text.data[i], sizeof(allowed) - 1) == NULL) {
+            return rf_error_set(err, -EINVAL,
+                                "not a token: byte %zu is not a letter, a digit or one of -._~+/=; "
+                                "regfast secure token writes one to NAME.token",
+                                i + 1);
+        }
+    }
+    return 0;
+}
+
+int rf_token_read(const char *path, char ret_text[RF_TOKEN_SIZE_MAX + 1], struct rf_error *err)
+{
+    struct rf_slice contents = {0};
+    int code = rf_secret_file_read(path, TOKEN_FILE_SIZE_MAX, &contents, err);
+    if (code < 0) {
+        return code;
+    }
+    struct rf_slice token =
+        rf_slice_after(contents, strspn((const char *)contents.data, BLANKS "\n"));
+    while (memchr(BLANKS "\n", token.data[token.size - 1], sizeof(BLANKS)) != NULL) {
+        token.size--;
+    }
+    code = rf_token_check(token, err);
+    if (code == 0) {
+        memcpy(ret_text, token.data, token.size);
+        ret_text[token.size] = '\0';
+    }
+    rf_secret_file_free(contents);
+    return code;
+}
+
+EVP_MD_CTX *rf_token_hasher_new(void)
+{
+    EVP_MD_CTX *hasher = EVP_MD_CTX_new();
+    if (hasher != NULL && EVP_DigestInit_ex2(hasher, EVP_sha256(), NULL) != 1) {
+        EVP_MD_CTX_free(hasher);
+        return NULL;
+    }
+    return hasher;
+}
+
+bool rf_token_hash(EVP_MD_CTX *hasher, struct rf_slice text, uint8_t ret_hash[RF_TOKEN_HASH_SIZE])
+{
+    return EVP_DigestInit_ex2(hasher, NULL, NULL) == 1 &&
+           EVP_DigestUpdate(hasher, text.data, text.size) == 1 &&
+           EVP_DigestFinal_ex(hasher, ret_hash, NULL) == 1;
+}
+
+bool rf_token_name_has_hash(const char *name)
+{
+    return strcmp(name, RF_TOKEN_ANONYMOUS) != 0 && strcmp(name, RF_TOKEN_DNS) != 0;
+}
+
+const char *rf_grant_name(enum rf_grant grant)
+{
+    return grant_names[grant];
+}
+
+bool rf_token_allows(const struct rf_token *token, enum rf_grant grant, struct rf_slice group)
+{
+    for (size_t i = 0; i < token->patterns_count; i++) {
+        const struct rf_token_pattern *pattern = &token->patterns[i];
+        const bool is_longer = pattern->is_prefix && group.size > pattern->text.size;
+        if (pattern->grant == grant &&
+            rf_slice_equal(pattern->text,
+                           rf_slice(group.data, is_longer ? pattern->text.size : group.size))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ---- a line ---- */
+
+/* Returns what follows "NAME" and the separator in `word`, or NULL. */
+static const char *value_of(const char *word, const char *name, char separator)
+{
+    const size_t size = strlen(name);
+    return strncmp(word, name, size) == 0 && word[size] == separator ? word + size + 1 : NULL;
+}
+
+static int parse_name(const char *word, struct rf_token *token, struct rf_error *err)
+{
+    const size_t size = strlen(word);
+    if (size > RF_TOKEN_NAME_SIZE_MAX || strspn(word, ALPHANUMERIC "-._") != size ||
+        strspn(word, ALPHANUMERIC) == 0) {
+        return rf_error_set(err, -EINVAL,
+                            "a name has 1..%d letters, digits and -._, and starts with a letter or "
+                            "a digit",
+                            RF_TOKEN_NAME_SIZE_MAX);
+    }
+    if (strncmp(word, RF_TOKEN_PREFIX, strlen(RF_TOKEN_PREFIX)) == 0) {
+        return rf_error_set(err, -EINVAL, "expected a name, not the token itself");
+    }
+    memcpy(token->name, word, size + 1);
+    return 0;
+}
+
+static int parse_hash(const char *word, struct rf_token *token, struct rf_error *err)
+{
+    const char *digits = word != NULL ? value_of(word, "sha256", ':') : NULL;
+    if (digits == NULL || strlen(digits) != 2 * sizeof(token->hash) ||
+        strspn(digits, "0123456789abcdefABCDEF") != 2 * sizeof(token->hash) ||
+        OPENSSL_hexstr2buf_ex(token->hash, sizeof(token->hash), NULL, digits, '\0') != 1 ||
+        memcmp(token->hash, no_hash, sizeof(no_hash)) == 0) {
+        return rf_error_set(err, -EINVAL,
+                            "expected " HASH_PREFIX " and the 64 hexadecimal digits of the token's "
+                            "hash after the name; regfast secure token writes such a line");
+    }
+    return 0;
+}
+
+static int parse_pattern(enum rf_grant grant, const char *text, struct rf_token *token,
+                         struct rf_error *err)
+{
+    const size_t size = strcspn(text, "*");
+    const bool is_prefix = text[size] == '*';
+    if (text[size + is_prefix] != '\0' || text[0] == '\0' || size > RF_NAME_SIZE_MAX ||
+        !rf_text_is_clean(text)) {
+        return rf_error_set(err, -EINVAL,
+                            "the pattern of %s: must be a group's name, or the start of one and *",
+                            grant_names[grant]);
+    }
+    if (token->patterns_count == RF_TOKEN_PATTERNS_MAX) {
+        return rf_error_set(err, -EINVAL, "more than %d patterns; use a prefix and *",
+                            RF_TOKEN_PATTERNS_MAX);
+    }
+    struct rf_token_pattern *patterns =
+        reallocarray(token->patterns, token->patterns_count + 1, sizeof(*patterns));
+    if (patterns == NULL) {
+        return rf_error_set(err, -ENOMEM, "out of memory");
+    }
+    token->patterns = patterns;
+    patterns[token->patterns_count++] =
+        (struct rf_token_pattern){rf_slice(text, size), grant, is_prefix};
+    token->reads_all |= grant == RF_GRANT_READ && size == 0;
+    return 0;
+}
+
+static int parse_limit(const char *name, const char *digits, uint32_t *ret_limit,
+                       struct rf_error *err)
+{
+    char *end;
+    const unsigned long long limit = strtoull(digits, &end, 10);
+    if (digits[0] < '0' || digits[0] > '9' || *end != '\0' || limit == 0 || limit >= UINT32_MAX) {
+        return rf_error_set(err, -EINVAL, "%s=: allowed 1..%u", name, UINT32_MAX - 1);
+    }
+    *ret_limit = (uint32_t)limit;
+    return 0;
+}
+
+static int parse_grant(const char *word, struct rf_token *token, struct rf_error *err)
+{
+    const char *value;
+    for (enum rf_grant grant = RF_GRANT_READ; grant <= RF_GRANT_OPERATE; grant++) {
+        if ((value = value_of(word, grant_names[grant], ':')) != NULL) {
+            return parse_pattern(grant, value, token, err);
+        }
+    }
+    if ((value = value_of(word, "members", '=')) != NULL) {
+        return parse_limit("members", value, &token->quota.members, err);
+    }
+    if ((value = value_of(word, "points", '=')) != NULL) {
+        return parse_limit("points", value, &token->quota.points, err);
+    }
+    if (strcmp(word, "monitor") == 0) {
+        token->may_monitor = true;
+        return 0;
+    }
+    enum { SHOWN_SIZE_MAX = 20 }; /* a longer word could be a token */
+    return rf_error_set(err, -EINVAL,
+                        "unknown grant%s%s; allowed are read:PATTERN, register:PATTERN, "
+                        "operate:PATTERN, monitor, members=N and points=N",
+                        strlen(word) <= SHOWN_SIZE_MAX ? " " : "",
+                        strlen(word) <= SHOWN_SIZE_MAX ? RF_QUOTED(word) : "");
+}
+
+/* `line` has at least one word. */
+static int parse_line(char *line, struct rf_token *token, struct rf_error *err)
+{
+    char *rest;
+    int code = parse_name(strtok_r(line, BLANKS, &rest), token, err);
+    token->quota = (struct rf_quota){UINT32_MAX, UINT32_MAX};
+    if (code == 0 && rf_token_name_has_hash(token->name)) {
+        token->quota = (struct rf_quota){RF_QUOTA_MEMBERS_DEFAULT, RF_QUOTA_POINTS_DEFAULT};
+        code = parse_hash(strtok_r(NULL, BLANKS, &rest), token, err);
+    }
+    const char *word;
+    while (code == 0 && (word = strtok_r(NULL, BLANKS, &rest)) != NULL && word[0] != '#') {
+        code = parse_grant(word, token, err);
+    }
+    return code;
+}
+
+int rf_tokens_check_line(const char *line, struct rf_error *err)
+{
+    struct rf_token token = {0};
+    char *copy = strndup(line, strcspn(line, "\n"));
+    const int code =
+        copy != NULL ? parse_line(copy, &token, err) : rf_error_set(err, -ENOMEM, "out of memory");
+    free(token.patterns);
+    free(copy);
+    return code;
+}
+
+/* ---- the file ---- */
+
+static int add_line(struct rf_tokens *tokens, char *line, unsigned number, struct rf_error *err)
+{
+    if ((tokens->count & (tokens->count - 1)) == 0) { /* doubles at each power of two */
+        struct rf_token *lines = reallocarray(tokens->lines, 2 * tokens->count + 1, sizeof(*lines));
+        if (lines == NULL) {
+            return rf_error_set(err, -ENOMEM, "out of memory");
+        }
+        tokens->lines = lines;
+    }
+    struct rf_token *token = &tokens->lines[tokens->count++];
+    *token = (struct rf_token){.line = number};
+    return parse_line(line, token, err);
+}
+
+static int parse_lines(struct rf_tokens *tokens, struct rf_error *err)
+{
+    if (strlen(tokens->text) != tokens->text_size) {
+        return rf_error_set(err, -EINVAL, "not a text file");
+    }
+    char *rest = tokens->text;
+    char *line;
+    for (unsigned number = 1; (line = strsep(&rest, "\n")) != NULL; number++) {
+        line += strspn(line, BLANKS);
+        const int code = *line == '\0' || *line == '#' ? 0 : add_line(tokens, line, number, err);
+        if (code < 0) {
+            return rf_error_prefix(err, code, "line %u", number);
+        }
+    }
+    return 0;
+}
+
+static int compare_names(const void *a, const void *b)
+{
+    return strcmp(((const struct rf_token *)a)->name, ((const struct rf_token *)b)->name);
+}
+
+/* The hash is the first field, so either argument may also be a bare hash. */
+static int compare_hashes(const void *a, const void *b)
+{
+    return memcmp(a, b, RF_TOKEN_HASH_SIZE);
+}
+
+/* Sorts the lines, and refuses two that are equal. */
+static int sort_unique(struct rf_tokens *tokens, int (*compare)(const void *, const void *),
+                       const char *what, struct rf_error *err)
+{
+    if (tokens->count > 1) {
+        qsort(tokens->lines, tokens->count, sizeof(*tokens->lines), compare);
+    }
+    for (size_t i = 1; i < tokens->count; i++) {
+        const struct rf_token *a = &tokens->lines[i - 1];
+        const struct rf_token *b = a + 1;
+        if (compare(a, b) == 0 && (compare == compare_names || compare_hashes(a, no_hash) != 0)) {
+            return rf_error_set(err, -EINVAL, "lines %u and %u have the same %s; remove one",
+                                a->line < b->line ? a->line : b->line,
+                                a->line < b->line ? b->line : a->line, what);
+        }
+    }
+    return 0;
+}
+
+int rf_tokens_parse(struct rf_slice text, struct rf_tokens **ret_tokens, struct rf_error *err)
+{
+    struct rf_tokens *tokens = calloc(1, sizeof(*tokens));
+    if (tokens == NULL || (tokens->text = calloc(1, text.size + 1)) == NULL) {
+        free(tokens);
+        return rf_error_set(err, -ENOMEM, "out of memory");
+    }
+    tokens->text_size = text.size;
+    if (text.size > 0) {
+        memcpy(tokens->text, text.data, text.size);
+    }
+    int code = parse_lines(tokens, err);
+    code = code < 0 ? code : sort_unique(tokens, compare_names, "name", err);
+    code = code < 0 ? code : sort_unique(tokens, compare_hashes, "token", err);
+    if (code < 0) {
+        rf_tokens_free(tokens);
+        return code;
+    }
+    tokens->anonymous = rf_tokens_named(tokens, RF_TOKEN_ANONYMOUS);
+    tokens->dns = rf_tokens_named(tokens, RF_TOKEN_DNS);
+    *ret_tokens = tokens;
+    return 0;
+}
+
+int rf_tokens_load(const char *path, struct rf_tokens **ret_tokens, struct rf_error *err)
+{
+    struct rf_slice text = {0};
+    int code = rf_secret_file_read(path, RF_TOKENS_FILE_SIZE_MAX, &text, err);
+    code = code < 0 ? code : rf_tokens_parse(text, ret_tokens, err);
+    rf_secret_file_free(text);
+    return code < 0 ? rf_error_prefix(err, code, "tokens file %s", RF_QUOTED(path)) : 0;
+}
+
+void rf_tokens_free(struct rf_tokens *tokens)
+{
+    if (tokens == NULL) {
+        return;
+    }
+    for (size_t i = 0; i < tokens->count; i++) {
+        free(tokens->lines[i].patterns);
+    }
+    free(tokens->lines);
+    free(tokens->text);
+    free(tokens);
+}
+
+size_t rf_tokens_count(const struct rf_tokens *tokens)
+{
+    return tokens->count;
+}
+
+const struct rf_token *rf_tokens_find(const struct rf_tokens *tokens,
+                                      const uint8_t hash[RF_TOKEN_HASH_SIZE])
+{
+    if (tokens->count == 0 || compare_hashes(hash, no_hash) == 0) {
+        return NULL;
+    }
+    return bsearch(hash, tokens->lines, tokens->count, sizeof(*tokens->lines), compare_hashes);
+}
+
+const struct rf_token *rf_tokens_named(const struct rf_tokens *tokens, const char *name)
+{
+    for (size_t i = 0; i < tokens->count; i++) {
+        if (strcmp(tokens->lines[i].name, name) == 0) {
+            return &tokens->lines[i];
+        }
+    }
+    return NULL;
+}
+
+const struct rf_token *rf_tokens_anonymous(const struct rf_tokens *tokens)
+{
+    return tokens->anonymous;
+}
+
+const struct rf_token *rf_tokens_dns(const struct rf_tokens *tokens)
+{
+    return tokens->dns != NULL ? tokens->dns : tokens->anonymous;
+}

@@ -1,0 +1,124 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * tokens.h - bearer tokens, and the file that lists their hashes and grants.
+ *
+ * A line of the file is `NAME sha256:HEX GRANT...`; docs/reference/tokens.md has the format. The
+ * lines `anonymous` and `dns` have no hash. No message includes a token, or text that could be one.
+ *
+ * Threads: a parsed file is immutable, so any thread may read it.
+ */
+#ifndef RF_CORE_SECURITY_TOKENS_H
+#define RF_CORE_SECURITY_TOKENS_H
+
+#include <openssl/types.h>
+
+#include "core/base/error.h"
+#include "core/base/slice.h"
+
+#define RF_TOKEN_PREFIX "rft_"         /* lets secret scanners recognize a token */
+#define RF_TOKEN_ANONYMOUS "anonymous" /* the line for requests without a token */
+#define RF_TOKEN_DNS "dns"             /* the line for DNS queries */
+
+enum {
+    RF_TOKEN_SIZE_MAX = 255, /* of a token that a client may send; ours have 47 bytes */
+    RF_TOKEN_NAME_SIZE_MAX = 64,
+    RF_TOKEN_HASH_SIZE = 32,
+    RF_TOKEN_PATTERNS_MAX = 64,                 /* of one token; a request compares each */
+    RF_TOKENS_FILE_SIZE_MAX = 16 * 1024 * 1024, /* about 100 000 tokens */
+
+    /* The quota of a token whose line has none: 1000 members of the default weight. */
+    RF_QUOTA_MEMBERS_DEFAULT = 1000,
+    RF_QUOTA_POINTS_DEFAULT = 1000 * 1000,
+};
+
+/* The grants that take a pattern. */
+enum rf_grant { RF_GRANT_READ, RF_GRANT_REGISTER, RF_GRANT_OPERATE };
+
+/* Limits on the leased members of one token, in the whole cluster. UINT32_MAX: no limit. */
+struct rf_quota {
+    uint32_t members;
+    uint32_t points; /* the sum of their ring points */
+};
+
+struct rf_token_pattern {
+    struct rf_slice text; /* without the asterisk */
+    enum rf_grant grant;
+    bool is_prefix;
+};
+
+struct rf_token {
+    uint8_t hash[RF_TOKEN_HASH_SIZE]; /* zeros in the lines without one */
+    char name[RF_TOKEN_NAME_SIZE_MAX + 1];
+    bool may_monitor;
+    bool reads_all; /* it has read:* */
+    struct rf_quota quota;
+    size_t patterns_count;
+    struct rf_token_pattern *patterns;
+    unsigned line;
+};
+
+struct rf_tokens; /* private to tokens.c */
+
+/* ---- a token ---- */
+
+/* Writes a new token from 32 random bytes. Errors: -EIO. */
+RF_NODISCARD int rf_token_generate(char ret_text[RF_TOKEN_SIZE_MAX + 1], struct rf_error *err);
+
+/* A token has 1..RF_TOKEN_SIZE_MAX bytes of the characters in RFC 6750, section 2.1. Errors:
+ * -EINVAL. */
+RF_NODISCARD int rf_token_check(struct rf_slice text, struct rf_error *err);
+
+/* Reads the token in a client's file, without the white space around it. Errors: those of
+ * rf_secret_file_read and rf_token_check. */
+RF_NODISCARD int rf_token_read(const char *path, char ret_text[RF_TOKEN_SIZE_MAX + 1],
+                               struct rf_error *err);
+
+/* The state for rf_token_hash, which is four times faster if that is reused. NULL: out of memory.
+ * The caller frees it with EVP_MD_CTX_free. Threads: one at a time. */
+EVP_MD_CTX *rf_token_hasher_new(void);
+
+/* SHA-256. False: out of memory. */
+RF_NODISCARD bool rf_token_hash(EVP_MD_CTX *hasher, struct rf_slice text,
+                                uint8_t ret_hash[RF_TOKEN_HASH_SIZE]);
+
+/* False for the names `anonymous` and `dns`. */
+bool rf_token_name_has_hash(const char *name);
+
+/* "read", "register" or "operate". */
+const char *rf_grant_name(enum rf_grant grant);
+
+/* Whether one of the token's patterns for this grant matches the group. Cost: O(patterns). */
+bool rf_token_allows(const struct rf_token *token, enum rf_grant grant, struct rf_slice group);
+
+/* ---- the file ---- */
+
+/*
+ * Parses the contents of a file, which are copied.
+ * Ownership: the caller frees *ret_tokens.
+ * Errors:    -EINVAL, naming the line; -ENOMEM.
+ */
+RF_NODISCARD int rf_tokens_parse(struct rf_slice text, struct rf_tokens **ret_tokens,
+                                 struct rf_error *err);
+
+/* Validates one line that is neither empty nor a comment. Errors: -EINVAL, -ENOMEM. */
+RF_NODISCARD int rf_tokens_check_line(const char *line, struct rf_error *err);
+
+/* Reads and parses a file. Errors: also those of rf_secret_file_read. The message names the file.
+ */
+RF_NODISCARD int rf_tokens_load(const char *path, struct rf_tokens **ret_tokens,
+                                struct rf_error *err);
+
+/* NULL is allowed. */
+void rf_tokens_free(struct rf_tokens *tokens);
+
+size_t rf_tokens_count(const struct rf_tokens *tokens);
+
+/* These return NULL if there is no such line. Lifetime: that of `tokens`. */
+const struct rf_token *rf_tokens_find(const struct rf_tokens *tokens,
+                                      const uint8_t hash[RF_TOKEN_HASH_SIZE]); /* O(log lines) */
+const struct rf_token *rf_tokens_named(const struct rf_tokens *tokens,
+                                       const char *name); /* O(lines) */
+const struct rf_token *rf_tokens_anonymous(const struct rf_tokens *tokens);
+const struct rf_token *rf_tokens_dns(const struct rf_tokens *tokens); /* or else `anonymous` */
+
+#endif
