@@ -18,6 +18,7 @@ import pytest
 
 from .network import Network
 from .process import TIMEOUT_S, Process, need, run, until
+from .secure import Secure
 
 TOP = Path(__file__).resolve().parents[2]
 
@@ -74,6 +75,13 @@ class Registry(Process):
         """After it has ended: a new Registry with the same id, addresses and options, and these in addition."""
         options = override(override(self._options, ("-addr", self.addr, "-bind", self.gossip)), options)
         return self.cluster.registry(*options, name=self.id, host=self.host)
+
+    def reload(self):
+        """Sends SIGHUP to a registry with TLS or tokens, and waits for the outcome. Returns that line of the log."""
+        outcome = r"signal=SIGHUP: (reloaded tls=.*|.*nothing was reloaded)"
+        count = len(re.findall(outcome, self.log()))
+        self.send_signal(signal.SIGHUP)
+        return until(lambda: re.findall(outcome, self.log())[count:], f"{self.id} reloads")[0]
 
     def connect(self):
         """A TCP connection to the client port, from the registry's own host. The caller closes it."""
@@ -225,6 +233,10 @@ class Cluster:
         defaults = ("-group", group, "-id", name, "-addr", addr, "-bind", self._gossip_port(host), "-registries", seeds)
         return self.start(self.build.regfast, "register", *override(defaults, options),
                           name="service", host=host, **process_options)
+
+    def secure(self, *hosts, name="secure"):
+        """Runs `regfast secure init`, and returns a Secure. The certificate has `ip`, loopback and `hosts`."""
+        return Secure(self, name, hosts)
 
     def serf(self, name, *options, host=None):
         """Starts a real Serf agent on free ports, unless `options` name others. All its output is in output()."""

@@ -233,6 +233,34 @@ static const struct cli_command commands[] = {
         .scope = CLI_SCOPE_QUERY,
     },
     {
+        .name = "secure",
+        .arguments = "init DIR | token DIR NAME GRANT... | revoke DIR NAME | renew DIR",
+        .summary = "create certificates, the gossip key and tokens",
+        .help = "Maintains the files for TLS, tokens and encrypted gossip. No registry is\n"
+                "contacted: copy DIR/registry to each one, and send it SIGHUP after a change.\n"
+                "  init    creates a CA, and DIR/registry for -secure-dir; overwrites nothing\n"
+                "  token   adds a token, and writes it to DIR/NAME.token\n"
+                "  revoke  removes a token\n"
+                "  renew   replaces the certificate of the registries\n"
+                "A GRANT is one of these, where a PATTERN is a group, or a prefix and *:\n"
+                "  read:PATTERN      look up, list and watch\n"
+                "  register:PATTERN  register and deregister by lease\n"
+                "  operate:PATTERN   drain and undrain\n"
+                "  monitor           read metrics and status\n"
+                "  members=N         quota of registered members; default 1000\n"
+                "  points=N          quota of their ring points; default 1000000\n"
+                "The NAME anonymous covers requests without a token, and dns covers DNS.",
+        .example = "$ regfast secure init cluster -hosts 10.0.0.1,10.0.0.2,10.0.0.3\n"
+                   "$ regfast secure token cluster shop 'read:*' 'register:shop-*'\n"
+                   "cluster/shop.token: give it to the client, as REGFAST_TOKEN_FILE\n"
+                   "cluster/registry/tokens: copy it to every registry, and send it SIGHUP",
+        .run = rf_cli_secure,
+        .arguments_min = 1,
+        .arguments_max = ARGUMENTS_ANY,
+        .section = CLI_SECTION_OPERATE,
+        .scope = CLI_SCOPE_SECURE,
+    },
+    {
         .name = "force-leave",
         .arguments = "NAME",
         .summary = "remove a failed member from the cluster",
@@ -449,6 +477,12 @@ static const struct rf_option table[] = {
     {"format", "PROGRAM", "Format of the file: nginx, haproxy or twemproxy. Default: detected.",
      RF_OPTION_CHOICE, .choices = format_choices, .scope = CLI_SCOPE_IMPORT,
      .text = &rf_cli_values.format},
+    {"hosts", "HOST,...",
+     "IP addresses and host names of the registries, for clients such as curl and browsers. The "
+     "certificate always has loopback and registry-group.regfast. Default for renew: as before.",
+     RF_OPTION_TEXT, .scope = CLI_SCOPE_SECURE, .text = &rf_cli_values.hosts},
+    {"days", "N", "Validity of the certificate. Default: 365.", RF_OPTION_NUMBER, .min = 1,
+     .max = 3650, .scope = CLI_SCOPE_SECURE, .number32 = &rf_cli_values.days},
     {"relay-factor", "N", "Number of other nodes that relay each response, against packet loss.",
      RF_OPTION_NUMBER, .max = 5, .scope = CLI_SCOPE_KEYRING, .default_value = "0",
      .number = &rf_cli_values.relay},

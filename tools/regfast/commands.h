@@ -26,6 +26,7 @@ enum {
     CLI_SCOPE_RUN = 2048,
     CLI_SCOPE_MATCH = 8192,
     CLI_SCOPE_IMPORT = 16384,
+    CLI_SCOPE_SECURE = 32768,
 };
 
 /* Sections of the command list. */
