@@ -129,6 +129,8 @@ size_t rf_request_encode(const struct rf_request *request)
     case RF_WIRE_WATCH:
     case RF_WIRE_REGISTER:
     case RF_WIRE_DEREGISTER:
+    case RF_WIRE_AUTH:
+    case RF_WIRE_GOSSIP:
         break;
     }
     RF_ASSERT(!"a request that is sent here");

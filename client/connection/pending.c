@@ -40,6 +40,8 @@ static void name_group(const struct rf_call *call, struct rf_error *err)
     case RF_WIRE_WATCH:
     case RF_WIRE_REGISTER:
     case RF_WIRE_DEREGISTER:
+    case RF_WIRE_AUTH:
+    case RF_WIRE_GOSSIP:
         break; /* these have no group */
     }
 }

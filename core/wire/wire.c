@@ -16,9 +16,9 @@ enum { PREFACE_VERSION_OFFSET = 4 };
 
 const char *rf_wire_status_name(uint8_t status)
 {
-    static const char *const names[] = {"ok",        "not found",       "malformed", "unsupported",
-                                        "too large", "unavailable",     "internal",  "stale",
-                                        "alone",     "not found, alone"};
+    static const char *const names[] = {
+        "ok",       "not found", "malformed", "unsupported",      "too large",       "unavailable",
+        "internal", "stale",     "alone",     "not found, alone", "unauthenticated", "denied"};
     return status < sizeof(names) / sizeof(names[0]) ? names[status] : "unknown status";
 }
 
@@ -63,6 +63,10 @@ int rf_wire_code_of(uint8_t status)
         return RF_ELIMIT;
     case RF_WIRE_UNAVAILABLE:
         return RF_EUNAVAILABLE;
+    case RF_WIRE_UNAUTHENTICATED:
+        return RF_EAUTH;
+    case RF_WIRE_DENIED:
+        return -EACCES;
     default:
         return -EREMOTEIO;
     }

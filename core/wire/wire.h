@@ -70,6 +70,8 @@ enum rf_wire_op {
     RF_WIRE_WATCH = 8,
     RF_WIRE_REGISTER = 9, /* this and the next: lease.h */
     RF_WIRE_DEREGISTER = 10,
+    RF_WIRE_AUTH = 11,   /* the payload is a token, which applies to all later requests */
+    RF_WIRE_GOSSIP = 12, /* no payload; the reply is the gossip address, as HOST:PORT */
 };
 
 enum rf_wire_status {
@@ -82,7 +84,9 @@ enum rf_wire_status {
     RF_WIRE_INTERNAL = 6,    /* server error, such as out of memory; the connection stays open */
     RF_WIRE_STALE = 7,       /* like RF_WIRE_OK, but possibly outdated: try another registry too */
     RF_WIRE_ALONE = 8, /* like RF_WIRE_OK, from a registry without a majority: prefer another one */
-    RF_WIRE_NOT_FOUND_ALONE = 9, /* like RF_WIRE_NOT_FOUND, from such a registry */
+    RF_WIRE_NOT_FOUND_ALONE = 9,  /* like RF_WIRE_NOT_FOUND, from such a registry */
+    RF_WIRE_UNAUTHENTICATED = 10, /* the token is missing, unknown or revoked */
+    RF_WIRE_DENIED = 11,          /* the token lacks a grant, or the registry requires TLS */
 };
 
 /* Whether the payload is a result rather than an error message. */

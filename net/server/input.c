@@ -170,8 +170,10 @@ static void answer(struct rf_worker *worker, struct rf_connection *connection, c
     struct rf_service_context context = rf_worker_enter(worker);
     if (worker->config.is_admin) {
         const struct ucred peer = rf_unix_peer(connection->socket.fd);
-        context.principal = (struct rf_principal){true, peer.uid, (uint32_t)peer.pid};
+        context.principal =
+            (struct rf_principal){.is_admin = true, .uid = peer.uid, .pid = (uint32_t)peer.pid};
     }
+    context.principal.address = connection->address;
     if (data == NULL) {
         feed_held(worker, connection, &context);
     } else {
@@ -194,18 +196,13 @@ static void log_gossip(struct rf_worker *worker, const struct rf_connection *con
         return;
     }
     worker->gossip_log_at_ns = worker->now_ns + RF_GOSSIP_LOG_PAUSE_MS * RF_MS;
-    struct sockaddr_storage peer;
-    socklen_t size = sizeof(peer);
-    struct rf_address address = {0};
-    if (getpeername(connection->socket.fd, (struct sockaddr *)&peer, &size) == 0) {
-        rf_address_from_sockaddr((const struct sockaddr *)&peer, &address);
-    }
     char text[RF_ADDRESS_TEXT_SIZE];
     const char *gossip = atomic_load_explicit(&worker->config.info->gossip, memory_order_acquire);
     rf_log(worker->config.log, RF_LOG_INFO,
            "join_at_client_address from=%s text=\"a node tried to join the cluster at the address "
            "for clients; if it does not find the gossip address by itself, give it %s\"",
-           rf_address_format(&address, text), gossip != NULL ? gossip : "that of -bind");
+           rf_address_format(&connection->address, text),
+           gossip != NULL ? gossip : "that of -bind");
 }
 
 /* Detects the protocol. The first bytes may arrive one at a time, so they are buffered. */

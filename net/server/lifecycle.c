@@ -94,6 +94,11 @@ void rf_connection_open(struct rf_worker *worker, int fd)
     }
     connection->phase = RF_CONNECTION_DETECTING;
     connection->active_ns = worker->now_ns;
+    struct sockaddr_storage peer;
+    socklen_t size = sizeof(peer);
+    if (getpeername(fd, (struct sockaddr *)&peer, &size) == 0) {
+        rf_address_from_sockaddr((const struct sockaddr *)&peer, &connection->address);
+    }
     rf_list_append(&worker->all, &connection->in_all);
     rf_counter_add(&worker->counters.connections_accepted, 1);
     rf_counter_add(&worker->counters.connections_open, 1);

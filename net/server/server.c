@@ -232,6 +232,7 @@ static uint32_t or_default(uint32_t value, uint32_t default_value)
 static void configure_for_admin(struct rf_worker_config *config, int listener_fd)
 {
     config->is_admin = true;
+    config->security = NULL;
     config->listener_fd = listener_fd;
     config->engine_kind = RF_ENGINE_EPOLL; /* needs no locked memory */
     config->surplus_count = 0;
@@ -271,6 +272,7 @@ static int start_workers(struct rf_server *server, const struct rf_server_config
         .encoder = server->encoder,
         .info = &server->info,
         .log = &server->log,
+        .security = config->security,
         .surplus_fds = server->listener_fds + server->workers_count,
         .surplus_count = config->inherited_count > server->workers_count
                              ? config->inherited_count - server->workers_count
@@ -413,6 +415,7 @@ void rf_server_reconfigure(struct rf_server *server, const struct rf_server_conf
                  or_default(config->connections_max, RF_CONNECTIONS_MAX_DEFAULT));
     for (unsigned i = 0; i < server->started_count && i < server->workers_count; i++) {
         atomic_store(&server->workers[i].busy_poll_us, config->busy_poll_us);
+        rf_security_offer(&server->workers[i].security, config->security);
         rf_engine_wake(server->workers[i].engine);
     }
 }

@@ -17,6 +17,7 @@
 #include "core/base/log.h"
 #include "core/metrics/counters.h"
 #include "core/sync/publish.h"
+#include "net/server/security.h"
 #include "net/server/spin.h"
 #include "net/service/counters.h"
 #include "net/service/info.h"
@@ -73,6 +74,8 @@ struct rf_server_config {
     struct rf_publisher *publisher; /* of catalogs (core/catalog/catalog.h); outlives the server */
     struct rf_log log;              /* copied; what its context points to outlives the server */
 
+    struct rf_security *security; /* NULL: no TLS or tokens; the server takes its own references */
+
     const char *version; /* of the program, for `info`: "0.1.0" */
     const char *node_id; /* of this node, for `info` */
     /* Counters of the rest of the program, for INFO and /metrics: at most RF_INFO_OTHERS_MAX in
@@ -118,7 +121,8 @@ void rf_server_begin(struct rf_server *server);
 /* The listening sockets, one for each worker. Lifetime: until rf_server_stop. */
 const int *rf_server_listeners(const struct rf_server *server);
 
-/* Applies `connections_max` and `busy_poll_us`. A lower limit disconnects no client. */
+/* Applies `connections_max`, `busy_poll_us` and `security`. A lower limit or a new certificate
+ * disconnects no client. */
 void rf_server_reconfigure(struct rf_server *server, const struct rf_server_config *config);
 
 /* Wakes all workers, and returns the oldest time at which one last handled a wake-up. Never

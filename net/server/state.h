@@ -22,6 +22,7 @@
 #include "net/engine/engine.h"
 #include "net/protocol/protocol.h"
 #include "net/server/alarms.h"
+#include "net/server/security.h"
 #include "net/server/spin.h"
 #include "net/service/counters.h"
 #include "net/service/encode/encoder.h"
@@ -96,10 +97,11 @@ struct rf_connection {
     struct rf_list_link in_all;
     struct rf_list_link in_dirty;
     const struct rf_protocol *protocol; /* NULL until it is detected */
+    struct rf_address address;          /* of the client; empty on the admin socket */
     struct rf_peer peer;                /* the protocol's */
 };
 
-static_assert(sizeof(struct rf_connection) <= 256, "an idle connection costs next to nothing");
+static_assert(sizeof(struct rf_connection) <= 320, "an idle connection costs next to nothing");
 
 /* All timers of one kind have the same timeout, so appending keeps the list sorted. */
 struct rf_timer_list {
@@ -123,6 +125,7 @@ struct rf_worker_config {
     struct rf_encoder *encoder;
     const struct rf_info_source *info;
     const struct rf_log *log;
+    struct rf_security *security; /* at the start; may be NULL */
     uint32_t busy_poll_us;
     uint32_t detect_timeout_ms;
     uint32_t stall_timeout_ms;
@@ -168,6 +171,7 @@ struct rf_worker {
     bool has_accepted; /* since the start of this round */
 
     /* Shared with the controlling thread. */
+    struct rf_security_slot security;
     pthread_t thread;
     sem_t started; /* start_code and start_error are set */
     int start_code;

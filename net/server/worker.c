@@ -117,8 +117,17 @@ static void on_body_encoded(void *context, struct rf_watcher *watcher)
     rf_alarm_set(&worker->alarms, &connection->alarm, worker->now_ns);
 }
 
+static void adopt_security(struct rf_worker *worker)
+{
+    struct rf_security *previous;
+    if (rf_security_adopt(&worker->security, &previous)) {
+        rf_security_release(previous);
+    }
+}
+
 static void on_woken(struct rf_worker *worker)
 {
+    adopt_security(worker);
     const uint32_t busy_poll_us = atomic_load(&worker->busy_poll_us);
     if (busy_poll_us != worker->config.busy_poll_us) {
         worker->config.busy_poll_us = busy_poll_us;
@@ -366,6 +375,8 @@ static int set_up(struct rf_worker *worker, struct rf_error *err)
     rf_watches_init(&worker->watches, &worker->counters);
     rf_encoder_add_client(config->encoder, &worker->encoder, worker->engine->wake_fd);
     rf_spin_init(&worker->spin, config->busy_poll_us);
+    rf_security_offer(&worker->security, config->security);
+    adopt_security(worker);
     rf_engine_accept_start(worker->engine);
     return 0;
 }
@@ -470,5 +481,6 @@ unsigned rf_worker_join(struct rf_worker *worker)
     if (worker->is_ended) {
         rf_engine_free(worker->engine);
     }
+    rf_security_slot_fini(&worker->security);
     return atomic_load_explicit(&worker->dropped_count, memory_order_relaxed);
 }

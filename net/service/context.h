@@ -9,6 +9,7 @@
 #include <stdint.h>
 
 #include "core/catalog/catalog.h"
+#include "core/value/address.h"
 #include "net/base/buffer.h"
 #include "net/service/counters.h"
 #include "net/service/info.h"
@@ -17,11 +18,13 @@
 struct rf_encoder_client;
 struct rf_writes;
 
-/* Who sent the request. All zero: an anonymous client on the client port. */
+/* Who sent the request. All zero: a plaintext client on the client port. */
 struct rf_principal {
     bool is_admin; /* connected to the admin socket; only then are `uid` and `pid` set */
     uint32_t uid;
     uint32_t pid;
+    bool is_tls;
+    struct rf_address address; /* of the client; empty on the admin socket */
 };
 
 /* The requests of one worker that wait for rings. */

@@ -10,6 +10,7 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
+#include "core/security/secure_dir.h"
 #include "core/value/entries.h"
 #include "core/value/member.h"
 #include "gossip/base/key.h"
@@ -38,6 +39,8 @@ static const char *const log_level_choices[] = {[RF_LOG_ERROR] = "error",
                                                 [RF_LOG_DEBUG] = "debug",
                                                 NULL};
 
+static const char *const plaintext_choices[] = {"refuse", "allow", NULL};
+
 /* Sections of -help-all. -help shows only the first. */
 enum {
     HELP_FIRST = 1 << 0,
@@ -47,6 +50,7 @@ enum {
     HELP_OPERATION = 1 << 4,
     HELP_TIMING = 1 << 5,
     HELP_GOSSIP_OPTIONS = 1 << 6,
+    HELP_TLS = 1 << 7,
 };
 
 enum { RELOADABLE = 1 << 27 }; /* scope flag: SIGHUP applies a new value */
@@ -56,6 +60,7 @@ static const struct {
     const char *title;
 } help_groups[] = {
     {HELP_FIRST, "Common options"},
+    {HELP_TLS, "TLS and tokens"},
     {HELP_ENCRYPTION, "Gossip security"},
     {HELP_KEYS, "Placement"},
     {HELP_CLIENTS, "Clients"},
@@ -98,12 +103,57 @@ static const struct rf_option table[] = {
      .type = RF_OPTION_TEXT,
      .scope = HELP_FIRST,
      .text = &values.data_dir},
+    {.name = "secure-dir",
+     .value_name = "DIR",
+     .help = "Turn on TLS, tokens and gossip encryption with the files in this directory, which "
+             "regfast secure init creates. SIGHUP reloads them.",
+     .type = RF_OPTION_TEXT,
+     .scope = HELP_FIRST,
+     .text = &values.secure_dir},
+    {.name = "tls-cert",
+     .value_name = "FILE",
+     .help = "Serve TLS on -addr with this certificate chain, in PEM format. SIGHUP reloads it. "
+             "Default: " RF_SECURE_CERT " in -secure-dir.",
+     .type = RF_OPTION_TEXT,
+     .scope = HELP_TLS,
+     .text = &values.security.tls.cert},
+    {.name = "tls-key",
+     .value_name = "FILE",
+     .help = "Private key of -tls-cert, in PEM format and without a passphrase. SIGHUP reloads it. "
+             "Default: " RF_SECURE_KEY " in -secure-dir.",
+     .type = RF_OPTION_TEXT,
+     .scope = HELP_TLS,
+     .text = &values.security.tls.key},
+    {.name = "tls-groups",
+     .value_name = "GROUP:...",
+     .help = "Key exchange groups, by their names in OpenSSL. SIGHUP reloads it.",
+     .type = RF_OPTION_TEXT,
+     .scope = HELP_TLS | RELOADABLE,
+     .default_value = RF_TLS_GROUPS_DEFAULT,
+     .text = &values.security.tls.groups},
+    {.name = "plaintext",
+     .value_name = "MODE",
+     .help = "What a registry with TLS does with plaintext clients: refuse all requests except "
+             "health checks, or allow them during a migration. SIGHUP reloads it.",
+     .type = RF_OPTION_CHOICE,
+     .scope = HELP_TLS | RELOADABLE,
+     .choices = plaintext_choices,
+     .default_value = "refuse",
+     .text = &values.plaintext},
+    {.name = "tokens-file",
+     .value_name = "FILE",
+     .help = "Require the tokens in this file, and allow registration by lease as it grants. Needs "
+             "a gossip key. SIGHUP reloads it. Default: " RF_SECURE_TOKENS " in -secure-dir.",
+     .type = RF_OPTION_TEXT,
+     .scope = HELP_TLS,
+     .text = &values.security.tokens},
     {.name = "keyring-file",
      .value_name = "FILE",
      .help = "Encrypt gossip with the keys in this file, a JSON array of base64 keys. SIGHUP "
-             "reloads it. The first key encrypts, and all decrypt. The mode must be 0600.",
+             "reloads it. The first key encrypts, and all decrypt. The mode must be 0600. "
+             "Default: " RF_SECURE_KEYRING " in -secure-dir.",
      .type = RF_OPTION_TEXT,
-     .scope = HELP_FIRST,
+     .scope = HELP_ENCRYPTION,
      .text = &values.gossip.keyring_file},
     {.name = "addr",
      .value_name = "HOST:PORT",
@@ -244,8 +294,8 @@ static const struct rf_option table[] = {
      .default_value = "1024",
      .number = &values.buffers_mib},
     {.name = "allow-leases",
-     .help = "Allow registration by lease. Anyone who can reach -addr can then add, change and "
-             "remove leased members.",
+     .help = "Allow registration by lease without tokens. Anyone who can reach -addr can then "
+             "add, change and remove leased members.",
      .type = RF_OPTION_FLAG,
      .scope = HELP_CLIENTS,
      .flag = &values.allow_leases},
@@ -302,7 +352,7 @@ static const struct rf_option table[] = {
      .scope = HELP_OPERATION | RF_CONFIG_SOURCES_COMMAND_ONLY,
      .text = &values.path},
     {.name = "check-config",
-     .help = "Validate the options and the keyring file, and exit.",
+     .help = "Validate the options and the files that they name, and exit.",
      .type = RF_OPTION_FLAG,
      .scope = HELP_OPERATION | RF_CONFIG_SOURCES_COMMAND_ONLY,
      .flag = &values.check_config},
@@ -426,6 +476,57 @@ static int set_key(struct rf_registry_config *config, struct rf_error *err)
     config->key = (struct rf_gossip_key){config->key_bytes, (size_t)size};
     config->gossip.keys = &config->key;
     config->gossip.keys_count = 1;
+    return 0;
+}
+
+/* Options that name a file override the one in -secure-dir. */
+static int set_secure_paths(struct rf_registry_config *config, struct rf_error *err)
+{
+    const struct {
+        const char **path;
+        const char *name;
+    } files[] = {{&config->security.tls.cert, RF_SECURE_CERT},
+                 {&config->security.tls.key, RF_SECURE_KEY},
+                 {&config->security.tokens, RF_SECURE_TOKENS},
+                 {&config->gossip.keyring_file, RF_SECURE_KEYRING}};
+    static_assert(sizeof(files) / sizeof(files[0]) == sizeof(config->secure_paths) / sizeof(char *),
+                  "storage for each path");
+    if (config->encrypt != NULL) {
+        return rf_error_set(err, -EINVAL,
+                            "options -encrypt and -secure-dir exclude each other; put the key "
+                            "into " RF_SECURE_KEYRING " in that directory");
+    }
+    for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
+        if (*files[i].path != NULL) {
+            continue;
+        }
+        if (asprintf(&config->secure_paths[i], "%s/%s", config->secure_dir, files[i].name) < 0) {
+            config->secure_paths[i] = NULL;
+            return rf_error_set(err, -ENOMEM, "option -secure-dir: out of memory");
+        }
+        *files[i].path = config->secure_paths[i];
+    }
+    return 0;
+}
+
+static int set_security(struct rf_registry_config *config, struct rf_error *err)
+{
+    struct rf_security_config *security = &config->security;
+    if ((security->tls.cert == NULL) != (security->tls.key == NULL)) {
+        return rf_error_set(err, -EINVAL, "options -tls-cert and -tls-key: give both, or neither");
+    }
+    const int ret = config->secure_dir != NULL ? set_secure_paths(config, err) : 0;
+    if (ret < 0) {
+        return ret;
+    }
+    if (security->tokens != NULL && config->gossip.keyring_file == NULL &&
+        config->encrypt == NULL) {
+        return rf_error_set(err, -EINVAL,
+                            "option -tokens-file needs a gossip key, or anyone could change the "
+                            "cluster by gossip: add -keyring-file, or use -secure-dir");
+    }
+    security->allows_plaintext = strcmp(config->plaintext, "allow") == 0;
+    config->allow_leases |= security->tokens != NULL;
     return 0;
 }
 
@@ -564,7 +665,8 @@ int rf_registry_config_init(struct rf_registry_config *config, int argc, char **
         (ret = set_limits(config, err)) < 0 ||
         (ret = rf_gossip_settings_check(&gossip->settings, gossip->profile, err)) < 0 ||
         (ret = set_admin(config, err)) < 0 || (ret = set_id(config, err)) < 0 ||
-        (ret = set_key(config, err)) < 0 || (ret = set_seeds(config, err)) < 0) {
+        (ret = set_security(config, err)) < 0 || (ret = set_key(config, err)) < 0 ||
+        (ret = set_seeds(config, err)) < 0) {
         (void)rf_config_sources_locate(&config->sources, ret, err);
         rf_registry_config_fini(config);
     }
@@ -580,6 +682,10 @@ void rf_registry_config_fini(struct rf_registry_config *config)
     config->admin_text = NULL;
     free(config->seeds_text);
     config->seeds_text = NULL;
+    for (size_t i = 0; i < sizeof(config->secure_paths) / sizeof(char *); i++) {
+        free(config->secure_paths[i]);
+        config->secure_paths[i] = NULL;
+    }
 }
 
 int rf_registry_config_check_start(const struct rf_registry_config *config, struct rf_error *err)
@@ -591,6 +697,9 @@ int rf_registry_config_check_start(const struct rf_registry_config *config, stru
     } else {
         ret = check_label(config->gossip.label, err);
     }
+    struct rf_security *security = NULL;
+    ret = ret < 0 ? ret : rf_security_load(&config->security, &security, err);
+    rf_security_release(security);
     return ret < 0 ? rf_config_sources_locate(&config->sources, ret, err) : 0;
 }
 
@@ -651,9 +760,9 @@ void rf_registry_config_print_help(FILE *stream)
     fputs("\nExamples:\n"
           "  A single registry on this host:\n"
           "    registry -addr 127.0.0.1 -bind 127.0.0.1\n\n"
-          "  An encrypted cluster of three; run the same command on each host:\n"
+          "  A secured cluster of three, after regfast secure init; on each host:\n"
           "    registry -registries 10.0.0.1,10.0.0.2,10.0.0.3 \\\n"
-          "        -data-dir /var/lib/registry -keyring-file /etc/registry.keys\n\n"
+          "        -data-dir /var/lib/registry -secure-dir /etc/regfast/registry\n\n"
           "  In a container whose ports are published at 10.0.0.4:\n"
           "    registry -registries 10.0.0.1 \\\n"
           "        -advertise 10.0.0.4:9800 -bind-advertise 10.0.0.4:7370\n\n"
@@ -687,7 +796,8 @@ void rf_registry_config_print_help_all(FILE *stream)
     fputs("\nOptions take one dash or two. A value follows a space or '='. A DURATION needs a\n"
           "unit: 500ms, 30s, 5m, 1h.\n\n"
           "SIGTERM or SIGINT: leave the cluster, answer pending requests, and exit. A\n"
-          "second signal exits immediately. SIGHUP: reload -config and -keyring-file.\n\n"
+          "second signal exits immediately. SIGHUP: reload -config, the certificate, the\n"
+          "tokens and the keyring.\n\n"
           "Exit codes: 0 stopped; 1 failed to start, or lost a name conflict;\n"
           "2 usage error.\n",
           stream);

@@ -36,6 +36,9 @@ struct rf_registry_config {
     struct rf_server_config server; /* `addr` always has a port */
     struct rf_gossip_config gossip;
 
+    struct rf_security_config security;
+    const char *secure_dir; /* NULL: none */
+
     const char *advertise; /* advertised client address; NULL: server.addr */
     const char *dns;       /* listen address; NULL: DNS is off */
     const char *data_dir;  /* NULL: no persistence */
@@ -54,13 +57,15 @@ struct rf_registry_config {
     const char *registries;
     const char *encrypt;
     const char *busy_poll;
+    const char *plaintext;
     uint64_t buffers_mib;
 
     /* Storage that the fields above point into. */
     struct rf_config_sources sources;
-    char *addr_text;  /* owned; NULL if -addr had a port */
-    char *admin_text; /* owned; NULL if -admin was given, or there is no data_dir */
-    char *seeds_text; /* owned */
+    char *addr_text;       /* owned; NULL if -addr had a port */
+    char *admin_text;      /* owned; NULL if -admin was given, or there is no data_dir */
+    char *seeds_text;      /* owned */
+    char *secure_paths[4]; /* owned; the files in `secure_dir` that are in use, or NULL */
     const char *seeds[RF_GOSSIP_SEEDS_MAX];
     char id[RF_GOSSIP_OWN_NAME_SIZE_MAX + 1];
     struct rf_gossip_key key;

@@ -70,6 +70,7 @@ struct registry {
     struct rf_log log;              /* writes to `async_log` */
     uint32_t connections_max;       /* lowered to fit RLIMIT_NOFILE */
     struct rf_reconciler_thread *reconciler;
+    struct rf_security *security; /* as last loaded */
     struct rf_server *server;
     struct rf_dns_sockets dns_sockets; /* with -dns: open until the process ends */
     struct rf_dns_server *dns;
@@ -137,6 +138,7 @@ static int start_server(struct registry *registry, struct rf_error *err)
     server_config.connections_max = registry->connections_max;
     server_config.publisher = rf_reconciler_thread_publisher(registry->reconciler);
     server_config.log = registry->log;
+    server_config.security = registry->security;
     server_config.writes = rf_lease_source_queue(registry->leases);
     server_config.status = rf_reconciler_thread_status(registry->reconciler);
     server_config.inherited_fds = registry->listeners.fds;
@@ -410,16 +412,26 @@ static int reload_keys(const struct registry *registry, struct rf_error *err)
 static void apply_reload(struct registry *registry, struct rf_registry_config *next)
 {
     next->server.connections_max = limit_connections(next);
+    next->server.security = registry->security;
     rf_server_reconfigure(registry->server, &next->server);
     atomic_store(&registry->log_level, next->log_level);
+    const bool has_files = registry->security->tls != NULL || registry->security->tokens != NULL;
     if (next->sources.path != NULL) {
         rf_log(&registry->log, RF_LOG_INFO,
                "signal=SIGHUP: reloaded file=%s log_level=%s max_connections=%u busy_poll=%s",
                next->sources.path, rf_log_level_name(next->log_level), next->server.connections_max,
                next->busy_poll);
-    } else if (next->gossip.keyring_file == NULL) {
+    } else if (next->gossip.keyring_file == NULL && !has_files) {
         rf_log(&registry->log, RF_LOG_INFO,
                "signal=SIGHUP: nothing to reload: there is no -config and no -keyring-file");
+    }
+    if (has_files) {
+        const struct rf_tokens *tokens = registry->security->tokens;
+        rf_log(&registry->log, RF_LOG_INFO,
+               "signal=SIGHUP: reloaded tls=%s plaintext=%s tokens=%zu",
+               registry->security->tls != NULL ? "on" : "off",
+               registry->security->requires_tls ? "refuse" : "allow",
+               tokens != NULL ? rf_tokens_count(tokens) : 0);
     }
 }
 
@@ -432,11 +444,15 @@ static int reload_all(struct registry *registry, struct rf_error *err)
         return code;
     }
     code = rf_registry_config_check_change(&registry->config, &next, err);
+    struct rf_security *security = NULL;
+    code = code < 0 ? code : rf_security_load(&next.security, &security, err);
+    code = code < 0 ? code : reload_keys(registry, err);
     if (code == 0) {
-        code = reload_keys(registry, err);
-    }
-    if (code == 0) {
+        rf_security_release(registry->security);
+        registry->security = security;
         apply_reload(registry, &next);
+    } else {
+        rf_security_release(security);
     }
     rf_registry_config_fini(&next);
     return code;
@@ -615,6 +631,7 @@ static void fini(struct registry *registry)
     rf_server_free(registry->server);
     rf_admin_free(registry->admin);
     rf_dns_server_free(registry->dns);
+    rf_security_release(registry->security);
     if (registry->reconciler != NULL) {
         rf_reconciler_thread_stop(registry->reconciler);
     }
@@ -731,6 +748,9 @@ int main(int argc, char **argv)
     }
     if (registry.config.check_config || registry.config.print_config) {
         return examine_config(&registry.config);
+    }
+    if (rf_security_load(&registry.config.security, &registry.security, &err) < 0) {
+        return refuse_config(&err);
     }
     registry.argc = argc;
     registry.argv = argv;

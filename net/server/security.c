@@ -1,0 +1,60 @@
+/* SPDX-License-Identifier: MIT */
+#include "net/server/security.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+int rf_security_load(const struct rf_security_config *config, struct rf_security **ret_security,
+                     struct rf_error *err)
+{
+    struct rf_security *security = calloc(1, sizeof(*security));
+    if (security == NULL) {
+        return rf_error_set(err, -ENOMEM, "out of memory");
+    }
+    atomic_init(&security->references, 1);
+    security->requires_tls = config->tls.cert != NULL && !config->allows_plaintext;
+    int code = config->tls.cert != NULL ? rf_tls_context_new(&config->tls, &security->tls, err) : 0;
+    if (code == 0 && config->tokens != NULL) {
+        code = rf_tokens_load(config->tokens, &security->tokens, err);
+    }
+    if (code < 0) {
+        rf_security_release(security);
+        return code;
+    }
+    *ret_security = security;
+    return 0;
+}
+
+void rf_security_release(struct rf_security *security)
+{
+    if (security != NULL && atomic_fetch_sub(&security->references, 1) == 1) {
+        rf_tls_context_free(security->tls);
+        rf_tokens_free(security->tokens);
+        free(security);
+    }
+}
+
+void rf_security_offer(struct rf_security_slot *slot, struct rf_security *security)
+{
+    if (security != NULL) {
+        atomic_fetch_add(&security->references, 1);
+        rf_security_release(atomic_exchange(&slot->offered, security));
+    }
+}
+
+bool rf_security_adopt(struct rf_security_slot *slot, struct rf_security **ret_previous)
+{
+    if (atomic_load_explicit(&slot->offered, memory_order_relaxed) == NULL) {
+        return false;
+    }
+    *ret_previous = slot->current;
+    slot->current = atomic_exchange(&slot->offered, NULL);
+    return true;
+}
+
+void rf_security_slot_fini(struct rf_security_slot *slot)
+{
+    rf_security_release(atomic_exchange(&slot->offered, NULL));
+    rf_security_release(slot->current);
+    slot->current = NULL;
+}
