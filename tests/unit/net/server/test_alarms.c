@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "core/base/clock.h"
-#include "net/server/alarms.h"
+#include "net/base/alarms.h"
 
 enum { COUNT = 100 };
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "net/server/alarms.h"
+#include "net/base/alarms.h"
 
 #include "core/base/assert.h"
 #include "core/base/grow.h"

@@ -2,8 +2,8 @@
  *
  * alarms.h - a binary min-heap of deadlines. Threads: one.
  */
-#ifndef RF_NET_SERVER_ALARMS_H
-#define RF_NET_SERVER_ALARMS_H
+#ifndef RF_NET_BASE_ALARMS_H
+#define RF_NET_BASE_ALARMS_H
 
 #include <stdbool.h>
 #include <stddef.h>
