@@ -51,7 +51,7 @@ endforeach()
 file(GLOB_RECURSE sources CONFIGURE_DEPENDS *.c)
 add_library(rf_net STATIC ${sources})
 target_link_libraries(rf_net PUBLIC rf_core PRIVATE rf_generated PkgConfig::URING PkgConfig::JANSSON
-                      PkgConfig::NGHTTP2 Threads::Threads)
+                      PkgConfig::NGHTTP2 PkgConfig::SSL Threads::Threads)
 
 # libnghttp2 has this since 1.67, but distributions backport such limits.
 include(CheckSymbolExists)

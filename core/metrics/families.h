@@ -76,21 +76,24 @@
       "Client connections refused because the connection limit was reached.")                      \
     X(COUNTER, regfast_connections_closed_total, "reason",                                         \
       "Client connections closed, by reason. A slow client did not read its replies within "       \
-      "-stall-timeout.")                                                                           \
+      "-stall-timeout. An evicted connection made room for a new one at the connection limit.")    \
+    X(COUNTER, regfast_tls_handshakes_total, "outcome",                                            \
+      "TLS handshakes on the client port: completed, failed with an alert, abandoned before the "  \
+      "end, timed_out, or dropped to make room for others.")                                       \
+    X(GAUGE, regfast_tls_certificate_expiry_timestamp_seconds, "",                                 \
+      "Unix time at which the first certificate of the served chain expires. Absent without TLS.") \
     X(COUNTER, regfast_client_bytes_total, "direction",                                            \
       "Bytes received from and sent to clients, excluding DNS.")                                   \
     X(COUNTER, regfast_io_errors_total, "operation",                                               \
       "Failed operations on client and DNS sockets, excluding connection resets.")                 \
-    X(COUNTER, regfast_receive_buffer_shortages_total, "",                                         \
-      "Receives retried because no shared io_uring buffer was free.")                              \
-    X(COUNTER, regfast_worker_batches_total, "", "Batches of requests processed by the workers.")  \
+    X(COUNTER, regfast_worker_events_total, "event",                                               \
+      "Batches of requests processed by the workers, and receives retried because no shared "      \
+      "io_uring buffer was free.")                                                                 \
     X(COUNTER, regfast_worker_waits_total, "mode",                                                 \
       "Times a worker waited for I/O, by blocking or by busy polling.")                            \
     X(COUNTER, regfast_dns_replies_truncated_total, "",                                            \
       "DNS replies that were too small to list all members.")                                      \
     X(GAUGE, regfast_dns_connections_open, "", "DNS TCP connections currently open.")              \
-    X(COUNTER, regfast_dns_connections_evicted_total, "",                                          \
-      "DNS TCP connections closed to admit a new one at the connection limit.")                    \
     X(GAUGE, regfast_gossip_members, "state",                                                      \
       "Gossip members known to this registry, including itself. Leaving members count as alive.")  \
     X(GAUGE, regfast_gossip_health_score, "",                                                      \

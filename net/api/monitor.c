@@ -89,6 +89,12 @@ static void write_node(struct rf_writer *out, const struct rf_service_context *c
     write_states(out, "groups", rf_service_list(catalog).state);
     write_metric(out, RF_METRIC_regfast_workers, info->workers_count);
     write_metric(out, RF_METRIC_regfast_connections_max, info->connections_max);
+    const int64_t end_s = info->certificate_end_s;
+    write_family(out, RF_METRIC_regfast_tls_certificate_expiry_timestamp_seconds);
+    if (end_s != 0) {
+        rf_write_format(out, "regfast_tls_certificate_expiry_timestamp_seconds %" PRId64 "\n",
+                        end_s);
+    }
     write_metric(out, RF_METRIC_regfast_catalog_updates_total, catalog->version);
     write_metric(out, RF_METRIC_regfast_catalog_digest, catalog->digest >> 16);
     write_metric(out, RF_METRIC_regfast_groups, catalog->groups_count);

@@ -39,6 +39,12 @@ void rf_alarm_set(struct rf_alarms *alarms, struct rf_alarm *alarm, uint64_t dea
 /* Clears the earliest alarm and returns it. There must be one. */
 struct rf_alarm *rf_alarms_take(struct rf_alarms *alarms);
 
+/* The earliest alarm; NULL: none. */
+static inline struct rf_alarm *rf_alarms_first(const struct rf_alarms *alarms)
+{
+    return alarms->count == 0 ? NULL : alarms->heap[0].alarm;
+}
+
 static inline bool rf_alarm_is_set(const struct rf_alarm *alarm)
 {
     return alarm->position != 0;

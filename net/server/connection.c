@@ -9,7 +9,10 @@
 #include "net/server/input.h"
 #include "net/server/lifecycle.h"
 #include "net/server/output.h"
+#include "net/server/tls.h"
 #include "net/transport/tcp.h"
+
+enum { EVICTION_SAMPLE_COUNT = 32 };
 
 /* A reset is not counted as an error: HAProxy, for example, ends every health check with one. */
 static void fail(struct rf_worker *worker, struct rf_connection *connection, int code)
@@ -34,13 +37,7 @@ void rf_connection_received(struct rf_worker *worker, struct rf_connection *conn
         return;
     }
     if (event->result == 0) {
-        connection->is_peer_done = true;
-        connection->peer.watcher.is_closed_by_client = true;
-        connection->drain_left = 0;
-        rf_counter_add(&worker->counters.connections_closed_by_peer, 1);
-        if (connection->phase == RF_CONNECTION_LINGERING) {
-            rf_connection_abort(worker, connection, NULL);
-        }
+        rf_connection_take_end(worker, connection);
     } else {
         size_t size = (size_t)event->result;
         rf_counter_add(&worker->counters.bytes_received, size);
@@ -51,7 +48,11 @@ void rf_connection_received(struct rf_worker *worker, struct rf_connection *conn
         if (connection->timer == RF_TIMER_IDLE) {
             rf_connection_start_timer(worker, connection, RF_TIMER_IDLE);
         }
-        rf_connection_take_input(worker, connection, event->data, size);
+        if (connection->tls != NULL || rf_connection_begins_tls(worker, connection, event->data)) {
+            rf_connection_take_records(worker, connection, event->data, size);
+        } else {
+            rf_connection_take_input(worker, connection, event->data, size);
+        }
     }
     rf_connection_mark_dirty(worker, connection);
 }
@@ -109,7 +110,8 @@ static bool is_finished(const struct rf_worker *worker, struct rf_connection *co
         return false;
     }
     if (connection->protocol == NULL) {
-        return connection->is_peer_done || !rf_alarm_is_set(&connection->alarm);
+        const bool is_queued = connection->tls != NULL && connection->tls->handshake.is_queued;
+        return connection->is_peer_done || !(is_queued || rf_alarm_is_set(&connection->alarm));
     }
     return connection->protocol->finish == NULL
                ? connection->is_peer_done
@@ -125,7 +127,7 @@ void rf_connections_flush(struct rf_worker *worker)
             rf_connection_begin_draining(worker, connection);
         }
         rf_connection_clear_dirty(worker, connection);
-        if (connection->sending == NULL && connection->filling != NULL) {
+        if (connection->sending == NULL && rf_connection_has_output(connection)) {
             bool is_awaited = connection->phase != RF_CONNECTION_SERVING || worker->is_stopping ||
                               connection->peer.watcher.count > 0;
             rf_connection_send_filled(worker, connection, is_awaited);
@@ -147,7 +149,8 @@ static struct rf_connection *first_of_timer(const struct rf_worker *worker, int 
 
 uint64_t rf_connections_deadline_ns(const struct rf_worker *worker)
 {
-    uint64_t deadline_ns = rf_alarms_deadline_ns(&worker->alarms);
+    uint64_t deadline_ns = rf_earlier(rf_alarms_deadline_ns(&worker->alarms),
+                                      rf_handshakes_deadline_ns(&worker->handshakes));
     for (int i = 0; i < RF_TIMER_KINDS_COUNT; i++) {
         const struct rf_connection *next = first_of_timer(worker, i);
         if (next != NULL && next->deadline_ns < deadline_ns) {
@@ -270,6 +273,13 @@ void rf_connections_expire(struct rf_worker *worker)
                 rf_connection_start_timer(worker, connection, (enum rf_timer_kind)i);
                 continue;
             }
+            if (i == RF_TIMER_IDLE && connection->tls != NULL) {
+                /* Without close_notify, its client would report an error. */
+                rf_counter_add(counted[i], 1);
+                rf_connection_begin_draining(worker, connection);
+                rf_connections_flush(worker);
+                continue;
+            }
             rf_connection_abort(worker, connection, counted[i]);
         }
     }
@@ -277,6 +287,44 @@ void rf_connections_expire(struct rf_worker *worker)
     if (rf_buffer_pool_is_critical(&worker->pool) && worker->now_ns >= worker->partial_scan_ns) {
         close_partial_requests(worker);
     }
+}
+
+/* ---- eviction ---- */
+
+/* The lowest is evicted: one without a watch, lease or request in progress, and silent longest. */
+static uint64_t value_of(const struct rf_connection *connection)
+{
+    const bool is_in_use = connection->peer.watcher.count > 0 || connection->sending != NULL ||
+                           connection->filling != NULL || rf_alarm_is_set(&connection->alarm);
+    return (uint64_t)is_in_use << 63 | connection->active_ns;
+}
+
+void rf_connections_evict(struct rf_worker *worker)
+{
+    struct rf_site *site = rf_sites_largest(&worker->sites);
+    if (site == NULL) {
+        return;
+    }
+    /* The sample moves to the end of the list, so that the next eviction compares others. */
+    struct rf_connection *lowest =
+        RF_CONTAINER(site->connections.first, struct rf_connection, in_site);
+    for (uint32_t i = 0; i < site->count && i < EVICTION_SAMPLE_COUNT; i++) {
+        struct rf_connection *connection =
+            RF_CONTAINER(site->connections.first, struct rf_connection, in_site);
+        rf_list_remove(&site->connections, &connection->in_site);
+        rf_list_append(&site->connections, &connection->in_site);
+        lowest = value_of(connection) < value_of(lowest) ? connection : lowest;
+    }
+    if (worker->now_ns >= worker->eviction_log_at_ns) {
+        worker->eviction_log_at_ns = worker->now_ns + RF_LOG_PAUSE_MS * RF_MS;
+        char text[RF_ADDRESS_TEXT_SIZE];
+        rf_log(worker->config.log, RF_LOG_WARN,
+               "connection_evicted from=%s text=\"%u clients are connected, the limit, and this "
+               "address has the most: stop that client, or raise -max-connections\"",
+               rf_address_format(&lowest->address, text),
+               (unsigned)worker->config.info->connections_max);
+    }
+    rf_connection_abort(worker, lowest, &worker->counters.connections_closed_evicted);
 }
 
 /* ---- stopping ---- */
@@ -289,8 +337,7 @@ void rf_connections_drain(struct rf_worker *worker)
         }
         connection->drain_left = connection->is_peer_done ? 0 : unread_size(connection);
         if (connection->protocol == NULL) {
-            rf_alarm_set(&worker->alarms, &connection->alarm,
-                         connection->active_ns + RF_FIRST_BYTES_AT_STOP_MS * RF_MS);
+            rf_connection_await_first_bytes(worker, connection, connection->active_ns);
         } else if (connection->protocol->finish == NULL) {
             rf_alarm_set(&worker->alarms, &connection->alarm, worker->now_ns);
         }

@@ -100,8 +100,10 @@ static void hold(struct rf_worker *worker, struct rf_connection *connection, con
     /* Data that was in flight before the pause can still be large, and other connections need the
      * buffers. */
     const bool is_blocked = connection->phase == RF_CONNECTION_BLOCKED;
+    const size_t critical_max =
+        RF_INPUT_HELD_CRITICAL_MAX + (connection->tls != NULL ? RF_TLS_RECORD_SIZE_MAX : 0);
     bool is_too_much = is_blocked && rf_buffer_pool_is_critical(&worker->pool) &&
-                       rf_buffer_used(connection->input) + size > RF_INPUT_HELD_CRITICAL_MAX;
+                       rf_buffer_used(connection->input) + size > critical_max;
     if (is_too_much || !rf_buffer_append(&worker->pool, &connection->input, data, size)) {
         rf_connection_abort(worker, connection, &worker->counters.connections_closed_memory);
         return;
@@ -153,10 +155,11 @@ static void count_batch(struct rf_worker *worker)
     worker->batch_answered = 0;
 }
 
-/* Records when the current partial request began. Each reply restarts the clock. */
-static void track_partial(const struct rf_worker *worker, struct rf_connection *connection)
+void rf_connection_track_partial(const struct rf_worker *worker, struct rf_connection *connection)
 {
-    if (connection->input == NULL || connection->phase == RF_CONNECTION_BLOCKED) {
+    const bool has_partial =
+        connection->input != NULL || (connection->tls != NULL && connection->tls->input != NULL);
+    if (!has_partial || connection->phase == RF_CONNECTION_BLOCKED) {
         connection->partial_ns = 0;
     } else if (connection->partial_ns == 0 || worker->batch_answered > 0) {
         connection->partial_ns = worker->now_ns;
@@ -174,6 +177,7 @@ static void answer(struct rf_worker *worker, struct rf_connection *connection, c
             (struct rf_principal){.is_admin = true, .uid = peer.uid, .pid = (uint32_t)peer.pid};
     }
     context.principal.address = connection->address;
+    context.principal.is_tls = connection->tls != NULL;
     if (data == NULL) {
         feed_held(worker, connection, &context);
     } else {
@@ -184,7 +188,7 @@ static void answer(struct rf_worker *worker, struct rf_connection *connection, c
         worker->ring_waits.is_requested = false;
         rf_connection_set_ring_wait(worker, connection, true);
     }
-    track_partial(worker, connection);
+    rf_connection_track_partial(worker, connection);
     count_batch(worker);
     rf_connection_drop_unfilled(worker, connection);
 }

@@ -11,6 +11,9 @@
 void rf_connection_take_input(struct rf_worker *worker, struct rf_connection *connection,
                               const uint8_t *data, size_t size);
 
+/* Records when the current partial request or TLS record began. Each reply restarts the clock. */
+void rf_connection_track_partial(const struct rf_worker *worker, struct rf_connection *connection);
+
 /* Runs the protocol without new data: output space is available, or its deadline has passed. */
 void rf_connection_resume(struct rf_worker *worker, struct rf_connection *connection);
 

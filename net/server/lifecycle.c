@@ -81,29 +81,58 @@ void rf_connections_wake_ring_waiters(struct rf_worker *worker)
     }
 }
 
-void rf_connection_open(struct rf_worker *worker, int fd)
+void rf_connection_open(struct rf_worker *worker, int fd, const struct rf_address *address)
 {
     const size_t count = rf_counter_get(&worker->counters.connections_open);
     const bool has_alarm = rf_alarms_reserve(&worker->alarms, count) &&
                            rf_alarms_reserve(&worker->ring_waiters, count);
     struct rf_connection *connection = has_alarm ? calloc(1, sizeof(*connection)) : NULL;
-    if (connection == NULL) {
+    if (connection == NULL || !rf_sites_add(&worker->sites, address, &connection->in_site)) {
+        free(connection);
         rf_counter_add(&worker->counters.connections_refused, 1);
         (void)close(fd);
         return;
     }
     connection->phase = RF_CONNECTION_DETECTING;
     connection->active_ns = worker->now_ns;
-    struct sockaddr_storage peer;
-    socklen_t size = sizeof(peer);
-    if (getpeername(fd, (struct sockaddr *)&peer, &size) == 0) {
-        rf_address_from_sockaddr((const struct sockaddr *)&peer, &connection->address);
-    }
+    connection->address = *address;
     rf_list_append(&worker->all, &connection->in_all);
     rf_counter_add(&worker->counters.connections_accepted, 1);
     rf_counter_add(&worker->counters.connections_open, 1);
     rf_engine_open(worker->engine, &connection->socket, fd);
     rf_connection_start_timer(worker, connection, RF_TIMER_DETECT);
+}
+
+void rf_connection_take_end(struct rf_worker *worker, struct rf_connection *connection)
+{
+    if (connection->is_peer_done) {
+        return;
+    }
+    connection->is_peer_done = true;
+    connection->peer.watcher.is_closed_by_client = true;
+    connection->drain_left = 0;
+    rf_counter_add(&worker->counters.connections_closed_by_peer, 1);
+    if (connection->phase == RF_CONNECTION_LINGERING) {
+        rf_connection_abort(worker, connection, NULL);
+    }
+}
+
+void rf_connection_end_handshake(struct rf_worker *worker, struct rf_connection *connection,
+                                 struct rf_counter *outcome)
+{
+    if (rf_connection_is_in_handshake(connection)) {
+        rf_handshakes_remove(&worker->handshakes, &connection->tls->handshake);
+        rf_counter_add(outcome, 1);
+    }
+}
+
+void rf_connection_await_first_bytes(struct rf_worker *worker, struct rf_connection *connection,
+                                     uint64_t since_ns)
+{
+    const uint64_t timeout_ms = rf_connection_is_in_handshake(connection)
+                                    ? RF_HANDSHAKE_AT_STOP_MS
+                                    : RF_FIRST_BYTES_AT_STOP_MS;
+    rf_alarm_set(&worker->alarms, &connection->alarm, since_ns + timeout_ms * RF_MS);
 }
 
 /* Frees the protocol's state, the watches and the input. */
@@ -117,6 +146,11 @@ static void end_requests(struct rf_worker *worker, struct rf_connection *connect
     rf_watches_end(&worker->watches, &connection->peer.watcher);
     rf_buffer_put(&worker->pool, connection->input);
     connection->input = NULL;
+    if (connection->tls != NULL) {
+        rf_connection_end_handshake(worker, connection, &worker->counters.handshakes_abandoned);
+        rf_buffer_put(&worker->pool, connection->tls->input);
+        connection->tls->input = NULL;
+    }
 }
 
 void rf_connection_abort(struct rf_worker *worker, struct rf_connection *connection,
@@ -132,6 +166,7 @@ void rf_connection_abort(struct rf_worker *worker, struct rf_connection *connect
         end_requests(worker, connection);
     }
     connection->phase = RF_CONNECTION_CLOSED;
+    rf_sites_remove(&worker->sites, &connection->address, &connection->in_site);
     timer_stop(worker, connection);
     rf_connection_clear_dirty(worker, connection);
     rf_buffer_put(&worker->pool, connection->filling);
@@ -143,6 +178,10 @@ void rf_connection_closed(struct rf_worker *worker, struct rf_connection *connec
 {
     RF_ASSERT(connection->phase == RF_CONNECTION_CLOSED);
     rf_buffer_put(&worker->pool, connection->sending);
+    if (connection->tls != NULL) {
+        rf_tls_fini(&connection->tls->session);
+        free(connection->tls);
+    }
     rf_list_remove(&worker->all, &connection->in_all);
     rf_counter_subtract(&worker->counters.connections_open, 1);
     free(connection);

@@ -8,7 +8,18 @@
 #include "net/server/state.h"
 
 /* Takes ownership of an accepted descriptor. Closes it if out of memory. */
-void rf_connection_open(struct rf_worker *worker, int fd);
+void rf_connection_open(struct rf_worker *worker, int fd, const struct rf_address *address);
+
+/* Handles EOF or close_notify. */
+void rf_connection_take_end(struct rf_worker *worker, struct rf_connection *connection);
+
+/* Ends the TLS handshake if one is in progress, and then increments `outcome`. */
+void rf_connection_end_handshake(struct rf_worker *worker, struct rf_connection *connection,
+                                 struct rf_counter *outcome);
+
+/* While stopping: keeps a connection without a protocol open for a short time from `since_ns`. */
+void rf_connection_await_first_bytes(struct rf_worker *worker, struct rf_connection *connection,
+                                     uint64_t since_ns);
 
 /* Closes the connection at once, and increments `counter` unless it is NULL. The buffer that is
  * being sent stays until RF_EVENT_CLOSED. */

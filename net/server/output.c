@@ -10,6 +10,8 @@
 #include "core/base/assert.h"
 #include "net/server/lifecycle.h"
 
+enum { ENCRYPTED_PER_WORK = 16 }; /* bytes; see work.h */
+
 void rf_connection_send_more(struct rf_worker *worker, struct rf_connection *connection,
                              bool is_awaited)
 {
@@ -29,14 +31,40 @@ void rf_connection_send_more(struct rf_worker *worker, struct rf_connection *con
     }
     rf_buffer_put(&worker->pool, buffer);
     connection->sending = NULL;
-    rf_connection_start_timer(worker, connection, RF_TIMER_IDLE);
+    rf_connection_start_timer(worker, connection,
+                              connection->protocol != NULL ? RF_TIMER_IDLE : RF_TIMER_DETECT);
     rf_watches_resume(&worker->watches, &connection->peer.watcher);
+}
+
+/* Replaces the filled buffer with its records. False: out of memory. */
+static bool encrypt(struct rf_worker *worker, struct rf_connection *connection)
+{
+    struct rf_connection_tls *tls = connection->tls;
+    struct rf_buffer *filling = connection->filling;
+    if (tls->can_write) {
+        const bool is_last = connection->phase == RF_CONNECTION_DRAINING;
+        const struct rf_slice data =
+            rf_slice(filling != NULL ? filling->data : NULL, rf_buffer_used(filling));
+        if (!rf_tls_write(&tls->session, data, is_last)) {
+            return false;
+        }
+        tls->can_write = !is_last;
+        worker->work_size += data.size / ENCRYPTED_PER_WORK;
+    }
+    rf_buffer_put(&worker->pool, filling);
+    connection->filling = tls->session.output;
+    tls->session.output = NULL;
+    return true;
 }
 
 void rf_connection_send_filled(struct rf_worker *worker, struct rf_connection *connection,
                                bool is_awaited)
 {
     RF_ASSERT(connection->sending == NULL);
+    if (connection->tls != NULL && !encrypt(worker, connection)) {
+        rf_connection_abort(worker, connection, &worker->counters.connections_closed_memory);
+        return;
+    }
     connection->sending = connection->filling;
     connection->filling = NULL;
     rf_connection_send_more(worker, connection, is_awaited);
@@ -53,6 +81,9 @@ static enum space make_space(struct rf_worker *worker, struct rf_connection *con
             return SPACE_BLOCKED;
         }
         rf_connection_send_filled(worker, connection, true);
+        if (connection->phase == RF_CONNECTION_CLOSED) {
+            return SPACE_NO_MEMORY;
+        }
     }
     /* Leave the remaining buffers to connections whose peers read. */
     if (connection->sending != NULL && rf_buffer_pool_is_low(&worker->pool)) {

@@ -29,8 +29,18 @@ void rf_connection_take_output(struct rf_worker *worker, struct rf_connection *c
 /* Releases the buffer being filled if it is empty. */
 void rf_connection_drop_unfilled(struct rf_worker *worker, struct rf_connection *connection);
 
-/* Starts to send the filled buffer; no other send may be pending. `is_awaited`: the worker must run
- * again as soon as the send completes. */
+/* Whether there are replies or TLS records that no send has taken yet. */
+static inline bool rf_connection_has_output(const struct rf_connection *connection)
+{
+    const struct rf_connection_tls *tls = connection->tls;
+    return connection->filling != NULL ||
+           (tls != NULL && (tls->session.output != NULL ||
+                            (tls->can_write && connection->phase == RF_CONNECTION_DRAINING)));
+}
+
+/* Starts to send that output, or closes the connection if there is no buffer to encrypt it into. No
+ * other send may be pending. `is_awaited`: the worker must run again as soon as the send completes.
+ */
 void rf_connection_send_filled(struct rf_worker *worker, struct rf_connection *connection,
                                bool is_awaited);
 

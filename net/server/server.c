@@ -13,6 +13,7 @@
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "core/base/random.h"
 #include "core/value/duration.h"
 #include "net/engine/engine.h"
 #include "net/server/worker.h"
@@ -195,6 +196,12 @@ static int reserve(struct rf_server *server, const struct rf_server_config *conf
     return 0;
 }
 
+static int64_t certificate_end_s(const struct rf_security *security)
+{
+    return security != NULL && security->tls != NULL ? rf_tls_context_validity(security->tls).end_s
+                                                     : 0;
+}
+
 static void set_info(struct rf_server *server, uint32_t connections_max,
                      const struct rf_server_config *config)
 {
@@ -206,6 +213,7 @@ static void set_info(struct rf_server *server, uint32_t connections_max,
         .engine_reason = server->engine_reason,
         .started_ns = rf_clock_ns(),
         .connections_max = connections_max,
+        .certificate_end_s = certificate_end_s(config->security),
         .workers_count = server->workers_count,
         .counters = server->counters,
         .latencies = server->latencies,
@@ -268,6 +276,8 @@ static int start_workers(struct rf_server *server, const struct rf_server_config
         .engine_features = server->engine_features,
         .engine_buffers_count =
             config->io_buffers_count == 0 ? RF_ENGINE_BUFFERS_COUNT : config->io_buffers_count,
+        .workers = server->workers,
+        .sites_seed = rf_random_seed(),
         .publisher = config->publisher,
         .encoder = server->encoder,
         .info = &server->info,
@@ -413,6 +423,7 @@ void rf_server_reconfigure(struct rf_server *server, const struct rf_server_conf
 {
     atomic_store(&server->info.connections_max,
                  or_default(config->connections_max, RF_CONNECTIONS_MAX_DEFAULT));
+    atomic_store(&server->info.certificate_end_s, certificate_end_s(config->security));
     for (unsigned i = 0; i < server->started_count && i < server->workers_count; i++) {
         atomic_store(&server->workers[i].busy_poll_us, config->busy_poll_us);
         rf_security_offer(&server->workers[i].security, config->security);
@@ -488,7 +499,9 @@ unsigned rf_server_stop(struct rf_server *server, unsigned timeout_ms)
     for (unsigned i = 0; i < server->started_count; i++) {
         dropped_count += rf_worker_join(&server->workers[i]);
     }
-    server->started_count = 0;
+    while (server->started_count > 0) {
+        rf_worker_fini(&server->workers[--server->started_count]);
+    }
     rf_encoder_free(server->encoder);
     server->encoder = NULL;
     for (unsigned i = 0; i < RF_WORKERS_MAX; i++) {

@@ -28,6 +28,7 @@
 #include "net/service/encode/encoder.h"
 #include "net/service/info.h"
 #include "net/service/write.h"
+#include "net/transport/handshakes.h"
 
 enum {
     /* After our half-close, the peer has this long to close. Closing at once could cause a reset,
@@ -49,8 +50,10 @@ enum {
     RF_SEND_WORK_SIZE = 1024,        /* the fixed cost of a send */
     /* A stopping server waits this long for the first bytes of a new connection. */
     RF_FIRST_BYTES_AT_STOP_MS = 250,
-    /* Minimum interval, per worker, between log lines about joins on the client port. */
-    RF_GOSSIP_LOG_PAUSE_MS = 600 * 1000,
+    RF_HANDSHAKE_AT_STOP_MS = 1000, /* and this long for the client's next step of a handshake */
+    /* Minimum interval, per worker, between repeats of a log line. */
+    RF_LOG_PAUSE_MS = 10 * 1000,
+    RF_GOSSIP_LOG_PAUSE_MS = 600 * 1000, /* the same for joins on the client port */
 };
 
 enum rf_timer_kind {
@@ -72,17 +75,28 @@ enum rf_connection_phase {
     RF_CONNECTION_CLOSED,    /* waits for RF_EVENT_CLOSED */
 };
 
+/* With TLS, `input` and `filling` of a connection hold plaintext, and `sending` holds records. */
+struct rf_connection_tls {
+    struct rf_tls_session session;
+    struct rf_handshake handshake;
+    struct rf_connection *connection;
+    struct rf_buffer *input; /* a partial record, or a queued ClientHello */
+    /* Bytes received that are not plaintext, since the protocol last kept up with the input. */
+    uint32_t overhead_size;
+    bool can_write; /* from the end of the handshake until close_notify or an error */
+};
+
 struct rf_connection {
     struct rf_engine_socket socket; /* first */
     uint8_t phase;                  /* enum rf_connection_phase */
     uint8_t timer;                  /* enum rf_timer_kind: the list it is in */
     bool is_paused;                 /* receiving is paused */
-    bool is_peer_done;              /* EOF was received */
+    bool is_peer_done;              /* EOF or close_notify was received */
     bool is_dirty;                  /* in the worker's `dirty` list */
     uint8_t stall_polls;            /* without progress, up to RF_STALL_POLLS */
     bool is_watch_late;             /* a watch has been due since the previous send */
     uint32_t need;                  /* size that `input` must reach; 0: any new data will do */
-    uint32_t received;              /* bytes so far, modulo 2^32 */
+    uint32_t received;              /* bytes from the socket so far, modulo 2^32 */
     uint32_t taken;                 /* bytes acknowledged at the last stall poll, modulo 2^32 */
     uint32_t drain_left;            /* while stopping: unread bytes that must still be answered */
     struct rf_alarm alarm;          /* the protocol's deadline */
@@ -96,12 +110,19 @@ struct rf_connection {
     struct rf_list_link in_timer; /* the list of its timer */
     struct rf_list_link in_all;
     struct rf_list_link in_dirty;
+    struct rf_list_link in_site;        /* until it is aborted */
+    struct rf_connection_tls *tls;      /* NULL: plaintext */
     const struct rf_protocol *protocol; /* NULL until it is detected */
     struct rf_address address;          /* of the client; empty on the admin socket */
     struct rf_peer peer;                /* the protocol's */
 };
 
 static_assert(sizeof(struct rf_connection) <= 320, "an idle connection costs next to nothing");
+
+static inline bool rf_connection_is_in_handshake(const struct rf_connection *connection)
+{
+    return connection->tls != NULL && connection->tls->handshake.site != NULL;
+}
 
 /* All timers of one kind have the same timeout, so appending keeps the list sorted. */
 struct rf_timer_list {
@@ -120,7 +141,9 @@ struct rf_worker_config {
     int listener_fd;        /* borrowed */
     const int *surplus_fds; /* inherited listeners without a worker (tcp.h); borrowed */
     unsigned surplus_count;
-    bool hands_over; /* as in rf_server_config */
+    bool hands_over;           /* as in rf_server_config */
+    struct rf_worker *workers; /* all that serve the client port */
+    uint64_t sites_seed;
     struct rf_publisher *publisher;
     struct rf_encoder *encoder;
     const struct rf_info_source *info;
@@ -140,13 +163,14 @@ struct rf_worker {
 
     /* Used only by the worker's thread. */
     struct rf_engine *engine;
-    bool is_ended; /* it ended cleanly; the join frees the engine, after any late wake-up */
+    bool is_ended; /* it ended cleanly; rf_worker_fini frees the engine */
     struct rf_reader reader;
     struct rf_buffer_pool pool;
     struct rf_list all;   /* connections */
     struct rf_list dirty; /* connections to flush */
     struct rf_timer_list timers[RF_TIMER_KINDS_COUNT];
     struct rf_alarms alarms;
+    struct rf_handshakes handshakes;
     uint64_t now_ns;      /* when the last wait ended */
     uint64_t answered_ns; /* when the last requests were answered */
     struct rf_spin spin;
@@ -160,15 +184,21 @@ struct rf_worker {
     struct rf_ring_waits ring_waits;
     struct rf_alarms ring_waiters; /* used as a set: a list link would not fit a connection */
     uint64_t ring_wakes_count;
-    size_t batch_answered;     /* requests answered in the current batch */
-    size_t round_answered;     /* and in the current round */
-    uint64_t accept_at_ns;     /* when to resume accepting; UINT64_MAX: not paused */
-    uint64_t log_at_ns;        /* earliest next log line about accepting */
-    uint64_t gossip_log_at_ns; /* earliest next log line about a join on this port */
-    uint64_t partial_scan_ns;  /* earliest next scan for partial requests */
-    uint64_t drain_end_ns;     /* while stopping: new requests are served until then */
+    size_t batch_answered;       /* requests answered in the current batch */
+    size_t round_answered;       /* and in the current round */
+    uint64_t accept_at_ns;       /* when to resume accepting; UINT64_MAX: not paused */
+    uint64_t log_at_ns;          /* earliest next log line about accepting */
+    uint64_t gossip_log_at_ns;   /* earliest next log line about a join on this port */
+    uint64_t tls_log_at_ns;      /* earliest next log line about a failed handshake */
+    uint64_t eviction_log_at_ns; /* and about an eviction */
+    uint64_t partial_scan_ns;    /* earliest next scan for partial requests */
+    uint64_t drain_end_ns;       /* while stopping: new requests are served until then */
     bool is_stopping;
     bool has_accepted; /* since the start of this round */
+
+    /* Other workers use these at the connection limit. */
+    struct rf_sites sites;
+    _Atomic(unsigned) evictions_due; /* connections that it is asked to close */
 
     /* Shared with the controlling thread. */
     struct rf_security_slot security;

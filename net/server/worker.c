@@ -17,6 +17,7 @@
 #include "net/server/connection.h"
 #include "net/server/lifecycle.h"
 #include "net/server/output.h"
+#include "net/server/tls.h"
 #include "net/server/writes.h"
 
 enum {
@@ -38,18 +39,58 @@ static bool may_log(struct rf_worker *worker)
 
 /* ---- accepting ---- */
 
+/* At the limit, the site with most connections loses one to a client whose site has fewer. Each
+ * worker counts only its own, but the kernel spreads the connections of a site evenly. */
+static bool evict_for(struct rf_worker *worker, const struct rf_address *address)
+{
+    struct rf_worker *holder = worker;
+    struct rf_site_load largest = rf_sites_largest_load(&worker->sites);
+    for (unsigned i = 0; i < worker->config.info->workers_count; i++) {
+        const struct rf_site_load load = rf_sites_largest_load(&worker->config.workers[i].sites);
+        if (load.count > largest.count) {
+            largest = load;
+            holder = &worker->config.workers[i];
+        }
+    }
+    const struct rf_site_load own = rf_sites_load(&worker->sites, address);
+    if (largest.id == own.id || largest.count <= own.count + 1) {
+        return false;
+    }
+    if (holder == worker) {
+        rf_connections_evict(worker);
+    } else {
+        atomic_fetch_add(&holder->evictions_due, 1);
+        rf_engine_wake(holder->engine);
+    }
+    return true;
+}
+
 /* The check takes no lock, so concurrent accepts can exceed the limit by the number of workers. */
-static bool is_at_limit(const struct rf_worker *worker)
+static bool admit(struct rf_worker *worker, const struct rf_address *address)
 {
     const struct rf_info_source *info = worker->config.info;
     if (worker->config.is_admin) {
-        return rf_counter_get(&worker->counters.connections_open) >= RF_ADMIN_CONNECTIONS_MAX;
+        return rf_counter_get(&worker->counters.connections_open) < RF_ADMIN_CONNECTIONS_MAX;
     }
     uint64_t open_count = 0;
     for (unsigned i = 0; i < info->workers_count; i++) {
         open_count += rf_counter_get(&info->counters[i]->connections_open);
     }
-    return open_count >= info->connections_max;
+    const uint64_t count_max = info->connections_max;
+    return open_count < count_max ||
+           (open_count < count_max + RF_EVICTIONS_PENDING_MAX && evict_for(worker, address));
+}
+
+/* Empty on the admin socket, and if the client has reset the connection. */
+static struct rf_address address_of(int fd)
+{
+    struct rf_address address = {0};
+    struct sockaddr_storage peer;
+    socklen_t size = sizeof(peer);
+    if (getpeername(fd, (struct sockaddr *)&peer, &size) == 0) {
+        rf_address_from_sockaddr((const struct sockaddr *)&peer, &address);
+    }
+    return address;
 }
 
 static void on_accepted(struct rf_worker *worker, int fd)
@@ -59,7 +100,8 @@ static void on_accepted(struct rf_worker *worker, int fd)
         (void)close(fd);
         return;
     }
-    if (is_at_limit(worker)) {
+    const struct rf_address address = address_of(fd);
+    if (!admit(worker, &address)) {
         rf_counter_add(&worker->counters.connections_refused, 1);
         if (worker->config.is_admin && may_log(worker)) {
             rf_log(worker->config.log, RF_LOG_WARN,
@@ -75,7 +117,7 @@ static void on_accepted(struct rf_worker *worker, int fd)
         (void)close(fd);
         return;
     }
-    rf_connection_open(worker, fd);
+    rf_connection_open(worker, fd, &address);
 }
 
 static void on_accept_failed(struct rf_worker *worker, int error)
@@ -128,6 +170,9 @@ static void adopt_security(struct rf_worker *worker)
 static void on_woken(struct rf_worker *worker)
 {
     adopt_security(worker);
+    for (unsigned count = atomic_exchange(&worker->evictions_due, 0); count > 0; count--) {
+        rf_connections_evict(worker);
+    }
     const uint32_t busy_poll_us = atomic_load(&worker->busy_poll_us);
     if (busy_poll_us != worker->config.busy_poll_us) {
         worker->config.busy_poll_us = busy_poll_us;
@@ -241,6 +286,7 @@ static int run_round(struct rf_worker *worker, uint64_t deadline_ns)
             break;
         }
     }
+    rf_connections_run_handshakes(worker);
     rf_connections_notify(worker);
     rf_connections_wake(worker);
     rf_worker_submit_writes(worker);
@@ -369,6 +415,10 @@ static int set_up(struct rf_worker *worker, struct rf_error *err)
     worker->timers[RF_TIMER_STALL].timeout_ns =
         (uint64_t)config->stall_timeout_ms * RF_MS / RF_STALL_POLLS;
     worker->timers[RF_TIMER_LINGER].timeout_ns = (uint64_t)RF_LINGER_TIMEOUT_MS * RF_MS;
+    worker->sites.seed = config->sites_seed;
+    const unsigned slots_count = RF_HANDSHAKE_SLOTS / config->info->workers_count;
+    worker->handshakes.slots_count =
+        slots_count > RF_HANDSHAKE_WORKER_SLOTS_MIN ? slots_count : RF_HANDSHAKE_WORKER_SLOTS_MIN;
     worker->accept_at_ns = UINT64_MAX;
     worker->now_ns = rf_clock_ns();
     worker->answered_ns = worker->now_ns;
@@ -410,6 +460,7 @@ static void *run(void *context)
                worker->config.index, strerror(-code));
         (void)shutdown(worker->config.listener_fd, SHUT_RDWR);
         rf_connections_shutdown(worker);
+        atomic_store(&worker->sites.largest, 0); /* it cannot evict */
         return NULL;
     }
     rf_write_inbox_close(worker->writes.inbox);
@@ -417,6 +468,7 @@ static void *run(void *context)
     rf_buffer_pool_fini(&worker->pool);
     rf_alarms_fini(&worker->alarms);
     rf_alarms_fini(&worker->ring_waiters);
+    rf_sites_fini(&worker->sites);
     rf_watches_fini(&worker->watches);
     worker->is_ended = true;
     return NULL;
@@ -458,6 +510,7 @@ void rf_worker_cancel(struct rf_worker *worker)
     atomic_store_explicit(&worker->stop, RF_STOP_UNUSED, memory_order_release);
     rf_worker_begin(worker);
     (void)rf_worker_join(worker);
+    rf_worker_fini(worker);
 }
 
 void rf_worker_stop(struct rf_worker *worker, uint64_t deadline_ns)
@@ -477,10 +530,14 @@ void rf_worker_notify(struct rf_worker *worker)
 unsigned rf_worker_join(struct rf_worker *worker)
 {
     (void)pthread_join(worker->thread, NULL);
+    return atomic_load_explicit(&worker->dropped_count, memory_order_relaxed);
+}
+
+void rf_worker_fini(struct rf_worker *worker)
+{
     (void)sem_destroy(&worker->begin);
     if (worker->is_ended) {
         rf_engine_free(worker->engine);
     }
     rf_security_slot_fini(&worker->security);
-    return atomic_load_explicit(&worker->dropped_count, memory_order_relaxed);
 }

@@ -12,11 +12,11 @@ enum {
     RF_ACCEPT_PAUSE_MS = 100,
     /* Replaces RF_DRAIN_MS while new clients are waiting for the next process. */
     RF_HAND_OVER_DRAIN_MS = 500,
+    /* How far the connection limit is exceeded while evicted connections are being closed. */
+    RF_EVICTIONS_PENDING_MAX = 16,
     RF_ADMIN_CONNECTIONS_MAX = 16,
     RF_ADMIN_IDLE_TIMEOUT_MS = 60 * 1000,
     RF_ADMIN_BUFFERS_SIZE_MAX = 64 << 20, /* a keyring report has an entry for each node */
-    /* Minimum interval, per worker, between repeats of a log line. */
-    RF_LOG_PAUSE_MS = 10 * 1000,
 };
 
 /*
@@ -41,5 +41,8 @@ void rf_worker_notify(struct rf_worker *worker);
 
 /* Waits for the thread to end. Returns how many connections were dropped with unsent replies. */
 unsigned rf_worker_join(struct rf_worker *worker);
+
+/* Frees the rest, once all workers are joined: until then, another may wake this one. */
+void rf_worker_fini(struct rf_worker *worker);
 
 #endif

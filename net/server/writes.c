@@ -26,11 +26,15 @@ void rf_worker_collect_writes(struct rf_worker *worker)
     rf_writes_collect(&worker->writes, wake, worker);
 }
 
-/* Whether the protocol has seen the input up to the offset `end`. */
+/* Whether the protocol has seen the socket's bytes up to the offset `end`. With TLS, all overhead
+ * counts as unseen while the connection is blocked, so the answer may be late but never early. */
 static bool has_processed(const struct rf_connection *connection, uint32_t end)
 {
-    const size_t unseen_size =
-        connection->phase == RF_CONNECTION_BLOCKED ? rf_buffer_used(connection->input) : 0;
+    size_t unseen_size = 0;
+    if (connection->phase == RF_CONNECTION_BLOCKED) {
+        unseen_size = rf_buffer_used(connection->input) +
+                      (connection->tls != NULL ? connection->tls->overhead_size : 0);
+    }
     return (int32_t)(connection->received - (uint32_t)unseen_size - end) >= 0;
 }
 
@@ -46,7 +50,8 @@ static int check(struct rf_pending_write *pending)
     if (!pending->is_lease || !rf_tcp_bytes(connection->socket.fd, &tcp)) {
         return 0;
     }
-    if (!tcp.is_established || (origin->timeout_ms != 0 && tcp.idle_ms > origin->timeout_ms)) {
+    if (!tcp.is_established || connection->is_peer_done ||
+        (origin->timeout_ms != 0 && tcp.idle_ms > origin->timeout_ms)) {
         return -ECANCELED;
     }
     if (!origin->has_input_end && !has_processed(connection, tcp.received)) {

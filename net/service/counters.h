@@ -19,9 +19,15 @@
     X(connections_closed_idle, regfast_connections_closed_total, "idle")                \
     X(connections_closed_unknown, regfast_connections_closed_total, "unknown_protocol") \
     X(connections_closed_memory, regfast_connections_closed_total, "buffer_limit")      \
+    X(connections_closed_evicted, regfast_connections_closed_total, "evicted")          \
+    X(handshakes_completed, regfast_tls_handshakes_total, "completed")                  \
+    X(handshakes_failed, regfast_tls_handshakes_total, "failed")                        \
+    X(handshakes_abandoned, regfast_tls_handshakes_total, "abandoned")                  \
+    X(handshakes_timed_out, regfast_tls_handshakes_total, "timed_out")                  \
+    X(handshakes_dropped, regfast_tls_handshakes_total, "dropped")                      \
     X(accept_errors, regfast_io_errors_total, "accept")                                 \
     X(io_errors, regfast_io_errors_total, "transfer")                                   \
-    X(buffers_exhausted, regfast_receive_buffer_shortages_total, "")                    \
+    X(buffers_exhausted, regfast_worker_events_total, "buffer_shortage")                \
     X(bytes_received, regfast_client_bytes_total, "received")                           \
     X(bytes_sent, regfast_client_bytes_total, "sent")                                   \
     X(keys_matched, regfast_keys_matched_total, "")                                     \
@@ -32,7 +38,7 @@
     X(bodies_encoded, regfast_reply_cache_total, "body,miss")                           \
     X(ring_misses, regfast_reply_cache_total, "ring,miss")                              \
     X(watch_bytes, regfast_watch_bytes_total, "")                                       \
-    X(batches, regfast_worker_batches_total, "")                                        \
+    X(batches, regfast_worker_events_total, "batch")                                    \
     X(waits_blocked, regfast_worker_waits_total, "blocking")                            \
     X(waits_spun, regfast_worker_waits_total, "busy_poll")
 

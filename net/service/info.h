@@ -33,6 +33,7 @@ struct rf_info_source {
     uint64_t instance; /* random and not 0; identifies this run, as versions restart from 1 */
     uint64_t started_ns;
     _Atomic(uint64_t) connections_max;
+    _Atomic(int64_t) certificate_end_s;                /* Unix time; 0: no TLS */
     unsigned workers_count;                            /* that serve the client port */
     const struct rf_server_counters *const *counters;  /* [workers_count] */
     const struct rf_histogram *const *latencies;       /* [workers_count] */

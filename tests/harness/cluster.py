@@ -58,7 +58,10 @@ def condition(member):
 
 
 class Registry(Process):
-    """Cluster.registry makes one. `addr` and `port` are for clients, `gossip` is for members."""
+    """Cluster.registry makes one. `addr` and `port` are for clients, `gossip` is for members.
+
+    `secure` is the Secure whose files it has, or None. With one, the methods use TLS and the token "root".
+    """
 
     def await_start(self, cluster, name, host, options):
         self.cluster, self.id, self.host, self._options = cluster, name, host, options
@@ -70,6 +73,9 @@ class Registry(Process):
         self.port = int(self.started["port"])
         self.addr = f"{self.ip}:{self.port}"
         self.gossip = self.started["bind"]
+        self.secure = next((secure for secure in cluster.secures
+                            if any(f"{secure.dir}/" in str(option) for option in options)
+                            and self.started.get("tls") == "on"), None)
 
     def again(self, *options):
         """After it has ended: a new Registry with the same id, addresses and options, and these in addition."""
@@ -83,11 +89,17 @@ class Registry(Process):
         self.send_signal(signal.SIGHUP)
         return until(lambda: re.findall(outcome, self.log())[count:], f"{self.id} reloads")[0]
 
-    def connect(self):
-        """A TCP connection to the client port, from the registry's own host. The caller closes it."""
+    def connect(self, *alpn):
+        """A connection to the client port, with TLS if the registry has a `secure`. The caller closes it."""
+        return self.secure.wrap(self.connect_tcp(), *alpn) if self.secure else self.connect_tcp()
+
+    def connect_tcp(self, source=None):
+        """A TCP connection to the client port, from the registry's own host, and optionally from the IP `source`."""
         connection = self.host.socket() if self.host else socket.socket()
         connection.settimeout(TIMEOUT_S)
         try:
+            if source:
+                connection.bind((source, 0))
             connection.connect((self.ip, self.port))
         except OSError:
             connection.close()
@@ -95,10 +107,15 @@ class Registry(Process):
         return connection
 
     def request(self, method, path, body=None, headers=None):
-        """One HTTP/1.1 request. Returns the http.client.HTTPResponse, with the bytes in `body`. A dict is sent as JSON."""
+        """One HTTP/1.1 request. Returns the http.client.HTTPResponse, with the bytes in `body`. A dict is sent as JSON.
+
+        A header with the value None is left out, such as the default Authorization.
+        """
+        headers = (self.secure.header() if self.secure else {}) | (headers or {})
+        headers = {name: value for name, value in headers.items() if value is not None}
         with contextlib.closing(http.client.HTTPConnection(self.addr)) as connection:
             connection.sock = self.connect()
-            connection.request(method, path, json.dumps(body) if isinstance(body, dict) else body, headers or {})
+            connection.request(method, path, json.dumps(body) if isinstance(body, dict) else body, headers)
             response = connection.getresponse()
             response.body = response.read()
             return response
@@ -132,6 +149,8 @@ class Registry(Process):
     def regfast(self, *arguments, **options):
         """Runs `regfast -s ADDR ARGUMENT...` on the registry's host, as harness.run does."""
         __tracebackhide__ = True
+        if self.secure:
+            options["env"] = self.secure.variables() | (options.get("env") or {})
         return self.cluster.regfast("-s", self.addr, *arguments, host=self.host, **options)
 
     def info(self):
@@ -163,6 +182,7 @@ class Cluster:
         self._cleanup = contextlib.ExitStack()
         self._numbers = itertools.count(1)
         self._registries = []
+        self.secures = []
 
     def __enter__(self):
         return self
@@ -236,7 +256,8 @@ class Cluster:
 
     def secure(self, *hosts, name="secure"):
         """Runs `regfast secure init`, and returns a Secure. The certificate has `ip`, loopback and `hosts`."""
-        return Secure(self, name, hosts)
+        self.secures.append(Secure(self, name, hosts))
+        return self.secures[-1]
 
     def serf(self, name, *options, host=None):
         """Starts a real Serf agent on free ports, unless `options` name others. All its output is in output()."""

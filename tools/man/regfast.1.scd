@@ -97,6 +97,30 @@ Without a command, *regfast* prints all groups with their members. In a pipe, li
 *info*
 	Prints the registry's version, settings and counters. registry -list-metrics describes the counters.
 
+*secure* init DIR | token DIR NAME GRANT... | revoke DIR NAME | renew DIR
+	Maintains the files for TLS, tokens and encrypted gossip. No registry is contacted: copy DIR/registry to each one, and
+	send it SIGHUP after a change.
+
+	```
+	  init    creates a CA, and DIR/registry for -secure-dir; overwrites nothing
+	  token   adds a token, and writes it to DIR/NAME.token
+	  revoke  removes a token
+	  renew   replaces the certificate of the registries
+	```
+
+	A GRANT is one of these, where a PATTERN is a group, or a prefix and \*:
+
+	```
+	  read:PATTERN      look up, list and watch
+	  register:PATTERN  register and deregister by lease
+	  operate:PATTERN   drain and undrain
+	  monitor           read metrics and status
+	  members=N         quota of registered members; default 1000
+	  points=N          quota of their ring points; default 1000000
+	```
+
+	The NAME anonymous covers requests without a token, and dns covers DNS.
+
 *force-leave* NAME
 	Marks a failed member as left, so that the cluster stops reconnecting to it. Fails if the member is alive. Uses the
 	admin socket.
@@ -275,6 +299,15 @@ Options take one dash or two, before or after the command. *--* ends the options
 
 *-wait* DURATION
 	Retry for up to this long while registries differ or do not answer. Default: 5s.
+
+## Options of secure
+
+*-hosts* HOST,...
+	IP addresses and host names of the registries, for clients such as curl and browsers. The certificate always has
+	loopback and registry-group.regfast. Default for renew: as before.
+
+*-days* N
+	Validity of the certificate. Default: 365.
 
 ## Options of force-leave and cluster-size and keyring
 

@@ -51,9 +51,9 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 	Directory for the admin socket, and for the members and the cluster size, which are used after a restart. Each registry
 	needs its own. Created if its parent exists.
 
-*-keyring-file* FILE
-	Encrypt gossip with the keys in this file, a JSON array of base64 keys. SIGHUP reloads it. The first key encrypts, and
-	all decrypt. The mode must be 0600.
+*-secure-dir* DIR
+	Turn on TLS, tokens and gossip encryption with the files in this directory, which regfast secure init creates. SIGHUP
+	reloads them.
 
 *-addr* HOST:PORT
 	Listen address for clients: binary protocol, HTTP and gRPC. Default: :9800.
@@ -70,7 +70,30 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 *-id* NAME
 	Node name, unique in the cluster. Default: the host name and the gossip port.
 
+## TLS and tokens
+
+*-tls-cert* FILE
+	Serve TLS on -addr with this certificate chain, in PEM format. SIGHUP reloads it. Default: cert.pem in -secure-dir.
+
+*-tls-key* FILE
+	Private key of -tls-cert, in PEM format and without a passphrase. SIGHUP reloads it. Default: key.pem in -secure-dir.
+
+*-tls-groups* GROUP:...
+	Key exchange groups, by their names in OpenSSL. SIGHUP reloads it. Default: X25519:P-256.
+
+*-plaintext* MODE
+	What a registry with TLS does with plaintext clients: refuse all requests except health checks, or allow them during a
+	migration. SIGHUP reloads it. Default: refuse.
+
+*-tokens-file* FILE
+	Require the tokens in this file, and allow registration by lease as it grants. Needs a gossip key. SIGHUP reloads it.
+	Default: tokens in -secure-dir.
+
 ## Gossip security
+
+*-keyring-file* FILE
+	Encrypt gossip with the keys in this file, a JSON array of base64 keys. SIGHUP reloads it. The first key encrypts, and
+	all decrypt. The mode must be 0600. Default: keyring.json in -secure-dir.
 
 *-encrypt* KEY
 	Encrypt gossip with this key: 16, 24 or 32 bytes in base64. Other users can see it in the process list, so prefer
@@ -118,7 +141,7 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 	8 MiB. Default: 1024.
 
 *-allow-leases*
-	Allow registration by lease. Anyone who can reach -addr can then add, change and remove leased members.
+	Allow registration by lease without tokens. Anyone who can reach -addr can then add, change and remove leased members.
 
 *-http-hosts* NAME,...
 	Host names accepted in the Host header of writes. IP addresses, localhost and -advertise are always accepted.
@@ -144,7 +167,7 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 	command line overrides both. Default: /etc/regfast/registry.conf, if it exists.
 
 *-check-config*
-	Validate the options and the keyring file, and exit.
+	Validate the options and the files that they name, and exit.
 
 *-print-config*
 	Print the effective value and the source of each option, and exit.

@@ -498,12 +498,13 @@ static void log_started(const struct registry *registry)
     char bound[RF_ADDRESS_TEXT_SIZE];
     rf_log(&registry->log, RF_LOG_INFO,
            "started version=%s id=%s addr=%s port=%u advertise=%s bind=%s bind_advertise=%s "
-           "registries=%zu placement=%s engine=%s engine_reason=\"%s\" workers=%u",
+           "registries=%zu placement=%s engine=%s engine_reason=\"%s\" workers=%u tls=%s",
            RF_VERSION, config->gossip.name, config->server.addr, rf_server_port(registry->server),
            registry->advertised, rf_address_format(rf_gossip_bound(registry->gossip), bound),
            registry->gossip_addresses[registry->gossip_address_index], config->gossip.seeds_count,
            RF_PLACEMENT_SPEC_TEXT(config->spec), rf_server_engine_name(registry->server),
-           rf_server_engine_reason(registry->server), rf_server_workers_count(registry->server));
+           rf_server_engine_reason(registry->server), rf_server_workers_count(registry->server),
+           registry->security->tls != NULL ? "on" : "off");
 }
 
 /* Set before the handler is installed. */

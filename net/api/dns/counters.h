@@ -9,10 +9,10 @@
 #include "net/service/code.h"
 
 /* X(field, metric family, label values): see core/metrics/counters.h. */
-#define RF_DNS_COUNTERS(X)                                                \
-    X(dns_replies_truncated, regfast_dns_replies_truncated_total, "")     \
-    X(dns_connections_open, regfast_dns_connections_open, "")             \
-    X(dns_connections_evicted, regfast_dns_connections_evicted_total, "") \
+#define RF_DNS_COUNTERS(X)                                                      \
+    X(dns_replies_truncated, regfast_dns_replies_truncated_total, "")           \
+    X(dns_connections_open, regfast_dns_connections_open, "")                   \
+    X(dns_connections_evicted, regfast_connections_closed_total, "dns_evicted") \
     X(dns_io_errors, regfast_io_errors_total, "dns")
 
 struct rf_dns_counters {

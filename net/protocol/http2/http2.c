@@ -111,8 +111,8 @@ static uint64_t send_goaways(struct rf_http2_session *session)
     return session->goaways_count == 1 ? context->drain_end_ns : UINT64_MAX;
 }
 
-/* A client that stalls within a frame or header block holds memory and blocks all its streams.
- * Returns the deadline for the rest. */
+/* A client that stalls within a frame or header block holds memory and blocks all its streams. One
+ * without SETTINGS has not begun HTTP/2. Returns the deadline for the rest. */
 static uint64_t await_partial_frame(struct rf_http2_session *session)
 {
     const struct rf_service_context *context = session->context;
@@ -121,7 +121,9 @@ static uint64_t await_partial_frame(struct rf_http2_session *session)
     }
     const uint64_t end_ns = session->partial_ns + context->timeout_ns;
     if (context->now_ns >= end_ns) {
-        rf_http2_fail(session, NGHTTP2_ENHANCE_YOUR_CALM, "timed out in a frame or header block");
+        rf_http2_fail(session, NGHTTP2_ENHANCE_YOUR_CALM,
+                      session->has_settings ? "timed out in a frame or header block"
+                                            : "timed out waiting for SETTINGS");
     }
     return end_ns;
 }
@@ -135,7 +137,8 @@ static uint64_t take_frames(struct rf_http2_session *session, const uint8_t *in,
         const size_t left = in_size - result->consumed;
         result->need = rf_http2_need(session, in + result->consumed, left);
         if (result->need > left) {
-            return left > 0 || session->block_id != 0 ? await_partial_frame(session) : UINT64_MAX;
+            const bool is_partial = left > 0 || session->block_id != 0 || !session->has_settings;
+            return is_partial ? await_partial_frame(session) : UINT64_MAX;
         }
         if (session->context->is_busy && result->need > RF_LIGHT_SIZE_MAX) {
             session->has_yielded = true;

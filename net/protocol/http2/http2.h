@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * http2.h - the server's side of HTTP/2 without TLS (RFC 9113): a call for each stream.
+ * http2.h - the server's side of HTTP/2 (RFC 9113): a call for each stream.
  */
 #ifndef RF_NET_PROTOCOL_HTTP2_HTTP2_H
 #define RF_NET_PROTOCOL_HTTP2_HTTP2_H

@@ -140,6 +140,7 @@ struct rf_http2_stream *rf_http2_receive(struct rf_http2_session *session, const
     RF_ASSERT(rf_http2_can_continue(session));
     int32_t id = 0;
     if (session->has_preface) { /* no callback reports the frames that libnghttp2 ignores */
+        session->has_settings = true;
         const uint8_t type = in[3];
         const bool is_block = type == NGHTTP2_HEADERS || type == NGHTTP2_CONTINUATION;
         id = (int32_t)(rf_load_be32(in + 5) & INT32_MAX);

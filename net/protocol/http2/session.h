@@ -58,7 +58,8 @@ struct rf_http2_session {
     uint64_t partial_ns;    /* since when a frame or header block has been incomplete; 0: none is */
     unsigned goaways_count; /* sent so far, of the two in a graceful shutdown */
     bool has_preface;
-    bool has_failed; /* a GOAWAY with an error was written; `nghttp2` must not be used any more */
+    bool has_settings; /* libnghttp2 accepts no other first frame */
+    bool has_failed;   /* a GOAWAY with an error was written; `nghttp2` must not be used any more */
 
     /* Of one call of feed. */
     const struct rf_service_context *context;

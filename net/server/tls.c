@@ -1,0 +1,252 @@
+/* SPDX-License-Identifier: MIT */
+#include "net/server/tls.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "net/protocol/http/parser.h"
+#include "net/server/input.h"
+#include "net/server/lifecycle.h"
+
+enum {
+    HANDSHAKES_ROUND_MAX = 2,
+    /* Input that waits in the queue. A ClientHello has about 2 KiB with post-quantum keys. */
+    HELLO_SIZE_MAX = RF_TLS_RECORD_SIZE_MAX + RF_ENGINE_BUFFER_SIZE,
+};
+
+static const struct rf_tls_context *context_of(const struct rf_worker *worker)
+{
+    return worker->security.current != NULL ? worker->security.current->tls : NULL;
+}
+
+static struct rf_connection *connection_of(struct rf_handshake *handshake)
+{
+    return RF_CONTAINER(handshake, struct rf_connection_tls, handshake)->connection;
+}
+
+bool rf_connection_begins_tls(const struct rf_worker *worker,
+                              const struct rf_connection *connection, const uint8_t *data)
+{
+    return connection->phase == RF_CONNECTION_DETECTING && connection->input == NULL &&
+           data[0] == RF_TLS_HANDSHAKE && context_of(worker) != NULL;
+}
+
+static void run_out_of_memory(struct rf_worker *worker, struct rf_connection *connection)
+{
+    rf_connection_abort(worker, connection, &worker->counters.connections_closed_memory);
+}
+
+static void log_failure(struct rf_worker *worker, const struct rf_connection *connection,
+                        const char *reason)
+{
+    if (worker->now_ns >= worker->tls_log_at_ns) {
+        worker->tls_log_at_ns = worker->now_ns + RF_LOG_PAUSE_MS * RF_MS;
+        char text[RF_ADDRESS_TEXT_SIZE];
+        rf_log(worker->config.log, RF_LOG_WARN, "tls_handshake_failed from=%s error=\"%s\"",
+               rf_address_format(&connection->address, text), reason);
+    }
+}
+
+static void report(struct rf_worker *worker, struct rf_connection *connection,
+                   struct rf_counter *outcome, const char *reason)
+{
+    rf_connection_end_handshake(worker, connection, outcome);
+    log_failure(worker, connection, reason);
+}
+
+/* Sends the alert, and closes. Replies can no longer be encrypted. */
+static void fail(struct rf_worker *worker, struct rf_connection *connection, int code)
+{
+    if (code == -ENOMEM) {
+        run_out_of_memory(worker, connection);
+        return;
+    }
+    connection->tls->can_write = false;
+    rf_buffer_put(&worker->pool, connection->filling);
+    connection->filling = NULL;
+    rf_connection_begin_draining(worker, connection);
+}
+
+static void continue_handshake(struct rf_worker *worker, struct rf_connection *connection)
+{
+    struct rf_error err;
+    const int code = rf_tls_handshake(&connection->tls->session, &err);
+    if (code < 0 && code != RF_EMORE) {
+        report(worker, connection, &worker->counters.handshakes_failed, err.text);
+        fail(worker, connection, code);
+        return;
+    }
+    if (code == 0) {
+        rf_connection_end_handshake(worker, connection, &worker->counters.handshakes_completed);
+        connection->tls->can_write = true;
+    }
+    if (worker->is_stopping) {
+        rf_connection_await_first_bytes(worker, connection, worker->now_ns);
+    }
+}
+
+/* The protocol gets at most one receive buffer at a time, as it does without TLS. */
+static void decrypt(struct rf_worker *worker, struct rf_connection *connection)
+{
+    uint8_t plaintext[RF_ENGINE_BUFFER_SIZE];
+    int code;
+    do {
+        size_t size;
+        code = rf_tls_read(&connection->tls->session, plaintext, sizeof(plaintext), &size);
+        if (code == RF_EMALFORMED || code == -ENOMEM) {
+            rf_counter_add(&worker->counters.connections_closed_malformed, code == RF_EMALFORMED);
+            fail(worker, connection, code);
+        } else if (size > 0) {
+            connection->tls->overhead_size -= (uint32_t)size;
+            rf_connection_take_input(worker, connection, plaintext, size);
+        }
+    } while (code == 0 && connection->phase < RF_CONNECTION_DRAINING);
+    if (code == -ESHUTDOWN) {
+        rf_connection_take_end(worker, connection);
+    }
+}
+
+/* Processes the complete records of `input`. Returns the bytes consumed. */
+static size_t take(struct rf_worker *worker, struct rf_connection *connection,
+                   struct rf_slice input)
+{
+    struct rf_connection_tls *tls = connection->tls;
+    const size_t size = rf_tls_records_size(input);
+    tls->session.records = rf_slice(input.data, size);
+    if (size > 0 && !tls->can_write) {
+        continue_handshake(worker, connection);
+    }
+    if (tls->can_write) {
+        decrypt(worker, connection);
+    }
+    tls->session.records = (struct rf_slice){0};
+    return size;
+}
+
+static void take_held(struct rf_worker *worker, struct rf_connection *connection)
+{
+    struct rf_buffer *input = connection->tls->input;
+    const size_t consumed =
+        take(worker, connection, rf_slice(input->data + input->begin, rf_buffer_used(input)));
+    if (connection->tls->input == NULL) { /* closing the connection has freed it */
+        return;
+    }
+    input->begin += (uint32_t)consumed;
+    if (rf_buffer_used(input) == 0) {
+        rf_buffer_put(&worker->pool, input);
+        connection->tls->input = NULL;
+    }
+}
+
+/* Returns whether it holds the data. */
+static bool hold(struct rf_worker *worker, struct rf_connection *connection, struct rf_slice data)
+{
+    if (data.size == 0 || connection->phase >= RF_CONNECTION_DRAINING) {
+        return false;
+    }
+    if (!rf_buffer_append(&worker->pool, &connection->tls->input, data.data, data.size)) {
+        run_out_of_memory(worker, connection);
+        return false;
+    }
+    return true;
+}
+
+static void take_hello(struct rf_worker *worker, struct rf_connection *connection,
+                       struct rf_slice data)
+{
+    struct rf_connection_tls *tls = connection->tls;
+    if (rf_buffer_used(tls->input) + data.size > HELLO_SIZE_MAX) {
+        report(worker, connection, &worker->counters.handshakes_failed,
+               "the ClientHello is too large");
+        rf_connection_abort(worker, connection, NULL);
+    } else if (rf_buffer_pool_excess(&worker->pool) > 0) { /* established connections go first */
+        report(worker, connection, &worker->counters.handshakes_dropped, RF_LOW_BUFFERS_TEXT);
+        run_out_of_memory(worker, connection);
+    } else if (hold(worker, connection, data) &&
+               rf_tls_records_size(rf_slice(tls->input->data + tls->input->begin,
+                                            rf_buffer_used(tls->input))) > 0) {
+        rf_handshakes_enqueue(&worker->handshakes, &tls->handshake);
+    }
+}
+
+static bool set_up(struct rf_worker *worker, struct rf_connection *connection)
+{
+    struct rf_connection_tls *tls = calloc(1, sizeof(*tls));
+    if (tls == NULL) {
+        run_out_of_memory(worker, connection);
+        return false;
+    }
+    tls->session.pool = &worker->pool;
+    tls->connection = connection;
+    connection->tls = tls;
+    rf_handshakes_add(&worker->handshakes, &tls->handshake,
+                      rf_sites_find(&worker->sites, &connection->address), worker->now_ns);
+    if (worker->is_stopping) {
+        rf_connection_await_first_bytes(worker, connection, worker->now_ns);
+    }
+    return true;
+}
+
+void rf_connection_take_records(struct rf_worker *worker, struct rf_connection *connection,
+                                const uint8_t *data, size_t size)
+{
+    if (connection->phase >= RF_CONNECTION_DRAINING || connection->is_peer_done ||
+        (connection->tls == NULL && !set_up(worker, connection))) {
+        return;
+    }
+    struct rf_connection_tls *tls = connection->tls;
+    const struct rf_slice input = rf_slice(data, size);
+    if (connection->phase != RF_CONNECTION_BLOCKED) {
+        tls->overhead_size = (uint32_t)rf_buffer_used(tls->input);
+    }
+    tls->overhead_size += (uint32_t)size;
+    if (!tls->can_write && rf_tls_awaits_hello(&tls->session)) {
+        take_hello(worker, connection, input);
+    } else if (tls->input == NULL) {
+        (void)hold(worker, connection, rf_slice_after(input, take(worker, connection, input)));
+    } else if (hold(worker, connection, input)) {
+        take_held(worker, connection);
+    }
+    rf_connection_track_partial(worker, connection);
+}
+
+static void answer_hello(struct rf_worker *worker, struct rf_connection *connection)
+{
+    struct rf_tls_session *session = &connection->tls->session;
+    if (session->ssl == NULL && context_of(worker) == NULL) { /* a reload has turned TLS off */
+        rf_connection_abort(worker, connection, NULL);
+    } else if (session->ssl == NULL && !rf_tls_begin(session, context_of(worker))) {
+        run_out_of_memory(worker, connection);
+    } else {
+        take_held(worker, connection);
+        rf_connection_track_partial(worker, connection);
+        rf_connection_mark_dirty(worker, connection);
+    }
+}
+
+void rf_connections_run_handshakes(struct rf_worker *worker)
+{
+    struct rf_handshakes *handshakes = &worker->handshakes;
+    if (rf_handshakes_deadline_ns(handshakes) > worker->now_ns) {
+        return;
+    }
+    struct rf_handshake *ended;
+    for (int i = 0; i < HANDSHAKES_ROUND_MAX; i++) {
+        struct rf_handshake *next = rf_handshakes_next(handshakes, worker->now_ns, &ended);
+        if (ended != NULL) {
+            rf_counter_add(&worker->counters.handshakes_dropped, 1);
+            log_failure(worker, connection_of(ended),
+                        "too many handshakes are unfinished, and this address has the most");
+            rf_connection_abort(worker, connection_of(ended), NULL);
+        }
+        if (next != NULL) {
+            answer_hello(worker, connection_of(next));
+        }
+    }
+    while ((ended = rf_handshakes_expired(handshakes, worker->now_ns)) != NULL) {
+        report(worker, connection_of(ended), &worker->counters.handshakes_timed_out,
+               ended->is_queued ? "timed out in the queue: too many clients are connecting"
+                                : "timed out waiting for the client");
+        rf_connection_abort(worker, connection_of(ended), NULL);
+    }
+}

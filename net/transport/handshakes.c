@@ -1,0 +1,130 @@
+/* SPDX-License-Identifier: MIT */
+#include "net/transport/handshakes.h"
+
+#include "core/base/clock.h"
+
+enum { RETRY_MS = 2 };
+
+static struct rf_handshake *oldest_of(const struct rf_list *stage)
+{
+    return RF_LIST_FIRST(stage, struct rf_handshake, in_stage);
+}
+
+void rf_handshakes_add(struct rf_handshakes *handshakes, struct rf_handshake *handshake,
+                       struct rf_site *site, uint64_t now_ns)
+{
+    *handshake = (struct rf_handshake){.site = site, .since_ns = now_ns};
+    rf_list_append(&handshakes->waiting, &handshake->in_stage);
+}
+
+void rf_handshakes_enqueue(struct rf_handshakes *handshakes, struct rf_handshake *handshake)
+{
+    struct rf_site *site = handshake->site;
+    if (handshake->is_queued) {
+        return;
+    }
+    if (site->queued.first == NULL) {
+        rf_list_append(&handshakes->turns, &site->in_turns);
+    }
+    rf_list_append(&site->queued, &handshake->in_queue);
+    handshake->is_queued = true;
+}
+
+static void dequeue(struct rf_handshakes *handshakes, struct rf_handshake *handshake)
+{
+    struct rf_site *site = handshake->site;
+    rf_list_remove(&site->queued, &handshake->in_queue);
+    handshake->is_queued = false;
+    if (site->queued.first == NULL) {
+        rf_list_remove(&handshakes->turns, &site->in_turns);
+    }
+}
+
+void rf_handshakes_remove(struct rf_handshakes *handshakes, struct rf_handshake *handshake)
+{
+    if (handshake->is_queued) {
+        dequeue(handshakes, handshake);
+    }
+    if (handshake->is_begun) {
+        handshake->site->begun_count--;
+        handshakes->begun_count--;
+        handshakes->retry_ns = 0;
+    }
+    rf_list_remove(handshake->is_begun ? &handshakes->begun : &handshakes->waiting,
+                   &handshake->in_stage);
+    *handshake = (struct rf_handshake){0};
+}
+
+/* The oldest handshake of the site with most slots, if `site` may take its slot. Otherwise NULL. */
+static struct rf_handshake *find_slot(const struct rf_handshakes *handshakes,
+                                      const struct rf_site *site, uint64_t now_ns)
+{
+    struct rf_handshake *found = oldest_of(&handshakes->begun);
+    RF_ASSERT(found != NULL);
+    RF_LIST_EACH(handshake, &handshakes->begun, struct rf_handshake, in_stage) {
+        if (handshake->site->begun_count > found->site->begun_count) {
+            found = handshake;
+        }
+    }
+    const bool may_take = found->site->begun_count > site->begun_count + 1 ||
+                          now_ns - found->since_ns >= RF_HANDSHAKE_GRACE_MS * RF_MS;
+    return may_take ? found : NULL;
+}
+
+static void give_slot(struct rf_handshakes *handshakes, struct rf_handshake *handshake,
+                      uint64_t now_ns)
+{
+    rf_list_remove(&handshakes->waiting, &handshake->in_stage);
+    rf_list_append(&handshakes->begun, &handshake->in_stage);
+    handshake->is_begun = true;
+    handshake->since_ns = now_ns;
+    handshake->site->begun_count++;
+    handshakes->begun_count++;
+}
+
+struct rf_handshake *rf_handshakes_next(struct rf_handshakes *handshakes, uint64_t now_ns,
+                                        struct rf_handshake **ret_dropped)
+{
+    *ret_dropped = NULL;
+    struct rf_site *site = RF_LIST_FIRST(&handshakes->turns, struct rf_site, in_turns);
+    if (site == NULL || now_ns < handshakes->retry_ns) {
+        return NULL;
+    }
+    rf_list_remove(&handshakes->turns, &site->in_turns);
+    rf_list_append(&handshakes->turns, &site->in_turns);
+    struct rf_handshake *handshake =
+        RF_CONTAINER(site->queued.first, struct rf_handshake, in_queue);
+    if (!handshake->is_begun) {
+        if (handshakes->begun_count == handshakes->slots_count) {
+            *ret_dropped = find_slot(handshakes, site, now_ns);
+            if (*ret_dropped == NULL) {
+                handshakes->retry_ns = now_ns + RETRY_MS * RF_MS;
+                return NULL;
+            }
+            rf_handshakes_remove(handshakes, *ret_dropped);
+        }
+        give_slot(handshakes, handshake, now_ns);
+    }
+    dequeue(handshakes, handshake);
+    return handshake;
+}
+
+static uint64_t end_ns_of(const struct rf_list *stage)
+{
+    const struct rf_handshake *oldest = oldest_of(stage);
+    return oldest != NULL ? oldest->since_ns + RF_HANDSHAKE_TIMEOUT_MS * RF_MS : UINT64_MAX;
+}
+
+struct rf_handshake *rf_handshakes_expired(const struct rf_handshakes *handshakes, uint64_t now_ns)
+{
+    if (end_ns_of(&handshakes->waiting) <= now_ns) {
+        return oldest_of(&handshakes->waiting);
+    }
+    return end_ns_of(&handshakes->begun) <= now_ns ? oldest_of(&handshakes->begun) : NULL;
+}
+
+uint64_t rf_handshakes_deadline_ns(const struct rf_handshakes *handshakes)
+{
+    return rf_earlier(rf_earlier(end_ns_of(&handshakes->waiting), end_ns_of(&handshakes->begun)),
+                      handshakes->turns.first != NULL ? handshakes->retry_ns : UINT64_MAX);
+}
