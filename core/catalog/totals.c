@@ -23,40 +23,64 @@ struct rf_member rf_member_resolve(struct rf_placement_spec spec, struct rf_memb
 
 /* ---- the vote ---- */
 
-/* A member's vote. Its count is 0 unless the member is running. */
+/* A member's vote. It is empty unless the member is running. */
 static struct rf_ballot vote_of(const struct rf_totals *totals, const struct rf_member *member)
 {
-    struct rf_ballot vote = {totals->default_spec,
-                             member != NULL && rf_member_state_is_running(member->state)};
-    if (vote.count > 0 && member->placement != NULL) {
+    struct rf_ballot vote = {.spec = totals->default_spec};
+    if (member == NULL || !rf_member_state_is_running(member->state)) {
+        return vote;
+    }
+    vote.count = 1;
+    vote.by_rank[2 * (member->source != RF_MEMBER_GOSSIP) + (member->replicas == 0)] = 1;
+    if (member->placement != NULL) {
         const int code = rf_placement_spec_parse(member->placement, &vote.spec, NULL);
         RF_ASSERT(code == 0);
     }
     return vote;
 }
 
-static size_t votes_for(struct rf_placement_spec spec, struct rf_ballot ballot)
+static bool is_for(struct rf_placement_spec spec, struct rf_ballot vote)
 {
-    return rf_placement_spec_compare(spec, ballot.spec) == 0 ? ballot.count : 0;
+    return vote.count > 0 && rf_placement_spec_compare(spec, vote.spec) == 0;
+}
+
+static struct rf_ballot recount(struct rf_ballot ballot, struct rf_ballot withdrawn,
+                                struct rf_ballot cast)
+{
+    const size_t added = is_for(ballot.spec, cast);
+    const size_t removed = is_for(ballot.spec, withdrawn);
+    ballot.count += added - removed;
+    for (size_t i = 0; i < RF_VOTE_RANKS_COUNT; i++) {
+        ballot.by_rank[i] += added * cast.by_rank[i] - removed * withdrawn.by_rank[i];
+    }
+    return ballot;
 }
 
 static bool beats(struct rf_ballot a, struct rf_ballot b)
 {
-    return a.count != b.count ? a.count > b.count
-                              : a.count > 0 && rf_placement_spec_compare(a.spec, b.spec) < 0;
+    for (size_t i = 0; i < RF_VOTE_RANKS_COUNT; i++) {
+        if (a.by_rank[i] != b.by_rank[i]) {
+            return a.by_rank[i] > b.by_rank[i];
+        }
+        if (a.by_rank[i] > 0) {
+            break; /* lower ranks do not decide a tie either */
+        }
+    }
+    return a.count > 0 && rf_placement_spec_compare(a.spec, b.spec) < 0;
 }
 
 /* The winner if one vote were withdrawn and another cast. */
 static struct rf_ballot elect(const struct rf_totals *totals, struct rf_ballot withdrawn,
                               struct rf_ballot cast)
 {
-    struct rf_ballot winner = cast.count > 0 ? cast : (struct rf_ballot){.spec = totals->spec};
+    struct rf_ballot winner = {.spec = totals->spec};
+    bool is_counted = false; /* `cast` has a ballot */
     for (size_t i = 0; i < totals->ballots_count; i++) {
-        struct rf_ballot ballot = totals->ballots[i];
-        ballot.count += votes_for(ballot.spec, cast) - votes_for(ballot.spec, withdrawn);
+        const struct rf_ballot ballot = recount(totals->ballots[i], withdrawn, cast);
         winner = beats(ballot, winner) ? ballot : winner;
+        is_counted |= is_for(ballot.spec, cast);
     }
-    return winner;
+    return !is_counted && beats(cast, winner) ? cast : winner;
 }
 
 struct rf_placement_spec rf_totals_winner(const struct rf_totals *totals,
@@ -70,7 +94,7 @@ struct rf_placement_spec rf_totals_winner(const struct rf_totals *totals,
 static bool reserve_ballot(struct rf_totals *totals, struct rf_ballot vote)
 {
     size_t at = 0;
-    while (at < totals->ballots_count && votes_for(totals->ballots[at].spec, vote) == 0) {
+    while (at < totals->ballots_count && !is_for(totals->ballots[at].spec, vote)) {
         at++;
     }
     if (vote.count == 0 || at < totals->ballots_count) {
@@ -91,8 +115,7 @@ static void count_votes(struct rf_totals *totals, struct rf_ballot withdrawn, st
     size_t votes_count = 0;
     size_t kept_count = 0;
     for (size_t i = 0; i < totals->ballots_count; i++) {
-        struct rf_ballot ballot = totals->ballots[i];
-        ballot.count += votes_for(ballot.spec, cast) - votes_for(ballot.spec, withdrawn);
+        const struct rf_ballot ballot = recount(totals->ballots[i], withdrawn, cast);
         votes_count += ballot.count;
         totals->ballots[kept_count] = ballot;
         kept_count += ballot.count > 0;

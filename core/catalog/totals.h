@@ -9,6 +9,10 @@
 #include "core/ring/placement.h"
 #include "core/value/member.h"
 
+/* Only the first rank that has a running member votes: members that gossip, those of them with
+ * weight 0, leased members, and those of them with weight 0. */
+enum { RF_VOTE_RANKS_COUNT = 4 };
+
 /* Initialize with {.default_spec = S, .spec = S}, and free `ballots` at the end. */
 struct rf_totals {
     struct rf_placement_spec default_spec; /* the vote of a member without a placement */
@@ -17,6 +21,7 @@ struct rf_totals {
     struct rf_ballot {
         struct rf_placement_spec spec;
         size_t count;
+        size_t by_rank[RF_VOTE_RANKS_COUNT];
     } * ballots;
     size_t ballots_count;
     size_t members_count;

@@ -82,7 +82,7 @@ struct rf_member {
     const char *hash_key;  /* hashed instead of `addr` */
     const char *placement; /* the member's vote for its group's placement */
 
-    /* Rings and digests do not depend on the fields below. */
+    /* Rings and digests do not depend on the fields below, except that `source` ranks the vote. */
     const char *meta;   /* see meta.h; NULL if none */
     const char *output; /* of the failed check: printable UTF-8; optional */
     uint64_t since_ms;  /* Unix time at which it got its present state and health */
