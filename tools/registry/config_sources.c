@@ -173,6 +173,11 @@ static int read_variable(struct rf_config_sources *sources, size_t index, struct
     const struct rf_option *option = &sources->options->table[index];
     char name[RF_OPTION_NAME_SIZE];
     const char *value = get_variable(variable_of(option, name));
+    if (value == NULL && getenv(name) != NULL &&
+        (option->scope & RF_CONFIG_SOURCES_SECURITY) != 0) {
+        return rf_error_set(err, -EINVAL, "%s is set but empty: give it a value, or unset it",
+                            name);
+    }
     if (value == NULL || option->parent != NULL ||
         (option->scope & RF_CONFIG_SOURCES_NO_VARIABLE) != 0) {
         return 0;

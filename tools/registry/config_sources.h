@@ -17,6 +17,8 @@
 enum {
     RF_CONFIG_SOURCES_NO_FILE = 1 << 28,
     RF_CONFIG_SOURCES_NO_VARIABLE = 1 << 29,
+    /* An empty variable is an error, because a missing secret must not turn protection off. */
+    RF_CONFIG_SOURCES_SECURITY = 1 << 30,
     RF_CONFIG_SOURCES_COMMAND_ONLY = RF_CONFIG_SOURCES_NO_FILE | RF_CONFIG_SOURCES_NO_VARIABLE,
 };
 

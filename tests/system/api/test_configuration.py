@@ -62,6 +62,15 @@ class TestReading:
         assert values["id"] == ("a#b", "r.conf:1")
         assert values["registries"] == ("a, b,[::1]:7", "r.conf:5")
 
+    @pytest.mark.parametrize("name", ["encrypt", "keyring-file", "secure-dir", "tls-cert", "tls-key", "tls-groups",
+                                      "tokens-file", "plaintext"])
+    def test_an_empty_security_option_is_an_error_in_every_source(self, name):
+        variable = "REGFAST_" + name.upper().replace("-", "_")
+        assert f"{variable} is set but empty" in self.refusal("", **{variable: ""})
+        assert name in self.refusal(f"{name} =")
+        assert name in self.refusal("", f"-{name}=")
+        assert self.registry("", **{variable: ""}).returncode == 2
+
     def test_errors_name_the_line_and_the_remedy(self):
         for line, words in {
             "log_level = info": "perhaps log-level",
