@@ -315,3 +315,36 @@ bool rf_address_is_loopback(const struct rf_address *address)
     return unmapped.ip_size == 16 ? memcmp(unmapped.ip, one, sizeof(one)) == 0
                                   : unmapped.ip_size == 4 && unmapped.ip[0] == 127;
 }
+
+bool rf_address_is_local(const struct rf_address *address)
+{
+    const struct rf_address plain = rf_address_unmapped(address);
+    const uint8_t *ip = plain.ip;
+    return rf_address_is_loopback(&plain) || rf_address_is_wildcard(&plain) ||
+           (plain.ip_size == 4 && (ip[0] == 0 || (ip[0] == 169 && ip[1] == 254))) ||
+           (plain.ip_size == 16 && ip[0] == 0xfe && (ip[1] & 0xc0) == 0x80);
+}
+
+bool rf_host_is_local_ip(const char *host)
+{
+    struct rf_address address = {0};
+    address.ip_size = inet_pton(AF_INET, host, address.ip) == 1    ? 4
+                      : inet_pton(AF_INET6, host, address.ip) == 1 ? 16
+                                                                   : 0;
+    return address.ip_size > 0 && rf_address_is_local(&address);
+}
+
+bool rf_host_is_name(const char *host)
+{
+    enum { LABEL_SIZE_MAX = 63, NAME_SIZE_MAX = 253 /* without the final dot */ };
+    const char *at = host;
+    size_t size;
+    do {
+        size = strspn(at, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_");
+        if (size == 0 || size > LABEL_SIZE_MAX || at + size - host > NAME_SIZE_MAX) {
+            return false;
+        }
+        at += size;
+    } while (*at == '.' && *++at != '\0');
+    return *at == '\0' && host[0] != '-';
+}

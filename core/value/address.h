@@ -77,6 +77,10 @@ const char *rf_host_port_format(const struct rf_host_port *host_port,
 /* Whether `host` is an IPv4 or IPv6 literal. */
 bool rf_host_is_ip(const char *host);
 
+/* Whether `host` is a DNS name: labels of 1..63 letters, digits, '-' and '_', the first not
+ * beginning with '-', and optionally a final dot. */
+bool rf_host_is_name(const char *host);
+
 /* Whether `host` means all interfaces: it is empty, or a wildcard address in any notation. */
 bool rf_host_is_any(const char *host);
 
@@ -105,5 +109,12 @@ typedef int rf_resolve(const struct rf_host_port *host_port, struct rf_address *
 
 /* Whether it is in 127.0.0.0/8 (plain or mapped) or is ::1. */
 bool rf_address_is_loopback(const struct rf_address *address);
+
+/* Whether only this host or its link can reach it: a loopback, unspecified or link-local address,
+ * plain or mapped. */
+bool rf_address_is_local(const struct rf_address *address);
+
+/* The same for an IP literal. False for a name. */
+bool rf_host_is_local_ip(const char *host);
 
 #endif

@@ -186,11 +186,11 @@ size_t rf_dns_find_group(const struct rf_catalog *catalog, const char *label,
                          const struct rf_group **ret_group)
 {
     const struct rf_group *found = rf_catalog_group(catalog, label, strlen(label));
-    if (found != NULL) {
+    if (found != NULL && found->in_ring_count > 0) {
         *ret_group = found;
         return 1;
     }
-    size_t count = 0;
+    size_t count = 0; /* of groups with owners */
     for (size_t i = 0; i < catalog->groups_count && count < 2;) {
         const struct rf_group *group = rf_catalog_group_at(catalog, i);
         size_t same = 0;
@@ -198,30 +198,18 @@ size_t rf_dns_find_group(const struct rf_catalog *catalog, const char *label,
             same++;
         }
         if (label[same] == '\0' && (same == group->name_size || same == RF_DNS_LABEL_SIZE_MAX)) {
-            found = group;
-            count++;
+            found = found == NULL || group->in_ring_count > 0 ? group : found;
+            count += group->in_ring_count > 0;
             i++;
         } else {
             i = skip(catalog, i, label, same);
         }
     }
-    if (count == 1) {
-        *ret_group = found;
+    if (count > 1 || found == NULL) {
+        return count;
     }
-    return count;
-}
-
-static bool is_host_name(const char *text)
-{
-    size_t label_size = 0;
-    for (const char *at = text; *at != '\0'; at++) {
-        if (*at == '.' && label_size > 0) {
-            label_size = 0;
-        } else if (!is_label_byte(*at) || ++label_size > RF_DNS_LABEL_SIZE_MAX) {
-            return false;
-        }
-    }
-    return text[0] != '\0' && strlen(text) + (label_size > 0 ? 2 : 1) <= RF_DNS_NAME_SIZE_MAX;
+    *ret_group = found;
+    return 1;
 }
 
 bool rf_dns_host_parse(const char *addr, struct rf_dns_host *ret_host)
@@ -233,7 +221,7 @@ bool rf_dns_host_parse(const char *addr, struct rf_dns_host *ret_host)
     }
     ret_host->address = (struct rf_address){.port = has_port ? text->port : 0};
     if (!parse_ip(text->host, &ret_host->address)) {
-        return is_host_name(text->host);
+        return rf_host_is_name(text->host);
     }
     ret_host->address = rf_address_unmapped(&ret_host->address);
     return !rf_address_is_wildcard(&ret_host->address);

@@ -34,8 +34,8 @@ struct rf_dns_name rf_dns_name_of(const struct rf_dns_query *query);
 /*
  * Finds the group whose name is `label`, or otherwise those whose names become `label`: the first
  * 63 bytes in lower case, with '-' for each byte that a label cannot have. Returns 0, 1, or 2 for
- * several, and sets *ret_group if that is one.
- * Cost: if no group has exactly this name, a binary search for each spelling of a prefix of `label`
+ * several, and sets *ret_group if that is one. A group without owners is found only if no other is.
+ * Cost: without an exact match, a binary search for each spelling of a prefix of `label`
  *       with which a group's name begins.
  */
 size_t rf_dns_find_group(const struct rf_catalog *catalog, const char *label,

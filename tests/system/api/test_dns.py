@@ -218,3 +218,18 @@ def test_haproxy_follows_a_group(cluster):
     expect({"127.0.0.1:82": 12})
     second.stop()
     expect({})
+
+
+def test_a_group_without_owners_hides_no_other(cluster):
+    dns = Dns(cluster, "-allow-leases")
+
+    def write(method, group, **body):
+        assert dns.registry.request(method, f"/v1/groups/{group}/members/a", body or None).status == 200
+
+    write("PUT", "shop%2Fapi", addr="10.0.0.1:80", ttl=600)
+    write("PUT", "shop-api", addr="10.0.0.2:80", ttl=600)
+    until(lambda: dns.short("shop-api.regfast") == ["10.0.0.2"], "the exact name wins")
+    write("DELETE", "shop-api")
+    write("PUT", "Shop.api", addr="10.0.0.3:80", ttl=600, weight=0)
+    until(lambda: dns.registry.members("Shop.api"), "the third is listed")
+    until(lambda: dns.short("shop-api.regfast") == dns.short("key.shop-api.regfast") == ["10.0.0.1"], "the first is found")
