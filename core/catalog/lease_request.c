@@ -50,6 +50,13 @@ static int check_addr(const char *addr, struct rf_host_port *ret_service, struct
             "addr %s is a wildcard address; use the address at which clients reach the service",
             RF_QUOTED(addr));
     }
+    /* People write addresses into configuration files and shell commands. */
+    if (!rf_host_is_ip(ret_service->host) && !rf_host_is_name(ret_service->host)) {
+        return rf_error_set(err, -EINVAL,
+                            "addr %s: the host must be an IP address, or a name of letters, "
+                            "digits, '-', '_' and '.'",
+                            RF_QUOTED(addr));
+    }
     return 0;
 }
 

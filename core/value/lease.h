@@ -41,6 +41,9 @@ struct rf_lease_request {
     const char *meta;       /* optional; see core/value/meta.h */
     const char *output;     /* optional; of the client's own check, if `is_unhealthy` */
     bool is_unhealthy;      /* the client's own check fails */
+    /* Registries may check and probe `addr` even if rf_address_is_local. The registry that gets
+     * the write sets it, never the client. */
+    bool allows_local;
     bool has_weight;
     uint32_t weight;        /* 0..RF_REPLICAS_MAX; 0 drains */
     uint32_t ttl_s;         /* 1..RF_LEASE_TTL_S_MAX */

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "core/base/clock.h"
+#include "core/base/text.h"
 #include "core/catalog/lease_request.h"
 
 enum { ACK_RETRIES_PER_HEARTBEAT = 4 };
@@ -154,15 +155,34 @@ static struct rf_write_step ended(enum rf_code code, const char *message)
 
 /* ---- leases ---- */
 
+/* The result of a check tells the writer whether a port is open. Host names are judged by the
+ * registry that resolves them. */
+static int check_target(const struct rf_lease_request *request, struct rf_error *err)
+{
+    struct rf_host_port service;
+    if (request->op == RF_LEASE_DELETE || request->check == NULL || request->allows_local ||
+        rf_host_port_parse(request->addr, 0, &service, NULL) < 0 ||
+        !rf_host_is_local_ip(service.host)) {
+        return 0;
+    }
+    return rf_error_set(err, -EINVAL,
+                        "addr %s is a loopback or link-local address, which a remote client cannot "
+                        "have checked; use another, or start the registry with -allow-local-checks",
+                        RF_QUOTED(request->addr));
+}
+
 int rf_service_start_lease(const struct rf_service_context *context,
                            const struct rf_write_caller *caller,
                            const struct rf_lease_request *request,
                            struct rf_pending_write **ret_pending, struct rf_error *err)
 {
-    if (rf_lease_request_check(request, err) < 0) {
+    struct rf_lease_request lease = *request;
+    lease.allows_local = context->info->writes->allows_local || context->principal.is_admin ||
+                         rf_address_is_loopback(&context->principal.address);
+    if (rf_lease_request_check(&lease, err) < 0 || check_target(&lease, err) < 0) {
         return -EINVAL;
     }
-    *ret_pending = start(context, caller, request, err);
+    *ret_pending = start(context, caller, &lease, err);
     return *ret_pending == NULL ? -ENOMEM : 0;
 }
 

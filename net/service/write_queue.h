@@ -95,12 +95,13 @@ struct rf_pending_write {
     char strings[];
 };
 
-/* Owned by the consumer, and zeroed except for the first three fields. It outlives the server, and
+/* Owned by the consumer, and zeroed except for the first four fields. It outlives the server, and
  * all its writes must be completed before it is freed. */
 struct rf_write_queue {
     int wake_fd;           /* a non-blocking eventfd, signalled when writes are submitted */
     const char *hosts;     /* comma-separated names allowed in the Host header; may be NULL */
     const char *advertise; /* "HOST:PORT" with one more such name; may be NULL */
+    bool allows_local;     /* every writer gets rf_lease_request.allows_local */
     _Atomic(struct rf_pending_write *) newest;
     atomic_size_t pending_size;
 };

@@ -281,6 +281,7 @@ static int open_leases(struct registry *registry, struct rf_error *err)
     const struct rf_lease_source_config leases = {
         .name = config->gossip.name,
         .allows_leases = config->allow_leases,
+        .allows_local = config->allow_local_checks,
         .hosts = config->http_hosts,
         .advertise = config->advertise,
         .cluster_size = config->cluster_size,

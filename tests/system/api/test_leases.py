@@ -111,6 +111,31 @@ def test_wrong_requests(registry):
     assert "wrong" not in registry.members("web")
 
 
+def test_the_host_of_addr_is_an_ip_address_or_a_name(registry):
+    for host in "a;b", "{a}", "$(a)", "`a`", "a'b", 'a"b', "a,b", "a..b", ".a", "-a", "a#b", "a*", "\u00e4", "a" * 64:
+        refused(put(registry, "host", addr=f"{host}:80"), 400, "addr")
+    for host in "a", "Web_1.example-2.org.", "10.0.0.1", "[2001:db8::1]", "a" * 63:
+        assert put(registry, "host", group="hosts", addr=f"{host}:80")[0] == 200, host
+    refuses(2, "the host must be an IP address, or a name", registry.cluster.build.regfast, "register", "-lease",
+            "-registries", registry.addr, "-group", "web", "-id", "host", "-addr", "a;b:80")
+
+
+def test_leased_and_drained_members_do_not_outvote_the_others(registry):
+    def placement(group):
+        return registry.get(f"/v1/groups/{group}")["placement"]
+
+    service = registry.service("vote", "gossips", "10.0.0.1:80")
+    put(registry, "weighted", group="drained")
+    for number in range(3):
+        assert put(registry, f"zero-{number}", group="vote", placement="crc32", weight=0)[0] == 200
+        assert put(registry, f"one-{number}", group="vote", placement="crc32", weight=1)[0] == 200
+        assert put(registry, f"zero-{number}", group="drained", placement="crc32", weight=0)[0] == 200
+    until(lambda: (len(registry.members("vote")), len(registry.members("drained"))) == (7, 4), "all are listed")
+    assert placement("vote") == placement("drained") == "v1"
+    service.stop()
+    until(lambda: placement("vote") == "crc32", "the leased members decide")
+
+
 def test_a_web_page_cannot_write(registry):
     for version in VERSIONS:
         for host in ("localhost:1", "[::1]:1", "TWO.example"):

@@ -14,6 +14,7 @@ void rf_check_init(struct rf_check *check, const struct rf_check_target *target,
                    uint64_t first_ns)
 {
     *check = (struct rf_check){.target = *target, .tick_ns = interval_ns / 2, .next_ns = first_ns};
+    check->no_address_reason = "the host has no address";
     for (size_t i = 0; i < addresses_count && i < RF_CHECK_ADDRESSES_MAX; i++) {
         check->addresses[i] = rf_address_unmapped(&addresses[i]);
         check->addresses[i].port = check->target.address.port;
@@ -183,7 +184,7 @@ static void begin_attempt(struct rf_check *check)
 {
     check->refusals_count = 0;
     if (check->addresses_count == 0) {
-        fail(check, "the host has no address");
+        fail(check, "%s", check->no_address_reason);
     } else {
         redial(check, dial(check));
     }

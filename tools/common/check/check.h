@@ -36,6 +36,7 @@ enum {
 struct rf_check {
     struct rf_health health;
     char reason[RF_CHECK_REASON_SIZE]; /* why the last attempt failed; empty if it passed */
+    const char *no_address_reason;     /* static; the caller may replace it after rf_check_init */
 
     struct rf_check_target target;
     struct rf_address addresses[RF_CHECK_ADDRESSES_MAX];

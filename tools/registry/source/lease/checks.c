@@ -31,6 +31,7 @@ struct checked {
     unsigned reported_count; /* failures that the state machine knows of */
     bool is_resolved;        /* `check` is initialized */
     bool is_open;
+    bool allows_local;
     const char *id;
     char group[]; /* followed by the id */
 };
@@ -74,6 +75,7 @@ static bool is_same(const struct checked *checked, const struct rf_lease_request
     const struct rf_check_target *own = &checked->target;
     return checked->instance == lease->instance && strcmp(checked->id, lease->id) == 0 &&
            strcmp(checked->group, lease->group) == 0 && own->kind == target->kind &&
+           checked->allows_local == lease->allows_local &&
            own->address.port == target->address.port &&
            strcmp(own->address.host, target->address.host) == 0 &&
            strcmp(own->path, target->path) == 0;
@@ -111,6 +113,7 @@ static void take_member(void *context, const struct rf_lease_request *lease, uns
     (void)rf_text_put(&at, lease->group);
     checked->id = rf_text_put(&at, lease->id);
     checked->target = target;
+    checked->allows_local = lease->allows_local;
     checked->instance = lease->instance;
     checked->generation = checks->generation;
     checked->reported_count = failures;
@@ -181,8 +184,17 @@ static void resolve(struct rf_checks *checks, struct checked *checked, uint64_t 
     checked->lookup_ns = is_ip ? UINT64_MAX : now_ns + LOOKUP_INTERVAL_MS * RF_MS;
     if (count > 0 || !checked->is_resolved) { /* a failing name server takes no address away */
         const struct rf_health health = checked->check.health;
-        rf_check_init(&checked->check, &checked->target, addresses, count > 0 ? (size_t)count : 0,
+        size_t allowed_count = 0;
+        for (int i = 0; i < count; i++) {
+            if (checked->allows_local || !rf_address_is_local(&addresses[i])) {
+                addresses[allowed_count++] = addresses[i];
+            }
+        }
+        rf_check_init(&checked->check, &checked->target, addresses, allowed_count,
                       RF_CHECK_INTERVAL_MS * RF_MS, rf_check_deadline_ns(&checked->check));
+        if (count > 0) {
+            checked->check.no_address_reason = "a local address needs -allow-local-checks";
+        }
         checked->check.health = health;
         checked->is_resolved = true;
     }

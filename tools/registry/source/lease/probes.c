@@ -96,6 +96,11 @@ static bool step(struct rf_lease_shared *shared, struct rf_probe *probe, uint64_
         if (count < 0) {
             return count == -EINPROGRESS;
         }
+        for (int i = 0; i < count; i++) {
+            if (!probe->write->lease.allows_local && rf_address_is_local(&probe->addresses[i])) {
+                return false; /* the lease lasts until its TTL ends */
+            }
+        }
         probe->addresses_count = (size_t)count;
     }
     while (probe->attempt < ATTEMPTS_COUNT && attempt_ns(probe) <= now_ns) {

@@ -383,7 +383,10 @@ static int init(struct rf_lease_source *self, struct rf_error *err)
                                          .freshness = freshness,
                                          .published = published};
     self->writes = (struct rf_lease_writes){
-        .queue = {.wake_fd = fd, .hosts = config->hosts, .advertise = config->advertise},
+        .queue = {.wake_fd = fd,
+                  .hosts = config->hosts,
+                  .advertise = config->advertise,
+                  .allows_local = config->allows_local},
         .shared = &self->shared,
         .probes = &self->checks.probes,
         .source = &self->interface,

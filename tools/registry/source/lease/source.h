@@ -20,8 +20,9 @@ enum { RF_LEASE_SOURCE_FDS_MAX = RF_PEER_FDS_MAX + RF_CHECKS_FDS_MAX };
 struct rf_lease_source_config {
     const char *name; /* of this registry */
     bool allows_leases;
-    const char *hosts;     /* see struct rf_write_queue */
-    const char *advertise; /* likewise */
+    bool allows_local;     /* see struct rf_write_queue */
+    const char *hosts;     /* the same */
+    const char *advertise; /* the same */
     uint32_t cluster_size; /* 0: as saved, or from -registries */
     int data_dir_fd;       /* -1: none */
     struct rf_publisher *catalogs;

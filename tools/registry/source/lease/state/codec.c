@@ -29,6 +29,7 @@ RfPeer__Record rf_lease_fields_encode(const struct rf_lease_request *fields)
     record.placement = to_field(fields->placement);
     record.hash_key = to_field(fields->hash_key);
     record.meta = to_field(fields->meta);
+    record.allows_local = fields->allows_local;
     record.has_weight = fields->has_weight;
     record.weight = fields->weight;
     record.ttl_s = fields->ttl_s;
@@ -48,6 +49,7 @@ struct rf_lease_request rf_lease_fields_decode(const RfPeer__Record *record)
         .placement = from_field(record->placement),
         .hash_key = from_field(record->hash_key),
         .meta = from_field(record->meta),
+        .allows_local = record->allows_local,
         .has_weight = record->has_weight,
         .weight = record->weight,
         .ttl_s = record->ttl_s,

@@ -99,7 +99,8 @@ static bool has_same_fields(const struct rf_lease_request *a, const struct rf_le
     return has_same_points(a, b) && a->ttl_s == b->ttl_s && a->is_unhealthy == b->is_unhealthy &&
            strcmp(a->addr, b->addr) == 0 && rf_text_is_equal(a->check, b->check) &&
            rf_text_is_equal(a->hash_key, b->hash_key) && rf_text_is_equal(a->meta, b->meta) &&
-           rf_text_is_equal(a->output, b->output);
+           rf_text_is_equal(a->output, b->output) &&
+           (a->check == NULL || a->allows_local == b->allows_local);
 }
 
 /* `before` is the previous lease of the same instance, or NULL. `listed` is the running one. */
