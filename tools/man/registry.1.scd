@@ -143,6 +143,10 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 *-allow-leases*
 	Allow registration by lease without tokens. Anyone who can reach -addr can then add, change and remove leased members.
 
+*-allow-local-checks*
+	Let every client have loopback and link-local addresses checked, which shows it the open ports there. Default: only
+	clients on loopback.
+
 *-http-hosts* NAME,...
 	Host names accepted in the Host header of writes. IP addresses, localhost and -advertise are always accepted.
 
