@@ -294,8 +294,8 @@ void rf_connections_expire(struct rf_worker *worker)
 /* The lowest is evicted: one without a watch, lease or request in progress, and silent longest. */
 static uint64_t value_of(const struct rf_connection *connection)
 {
-    const bool is_in_use = connection->peer.watcher.count > 0 || connection->sending != NULL ||
-                           connection->filling != NULL || rf_alarm_is_set(&connection->alarm);
+    const bool is_in_use =
+        connection->peer.watcher.count > 0 || rf_alarm_is_set(&connection->alarm);
     return (uint64_t)is_in_use << 63 | connection->active_ns;
 }
 

@@ -22,6 +22,7 @@
 #include "tools/common/async_log.h"
 #include "tools/common/standard_fds.h"
 #include "tools/registry/admin/admin.h"
+#include "tools/registry/certificate.h"
 #include "tools/registry/config.h"
 #include "tools/registry/metrics.h"
 #include "tools/registry/process_metrics.h"
@@ -71,6 +72,7 @@ struct registry {
     uint32_t connections_max;       /* lowered to fit RLIMIT_NOFILE */
     struct rf_reconciler_thread *reconciler;
     struct rf_security *security; /* as last loaded */
+    struct rf_certificate_warnings certificate_warnings;
     struct rf_server *server;
     struct rf_dns_sockets dns_sockets; /* with -dns: open until the process ends */
     struct rf_dns_server *dns;
@@ -451,6 +453,7 @@ static int reload_all(struct registry *registry, struct rf_error *err)
     if (code == 0) {
         rf_security_release(registry->security);
         registry->security = security;
+        registry->certificate_warnings = (struct rf_certificate_warnings){0};
         apply_reload(registry, &next);
     } else {
         rf_security_release(security);
@@ -576,6 +579,11 @@ static int wait_for_end(struct registry *registry, const sigset_t *signals)
     for (;;) {
         rf_lease_source_tick(registry->leases, rf_reconciler_thread_status(registry->reconciler));
         rf_process_metrics_sample(&registry->process_metrics);
+        if (registry->security->tls != NULL) {
+            rf_certificate_warn(&registry->certificate_warnings,
+                                rf_tls_context_validity(registry->security->tls),
+                                (int64_t)(rf_clock_wall_ns() / RF_S), &registry->log);
+        }
         int signal_number = sigtimedwait(signals, NULL, &second);
         if (signal_number == SIGTERM || signal_number == SIGINT) {
             rf_log(&registry->log, RF_LOG_INFO, "stopping signal=%s",

@@ -19,14 +19,20 @@ FRAME_MAX, WINDOW_FIRST, WINDOW_MAX = 16384, 65535, 2**31 - 1
 LOOKUP = b"/v1/match/web/alice"
 
 
+def connect(port, receive_size=None):
+    connection = socket.socket()
+    if receive_size:
+        connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, receive_size)
+    connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    connection.settimeout(60)
+    connection.connect(("127.0.0.1", port))
+    return connection
+
+
 class Connection:
     def __init__(self, port, receive_size=None):
-        self.socket = socket.socket()
-        if receive_size:
-            self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, receive_size)
-        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self.socket.settimeout(60)
-        self.socket.connect(("127.0.0.1", port))
+        """`port` may also be a connected socket, such as one with TLS."""
+        self.socket = connect(port, receive_size) if isinstance(port, int) else port
         self.file = self.socket.makefile("rb")
         self.fields, self.body = {}, b""  # of the last reply
 

@@ -1,0 +1,62 @@
+/* SPDX-License-Identifier: MIT */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "net/transport/sites.h"
+
+enum { SITES_COUNT = 9, CONNECTIONS_COUNT = 200 };
+
+/* Odd sites are IPv6 networks, in which each connection has an address of its own. */
+static struct rf_address address_of(unsigned connection)
+{
+    const uint8_t site = connection % SITES_COUNT;
+    return (struct rf_address){.ip = {32, 1, 0, site, [15] = site % 2 * connection},
+                               .ip_size = site % 2 ? 16 : 4,
+                               .port = (uint16_t)connection};
+}
+
+static void the_largest_site_is_known_whatever_opens_and_closes(void **state)
+{
+    (void)state;
+    struct rf_sites sites = {.seed = 1};
+    struct rf_list_link links[CONNECTIONS_COUNT];
+    bool is_open[CONNECTIONS_COUNT] = {0};
+    uint32_t counts[SITES_COUNT] = {0};
+    unsigned seed = 1;
+    for (unsigned step = 0; step < 5000 || sites.table.count > 0; step++) {
+        const unsigned at = (unsigned)rand_r(&seed) % CONNECTIONS_COUNT;
+        const struct rf_address address = address_of(at);
+        if (is_open[at]) {
+            rf_sites_remove(&sites, &address, &links[at]);
+            counts[at % SITES_COUNT]--;
+            is_open[at] = false;
+        } else if (step < 5000) {
+            assert_true(rf_sites_add(&sites, &address, &links[at]));
+            counts[at % SITES_COUNT]++;
+            is_open[at] = true;
+        }
+        uint32_t most = 0;
+        for (size_t i = 0; i < SITES_COUNT; i++) {
+            most = counts[i] > most ? counts[i] : most;
+        }
+        assert_int_equal(rf_sites_load(&sites, &address).count, counts[at % SITES_COUNT]);
+        assert_int_equal(rf_sites_largest_load(&sites).count, most);
+        const struct rf_site *largest = rf_sites_largest(&sites);
+        assert_int_equal(largest != NULL ? rf_sites_load(&sites, &largest->address).id : 0,
+                         rf_sites_largest_load(&sites).id);
+    }
+    rf_sites_fini(&sites);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_largest_site_is_known_whatever_opens_and_closes),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * certificate.h - warns about a TLS certificate that clients refuse, or soon will.
+ *
+ * Such a certificate is served all the same: refusing to start would also end gossip, DNS and the
+ * health checks, and the clock that is wrong may be ours.
+ */
+#ifndef RF_TOOLS_REGISTRY_CERTIFICATE_H
+#define RF_TOOLS_REGISTRY_CERTIFICATE_H
+
+#include "core/base/log.h"
+#include "net/transport/tls.h"
+
+/* Zero it for each new certificate. */
+struct rf_certificate_warnings {
+    int64_t next_s; /* Unix time */
+};
+
+/* Logs once a day from 30 days before the expiry, or in the last fifth of a shorter validity; and
+ * hourly while the certificate is not valid. Call it about every second with the Unix time. */
+void rf_certificate_warn(struct rf_certificate_warnings *warnings, struct rf_tls_validity validity,
+                         int64_t now_s, const struct rf_log *log);
+
+#endif
